@@ -29,10 +29,10 @@ export COLOD_STRICT := 1
 
 # Packages whose tests run under the race detector: those that start a goroutine, also in a test, or have a lock.
 CONCURRENT = { grep -rlE --include='*.go' '^\s*go [[:alpha:](]|\.Go\(|\.AfterFunc\(' .; grep -rlE --include='*.go' --exclude='*_test.go' '"sync(/atomic)?"' .; }
-TESTED = $(eval TESTED := $(filter-out ./internal/test/e2e,$(patsubst colod/%,./%,$(shell $(EXPORTS) $(GO) list -buildvcs=false -find ./...))))$(TESTED)
+TESTED = $(eval TESTED := $(filter-out ./cmd/internal/test/e2e,$(patsubst colod/%,./%,$(shell $(EXPORTS) $(GO) list -buildvcs=false -find ./...))))$(TESTED)
 RACED = $(eval RACED := $(filter $(shell $(CONCURRENT) | xargs dirname),$(TESTED)))$(RACED)
 # Those of them that take longest. They begin first, so that none of them ends alone.
-SLOW_RACE := ./coordinator ./internal/cli ./coordinator/arbiter/etcd ./proxy
+SLOW_RACE := ./coordinator ./cmd/internal/cli ./coordinator/arbiter/etcd ./proxy
 # Many tests wait for a time limit, so one package more is tested at once than there are processors.
 PACKAGES_AT_ONCE := $(shell echo $$(($$(nproc) + 1)))
 # All others but the end-to-end tests, which run alone.
@@ -66,7 +66,7 @@ E2E_PAGES     := ^Test(OrdinaryVM|OrderlyReboot|DrainHost|Upgrade|UpgradeOfSite)
 E2E_STORIES   := ^TestDiskStories$$
 # VERBOSE= prints only the output of the end-to-end tests that fail.
 VERBOSE       ?= -v
-E2E            = $(GO) test $(FAST_TOOLS) -vet=off -count=1 $(VERBOSE) -timeout 150m ./internal/test/e2e
+E2E            = $(GO) test $(FAST_TOOLS) -vet=off -count=1 $(VERBOSE) -timeout 150m ./cmd/internal/test/e2e
 # The seed of all random choices in 'make test'. The second tier takes another one in each run, and prints it.
 SEED ?= $(or $(GATE),1)
 
@@ -148,7 +148,7 @@ test: setup-test ## Run the first tier of the tests: the main job on real QEMU p
 # The other tests are compiled in the time that the labs leave. Their own stage reports an error.
 COMPILE = list $(FAST_TOOLS) -e -export -test -f ' '
 compile/e2e:
-	@$(GO) $(COMPILE) ./internal/test/e2e ./cmd/colod ./cmd/colod-capture >/dev/null
+	@$(GO) $(COMPILE) ./cmd/internal/test/e2e ./cmd/colod ./cmd/colod-capture >/dev/null
 compile/others:
 	@chrt --idle 0 $(GO) $(COMPILE) ./... >/dev/null
 	@chrt --idle 0 $(WITNESS) $(COMPILE) . >/dev/null
@@ -208,7 +208,7 @@ packages: setup-test ## unit and concurrent together
 	@echo "$(words $(TESTED)) packages; the first result takes a few minutes"
 	@$(MAKE) -j2 packages/colod concurrent/witness PACKAGES_AT_ONCE=$(PACKAGES_AT_ONCE)
 packages/colod:
-	@$(call test_concurrent,,|^TestInjectedFaults$$) $(SLOW_RACE) ./netfilter ./qmp ./docs ./internal/test/sim $(RACED) $(UNIT)
+	@$(call test_concurrent,,|^TestInjectedFaults$$) $(SLOW_RACE) ./netfilter ./qmp ./docs ./coordinator/internal/test/sim $(RACED) $(UNIT)
 race: setup-test race/witness ## The same under the race detector
 	@CGO_ENABLED=1 $(call test_concurrent,-race) $(SLOW_RACE) $(RACED)
 
@@ -340,7 +340,7 @@ list-units: ## Name the units, each of which is a target
 		echo run/$$script $$([[ '$(CORE_SCRIPTS)' == *$$script* ]] && echo core) $$(has 'typed|recipe|\.md\b' pages) \
 			$$(has 'go test' 'tests kernel internal/sys/sandbox/') $$(has ansible deploy/ansible/) $$(tools/uses.sh $$script); \
 	done
-	@printf '%s internal/test/stories/\n' 'notes/2 tests' 'lab/stories-2 e2e internal/test/e2e/stories_test.go'
+	@printf '%s cmd/internal/test/stories/\n' 'notes/2 tests' 'lab/stories-2 e2e cmd/internal/test/e2e/stories_test.go'
 	@printf '%s\n' 'model docs/dev/model/' "test-ocf deploy/ocf/" "trial/faults $(call uses,test/trial.sh)" 'check-deploy pages scripts deploy/'
 	@printf '%s $(ROOT_FILES)\n' 'test-debian13 e2e pages deploy/test/recipe.sh' 'newest/deploy pages scripts deploy/check.sh deploy/ansible/'
 	@printf "%s $(PLAY_FILES)\n" $(PLAYS:%=playbooks/%) 'newest/two-1 $(ROOT_FILES)'
@@ -359,7 +359,7 @@ race/witness: setup-test
 
 # The other tests of test-lab are dealt out in turns.
 $(LAB_UNITS): lab/%: setup
-	$(E2E) -run '^($(shell grep -hoP '^func \KTest\w+(?=.t )' internal/test/e2e/*_test.go | grep -vE '$(E2E_MAIN)|$(E2E_WEB)|$(E2E_ADVICE)|$(E2E_PAGES)|$(E2E_STORIES)' | \
+	$(E2E) -run '^($(shell grep -hoP '^func \KTest\w+(?=.t )' cmd/internal/test/e2e/*_test.go | grep -vE '$(E2E_MAIN)|$(E2E_WEB)|$(E2E_ADVICE)|$(E2E_PAGES)|$(E2E_STORIES)' | \
 		LC_ALL=C sort | sed -n '$*~$(words $(LAB_UNITS))p' | paste -sd '|'))$$'
 lab/pages: setup
 	$(E2E) -run '$(E2E_PAGES)'
@@ -367,7 +367,7 @@ lab/stories-1 lab/stories-2: setup
 	COLOD_STORIES=15 $(E2E) -run '$(E2E_STORIES)'
 
 $(STORY_UNITS): setup-test
-	COLOD_LONG=1 COLOD_STORIES=500 $(GO) $(GO_TEST) -count=1 -timeout 1h -run '^Test$(if $(filter notes/%,$@),Notes,Stories)$$' ./internal/test/stories
+	COLOD_LONG=1 COLOD_STORIES=500 $(GO) $(GO_TEST) -count=1 -timeout 1h -run '^Test$(if $(filter notes/%,$@),Notes,Stories)$$' ./cmd/internal/test/stories
 
 run/deploy/libvirt/%: setup setup-libvirt build
 	$(@:run/%=%) $(BIN)
@@ -427,7 +427,7 @@ e2e: ## Run all end-to-end tests: real QEMU pairs, real clients, real faults
 
 .PHONY: test-vm
 test-vm: setup ## Protect a Debian with its own boot loader, nginx, PostgreSQL and agent: a part of test-guests (root)
-	$(GO) test -count=1 -v -timeout 20m -run '^TestOrdinaryVM$$' ./internal/test/e2e
+	$(GO) test -count=1 -v -timeout 20m -run '^TestOrdinaryVM$$' ./cmd/internal/test/e2e
 
 .PHONY: test-kvm-quick
 test-kvm-quick: setup build ## Lose a VM that runs with KVM, on an emulated host if this machine has none (root)
@@ -435,12 +435,12 @@ test-kvm-quick: setup build ## Lose a VM that runs with KVM, on an emulated host
 
 .PHONY: campaign
 campaign: setup ## One end-to-end campaign in full: make campaign TEST=TestLossOfNode
-	COLOD_LONG=1 COLOD_RESULTS=$(RESULTS) $(GO) test -count=1 -v -timeout 4h -run '^$(TEST)$$' ./internal/test/e2e
+	COLOD_LONG=1 COLOD_RESULTS=$(RESULTS) $(GO) test -count=1 -v -timeout 4h -run '^$(TEST)$$' ./cmd/internal/test/e2e
 
 .PHONY: test-long
 test-long: setup ## The end-to-end campaigns in full, with their figures (hours)
 	COLOD_LONG=1 CGO_ENABLED=1 $(GO) test -race -count=1 -v -timeout 1h -run '^Test(Hammer|RealLossesUnderLoad|RealPause|TwoContenders|Flips)$$' ./qmp ./coordinator/arbiter/etcd ./netfilter
-	COLOD_LONG=1 COLOD_RESULTS=$(RESULTS) $(GO) test -count=1 -v -timeout 12h ./internal/test/e2e
+	COLOD_LONG=1 COLOD_RESULTS=$(RESULTS) $(GO) test -count=1 -v -timeout 12h ./cmd/internal/test/e2e
 
 .PHONY: fuzz
 fuzz: FOR ?= 10m

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"colod/internal/frame"
-	"colod/internal/util/wiretext"
+	"colod/internal/wiretext"
 )
 
 // isHousekeeping reports whether frames of kind k are ARP, neighbour discovery or multicast group

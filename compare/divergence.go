@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"colod/internal/frame"
-	"colod/internal/util/wiretext"
+	"colod/internal/wiretext"
 )
 
 // excerptLen bounds the bytes of each side in a Divergence. maxReports bounds the reports that wait

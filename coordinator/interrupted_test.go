@@ -16,9 +16,9 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/arbiter"
 	"colod/coordinator/pair"
-	"colod/internal/admin/daemon"
-	"colod/internal/admin/evacuation"
-	"colod/internal/identity"
+	"colod/internal/site/daemon"
+	"colod/internal/site/evacuation"
+	"colod/internal/site/identity"
 	"colod/internal/test/must"
 	"colod/internal/test/testlen"
 )

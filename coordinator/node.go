@@ -37,9 +37,9 @@ import (
 	"colod/coordinator/tally"
 	"colod/coordinator/trial"
 	"colod/internal/certs"
-	"colod/internal/identity/vmid"
+	"colod/internal/fallback"
 	"colod/internal/util/atomicfile"
-	"colod/internal/util/fallback"
+	"colod/internal/vmid"
 )
 
 // Options of a node.

@@ -20,7 +20,7 @@ import (
 	"colod/coordinator/driver"
 	"colod/coordinator/supervise"
 	"colod/internal/identity/lineage"
-	"colod/internal/witnessmove"
+	"colod/internal/site/witnessaddr"
 )
 
 // keptArbiter is the file of state_dir with the identity of the arbiter. A directory of records may be there too, under the name arbiter.
@@ -38,7 +38,7 @@ func openArbiter(ctx context.Context, cfg *config.Config, log zerolog.Logger, do
 		}
 		return a, a.Keep(kept)
 	}
-	if e := witnessmove.Follow(cfg).Arbiter.Etcd; e != nil {
+	if e := witnessaddr.Follow(cfg).Arbiter.Etcd; e != nil {
 		return etcd.Open(ctx, etcd.Config{
 			Endpoints: e.Endpoints, Prefix: strings.TrimSuffix(e.Prefix, "/"), Timeout: e.Timeout.D(), Kept: kept, Doubt: doubt,
 			TLS: etcd.TLS{CA: e.CA, Cert: e.Cert, Key: e.Key, ServerName: e.ServerName, Kept: cfg.KeptCertificate("arbiter")},

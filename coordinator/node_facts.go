@@ -11,7 +11,8 @@ import (
 	"colod/coordinator/internal/live"
 	"colod/coordinator/internal/logbook"
 	"colod/coordinator/internal/notice"
-	"colod/coordinator/internal/site"
+	"colod/coordinator/internal/rollcall"
+	"colod/coordinator/internal/settings"
 	"colod/coordinator/placement"
 	"colod/coordinator/platform"
 	"colod/coordinator/registry"
@@ -20,7 +21,6 @@ import (
 	"colod/internal/anyhost"
 	"colod/internal/checkpoint/runahead"
 	"colod/internal/hardware"
-	"colod/internal/site/rollcall"
 	"colod/internal/sys/procstat"
 	"colod/qmp/relay"
 )
@@ -45,7 +45,7 @@ func (n *Node) entry() registry.Node {
 		GuestFlags: f.GuestFlags,
 		Spare:      n.cfg.Spare.Bridge != "", Answers: append(slices.Clone(server.PassedOn), session.OffersDifferences, session.OffersAhead, session.OffersEqualPages, session.OffersEarly, notice.Offer),
 	}
-	e.Answers = append(e.Answers, site.OfferDiskRemoval, site.OfferEntries, site.OfferHosts, anyhost.OfferRemoval, logbook.Offer, live.Offer, runahead.Offer, hardware.Offer, hardware.OfferTestBridge)
+	e.Answers = append(e.Answers, settings.OfferDiskRemoval, settings.OfferEntries, settings.OfferHosts, anyhost.OfferRemoval, logbook.Offer, live.Offer, runahead.Offer, hardware.Offer, hardware.OfferTestBridge)
 	if _, hasBoard := n.arb.(rollcall.Board); hasBoard {
 		e.Answers = append(e.Answers, rollcall.Offer)
 	}

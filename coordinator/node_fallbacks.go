@@ -6,9 +6,9 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/peer"
+	"colod/internal/fallback"
 	"colod/internal/sys/netconn"
 	"colod/internal/sys/priority"
-	"colod/internal/util/fallback"
 )
 
 // reportHostFallbacks reports which rights this process lacks that it can do without.

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"colod/coordinator/api"
-	"colod/internal/util/fallback"
+	"colod/internal/fallback"
 )
 
 // TestBothHostsShowFallbacks: those of a VM's other host, for as long as it has the copy, and no host

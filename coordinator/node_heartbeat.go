@@ -10,9 +10,9 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/heartbeat"
+	"colod/coordinator/internal/rollcall"
 	"colod/coordinator/tally"
-	"colod/internal/site/rollcall"
-	"colod/internal/util/fallback"
+	"colod/internal/fallback"
 )
 
 // minBeat is the shortest interval that package heartbeat serves.

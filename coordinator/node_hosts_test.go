@@ -21,8 +21,8 @@ import (
 	"colod/coordinator/platform/platformtest"
 	"colod/coordinator/registry"
 	"colod/coordinator/siteconfig"
-	"colod/internal/admin/daemon"
-	"colod/internal/admin/evacuation"
+	"colod/internal/site/daemon"
+	"colod/internal/site/evacuation"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
 )

@@ -12,7 +12,7 @@ import (
 	"colod/coordinator/internal/drainfile"
 	"colod/coordinator/internal/live"
 	"colod/coordinator/pair"
-	"colod/internal/guard"
+	"colod/internal/site/policy"
 	"colod/internal/test/must"
 	"colod/internal/util/drain"
 )
@@ -35,8 +35,8 @@ func TestSettingsKeepTheProtection(t *testing.T) {
 	p := newProtectedPair(t)
 	before, primary, secondary := p.awaitProtection("g", 0), p.VM("a"), p.VM("b")
 	for key := range p.nodes["a"].node.Driver("g").Config().ListValues() {
-		when := guard.FindEffect(key).When
-		if isLive := (when == guard.AtOnce || when == guard.NextCopy) && guard.Allows(guard.Setting, key); isLive != (liveValues[key] != "") {
+		when := policy.FindEffect(key).When
+		if isLive := (when == policy.AtOnce || when == policy.NextCopy) && policy.Allows(policy.Setting, key); isLive != (liveValues[key] != "") {
 			t.Errorf("%s has the class %s: correct liveValues", key, when)
 		}
 	}
@@ -46,7 +46,7 @@ func TestSettingsKeepTheProtection(t *testing.T) {
 		wg.Go(func() {
 			for _, key := range keys {
 				answer, err := p.set(node, "g", key, liveValues[key])
-				if err != nil || answer.NewSecondary != "" || answer.Changed[0].Effect != string(guard.FindEffect(key).When) {
+				if err != nil || answer.NewSecondary != "" || answer.Changed[0].Effect != string(policy.FindEffect(key).When) {
 					t.Errorf("%s on %s: %+v, %v", key, node, answer, err)
 				}
 				p.nodes["a"].node.Status()

@@ -10,8 +10,8 @@ import (
 	"colod/coordinator/registry"
 	"colod/coordinator/supervise"
 	"colod/coordinator/trial"
-	"colod/internal/health"
-	"colod/internal/health/timeline"
+	"colod/internal/site/health"
+	"colod/internal/site/health/timeline"
 )
 
 // openNotify begins to send messages about the guests, if somebody is to get them.

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"colod/internal/health/timeline"
+	"colod/internal/site/health/timeline"
 )
 
 // A host that dies writes no last entry, and the other one may die with it. So the daemon keeps a

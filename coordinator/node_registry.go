@@ -13,8 +13,8 @@ import (
 	"colod/coordinator/driver"
 	"colod/coordinator/pair"
 	"colod/coordinator/registry"
-	"colod/internal/identity"
 	"colod/internal/identity/installation"
+	"colod/internal/site/identity"
 )
 
 // registryEvery is how often a node tells the registry that it is alive, writes

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"colod/coordinator/internal/rollcall"
 	"colod/coordinator/peer"
-	"colod/internal/site/rollcall"
 )
 
 // callLook is how often an open call is looked at without an event.

@@ -7,7 +7,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
-	"colod/coordinator/internal/site"
+	"colod/coordinator/internal/settings"
 	"colod/coordinator/registry"
 	"colod/coordinator/trial"
 )
@@ -49,7 +49,9 @@ func (n *Node) ChangeSite(ctx context.Context, q *api.SiteChange, by string, atS
 }
 
 // ExchangeSite answers another node that sends its description of the site.
-func (n *Node) ExchangeSite(q site.Exchange) (site.Exchanged, error) { return n.roster.ExchangeSite(q) }
+func (n *Node) ExchangeSite(q settings.Exchange) (settings.Exchanged, error) {
+	return n.roster.ExchangeSite(q)
+}
 
 // PrepareStart gives a guest that does not run its pending settings, which may replace its driver.
 func (n *Node) PrepareStart(ctx context.Context, name, by string) error {
@@ -121,7 +123,7 @@ func (n rosterDaemon) ListDifferingPeers(digest string) (names []string) {
 	return names
 }
 
-func (n rosterDaemon) Exchange(ctx context.Context, host string, q site.Exchange) (site.Exchanged, error) {
+func (n rosterDaemon) Exchange(ctx context.Context, host string, q settings.Exchange) (settings.Exchanged, error) {
 	return n.server.ExchangeSite(ctx, host, q)
 }
 

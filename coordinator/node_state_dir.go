@@ -11,7 +11,7 @@ import (
 
 	"colod/coordinator/config"
 	"colod/coordinator/supervise"
-	"colod/internal/sys/diskspace"
+	"colod/internal/disk/diskspace"
 )
 
 // checkStateDir says why nothing can be kept in state_dir. Guests run on without it, so nobody would notice before it is needed.

@@ -24,11 +24,11 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/coordinator/config"
 	"colod/coordinator/internal/roster"
-	"colod/coordinator/internal/site"
+	"colod/coordinator/internal/settings"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform/platformtest"
 	"colod/internal/certs"
-	"colod/internal/fit"
+	"colod/internal/site/preflight"
 	"colod/internal/test/must"
 	"colod/netfilter"
 	"colod/qmp/qmptest"
@@ -42,14 +42,14 @@ func TestMain(m *testing.M) {
 	if info, ok := debug.ReadBuildInfo(); ok && !slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
 		_ = flag.Set("test.parallel", fmt.Sprint(min(3*runtime.NumCPU(), 16)))
 	}
-	fit.CheckBridge = func(name string) error { // the platform of the tests needs none
+	preflight.CheckBridge = func(name string) error { // the platform of the tests needs none
 		if strings.HasPrefix(name, "br") {
 			return nil
 		}
 		return netfilter.CheckBridge(name)
 	}
-	hasBridge := site.HasBridge
-	site.HasBridge = func(name string) bool { return name == "brnew" || hasBridge(name) }
+	hasBridge := settings.HasBridge
+	settings.HasBridge = func(name string) bool { return name == "brnew" || hasBridge(name) }
 	goleak.VerifyTestMain(m)
 }
 

@@ -12,7 +12,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/internal/logbook"
 	"colod/coordinator/peer"
-	"colod/internal/health/timeline"
+	"colod/internal/site/health/timeline"
 )
 
 // sharedTimeline keeps the timeline equal on all hosts. A new entry is sent to the connected hosts at

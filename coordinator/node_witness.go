@@ -15,7 +15,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/trial"
 	"colod/internal/identity/lineage"
-	"colod/internal/witnessmove"
+	"colod/internal/site/witnessaddr"
 )
 
 var errNoEtcd = errors.New("the witness of this host is not etcd")
@@ -45,7 +45,7 @@ func (n *Node) AnswerWitness(ctx context.Context, move *witness.Move) (witness.R
 		return n.reportRecords(a)
 	}
 	if move.Endpoint != "" {
-		if err := a.Relocate(ctx, move.Endpoint, func(from, to string) error { return witnessmove.Save(n.cfg.StateDir, from, to) }); err != nil {
+		if err := a.Relocate(ctx, move.Endpoint, func(from, to string) error { return witnessaddr.Save(n.cfg.StateDir, from, to) }); err != nil {
 			return witness.Report{}, err
 		}
 		n.log.Info().Str("endpoint", move.Endpoint).Msg("the witness has a new address")
@@ -80,7 +80,7 @@ func (n *Node) AnswerWitness(ctx context.Context, move *witness.Move) (witness.R
 // driver or no answer in it.
 func (n *Node) reportRecords(a *etcd.Arbiter) (witness.Report, error) {
 	report := witness.Report{Arbiter: a.ID(), Peers: n.peers()}
-	if e := witnessmove.Follow(n.cfg).Arbiter.Etcd; e != nil {
+	if e := witnessaddr.Follow(n.cfg).Arbiter.Etcd; e != nil {
 		report.Endpoint = e.Endpoints[0]
 	}
 	saved, err := driver.ListSavedRecords(n.cfg.StateDir)

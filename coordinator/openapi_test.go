@@ -33,7 +33,7 @@ import (
 	"colod/coordinator/server"
 	"colod/internal/anyhost"
 	"colod/internal/divergence/report"
-	"colod/internal/health/timeline"
+	"colod/internal/site/health/timeline"
 	"colod/internal/test/must"
 	"colod/internal/util/drain"
 )
@@ -90,7 +90,7 @@ type schemas struct {
 func newSchemas(t *testing.T) *schemas {
 	t.Helper()
 	s := &schemas{names: map[reflect.Type]string{}, done: map[string]string{}, docs: map[string]string{}}
-	for _, dir := range []string{"api", "config", "metrics", "registry", "placement", "heartbeat", "../internal/util/fallback", "../internal/divergence/report", "../internal/identity/vmid", "../internal/util/drain", "../internal/anyhost", "../internal/health/timeline", "../internal/health/verdict"} {
+	for _, dir := range []string{"api", "config", "metrics", "registry", "placement", "heartbeat", "../internal/fallback", "../internal/divergence/report", "../internal/vmid", "../internal/util/drain", "../internal/anyhost", "../internal/site/health/timeline", "../internal/site/health/verdict"} {
 		files, err := filepath.Glob(filepath.Join(dir, "*.go"))
 		must.OK(t, err)
 		for _, f := range files {

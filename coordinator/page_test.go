@@ -82,7 +82,7 @@ func TestPageInChromium(t *testing.T) {
 	busy(a.plat.DataPath())
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
-	overviews, err := filepath.Abs("../internal/health/testdata/overviews.json")
+	overviews, err := filepath.Abs("../internal/site/health/testdata/overviews.json")
 	must.OK(t, err)
 	err = browser.Run(ctx, browser.Script{
 		Name: "page.mjs", Log: func(s string) { t.Log(s) },

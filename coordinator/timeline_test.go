@@ -16,7 +16,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
-	"colod/internal/health/timeline"
+	"colod/internal/site/health/timeline"
 	"colod/internal/test/must"
 )
 

@@ -19,7 +19,7 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform/platformtest"
-	"colod/internal/health/timeline"
+	"colod/internal/site/health/timeline"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
 	"colod/internal/test/testlen"

@@ -54,11 +54,11 @@ func TestFolders(t *testing.T) {
 	}
 }
 
-// TestAdminHasNoCommandLine: flags and commands stay in internal/cli.
+// TestAdminHasNoCommandLine: flags and commands stay in cmd/internal/cli.
 func TestAdminHasNoCommandLine(t *testing.T) {
 	for name, p := range packages(t) {
 		for _, i := range p.foreign {
-			if isBelow(name, "internal/admin") && (isBelow(i, "github.com/spf13/cobra") || isBelow(i, "github.com/spf13/pflag")) {
+			if isBelow(name, "cmd/internal/admin") && (isBelow(i, "github.com/spf13/cobra") || isBelow(i, "github.com/spf13/pflag")) {
 				t.Errorf("%s imports %s", name, i)
 			}
 		}
@@ -67,12 +67,12 @@ func TestAdminHasNoCommandLine(t *testing.T) {
 
 // layers are packages that only few may import, and who may.
 var layers = map[string][]string{
-	"coordinator":        {"internal/cli"},
+	"coordinator":        {"cmd/internal/cli"},
 	"coordinator/driver": {"coordinator", "coordinator/internal/roster", "coordinator/server"},
 	"coordinator/server": {"coordinator"},
 
-	// colod-witness links internal/admin/setup, but not its wizard.
-	"internal/admin/setup/wizard": {"internal/cli"},
+	// colod-witness links cmd/internal/admin/setup, but not its wizard.
+	"cmd/internal/admin/setup/wizard": {"cmd/internal/cli"},
 
 	// The parts of a pair's driver know neither it nor each other.
 	"coordinator/backup":    {"coordinator/driver"},
@@ -100,15 +100,15 @@ func TestLayers(t *testing.T) {
 		}
 	}
 	for core, may := range map[string][]string{
-		"coordinator/pair":                    {"coordinator/arbiter", "internal/hardware", "internal/identity", "internal/site/rollcall", "internal/util/wiretext", "internal/util/wish", "coordinator/pair/internal/coldstart", "coordinator/pair/internal/ownership"},
+		"coordinator/pair":                    {"coordinator/arbiter", "internal/hardware", "internal/site/identity", "coordinator/internal/rollcall", "internal/wiretext", "coordinator/internal/restart", "coordinator/pair/internal/coldstart", "coordinator/pair/internal/ownership"},
 		"coordinator/pair/internal/coldstart": {"coordinator/pair/internal/ownership"},
-		"coordinator/pair/internal/ownership": {"coordinator/arbiter", "internal/identity"},
+		"coordinator/pair/internal/ownership": {"coordinator/arbiter", "internal/site/identity"},
 		"internal/hardware":                   {"internal/util/lazyre"},
-		"internal/site/rollcall":              nil,
-		"internal/util/wish":                  nil,
-		"internal/identity":                   {"internal/identity/vmid"},
+		"coordinator/internal/rollcall":       nil,
+		"coordinator/internal/restart":        nil,
+		"internal/site/identity":              {"internal/vmid"},
 
-		"compare": {"internal/frame", "internal/util/wiretext"}, "proxy/seqadj": {"internal/frame", "compare"},
+		"compare": {"internal/frame", "internal/wiretext"}, "proxy/seqadj": {"internal/frame", "compare"},
 		"proxy/inputlog": {"internal/frame", "compare"}, "coordinator/mode": nil, "coordinator/pace": nil, "coordinator/placement": {"internal/hardware"},
 	} {
 		if all[core] == nil {

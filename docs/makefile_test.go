@@ -172,7 +172,7 @@ func TestRaceDetectorSeesEachGoroutine(t *testing.T) {
 func TestUnitsKnowTheirPages(t *testing.T) {
 	declarations := map[string]string{}
 	declaration := regexp.MustCompile(`(?m)^(?:func (?:\(.*?\) )?|const |var )(\w+)(.*(?:\n+[\t}].*)*)`)
-	for _, text := range readFiles(t, "../internal/test/e2e/*.go") {
+	for _, text := range readFiles(t, "../cmd/internal/test/e2e/*.go") {
 		for _, m := range declaration.FindAllStringSubmatch(regexp.MustCompile(`// .*`).ReplaceAllString(text, ""), -1) {
 			declarations[m[1]] += m[2]
 		}
@@ -194,7 +194,7 @@ func TestUnitsKnowTheirPages(t *testing.T) {
 		if traits := strings.Fields(line); slices.Contains(traits, "e2e") && !slices.Contains(traits, "pages") {
 			for _, c := range parseGoTests(runMake(t, "-n", traits[0])) {
 				for _, reader := range readers {
-					if name := strings.ReplaceAll(reader, `\b`, ""); c.runsTest("internal/test/e2e", "", name) {
+					if name := strings.ReplaceAll(reader, `\b`, ""); c.runsTest("cmd/internal/test/e2e", "", name) {
 						t.Errorf("%s reads a page: add it to E2E_PAGES in the Makefile", name)
 					}
 				}

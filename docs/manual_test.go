@@ -69,7 +69,7 @@ func findUntested(pages, tests map[string]string) (problems []string) {
 		for _, code := range transcript.FindCode(text) {
 			problem := ""
 			switch code.Language {
-			case "console": // TestTranscripts in internal/cli runs it, or fails
+			case "console": // TestTranscripts in cmd/internal/cli runs it, or fails
 			case "sh":
 				if seen[code.Name] {
 					problem = "another recipe has this name"
@@ -100,7 +100,7 @@ func findUntested(pages, tests map[string]string) (problems []string) {
 
 // TestEveryBlockIsTyped: a test runs each block of commands in the manual. A script counts only if the Makefile or deploy/check.sh runs it.
 func TestEveryBlockIsTyped(t *testing.T) {
-	tests := readFiles(t, "../deploy/check.sh", "../internal/test/e2e/*_test.go")
+	tests := readFiles(t, "../deploy/check.sh", "../cmd/internal/test/e2e/*_test.go")
 	maps.Copy(tests, readFiles(t, "../deploy/test/*.sh")) // TestReleaseRunsEverything shows that they are run
 	for path, text := range tests {
 		if strings.HasSuffix(path, ".go") && !strings.Contains(text, "ReadRecipe") {

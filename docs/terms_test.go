@@ -38,32 +38,32 @@ var keptTerms = []struct{ path, text, why string }{
 	{"coordinator/server/operations.go", "forget node", "it is a value in the JSON of the audit log"},
 	{"coordinator/guest/fingerprint.go", "colod guest 1", "it is hashed"},
 	{"coordinator/pair/internal/ownership/reason.go", "the guest is to go on", "the witness stores it"},
-	{"internal/admin/hypervisor/hypervisor.go", "a VM whose guest colod runs", "colod knows its hook by the content"},
-	{"internal/util/wiretext/", "", "earlier releases send these texts"},
+	{"cmd/internal/admin/hypervisor/hypervisor.go", "a VM whose guest colod runs", "colod knows its hook by the content"},
+	{"internal/wiretext/", "", "earlier releases send these texts"},
 	{"qmp/disk/errors.go", "Failed to find node", "QEMU sends it"},
-	{"internal/fit/qemu.go", "guest memory", "QEMU sends it"},
-	{"internal/admin/cloudinit/yaml.go", "!!pairs", "a tag of YAML"},
+	{"internal/site/preflight/qemu.go", "guest memory", "QEMU sends it"},
+	{"cmd/internal/admin/cloudinit/yaml.go", "!!pairs", "a tag of YAML"},
 	{"coordinator/storage/size.go", "of the running guest was enlarged", "released scripts look for it"},
-	{"internal/admin/doctor/reboot.go", "shuts down guest", "released scripts look for it"},
-	{"internal/cli/status_released.go", "", "released scripts look for these lines"},
-	{"internal/cli/hook.go", "colod runs its guest as", "released scripts look for it"},
-	{"internal/cli/hints.go", "hosts node nodeinfo", "these are words that people may type"},
-	{"internal/cli/trial.go", "  colod trial", "guest is the name of a directory in the examples"},
+	{"cmd/internal/admin/doctor/reboot.go", "shuts down guest", "released scripts look for it"},
+	{"cmd/internal/cli/status_released.go", "", "released scripts look for these lines"},
+	{"cmd/internal/cli/hook.go", "colod runs its guest as", "released scripts look for it"},
+	{"cmd/internal/cli/hints.go", "hosts node nodeinfo", "these are words that people may type"},
+	{"cmd/internal/cli/trial.go", "  colod trial", "guest is the name of a directory in the examples"},
 	{"internal/lab/own.go", ", guest %s, ", "released scripts look for it"},
 	{"coordinator/metrics/families.go", "a supervised part failed, by its kind", "it lists the values of a label"},
-	{"internal/health/alerts/table.go", "hostname, node", "it is a list of labels"},
-	{"internal/health/alerts/table.go", `up{job="colod"}`, "it is PromQL"},
-	{"internal/health/alerts/table.go", "colod_pair_speaker", "it is PromQL"},
-	{"internal/guard/", "name nodes ", "it is a list of keys"},
-	{"internal/workload/image/etc.go", "", "these are files inside the lab's VM, whose name is guest"},
-	{"internal/workload/image/keys.go", "colod lab guest", "it is the comment of a key"},
+	{"internal/site/health/alerts/table.go", "hostname, node", "it is a list of labels"},
+	{"internal/site/health/alerts/table.go", `up{job="colod"}`, "it is PromQL"},
+	{"internal/site/health/alerts/table.go", "colod_pair_speaker", "it is PromQL"},
+	{"internal/site/policy/", "name nodes ", "it is a list of keys"},
+	{"internal/lab/workload/image/etc.go", "", "these are files inside the lab's VM, whose name is guest"},
+	{"internal/lab/workload/image/keys.go", "colod lab guest", "it is the comment of a key"},
 	{"internal/lab/pair.go", "# Node {{.Node}}", "it is a configuration file"},
 	{"internal/lab/schedule.go", "", "only developers run campaigns"},
 	{"internal/lab/torture", "", "only developers run campaigns"},
 }
 
 // notInstalled matches the directories whose texts no administrator reads.
-var notInstalled = regexp.MustCompile(`^(bench|docs|tools|internal/test|internal/workload/guest|\..+)$|test(data)?$`)
+var notInstalled = regexp.MustCompile(`^(bench|docs|tools|internal/test|internal/lab/workload/guest|\..+)$|test(data)?$`)
 
 // TestTermsOfProgram: help, output, errors and log say VM, host and witness.
 func TestTermsOfProgram(t *testing.T) {

@@ -70,13 +70,13 @@ func TestWordsOfProgram(t *testing.T) {
 		switch name := strings.TrimPrefix(path, "../"); {
 		case e.IsDir():
 			switch name {
-			case "bench", "tools", "docs", "internal/test/sim", "deploy/test":
+			case "bench", "tools", "docs", "coordinator/internal/test/sim", "deploy/test":
 				return filepath.SkipDir
 			}
 			if strings.HasPrefix(e.Name(), ".") && e.Name() != ".." || e.Name() == "testdata" {
 				return filepath.SkipDir
 			}
-		case strings.HasPrefix(name, "internal/lab/torture"), name == "internal/lab/schedule.go", strings.HasPrefix(name, "internal/workload/client/"):
+		case strings.HasPrefix(name, "internal/lab/torture"), name == "internal/lab/schedule.go", strings.HasPrefix(name, "internal/lab/workload/client/"):
 			return nil // campaigns of developers
 		case strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, "_test.go"):
 			return wordsOfGo(t, path)

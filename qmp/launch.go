@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"colod/internal/sys/nbd"
+	"colod/internal/disk/nbd"
 	"colod/internal/sys/netconn"
 	"colod/internal/sys/procstat"
 	"colod/internal/sys/sandbox"

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"colod/internal/sys/nbd"
+	"colod/internal/disk/nbd"
 )
 
 // Options of a monitor connection; nil means all defaults.

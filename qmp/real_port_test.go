@@ -8,7 +8,7 @@ import (
 )
 
 // TestRealPortHasPackedQueues: see [AgentArgs] for what happens without them.
-// TestAgentAfterReboot in internal/test/e2e provokes that fault.
+// TestAgentAfterReboot in cmd/internal/test/e2e provokes that fault.
 func TestRealPortHasPackedQueues(t *testing.T) {
 	cfg := testConfig(t, "port")
 	cfg.Agent = true

@@ -34,7 +34,7 @@ unformatted=$(gofmt -l "${!changed[@]}")
 check_packages() {
 	local dir tested=()
 	(($# > 1)) || return 0
-	for dir in "${@:2}"; do [[ $dir == ./internal/test/e2e ]] || tested+=("$dir"); done
+	for dir in "${@:2}"; do [[ $dir == ./cmd/internal/test/e2e ]] || tested+=("$dir"); done
 	run "$go" -C "$1" vet "${@:2}"
 	run "$go" -C "$1" tool -modfile="$PWD/tools/go.mod" staticcheck "${@:2}"
 	((${#tested[@]} == 0)) || run "$go" -C "$1" test -vet=off -skip "$skip" "${tested[@]}"

@@ -13,7 +13,7 @@ for go in "$first" /usr/local/go/bin/go /usr/lib/go-*/bin/go /snap/bin/go "$home
 	[[ $go == "$first" ]] || PATH=${go%/*}:$PATH
 	break
 done
-# tools/setup.sh fills the last one. internal/lab/toolpath has the same list.
+# tools/setup.sh fills the last one. internal/sys/toolpath has the same list.
 for dir in /usr/local/sbin /usr/sbin /sbin /var/cache/colod-tools/bin; do
 	[[ :$PATH: == *:$dir:* ]] || PATH+=:$dir
 done

@@ -10,8 +10,8 @@ import (
 	"colod/bench/rig"
 	"colod/bench/vmlab"
 	"colod/internal/lab"
-	"colod/internal/workload/guest"
-	"colod/internal/workload/image"
+	"colod/internal/lab/workload/guest"
+	"colod/internal/lab/workload/image"
 	"colod/qmp"
 )
 

@@ -13,8 +13,8 @@ import (
 
 	"colod/bench/rig"
 	"colod/internal/lab"
+	"colod/internal/lab/workload/guest"
 	"colod/internal/sys/netconn"
-	"colod/internal/workload/guest"
 	"colod/qmp"
 	"colod/qmp/relay"
 )

@@ -14,7 +14,7 @@ import (
 	"colod/bench/vmlab"
 	"colod/coordinator/mode"
 	"colod/internal/lab"
-	"colod/internal/workload/guest"
+	"colod/internal/lab/workload/guest"
 )
 
 // Benchmark is registered in bench/cmd/bench.

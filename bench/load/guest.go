@@ -16,7 +16,7 @@ import (
 	"syscall"
 	"time"
 
-	labclient "colod/internal/workload/client"
+	labclient "colod/internal/lab/workload/client"
 )
 
 // GuestKinds are loads on the lab's guest: real servers in a virtual machine, on their own ports.

@@ -12,8 +12,8 @@ import (
 
 	"colod/coordinator/api"
 	"colod/internal/lab"
-	"colod/internal/workload/guest"
-	"colod/internal/workload/image"
+	"colod/internal/lab/workload/guest"
+	"colod/internal/lab/workload/image"
 )
 
 const (

@@ -18,7 +18,7 @@ import (
 	"colod/bench/report"
 	"colod/bench/rig"
 	"colod/internal/lab"
-	"colod/internal/workload/guest"
+	"colod/internal/lab/workload/guest"
 )
 
 const (

@@ -18,8 +18,8 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
 	"colod/internal/lab"
-	"colod/internal/workload/guest"
-	"colod/internal/workload/pattern"
+	"colod/internal/lab/workload/guest"
+	"colod/internal/lab/workload/pattern"
 )
 
 // diskChange is how much the guest writes to its disk before each change of roles.

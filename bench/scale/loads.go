@@ -7,8 +7,8 @@ import (
 	"colod/bench/internal/probe"
 	"colod/bench/rig"
 	"colod/internal/lab"
-	"colod/internal/workload/client"
-	"colod/internal/workload/guest"
+	"colod/internal/lab/workload/client"
+	"colod/internal/lab/workload/guest"
 )
 
 const (

@@ -6,8 +6,8 @@ import (
 	"colod/bench/internal/probe"
 	"colod/bench/rig"
 	"colod/internal/lab"
+	"colod/internal/lab/workload/guest"
 	"colod/internal/sys/procstat"
-	"colod/internal/workload/guest"
 )
 
 const (

@@ -18,8 +18,8 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/pair"
 	"colod/internal/lab"
+	"colod/internal/lab/workload/guest"
 	"colod/internal/sys/priority"
-	"colod/internal/workload/guest"
 	"colod/qmp"
 )
 

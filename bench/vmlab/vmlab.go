@@ -19,7 +19,7 @@ import (
 	"colod/bench/load"
 	"colod/bench/rig"
 	"colod/internal/lab"
-	"colod/internal/workload/image"
+	"colod/internal/lab/workload/image"
 )
 
 // prefix of the labs' names: prefix, process in base 36, hyphen, number in base 36.

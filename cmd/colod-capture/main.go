@@ -6,7 +6,7 @@ import (
 	"os"
 	"runtime/debug"
 
-	"colod/internal/divergence/capture/pcap"
+	"colod/cmd/internal/capture/pcap"
 )
 
 func main() {

@@ -18,7 +18,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"colod/internal/util/flaghelp"
+	"colod/cmd/internal/flaghelp"
 	"colod/internal/util/termsafe"
 )
 

@@ -12,7 +12,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"colod/internal/admin/setup"
+	"colod/cmd/internal/admin/setup"
 	"colod/internal/certs"
 	"colod/internal/test/must"
 )

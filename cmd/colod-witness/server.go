@@ -19,7 +19,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
-	"colod/internal/admin/setup"
+	"colod/cmd/internal/admin/setup"
 	"colod/internal/certs"
 )
 

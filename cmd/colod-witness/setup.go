@@ -19,7 +19,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"colod/internal/admin/setup"
+	"colod/cmd/internal/admin/setup"
 	"colod/internal/util/atomicfile"
 )
 

@@ -17,7 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/admin/setup"
+	"colod/cmd/internal/admin/setup"
 	"colod/internal/util/atomicfile"
 )
 

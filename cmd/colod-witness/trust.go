@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"colod/internal/admin/setup"
+	"colod/cmd/internal/admin/setup"
 )
 
 // claim is what a grant proves. Certificates of authorities are public, and names are chosen by the

@@ -20,7 +20,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/admin/setup"
+	"colod/cmd/internal/admin/setup"
 	"colod/internal/test/must"
 )
 

@@ -13,10 +13,10 @@ import (
 	"testing"
 	"time"
 
+	"colod/cmd/internal/admin/setup"
 	"colod/coordinator/arbiter"
 	"colod/coordinator/arbiter/etcd"
 	"colod/coordinator/registry"
-	"colod/internal/admin/setup"
 	"colod/internal/test/must"
 )
 

@@ -5,7 +5,7 @@ package main
 import (
 	"os"
 
-	"colod/internal/cli"
+	"colod/cmd/internal/cli"
 )
 
 // version is set by the build (-ldflags "-X main.version=...").

@@ -18,7 +18,7 @@ import (
 
 	"colod/coordinator/pair"
 	"colod/internal/util/jsonl"
-	"colod/internal/util/wiretext"
+	"colod/internal/wiretext"
 )
 
 // ErrUnreachable says that no daemon answers on the socket.

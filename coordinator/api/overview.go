@@ -5,7 +5,7 @@ import (
 
 	"colod/coordinator/config"
 	"colod/internal/divergence/report"
-	"colod/internal/health/verdict"
+	"colod/internal/site/health/verdict"
 )
 
 // Overview is the whole site as one node finds it: all hosts, the witness, and each guest with the

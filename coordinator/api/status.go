@@ -8,9 +8,9 @@ import (
 
 	"colod/coordinator/config"
 	"colod/coordinator/pair"
-	"colod/internal/health/verdict"
-	"colod/internal/identity/vmid"
-	"colod/internal/util/fallback"
+	"colod/internal/fallback"
+	"colod/internal/site/health/verdict"
+	"colod/internal/vmid"
 )
 
 // NodeStatus is what a node says of itself and its pairs.

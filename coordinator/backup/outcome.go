@@ -6,7 +6,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/statefile"
-	"colod/internal/identity/vmid"
+	"colod/internal/vmid"
 )
 
 const outcomeKind = "colod-backup-outcome-1"

@@ -9,7 +9,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/internal/backupage"
-	"colod/internal/identity/vmid"
+	"colod/internal/vmid"
 )
 
 // TestOverdue: backups that are missing are noticed without any report, also across restarts. The

@@ -16,7 +16,7 @@ import (
 	"colod/coordinator/mode"
 	"colod/coordinator/pace"
 	"colod/coordinator/platform"
-	"colod/internal/util/fallback"
+	"colod/internal/fallback"
 	"colod/qmp"
 )
 

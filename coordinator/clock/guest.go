@@ -11,7 +11,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/platform"
 	"colod/coordinator/tally"
-	"colod/internal/util/fallback"
+	"colod/internal/fallback"
 	"colod/qmp/agent"
 )
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"colod/internal/util/fallback"
+	"colod/internal/fallback"
 )
 
 // slack is how far a clock may be off without a known pause. It covers those around a takeover or a restart of colod.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/guard"
+	"colod/internal/site/policy"
 	"colod/internal/test/must"
 	"colod/internal/test/released"
 )
@@ -58,7 +58,7 @@ func TestNewKeysAreKnownAsSuch(t *testing.T) {
 	must.OK(t, err)
 	for key := range new(Pair).ListValues() {
 		path := "\n/properties/pairs/items/properties/" + strings.ReplaceAll(key, ".", "/properties/") + "/"
-		if !strings.Contains(string(known), path) && !guard.IsNewer(key) {
+		if !strings.Contains(string(known), path) && !policy.IsNewer(key) {
 			t.Errorf("no release has %s, and guard.IsNewer does not say so", key)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"reflect"
 	"slices"
 
-	"colod/internal/guard"
+	"colod/internal/site/policy"
 )
 
 // OwnQEMU is the program with which this node runs guests that it has no description of.
@@ -56,13 +56,13 @@ func (p *Pair) ForeignFile() string {
 
 // listRefusals returns what this node does not take of a description, apart from the keys that
 // MakeOwn replaces.
-func (c *Config) listRefusals(p *Pair, others []*Pair) guard.Refusals {
+func (c *Config) listRefusals(p *Pair, others []*Pair) policy.Refusals {
 	given, unset := *p, &Pair{}
 	given.VM.QEMU, given.VM.Env, given.Fencing = "", nil, Fencing{}
 	setDefaults(reflect.ValueOf(unset).Elem())
-	own := guard.Values(unset.ListValues())
+	own := policy.Values(unset.ListValues())
 	own["fencing.timeout"] = given.Fencing.Timeout.String()
-	return guard.Check(c, guard.Description, &given, own, others)
+	return policy.Check(c, policy.Description, &given, own, others)
 }
 
 // MakeOwn makes a description by another node, or from a backup, one of this node: with its own

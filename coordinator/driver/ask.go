@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"colod/coordinator/pair"
-	"colod/internal/util/wiretext"
+	"colod/internal/wiretext"
 )
 
 // requests are those of operators that the machine has not answered yet. Only the loop uses them.

@@ -3,7 +3,7 @@ package driver
 import (
 	"colod/coordinator/internal/drainfile"
 	"colod/coordinator/pair"
-	"colod/internal/util/wiretext"
+	"colod/internal/wiretext"
 )
 
 // restoreDrain tells a new machine that its host is drained, before any other host can ask it for a secondary.

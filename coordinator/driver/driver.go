@@ -40,10 +40,10 @@ import (
 	"colod/coordinator/supervise"
 	"colod/coordinator/tally"
 	"colod/internal/certs"
-	"colod/internal/identity/vmid"
-	"colod/internal/util/fallback"
+	"colod/internal/fallback"
 	"colod/internal/util/termsafe"
-	"colod/internal/util/wiretext"
+	"colod/internal/vmid"
+	"colod/internal/wiretext"
 	"colod/proxy"
 	"colod/qmp"
 )

@@ -6,7 +6,7 @@ import (
 
 	"colod/coordinator/config"
 	"colod/coordinator/platform"
-	"colod/internal/util/wiretext"
+	"colod/internal/wiretext"
 )
 
 // noCopy is why a guest without KVM is not protected: QEMU misses some of the memory that such a guest has changed, so its copy is

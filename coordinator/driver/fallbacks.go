@@ -8,8 +8,8 @@ import (
 
 	"colod/coordinator/session"
 	"colod/internal/checkpoint/runahead"
+	"colod/internal/fallback"
 	"colod/internal/sys/sandbox"
-	"colod/internal/util/fallback"
 	"colod/qmp"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"colod/internal/util/fallback"
+	"colod/internal/fallback"
 	"colod/qmp"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"colod/coordinator/config"
 	"colod/coordinator/guest"
+	"colod/internal/fallback"
 	"colod/internal/hardware"
-	"colod/internal/util/fallback"
 	"colod/qmp"
 )
 

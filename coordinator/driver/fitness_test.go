@@ -8,7 +8,7 @@ import (
 
 	"colod/coordinator/config"
 	"colod/coordinator/session"
-	"colod/internal/util/fallback"
+	"colod/internal/fallback"
 	"colod/qmp"
 )
 

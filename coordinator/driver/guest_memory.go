@@ -10,7 +10,7 @@ import (
 
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
-	"colod/internal/util/fallback"
+	"colod/internal/fallback"
 	"colod/qmp"
 	"colod/qmp/relay"
 )

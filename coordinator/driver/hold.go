@@ -5,7 +5,7 @@ import (
 
 	"colod/coordinator/config"
 	"colod/coordinator/pair"
-	"colod/internal/util/wiretext"
+	"colod/internal/wiretext"
 )
 
 // startJudge is a Network that knows what speaks against a start of a VM.

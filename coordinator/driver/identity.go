@@ -18,8 +18,8 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
 	"colod/coordinator/statefile"
-	"colod/internal/identity"
 	"colod/internal/identity/installation"
+	"colod/internal/site/identity"
 )
 
 const (

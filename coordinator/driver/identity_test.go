@@ -4,8 +4,8 @@ import (
 	"os"
 	"testing"
 
-	"colod/internal/identity"
 	"colod/internal/identity/installation"
+	"colod/internal/site/identity"
 	"colod/internal/test/must"
 )
 

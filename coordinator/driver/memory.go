@@ -12,7 +12,7 @@ import (
 	"colod/coordinator/guest"
 	"colod/coordinator/pair"
 	"colod/coordinator/placement"
-	"colod/internal/fit"
+	"colod/internal/site/preflight"
 )
 
 // A VM that is to go on with a guest's memory must be like the one that the memory is of, as a secondary must be. So it is described in the same way.
@@ -30,7 +30,7 @@ func (d *Driver) describe(p *pair.Prepare, h *vmHandle) {
 		p.Machine, p.CPU, p.Accel = h.machine, describeCPU(h.processor), h.processor.Accel
 		p.Vendor, p.MTUs = h.processor.Vendor, listMTUs(d.cfg, p.Traits)
 	}
-	p.CDROMs, p.Data = guest.CDROMSizes(d.cfg), fit.MeasureData(d.cfg, d.stateDir)
+	p.CDROMs, p.Data = guest.CDROMSizes(d.cfg), preflight.MeasureData(d.cfg, d.stateDir)
 	p.Variables = guest.VariablesSize(d.cfg, d.stateDir)
 	d.sizes.Propose(p, h.sizeOr(d.sizes))
 }

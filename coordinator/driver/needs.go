@@ -14,7 +14,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/placement"
 	"colod/coordinator/platform"
-	"colod/internal/fit"
+	"colod/internal/site/preflight"
 	"colod/internal/sys/procstat"
 )
 
@@ -74,7 +74,7 @@ func (r *reservation) renewRoom(p *config.Pair, data []int64) error {
 
 // Free space and memory belong to the host, so all drivers of the process share these.
 var (
-	hostRoom   fit.Room
+	hostRoom   preflight.Room
 	hostMemory sync.Mutex // held from the check to the reservation
 )
 

@@ -13,7 +13,7 @@ import (
 	"colod/coordinator/peer"
 	"colod/coordinator/placement"
 	"colod/coordinator/statefile"
-	"colod/internal/util/wiretext"
+	"colod/internal/wiretext"
 )
 
 // factsWait is how long a node that has just started may take to find out what it can run. Until then nothing speaks against it, although the

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"sync"
 
+	"colod/coordinator/internal/rollcall"
 	"colod/coordinator/pair"
-	"colod/internal/site/rollcall"
 )
 
 // Peers are the nodes that have to do with a pair. Safe for use by many goroutines.

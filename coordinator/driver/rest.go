@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"colod/coordinator/pair"
-	"colod/internal/util/wiretext"
+	"colod/internal/wiretext"
 	"colod/proxy"
 	"colod/qmp"
 )

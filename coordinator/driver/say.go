@@ -8,7 +8,7 @@ import (
 	"colod/coordinator/internal/narrator"
 	"colod/coordinator/internal/notice"
 	"colod/coordinator/pair"
-	"colod/internal/health/timeline"
+	"colod/internal/site/health/timeline"
 )
 
 // timelineKeeper is a Network that keeps a timeline.

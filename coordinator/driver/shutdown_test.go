@@ -8,7 +8,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
-	"colod/internal/util/wiretext"
+	"colod/internal/wiretext"
 )
 
 // TestKillIsReportedByBothHosts: right after the answer, also by the host that has only forwarded the request.

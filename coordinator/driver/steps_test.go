@@ -10,7 +10,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/coordinator/statefile"
-	"colod/internal/identity"
+	"colod/internal/site/identity"
 	"colod/internal/test/must"
 	"colod/qmp"
 	"colod/qmp/qmptest"

@@ -7,12 +7,12 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/coordinator/backup"
 	"colod/coordinator/internal/backupage"
+	"colod/coordinator/internal/restart"
 	"colod/coordinator/pair"
 	"colod/coordinator/storage"
-	"colod/internal/identity"
 	"colod/internal/identity/installation"
-	"colod/internal/identity/vmid"
-	"colod/internal/util/wish"
+	"colod/internal/site/identity"
+	"colod/internal/vmid"
 )
 
 // openDisks gives those who keep the guest's disks what they need of the pair.
@@ -34,8 +34,8 @@ func (d *Driver) openDisks(history identity.History) {
 			defer cancel()
 			return d.arbiter.Ready(ctx, d.cfg.Name)
 		},
-		ReadWish: func() wish.Progress { return ReadWish(d) },
-		StoreWish: func(ctx context.Context, w wish.Wish, may func(*pair.Machine) error) error {
+		ReadWish: func() restart.Progress { return ReadWish(d) },
+		StoreWish: func(ctx context.Context, w restart.Wish, may func(*pair.Machine) error) error {
 			return StoreWish(ctx, d, w, may)
 		},
 		AskIf: func(ctx context.Context, a pair.Ask, may func(*pair.Machine) error) error {

@@ -9,8 +9,8 @@ import (
 	"colod/coordinator/guest"
 	"colod/coordinator/placement"
 	"colod/coordinator/session"
+	"colod/internal/fallback"
 	"colod/internal/hardware"
-	"colod/internal/util/fallback"
 )
 
 // readTraits returns those of a running VM; h may be nil.

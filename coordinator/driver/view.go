@@ -11,13 +11,13 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/coordinator/config"
 	"colod/coordinator/guestnet"
+	"colod/coordinator/internal/restart"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/coordinator/tally"
 	"colod/internal/health/pausereport"
-	"colod/internal/health/verdict"
-	"colod/internal/util/wiretext"
-	"colod/internal/util/wish"
+	"colod/internal/site/health/verdict"
+	"colod/internal/wiretext"
 	"colod/proxy"
 )
 
@@ -226,9 +226,9 @@ func (d *Driver) Status() (api.PairStatus, bool) {
 	}
 	st.Disks, st.Reason = v.withHistory(d.disks.Status()), d.disks.Why(st.Reason)
 	st.Backup, st.LastBackup = d.backups.Status(), d.backups.Outcome()
-	restart := ReadWish(d)
-	switch r, w := v.record, restart.Wish; {
-	case !r.Ended && w.Stage == wish.Cancelled && w.Why == wish.Shutdown && w.Generation == r.Generation && !v.hasVM:
+	progress := ReadWish(d)
+	switch r, w := v.record, progress.Wish; {
+	case !r.Ended && w.Stage == restart.Cancelled && w.Why == restart.Shutdown && w.Generation == r.Generation && !v.hasVM:
 		st.Ended = verdict.Stopped // the wish stands in for the record while the witness is away
 	case !r.Ended:
 	case pair.IsDeleted(r):
@@ -238,7 +238,7 @@ func (d *Driver) Status() (api.PairStatus, bool) {
 	default:
 		st.Ended, st.StoppedOn = verdict.Stopped, r.Speaker
 	}
-	if p := restart; p.Phase == wish.Off || p.Phase == wish.Due || p.Phase == wish.Unknown {
+	if p := progress; p.Phase == restart.Off || p.Phase == restart.Due || p.Phase == restart.Unknown {
 		if st.StartsAfter = p.Why; p.Failure != "" {
 			st.Reason += "; its start has failed: " + p.Failure
 		}

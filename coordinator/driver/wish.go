@@ -8,10 +8,10 @@ import (
 	"sync"
 	"time"
 
+	"colod/coordinator/internal/restart"
 	"colod/coordinator/pair"
 	"colod/coordinator/statefile"
 	"colod/coordinator/storage"
-	"colod/internal/util/wish"
 )
 
 const wishKind = "colod-wish-1"
@@ -21,8 +21,8 @@ const startRetry = 2 * time.Second
 
 // keptWish is the content of the file. The time is this host's, so the hosts' clocks may differ.
 type keptWish struct {
-	Wish  wish.Wish `json:"wish"`
-	Since time.Time `json:"since"`
+	Wish  restart.Wish `json:"wish"`
+	Since time.Time    `json:"since"`
 }
 
 // wisher stores the machine's wish, ages it, and starts the VM when the machine says so.
@@ -33,20 +33,20 @@ type wisher struct {
 	kept    keptWish // what is in the file, or will be; loop only
 
 	mu       sync.Mutex
-	progress wish.Progress
+	progress restart.Progress
 }
 
 // open gives the machine the wish of the previous colod, before the loop begins. Without a usable
 // file, the other hosts and the ownership record still know of a restart.
 func (w *wisher) open(d *Driver, startVM func(context.Context) error) {
-	w.d, w.startVM, w.wake, w.progress.Phase = d, startVM, make(chan struct{}, 1), wish.Unknown
+	w.d, w.startVM, w.wake, w.progress.Phase = d, startVM, make(chan struct{}, 1), restart.Unknown
 	err := statefile.Read(filepath.Join(d.state, "wish"), wishKind, &w.kept)
 	if err = errors.Join(err, w.kept.Wish.Check()); err != nil {
 		if w.kept = (keptWish{}); !errors.Is(err, fs.ErrNotExist) {
 			d.log.Warn().Err(err).Msg("this host does not know whether the VM was being restarted")
 		}
 	}
-	d.post(pair.Wished{View: wish.View{Wish: w.kept.Wish.Age(time.Since(w.kept.Since))}})
+	d.post(pair.Wished{View: restart.View{Wish: w.kept.Wish.Age(time.Since(w.kept.Since))}})
 }
 
 func (w *wisher) write(k keptWish) {
@@ -63,7 +63,7 @@ func (w *wisher) write(k keptWish) {
 }
 
 // ReadWish returns where a restart of the VM stands on this host.
-func ReadWish(d *Driver) wish.Progress {
+func ReadWish(d *Driver) restart.Progress {
 	d.wisher.mu.Lock()
 	defer d.wisher.mu.Unlock()
 	p := d.wisher.progress
@@ -71,14 +71,14 @@ func ReadWish(d *Driver) wish.Progress {
 	return p
 }
 
-func (w *wisher) update(change func(*wish.Progress)) {
+func (w *wisher) update(change func(*restart.Progress)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	change(&w.progress)
 }
 
 // StoreWish stores a wish and then hands it to the machine, if may allows it. may runs on the loop.
-func StoreWish(ctx context.Context, d *Driver, x wish.Wish, may func(*pair.Machine) error) (refused error) {
+func StoreWish(ctx context.Context, d *Driver, x restart.Wish, may func(*pair.Machine) error) (refused error) {
 	w, now := &d.wisher, time.Now()
 	x.Rev, x.Host, x.Generation = max(ReadWish(d).Wish.Rev+1, uint64(now.UnixMilli())), d.node, d.LastRecord().Generation
 	_ = d.workers.disk.queue(func() { w.write(keptWish{x, now}) }).await(d.arbiterLimit) // a disk that hangs prevents no restart
@@ -90,9 +90,9 @@ func StoreWish(ctx context.Context, d *Driver, x wish.Wish, may func(*pair.Machi
 	if late := d.loop.callIn(ctx, func() {
 		if err = may(d.loop.machine); err == nil {
 			x.Generation = d.loop.machine.Record().Generation
-			w.update(func(p *wish.Progress) { p.Failure = "" })
+			w.update(func(p *restart.Progress) { p.Failure = "" })
 			d.step(pair.Tick{Now: d.loop.now()})
-			d.step(pair.Wished{View: wish.View{Wish: x}})
+			d.step(pair.Wished{View: restart.View{Wish: x}})
 		}
 	}); late != nil {
 		return late
@@ -103,12 +103,12 @@ func StoreWish(ctx context.Context, d *Driver, x wish.Wish, may func(*pair.Machi
 // age runs on the loop before each tick.
 func (w *wisher) age() {
 	if x := w.kept.Wish; x.IsOpen() && x.Age(time.Since(w.kept.Since)) != x {
-		w.d.step(pair.Wished{View: wish.View{Wish: x.Age(time.Since(w.kept.Since))}})
+		w.d.step(pair.Wished{View: restart.View{Wish: x.Age(time.Since(w.kept.Since))}})
 	}
 }
 
 // follow carries out pair.Wished.
-func (w *wisher) follow(v wish.View) {
+func (w *wisher) follow(v restart.View) {
 	if v.Wish != w.kept.Wish {
 		if v.Wish.Rev != w.kept.Wish.Rev {
 			w.kept.Since = time.Now()
@@ -117,8 +117,8 @@ func (w *wisher) follow(v wish.View) {
 		k := w.kept
 		w.d.workers.disk.do(func() { w.write(k) })
 	}
-	w.update(func(p *wish.Progress) {
-		if p.View = v; v.Phase == wish.Ending {
+	w.update(func(p *restart.Progress) {
+		if p.View = v; v.Phase == restart.Ending {
 			p.Failure = ""
 		}
 	})
@@ -132,17 +132,17 @@ func (w *wisher) follow(v wish.View) {
 func (w *wisher) run() {
 	d := w.d
 	for d.ctx.Err() == nil {
-		var before wish.Progress
-		w.update(func(p *wish.Progress) { before, p.Starting = *p, p.Phase == wish.Due })
+		var before restart.Progress
+		w.update(func(p *restart.Progress) { before, p.Starting = *p, p.Phase == restart.Due })
 		wake, retry := w.wake, (<-chan time.Time)(nil)
-		if before.Phase == wish.Due {
+		if before.Phase == restart.Due {
 			failure := pair.Why(w.start(before.Why))
-			w.update(func(p *wish.Progress) { p.Starting, p.Failure = false, failure })
+			w.update(func(p *restart.Progress) { p.Starting, p.Failure = false, failure })
 			if failure != "" && d.ctx.Err() == nil {
 				wake, retry = nil, time.After(startRetry)
-				d.post(pair.Wished{View: wish.View{HasFailed: true}})
+				d.post(pair.Wished{View: restart.View{HasFailed: true}})
 			}
-			if retry != nil && failure != before.Failure && ReadWish(d).Phase != wish.None {
+			if retry != nil && failure != before.Failure && ReadWish(d).Phase != restart.None {
 				d.loop.box.post(func() { d.say("the VM is off after " + before.Why + ", and colod keeps trying: " + failure) })
 			}
 		}
@@ -156,7 +156,7 @@ func (w *wisher) run() {
 
 // start makes one attempt. After a rollback the VM keeps its settings, which a saved memory needs.
 func (w *wisher) start(why string) error {
-	if w.startVM != nil && !wish.IsRollback(why) {
+	if w.startVM != nil && !restart.IsRollback(why) {
 		return w.startVM(w.d.ctx)
 	}
 	return w.d.Ask(w.d.ctx, pair.Ask{Op: pair.OpStart, Wished: true, Force: storage.ExchangeImages(&w.d.disks, why)})

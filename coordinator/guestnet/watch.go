@@ -10,8 +10,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"colod/coordinator/pair"
+	"colod/internal/fallback"
 	"colod/internal/util/delay"
-	"colod/internal/util/fallback"
 )
 
 // Watch keeps the paths of a guest together and tells whether clients reach the guest by them.

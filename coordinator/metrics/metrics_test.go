@@ -15,7 +15,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/tally"
 	"colod/internal/divergence/report"
-	"colod/internal/health/verdict"
+	"colod/internal/site/health/verdict"
 	"colod/internal/test/must"
 	"colod/internal/util/loghist"
 	"colod/proxy"

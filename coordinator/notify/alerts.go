@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"colod/internal/health/alerts"
+	"colod/internal/site/health/alerts"
 	"colod/internal/util/termsafe"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/health/alerts"
+	"colod/internal/site/health/alerts"
 	"colod/internal/test/must"
 )
 

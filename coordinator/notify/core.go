@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"colod/internal/health/timeline"
-	"colod/internal/health/verdict"
+	"colod/internal/site/health/timeline"
+	"colod/internal/site/health/verdict"
 )
 
 // Condition is how well a guest is served.

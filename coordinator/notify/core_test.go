@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/health/timeline"
+	"colod/internal/site/health/timeline"
 )
 
 var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)

@@ -17,7 +17,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/metrics"
 	"colod/coordinator/statefile"
-	"colod/internal/health/alerts"
+	"colod/internal/site/health/alerts"
 	"colod/internal/util/bounded"
 	"colod/internal/util/termsafe"
 )

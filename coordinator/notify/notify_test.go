@@ -19,7 +19,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/notify/notifytest"
 	"colod/coordinator/statefile"
-	"colod/internal/health/timeline"
+	"colod/internal/site/health/timeline"
 	"colod/internal/test/must"
 )
 

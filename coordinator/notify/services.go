@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"colod/internal/health/alerts"
+	"colod/internal/site/health/alerts"
 )
 
 // What the services take of one message, by their documentation. Counted in bytes here, which are

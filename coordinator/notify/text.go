@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"colod/internal/health/verdict"
+	"colod/internal/site/health/verdict"
 	"colod/internal/util/termsafe"
 )
 

@@ -3,7 +3,7 @@ package pair
 import (
 	"strings"
 
-	"colod/internal/util/wiretext"
+	"colod/internal/wiretext"
 )
 
 // admit takes an operator's wish. A wish that only the speaker can fulfil is

@@ -3,7 +3,7 @@ package pair
 import (
 	"testing"
 
-	"colod/internal/util/wiretext"
+	"colod/internal/wiretext"
 )
 
 // TestRefusalSaysUnprotectedOnce: the state and the reason's prefix mean the same.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"colod/internal/util/wiretext"
+	"colod/internal/wiretext"
 )
 
 // After a move or a new setting, the other host needs a moment until it takes a secondary, and the

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"colod/internal/util/wiretext"
+	"colod/internal/wiretext"
 )
 
 // chosen begins the synchronisation with the node that was chosen.

@@ -3,7 +3,7 @@ package pair
 import (
 	"time"
 
-	"colod/internal/identity"
+	"colod/internal/site/identity"
 )
 
 // Config configures a Machine. Durations of zero take the defaults.

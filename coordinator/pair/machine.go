@@ -15,8 +15,8 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/coordinator/pair/internal/coldstart"
 	"colod/coordinator/pair/internal/ownership"
-	"colod/internal/identity"
-	"colod/internal/util/wiretext"
+	"colod/internal/site/identity"
+	"colod/internal/wiretext"
 )
 
 // restartMemory is how long a guest has to run alone for earlier deaths to

@@ -10,9 +10,9 @@ import (
 	"strings"
 
 	"colod/coordinator/arbiter"
+	"colod/coordinator/internal/restart"
 	"colod/internal/hardware"
-	"colod/internal/identity"
-	"colod/internal/util/wish"
+	"colod/internal/site/identity"
 )
 
 // Message is what the machines of the two nodes say to each other. A
@@ -77,8 +77,8 @@ type (
 		// Identity is the sender's installation, and the history of its disks. Older releases do not say.
 		Identity *identity.Report `json:"identity,omitempty"`
 		// Wish is the restart that is under way, and Restarts says that the sender is about to start the guest for it. Older releases do not say.
-		Wish     *wish.Wish `json:"wish,omitempty"`
-		Restarts bool       `json:"restarts,omitempty"`
+		Wish     *restart.Wish `json:"wish,omitempty"`
+		Restarts bool          `json:"restarts,omitempty"`
 	}
 	// Prepare asks a standby for a secondary. Guest is a fingerprint of what
 	// the guest sees; Secret is the session's, made by the speaker's driver,

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"colod/internal/identity"
+	"colod/internal/site/identity"
 )
 
 // namesakes acts on what package identity finds. Two machines can have one name, as when a host

@@ -1,9 +1,9 @@
 package pair
 
 import (
+	"colod/coordinator/internal/restart"
 	"colod/coordinator/pair/internal/coldstart"
-	"colod/internal/util/wiretext"
-	"colod/internal/util/wish"
+	"colod/internal/wiretext"
 )
 
 // observe applies the rules that hold in every state. It updates what the machine knows, and drops
@@ -68,7 +68,7 @@ func (m *Machine) observe(ev Event) bool {
 		m.networkSaid(ev)
 		return false
 	case Wished:
-		m.wish.told.Phase = wish.Unknown // the driver waits for a view
+		m.wish.told.Phase = restart.Unknown // the driver waits for a view
 		m.wish.learn(&ev.View.Wish)
 		if ev.View.HasFailed {
 			m.wish.failures++

@@ -1,8 +1,8 @@
 package pair
 
 import (
-	"colod/internal/identity"
-	"colod/internal/util/wiretext"
+	"colod/internal/site/identity"
+	"colod/internal/wiretext"
 )
 
 // Op is an operator's wish.

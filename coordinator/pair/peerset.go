@@ -7,8 +7,8 @@ import (
 
 	"colod/coordinator/arbiter"
 	"colod/coordinator/pair/internal/ownership"
-	"colod/internal/identity"
-	"colod/internal/util/wiretext"
+	"colod/internal/site/identity"
+	"colod/internal/wiretext"
 )
 
 // peerSet tracks the other nodes: those of the pair's list, and others that the record or a choice

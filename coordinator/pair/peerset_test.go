@@ -6,7 +6,7 @@ import (
 
 	"colod/coordinator/arbiter"
 	"colod/coordinator/pair/internal/ownership"
-	"colod/internal/identity"
+	"colod/internal/site/identity"
 )
 
 // newPeerSet returns the peers of node a, which knows generation 5 of arbiter x. Node b is connected.

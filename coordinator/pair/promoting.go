@@ -3,7 +3,7 @@ package pair
 import (
 	"strings"
 
-	"colod/internal/util/wiretext"
+	"colod/internal/wiretext"
 )
 
 // promoteStage is what Promoting begins with.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"colod/internal/util/wiretext"
+	"colod/internal/wiretext"
 )
 
 // Reconfigured carries changed settings. The machine takes AutoProtect, the two of fencing,

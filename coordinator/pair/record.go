@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"colod/coordinator/arbiter"
-	"colod/internal/identity"
+	"colod/internal/site/identity"
 )
 
 // swapRecord asks the arbiter to replace the record with next.

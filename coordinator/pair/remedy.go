@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"colod/coordinator/arbiter"
-	"colod/internal/util/wiretext"
+	"colod/internal/wiretext"
 )
 
 // remedy takes the two steps that a protected primary chooses because a part is sick: it gives its

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/util/wiretext"
+	"colod/internal/wiretext"
 )
 
 var hostShutdown = Ask{ID: 5, Op: OpHandover, Within: time.Minute, Grace: 20 * time.Second}

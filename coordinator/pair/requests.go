@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"colod/coordinator/pair/internal/ownership"
-	"colod/internal/util/wiretext"
+	"colod/internal/wiretext"
 )
 
 // requestQueue holds operators' requests until they are answered.

@@ -2,7 +2,7 @@ package pair
 
 import (
 	"colod/coordinator/pair/internal/ownership"
-	"colod/internal/util/wiretext"
+	"colod/internal/wiretext"
 )
 
 // secondaryState handles Protected and Checkpointing on the secondary.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"colod/internal/identity"
-	"colod/internal/util/wish"
+	"colod/coordinator/internal/restart"
+	"colod/internal/site/identity"
 )
 
 // selection decides on which host's disks the VM continues: as a person says after their histories
@@ -61,7 +61,7 @@ func (s *selection) begin(a Ask) string {
 	case m.peers.findPrimary() != "":
 		s.step, m.requests.stepAnswer = selectStopping, nil
 		// The wish outlives this request. If this host cannot complete it, the VM runs again where it ran.
-		m.wish.learn(&wish.Wish{Rev: m.wish.Rev + 1, Stage: wish.Await, Generation: m.owner.Record.Generation, Why: wish.Choice, Host: m.cfg.Self, Grace: a.Grace})
+		m.wish.learn(&restart.Wish{Rev: m.wish.Rev + 1, Stage: restart.Await, Generation: m.owner.Record.Generation, Why: restart.Choice, Host: m.cfg.Self, Grace: a.Grace})
 		m.wish.tell()
 		m.requests.passOn(m.peers.findPrimary(), Ask{Op: OpStop, Grace: a.Grace, Wished: true, step: true})
 	default:
@@ -91,7 +91,7 @@ func (s *selection) advance() {
 	case s.step == selectNone || answer == nil:
 	case *answer != "" || s.step == selectStarting:
 		s.finish(*answer)
-	case m.wish.Stage == wish.Cancelled:
+	case m.wish.Stage == restart.Cancelled:
 		s.finish("the VM was shut down on purpose meanwhile, and stays off")
 	case s.step == selectStopping:
 		s.step, s.deadline = selectStopped, m.clock.now+m.cfg.StepTimeout
@@ -117,7 +117,7 @@ func (s *selection) finish(err string) {
 	if err != "" {
 		return
 	}
-	if m.wish.Why == wish.Choice { // an earlier choice of another host may still be open
+	if m.wish.Why == restart.Choice { // an earlier choice of another host may still be open
 		m.wish.finish()
 	}
 	m.cfg.Identity.Prevail()

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"colod/internal/util/wiretext"
+	"colod/internal/wiretext"
 )
 
 // shutdown ends the guest by its power button, from whatever state the pair is in. It first brings

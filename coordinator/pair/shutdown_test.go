@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/util/wiretext"
+	"colod/internal/wiretext"
 )
 
 // shutdownCase brings a pair into a state. The lines are those of the scenarios, separated by ";".

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"colod/internal/util/wiretext"
+	"colod/internal/wiretext"
 )
 
 // A sick host lives, but one of its parts holds the VM back.

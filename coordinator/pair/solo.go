@@ -3,7 +3,7 @@ package pair
 import (
 	"time"
 
-	"colod/internal/util/wiretext"
+	"colod/internal/wiretext"
 )
 
 // toSolo: the guest runs here alone.

@@ -1,6 +1,6 @@
 package pair
 
-import "colod/internal/site/rollcall"
+import "colod/coordinator/internal/rollcall"
 
 // Stake is what the guest has on this node, for the hosts' roll call.
 func (m *Machine) Stake() rollcall.Stake {

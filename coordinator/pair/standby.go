@@ -2,7 +2,7 @@ package pair
 
 import (
 	"colod/coordinator/pair/internal/coldstart"
-	"colod/internal/util/wiretext"
+	"colod/internal/wiretext"
 )
 
 // standbyState handles Standby, and requests for a secondary in any state.

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"colod/coordinator/arbiter"
-	"colod/internal/identity"
-	"colod/internal/util/wiretext"
+	"colod/internal/site/identity"
+	"colod/internal/wiretext"
 )
 
 // These tests pin steps of docs/dev/arbitration.md and identity.md that no scenario shows.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"colod/coordinator/arbiter"
-	"colod/internal/util/wiretext"
+	"colod/internal/wiretext"
 )
 
 // syncStep is how far a synchronisation is.

@@ -4,15 +4,15 @@ import (
 	"slices"
 	"time"
 
+	"colod/coordinator/internal/restart"
 	"colod/coordinator/pair/internal/ownership"
-	"colod/internal/identity"
-	"colod/internal/util/wish"
+	"colod/internal/site/identity"
 )
 
 // Wished is an event and an action. As an event, it brings a wish that an operator has made, or
 // that the driver has kept or aged. As an action, it says that the view has changed: the driver
 // stores the wish, and asks for the start when that is due.
-type Wished struct{ View wish.View }
+type Wished struct{ View restart.View }
 
 func (Wished) isEvent()  {}
 func (Wished) isAction() {}
@@ -22,10 +22,10 @@ func (Wished) isAction() {}
 // record counts: a host with the best images starts the guest, and a shutdown removes the mark.
 type wishing struct {
 	m *Machine
-	wish.Wish
+	restart.Wish
 
-	told   wish.View // to the driver
-	claims bool      // this host is the one to start the guest; told to the others
+	told   restart.View // to the driver
+	claims bool         // this host is the one to start the guest; told to the others
 
 	begun         uint64        // revision of the wish for which this host has begun the shutdown
 	until         time.Duration // end of the grace period of an orderly shutdown
@@ -36,13 +36,13 @@ type wishing struct {
 
 // The conditions that the rules below are made of. The glossary has their words.
 
-func (w *wishing) isCancelled() bool { return w.Stage == wish.Cancelled }
+func (w *wishing) isCancelled() bool { return w.Stage == restart.Cancelled }
 
 // isStoredShutdown reports whether the wish stands for a shutdown that the witness has not recorded.
-func (w *wishing) isStoredShutdown() bool { return w.isCancelled() && w.Why == wish.Shutdown }
+func (w *wishing) isStoredShutdown() bool { return w.isCancelled() && w.Why == restart.Shutdown }
 
 // isEnding reports whether the guest still has to be shut down for the wish.
-func (w *wishing) isEnding() bool { return w.isActive() && w.Stage == wish.ShutDown }
+func (w *wishing) isEnding() bool { return w.isActive() && w.Stage == restart.ShutDown }
 
 // isNamed reports whether the record has this host as the one that runs the guest, or ran it last.
 func (w *wishing) isNamed() bool { return w.m.owner.Record.Speaker == w.m.cfg.Self }
@@ -54,15 +54,15 @@ func (w *wishing) isAtRest() bool { return w.m.state == Stopped && w.m.stopped.s
 func (w *wishing) isLeaving() bool { return w.m.quit || w.m.handover.on }
 
 // isOwnChoice reports whether a wish is a person's choice of the images here.
-func (w *wishing) isOwnChoice(x wish.Wish) bool {
-	return x.IsOpen() && x.Why == wish.Choice && x.Host == w.m.cfg.Self
+func (w *wishing) isOwnChoice(x restart.Wish) bool {
+	return x.IsOpen() && x.Why == restart.Choice && x.Host == w.m.cfg.Self
 }
 
 // isEndUnrecorded reports whether the guest is off here, and the record says that it runs.
 func (w *wishing) isEndUnrecorded() bool { return w.m.state == Stopped && !w.m.owner.Record.Ended }
 
 // report returns the wish for a status.
-func (w *wishing) report() *wish.Wish {
+func (w *wishing) report() *restart.Wish {
 	if w.Stage == 0 {
 		return nil
 	}
@@ -70,22 +70,22 @@ func (w *wishing) report() *wish.Wish {
 }
 
 // dropVoid returns no wish for one that belongs to another run of the guest.
-func (w *wishing) dropVoid(x wish.Wish) wish.Wish {
+func (w *wishing) dropVoid(x restart.Wish) restart.Wish {
 	if w.isChoiceRecorded(x) && x.Generation+2 == w.m.owner.Record.Generation {
 		return x
 	}
 	if m := w.m; m.owner.Known && (x.Generation+1 < m.owner.Record.Generation || x.Generation > m.peers.newestGeneration()+1) {
-		return wish.Wish{}
+		return restart.Wish{}
 	}
 	return x
 }
 
 // learn takes in a wish of the driver or of another host. A shutdown that is under way overrides it.
-func (w *wishing) learn(x *wish.Wish) {
+func (w *wishing) learn(x *restart.Wish) {
 	if x == nil {
 		return
 	}
-	w.Wish = wish.Merge(w.Wish, w.dropVoid(*x))
+	w.Wish = restart.Merge(w.Wish, w.dropVoid(*x))
 	for _, a := range slices.Concat(w.m.requests.pending, w.m.shutdown.held) {
 		w.override(a)
 	}
@@ -100,14 +100,14 @@ func (w *wishing) override(a Ask) {
 
 func (w *wishing) cancel() {
 	if w.IsOpen() || w.look().Why != "" {
-		w.Stage, w.Generation = wish.Cancelled, max(w.Generation, w.m.owner.Record.Generation)
+		w.Stage, w.Generation = restart.Cancelled, max(w.Generation, w.m.owner.Record.Generation)
 	}
 }
 
 // finish ends an open wish.
 func (w *wishing) finish() {
 	if w.IsOpen() {
-		w.Stage = wish.Over
+		w.Stage = restart.Over
 	}
 }
 
@@ -115,9 +115,9 @@ func (w *wishing) finish() {
 // because a start without the witness does not make that void by its generation.
 func (w *wishing) noteBoot() {
 	if w.isStoredShutdown() {
-		w.Rev, w.Stage = w.Rev+1, wish.Over
+		w.Rev, w.Stage = w.Rev+1, restart.Over
 	}
-	if (!w.Changes || w.Stage == wish.Await) && !w.isChoiceRecorded(w.Wish) {
+	if (!w.Changes || w.Stage == restart.Await) && !w.isChoiceRecorded(w.Wish) {
 		w.finish()
 	}
 }
@@ -145,7 +145,7 @@ func (w *wishing) markEnd(reason string) string {
 func (w *wishing) findStart() string {
 	m := w.m
 	isGone := m.owner.IsDeleted() || m.owner.ReleasedBy() != ""
-	awaitsRollback := m.state == Idle && m.idle.wait == waitHeld && m.vm.isGone() && wish.IsRollback(w.Why)
+	awaitsRollback := m.state == Idle && m.idle.wait == waitHeld && m.vm.isGone() && restart.IsRollback(w.Why)
 	isOff := m.owner.Record.Ended || w.isAtRest() || awaitsRollback // at rest without a record, it has kept dying
 	switch {
 	case w.isCancelled(), !m.owner.Known, isGone:
@@ -163,12 +163,12 @@ func (w *wishing) hasImages() bool { return w.m.disks.Judge().Lost == "" }
 // isChosen reports whether the guest was shut down because a person has chosen the images here. A
 // start for that wish gives up no other images: only the request itself does, so they are kept.
 func (w *wishing) isChosen() bool {
-	return w.isOwnChoice(w.Wish) && w.findStart() == wish.Choice
+	return w.isOwnChoice(w.Wish) && w.findStart() == restart.Choice
 }
 
 // isChoiceRecorded reports whether the record has the start for a choice of the images here, and the
 // guest has not booted yet. Until then only the wish overrules the note that they are outdated.
-func (w *wishing) isChoiceRecorded(x wish.Wish) bool {
+func (w *wishing) isChoiceRecorded(x restart.Wish) bool {
 	r := &w.m.owner.Record
 	return w.isOwnChoice(x) && w.isNamed() && r.Standby == "" && !r.Ended
 }
@@ -207,9 +207,9 @@ func (w *wishing) advance() {
 	m, r := w.m, &w.m.owner.Record
 	cannotRecord := m.stopped.record && m.owner.ArbiterDown
 	if isForGood := m.stopped.restart == ""; w.isEndUnrecorded() && cannotRecord && isForGood && !w.isOff() {
-		w.Wish = wish.Wish{Rev: w.Rev + 1, Stage: wish.Cancelled, Generation: r.Generation, Why: wish.Shutdown, Host: m.cfg.Self}
+		w.Wish = restart.Wish{Rev: w.Rev + 1, Stage: restart.Cancelled, Generation: r.Generation, Why: restart.Shutdown, Host: m.cfg.Self}
 	}
-	if w.Stage == 0 && w.told == (wish.View{}) && m.owner.RestartsAfter() == "" {
+	if w.Stage == 0 && w.told == (restart.View{}) && m.owner.RestartsAfter() == "" {
 		return
 	}
 	m.clock.clear(timerWish)
@@ -221,7 +221,7 @@ func (w *wishing) advance() {
 		if m.vm.id != 0 { // the launch has saved the choice in the ledger
 			w.finish()
 		}
-	} else if wasDue := w.told.Phase == wish.Due && w.Rev == w.told.Wish.Rev; wasDue && !r.Ended && w.findStart() == "" {
+	} else if wasDue := w.told.Phase == restart.Due && w.Rev == w.told.Wish.Rev; wasDue && !r.Ended && w.findStart() == "" {
 		w.finish() // a start that needed no new record
 	}
 	w.amendRecord()
@@ -240,8 +240,8 @@ func (w *wishing) endGuest() {
 		w.begun, w.until, w.press, w.repeat = w.Rev, now+w.Grace, now, 0
 	}
 	switch {
-	case wish.IsRollback(w.Why) && w.Host != m.cfg.Self:
-		w.Stage = wish.Await
+	case restart.IsRollback(w.Why) && w.Host != m.cfg.Self:
+		w.Stage = restart.Await
 		m.out.emit(Note{Text: "the VM has left host " + w.Host + " during " + w.Why + ", and keeps its present disks"})
 		return
 	case !w.Orderly && m.vm.id == 0: // as after a power cut: it need not boot only to shut down
@@ -257,7 +257,7 @@ func (w *wishing) endGuest() {
 	}
 	switch {
 	case now >= w.until:
-		w.Stage = wish.Await
+		w.Stage = restart.Await
 		m.out.emit(Note{Text: "the VM has not shut down for " + w.Why + " within " + w.Grace.String() + "; if it does so soon, it is started again"})
 	case w.press > now:
 		m.clock.set(timerWish, min(w.press, w.until)-now)
@@ -282,22 +282,22 @@ func (w *wishing) amendRecord() {
 }
 
 // look returns the view, with Off in place of Due.
-func (w *wishing) look() wish.View {
+func (w *wishing) look() restart.View {
 	m, why := w.m, w.findStart()
-	v := wish.View{Wish: w.Wish, Why: w.Why}
+	v := restart.View{Wish: w.Wish, Why: w.Why}
 	switch {
 	case !m.owner.Known:
-		v.Phase, v.Why = wish.Unknown, m.owner.RestartsAfter()
+		v.Phase, v.Why = restart.Unknown, m.owner.RestartsAfter()
 	case why != "":
-		v.Phase, v.Why = wish.Off, why
+		v.Phase, v.Why = restart.Off, why
 	case w.isCancelled():
 		v.Why = ""
 	case w.isEndUnrecorded() && m.stopped.restart != "":
-		v.Phase, v.Why = wish.Off, m.stopped.restart
+		v.Phase, v.Why = restart.Off, m.stopped.restart
 	case w.isEnding(), w.Stage != 0 && w.begun == w.Rev && m.clock.isSet(timerGrace):
-		v.Phase = wish.Ending
+		v.Phase = restart.Ending
 	case w.isActive():
-		v.Phase = wish.Late
+		v.Phase = restart.Late
 	default:
 		v.Why = ""
 	}
@@ -309,7 +309,7 @@ func (w *wishing) tell() {
 	m, v := w.m, w.look()
 	claims, due := w.chooseHost()
 	if due {
-		v.Phase = wish.Due
+		v.Phase = restart.Due
 	}
 	if claims != w.claims || v.Wish != w.told.Wish {
 		w.claims = claims
@@ -330,10 +330,10 @@ func (w *wishing) chooseHost() (claims, due bool) {
 		w.unclaimed, w.failures = 0, 0
 		return w.Stage != 0 && m.selection.step != selectNone, false
 	}
-	hasNamedImages := w.isNamed() && wish.IsRollback(why) || w.isChosen()
+	hasNamedImages := w.isNamed() && restart.IsRollback(why) || w.isChosen()
 	mayStart := !w.isLeaving() && !m.owner.ArbiterDown && (w.isNamed() || !m.maint.on)
 	able := mayStart && (hasNamedImages || w.hasImages())
-	isFirst := w.isNamed() && !m.drain.on && why != wish.Choice
+	isFirst := w.isNamed() && !m.drain.on && why != restart.Choice
 	claims = able && (hasNamedImages || isFirst)
 	if w.unclaimed == 0 || slices.ContainsFunc(m.peers.order, func(name string) bool { s := m.peers.lastStatus(name); return s != nil && s.Restarts }) {
 		w.unclaimed = max(now, 1)
@@ -344,7 +344,7 @@ func (w *wishing) chooseHost() (claims, due bool) {
 		at = 0
 	case claims: // another host may know of a shutdown, or have better images
 		at = m.idle.startedAt + m.cfg.AdoptWait
-	case wish.IsRollback(why): // a start here undoes it, so a restart of colod there is waited for
+	case restart.IsRollback(why): // a start here undoes it, so a restart of colod there is waited for
 		at = w.unclaimed + m.cfg.TakeoverWait
 	case m.drain.on:
 		at += m.cfg.SwitchWait

@@ -6,14 +6,14 @@ import (
 	"time"
 
 	"colod/coordinator/arbiter"
-	"colod/internal/util/wish"
+	"colod/coordinator/internal/restart"
 )
 
 // wishHost is the machine of host a, with a witness and a VM that do what they are asked.
 type wishHost struct {
 	*Machine
 	record   arbiter.Record
-	view     wish.View
+	view     restart.View
 	now      time.Duration
 	launches int
 	presses  int
@@ -96,19 +96,19 @@ func (h *wishHost) powerOff()      { h.take(VMShutdown{VM: h.vm.id, Planned: tru
 func (h *wishHost) isMarked() bool { return strings.HasPrefix(h.record.Reason, "to start again") }
 
 func makeReboot(generation uint64) Wished {
-	return Wished{wish.View{Wish: wish.Wish{Rev: 7, Stage: wish.ShutDown, Generation: generation, Why: wish.Reboot, Host: "a", Grace: time.Minute, Orderly: true}}}
+	return Wished{restart.View{Wish: restart.Wish{Rev: 7, Stage: restart.ShutDown, Generation: generation, Why: restart.Reboot, Host: "a", Grace: time.Minute, Orderly: true}}}
 }
 
 func TestWishMarksTheEnd(t *testing.T) {
 	h := newRunningHost()
 	h.take(makeReboot(5))
-	if h.pass(2 * time.Minute); h.presses < 4 || !h.HasVM() || h.view.Phase != wish.Late {
+	if h.pass(2 * time.Minute); h.presses < 4 || !h.HasVM() || h.view.Phase != restart.Late {
 		t.Fatalf("%d presses, and then %+v", h.presses, h.view)
 	}
-	if h.powerOff(); !h.isMarked() || h.view.Phase != wish.Due {
+	if h.powerOff(); !h.isMarked() || h.view.Phase != restart.Due {
 		t.Fatalf("%q, %+v", h.record.Reason, h.view)
 	}
-	if h.take(Ask{ID: 1, Op: OpStart, Wished: true}); h.launches != 2 || h.view != (wish.View{}) {
+	if h.take(Ask{ID: 1, Op: OpStart, Wished: true}); h.launches != 2 || h.view != (restart.View{}) {
 		t.Errorf("%d launches, and %+v is left", h.launches, h.view)
 	}
 }
@@ -135,7 +135,7 @@ func TestWishOfAnotherRun(t *testing.T) {
 	} {
 		h := newRunningHost()
 		before(h)
-		if h.powerOff(); !h.record.Ended || h.isMarked() || h.view.Phase != wish.None {
+		if h.powerOff(); !h.record.Ended || h.isMarked() || h.view.Phase != restart.None {
 			t.Errorf("%s: %q, %+v", name, h.record.Reason, h.view)
 		}
 	}
@@ -179,7 +179,7 @@ func TestWishedStartYieldsToShutdown(t *testing.T) {
 func TestWishNeedsTheBestImages(t *testing.T) {
 	for speaker, force := range map[string]bool{"a": false, "b": true} {
 		h := newMarkedHost(speaker, Images{Lost: "another file", Restored: true})
-		if h.pass(time.Minute); h.view.Phase != wish.Off {
+		if h.pass(time.Minute); h.view.Phase != restart.Off {
 			t.Errorf("after %s: %+v", speaker, h.view)
 		}
 		if h.take(Ask{ID: 1, Op: OpStart, Wished: true, Force: force}); h.launches > 0 {
@@ -191,11 +191,11 @@ func TestWishNeedsTheBestImages(t *testing.T) {
 // TestOtherHostWaitsForTheLast: it starts the VM only when that one no longer says that it will.
 func TestOtherHostWaitsForTheLast(t *testing.T) {
 	h := newMarkedHost("b", PeerUp{Peer: "b"}, Received{From: "b", Msg: Status{Boot: 1, State: Stopped, Generation: 6, Restarts: true}})
-	if h.pass(time.Minute); h.view.Phase != wish.Off {
+	if h.pass(time.Minute); h.view.Phase != restart.Off {
 		t.Errorf("while b is about to start it: %+v", h.view)
 	}
 	h.take(PeerDown{Peer: "b"})
-	if h.pass(6 * time.Second); h.view.Phase != wish.Due {
+	if h.pass(6 * time.Second); h.view.Phase != restart.Due {
 		t.Errorf("without b: %+v", h.view)
 	}
 }
@@ -203,11 +203,11 @@ func TestOtherHostWaitsForTheLast(t *testing.T) {
 // TestWishWaitsForReports: a colod that starts hears the other hosts first, which may know of a shutdown.
 func TestWishWaitsForReports(t *testing.T) {
 	h := newMarkedHost("a")
-	if h.view.Phase != wish.Off {
+	if h.view.Phase != restart.Off {
 		t.Errorf("at once: %+v", h.view)
 	}
-	h.take(PeerUp{Peer: "b"}, Received{From: "b", Msg: Status{Boot: 1, State: Stopped, Generation: 6, Wish: &wish.Wish{Stage: wish.Cancelled, Generation: 6}}})
-	if h.isMarked() || h.view.Phase != wish.None {
+	h.take(PeerUp{Peer: "b"}, Received{From: "b", Msg: Status{Boot: 1, State: Stopped, Generation: 6, Wish: &restart.Wish{Stage: restart.Cancelled, Generation: 6}}})
+	if h.isMarked() || h.view.Phase != restart.None {
 		t.Errorf("%q, %+v", h.record.Reason, h.view)
 	}
 }
@@ -217,8 +217,8 @@ func TestFailingHostLetsOthersStart(t *testing.T) {
 	if h.pass(5 * time.Second); !h.buildStatus().Restarts {
 		t.Fatal("the last host does not claim the start")
 	}
-	failed := Wished{wish.View{HasFailed: true}}
-	if h.take(failed, failed); h.buildStatus().Restarts || h.view.Phase != wish.Due {
+	failed := Wished{restart.View{HasFailed: true}}
+	if h.take(failed, failed); h.buildStatus().Restarts || h.view.Phase != restart.Due {
 		t.Errorf("after two failures it claims the start: %v, and its view is %+v", h.buildStatus().Restarts, h.view)
 	}
 }
@@ -228,7 +228,7 @@ func TestShutdownWithoutTheWitnessIsStored(t *testing.T) {
 	h := newRunningHost()
 	h.isAway = true
 	h.powerOff()
-	stored := Wished{wish.View{Wish: h.view.Wish}}
+	stored := Wished{restart.View{Wish: h.view.Wish}}
 	if h = newWishHost(h.record, stored); h.launches != 0 || !h.record.Ended {
 		t.Errorf("%d launches under the record %v", h.launches, h.record)
 	}
@@ -245,13 +245,13 @@ func TestForcedStartEndsAStoredShutdown(t *testing.T) {
 	stored, start := h.view.Wish, Start{Boot: 2}
 	start.Last.Record = h.record
 	h = &wishHost{Machine: New(h.cfg), record: h.record, isAway: true, isUnread: true}
-	h.take(start, Wished{wish.View{Wish: stored}})
+	h.take(start, Wished{restart.View{Wish: stored}})
 	if h.take(Ask{ID: 1, Op: OpForce}); h.launches != 1 {
 		t.Fatalf("%d launches: %s", h.launches, h.answer)
 	}
 	h.isAway, h.isUnread = false, false
 	h.pass(time.Minute)
-	h.take(Wished{wish.View{Wish: stored}}) // as another host still has it
+	h.take(Wished{restart.View{Wish: stored}}) // as another host still has it
 	if h.take(VMDied{VM: h.vm.id}); h.launches != 2 {
 		t.Errorf("after a crash the VM is %s: %s", h.state, h.reason)
 	}
@@ -260,19 +260,19 @@ func TestForcedStartEndsAStoredShutdown(t *testing.T) {
 // TestChoiceOutlivesColod: only an open choice of this host, for the present record, overrules outdated images.
 func TestChoiceOutlivesColod(t *testing.T) {
 	for name, record := range map[string]arbiter.Record{
-		"end recorded":   {Generation: 6, Speaker: "b", Ended: true, Reason: "to start again after " + wish.Choice + "; stopped"},
+		"end recorded":   {Generation: 6, Speaker: "b", Ended: true, Reason: "to start again after " + restart.Choice + "; stopped"},
 		"start recorded": {Generation: 7, Speaker: "a"},
 	} {
-		for x, want := range map[wish.Wish]int{
-			{Stage: wish.Await, Generation: 5, Why: wish.Choice, Host: "a"}:     1,
-			{Stage: wish.Await, Generation: 4, Why: wish.Choice, Host: "a"}:     0,
-			{Stage: wish.Await, Generation: 5, Why: wish.Choice, Host: "c"}:     0,
-			{Stage: wish.Await, Generation: 5, Why: wish.Reboot, Host: "a"}:     0,
-			{Stage: wish.Over, Generation: 5, Why: wish.Choice, Host: "a"}:      0,
-			{Stage: wish.Cancelled, Generation: 5, Why: wish.Choice, Host: "a"}: 0,
+		for x, want := range map[restart.Wish]int{
+			{Stage: restart.Await, Generation: 5, Why: restart.Choice, Host: "a"}:     1,
+			{Stage: restart.Await, Generation: 4, Why: restart.Choice, Host: "a"}:     0,
+			{Stage: restart.Await, Generation: 5, Why: restart.Choice, Host: "c"}:     0,
+			{Stage: restart.Await, Generation: 5, Why: restart.Reboot, Host: "a"}:     0,
+			{Stage: restart.Over, Generation: 5, Why: restart.Choice, Host: "a"}:      0,
+			{Stage: restart.Cancelled, Generation: 5, Why: restart.Choice, Host: "a"}: 0,
 		} {
-			h := newWishHost(record, Wished{wish.View{Wish: x}}, Images{Lost: "outdated"})
-			if h.pass(3 * time.Second); h.view.Phase == wish.Due {
+			h := newWishHost(record, Wished{restart.View{Wish: x}}, Images{Lost: "outdated"})
+			if h.pass(3 * time.Second); h.view.Phase == restart.Due {
 				h.take(Ask{ID: 1, Op: OpStart, Wished: true})
 			}
 			if h.launches != want || want == 1 && h.wish.IsOpen() {

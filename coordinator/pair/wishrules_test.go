@@ -5,22 +5,22 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/util/wish"
+	"colod/coordinator/internal/restart"
 )
 
 // wishFacts change a host that runs the guest alone by generation 5, and has just taken a reboot.
 var wishFacts = map[string]func(*Machine){
-	"no-wish":    func(m *Machine) { m.wish.Wish = wish.Wish{} },
-	"awaited":    func(m *Machine) { m.wish.Stage = wish.Await },
-	"cancelled":  func(m *Machine) { m.wish.Stage = wish.Cancelled },
-	"stored":     func(m *Machine) { m.wish.Stage, m.wish.Why = wish.Cancelled, wish.Shutdown },
-	"rollback":   func(m *Machine) { m.wish.Why = wish.Rollback + "s" },
-	"choice":     func(m *Machine) { m.wish.Why = wish.Choice },
+	"no-wish":    func(m *Machine) { m.wish.Wish = restart.Wish{} },
+	"awaited":    func(m *Machine) { m.wish.Stage = restart.Await },
+	"cancelled":  func(m *Machine) { m.wish.Stage = restart.Cancelled },
+	"stored":     func(m *Machine) { m.wish.Stage, m.wish.Why = restart.Cancelled, restart.Shutdown },
+	"rollback":   func(m *Machine) { m.wish.Why = restart.Rollback + "s" },
+	"choice":     func(m *Machine) { m.wish.Why = restart.Choice },
 	"changes":    func(m *Machine) { m.wish.Changes = true },
 	"forced":     func(m *Machine) { m.wish.Orderly = false },
 	"taken-by-b": func(m *Machine) { m.wish.Host = "b" },
 	"begun":      func(m *Machine) { m.wish.begun = m.wish.Rev },
-	"was-due":    func(m *Machine) { m.wish.told = wish.View{Wish: m.wish.Wish, Phase: wish.Due} },
+	"was-due":    func(m *Machine) { m.wish.told = restart.View{Wish: m.wish.Wish, Phase: restart.Due} },
 	"renewed":    func(m *Machine) { m.wish.Rev++ },
 	"advanced":   func(m *Machine) { m.wish.advance() },
 
@@ -39,7 +39,7 @@ var wishFacts = map[string]func(*Machine){
 	"settled":    func(m *Machine) { m.stopped.settled = true },
 	"recording":  func(m *Machine) { m.stopped.record = true },
 	"awaiting":   func(m *Machine) { m.stopped.await = true },
-	"restarting": func(m *Machine) { m.stopped.restart = wish.Reboot },
+	"restarting": func(m *Machine) { m.stopped.restart = restart.Reboot },
 	"idle":       func(m *Machine) { m.state, m.role = Idle, NoRole },
 	"held":       func(m *Machine) { m.idle.wait = waitHeld },
 	"no-vm":      func(m *Machine) { m.vm.id = 0 },
@@ -102,11 +102,11 @@ func TestWishRules(t *testing.T) {
 				"stored stopped recording away"}},
 		"follows the record": {func(w *wishing) any { w.advance(); return w.Generation == 6 }, answers{
 			true: "next, next b-named a-standby", false: "next unread"}},
-		"is fulfilled": {func(w *wishing) any { w.advance(); return w.Stage == wish.Over }, answers{
+		"is fulfilled": {func(w *wishing) any { w.advance(); return w.Stage == restart.Over }, answers{
 			true: "was-due", false: "was-due renewed, was-due stopped settled, was-due ended next"}},
 		"tells the others": {func(w *wishing) any { w.m.peers.toldGeneration = 0; w.tell(); return w.m.peers.toldGeneration != 0 }, answers{
 			true: "", false: "advanced"}},
-		"tells its end": {func(w *wishing) any { w.advance(); return w.told.Phase }, answers{wish.None: "was-due no-wish"}},
+		"tells its end": {func(w *wishing) any { w.advance(); return w.told.Phase }, answers{restart.None: "was-due no-wish"}},
 		"presses the button": {func(w *wishing) any { was := w.press; w.advance(); return w.press > was }, answers{
 			true: ", rollback, taken-by-b", false: "advanced, quitting, host-ends, grace, forced, no-vm, freeing, rollback taken-by-b"}},
 		"ends at once": {func(w *wishing) any { w.advance(); return w.m.state == Stopped }, answers{true: "forced no-vm", false: "forced, no-vm"}},
@@ -115,8 +115,8 @@ func TestWishRules(t *testing.T) {
 		"amends the record": {func(w *wishing) any { w.amendRecord(); return w.m.owner.SwapOp != 0 }, answers{
 			true: "stopped settled ended", false: "stopped settled, stopped settled ended away, stopped settled ended reread"}},
 		"phase": {func(w *wishing) any { return w.look().Phase }, answers{
-			wish.Unknown: "unread", wish.Off: "stopped restarting", wish.Late: "awaited grace",
-			wish.Ending: ", stopped, restarting, awaited begun grace", wish.None: "no-wish grace, cancelled stopped restarting"}},
+			restart.Unknown: "unread", restart.Off: "stopped restarting", restart.Late: "awaited grace",
+			restart.Ending: ", stopped, restarting, awaited begun grace", restart.None: "no-wish grace, cancelled stopped restarting"}},
 		"claims the start": {func(w *wishing) any { claims, _ := w.chooseHost(); return claims }, answers{
 			true:  "selecting," + off + ", maintained" + off,
 			false: ", no-wish selecting, quitting" + off + ", away" + off + ", drained" + off + ", choice taken-by-b" + off + ", rollback b-named" + off}},

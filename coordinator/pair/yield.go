@@ -2,7 +2,7 @@ package pair
 
 import (
 	"colod/coordinator/arbiter"
-	"colod/internal/identity"
+	"colod/internal/site/identity"
 )
 
 // While the record names two nodes, the disks of both hold every write that clients saw confirmed.

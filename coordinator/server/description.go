@@ -15,7 +15,7 @@ import (
 	"colod/coordinator/internal/carry"
 	"colod/coordinator/pair"
 	"colod/coordinator/registry"
-	"colod/internal/fit"
+	"colod/internal/site/preflight"
 )
 
 // description is what a node answers that gives others the description of a pair.
@@ -48,7 +48,7 @@ func (s *Server) serveDemand(w http.ResponseWriter, r *http.Request, d *driver.D
 	}
 	p, record := d.Config(), d.LastRecord()
 	reply(w, http.StatusOK, carry.Demand{
-		Spec: spec, Needs: driver.ReadNeeds(d), CDs: guest.CDROMSizes(p), Data: fit.MeasureData(p, s.cfg.StateDir),
+		Spec: spec, Needs: driver.ReadNeeds(d), CDs: guest.CDROMSizes(p), Data: preflight.MeasureData(p, s.cfg.StateDir),
 		IsPrimary: record.Speaker == s.cfg.Node, IsDeleted: pair.IsDeleted(record),
 	})
 }

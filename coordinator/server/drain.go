@@ -13,9 +13,9 @@ import (
 	"colod/coordinator/internal/drainfile"
 	"colod/coordinator/pair"
 	"colod/coordinator/supervise"
-	"colod/internal/health/timeline"
+	"colod/internal/site/health/timeline"
 	"colod/internal/util/drain"
-	"colod/internal/util/wiretext"
+	"colod/internal/wiretext"
 )
 
 // draining keeps the file and the state machines in step when two requests come at once.

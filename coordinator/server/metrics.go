@@ -8,7 +8,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/metrics"
 	"colod/coordinator/pair"
-	"colod/internal/health"
+	"colod/internal/site/health"
 )
 
 func stateNames() []string {

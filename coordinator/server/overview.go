@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/internal/health"
+	"colod/internal/site/health"
 )
 
 // The overview shows the whole site on any node. Each node is asked for its share, which holds none

@@ -11,9 +11,9 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
 	"colod/coordinator/placement"
+	"colod/internal/disk/diskspace"
 	"colod/internal/divergence/report"
-	"colod/internal/sys/diskspace"
-	"colod/internal/witnessmove"
+	"colod/internal/site/witnessaddr"
 )
 
 // makeShare is the overview of this node alone.
@@ -22,7 +22,7 @@ func (s *Server) makeShare() api.Overview {
 	o := s.shareStatus(&st)
 	o.Hosts[0].Storage = s.cache.storage.get(overviewAge, overviewWait, s.listStorage)
 	o.Hosts[0].Page = s.remote.describeURL(s.cfg)
-	if e := witnessmove.Follow(s.cfg).Arbiter.Etcd; e != nil {
+	if e := witnessaddr.Follow(s.cfg).Arbiter.Etcd; e != nil {
 		o.Witness = e.Endpoints
 	}
 	for i := range o.Guests {

@@ -11,9 +11,9 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/driver"
+	"colod/coordinator/internal/restart"
 	"colod/coordinator/pair"
-	"colod/internal/util/wiretext"
-	"colod/internal/util/wish"
+	"colod/internal/wiretext"
 )
 
 // startWait is how long a request waits for the start of a VM that is off.
@@ -33,9 +33,9 @@ func (s *Server) restart(w http.ResponseWriter, r *http.Request, d *driver.Drive
 	case !req.Orderly && d.LastRecord().Ended:
 		err = s.startVM(s.ctx, d, start, &req, who)
 	default:
-		x := wish.Wish{Stage: wish.ShutDown, Why: wish.Restart, Grace: start.Grace, Orderly: req.Orderly}
+		x := restart.Wish{Stage: restart.ShutDown, Why: restart.Restart, Grace: start.Grace, Orderly: req.Orderly}
 		if req.Orderly {
-			x.Why = wish.Reboot
+			x.Why = restart.Reboot
 		}
 		err = s.audited(api.AuditEntry{Pair: name, What: "restart", Who: who, Args: map[string]any{"orderly": req.Orderly}}, func(*api.AuditEntry) (err error) {
 			killed, err = s.restartVM(r.Context(), cmp.Or(s.node.Driver(name), d), x, who)
@@ -72,7 +72,7 @@ func checkShutdown(m *pair.Machine, name string, orderly bool) error {
 }
 
 // restartVM stores a wish, and waits for its outcome. killed says why the VM did not shut itself down.
-func (s *Server) restartVM(ctx context.Context, d *driver.Driver, x wish.Wish, who api.AuditWho) (killed string, err error) {
+func (s *Server) restartVM(ctx context.Context, d *driver.Driver, x restart.Wish, who api.AuditWho) (killed string, err error) {
 	name, o := d.Name(), s.findOperations(d.Name())
 	st, _ := s.node.PairStatus(name)
 	x.Changes = len(st.Pending) > 0
@@ -89,7 +89,7 @@ func (s *Server) restartVM(ctx context.Context, d *driver.Driver, x wish.Wish, w
 		case s.ctx.Err() != nil || ctx.Err() != nil:
 			return "", errors.New("the wait has ended, but the restart continues; see colod status")
 		case a != earlier && a.isRunning():
-		case p.Wish.Stage == wish.Cancelled, p.Phase == wish.None && record.Ended && driver.ReadWish(d) == p:
+		case p.Wish.Stage == restart.Cancelled, p.Phase == restart.None && record.Ended && driver.ReadWish(d) == p:
 			return "", errors.New("the VM was shut down on purpose meanwhile, and stays off")
 		case a != earlier && (a.err == nil || record.Speaker == s.cfg.Node):
 			if a.err != nil && record.Ended {
@@ -98,12 +98,12 @@ func (s *Server) restartVM(ctx context.Context, d *driver.Driver, x wish.Wish, w
 			return a.killed, a.err
 		case peer != nil && !slices.Contains(peer.Answers, keepsTurns):
 			return "", fmt.Errorf("the VM has moved to host %s meanwhile. If it shuts down there, run colod start %s", record.Speaker, name)
-		case p.Phase == wish.None && !record.Ended: // another host has started it
+		case p.Phase == restart.None && !record.Ended: // another host has started it
 			return "", nil
-		case p.Phase == wish.Late:
+		case p.Phase == restart.Late:
 			return "", fmt.Errorf("the VM has not shut down within %s, and was not powered off. If it shuts down in the next %.0f minutes, colod starts it again. "+
-				"--grace gives it more time, and colod reset %s resets it", x.Grace, wish.Patience.Minutes(), name)
-		case p.Phase == wish.Ending:
+				"--grace gives it more time, and colod reset %s resets it", x.Grace, restart.Patience.Minutes(), name)
+		case p.Phase == restart.Ending:
 			ran = time.Now()
 		case time.Since(ran) > startWait:
 			return "", errors.New("the VM is off, and colod starts it as soon as it can; colod status shows the obstacle")

@@ -17,10 +17,10 @@ import (
 	"colod/coordinator/metrics"
 	"colod/coordinator/pair"
 	"colod/coordinator/web"
-	"colod/internal/identity"
+	"colod/internal/site/identity"
 	"colod/internal/util/termsafe"
 	"colod/internal/util/usertext"
-	"colod/internal/util/wiretext"
+	"colod/internal/wiretext"
 )
 
 // Routes are all routes of the API; docs/reference/openapi.yaml describes them.

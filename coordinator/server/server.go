@@ -23,7 +23,7 @@ import (
 	"colod/coordinator/trial"
 	"colod/coordinator/web"
 	"colod/internal/certs"
-	"colod/internal/health/alerts"
+	"colod/internal/site/health/alerts"
 )
 
 // servedNode is the node that a server shows, and asks for what people want.

@@ -11,17 +11,17 @@ import (
 	"slices"
 
 	"colod/coordinator/api"
-	"colod/coordinator/internal/site"
+	"colod/coordinator/internal/settings"
 )
 
 // AnswersSite is what a node answers that shares the description of the site.
-const AnswersSite = site.Offer
+const AnswersSite = settings.Offer
 
 // siteNode is the node's part in the description of the site.
 type siteNode interface {
 	Site(context.Context) api.Site
 	ChangeSite(ctx context.Context, q *api.SiteChange, by string, atSocket bool) (*api.SiteAnswer, error)
-	ExchangeSite(site.Exchange) (site.Exchanged, error)
+	ExchangeSite(settings.Exchange) (settings.Exchanged, error)
 	// PrepareStart gives a guest that does not run its pending settings, which may replace its driver.
 	PrepareStart(ctx context.Context, pair, by string) error
 }
@@ -60,7 +60,7 @@ func (s *Server) changeSite(w http.ResponseWriter, r *http.Request) {
 		return err
 	})
 	switch {
-	case errors.As(err, new(site.Refusal)):
+	case errors.As(err, new(settings.Refusal)):
 		reply(w, http.StatusBadRequest, api.Error{Error: err.Error(), Code: api.CodeWrongChange})
 	case err != nil:
 		refuse(w, http.StatusConflict, err.Error())
@@ -71,8 +71,8 @@ func (s *Server) changeSite(w http.ResponseWriter, r *http.Request) {
 
 // exchangeSite answers another node.
 func (s *Server) exchangeSite(w http.ResponseWriter, r *http.Request) {
-	var q site.Exchange
-	if err := json.NewDecoder(io.LimitReader(r.Body, 2*site.MaxSize)).Decode(&q); err != nil {
+	var q settings.Exchange
+	if err := json.NewDecoder(io.LimitReader(r.Body, 2*settings.MaxSize)).Decode(&q); err != nil {
 		refuse(w, http.StatusBadRequest, err.Error())
 		return
 	}
@@ -85,7 +85,7 @@ func (s *Server) exchangeSite(w http.ResponseWriter, r *http.Request) {
 }
 
 // ExchangeSite gives another node the description of the site, and returns what that node has.
-func (s *Server) ExchangeSite(ctx context.Context, node string, q site.Exchange) (answer site.Exchanged, err error) {
+func (s *Server) ExchangeSite(ctx context.Context, node string, q settings.Exchange) (answer settings.Exchanged, err error) {
 	text, err := json.Marshal(q)
 	if err != nil {
 		return answer, err
@@ -99,7 +99,7 @@ func (s *Server) ExchangeSite(ctx context.Context, node string, q site.Exchange)
 		return answer, err
 	}
 	defer resp.Body.Close()
-	dec := json.NewDecoder(io.LimitReader(resp.Body, site.MaxSize))
+	dec := json.NewDecoder(io.LimitReader(resp.Body, settings.MaxSize))
 	if resp.StatusCode != http.StatusOK {
 		refusal := api.Error{Error: resp.Status}
 		_ = dec.Decode(&refusal) // the status is enough

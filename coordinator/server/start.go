@@ -8,7 +8,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/driver"
 	"colod/coordinator/pair"
-	"colod/internal/util/wiretext"
+	"colod/internal/wiretext"
 )
 
 // guardedNode is a node that tries a VM's settings before a restart, and undoes them after a failed

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"colod/coordinator/internal/logbook"
-	"colod/internal/health/timeline"
+	"colod/internal/site/health/timeline"
 )
 
 // timelineNode is a node that keeps a timeline.

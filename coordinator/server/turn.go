@@ -13,7 +13,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/driver"
-	"colod/internal/util/wish"
+	"colod/coordinator/internal/restart"
 )
 
 // Operations that change a VM's disks or settings, or restart it, take turns. The turn is kept on the
@@ -98,7 +98,7 @@ func (s *Server) takeLocalTurn(ctx context.Context, name string) (release func()
 			return func() {}
 		case <-time.After(lookEvery):
 			if d := s.node.Driver(name); d != nil {
-				if p := driver.ReadWish(d); p.Failure != "" && p.Phase == wish.Due { // this request may be the cure
+				if p := driver.ReadWish(d); p.Failure != "" && p.Phase == restart.Due { // this request may be the cure
 					return func() {}
 				}
 			}
@@ -116,8 +116,8 @@ func (s *Server) takeLocalTurn(ctx context.Context, name string) (release func()
 	return func() { <-o.turn }
 }
 
-func isRestarting(p wish.Progress) bool {
-	return p.Failure == "" && p.Phase != wish.Unknown && (p.Phase == wish.Ending || p.Phase == wish.Due || p.Starting || p.RollsBack)
+func isRestarting(p restart.Progress) bool {
+	return p.Failure == "" && p.Phase != restart.Unknown && (p.Phase == restart.Ending || p.Phase == restart.Due || p.Starting || p.RollsBack)
 }
 
 // takeRemoteTurn does not wait for a host that is lost, or has an earlier release.

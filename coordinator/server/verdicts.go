@@ -5,8 +5,8 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/internal/drainfile"
-	"colod/internal/health"
-	"colod/internal/health/alerts"
+	"colod/internal/site/health"
+	"colod/internal/site/health/alerts"
 )
 
 // Scripts and cluster managers poll the status, so its verdicts use the other hosts' shares of the

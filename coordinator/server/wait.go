@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"colod/coordinator/driver"
+	"colod/coordinator/internal/restart"
 	"colod/internal/anyhost"
-	"colod/internal/util/wish"
 )
 
 // beginWithin is the time that a command gets to make the VM busy, before the next one is let go.
@@ -47,7 +47,7 @@ func (s *Server) explainBusy(d *driver.Driver, obstacles []string) string {
 		return "its settings are being changed"
 	case minds(anyhost.Operation) && (o.attempt.Load().isRunning() || isRestarting(p)):
 		return "it is being restarted"
-	case minds(anyhost.Operation) && len(o.turn) > 0 && (p.Failure == "" || p.Phase != wish.Due):
+	case minds(anyhost.Operation) && len(o.turn) > 0 && (p.Failure == "" || p.Phase != restart.Due):
 		return "another operation is under way"
 	case changes:
 		return "its hosts are changing roles"

@@ -13,8 +13,8 @@ import (
 	"slices"
 
 	"colod/coordinator/config"
-	"colod/coordinator/internal/site"
-	"colod/internal/witnessmove"
+	"colod/coordinator/internal/settings"
+	"colod/internal/site/witnessaddr"
 )
 
 // Load returns what the daemon of this host runs with the file, also one that waits for its first pair.
@@ -29,7 +29,7 @@ func Load(path string) (*config.Config, error) {
 
 // LayOver is Load for a file that was read already.
 func LayOver(file *config.Config) (*config.Config, error) {
-	v, err := site.Load(file)
+	v, err := settings.Load(file)
 	if err != nil && !errors.Is(err, fs.ErrPermission) {
 		return nil, fmt.Errorf("read the site's settings: %w; colod writes them again when it reaches another host", err)
 	}
@@ -38,7 +38,7 @@ func LayOver(file *config.Config) (*config.Config, error) {
 
 // ListRemoved returns the file's pairs that are left over from guests which were removed from the site.
 func ListRemoved(file *config.Config) (names []string) {
-	v, _ := site.Load(file) // without a description nothing was removed
+	v, _ := settings.Load(file) // without a description nothing was removed
 	for _, p := range file.Pairs {
 		if v.Removed[p.Name] != nil || slices.Contains(v.Leftovers, p.Name) {
 			names = append(names, p.Name)
@@ -51,10 +51,10 @@ func ListRemoved(file *config.Config) (names []string) {
 // key may be the short form.
 func ReadContent(key, value string) (string, error) {
 	full, err := config.FindKey(key, slices.Collect(maps.Keys(new(config.Config).ListValues())))
-	if err != nil || value == "" || !site.TakesContent(full) {
+	if err != nil || value == "" || !settings.TakesContent(full) {
 		return value, nil
 	}
-	return site.ReadContent(value)
+	return settings.ReadContent(value)
 }
 
 // FormatFile returns the text of a configuration file with the settings of the guests and of notify
@@ -68,7 +68,7 @@ func FormatFile(path string) (text []byte, changed []string, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	v, err := site.Load(file)
+	v, err := settings.Load(file)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -110,7 +110,7 @@ func FormatFile(path string) (text []byte, changed []string, err error) {
 	if v.Problems[""] == nil && !reflect.DeepEqual(v.Config.Notify, file.Notify) {
 		text, changed = config.ReplaceNotify(text, &v.Config.Notify), append(changed, "notify")
 	}
-	if moved := witnessmove.Follow(file); moved != file {
+	if moved := witnessaddr.Follow(file); moved != file {
 		text = bytes.ReplaceAll(text, []byte(file.Arbiter.Etcd.Endpoints[0]), []byte(moved.Arbiter.Etcd.Endpoints[0]))
 		changed = append(changed, "arbiter")
 	}

@@ -12,8 +12,8 @@ import (
 	"colod/coordinator/guest"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
+	"colod/internal/fallback"
 	"colod/internal/util/atomicfile"
-	"colod/internal/util/fallback"
 	"colod/qmp"
 	"colod/qmp/disk"
 )

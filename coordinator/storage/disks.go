@@ -18,8 +18,8 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/coordinator/tally"
-	"colod/internal/identity"
-	"colod/internal/identity/vmid"
+	"colod/internal/site/identity"
+	"colod/internal/vmid"
 	"colod/qmp/disk"
 )
 

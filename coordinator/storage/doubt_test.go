@@ -14,9 +14,9 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
+	"colod/internal/fallback"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
-	"colod/internal/util/fallback"
 	"colod/qmp/disk"
 )
 

@@ -13,7 +13,7 @@ import (
 	"colod/coordinator/internal/live"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
-	"colod/internal/sys/diskflow"
+	"colod/internal/disk/diskflow"
 	"colod/qmp/disk"
 )
 

@@ -9,7 +9,7 @@ import (
 	"net"
 	"time"
 
-	"colod/internal/identity"
+	"colod/internal/site/identity"
 	"colod/internal/sys/crosscheck"
 	"colod/internal/util/termsafe"
 	"colod/qmp/disk"

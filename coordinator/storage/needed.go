@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"colod/internal/needed"
+	"colod/internal/site/vmfiles"
 	"colod/internal/util/realpath"
 	"colod/qmp/disk"
 )
@@ -12,7 +12,7 @@ import (
 // findNeeded returns the first image of a snapshot that a VM depends on, as an error, and the
 // snapshot without all such images.
 func (k *Disks) findNeeded(s disk.Saved) (rest disk.Saved, first, err error) {
-	files, err := needed.Load(k.StateDir, k.Pair.Name)
+	files, err := vmfiles.Load(k.StateDir, k.Pair.Name)
 	s.Disks = slices.DeleteFunc(slices.Clone(s.Disks), func(d disk.SavedDisk) bool {
 		paths, missing := k.layout.SavedFiles(&disk.Saved{Name: s.Name, Disks: []disk.SavedDisk{d}})
 		if missing != nil {
@@ -56,7 +56,7 @@ func (k *Disks) deleteUnneeded(id string) error {
 
 // refuseReplacing fails if another VM depends on the content of this VM's images.
 func (k *Disks) refuseReplacing() error {
-	files, err := needed.Load(k.StateDir, k.Pair.Name)
+	files, err := vmfiles.Load(k.StateDir, k.Pair.Name)
 	for _, d := range k.layout.Disks {
 		if why := files.Explain(realpath.Resolve(d.Path)); why != "" && d.Kind == disk.Replicated {
 			return fmt.Errorf("%s cannot be replaced, because %s: give that VM a copy of its own first (qemu-img convert)", d.Path, why)

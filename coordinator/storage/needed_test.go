@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/needed"
+	"colod/internal/site/vmfiles"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
 	"colod/qmp/disk"
@@ -37,7 +37,7 @@ func TestSnapshotOfAnotherVMStays(t *testing.T) {
 		}
 	}
 	baseOn(golden)
-	must.OK(t, needed.Save(b.StateDir, []needed.VM{{Name: "web", Files: []needed.File{{Path: overlay, Written: true}}}}))
+	must.OK(t, vmfiles.Save(b.StateDir, []vmfiles.VM{{Name: "web", Files: []vmfiles.File{{Path: overlay, Written: true}}}}))
 
 	if err := b.refuseNeeded(s); err == nil || !strings.Contains(err.Error(), "VM web") {
 		t.Errorf("a deletion on this host: %v", err)

@@ -14,10 +14,10 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/arbiter"
+	"colod/coordinator/internal/restart"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
-	"colod/internal/util/wiretext"
-	"colod/internal/util/wish"
+	"colod/internal/wiretext"
 	"colod/qmp"
 	"colod/qmp/disk"
 )
@@ -47,8 +47,8 @@ type RequestOptions struct {
 	// AskIf is Ask, if may allows it, which is called on the machine's goroutine right before.
 	AskIf func(ctx context.Context, a pair.Ask, may func(*pair.Machine) error) error
 	// StoreWish has the guest restarted, if may allows it as for AskIf. ReadWish says how far that is.
-	StoreWish func(ctx context.Context, w wish.Wish, may func(*pair.Machine) error) error
-	ReadWish  func() wish.Progress
+	StoreWish func(ctx context.Context, w restart.Wish, may func(*pair.Machine) error) error
+	ReadWish  func() restart.Progress
 	Backups   Backups
 	// Guest describes the VM that runs here, for another one that is to go on with its memory. Fits says why none can do that on this node.
 	Guest func() (json.RawMessage, error)

@@ -13,12 +13,12 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/internal/drainfile"
 	"colod/coordinator/internal/live"
+	"colod/coordinator/internal/restart"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
-	"colod/internal/fit"
-	"colod/internal/health/timeline"
-	"colod/internal/util/wiretext"
-	"colod/internal/util/wish"
+	"colod/internal/site/health/timeline"
+	"colod/internal/site/preflight"
+	"colod/internal/wiretext"
 	"colod/qmp"
 	"colod/qmp/disk"
 )
@@ -133,7 +133,7 @@ func (r *Requests) checkStart(ctx context.Context) error {
 	if err := drainfile.CheckStart(r.StateDir, r.Node); err != nil {
 		return err
 	}
-	if _, missing := fit.CheckFiles(r.Pair); len(missing) > 0 && r.VM() != nil { // one that is off loses nothing
+	if _, missing := preflight.CheckFiles(r.Pair); len(missing) > 0 && r.VM() != nil { // one that is off loses nothing
 		return fmt.Errorf("it would not start again: %w", missing[0])
 	}
 	return r.Arbiter(ctx)
@@ -169,8 +169,8 @@ func (s *rollbackState) begin(back *disk.Rollback) {
 func IsRollingBack(r *Requests) bool { return r.rollback.busy.Load() }
 
 // wishFor returns the wish that completes a rollback.
-func (r *Requests) wishFor(back *disk.Rollback) wish.Wish {
-	return wish.Wish{Stage: wish.ShutDown, Why: wish.Rollback + back.Origin(), Grace: live.Read(r.Ctx, r.Pair).VM.Grace.D(), Changes: true}
+func (r *Requests) wishFor(back *disk.Rollback) restart.Wish {
+	return restart.Wish{Stage: restart.ShutDown, Why: restart.Rollback + back.Origin(), Grace: live.Read(r.Ctx, r.Pair).VM.Grace.D(), Changes: true}
 }
 
 // setBack has the guest restarted with the copies, and waits for that. One that was shut down is started as well: else the other node, which has
@@ -235,7 +235,7 @@ func ExchangeImages(r *Requests, why string) (chosen bool) {
 	s := &r.rollback
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.back == nil || why != wish.Rollback+s.back.Origin() {
+	if s.back == nil || why != restart.Rollback+s.back.Origin() {
 		return false
 	}
 	if s.back.Stage == disk.RollbackReady {
@@ -246,8 +246,8 @@ func ExchangeImages(r *Requests, why string) (chosen bool) {
 
 // awaitRollback waits until the restart for a rollback is over or has left this host, and then removes what is left of the rollback.
 func (r *Requests) awaitRollback(back *disk.Rollback, tell func(api.SnapshotProgress)) (killed string, err error) {
-	s, why, told := &r.rollback, wish.Rollback+back.Origin(), ""
-	var p wish.Progress
+	s, why, told := &r.rollback, restart.Rollback+back.Origin(), ""
+	var p restart.Progress
 	for over := false; !over; {
 		select {
 		case <-r.Ctx.Done():
@@ -255,7 +255,7 @@ func (r *Requests) awaitRollback(back *disk.Rollback, tell func(api.SnapshotProg
 		case <-time.After(lookEvery):
 		}
 		p = r.ReadWish()
-		over = p.Phase != wish.Unknown && !p.Starting && (p.Why != why || p.Phase == wish.Late || r.Record().Speaker != r.Node)
+		over = p.Phase != restart.Unknown && !p.Starting && (p.Why != why || p.Phase == restart.Late || r.Record().Speaker != r.Node)
 		s.mu.Lock()
 		// The VM has not got its images, and does not start with the present ones. A person has to act.
 		over = over || s.err != nil && p.Failure != "" && !p.Starting
@@ -359,7 +359,7 @@ func (r *Requests) resumeRollback() {
 		defer r.rollback.busy.Store(false)
 		// The launch must still find the note of the saved memory.
 		for end := time.Now().Add(readyWait); r.Ctx.Err() == nil; time.Sleep(lookEvery) {
-			if r.ReadWish().Phase != wish.Unknown && (!isDone || !loads || r.Record().Ended || r.VM() != nil || time.Now().After(end)) {
+			if r.ReadWish().Phase != restart.Unknown && (!isDone || !loads || r.Record().Ended || r.VM() != nil || time.Now().After(end)) {
 				break
 			}
 		}

@@ -7,11 +7,11 @@ import (
 
 	"colod/coordinator/config"
 	"colod/coordinator/internal/drainfile"
+	"colod/coordinator/internal/restart"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/internal/test/must"
 	"colod/internal/util/drain"
-	"colod/internal/util/wish"
 )
 
 // TestRestartOfEarlierRelease: its primary says in its own way that a start follows the shutdown.
@@ -21,7 +21,7 @@ func TestRestartOfEarlierRelease(t *testing.T) {
 	b.Post = func(ev pair.Event) { posted <- ev }
 	_, err := askNode(t, savedNode(t, "a"), b, savedRequest{Op: "restart"})
 	must.OK(t, err)
-	if ev, ok := (<-posted).(pair.Wished); !ok || ev.View.Wish.Stage != wish.Await {
+	if ev, ok := (<-posted).(pair.Wished); !ok || ev.View.Wish.Stage != restart.Await {
 		t.Errorf("the machine gets %+v", ev)
 	}
 }

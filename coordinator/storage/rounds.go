@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"colod/coordinator/platform"
+	"colod/internal/fallback"
 	"colod/internal/sys/activity"
-	"colod/internal/util/fallback"
 	"colod/internal/util/termsafe"
 	"colod/qmp"
 	"colod/qmp/disk"

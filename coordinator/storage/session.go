@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"colod/internal/identity"
+	"colod/internal/disk/diskflow"
+	"colod/internal/site/identity"
 	"colod/internal/sys/crosscheck"
-	"colod/internal/sys/diskflow"
 	"colod/internal/sys/netconn"
 	"colod/qmp/disk"
 )

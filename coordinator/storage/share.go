@@ -14,10 +14,10 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/internal/live"
+	"colod/coordinator/internal/restart"
 	"colod/coordinator/pair"
 	"colod/internal/util/sparse"
 	"colod/internal/util/termsafe"
-	"colod/internal/util/wish"
 	"colod/qmp/disk"
 )
 
@@ -214,8 +214,8 @@ func (k *Disks) answerSaved(ctx context.Context, conn net.Conn, s *Session) erro
 		return answer(nil, k.Book.DropFormer())
 	case "restart": // a primary of this release sends its own wish too, which has a higher revision
 		k.Loop(func(m *pair.Machine) {
-			w := wish.Wish{Rev: 1, Stage: wish.Await, Generation: m.Record().Generation, Why: wish.Restart, Grace: live.Read(k.Ctx, k.Pair).VM.Grace.D()}
-			k.Post(pair.Wished{View: wish.View{Wish: w}})
+			w := restart.Wish{Rev: 1, Stage: restart.Await, Generation: m.Record().Generation, Why: restart.Restart, Grace: live.Read(k.Ctx, k.Pair).VM.Grace.D()}
+			k.Post(pair.Wished{View: restart.View{Wish: w}})
 		})
 		return answer(nil, nil)
 	}

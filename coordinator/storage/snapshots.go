@@ -14,9 +14,9 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
-	"colod/internal/health/timeline"
-	"colod/internal/identity/vmid"
+	"colod/internal/site/health/timeline"
 	"colod/internal/sys/netconn"
+	"colod/internal/vmid"
 	"colod/qmp/disk"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/platform"
-	"colod/internal/identity"
+	"colod/internal/site/identity"
 	"colod/qmp/disk"
 )
 

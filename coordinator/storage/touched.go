@@ -7,9 +7,9 @@ import (
 
 	"colod/coordinator/internal/images"
 	"colod/coordinator/platform"
-	"colod/internal/identity"
-	"colod/internal/util/fallback"
-	"colod/internal/util/wiretext"
+	"colod/internal/fallback"
+	"colod/internal/site/identity"
+	"colod/internal/wiretext"
 	"colod/qmp/disk"
 )
 

@@ -18,7 +18,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/statefile"
 	"colod/coordinator/tally"
-	"colod/internal/util/wiretext"
+	"colod/internal/wiretext"
 	"colod/qmp/disk"
 )
 

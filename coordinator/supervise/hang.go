@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"colod/coordinator/internal/pace"
-	"colod/internal/sys/diskflow"
-	"colod/internal/util/wiretext"
+	"colod/internal/disk/diskflow"
+	"colod/internal/wiretext"
 )
 
 // HangLook is the interval at which a VM is checked.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"colod/coordinator/internal/pace"
-	"colod/internal/sys/diskflow"
+	"colod/internal/disk/diskflow"
 )
 
 // hangRun runs a judge with looks of the usual distance; it returns when the VM

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"colod/coordinator/internal/pace"
-	"colod/internal/sys/diskflow"
-	"colod/internal/util/wiretext"
+	"colod/internal/disk/diskflow"
+	"colod/internal/wiretext"
 )
 
 // strainLook is the interval at which a QEMU's usage is read.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"colod/coordinator/platform"
-	"colod/internal/sys/diskflow"
+	"colod/internal/disk/diskflow"
 	"colod/internal/sys/procstat"
 	"colod/qmp"
 )

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"colod/coordinator/pair"
-	"colod/internal/util/wiretext"
+	"colod/internal/wiretext"
 )
 
 // runStep carries out a step of a full trial on the host of its primary.

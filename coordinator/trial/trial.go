@@ -33,7 +33,7 @@ import (
 	"colod/coordinator/registry"
 	"colod/coordinator/statefile"
 	"colod/internal/certs"
-	"colod/internal/guard"
+	"colod/internal/site/policy"
 	"colod/internal/sys/procstat"
 	"colod/qmp"
 )
@@ -240,8 +240,8 @@ func (n *Node) pair(g *guest) (*config.Pair, error) {
 	if !Is(p.Name) || p.Name != g.Pair || len(p.Nodes) != 2 || len(with) != 1 || with[0] != g.With {
 		return nil, fmt.Errorf("VM %q of hosts %s is not the VM of a trial of %s and %s", p.Name, strings.Join(with, ", "), n.Config.Node, g.With)
 	}
-	given := guard.Values{"vm.machine": p.VM.Machine, "vm.cpu": p.VM.CPU} // all other text is replaced below
-	if err := guard.Check[guard.Entry](n.Config, guard.Description, given, guard.Values{}, nil).Err(); err != nil {
+	given := policy.Values{"vm.machine": p.VM.Machine, "vm.cpu": p.VM.CPU} // all other text is replaced below
+	if err := policy.Check[policy.Entry](n.Config, policy.Description, given, policy.Values{}, nil).Err(); err != nil {
 		return nil, err
 	}
 	vm := config.VM{

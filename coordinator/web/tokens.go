@@ -14,7 +14,7 @@ import (
 	"sync"
 
 	"colod/internal/util/usertext"
-	"colod/internal/util/wiretext"
+	"colod/internal/wiretext"
 )
 
 // A token is 32 random bytes; the file of tokens holds only their hashes. No

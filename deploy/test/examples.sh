@@ -1,6 +1,6 @@
 #!/bin/bash
 # Runs the examples of colod's --help on hosts of deploy/test/hosts.sh: a, b, later c, and the witness m. Each example is one quoted
-# argument, which TestExamplesAreRun in internal/cli looks for. Those of colod lab are in examples-lab.sh.
+# argument, which TestExamplesAreRun in cmd/internal/cli looks for. Those of colod lab are in examples-lab.sh.
 #
 #   deploy/test/examples.sh BINARY
 #

@@ -26,7 +26,7 @@ export HOSTS_KVM=${HOSTS_KVM-auto} GUEST_AGENT=yes
 [[ ! ${parts[*]} =~ clock|hyperv ]] || export HOSTS_DILATION=1 # they compare the guest's clock with this machine's
 if [[ " ${parts[*]} " == *" hyperv "* ]]; then
 	# What colod import gives Windows, and timers without messages, which Linux needs. With kvm=off it does not see KVM's own clock.
-	GUEST_CPU=qemu64,kvm=off$(sed -n 's/^const hyperV = "\(.*\)"$/\1/p' "$here/../../internal/admin/vmimport/windows.go"),hv_stimer_direct
+	GUEST_CPU=qemu64,kvm=off$(sed -n 's/^const hyperV = "\(.*\)"$/\1/p' "$here/../../cmd/internal/admin/vmimport/windows.go"),hv_stimer_direct
 	export GUEST_CPU GUEST_APPEND=loglevel=7
 fi
 # shellcheck source-path=SCRIPTDIR source=hosts.sh

@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 	"strings"
 
+	"colod/internal/lab/workload/image"
 	"colod/internal/sys/kvmprobe"
 	"colod/internal/sys/procstat"
-	"colod/internal/workload/image"
 	"colod/qmp"
 )
 

@@ -16,10 +16,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/internal/lab/line"
-	"colod/internal/lab/toolpath"
-	"colod/internal/workload/client"
-	"colod/internal/workload/guest"
-	"colod/internal/workload/image"
+	"colod/internal/lab/workload/client"
+	"colod/internal/lab/workload/guest"
+	"colod/internal/lab/workload/image"
+	"colod/internal/sys/toolpath"
 )
 
 // Command returns "colod lab" with all its subcommands.

@@ -15,9 +15,9 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
+	"colod/internal/lab/workload/client"
+	"colod/internal/lab/workload/image"
 	"colod/internal/util/delay"
-	"colod/internal/workload/client"
-	"colod/internal/workload/image"
 )
 
 // Client prepares a session of checking clients on the client host.

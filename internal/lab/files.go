@@ -12,9 +12,9 @@ import (
 	"strconv"
 
 	"colod/coordinator/config"
-	"colod/internal/workload/client"
-	"colod/internal/workload/guest"
-	"colod/internal/workload/pattern"
+	"colod/internal/lab/workload/client"
+	"colod/internal/lab/workload/guest"
+	"colod/internal/lab/workload/pattern"
 )
 
 // DiskFile is the file that Options.DiskFile puts on the guest's disk.

@@ -24,14 +24,14 @@ import (
 	"time"
 
 	"colod/internal/lab/line"
-	"colod/internal/lab/toolpath"
 	"colod/internal/lab/volume"
+	"colod/internal/lab/workload/client"
+	"colod/internal/lab/workload/guest"
+	"colod/internal/lab/workload/image"
 	"colod/internal/sys/procstat"
+	"colod/internal/sys/toolpath"
 	"colod/internal/util/delay"
 	"colod/internal/util/lazyre"
-	"colod/internal/workload/client"
-	"colod/internal/workload/guest"
-	"colod/internal/workload/image"
 )
 
 // baseDir holds one directory for each lab.

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/fit"
+	"colod/internal/site/preflight"
 	"colod/internal/sys/osthread"
 	"colod/qmp"
 )
@@ -69,7 +69,7 @@ func tryQEMU(ctx context.Context, binary string) error {
 	case info.Support == qmp.Unsupported:
 		return fmt.Errorf("%s %s: %s", info.Binary, info.Version, info.Why)
 	}
-	if err = fit.ProveCOLO(ctx, info.Binary, false); err == nil {
+	if err = preflight.ProveCOLO(ctx, info.Binary, false); err == nil {
 		return nil
 	}
 	err = fmt.Errorf("QEMU %s cannot protect a VM; a test without a disk failed: %w", info.Version, err)

@@ -22,10 +22,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/internal/lab/router"
+	"colod/internal/lab/workload/image"
 	"colod/internal/util/delay"
 	"colod/internal/util/termsafe"
-	"colod/internal/util/wiretext"
-	"colod/internal/workload/image"
+	"colod/internal/wiretext"
 	"colod/qmp"
 )
 

@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"colod/internal/workload/image"
+	"colod/internal/lab/workload/image"
 )
 
 // makeRouterImage gives the VM the kernel and the initial file system of a router.

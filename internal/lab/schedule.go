@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"colod/internal/workload/client"
-	"colod/internal/workload/image"
+	"colod/internal/lab/workload/client"
+	"colod/internal/lab/workload/image"
 )
 
 // Roles that a step's victim is found by when it is carried out.

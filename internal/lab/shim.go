@@ -12,7 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"colod/internal/workload/image"
+	"colod/internal/lab/workload/image"
 )
 
 // shimSource is a small C library that lets an unmodified QEMU run COLO without

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"colod/internal/workload/client"
-	"colod/internal/workload/image"
+	"colod/internal/lab/workload/client"
+	"colod/internal/lab/workload/image"
 )
 
 const maxVMs = 32

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"colod/internal/workload/image"
+	"colod/internal/lab/workload/image"
 )
 
 // The hosts of a lab. Each is a network namespace colod-<lab>-<host>.

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"colod/internal/lab/wiretap"
+	"colod/internal/lab/workload/client"
 	"colod/internal/util/delay"
-	"colod/internal/workload/client"
 )
 
 // TortureOptions say what a torture does. See Torture.

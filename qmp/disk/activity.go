@@ -12,8 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"colod/internal/disk/nbd"
 	"colod/internal/sys/activity"
-	"colod/internal/sys/nbd"
 	"colod/internal/sys/netconn"
 	"colod/internal/util/bounded"
 )

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/sys/nbd"
+	"colod/internal/disk/nbd"
 	"colod/internal/sys/osthread"
 )
 

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"slices"
 
+	"colod/internal/disk/nbd"
 	"colod/internal/sys/activity"
-	"colod/internal/sys/nbd"
 )
 
 // Changes says where the images of two nodes may differ that were last equal in a session: in the

@@ -9,7 +9,7 @@ import (
 	"fmt"
 	"io"
 
-	"colod/internal/sys/nbd"
+	"colod/internal/disk/nbd"
 )
 
 // The primary's node asks the other one for the digests of one chunk after the other, some ahead, so that both read at the same

@@ -11,7 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"colod/internal/sys/nbd"
+	"colod/internal/disk/nbd"
 	"colod/internal/test/conntest"
 	"colod/internal/test/must"
 )

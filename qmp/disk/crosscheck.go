@@ -4,9 +4,9 @@ import (
 	"context"
 	"strings"
 
+	"colod/internal/disk/nbd"
 	"colod/internal/sys/activity"
 	"colod/internal/sys/crosscheck"
-	"colod/internal/sys/nbd"
 )
 
 func (s *Sync) isCrosschecked(i int) bool { return s.Crosscheck != nil && s.Crosscheck.Terms[i] != "" }

@@ -8,7 +8,7 @@ import (
 	"io"
 	"strings"
 
-	"colod/internal/sys/nbd"
+	"colod/internal/disk/nbd"
 )
 
 // Compare says how to find out what the other node's images lack, where no bitmap here tells.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"colod/internal/sys/nbd"
+	"colod/internal/disk/nbd"
 )
 
 // When the guest moves to the other node as planned, it is paused while both images are equal. From then on a bitmap there records what is

@@ -5,8 +5,8 @@ import (
 	"io"
 	"sync"
 
-	"colod/internal/sys/diskflow"
-	"colod/internal/sys/nbd"
+	"colod/internal/disk/diskflow"
+	"colod/internal/disk/nbd"
 )
 
 // owed are the requests of one NBD connection that the server has not answered.

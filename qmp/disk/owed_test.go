@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"colod/internal/sys/diskflow"
+	"colod/internal/disk/diskflow"
 )
 
 const (

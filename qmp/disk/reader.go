@@ -7,7 +7,7 @@ import (
 	"io"
 	"sync"
 
-	"colod/internal/sys/nbd"
+	"colod/internal/disk/nbd"
 )
 
 // maxBacklog bounds what one reader of a snapshot has asked for and not taken. qemu-img asks for 16 MiB at a time.

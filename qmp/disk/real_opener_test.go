@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/sys/nbd"
+	"colod/internal/disk/nbd"
 	"colod/internal/test/must"
 )
 

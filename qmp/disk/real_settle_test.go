@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/sys/diskflow"
+	"colod/internal/disk/diskflow"
 	"colod/internal/test/must"
 )
 

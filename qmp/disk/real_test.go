@@ -19,7 +19,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"colod/internal/sys/nbd"
+	"colod/internal/disk/nbd"
 	"colod/internal/sys/netconn"
 	"colod/internal/test/conntest"
 	"colod/internal/test/must"

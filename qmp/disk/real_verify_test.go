@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/sys/nbd"
+	"colod/internal/disk/nbd"
 	"colod/internal/test/must"
 )
 

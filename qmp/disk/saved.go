@@ -16,8 +16,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/identity/vmid"
 	"colod/internal/util/atomicfile"
+	"colod/internal/vmid"
 )
 
 // A saved snapshot is what the replicated disks of a guest held at one moment, in whole images of their own: PATH.snapshots/NAME.qcow2 for

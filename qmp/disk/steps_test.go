@@ -18,9 +18,9 @@ import (
 	"testing"
 	"time"
 
+	"colod/internal/disk/nbd"
 	"colod/internal/sys/activity"
 	"colod/internal/sys/crosscheck"
-	"colod/internal/sys/nbd"
 	"colod/internal/test/must"
 	"colod/internal/test/nbdtest"
 	"colod/internal/test/need"

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"colod/internal/sys/nbd"
+	"colod/internal/disk/nbd"
 )
 
 // While a guest is protected, both images take every write, so they are equal but for writes under way. A verification compares all of it

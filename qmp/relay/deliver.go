@@ -5,7 +5,7 @@ import (
 	"io"
 
 	"colod/internal/checkpoint/differ"
-	"colod/internal/util/fallback"
+	"colod/internal/fallback"
 	"colod/qmp/relay/internal/zeros"
 )
 

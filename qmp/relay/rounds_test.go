@@ -14,8 +14,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"colod/internal/checkpoint/differ"
+	"colod/internal/fallback"
 	"colod/internal/test/must"
-	"colod/internal/util/fallback"
 )
 
 // twinMemory is the memory of a guest that has done the same work as the primary's.

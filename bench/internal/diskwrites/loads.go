@@ -12,8 +12,8 @@ import (
 	"colod/bench/report"
 	"colod/bench/rig"
 	"colod/internal/lab"
-	"colod/internal/workload/client"
-	"colod/internal/workload/pattern"
+	"colod/internal/lab/workload/client"
+	"colod/internal/lab/workload/pattern"
 )
 
 // The written disk: the working set, and then an area for each bulk write.

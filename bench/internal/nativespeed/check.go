@@ -12,9 +12,9 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/pace"
 	"colod/internal/lab"
-	"colod/internal/workload/client"
-	"colod/internal/workload/guest"
-	"colod/internal/workload/pattern"
+	"colod/internal/lab/workload/client"
+	"colod/internal/lab/workload/guest"
+	"colod/internal/lab/workload/pattern"
 )
 
 // writeRate, in bytes per second, is slow enough for an emulated VM to keep it.

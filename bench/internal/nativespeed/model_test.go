@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/coordinator/pace"
+	"colod/internal/lab/workload/pattern"
 	"colod/internal/test/must"
-	"colod/internal/workload/pattern"
 )
 
 // TestPauseIsThatOfTheSlowestStage: the wire at 1 Gbit/s, the relay at 10, and whole pages where the coder is too slow.

@@ -10,7 +10,7 @@ import (
 
 	"colod/bench/rig"
 	"colod/internal/lab"
-	"colod/internal/workload/guest"
+	"colod/internal/lab/workload/guest"
 )
 
 // probeEvery is the time from an answer to the next request.

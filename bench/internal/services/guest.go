@@ -16,7 +16,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
 	"colod/internal/lab"
-	"colod/internal/workload/client"
+	"colod/internal/lab/workload/client"
 )
 
 // guest is the Debian with all servers, in a lab.

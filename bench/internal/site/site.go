@@ -11,7 +11,7 @@ import (
 	"colod/bench/rig"
 	"colod/bench/vmlab"
 	"colod/internal/lab"
-	"colod/internal/workload/client"
+	"colod/internal/lab/workload/client"
 )
 
 // The figures.

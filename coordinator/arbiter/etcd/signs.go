@@ -5,7 +5,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"colod/internal/site/rollcall"
+	"colod/coordinator/internal/rollcall"
 )
 
 var _ rollcall.Board = (*Arbiter)(nil)

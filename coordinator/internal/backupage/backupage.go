@@ -14,7 +14,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/statefile"
-	"colod/internal/identity/vmid"
+	"colod/internal/vmid"
 )
 
 const ageKind = "colod-backup-age-1"

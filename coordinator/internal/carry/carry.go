@@ -14,7 +14,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/placement"
 	"colod/coordinator/registry"
-	"colod/internal/fit"
+	"colod/internal/site/preflight"
 )
 
 // Route is where a host answers with the Demand of a VM. An earlier release does not have it.
@@ -61,7 +61,7 @@ func (d *Demand) ListObstacles(p *config.Pair, own placement.Facts, stateDir str
 		needs.Listed = []string{own.Name}
 	}
 	all := placement.Check(needs, own)
-	for _, problem := range fit.CheckCopy(p, stateDir, d.CDs, d.Data) {
+	for _, problem := range preflight.CheckCopy(p, stateDir, d.CDs, d.Data) {
 		all = append(all, problem.Error())
 	}
 	return all

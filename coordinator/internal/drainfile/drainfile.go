@@ -9,7 +9,7 @@ import (
 
 	"colod/coordinator/statefile"
 	"colod/internal/util/drain"
-	"colod/internal/util/wiretext"
+	"colod/internal/wiretext"
 )
 
 const (

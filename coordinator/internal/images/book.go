@@ -17,7 +17,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"colod/coordinator/statefile"
-	"colod/internal/identity"
+	"colod/internal/site/identity"
 	"colod/internal/sys/crosscheck"
 	"colod/internal/sys/procstat"
 	"colod/qmp/disk"

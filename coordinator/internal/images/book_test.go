@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/coordinator/statefile"
-	"colod/internal/identity"
 	"colod/internal/lab/volume"
+	"colod/internal/site/identity"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
 	"colod/internal/test/syncwatch"

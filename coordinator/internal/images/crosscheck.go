@@ -3,7 +3,7 @@ package images
 import (
 	"slices"
 
-	"colod/internal/identity"
+	"colod/internal/site/identity"
 	"colod/internal/sys/crosscheck"
 )
 

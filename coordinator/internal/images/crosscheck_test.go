@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/identity"
+	"colod/internal/site/identity"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
 )

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/internal/identity"
+	"colod/internal/site/identity"
 	"colod/internal/sys/crosscheck"
-	"colod/internal/util/wiretext"
+	"colod/internal/wiretext"
 	"colod/qmp/disk"
 )
 

@@ -16,9 +16,9 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/statefile"
-	"colod/internal/identity"
+	"colod/internal/site/identity"
 	"colod/internal/test/must"
-	"colod/internal/util/wiretext"
+	"colod/internal/wiretext"
 	"colod/qmp/disk"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"colod/internal/identity"
+	"colod/internal/site/identity"
 	"colod/qmp/disk"
 )
 

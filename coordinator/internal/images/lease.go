@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/coordinator/statefile"
-	"colod/internal/identity"
+	"colod/internal/site/identity"
 	"colod/internal/sys/procstat"
 	"colod/qmp/disk"
 )

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 
 	"colod/coordinator/config"
-	"colod/internal/guard"
+	"colod/internal/site/policy"
 )
 
 // Offer is announced by a host that keeps the protection through such changes.
@@ -83,9 +83,9 @@ func ExplainNewSecondary(old, next *config.Pair) string {
 		return "the VM's disks or network cards have changed"
 	}
 	for _, key := range slices.Sorted(maps.Keys(now)) {
-		switch effect := guard.FindEffect(key); {
-		case was[key] == now[key], effect.When == guard.AtOnce, effect.When == guard.NextCopy:
-		case effect.When == guard.NewSecondary:
+		switch effect := policy.FindEffect(key); {
+		case was[key] == now[key], effect.When == policy.AtOnce, effect.When == policy.NextCopy:
+		case effect.When == policy.NewSecondary:
 			return key + " has changed, and " + effect.Why
 		default: // only a host's own file changes such a key of a running VM
 			return key + " has changed in this host's file, and the secondary's QEMU gets it when it starts"

@@ -9,7 +9,7 @@ import (
 	"net/http"
 	"time"
 
-	"colod/internal/health/timeline"
+	"colod/internal/site/health/timeline"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"colod/coordinator/history"
-	"colod/internal/health/timeline"
+	"colod/internal/site/health/timeline"
 	"colod/internal/util/termsafe"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/health/timeline"
+	"colod/internal/site/health/timeline"
 	"colod/internal/test/must"
 )
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"colod/coordinator/pair"
-	"colod/internal/health/timeline"
+	"colod/internal/site/health/timeline"
 )
 
 func isRequest(ev pair.Event) bool {

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"colod/coordinator/arbiter"
+	"colod/coordinator/internal/restart"
 	"colod/coordinator/pair"
-	"colod/internal/health/timeline"
-	"colod/internal/util/wiretext"
-	"colod/internal/util/wish"
+	"colod/internal/site/health/timeline"
+	"colod/internal/wiretext"
 )
 
 // Narrator follows one VM on one host.
@@ -107,9 +107,9 @@ func (n *Narrator) Step(now time.Time, m *pair.Machine, ev pair.Event, actions [
 			}
 		case pair.Wished:
 			// The VM may have ignored the button. A shutdown after the wish is the VM's own.
-			isAwaited := n.restart == "" || a.View.Phase == wish.Ending || a.View.Wish.Stage == wish.Cancelled
+			isAwaited := n.restart == "" || a.View.Phase == restart.Ending || a.View.Wish.Stage == restart.Cancelled
 			n.stopping, n.restart = n.stopping && isAwaited, a.View.Why
-			n.copying.isCancelled = n.copying.isCancelled || a.View.Phase == wish.Ending
+			n.copying.isCancelled = n.copying.isCancelled || a.View.Phase == restart.Ending
 		case pair.Note:
 			noted = true
 		case pair.KeepCrash:
@@ -318,7 +318,7 @@ func (n *Narrator) describeStop(ev pair.Event, reason string) timeline.Fact {
 		f.Cause = timeline.KilledLate
 	case kill == wiretext.KilledCrashed:
 		f.Cause = timeline.KilledCrashed
-	case (n.restart == wish.Reboot || n.restart == wish.Restart) && !isRequest(ev): // a request cancels it in this very step
+	case (n.restart == restart.Reboot || n.restart == restart.Restart) && !isRequest(ev): // a request cancels it in this very step
 		f.Cause = timeline.Reboot
 	case n.stopping || isRequest(ev) || n.restart != "":
 		f.Cause = timeline.Request

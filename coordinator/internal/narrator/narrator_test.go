@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"colod/coordinator/arbiter"
+	"colod/coordinator/internal/restart"
 	"colod/coordinator/pair"
-	"colod/internal/health/timeline"
-	"colod/internal/util/wiretext"
-	"colod/internal/util/wish"
+	"colod/internal/site/health/timeline"
+	"colod/internal/wiretext"
 )
 
 // testSite is two machines with their narrators. A copy from a to b begins, and never ends by itself.
@@ -138,8 +138,8 @@ func TestCopyEndedByARequestIsNoFailure(t *testing.T) {
 			s.boot("b", "a")
 		},
 		"restart": func(s *testSite) {
-			w := wish.Wish{Rev: uint64(s.now), Stage: wish.ShutDown, Generation: s.record.Generation, Why: wish.Restart, Host: "a", Grace: time.Minute}
-			s.do("a", pair.Wished{View: wish.View{Wish: w}})
+			w := restart.Wish{Rev: uint64(s.now), Stage: restart.ShutDown, Generation: s.record.Generation, Why: restart.Restart, Host: "a", Grace: time.Minute}
+			s.do("a", pair.Wished{View: restart.View{Wish: w}})
 			s.do("a", pair.VMShutdown{VM: s.hosts["a"].vm, Planned: true})
 			s.do("a", pair.Ask{Op: pair.OpStart, Wished: true})
 		},

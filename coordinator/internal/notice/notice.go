@@ -6,7 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"colod/internal/health/timeline"
+	"colod/internal/site/health/timeline"
 	"colod/internal/util/lazyre"
 )
 

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"colod/internal/sys/diskflow"
-	"colod/internal/util/wiretext"
+	"colod/internal/disk/diskflow"
+	"colod/internal/wiretext"
 )
 
 // MostLag is how long the VM may have waited beyond the allowance, less all other time. So a VM

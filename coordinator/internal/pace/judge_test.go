@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/sys/diskflow"
+	"colod/internal/disk/diskflow"
 )
 
 // round is what one answer to a client takes, in ms and in this order.

@@ -12,21 +12,21 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/internal/drainfile"
-	"colod/coordinator/internal/site"
+	"colod/coordinator/internal/settings"
 	"colod/coordinator/pair"
 	"colod/coordinator/placement"
-	"colod/internal/fit"
+	"colod/internal/site/preflight"
 	"colod/internal/sys/procstat"
 )
 
 // trySite says why this host could not run a pair, or the site's keys for "", by a description that
 // is not confirmed yet. A slip is refused while the VM still runs.
-func (r *Roster) trySite(ctx context.Context, q site.Exchange, host *api.SiteHost) (err error) {
+func (r *Roster) trySite(ctx context.Context, q settings.Exchange, host *api.SiteHost) (err error) {
 	h, own := r.site.Look()
 	if q.Pair == "" {
 		after := h.Resolve(q.Try)
 		if err = after.Problems[""]; err == nil {
-			host.Warnings, err = splitProblems(fit.CheckSite(h.Resolve(own.Description).Config, after.Config))
+			host.Warnings, err = splitProblems(preflight.CheckSite(h.Resolve(own.Description).Config, after.Config))
 		}
 		return err
 	}
@@ -55,8 +55,8 @@ func (r *Roster) trySite(ctx context.Context, q site.Exchange, host *api.SiteHos
 
 // tryFile is trySite for this host's own file. A new entry is not refused, because it harms no VM,
 // and what it lacks may come later.
-func (r *Roster) tryFile(ctx context.Context, before, after *site.View) (warnings []string, err error) {
-	if warnings, err = splitProblems(fit.CheckSite(before.Config, after.Config)); err != nil {
+func (r *Roster) tryFile(ctx context.Context, before, after *settings.View) (warnings []string, err error) {
+	if warnings, err = splitProblems(preflight.CheckSite(before.Config, after.Config)); err != nil {
 		return nil, err
 	}
 	for i := range after.Config.Pairs {
@@ -81,8 +81,8 @@ func (r *Roster) CheckRestart(ctx context.Context, name string) error {
 	if err := drainfile.CheckStart(r.cfg.StateDir, r.cfg.Node); err != nil {
 		return fmt.Errorf("the VM keeps running, because it would not be started again: %w", err)
 	}
-	r.askHosts(ctx, r.daemon.ListDifferingPeers(r.site.Digest()), site.Exchange{})
-	if err := r.commitSite(ctx, site.Edit{}); err != nil && !errors.Is(err, errNoSite) {
+	r.askHosts(ctx, r.daemon.ListDifferingPeers(r.site.Digest()), settings.Exchange{})
+	if err := r.commitSite(ctx, settings.Edit{}); err != nil && !errors.Is(err, errNoSite) {
 		return err
 	}
 	h, own := r.site.Look()
@@ -90,10 +90,10 @@ func (r *Roster) CheckRestart(ctx context.Context, name string) error {
 	if _, waiting := own.Description.HasSettings(name); !waiting {
 		err = nil
 	} else if err == nil {
-		err = r.checkVersions(ctx, name, site.Offer)
+		err = r.checkVersions(ctx, name, settings.Offer)
 	}
 	if err == nil && next != nil {
-		err = fit.FindFault(r.checkMachine(ctx, next))
+		err = preflight.FindFault(r.checkMachine(ctx, next))
 	}
 	for _, disk := range d.Config().Disks {
 		if _, gone := os.Stat(disk.Path); err == nil && next != nil && slices.ContainsFunc(next.Disks, func(o config.Disk) bool { return o.Path == disk.Path }) {
@@ -106,7 +106,7 @@ func (r *Roster) CheckRestart(ctx context.Context, name string) error {
 	return nil
 }
 
-func (r *Roster) checkEntry(ctx context.Context, was, next *config.Pair, thin bool) []fit.Problem {
+func (r *Roster) checkEntry(ctx context.Context, was, next *config.Pair, thin bool) []preflight.Problem {
 	r.trying.Lock()
 	defer r.trying.Unlock()
 	host := r.describeHost(next.Name)
@@ -114,15 +114,15 @@ func (r *Roster) checkEntry(ctx context.Context, was, next *config.Pair, thin bo
 	return host.Check(ctx, was, next)
 }
 
-func (r *Roster) checkMachine(ctx context.Context, p *config.Pair) []fit.Problem {
+func (r *Roster) checkMachine(ctx context.Context, p *config.Pair) []preflight.Problem {
 	r.trying.Lock()
 	defer r.trying.Unlock()
 	return r.describeHost(p.Name).CheckMachine(ctx, p)
 }
 
 // describeHost returns what this host has to give a VM.
-func (r *Roster) describeHost(name string) fit.Host {
-	own, host := r.daemon.Own(), fit.NewHost(r.cfg.StateDir)
+func (r *Roster) describeHost(name string) preflight.Host {
+	own, host := r.daemon.Own(), preflight.NewHost(r.cfg.StateDir)
 	host.TrialDir, host.Available = r.trialDir(), max(own.MemFree, 1)
 	host.KVM = host.KVM && (own.Starting || slices.Contains(own.Accel, "kvm"))
 	if d := r.Driver(name); d != nil {
@@ -140,17 +140,17 @@ func (r *Roster) describeHost(name string) fit.Host {
 
 func (r *Roster) trialDir() string { return filepath.Join(r.cfg.RunDir, "try") }
 
-func splitProblems(problems []fit.Problem) (warnings []string, fault error) {
+func splitProblems(problems []preflight.Problem) (warnings []string, fault error) {
 	for _, p := range problems {
 		if p.Warning {
 			warnings = append(warnings, p.Error())
 		}
 	}
-	return warnings, fit.FindFault(problems)
+	return warnings, preflight.FindFault(problems)
 }
 
 // resolvePair returns the entries with which this host would run a VM, and start it; nil if it has no part in it.
-func (r *Roster) resolvePair(h *site.Host, d site.Description, name string) (now, next *config.Pair, err error) {
+func (r *Roster) resolvePair(h *settings.Host, d settings.Description, name string) (now, next *config.Pair, err error) {
 	v, _ := r.resolve(h, d)
 	p := findPair(v.Config.Pairs, name)
 	if taken, g := r.findTaken(name); p == nil && taken != nil {

@@ -11,17 +11,17 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/guest"
-	"colod/coordinator/internal/site"
+	"colod/coordinator/internal/settings"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
-	"colod/internal/needed"
+	"colod/internal/site/vmfiles"
 	"colod/internal/util/realpath"
 	"colod/qmp"
 	"colod/qmp/disk"
 )
 
 // cleanRemoved deletes the images of the guests that were removed with them. The caller holds r.changing.
-func (r *Roster) cleanRemoved(h *site.Host, d site.Description, v *site.View) (open []api.ConfigChange) {
+func (r *Roster) cleanRemoved(h *settings.Host, d settings.Description, v *settings.View) (open []api.ConfigChange) {
 	vms := r.listNeeds(h, d, v)
 	r.site.needs.Store(&vms)
 	if err := r.saveNeeds(); err != nil {
@@ -52,7 +52,7 @@ func (r *Roster) cleanRemoved(h *site.Host, d site.Description, v *site.View) (o
 			}
 		}
 		if err == nil {
-			err = r.commitSite(r.ctx, site.Edit{Do: func(_ *site.Host, c *site.Change) error {
+			err = r.commitSite(r.ctx, settings.Edit{Do: func(_ *settings.Host, c *settings.Change) error {
 				c.MarkCleaned(r.cfg.Node, name, removal)
 				return nil
 			}})
@@ -66,7 +66,7 @@ func (r *Roster) cleanRemoved(h *site.Host, d site.Description, v *site.View) (o
 
 // confirmRemoval fails unless the witness's description has this removal too. In an old copy of the
 // description, it may be that of an earlier VM with the same name.
-func (r *Roster) confirmRemoval(name string, removal site.Removal) error {
+func (r *Roster) confirmRemoval(name string, removal settings.Removal) error {
 	if err := r.catchUp(r.ctx); err != nil {
 		return fmt.Errorf("images are deleted only while the witness answers: %w", err)
 	}
@@ -80,14 +80,14 @@ func (r *Roster) confirmRemoval(name string, removal site.Removal) error {
 // it would lack the added disks.
 func (r *Roster) saveNeeds() error {
 	if vms := r.site.needs.Load(); vms != nil && !r.site.IsLost() {
-		return needed.Save(r.cfg.StateDir, *vms)
+		return vmfiles.Save(r.cfg.StateDir, *vms)
 	}
 	return nil
 }
 
 // listNeeds returns the files of all VMs that this host knows of: those that run, that are stopped,
 // that wait for a reload or for their next start, and removed ones whose images are still there.
-func (r *Roster) listNeeds(h *site.Host, d site.Description, v *site.View) (vms []needed.VM) {
+func (r *Roster) listNeeds(h *settings.Host, d settings.Description, v *settings.View) (vms []vmfiles.VM) {
 	pairs := slices.Concat(r.listServed(), r.listIdleConfigs(), h.ListEntries(d), slices.Collect(maps.Values(v.Next)))
 	files := []*config.Config{v.Config}
 	if edited, err := config.Load(r.cfg.File); err == nil {
@@ -108,12 +108,12 @@ func (r *Roster) listNeeds(h *site.Host, d site.Description, v *site.View) (vms 
 		}
 	}
 	for _, p := range pairs {
-		vm := needed.Describe(p)
-		if !slices.ContainsFunc(vms, func(o needed.VM) bool { return o.Name == vm.Name && slices.Equal(o.Files, vm.Files) }) {
+		vm := vmfiles.Describe(p)
+		if !slices.ContainsFunc(vms, func(o vmfiles.VM) bool { return o.Name == vm.Name && slices.Equal(o.Files, vm.Files) }) {
 			vms = append(vms, vm)
 		}
 	}
-	slices.SortStableFunc(vms, func(a, b needed.VM) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortStableFunc(vms, func(a, b vmfiles.VM) int { return cmp.Compare(a.Name, b.Name) })
 	return vms
 }
 
@@ -141,7 +141,7 @@ func listImages(p *config.Pair) cleaning {
 
 // deleteImages deletes what this host has of a guest's disks, if the record says that the guest is
 // deleted. If the name belongs to a living guest again, they stay for good.
-func (r *Roster) deleteImages(p *config.Pair, vms []needed.VM) (c cleaning, err error) {
+func (r *Roster) deleteImages(p *config.Pair, vms []vmfiles.VM) (c cleaning, err error) {
 	record, err := r.readRecord(r.ctx, p.Name)
 	if err != nil {
 		return c, fmt.Errorf("images are deleted only while the witness answers: %w", err)
@@ -154,14 +154,14 @@ func (r *Roster) deleteImages(p *config.Pair, vms []needed.VM) (c cleaning, err 
 	if _, alive := qmp.RegisteredTaps(dir); alive || r.Driver(p.Name) != nil {
 		return c, errors.New("the VM is still served here")
 	}
-	others := needed.Find(r.cfg.StateDir, slices.DeleteFunc(slices.Clone(vms), func(vm needed.VM) bool { return vm.Name == p.Name }), "")
+	others := vmfiles.Find(r.cfg.StateDir, slices.DeleteFunc(slices.Clone(vms), func(vm vmfiles.VM) bool { return vm.Name == p.Name }), "")
 	l := guest.Disks(p, r.cfg.StateDir)
 	c.kept = map[string]string{}
 	own := listOwnFiles(l)
 	for _, path := range own {
 		if why := others.Explain(path); why != "" {
 			c.kept[path] = why
-		} else if needed.IsLocked(path) { // the VM's own QEMU has ended, and waiting would delete it when that program ends
+		} else if vmfiles.IsLocked(path) { // the VM's own QEMU has ended, and waiting would delete it when that program ends
 			c.kept[path] = "another program has it open (see fuser -v)"
 		}
 	}
@@ -184,17 +184,17 @@ func (r *Roster) deleteImages(p *config.Pair, vms []needed.VM) (c cleaning, err 
 func listOwnFiles(l *disk.Layout) (all []string) {
 	for _, d := range l.Disks {
 		if d.Kind == disk.Replicated {
-			all = slices.Concat(all, []string{d.Path, realpath.Resolve(d.Path)}, needed.ListBeside(d.Path))
+			all = slices.Concat(all, []string{d.Path, realpath.Resolve(d.Path)}, vmfiles.ListBeside(d.Path))
 		}
 	}
-	all = slices.Concat(all, needed.ListTree(l.Dir), listOwnCDs(l), []string{l.VariablesPath})
+	all = slices.Concat(all, vmfiles.ListTree(l.Dir), listOwnCDs(l), []string{l.VariablesPath})
 	return slices.DeleteFunc(all, func(path string) bool { return !exists(path) })
 }
 
 // listOwnCDs returns where colod create puts the CD images that it makes for a VM. They may be ejected by now.
 func listOwnCDs(l *disk.Layout) (all []string) {
 	for i := 0; i < qmp.MaxCDROMs && len(l.Disks) > 0; i++ {
-		all = append(all, needed.NameOwnCD(l.Disks[0].Path, i))
+		all = append(all, vmfiles.NameOwnCD(l.Disks[0].Path, i))
 	}
 	return all
 }

@@ -9,10 +9,10 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/arbiter"
 	"colod/coordinator/config"
-	"colod/coordinator/internal/site"
+	"colod/coordinator/internal/settings"
 	"colod/coordinator/pair"
-	"colod/internal/fit"
-	"colod/internal/sys/diskspace"
+	"colod/internal/disk/diskspace"
+	"colod/internal/site/preflight"
 )
 
 // giveEntry has the other hosts of a new VM try its entry, and then serve it. This host gets it with
@@ -30,16 +30,16 @@ func (r *Roster) giveEntry(ctx context.Context, q *api.SiteChange, by string) (*
 	}
 	record, err := r.readRecord(ctx, p.Name)
 	if err != nil {
-		return nil, &site.ArbiterError{Err: err}
+		return nil, &settings.ArbiterError{Err: err}
 	}
-	checkName := func(d site.Description) error {
+	checkName := func(d settings.Description) error {
 		if hosts := d.ListHosts(p.Name); len(hosts) > 0 && !r.isAbandoned(d, record, p.Name) {
 			return fmt.Errorf("host %s already has a VM %s: choose another name, or run colod delete %[2]s there", hosts[0], p.Name)
 		}
 		return nil
 	}
 	text, err := config.EncodePair(p)
-	if err = cmp.Or(err, r.commitSite(ctx, site.Edit{})); err != nil {
+	if err = cmp.Or(err, r.commitSite(ctx, settings.Edit{})); err != nil {
 		return nil, err
 	}
 	h, _ := r.site.Look()
@@ -49,7 +49,7 @@ func (r *Roster) giveEntry(ctx context.Context, q *api.SiteChange, by string) (*
 		}
 	}
 	others := p.Peers(r.cfg.Node)
-	tried := r.askHosts(ctx, others, site.Exchange{Pair: p.Name, New: string(text), NewImages: h.OwnImages(), Proves: q.Check})
+	tried := r.askHosts(ctx, others, settings.Exchange{Pair: p.Name, New: string(text), NewImages: h.OwnImages(), Proves: q.Check})
 	for i := range tried {
 		r.judgeOlder(p, &tried[i])
 	}
@@ -58,7 +58,7 @@ func (r *Roster) giveEntry(ctx context.Context, q *api.SiteChange, by string) (*
 	}
 	err = cmp.Or(findRefusal(tried), findOccupied(p, tried))
 	if err == nil {
-		err = r.commitSite(ctx, site.Edit{By: by, Do: func(_ *site.Host, c *site.Change) error {
+		err = r.commitSite(ctx, settings.Edit{By: by, Do: func(_ *settings.Host, c *settings.Change) error {
 			err := checkName(c.Description)
 			for _, host := range tried {
 				if host.Entry == "" {
@@ -76,7 +76,7 @@ func (r *Roster) giveEntry(ctx context.Context, q *api.SiteChange, by string) (*
 	if err != nil {
 		return nil, err
 	}
-	applied := r.askHosts(r.ctx, others, site.Exchange{Pair: p.Name, Apply: true})
+	applied := r.askHosts(r.ctx, others, settings.Exchange{Pair: p.Name, Apply: true})
 	for i := range applied {
 		r.judgeOlder(p, &applied[i])
 	}
@@ -85,7 +85,7 @@ func (r *Roster) giveEntry(ctx context.Context, q *api.SiteChange, by string) (*
 
 // serveEntry writes this host's entry of a new VM, which then starts.
 func (r *Roster) serveEntry(ctx context.Context, p *config.Pair, by string) (*api.SiteAnswer, error) {
-	err := r.commitSite(ctx, site.Edit{By: by, Do: func(h *site.Host, c *site.Change) error {
+	err := r.commitSite(ctx, settings.Edit{By: by, Do: func(h *settings.Host, c *settings.Change) error {
 		if c.HasOtherVM(r.cfg.Node, p) {
 			return fmt.Errorf("the site has got another VM %s meanwhile: choose another name", p.Name)
 		}
@@ -97,8 +97,8 @@ func (r *Roster) serveEntry(ctx context.Context, p *config.Pair, by string) (*ap
 	if err != nil {
 		return nil, err
 	}
-	own := r.answerAsHost(site.Exchange{Pair: p.Name, Apply: true})
-	r.askHosts(r.ctx, r.daemon.ListPeers(), site.Exchange{})
+	own := r.answerAsHost(settings.Exchange{Pair: p.Name, Apply: true})
+	r.askHosts(r.ctx, r.daemon.ListPeers(), settings.Exchange{})
 	return &api.SiteAnswer{Revision: own.Revision, Changed: []api.Setting{}, Hosts: []api.SiteHost{own}}, nil
 }
 
@@ -110,7 +110,7 @@ func (r *Roster) listOthers(name string) []*config.Pair {
 // judgeOlder answers for a host of an earlier release. That gets no entry, and takes the VM as a spare.
 func (r *Roster) judgeOlder(p *config.Pair, host *api.SiteHost) {
 	peer := r.daemon.Peer(host.Node)
-	if peer == nil || slices.Contains(peer.Answers, site.OfferEntries) {
+	if peer == nil || slices.Contains(peer.Answers, settings.OfferEntries) {
 		return
 	}
 	if *host = (api.SiteHost{Node: host.Node}); !peer.Spare || len(p.Networks) > 0 || len(p.CDROMs) > 0 {
@@ -120,14 +120,14 @@ func (r *Roster) judgeOlder(p *config.Pair, host *api.SiteHost) {
 
 // isAbandoned reports whether this host has given a VM to others, and has then failed to add it. No
 // other host has ever had a right to it.
-func (r *Roster) isAbandoned(d site.Description, record arbiter.Record, name string) bool {
+func (r *Roster) isAbandoned(d settings.Description, record arbiter.Record, name string) bool {
 	isNobodys := !record.Exists() || pair.IsDeleted(record) || record.Speaker == r.cfg.Node && record.Standby == ""
 	return isNobodys && r.Driver(name) == nil && d.IsOnlyGiven(r.cfg.Node, name)
 }
 
 // failsToStart reports whether a command on this host has added a VM that does not start, and to which
 // no other host has had a right.
-func (r *Roster) failsToStart(d site.Description, record arbiter.Record, name string) bool {
+func (r *Roster) failsToStart(d settings.Description, record arbiter.Record, name string) bool {
 	driver := r.Driver(name)
 	switch {
 	case !d.IsWrittenBy(r.cfg.Node, name):
@@ -157,13 +157,13 @@ func findOccupied(p *config.Pair, hosts []api.SiteHost) error {
 }
 
 // tryEntry answers whether this host could run a new VM.
-func (r *Roster) tryEntry(ctx context.Context, q site.Exchange, host *api.SiteHost) error {
+func (r *Roster) tryEntry(ctx context.Context, q settings.Exchange, host *api.SiteHost) error {
 	p, err := config.CheckPair("the entry", []byte(q.New))
 	if err != nil {
 		return err
 	}
 	var asked []string
-	for _, path := range site.ListFiles(p) {
+	for _, path := range settings.ListFiles(p) {
 		asked = append(asked, *path)
 	}
 	h, _ := r.site.Look()
@@ -171,7 +171,7 @@ func (r *Roster) tryEntry(ctx context.Context, q site.Exchange, host *api.SiteHo
 		return err
 	}
 	host.Files = map[string]bool{}
-	for i, path := range site.ListFiles(p) {
+	for i, path := range settings.ListFiles(p) {
 		host.Files[asked[i]] = exists(*path)
 	}
 	if len(p.Disks) > 0 {
@@ -181,11 +181,11 @@ func (r *Roster) tryEntry(ctx context.Context, q site.Exchange, host *api.SiteHo
 	host.Entry = string(text)
 	p.CDROMs = nil // they come with the first copy
 	var fault error
-	host.Warnings, fault = splitProblems(append(fit.CheckNew(p), r.checkEntry(ctx, nil, p, false)...))
+	host.Warnings, fault = splitProblems(append(preflight.CheckNew(p), r.checkEntry(ctx, nil, p, false)...))
 	if err = cmp.Or(err, r.checkOthers(p), fault); err != nil || !q.Proves {
 		return err
 	}
-	if err := fit.ProveCOLO(ctx, p.VM.QEMU, len(p.Disks) > 0); err != nil {
+	if err := preflight.ProveCOLO(ctx, p.VM.QEMU, len(p.Disks) > 0); err != nil {
 		return fmt.Errorf("its QEMU cannot protect a VM: %w; see colod doctor there", err)
 	}
 	return nil

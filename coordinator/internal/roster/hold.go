@@ -8,7 +8,7 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/coordinator/config"
 	"colod/coordinator/internal/live"
-	"colod/coordinator/internal/site"
+	"colod/coordinator/internal/settings"
 )
 
 // catchUp takes in the witness's description. It writes nothing to the witness.
@@ -50,7 +50,7 @@ func (r *Roster) ExplainUnknownSettings(ctx context.Context, p *config.Pair, has
 	anyway := fmt.Sprintf("To start it anyway, perhaps without one of its disks: colod start %s --force", p.Name)
 	if r.site.IsLost() {
 		return fmt.Sprintf("host %s has lost the VM's settings (%s), and the key to the witness's copy. "+
-			"Turn on another host of the VM, and it starts automatically. %s", r.cfg.Node, site.StateFile(r.cfg), anyway)
+			"Turn on another host of the VM, and it starts automatically. %s", r.cfg.Node, settings.StateFile(r.cfg), anyway)
 	}
 	if checks {
 		if r.awaitsApply(p) {
@@ -59,7 +59,7 @@ func (r *Roster) ExplainUnknownSettings(ctx context.Context, p *config.Pair, has
 		}
 		r.confirmed.Store(p.Name, true)
 	}
-	if site.LacksAddedDisk(r.site.Description(), p) {
+	if settings.LacksAddedDisk(r.site.Description(), p) {
 		return "its entry on this host lacks a disk that was added; see colod site. " + anyway
 	}
 	return ""

@@ -11,9 +11,9 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/arbiter"
 	"colod/coordinator/config"
-	"colod/coordinator/internal/site"
+	"colod/coordinator/internal/settings"
 	"colod/coordinator/pair"
-	"colod/internal/fit"
+	"colod/internal/site/preflight"
 )
 
 // addHost makes a connected host a member, and has it join the VMs. The other spares become members
@@ -21,7 +21,7 @@ import (
 func (r *Roster) addHost(ctx context.Context, name, by string) (*api.SiteAnswer, error) {
 	if peer := r.daemon.Peer(name); name != r.cfg.Node && peer == nil {
 		return nil, fmt.Errorf("host %s is not connected to host %s: see colod host list", name, r.cfg.Node)
-	} else if peer != nil && !slices.Contains(peer.Answers, site.OfferHosts) {
+	} else if peer != nil && !slices.Contains(peer.Answers, settings.OfferHosts) {
 		return nil, fmt.Errorf("host %s has colod %s, and serves as a spare only: upgrade it, and run this command again", name, peer.Colod)
 	}
 	hosts := []string{name}
@@ -33,8 +33,8 @@ func (r *Roster) addHost(ctx context.Context, name, by string) (*api.SiteAnswer,
 			hosts = append(hosts, other)
 		}
 	}
-	r.askHosts(ctx, r.daemon.ListPeers(), site.Exchange{})
-	err := r.commitSite(ctx, site.Edit{By: by, Do: func(_ *site.Host, c *site.Change) error {
+	r.askHosts(ctx, r.daemon.ListPeers(), settings.Exchange{})
+	err := r.commitSite(ctx, settings.Edit{By: by, Do: func(_ *settings.Host, c *settings.Change) error {
 		if c.IsRemoved(name) {
 			return fmt.Errorf("host %s was removed from the site: run colod setup --undo there first", name)
 		}
@@ -46,9 +46,9 @@ func (r *Roster) addHost(ctx context.Context, name, by string) (*api.SiteAnswer,
 	if err != nil {
 		return nil, err
 	}
-	r.askAllHosts(ctx, site.Exchange{Records: true})
-	joined := r.askAllHosts(ctx, site.Exchange{Joins: true, Apply: true})
-	r.askAllHosts(ctx, site.Exchange{Apply: true}) // each host lists those that have joined
+	r.askAllHosts(ctx, settings.Exchange{Records: true})
+	joined := r.askAllHosts(ctx, settings.Exchange{Joins: true, Apply: true})
+	r.askAllHosts(ctx, settings.Exchange{Apply: true}) // each host lists those that have joined
 	return &api.SiteAnswer{Revision: r.site.Description().Revision(), Changed: []api.Setting{}, Hosts: joined}, nil
 }
 
@@ -67,7 +67,7 @@ func (r *Roster) joinVMs(ctx context.Context) {
 		}
 	}
 	refused := map[string]error{}
-	join := func(h *site.Host, c *site.Change) error {
+	join := func(h *settings.Host, c *settings.Change) error {
 		clear(refused)
 		others := r.listOthers("")
 		for _, p := range h.Resolve(c.Description).Config.Pairs {
@@ -85,7 +85,7 @@ func (r *Roster) joinVMs(ctx context.Context) {
 		}
 		return nil
 	}
-	if len(primaries) > 0 && r.commitSite(ctx, site.Edit{Do: join}) != nil {
+	if len(primaries) > 0 && r.commitSite(ctx, settings.Edit{Do: join}) != nil {
 		return // the witness is supervised
 	}
 	var open []api.ConfigChange
@@ -97,24 +97,24 @@ func (r *Roster) joinVMs(ctx context.Context) {
 
 // mayBeTakenBack reports whether the command that has added a VM still waits for its first start. A
 // member's entry would keep that command from undoing its work: see failsToStart.
-func (r *Roster) mayBeTakenBack(ctx context.Context, d site.Description, record arbiter.Record) bool {
+func (r *Roster) mayBeTakenBack(ctx context.Context, d settings.Description, record arbiter.Record) bool {
 	if record.Ended || record.Standby != "" || !d.IsWrittenBy(record.Speaker, record.Pair) {
 		return false
 	}
-	return r.exchangeWith(ctx, []string{record.Speaker}, site.Exchange{ListsHeld: true})[0].Held[record.Pair] == 0
+	return r.exchangeWith(ctx, []string{record.Speaker}, settings.Exchange{ListsHeld: true})[0].Held[record.Pair] == 0
 }
 
-func (r *Roster) joinVM(h *site.Host, c *site.Change, name, primary string, others []*config.Pair) (*config.Pair, error) {
+func (r *Roster) joinVM(h *settings.Host, c *settings.Change, name, primary string, others []*config.Pair) (*config.Pair, error) {
 	others = slices.DeleteFunc(slices.Clone(others), func(o *config.Pair) bool { return o.Name == name })
 	taken, _ := r.findTaken(name)
 	if taken == nil && r.Driver(name) != nil {
 		return nil, errors.New("this host still serves an earlier VM of that name")
 	}
-	entry, resolved, err := h.Join(c.Description, name, site.Joiner{Self: r.Self(), Primary: primary, Taken: taken, Others: others})
+	entry, resolved, err := h.Join(c.Description, name, settings.Joiner{Self: r.Self(), Primary: primary, Taken: taken, Others: others})
 	if err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(r.checkOthers(resolved), checkVacant(resolved, r.cfg.StateDir), fit.FindFault(fit.CheckNew(resolved))); err != nil {
+	if err := cmp.Or(r.checkOthers(resolved), checkVacant(resolved, r.cfg.StateDir), preflight.FindFault(preflight.CheckNew(resolved))); err != nil {
 		return nil, err
 	}
 	return resolved, h.Serve(c, entry, others)

@@ -9,7 +9,7 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/coordinator/driver"
 	"colod/coordinator/internal/drainfile"
-	"colod/coordinator/internal/site"
+	"colod/coordinator/internal/settings"
 	"colod/coordinator/pair"
 	"colod/internal/util/drain"
 )
@@ -30,10 +30,10 @@ func (r *Roster) readmitHost(ctx context.Context, q *api.SiteChange, by string) 
 	if !r.IsRemoved(q.AddHost) { // then setup needs no witness
 		return answer, nil
 	}
-	if err := r.commitSite(ctx, site.Edit{By: by, Do: func(_ *site.Host, c *site.Change) error { return c.Readmit(q.AddHost, q.HostAddress) }}); err != nil {
+	if err := r.commitSite(ctx, settings.Edit{By: by, Do: func(_ *settings.Host, c *settings.Change) error { return c.Readmit(q.AddHost, q.HostAddress) }}); err != nil {
 		return nil, err
 	}
-	answer.Hosts = r.askAllHosts(ctx, site.Exchange{Apply: true})
+	answer.Hosts = r.askAllHosts(ctx, settings.Exchange{Apply: true})
 	return answer, nil
 }
 
@@ -47,7 +47,7 @@ func (r *Roster) removeHost(ctx context.Context, q *api.SiteChange, by string) (
 		return nil, fmt.Errorf("host %s answers, so its VMs can be moved: --force is only for a lost host", name)
 	}
 	holders := r.listHolders(ctx)
-	if err := r.commitSite(ctx, site.Edit{}); err != nil {
+	if err := r.commitSite(ctx, settings.Edit{}); err != nil {
 		return nil, err
 	}
 	isRegistered := slices.ContainsFunc(r.daemon.Cluster(ctx).Nodes, func(n api.ClusterNode) bool { return n.Name == name })
@@ -55,7 +55,7 @@ func (r *Roster) removeHost(ctx context.Context, q *api.SiteChange, by string) (
 		return answer, nil
 	}
 	var obstacles []api.ConfigChange
-	err := r.commitSite(ctx, site.Edit{By: by, Do: func(_ *site.Host, c *site.Change) (err error) {
+	err := r.commitSite(ctx, settings.Edit{By: by, Do: func(_ *settings.Host, c *settings.Change) (err error) {
 		obstacles, err = r.listObstacles(ctx, c.Description, name, holders)
 		if err == nil && !q.Check && (len(obstacles) == 0 || q.Force) {
 			c.RemoveHost(name)
@@ -69,7 +69,7 @@ func (r *Roster) removeHost(ctx context.Context, q *api.SiteChange, by string) (
 		answer.Hosts = append(answer.Hosts, api.SiteHost{Node: name, Open: obstacles})
 		return answer, nil
 	}
-	done := site.Exchange{Apply: true, Removed: name}
+	done := settings.Exchange{Apply: true, Removed: name}
 	answer.Hosts = r.askHosts(r.ctx, r.daemon.ListPeers(), done) // first, because this host then ends its links
 	answer.Hosts, answer.Revision = append(answer.Hosts, r.answerAsHost(done)), r.site.Description().Revision()
 	if board := r.daemon.Registry(); board != nil {
@@ -86,7 +86,7 @@ func (r *Roster) removeHost(ctx context.Context, q *api.SiteChange, by string) (
 // earlier release has nil.
 func (r *Roster) listHolders(ctx context.Context) map[string]map[string]uint64 {
 	holders := map[string]map[string]uint64{r.cfg.Node: r.listHeld()}
-	for _, answer := range r.exchangeWith(ctx, r.daemon.ListPeers(), site.Exchange{ListsHeld: true}) {
+	for _, answer := range r.exchangeWith(ctx, r.daemon.ListPeers(), settings.Exchange{ListsHeld: true}) {
 		if answer.Host.Unreached == "" {
 			holders[answer.Host.Node] = answer.Held
 		}
@@ -109,14 +109,14 @@ func (r *Roster) listHeld() map[string]uint64 {
 }
 
 // listObstacles returns the VMs that depend on a host.
-func (r *Roster) listObstacles(ctx context.Context, d site.Description, host string, holders map[string]map[string]uint64) (all []api.ConfigChange, err error) {
+func (r *Roster) listObstacles(ctx context.Context, d settings.Description, host string, holders map[string]map[string]uint64) (all []api.ConfigChange, err error) {
 	if d.IsRemoved(host) {
 		return nil, nil
 	}
 	for _, name := range d.ListPairs() {
 		record, err := r.readRecord(ctx, name)
 		if err != nil {
-			return nil, &site.ArbiterError{Err: err}
+			return nil, &settings.ArbiterError{Err: err}
 		}
 		if kind, why := judgeDependence(d, record, name, host, holders); why != "" {
 			all = append(all, api.ConfigChange{Pair: name, Kind: kind, Reason: why})
@@ -126,7 +126,7 @@ func (r *Roster) listObstacles(ctx context.Context, d site.Description, host str
 }
 
 // judgeDependence says why a VM needs a host, or returns "".
-func judgeDependence(d site.Description, record arbiter.Record, name, host string, holders map[string]map[string]uint64) (kind, why string) {
+func judgeDependence(d settings.Description, record arbiter.Record, name, host string, holders map[string]map[string]uint64) (kind, why string) {
 	hosts := d.ListHosts(name)
 	isHeldElsewhere := false
 	for other, held := range holders {

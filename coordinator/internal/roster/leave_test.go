@@ -6,7 +6,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/arbiter"
-	"colod/coordinator/internal/site"
+	"colod/coordinator/internal/settings"
 	"colod/coordinator/registry"
 	"colod/internal/test/must"
 )
@@ -14,7 +14,7 @@ import (
 func TestHostStaysWhileAVMDependsOnIt(t *testing.T) {
 	r, _ := openHost(t)
 	alone := r.site.Description()
-	commit(t, r, func(_ *site.Host, c *site.Change) error { return c.Give("b", &r.cfg.Pairs[0]) })
+	commit(t, r, func(_ *settings.Host, c *settings.Change) error { return c.Give("b", &r.cfg.Pairs[0]) })
 	type holders = map[string]map[string]uint64
 	ended := arbiter.Record{Generation: 5, Speaker: "b", Ended: true}
 	solo := arbiter.Record{Generation: 5, Speaker: "b"}
@@ -67,7 +67,7 @@ func TestObstacleKeepsAHost(t *testing.T) {
 // The host has made its drivers before it has learned of its removal.
 func TestRemovedHostStartsNoVM(t *testing.T) {
 	r, _ := openHost(t)
-	commit(t, r, func(_ *site.Host, c *site.Change) error { c.RemoveHost("a"); return nil })
+	commit(t, r, func(_ *settings.Host, c *settings.Change) error { c.RemoveHost("a"); return nil })
 	if r.ExplainUnknownSettings(t.Context(), &r.cfg.Pairs[0], false) == "" {
 		t.Error("the driver that it has made at its start may start the VM")
 	}

@@ -5,7 +5,7 @@ import (
 
 	"colod/coordinator/config"
 	"colod/coordinator/internal/live"
-	"colod/coordinator/internal/site"
+	"colod/coordinator/internal/settings"
 	"colod/coordinator/pair"
 )
 
@@ -25,7 +25,7 @@ func (r *Roster) explainLoss(old, next *config.Pair, shared bool) string {
 		return why
 	}
 	for _, host := range []string{st.Speaker, st.Standby} {
-		if peer := r.daemon.Peer(host); shared && peer != nil && r.daemon.Offers(host, site.Offer) && !r.daemon.Offers(host, live.Offer) {
+		if peer := r.daemon.Peer(host); shared && peer != nil && r.daemon.Offers(host, settings.Offer) && !r.daemon.Offers(host, live.Offer) {
 			return fmt.Sprintf("host %s has colod %s, which needs one for every changed setting", host, peer.Colod)
 		}
 	}

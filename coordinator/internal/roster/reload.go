@@ -15,11 +15,11 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
 	"colod/coordinator/internal/live"
-	"colod/coordinator/internal/site"
+	"colod/coordinator/internal/settings"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/internal/hardware"
-	"colod/internal/witnessmove"
+	"colod/internal/site/witnessaddr"
 	"colod/qmp"
 )
 
@@ -42,9 +42,9 @@ func (r *Roster) Reload(by string) (api.ReloadAnswer, error) {
 	if err != nil {
 		return answer, err
 	}
-	r.askHosts(r.ctx, r.daemon.ListPeers(), site.Exchange{})
-	edit := site.Edit{By: by, File: file, Share: !slices.ContainsFunc(r.daemon.ListPeers(), func(name string) bool {
-		return r.daemon.Peer(name) != nil && !r.daemon.Offers(name, site.Offer)
+	r.askHosts(r.ctx, r.daemon.ListPeers(), settings.Exchange{})
+	edit := settings.Edit{By: by, File: file, Share: !slices.ContainsFunc(r.daemon.ListPeers(), func(name string) bool {
+		return r.daemon.Peer(name) != nil && !r.daemon.Offers(name, settings.Offer)
 	})}
 	touched, warnings, err := r.tryReload(edit)
 	shared := len(touched) > 0
@@ -70,7 +70,7 @@ func (r *Roster) Reload(by string) (api.ReloadAnswer, error) {
 	for i, p := range after.Config.Pairs {
 		losses[p.Name] = r.explainLoss(findPair(r.applied.Load().Pairs, p.Name), &after.Config.Pairs[i], slices.Contains(touched, p.Name))
 	}
-	others.Go(func() { r.askHosts(r.ctx, r.daemon.ListPeers(), site.Exchange{Apply: shared}) })
+	others.Go(func() { r.askHosts(r.ctx, r.daemon.ListPeers(), settings.Exchange{Apply: shared}) })
 	r.forgetFailures(file)
 	answer.Changes = append(answer.Changes, r.applyLocked(SettleWait)...)
 	for i, c := range answer.Changes {
@@ -89,7 +89,7 @@ func (r *Roster) Reload(by string) (api.ReloadAnswer, error) {
 
 // tryReload refuses a file that does not fit the site's settings, or with an edit that colod set would
 // refuse. It returns the pairs that the file changes on other hosts too.
-func (r *Roster) tryReload(edit site.Edit) (touched []string, warnings []string, err error) {
+func (r *Roster) tryReload(edit settings.Edit) (touched []string, warnings []string, err error) {
 	h, own := r.site.Look()
 	before, _ := r.resolve(h, own.Description)
 	h, draft, err := r.site.Draft(edit, own.Description, 0)
@@ -106,7 +106,7 @@ func (r *Roster) tryReload(edit site.Edit) (touched []string, warnings []string,
 	for _, name := range touched {
 		var hosts []api.SiteHost
 		if err = h.CheckResult(draft, name); err == nil {
-			hosts = r.askHosts(r.ctx, r.daemon.ListPeers(), site.Exchange{Pair: name, Try: draft.Description})
+			hosts = r.askHosts(r.ctx, r.daemon.ListPeers(), settings.Exchange{Pair: name, Try: draft.Description})
 			err = findRefusal(hosts)
 		}
 		if err != nil {
@@ -186,7 +186,7 @@ func (r *Roster) applyLocked(patience time.Duration) (changes []api.ConfigChange
 }
 
 // reloadNode applies the keys outside pairs, as far as a running daemon can.
-func (r *Roster) reloadNode(v *site.View) (changes []api.ConfigChange) {
+func (r *Roster) reloadNode(v *settings.View) (changes []api.ConfigChange) {
 	file, next := v.Config, *r.applied.Load()
 	live := slices.DeleteFunc(listChangedKeys(&next, file), func(key string) bool {
 		return key != "notify" && key != "backup" && key != "accept" && key != "copy_rate"
@@ -196,7 +196,7 @@ func (r *Roster) reloadNode(v *site.View) (changes []api.ConfigChange) {
 	}
 	next.Notify, next.Backup, next.API.Listen, next.Warnings = file.Notify, file.Backup, file.API.Listen, file.Warnings
 	next.Accept, next.CopyRate = file.Accept, file.CopyRate
-	if !reflect.DeepEqual(next.Arbiter, file.Arbiter) && reflect.DeepEqual(witnessmove.Follow(&next).Arbiter, witnessmove.Follow(file).Arbiter) {
+	if !reflect.DeepEqual(next.Arbiter, file.Arbiter) && reflect.DeepEqual(witnessaddr.Follow(&next).Arbiter, witnessaddr.Follow(file).Arbiter) {
 		next.Arbiter = file.Arbiter // the file has caught up with the witness's address
 	}
 	r.applied.Store(&next)
@@ -204,7 +204,7 @@ func (r *Roster) reloadNode(v *site.View) (changes []api.ConfigChange) {
 	if err != nil {
 		v.Problems[""] = err
 	}
-	if slices.Contains(live, "notify") || slices.ContainsFunc(written, site.TakesContent) {
+	if slices.Contains(live, "notify") || slices.ContainsFunc(written, settings.TakesContent) {
 		r.daemon.RestartNotify()
 	}
 	r.daemon.SetListen(next.API.Listen)
@@ -253,7 +253,7 @@ func (r *Roster) reloadPairs(file *config.Config) (changes []api.ConfigChange) {
 }
 
 // reloadTaken gives the pairs that this node runs as a spare their settings.
-func (r *Roster) reloadTaken(h *site.Host, d site.Description, v *site.View) (changes []api.ConfigChange) {
+func (r *Roster) reloadTaken(h *settings.Host, d settings.Description, v *settings.View) (changes []api.ConfigChange) {
 	for _, name := range r.PairNames() {
 		old, g := r.findTaken(name)
 		if old == nil || len(d.ListHosts(name)) == 0 { // a removed VM has lost its settings, and needs no new driver for that

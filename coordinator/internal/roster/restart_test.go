@@ -15,7 +15,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
 	"colod/coordinator/internal/drainfile"
-	"colod/coordinator/internal/site"
+	"colod/coordinator/internal/settings"
 	"colod/coordinator/internal/working"
 	"colod/coordinator/pair"
 	"colod/coordinator/placement"
@@ -61,7 +61,7 @@ func openHost(t *testing.T) (*Roster, *platformtest.Site) {
 	witness, err := arbiter.OpenFile(t.TempDir())
 	must.OK(t, err)
 	r.arb = witness
-	must.OK(t, r.commitSite(t.Context(), site.Edit{}))
+	must.OK(t, r.commitSite(t.Context(), settings.Edit{}))
 	return r, s
 }
 
@@ -112,7 +112,7 @@ func TestNoRestartOfAVMThatWouldStayOff(t *testing.T) {
 // changeAndStart changes the site as if the VM were started afterwards, and returns its entry.
 func changeAndStart(t *testing.T, r *Roster, q api.SiteChange) *config.Pair {
 	q.Pair = "g"
-	must.OK(t, r.commitSite(t.Context(), site.Edit{By: "root", Do: func(h *site.Host, c *site.Change) error {
+	must.OK(t, r.commitSite(t.Context(), settings.Edit{By: "root", Do: func(h *settings.Host, c *settings.Change) error {
 		_, err := h.Apply(c, &q, true)
 		c.StartPending("g")
 		return err

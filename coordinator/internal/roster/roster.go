@@ -22,12 +22,12 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
 	"colod/coordinator/internal/cdcopy"
-	"colod/coordinator/internal/site"
+	"colod/coordinator/internal/settings"
 	"colod/coordinator/placement"
 	"colod/coordinator/platform"
 	"colod/coordinator/registry"
 	"colod/coordinator/supervise"
-	"colod/internal/fit"
+	"colod/internal/site/preflight"
 )
 
 // Daemon is what a roster needs of the rest of colod. The roster never calls it with Roster.mu held.
@@ -68,7 +68,7 @@ type Peers interface {
 	WithStatuses(pair string, use func(byHost map[string][]byte))
 	// ListDifferingPeers returns the connected hosts whose description of the site has another digest.
 	ListDifferingPeers(digest string) []string
-	Exchange(ctx context.Context, host string, q site.Exchange) (site.Exchanged, error)
+	Exchange(ctx context.Context, host string, q settings.Exchange) (settings.Exchanged, error)
 	DialAPI(ctx context.Context, host string) (net.Conn, error)
 	// FetchSpec returns the entry with which another host runs a pair.
 	FetchSpec(ctx context.Context, host, pair string) (registry.Spec, error)
@@ -126,7 +126,7 @@ func Open(ctx context.Context, file *config.Config, daemon Daemon, log zerolog.L
 // a spare. It runs before the links to the other hosts are started.
 func (r *Roster) OpenPairs(host platform.Platform, arb arbiter.Arbiter, sup *supervise.Supervisor) {
 	r.platform, r.arb, r.sup = host, arb, sup
-	if err := fit.EndTrial(r.ctx, r.trialDir()); err != nil {
+	if err := preflight.EndTrial(r.ctx, r.trialDir()); err != nil {
 		r.log.Warn().Err(err).Msg("a QEMU with which an earlier colod has tried a machine does not end")
 	}
 	r.recoverSite()

@@ -14,17 +14,17 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/arbiter"
 	"colod/coordinator/config"
-	"colod/coordinator/internal/site"
+	"colod/coordinator/internal/settings"
 	"colod/coordinator/pair"
-	"colod/internal/needed"
+	"colod/internal/site/vmfiles"
 )
 
 // siteCopy is this node's part in the description of the site.
 type siteCopy struct {
-	*site.Keeper
+	*settings.Keeper
 	wake    chan struct{}
 	outcome atomic.Pointer[siteOutcome]
-	needs   atomic.Pointer[[]needed.VM] // see saveNeeds
+	needs   atomic.Pointer[[]vmfiles.VM] // see saveNeeds
 
 	// Guarded by Roster.changing.
 	failed  map[string]failedEntry // by pair
@@ -45,7 +45,7 @@ var siteEvery = 10 * time.Second
 
 // openSite reads the kept description, and returns the configuration with which the node starts.
 func (r *Roster) openSite(file *config.Config) *config.Config {
-	keeper, err := site.Open(file)
+	keeper, err := settings.Open(file)
 	if err != nil {
 		r.log.Error().Err(err).Msg("no VM starts here until colod has the site's settings from the witness or another host")
 	}
@@ -61,7 +61,7 @@ func (r *Roster) resolveAtStart() *config.Config {
 	}
 	// As a spare, the node may run such a guest with other devices. Apply takes care of that.
 	v.Config.Pairs = slices.DeleteFunc(v.Config.Pairs, func(p config.Pair) bool {
-		return slices.Contains(v.Inherited, p.Name) && h.Sources[p.Name] != site.FromSite
+		return slices.Contains(v.Inherited, p.Name) && h.Sources[p.Name] != settings.FromSite
 	})
 	r.site.outcome.Store(&siteOutcome{pending: v.Pending, undone: own.Description.ListUndone()})
 	return v.Config
@@ -79,12 +79,12 @@ func (r *Roster) keepSite() {
 	t := time.NewTicker(siteEvery)
 	defer t.Stop()
 	for last := ""; ; {
-		r.askHosts(r.ctx, r.daemon.ListDifferingPeers(r.site.Digest()), site.Exchange{})
-		err := r.commitSite(r.ctx, site.Edit{})
+		r.askHosts(r.ctx, r.daemon.ListDifferingPeers(r.site.Digest()), settings.Exchange{})
+		err := r.commitSite(r.ctx, settings.Edit{})
 		if r.ctx.Err() != nil {
 			return
 		}
-		if err != nil && err.Error() != last && !errors.As(err, new(*site.ArbiterError)) && !errors.Is(err, errNoSite) { // the arbiter is supervised
+		if err != nil && err.Error() != last && !errors.As(err, new(*settings.ArbiterError)) && !errors.Is(err, errNoSite) { // the arbiter is supervised
 			last = err.Error()
 			r.log.Error().Err(err).Msg("the description of the site is not up to date")
 		}
@@ -107,7 +107,7 @@ func (r *Roster) keepSite() {
 
 var errNoSite = errors.New("this witness cannot hold the description of a site")
 
-func (r *Roster) commitSite(ctx context.Context, e site.Edit) error {
+func (r *Roster) commitSite(ctx context.Context, e settings.Edit) error {
 	keeper, ok := r.arb.(arbiter.SiteKeeper)
 	if !ok {
 		return errNoSite
@@ -120,7 +120,7 @@ func (r *Roster) commitSite(ctx context.Context, e site.Edit) error {
 const exchangeWait = 40 * time.Second
 
 // askHosts exchanges the description with these nodes, all at once.
-func (r *Roster) askHosts(ctx context.Context, names []string, q site.Exchange) []api.SiteHost {
+func (r *Roster) askHosts(ctx context.Context, names []string, q settings.Exchange) []api.SiteHost {
 	hosts := make([]api.SiteHost, len(names))
 	for i, answer := range r.exchangeWith(ctx, names, q) {
 		hosts[i] = answer.Host
@@ -129,7 +129,7 @@ func (r *Roster) askHosts(ctx context.Context, names []string, q site.Exchange) 
 }
 
 // exchangeWith is askHosts with the whole answers.
-func (r *Roster) exchangeWith(ctx context.Context, names []string, q site.Exchange) []site.Exchanged {
+func (r *Roster) exchangeWith(ctx context.Context, names []string, q settings.Exchange) []settings.Exchanged {
 	limit := r.cfg.Arbiter.Limit()
 	if q.Apply || q.Try != nil || q.New != "" {
 		limit = exchangeWait
@@ -137,16 +137,16 @@ func (r *Roster) exchangeWith(ctx context.Context, names []string, q site.Exchan
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	_, q.Shared = r.site.Look()
-	answers := make([]site.Exchanged, len(names))
+	answers := make([]settings.Exchanged, len(names))
 	var wg sync.WaitGroup
 	for i, name := range names {
 		wg.Go(func() {
-			var answer site.Exchanged
+			var answer settings.Exchanged
 			var err error
 			switch peer := r.daemon.Peer(name); {
 			case !r.daemon.Connected(name):
 				err = errors.New("it is not connected")
-			case peer != nil && !slices.Contains(peer.Answers, site.Offer):
+			case peer != nil && !slices.Contains(peer.Answers, settings.Offer):
 				err = fmt.Errorf("its colod %s knows no description of the site", peer.Colod)
 			default:
 				if answer, err = r.daemon.Exchange(ctx, name, q); err == nil {
@@ -154,7 +154,7 @@ func (r *Roster) exchangeWith(ctx context.Context, names []string, q site.Exchan
 				}
 			}
 			if answers[i] = answer; err != nil {
-				answers[i] = site.Exchanged{Host: api.SiteHost{Unreached: err.Error()}}
+				answers[i] = settings.Exchanged{Host: api.SiteHost{Unreached: err.Error()}}
 			}
 			answers[i].Host.Node = name
 		})
@@ -164,7 +164,7 @@ func (r *Roster) exchangeWith(ctx context.Context, names []string, q site.Exchan
 }
 
 // ExchangeSite answers askHosts of another node.
-func (r *Roster) ExchangeSite(q site.Exchange) (site.Exchanged, error) {
+func (r *Roster) ExchangeSite(q settings.Exchange) (settings.Exchanged, error) {
 	before := r.site.Digest()
 	r.site.Learn(q.Shared)
 	if q.Starts != "" {
@@ -175,7 +175,7 @@ func (r *Roster) ExchangeSite(q site.Exchange) (site.Exchanged, error) {
 	if r.site.Digest() != before {
 		r.Wake()
 	}
-	answer := site.Exchanged{Shared: own, Host: host}
+	answer := settings.Exchanged{Shared: own, Host: host}
 	if q.ListsHeld {
 		answer.Held = r.listHeld()
 	}
@@ -183,7 +183,7 @@ func (r *Roster) ExchangeSite(q site.Exchange) (site.Exchanged, error) {
 }
 
 // answerAsHost does what an exchange asks for, and says where this node stands.
-func (r *Roster) answerAsHost(q site.Exchange) api.SiteHost {
+func (r *Roster) answerAsHost(q settings.Exchange) api.SiteHost {
 	host := api.SiteHost{Node: r.cfg.Node}
 	if q.Try != nil || q.New != "" {
 		try := r.trySite
@@ -196,7 +196,7 @@ func (r *Roster) answerAsHost(q site.Exchange) api.SiteHost {
 		return host
 	}
 	if q.Records {
-		_ = r.commitSite(r.ctx, site.Edit{}) // keepSite does it later
+		_ = r.commitSite(r.ctx, settings.Edit{}) // keepSite does it later
 	}
 	if q.Joins {
 		r.joinVMs(r.ctx)
@@ -225,7 +225,7 @@ func (r *Roster) answerAsHost(q site.Exchange) api.SiteHost {
 }
 
 // askAllHosts is askHosts with this node, which comes first.
-func (r *Roster) askAllHosts(ctx context.Context, q site.Exchange) []api.SiteHost {
+func (r *Roster) askAllHosts(ctx context.Context, q settings.Exchange) []api.SiteHost {
 	others := make(chan []api.SiteHost, 1)
 	go func() { others <- r.askHosts(ctx, r.daemon.ListPeers(), q) }()
 	own := r.answerAsHost(q)
@@ -235,15 +235,15 @@ func (r *Roster) askAllHosts(ctx context.Context, q site.Exchange) []api.SiteHos
 // Site returns the newest description that this node can get.
 func (r *Roster) Site(ctx context.Context) api.Site {
 	s := api.Site{Node: r.cfg.Node}
-	r.askHosts(ctx, r.daemon.ListPeers(), site.Exchange{})
-	var failed *site.ArbiterError
-	if err := r.commitSite(ctx, site.Edit{}); errors.As(err, &failed) {
+	r.askHosts(ctx, r.daemon.ListPeers(), settings.Exchange{})
+	var failed *settings.ArbiterError
+	if err := r.commitSite(ctx, settings.Edit{}); errors.As(err, &failed) {
 		s.Problem = "the witness does not answer: " + failed.Err.Error()
 	} else if err != nil {
 		s.Problem = err.Error()
 	}
 	r.Wake()
-	s.Hosts = r.askAllHosts(ctx, site.Exchange{})
+	s.Hosts = r.askAllHosts(ctx, settings.Exchange{})
 	_, own := r.site.Look()
 	d := own.Description
 	s.Revision, s.Pairs, s.Settings, s.Differences = d.Revision(), append([]string{}, d.ListPairs()...), d.ListSettings(), d.ListDifferences()
@@ -276,23 +276,23 @@ func (r *Roster) ChangeSite(ctx context.Context, q *api.SiteChange, by string, a
 	if q.Keep {
 		return r.keepEntry(ctx, q.Pair, by)
 	}
-	r.askHosts(ctx, r.daemon.ListPeers(), site.Exchange{})
-	if err := r.commitSite(ctx, site.Edit{}); err != nil {
+	r.askHosts(ctx, r.daemon.ListPeers(), settings.Exchange{})
+	if err := r.commitSite(ctx, settings.Edit{}); err != nil {
 		return nil, err
 	}
-	offer := site.Offer
+	offer := settings.Offer
 	if q.RemoveDisk != nil {
-		offer = site.OfferDiskRemoval
+		offer = settings.OfferDiskRemoval
 	}
 	_, bootsCD := q.Set["vm.boot_cd"]
 	if q.AddCard != nil || q.RemoveCard != nil || q.Once || bootsCD {
-		offer = site.OfferEntries
+		offer = settings.OfferEntries
 	}
 	if err := r.checkVersions(ctx, q.Pair, offer); err != nil {
 		return nil, err
 	}
 	answer := &api.SiteAnswer{Changed: []api.Setting{}}
-	edit := site.Edit{By: by, Do: func(h *site.Host, c *site.Change) error {
+	edit := settings.Edit{By: by, Do: func(h *settings.Host, c *settings.Change) error {
 		if q.Remove {
 			return r.draftRemoval(ctx, c, q)
 		}
@@ -306,7 +306,7 @@ func (r *Roster) ChangeSite(ctx context.Context, q *api.SiteChange, by string, a
 	if err != nil {
 		return nil, err
 	}
-	tried := r.askAllHosts(ctx, site.Exchange{Pair: q.Pair, Try: draft.Description, Thin: q.Thin, Fetches: true})
+	tried := r.askAllHosts(ctx, settings.Exchange{Pair: q.Pair, Try: draft.Description, Thin: q.Thin, Fetches: true})
 	if err := cmp.Or(findRefusal(tried), findMissingCD(tried)); err != nil {
 		return nil, err
 	}
@@ -318,7 +318,7 @@ func (r *Roster) ChangeSite(ctx context.Context, q *api.SiteChange, by string, a
 	}
 	_, own = r.site.Look()
 	answer.Revision = own.Description.Revision()
-	answer.Hosts = r.askAllHosts(r.ctx, site.Exchange{Pair: q.Pair, Apply: true})
+	answer.Hosts = r.askAllHosts(r.ctx, settings.Exchange{Pair: q.Pair, Apply: true})
 	for i := range answer.Hosts {
 		h := &answer.Hosts[i]
 		if at := slices.IndexFunc(tried, func(t api.SiteHost) bool { return t.Node == h.Node }); at >= 0 {
@@ -356,7 +356,7 @@ func (r *Roster) keepEntry(ctx context.Context, name, by string) (*api.SiteAnswe
 	if err != nil {
 		return nil, err
 	}
-	err = r.commitSite(ctx, site.Edit{By: by, File: file, Do: func(_ *site.Host, c *site.Change) error {
+	err = r.commitSite(ctx, settings.Edit{By: by, File: file, Do: func(_ *settings.Host, c *settings.Change) error {
 		c.LiftRemoval(r.cfg.Node, name)
 		return nil
 	}})
@@ -372,7 +372,7 @@ func (r *Roster) checkVersions(ctx context.Context, name, offer string) error {
 	}
 	for _, node := range r.daemon.Cluster(ctx).Nodes {
 		isPart := slices.Contains(concerned, node.Name) || node.Up && (name == "" || slices.Contains(node.Pairs, name))
-		if isPart && node.Colod != "" && !slices.Contains(node.Answers, site.Offer) {
+		if isPart && node.Colod != "" && !slices.Contains(node.Answers, settings.Offer) {
 			return fmt.Errorf("host %s has colod %s, which reads only its own file: upgrade it, or edit colod.yaml on each host", node.Name, node.Colod)
 		}
 		if isPart && node.Colod != "" && !slices.Contains(node.Answers, offer) {
@@ -383,7 +383,7 @@ func (r *Roster) checkVersions(ctx context.Context, name, offer string) error {
 }
 
 // draftRemoval takes a deleted guest from the site.
-func (r *Roster) draftRemoval(ctx context.Context, c *site.Change, q *api.SiteChange) error {
+func (r *Roster) draftRemoval(ctx context.Context, c *settings.Change, q *api.SiteChange) error {
 	if len(q.Set)+len(q.Append)+len(q.Unset) > 0 || q.AddDisk != "" || q.RemoveDisk != nil || q.AddCard != nil || q.RemoveCard != nil || q.Pair == "" {
 		return errors.New("remove needs a VM, and goes with no other change")
 	}

@@ -14,12 +14,12 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
 	"colod/coordinator/guest"
-	"colod/coordinator/internal/site"
+	"colod/coordinator/internal/settings"
 	"colod/coordinator/pair"
 	"colod/coordinator/registry"
 	"colod/coordinator/statefile"
 	"colod/coordinator/trial"
-	"colod/internal/needed"
+	"colod/internal/site/vmfiles"
 	"colod/internal/util/termsafe"
 	"colod/qmp/disk"
 )
@@ -168,7 +168,7 @@ func (r *Roster) admitTaken(spec registry.Spec) (*takenPair, *config.Pair, error
 		return nil, nil, err
 	}
 	p = r.describeCards(g).Place(p)
-	g.OwnCDs = slices.DeleteFunc(listLackingCDs(p), func(path string) bool { return !needed.IsOwnCD(path) })
+	g.OwnCDs = slices.DeleteFunc(listLackingCDs(p), func(path string) bool { return !vmfiles.IsOwnCD(path) })
 	return g, p, errors.Join(r.applied.Load().MakeOwn(p, r.listServed()...), checkVacant(p, r.cfg.StateDir))
 }
 
@@ -219,8 +219,8 @@ func (r *Roster) decodeTaken(g *takenPair) (*config.Pair, error) {
 	return r.describeCards(g).Place(p), nil
 }
 
-func (r *Roster) describeCards(g *takenPair) site.SpareCards {
-	return site.SpareCards{Tap: g.Tap, Bridge: r.cfg.Spare.Bridge, TheirBridge: g.Spec.SpareBridge}
+func (r *Roster) describeCards(g *takenPair) settings.SpareCards {
+	return settings.SpareCards{Tap: g.Tap, Bridge: r.cfg.Spare.Bridge, TheirBridge: g.Spec.SpareBridge}
 }
 
 func (r *Roster) openTaken(p *config.Pair) error {

@@ -10,7 +10,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/guest"
-	"colod/coordinator/internal/site"
+	"colod/coordinator/internal/settings"
 	"colod/coordinator/internal/working"
 	"colod/coordinator/pair"
 	"colod/internal/util/atomicfile"
@@ -23,14 +23,14 @@ func (r *Roster) PrepareStart(ctx context.Context, name, by string) error {
 		return nil
 	}
 	defer r.lockStart(name)()
-	r.askHosts(ctx, r.daemon.ListDifferingPeers(r.site.Digest()), site.Exchange{})
+	r.askHosts(ctx, r.daemon.ListDifferingPeers(r.site.Digest()), settings.Exchange{})
 	r.awaitDriver(ctx, name)
 	before, _ := r.readRecord(ctx, name) // the commit reports the arbiter
 	last, _ := r.prepared.Load(name)
 	isRetry := last == [2]uint64{before.Generation, r.site.Description().Revision()} // what is pending by now is for the start after this one
 	depends := false                                                                 // the guest is off, and has settings
 	endsOnce := false                                                                // some of them are for one start
-	err := r.commitSite(ctx, site.Edit{By: by, Do: func(h *site.Host, c *site.Change) error {
+	err := r.commitSite(ctx, settings.Edit{By: by, Do: func(h *settings.Host, c *settings.Change) error {
 		r.renewDeleted(ctx, c, name)
 		some, waiting := c.HasSettings(name)
 		noted := c.ListUndone()[name] != ""
@@ -40,10 +40,10 @@ func (r *Roster) PrepareStart(ctx context.Context, name, by string) error {
 		depends = some
 		c.NoteUndone(name, "")
 		now, next, unfit := r.resolvePair(h, c.Description, name)
-		if now != nil && site.LacksAddedDisk(c.Description, now) {
+		if now != nil && settings.LacksAddedDisk(c.Description, now) {
 			return fmt.Errorf("the VM is not started without one of its disks: %w", unfit)
 		}
-		if next == nil || unfit != nil || waiting && r.checkVersions(ctx, name, site.Offer) != nil {
+		if next == nil || unfit != nil || waiting && r.checkVersions(ctx, name, settings.Offer) != nil {
 			return nil // the status shows that they are still pending
 		}
 		if lacking := listLackingCDs(next); waiting && len(lacking) > 0 && r.cds.IsBusy(lacking[0]) {
@@ -69,13 +69,13 @@ func (r *Roster) PrepareStart(ctx context.Context, name, by string) error {
 	if endsOnce && err == nil {
 		r.prepared.Store(name, [2]uint64{before.Generation, r.site.Description().Revision()})
 	}
-	if errors.Is(err, errNoSite) || errors.As(err, new(*site.ArbiterError)) && !depends {
+	if errors.Is(err, errNoSite) || errors.As(err, new(*settings.ArbiterError)) && !depends {
 		return nil // the start itself reports the arbiter
 	}
 	if o := r.site.outcome.Load(); err != nil || o.digest == r.site.Digest() && len(o.open) == 0 {
 		return err
 	}
-	for _, c := range r.askAllHosts(ctx, site.Exchange{Apply: true, Starts: name})[0].Open {
+	for _, c := range r.askAllHosts(ctx, settings.Exchange{Apply: true, Starts: name})[0].Open {
 		if depends && c.Pair == name && c.Kind == api.ConfigChanged && !r.undoUnserved(ctx, name, c.Reason) {
 			return fmt.Errorf("the VM is not started, because its settings cannot be applied: %s", c.Reason)
 		}
@@ -131,9 +131,9 @@ func (r *Roster) awaitDriver(ctx context.Context, name string) {
 
 // makeAddedImages makes the missing images of the disks that colod disk add has given a guest. One
 // that the guest has used before is then refused as empty.
-func (r *Roster) makeAddedImages(ctx context.Context, d site.Description, p *config.Pair) error {
+func (r *Roster) makeAddedImages(ctx context.Context, d settings.Description, p *config.Pair) error {
 	l := guest.Disks(p, r.cfg.StateDir)
-	added, firstPending := site.ListAddedDisks(d, p)
+	added, firstPending := settings.ListAddedDisks(d, p)
 	for _, i := range added {
 		err := atomicfile.MkdirAll(filepath.Dir(p.Disks[i].Path), 0o750)
 		if err == nil {

@@ -10,7 +10,7 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
-	"colod/internal/needed"
+	"colod/internal/site/vmfiles"
 	"colod/internal/test/must"
 )
 
@@ -36,9 +36,9 @@ func TestImagesGoOnlyWithADeletedVM(t *testing.T) {
 	} {
 		image := filepath.Join(t.TempDir(), "image")
 		must.OK(t, os.WriteFile(image, []byte("the only copy"), 0o600))
-		var vms []needed.VM
+		var vms []vmfiles.VM
 		if c.shared {
-			vms = []needed.VM{{Name: "other", Files: []needed.File{{Path: image, Raw: true}}}}
+			vms = []vmfiles.VM{{Name: "other", Files: []vmfiles.File{{Path: image, Raw: true}}}}
 		}
 		r := newRoster(t, arbiter.Record{Pair: "g", Generation: 1, Speaker: "a", Ended: c.ended, Reason: c.reason})
 		_, err := r.deleteImages(&config.Pair{Name: "g", Disks: []config.Disk{{Path: image, Format: "raw", Size: 1 << 20, Kind: "replicated"}}}, vms)

@@ -14,12 +14,12 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
 	"colod/coordinator/guest"
-	"colod/coordinator/internal/site"
+	"colod/coordinator/internal/settings"
 	"colod/coordinator/internal/working"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
-	"colod/internal/fit"
-	"colod/internal/util/wiretext"
+	"colod/internal/site/preflight"
+	"colod/internal/wiretext"
 	"colod/qmp"
 	"colod/qmp/disk"
 )
@@ -73,7 +73,7 @@ func (r *Roster) undoBridges(p *config.Pair) {
 	_, own := r.site.Look()
 	m.Failed, m.Why = cloneMap(m.Failed), r.idleWhy(p.Name)
 	for key, old := range m.ListChanged(p) {
-		if strings.HasSuffix(key, ".bridge") && !own.Description.HasSetting(p.Name, key) && fit.CheckBridge(old) == nil {
+		if strings.HasSuffix(key, ".bridge") && !own.Description.HasSetting(p.Name, key) && preflight.CheckBridge(old) == nil {
 			m.Failed[key], held = values[key], true
 		}
 	}
@@ -151,7 +151,7 @@ func (r *Roster) undo(ctx context.Context, failed *config.Pair, cause string) er
 		words = append(words, formatSetting(key, tried[key]))
 	}
 	// An added disk goes only while it is empty: the VM may have used it on another host.
-	added, _ := site.ListAddedDisks(own.Description, failed)
+	added, _ := settings.ListAddedDisks(own.Description, failed)
 	for i := len(failed.Disks) - 1; i >= m.Disks && slices.Contains(added, i); i-- {
 		if blank, _ := guest.Disks(failed, r.cfg.StateDir).Disks[i].Blank(); !blank {
 			break
@@ -169,12 +169,12 @@ func (r *Roster) undo(ctx context.Context, failed *config.Pair, cause string) er
 	if len(words) == 0 {
 		return errNothingToUndo
 	}
-	if err := fit.FindFault(r.checkMachine(ctx, &last)); err != nil {
+	if err := preflight.FindFault(r.checkMachine(ctx, &last)); err != nil {
 		return err // the new settings may be the cure
 	}
 	text := describeUndo(words, cause)
 	var ownKeys []string
-	err := r.commitSite(ctx, site.Edit{By: site.UndoAuthor, Do: func(h *site.Host, c *site.Change) error {
+	err := r.commitSite(ctx, settings.Edit{By: settings.UndoAuthor, Do: func(h *settings.Host, c *settings.Change) error {
 		if now, _, _ := r.resolvePair(h, c.Description, name); now == nil || !maps.Equal(m.ListChanged(now), changed) || len(now.Disks) != len(failed.Disks) {
 			return errNothingToUndo // a correction is on its way
 		}
@@ -199,7 +199,7 @@ func (r *Roster) undo(ctx context.Context, failed *config.Pair, cause string) er
 		return err
 	}
 	r.log.Error().Str("pair", name).Msg(text)
-	r.askAllHosts(r.ctx, site.Exchange{Apply: true})
+	r.askAllHosts(r.ctx, settings.Exchange{Apply: true})
 	return nil
 }
 
@@ -223,7 +223,7 @@ func describeUndo(settings []string, cause string) string {
 
 // resolve is Host.Resolve without the values of this host's file with which a VM did not start.
 // It returns these as conflicts.
-func (r *Roster) resolve(h *site.Host, d site.Description) (v *site.View, held []api.ConfigChange) {
+func (r *Roster) resolve(h *settings.Host, d settings.Description) (v *settings.View, held []api.ConfigChange) {
 	v = h.Resolve(d)
 	for i := range v.Config.Pairs {
 		p := &v.Config.Pairs[i]
@@ -257,7 +257,7 @@ func (r *Roster) forgetFailures(file *config.Config) {
 
 // keepSizes gives disks that cannot have their configured sizes their present ones, and returns these as conflicts.
 func keepSizes(p *config.Pair, stateDir string) (held []api.ConfigChange) {
-	kept, problems := fit.KeepSizes(p, working.Read(stateDir, p.Name).Values != nil)
+	kept, problems := preflight.KeepSizes(p, working.Read(stateDir, p.Name).Values != nil)
 	*p = *kept
 	for _, problem := range problems {
 		held = append(held, api.ConfigChange{Pair: p.Name, Kind: api.ConfigConflict, Keys: []string{problem.Key}, Reason: problem.Error()})

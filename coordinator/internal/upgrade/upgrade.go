@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"colod/coordinator/platform"
-	"colod/internal/util/fallback"
+	"colod/internal/fallback"
 	"colod/qmp"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"colod/compare"
 	"colod/internal/frame"
-	"colod/internal/util/wiretext"
+	"colod/internal/wiretext"
 )
 
 // Evidence is what a cause is found by.

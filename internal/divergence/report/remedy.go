@@ -12,7 +12,7 @@ import (
 	"colod/compare"
 	"colod/internal/frame"
 	"colod/internal/util/lazyre"
-	"colod/internal/util/wiretext"
+	"colod/internal/wiretext"
 )
 
 // Remedy is the result of trying tolerances on a response, with the code that would apply them.

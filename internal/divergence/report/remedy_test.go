@@ -13,7 +13,7 @@ import (
 	"colod/compare"
 	"colod/internal/frame"
 	"colod/internal/test/must"
-	"colod/internal/util/wiretext"
+	"colod/internal/wiretext"
 )
 
 // makeDivergence makes both sides of a text in which «a|b» is a on the primary and b on the secondary.

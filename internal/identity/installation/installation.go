@@ -12,7 +12,7 @@ import (
 	"sync"
 
 	"colod/coordinator/statefile"
-	"colod/internal/identity"
+	"colod/internal/site/identity"
 )
 
 const (

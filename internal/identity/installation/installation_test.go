@@ -3,7 +3,7 @@ package installation
 import (
 	"testing"
 
-	"colod/internal/identity"
+	"colod/internal/site/identity"
 	"colod/internal/test/must"
 )
 

@@ -15,8 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/internal/lab"
-	"colod/internal/workload/guest"
-	"colod/internal/workload/image"
+	"colod/internal/lab/workload/guest"
+	"colod/internal/lab/workload/image"
 )
 
 func (t *Transfer) connectToVM(ctx context.Context, l *lab.Lab) (err error) {

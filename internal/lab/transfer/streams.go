@@ -9,7 +9,7 @@ import (
 	"io"
 	"net/http"
 
-	"colod/internal/workload/pattern"
+	"colod/internal/lab/workload/pattern"
 )
 
 // runUpload compares the VM's digest of the stream with its own.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"colod/internal/workload/pattern"
+	"colod/internal/lab/workload/pattern"
 )
 
 func TestCheckFindsEachDamage(t *testing.T) {

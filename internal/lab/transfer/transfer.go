@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"colod/internal/lab"
+	"colod/internal/lab/workload/client"
+	"colod/internal/lab/workload/pattern"
 	"colod/internal/util/delay"
-	"colod/internal/workload/client"
-	"colod/internal/workload/pattern"
 )
 
 // Kind says who sends a stream to whom.

@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"colod/internal/disk/nbd"
 	"colod/internal/sys/activity"
-	"colod/internal/sys/nbd"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
 	"colod/internal/util/atomicfile"

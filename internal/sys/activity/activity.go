@@ -23,7 +23,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/sys/nbd"
+	"colod/internal/disk/nbd"
 	"colod/internal/util/atomicfile"
 )
 

@@ -3,7 +3,7 @@ package activity
 import (
 	"testing"
 
-	"colod/internal/sys/nbd"
+	"colod/internal/disk/nbd"
 	"colod/internal/test/must"
 	"colod/internal/test/syncwatch"
 )

@@ -158,11 +158,11 @@ var pages = []page{
 		}},
 	}},
 	{"Disks and notes", "dev/disks.md", []file{
-		{"internal/sys/nbd/connect.go", []fault{
+		{"internal/disk/nbd/connect.go", []fault{
 			{"nbd-unasked", "TestConnectionInADrainIsMadeAgain", "a connection to QEMU's NBD server counts only after its monitor has answered",
 				"err == nil && ping != nil", "false"},
 		}},
-		{"internal/sys/nbd/stop.go", []fault{
+		{"internal/disk/nbd/stop.go", []fault{
 			{"nbd-stop-keeps-handshakes", "TestStopEndsOnlyItsHandshakes", "handshakes are ended before QEMU's NBD server stops",
 				"server == pid", "server == pid && false"},
 			{"nbd-stop-not-awaited", "TestNoHandshakeDuringAStop", "a new connection waits while an NBD server stops",
@@ -226,7 +226,7 @@ var pages = []page{
 			{"note-no-checksum", "TestTorn", "a torn note is refused",
 				"lines[2] != want", `want == ""`},
 		}},
-		{"internal/sys/diskflow/hold.go", []fault{
+		{"internal/disk/diskflow/hold.go", []fault{
 			{"hold-stays-after-cancel", "TestCancelledHoldEnds", "a cancelled hold releases the writes",
 				"context.WithoutCancel(ctx)", "ctx"},
 		}},
@@ -434,7 +434,7 @@ var pages = []page{
 			{"yield-after-output", "TestScenarios", "a winner that may have released output does not give way",
 				"!strings.HasPrefix(ev.Err, wiretext.NotFreed)", "strings.HasPrefix(ev.Err, wiretext.NotFreed)"},
 		}},
-		{"internal/identity/yield.go", []fault{
+		{"internal/site/identity/yield.go", []fault{
 			{"yield-to-old-disks", "TestYieldNeedsTheCommonEpoch", "a winner gives way only to a host with their common epoch",
 				"|| r.Head() != epochs[len(epochs)-2]", ""},
 			{"yield-taken-with-old-disks", "TestYieldNeedsTheCommonEpoch", "a host takes the VM back only with that epoch",
@@ -470,13 +470,13 @@ var pages = []page{
 		}},
 	}},
 	{"Identities", "dev/identity.md", []file{
-		{"internal/identity/history.go", []fault{
+		{"internal/site/identity/history.go", []fault{
 			{"parted-history-overwritten", "TestForceDropsOnlyTheRecord", "rule 4: a copy overwrites only an ancestor",
 				"sameVM && o.Head().Generation() <= h.Floor", "sameVM"},
 			{"floor-covers-other-vm", "TestNamesakeVM", "the floor says nothing about another VM",
 				"|| sameVM && o.Head()", "|| (sameVM || true) && o.Head()"},
 		}},
-		{"internal/identity/tracker.go", []fault{
+		{"internal/site/identity/tracker.go", []fault{
 			{"no-epoch-alone", "TestForceDropsOnlyTheRecord", "rule 1: a new epoch before the VM runs alone",
 				"t.history.Epochs = addMissing(t.history.Epochs, maxEpochs, t.pending)", ""},
 			{"shutdown-without-epoch", "TestShutdownAfterACutIsAnEpoch", "rule 1: the end of a VM has an epoch for the writes since a cut",
@@ -492,7 +492,7 @@ var pages = []page{
 			{"replacement-not-noted", "TestNewInstallationReplacesTheOld", "another installation under a name replaces the first",
 				"t.NoteReplaced(was.Machine)", ""},
 		}},
-		{"internal/identity/judge.go", []fault{
+		{"internal/site/identity/judge.go", []fault{
 			{"start-beside-newer-host", "TestNoStartBesideNewerDisks", "no start while a connected host has more",
 				`other.contains(own.Head())`, `false`},
 			{"start-from-doubted-image", "TestBestImages", "no start from another file while a host has the right one",
@@ -500,7 +500,7 @@ var pages = []page{
 			{"start-from-damaged-image", "TestBestImages", "no start from damaged images while a host has good ones",
 				`isDamaged(own, other) && isSound(other, own)`, `false`},
 		}},
-		{"internal/identity/proof.go", []fault{
+		{"internal/site/identity/proof.go", []fault{
 			{"doubt-not-inherited", "TestDoubtReachesThirdHost", "a third host inherits the doubt",
 				`e.Generation() < p.source.Doubted`, `false`},
 			{"proof-by-record-alone", "TestProof", "the history has to bear the proof too",
@@ -558,11 +558,11 @@ var pages = []page{
 			{"shortened-image-starts", "TestSpoiledImageStartsNothing", "no VM starts from a shortened image",
 				`case f.now.Length < f.record.Length:`, `case false:`},
 		}},
-		{"internal/identity/mark.go", []fault{
+		{"internal/site/identity/mark.go", []fault{
 			{"copied-mark-counts", "TestStoredMark", "a mark counts only in its own generation",
 				"|| m.Generation != r.Generation", ""},
 		}},
-		{"internal/identity/verdict.go", []fault{
+		{"internal/site/identity/verdict.go", []fault{
 			{"source-unchecked", "TestForceDropsOnlyTheRecord", "rule 4: the target checks the source",
 				"t.HasDisks && Judge(t.own(), t.side(host), false).Ahead", "false"},
 			{"target-unchecked", "TestForceDropsOnlyTheRecord", "rule 4: the source checks the target",
@@ -622,7 +622,7 @@ var pages = []page{
 		}},
 	}},
 	{"The description of the site", "dev/site.md", []file{
-		{"coordinator/internal/site/keeper.go", []fault{
+		{"coordinator/internal/settings/keeper.go", []fault{
 			{"site-lost-swap", "TestLostSwapIsMadeAgain", "change, step 3: a lost swap is made again",
 				"!bytes.Equal(data, next) && !c.isIn(after) {", "false && !c.isIn(after) {"},
 			{"site-unconfirmed-change", "TestUnconfirmedChangeStaysUnseen", "nothing unconfirmed leaves a host",
@@ -636,7 +636,7 @@ var pages = []page{
 			{"site-delete-again", "TestImagesAreDeletedOncePerRemoval", "images are deleted once per removal",
 				"r.Images && k.state.Cleaned[pair] != r.Revision,", "r.Images,"},
 		}},
-		{"coordinator/internal/site/description.go", []fault{
+		{"coordinator/internal/settings/description.go", []fault{
 			{"site-older-entry-wins", "TestNewerEntryWinsEachMerge", "in a merge the newer entry wins",
 				"!ok || compareEntries(e, old) > 0", "!ok || compareEntries(e, old) != 0"},
 			{"site-no-marker", "TestNewerEntryWinsEachMerge", "a dropped entry stays as a marker",
@@ -646,33 +646,33 @@ var pages = []page{
 			{"site-revision-only-time", "TestClocksDoNotOrderOneHistory", "a revision is higher than all that its host knows",
 				"return max(after+1,", "return max(1,"},
 		}},
-		{"coordinator/internal/site/state.go", []fault{
+		{"coordinator/internal/settings/state.go", []fault{
 			{"site-drops-other-groups", "TestStrangersShareAWitness", "groups that never meet can share one prefix",
 				"maps.Copy(e.Sealed, rest.Sealed)", ""},
 			{"site-forged-setting", "TestEnvelopeOpensOnlyWithItsKey", "the witness cannot forge a setting",
 				"err == nil && unpack(packed, &part) == nil", "err == nil && unpack(packed, &part) == nil || unpack(sealed, &part) == nil"},
 		}},
-		{"coordinator/internal/site/remove.go", []fault{
+		{"coordinator/internal/settings/remove.go", []fault{
 			{"site-cleans-later-removal", "TestImagesAreDeletedOncePerRemoval", "a deletion settles only its own removal",
 				"is && e.Revision == r.Revision", "is && e.Revision > 0"},
 		}},
-		{"coordinator/internal/site/rules.go", []fault{
+		{"coordinator/internal/settings/rules.go", []fault{
 			{"site-sets-programs", "TestRefusals", "no setting names a program or an image's path",
-				"|| !guard.Allows(guard.Setting, key)", ""},
+				"|| !policy.Allows(policy.Setting, key)", ""},
 		}},
-		{"coordinator/internal/site/set.go", []fault{
+		{"coordinator/internal/settings/set.go", []fault{
 			{"site-machine-changes-at-once", "TestStories", "the keys of the machine wait for the next start",
 				"diskWaits || ruleOf(pair, key)&atStart != 0", "diskWaits"},
 		}},
-		{"coordinator/internal/site/file.go", []fault{
+		{"coordinator/internal/settings/file.go", []fault{
 			{"site-conflict-ignored", "TestStories", "an edit against another setting is a conflict",
 				"(was == target || d.isUndo(pair, key)) &&", ""},
 		}},
-		{"coordinator/internal/site/undo.go", []fault{
+		{"coordinator/internal/settings/undo.go", []fault{
 			{"undo-forces-own-value", "TestUndoLeavesOwnValuesToTheFile", "an undo forces no value of one file on other hosts",
 				"case r&local != 0, r&perHost != 0 && !set:", "case r&local != 0, false && set:"},
 		}},
-		{"coordinator/internal/site/identity.go", []fault{
+		{"coordinator/internal/settings/identity.go", []fault{
 			{"deleted-vm-keeps-id", "TestNamesakes", "a deleted VM that is started gets a new ID",
 				"c.dropMarks(pair)\n\tc.addMark(pair, followsDeleted)", "c.addMark(pair, followsDeleted)"},
 		}},
@@ -684,7 +684,7 @@ var pages = []page{
 			{"etcd-site-no-compare", "TestEtcdComparesEachSwap", "change, step 3: etcd compares",
 				"[]clientv3.Cmp{unchanged}", "[]clientv3.Cmp{unchanged}[:0]"},
 		}},
-		{"coordinator/internal/site/lost.go", []fault{
+		{"coordinator/internal/settings/lost.go", []fault{
 			{"site-keys-not-copied", "TestLostCopyComesBackFromTheWitness", "the keys to the witness's description are in a second file",
 				"maps.Copy(s.Keys, copied)", "maps.Copy(s.Keys, s.Keys)"},
 			{"site-loss-forgotten", "TestLostKeysAreRemembered", "a loss counts until the witness's description is open",
@@ -734,7 +734,7 @@ var pages = []page{
 			{"pending-under-running-vm", "TestVMIsOffOnlyIfNoOtherHostCanRunIt", "pending settings apply only while no other host can run the VM",
 				`&& (!record.Exists() || record.Ended || record.Speaker == r.cfg.Node && record.Standby == "")`, "&& (true || record.Ended)"},
 		}},
-		{"internal/fit/qemu.go", []fault{
+		{"internal/site/preflight/qemu.go", []fault{
 			{"trial-opens-host-resources", "TestTrialGetsNothingOfTheRunningVM", "the trial opens no socket or log of the running VM",
 				"omitHostResources(c.Args)", "c.Args"},
 			{"trial-opens-images", "TestTrialGetsNothingOfTheRunningVM", "the trial opens no image",
@@ -756,7 +756,7 @@ var pages = []page{
 			{"restart-without-witness", "TestNoRestartOfAVMThatWouldStayOff", "no restart without the witness",
 				"err != nil && !errors.Is(err, errNoSite)", "false && !errors.Is(err, errNoSite)"},
 			{"restart-untried", "TestNoRestartOfAVMThatWouldStayOff", "the machine is tried before a restart",
-				"err = fit.FindFault(r.checkMachine(ctx, next))", ""},
+				"err = preflight.FindFault(r.checkMachine(ctx, next))", ""},
 			{"restart-without-image", "TestNoRestartOfAVMThatWouldStayOff", "no restart of a VM whose image was deleted",
 				"err = gone", "_ = gone"},
 		}},
@@ -770,7 +770,7 @@ var pages = []page{
 			{"rollback-checked-once", "TestNoShutdownForARollbackWithoutTheWitness", "a rollback checks the start again after its copy",
 				"err = r.checkStart(ctx)", ""},
 		}},
-		{"internal/guard/files.go", []fault{
+		{"internal/site/policy/files.go", []fault{
 			{"guard-follows-no-link", "TestFiles", "a link is checked by its target",
 				"realpath.Resolve(path)\n\tif c.isPrivate", "filepath.Clean(path)\n\tif c.isPrivate"},
 			{"guard-takes-private-file", "TestFiles", "the host's private files are refused",
@@ -778,7 +778,7 @@ var pages = []page{
 			{"guard-takes-foreign-disk", "TestFiles", "another VM's disks are refused",
 				"owner != \"\"", "false"},
 		}},
-		{"internal/guard/guard.go", []fault{
+		{"internal/site/policy/guard.go", []fault{
 			{"guard-takes-any-key", "TestEveryKey", "only the host's file names programs",
 				"rule.ways&way == 0", "false"},
 		}},
@@ -786,11 +786,11 @@ var pages = []page{
 	{"Restarts", "dev/architecture.md", []file{
 		{"coordinator/pair/wish.go", []fault{
 			{"choice-of-other-host", "TestChoiceOutlivesColod", "only the chosen host starts the VM from outdated images",
-				"x.Why == wish.Choice && x.Host == w.m.cfg.Self", "x.Why == wish.Choice"},
+				"x.Why == restart.Choice && x.Host == w.m.cfg.Self", "x.Why == restart.Choice"},
 			{"wish-of-earlier-run", "TestWishOfAnotherRun", "a wish is void after an end and a start",
 				"x.Generation+1 < m.owner.Record.Generation ||", ""},
 			{"wish-outlives-boot", "TestWishOfAnotherRun", "any boot fulfils a reboot",
-				"!w.Changes || w.Stage == wish.Await", "false"},
+				"!w.Changes || w.Stage == restart.Await", "false"},
 			{"wish-beats-shutdown", "TestShutdownCancelsWish", "a shutdown cancels the wish",
 				"a.Op == OpStop ||", ""},
 			{"late-wish-beats-shutdown", "TestShutdownCancelsWish", "a shutdown cancels a wish that arrives during it",
@@ -816,13 +816,13 @@ var pages = []page{
 			{"wished-start-insists", "TestWishedStartYieldsToShutdown", "a start for a wish does not overrule a changed record",
 				"&& st.wished", "&& false"},
 		}},
-		{"internal/util/wish/wish.go", []fault{
+		{"coordinator/internal/restart/wish.go", []fault{
 			{"wish-never-expires", "TestAge", "a wish expires",
 				"return w.Reach(Over)", "return w"},
 		}},
 	}},
 	{"Backup and restore", "reference/backups.md", []file{
-		{"internal/admin/backup/open.go", []fault{
+		{"cmd/internal/admin/backup/open.go", []fault{
 			{"restore-changed", "TestDamage", "only the content that was checked is sent",
 				"err == nil && sum != d.Digest", `err == nil && sum == ""`},
 			{"restore-no-checksum", "TestDamage", "a restore compares the checksums first",
@@ -832,19 +832,19 @@ var pages = []page{
 			{"restore-cut-file", "TestDamage", "a file that was cut off is damaged",
 				"p.Offset+p.Length > l.length", "false"},
 		}},
-		{"internal/admin/backup/find.go", []fault{
+		{"cmd/internal/admin/backup/find.go", []fault{
 			{"restore-skips-damaged-newest", "TestNewest", "a damaged newest backup is not skipped silently",
 				"err := checkHeaders(dir);", "err := error(nil);"},
 		}},
-		{"internal/admin/backup/series.go", []fault{
+		{"cmd/internal/admin/backup/series.go", []fault{
 			{"sweep-complete-backup", "TestSweepLeavesCompleteBackups", "only incomplete backups are swept",
 				"if complete || recent && !mine {", "if recent && !mine {"},
 		}},
-		{"internal/admin/backup/owner.go", []fault{
+		{"cmd/internal/admin/backup/owner.go", []fault{
 			{"backup-of-namesake", "TestSharedSeries", "the backup of another VM with the name is foreign",
 				"case id.Disowns(of.Identity.String(), made):", "case false:"},
 		}},
-		{"internal/admin/backup/retention.go", []fault{
+		{"cmd/internal/admin/backup/retention.go", []fault{
 			{"prune-others", "TestSharedSeries", "a VM deletes only its own backups",
 				"m.relateTo(vm) < least", "false"},
 			{"prune-original-at-once", "TestWhoseBackup", "a restored VM leaves the original's backups for two days",
@@ -854,7 +854,7 @@ var pages = []page{
 			{"prune-last-good", "TestLastGoodBackupStays", "the newest backup with correct checksums stays",
 				"return e.dir == m.dir", "return false"},
 		}},
-		{"internal/admin/backup/backup.go", []fault{
+		{"cmd/internal/admin/backup/backup.go", []fault{
 			{"backup-not-compared", "TestWrongCopyIsNoBackup", "each image is verified against the VM's disk",
 				"if !o.NoCheck {", "if false {"},
 			{"backup-unsynced", "TestBackupIsSyncedInOrder", "an image is synced before it gets its name",
@@ -862,7 +862,7 @@ var pages = []page{
 			{"backup-directory-unsynced", "TestBackupIsSyncedInOrder", "a backup is durable before older ones are deleted",
 				"atomicfile.SyncDir(dir)", "error(nil)"},
 		}},
-		{"internal/admin/restore/restore.go", []fault{
+		{"cmd/internal/admin/restore/restore.go", []fault{
 			{"restore-damaged", "TestDamagedBackupNeedsForce", "a damaged backup needs `--force`",
 				"case damaged && r.o.Force:", "case damaged && true:"},
 			{"restore-other-vm", "TestBackupOfAnotherVMNeedsForce", "the backup of another VM needs `--force`",
@@ -870,7 +870,7 @@ var pages = []page{
 			{"restore-inherits-over-images", "TestBackupOfAnotherVMNeedsForce", "only a VM without images takes the backup's ID",
 				"case noImages && vm.SharesMAC(b.Owner):", "case vm.SharesMAC(b.Owner):"},
 		}},
-		{"internal/admin/restore/disks.go", []fault{
+		{"cmd/internal/admin/restore/disks.go", []fault{
 			{"restore-one-of-many-disks", "TestOneImageIsNoWholeBackup", "one image does not pass for a whole backup",
 				"case r.Backup.Partial:", "case false:"},
 		}},
@@ -898,11 +898,11 @@ var pages = []page{
 			{"exchange-old-disk-unsynced", "TestExchangeSyncsInOrder", "the old disks are synced before they become a snapshot",
 				"atomicfile.SyncFiles(m.Image)", "error(nil)"},
 		}},
-		{"internal/admin/backup/nightly.go", []fault{
+		{"cmd/internal/admin/backup/nightly.go", []fault{
 			{"request-in-nightly-series", "TestRequestsHaveTheirOwnSeries", "requested backups have their own series",
 				"filepath.Join(cfg.Backup.To, requestedDir)", "cfg.Backup.To"},
 		}},
-		{"internal/admin/backup/regular.go", []fault{
+		{"cmd/internal/admin/backup/regular.go", []fault{
 			{"request-changes-alert", "TestRequestsHaveTheirOwnSeries", "requested backups change no alert",
 				"filepath.Base(o.To) == requestedDir", "false"},
 		}},
@@ -928,7 +928,7 @@ var pages = []page{
 			{"ahead-releases-after-break", "TestBrokenTransferCoversNothing", "a transfer that breaks releases nothing",
 				"fail(pair.Why(err))\n\t\t\t\treturn", ""},
 		}},
-		{"coordinator/driver/lead.go", []fault{
+		{"coordinator/driver/checkpoint_lead.go", []fault{
 			{"ahead-without-gate", "TestLeadHoldsTheDisks", "a primary that runs ahead holds its disk requests",
 				"stream.HoldUntil(loaded)", ""},
 			{"takeover-before-load", "TestTakeoverWaitsForTheLoad", "a takeover waits for the load of a received checkpoint",
@@ -984,7 +984,7 @@ var pages = []page{
 			{"renew-outlasts-authority", "TestRenewalEndsWithTheAuthority", "no certificate outlasts its authority",
 				"if tmpl.NotAfter.After(a.Cert.NotAfter) {", "if false {"},
 		}},
-		{"internal/admin/renewal/renewal.go", []fault{
+		{"cmd/internal/admin/renewal/renewal.go", []fault{
 			{"renew-no-witness", "TestTimerWithWitness", "the timer renews the witness",
 				"results = append(results, s.renewWitnesses(ctx, false)...)", ""},
 			{"renew-no-host", "TestRenewDue", "the timer renews the host",
@@ -994,7 +994,7 @@ var pages = []page{
 			{"renew-under-playbooks", "TestLeftAlone", "the timer leaves the playbooks' certificates alone",
 				"if isManaged(h.Config) {\n\t\treturn nil\n", "if false {\n\t\treturn nil\n"},
 		}},
-		{"internal/admin/renewal/etcd.go", []fault{
+		{"cmd/internal/admin/renewal/etcd.go", []fault{
 			{"renew-expired-witness", "TestTimerWithWitness", "a witness whose certificate has expired is not renewed",
 				`|| invalid.Reason != x509.Expired || certs.NotYet(invalid.Cert) == ""`, "|| invalid.Reason != x509.Expired"},
 			{"renew-witness-unconfirmed", "TestRenewEarlyWitness", "the witness counts as renewed when it shows the certificate",

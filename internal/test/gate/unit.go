@@ -35,7 +35,7 @@ var fileKinds = []struct {
 	paths *regexp.Regexp
 }{
 	{"receipts", regexp.MustCompile(`^\.ci/receipts`)}, // no unit reads them
-	{"e2e", regexp.MustCompile(`^internal/test/e2e/`)},
+	{"e2e", regexp.MustCompile(`^cmd/internal/test/e2e/`)},
 	{"tests", regexp.MustCompile(`_test\.go$|(^|/)testdata/|^coordinator/web/test/|^internal/test/gate/`)},
 	{"players", regexp.MustCompile(`^internal/test/(stories|sim)/`)}, // only those two kinds import them
 	{"pages", regexp.MustCompile(`\.md$|^docs/.*\.(svg|png)$|^bench/results/`)},

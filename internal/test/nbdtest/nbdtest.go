@@ -5,7 +5,7 @@ import (
 	"os/exec"
 	"testing"
 
-	"colod/internal/sys/nbd"
+	"colod/internal/disk/nbd"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
 )

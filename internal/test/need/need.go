@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/lab/toolpath"
 	"colod/internal/sys/osthread"
+	"colod/internal/sys/toolpath"
 )
 
 func init() { toolpath.Complete() }

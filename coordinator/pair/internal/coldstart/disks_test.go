@@ -6,7 +6,7 @@ import (
 
 	"colod/coordinator/arbiter"
 	"colod/coordinator/pair/internal/ownership"
-	"colod/internal/identity"
+	"colod/internal/site/identity"
 )
 
 const wait = 30 * time.Second

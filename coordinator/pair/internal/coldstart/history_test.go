@@ -5,7 +5,7 @@ import (
 
 	"colod/coordinator/arbiter"
 	"colod/coordinator/pair/internal/ownership"
-	"colod/internal/identity"
+	"colod/internal/site/identity"
 )
 
 func TestImagesNeedTheHistoryOfTheRecord(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"colod/coordinator/arbiter"
-	"colod/internal/identity"
+	"colod/internal/site/identity"
 )
 
 // The other run may be alive on another machine, so a read of its record gives no right to send.

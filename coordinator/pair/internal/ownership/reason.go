@@ -3,7 +3,7 @@ package ownership
 import (
 	"strings"
 
-	"colod/internal/identity"
+	"colod/internal/site/identity"
 )
 
 // STORED FORMAT: never reword these texts. They are part of the reason in the arbiter's record, and

@@ -2,7 +2,7 @@ package ownership
 
 import (
 	"colod/coordinator/arbiter"
-	"colod/internal/identity"
+	"colod/internal/site/identity"
 )
 
 // staleRecord tracks whether the arbiter holds an older record than the nodes, as after the restore

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"colod/coordinator/arbiter"
-	"colod/internal/identity"
+	"colod/internal/site/identity"
 )
 
 // Tracker holds the newest known record, and the reads and swaps that are in flight.

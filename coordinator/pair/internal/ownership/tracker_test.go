@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"colod/coordinator/arbiter"
-	"colod/internal/identity"
+	"colod/internal/site/identity"
 )
 
 func record(gen uint64, primary, secondary string) arbiter.Record {

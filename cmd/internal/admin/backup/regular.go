@@ -1,0 +1,208 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"path/filepath"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/coordinator/pair"
+	"colod/internal/site/daemon"
+	"colod/internal/site/health/timeline"
+	"colod/internal/util/delay"
+	"colod/internal/util/termsafe"
+	"colod/internal/wiretext"
+)
+
+// How long, and how often, a regular backup is tried again after a refusal that passes by itself.
+const (
+	backupPatience = 4 * time.Hour
+	backupRetry    = 30 * time.Second
+)
+
+// Outcome is what colod backup --all has done with one guest.
+type Outcome struct {
+	Pair    string  `json:"pair"`
+	Result  *Result `json:"result,omitempty"`
+	Skipped string  `json:"skipped,omitempty"` // why
+	Error   string  `json:"error,omitempty"`
+}
+
+// Reporter shows what a [Runner] does.
+type Reporter interface {
+	// ShowProgress reports how far the image at path is.
+	ShowProgress(path string, p api.BackupProgress)
+	// EndProgress removes what ShowProgress has drawn.
+	EndProgress()
+	// ShowOutcome reports one VM of several.
+	ShowOutcome(Outcome)
+	// Warn reports a problem that ends nothing.
+	Warn(text string)
+}
+
+// Runner makes the backups of this host's VMs, and reports the regular ones to its daemon.
+type Runner struct {
+	Daemon   daemon.Socket
+	Reporter Reporter
+}
+
+// TakeOne backs up the VM that o names.
+func (r *Runner) TakeOne(ctx context.Context, o Options) (*Result, error) {
+	if _, err := r.Daemon.FetchStatus(ctx); err != nil && ctx.Err() == nil {
+		return nil, err
+	}
+	res, err := r.take(ctx, o)
+	if o.Keep > 0 {
+		r.report(ctx, o, res, err)
+	} else if err == nil { // whoever typed the command has seen a failure
+		r.note(ctx, o, res, nil)
+	}
+	return res, err
+}
+
+func (r *Runner) take(ctx context.Context, o Options) (*Result, error) {
+	watch := o.Progress
+	o.Progress = func(path string, p api.BackupProgress) {
+		if watch != nil {
+			watch(path, p)
+		}
+		r.Reporter.ShowProgress(path, p)
+	}
+	res, err := Take(ctx, r.Daemon.NewClient(), o)
+	r.Reporter.EndProgress()
+	switch {
+	case errors.Is(err, context.Canceled):
+		return nil, fmt.Errorf("backup %s: interrupted; nothing is left of it", o.Pair)
+	case err != nil:
+		return nil, daemon.MarkUnreachable(fmt.Errorf("backup %s: %w", o.Pair, err))
+	}
+	return res, nil
+}
+
+// TakeAll backs up each guest of this node, wherever it runs.
+func (r *Runner) TakeAll(ctx context.Context, o Options) ([]Outcome, error) {
+	st, err := r.Daemon.FetchStatus(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return r.takeEach(ctx, st.Pairs, o, func(api.PairStatus) string { return "" }), nil
+}
+
+// takeEach backs up the guests for which skip gives no reason. One that fails does not keep the
+// others from theirs.
+func (r *Runner) takeEach(ctx context.Context, pending []api.PairStatus, o Options, skip func(api.PairStatus) string) []Outcome {
+	all := []Outcome{}
+	o.skipUnchanged = filepath.Base(o.To) != requestedDir // whoever asks expects a backup
+	for end := time.Now().Add(backupPatience); len(pending) > 0; {
+		var again []api.PairStatus
+		for _, p := range pending {
+			o.Pair = p.Pair
+			if now, err := r.Daemon.FetchPairStatus(ctx, p.Pair); err == nil { // hours may have passed
+				p = now.Pairs[0]
+			}
+			done, err := watchBackup(ctx, o, func(ctx context.Context, o Options) (Outcome, error) {
+				return r.takeIfDue(ctx, p, o, skip)
+			})
+			if time.Now().Before(end) && classifyRefusal(err) == api.CodeTemporary {
+				r.Reporter.Warn(err.Error() + "; colod tries again")
+				again = append(again, p)
+				continue
+			}
+			if done.Skipped == "" || done.Result != nil {
+				r.report(ctx, o, done.Result, err)
+			} else if !o.skipUnchanged { // only the events answer a request
+				r.note(ctx, o, nil, errors.New(done.Skipped))
+			}
+			if done.Skipped != "" {
+				done.Result = nil
+			}
+			if err != nil {
+				done.Error = err.Error()
+			}
+			r.Reporter.ShowOutcome(done)
+			all = append(all, done)
+		}
+		if pending = again; len(again) > 0 {
+			_ = delay.Sleep(ctx, backupRetry) // the next round fails at once, and reports that
+		}
+	}
+	return all
+}
+
+func (r *Runner) takeIfDue(ctx context.Context, p api.PairStatus, o Options, skip func(api.PairStatus) string) (done Outcome, err error) {
+	if p.State == pair.Stopped.String() && p.Speaker == "" && p.StoppedOn == "" { // it is deleted, or the host has an earlier release
+		return Outcome{Pair: p.Pair, Skipped: "it is shut down"}, nil
+	}
+	if done = (Outcome{Pair: p.Pair, Skipped: skip(p)}); done.Skipped != "" {
+		return done, nil
+	}
+	done.Result, err = r.take(ctx, o)
+	switch code := classifyRefusal(err); {
+	case code == api.CodeNoDisks:
+		return Outcome{Pair: p.Pair, Skipped: "it has no disks"}, nil
+	case code == api.CodeTemporary && r.isStoppedElsewhere(ctx, p.Pair):
+		// That host is off, or has an earlier release. Neither is worth hours of attempts.
+		return Outcome{Pair: p.Pair, Skipped: fmt.Sprintf("it is shut down, and the host that ran it last does not offer its disks (%v)", err)}, nil
+	case err == nil && done.Result.unchanged:
+		done.Skipped = "it is shut down, and has not changed since its backup " + filepath.Dir(done.Result.Files[0].Path)
+	}
+	return done, err
+}
+
+func (r *Runner) isStoppedElsewhere(ctx context.Context, name string) bool {
+	st, err := r.Daemon.FetchPairStatus(ctx, name)
+	return err == nil && st.Pairs[0].StoppedOn != "" && st.Pairs[0].StoppedOn != st.Node
+}
+
+// classifyRefusal returns the code of a backup's error. An older daemon sends only the text.
+func classifyRefusal(err error) string {
+	switch code := api.CodeOf(err); {
+	case err == nil || code != "":
+		return code
+	case wiretext.IsNoDisks(err.Error()):
+		return api.CodeNoDisks
+	case wiretext.IsTemporary(err.Error()):
+		return api.CodeTemporary
+	}
+	return ""
+}
+
+// report tells this node how a regular backup has ended, also one that was interrupted.
+func (r *Runner) report(ctx context.Context, o Options, res *Result, failure error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), daemon.AnswerTimeout)
+	defer cancel()
+	defer r.note(ctx, o, res, failure)
+	if filepath.Base(o.To) == requestedDir { // the alerts are about the nightly backups
+		return
+	}
+	outcome := api.BackupOutcome{Time: time.Now(), Path: o.To}
+	if failure != nil {
+		outcome.Error = termsafe.Cut(failure.Error(), 2000)
+	} else {
+		outcome.Path = res.Files[0].Path
+	}
+	if err := r.Daemon.NewClient().ReportBackup(ctx, o.Pair, outcome); err != nil && failure != nil {
+		r.Reporter.Warn("no message is sent about this failure: " + err.Error())
+	}
+}
+
+// note puts the end of a backup into the events. A daemon of an earlier release refuses that.
+func (r *Runner) note(ctx context.Context, o Options, res *Result, failure error) {
+	n := timeline.BackupNote{Path: o.To}
+	switch {
+	case failure != nil:
+		n.Error = termsafe.Cut(failure.Error(), 2000)
+	case res.unchanged:
+		return
+	default:
+		n.Path = makeAbsolute(res.Files[0].Path)
+		for _, dir := range res.Deleted[:min(len(res.Deleted), 50)] {
+			n.Pruned = append(n.Pruned, makeAbsolute(dir))
+		}
+	}
+	_ = r.Daemon.Call(ctx, http.MethodPost, "/v1/pairs/"+url.PathEscape(o.Pair)+"/backup/note", n, &struct{}{})
+}

@@ -1,0 +1,17 @@
+package doctor
+
+import (
+	"colod/coordinator/config"
+	"colod/internal/disk/diskspace"
+)
+
+// freeSpace notes file systems that the images are about to fill.
+func freeSpace(add adder, c *config.Config) {
+	var pairs []*config.Pair
+	for i := range c.Pairs {
+		pairs = append(pairs, &c.Pairs[i])
+	}
+	if err := diskspace.Check(c.StateDir, config.ListOwnImages(pairs)); err != nil {
+		add("storage", Note, "free some space: a VM is paused when no host has space for it", "%v", err)
+	}
+}

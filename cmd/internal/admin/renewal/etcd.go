@@ -1,0 +1,190 @@
+package renewal
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net/url"
+	"strings"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+	"google.golang.org/grpc"
+
+	"colod/cmd/internal/admin/setup"
+	"colod/coordinator/arbiter/etcd"
+	"colod/internal/certs"
+	"colod/internal/util/delay"
+)
+
+// requestTimeout bounds one request to etcd.
+const requestTimeout = 5 * time.Second
+
+// site is a host's connection with etcd.
+type site struct {
+	*Host
+	*clientv3.Client
+	tls    *tls.Config
+	prefix string
+}
+
+// connect fails unless a member of etcd completes a handshake. etcd's client would only report a timeout.
+func (h *Host) connect(ctx context.Context) (*site, error) {
+	e := h.Config.Arbiter.Etcd
+	if e == nil {
+		return nil, errors.New("the witness is not etcd")
+	}
+	conf, err := loadTLS(certs.Paths{CA: e.CA, Cert: e.Cert, Key: e.Key})
+	if err != nil {
+		return nil, err
+	}
+	conf.ServerName = e.ServerName
+	s := &site{Host: h, tls: conf, prefix: cmp.Or(strings.TrimSuffix(e.Prefix, "/"), etcd.DefaultPrefix)}
+	reached := false
+	for _, endpoint := range e.Endpoints {
+		_, failure := s.fetchCertificate(ctx, endpoint)
+		if start, early := findLaterStart(failure); early {
+			// The member must be reached to get a new certificate. Its present one is verified as of its
+			// start, so one that has expired is still refused.
+			conf.Time = func() time.Time { return start }
+			_, failure = s.fetchCertificate(ctx, endpoint)
+		}
+		reached, err = reached || failure == nil, failure
+	}
+	if !reached {
+		return nil, err
+	}
+	s.Client, err = newClient(ctx, e.Endpoints, conf)
+	return s, err
+}
+
+// findLaterStart returns the start of a certificate that a handshake has refused as not valid yet.
+func findLaterStart(err error) (start time.Time, early bool) {
+	var invalid x509.CertificateInvalidError
+	if !errors.As(err, &invalid) || invalid.Reason != x509.Expired || certs.NotYet(invalid.Cert) == "" {
+		return time.Time{}, false
+	}
+	return invalid.Cert.NotBefore, true
+}
+
+// loadTLS returns a configuration that shows the certificate which the files hold at each handshake.
+func loadTLS(paths certs.Paths) (*tls.Config, error) {
+	files, err := certs.Open(paths.CA, paths.Cert, paths.Key)
+	if err != nil {
+		return nil, err
+	}
+	return &tls.Config{
+		RootCAs: files.Now().Pool, MinVersion: tls.VersionTLS13,
+		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			_, _ = files.Reload() // the last good ones are used
+			return &files.Now().Cert, nil
+		},
+	}, nil
+}
+
+func newClient(ctx context.Context, endpoints []string, conf *tls.Config) (*clientv3.Client, error) {
+	return clientv3.New(clientv3.Config{Endpoints: endpoints, TLS: conf, Context: ctx, Logger: zap.NewNop(), DialOptions: []grpc.DialOption{grpc.WithNoProxy()}})
+}
+
+// fetchCertificate returns the valid certificate that a member of etcd shows, and has the key of.
+// An expired one is not renewed: its key may be on a machine that was thrown away long ago.
+func (s *site) fetchCertificate(ctx context.Context, endpoint string) (*x509.Certificate, error) {
+	u, err := url.Parse(endpoint)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	conn, err := (&tls.Dialer{Config: s.tls}).DialContext(ctx, "tcp", u.Host)
+	if invalid := (x509.CertificateInvalidError{}); errors.As(err, &invalid) && invalid.Reason == x509.Expired {
+		return nil, fmt.Errorf("etcd at %s: %w; check this host's clock, then give the witness a new certificate with colod setup --witness", endpoint, err)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("etcd at %s: %w", endpoint, err)
+	}
+	defer conn.Close()
+	return conn.(*tls.Conn).ConnectionState().PeerCertificates[0], nil
+}
+
+func (s *site) get(ctx context.Context, key string, opts ...clientv3.OpOption) (*clientv3.GetResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	res, err := s.Get(ctx, key, opts...)
+	if err != nil {
+		return nil, fmt.Errorf("read %s in etcd: %w", key, err)
+	}
+	return res, nil
+}
+
+func (s *site) put(ctx context.Context, key, value string) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	if _, err := s.Put(ctx, key, value); err != nil {
+		return fmt.Errorf("write %s in etcd: %w", key, err)
+	}
+	return nil
+}
+
+// await reports whether done has returned true before the deadline.
+func await(ctx context.Context, deadline time.Time, done func() bool) bool {
+	for !done() {
+		if time.Now().After(deadline) {
+			return false
+		}
+		if delay.Sleep(ctx, 500*time.Millisecond) != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// renewWitnesses leaves a renewed certificate for each member of etcd, and waits until it shows it.
+func (s *site) renewWitnesses(ctx context.Context, now bool) (results []Result) {
+	for _, endpoint := range s.Config.Arbiter.Etcd.Endpoints {
+		r := Result{Machine: endpoint, Certificate: "witness"}
+		old, err := s.fetchCertificate(ctx, endpoint)
+		if err != nil {
+			if now {
+				results = append(results, r.fail(err))
+			}
+			continue
+		}
+		r.Machine = cmp.Or(old.Subject.CommonName, endpoint)
+		results = append(results, s.renew(r, old, now, func(next *x509.Certificate) error {
+			if err := s.put(ctx, setup.OfferKey(old), string(next.Raw)); err != nil {
+				return err
+			}
+			if !await(ctx, time.Now().Add(s.Wait), func() bool {
+				shown, err := s.fetchCertificate(ctx, endpoint)
+				return err == nil && certs.IsLonger(shown, old)
+			}) {
+				if certs.NotYet(old) != "" { // Debian's etcd then refuses the program that installs certificates there
+					return errors.New("the witness has not installed its new certificate: run colod setup --witness")
+				}
+				return errors.New("the witness has not installed its new certificate. Upgrade colod-witness there. For Debian's etcd, run once: colod setup --witness --witness-ssh " + r.Machine)
+			}
+			return nil
+		}))
+	}
+	return results
+}
+
+// Follow installs the renewed certificates that hosts leave for the etcd at endpoint, which runs on
+// this machine with these files. It returns when ctx ends.
+func Follow(ctx context.Context, endpoint string, files certs.Paths, logf func(string, ...any)) error {
+	conf, err := loadTLS(files)
+	if err != nil {
+		return err
+	}
+	client, err := newClient(ctx, []string{endpoint}, conf)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	setup.FollowOffers(ctx, client, files, logf)
+	return nil
+}

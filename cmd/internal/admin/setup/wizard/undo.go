@@ -1,0 +1,109 @@
+package wizard
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"colod/cmd/internal/admin/setup"
+	"colod/coordinator/siteconfig"
+	"colod/internal/site/daemon"
+)
+
+// Undo removes what setup has written on this machine, a host or a witness with Debian's etcd.
+func (w *Wizard) Undo(ctx context.Context) error {
+	if os.Geteuid() != 0 {
+		return errNotRoot
+	}
+	there, err := fileExists(setup.Config)
+	if err != nil {
+		return err
+	}
+	if there {
+		return w.undoHost(ctx)
+	}
+	return w.undoWitness(ctx)
+}
+
+func (w *Wizard) undoHost(ctx context.Context) error {
+	cfg, err := siteconfig.Load(setup.Config) // the file still has the entries of deleted guests
+	if err != nil {
+		return err
+	}
+	if cfg.Arbiter.Etcd == nil {
+		return fmt.Errorf("%s was not written by colod setup: its witness is not etcd", setup.Config)
+	}
+	pairs := make([]string, len(cfg.Pairs))
+	for i, p := range cfg.Pairs {
+		pairs[i] = p.Name
+	}
+	if len(pairs) == 0 { // a spare host may run the copy of a guest that it has no description of
+		found, err := filepath.Glob(filepath.Join(cfg.RunDir, "vm", "*", "vm.json"))
+		if err != nil {
+			return err
+		}
+		for _, f := range found {
+			pairs = append(pairs, filepath.Base(filepath.Dir(f)))
+		}
+	}
+	if len(pairs) > 0 {
+		return fmt.Errorf("this host is needed for %s: first run colod host remove %s, or delete the VMs; nothing was changed", strings.Join(pairs, ", "), cfg.Node)
+	}
+	if err := daemon.Systemctl(ctx, "stop", "colod"); err != nil { // it is enabled by its package, and does not start without a configuration
+		return err
+	}
+	address, _, err := net.SplitHostPort(cfg.Listen)
+	if err != nil {
+		return err
+	}
+	kept, err := setup.UndoHost("/", setup.Node{Name: cfg.Node, Address: address, Bridge: cfg.Spare.Bridge}, cfg.Arbiter.Etcd.Endpoints)
+	if err != nil {
+		return err
+	}
+	left, err := setup.CleanStateDir(cfg.StateDir)
+	if err != nil {
+		return err
+	}
+	if w.PrintJSON != nil {
+		w.PrintJSON(map[string]any{"undone": cfg.Node, "kept": kept, "left": left})
+		return nil
+	}
+	w.printf("%s is no host of colod any more. The package is still installed.", cfg.Node)
+	if kept != "" {
+		w.printf("The configuration is not as setup writes it, and is kept: %s. So are the certificates and keys next to it.", kept)
+	}
+	if len(left) > 0 {
+		w.printf("These files were not written by setup, and stay: %s", strings.Join(left, ", "))
+	}
+	if dir, err := w.findCADir(); err == nil {
+		if there, _ := fileExists(dir); there {
+			w.printf("The authorities are still in %s. When no other host uses them: rm -r %[1]s", dir)
+		}
+	}
+	return nil
+}
+
+func (w *Wizard) undoWitness(ctx context.Context) error {
+	done, err := setup.UndoWitness("/")
+	if err != nil {
+		return err
+	}
+	if !done {
+		return fmt.Errorf("there is nothing of colod setup here: neither %s nor its settings of etcd; a witness with colod-witness ends with 'colod-witness remove'", setup.Config)
+	}
+	if err := removeFollower(ctx); err != nil {
+		return err
+	}
+	if err := daemon.Systemctl(ctx, "restart", "etcd"); err != nil {
+		return err
+	}
+	if w.PrintJSON != nil {
+		w.PrintJSON(map[string]any{"undone": "witness", "left": []string{setup.EtcdData}})
+		return nil
+	}
+	w.printf("This machine is no witness any more, and etcd has its defaults. The old data are still in %s.", setup.EtcdData)
+	return nil
+}

@@ -1,0 +1,145 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"colod/coordinator/api"
+	"colod/internal/site/daemon"
+	"colod/internal/util/bytesize"
+	"colod/internal/util/termsafe"
+	"colod/internal/util/usertext"
+	"colod/internal/wiretext"
+)
+
+func (c *cli) diskVerifyCommand() *cobra.Command {
+	var rate string
+	cmd := &cobra.Command{
+		Use:   "verify [VM]",
+		Short: "Compare the disks of both hosts while the VM runs",
+		Long: `Verify reads the disks of a protected VM on both hosts and compares them. It writes nothing, and the VM
+keeps running. Writes during the comparison do not count as differences. Ctrl-C ends it.
+
+If the disks differ, the exit status is 1. colod then keeps both, and refuses to move the VM.
+colod disk repair chooses the primary's disks, and colod migrate --force the secondary's.
+
+To compare them every week, run colod set VM verify.every=7d.`,
+		Example: "  colod disk verify web1\n  colod disk verify web1 --rate 200M\n  colod disk verify web1 --json",
+		Args:    rangeArgs(0, 1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var req api.VerifyRequest
+			if rate != "" {
+				n, err := usertext.ParseRate(rate)
+				if err != nil {
+					return usageError(fmt.Errorf("--rate: %w", err))
+				} else if n == 0 {
+					return usageError(fmt.Errorf("--rate %q is no number of bytes per second, such as 50M", rate))
+				}
+				req.Rate = int64(n)
+			}
+			return c.verifyDisks(cmd.Context(), args, req)
+		},
+	}
+	c.socketFlag(cmd)
+	cmd.Flags().StringVar(&rate, "rate", "", "how much each host reads per second, such as 50M (default: verify.rate of the VM)")
+	return cmd
+}
+
+func (c *cli) verifyDisks(ctx context.Context, args []string, req api.VerifyRequest) error {
+	ctx, stop := untilHangup(ctx)
+	defer stop()
+	name, err := c.answeringPair(ctx, args)
+	if err != nil {
+		return err
+	}
+	bar := newProgress(c.err)
+	v, err := c.client().VerifyDisks(ctx, name, req, func(p api.DiskCopy) {
+		if !c.json {
+			bar.show(fmt.Sprintf("comparing disk %d", p.Disk), float64(p.Done)/float64(max(p.Total, 1)), p.Total)
+		}
+	})
+	bar.end()
+	switch {
+	case errors.Is(err, context.Canceled):
+		return fmt.Errorf("compare the disks of %s: interrupted", name)
+	case err != nil:
+		return daemon.MarkUnreachable(fmt.Errorf("compare the disks of %s: %w", name, err))
+	case c.json:
+		c.printJSON(v)
+	default:
+		c.showVerified(name, v)
+	}
+	if !v.Equal {
+		return &silentError{exitFailed}
+	}
+	return nil
+}
+
+func (c *cli) showVerified(name string, v *api.DisksVerified) {
+	primary, secondary := termsafe.Line(v.Primary), termsafe.Line(v.Secondary)
+	if v.Equal {
+		fmt.Fprintf(c.out, "%s: the disks of hosts %s and %s are equal (%s compared in %s)\n",
+			name, primary, secondary, bytesize.Format(uint64(v.Compared)), (time.Duration(v.Took) * time.Millisecond).Round(100*time.Millisecond))
+	} else {
+		least := ""
+		if v.Partly {
+			least = "at least "
+		}
+		fmt.Fprintf(c.out, "%s: the disks differ: on host %s, %s%d KiB differ from those of host %s\n", name, secondary, least, v.Differs>>10, primary)
+		var shown int64
+		for _, p := range v.Parts {
+			fmt.Fprintf(c.out, "  disk %d: bytes %d to %d\n", p.Disk, p.Offset, p.Offset+p.Length-1)
+			shown += p.Length
+		}
+		if shown < v.Differs {
+			fmt.Fprintf(c.out, "  and %d KiB more\n", (v.Differs-shown)>>10)
+		}
+		fmt.Fprintln(c.out, wiretext.ExplainChoice(name))
+	}
+	if v.Busy > 0 {
+		fmt.Fprintf(c.out, "%d KiB could not be compared, because the VM writes them all the time\n", v.Busy>>10)
+	}
+	if v.Unread > 0 {
+		fmt.Fprintf(c.out, "%d KiB cannot be read on host %s: move the VM to host %s, and replace the disk of host %s\n", v.Unread>>10, primary, secondary, primary)
+	}
+}
+
+func (c *cli) diskRepairCommand() *cobra.Command {
+	timeout := 24 * time.Hour
+	cmd := &cobra.Command{
+		Use:   "repair [VM]",
+		Short: "Copy the damaged disks of the secondary's host again",
+		Long: `Repair copies the VM's disks to the secondary's host again, after colod disk verify has found that they
+differ there. The VM keeps running, and is unprotected until the copy is complete. Until then, colod
+keeps the damaged images as PATH.former. If there is no room for both, it overwrites what differs.
+
+The other host also keeps images that may hold data which the VM lacks. If it has no room for that, or
+they are block devices, colod status says so, and the VM stays unprotected. Repair then overwrites them.`,
+		Example: "  colod disk repair web1",
+		Args:    rangeArgs(0, 1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
+			defer cancel()
+			name, err := c.answeringPair(ctx, args)
+			if err != nil {
+				return err
+			}
+			if err := c.client().RepairDisks(ctx, name); err != nil {
+				return unfinished(err, "repair the disks of "+name, timeout)
+			}
+			if c.json {
+				c.printJSON(struct{}{})
+				return nil
+			}
+			fmt.Fprintf(c.out, "%s: the disks were copied again, and the VM is protected\n", name)
+			return nil
+		},
+	}
+	c.socketFlag(cmd)
+	cmd.Flags().DurationVar(&timeout, "timeout", timeout, "how long to wait for the outcome")
+	return cmd
+}

@@ -1,0 +1,147 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"colod/cmd/internal/cli/display"
+	"colod/coordinator/api"
+	"colod/coordinator/pair"
+	"colod/internal/util/bytesize"
+	"colod/internal/util/termsafe"
+)
+
+func (c hostCommands) hostListCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "list",
+		Short: "Show the hosts, what they can run, and the network paths to them",
+		Long: `List shows how each host describes itself. With a witness these are all hosts that ever registered
+there, and otherwise those connected to this one. VMS are those that it runs now.`,
+		Example: "  colod host list\n  colod host list --json",
+		Args:    noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			cl, err := c.daemon().FetchCluster(cmd.Context())
+			if err != nil {
+				return err
+			}
+			if c.json {
+				c.printJSON(cl)
+				return nil
+			}
+			printNodes(c.out, cl)
+			return nil
+		},
+	}
+	c.socketFlag(cmd)
+	return cmd
+}
+
+func printNodes(w io.Writer, cl *api.Cluster) {
+	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(tw, "HOST\tLINK\tADDRESS\tQEMU\tACCEL\tCPUS\tMEMORY free/total\tVMS")
+	for _, n := range cl.Nodes {
+		link := "down"
+		switch {
+		case n.Name == cl.Node:
+			link = "here"
+		case n.Up:
+			link = "up"
+		case !n.Linked:
+			link = "-"
+		}
+		var runs []string
+		for _, p := range cl.Pairs {
+			if r := p.Record; !r.Ended && r.Speaker == n.Name && link != "down" {
+				runs = append(runs, p.Name)
+			} else if !r.Ended && r.Standby == n.Name && link != "down" {
+				runs = append(runs, p.Name+"(secondary)")
+			}
+		}
+		pairs := strings.Join(runs, ",")
+		if cl.Problem != "" {
+			pairs = "unknown"
+		}
+		if n.Spare {
+			pairs = strings.TrimPrefix(pairs+",(spare)", ",")
+		}
+		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%d\t%s/%s\t%s\n", safe(n.Name), link, safe(n.Address), safe(n.QEMU),
+			safe(strings.Join(n.Accel, ",")), n.CPUs, bytesize.Format(n.MemFree), bytesize.Format(n.MemTotal), safe(pairs))
+	}
+	tw.Flush()
+	for _, n := range cl.Nodes {
+		if n.Maintenance != "" {
+			fmt.Fprintf(w, "\n%s: %s\n", safe(n.Name), safe(n.Maintenance))
+		}
+		for _, p := range n.Paths {
+			state := "up"
+			if !p.Up {
+				state = "DOWN"
+			}
+			fmt.Fprintf(w, "\n%s path %d: %s, %s -> %s, round trip %.2f/%.2f ms (p50/p99), %d of %d lost", safe(n.Name), p.Path, state, p.Local, p.Addr,
+				p.RTTP50US/1000, p.RTTP99US/1000, p.Lost, p.Sent)
+		}
+		if len(n.Paths) > 0 {
+			fmt.Fprintln(w)
+		}
+	}
+	if cl.Problem != "" {
+		fmt.Fprintf(w, "\nThe witness cannot be reached, so only connected hosts are shown: %s\n", safe(cl.Problem))
+	}
+}
+
+// printCluster shows all pairs, each with what its nodes see.
+func printCluster(w io.Writer, cl *api.Cluster) {
+	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(tw, "VM\tPRIMARY\tSECONDARY\tGEN\tPROTECTED\tHOSTS")
+	for _, p := range cl.Pairs {
+		if pair.IsDeleted(p.Record) && len(p.Views) == 0 {
+			continue // the record outlives a removed guest, so that no old file starts it
+		}
+		protected := "no"
+		var nodes []string
+		for _, v := range p.Views {
+			if v.Protected && v.Role == "speaker" {
+				protected = "yes"
+			}
+			s := v.Node + " " + pair.Word(v.State)
+			if time.Since(v.Updated) > staleView {
+				s += " (" + display.FormatAge(v.Updated) + " ago)"
+			}
+			nodes = append(nodes, s)
+		}
+		speaker, gen := safe(p.Record.Speaker), fmt.Sprint(p.Record.Generation)
+		if p.Record.Ended {
+			speaker = "ended"
+		}
+		if p.Broken != "" {
+			speaker, gen = "?", "?"
+		}
+		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%s\n", safe(p.Name), speaker, safe(p.Record.Standby), gen, protected, safe(strings.Join(nodes, ", ")))
+	}
+	tw.Flush()
+	for _, p := range cl.Pairs {
+		if p.Broken != "" {
+			fmt.Fprintf(w, "\n%s: the ownership record cannot be read: %s\n", safe(p.Name), safe(p.Broken))
+		}
+		for _, v := range p.Views {
+			if v.Role == "speaker" {
+				fmt.Fprintf(w, "\n%s, host %s: %s\n", safe(p.Name), safe(v.Node), safe(v.Reason))
+			}
+		}
+	}
+	if cl.Problem != "" {
+		fmt.Fprintf(w, "\nThe witness cannot be reached, so only connected hosts are shown: %s\n", safe(cl.Problem))
+	}
+}
+
+// safe is what another node says, fit for a terminal; "none" if it says nothing.
+func safe(s string) string { return termsafe.Line(display.OrNone(s)) }
+
+// staleView is the age from which on what a node says is shown with it: three
+// times that between two writings.
+const staleView = 30 * time.Second

@@ -1,0 +1,238 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"os"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"colod/coordinator/api"
+	"colod/coordinator/pair"
+	"colod/internal/divergence/report"
+	"colod/internal/site/daemon"
+	"colod/internal/util/jsonl"
+)
+
+// defaultSocket is the API socket of a default configuration.
+const defaultSocket = "/run/colod/api.sock"
+
+// socketFlag adds --socket to a command that speaks with the daemon.
+func (c *cli) socketFlag(cmd *cobra.Command) {
+	def := cmp.Or(os.Getenv("COLOD_SOCKET"), defaultSocket)
+	cmd.Flags().StringVar(&c.socket, "socket", def, "the daemon's socket (environment: COLOD_SOCKET)")
+}
+
+func (c *cli) client() *api.Client { return api.NewClient(c.socket) }
+
+func (c *cli) daemon() daemon.Socket { return daemon.Socket(c.socket) }
+
+// fetchStatus returns the node's status, with only the pair that args name if they name one. That
+// pair's status may be another host's.
+func (c *cli) fetchStatus(ctx context.Context, args []string) (*api.NodeStatus, error) {
+	if len(args) == 1 {
+		return c.daemon().FindPairStatus(ctx, args[0])
+	}
+	return c.daemon().FetchStatus(ctx)
+}
+
+// fetchOverview returns a VM with its hardware, as the host of its primary sees it.
+func (c *cli) fetchOverview(ctx context.Context, name string) (*api.OverviewGuest, error) {
+	all, err := c.daemon().FetchOverview(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for i, vm := range all.Guests {
+		if vm.Status.Pair == name && vm.Machine != nil {
+			return &all.Guests[i], nil
+		}
+	}
+	return nil, fmt.Errorf("no host that answers has a VM %q; see colod status", name)
+}
+
+// readLines yields the objects of an answer that has one per line. An error is the last thing that it yields.
+func readLines[T any](ctx context.Context, client *api.Client, method, path string) iter.Seq2[T, error] {
+	return func(yield func(T, error) bool) {
+		resp, err := client.Open(ctx, method, path, nil)
+		if err != nil {
+			yield(*new(T), err)
+			return
+		}
+		defer resp.Body.Close()
+		jsonl.Read[T](resp.Body, report.MaxRecord+1)(yield)
+	}
+}
+
+// unfinished gives an error of an operation its exit code. The daemon carries on with most for which nobody waits any longer.
+func unfinished(err error, what string, timeout time.Duration) error {
+	if errors.Is(err, context.DeadlineExceeded) {
+		return fmt.Errorf("%s: no result within %s; it continues, see colod status", what, timeout)
+	}
+	if errors.Is(err, context.Canceled) {
+		return fmt.Errorf("%s: interrupted; colod may carry on with it, see colod status", what)
+	}
+	return daemon.MarkUnreachable(fmt.Errorf("%s: %w", what, err))
+}
+
+// onePair is the pair that a command is about: the named one, or the only one.
+func (c *cli) onePair(ctx context.Context, args []string) (string, error) {
+	if len(args) == 1 {
+		return args[0], nil
+	}
+	st, err := c.fetchStatus(ctx, nil)
+	if err != nil {
+		return "", err
+	}
+	if len(st.Pairs) == 1 {
+		return st.Pairs[0].Pair, nil
+	}
+	if len(st.Pairs) == 0 {
+		if site, err := c.daemon().FetchOverview(ctx); err == nil && len(site.Guests) == 1 {
+			return site.Guests[0].Status.Pair, nil
+		} else if err == nil && len(site.Guests) > 1 {
+			return "", usageError(fmt.Errorf("the site has %d VMs; name one", len(site.Guests)))
+		}
+	}
+	return "", usageError(fmt.Errorf("host %s has %d VMs; name one", st.Node, len(st.Pairs)))
+}
+
+// answeringPair is onePair for a question whose answer may take any time. A daemon that hangs is noticed before.
+func (c *cli) answeringPair(ctx context.Context, args []string) (string, error) {
+	if len(args) == 1 {
+		if _, err := c.fetchStatus(ctx, nil); err != nil {
+			return "", err
+		}
+	}
+	return c.onePair(ctx, args)
+}
+
+// opCommand is a command that asks the daemon for an operation on a pair. Further flags may fill the request.
+func (c *cli) opCommand(name string, op pair.Op, req *api.OpRequest, short, long, example string) *cobra.Command {
+	var timeout time.Duration
+	cmd := &cobra.Command{
+		Use: name + " [VM]", Short: short, Long: long, Example: example, Args: rangeArgs(0, 1),
+		RunE: func(cmd *cobra.Command, args []string) error { return c.askFor(cmd.Context(), args, op, *req, timeout) },
+	}
+	c.socketFlag(cmd)
+	cmd.Flags().DurationVar(&timeout, "timeout", 2*time.Minute, "how long to wait for the outcome")
+	return cmd
+}
+
+func (c vmCommands) checkpointCommand() *cobra.Command {
+	return c.opCommand("checkpoint", pair.OpCheckpoint, &api.OpRequest{}, "Copy the primary to the secondary now",
+		"Checkpoint waits until the secondary has the primary's state. colod takes checkpoints automatically.",
+		"  colod checkpoint web1 --json")
+}
+
+// forceWarning is what is shown before a forced failover.
+const forceWarning = `FORCED: this host becomes the primary without the witness's consent.
+
+If the VM still runs on another host, both copies will answer clients. Connections break,
+answers contradict each other, and the data of one copy is lost later. First make sure that
+every other host that could run the VM is off, or cannot reach any client.
+
+If another host has taken over meanwhile, colod ends the VM here as soon as the witness
+is back.`
+
+// loses is what a start of the guest from this node's disks would lose, as a paragraph behind a warning; "" if no such start is possible,
+// or if colod does not answer, which the request itself reports.
+func (c vmCommands) loses(ctx context.Context, name string) string {
+	st, err := c.fetchStatus(ctx, nil)
+	if err != nil {
+		return ""
+	}
+	for i := range st.Pairs {
+		if p := &st.Pairs[i]; p.Pair == name && p.Loses != "" {
+			return "\n\nThe VM is started from the disks of this host. " + p.Loses + "."
+		}
+	}
+	return ""
+}
+
+func (c vmCommands) failoverCommand() *cobra.Command {
+	var force, yes bool
+	var timeout time.Duration
+	cmd := &cobra.Command{
+		Use:   "failover [VM]",
+		Short: "Test a takeover: kill the primary's QEMU, so that the secondary continues",
+		Long: `Failover kills the primary's QEMU, and the secondary takes over as after a fault. Connections
+continue, and colod protects the VM again afterwards. It is refused unless the other host
+confirms that it can take over. For planned work use colod migrate.
+
+With --force, this host becomes the primary although the witness cannot be reached. If the
+VM still runs elsewhere, two copies answer clients. If this host has no secondary, the VM is
+started from the disks here. colod says what that loses, asks for confirmation, and writes it
+to the audit log.`,
+		Example: "  colod failover web1\n  colod failover web1 --force\n  colod failover web1 --force --yes --json",
+		Args:    rangeArgs(0, 1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if !force {
+				return c.askFor(cmd.Context(), args, pair.OpFailover, api.OpRequest{}, timeout)
+			}
+			name, err := c.onePair(cmd.Context(), args)
+			if err != nil {
+				return err
+			}
+			if err := c.confirm(cmd.Context(), cmd.InOrStdin(), forceWarning+c.loses(cmd.Context(), name), name, yes); err != nil {
+				return err
+			}
+			return c.askFor(cmd.Context(), []string{name}, pair.OpForce, api.OpRequest{}, timeout)
+		},
+	}
+	c.socketFlag(cmd)
+	cmd.Flags().DurationVar(&timeout, "timeout", 2*time.Minute, "how long to wait for the outcome")
+	cmd.Flags().BoolVar(&force, "force", false, "become the primary without the witness")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "with --force: do not ask")
+	return cmd
+}
+
+// shutdownCommand ends a VM with a grace period.
+func (c vmCommands) shutdownCommand() *cobra.Command {
+	var req api.OpRequest
+	cmd := c.opCommand("shutdown", pair.OpStop, &req, "Shut a VM down",
+		`Shutdown presses the VM's power button, and waits until the VM is off. No host takes over.
+If the VM has not shut down within its grace period, colod powers it off, and says so.
+--now powers it off at once, like pulling the plug.`,
+		"  colod shutdown web1\n  colod shutdown web1 --grace 2m\n  colod shutdown web1 --now")
+	grace := cmd.Flags().Duration("grace", 0, graceUsage)
+	now := cmd.Flags().Bool("now", false, "power the VM off at once; data that it has not saved is lost")
+	cmd.Flags().Lookup("timeout").Usage = shutdownTimeoutUsage
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if *now {
+			req.Grace = "0s"
+		} else if cmd.Flags().Changed("grace") {
+			req.Grace = grace.String()
+		}
+		st, err := c.shutDown(cmd, args, pair.OpStop, req)
+		if err != nil {
+			return err
+		}
+		return c.showOutcome(pair.OpStop, st)
+	}
+	return cmd
+}
+
+// stopCommand is colod shutdown with a name, and colod host stop without.
+func (c vmCommands) stopCommand() *cobra.Command {
+	cmd := c.shutdownCommand()
+	shutdown := cmd.RunE
+	addDaemonStopFlags(cmd)
+	cmd.Long += "\n\nWithout a VM, it stops the daemon of this host. Its VMs keep running, but unprotected."
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		f := cmd.Flags()
+		switch withGuests, _ := f.GetBool("with-guests"); {
+		case len(args) == 1 && withGuests:
+			return usageError(errors.New("--with-guests is for the daemon; leave the VM's name out"))
+		case len(args) == 1:
+			return shutdown(cmd, args)
+		case f.Changed("now") || f.Changed("grace"):
+			return usageError(errors.New("--now and --grace are for a VM; add its name"))
+		}
+		return hostCommands(c).stopDaemon(cmd)
+	}
+	return cmd
+}

@@ -1,0 +1,39 @@
+package cli
+
+import (
+	"bytes"
+	"io"
+	"strings"
+	"testing"
+
+	"colod/internal/test/need"
+	"colod/internal/wiretext"
+)
+
+// TestSetupRefuses what cannot work before it looks at the host.
+func TestSetupRefuses(t *testing.T) {
+	need.Root(t)
+	for _, c := range []struct {
+		args []string
+		want string
+	}{
+		{[]string{"setup", "host@198.51.100.1/abc"}, "not a whole code"},
+		{[]string{"setup", "--undo", "host@198.51.100.1/abc"}, "--undo takes no code"},
+		{[]string{"setup", "--etcd", "https://192.0.2.1:2379"}, "--etcd-ca"},
+		{[]string{"setup", "--etcd-ca", "ca.pem"}, "--etcd-ca"},
+		{[]string{"setup", "--etcd", "http://192.0.2.1:2379", "--etcd-ca", "a", "--etcd-cert", "b", "--etcd-key", "c"}, "with TLS"},
+		{[]string{"setup", "--etcd", "https://192.0.2.1:2379", "--etcd-ca", "a", "--etcd-cert", "b", "--etcd-key", "c", "--witness-ssh", "m"}, "choose one"},
+	} {
+		var said bytes.Buffer
+		if code := execute(t.Context(), "", c.args, io.Discard, &said); code != exitUsage || !strings.Contains(said.String(), c.want) {
+			t.Errorf("%v: exit code %d, %s", c.args, code, said.String())
+		}
+	}
+}
+
+// TestSetupHelp: the help keeps the text that other hosts look for over ssh.
+func TestSetupHelp(t *testing.T) {
+	if !strings.Contains((&cli{}).setupCommand().Long, wiretext.CodeOnStdin) {
+		t.Errorf("the help lacks %q, by which other hosts know that this program reads the code", wiretext.CodeOnStdin)
+	}
+}

@@ -1,0 +1,95 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"colod/coordinator/api"
+	"colod/coordinator/pair"
+	"colod/internal/site/daemon"
+	"colod/internal/util/termsafe"
+	"colod/internal/wiretext"
+)
+
+// quietWait is how long a VM may take to shut down before the command shows that it waits.
+const quietWait = 2 * time.Second
+
+const graceUsage = "how long the VM may take to shut down (default: vm.grace)"
+
+const shutdownTimeoutUsage = "how long to wait for the outcome; the default counts from the end of the grace period"
+
+// shutDown asks for a stop or a deletion, and shows the wait. The default of --timeout counts from
+// the end of the grace period.
+func (c *cli) shutDown(cmd *cobra.Command, args []string, op pair.Op, req api.OpRequest) (*api.PairStatus, error) {
+	timeout, _ := cmd.Flags().GetDuration("timeout") // each of these commands has it
+	lookup, cancel := context.WithTimeout(cmd.Context(), min(timeout, daemon.AnswerTimeout))
+	defer cancel()
+	name, err := c.onePair(lookup, args)
+	if err != nil {
+		return nil, err
+	}
+	var before api.PairStatus
+	if st, err := c.fetchStatus(lookup, []string{name}); err == nil { // else the request explains what is wrong
+		before = st.Pairs[0]
+	}
+	grace, err := time.ParseDuration(req.Grace)
+	if err != nil { // no flag has set it
+		grace = time.Duration(before.GraceMS) * time.Millisecond
+	}
+	if !cmd.Flags().Changed("timeout") {
+		timeout += max(grace, 0)
+	}
+	end := c.showShutdownWait(name, grace)
+	st, err := c.runOperation(cmd.Context(), []string{name}, op, req, timeout)
+	end()
+	if err == nil && before.State != pair.Stopped.String() {
+		c.reportKill(name, st.Killed)
+	}
+	return st, err
+}
+
+// showShutdownWait counts the seconds of a shutdown until end is called: in one line of a terminal,
+// else with a line every 30 seconds.
+func (c *cli) showShutdownWait(name string, grace time.Duration) (end func()) {
+	done, ended := make(chan struct{}), make(chan struct{})
+	go func() {
+		defer close(ended)
+		every, format := 30*time.Second, "%s\n"
+		if isTerminal(c.err) {
+			every, format = time.Second, "\r%s\x1b[K"
+			defer fmt.Fprint(c.err, "\r\x1b[K")
+		}
+		for began, wait := time.Now(), quietWait; ; wait = every {
+			select {
+			case <-done:
+				return
+			case <-time.After(wait):
+			}
+			fmt.Fprintf(c.err, format, formatShutdownWait(name, time.Since(began).Round(time.Second), grace))
+		}
+	}()
+	return func() { close(done); <-ended }
+}
+
+func formatShutdownWait(name string, waited, grace time.Duration) string {
+	line := fmt.Sprintf("waiting for %s: %s", termsafe.Line(name), waited)
+	if waited < grace {
+		line += fmt.Sprintf("; it is powered off unless it shuts down within %s", grace)
+	}
+	return line
+}
+
+// reportKill says that a VM did not shut itself down, if why is set.
+func (c *cli) reportKill(name, why string) {
+	if why == "" {
+		return
+	}
+	name = termsafe.Line(name)
+	fmt.Fprintf(c.err, "warning: %s was killed, because %s. Data that it had not saved is lost.\n", name, termsafe.Line(why))
+	if why == wiretext.KilledLate {
+		fmt.Fprintf(c.err, "If it needs more time: colod set %s grace=10m\n", name)
+	}
+}

@@ -1,0 +1,51 @@
+package cli
+
+import (
+	"encoding/json"
+	"net/http"
+	"strings"
+	"testing"
+
+	"colod/cmd/internal/cli/clitest"
+	"colod/coordinator/api"
+	"colod/internal/wiretext"
+)
+
+// serveShutdown is a daemon whose VM has to be killed once release is closed.
+func serveShutdown(t *testing.T, release <-chan struct{}) string {
+	return serveSocket(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		st := clitest.NewStatus("web1")
+		p := &st.Pairs[0]
+		p.GraceMS, p.Pending = 180_000, []string{"vm.memory=1G"}
+		var answer any = st
+		switch {
+		case r.URL.Path == "/v1/site":
+			answer = api.SiteAnswer{}
+		case r.Method == http.MethodPost:
+			<-release
+			p.Killed, answer = wiretext.KilledLate, p
+		}
+		_ = json.NewEncoder(w).Encode(answer)
+	}))
+}
+
+func TestCommandsReportAKill(t *testing.T) {
+	release := make(chan struct{})
+	close(release)
+	socket := serveShutdown(t, release)
+	for _, line := range []string{"stop web1", "vm shutdown", "vm delete web1 --yes", "set web1 memory=1G --restart"} {
+		if code, _, said := runLine(t, socket, line); code != exitOK || !strings.Contains(said, "web1 was killed, because it did not shut down in time") {
+			t.Errorf("%s: exit status %d, %q", line, code, said)
+		}
+		if _, out, _ := runLine(t, socket, line+" --json"); !strings.Contains(out, `"killed"`) {
+			t.Errorf("%s --json: %s", line, out)
+		}
+	}
+}
+
+func TestStopShowsItsWait(t *testing.T) {
+	release := make(chan struct{})
+	defer close(release)
+	o := startOnTerminal(t, 120, 24, nil, "stop", "web1", "--socket", serveShutdown(t, release))
+	o.await("it is powered off unless it shuts down within 3m0s")
+}

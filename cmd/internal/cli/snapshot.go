@@ -1,0 +1,310 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"colod/coordinator/api"
+	"colod/internal/site/daemon"
+	"colod/internal/util/bytesize"
+	"colod/internal/util/termsafe"
+)
+
+// snapshotCommand is the noun, and also the older colod snapshot VM [NAME] [--delete].
+func (c snapshotCommands) snapshotCommand() *cobra.Command {
+	cmd := c.snapshotCreateCommand()
+	create := cmd.RunE
+	remove := cmd.Flags().Bool("delete", false, "delete the snapshot from all hosts")
+	cmd.Flags().VisitAll(func(f *pflag.Flag) { f.Hidden = true })
+	cmd.Use, cmd.Short, cmd.Example = "snapshot", "Create, list, roll back or delete the snapshots of a VM", ""
+	cmd.Long = "A snapshot holds a VM's disks, and optionally its memory, as they were at one moment. It is stored on\nboth hosts, beside the disks, so it is not a backup."
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		if len(args) == 0 || len(args) > 2 {
+			return usageError(errors.New("use colod snapshot create, list, rollback, delete or clone, and then the VM; see colod snapshot --help"))
+		}
+		return nil
+	}
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if *remove {
+			return c.deleteSnapshot(cmd.Context(), args)
+		}
+		return create(cmd, args)
+	}
+	addVerbs(cmd, c.snapshotCreateCommand(), c.snapshotListCommand(), c.rollbackCommand(), c.snapshotDeleteCommand(), c.cloneCommand())
+	return cmd
+}
+
+// keepReleasedSnapshot takes the verbs from colod snapshot or backup if args are its older form for a VM that
+// has the name of a verb: "colod snapshot list monday" makes a snapshot of a VM called list.
+func keepReleasedSnapshot(ctx context.Context, root *cobra.Command, args []string) {
+	verb, _, err := root.Find(args)
+	if err != nil || !verb.HasParent() || verb.Parent().CommandPath() != "colod snapshot" && verb.Parent().CommandPath() != "colod backup" {
+		return
+	}
+	probe := &cli{} // parsing sets flags, so it needs commands of its own
+	older, _, _ := probe.rootCommand().Find([]string{verb.Parent().Name()})
+	if older.ParseFlags(args) != nil || older.Flags().NArg() > 3 {
+		return
+	}
+	if _, err := probe.daemon().FindPairStatus(ctx, older.Flags().Arg(1)); err == nil {
+		noun := verb.Parent()
+		noun.RemoveCommand(noun.Commands()...)
+	}
+}
+
+func (c snapshotCommands) snapshotCreateCommand() *cobra.Command {
+	var req api.SnapshotRequest
+	cmd := &cobra.Command{
+		Use:   "create VM [NAME]",
+		Short: "Take a snapshot, also while the VM runs",
+		Long: `Create saves the VM's disks as they are at one moment, on both hosts. The VM keeps running and stays
+protected. With the guest agent, its file systems are frozen for that moment. Without it, the snapshot
+is like a disk after a power failure.
+
+With --memory, it saves the VM's memory as well. After a rollback, the VM then continues with its
+programs running. The VM keeps running while its memory is saved, and is paused at the end, mostly
+for less than a second. It is unprotected until it has been copied to the other host again.
+
+A snapshot is kept until you delete it, and takes as much space as the data on the disks.
+Ctrl-C ends the command, and leaves nothing behind.`,
+		Example: "  colod snapshot create web1 before-update\n  colod snapshot create web1 before-update --memory\n  colod snapshot create web1",
+		Args:    rangeArgs(1, 2),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 2 {
+				req.Name = args[1]
+			}
+			return c.takeSnapshot(cmd.Context(), args[0], req)
+		},
+		ValidArgsFunction: c.snapshotNames,
+	}
+	c.socketFlag(cmd)
+	cmd.Flags().BoolVar(&req.Memory, "memory", false, "save the VM's memory as well; the VM is not protected meanwhile")
+	cmd.Flags().BoolVar(&req.NoFreeze, "no-freeze", false, "do not freeze the VM's file systems")
+	return cmd
+}
+
+func (c snapshotCommands) snapshotDeleteCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:               "delete VM NAME",
+		Short:             "Delete a snapshot from all hosts",
+		Example:           "  colod snapshot delete web1 before-update",
+		Args:              rangeArgs(2, 2),
+		RunE:              func(cmd *cobra.Command, args []string) error { return c.deleteSnapshot(cmd.Context(), args) },
+		ValidArgsFunction: c.snapshotNames,
+	}
+	c.socketFlag(cmd)
+	return cmd
+}
+
+// snapshotProgress shows how far colod is, unless JSON is wanted.
+func (c *cli) snapshotProgress() (tell func(api.SnapshotProgress), end func()) {
+	if c.json {
+		return func(api.SnapshotProgress) {}, func() {}
+	}
+	bar := newProgress(c.err)
+	return func(p api.SnapshotProgress) {
+		if p.Total == 0 {
+			bar.end()
+			fmt.Fprintln(c.err, termsafe.Line(p.What))
+			return
+		}
+		bar.show(p.What, float64(p.Done)/float64(p.Total), p.Total)
+	}, bar.end
+}
+
+func (c snapshotCommands) takeSnapshot(ctx context.Context, pair string, req api.SnapshotRequest) error {
+	ctx, stop := untilHangup(ctx)
+	defer stop()
+	if _, err := c.fetchStatus(ctx, nil); err != nil {
+		return err
+	}
+	tell, end := c.snapshotProgress()
+	s, err := c.client().TakeSnapshot(ctx, pair, req, tell)
+	end()
+	switch {
+	case errors.Is(err, context.Canceled):
+		return fmt.Errorf("snapshot of %s: interrupted; nothing is left of it", pair)
+	case err != nil:
+		return daemon.MarkUnreachable(fmt.Errorf("snapshot of %s: %w", pair, err))
+	case c.json:
+		c.printJSON(s)
+		return nil
+	}
+	fmt.Fprintf(c.out, "%s: snapshot %s, %s, on %s\n", pair, safe(s.Name), bytesize.Format(uint64(s.Bytes)), safe(strings.Join(s.Nodes, " and ")))
+	if s.Missing != "" {
+		fmt.Fprintf(c.err, "not on the other host yet, colod tries again while the VM is protected: %s\n", termsafe.Foreign(s.Missing))
+	}
+	if !s.Frozen && !s.Memory { // with the memory, nothing is lost that was not written yet
+		fmt.Fprintf(c.err, "not frozen: %s\n", termsafe.Foreign(s.Note))
+	}
+	return nil
+}
+
+func (c snapshotCommands) deleteSnapshot(ctx context.Context, args []string) error {
+	if len(args) != 2 {
+		return usageError(errors.New("name the snapshot that is to be deleted; colod snapshot list shows them"))
+	}
+	if err := c.client().DeleteSnapshot(ctx, args[0], args[1]); err != nil {
+		return daemon.MarkUnreachable(fmt.Errorf("delete snapshot %s of %s: %w", args[1], args[0], err))
+	}
+	if c.json {
+		c.printJSON(struct{}{})
+		return nil
+	}
+	fmt.Fprintf(c.out, "%s: snapshot %s was deleted\n", args[0], args[1])
+	return nil
+}
+
+func (c snapshotCommands) snapshotListCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "list [VM]",
+		Short:   "List the snapshots of a VM",
+		Long:    "List shows the snapshots of a VM, the oldest first, with their size and the hosts that have them.",
+		Example: "  colod snapshot list web1\n  colod snapshot list web1 --json",
+		Args:    rangeArgs(0, 1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx, cancel := context.WithTimeout(cmd.Context(), daemon.AnswerTimeout)
+			defer cancel()
+			name, err := c.onePair(ctx, args)
+			if err != nil {
+				return err
+			}
+			all, err := c.client().Snapshots(ctx, name)
+			if err != nil {
+				return daemon.ExplainTimeout(fmt.Errorf("list the snapshots of %s: %w", name, err))
+			}
+			if c.json {
+				c.printJSON(all)
+				return nil
+			}
+			return c.listSnapshots(name, all)
+		},
+	}
+	c.socketFlag(cmd)
+	return cmd
+}
+
+func (c snapshotCommands) listSnapshots(pair string, all []api.Snapshot) error {
+	if len(all) == 0 {
+		_, err := fmt.Fprintf(c.out, "%s has no snapshots\n", pair)
+		return err
+	}
+	w := tabwriter.NewWriter(c.out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, "TIME\tNAME\tSIZE\tMEMORY\tHOSTS")
+	for _, s := range all {
+		at, nodes := s.Time.Local().Format("2006-01-02 15:04:05"), strings.Join(s.Nodes, ", ")
+		if s.Foreign {
+			nodes += " (of a deleted VM with this name)"
+		}
+		memory := "no"
+		if s.Memory {
+			memory = "yes"
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", at, safe(s.Name), bytesize.Format(uint64(s.Bytes)), memory, safe(nodes))
+	}
+	return w.Flush()
+}
+
+func (c snapshotCommands) rollbackCommand() *cobra.Command {
+	var yes bool
+	var req api.RollbackRequest
+	cmd := &cobra.Command{
+		Use:     "rollback VM NAME",
+		Aliases: []string{"revert"},
+		Short:   "Roll a VM back to a snapshot",
+		Long: `Rollback asks, shuts the VM down, gives it the disks of a snapshot, and starts it. A VM that was off
+is started too. The replaced disks become a snapshot themselves, so you can undo the rollback.
+
+If the snapshot has the VM's memory, the VM continues at the moment of the snapshot. With --boot,
+it boots from the snapshot's disks instead.
+
+The snapshot is copied first, while the VM runs, so the VM is only down for its shutdown and start.
+Then colod protects it again.`,
+		Example: "  colod snapshot rollback web1 before-update\n  colod snapshot rollback web1 before-update --yes --json\n  colod snapshot rollback web1 before-update --boot",
+		Args:    rangeArgs(2, 2),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx, stop := untilHangup(cmd.Context())
+			defer stop()
+			pair, name := args[0], args[1]
+			s, err := c.findSnapshot(ctx, pair, name)
+			if err != nil {
+				return err
+			}
+			warning := fmt.Sprintf("%s will be shut down, and gets its disks as they were on %s. What was written since is kept as a snapshot.",
+				pair, s.Time.Local().Format("2006-01-02 at 15:04:05"))
+			if err := c.confirm(cmd.Context(), cmd.InOrStdin(), warning, pair, yes); err != nil {
+				return err
+			}
+			return c.rollback(ctx, pair, name, req)
+		},
+	}
+	c.socketFlag(cmd)
+	cmd.Flags().BoolVar(&req.Force, "force", false, "accept a snapshot of a deleted VM with the same name")
+	cmd.Flags().BoolVar(&req.Boot, "boot", false, "boot the VM, also if the snapshot has its memory")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.ValidArgsFunction = c.snapshotNames
+	return cmd
+}
+
+func (c snapshotCommands) findSnapshot(ctx context.Context, pair, name string) (*api.Snapshot, error) {
+	ctx, cancel := context.WithTimeout(ctx, daemon.AnswerTimeout)
+	defer cancel()
+	all, err := c.client().Snapshots(ctx, pair)
+	if err != nil {
+		return nil, daemon.ExplainTimeout(fmt.Errorf("look for snapshot %s of %s: %w", name, pair, err))
+	}
+	for i := range all {
+		if all[i].Name == name {
+			return &all[i], nil
+		}
+	}
+	return nil, fmt.Errorf("%s has no snapshot %q; colod snapshot list %s shows its snapshots", pair, name, pair)
+}
+
+func (c snapshotCommands) rollback(ctx context.Context, pair, name string, req api.RollbackRequest) error {
+	tell, end := c.snapshotProgress()
+	kept, err := c.client().Rollback(ctx, pair, name, req, tell)
+	end()
+	switch {
+	case errors.Is(err, context.Canceled):
+		return fmt.Errorf("rollback of %s: interrupted; if the VM was being shut down already, colod carries on: see colod status", pair)
+	case err != nil:
+		return daemon.MarkUnreachable(fmt.Errorf("rollback of %s: %w", pair, err))
+	case c.json:
+		c.printJSON(kept)
+		return nil
+	}
+	c.reportKill(pair, kept.Killed)
+	if kept.Booted != "" {
+		fmt.Fprintf(c.err, "the VM has booted, because it cannot continue with the memory of the snapshot: %s\n", termsafe.Foreign(kept.Booted))
+	}
+	_, err = fmt.Fprintf(c.out, "%s: the disks are those of snapshot %s; to undo this: colod snapshot rollback %s %s\n",
+		pair, name, pair, safe(kept.Name))
+	return err
+}
+
+// snapshotNames completes a pair and one of its snapshots.
+func (c snapshotCommands) snapshotNames(cmd *cobra.Command, args []string, begun string) ([]cobra.Completion, cobra.ShellCompDirective) {
+	if len(args) == 0 {
+		return c.pairNames(cmd.Context(), begun), cobra.ShellCompDirectiveNoFileComp
+	}
+	ctx, cancel := context.WithTimeout(cmd.Context(), daemon.AnswerTimeout/5)
+	defer cancel()
+	all, err := c.client().Snapshots(ctx, args[0])
+	if err != nil || len(args) > 1 {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	var names []cobra.Completion
+	for _, s := range all {
+		if strings.HasPrefix(s.Name, begun) && termsafe.Line(s.Name) == s.Name {
+			names = append(names, cobra.CompletionWithDesc(s.Name, s.Time.Local().Format("2006-01-02 15:04")))
+		}
+	}
+	return names, cobra.ShellCompDirectiveNoFileComp
+}

@@ -1,0 +1,140 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"colod/cmd/internal/cli/display"
+	"colod/internal/anyhost"
+	"colod/internal/site/daemon"
+	"colod/internal/util/termsafe"
+)
+
+var (
+	afterOperation = []string{anyhost.Operation}
+	afterCopy      = []string{anyhost.Operation, anyhost.Copy}
+	afterBackup    = []string{anyhost.Operation, anyhost.Copy, anyhost.Backup}
+)
+
+// obstacles are what each command waits for, beside a change of roles. shutdown and delete override
+// whatever is under way, and reset, resume and set may be the cure for what hangs. A backup holds no
+// move back: it may last for hours, and a nightly one tries again.
+var obstacles = map[string][]string{
+	"start": nil, "reset": nil, "resume": nil, "vm start": nil, "vm reboot": nil, "vm resume": nil, "disk choose": nil,
+	"pause": afterOperation, "vm pause": afterOperation, "reboot": afterOperation, "set": afterOperation, "disk add": afterOperation,
+	"disk remove": afterOperation, "snapshot delete": afterOperation, "snapshot rollback": afterOperation, "rollback": afterOperation, "restore": afterOperation,
+	"protect": afterCopy, "checkpoint": afterCopy, "failover": afterCopy, "record": afterCopy, "release": afterCopy, "vm release": afterCopy, "disk repair": afterCopy,
+	"migrate": afterCopy, "vm migrate": afterCopy, "switchover": afterCopy,
+	"disk resize": afterBackup, "backup": afterBackup, "snapshot": afterBackup, "snapshot create": afterBackup,
+	"disk verify": {anyhost.Operation, anyhost.Copy, anyhost.Verify},
+}
+
+const waitPoll = 100 * time.Millisecond
+
+// addWaiting makes the commands in obstacles wait for their VM before they run.
+func addWaiting(c *cli, cmd *cobra.Command) {
+	for _, below := range cmd.Commands() {
+		addWaiting(c, below)
+	}
+	minded, waits := obstacles[strings.TrimPrefix(cmd.CommandPath(), "colod ")]
+	if !waits {
+		return
+	}
+	f, run := cmd.Flags(), cmd.RunE
+	f.Bool("no-wait", false, "fail if a copy or another operation is in the way, instead of waiting for it")
+	if f.Lookup("timeout") == nil {
+		f.Duration("timeout", 4*time.Hour, "how long to wait for another operation")
+	}
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if f.Changed("force") || f.Changed("check") || f.Changed("nightly") || f.Changed("all") {
+			return run(cmd, args)
+		}
+		lookup, cancel := context.WithTimeout(cmd.Context(), findAskLimit(cmd))
+		defer cancel()
+		name, err := c.onePair(lookup, args[:min(len(args), 1)])
+		if err != nil || strings.Contains(name, "=") { // the command explains what is wrong
+			return run(cmd, args)
+		}
+		w, minded := waiter{c, name, findAskLimit(cmd)}, minded
+		if f.Changed("delete") {
+			minded = obstacles["snapshot delete"]
+		}
+		asked, err := w.await(cmd, minded)
+		if err != nil && !f.Changed("keep") { // a regular backup sends a message about its refusal
+			return fmt.Errorf("%s %s: %w; nothing was done", strings.TrimPrefix(cmd.CommandPath(), "colod "), name, err)
+		}
+		if asked {
+			defer w.ask(cmd.Context(), anyhost.WaitRequest{Done: true})
+		}
+		return run(cmd, args)
+	}
+}
+
+// findAskLimit bounds a question before the command itself, which reports a daemon that hangs.
+func findAskLimit(cmd *cobra.Command) time.Duration {
+	limit, _ := cmd.Flags().GetDuration("timeout")
+	return min(limit, daemon.AnswerTimeout, 6*time.Second)
+}
+
+// waiter waits for one VM.
+type waiter struct {
+	*cli
+	vm        string
+	askWithin time.Duration
+}
+
+// ask returns false if the daemon cannot say, such as one of an earlier release.
+func (w waiter) ask(ctx context.Context, q anyhost.WaitRequest) (busy string, ok bool) {
+	ctx, cancel := context.WithTimeout(ctx, w.askWithin)
+	defer cancel()
+	var a anyhost.WaitAnswer
+	err := w.daemon().Call(ctx, http.MethodPost, "/v1/pairs/"+url.PathEscape(w.vm)+"/wait", q, &a)
+	return a.Busy, err == nil
+}
+
+// await returns when the command can begin. A --timeout that was given bounds the wait, and loses its
+// time. Its default does not count the time of a copy, which the daemon ends if it stalls.
+func (w waiter) await(cmd *cobra.Command, minded []string) (asked bool, err error) {
+	ctx, f, began := cmd.Context(), cmd.Flags(), time.Now()
+	noWait, _ := f.GetBool("no-wait")
+	limit, _ := f.GetDuration("timeout")
+	every, format := 10*time.Second, "%s\n"
+	if isTerminal(w.err) {
+		every, format = time.Second, "\r%.79s\x1b[K"
+	}
+	for due, shown := began.Add(time.Second), false; ; time.Sleep(waitPoll) {
+		busy, ok := w.ask(ctx, anyhost.WaitRequest{For: minded})
+		if busy == anyhost.Copying && !f.Changed("timeout") {
+			began = time.Now()
+		}
+		isLate := time.Since(began) >= limit
+		if shown && isTerminal(w.err) && (busy == "" || isLate) {
+			fmt.Fprintf(w.err, format, "")
+		}
+		switch {
+		case ctx.Err() != nil:
+			return ok, errors.New("interrupted")
+		case busy == "" && f.Changed("timeout") && !isLate:
+			return ok, f.Set("timeout", (limit - time.Since(began).Truncate(time.Second)).String())
+		case busy == "":
+			return ok, nil
+		case noWait:
+			return ok, errors.New(busy)
+		case isLate:
+			return ok, fmt.Errorf("%s, and that has not ended within %s (--timeout)", busy, limit)
+		case !w.json && time.Now().After(due):
+			if vm, err := w.fetchOverview(ctx, w.vm); err == nil && len(display.FormatCopies(&vm.Status)) > 0 {
+				busy = display.FormatCopies(&vm.Status)[0]
+			}
+			fmt.Fprintf(w.err, format, termsafe.Line("waiting for "+w.vm+": "+busy))
+			due, shown = time.Now().Add(every), true
+		}
+	}
+}

@@ -1,0 +1,50 @@
+package cli
+
+import (
+	"encoding/json"
+	"net/http"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"colod/cmd/internal/cli/clitest"
+	"colod/internal/anyhost"
+)
+
+// TestWaiting: a command begins when its obstacle has ended, and never if it may not wait that long.
+func TestWaiting(t *testing.T) {
+	for flags, refusal := range map[string]string{"": "", "--no-wait": "nothing was done", "--timeout 1s": "has not ended within 1s"} {
+		var polls, begunAt atomic.Int32
+		socket := serveSocket(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			var answer any = clitest.NewPair("web1")
+			if strings.HasSuffix(r.URL.Path, "/checkpoint") {
+				begunAt.Store(polls.Load())
+			} else if strings.HasSuffix(r.URL.Path, "/wait") && (polls.Add(1) < 3 || refusal != "") {
+				answer = anyhost.WaitAnswer{Busy: anyhost.Copying}
+			}
+			_ = json.NewEncoder(w).Encode(answer)
+		}))
+		code, _, said := runLine(t, socket, "checkpoint web1 "+flags)
+		if at := begunAt.Load(); refusal == "" && (at != 3 || code != exitOK) || refusal != "" && (at != 0 || code != exitFailed || !strings.Contains(said, refusal)) {
+			t.Errorf("%q: begun after %d questions, exit status %d, %s", flags, at, code, said)
+		}
+	}
+}
+
+// TestMovesDoNotWaitForBackups: Pacemaker and the playbooks move a VM within a time limit.
+func TestMovesDoNotWaitForBackups(t *testing.T) {
+	socket := serveSocket(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var answer any = clitest.NewPair("web1")
+		var q anyhost.WaitRequest
+		if json.NewDecoder(r.Body).Decode(&q) == nil && slices.Contains(q.For, anyhost.Backup) {
+			answer = anyhost.WaitAnswer{Busy: "a backup is under way"}
+		}
+		_ = json.NewEncoder(w).Encode(answer)
+	}))
+	for line, waits := range map[string]bool{"switchover web1": false, "migrate web1": false, "vm migrate web1 b": false, "snapshot create web1": true} {
+		if code, _, said := runLine(t, socket, line+" --no-wait"); strings.Contains(said, "a backup is under way") != waits || (code == exitOK) == waits {
+			t.Errorf("%s: exit status %d, %s", line, code, said)
+		}
+	}
+}

@@ -1,0 +1,102 @@
+package e2e
+
+import (
+	"context"
+	"encoding/json"
+	"net"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/internal/lab"
+	"colod/internal/lab/workload/client"
+	"colod/internal/test/must"
+)
+
+// scatteredDisk has enough regions that the activity log begins to log extents while most of them
+// are unwritten. It stays sparse.
+var scatteredDisk = lab.Disk{Size: "128M", Kind: "replicated"}
+
+const (
+	scatteredSet    = 128 << 20
+	scatteredPlaces = 1024
+	scatteredBatch  = 32 // writes that are confirmed together
+	scatteredJobs   = 4
+)
+
+// scatterer writes to a scatteredDisk as a database does: synced blocks of 4 KiB all over it. It
+// rests from check until the next start, so that no new write covers a difference between the images.
+type scatterer struct {
+	blocks    client.Blocks
+	confirmed atomic.Int64
+	stop      func()
+	failure   atomic.Pointer[error] // that has ended the writes since start
+}
+
+func newScatterer(t *testing.T, l *lab.Lab, disk string) *scatterer {
+	dial := func(ctx context.Context, port int) (net.Conn, error) {
+		c, err := l.DialGuest(ctx, port)
+		if err == nil {
+			_ = c.(*net.TCPConn).SetLinger(0) // a request that was given up must not arrive after later ones
+		}
+		return c, err
+	}
+	s := &scatterer{blocks: client.Blocks{Dial: dial, Disk: disk, Set: scatteredSet, Places: scatteredPlaces}, stop: func() {}}
+	t.Cleanup(func() { s.stop() })
+	return s
+}
+
+// start writes until check, or until the guest is lost.
+func (s *scatterer) start() {
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	s.stop = func() { cancel(); running.Wait() }
+	s.failure.Store(nil)
+	running.Go(func() {
+		for {
+			if err := s.blocks.Scatter(ctx, s.confirmed.Load(), scatteredBatch, scatteredJobs); err != nil {
+				s.failure.Store(&err)
+				return
+			}
+			s.confirmed.Add(scatteredBatch)
+		}
+	})
+}
+
+// startAndSpread returns when the writes have reached so many regions that extents are logged.
+func (s *scatterer) startAndSpread(t *testing.T) {
+	t.Helper()
+	want, end := s.confirmed.Load()+3*scatteredBatch, time.Now().Add(3*time.Minute)
+	for s.start(); s.confirmed.Load() < want; time.Sleep(10 * time.Millisecond) {
+		if err := s.failure.Load(); err != nil {
+			t.Fatal(*err)
+		}
+		if time.Now().After(end) {
+			t.Fatal("the scattered writes are not confirmed")
+		}
+	}
+}
+
+// check ends the writes, and the test if a confirmed one is lost. The guest must be serving. The
+// places of the batch that was under way may hold anything.
+func (s *scatterer) check(t *testing.T) {
+	t.Helper()
+	s.stop()
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	defer cancel()
+	end := s.confirmed.Load()
+	first := max(end+scatteredBatch-scatteredPlaces, 0)
+	must.OK(t, s.blocks.Check(ctx, first, end-first))
+}
+
+// wantEqualImages compares all data of a protected pair's disks.
+func wantEqualImages(t *testing.T, l *lab.Lab) {
+	t.Helper()
+	var v api.DisksVerified
+	out, errs, _ := colod(t, "disk", "verify", "--json", "--rate", "1G", "--socket", l.Socket(status(t, l).Speaker))
+	if err := json.Unmarshal([]byte(out), &v); err != nil || !v.Equal {
+		t.Fatalf("disk verify: %v: %s%s", err, out, errs)
+	}
+}

@@ -1,0 +1,127 @@
+package e2e
+
+import (
+	"bytes"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"colod/internal/lab"
+	"colod/internal/lab/workload/client"
+	"colod/internal/test/must"
+)
+
+// TestUpgradeOfSite upgrades a site of the newest release under load, and takes it back. Each version
+// stores a setting, a snapshot, a backup, events and reports, which the other one must open.
+func TestUpgradeOfSite(t *testing.T) {
+	needLab(t) // and no other lab beside it
+	base, dir := newestRelease(t), t.TempDir()
+	old := filepath.Join(dir, "old")
+	buildRelease(t, base, old)
+	at := map[string]string{lab.NodeA: filepath.Join(dir, "a"), lab.NodeB: filepath.Join(dir, "b")}
+	for _, program := range at {
+		install(t, old, program)
+	}
+	l := up(t, "upsite", lab.Options{VMs: 4, Defaults: true, Disk: "64M", Releases: at})
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log(l.Logs(60))
+		}
+	})
+	run := func(node string, args ...string) string {
+		t.Helper()
+		var stderr bytes.Buffer
+		cmd := l.Command(t.Context(), node, append([]string{at[node], "--socket", l.Socket(node)}, args...)...)
+		cmd.Stderr = &stderr
+		out, err := cmd.Output()
+		if err != nil {
+			t.Fatalf("colod %v on %s: %v: %s%s", args, node, err, out, &stderr)
+		}
+		return string(out)
+	}
+	expect := func(want, node string, args ...string) {
+		t.Helper()
+		if out := run(node, args...); !strings.Contains(out, want) {
+			t.Errorf("colod %v on %s lacks %q:\n%s", args, node, want, out)
+		}
+	}
+
+	loads := []client.Load{
+		{Kind: client.FileLoad, Name: "files", Host: lab.ListGuests(l)[3].IPv4, Size: 256 << 10, Rate: 256 << 10, Disk: true},
+		{Kind: client.Random, Name: "random", Size: 700, Rate: 1},
+	}
+	for _, g := range lab.ListGuests(l) {
+		loads = append(loads, client.Load{Kind: client.Redis, Name: g.Name, Host: g.IPv4, Rate: 2})
+	}
+	s := begin(t, l, working, loads...)
+	run(lab.NodeA, "switchover", "guest2")
+	awaitAll(t, l)
+
+	// store leaves something in each format, and returns the check that it is still there.
+	store := func(name string, order int) (check func()) {
+		backup, setting := filepath.Join(dir, name+".qcow2"), fmt.Sprint("start.order=", order)
+		vm := lab.ListGuests(l)[order].Name
+		run(lab.NodeA, "set", vm, setting)
+		run(lab.NodeA, "snapshot", "create", "guest4", name)
+		run(lab.NodeA, "backup", "guest4", backup)
+		report := findFirstTime(t, run(lab.NodeA, "report", "list", "guest", "--last", "1", "--json"))
+		events := strings.Split(strings.TrimSpace(run(lab.NodeA, "events", "--sentences", "--json")), "\n")
+		event := findFirstTime(t, events[len(events)-1])
+		return func() {
+			t.Helper()
+			for _, node := range l.Nodes() {
+				expect(setting, node, "show", vm)
+				expect(report, node, "report", "list", "guest", "--last", "100000", "--json")
+				expect(event, node, "events", "--sentences", "--json")
+				clone := filepath.Join(t.TempDir(), "clone.qcow2")
+				run(node, "snapshot", "clone", "guest4", name, clone)
+				run(node, "backup", "guest4", filepath.Join(t.TempDir(), "increment.qcow2"), "--base", backup)
+			}
+			run(lab.NodeA, "disk", "verify", "guest4")
+		}
+	}
+	change := func(version, program string) {
+		t.Helper()
+		for _, node := range []string{lab.NodeB, lab.NodeA} {
+			before, what := awaitAll(t, l), "host "+node+" gets "+version
+			install(t, program, at[node])
+			fault(t, l, lab.RestartColod, node)
+			for name, was := range before {
+				must.Come(t, "a new generation of "+name, func() bool { return lab.ReadPrimaries(t.Context(), l)[name].Generation > was.Generation })
+			}
+			awaitAll(t, l)
+			t.Logf("%s: clients received nothing for %.0f ms", what, silence(unbroken(t, s, what)))
+			awaitAnswers(t, s, what)
+		}
+	}
+	loseHost := func(node string) {
+		t.Helper()
+		fault(t, l, lab.KillNode, node)
+		awaitAnswers(t, s, "the loss of host "+node)
+		fault(t, l, lab.Heal, "")
+		awaitAll(t, l)
+	}
+
+	checkOld := store("before", 1)
+	change("this version", program)
+	checkOld()
+	loseHost(lab.NodeA)
+	checkNew := store("after", 2)
+	change(base, old)
+	checkOld()
+	checkNew()
+	loseHost(lab.NodeB)
+	finished(t, s)
+}
+
+// findFirstTime returns the first time in a command's JSON, which tells one report or event from the others.
+func findFirstTime(t *testing.T, text string) string {
+	t.Helper()
+	_, rest, _ := strings.Cut(text, `"time":`)
+	time, _, ok := strings.Cut(strings.TrimLeft(rest, ` "`), `"`)
+	if !ok {
+		t.Fatalf("no time in %q", text)
+	}
+	return time
+}

@@ -1,0 +1,144 @@
+package e2e
+
+import (
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"testing"
+
+	"colod/internal/lab"
+)
+
+// root is the project's directory, seen from this package.
+const root = "../../../.."
+
+var releaseRow = regexp.MustCompile("(?m)^\\| `([^`]+)` \\|")
+
+// newestRelease is the one that docs/reference/releases.md names first. COLOD_BASE is another.
+func newestRelease(t *testing.T) string {
+	t.Helper()
+	if base := os.Getenv("COLOD_BASE"); base != "" {
+		return base
+	}
+	m := releaseRow.FindStringSubmatch(readFile(filepath.Join(root, "docs/reference/releases.md")))
+	if m == nil {
+		t.Fatal("docs/reference/releases.md names no release")
+	}
+	return m[1]
+}
+
+// buildRelease builds the colod of a revision. In place of that, it takes the absolute path of a
+// program.
+func buildRelease(t *testing.T, revision, to string) {
+	t.Helper()
+	if filepath.IsAbs(revision) {
+		install(t, revision, to)
+		return
+	}
+	run := func(dir, name string, args ...string) {
+		t.Helper()
+		cmd := exec.Command(name, args...)
+		cmd.Dir, cmd.Env = dir, append(os.Environ(), "CGO_ENABLED=0")
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("%s %v: %v\n%s", name, args, err, out)
+		}
+	}
+	known := func() error {
+		return exec.Command("git", "-C", root, "rev-parse", "--verify", "--quiet", revision+"^{commit}").Run()
+	}
+	if known() != nil { // a shallow clone can be completed
+		out, err := exec.Command("git", "-C", root, "fetch", "--quiet", "--unshallow").CombinedOutput()
+		if known() != nil {
+			t.Fatalf("release %s is not in the history of this clone, so it cannot be built; git fetch --unshallow: %v %s", revision, err, out)
+		}
+	}
+	source := t.TempDir()
+	archive := filepath.Join(source, "release.tar")
+	run(root, "git", "archive", "--output", archive, revision)
+	run(source, "tar", "-xf", archive)
+	run(source, "go", "build", "-trimpath", "-ldflags", "-s -w -X main.version="+revision, "-o", to, "./cmd/colod")
+}
+
+// install puts a colod in the place of a node's present one, as a package does.
+func install(t *testing.T, from, to string) {
+	t.Helper()
+	in, err := os.Open(from)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer in.Close()
+	out, err := os.OpenFile(to+".new", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o755)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err = io.Copy(out, in); err == nil {
+		err = out.Close()
+	}
+	if err == nil {
+		err = os.Rename(to+".new", to)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestUpgrade brings a pair from the newest release to this version, one node after the other, and in full one back.
+// Between the steps each of the two is primary of the other one, and loses its VM.
+func TestUpgrade(t *testing.T) {
+	beside(t)
+	base := newestRelease(t)
+	dir := t.TempDir()
+	old := filepath.Join(dir, "old")
+	buildRelease(t, base, old)
+	at := map[string]string{lab.NodeA: filepath.Join(dir, "a"), lab.NodeB: filepath.Join(dir, "b")}
+	for _, program := range at {
+		install(t, old, program)
+	}
+	l := up(t, "upgrade", lab.Options{Arbiter: "etcd", Disk: "64M", Releases: at})
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log(l.Logs(60))
+		}
+	})
+	watch(t, l)
+	s := begin(t, l, working, ordinary()...)
+	change := func(node, program string) {
+		t.Helper()
+		install(t, program, at[node])
+		fault(t, l, lab.RestartColod, node)
+	}
+	lose := func(node string) {
+		t.Helper()
+		before := status(t, l)
+		fault(t, l, lab.KillVM, node)
+		awaitSpeaker(t, l, before)
+	}
+	steps := []struct {
+		what             string
+		do               func()
+		primary, standby string
+	}{
+		{"b upgraded", func() { change(lab.NodeB, program) }, lab.NodeA, lab.NodeB},
+		{"switchover from " + base, func() {
+			if err := l.Operate(t.Context(), lab.NodeA, "switchover", status(t, l).Pair); err != nil {
+				t.Fatal(err)
+			}
+		}, lab.NodeB, lab.NodeA},
+		{"this version's VM lost", func() { lose(lab.NodeB) }, lab.NodeA, lab.NodeB},
+		{base + "'s VM lost", func() { lose(lab.NodeA) }, lab.NodeB, lab.NodeA},
+		{"a upgraded", func() { change(lab.NodeA, program) }, lab.NodeB, lab.NodeA},
+		{"b set back to " + base, func() { change(lab.NodeB, old) }, lab.NodeB, lab.NodeA},
+	}
+	for _, step := range steps[:rounds(len(steps)-1, len(steps))] {
+		before := status(t, l)
+		step.do()
+		if status(t, l).Generation == before.Generation {
+			awaitSpeaker(t, l, before) // a restart is noticed a moment later
+		}
+		st := awaitRoles(t, l, step.primary, step.standby)
+		t.Logf("%s: protected in generation %d; clients received nothing for %.0f ms", step.what, st.Generation, silence(unbroken(t, s, step.what)))
+	}
+	finished(t, s)
+}

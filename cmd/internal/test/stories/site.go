@@ -1,0 +1,122 @@
+// Package stories tests that colod loses no data, and judges by the image files alone.
+//
+// A story is a line of steps, such as "write; cut b; write; shutdown a; on b; start b". It is played
+// on a [Site], whose VM writes markers to its disks. At its end every confirmed marker must be in the
+// running VM, or in an image that the status names. The tests here play stories with a stand-in for
+// QEMU, and package e2e plays them with real VMs.
+//
+// The package also compiles in the previous release, to show what it finds there.
+package stories
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/internal/wiretext"
+)
+
+// Witness is the name of the witness among the machines.
+const Witness = "w"
+
+// Hosts are the other machines. The VM begins on the first one.
+var Hosts = []string{"a", "b"}
+
+// Site is two hosts and a witness with one VM, which has one raw disk and is being protected.
+type Site interface {
+	VM() string
+	// Dir is the data of the witness, or a host's directory. That has colod.yaml, the socket
+	// r/api.sock, and its storage fs with the directory state and the images, first disk.raw.
+	Dir(machine string) string
+	SwitchOn(machine string)
+	CutPower(machine string)
+	ShutDown(host string)
+	// ListImages returns the images that QEMU has open on a host.
+	ListImages(host string) []string
+	// Write has the VM on a host save one marker on each disk, and reports whether a client was told so.
+	Write(host string, n int, markers []string) bool
+	// Cache gives the VM a marker that it saves on its first disk when it shuts down.
+	Cache(host string, n int, marker string)
+}
+
+// Volumes is a Site that can copy a host's whole file system, with the inodes and all times.
+type Volumes interface {
+	CopyStorage(host string, back bool)
+}
+
+// status is what a host reports. Its state is empty if colod does not answer.
+type status struct {
+	State, Role, Reason, Ended string
+	Disks                      struct {
+		Parted, Damaged string
+		Kept            []struct{ Path string }
+	}
+}
+
+func (p *player) client(host string) *api.Client {
+	return api.NewClient(filepath.Join(p.site.Dir(host), "r", "api.sock"))
+}
+
+func (p *player) readStatus(host string) status {
+	if p.off[host] {
+		return status{}
+	}
+	ctx, cancel := context.WithTimeout(p.t.Context(), 10*time.Second)
+	defer cancel()
+	resp, err := p.client(host).Open(ctx, http.MethodGet, "/v1/status", nil)
+	if err != nil {
+		return status{Reason: err.Error()}
+	}
+	defer resp.Body.Close()
+	var node struct{ Pairs []status }
+	if err := json.NewDecoder(resp.Body).Decode(&node); err != nil || len(node.Pairs) == 0 {
+		return status{Reason: "the status has no VM"}
+	}
+	st := node.Pairs[0]
+	if st.State == "checkpointing" {
+		st.State = "protected"
+	}
+	return st
+}
+
+// look reads the status of both hosts.
+func (p *player) look() {
+	for _, host := range Hosts {
+		p.seen[host] = p.readStatus(host)
+	}
+}
+
+func (p *player) isProtected() bool {
+	return p.seen["a"].State == "protected" && p.seen["b"].State == "protected"
+}
+
+func (p *player) isParted() bool { return p.seen["a"].Disks.Parted+p.seen["b"].Disks.Parted != "" }
+
+// cannotKeep reports whether the status asks a person about an image that can neither be kept nor overwritten.
+func (p *player) cannotKeep() bool {
+	return strings.Contains(p.seen["a"].Reason, wiretext.CannotKeep) && strings.Contains(p.seen["b"].Reason, wiretext.CannotKeep)
+}
+
+// hasRefused is cannotKeep between two attempts. The next one may succeed.
+func (p *player) hasRefused() bool {
+	return p.cannotKeep() && p.seen["a"].State != "syncing" && p.seen["b"].State != "syncing"
+}
+
+// findPrimary returns the host that runs the VM, and its images.
+func (p *player) findPrimary() (host string, images []string) {
+	for _, host := range Hosts {
+		if p.seen[host].Role != "speaker" {
+			continue
+		}
+		if images := p.site.ListImages(host); len(images) > 0 {
+			return host, images
+		}
+	}
+	return "", nil
+}
+
+func other(host string) string { return map[string]string{"a": "b", "b": "a"}[host] }

@@ -1,0 +1,100 @@
+package settings
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"colod/coordinator/config"
+	"colod/internal/hardware"
+	"colod/internal/util/lazyre"
+)
+
+// addedTap matches the tap of an added network card. Its random part keeps it from being a device of any host.
+var addedTap = lazyre.New(`^card[a-z2-7]{6}$`)
+
+func isAddedCard(identity, tap string) bool {
+	return strings.HasPrefix(identity, "networks[") && addedTap().MatchString(tap)
+}
+
+// countCommonCards refuses a change while the hosts disagree.
+func countCommonCards(pair string, hosts []values) (int, error) {
+	count := func(v values) (n int) {
+		for n = 1; v[fmt.Sprintf("networks[%d].tap", n)] != ""; n++ {
+		}
+		return n
+	}
+	if slices.ContainsFunc(hosts, func(v values) bool { return count(v) != count(hosts[0]) }) {
+		return 0, fmt.Errorf("the hosts' files give %s different numbers of network cards: correct that first", pair)
+	}
+	return count(hosts[0]), checkNamed(pair)
+}
+
+// addCard adds a pending network card behind the others. given has keys of network.
+func (c *Change) addCard(pair string, given values, hosts []values) (keys []string, err error) {
+	number, err := countCommonCards(pair, hosts)
+	if err != nil {
+		return nil, err
+	}
+	item := fmt.Sprintf("networks[%d]", number)
+	switch {
+	case number == config.MaxCards:
+		return nil, fmt.Errorf("%s has %d network cards, which is the most that colod supports", pair, number)
+	case c.listTargets(pair)[item+".tap"] == removedItem:
+		return nil, fmt.Errorf("the removed card %d still has its place: first run colod set %s --restart, and then colod config save and colod reload on each host", number, pair)
+	case given["tap"] != "":
+		return nil, errors.New("colod chooses the tap of an added card")
+	}
+	card := values{
+		"bridge": hosts[0]["network.bridge"], "model": hosts[0]["network.model"], "mac": hardware.MakeMAC().String(),
+		"pci": findFreePlace(hosts[0]), "tap": "card" + strings.ToLower(rand.Text()[:6]),
+	}
+	maps.Copy(card, given)
+	for _, key := range sortKeys(card) {
+		c.put(pending, pair, item+"."+key, card[key])
+		keys = append(keys, item+"."+key)
+	}
+	return keys, nil
+}
+
+// findFreePlace returns a place on the PCI bus at which a card moves none of the VM's other devices.
+func findFreePlace(entry values) string {
+	format, n := "%02x.0", 0x10
+	if strings.Contains(entry["vm.machine"], "q35") {
+		format, n = "%02x:00.0", 1
+	}
+	for slices.Contains(slices.Collect(maps.Values(entry)), fmt.Sprintf(format, n)) {
+		n++
+	}
+	return fmt.Sprintf(format, n)
+}
+
+// removeCard takes the last network card from a VM at its next start.
+// It replaces hardware.LastCard by the card's number, so that a repeated request takes no other card.
+func (c *Change) removeCard(pair string, card *int, hosts []values) ([]string, error) {
+	count, err := countCommonCards(pair, hosts)
+	if err == nil && *card == hardware.LastCard {
+		*card = count - 1
+	}
+	number := *card
+	switch {
+	case err != nil:
+		return nil, err
+	case number < 0 || number >= count:
+		return nil, fmt.Errorf("%s has no network card %d: it has %d, counted from 0", pair, number, count)
+	case count == 1:
+		return nil, fmt.Errorf("%s needs one network card. To cut it off, run colod set %[1]s bridge=%s", pair, hardware.TestBridge)
+	case number < count-1:
+		return nil, fmt.Errorf("only the last network card can be removed, which is card %d, because settings know a card by its place", count-1)
+	}
+	identity := fmt.Sprintf("networks[%d].tap", number)
+	c.dropItem(pending, pair, identity)
+	if _, isAdded := c.get(active, pair, identity); !isAdded && !c.isInFile(pair, identity) {
+		return nil, nil // the VM has not had it
+	}
+	c.put(pending, pair, identity, removedItem)
+	return []string{identity}, nil
+}

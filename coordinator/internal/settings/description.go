@@ -1,0 +1,180 @@
+// Package settings is the description that all hosts of a site share: the settings that were changed by
+// command, and what each host's configuration file says. A host runs its file with the settings laid
+// over it.
+//
+// Only keeper.go, lost.go and state.go have I/O. docs/dev/site.md gives the reasons.
+package settings
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"colod/internal/site/policy"
+)
+
+// Entry is one value of the description. An entry that was dropped stays as Gone, so that a host
+// that was off does not bring it back.
+type Entry struct {
+	Value    string    `json:"value,omitempty"`
+	Gone     bool      `json:"gone,omitempty"`
+	Revision uint64    `json:"revision"` // of the change that wrote it
+	Time     time.Time `json:"time"`
+	Node     string    `json:"node"` // that made the change
+	By       string    `json:"by,omitempty"`
+}
+
+// makeRevision returns the revision of a change that follows the given one. It is also at least the
+// time, in ticks of 100 µs since 2026. Changes that know each other are thus ordered by what they
+// know, whatever the clocks say. Changes of two histories, as after the arbiter was restored, are
+// ordered by their time, and not by how many changes each history has had.
+func makeRevision(after uint64, now time.Time) uint64 {
+	ticks := now.Sub(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)) / (100 * time.Microsecond) // far below maxRevision: a Duration ends at 292 years
+	return max(after+1, uint64(max(ticks, 0)))
+}
+
+// compareEntries orders two writes.
+func compareEntries(a, b Entry) int {
+	return cmp.Or(cmp.Compare(a.Revision, b.Revision), a.Time.Compare(b.Time), cmp.Compare(a.Node, b.Node))
+}
+
+// Description holds the entries by their path, KIND/OWNER/NAME. It is not changed once it is shared.
+type Description map[string]Entry
+
+// The kinds of entries. The keys of the whole site belong to the pair "".
+const (
+	active  = "set"     // set/PAIR/KEY: a setting
+	pending = "next"    // next/PAIR/KEY: a setting from the guest's next start on
+	once    = "once"    // once/PAIR/KEY: the value that becomes pending at that start
+	filed   = "file"    // file/NODE/PAIR: what that host's file says
+	removed = "removed" // removed/NODE/PAIR: that host no longer serves the pair; a Removal
+	undone  = "undone"  // undone/PAIR/: which settings were taken back after a failed start, and why
+)
+
+func joinPath(kind, owner, name string) string {
+	if (kind == active || kind == pending) && policy.IsNewer(name) {
+		kind = newer + kind
+	}
+	return kind + "/" + owner + "/" + name
+}
+
+func (d Description) get(kind, owner, name string) (Entry, bool) {
+	e, ok := d[joinPath(kind, owner, name)]
+	return e, ok && !e.Gone
+}
+
+// list returns the values of one owner by name.
+func (d Description) list(kind, owner string) map[string]string {
+	values := map[string]string{}
+	if kind == active || kind == pending {
+		values = d.list(newer+kind, owner)
+		maps.DeleteFunc(values, func(key, _ string) bool { return !policy.IsNewer(key) }) // of a later release
+	}
+	for path, e := range d {
+		if name, ok := strings.CutPrefix(path, joinPath(kind, owner, "")); ok && !e.Gone {
+			values[name] = e.Value
+		}
+	}
+	return values
+}
+
+// listOwners returns the owners of entries of these kinds, in order. With a name, only that counts.
+func (d Description) listOwners(name *string, kinds ...string) []string {
+	owners := map[string]bool{}
+	for path, e := range d {
+		kind, rest, _ := strings.Cut(path, "/")
+		owner, is, _ := strings.Cut(rest, "/")
+		if kind == newer+active || kind == newer+pending {
+			kind = strings.TrimPrefix(kind, newer)
+		}
+		if !e.Gone && slices.Contains(kinds, kind) && (name == nil || *name == is) {
+			owners[owner] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(owners))
+}
+
+// ListHosts returns the hosts that describe a pair, or the site's keys for "", and have not removed it.
+// A host that was removed from the site describes nothing.
+func (d Description) ListHosts(pair string) []string {
+	return slices.DeleteFunc(d.listOwners(&pair, filed), func(node string) bool {
+		_, is := d.get(removed, node, pair)
+		return is || d.IsRemoved(node)
+	})
+}
+
+// Merge returns the newer entry of each path. Any order of merges has the same result.
+func Merge(a, b Description) Description {
+	all := Description{}
+	maps.Copy(all, a)
+	for path, e := range b {
+		if old, ok := all[path]; !ok || compareEntries(e, old) > 0 {
+			all[path] = e
+		}
+	}
+	return all
+}
+
+// Equal reports whether two descriptions have the same writes.
+func Equal(a, b Description) bool {
+	return maps.EqualFunc(a, b, func(x, y Entry) bool { return compareEntries(x, y) == 0 })
+}
+
+// Revision is that of the newest change.
+func (d Description) Revision() (newest uint64) {
+	for _, e := range d {
+		newest = max(newest, e.Revision)
+	}
+	return newest
+}
+
+// Change is a description with writes that are not confirmed yet.
+type Change struct {
+	Description
+	base  Description
+	stamp Entry
+}
+
+// BeginChange starts a change of base. Its writes get the revision, time and author of stamp.
+func BeginChange(base Description, stamp Entry) *Change {
+	return &Change{Description: Merge(base, nil), base: base, stamp: stamp}
+}
+
+func (c *Change) put(kind, owner, name, value string) {
+	c.write(joinPath(kind, owner, name), value, false)
+}
+
+func (c *Change) drop(kind, owner, name string) { c.write(joinPath(kind, owner, name), "", true) }
+
+// write leaves an entry as it was if the change ends up with the same value.
+func (c *Change) write(path, value string, gone bool) {
+	switch old, had := c.base[path]; {
+	case had && old.Gone == gone && old.Value == value:
+		c.Description[path] = old
+	case !had && gone:
+		delete(c.Description, path)
+	default:
+		e := c.stamp
+		e.Value, e.Gone = value, gone
+		c.Description[path] = e
+	}
+}
+
+// isIn reports whether d has a write of this change.
+func (c *Change) isIn(d Description) bool {
+	for _, e := range d {
+		if compareEntries(e, c.stamp) == 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// ListTouched returns the pairs for which the change makes a setting, and "" for the site's keys.
+func (c *Change) ListTouched() []string {
+	written := maps.Clone(c.Description)
+	maps.DeleteFunc(written, func(_ string, e Entry) bool { return compareEntries(e, c.stamp) != 0 })
+	return written.listOwners(nil, active, pending)
+}

@@ -1,0 +1,182 @@
+package settings
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"colod/coordinator/config"
+	"colod/internal/util/lazyre"
+)
+
+// removedItem is the setting of disks[N].path or networks[N].tap for a device that the VM is not to have.
+// Only the last ones can have it, because settings, notes, snapshots and backups know a device by its place.
+const removedItem = "(removed)"
+
+var deviceItem = lazyre.New(`^(disks|networks)\[\d{1,2}\]$`)
+
+// dropItem drops all settings of the device to which a key belongs.
+func (c *Change) dropItem(kind, pair, key string) {
+	item, _, _ := strings.Cut(key, ".")
+	for key := range c.list(kind, pair) {
+		if strings.HasPrefix(key, item+".") {
+			c.drop(kind, pair, key)
+		}
+	}
+}
+
+// unsetItem takes back that a device is added or removed, while that is pending.
+func (c *Change) unsetItem(pair, item string) error {
+	identity, _ := findIdentity(item)
+	if _, waits := c.get(pending, pair, identity); !waits && isDiskPath(identity) {
+		return refusef("%s is no pending disk. To take it from the VM, run colod disk remove %s --disk %s", item, pair, strings.Trim(item, "disk[]"))
+	} else if !waits {
+		return refusef("%s is no pending network card. To take it from the VM, run colod network remove %s", item, pair)
+	}
+	c.dropItem(pending, pair, item)
+	return nil
+}
+
+// addDisk adds a pending disk behind the others. The random part of its image's name keeps it from
+// being a file that exists on any host.
+func (c *Change) addDisk(pair, size string, hosts []values) ([]string, error) {
+	bytes, err := config.ParseSize(size)
+	if err != nil || pair == "" {
+		return nil, errors.Join(err, checkNamed(pair))
+	}
+	number, err := countCommonDisks(pair, hosts)
+	if err != nil {
+		return nil, err
+	}
+	item := fmt.Sprintf("disks[%d]", number)
+	if c.listTargets(pair)[item+".path"] == removedItem && c.isInFile(pair, item+".path") {
+		first := "run colod config save and colod reload on each host"
+		if _, waits := c.get(pending, pair, item+".path"); waits {
+			first = fmt.Sprintf("run colod set %s --restart, and then colod config save and colod reload on each host", pair)
+		}
+		return nil, fmt.Errorf("the removed disk %d still has its place in colod.yaml: first %s", number, first)
+	}
+	c.put(pending, pair, item+".path", fmt.Sprintf("%s-disk%d-%s.qcow2", pair, number, strings.ToLower(rand.Text()[:6])))
+	c.put(pending, pair, item+".size", bytes.String())
+	return []string{item + ".path", item + ".size"}, nil
+}
+
+// removeDisk takes the last disk from a VM at its next start.
+func (c *Change) removeDisk(pair string, number int, hosts []values) ([]string, error) {
+	if err := checkNamed(pair); err != nil {
+		return nil, err
+	}
+	switch count, err := countCommonDisks(pair, hosts); {
+	case err != nil:
+		return nil, err
+	case number < 0 || number >= count:
+		return nil, fmt.Errorf("%s has no disk %d: it has %d, counted from 0", pair, number, count)
+	case number < count-1:
+		return nil, fmt.Errorf("only the last disk can be removed, which is disk %d, because snapshots and backups know a disk by its place", count-1)
+	}
+	item := fmt.Sprintf("disks[%d]", number)
+	c.dropItem(pending, pair, item)
+	name, added := c.get(active, pair, item+".path")
+	if added && name.Value == removedItem || !added && !c.isInFile(pair, item+".path") {
+		return nil, nil // the VM has not had it
+	}
+	if number == 0 && hosts[0]["vm.kernel"] == "" && !added {
+		return nil, fmt.Errorf("%s boots from disk 0, which is its only one", pair)
+	}
+	c.put(pending, pair, item+".path", removedItem)
+	return []string{item + ".path"}, nil
+}
+
+// isInFile reports whether a host's file lists the device with this identity.
+func (d Description) isInFile(pair, identity string) bool {
+	return slices.ContainsFunc(d.ListHosts(pair), func(node string) bool { return d.readFile(node, pair)[identity] != "" })
+}
+
+func isRemoval(key, value string) bool {
+	identity, _ := findIdentity(key)
+	return key == identity && value == removedItem
+}
+
+// cutRemoved returns p and its settings without the devices that were removed.
+func cutRemoved(p *config.Pair, settings values) (*config.Pair, values, error) {
+	rest, out := maps.Clone(settings), *p
+	var err error
+	for _, key := range slices.Backward(sortKeys(settings)) {
+		if !isRemoval(key, settings[key]) {
+			continue
+		}
+		item, _, _ := strings.Cut(key, ".")
+		maps.DeleteFunc(rest, func(key, _ string) bool { return strings.HasPrefix(key, item+".") })
+		switch _, has := out.ListValues()[key]; {
+		case !has:
+		case item == fmt.Sprintf("disks[%d]", len(out.Disks)-1):
+			out.Disks = out.Disks[:len(out.Disks)-1]
+		case item == fmt.Sprintf("networks[%d]", len(out.Networks)-1):
+			out.Networks = out.Networks[:len(out.Networks)-1]
+		default:
+			err = fmt.Errorf("%s: the device is removed, and the one behind it is not", key)
+		}
+	}
+	if len(out.Disks) == 0 {
+		out.Disks = nil // as in a file without disks
+	}
+	if len(out.Networks) == 1 {
+		out.Networks = nil
+	}
+	return &out, rest, err
+}
+
+// tidyRemoved drops all settings of a removed device once no file lists it.
+func (c *Change) tidyRemoved(pair string) {
+	for key, value := range c.list(active, pair) {
+		if isRemoval(key, value) && !c.isInFile(pair, key) {
+			c.dropItem(active, pair, key)
+		}
+	}
+}
+
+func countCommonDisks(pair string, hosts []values) (int, error) {
+	count := func(v values) (n int) {
+		for key := range v {
+			if isDiskPath(key) {
+				n++
+			}
+		}
+		return n
+	}
+	if slices.ContainsFunc(hosts, func(v values) bool { return count(v) != count(hosts[0]) }) {
+		return 0, fmt.Errorf("the hosts' files give %s different numbers of disks: correct that first", pair)
+	}
+	return count(hosts[0]), nil
+}
+
+// ListAddedDisks returns the numbers of the disks of p that colod disk add has made, and the first of
+// them that is pending, or -1.
+func ListAddedDisks(d Description, p *config.Pair) (numbers []int, firstPending int) {
+	targets, firstPending := d.listTargets(p.Name), -1
+	for i, disk := range p.Disks {
+		key := fmt.Sprintf("disks[%d].path", i)
+		if targets[key] == "" || !agrees(key, disk.Path, targets[key]) {
+			continue
+		}
+		numbers = append(numbers, i)
+		if _, waits := d.get(pending, p.Name, key); waits && firstPending < 0 {
+			firstPending = i
+		}
+	}
+	return numbers, firstPending
+}
+
+// LacksAddedDisk reports whether an entry is without a disk that its guest has got by colod disk add.
+func LacksAddedDisk(d Description, p *config.Pair) bool {
+	has := p.ListValues()
+	for key, name := range d.list(active, p.Name) {
+		if isDiskPath(key) && name != removedItem && !agrees(key, has[key], name) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,266 @@
+package settings
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+
+	"colod/coordinator/config"
+	"colod/internal/hardware"
+)
+
+// A host that adds a VM writes the entries of all the VM's hosts into the description. They use
+// those as a new machine uses the entries of the host that it replaces.
+
+// served is the kind served/NODE/PAIR. That host runs the VM by its entry in the description, so
+// images under the entry's paths are the VM's. It tells that to a host that has lost its state_dir.
+const served = "served"
+
+// IsServed reports whether a host has run a VM by its entry in the description.
+func (d Description) IsServed(node, pair string) bool {
+	_, is := d.get(served, node, pair)
+	return is
+}
+
+// Serve writes this host's own entry of a VM. others are the host's VMs.
+func (h *Host) Serve(c *Change, p *config.Pair, others []*config.Pair) error {
+	if err := h.CheckOwn(p, others); err != nil {
+		return err
+	}
+	err := c.Give(h.File.Node, p)
+	c.put(served, h.File.Node, p.Name, "")
+	return err
+}
+
+// CheckOwn returns why this host would not take an entry from the description. Any host can write
+// there, so the entry of a command on this host gets no other rules.
+func (h *Host) CheckOwn(p *config.Pair, others []*config.Pair) error {
+	own := *p
+	return h.makeOwn(&own, others)
+}
+
+// recordServed notes which VMs this host runs without an entry in its file. Nobody edits these
+// entries, so it also gives them the VM's present hosts, and takes removed devices out of them. An
+// earlier release would not do that.
+func (h *Host) recordServed(c *Change) error {
+	node := h.File.Node
+	for pair := range c.list(served, node) {
+		if !slices.Contains(c.ListHosts(pair), node) || h.findOwn(c.Description, pair) != nil {
+			c.drop(served, node, pair)
+		}
+	}
+	for pair, source := range h.Sources {
+		if source != FromSite || !slices.Contains(c.ListHosts(pair), node) || h.findOwn(c.Description, pair) != nil {
+			continue
+		}
+		c.put(served, node, pair, "")
+		if err := c.tidyEntry(node, pair); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *Change) tidyEntry(node, pair string) error {
+	was := c.readPair(node, pair)
+	if was == nil {
+		return nil
+	}
+	now, _, unfit := cutRemoved(was, c.list(active, pair))
+	if nodes := c.ListNodes(was); len(nodes) > 1 { // an earlier release refuses an entry with one host
+		now.Nodes = nodes
+	}
+	if unfit != nil || maps.Equal(now.ListValues(), was.ListValues()) {
+		return nil
+	}
+	text, err := config.EncodePair(now)
+	c.put(filed, node, pair, string(text))
+	return err
+}
+
+// leftover is the kind leftover/NODE/PAIR. That host's file still has the entry of a removed VM, and
+// a new VM has its name. The value is that entry.
+const leftover = "leftover"
+
+// findOwn returns the file's entry of a VM, or nil if it has none, or only a leftover. A VM from a
+// backup has the leftover's MAC address. Then an edit makes the entry its own, unless that still names
+// the removed VM's images.
+func (h *Host) findOwn(d Description, name string) *config.Pair {
+	p := findPair(h.File, name)
+	e, is := d.get(leftover, h.File.Node, name)
+	if p == nil || !is {
+		return p
+	}
+	old, err := config.CheckPair(name, []byte(e.Value))
+	if err != nil || old.Network.MAC != p.Network.MAC {
+		return p
+	}
+	was, _ := config.EncodePair(old) // both were read as entries
+	now, _ := config.EncodePair(p)
+	if given := d.readPair(h.File.Node, name); given != nil && given.Network.MAC == p.Network.MAC && !bytes.Equal(was, now) &&
+		(hasSameImages(p, given) || !hasSameImages(p, old)) {
+		return p
+	}
+	return nil
+}
+
+func hasSameImages(a, b *config.Pair) bool {
+	return slices.EqualFunc(a.Disks, b.Disks, func(x, y config.Disk) bool { return x.Path == y.Path })
+}
+
+// findSource does not take a leftover for a source.
+func (h *Host) findSource(d Description, name string) Source {
+	if _, is := d.get(leftover, h.File.Node, name); is && h.Sources[name] == FromFile && h.findOwn(d, name) == nil {
+		return ""
+	}
+	return h.Sources[name]
+}
+
+// IsGiven reports whether another host has written the entry of this one.
+func (d Description) IsGiven(node, pair string) bool {
+	e, is := d.get(filed, node, pair)
+	return is && e.Node != node
+}
+
+// IsOnlyGiven reports whether a host has given a VM to others, and has no entry of it itself.
+func (d Description) IsOnlyGiven(by, pair string) bool {
+	hosts := d.ListHosts(pair)
+	return len(hosts) > 0 && !slices.ContainsFunc(hosts, func(node string) bool {
+		e, _ := d.get(filed, node, pair)
+		return node == by || e.Node != by
+	})
+}
+
+// IsWrittenBy reports whether a command on one host has written all entries of a VM.
+func (d Description) IsWrittenBy(by, pair string) bool {
+	hosts := d.ListHosts(pair)
+	return len(hosts) > 0 && !slices.ContainsFunc(hosts, func(node string) bool {
+		e, _ := d.get(filed, node, pair)
+		return e.Node != by || node == by && !d.IsServed(node, pair)
+	})
+}
+
+// HasOtherVM reports whether the name of a new VM is that of another one. The hosts that were given
+// the new one do not count.
+func (d Description) HasOtherVM(by string, p *config.Pair) bool {
+	hosts := d.ListHosts(p.Name)
+	return len(hosts) > 0 && !d.IsOnlyGiven(by, p.Name) || slices.ContainsFunc(hosts, func(node string) bool {
+		given := d.readPair(node, p.Name)
+		return given == nil || given.Network.MAC != p.Network.MAC
+	})
+}
+
+// Give writes a host's entry of a VM that is new to it.
+func (c *Change) Give(node string, p *config.Pair) error {
+	if c.awaitsCleaning(node, p.Name) {
+		return fmt.Errorf("host %s has not yet deleted the images of an earlier VM %s: see colod site", node, p.Name)
+	}
+	_, isRemoved := c.get(removed, node, p.Name)
+	_, isMarked := c.get(leftover, node, p.Name)
+	if last, is := c.get(filed, node, p.Name); is && isRemoved && !isMarked {
+		c.put(leftover, node, p.Name, last.Value) // that host drops it if its file has no such entry
+	}
+	text, err := config.EncodePair(p)
+	c.put(filed, node, p.Name, string(text))
+	c.fileNewerKeys(node, p)
+	c.drop(removed, node, p.Name)
+	c.drop(served, node, p.Name)
+	return err
+}
+
+// checkWelcome returns why this host takes no entry that its file does not have.
+func (h *Host) checkWelcome(p *config.Pair) error {
+	if h.File.Spare.Bridge == "" && !h.isFamiliar(p) {
+		return fmt.Errorf("no VM of its colod.yaml has these hosts and bridges: add the line \"spare: {bridge: %s}\" there, and restart colod", p.Network.Bridge)
+	}
+	address := p.NodeOf(h.File.Node).Address
+	if address != h.File.Listen && !slices.ContainsFunc(h.File.Pairs, func(own config.Pair) bool { return own.NodeOf(h.File.Node).Address == address }) {
+		return fmt.Errorf("its address is %s, not %s", h.File.Listen, address)
+	}
+	for _, bridge := range p.Bridges() {
+		if bridge != hardware.TestBridge && !h.HasBridge(bridge) {
+			return fmt.Errorf("there is no bridge %s: make it, or name another one with --bridge", bridge)
+		}
+	}
+	return nil
+}
+
+// isFamiliar reports whether the VMs of the file have all hosts and bridges of an entry.
+func (h *Host) isFamiliar(p *config.Pair) bool {
+	var nodes []config.PairNode
+	var bridges []string
+	for i := range h.File.Pairs {
+		nodes, bridges = append(nodes, h.File.Pairs[i].Nodes...), append(bridges, h.File.Pairs[i].Bridges()...)
+	}
+	isStranger := func(n config.PairNode) bool {
+		return !slices.ContainsFunc(nodes, func(o config.PairNode) bool { return o.Name == n.Name && o.Address == n.Address })
+	}
+	isOtherBridge := func(name string) bool { return name != hardware.TestBridge && !slices.Contains(bridges, name) }
+	return !slices.ContainsFunc(p.Nodes, isStranger) && !slices.ContainsFunc(p.Bridges(), isOtherBridge)
+}
+
+// makeOwn holds an entry from the description to the rules for all that comes from other hosts.
+func (h *Host) makeOwn(p *config.Pair, others []*config.Pair) error {
+	spare := h.addAccepted()
+	if spare.Spare.Bridge == "" {
+		spare.Spare.QEMU, spare.Spare.Env = spare.OwnQEMU(), spare.OwnEnv()
+	}
+	spare.Pairs = nil // the program must not change with the file's first pair
+	return spare.MakeOwn(p, others...)
+}
+
+// OwnImages returns the directory of images that is this host's alone, or "" if it has the usual one.
+func (h *Host) OwnImages() string {
+	if dir := h.imagesDir(); dir != defaultImages {
+		return dir
+	}
+	return ""
+}
+
+// Place makes a new VM's entry one of this host: with free taps, and with this host's directory for
+// the files in theirImages. others are the host's VMs.
+func (h *Host) Place(p *config.Pair, theirImages string, others []*config.Pair) error {
+	if err := h.checkWelcome(p); err != nil {
+		return err
+	}
+	var taps []string
+	for _, other := range others {
+		for _, card := range other.Cards() {
+			taps = append(taps, card.Tap)
+		}
+	}
+	var err error
+	for i, card := range p.Cards() {
+		for n := 0; slices.Contains(taps, card.Tap); n++ {
+			card.Tap, card.Uplink = fmt.Sprint("vm", n), ""
+		}
+		taps = append(taps, card.Tap)
+		err = errors.Join(err, p.SetValue(p.CardKey(i)+".tap", card.Tap), p.SetValue(p.CardKey(i)+".uplink", card.Uplink))
+	}
+	for _, path := range ListFiles(p) {
+		if filepath.Dir(*path) == theirImages {
+			*path = filepath.Join(h.imagesDir(), filepath.Base(*path))
+		}
+	}
+	return cmp.Or(err, h.makeOwn(p, others))
+}
+
+// ListFiles returns the places in an entry that name its own disks, its UEFI variables and its CDs.
+func ListFiles(p *config.Pair) (paths []*string) {
+	for i := range p.Disks {
+		if p.Disks[i].Kind != "shared" {
+			paths = append(paths, &p.Disks[i].Path)
+		}
+	}
+	if p.VM.NVRAM != "" {
+		paths = append(paths, &p.VM.NVRAM)
+	}
+	for i := range p.CDROMs {
+		paths = append(paths, &p.CDROMs[i])
+	}
+	return paths
+}

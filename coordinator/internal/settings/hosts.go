@@ -1,0 +1,166 @@
+package settings
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"colod/coordinator/config"
+	"colod/internal/hardware"
+)
+
+// A member is a host that colod host add has asked to carry every VM of the site. It writes its own
+// entry of each VM that it accepts, and all hosts then list it among that VM's hosts.
+const (
+	membership = "host"   // host/NODE/: isAdded, or isRemovedHost
+	ownImages  = "images" // images/NODE/: that host's OwnImages
+	ownBridge  = "bridge" // bridge/NODE/: that host's spare.bridge
+
+	isAdded = "added"
+)
+
+// maxHosts is the longest list of hosts that an entry may have.
+const maxHosts = 16
+
+// AddHost makes a host a member.
+func (c *Change) AddHost(node string) { c.put(membership, node, "", isAdded) }
+
+// IsMember reports whether a host is to carry every VM.
+func (d Description) IsMember(node string) bool {
+	e, _ := d.get(membership, node, "")
+	return e.Value == isAdded
+}
+
+// ListNodes returns the hosts of a VM with this entry: those that it lists and that were not removed,
+// and then the members that have joined it, the earliest first.
+func (d Description) ListNodes(p *config.Pair) []config.PairNode {
+	nodes := slices.DeleteFunc(slices.Clone(p.Nodes), func(n config.PairNode) bool { return d.IsRemoved(n.Name) })
+	joined := slices.DeleteFunc(d.listOwners(nil, membership), func(node string) bool {
+		_, has := d.get(filed, node, p.Name)
+		_, gone := d.get(removed, node, p.Name)
+		return !has || gone || !d.IsMember(node) || p.NodeOf(node).Name != ""
+	})
+	slices.SortStableFunc(joined, func(a, b string) int {
+		return compareEntries(d[joinPath(membership, a, "")], d[joinPath(membership, b, "")])
+	})
+	for _, node := range joined {
+		if theirs := d.readPair(node, p.Name); theirs != nil && theirs.NodeOf(node).Name != "" && len(nodes) < maxHosts {
+			nodes = append(nodes, theirs.NodeOf(node))
+		}
+	}
+	return nodes
+}
+
+// IsFirstHost reports whether an entry of a VM makes a host the one that starts it for the first time.
+func (d Description) IsFirstHost(node, pair string) bool {
+	return slices.ContainsFunc(d.ListHosts(pair), func(host string) bool {
+		p := d.readPair(host, pair)
+		return p == nil || slices.IndexFunc(d.ListNodes(p), func(n config.PairNode) bool { return n.Name == node }) == 0
+	})
+}
+
+// ListUnjoined returns the VMs that this host is to carry, and has no entry of.
+func (h *Host) ListUnjoined(d Description) []string {
+	node := h.File.Node
+	if !d.IsMember(node) {
+		return nil
+	}
+	return slices.DeleteFunc(d.ListPairs(), func(pair string) bool {
+		hosts := d.ListHosts(pair)
+		if len(hosts) == 0 || slices.Contains(hosts, node) {
+			return true
+		}
+		// Whoever takes a VM out of the files, one host after the other, does not want it back.
+		last, theirs := d[joinPath(filed, node, pair)], d.readPair(hosts[0], pair)
+		return last.Gone && last.Node == node && theirs != nil && theirs.NodeOf(node).Name != ""
+	})
+}
+
+// Joiner is what a member knows besides the description when it joins a VM.
+type Joiner struct {
+	Self    config.PairNode
+	Primary string         // whose entry is the model, if it has one
+	Taken   *config.Pair   // with which this host runs the VM as a spare, or nil
+	Others  []*config.Pair // this host's other VMs
+}
+
+// Join returns this host's entry of a VM, made from another host's by the rules for a given one. The
+// second result has the VM's settings too.
+func (h *Host) Join(d Description, pair string, j Joiner) (entry, resolved *config.Pair, err error) {
+	hosts := d.ListHosts(pair)
+	model := hosts[max(slices.Index(hosts, j.Primary), 0)]
+	p := d.readPair(model, pair)
+	if p == nil {
+		return nil, nil, fmt.Errorf("the entry of host %s is that of a newer colod: upgrade this host", model)
+	}
+	if p.Nodes = d.ListNodes(p); p.NodeOf(j.Self.Name).Name == "" {
+		p.Nodes = append(p.Nodes, j.Self)
+	}
+	if len(p.Nodes) > maxHosts {
+		return nil, nil, fmt.Errorf("the VM has %d hosts, which is the most that colod supports", maxHosts)
+	}
+	if p, _, err = cutRemoved(p, d.list(active, pair)); err != nil {
+		return nil, nil, err
+	}
+	images, _ := d.get(ownImages, model, "")
+	err = h.chooseBridges(d, p, model)
+	if j.Taken != nil {
+		images.Value, err = "", keepPlaces(p, j.Taken)
+	}
+	if err = cmp.Or(err, h.Place(p, images.Value, j.Others)); err != nil {
+		return nil, nil, err
+	}
+	v := newView(h)
+	resolved = h.ResolvePair(d, p, j.Others, v)
+	return p, resolved, v.Problems[pair]
+}
+
+// chooseBridges puts the cards on the bridges that they have now. As on a spare, the model's
+// spare.bridge becomes this host's, because the two are one network. No other bridge has a substitute.
+func (h *Host) chooseBridges(d Description, p *config.Pair, model string) (err error) {
+	settings := d.list(active, p.Name)
+	theirs, _ := d.get(ownBridge, model, "")
+	rule := SpareCards{Bridge: cmp.Or(h.File.Spare.Bridge, theirs.Value), TheirBridge: theirs.Value}
+	for i, card := range p.Cards() {
+		key := p.CardKey(i) + ".bridge"
+		bridge := cmp.Or(settings[key], card.Bridge)
+		if i == 0 {
+			bridge = cmp.Or(settings["network.bridge"], bridge)
+		}
+		err = errors.Join(err, rule.checkCards([]config.Network{{Bridge: bridge}}))
+		if bridge == rule.TheirBridge {
+			bridge = hardware.ChooseSpareBridge(bridge, rule.Bridge)
+		}
+		err = errors.Join(err, p.SetValue(key, bridge))
+	}
+	return err
+}
+
+// keepPlaces gives an entry the devices and files with which a spare runs the VM, so that its copy stays.
+func keepPlaces(p, taken *config.Pair) (err error) {
+	for i := range min(len(p.Disks), len(taken.Disks)) {
+		p.Disks[i].Path = taken.Disks[i].Path
+	}
+	if len(p.CDROMs) == len(taken.CDROMs) {
+		p.CDROMs = slices.Clone(taken.CDROMs)
+	}
+	p.VM.NVRAM = taken.VM.NVRAM
+	for i, card := range taken.Cards()[:min(len(p.Cards()), len(taken.Cards()))] {
+		key := p.CardKey(i)
+		err = errors.Join(err, p.SetValue(key+".bridge", card.Bridge), p.SetValue(key+".tap", card.Tap), p.SetValue(key+".uplink", card.Uplink))
+	}
+	return err
+}
+
+// recordPlaces tells the members this host's bridge for VMs, and where it has its images, if that is not
+// the usual place.
+func (h *Host) recordPlaces(c *Change) {
+	for kind, place := range map[string]string{ownImages: h.OwnImages(), ownBridge: h.File.Spare.Bridge} {
+		if place != "" && len(c.listOwners(nil, membership)) > 0 {
+			c.put(kind, h.File.Node, "", place)
+		} else {
+			c.drop(kind, h.File.Node, "")
+		}
+	}
+}

@@ -1,0 +1,292 @@
+package settings
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"colod/coordinator/arbiter"
+	"colod/coordinator/config"
+	"colod/coordinator/statefile"
+	"colod/internal/vmid"
+)
+
+// Keeper holds a host's copy of the description, and changes it through the arbiter. It is safe for
+// use by many goroutines.
+type Keeper struct {
+	committing sync.Mutex // one change at a time; it may wait for the arbiter
+	settled    settled    // guarded by committing
+
+	mu     sync.Mutex
+	file   *config.Config
+	state  state // its maps are replaced, never changed
+	digest atomic.Pointer[string]
+
+	unread  bool // see WasUnread
+	unsaved bool // the disk lacks something that was learned; guarded by mu
+	copied  int  // how many keys their second file has; guarded by mu
+
+	identities atomic.Pointer[map[string]*vmid.VMIdentity] // of state, by pair
+	// published is state for those that must not wait for its write, such as the worker of a takeover.
+	published atomic.Pointer[state]
+}
+
+// settled is a moment at which the arbiter, the description and the file agreed. While they are the
+// same, there is nothing to catch up with.
+type settled struct {
+	data, digest string
+	file         *config.Config
+	sources      string
+}
+
+// Open reads the description that this host has kept. After an error the Keeper has an empty one,
+// and catches up like a new host.
+func Open(file *config.Config) (*Keeper, error) {
+	s, err := readState(file)
+	k := &Keeper{file: file, unread: s.recoverKeys(file, err)}
+	k.take(s)
+	return k, err
+}
+
+func (k *Keeper) take(s state) {
+	text, _ := json.Marshal(s.Shared) // maps are written in order
+	sum := sha256.Sum256(text)
+	digest := hex.EncodeToString(sum[:12])
+	k.state = s
+	k.published.Store(&s)
+	identities := s.Description.listIdentities()
+	k.identities.Store(&identities)
+	k.digest.Store(&digest)
+}
+
+// Digest is equal on two hosts that have nothing to give each other.
+func (k *Keeper) Digest() string { return *k.digest.Load() }
+
+// Look returns this host and its description.
+func (k *Keeper) Look() (*Host, Shared) {
+	k.mu.Lock()
+	file, s := k.file, k.state
+	k.mu.Unlock()
+	return newHost(file, s.Sources, s.Accepted), s.Shared
+}
+
+// Description is that of Look. It never waits.
+func (k *Keeper) Description() Description { return k.published.Load().Description }
+
+// update writes the state to the disk if edit changes it, and only then uses it.
+func (k *Keeper) update(edit func(*state)) error { return k.change(edit, true) }
+
+// remember is update for what the arbiter or another host has too. A full disk must not keep a VM
+// from its settings, so it is used anyway, and written when that is possible again.
+func (k *Keeper) remember(edit func(*state)) { _ = k.change(edit, false) }
+
+func (k *Keeper) change(edit func(*state), mustSave bool) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	s := k.state
+	s.Keys, s.Sources, s.Cleaned = cloneMap(s.Keys), cloneMap(s.Sources), cloneMap(s.Cleaned)
+	edit(&s)
+	was := &k.state
+	same := Equal(s.Description, was.Description) && len(s.Keys) == len(was.Keys) && maps.Equal(s.Sources, was.Sources) && maps.Equal(s.Cleaned, was.Cleaned) && s.Lost == was.Lost
+	if same && !k.unsaved {
+		k.copyKeys()
+		return nil
+	}
+	packed, err := pack(s)
+	if err == nil {
+		err = statefile.Write(StateFile(k.file), stateKind, packed)
+	}
+	if err != nil && mustSave && !same {
+		return fmt.Errorf("keep the description of the site: %w", err)
+	}
+	k.unsaved = err != nil
+	k.take(s)
+	k.copyKeys()
+	return nil
+}
+
+func cloneMap[V any](m map[string]V) map[string]V {
+	out := map[string]V{}
+	maps.Copy(out, m)
+	return out
+}
+
+// Learn takes in what another host has.
+func (k *Keeper) Learn(other Shared) {
+	k.remember(func(s *state) {
+		for name, key := range other.Keys {
+			if s.Keys[name] == nil && len(key) == keySize {
+				s.Keys[name] = key
+			}
+		}
+		s.Description = Merge(s.Description, other.Description)
+	})
+}
+
+// NoteInherited records that this host serves these pairs without an entry in its file. It then keeps
+// them, also if no other host describes them any more.
+func (k *Keeper) NoteInherited(pairs []string) error {
+	return k.update(func(s *state) {
+		for _, name := range pairs {
+			s.Sources[name] = FromSite
+		}
+	})
+}
+
+// BeginCleaning reports whether the images of a removed pair are still to be deleted here. done records
+// that they were, so that files which get these paths later are safe.
+func (k *Keeper) BeginCleaning(pair string, r Removal) (due bool, done func() error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return r.Images && k.state.Cleaned[pair] != r.Revision, func() error {
+		return k.update(func(s *state) { s.Cleaned[pair] = r.Revision })
+	}
+}
+
+// UseFile replaces the host's file without a change of the description.
+func (k *Keeper) UseFile(file *config.Config) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.file = file
+}
+
+// Edit is one change of the description.
+type Edit struct {
+	By    string
+	File  *config.Config // that the host has read anew; nil if there is none
+	Share bool           // the edits of File become settings
+	// Do makes the change, and may be nil. It is called again if another host was faster.
+	Do func(h *Host, c *Change) error
+}
+
+// Draft returns what an edit makes of a description.
+func (k *Keeper) Draft(e Edit, base Description, revision uint64) (*Host, *Change, error) {
+	h, _ := k.Look()
+	now := time.Now().UTC()
+	c := BeginChange(base, Entry{Revision: makeRevision(max(revision, base.Revision()), now), Time: now, Node: h.File.Node, By: e.By})
+	for _, file := range []*config.Config{h.File, e.File} {
+		if file == nil {
+			continue
+		}
+		h = newHost(file, h.Sources, h.Accepted)
+		if err := h.Record(c, e.Share && file == e.File); err != nil {
+			return nil, nil, err
+		}
+		h.Sources = cloneMap(h.Sources)
+		maps.DeleteFunc(h.Sources, func(pair string, _ Source) bool {
+			_, is := c.get(filed, file.Node, pair)
+			return !is || h.findSource(c.Description, pair) == ""
+		})
+		h.Sources[""] = FromFile
+		for _, p := range file.Pairs {
+			if h.findOwn(c.Description, p.Name) != nil {
+				h.Sources[p.Name] = FromFile
+			}
+		}
+	}
+	if e.Do != nil {
+		if err := e.Do(h, c); err != nil {
+			return nil, nil, err
+		}
+		// A setting may have settled a conflict.
+		if err := h.Record(c, false); err != nil {
+			return nil, nil, err
+		}
+	}
+	c.Tidy()
+	c.settleIdentities()
+	return h, c, nil
+}
+
+// ArbiterError says that a change has failed at the arbiter.
+type ArbiterError struct{ Err error }
+
+func (e *ArbiterError) Error() string {
+	if arbiter.Unknown(e.Err) && errors.Is(e.Err, errSwap) {
+		return fmt.Sprintf("the witness has not confirmed the change, which may still take effect: see colod site when it answers again (%v)", e.Err)
+	}
+	return fmt.Sprintf("nothing was changed, because the witness orders all changes and does not answer: %v", e.Err)
+}
+
+func (e *ArbiterError) Unwrap() error { return e.Err }
+
+var errSwap = errors.New("write")
+
+// Commit catches up with the arbiter, records the host's file, and carries out the edit. When it
+// returns without an error, the arbiter and this host's disk have the change. An arbiter that lacks
+// something, such as a new one, gets it.
+func (k *Keeper) Commit(ctx context.Context, a arbiter.SiteKeeper, limit time.Duration, e Edit) error {
+	k.committing.Lock()
+	defer k.committing.Unlock()
+	reading, cancel := context.WithTimeout(ctx, limit)
+	data, err := a.ReadSite(reading)
+	cancel()
+	if err != nil {
+		return &ArbiterError{err}
+	}
+	for {
+		digest := k.Digest()
+		before, own := k.Look()
+		now := settled{string(data), digest, before.File, fmt.Sprint(before.Sources)}
+		if e.Do == nil && e.File == nil && now == k.settled {
+			return k.update(func(*state) {}) // what could not be written may be by now
+		}
+		held, rest := k.learnEnvelope(data, own.Keys)
+		h, c, err := k.Draft(e, Merge(own.Description, held), rest.Revision)
+		if err != nil {
+			return err
+		}
+		if !Equal(c.Description, held) {
+			if err := k.saveKeys(); err != nil {
+				return err
+			}
+			next, err := sealEnvelope(c.Description, own.Keys, rest)
+			if err != nil {
+				return err
+			}
+			writing, cancel := context.WithTimeout(ctx, limit)
+			data, err = a.SwapSite(writing, data, next)
+			cancel()
+			if err != nil {
+				return &ArbiterError{fmt.Errorf("%w: %w", errSwap, err)}
+			}
+			if after, _ := openEnvelope(data, own.Keys); !bytes.Equal(data, next) && !c.isIn(after) {
+				continue
+			}
+		}
+		err = k.update(func(s *state) {
+			s.Description = Merge(s.Description, c.Description)
+			for pair, source := range s.Sources {
+				if _, is := s.Description.get(filed, h.File.Node, pair); is && h.Sources[pair] == "" && source == FromSite {
+					h.Sources[pair] = source // inherited meanwhile
+				}
+			}
+			s.Sources = h.Sources
+			maps.DeleteFunc(s.Cleaned, func(pair string, _ uint64) bool { return !s.Description.awaitsCleaning(h.File.Node, pair) })
+		})
+		if e.File != nil {
+			k.UseFile(e.File)
+		}
+		if err == nil && e.Do == nil && Equal(c.Description, held) && Equal(own.Description, held) {
+			k.settled = now
+		}
+		return err
+	}
+}
+
+// saveKeys makes sure that the disk has the first key before anything is sealed with it.
+func (k *Keeper) saveKeys() error {
+	return k.update(func(s *state) {
+		if len(s.Sources) == 0 {
+			s.Sources[""] = ""
+		}
+	})
+}

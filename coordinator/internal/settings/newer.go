@@ -1,0 +1,43 @@
+package settings
+
+import (
+	"encoding/json"
+
+	"colod/coordinator/config"
+	"colod/internal/site/policy"
+)
+
+// Release 0011e8a6 drops all settings of a VM if it does not know one of them, and cannot read an
+// entry with an unknown key. It keeps and merges entries of unknown kinds, so newer keys go there.
+// STORED FORMAT: a key stays in these kinds for good.
+const (
+	newer      = "newer-"     // newer-set/PAIR/KEY is set/PAIR/KEY, and newer-next/ is next/
+	filedNewer = "newer-file" // newer-file/NODE/PAIR has what file/NODE/PAIR leaves out
+)
+
+// fileNewerKeys records the newer keys of a host's entry that do not have their defaults.
+func (c *Change) fileNewerKeys(node string, p *config.Pair) {
+	defaults, own := new(config.Pair).ListValues(), values{}
+	for key, value := range p.ListValues() {
+		if policy.IsNewer(key) && value != defaults[key] {
+			own[key] = value
+		}
+	}
+	if text, _ := json.Marshal(own); len(own) > 0 { // it has only strings
+		c.put(filedNewer, node, p.Name, string(text))
+	} else {
+		c.drop(filedNewer, node, p.Name)
+	}
+}
+
+// addNewerKeys completes an entry that was read from file/.
+func (d Description) addNewerKeys(node string, p *config.Pair) {
+	var own values
+	if e, is := d.get(filedNewer, node, p.Name); is && json.Unmarshal([]byte(e.Value), &own) == nil {
+		for key, value := range own {
+			if policy.IsNewer(key) {
+				_ = p.SetValue(key, value) // the key of a later release is left out
+			}
+		}
+	}
+}

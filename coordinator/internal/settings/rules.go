@@ -1,0 +1,102 @@
+package settings
+
+import (
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+
+	"colod/internal/site/policy"
+	"colod/internal/util/lazyre"
+)
+
+// rule says how a key takes part in the site.
+type rule uint8
+
+const (
+	// local keys come from the host's own file only. They name programs, or what is the host's alone.
+	local rule = 1 << iota
+	// perHost keys can be set for all hosts, but files may differ in them, so an edit of one file stays there.
+	perHost
+	// atStart keys change the guest's machine, and wait for its next start.
+	atStart
+	// socketOnly keys are not for clients of the API over TLS.
+	socketOnly
+	// content keys name a file. The site holds what is in it, and each host writes its own copy.
+	content
+)
+
+// tokenPrefix begins the key of a token of the API. Its value is the token's role and hash.
+const tokenPrefix = "api.tokens."
+
+// rules has the first match for each key. Package guard decides which keys are local, atStart or
+// socketOnly.
+var rules = []struct {
+	keys []string // a key, or the beginning of keys if it ends in a dot
+	rule rule
+}{
+	{[]string{"vm.args", "vm.kernel", "vm.initrd", "vm.append"}, perHost},
+	{[]string{"cdroms", "vm.accel", "vm.allocator", "vm.agent", "network.bridge", "network.mtu", "disks.zeros"}, perHost},
+	{[]string{"state.transport", "state.differences", "notify.mail.helo", "notify.mail.from"}, perHost},
+	{[]string{"copy_rate", "api.listen", tokenPrefix}, perHost},
+	{[]string{"notify.mail.password_file", "notify.webhook.header_file", "notify.ca"}, content},
+}
+
+// sections are those of the node's keys that belong to the site.
+var sections = []string{"notify.", "backup.", "copy_rate", "api.listen", tokenPrefix}
+
+var indexed = lazyre.New(`^(disks|network)s?\[(\d{1,2})\]\.`)
+
+// ruleOf returns the rule of a key of a pair, or of the site for "".
+func ruleOf(pair, key string) rule {
+	matches := func(k string) bool { return k == key || strings.HasSuffix(k, ".") && strings.HasPrefix(key, k) }
+	if pair == "" && !slices.ContainsFunc(sections, matches) || !policy.Allows(policy.Setting, key) {
+		return local
+	}
+	var who rule
+	if !policy.Allows(policy.Operator, key) {
+		who = socketOnly
+	}
+	if policy.FindEffect(key).When == policy.NextStart {
+		who |= atStart
+	}
+	key = indexed().ReplaceAllString(key, "$1.")
+	for _, r := range rules {
+		if slices.ContainsFunc(r.keys, matches) {
+			return r.rule | who
+		}
+	}
+	return who
+}
+
+// TakesContent reports whether the value of a key of the site is the content of a file.
+func TakesContent(key string) bool { return ruleOf("", key)&content != 0 }
+
+// findIdentity returns the key that tells one item of a list from another, for a key of such an item.
+func findIdentity(key string) (identity string, ok bool) {
+	switch item, _, _ := strings.Cut(key, "."); {
+	case strings.HasPrefix(item, "disks["):
+		return item + ".path", true
+	case strings.HasPrefix(item, "network"):
+		return item + ".tap", true
+	}
+	return "", false
+}
+
+// FormatValue returns a value for people and logs, without what may be a secret.
+func FormatValue(pair, key, value string) string {
+	switch {
+	case value == "":
+	case pair == "" && TakesContent(key):
+		return fmt.Sprintf("(%d bytes)", len(value))
+	case pair == "" && strings.HasPrefix(key, tokenPrefix):
+		role, _, _ := strings.Cut(value, " ")
+		return role
+	case pair == "" && key == "notify.webhook.url":
+		if u, err := url.Parse(value); err == nil && u.Host != "" {
+			return u.Scheme + "://" + u.Host + "/..."
+		}
+		return "..."
+	}
+	return value
+}

@@ -1,0 +1,80 @@
+package settings
+
+import (
+	"fmt"
+	"strings"
+)
+
+// UndoAuthor is the author of the settings with which a VM has gone back to its last working machine.
+const UndoAuthor = "colod (a start had failed)"
+
+// Undo gives keys of a VM that does not run their last working values. It returns the keys that only
+// this host's file decides, which no setting may change for the other hosts.
+func (h *Host) Undo(c *Change, pair string, working map[string]string) (own []string) {
+	var file values
+	if p := findPair(h.File, pair); p != nil {
+		file = p.ListValues()
+	}
+	for _, key := range sortKeys(working) {
+		_, set := c.get(active, pair, key)
+		inFile, has := file[key]
+		switch r := ruleOf(pair, key); {
+		case r&local != 0, r&perHost != 0 && !set:
+			own = append(own, key)
+		case r&perHost != 0 && has && inFile == working[key]:
+			c.drop(active, pair, key)
+		default:
+			c.put(active, pair, key, working[key])
+		}
+	}
+	return own
+}
+
+// UndoDisk takes an added disk from a VM that has never had it.
+func (c *Change) UndoDisk(pair string, number int) {
+	c.dropItem(active, pair, fmt.Sprintf("disks[%d]", number))
+	c.dropItem(pending, pair, fmt.Sprintf("disks[%d]", number))
+}
+
+// UndoPending drops the pending settings of a VM, and returns them as KEY=VALUE.
+func (c *Change) UndoPending(pair string) (dropped []string) {
+	waiting := c.list(pending, pair)
+	for _, key := range sortKeys(waiting) {
+		c.drop(pending, pair, key)
+		dropped = append(dropped, key+"="+waiting[key])
+	}
+	return dropped
+}
+
+// NoteUndone records what was undone and why, for the status on each host. "" removes the note.
+func (c *Change) NoteUndone(pair, text string) {
+	c.write(joinPath(undone, pair, ""), text, text == "")
+}
+
+// ListUndone returns these notes by pair.
+func (d Description) ListUndone() map[string]string {
+	all := map[string]string{}
+	for path, e := range d {
+		if pair, is := strings.CutPrefix(path, undone+"/"); is && !e.Gone {
+			all[strings.TrimSuffix(pair, "/")] = e.Value
+		}
+	}
+	return all
+}
+
+// HasSetting reports whether the site decides a key, now or from the VM's next start on.
+func (d Description) HasSetting(pair, key string) bool {
+	_, is := d.listTargets(pair)[key]
+	return is
+}
+
+// isUndo reports whether colod itself has made the setting of a key. The correction of the file
+// that had the wrong value is then no conflict.
+func (d Description) isUndo(pair, key string) bool {
+	_, waits := d.get(pending, pair, key)
+	e, is := d.get(active, pair, key)
+	return is && !waits && e.By == UndoAuthor
+}
+
+// UndoCard takes away an added network card with which the VM has not started.
+func (c *Change) UndoCard(pair, tapKey string) { c.dropItem(active, pair, tapKey) }

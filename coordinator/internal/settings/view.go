@@ -1,0 +1,283 @@
+package settings
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"colod/coordinator/config"
+	"colod/internal/site/policy"
+	"colod/internal/wiretext"
+)
+
+// View is what one host is to run.
+type View struct {
+	Config    *config.Config
+	Next      map[string]*config.Pair      // the pairs with pending settings, as their guests will be started
+	Pending   map[string][]string          // these settings as KEY=VALUE, by pair
+	Files     map[string]string            // content by path, which the host has to write for Config
+	Listed    map[string][]config.PairNode // the hosts in each entry itself, by pair
+	Inherited []string                     // pairs that the file does not have
+	Removed   map[string]*config.Pair      // pairs that are no longer served, with their last entry
+	Leftovers []string                     // entries in the file whose names other VMs have had since
+	Conflicts []Conflict
+	Problems  map[string]error // settings that do not fit this host, by pair
+
+	imagesDir string
+}
+
+// FilesDir is the directory of View.Files.
+func FilesDir(c *config.Config) string { return filepath.Join(c.StateDir, "site-files") }
+
+// imagesDir is where this host adds the first image file of a guest.
+func (h *Host) imagesDir() string {
+	if h.File.StateDir != "/var/lib/colod" { // several nodes may share a machine
+		return filepath.Join(h.File.StateDir, "images")
+	}
+	return defaultImages
+}
+
+func newView(h *Host) *View {
+	return &View{
+		Next: map[string]*config.Pair{}, Pending: map[string][]string{}, Files: map[string]string{}, Removed: map[string]*config.Pair{}, Problems: map[string]error{},
+		Listed: map[string][]config.PairNode{}, imagesDir: h.imagesDir(),
+	}
+}
+
+// Resolve lays the description over the host's file.
+func (h *Host) Resolve(d Description) *View {
+	v := newView(h)
+	v.Config = h.resolveNode(d, v)
+	v.Config.Pairs = nil
+	var entries []*config.Pair
+	for i := range h.File.Pairs {
+		p := &h.File.Pairs[i]
+		if h.findOwn(d, p.Name) == nil {
+			v.Leftovers = append(v.Leftovers, p.Name)
+			continue
+		}
+		if h.isRemoved(d, p) {
+			v.Removed[p.Name] = p
+			continue
+		}
+		conflicts := h.findEdits(d, p.Name, listShared(p)).conflicts
+		v.Conflicts = append(v.Conflicts, conflicts...)
+		entries = append(entries, h.undoConflicts(d, p, conflicts))
+	}
+	for _, name := range sortKeys(d.list(filed, h.File.Node)) {
+		if p := h.inherit(d, name, entries, v); p != nil {
+			entries, v.Inherited = append(entries, p), append(v.Inherited, name)
+		}
+	}
+	if d.IsRemoved(h.File.Node) {
+		entries, v.Inherited = nil, nil
+	}
+	for _, p := range entries {
+		v.Listed[p.Name] = p.Nodes
+		v.Config.Pairs = append(v.Config.Pairs, *h.ResolvePair(d, p, entries, v))
+	}
+	return v
+}
+
+// inherit returns the entry that a command has given this host, or that a former host of this name
+// had, if this host is to use it.
+func (h *Host) inherit(d Description, name string, others []*config.Pair, v *View) *config.Pair {
+	if name == "" || h.findOwn(d, name) != nil {
+		return nil
+	}
+	p := d.readPair(h.File.Node, name)
+	if p == nil {
+		return nil
+	}
+	_, gone := d.get(removed, h.File.Node, name)
+	// Only a spare inherits the VMs of another machine's file. With other bridges or addresses it stays one.
+	isMeant := d.IsGiven(h.File.Node, name) || d.IsServed(h.File.Node, name)
+	unwelcome := h.checkWelcome(p)
+	fits := unwelcome == nil && (isMeant || h.File.Spare.Bridge != "" && len(d.ListHosts(name)) > 1)
+	if source := h.findSource(d, name); !gone && (source == FromFile || source == "" && !fits) {
+		if source == "" && d.IsServed(h.File.Node, name) { // it has lost its state_dir, and tries again
+			v.Problems[name] = fmt.Errorf("this host cannot use its entry in the site's description: %w", unwelcome)
+		}
+		return nil
+	}
+	if err := h.makeOwn(p, others); err != nil {
+		if !gone {
+			v.Problems[name] = fmt.Errorf("this host cannot use its entry in the site's description: %w", err)
+		}
+		return nil
+	}
+	if gone {
+		v.Removed[name] = p
+		return nil
+	}
+	return p
+}
+
+// ResolvePair returns an entry with its hosts and settings, and notes in v what is pending and what does not
+// fit. others are the host's pairs.
+func (h *Host) ResolvePair(d Description, p *config.Pair, others []*config.Pair, v *View) *config.Pair {
+	listed := *p
+	listed.Nodes, p = d.ListNodes(p), &listed
+	settings := d.list(active, p.Name)
+	now, err := h.applyChecked(p, settings, others)
+	if err != nil {
+		// The guest has its disks, whatever else is wrong.
+		maps.DeleteFunc(settings, func(key, _ string) bool { return !strings.HasPrefix(key, "disks[") })
+		if now, _ = layOver(p, settings, h.imagesDir()); len(now.FindProblems()) > len(p.FindProblems()) {
+			now = p
+		}
+		v.Problems[p.Name] = fmt.Errorf("the site's settings do not fit this host's file: %w", err)
+	}
+	waiting := d.list(pending, p.Name)
+	for _, key := range sortKeys(waiting) {
+		v.Pending[p.Name] = append(v.Pending[p.Name], key+"="+waiting[key])
+	}
+	if len(waiting) > 0 && err == nil {
+		if v.Next[p.Name], err = h.applyChecked(p, d.listTargets(p.Name), others); err != nil {
+			delete(v.Next, p.Name)
+			v.Problems[p.Name] = fmt.Errorf("the pending settings do not fit this host's file: %w", err)
+		}
+	}
+	return now
+}
+
+func (h *Host) applyChecked(p *config.Pair, settings values, others []*config.Pair) (*config.Pair, error) {
+	out, err := layOver(p, settings, h.imagesDir())
+	if err != nil || out == p {
+		return out, err
+	}
+	if err := findNewProblems(p.FindProblems(), out.FindProblems()); err != nil {
+		return out, err
+	}
+	return out, h.checkSettings(p, out, others)
+}
+
+// checkSettings has the guard look at what settings have changed in an entry.
+func (h *Host) checkSettings(own, now *config.Pair, others []*config.Pair) error {
+	chosen := policy.Values(own.ListValues())
+	for key, value := range now.ListValues() {
+		if indexed().MatchString(key) && ruleOf(now.Name, key)&local != 0 { // layOver has chosen them for an added device
+			chosen[key] = value
+		}
+	}
+	for i := range h.File.Pairs {
+		others = append(slices.Clip(others), &h.File.Pairs[i])
+	}
+	return policy.Check(h.addAccepted(), policy.Setting, now, chosen, others).Err()
+}
+
+// addAccepted returns a copy of the file that also accepts what the host had before its upgrade.
+func (h *Host) addAccepted() *config.Config {
+	file := *h.File
+	file.Accept.Values = slices.Concat(file.Accept.Values, h.Accepted)
+	return &file
+}
+
+// listTakenBefore returns what an earlier release has taken from this description, and the guard
+// would refuse. A VM must not lose its settings or its entry by an upgrade.
+func listTakenBefore(file *config.Config, d Description) (taken []string) {
+	var refused policy.Refusals
+	for _, name := range d.ListPairs() {
+		for _, kind := range []string{active, pending} {
+			refused = append(refused, policy.Check[policy.Entry](file, policy.Setting, policy.Values(d.list(kind, name)), policy.Values{}, nil)...)
+		}
+		if findPair(file, name) != nil {
+			continue
+		}
+		for _, node := range d.ListHosts(name) { // the host has inherited the entry, or is a spare for it
+			if p := d.readPair(node, name); p != nil {
+				refused = append(refused, policy.Check[policy.Entry](file, policy.Description, p, policy.Values{}, nil)...)
+			}
+		}
+	}
+	for _, r := range refused {
+		if r.WasTaken() {
+			taken = append(taken, r.Value)
+		}
+	}
+	slices.Sort(taken)
+	return slices.Compact(taken)
+}
+
+// resolveNode returns the file with the site's keys. A file without notify or backup follows that of
+// another host, so that a new host sends messages too.
+func (h *Host) resolveNode(d Description, v *View) *config.Config {
+	own := h.listNodeValues(d.readFile(h.File.Node, ""))
+	v.Conflicts = h.findEdits(d, "", own).conflicts
+	settings := values{}
+	for _, section := range []string{"notify", "backup"} {
+		if hasSection(own, section) || section == "notify" && h.File.Notify.Used() {
+			continue
+		}
+		for key, value := range d.findSection(h.File.Node, section) {
+			if sectionOf(key) == section && ruleOf("", key)&perHost == 0 || key == "notify.mail.from" && section == "notify" {
+				settings[key] = value
+			}
+		}
+	}
+	maps.DeleteFunc(settings, func(key, value string) bool { return own[key] == value })
+	maps.Copy(settings, d.list(active, ""))
+	var tokens strings.Builder
+	for _, key := range sortKeys(settings) {
+		if name, is := strings.CutPrefix(key, tokenPrefix); is && tokenLine().MatchString(name+" "+settings[key]) {
+			fmt.Fprintln(&tokens, wiretext.FormatTokenLine(name, settings[key]))
+		}
+	}
+	if tokens.Len() > 0 {
+		v.Files[filepath.Join(FilesDir(h.File), "api.tokens")] = tokens.String()
+	}
+	paths := h.File.ListValues()
+	for key, path := range paths { // colod config save has written the path of colod's own copy
+		if TakesContent(key) && filepath.Dir(path) == FilesDir(h.File) && own[key] != "" {
+			v.Files[path] = own[key]
+		}
+	}
+	out, err := layOverNode(h.File, settings, func(key, content string) string {
+		if h.Contents[key] == content {
+			return paths[key]
+		}
+		path := filepath.Join(FilesDir(h.File), key)
+		v.Files[path] = content
+		return path
+	})
+	if err != nil {
+		v.Problems[""] = fmt.Errorf("the site's settings do not fit this host's file: %w", err)
+		file := *h.File
+		return &file
+	}
+	return out
+}
+
+// findSection returns the newest file of another host that uses a section; nil if there is none.
+func (d Description) findSection(self, section string) (newest values) {
+	var at Entry
+	for _, node := range d.listOwners(new(""), filed) { // also a removed host, or the messages would end with it
+		e, _ := d.get(filed, node, "")
+		if file := d.readFile(node, ""); node != self && hasSection(file, section) && compareEntries(e, at) > 0 {
+			newest, at = file, e
+		}
+	}
+	return newest
+}
+
+// ResolveTaken returns the entry with which a spare node is to run a pair that it has from the node from.
+func (h *Host) ResolveTaken(d Description, from string, running *config.Pair, cards SpareCards, v *View) *config.Pair {
+	p := d.readPair(from, running.Name)
+	if p == nil || h.addAccepted().MakeOwn(p) != nil {
+		return running
+	}
+	p.VM.QEMU, p.VM.Env, p.Fencing = running.VM.QEMU, running.VM.Env, running.Fencing
+	now := h.ResolvePair(d, p, nil, v)
+	if err := cards.checkCards(slices.Concat(now.Cards(), cmp.Or(v.Next[p.Name], now).Cards())); err != nil {
+		v.Problems[p.Name] = err
+		delete(v.Next, p.Name)
+		return running
+	}
+	if next := v.Next[p.Name]; next != nil {
+		v.Next[p.Name] = cards.Place(next)
+	}
+	return cards.Place(now)
+}

@@ -1,0 +1,78 @@
+package sim
+
+import (
+	"fmt"
+
+	"colod/coordinator/pair"
+	"colod/internal/site/identity"
+)
+
+// newestNote is the note about the record that a starting colod finds.
+func (n *node) newestNote() pair.Newest {
+	switch {
+	case n.restored != nil:
+		return *n.restored
+	case n.m == nil || n.image.wiped:
+		return pair.Newest{}
+	}
+	return pair.Newest{Record: n.m.Record(), Arbiter: n.asked, Named: n.m.Record().Exists() && n.naming == n.m.Record()}
+}
+
+// openIdentity loads what a starting colod knows of its installation and its disk.
+func (n *node) openIdentity() *identity.Tracker {
+	i := &n.image
+	if i.installation == "" && n.w.opt.Mutation != NamesOnly {
+		i.installation = fmt.Sprintf("%d-%d", n.i, n.boots)
+	}
+	self := identity.Machine{Name: n.name, Installation: i.installation}
+	if n.w.opt.Releases && n.w.rnd(2) == 0 {
+		self.Installation = ""
+	}
+	n.identity = identity.New(identity.Options{
+		Pair: "g", Self: self,
+		Run: uint64(n.i+1)<<32 | n.boots, HasDisks: true, Saved: i.history,
+	})
+	n.queued = n.identity.Report()
+	return n.identity
+}
+
+// saveHistory writes a changed history to the disk, in one queue with the other notes.
+func (n *node) saveHistory() {
+	r, i := n.identity.Report(), &n.image
+	if n.identity.TakesYield() && i.behind {
+		i.behind = false
+		n.w.stats.Yielded++
+	}
+	if r == n.queued {
+		return
+	}
+	n.queued, i.unsaved = r, true
+	i.noting = max(i.noting, n.w.now) + 5*ms
+	n.colod(i.noting-n.w.now, func() {
+		i.history, i.unsaved = r.History, r != n.queued
+		n.identity.NoteSaved(r)
+	})
+}
+
+// checkNotParted: no order of failures and power cuts makes histories part.
+func (n *node) checkNotParted() {
+	w := n.w
+	if w.overruled || w.opt.SetBack || w.opt.Mutation != None || w.arb.stray.Exists() {
+		return
+	}
+	if why := n.identity.ExplainParted(); why != "" {
+		w.fail("parted", "%s, although nothing was forced or set back: %s", n.name, why)
+	}
+}
+
+// chooseRunning is an operator's choice for the disk on which the guest runs, after something that
+// was forced has made histories part.
+func (w *world) chooseRunning() {
+	for _, n := range w.nodes {
+		if n.awake() && n.m.State() == pair.Solo && n.identity.NeedsChoice() {
+			n.checkNotParted()
+			w.stats.Parted++
+			w.ask(n, pair.Ask{ID: 94, Op: identity.OpChoose, Target: n.name})
+		}
+	}
+}

@@ -1,0 +1,60 @@
+package sim
+
+import (
+	"strconv"
+	"time"
+
+	"colod/coordinator/internal/rollcall"
+)
+
+const heartbeatTimeout = 250 * ms
+
+// callRoll follows a silence of o until it is heard again, or given up.
+func (n *node) callRoll(o *node) {
+	w, v := n.w, &n.peers[o.i]
+	conn, silence := v.conn, w.between(0, 50*ms) // since the last heartbeat
+	var call *rollcall.Call
+	var look func()
+	look = func() {
+		const every = 10 * ms
+		now := time.Duration(n.mono())
+		if n.beats(o) || v.conn != conn || !v.up && (call == nil || !call.IsAlive() || call.IsOver(now)) {
+			v.isCalling = false
+			n.look(o)
+			return
+		}
+		n.colod(every, look)
+		if silence += every; silence < heartbeatTimeout/2 {
+			return
+		}
+		if call == nil {
+			call = rollcall.Open(now, o.name, time.Duration(heartbeatTimeout))
+		}
+		if silence >= heartbeatTimeout {
+			call.TakeTimeout(now)
+		}
+		if call.BeginExchange(now) {
+			n.exchangeSigns(o, call)
+		}
+		if v.up && call.ShouldGiveUp(now, n.m.Stake()) {
+			n.lose(o)
+		}
+	}
+	v.isCalling = true
+	n.colod(0, look)
+}
+
+func (n *node) exchangeSigns(o *node, call *rollcall.Call) {
+	w := n.w
+	if !w.arbiterReaches(n) || n.arbiter == wrongArbiter {
+		n.colod(w.between(ms, arbiterTimeout), func() { call.TakeFailure(time.Duration(n.mono())) })
+		return
+	}
+	own := rollcall.Sign{Stamp: strconv.FormatInt(w.now, 10)}
+	if s := n.m.Stake(); s.HasCopy {
+		own.Copies = map[string]int{s.VM: s.LostCards}
+	}
+	w.arb.signs[n.i][o.i] = own
+	theirs := w.arb.signs[o.i][n.i]
+	n.colod(w.between(200*us, 9*ms), func() { call.TakeSign(time.Duration(n.mono()), theirs) })
+}

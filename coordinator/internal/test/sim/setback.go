@@ -1,0 +1,235 @@
+package sim
+
+import (
+	"slices"
+	"strings"
+
+	"colod/coordinator/arbiter"
+	"colod/coordinator/pair"
+	"colod/internal/site/identity"
+)
+
+// past is what the stories of Options.SetBack keep. Their answers form a tree, because a guest can
+// start from an older disk.
+type past struct {
+	parent  []uint64 // of each answer, from the first
+	records []arbiter.Record
+	backups [maxNodes][]backup
+	retired [maxNodes]*backup // the last machine that was replaced
+	kept    []uint64          // what the images hold that were kept because of a doubt
+	torn    []identity.Epoch  // in which a backup was taken that a guest was started from
+
+	// doubtful is set once the witness was set back, or a copy of a host was switched on beside it. A
+	// host may then serve clients against the record. Only checkOnePrimary says whether two may.
+	doubtful bool
+	before   map[arbiter.Record]arbiter.Record // the record that each one has replaced
+	twice    map[[2]*vm]int64                  // since when each two VMs are both primaries
+	decided  bool                              // a person has chosen, or forced
+	peaceAt  int64
+}
+
+// backup is all that is on the disks of a host.
+type backup struct {
+	image  image
+	newest pair.Newest
+}
+
+func (p *past) noteWrite(parent uint64) { p.parent = append(p.parent, parent) }
+
+// descends reports whether a disk that has the answer has also holds the answer old.
+func (p *past) descends(has, old uint64) bool {
+	for has > old {
+		has = p.parent[has-1]
+	}
+	return has == old
+}
+
+// noteStart models package storage: within one epoch the histories are equal, and its doubt about
+// an image that is not as a VM has left it makes the other hosts keep theirs.
+func (p *past) noteStart(n *node) {
+	if n.image.torn {
+		p.torn = append(p.torn, n.image.history.Epochs...)
+	}
+}
+
+// lastAgreed is the newest answer in the image of a secondary that takes over.
+func (n *node) lastAgreed() uint64 {
+	if n.w.opt.SetBack {
+		return max(n.image.agreed, n.image.has)
+	}
+	return n.w.answer
+}
+
+// checkOverwrite: all that clients were told of o's disk is on another disk too.
+func (w *world) checkOverwrite(o *node) {
+	p, i := &w.past, &o.image
+	// An unnamed copy was promised to nobody. Of an unsaved epoch no host remembers.
+	if !w.opt.SetBack || p.decided || i.strange || i.unfinished || i.unnamed || i.unsaved {
+		return
+	}
+	others := slices.Clone(p.kept)
+	for _, n := range w.nodes {
+		if n != o && !n.image.strange && !n.image.unfinished {
+			others = append(others, n.image.newest())
+		}
+	}
+	switch {
+	case slices.ContainsFunc(others, func(has uint64) bool { return p.descends(has, i.has) }):
+	case slices.Contains(p.torn, i.history.Head()):
+		w.stats.Kept++
+		p.kept = append(p.kept, i.has)
+	default:
+		w.fail("overwritten", "the disk of %s is the only one with answer %d, and is overwritten: %s", o.name, i.has, w.states())
+	}
+}
+
+func (n *node) takeBackup() backup {
+	b := backup{n.image, n.newestNote()}
+	b.image.torn = b.image.torn || n.vm != nil && n.vm.alive
+	return b
+}
+
+func (n *node) restore(b backup) {
+	n.crash()
+	n.image, n.restored = b.image, &b.newest
+}
+
+// tellSetBack is a story of an administrator's second day.
+func (w *world) tellSetBack() {
+	w.plan.fencing = 0
+	w.run(w.between(2*sec, 4*sec), nil)
+	for range 6 + w.rnd(14) {
+		w.stats.Faults++
+		w.meddle(w.nodes[w.rnd(w.plan.nodes)])
+		w.run(w.now+w.between(0, []int64{200 * ms, 3 * sec, 12 * sec}[w.rnd(3)]), nil)
+	}
+	w.run(w.now+w.between(0, 40*sec), nil)
+	if w.nodes[len(w.nodes)-1].namesake {
+		w.switchNamesakeOff()
+		w.run(w.now+noticeTime/2, nil) // its last write is found by the next look at the record
+	}
+	w.past.peaceAt = w.now
+	w.peace()
+}
+
+// meddle does one thing to a host, or to the witness.
+func (w *world) meddle(n *node) {
+	p := &w.past
+	kinds := []string{
+		"back up", "back up", "host off", "host off", "host on", "host on", "host on", "all off", "restart", "switchover",
+		"restore witness", "restore host", "restore host and witness", "replace", "old one instead", "old one beside", "copy beside",
+	}
+	kind := kinds[w.rnd(len(kinds)-w.rnd(2))]
+	w.logf("ADMINISTRATOR: %s, %s", kind, n.name)
+	switch backups := p.backups[n.i]; kind {
+	case "back up":
+		p.records = append(p.records, w.arb.rec)
+		for _, o := range w.nodes[:w.plan.nodes] {
+			p.backups[o.i] = append(p.backups[o.i], o.takeBackup())
+		}
+	case "host off":
+		n.crash()
+	case "host on":
+		n.boot()
+	case "all off":
+		for _, o := range w.nodes {
+			o.crash()
+		}
+		w.after(sec, n.boot)
+	case "restart":
+		w.ask(n, pair.Ask{ID: 1, Op: pair.OpStop})
+		w.after(w.between(sec, 4*sec), func() { w.ask(w.nodes[w.rnd(w.plan.nodes)], pair.Ask{ID: 2, Op: pair.OpStart}) })
+	case "switchover":
+		w.ask(n, pair.Ask{ID: 1, Op: pair.OpSwitchover})
+	case "restore witness":
+		if len(p.records) > 0 {
+			w.arb.rec, p.doubtful = p.records[w.rnd(len(p.records))], true
+		}
+	case "restore host":
+		if len(backups) > 0 {
+			n.restore(backups[w.rnd(len(backups))])
+			w.after(w.between(sec, 10*sec), n.boot)
+		}
+	case "restore host and witness":
+		if len(backups) > 0 {
+			i := w.rnd(len(backups))
+			n.restore(backups[i])
+			w.arb.rec, p.doubtful = p.records[i], true
+			w.after(w.between(sec, 10*sec), n.boot)
+		}
+	case "replace":
+		n.crash()
+		old := n.takeBackup()
+		p.retired[n.i] = &old
+		n.restore(backup{image: image{strange: true}})
+		w.after(w.between(sec, 10*sec), n.boot)
+	case "old one instead":
+		if old := p.retired[n.i]; old != nil {
+			n.crash()
+			now := n.takeBackup()
+			n.restore(*old)
+			p.retired[n.i] = &now
+			w.after(sec, n.boot)
+		}
+	case "old one beside":
+		if old := p.retired[n.i]; old != nil {
+			p.retired[n.i] = nil
+			w.switchNamesakeOn(n, *old)
+		}
+	case "copy beside":
+		if len(backups) > 0 {
+			w.switchNamesakeOn(n, backups[w.rnd(len(backups))])
+		}
+	}
+}
+
+func (w *world) switchNamesakeOn(of *node, b backup) {
+	w.switchNamesakeOff()
+	w.stats.Namesakes++
+	n := &node{w: w, i: maxNodes - 1, name: of.name, namesake: true, rate: 1024, told: slices.Clone(of.told), boots: w.stats.Namesakes << 16}
+	w.nodes = append(w.nodes, n)
+	n.bootEpoch = b.image.history.Head()
+	n.restore(b)
+	n.boot()
+}
+
+func (w *world) switchNamesakeOff() {
+	if n := w.nodes[len(w.nodes)-1]; n.namesake {
+		n.crash()
+		w.nodes = w.nodes[:w.plan.nodes]
+	}
+}
+
+// sortOut is an operator who follows the messages, once colod has had time to do all that it would.
+func (w *world) sortOut() {
+	if w.now < w.past.peaceAt+20*sec {
+		return
+	}
+	n := w.nodes[w.rnd(len(w.nodes))]
+	running := slices.ContainsFunc(w.nodes, func(o *node) bool { return o.m.HasVM() })
+	wentBack := slices.ContainsFunc(w.nodes, func(o *node) bool { return o.m.Record() != w.arb.rec })
+	switch {
+	case !n.awake():
+	case n.identity.IsReplaced() && !n.m.HasVM():
+		n.die()
+		n.image.installation = ""
+		n.start()
+	case n.identity.NeedsChoice() && w.rnd(4) != 0:
+		w.stats.Parted++
+		w.past.decided = true
+		w.ask(w.nodes[w.rnd(len(w.nodes))], pair.Ask{ID: 1, Op: identity.OpChoose, Target: n.name})
+	case n.m.State() == pair.Protected && wentBack && w.rnd(2) == 0: // for a third host that knows another record of this generation
+		w.ask(n, pair.Ask{ID: 1, Op: pair.OpSwitchover})
+	case n.m.HasVM() && (n.keeps() || strings.Contains(n.m.Reason(), "--force") || n.m.Role() == pair.Speaker && wentBack):
+		w.past.decided = true
+		w.ask(n, pair.Ask{ID: 1, Op: pair.OpForce})
+	case !running && n.image.unfinished:
+		n.image.unfinished, n.image.strange = false, true
+	case !running && n.m.State() == pair.Stopped && n.m.Loses() == "":
+		w.ask(n, pair.Ask{ID: 1, Op: pair.OpStart})
+	case !running:
+		w.stats.Decided++
+		w.past.decided = true
+		w.ask(n, pair.Ask{ID: 1, Op: []pair.Op{pair.OpStart, pair.OpForce}[w.rnd(2)], Force: true})
+	}
+}

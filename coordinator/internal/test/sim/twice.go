@@ -1,0 +1,102 @@
+package sim
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"colod/coordinator/arbiter"
+	"colod/coordinator/pair"
+	"colod/internal/site/identity"
+	"colod/proxy"
+)
+
+// The stories of Options.SetBack may have two primaries only in the cases that
+// docs/dev/arbitration.md lists as impossible to tell.
+
+// noticeTime is how long two primaries may take to find each other out by the record.
+const noticeTime = 25 * sec
+
+// noteRecord remembers that the witness has replaced one record by another.
+func (p *past) noteRecord(prev, next arbiter.Record) {
+	if p.before == nil {
+		p.before = map[arbiter.Record]arbiter.Record{}
+	}
+	p.before[next] = prev
+}
+
+// follows reports whether the witness came to the record r by way of old.
+func (p *past) follows(r, old arbiter.Record) bool {
+	for r.Generation > old.Generation {
+		r = p.before[r]
+	}
+	return r == old
+}
+
+// noteCopy remembers a namesake that is the system backup of a machine which has its place.
+func (w *world) noteCopy() {
+	n := w.nodes[len(w.nodes)-1]
+	if n.namesake && n.image.installation != "" && n.image.installation == w.byName(n.name).image.installation {
+		n.isCopy, w.past.doubtful = true, true
+	}
+}
+
+// fitsRecord reports whether the record by which a namesake has started the guest lists the epoch of
+// its disks. Otherwise it could read there that they are outdated.
+func (n *node) fitsRecord() bool {
+	var listed identity.History
+	_, mark, _ := strings.Cut(n.found.Reason, " #identity")
+	return json.Unmarshal([]byte(mark), &listed) == nil && slices.Contains(listed.Epochs, n.bootEpoch)
+}
+
+// checkOnePrimary judges each two hosts whose VMs can answer clients.
+func (w *world) checkOnePrimary() {
+	w.noteCopy()
+	var serving []*node
+	for _, n := range w.nodes {
+		if v := n.vm; v != nil && v.alive && (n.mode == proxy.Pass || n.role() == "solo" || n.role() == "primary" && n.m.State() != pair.Claiming) {
+			serving = append(serving, n)
+		}
+	}
+	p, since := &w.past, w.past.twice
+	p.twice = nil
+	for i, x := range serving {
+		for _, y := range serving[i+1:] {
+			if x.vm.g.incarnation == y.vm.g.incarnation && (x.armed() || y.armed()) {
+				continue // a takeover: the old primary can release nothing new
+			}
+			vms := [2]*vm{x.vm, y.vm}
+			began, known := since[vms]
+			if !known {
+				began = w.now
+				w.judgeTwoPrimaries(x, y)
+			}
+			if w.now-began > noticeTime {
+				w.fail("twice", "two primaries do not find each other out: %s", w.states())
+			}
+			if p.twice == nil {
+				p.twice = map[[2]*vm]int64{}
+			}
+			p.twice[vms] = began
+		}
+	}
+}
+
+// judgeTwoPrimaries is called when x and y begin to serve clients side by side. Only y can be a
+// namesake, which reaches no other host.
+func (w *world) judgeTwoPrimaries(x, y *node) {
+	p := &w.past
+	rx, ry := x.m.Record(), y.m.Record()
+	switch {
+	case y.namesake && y.isCopy && y.fitsRecord():
+		w.stats.TwiceByCopy++
+	case y.namesake && p.follows(rx, ry) || y.namesake && p.follows(ry, rx):
+		w.fail("namesake", "a machine that was replaced, or is outdated, runs the guest too: %s", w.states())
+	case p.follows(rx, ry) || p.follows(ry, rx):
+		w.fail("twice", "two primaries, and no restored witness is between their records: %s", w.states())
+	case x.reachable(y):
+		w.fail("twice", "two primaries that could have asked each other: %s", w.states())
+	default:
+		w.stats.TwiceByWitness++
+	}
+}

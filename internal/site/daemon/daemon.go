@@ -1,0 +1,159 @@
+// Package daemon queries and restarts the colod service of this host.
+package daemon
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/internal/site/exitcode"
+	"colod/internal/site/health"
+)
+
+// AnswerTimeout bounds a request that a healthy daemon answers at once. Tests change it.
+var AnswerTimeout = 10 * time.Second
+
+// Socket is the path of the daemon's API socket.
+type Socket string
+
+// NewClient returns a client with connections of its own, so none is from before a restart.
+func (s Socket) NewClient() *api.Client { return api.NewClient(string(s)) }
+
+// FetchStatus returns the status of the node and all its pairs.
+func (s Socket) FetchStatus(ctx context.Context) (*api.NodeStatus, error) {
+	ctx, cancel := context.WithTimeout(ctx, AnswerTimeout)
+	defer cancel()
+	st, err := s.NewClient().Status(ctx)
+	if err != nil {
+		return nil, ExplainTimeout(err)
+	}
+	return st, nil
+}
+
+// FetchPairStatus returns the status of the node with only the named pair, which must exist.
+func (s Socket) FetchPairStatus(ctx context.Context, name string) (*api.NodeStatus, error) {
+	st, err := s.FetchStatus(ctx)
+	if err != nil {
+		return nil, err
+	}
+	st.Pairs = slices.DeleteFunc(st.Pairs, func(p api.PairStatus) bool { return p.Pair != name })
+	if len(st.Pairs) == 0 {
+		return nil, fmt.Errorf("host %s has no VM %q", st.Node, name)
+	}
+	return st, nil
+}
+
+// FindPairStatus is FetchPairStatus for any VM of the site. If this host does not have the VM, its
+// status is that of another host, which its field Node names.
+func (s Socket) FindPairStatus(ctx context.Context, name string) (*api.NodeStatus, error) {
+	st, err := s.FetchStatus(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if st.Pairs = slices.DeleteFunc(st.Pairs, func(p api.PairStatus) bool { return p.Pair != name }); len(st.Pairs) > 0 {
+		return st, nil
+	}
+	site, err := s.FetchOverview(ctx)
+	if err != nil {
+		return nil, err
+	}
+	switch at := slices.IndexFunc(site.Guests, func(g api.OverviewGuest) bool { return g.Status.Pair == name }); {
+	case at < 0:
+		return nil, fmt.Errorf("host %s has no VM %q", st.Node, name)
+	case site.Guests[at].Machine == nil: // only the witness knows of it
+		return nil, fmt.Errorf("host %s reaches no host of VM %s; see colod status", st.Node, name)
+	default:
+		st.Pairs = append(st.Pairs, site.Guests[at].Status)
+		return st, nil
+	}
+}
+
+// FetchOverview returns all VMs and hosts and the witness, each with its verdict. An older daemon
+// gives no verdicts, or no overview, so they are then made here of what it does give.
+func (s Socket) FetchOverview(ctx context.Context) (*api.Overview, error) {
+	var o api.Overview
+	switch err := s.fetch(ctx, "/v1/overview", &o); {
+	case errors.As(err, new(*exitcode.Error)):
+		return nil, err
+	case err != nil || len(o.Hosts) == 0:
+		st, err := s.FetchStatus(ctx)
+		if err != nil {
+			return nil, err
+		}
+		o = health.JudgeStatus(time.Now(), st)
+	case o.WitnessVerdict == nil:
+		health.JudgeSite(time.Now(), &o, o.Guests)
+	}
+	return &o, nil
+}
+
+// FetchDetails returns what a host keeps about a VM. The daemon asks that host.
+func (s Socket) FetchDetails(ctx context.Context, vm, host string) (*api.GuestDetails, error) {
+	d := new(api.GuestDetails)
+	return d, s.fetch(ctx, "/v1/overview/"+url.PathEscape(vm)+"/details?node="+url.QueryEscape(host), d)
+}
+
+// FetchSeries returns the points of a VM on a host that follow the one with the ID after.
+func (s Socket) FetchSeries(ctx context.Context, vm, host string, after uint64) (*api.SeriesAnswer, error) {
+	a := new(api.SeriesAnswer)
+	return a, s.fetch(ctx, fmt.Sprintf("/v1/overview/%s/series?node=%s&after=%d", url.PathEscape(vm), url.QueryEscape(host), after), a)
+}
+
+func (s Socket) fetch(ctx context.Context, path string, answer any) error {
+	ctx, cancel := context.WithTimeout(ctx, AnswerTimeout)
+	defer cancel()
+	resp, err := s.NewClient().Open(ctx, http.MethodGet, path, nil)
+	if err == nil {
+		defer resp.Body.Close()
+		err = json.NewDecoder(resp.Body).Decode(answer)
+	}
+	return ExplainTimeout(err)
+}
+
+// FetchCluster returns the nodes and pairs of the whole cluster.
+func (s Socket) FetchCluster(ctx context.Context) (*api.Cluster, error) {
+	ctx, cancel := context.WithTimeout(ctx, AnswerTimeout)
+	defer cancel()
+	cl, err := s.NewClient().Cluster(ctx)
+	if err != nil {
+		return nil, ExplainTimeout(err)
+	}
+	return cl, nil
+}
+
+// Call sends a request that a healthy daemon answers at once, and decodes its JSON into answer.
+func (s Socket) Call(ctx context.Context, method, path string, request, answer any) error {
+	ctx, cancel := context.WithTimeout(ctx, AnswerTimeout)
+	defer cancel()
+	resp, err := s.NewClient().Open(ctx, method, path, request)
+	if err != nil {
+		return ExplainTimeout(err)
+	}
+	defer resp.Body.Close()
+	return json.NewDecoder(resp.Body).Decode(answer)
+}
+
+// MarkUnreachable adds the exit code to the error of a client that could not connect. It returns
+// any other error unchanged.
+func MarkUnreachable(err error) error {
+	if errors.Is(err, api.ErrUnreachable) {
+		return &exitcode.Error{Code: exitcode.Unreachable, Err: err}
+	}
+	return err
+}
+
+// ExplainTimeout is [MarkUnreachable] for a request that a healthy daemon answers at once. There a
+// timeout means that the daemon hangs.
+func ExplainTimeout(err error) error {
+	if errors.Is(err, context.DeadlineExceeded) {
+		err = errors.New("colod accepts connections, but does not answer: see systemctl status colod")
+		return &exitcode.Error{Code: exitcode.Unreachable, Err: err}
+	}
+	return MarkUnreachable(err)
+}

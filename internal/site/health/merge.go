@@ -1,0 +1,123 @@
+package health
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/coordinator/metrics"
+	"colod/coordinator/pair"
+	"colod/coordinator/registry"
+	"colod/internal/site/health/alerts"
+)
+
+// MakeShare returns as much of a host's share of the overview as its status has. The other arguments
+// are those of JudgeHost.
+func MakeShare(now time.Time, st *api.NodeStatus, sample *metrics.Snapshot, trends []alerts.Finding) api.Overview {
+	o := api.Overview{Node: st.Node, Witness: []string{}, Hosts: []api.OverviewHost{{
+		Name: st.Node, Up: true, Version: st.Version, Since: st.Since, Supervision: st.Supervision, Warnings: st.Warnings,
+		Verdict: JudgeHost(now, st, sample, trends),
+	}}}
+	for _, p := range st.Pairs {
+		p.Divergences.Last = nil // has bytes of the VM
+		o.Guests = append(o.Guests, api.OverviewGuest{Status: p, Primary: p.Speaker})
+	}
+	return o
+}
+
+// JudgeStatus makes an overview of one host's status, for a daemon that is too old to give one.
+func JudgeStatus(now time.Time, st *api.NodeStatus) api.Overview {
+	shares := []api.Overview{MakeShare(now, st, nil, nil)}
+	for _, p := range ListPeers(st.Pairs) {
+		problem := "the colod that runs on host " + st.Node + " is too old to ask host " + p.Node
+		shares = append(shares, api.Overview{Hosts: []api.OverviewHost{{Name: p.Node, Up: p.Up, Version: p.Version, Problem: problem}}})
+	}
+	return MergeShares(now, shares, &api.Cluster{})
+}
+
+// MergeShares makes the overview, with all verdicts, of the hosts' shares. The first is that of the
+// host that answers. The cluster fills in for the hosts that did not answer.
+func MergeShares(now time.Time, shares []api.Overview, cluster *api.Cluster) api.Overview {
+	o := api.Overview{Node: shares[0].Node, Witness: shares[0].Witness, Guests: []api.OverviewGuest{}}
+	hosts, guests := map[string]api.OverviewHost{}, map[string][]api.OverviewGuest{}
+	for _, share := range shares {
+		h := share.Hosts[0]
+		if i := slices.IndexFunc(cluster.Nodes, func(n api.ClusterNode) bool { return n.Name == h.Name }); i >= 0 {
+			n := &cluster.Nodes[i]
+			h.Version, h.CPUs, h.MemTotal, h.MemFree = cmp.Or(h.Version, n.Colod), n.CPUs, n.MemTotal, n.MemFree
+		}
+		hosts[h.Name], o.Hosts = h, append(o.Hosts, h)
+		for _, g := range share.Guests {
+			guests[g.Status.Pair] = append(guests[g.Status.Pair], g)
+		}
+	}
+	slices.SortFunc(o.Hosts, func(a, b api.OverviewHost) int { return strings.Compare(a.Name, b.Name) })
+	for _, p := range cluster.Pairs {
+		for _, v := range p.Views {
+			if h := hosts[v.Node]; h.Problem != "" {
+				guests[p.Name] = append(guests[p.Name], guestOfView(&p, &v, &h))
+			}
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(guests)) {
+		o.Guests = append(o.Guests, mergeGuest(guests[name], o.Node, hosts))
+	}
+	JudgeSite(now, &o, slices.Concat(slices.Collect(maps.Values(guests))...))
+	return o
+}
+
+// guestOfView is the little that is known of a guest on a host that gave no share.
+func guestOfView(p *registry.Pair, v *registry.View, h *api.OverviewHost) api.OverviewGuest {
+	g := api.OverviewGuest{Primary: p.Record.Speaker, Note: h.Problem, Stale: !h.Up, Status: api.PairStatus{
+		Pair: p.Name, Node: v.Node, State: v.State, Role: v.Role, Generation: v.Generation, Reason: v.Reason, Since: v.Since,
+		Standby: p.Record.Standby, Peers: []api.Peer{},
+	}}
+	if v.Role == pair.Speaker.String() && v.Generation >= p.Record.Generation { // without the witness there is no record
+		g.Primary = v.Node
+	}
+	if !p.Record.Ended {
+		g.Status.Speaker = g.Primary
+	}
+	return g
+}
+
+// mergeGuest chooses among what the nodes know of one guest. Those with a note come from views.
+func mergeGuest(all []api.OverviewGuest, self string, hosts map[string]api.OverviewHost) api.OverviewGuest {
+	newest := slices.MaxFunc(all, func(a, b api.OverviewGuest) int { return cmp.Compare(a.Status.Generation, b.Status.Generation) })
+	rank := func(g api.OverviewGuest) (n int) {
+		for _, good := range []bool{!g.Stale, g.Note == "", g.Status.Node == newest.Primary, g.Status.Generation == newest.Status.Generation} {
+			if n *= 2; good {
+				n++
+			}
+		}
+		return n
+	}
+	g := slices.MaxFunc(all, func(a, b api.OverviewGuest) int { return rank(a) - rank(b) })
+	g.Primary = newest.Primary
+	if g.Primary != "" && g.Primary != g.Status.Node {
+		g.Cost, g.Note = nil, cmp.Or(hosts[g.Primary].Problem, fmt.Sprintf("host %s does not report this VM", g.Primary))
+	}
+	g.Kept = nil
+	for _, o := range all {
+		st := &o.Status
+		g.Here = g.Here || st.Node == self
+		// A node that is merely ready does not know how the guest is. The older colod of its primary does.
+		if st.Node == g.Primary && !o.Stale && g.Status.State == pair.Standby.String() && st.Generation >= g.Status.Generation {
+			g.Status.State, g.Status.Reason, g.Status.Since = st.State, st.Reason, st.Since
+		}
+		if b := st.LastBackup; b != nil && (g.Status.LastBackup == nil || b.Time.After(g.Status.LastBackup.Time)) {
+			g.Status.LastBackup = b
+		}
+		if st.Disks != nil {
+			g.Kept = append(g.Kept, st.Disks.Kept...)
+		}
+		if len(st.Crashes) > 0 && (g.Crash == nil || st.Crashes[0].Time.After(g.Crash.Time)) {
+			g.Crash, g.CrashNode = &st.Crashes[0], st.Node
+		}
+	}
+	return g
+}

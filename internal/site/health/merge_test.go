@@ -1,0 +1,75 @@
+package health
+
+import (
+	"testing"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/coordinator/arbiter"
+	"colod/coordinator/registry"
+	"colod/internal/site/health/verdict"
+	"colod/internal/wiretext"
+)
+
+// TestOlderPrimary: of a guest whose primary has an older colod, the overview has what is known, with a note.
+func TestOlderPrimary(t *testing.T) {
+	const older = "host a has an older colod"
+	cluster := api.Cluster{Pairs: []registry.Pair{{
+		Name: "g", Record: arbiter.Record{Generation: 3, Speaker: "a"},
+		Views: []registry.View{{Pair: "g", Node: "a", State: "solo", Role: "speaker", Generation: 3}, {Pair: "g", Node: "b", State: "stopped", Generation: 9}},
+	}}}
+	for what, own := range map[string][]api.OverviewGuest{
+		"ready for a copy": {{Primary: "a", Cost: &api.Cost{}, Status: api.PairStatus{Pair: "g", Node: "b", State: "standby", Speaker: "a", Generation: 3}}},
+		"without a part":   nil,
+	} {
+		o := MergeShares(time.Now(), []api.Overview{
+			{Node: "b", Hosts: []api.OverviewHost{{Name: "b", Up: true}}, Guests: own},
+			{Hosts: []api.OverviewHost{{Name: "a", Up: true, Problem: older}}},
+		}, &cluster)
+		if len(o.Guests) != 1 {
+			t.Fatalf("%s: %+v", what, o)
+		}
+		if g := o.Guests[0]; g.Note != older || g.Stale || g.Cost != nil || g.Status.State != "solo" || g.Status.Speaker != "a" || g.Here != (own != nil) {
+			t.Errorf("%s: %+v", what, g)
+		}
+		if v := o.Guests[0].Status.Verdict; v.Word != "unprotected, no details" {
+			t.Errorf("%s: %+v", what, v)
+		}
+	}
+}
+
+// TestShareWithoutVerdict: the faults of a host whose older colod judges nothing still count.
+func TestShareWithoutVerdict(t *testing.T) {
+	own := api.PairStatus{Pair: "g", Node: "a", State: "protected", Role: "speaker", Speaker: "a", Standby: "b", Generation: 2}
+	other := own
+	other.Node, other.Role, other.LastBackup = "b", "secondary", &api.BackupOutcome{Error: "no space"}
+	o := MergeShares(time.Now(), []api.Overview{
+		MakeShare(time.Now(), &api.NodeStatus{Node: "a", Pairs: []api.PairStatus{own}}, nil, nil),
+		{
+			Hosts:  []api.OverviewHost{{Name: "b", Up: true, Supervision: []api.SupervisedPart{{Part: "arbiter", State: "failed"}}}},
+			Guests: []api.OverviewGuest{{Primary: "a", Status: other}},
+		},
+	}, &api.Cluster{})
+	if vm, witness := o.Guests[0].Status.Verdict.Word, o.WitnessVerdict.Word; vm != "at risk, backup failed" || witness != "unusable from b" {
+		t.Errorf("the VM is %q, and the witness %q", vm, witness)
+	}
+}
+
+// TestRefusedImageStaysInTheVerdict: to wait for the next attempt is no advice if a person has to decide.
+func TestRefusedImageStaysInTheVerdict(t *testing.T) {
+	for _, c := range []struct {
+		state, reason, want string
+		queue               *api.QueuePlace
+	}{
+		{"syncing", "b is ready; at the last attempt, " + wiretext.CannotKeep, verdict.Unprotected, nil},
+		{"solo", wiretext.NotProtected + wiretext.CannotKeep, verdict.Unprotected, &api.QueuePlace{Place: 1}},
+		{"syncing", "b is ready", verdict.Copying, nil},
+		{"solo", "its copy waits for those of other VMs", verdict.Copying, &api.QueuePlace{Place: 1}},
+	} {
+		own := api.PairStatus{Pair: "g", Node: "a", State: c.state, Reason: c.reason, Queue: c.queue, Role: "speaker", Speaker: "a", Generation: 2}
+		o := MergeShares(time.Now(), []api.Overview{MakeShare(time.Now(), &api.NodeStatus{Node: "a", Pairs: []api.PairStatus{own}}, nil, nil)}, &api.Cluster{})
+		if v := o.Guests[0].Status.Verdict; !v.Has(c.want) {
+			t.Errorf("%s (%s): %+v, want %s", c.state, c.reason, v, c.want)
+		}
+	}
+}

@@ -1,0 +1,393 @@
+package health
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/coordinator/pair"
+	"colod/internal/site/health/verdict"
+	"colod/internal/wiretext"
+)
+
+// words are those of the codes that do not read well as they are.
+var words = map[string]string{
+	verdict.NoNetwork: "no network", verdict.Damaged: "damaged disks", verdict.AtRisk: "at risk", verdict.Maintenance: "takeovers off",
+}
+
+// vm is what the hosts report of one VM.
+type vm struct {
+	name    string
+	primary string              // the host that runs it, or ran it last
+	lead    *api.OverviewGuest  // the report that knows its state best
+	live    []api.OverviewGuest // of the hosts that answer: the lead, then by name
+	hosts   []api.OverviewHost
+	now     time.Time
+}
+
+// JudgeVM returns the verdict of a VM, of which there must be at least one report. A report with a
+// note has only the state, and a stale one is the last of a host that does not answer.
+func JudgeVM(now time.Time, reports []api.OverviewGuest, hosts []api.OverviewHost) *verdict.Verdict {
+	m := newVM(reports, hosts)
+	m.now = now
+	states := m.listStates()
+	first := states[0]
+	v := &verdict.Verdict{Code: first.Code, Level: first.Level, Word: cmp.Or(words[first.Code], first.Code), Why: first.Why, Advice: first.Advice}
+	if !v.Has(verdict.Unknown, verdict.Halted, verdict.NoNetwork, verdict.Paused, verdict.Damaged, verdict.AtRisk, verdict.Maintenance) {
+		v.Since = m.lead.Status.Since // the others begin without a change of the pair's state
+	}
+	v.Issues = slices.Concat(states[1:], m.listAlerts(v.Code), m.listNotes(now))
+	for i := range v.Issues {
+		v.Issues[i].VM = m.name
+	}
+	return summarize(v)
+}
+
+func newVM(reports []api.OverviewGuest, hosts []api.OverviewHost) *vm {
+	all := slices.SortedFunc(slices.Values(reports), func(a, b api.OverviewGuest) int {
+		return cmp.Or(cmp.Compare(b.Status.Generation, a.Status.Generation), strings.Compare(a.Status.Node, b.Status.Node))
+	})
+	m := &vm{name: all[0].Status.Pair, hosts: hosts}
+	for _, r := range all {
+		m.primary = cmp.Or(m.primary, r.Primary, r.Status.Speaker)
+	}
+	rank := func(r api.OverviewGuest) (n int) {
+		st := &r.Status
+		isOut := st.Role != pair.Speaker.String() && (st.State == pair.Standby.String() || st.Generation == 0)
+		for _, good := range []bool{!r.Stale, st.Generation == all[0].Status.Generation, !isOut, st.Node == m.primary} {
+			if n *= 2; good {
+				n++
+			}
+		}
+		return n
+	}
+	lead := slices.MaxFunc(all, func(a, b api.OverviewGuest) int { return rank(a) - rank(b) })
+	if lead.Status.Role == pair.Speaker.String() && !lead.Stale && isServing(lead.Status.State) {
+		m.primary = lead.Status.Node
+	}
+	m.lead, m.live = &lead, slices.DeleteFunc(all, func(r api.OverviewGuest) bool { return r.Stale })
+	slices.SortFunc(m.live, func(a, b api.OverviewGuest) int { return strings.Compare(a.Status.Node, b.Status.Node) })
+	if i := slices.IndexFunc(m.live, func(r api.OverviewGuest) bool { return r.Status.Node == lead.Status.Node }); i > 0 {
+		m.live = slices.Insert(slices.Delete(m.live, i, i+1), 0, lead)
+	}
+	return m
+}
+
+// isServing reports whether clients get answers from a primary in this state.
+func isServing(state string) bool {
+	return slices.Contains([]string{pair.Solo.String(), pair.Syncing.String(), pair.Protected.String(), pair.Checkpointing.String()}, state)
+}
+
+func (m *vm) findHost(name string) *api.OverviewHost {
+	if i := slices.IndexFunc(m.hosts, func(h api.OverviewHost) bool { return h.Name == name }); i >= 0 {
+		return &m.hosts[i]
+	}
+	return &api.OverviewHost{Name: name}
+}
+
+// findFailure returns why a supervised part of a host has failed, or "".
+func (m *vm) findFailure(host, part string) string {
+	if p := findPart(m.findHost(host).Supervision, part); p != nil && p.State == "failed" {
+		return cmp.Or(p.Reason, "it does not answer")
+	}
+	return ""
+}
+
+// newState returns a state or an issue. In its texts, {vm}, {primary} and {secondary} stand for the
+// names. The detail is another component's text, and follows why after a colon.
+func (m *vm) newState(code string, level verdict.Level, why, detail, advice string) verdict.Issue {
+	fill := strings.NewReplacer("{vm}", m.name, "{primary}", m.primary, "{secondary}", m.lead.Status.Standby).Replace
+	if why = fill(why); detail != "" {
+		why += ": " + detail
+	}
+	return verdict.Issue{Code: code, Level: level, Why: sentence(why), Advice: fill(advice)}
+}
+
+// listStates returns the states that hold, at least one. The first is the verdict's code.
+func (m *vm) listStates() []verdict.Issue {
+	st := &m.lead.Status
+	state, reason := st.State, st.Reason
+	if i := slices.IndexFunc(st.Peers, func(p api.Peer) bool { return p.Node == m.primary && p.Up && p.State != "" }); i >= 0 &&
+		(state == pair.Standby.String() || state == pair.Fenced.String()) {
+		state, reason = st.Peers[i].State, "" // the primary's report is missing, or older
+	}
+	if idle, ok := m.judgeNotServing(state, reason); ok {
+		return slices.Concat([]verdict.Issue{idle}, m.judgeDisks(), m.judgeMaintenance())
+	}
+	all := m.judgeService()
+	switch isRefused := strings.Contains(reason, wiretext.CannotKeep); {
+	case state == pair.Syncing.String() && isRefused: // the attempt before has failed, and a person has to decide
+		state = pair.Solo.String()
+	case state == pair.Solo.String() && m.lead.Status.Queue != nil && !isRefused: // nothing needs a repair
+		state = pair.Syncing.String()
+	}
+	switch state {
+	case pair.Solo.String():
+		all = append(all, m.judgeUnprotected(reason))
+	case pair.Syncing.String():
+		all = append(all, m.newState(verdict.Copying, verdict.Warning, "It runs on host {primary}, and is not protected until its copy to another host is complete", "",
+			"Wait, and do not reboot host {primary}. colod status --watch shows the progress."))
+	default:
+		if all = slices.Concat(all, m.judgeDisks(), m.judgeRisks(), m.judgeMaintenance()); len(all) == 0 {
+			all = append(all, m.newState(verdict.Protected, verdict.OK, "If host {primary} fails, host {secondary} takes over, and connections stay open", "", ""))
+		}
+		return all
+	}
+	return slices.Concat(all, m.judgeDisks(), m.judgeMaintenance())
+}
+
+const adviceDown = "Fix that cause, and switch on any host that is off. Do not use --force before you know that the VM runs nowhere."
+
+// judgeNotServing returns the state of a VM that no host is known to serve.
+func (m *vm) judgeNotServing(state, reason string) (verdict.Issue, bool) {
+	st := &m.lead.Status
+	isLost := m.primary != "" && !m.findHost(m.primary).Up
+	isOff := st.Ended != "" && st.VM == nil && (state == pair.Idle.String() || state == pair.Stopped.String()) // which the witness has not confirmed
+	switch witness := m.findFailure(st.Node, "arbiter"); {
+	case state == pair.Stopped.String() && st.Speaker == "":
+		return m.judgeStopped(), true
+	case m.lead.Stale:
+		return m.newState(verdict.Unknown, verdict.Critical, "No host of this VM answers. It last ran on host {primary}", "", "Check its hosts, and the network to them."), true
+	case st.Problem != "":
+		return m.newState(verdict.Unknown, verdict.Critical, "colod on host "+st.Node+" does not know the VM's state", st.Problem, "Check the load and the disks of host "+st.Node+", and journalctl -u colod there."), true
+	case isOff && slices.ContainsFunc(st.Peers, func(p api.Peer) bool { return !p.Up || isServing(p.State) }):
+		return m.newState(verdict.Unknown, verdict.Critical, "It was shut down, and without the witness host "+st.Node+" cannot tell whether another host has started it", "", "Repair the witness, and switch on any host that is off."), true
+	case isOff:
+		return m.judgeStopped(), true
+	case state == pair.Claiming.String() && witness != "":
+		return m.newState(verdict.Down, verdict.Critical, "Host "+st.Node+" may not continue the VM alone, because it cannot use the witness", witness, "Repair the witness, or bring the other host back. Do not use --force before you know that the VM runs nowhere else."), true
+	case state == pair.Claiming.String(), state == pair.Switching.String():
+		return m.newState(verdict.Moving, verdict.Warning, "Clients wait while the hosts settle which of them continues the VM", reason, "If this lasts, see colod events {vm}."), true
+	case isLost && st.Maintenance != nil && st.Role == pair.Secondary.String():
+		return m.newState(verdict.Unknown, verdict.Critical, "Host {primary}, which ran it last, does not answer, and takeovers are off", "", "Run colod maintenance off {vm} to let host "+st.Node+" take over."), true
+	case isLost:
+		return m.newState(verdict.Unknown, verdict.Critical, "Host {primary}, which ran it last, does not answer. Host "+st.Node+" reports", reason, "Check host {primary}, and the network to it. Do not use --force before you know that the VM runs nowhere."), true
+	case state == pair.Promoting.String() && !wiretext.IsStartFailure(reason), state == pair.Fenced.String():
+		return m.newState(verdict.Starting, verdict.Warning, "Host {primary} is making the VM ready for clients"+m.listReasons(), "", "If this lasts, see colod events {vm}."), true
+	case !isServing(state):
+		return m.newState(verdict.Down, verdict.Critical, "No host runs it"+m.listReasons(), "", adviceDown), true
+	}
+	return verdict.Issue{}, false
+}
+
+// listReasons returns a sentence from each host. Where nobody serves the VM, any of them may know the way out.
+func (m *vm) listReasons() (text string) {
+	for _, r := range m.live {
+		if r.Status.Reason != "" {
+			text += ". Host " + r.Status.Node + " reports: " + r.Status.Reason
+		}
+	}
+	return text
+}
+
+// startPatience is how long a VM may be off in a restart. Another host starts it within this time.
+const startPatience = 15 * time.Second
+
+func (m *vm) judgeStopped() verdict.Issue {
+	switch st := &m.lead.Status; {
+	case st.Ended == verdict.Deleted:
+		return m.newState(verdict.Deleted, verdict.Off, "It was deleted, but is still listed", "", "colod delete {vm} takes it off the list.")
+	case st.Ended == verdict.Released:
+		return m.newState(verdict.Released, verdict.Off, "colod does not manage it", st.Reason, "colod adopt takes it back, and colod delete {vm} takes it off the list.")
+	case st.StartsAfter != "" && m.now.Sub(st.Since) < startPatience:
+		return m.newState(verdict.Starting, verdict.Warning, "It was shut down for "+st.StartsAfter+", and is about to start again", "", "If this lasts, see colod events {vm}.")
+	case st.StartsAfter != "":
+		return m.newState(verdict.Down, verdict.Critical, "It was shut down for "+st.StartsAfter+", and has not started again"+m.listReasons(), "",
+			"colod starts it as soon as a host has its disks and reaches the witness. colod start {vm} shows the obstacle, and colod shutdown {vm} leaves it off.")
+	case st.Killed != "":
+		return m.newState(verdict.Stopped, verdict.Off, "It was powered off", st.Killed, "colod start {vm} starts it.")
+	case st.Ended != "":
+		return m.newState(verdict.Stopped, verdict.Off, "It is shut down", "", "colod start {vm} starts it.")
+	default: // only the reason of an older colod says whether it was deleted or released
+		return m.newState(verdict.Stopped, verdict.Off, "It is shut down", st.Reason, "colod start {vm} starts it.")
+	}
+}
+
+// judgeService returns why clients get no answer from a primary that runs.
+func (m *vm) judgeService() (all []verdict.Issue) {
+	st := &m.lead.Status
+	// The only copy of a VM is left running when its QEMU hangs, so its state looks as if it served clients.
+	if why := cmp.Or(st.Halted, m.findFailure(m.primary, "pair/"+m.name+"/vm")); why != "" {
+		all = append(all, m.newState(verdict.Halted, verdict.Critical, "It has stopped on host {primary}, and clients get no answer", why, "Fix that cause. If its system has crashed or hangs, run colod reset {vm}."))
+	}
+	if st.Unreachable != "" && st.Node == m.primary {
+		all = append(all, m.newState(verdict.NoNetwork, verdict.Critical, "Clients cannot reach it on host {primary}", st.Unreachable, "Repair that network, or the same network on the other host."))
+	}
+	if st.Paused && st.Halted == "" {
+		all = append(all, m.newState(verdict.Paused, verdict.Warning, "An operator has paused it, and clients get no answer", "", "Resume it with colod resume {vm}."))
+	}
+	return all
+}
+
+// judgeUnprotected prefers the plainest cause: no other host answers. If one answers, only the
+// primary's reason says why that host has no copy.
+func (m *vm) judgeUnprotected(reason string) verdict.Issue {
+	reason = strings.TrimPrefix(reason, wiretext.NotProtected)
+	advice := "Fix that cause, and colod protects the VM again."
+	var lost []string
+	for _, p := range m.lead.Status.Peers {
+		if !p.Up {
+			lost = append(lost, "host "+p.Node+" does not answer")
+		}
+	}
+	var drained []string
+	for _, h := range m.hosts {
+		if h.Name != m.primary && h.Up && h.Verdict != nil && h.Verdict.Has(codeDrained) {
+			drained = append(drained, h.Name)
+		}
+	}
+	switch isAlone := !slices.ContainsFunc(m.hosts, func(h api.OverviewHost) bool { return h.Up && h.Name != m.primary }); {
+	case isAlone && len(lost) > 0:
+		reason, advice = strings.Join(lost, ", and "), "Bring another host back, and colod protects the VM again."
+	case len(drained) > 0 && len(drained)+len(lost) >= len(m.lead.Status.Peers):
+		reason, advice = "host "+drained[0]+" is drained", "After the maintenance, run colod host resume on host "+drained[0]+"."
+	case len(m.judgeMaintenance()) > 0:
+		advice = "colod protects the VM again after the maintenance."
+	}
+	return m.newState(verdict.Unprotected, verdict.Warning, "It runs only on host {primary}, so the next failure interrupts the service", reason,
+		advice+" Until then, a reboot of host {primary} shuts the VM down.")
+}
+
+func (m *vm) judgeDisks() []verdict.Issue {
+	// The other host keeps an old finding until its next session, so only the lead counts.
+	if d := m.lead.Status.Disks; d != nil && d.Damaged != "" {
+		return []verdict.Issue{m.newState(verdict.Damaged, verdict.Warning, "A takeover is not safe", d.Damaged, "Check the disks of both hosts, then run colod disk repair {vm}.")}
+	}
+	return nil
+}
+
+// judgeRisks returns why a VM that has a secondary would not survive the loss of a host.
+func (m *vm) judgeRisks() []verdict.Issue {
+	risk := func(why, detail, advice string) []verdict.Issue {
+		return []verdict.Issue{m.newState(verdict.AtRisk, verdict.Warning, why, detail, advice)}
+	}
+	secondary := m.lead.Status.Standby
+	for _, host := range []string{secondary, m.primary} {
+		if m.findFailure(host, "arbiter") != "" {
+			return risk("Host "+host+" cannot use the witness, so the VM stops if the other host fails", "", "Repair the witness, or the network to it.")
+		}
+	}
+	for _, r := range m.live {
+		switch st := &r.Status; {
+		case st.Node != secondary:
+		case st.Unreachable != "":
+			return risk("Clients could not reach it after a takeover by host {secondary}", st.Unreachable, "Repair that network on host {secondary}.")
+		case st.Problem != "":
+			return risk("Host {secondary} may be unable to take over", st.Problem, "Check the load and the disks of host {secondary}.")
+		}
+	}
+	if secondary != "" && !m.findHost(secondary).Up {
+		return risk("Host {secondary}, which runs the secondary, does not answer", "", "Check host {secondary}, and the network to it.")
+	}
+	return nil
+}
+
+func (m *vm) judgeMaintenance() []verdict.Issue {
+	for _, r := range m.live {
+		// A host without a part in the VM holds nothing back while others protect it.
+		if st := &r.Status; st.Maintenance != nil && (!m.lead.Status.Protected() || st.Node == m.primary || st.Node == m.lead.Status.Standby) {
+			state := m.newState(verdict.Maintenance, verdict.Warning, "It is in maintenance, so no host takes over or restarts it automatically", "",
+				"End the maintenance with colod maintenance off {vm} on host "+st.Node+".")
+			if why := st.Maintenance.Why; why != "" {
+				state.Why = strings.TrimSuffix(state.Why, ".") + " (" + why + ")."
+			}
+			return []verdict.Issue{state}
+		}
+	}
+	return nil
+}
+
+// listAlerts returns what the hosts have found of this VM in the table of alerts, unless a state
+// with this code says the same.
+func (m *vm) listAlerts(code string) (all []verdict.Issue) {
+	for _, h := range m.hosts {
+		if h.Verdict == nil || !h.Up {
+			continue
+		}
+		for _, i := range h.Verdict.Issues {
+			switch {
+			case i.VM != m.name:
+			case i.Code == alertTwoPrimary && code == verdict.Moving: // the old primary has not learned it yet
+			case i.Code == alertNoNetwork && m.lead.Status.Protected() && h.Name == m.lead.Status.Standby:
+			default:
+				all = append(all, i)
+			}
+		}
+	}
+	return all
+}
+
+// crashShown is how long a crash needs attention, as in the alert.
+const crashShown = time.Hour
+
+// listNotes returns the issues that have no Find in the table of alerts.
+func (m *vm) listNotes(now time.Time) (all []verdict.Issue) {
+	add := func(code string, level verdict.Level, why, detail, advice string) {
+		all = append(all, m.newState(code, level, why, detail, advice))
+	}
+	for _, r := range m.live {
+		st := &r.Status
+		if len(st.Crashes) > 0 && now.Sub(st.Crashes[0].Time) < crashShown {
+			add("ColodGuestCrashed", verdict.Warning, "It crashed within the last hour", st.Crashes[0].What, "colod crashes {vm} on host "+st.Node+" shows the last lines of its console.")
+		}
+		if st.Disks != nil && st.Disks.OneCopy != "" {
+			add("one_copy", verdict.Warning, "It is lost if one disk fails", st.Disks.OneCopy, "Start it, and wait until it is protected.")
+		}
+		if st.Disks != nil && len(st.Disks.Kept) > 0 {
+			var paths []string
+			for _, k := range st.Disks.Kept {
+				paths = append(paths, k.Path)
+			}
+			add("kept_images", verdict.Notice, "Host "+st.Node+" keeps former images, because colod cannot prove that the VM has all their data", strings.Join(paths, ", "),
+				"colod disk list {vm} says why, and how to use or delete them.")
+		}
+		if st.Undone != "" {
+			add("undone", verdict.Warning, "A change was undone", st.Undone, "Correct the settings with colod set {vm}.")
+		}
+	}
+	if h := m.findHost(m.primary); h.Up && h.Problem != "" {
+		add("no_details", verdict.Notice, "Only its state is known here", h.Problem, "Run colod status on host {primary}.")
+	}
+	st := &m.lead.Status
+	if len(st.Pending) > 0 {
+		advice := "To apply them now, run colod reboot {vm}."
+		if st.Speaker == "" {
+			advice = ""
+		}
+		add("pending", verdict.Notice, "These settings wait for its next start", strings.Join(st.Pending, " "), advice)
+	}
+	if c := &st.Checkpoints; c.SlowedPercent > 0 {
+		add("slowed", verdict.Notice, fmt.Sprintf("It changes memory fast and is slowed by %d %%, because colod shortens its pauses with more checkpoints", c.SlowedPercent), "",
+			"A higher checkpoint.max_pause slows it less.")
+	}
+	if why, advice := explainLink(st); why != "" {
+		add("link", verdict.Notice, why, "", advice)
+	} else if c := &st.Checkpoints; c.Missed > 0 {
+		add("long_pauses", verdict.Notice, fmt.Sprintf("%d of the last %d pauses took longer than checkpoint.max_pause (%g ms), up to %.0f ms", c.Missed, c.Recent, c.MaxPauseMS, math.Ceil(c.MissedLongestMS)), "", "")
+		all[len(all)-1].Advice = c.MissedAdvice
+	}
+	for _, f := range st.Fallbacks {
+		all = append(all, convertFallback(f, st.Node))
+	}
+	return all
+}
+
+// explainLink has the same words for all VMs of two hosts, so that the status shows them once.
+func explainLink(st *api.PairStatus) (why, advice string) {
+	used := slices.IndexFunc(st.Peer.Paths, func(p api.PeerPath) bool { return p.Up })
+	if used < 0 || !st.Protected() {
+		return "", ""
+	}
+	link := "The link between hosts " + min(st.Node, st.Peer.Node) + " and " + max(st.Node, st.Peer.Node)
+	switch st.Peer.Paths[used].Trouble {
+	case "full":
+		return link + " is full, so answers and checkpoints wait", "Move other traffic off it, or use a faster one. colod top shows each VM's checkpoints."
+	case "lossy":
+		return link + " loses packets, so answers and checkpoints wait", "Check its cables and switch ports, and whether other traffic fills it. colod host list shows the loss."
+	}
+	return "", ""
+}
