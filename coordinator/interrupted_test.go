@@ -20,7 +20,7 @@ import (
 	"colod/internal/site/evacuation"
 	"colod/internal/site/identity"
 	"colod/internal/test/must"
-	"colod/internal/test/testlen"
+	"colod/internal/test/need"
 )
 
 // interruptions end colod, a host for a time or for good, or the witness.
@@ -100,7 +100,7 @@ func TestInterruptedChoice(t *testing.T) {
 			if fault == "loss a" && (step == pressed || step == ended) || fault == "loss b" && (step == won || step == claimed) {
 				continue
 			}
-			testlen.RunCase(t, step+"/"+fault, func(t *testing.T) {
+			need.RunCase(t, step+"/"+fault, func(t *testing.T) {
 				t.Parallel()
 				r := newParted(t)
 				r.holdAfter(step, r.choose)
@@ -120,7 +120,7 @@ func TestInterruptedDrain(t *testing.T) {
 			if step == "moved" && fault == "loss b" {
 				continue // the drain has left the VM unprotected
 			}
-			testlen.RunCase(t, step+"/"+fault, func(t *testing.T) {
+			need.RunCase(t, step+"/"+fault, func(t *testing.T) {
 				t.Parallel()
 				r := newRestarting(t, protectedVM)
 				first := r.first

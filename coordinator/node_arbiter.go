@@ -18,8 +18,8 @@ import (
 	"colod/coordinator/arbiter/etcd"
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
+	"colod/coordinator/internal/witness"
 	"colod/coordinator/supervise"
-	"colod/internal/identity/lineage"
 	"colod/internal/site/witnessaddr"
 )
 
@@ -64,7 +64,7 @@ func repairKept(cfg *config.Config, log zerolog.Logger) arbiter.Kept {
 	id := was
 	notes, _ := driver.ListSavedRecords(cfg.StateDir) // without any, the hosts still compare their arbiters
 	for _, note := range notes {
-		isHeir := lineage.Same(id, note.Arbiter) && lineage.Rank(note.Arbiter) > lineage.Rank(id)
+		isHeir := witness.IsSameLineage(id, note.Arbiter) && witness.RankInLineage(note.Arbiter) > witness.RankInLineage(id)
 		if isHeir || id == "" && slices.ContainsFunc(cfg.Pairs, func(p config.Pair) bool { return p.Name == note.Record.Pair }) {
 			id = note.Arbiter
 		}

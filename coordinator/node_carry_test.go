@@ -11,7 +11,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/arbiter/etcd"
-	"colod/coordinator/internal/cdcopy"
+	"colod/coordinator/internal/carry"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/coordinator/registry"
@@ -56,7 +56,7 @@ func TestSpareFetchesCD(t *testing.T) {
 		t.Errorf("the CD on c has %d of %d bytes: %v", len(got), len(content), err)
 	}
 
-	if cdcopy.IsFetched(there) {
+	if carry.IsFetched(there) {
 		t.Error("the original counts as a fetched copy")
 	}
 

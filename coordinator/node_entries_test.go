@@ -11,7 +11,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
-	"colod/internal/test/standin"
+	"colod/internal/test/qemutest"
 )
 
 // newSpareSite is a and b with the VM g. b takes entries that its file lacks.
@@ -90,7 +90,7 @@ func TestEntryWithoutSpare(t *testing.T) {
 // TestNewEntryIsRefused: the other host says why, and gets nothing.
 func TestNewEntryIsRefused(t *testing.T) {
 	p := newSpareSite(t)
-	standin.QEMU(t, standin.SecondaryDies)
+	qemutest.UseBuild(t, qemutest.SecondaryDies)
 	entry, image := p.describeSecondPair("brnew", ""), filepath.Join(p.Dir, "h.raw")
 	for want, edit := range map[string][2]string{
 		"there is no bridge nosuch":    {"bridge: brnew", "bridge: nosuch"},

@@ -8,9 +8,8 @@ import (
 	"time"
 
 	"colod/coordinator/driver"
-	"colod/coordinator/internal/live"
-	"colod/coordinator/internal/logbook"
-	"colod/coordinator/internal/notice"
+	"colod/coordinator/internal/events"
+	"colod/coordinator/internal/qemucheck"
 	"colod/coordinator/internal/rollcall"
 	"colod/coordinator/internal/settings"
 	"colod/coordinator/placement"
@@ -18,9 +17,9 @@ import (
 	"colod/coordinator/registry"
 	"colod/coordinator/server"
 	"colod/coordinator/session"
-	"colod/internal/anyhost"
 	"colod/internal/checkpoint/runahead"
 	"colod/internal/hardware"
+	"colod/internal/site/hostapi"
 	"colod/internal/sys/procstat"
 	"colod/qmp/relay"
 )
@@ -43,9 +42,9 @@ func (n *Node) entry() registry.Node {
 		Name: n.cfg.Node, Boot: n.boot, Updated: time.Now(), Colod: n.opt.Version, Domain: n.cfg.Domain,
 		QEMU: f.QEMU, Accel: f.Accel, CPU: f.CPU, CPUs: runtime.NumCPU(), CPUFlags: f.Flags, Machines: f.Machines, Models: f.Models, Guests: f.Guests,
 		GuestFlags: f.GuestFlags,
-		Spare:      n.cfg.Spare.Bridge != "", Answers: append(slices.Clone(server.PassedOn), session.OffersDifferences, session.OffersAhead, session.OffersEqualPages, session.OffersEarly, notice.Offer),
+		Spare:      n.cfg.Spare.Bridge != "", Answers: append(slices.Clone(server.PassedOn), session.OffersDifferences, session.OffersAhead, session.OffersEqualPages, session.OffersEarly, qemucheck.NoticeOffer),
 	}
-	e.Answers = append(e.Answers, settings.OfferDiskRemoval, settings.OfferEntries, settings.OfferHosts, anyhost.OfferRemoval, logbook.Offer, live.Offer, runahead.Offer, hardware.Offer, hardware.OfferTestBridge)
+	e.Answers = append(e.Answers, settings.OfferDiskRemoval, settings.OfferEntries, settings.OfferHosts, hostapi.OfferRemoval, events.Offer, settings.OfferLive, runahead.Offer, hardware.Offer, hardware.OfferTestBridge)
 	if _, hasBoard := n.arb.(rollcall.Board); hasBoard {
 		e.Answers = append(e.Answers, rollcall.Offer)
 	}

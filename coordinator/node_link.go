@@ -4,14 +4,13 @@ import (
 	"net"
 	"runtime"
 
-	"colod/internal/site/bulk"
-	"colod/internal/site/copyqueue"
+	"colod/coordinator/internal/copies"
 )
 
 // sharedLink is the way to the other hosts, as far as copies and backups use it.
 type sharedLink struct {
-	bulk   bulk.Link
-	copies copyqueue.Queue
+	bulk   copies.Pacer
+	copies copies.Queue
 }
 
 func (l *sharedLink) open(n *Node) {
@@ -20,7 +19,7 @@ func (l *sharedLink) open(n *Node) {
 }
 
 // JoinCopies gives a VM's copy its place.
-func (n driverNetwork) JoinCopies(r copyqueue.Request) *copyqueue.Ticket {
+func (n driverNetwork) JoinCopies(r copies.Request) *copies.Ticket {
 	return n.link.copies.Join(r)
 }
 

@@ -9,12 +9,12 @@ import (
 	"testing"
 
 	"colod/coordinator/api"
-	"colod/coordinator/internal/drainfile"
-	"colod/coordinator/internal/live"
+	"colod/coordinator/internal/settings"
+	"colod/coordinator/internal/statedir"
 	"colod/coordinator/pair"
+	"colod/internal/site/hostapi"
 	"colod/internal/site/policy"
 	"colod/internal/test/must"
-	"colod/internal/util/drain"
 )
 
 // liveValues has a value other than the default for each key of colod set that keeps the protection
@@ -122,7 +122,7 @@ func TestThirdHostAnnouncesNewSecondary(t *testing.T) {
 	p.protected("a", "b")
 	p.mustSet("a", "g", "mode", "epoch")
 	c := p.start("c").node
-	must.Come(t, "c is connected", func() bool { return c.Offers("a", live.Offer) && c.Connected("a") && c.Connected("b") })
+	must.Come(t, "c is connected", func() bool { return c.Offers("a", settings.OfferLive) && c.Connected("a") && c.Connected("b") })
 	answer, err := p.set("c", "g", "encryption", "plain")
 	if must.OK(t, err); !strings.HasPrefix(answer.NewSecondary, "state.encryption has changed") {
 		t.Errorf("colod set: %+v", answer)
@@ -134,7 +134,7 @@ func TestDrainedHostKeepsItsVMRunning(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
 	a, vm := p.nodes["a"], p.VM("a")
-	must.OK(t, drainfile.Write(a.cfg.StateDir, drain.State{Drained: true}))
+	must.OK(t, statedir.WriteDrain(a.cfg.StateDir, hostapi.DrainState{Drained: true}))
 	if _, err := a.client.Restart(t.Context(), "g"); err == nil || !strings.Contains(err.Error(), "keeps running, because it would not be started again: host a is drained") {
 		t.Errorf("a restart: %v", err)
 	}

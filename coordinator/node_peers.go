@@ -13,14 +13,14 @@ import (
 
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
-	"colod/coordinator/internal/logbook"
+	"colod/coordinator/internal/events"
+	"colod/coordinator/internal/statedir"
 	"colod/coordinator/notify"
 	"colod/coordinator/pair"
 	"colod/coordinator/peer"
 	"colod/coordinator/placement"
 	"colod/coordinator/registry"
 	"colod/coordinator/trial"
-	"colod/internal/identity/installation"
 )
 
 // other is another node as this one knows it. Its fields are guarded by
@@ -132,7 +132,7 @@ func (n *Node) forget(name string) {
 }
 
 func (n *Node) newLink(p config.PairNode) *peer.Link {
-	self := installation.Open(n.cfg.StateDir, n.cfg.Node)
+	self := statedir.OpenInstallation(n.cfg.StateDir, n.cfg.Node)
 	return peer.NewLink(peer.LinkOptions{
 		Self: n.cfg.Node, Peer: p.Name, Addrs: func() []string { return n.healthy(p) }, Boot: n.boot, Version: n.opt.Version, Identity: n.id,
 		Interval: n.cfg.Heartbeat.Interval.D(), Timeout: n.cfg.Heartbeat.Timeout.D(), Log: n.log,
@@ -261,7 +261,7 @@ func (n *Node) IfUp(name string, fn func()) {
 // nodeMessage takes a message that is about the node itself. Kinds that are
 // not known are of a newer colod.
 func (n *Node) nodeMessage(from, kind string, body []byte) {
-	if kind == logbook.Kind {
+	if kind == events.MessageKind {
 		n.timeline.takeEntry(from, body)
 	}
 	if kind != factsKind {

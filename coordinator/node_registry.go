@@ -11,9 +11,9 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
+	"colod/coordinator/internal/statedir"
 	"colod/coordinator/pair"
 	"colod/coordinator/registry"
-	"colod/internal/identity/installation"
 	"colod/internal/site/identity"
 )
 
@@ -121,7 +121,7 @@ type writtenSpecs struct {
 }
 
 func (n *Node) writeRegistry(r registry.Registry, written *writtenSpecs) error {
-	if err := installation.Open(n.cfg.StateDir, n.cfg.Node).CheckReplaced(); err != nil {
+	if err := statedir.OpenInstallation(n.cfg.StateDir, n.cfg.Node).CheckReplaced(); err != nil {
 		return err // the entries of this name are those of the other machine
 	}
 	if n.roster.IsRemoved(n.cfg.Node) {

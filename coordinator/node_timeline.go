@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/coordinator/internal/logbook"
+	"colod/coordinator/internal/events"
 	"colod/coordinator/peer"
 	"colod/internal/site/health/timeline"
 )
@@ -19,16 +19,16 @@ import (
 // once. A host that has missed some sees another digest in a peer's facts, and fetches the peer's list.
 type sharedTimeline struct {
 	node    *Node
-	book    *logbook.Book
+	book    *events.Book
 	differs chan string // hosts to fetch from
 }
 
 func openTimeline(n *Node) *sharedTimeline {
 	t := &sharedTimeline{node: n, differs: make(chan string, 16)}
 	var err error
-	t.book, err = logbook.Open(filepath.Join(n.cfg.StateDir, "events", "timeline"), n.cfg.Node, func(e timeline.Entry) {
+	t.book, err = events.OpenBook(filepath.Join(n.cfg.StateDir, "events", "timeline"), n.cfg.Node, func(e timeline.Entry) {
 		for _, host := range n.peers() {
-			n.Send(host, peer.NodeItself, logbook.Kind, e) // earlier releases ignore it
+			n.Send(host, peer.NodeItself, events.MessageKind, e) // earlier releases ignore it
 		}
 	})
 	if err != nil {
@@ -39,7 +39,7 @@ func openTimeline(n *Node) *sharedTimeline {
 
 // takeEntry takes a new entry of another host.
 func (t *sharedTimeline) takeEntry(from string, body []byte) {
-	e, err := logbook.Decode(body)
+	e, err := events.DecodeEntry(body)
 	if err != nil {
 		t.node.log.Warn().Err(err).Str("peer", from).Msg("message of the other host refused")
 		return
@@ -64,7 +64,7 @@ func (t *sharedTimeline) catchUp() {
 		case <-t.node.ctx.Done():
 			return
 		case host := <-t.differs:
-			list, err := logbook.Fetch(t.node.ctx, func(ctx context.Context) (net.Conn, error) { return t.node.DialAPI(ctx, host) })
+			list, err := events.FetchEntries(t.node.ctx, func(ctx context.Context) (net.Conn, error) { return t.node.DialAPI(ctx, host) })
 			if err != nil {
 				t.node.log.Debug().Err(err).Str("peer", host).Msg("cannot fetch the timeline of the other host")
 			}
@@ -113,7 +113,7 @@ func (t *sharedTimeline) findNewestBackup(st *api.PairStatus) *api.BackupOutcome
 }
 
 // Timeline is for the server.
-func (n guardedNode) Timeline() *logbook.Book { return n.timeline.book }
+func (n guardedNode) Timeline() *events.Book { return n.timeline.book }
 
 // driverNetwork is the node as a driver sees it. It keeps these methods out of the exported ones of Node.
 type driverNetwork struct{ *Node }
@@ -126,7 +126,7 @@ func (n driverNetwork) HasLeft(host string) bool {
 
 func (n driverNetwork) IsSilent(host string) bool {
 	e := n.Peer(host)
-	return e != nil && !slices.Contains(e.Answers, logbook.Offer)
+	return e != nil && !slices.Contains(e.Answers, events.Offer)
 }
 
 // FindLastHeartbeat returns when a lost host answered last, or the zero time. It may wait for the

@@ -12,9 +12,9 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/pair"
-	"colod/internal/test/cdtest"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
+	"colod/internal/test/qemutest"
 )
 
 // refusedValue fails the launches of VMs with a value that the trial has let through.
@@ -194,7 +194,7 @@ func TestRestartNeedsItsFiles(t *testing.T) {
 	p := newProtectedPair(t)
 	cd, vm := filepath.Join(p.Dir, "iso", "tools.iso"), p.VM("a")
 	must.OK(t, os.Mkdir(filepath.Dir(cd), 0o700))
-	must.OK(t, os.WriteFile(cd, cdtest.Make("CD"), 0o600))
+	must.OK(t, os.WriteFile(cd, qemutest.MakeCD("CD"), 0o600))
 	p.mustSet("a", "g", "cdroms", cd)
 	must.OK(t, os.Remove(cd))
 	if _, err := p.nodes["a"].client.Restart(t.Context(), "g"); err == nil || !strings.Contains(err.Error(), "the VM keeps running") || !vm.Lives() {

@@ -14,7 +14,6 @@ import (
 	"colod/coordinator/internal/witness"
 	"colod/coordinator/pair"
 	"colod/coordinator/trial"
-	"colod/internal/identity/lineage"
 	"colod/internal/site/witnessaddr"
 )
 
@@ -99,7 +98,7 @@ func (n *Node) reportRecords(a *etcd.Arbiter) (witness.Report, error) {
 		report.Learned = append(report.Learned, r.Pair)
 	}
 	for _, note := range saved {
-		if lineage.Same(note.Arbiter, report.Arbiter) {
+		if witness.IsSameLineage(note.Arbiter, report.Arbiter) {
 			add(note.Record)
 		}
 	}

@@ -31,11 +31,10 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/platform/platformtest"
 	"colod/coordinator/server"
-	"colod/internal/anyhost"
 	"colod/internal/divergence/report"
 	"colod/internal/site/health/timeline"
+	"colod/internal/site/hostapi"
 	"colod/internal/test/must"
-	"colod/internal/util/drain"
 )
 
 var update = flag.Bool("update", false, "write what is made from the code in docs/reference/openapi.yaml")
@@ -60,8 +59,8 @@ var apiTypes = map[string]any{
 	"Snapshot": api.Snapshot{}, "SnapshotRequest": api.SnapshotRequest{}, "RollbackRequest": api.RollbackRequest{}, "SnapshotAnswer": api.SnapshotAnswer{},
 	"DiskResized": api.DiskResized{}, "VerifyRequest": api.VerifyRequest{}, "VerifyAnswer": api.VerifyAnswer{},
 	"Timeline": timeline.List{}, "TimelineEntry": timeline.Entry{},
-	"WaitRequest": anyhost.WaitRequest{}, "WaitAnswer": anyhost.WaitAnswer{}, "JobAnswer": anyhost.JobAnswer{}, "BackupNote": timeline.BackupNote{},
-	"Drain":    drain.State{},
+	"WaitRequest": hostapi.WaitRequest{}, "WaitAnswer": hostapi.WaitAnswer{}, "JobAnswer": hostapi.JobAnswer{}, "BackupNote": timeline.BackupNote{},
+	"Drain":    hostapi.DrainState{},
 	"Overview": api.Overview{}, "GuestDetails": api.GuestDetails{},
 	"TrialRequest": api.TrialRequest{}, "TrialLook": api.TrialLook{}, "Trial": api.Trial{},
 	"StopRequest": struct {
@@ -90,7 +89,7 @@ type schemas struct {
 func newSchemas(t *testing.T) *schemas {
 	t.Helper()
 	s := &schemas{names: map[reflect.Type]string{}, done: map[string]string{}, docs: map[string]string{}}
-	for _, dir := range []string{"api", "config", "metrics", "registry", "placement", "heartbeat", "../internal/fallback", "../internal/divergence/report", "../internal/vmid", "../internal/util/drain", "../internal/anyhost", "../internal/site/health/timeline", "../internal/site/health/verdict"} {
+	for _, dir := range []string{"api", "config", "metrics", "registry", "placement", "heartbeat", "../internal/fallback", "../internal/divergence/report", "../internal/vmid", "../internal/site/hostapi", "../internal/site/hostapi", "../internal/site/health/timeline", "../internal/site/health/verdict"} {
 		files, err := filepath.Glob(filepath.Join(dir, "*.go"))
 		must.OK(t, err)
 		for _, f := range files {

@@ -13,7 +13,7 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/coordinator/pair"
 	"colod/internal/test/must"
-	"colod/internal/test/testlen"
+	"colod/internal/test/need"
 )
 
 // damages are what may happen to a file of state_dir. old is its content of last week.
@@ -76,7 +76,7 @@ func TestNoFileIsNeededAfterAPowerCut(t *testing.T) {
 	rest := []string{"site-keys", "needed", "drain", "installation.id", "replaced-hosts", "pairs/g/working", "pairs/g/size", "pairs/g/newest-record"}
 	for _, files := range [][]string{{"site", "pairs/g/size"}, {"arbiter.id"}, rest} { // size alone would hide the loss of the setting
 		for how, damage := range damages {
-			testlen.RunCase(t, files[0]+" "+how, func(t *testing.T) {
+			need.RunCase(t, files[0]+" "+how, func(t *testing.T) {
 				t.Parallel()
 				p, old := newLoneVM(t, files...)
 				for _, name := range files {

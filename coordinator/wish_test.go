@@ -20,10 +20,9 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/platform/platformtest"
 	"colod/internal/site/health/timeline"
+	"colod/internal/site/hostapi"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
-	"colod/internal/test/testlen"
-	"colod/internal/util/drain"
 	"colod/internal/util/sparse"
 )
 
@@ -244,7 +243,7 @@ func TestInterruptedRestart(t *testing.T) {
 				if op.kind == diskVM && step == pressed && (fault == "stop" || fault == "kill") {
 					continue // see diskVM
 				}
-				testlen.RunCase(t, op.name+"/"+step+"/"+fault, func(t *testing.T) {
+				need.RunCase(t, op.name+"/"+step+"/"+fault, func(t *testing.T) {
 					t.Parallel()
 					r := newRestarting(t, op.kind)
 					copied, hosts := r.VM("b"), "ab"
@@ -306,7 +305,7 @@ func TestDrainDuringReboot(t *testing.T) {
 			r := newRestarting(t, kind)
 			copied := r.VM("b")
 			r.holdAfter(pressed, r.reboot)
-			answer, err := r.nodes["a"].client.Open(t.Context(), http.MethodPost, drain.Path, drain.State{Drained: true})
+			answer, err := r.nodes["a"].client.Open(t.Context(), http.MethodPost, hostapi.DrainRoute, hostapi.DrainState{Drained: true})
 			must.OK(t, err)
 			answer.Body.Close()
 			r.release()
@@ -349,7 +348,7 @@ func TestShutdownOverridesRestart(t *testing.T) {
 	for _, step := range []string{pressed, ended, recorded} {
 		for _, host := range []string{"a", "b"} {
 			for _, witness := range []bool{true, false} {
-				testlen.RunCase(t, fmt.Sprint(step, "/", host, "/", witness), func(t *testing.T) {
+				need.RunCase(t, fmt.Sprint(step, "/", host, "/", witness), func(t *testing.T) {
 					t.Parallel()
 					r := newRestarting(t, protectedVM)
 					r.holdAfter(step, r.reboot)

@@ -17,7 +17,6 @@ import (
 	"colod/coordinator/internal/witness"
 	"colod/coordinator/pair"
 	"colod/coordinator/supervise"
-	"colod/internal/identity/lineage"
 	"colod/internal/lab/etcd"
 	"colod/internal/test/must"
 )
@@ -178,7 +177,7 @@ func TestReplaceWitnessInterrupted(t *testing.T) {
 		arb := p.nodes["a"].node.arb.(*arbiteretcd.Arbiter)
 		c, err := arb.Inspect(t.Context())
 		must.OK(t, err)
-		must.OK(t, errors.Join(c.Reserve(t.Context(), lineage.MakeHeir(arb.ID())), c.Close()))
+		must.OK(t, errors.Join(c.Reserve(t.Context(), witness.MakeHeir(arb.ID())), c.Close()))
 		for _, name := range moved {
 			_, err := p.nodes[name].node.AnswerWitness(t.Context(), &witness.Move{To: c.Reserved})
 			must.OK(t, err)
@@ -263,7 +262,7 @@ func TestReturningHostStillRuns(t *testing.T) {
 	arb := p.nodes["b"].node.arb.(*arbiteretcd.Arbiter)
 	c, err := arb.Inspect(t.Context())
 	must.OK(t, err)
-	must.OK(t, c.Reserve(t.Context(), lineage.MakeHeir(arb.ID())))
+	must.OK(t, c.Reserve(t.Context(), witness.MakeHeir(arb.ID())))
 	must.OK(t, errors.Join(c.Fill(t.Context(), []arbiter.Record{before}), c.Close()))
 	a := p.start("a")
 	p.await("a", "an answer", func(api.PairStatus) bool { return true })

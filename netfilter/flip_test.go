@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/internal/test/must"
-	"colod/internal/test/testlen"
+	"colod/internal/test/need"
 	"colod/netfilter"
 	"colod/proxy/afpacket"
 )
@@ -275,7 +275,7 @@ func TestFlips(t *testing.T) {
 		t.Fatalf("a new path starts in mode %v", from)
 	}
 	began := time.Now()
-	for i := 0; i < testlen.Or(300, 1000) && (i < 100 || time.Since(began) < 2*time.Minute); i++ { // fewer on a machine that has no time
+	for i := 0; i < need.Amount(300, 1000) && (i < 100 || time.Since(began) < 2*time.Minute); i++ { // fewer on a machine that has no time
 		to := modes[rng.IntN(len(modes))]
 		if to == from {
 			to = modes[(int(to)+rng.IntN(3))%4] // another one

@@ -8,7 +8,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"colod/internal/util/delay"
+	"colod/internal/util/bounded"
 )
 
 // outerPortsDelay is how long WatchOuterPorts waits after a change. Changes come in crowds, and a
@@ -43,7 +43,7 @@ func (p *Path) WatchOuterPorts(found func([]net.Interface, error)) (stop func(),
 			case <-ctx.Done():
 			case <-changed:
 			}
-			if ctx.Err() != nil || delay.Sleep(ctx, outerPortsDelay) != nil {
+			if ctx.Err() != nil || bounded.Sleep(ctx, outerPortsDelay) != nil {
 				return
 			}
 			found(p.listOuterPorts())

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"colod/internal/test/must"
-	"colod/internal/test/testlen"
+	"colod/internal/test/need"
 	"colod/qmp/qmptest"
 )
 
@@ -63,7 +63,7 @@ func storm(t testing.TB, closing float64) string {
 // that close at random: each command gets its own reply or an error, every event comes in order.
 func TestHammer(t *testing.T) {
 	ctx := testContext(t, 8*time.Minute)
-	commands, workers := testlen.Or(2000, 10_000), 4
+	commands, workers := need.Amount(2000, 10_000), 4
 	path := storm(t, 10/float64(commands))
 	replies, broken := 0, 0
 	for n := 0; n < commands; {

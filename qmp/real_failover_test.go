@@ -10,7 +10,7 @@ import (
 
 	"colod/internal/sys/procstat"
 	"colod/internal/test/must"
-	"colod/internal/test/standin"
+	"colod/internal/test/qemutest"
 	"colod/qmp/relay"
 )
 
@@ -88,7 +88,7 @@ func TestRealFrozenPeer(t *testing.T) {
 			ctx := testContext(t, 60*time.Second)
 			if c.proxmox {
 				t.Setenv("COLOD_QEMU", "")
-				standin.Proxmox(t)
+				qemutest.UseProxmox(t)
 			}
 			x := startPair(t)
 			if c.proxmox && x.s.mon.tr.oob {

@@ -14,7 +14,6 @@ import (
 
 	"colod/internal/test/must"
 	"colod/internal/test/need"
-	"colod/internal/test/testlen"
 	"colod/qmp/relay"
 )
 
@@ -84,7 +83,7 @@ func works(t testing.TB, v *VM) {
 func TestRealLossesUnderLoad(t *testing.T) {
 	need.QEMU(t)
 	need.Programs(t, "cc")
-	rounds := testlen.Or(8, 50)
+	rounds := need.Amount(8, 50)
 	ctx := testContext(t, 10*time.Minute)
 	p := launch(t, loadedConfig(t, "p"), false)
 	works(t, p)

@@ -11,8 +11,8 @@ import (
 
 	"colod/internal/test/conntest"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 	"colod/internal/test/netnstest"
-	"colod/internal/test/testlen"
 	"colod/qmp/relay"
 )
 
@@ -110,7 +110,7 @@ func relayPair(t testing.TB, a, b *netnstest.NS, wrap func(c net.Conn, server bo
 // channel, in the same run, TCP between two network namespaces. COLOD_LONG=1 takes 100 checkpoints
 // of each instead of a few.
 func TestRealPause(t *testing.T) {
-	many, few := testlen.Or(50, 100), testlen.Or(10, 100)
+	many, few := need.Amount(50, 100), need.Amount(10, 100)
 	a, b := twoNodes(t)
 	report := func(name string, p *VM, n int) time.Duration {
 		d := pauses(t, p, n)

@@ -4,13 +4,13 @@ package failover
 import (
 	"context"
 
-	"colod/bench/internal/alias"
+	"colod/bench/internal/harness"
 	"colod/bench/report"
 	"colod/bench/rig"
 	"colod/bench/scale"
 )
 
-var losses = alias.Alias{
+var losses = harness.Alias{
 	Name: "failover", What: "an alias for the report's lines on a lost VM and a lost host", Target: scale.Benchmark,
 	Cases: map[string]string{"vm": "loss-small/1", "node": "loss-host/1"},
 }

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"colod/bench/internal/probe"
+	"colod/bench/internal/harness"
 	"colod/bench/rig"
 	"colod/internal/lab"
 	"colod/internal/lab/workload/client"
@@ -72,15 +72,15 @@ func (s *subject) newFile(place string) client.File {
 // measureLoad watches a load that changes so many bytes of memory, and receives so many from clients.
 func (s *subject) measureLoad(t *rig.TB, add addFunc, changed, received int64, load func() error) {
 	w := s.openWindow(t)
-	p, wire, began := probe.Start(t, s.lab), s.wireBytes(t), time.Now()
+	p, wire, began := harness.StartProbe(t, s.lab), s.wireBytes(t), time.Now()
 	t.Must(load())
 	took := time.Since(began)
 	w.checkpoint() // so that all changed memory has crossed the wire, however long a system puts that off
 	within, exchanges := time.Since(began), p.Stop(t)
 	sent := float64(s.wireBytes(t)-wire) - float64(received)
-	add(longestWaitMS, probe.LongestWait(exchanges))
+	add(longestWaitMS, harness.LongestWait(exchanges))
 	if s.system.isColod() {
-		paused, sent := s.pausedDuring(t, probe.FindLongest(exchanges))
+		paused, sent := s.pausedDuring(t, harness.FindLongest(exchanges))
 		add(pausedInWaitMS, paused)
 		add(sentInWaitMiB, sent)
 	}

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"colod/bench/internal/release"
+	"colod/bench/internal/harness"
 	"colod/bench/rig"
 	"colod/bench/vmlab"
 )
@@ -27,7 +27,7 @@ func findPrograms(t *rig.TB, asked string, needsBase bool) programs {
 	line, _, _ := strings.Cut(string(version), "\n")
 	p.version = "`" + line + "`"
 	if needsBase {
-		p.base, p.baseName = release.Find(t, asked)
+		p.base, p.baseName = harness.FindRelease(t, asked)
 	}
 	return p
 }

@@ -3,7 +3,7 @@ package scale
 import (
 	"time"
 
-	"colod/bench/internal/probe"
+	"colod/bench/internal/harness"
 	"colod/bench/rig"
 	"colod/internal/lab"
 	"colod/internal/lab/workload/guest"
@@ -47,7 +47,7 @@ func lossRow(memory, used int64, fault string) row {
 			defer func() { t.Must(s.lab.Files().Remove(t.Context(), f)) }()
 		}
 		s.openWindow(t)
-		before, p := s.awaitProtected(t, 0), probe.Start(t, s.lab)
+		before, p := s.awaitProtected(t, 0), harness.StartProbe(t, s.lab)
 		t.Must(sleep(t.Context(), afterwards))
 		began := time.Now()
 		_, err := s.lab.Fault(t.Context(), fault, before.Speaker)
@@ -62,8 +62,8 @@ func lossRow(memory, used int64, fault string) row {
 		took := time.Since(began)
 		t.Must(sleep(t.Context(), afterwards))
 		all := p.Stop(t)
-		add(takeoverWaitMS, probe.LongestWait(probe.UntilFirstAfter(all, lost)))
-		add(longestWaitMS, probe.LongestWait(all))
+		add(takeoverWaitMS, harness.LongestWait(harness.UntilFirstAfter(all, lost)))
+		add(longestWaitMS, harness.LongestWait(all))
 		add(unprotectedS, took.Seconds())
 		add(checkpointCount, float64(len(s.pausesSince(t, began))))
 		pid, err := s.lab.VM(st.Standby)
@@ -101,7 +101,7 @@ func peerLossRow(memory, used int64, fault string) row {
 // measurePeerTakeover returns a client's wait in ms. QEMU leaves it to others to detect a loss, so
 // it gets the order when colod would know: at once, or after the heartbeat timeout.
 func (s *subject) measurePeerTakeover(t *rig.TB, fault string) float64 {
-	p := probe.Start(t, s.lab)
+	p := harness.StartProbe(t, s.lab)
 	t.Must(sleep(t.Context(), afterwards))
 	detected := time.Now().Add(detection)
 	_, err := s.lab.Fault(t.Context(), fault, lab.NodeA)
@@ -110,7 +110,7 @@ func (s *subject) measurePeerTakeover(t *rig.TB, fault string) float64 {
 		t.Must(sleep(t.Context(), time.Until(detected)))
 	}
 	t.Must(s.chain.TakeOver(t.Context()))
-	return probe.LongestWait(p.Stop(t))
+	return harness.LongestWait(p.Stop(t))
 }
 
 func resident(t *rig.TB, pid int) float64 {

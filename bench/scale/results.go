@@ -7,8 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"colod/bench/internal/floor"
-	"colod/bench/internal/ratio"
+	"colod/bench/internal/harness"
 	"colod/bench/report"
 )
 
@@ -177,7 +176,7 @@ func (g goalSetter) limit(title, what string, f figure, of func(report.Figure) f
 	if v, planned := g.value(title, f, of); planned {
 		g.add(title+": "+what, 0, want, v, f.unit)
 		if f == wireShare {
-			ratio.MarkLast(g.res, g.findLine(title).Rounds)
+			harness.MarkRatio(g.res, g.findLine(title).Rounds)
 		}
 	}
 }
@@ -189,7 +188,7 @@ func (g goalSetter) ratioAtMost(text, title string, f figure, otherTitle string,
 	theirs, plannedToo := g.value(otherTitle, f, typical)
 	if planned && plannedToo {
 		g.add(text, 1/want, want, ours/theirs, "times")
-		ratio.MarkLast(g.res, min(g.findLine(title).Rounds, g.findLine(otherTitle).Rounds))
+		harness.MarkRatio(g.res, min(g.findLine(title).Rounds, g.findLine(otherTitle).Rounds))
 	}
 }
 
@@ -199,5 +198,5 @@ func (g goalSetter) add(text string, least, want, got float64, unit string) {
 		return
 	}
 	g.res.AtMost(text, want, got, unit)
-	floor.CheckLast(g.res, least)
+	harness.CheckFloor(g.res, least)
 }

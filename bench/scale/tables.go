@@ -5,7 +5,7 @@ import (
 	"math"
 	"strings"
 
-	"colod/bench/internal/floor"
+	"colod/bench/internal/harness"
 	"colod/bench/report"
 	"colod/internal/lab"
 )
@@ -31,7 +31,7 @@ func (t *table) checkFloors(title string, line report.System) string {
 	for _, want := range t.floors {
 		for _, f := range line.Values {
 			if strings.HasPrefix(title, want.title) && f.Name == want.figure.name && f.Median < want.least {
-				return floor.Describe(f.Name, f.Median, want.least)
+				return harness.DescribeBelowFloor(f.Name, f.Median, want.least)
 			}
 		}
 	}

@@ -4,21 +4,21 @@ package systems
 import (
 	"context"
 
-	"colod/bench/internal/alias"
+	"colod/bench/internal/harness"
 	"colod/bench/internal/services"
 	"colod/bench/report"
 	"colod/bench/rig"
 	"colod/bench/scale"
 )
 
-var modes = alias.Alias{
+var modes = harness.Alias{
 	Name: "systems", What: "an alias for six loads of services", Target: services.Benchmark,
 	Cases: map[string]string{
 		"ping": "wireguard", "wget": "nfs", "scp": "smb", "http-static": "https-kept", "http-open": "mqtt", "redis": "mariadb",
 	},
 }
 
-var answers = alias.Alias{
+var answers = harness.Alias{
 	Name: "equal", What: "an alias for the report's lines with equal answers", Target: scale.Benchmark,
 	Cases: map[string]string{"redis": "redis-answers/1", "http-static": "equal/1"},
 }

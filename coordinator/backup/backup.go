@@ -17,11 +17,11 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/arbiter"
 	"colod/coordinator/config"
-	"colod/coordinator/internal/backupage"
+	"colod/coordinator/internal/statedir"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/coordinator/tally"
-	"colod/internal/util/delay"
+	"colod/internal/util/bounded"
 	"colod/internal/vmid"
 	"colod/qmp"
 	"colod/qmp/agent"
@@ -37,8 +37,8 @@ type Options struct {
 	Log        zerolog.Logger
 
 	Config      *config.Pair
-	OutcomePath string           // of the file that keeps how the last regular backup ended
-	Age         *backupage.Watch // is told of each outcome; may be nil
+	OutcomePath string                // of the file that keeps how the last regular backup ended
+	Age         *statedir.BackupWatch // is told of each outcome; may be nil
 
 	Identity    func() *vmid.VMIdentity // of the VM; returns nil while it is not known
 	Record      func() arbiter.Record   // as the pair knows it
@@ -128,7 +128,7 @@ func (k *Backups) Backup(ctx context.Context, req api.BackupRequest, at platform
 		if time.Now().After(limit) {
 			return api.WithCode(api.CodeTemporary, errors.New("another backup of this VM is under way, see colod status"))
 		}
-		if err := delay.Sleep(ctx, 50*time.Millisecond); err != nil {
+		if err := bounded.Sleep(ctx, 50*time.Millisecond); err != nil {
 			return err
 		}
 	}

@@ -8,12 +8,12 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
-	"colod/coordinator/internal/live"
+	"colod/coordinator/internal/settings"
 )
 
 // Describe is the guest's description, without its UEFI variables.
 func (k *Backups) Describe() (*api.BackupMachine, error) {
-	text, err := config.EncodePair(live.Read(k.Ctx, k.Config))
+	text, err := config.EncodePair(settings.ReadLive(k.Ctx, k.Config))
 	return &api.BackupMachine{Config: string(text)}, err
 }
 

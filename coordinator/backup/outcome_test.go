@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/coordinator/internal/backupage"
+	"colod/coordinator/internal/statedir"
 	"colod/internal/vmid"
 )
 
@@ -24,7 +24,7 @@ func TestOverdue(t *testing.T) {
 			ctx, stop := context.WithTimeout(t.Context(), hours*time.Hour)
 			defer stop()
 			k := &Backups{Options: Options{OutcomePath: filepath.Join(dir, "outcome"), Identity: func() *vmid.VMIdentity { return id }}}
-			k.Age = &backupage.Watch{Path: filepath.Join(dir, "age"), Identity: k.Identity, IsDue: func() bool { return nightly }, Outcome: k.Outcome}
+			k.Age = &statedir.BackupWatch{Path: filepath.Join(dir, "age"), Identity: k.Identity, IsDue: func() bool { return nightly }, Outcome: k.Outcome}
 			k.LoadOutcome()
 			k.Age.Load()
 			if k.Age.Run(ctx); (k.Age.ExplainOverdue() != "") != overdue {

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"colod/coordinator/internal/unloaded"
+	"colod/coordinator/internal/statedir"
 	"colod/coordinator/platform"
 	"colod/qmp"
 )
@@ -21,7 +21,7 @@ func isInCheckpoint(st qmp.Status) bool { return st.Status == "colo" || st.Statu
 // earlier colod has noted that its load never began. Any other error says that this is not known yet.
 func (d *Driver) checkWhole(ctx context.Context, vm platform.VM) error {
 	for began := time.Now(); time.Since(began) < adoptedLoad; time.Sleep(adoptedLoad / 100) {
-		if c, err := vm.QueryColo(ctx); err != nil || c.Mode != "secondary" || unloaded.IsNoted(d.dir) {
+		if c, err := vm.QueryColo(ctx); err != nil || c.Mode != "secondary" || statedir.IsUnloaded(d.dir) {
 			return err
 		}
 		if st, err := vm.QueryStatus(ctx); err != nil || !isInCheckpoint(st) {

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"colod/coordinator/internal/unloaded"
+	"colod/coordinator/internal/statedir"
 	"colod/coordinator/platform"
 	"colod/qmp"
 )
@@ -55,7 +55,7 @@ func TestHalfLoadedCopyIsNotAdopted(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			d := &Driver{platform: leftPlatform{vm: &c.vm}, dir: t.TempDir()}
 			if c.isNoted {
-				unloaded.Note(d.dir)
+				statedir.NoteUnloaded(d.dir)
 			}
 			if _, err := d.adoptWholeVM(t.Context()); errors.Is(err, qmp.ErrNoVM) != c.isLost || c.vm.isKilled != c.isLost {
 				t.Errorf("%s: %v, killed: %t", name, err, c.vm.isKilled)

@@ -3,7 +3,7 @@ package driver
 import (
 	"context"
 
-	"colod/coordinator/internal/devices"
+	"colod/coordinator/internal/qemucheck"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 )
@@ -32,7 +32,7 @@ func (d *Driver) beforeLoad(ctx context.Context) (func(context.Context) error, e
 
 // watchDevices repairs a secondary whose QEMU has given up a device, or has it replaced.
 func (d *Driver) watchDevices(ctx context.Context, h *vmHandle) {
-	w := devices.Watch{
+	w := qemucheck.DeviceWatch{
 		VM: h, Resetter: &h.resetter,
 		Copied: func() bool { return !d.speaking.Load() && h.ran.Load() != 0 },
 		Repairing: func(reason string) {

@@ -7,7 +7,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
 	"colod/coordinator/tally"
-	"colod/internal/health/pausereport"
+	"colod/internal/site/health"
 	"colod/qmp/relay"
 )
 
@@ -62,6 +62,6 @@ func fillMisses(c *api.Checkpoints, records []api.CheckpointRecord, now time.Tim
 	for len(records) > 1 && now.Sub(records[0].Time) > missesShown {
 		records = records[1:]
 	}
-	m := pausereport.FindMisses(records, c.MaxPauseMS)
+	m := health.FindPauseMisses(records, c.MaxPauseMS)
 	c.Recent, c.Missed, c.MissedLongestMS, c.MissedAdvice = len(records), m.Count, m.LongestMS, m.Advice
 }

@@ -7,14 +7,13 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/mode"
 	"colod/coordinator/pair"
-	"colod/internal/checkpoint/gather"
 )
 
 // gathering is a session's wait for the answers to other clients.
 type gathering struct {
-	wait    *gather.Wait // nil if there is none. Any checkpoint ends it
-	reason  string       // of the first output that waits
-	written uint64       // gather.Work.Written at the end of the last checkpoint
+	wait    *gatherWait // nil if there is none. Any checkpoint ends it
+	reason  string      // of the first output that waits
+	written uint64      // gather.Work.Written at the end of the last checkpoint
 }
 
 // requestCover asks for a checkpoint for output that waits, unless a running checkpoint has yet
@@ -32,18 +31,18 @@ func (d *Driver) requestCover(reason string) {
 			d.requestCheckpoint(reason)
 			return
 		}
-		s.gathering.wait = gather.Begin(d.loop.now(), work, s.clocks.cost, d.Config().Checkpoint.MaxPause.D())
+		s.gathering.wait = beginGatherWait(d.loop.now(), work, s.clocks.cost, d.Config().Checkpoint.MaxPause.D())
 		s.gathering.reason = reason
 		d.continueGathering(s, s.gathering.wait)
 	}
 }
 
-func (d *Driver) continueGathering(s *protection, wait *gather.Wait) {
+func (d *Driver) continueGathering(s *protection, wait *gatherWait) {
 	g := &s.gathering
 	switch {
 	case g.wait != wait || d.Sessions.present != s:
 	case wait.Continues(d.loop.now(), d.measureWork(s)):
-		time.AfterFunc(gather.LookEvery, func() { d.loop.box.post(func() { d.continueGathering(s, wait) }) })
+		time.AfterFunc(gatherPoll, func() { d.loop.box.post(func() { d.continueGathering(s, wait) }) })
 	default:
 		g.wait = nil
 		d.requestCheckpoint(g.reason)
@@ -55,8 +54,8 @@ func (d *Driver) requestCheckpoint(reason string) {
 	d.step(pair.Diverged{Reason: reason})
 }
 
-func (d *Driver) measureWork(s *protection) gather.Work {
-	w := gather.Work{IsWriting: s.disks.Unanswered() != 0}
+func (d *Driver) measureWork(s *protection) vmWork {
+	w := vmWork{IsWriting: s.disks.Unanswered() != 0}
 	if stream := s.disks.Stream(); stream != nil {
 		w.Written = stream.Stats().Out
 	}

@@ -1,14 +1,14 @@
 package driver
 
 import (
-	"colod/coordinator/internal/drainfile"
+	"colod/coordinator/internal/statedir"
 	"colod/coordinator/pair"
 	"colod/internal/wiretext"
 )
 
 // restoreDrain tells a new machine that its host is drained, before any other host can ask it for a secondary.
 func restoreDrain(d *Driver) {
-	state, err := drainfile.Read(d.stateDir)
+	state, err := statedir.ReadDrain(d.stateDir)
 	if err != nil {
 		d.log.Error().Err(err).Msg("this host counts as not drained")
 	}

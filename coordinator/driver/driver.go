@@ -26,10 +26,9 @@ import (
 	"colod/coordinator/custody"
 	"colod/coordinator/guest"
 	"colod/coordinator/guestnet"
-	"colod/coordinator/internal/cdcopy"
-	"colod/coordinator/internal/live"
-	"colod/coordinator/internal/notice"
-	"colod/coordinator/internal/versions"
+	"colod/coordinator/internal/carry"
+	"colod/coordinator/internal/qemucheck"
+	"colod/coordinator/internal/settings"
 	"colod/coordinator/notes"
 	"colod/coordinator/pair"
 	"colod/coordinator/peer"
@@ -54,7 +53,7 @@ import (
 // happens comes to the loop through the mailbox.
 type Driver struct {
 	cfg      *config.Pair // as the driver was made; Config has the keys that change while it runs
-	entry    live.Entry
+	entry    settings.LiveEntry
 	node     string
 	domain   string // of the node
 	dir      string // of the VM
@@ -102,7 +101,7 @@ type Driver struct {
 	backups  backup.Backups
 	notes    *notes.Notes
 	history  history
-	cds      cdcopy.Fetcher
+	cds      carry.CDFetcher
 	place    copyPlace
 	reserved reservation // for the secondary that is being made here
 
@@ -113,8 +112,8 @@ type Driver struct {
 	supervisor  *supervise.Supervisor // of the host; may be nil
 	waits       waits
 	stall       diskStall
-	versions    versions.Judge // loop only
-	partner     string         // see partnerKind; loop only
+	versions    qemucheck.VersionJudge // loop only
+	partner     string                 // see partnerKind; loop only
 	teller      teller
 	wisher      wisher
 
@@ -540,7 +539,7 @@ func (d *Driver) offer(from string, p pair.Prepare, disks []int64) bool {
 
 // Message takes a message of another node.
 func (d *Driver) Message(from, kind string, body []byte) {
-	if kind == notice.Kind {
+	if kind == qemucheck.NoticeKind {
 		if err := d.takeNotice(from, body); err != nil {
 			d.log.Warn().Err(err).Str("peer", from).Msg("a message from the other host was refused")
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"colod/coordinator/guest"
-	"colod/coordinator/internal/devices"
+	"colod/coordinator/internal/qemucheck"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/internal/sys/procstat"
@@ -37,10 +37,10 @@ type vmHandle struct {
 	sized   atomic.Pointer[guest.Size] // how large the guest is
 	// processor is what the VM's guest has for one; empty if QEMU did not say.
 	processor qmp.Processor
-	paused    pause             // now
-	aside     aside             // of colod's own
-	resetter  devices.Resetter  // of a secondary
-	run       *platform.Running // it, for those who do not know the driver
+	paused    pause                    // now
+	aside     aside                    // of colod's own
+	resetter  qemucheck.DeviceResetter // of a secondary
+	run       *platform.Running        // it, for those who do not know the driver
 
 	hasLeftCOLO atomic.Bool // QEMU has sent COLO_EXIT
 	hasCrashed  atomic.Bool // the next colod may find a note of a crash

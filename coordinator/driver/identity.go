@@ -16,9 +16,9 @@ import (
 	"github.com/rs/zerolog"
 
 	"colod/coordinator/api"
+	"colod/coordinator/internal/statedir"
 	"colod/coordinator/pair"
 	"colod/coordinator/statefile"
-	"colod/internal/identity/installation"
 	"colod/internal/site/identity"
 )
 
@@ -49,7 +49,7 @@ func readHistory(path string, log zerolog.Logger) (saved identity.History) {
 
 // openHistory loads this host's identity.
 func (d *Driver) openHistory(saved identity.History) *identity.Tracker {
-	id, err := installation.Load(d.stateDir)
+	id, err := statedir.LoadInstallation(d.stateDir)
 	if err != nil {
 		d.log.Error().Err(err).Msg("until colod is restarted, it may not tell this host from another machine of its name")
 	}
@@ -58,13 +58,13 @@ func (d *Driver) openHistory(saved identity.History) *identity.Tracker {
 	}
 	t := identity.New(identity.Options{
 		Pair: d.cfg.Name, Self: identity.Machine{Name: d.node, Installation: id}, Run: rand.Uint64()>>16 | 1,
-		HasDisks: d.disks.Replicates(), Saved: saved, IDFile: installation.Path(d.stateDir),
+		HasDisks: d.disks.Replicates(), Saved: saved, IDFile: statedir.LocateInstallation(d.stateDir),
 	})
 	if d.disks.Replicates() {
 		t.NoteImages(d.disks.Book.Report())
 	}
 	d.history = history{Tracker: t, queued: t.Report()}
-	t.NoteReplaced(installation.ListReplaced(d.stateDir)...)
+	t.NoteReplaced(statedir.ListReplaced(d.stateDir)...)
 	return t
 }
 
@@ -114,7 +114,7 @@ func (d *Driver) writeHistory(r *identity.Report) bool {
 	} else {
 		err = statefile.Write(d.historyPath(), historyKind, r.History)
 	}
-	if err := errors.Join(err, installation.AddReplaced(d.stateDir, r.Replaced)); err != nil {
+	if err := errors.Join(err, statedir.AddReplaced(d.stateDir, r.Replaced)); err != nil {
 		d.log.Warn().Err(err).Msg("cannot save the history of the disks; colod tries again")
 		return false
 	}

@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"colod/internal/identity/installation"
+	"colod/coordinator/internal/statedir"
 	"colod/internal/site/identity"
 	"colod/internal/test/must"
 )
@@ -17,7 +17,7 @@ func TestUnreadableInstallationKeepsTheHistory(t *testing.T) {
 	d.loop.call(func() { before = d.history.Report() })
 	next := &Driver{stateDir: t.TempDir(), node: d.node, cfg: d.cfg, log: d.Driver.log}
 	next.disks.Disks = d.disks.Disks
-	must.OK(t, os.Mkdir(installation.Path(next.stateDir), 0o700)) // root cannot read it either
+	must.OK(t, os.Mkdir(statedir.LocateInstallation(next.stateDir), 0o700)) // root cannot read it either
 	if r := next.openHistory(before.History).Report(); r == nil || r.Head() != before.Head() || r.Installation != before.Installation {
 		t.Errorf("the host reports %+v, want %+v", r, before)
 	}

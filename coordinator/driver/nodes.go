@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"colod/coordinator/internal/working"
+	"colod/coordinator/internal/statedir"
 	"colod/coordinator/pair"
 	"colod/coordinator/peer"
 	"colod/coordinator/placement"
@@ -82,7 +82,7 @@ func (d *Driver) forget() {
 		d.notes.Forget()
 		d.sizes.Forget()
 		_ = statefile.Remove(d.partnerPath()) // it is only a preference
-		if err := working.Forget(d.stateDir, d.cfg.Name); err != nil {
+		if err := statedir.ForgetWorking(d.stateDir, d.cfg.Name); err != nil {
 			d.log.Warn().Err(err).Msg("cannot remove the last working settings of the VM")
 		}
 		d.network.ForgetPair(d.cfg.Name)

@@ -4,24 +4,23 @@ import (
 	"slices"
 	"time"
 
-	"colod/coordinator/internal/notice"
-	"colod/coordinator/internal/versions"
+	"colod/coordinator/internal/qemucheck"
 	"colod/coordinator/pair"
 	"colod/coordinator/placement"
 )
 
 // sendNotice tells the other host of the session, if there is one and it reads notices. It is called
 // on any goroutine.
-func (d *Driver) sendNotice(s *protection, n notice.Notice) {
-	if s != nil && s.Ctx.Err() == nil && d.network.Offers(s.With, notice.Offer) {
+func (d *Driver) sendNotice(s *protection, n qemucheck.Notice) {
+	if s != nil && s.Ctx.Err() == nil && d.network.Offers(s.With, qemucheck.NoticeOffer) {
 		n.Session = s.Name
-		d.network.Send(s.With, d.cfg.Name, notice.Kind, n)
+		d.network.Send(s.With, d.cfg.Name, qemucheck.NoticeKind, n)
 	}
 }
 
 // takeNotice is called on the connection's goroutine, so that a reboot is known before its checkpoint.
 func (d *Driver) takeNotice(from string, body []byte) error {
-	n, err := notice.Decode(body)
+	n, err := qemucheck.DecodeNotice(body)
 	if err == nil && n.Cause != "" { // the session may have ended here already
 		now := time.Now()
 		d.loop.box.post(func() { d.teller.narrator.TakeCause(now, from, n.Session, n.Cause) })
@@ -65,7 +64,7 @@ func (d *Driver) judgeVersions(ev pair.Event) {
 	if cause == "" || s == nil || s.Name != session || !s.copying.Load() || d.loop.machine.State() != pair.Syncing {
 		return
 	}
-	c := versions.Copy{Session: session, Host: s.With, Primary: d.vm.Load().version().String()}
+	c := qemucheck.Copy{Session: session, Host: s.With, Primary: d.vm.Load().version().String()}
 	if v := s.secondaryQEMU.Load(); v != nil {
 		c.Secondary = *v
 	} else if known := d.network.Candidates([]string{s.With}, true); len(known) > 0 {
@@ -79,7 +78,7 @@ func (d *Driver) judgeVersions(ev pair.Event) {
 func (d *Driver) dropOtherVersions(primary string, all []placement.Facts) ([]placement.Facts, map[string]string) {
 	refused := map[string]string{}
 	return slices.DeleteFunc(all, func(f placement.Facts) bool {
-		why := d.versions.Refusal(f.Name, primary, f.QEMU, d.network.Offers(f.Name, notice.Offer))
+		why := d.versions.Refusal(f.Name, primary, f.QEMU, d.network.Offers(f.Name, qemucheck.NoticeOffer))
 		if why != "" {
 			refused[f.Name] = why
 		}

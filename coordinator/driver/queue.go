@@ -7,21 +7,21 @@ import (
 	"time"
 
 	"colod/coordinator/api"
+	"colod/coordinator/internal/copies"
 	"colod/coordinator/pair"
 	"colod/coordinator/peer"
-	"colod/internal/site/copyqueue"
 	"colod/internal/sys/procstat"
 )
 
 // linkOwner is a Network that orders the copies of all its VMs, and keeps them behind other traffic.
 type linkOwner interface {
-	JoinCopies(copyqueue.Request) *copyqueue.Ticket
+	JoinCopies(copies.Request) *copies.Ticket
 	AdmitBulk(net.Conn) (release func())
 }
 
 // queuedCopy is the VM's place in the host's queue, from the choice of a host until the copy pauses the VM.
 type queuedCopy struct {
-	ticket *copyqueue.Ticket
+	ticket *copies.Ticket
 	choice uint64 // the Choose that it is for
 	ctx    context.Context
 	leave  context.CancelFunc
@@ -65,7 +65,7 @@ func takePlace(d *Driver, choice uint64, order int, admitted func()) *queuedCopy
 	c.disks, c.haveDisks = context.WithCancel(c.ctx)
 	used, _ := procstat.Memory(h.PID()) // only for the forecast
 	memory := min(int64(used), h.size().Memory)
-	c.ticket = owner.JoinCopies(copyqueue.Request{
+	c.ticket = owner.JoinCopies(copies.Request{
 		Order: order, Measure: func() (int64, int64) { return measureCopy(d, memory) }, Admit: func() { d.loop.box.post(admitted) },
 	})
 	context.AfterFunc(c.ctx, c.ticket.Leave)

@@ -6,7 +6,7 @@ import (
 	"reflect"
 
 	"colod/coordinator/config"
-	"colod/coordinator/internal/live"
+	"colod/coordinator/internal/settings"
 	"colod/coordinator/pair"
 )
 
@@ -16,7 +16,7 @@ import (
 // The hosts need not do this at the same time: only the primary's host compares output and starts
 // checkpoints, and it tells the other one in each checkpoint whether output is buffered.
 func Reconfigure(ctx context.Context, d *Driver, p *config.Pair) error {
-	if why := live.ExplainNewSecondary(d.cfg, p); why != "" {
+	if why := settings.ExplainNewSecondary(d.cfg, p); why != "" {
 		return errors.New("the VM needs a new secondary: " + why)
 	}
 	err := d.loop.callIn(ctx, func() {

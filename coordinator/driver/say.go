@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/coordinator/internal/narrator"
-	"colod/coordinator/internal/notice"
+	"colod/coordinator/internal/events"
+	"colod/coordinator/internal/qemucheck"
 	"colod/coordinator/pair"
 	"colod/internal/site/health/timeline"
 )
@@ -23,7 +23,7 @@ type timelineKeeper interface {
 type teller struct {
 	d        *Driver
 	keeper   timelineKeeper // may be nil
-	narrator narrator.Narrator
+	narrator events.Narrator
 	faults   atomic.Uint64 // the narrator's facts that nobody asked for; read by any goroutine
 }
 
@@ -78,8 +78,8 @@ func (t *teller) narrate(ev pair.Event, actions []pair.Action) {
 	}
 	for _, a := range actions {
 		if send, ok := a.(pair.Send); ok {
-			if session, cause := t.narrator.ExplainLoss(m, ev, send.Msg); cause != "" && d.network.Offers(send.To, notice.Offer) {
-				d.network.Send(send.To, d.cfg.Name, notice.Kind, notice.Notice{Session: session, Cause: cause})
+			if session, cause := t.narrator.ExplainLoss(m, ev, send.Msg); cause != "" && d.network.Offers(send.To, qemucheck.NoticeOffer) {
+				d.network.Send(send.To, d.cfg.Name, qemucheck.NoticeKind, qemucheck.Notice{Session: session, Cause: cause})
 			}
 		}
 	}

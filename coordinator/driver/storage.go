@@ -6,11 +6,10 @@ import (
 
 	"colod/coordinator/arbiter"
 	"colod/coordinator/backup"
-	"colod/coordinator/internal/backupage"
 	"colod/coordinator/internal/restart"
+	"colod/coordinator/internal/statedir"
 	"colod/coordinator/pair"
 	"colod/coordinator/storage"
-	"colod/internal/identity/installation"
 	"colod/internal/site/identity"
 	"colod/internal/vmid"
 )
@@ -42,7 +41,7 @@ func (d *Driver) openDisks(history identity.History) {
 			return d.askIf(ctx, a, func() error { return may(d.loop.machine) })
 		},
 	}
-	age := &backupage.Watch{
+	age := &statedir.BackupWatch{
 		Node: d.node, Path: filepath.Join(d.stateDir, "backup-ages", d.cfg.Name), Log: d.log, Identity: d.identifyVM, Outcome: d.backups.Outcome,
 		IsDue: func() bool { return d.disks.Replicates() && d.isNightly != nil && d.isNightly() },
 	}
@@ -73,7 +72,7 @@ func (d *Driver) Backups() *backup.Backups { return &d.backups }
 // tellWorth gives the machine what the images here are worth, unless a VM has them. It is called on any goroutine.
 func (d *Driver) tellWorth(r arbiter.Record) {
 	if d.VM() == nil {
-		replaced := installation.ListReplaced(d.stateDir) // the record of another VM may have named them
+		replaced := statedir.ListReplaced(d.stateDir) // the record of another VM may have named them
 		d.loop.box.post(func() { d.history.NoteReplaced(replaced...) })
 		if r.Ended && d.disks.Replicates() {
 			d.disks.Book.NoteShutdown()

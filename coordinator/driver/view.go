@@ -15,7 +15,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/coordinator/tally"
-	"colod/internal/health/pausereport"
+	"colod/internal/site/health"
 	"colod/internal/site/health/verdict"
 	"colod/internal/wiretext"
 	"colod/proxy"
@@ -250,7 +250,7 @@ func (d *Driver) Status() (api.PairStatus, bool) {
 	st.Checkpoints.MaxPauseMS = tally.MS(d.Config().Checkpoint.MaxPause.D())
 	if v.role == pair.Speaker && (v.state == pair.Protected || v.state == pair.Checkpointing) {
 		records, _ := d.stats.CheckpointsAfter(0)
-		if slices.ContainsFunc(records[max(len(records)-recentCheckpoints, 0):], pausereport.IsSlowed) {
+		if slices.ContainsFunc(records[max(len(records)-recentCheckpoints, 0):], health.IsSlowed) {
 			st.Checkpoints.SlowedPercent = d.cadence.SlowedPercent()
 		}
 		fillMisses(&st.Checkpoints, records, time.Now())

@@ -11,7 +11,7 @@ import (
 
 	"colod/coordinator/pair"
 	"colod/internal/fallback"
-	"colod/internal/util/delay"
+	"colod/internal/util/bounded"
 )
 
 // Watch keeps the paths of a guest together and tells whether clients reach the guest by them.
@@ -74,7 +74,7 @@ func (w *Watch) Run(ctx context.Context) {
 		if said.Lost > 0 {
 			pause = min(pause, 50*time.Millisecond)
 		}
-		if delay.Sleep(ctx, pause) != nil {
+		if bounded.Sleep(ctx, pause) != nil {
 			return
 		}
 		select {

@@ -20,7 +20,7 @@ import (
 	"colod/coordinator/platform"
 	"colod/internal/divergence/report"
 	"colod/internal/fallback"
-	"colod/internal/sys/conntrack"
+	"colod/internal/sys/hostnet"
 	"colod/internal/sys/priority"
 	"colod/netfilter"
 	"colod/proxy"
@@ -150,7 +150,7 @@ func (d hostDataPath) StartPrimary(ctx context.Context, l platform.NetLink, s pr
 
 func (d hostDataPath) StartSecondary(ctx context.Context, l platform.NetLink, s proxy.Session) error {
 	go func() { // now, so that no takeover waits for it
-		if err := conntrack.ForgetSequences(); err != nil {
+		if err := hostnet.ForgetSequences(); err != nil {
 			fallback.StaleConnections.ReportFor(context.WithoutCancel(ctx), 24*time.Hour, err.Error())
 		}
 	}()

@@ -14,7 +14,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/driver"
 	"colod/coordinator/history"
-	"colod/internal/util/timearg"
+	"colod/internal/util/usertext"
 )
 
 // ckptLine is what the history of checkpoints holds in a line: those of about a second, so that a pair with many of
@@ -113,7 +113,7 @@ func (s *Server) checkpoints(w http.ResponseWriter, r *http.Request, d *driver.D
 	var from time.Time
 	if q != "" {
 		var err error
-		if from, err = timearg.Parse(q, time.Now()); err != nil {
+		if from, err = usertext.ParseSince(q, time.Now()); err != nil {
 			refuse(w, http.StatusBadRequest, "since "+err.Error())
 			return
 		}

@@ -10,11 +10,11 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/driver"
-	"colod/coordinator/internal/drainfile"
+	"colod/coordinator/internal/statedir"
 	"colod/coordinator/pair"
 	"colod/coordinator/supervise"
 	"colod/internal/site/health/timeline"
-	"colod/internal/util/drain"
+	"colod/internal/site/hostapi"
 	"colod/internal/wiretext"
 )
 
@@ -22,7 +22,7 @@ import (
 var draining sync.Mutex
 
 func (s *Server) serveDrain(w http.ResponseWriter, _ *http.Request) {
-	state, err := drainfile.Read(s.cfg.StateDir)
+	state, err := statedir.ReadDrain(s.cfg.StateDir)
 	if err != nil {
 		s.log.Error().Err(err).Msg("this host counts as not drained")
 	}
@@ -32,7 +32,7 @@ func (s *Server) serveDrain(w http.ResponseWriter, _ *http.Request) {
 // changeDrain stores the state first, so that a driver that starts later finds it. The secondaries
 // end only once no VM runs here: a drain that fails before that has cost them nothing.
 func (s *Server) changeDrain(w http.ResponseWriter, r *http.Request) {
-	var state drain.State
+	var state hostapi.DrainState
 	if err := body(r, &state); err != nil {
 		refuse(w, http.StatusBadRequest, err.Error())
 		return
@@ -46,10 +46,10 @@ func (s *Server) changeDrain(w http.ResponseWriter, r *http.Request) {
 				return err
 			}
 		}
-		if was, _ := drainfile.Read(s.cfg.StateDir); was.Drained != state.Drained {
+		if was, _ := statedir.ReadDrain(s.cfg.StateDir); was.Drained != state.Drained {
 			s.recordFact(timeline.Fact{Kind: map[bool]timeline.Kind{true: timeline.HostDrained, false: timeline.HostResumed}[state.Drained]})
 		}
-		if state = drainfile.Set(s.cfg.StateDir, state); state.Unsaved != "" {
+		if state = statedir.SetDrain(s.cfg.StateDir, state); state.Unsaved != "" {
 			s.log.Warn().Bool("drained", state.Drained).Str("error", state.Unsaved).Msg("this will not survive a restart of colod")
 		}
 		drivers := s.node.Drivers()

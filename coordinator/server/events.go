@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/internal/util/timearg"
+	"colod/internal/util/usertext"
 )
 
 // parseEventQuery reads the parameters of GET /v1/events; now is for durations.
@@ -34,7 +34,7 @@ func parseEventQuery(r *http.Request, now time.Time) (api.EventQuery, error) {
 	}
 	if s := v.Get("since"); s != "" {
 		var err error
-		if q.Since, err = timearg.Parse(s, now); err != nil {
+		if q.Since, err = usertext.ParseSince(s, now); err != nil {
 			return q, fmt.Errorf("since %w", err)
 		}
 		q.All = q.Since.IsZero()

@@ -17,7 +17,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/driver"
-	"colod/internal/anyhost"
+	"colod/internal/site/hostapi"
 	"colod/internal/sys/priority"
 )
 
@@ -55,7 +55,7 @@ func (s *Server) atHost(here http.HandlerFunc) http.HandlerFunc {
 			here(w, r)
 		case peer == nil:
 			refuse(w, http.StatusServiceUnavailable, fmt.Sprintf("no host %q answers; see colod host list", host))
-		case !slices.Contains(peer.Answers, anyhost.Offer):
+		case !slices.Contains(peer.Answers, hostapi.Offer):
 			refuse(w, http.StatusNotImplemented, fmt.Sprintf("host %s has an older colod (%s): run the command there", host, peer.Colod))
 		default:
 			s.forward(w, r, host, func() bool { return true }, nil, func(err error) string { return fmt.Sprintf("host %s does not answer: %v", host, err) })
@@ -69,7 +69,7 @@ func (s *Server) serveEvacuation(verb string) http.HandlerFunc {
 			refuse(w, http.StatusBadRequest, err.Error())
 			return
 		}
-		long(s, w, r, api.AuditEntry{What: "host " + verb}, makeJobAnswer, func(ctx context.Context, tell func(anyhost.JobStep)) (*string, error) {
+		long(s, w, r, api.AuditEntry{What: "host " + verb}, makeJobAnswer, func(ctx context.Context, tell func(hostapi.JobStep)) (*string, error) {
 			return s.runCommand(ctx, tell, "host", verb, fmt.Sprint("--json=", r.URL.Query().Get("json") == "true"))
 		})
 	}
@@ -86,8 +86,8 @@ func (s *Server) startBackup(w http.ResponseWriter, r *http.Request, d *driver.D
 		return
 	}
 	e := api.AuditEntry{Pair: d.Name(), What: "request backup", Who: caller(r)}
-	long(s, w, r, e, makeJobAnswer, func(ctx context.Context, tell func(anyhost.JobStep)) (*string, error) {
-		err := os.WriteFile(filepath.Join(s.cfg.RunDir, anyhost.BackupWanted+d.Name()), nil, 0o600)
+	long(s, w, r, e, makeJobAnswer, func(ctx context.Context, tell func(hostapi.JobStep)) (*string, error) {
+		err := os.WriteFile(filepath.Join(s.cfg.RunDir, hostapi.BackupWanted+d.Name()), nil, 0o600)
 		if err == nil && os.Geteuid() == 0 { // not under its systemd unit
 			return s.runCommand(ctx, tell, "backup", "--nightly", "--wanted", s.cfg.RunDir, "--config", s.cfg.File)
 		}
@@ -98,7 +98,7 @@ func (s *Server) startBackup(w http.ResponseWriter, r *http.Request, d *driver.D
 // exportReport answers with the page of colod report export. Anybody who may read can ask, so one is made at a time.
 func (s *Server) exportReport(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 	s.exporting.Lock()
-	page, err := s.runCommand(r.Context(), func(anyhost.JobStep) {}, "report", "export", d.Name(), "--format=html")
+	page, err := s.runCommand(r.Context(), func(hostapi.JobStep) {}, "report", "export", d.Name(), "--format=html")
 	s.exporting.Unlock()
 	if err != nil {
 		refuse(w, http.StatusConflict, err.Error())
@@ -109,13 +109,13 @@ func (s *Server) exportReport(w http.ResponseWriter, r *http.Request, d *driver.
 	fmt.Fprint(w, *page)
 }
 
-func makeJobAnswer(step *anyhost.JobStep, result *string, problem string) any {
-	return anyhost.JobAnswer{Progress: step, Result: result, Error: problem}
+func makeJobAnswer(step *hostapi.JobStep, result *string, problem string) any {
+	return hostapi.JobAnswer{Progress: step, Result: result, Error: problem}
 }
 
 // runCommand runs a command of colod against this daemon, so that there is one way to do each thing.
 // The end of ctx is its Ctrl-C.
-func (s *Server) runCommand(ctx context.Context, tell func(anyhost.JobStep), args ...string) (*string, error) {
+func (s *Server) runCommand(ctx context.Context, tell func(hostapi.JobStep), args ...string) (*string, error) {
 	if s.program == "" {
 		return nil, errors.New("this daemon runs no commands")
 	}
@@ -131,7 +131,7 @@ func (s *Server) runCommand(ctx context.Context, tell func(anyhost.JobStep), arg
 		if text, isError := strings.CutPrefix(lines.Text(), "colod: "); isError || problem.Len() > 0 {
 			problem.WriteString(text + " ")
 		} else {
-			tell(anyhost.JobStep{What: text})
+			tell(hostapi.JobStep{What: text})
 		}
 	}
 	if err := cmd.Wait(); err != nil {

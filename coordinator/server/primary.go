@@ -17,15 +17,14 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/driver"
 	"colod/coordinator/internal/carry"
-	"colod/coordinator/internal/cdcopy"
-	"colod/internal/anyhost"
+	"colod/internal/site/hostapi"
 )
 
 // What only the node of a guest's primary can answer is passed on to it, over a connection of class api between the nodes. The
 // node that was asked has decided who may ask, and says who it is.
 
 // PassedOn are the kinds of requests that this colod answers for other nodes.
-var PassedOn = []string{"console", "screen", "backup", "disks", "verify", "snapshots", "restore", overview, movesWitness, AnswersSite, description, keepsTurns, anyhost.Offer, relays}
+var PassedOn = []string{"console", "screen", "backup", "disks", "verify", "snapshots", "restore", overview, movesWitness, AnswersSite, description, keepsTurns, hostapi.Offer, relays}
 
 // headerCaller names the caller to the other node.
 const headerCaller = "Colod-Caller"
@@ -74,9 +73,9 @@ func (s *Server) atPrimary(what string, here func(http.ResponseWriter, *http.Req
 
 // preferPrimary is atPrimary for a request that this host can also answer, if only with a refusal.
 func (s *Server) preferPrimary(here http.HandlerFunc) http.HandlerFunc {
-	there := s.atPrimary(anyhost.Offer, func(w http.ResponseWriter, r *http.Request, _ *driver.Driver) { here(w, r) })
+	there := s.atPrimary(hostapi.Offer, func(w http.ResponseWriter, r *http.Request, _ *driver.Driver) { here(w, r) })
 	return s.ofPair(func(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
-		if peer := s.node.Peer(d.LastRecord().Speaker); isFromNode(r) || peer != nil && slices.Contains(peer.Answers, anyhost.Offer) {
+		if peer := s.node.Peer(d.LastRecord().Speaker); isFromNode(r) || peer != nil && slices.Contains(peer.Answers, hostapi.Offer) {
 			there(w, r)
 		} else {
 			here(w, r)
@@ -208,11 +207,11 @@ func (s *Server) newNodes() *nodes {
 	mux.HandleFunc("POST /v1/witness", s.answerWitness)
 	mux.HandleFunc("POST /v1/site/exchange", s.exchangeSite)
 	mux.HandleFunc("GET /v1/pairs/{name}/description", s.ofPair(s.describe))
-	mux.HandleFunc(carry.Route, s.ofPair(s.serveDemand))
+	mux.HandleFunc(carry.DemandRoute, s.ofPair(s.serveDemand))
 	mux.HandleFunc(relayPrefix+vmPattern, s.ofPair(s.serveRelayed))
 	mux.HandleFunc(relayPrefix+vmPattern+"/", s.ofPair(s.serveRelayed))
-	mux.HandleFunc(cdcopy.Route, s.ofPair(s.serveCD))
-	mux.HandleFunc(cdcopy.NextRoute, s.ofPair(s.serveCD))
+	mux.HandleFunc(carry.CDRoute, s.ofPair(s.serveCD))
+	mux.HandleFunc(carry.NextCDRoute, s.ofPair(s.serveCD))
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusNotFound, fmt.Sprintf("%s %s is not forwarded between hosts", r.Method, r.URL.Path))
 	})
@@ -237,11 +236,11 @@ func (s *Server) serveCD(w http.ResponseWriter, r *http.Request, d *driver.Drive
 		return
 	}
 	node, isGuarded := s.node.(guardedNode)
-	if path := r.URL.Query().Get("path"); r.Pattern == cdcopy.NextRoute && isGuarded && node.IsNextCD(d.Name(), path) {
+	if path := r.URL.Query().Get("path"); r.Pattern == carry.NextCDRoute && isGuarded && node.IsNextCD(d.Name(), path) {
 		http.ServeFile(w, r, path)
 		return
 	}
-	cdcopy.Serve(w, r, d.Config())
+	carry.ServeCD(w, r, d.Config())
 }
 
 // AnswerNode takes a connection on which another node passes requests on.

@@ -12,7 +12,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
 	"colod/internal/divergence/report"
-	"colod/internal/util/timearg"
+	"colod/internal/util/usertext"
 )
 
 // reports streams a pair's reports, one JSON object a line, oldest first.
@@ -41,7 +41,7 @@ func reportFilter(r *http.Request) (f report.Filter, err error) {
 		to   *time.Time
 	}{{"since", &f.Since}, {"until", &f.Until}} {
 		if v := q.Get(t.name); v != "" {
-			if *t.to, err = timearg.Parse(v, time.Now()); err != nil {
+			if *t.to, err = usertext.ParseSince(v, time.Now()); err != nil {
 				return f, fmt.Errorf("%s %w", t.name, err)
 			}
 		}

@@ -5,12 +5,12 @@ import (
 	"strconv"
 	"time"
 
-	"colod/coordinator/internal/logbook"
+	"colod/coordinator/internal/events"
 	"colod/internal/site/health/timeline"
 )
 
 // timelineNode is a node that keeps a timeline.
-type timelineNode interface{ Timeline() *logbook.Book }
+type timelineNode interface{ Timeline() *events.Book }
 
 // serveTimeline answers with the sentences. Another host gets all entries, to merge them with its own.
 func (s *Server) serveTimeline(w http.ResponseWriter, r *http.Request) {

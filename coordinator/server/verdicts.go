@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/coordinator/internal/drainfile"
+	"colod/coordinator/internal/statedir"
 	"colod/internal/site/health"
 	"colod/internal/site/health/alerts"
 )
@@ -23,7 +23,7 @@ func (s *Server) shareStatus(st *api.NodeStatus) api.Overview {
 		trends = *t
 	}
 	share := health.MakeShare(time.Now(), st, s.LastSnapshot(), trends)
-	if state, _ := drainfile.Read(s.cfg.StateDir); state.Drained { // with an error it is not drained
+	if state, _ := statedir.ReadDrain(s.cfg.StateDir); state.Drained { // with an error it is not drained
 		health.MarkDrained(&share.Hosts[0])
 	}
 	if node, ok := s.node.(interface{ ListUncarried() map[string]string }); ok {

@@ -8,7 +8,7 @@ import (
 
 	"colod/coordinator/driver"
 	"colod/coordinator/internal/restart"
-	"colod/internal/anyhost"
+	"colod/internal/site/hostapi"
 )
 
 // beginWithin is the time that a command gets to make the VM busy, before the next one is let go.
@@ -17,12 +17,12 @@ const beginWithin = 2 * time.Second
 // serveWait tells a command whether to wait. It only advises: each operation still checks for itself.
 // A primary's host that cannot be asked is therefore no obstacle.
 func (s *Server) serveWait(w http.ResponseWriter, r *http.Request) {
-	var q anyhost.WaitRequest
+	var q hostapi.WaitRequest
 	s.onPair(w, r, &q, func(ctx context.Context, d *driver.Driver) (any, error) {
 		if from, passed := r.Context().Value(fromNode{}).(string); passed && !d.HasPart(from) {
-			return anyhost.WaitAnswer{}, nil
+			return hostapi.WaitAnswer{}, nil
 		}
-		a, o := anyhost.WaitAnswer{Busy: s.explainBusy(d, q.For)}, s.findOperations(d.Name())
+		a, o := hostapi.WaitAnswer{Busy: s.explainBusy(d, q.For)}, s.findOperations(d.Name())
 		switch primary, last, now := d.LastRecord().Speaker, o.letGo.Load(), time.Now(); {
 		case a.Busy != "" && !q.Done:
 		case primary != s.cfg.Node && !isFromNode(r):
@@ -45,17 +45,17 @@ func (s *Server) explainBusy(d *driver.Driver, obstacles []string) string {
 	switch {
 	case !known:
 		return "its settings are being changed"
-	case minds(anyhost.Operation) && (o.attempt.Load().isRunning() || isRestarting(p)):
+	case minds(hostapi.Operation) && (o.attempt.Load().isRunning() || isRestarting(p)):
 		return "it is being restarted"
-	case minds(anyhost.Operation) && len(o.turn) > 0 && (p.Failure == "" || p.Phase != restart.Due):
+	case minds(hostapi.Operation) && len(o.turn) > 0 && (p.Failure == "" || p.Phase != restart.Due):
 		return "another operation is under way"
 	case changes:
 		return "its hosts are changing roles"
-	case minds(anyhost.Copy) && copies:
-		return anyhost.Copying
-	case minds(anyhost.Backup) && st.Backup != nil:
+	case minds(hostapi.Copy) && copies:
+		return hostapi.Copying
+	case minds(hostapi.Backup) && st.Backup != nil:
 		return "a backup is under way"
-	case minds(anyhost.Verify) && st.Disks != nil && st.Disks.Verifying != nil:
+	case minds(hostapi.Verify) && st.Disks != nil && st.Disks.Verifying != nil:
 		return "its disks are being compared"
 	}
 	return ""

@@ -12,8 +12,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"colod/coordinator/config"
-	"colod/coordinator/internal/live"
-	"colod/coordinator/internal/unloaded"
+	"colod/coordinator/internal/settings"
+	"colod/coordinator/internal/statedir"
 	"colod/coordinator/peer"
 	"colod/coordinator/platform"
 	"colod/internal/certs"
@@ -87,19 +87,19 @@ func (s *Session) token(class peer.Class) [32]byte {
 
 func (o *Streams) options(s *Session) relay.Options {
 	key := differ.DigestKey(s.Derive("pages"))
-	return relay.Options{Key: &key, Copy: live.Read(s.Ctx, o.Pair).State.Transport == "copy", OnEnd: func(err error) {
+	return relay.Options{Key: &key, Copy: settings.ReadLive(s.Ctx, o.Pair).State.Transport == "copy", OnEnd: func(err error) {
 		if err != nil && !errors.Is(err, relay.ErrCut) {
 			o.Log.Info().Err(err).Msg("state relay ended")
 		}
 		if r := s.Relay(); r != nil && !r.Stats().Primary && r.Stats().Phase == relay.Transferring {
-			unloaded.Note(o.Dir)
+			statedir.NoteUnloaded(o.Dir)
 		}
 	}}
 }
 
 // pages is for how many pages of the guest's memory both nodes remember what was sent.
 func (o *Streams) pages(s *Session, memory int64) int {
-	return int(live.Read(s.Ctx, o.Pair).State.Differences.For(config.Size(memory)) / 4096)
+	return int(settings.ReadLive(s.Ctx, o.Pair).State.Differences.For(config.Size(memory)) / 4096)
 }
 
 // Connect makes the way of the guest's state to the session's other node: what QEMU sends to the session's socket. memory is the size of the

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"colod/internal/sys/crosscheck"
+	"colod/internal/disk/activitylog"
 	"colod/qmp/disk"
 )
 
@@ -12,11 +12,11 @@ import (
 // node notes no copy, so its images stay whole.
 
 // planCrosscheck returns what the other node has asked for, or nil. begin is called when it has passed.
-func (k *Disks) planCrosscheck(talk *talker, begin func() error) *crosscheck.Crosscheck {
+func (k *Disks) planCrosscheck(talk *talker, begin func() error) *activitylog.Crosscheck {
 	if len(talk.terms) == 0 {
 		return nil
 	}
-	a := &crosscheck.Crosscheck{Terms: talk.terms, Passed: begin}
+	a := &activitylog.Crosscheck{Terms: talk.terms, Passed: begin}
 	// A log excuses the writes that a crash has cut off. After a shutdown it would only hide an image
 	// that was set back.
 	if from := k.known().Origin; from == (origin{}) || from.Until != 0 {
@@ -35,7 +35,7 @@ func (t *talker) failCrosscheck(node string) error {
 }
 
 // hearPlan waits until the speaker says what it copies. That follows the crosscheck, if there is one.
-func (k *Disks) hearPlan(t *talker, terms crosscheck.Terms) (word, error) {
+func (k *Disks) hearPlan(t *talker, terms activitylog.Terms) (word, error) {
 	if terms == nil {
 		return t.hear(noteTimeout)
 	}

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/coordinator/internal/live"
+	"colod/coordinator/internal/settings"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/internal/disk/diskflow"
@@ -29,7 +29,7 @@ func (s *Session) connectData(ctx context.Context) (net.Conn, error) {
 // limitWrites keeps the guest's writes from piling up for a checkpoint, from the end of the copy to the
 // end of the session. due is nil on the secondary's node.
 func (k *Disks) limitWrites(s *Session, due func()) {
-	maxPause := func() time.Duration { return live.Read(k.Ctx, k.Pair).Checkpoint.MaxPause.D() }
+	maxPause := func() time.Duration { return settings.ReadLive(k.Ctx, k.Pair).Checkpoint.MaxPause.D() }
 	s.flow.Start(diskflow.Options{MaxPause: maxPause, WriteOut: k.syncImages, Due: due, IsPauseLong: k.IsPauseLong})
 }
 

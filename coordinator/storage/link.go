@@ -9,8 +9,8 @@ import (
 	"net"
 	"time"
 
+	"colod/internal/disk/activitylog"
 	"colod/internal/site/identity"
-	"colod/internal/sys/crosscheck"
 	"colod/internal/util/termsafe"
 	"colod/qmp/disk"
 )
@@ -74,9 +74,9 @@ type word struct {
 	Unlogged bool        `json:"unlogged,omitempty"`  // speaker, on forRound: its activity log has failed
 	Origin   origin      `json:"origin,omitzero"`     // speaker, with Equal: see findUncheckedOrigin
 
-	Crosscheck   crosscheck.Terms `json:"crosscheck,omitempty"`   // secondary, with the offer and its Activity
-	Crosschecked bool             `json:"crosschecked,omitempty"` // speaker, with Copy: the crosscheck has passed
-	Differs      bool             `json:"differs,omitempty"`      // speaker, in place of Copy: it has failed
+	Crosscheck   activitylog.Terms `json:"crosscheck,omitempty"`   // secondary, with the offer and its Activity
+	Crosschecked bool              `json:"crosschecked,omitempty"` // speaker, with Copy: the crosscheck has passed
+	Differs      bool              `json:"differs,omitempty"`      // speaker, in place of Copy: it has failed
 
 	Clock   int64 `json:"clock_ns,omitempty"`   // both, on forRound: the sender's wall clock
 	Written int64 `json:"written_ns,omitempty"` // secondary, with Trail: see trail.Written
@@ -99,11 +99,11 @@ type talker struct {
 	keep   bool       // it is to keep its former images for longer than the copy takes
 	origin origin     // it is to inherit
 
-	rounds   bool             // it knows rounds; set by listen
-	trail    *disk.Trail      // of its images; set by listen
-	written  int64            // that trail's; set by listen
-	activity []byte           // its activity log; set by begin, or by listen for a crosscheck
-	terms    crosscheck.Terms // of the crosscheck that it asks for; set by listen
+	rounds   bool              // it knows rounds; set by listen
+	trail    *disk.Trail       // of its images; set by listen
+	written  int64             // that trail's; set by listen
+	activity []byte            // its activity log; set by begin, or by listen for a crosscheck
+	terms    activitylog.Terms // of the crosscheck that it asks for; set by listen
 }
 
 func newTalker(conn net.Conn, s *Session) *talker {

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/coordinator/internal/drainfile"
-	"colod/coordinator/internal/live"
 	"colod/coordinator/internal/restart"
+	"colod/coordinator/internal/settings"
+	"colod/coordinator/internal/statedir"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/internal/site/health/timeline"
@@ -130,7 +130,7 @@ func (r *Requests) replaceDisks(ctx context.Context, tell func(api.SnapshotProgr
 
 // checkStart returns why a guest that is ended now could not be started again.
 func (r *Requests) checkStart(ctx context.Context) error {
-	if err := drainfile.CheckStart(r.StateDir, r.Node); err != nil {
+	if err := statedir.CheckUndrained(r.StateDir, r.Node); err != nil {
 		return err
 	}
 	if _, missing := preflight.CheckFiles(r.Pair); len(missing) > 0 && r.VM() != nil { // one that is off loses nothing
@@ -170,7 +170,7 @@ func IsRollingBack(r *Requests) bool { return r.rollback.busy.Load() }
 
 // wishFor returns the wish that completes a rollback.
 func (r *Requests) wishFor(back *disk.Rollback) restart.Wish {
-	return restart.Wish{Stage: restart.ShutDown, Why: restart.Rollback + back.Origin(), Grace: live.Read(r.Ctx, r.Pair).VM.Grace.D(), Changes: true}
+	return restart.Wish{Stage: restart.ShutDown, Why: restart.Rollback + back.Origin(), Grace: settings.ReadLive(r.Ctx, r.Pair).VM.Grace.D(), Changes: true}
 }
 
 // setBack has the guest restarted with the copies, and waits for that. One that was shut down is started as well: else the other node, which has

@@ -6,12 +6,12 @@ import (
 	"testing"
 
 	"colod/coordinator/config"
-	"colod/coordinator/internal/drainfile"
 	"colod/coordinator/internal/restart"
+	"colod/coordinator/internal/statedir"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
+	"colod/internal/site/hostapi"
 	"colod/internal/test/must"
-	"colod/internal/util/drain"
 )
 
 // TestRestartOfEarlierRelease: its primary says in its own way that a start follows the shutdown.
@@ -30,7 +30,7 @@ func TestRestartOfEarlierRelease(t *testing.T) {
 func TestNoRollbackOnADrainedHost(t *testing.T) {
 	r := &Requests{Disks: &Disks{Options: Options{Node: "a", StateDir: t.TempDir()}}}
 	r.Where = func() (pair.State, pair.Role, string) { return pair.Solo, pair.Speaker, "" }
-	must.OK(t, drainfile.Write(r.StateDir, drain.State{Drained: true}))
+	must.OK(t, statedir.WriteDrain(r.StateDir, hostapi.DrainState{Drained: true}))
 	if _, err := r.replaceDisks(t.Context(), nil, nil); err == nil || !strings.Contains(err.Error(), "keeps its disks: host a is drained") {
 		t.Error(err)
 	}

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"colod/coordinator/platform"
+	"colod/internal/disk/activitylog"
 	"colod/internal/fallback"
-	"colod/internal/sys/activity"
 	"colod/internal/util/termsafe"
 	"colod/qmp"
 	"colod/qmp/disk"
@@ -22,7 +22,7 @@ const (
 	roundPoll = 5 * time.Second
 	// After a round the log has to learn the guest's working set again, which costs some dozen syncs. So
 	// a round is due only after roundAge, or when a log of more than roundSize has seen roundWrites
-	// bytes of writes, or at activity.MostData.
+	// bytes of writes, or at activitylog.MostData.
 	roundAge    = 5 * time.Minute
 	roundSize   = 64 << 20
 	roundWrites = 256 << 20
@@ -113,7 +113,7 @@ func (k *Disks) runRounds(vm *platform.Running, s *Session, log *disk.Activity) 
 
 // isRoundDue takes the log's size, and the bytes written and the time since the last round.
 func isRoundDue(size int64, written uint64, age time.Duration) bool {
-	return size > 0 && age >= roundAge || size > roundSize && written >= roundWrites || size > activity.MostData
+	return size > 0 && age >= roundAge || size > roundSize && written >= roundWrites || size > activitylog.MostData
 }
 
 func (k *Disks) endRound(ctx context.Context, vm *platform.Running, s *Session, log *disk.Activity, round uint64) error {

@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"colod/internal/disk/activitylog"
 	"colod/internal/disk/diskflow"
 	"colod/internal/site/identity"
-	"colod/internal/sys/crosscheck"
 	"colod/internal/sys/netconn"
 	"colod/qmp/disk"
 )
@@ -40,9 +40,9 @@ type Session struct {
 	isUnlogging atomic.Bool // a write waits for endTrails
 	leasing     sync.Once   // starts renewLease
 
-	attached atomic.Pointer[time.Time]        // just before replicas became true
-	lead     atomic.Pointer[int64]            // see trail.Lead
-	terms    atomic.Pointer[crosscheck.Terms] // on which the images here may be overwritten; nil: they are proven
+	attached atomic.Pointer[time.Time]         // just before replicas became true
+	lead     atomic.Pointer[int64]             // see trail.Lead
+	terms    atomic.Pointer[activitylog.Terms] // on which the images here may be overwritten; nil: they are proven
 
 	flow diskflow.Meter // of the writes that pass the stream
 

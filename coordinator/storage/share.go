@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/coordinator/internal/live"
 	"colod/coordinator/internal/restart"
+	"colod/coordinator/internal/settings"
 	"colod/coordinator/pair"
 	"colod/internal/util/sparse"
 	"colod/internal/util/termsafe"
@@ -214,7 +214,7 @@ func (k *Disks) answerSaved(ctx context.Context, conn net.Conn, s *Session) erro
 		return answer(nil, k.Book.DropFormer())
 	case "restart": // a primary of this release sends its own wish too, which has a higher revision
 		k.Loop(func(m *pair.Machine) {
-			w := restart.Wish{Rev: 1, Stage: restart.Await, Generation: m.Record().Generation, Why: restart.Restart, Grace: live.Read(k.Ctx, k.Pair).VM.Grace.D()}
+			w := restart.Wish{Rev: 1, Stage: restart.Await, Generation: m.Record().Generation, Why: restart.Restart, Grace: settings.ReadLive(k.Ctx, k.Pair).VM.Grace.D()}
 			k.Post(pair.Wished{View: restart.View{Wish: w}})
 		})
 		return answer(nil, nil)

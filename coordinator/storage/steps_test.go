@@ -22,8 +22,8 @@ import (
 	"colod/coordinator/platform"
 	"colod/coordinator/statefile"
 	"colod/internal/test/must"
-	"colod/internal/test/nbdtest"
 	"colod/internal/test/need"
+	"colod/internal/test/qemutest"
 	"colod/internal/test/syncwatch"
 	"colod/qmp"
 	"colod/qmp/disk"
@@ -120,7 +120,7 @@ func TestRoundEndsAfterAllSteps(t *testing.T) {
 		t.Cleanup(log.Close)
 		must.OK(t, err)
 		if failing != "own flush" {
-			nbdtest.Serve(t, primary.server(), "colod-flushed-disk0", "-f", "raw", primary.image)
+			qemutest.ServeNBD(t, primary.server(), "colod-flushed-disk0", "-f", "raw", primary.image)
 		}
 		err = primary.endRound(t.Context(), vm, primary.session, log, 2)
 		if good := failing == "nothing"; (err == nil) != good || (primary.savedRound() == 2) != good || (dropped.Load() != nil) != good {

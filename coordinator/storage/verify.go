@@ -14,7 +14,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
-	"colod/coordinator/internal/live"
+	"colod/coordinator/internal/settings"
 	"colod/coordinator/pair"
 	"colod/coordinator/statefile"
 	"colod/coordinator/tally"
@@ -189,7 +189,7 @@ func (r *Requests) verify(ctx context.Context, req api.VerifyRequest, progress *
 	found, err := r.layout.Verify(ctx, disk.Verify{
 		Dial:   func(ctx context.Context) (io.ReadWriteCloser, error) { return s.connect(ctx, forSums) },
 		Secret: s.Key("sums"), Server: r.server(), Do: do,
-		Rate: cmp.Or(req.Rate, int64(live.Read(r.Ctx, r.Pair).Verify.Rate)), GiveWay: giveWay, Progress: progress.note,
+		Rate: cmp.Or(req.Rate, int64(settings.ReadLive(r.Ctx, r.Pair).Verify.Rate)), GiveWay: giveWay, Progress: progress.note,
 	})
 	if err != nil {
 		if s.Ctx.Err() == nil {
@@ -297,7 +297,7 @@ func (r *Requests) keepVerified() {
 		}
 		r.reportDisplaced()
 		state, role, _ := r.Where()
-		known, every := r.known(), live.Read(r.Ctx, r.Pair).Verify.Every.D()
+		known, every := r.known(), settings.ReadLive(r.Ctx, r.Pair).Verify.Every.D()
 		wanted := known.Owed || every != 0 && due(known.Last, every, time.Now())
 		session := r.Session()
 		resting := session == failedIn && time.Since(failed) < verifyLate

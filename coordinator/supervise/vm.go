@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"colod/coordinator/internal/devices"
 	"colod/coordinator/internal/pace"
+	"colod/coordinator/internal/qemucheck"
 	"colod/coordinator/platform"
 )
 
@@ -153,5 +153,5 @@ func (w *vmWatch) tendThreads(ctx context.Context) {
 //
 // Deprecated: colod first tries to repair such a device.
 func WatchDevices(ctx context.Context, vm platform.Devices, copied func() bool, broken func(reason string)) {
-	(&devices.Watch{VM: vm, Copied: copied, Broken: broken}).Run(ctx)
+	(&qemucheck.DeviceWatch{VM: vm, Copied: copied, Broken: broken}).Run(ctx)
 }

@@ -22,7 +22,7 @@ import (
 	"colod/coordinator/reach"
 	"colod/coordinator/tally"
 	"colod/internal/certs"
-	"colod/internal/sys/bond"
+	"colod/internal/sys/hostnet"
 	"colod/internal/sys/netconn"
 	"colod/internal/util/termsafe"
 	"colod/netfilter"
@@ -264,7 +264,7 @@ func (n *Node) lookHere(ctx context.Context, g *guest, sight bool, host string) 
 		t.MTU = dev.MTU
 	}
 	if sight { // these take longer
-		t.Bond = bond.Find(n.Self().Address)
+		t.Bond = hostnet.FindBond(n.Self().Address)
 		found, _ := netfilter.Firewall(bridge) // the clients try it in any case
 		for _, f := range found {
 			if !t.FirewallDrops {

@@ -7,7 +7,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
-	"colod/internal/util/delay"
+	"colod/internal/util/bounded"
 )
 
 // patience is how long a pair may take to a state, the time in which disks are copied aside.
@@ -38,7 +38,7 @@ func (l *Lab) awaitState(ctx context.Context, want string, progress func(string)
 		if time.Now().After(end) || ctx.Err() != nil {
 			return fmt.Errorf("wait for state %s: it is %s", want, orNone(last))
 		}
-		_ = delay.Sleep(ctx, min(50*time.Millisecond+time.Since(start)/20, 250*time.Millisecond)) // asking costs the nodes, too
+		_ = bounded.Sleep(ctx, min(50*time.Millisecond+time.Since(start)/20, 250*time.Millisecond)) // asking costs the nodes, too
 	}
 }
 

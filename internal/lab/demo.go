@@ -17,7 +17,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/internal/lab/workload/client"
 	"colod/internal/lab/workload/image"
-	"colod/internal/util/delay"
+	"colod/internal/util/bounded"
 )
 
 // Client prepares a session of checking clients on the client host.
@@ -275,7 +275,7 @@ func (d *demo) awaitTakeover(ctx context.Context, victim string) (*Status, error
 			}
 			return nil, fmt.Errorf("wait for host %s to take over: %w", otherNode(victim), err)
 		}
-		if err := delay.Sleep(ctx, 2*time.Millisecond); err != nil {
+		if err := bounded.Sleep(ctx, 2*time.Millisecond); err != nil {
 			return nil, err
 		}
 	}
@@ -285,7 +285,7 @@ func (d *demo) awaitTakeover(ctx context.Context, victim string) (*Status, error
 func (d *demo) watch(ctx context.Context, session *client.Session, long time.Duration) error {
 	end := time.Now().Add(long)
 	for time.Now().Before(end) {
-		if err := delay.Sleep(ctx, time.Second); err != nil {
+		if err := bounded.Sleep(ctx, time.Second); err != nil {
 			return err
 		}
 		reports, err := session.Report()

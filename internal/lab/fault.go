@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"colod/internal/sys/procstat"
-	"colod/internal/util/delay"
+	"colod/internal/util/bounded"
 )
 
 // The kinds of faults.
@@ -355,7 +355,7 @@ func (l *Lab) blip(ctx context.Context, path int, long time.Duration) (string, e
 	if err != nil {
 		return "", err
 	}
-	_ = delay.Sleep(ctx, long)
+	_ = bounded.Sleep(ctx, long)
 	// Mended also when the wait was given up.
 	_, err = l.cutPath(context.WithoutCancel(ctx), path, false)
 	return fmt.Sprintf("%s for %s", said, long), err

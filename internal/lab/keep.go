@@ -16,7 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"colod/internal/util/delay"
+	"colod/internal/util/bounded"
 )
 
 // What deploy/systemd/colod.service says of a daemon that ends.
@@ -86,7 +86,7 @@ func keep(ctx context.Context, program, config string, log io.Writer) error {
 			continue
 		}
 		say("colod ended: %v; starting it again in %s", err, restartDelay)
-		_ = delay.Sleep(ctx, restartDelay)
+		_ = bounded.Sleep(ctx, restartDelay)
 	}
 	return nil
 }

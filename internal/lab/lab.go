@@ -30,7 +30,7 @@ import (
 	"colod/internal/lab/workload/image"
 	"colod/internal/sys/procstat"
 	"colod/internal/sys/toolpath"
-	"colod/internal/util/delay"
+	"colod/internal/util/bounded"
 	"colod/internal/util/lazyre"
 )
 
@@ -542,7 +542,7 @@ func (l *Lab) awaitGuest(ctx context.Context) error {
 		if len(pidsIn(l.state.Networks...)) == 0 {
 			return errors.New("wait for the VM: no process is left in the lab")
 		}
-		_ = delay.Sleep(ctx, 100*time.Millisecond)
+		_ = bounded.Sleep(ctx, 100*time.Millisecond)
 	}
 }
 

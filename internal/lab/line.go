@@ -10,7 +10,7 @@ import (
 
 	"colod/internal/lab/line"
 	"colod/internal/sys/priority"
-	"colod/internal/util/delay"
+	"colod/internal/util/bounded"
 )
 
 // splice is the place of a line in the switch. The host's port and the near tap share a bridge of
@@ -71,7 +71,7 @@ func (l *Lab) startLine(ctx context.Context) error {
 			output, _ := os.ReadFile(log)
 			return fmt.Errorf("start the client's line: its process has ended: %s", tail(string(output), 5))
 		}
-		if err := delay.Sleep(ctx, 10*time.Millisecond); err != nil {
+		if err := bounded.Sleep(ctx, 10*time.Millisecond); err != nil {
 			return err
 		}
 	}

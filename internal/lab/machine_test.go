@@ -6,15 +6,15 @@ import (
 
 	"colod/internal/sys/kvmprobe"
 	"colod/internal/test/need"
-	"colod/internal/test/standin"
+	"colod/internal/test/qemutest"
 )
 
 // TestFaultyQEMUIsRefusedFirst: the lab makes nothing for a QEMU that cannot protect its VM, and offers another one.
 func TestFaultyQEMUIsRefusedFirst(t *testing.T) {
 	need.Root(t)
-	for name, build := range map[string]standin.Build{"8.2.2": standin.SecondaryDies, "10.0.2": standin.EndsMigration} {
+	for name, build := range map[string]qemutest.Build{"8.2.2": qemutest.SecondaryDies, "10.0.2": qemutest.EndsMigration} {
 		t.Run(name, func(t *testing.T) {
-			standin.QEMU(t, build)
+			qemutest.UseBuild(t, build)
 			_, err := Up(t.Context(), Options{Name: "faulty-qemu", Program: "/nonexistent"})
 			if err == nil || !strings.Contains(err.Error(), "cannot protect a VM") || !strings.Contains(err.Error(), "root.sh make demo") {
 				t.Errorf("got %v", err)

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/internal/sys/osthread"
-	"colod/internal/util/delay"
+	"colod/internal/util/bounded"
 )
 
 // netnsDir is where iproute2 keeps named network namespaces.
@@ -113,7 +113,7 @@ func killAll(ctx context.Context, inodes ...uint64) error {
 		for _, pid := range pids {
 			syscall.Kill(pid, syscall.SIGKILL)
 		}
-		if err := delay.Sleep(ctx, 10*time.Millisecond); err != nil {
+		if err := bounded.Sleep(ctx, 10*time.Millisecond); err != nil {
 			return err
 		}
 	}

@@ -21,9 +21,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"colod/internal/lab/router"
 	"colod/internal/lab/workload/image"
-	"colod/internal/util/delay"
+	"colod/internal/util/bounded"
 	"colod/internal/util/termsafe"
 	"colod/internal/wiretext"
 	"colod/qmp"
@@ -200,8 +199,8 @@ func routerCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return router.Run(ctx, router.Options{
-				Device: lanNet.end, Lease: router.Lease{MAC: mac, Guest: guest, Router: routerOf(guest)}, File: l.foundFile(), Log: cmd.ErrOrStderr(),
+			return runRouter(ctx, routerOptions{
+				Device: lanNet.end, Lease: dhcpLease{MAC: mac, Guest: guest, Router: routerOf(guest)}, File: l.foundFile(), Log: cmd.ErrOrStderr(),
 			})
 		},
 	}
@@ -212,7 +211,7 @@ func (l *Lab) GuestIPv4() string {
 	if l.state.Own == nil {
 		return image.GuestIPv4
 	}
-	var f router.Found
+	var f foundAddress
 	if text, err := os.ReadFile(l.foundFile()); err == nil && json.Unmarshal(text, &f) == nil && f.Address.IsValid() {
 		return f.Address.String()
 	}
@@ -253,7 +252,7 @@ func (l *Lab) awaitOwn(ctx context.Context) error {
 				return errors.New(why)
 			}
 		}
-		if delay.Sleep(ctx, 500*time.Millisecond) != nil {
+		if bounded.Sleep(ctx, 500*time.Millisecond) != nil {
 			return explainSilence(time.Since(start), l.quoteConsole())
 		}
 	}

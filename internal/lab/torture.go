@@ -15,7 +15,7 @@ import (
 
 	"colod/internal/lab/wiretap"
 	"colod/internal/lab/workload/client"
-	"colod/internal/util/delay"
+	"colod/internal/util/bounded"
 )
 
 // TortureOptions say what a torture does. See Torture.
@@ -277,7 +277,7 @@ func (t *torture) await(ctx context.Context, state string, limit time.Duration) 
 func (t *torture) step(ctx context.Context, s Step) (sr StepReport) {
 	sr = StepReport{Step: s}
 	if s.What == opFailover || s.What == opSwitchover || s.What == opMigrate {
-		_ = delay.Sleep(ctx, time.Until(t.networkBack))
+		_ = bounded.Sleep(ctx, time.Until(t.networkBack))
 	}
 	if err := t.await(ctx, "protected", protectLimit); err != nil {
 		sr.Error = "not protected before it: " + err.Error()
@@ -291,7 +291,7 @@ func (t *torture) step(ctx context.Context, s Step) (sr StepReport) {
 	if extra != nil {
 		defer extra.Close()
 	}
-	if delay.Sleep(ctx, s.Wait) != nil {
+	if bounded.Sleep(ctx, s.Wait) != nil {
 		return sr
 	}
 	// The load may have cost the protection for a moment; what a step is about is one fault.
@@ -428,7 +428,7 @@ func (t *torture) awaitChange(ctx context.Context, before *Status) error {
 		if st, err := t.lab.Status(ctx); err == nil && st.Generation > before.Generation {
 			return nil
 		}
-		if delay.Sleep(ctx, 20*time.Millisecond) != nil {
+		if bounded.Sleep(ctx, 20*time.Millisecond) != nil {
 			return fmt.Errorf("the fault was not noticed: the record is still of generation %d", before.Generation)
 		}
 	}
@@ -514,7 +514,7 @@ func (t *torture) carryOut(ctx context.Context, s Step, before *Status, sr *Step
 	if s.Also != "" && sr.Note == "" { // a refused operation leaves no survivor
 		if s.Away != "" && s.Away != "one" {
 			// Nobody can win while the arbiter is away. So the first fault has its time, and is mended before the second.
-			if delay.Sleep(ctx, held) != nil {
+			if bounded.Sleep(ctx, held) != nil {
 				return nil
 			}
 			said, err := t.lab.Fault(ctx, Heal, "")
@@ -527,7 +527,7 @@ func (t *torture) carryOut(ctx context.Context, s Step, before *Status, sr *Step
 			return err
 		}
 	}
-	_ = delay.Sleep(ctx, time.Until(until))
+	_ = bounded.Sleep(ctx, time.Until(until))
 	return nil
 }
 
@@ -575,12 +575,12 @@ func (t *torture) also(ctx context.Context, s Step, before *Status, sr *StepRepo
 			now = st
 			break
 		}
-		if delay.Sleep(limit, 20*time.Millisecond) != nil {
+		if bounded.Sleep(limit, 20*time.Millisecond) != nil {
 			sr.Note = "no survivor spoke in time for the second fault"
 			return nil
 		}
 	}
-	if delay.Sleep(ctx, s.After) != nil {
+	if bounded.Sleep(ctx, s.After) != nil {
 		return nil
 	}
 	if st, err := t.lab.Status(ctx); err == nil {
@@ -610,7 +610,7 @@ func (t *torture) also(ctx context.Context, s Step, before *Status, sr *StepRepo
 	}
 	sr.Did += "; " + said
 	if kind == Partition {
-		_ = delay.Sleep(ctx, 2*time.Second)
+		_ = bounded.Sleep(ctx, 2*time.Second)
 	}
 	return nil
 }
@@ -633,7 +633,7 @@ func (t *torture) operate(ctx context.Context, s Step, before *Status, sr *StepR
 	switch s.What {
 	case opPause:
 		if err = t.lab.Operate(ctx, before.Speaker, "vm", "stop", pairName); err == nil {
-			_ = delay.Sleep(ctx, s.For)
+			_ = bounded.Sleep(ctx, s.For)
 			if st, serr := t.lab.Status(ctx); serr == nil && st.Speaker != before.Speaker {
 				return said, fmt.Errorf("a paused guest was taken for a dead one: %s speaks: %s", st.Speaker, st.Reason)
 			}

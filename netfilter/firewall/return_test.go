@@ -10,7 +10,7 @@ import (
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 
-	"colod/internal/sys/conntrack"
+	"colod/internal/sys/hostnet"
 	"colod/internal/test/must"
 )
 
@@ -75,7 +75,7 @@ func TestConnectionReturns(t *testing.T) {
 			if watch("1"); echo(300*time.Millisecond) == nil {
 				t.Fatal("the old entry does no harm, so this shows nothing")
 			}
-			s.host.Must(conntrack.ForgetSequences)
+			s.host.Must(hostnet.ForgetSequences)
 			for range 10 {
 				must.OK(t, echo(time.Minute))
 			}

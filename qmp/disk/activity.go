@@ -12,8 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"colod/internal/disk/activitylog"
 	"colod/internal/disk/nbd"
-	"colod/internal/sys/activity"
 	"colod/internal/sys/netconn"
 	"colod/internal/util/bounded"
 )
@@ -33,9 +33,9 @@ import (
 type Activity struct {
 	layout  *Layout
 	session string
-	log     *activity.Log
+	log     *activitylog.Log
 	server  *netconn.Group
-	toll    activity.Toll
+	toll    activitylog.Toll
 	failure atomic.Pointer[error] // of the log; it is not used after that
 	marking atomic.Int32          // writes that wait for the log
 
@@ -62,7 +62,7 @@ func (l *Layout) LogActivity(ctx context.Context, q QMP, session, sock string, f
 	if err := os.MkdirAll(l.Dir, 0o700); err != nil {
 		return nil, err
 	}
-	log, err := activity.Create(l.activityPath(), session, l.Sizes())
+	log, err := activitylog.Create(l.activityPath(), session, l.Sizes())
 	if err != nil {
 		return nil, err
 	}
@@ -197,7 +197,7 @@ func (a *Activity) Close() {
 func (a *Activity) Size() int64 {
 	data := a.layout.measureData()
 	a.log.SetData(data)
-	return min(a.log.Size(), max(data, activity.MostData))
+	return min(a.log.Size(), max(data, activitylog.MostData))
 }
 
 func (a *Activity) replaceTraps(ctx context.Context, q QMP) error {

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"slices"
 
+	"colod/internal/disk/activitylog"
 	"colod/internal/disk/nbd"
-	"colod/internal/sys/activity"
 )
 
 // Changes says where the images of two nodes may differ that were last equal in a session: in the
@@ -117,7 +117,7 @@ func (l *Layout) ChangesSince(ctx context.Context, q QMP, other Trail, log []byt
 			return nil, err
 		}
 	}
-	if c.logged, err = activity.Parse(log, other.Session, l.Sizes()); err != nil {
+	if c.logged, err = activitylog.Parse(log, other.Session, l.Sizes()); err != nil {
 		return nil, err
 	}
 	return c, nil

@@ -4,9 +4,8 @@ import (
 	"context"
 	"strings"
 
+	"colod/internal/disk/activitylog"
 	"colod/internal/disk/nbd"
-	"colod/internal/sys/activity"
-	"colod/internal/sys/crosscheck"
 )
 
 func (s *Sync) isCrosschecked(i int) bool { return s.Crosscheck != nil && s.Crosscheck.Terms[i] != "" }
@@ -15,7 +14,7 @@ func (s *Sync) isCrosschecked(i int) bool { return s.Crosscheck != nil && s.Cros
 // It needs no trail: QEMU has bitmaps only since its last session, and the content shows whether the
 // other image is from then.
 func (l *Layout) crosscheckDisk(ctx context.Context, q QMP, s *Sync, i int, differs []nbd.Range) error {
-	if len(differs) > 0 && s.Crosscheck.Terms[i] == crosscheck.Nowhere {
+	if len(differs) > 0 && s.Crosscheck.Terms[i] == activitylog.Nowhere {
 		return ErrUnexplained
 	}
 	ns, err := nodes(ctx, q)
@@ -30,7 +29,7 @@ func (l *Layout) crosscheckDisk(ctx context.Context, q QMP, s *Sync, i int, diff
 			if isRecord {
 				written = append(written, bitmapOf(node, b.Name))
 			}
-			if session, hasMoved := strings.CutSuffix(session, givenSuffix); hasMoved && s.Crosscheck.Terms[i] == crosscheck.Logged {
+			if session, hasMoved := strings.CutSuffix(session, givenSuffix); hasMoved && s.Crosscheck.Terms[i] == activitylog.Logged {
 				_, differs = divide(differs, l.findLogged(s.Crosscheck.Logs, session, i))
 			}
 		}
@@ -44,7 +43,7 @@ func (l *Layout) crosscheckDisk(ctx context.Context, q QMP, s *Sync, i int, diff
 // findLogged returns the regions of a disk in that log which is of a session.
 func (l *Layout) findLogged(logs [][]byte, session string, i int) []nbd.Range {
 	for _, log := range logs {
-		if regions, err := activity.Parse(log, session, l.Sizes()); err == nil {
+		if regions, err := activitylog.Parse(log, session, l.Sizes()); err == nil {
 			return regions[i]
 		}
 	}

@@ -6,12 +6,12 @@ import (
 	"testing"
 
 	"colod/internal/test/must"
-	"colod/internal/test/standin"
+	"colod/internal/test/qemutest"
 )
 
 // TestRealCheckOnProxmox: a bad image is explained although qemu-img ends with status 0.
 func TestRealCheckOnProxmox(t *testing.T) {
-	standin.Proxmox(t)
+	qemutest.UseProxmox(t)
 	h := newHost(t, "a", QCOW2)
 	h.makeImages()
 	must.OK(t, h.layout.Check(t.Context(), false))

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"colod/internal/test/must"
-	"colod/internal/test/testlen"
+	"colod/internal/test/need"
 )
 
 // TestRealQ35: a guest with machine q35 uses its disk through the BIOS all the time, and goes on through checkpoints, a takeover and a reset.
@@ -51,7 +51,7 @@ func TestRealQ35Reboot(t *testing.T) {
 	p.boots("testdata/bios.s")
 	p.launch(false)
 	p.goesOn()
-	for range testlen.Or(2, 30) {
+	for range need.Amount(2, 30) {
 		ctx := testContext(t, 2*time.Minute)
 		must.OK(t, p.vm.MakeCopyable(ctx, func() {}))
 		x := protect(t, p, s)

@@ -18,12 +18,11 @@ import (
 	"testing"
 	"time"
 
+	"colod/internal/disk/activitylog"
 	"colod/internal/disk/nbd"
-	"colod/internal/sys/activity"
-	"colod/internal/sys/crosscheck"
 	"colod/internal/test/must"
-	"colod/internal/test/nbdtest"
 	"colod/internal/test/need"
+	"colod/internal/test/qemutest"
 	"colod/internal/test/syncwatch"
 	"colod/qmp"
 )
@@ -92,8 +91,8 @@ func TestTrappedWriteIsLoggedOrReported(t *testing.T) {
 	write("3M")
 	log, err := l.ReadActivity()
 	must.OK(t, err)
-	regions, err := activity.Parse(log, "s", l.Sizes())
-	if must.OK(t, err); !slices.Contains(regions[0], nbd.Range{Off: 3 << 20, Len: activity.RegionSize}) || failed.Load() {
+	regions, err := activitylog.Parse(log, "s", l.Sizes())
+	if must.OK(t, err); !slices.Contains(regions[0], nbd.Range{Off: 3 << 20, Len: activitylog.RegionSize}) || failed.Load() {
 		t.Errorf("the log has %v; failed: %v", regions, failed.Load())
 	}
 	must.OK(t, a.log.Close())
@@ -122,7 +121,7 @@ func TestFlushReachesTheImage(t *testing.T) {
 	need.Programs(t, "qemu-nbd")
 	syncwatch.Run(t, func(w *syncwatch.Watcher) {
 		l, sock, export := withOneImage(t), filepath.Join(t.TempDir(), "s"), flushPrefix+exportName(0)
-		nbdtest.Serve(t, sock, export, "-f", Raw, l.Disks[0].Path)
+		qemutest.ServeNBD(t, sock, export, "-f", Raw, l.Disks[0].Path)
 		guest, err := nbd.Dial(t.Context(), sock, export)
 		must.OK(t, err)
 		defer guest.Close()
@@ -139,8 +138,8 @@ func TestFlushReachesTheImage(t *testing.T) {
 // The secondary notes a round first, so it is at most one ahead of the primary.
 func TestChangesNeedRoundsThatFit(t *testing.T) {
 	l := withOneImage(t)
-	written := nbd.Range{Off: 3 << 20, Len: activity.RegionSize}
-	log, err := activity.Create(l.activityPath(), "s", l.Sizes())
+	written := nbd.Range{Off: 3 << 20, Len: activitylog.RegionSize}
+	log, err := activitylog.Create(l.activityPath(), "s", l.Sizes())
 	must.OK(t, err)
 	must.OK(t, errors.Join(log.Mark(0, written), log.Close()))
 	content, err := l.ReadActivity()
@@ -194,21 +193,21 @@ func TestDifferenceNeedsARecord(t *testing.T) {
 	runTool(t, "qemu-img", "create", "-f", QCOW2, image, "4M")
 	runTool(t, "qemu-img", "bitmap", "--add", image, writtenBitmap)
 	runTool(t, "qemu-io", "-c", "write 1M 64k", image)
-	nbdtest.Serve(t, sock, exportPrefix+nodeDisk(0), "-r", "-B", writtenBitmap, image)
-	s := &Sync{Compare: &Compare{Server: sock}, Changes: &Changes{session: "s", logged: [][]nbd.Range{{{Len: activity.RegionSize}}}}}
+	qemutest.ServeNBD(t, sock, exportPrefix+nodeDisk(0), "-r", "-B", writtenBitmap, image)
+	s := &Sync{Compare: &Compare{Server: sock}, Changes: &Changes{session: "s", logged: [][]nbd.Range{{{Len: activitylog.RegionSize}}}}}
 	for off, want := range map[int64]error{0: nil, 1 << 20: nil, 2 << 20: ErrUnexplained} { // in the log, the bitmap, and neither
 		_, err := l.explain(t.Context(), withBitmaps(nodeBase(0), "s"+givenSuffix, 1), s, 0, []nbd.Range{{Off: off, Len: blockSize}})
 		if !errors.Is(err, want) {
 			t.Errorf("a difference at %d: %v, want %v", off, err, want)
 		}
 	}
-	log, err := activity.Create(filepath.Join(dir, "log"), "s", l.Sizes())
+	log, err := activitylog.Create(filepath.Join(dir, "log"), "s", l.Sizes())
 	must.OK(t, err)
 	must.OK(t, errors.Join(log.Mark(0, nbd.Range{Len: 1}), log.Close()))
 	logged, err := os.ReadFile(filepath.Join(dir, "log"))
 	must.OK(t, err)
-	for excuse, passing := range map[crosscheck.Excuse][]int64{crosscheck.Nowhere: nil, crosscheck.Written: {1 << 20}, crosscheck.Logged: {0, 1 << 20}} {
-		s.Crosscheck = &crosscheck.Crosscheck{Terms: crosscheck.Terms{0: excuse}, Logs: [][]byte{nil, logged}}
+	for excuse, passing := range map[activitylog.Excuse][]int64{activitylog.Nowhere: nil, activitylog.Written: {1 << 20}, activitylog.Logged: {0, 1 << 20}} {
+		s.Crosscheck = &activitylog.Crosscheck{Terms: activitylog.Terms{0: excuse}, Logs: [][]byte{nil, logged}}
 		for _, off := range []int64{0, 1 << 20, 3 << 20} {
 			err := l.crosscheckDisk(t.Context(), withBitmaps(nodeBase(0), "s"+givenSuffix, 1), s, 0, []nbd.Range{{Off: off, Len: blockSize}})
 			if (err == nil) != slices.Contains(passing, off) {

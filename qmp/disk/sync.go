@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 
-	"colod/internal/sys/crosscheck"
+	"colod/internal/disk/activitylog"
 )
 
 // Progress of a synchronisation.
@@ -45,7 +45,7 @@ type Sync struct {
 	// written by others since. Start returns a [*DamageError] if more differs than what was written here.
 	Given string
 	// Crosscheck, if set, has to pass before anything is copied. It needs Compare, and neither Since nor Changes.
-	Crosscheck *crosscheck.Crosscheck
+	Crosscheck *activitylog.Crosscheck
 	// Attach, if set, is called before the first of the other node's images takes part in every write.
 	Attach func()
 	// WriteOut, if set, returns when the disks of both nodes have what was written so far. It is called

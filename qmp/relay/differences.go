@@ -12,7 +12,6 @@ import (
 
 	"colod/internal/checkpoint/differ"
 	"colod/internal/sys/netconn"
-	"colod/internal/util/stage"
 )
 
 // encode moves the forward stream to the other node's relay as differences to what was sent before (see package differ), or as it
@@ -59,7 +58,7 @@ func (r *Relay) encode(to, from net.Conn) error {
 type sender struct {
 	*Relay
 	to, from net.Conn
-	sending  *stage.Stage
+	sending  *stage
 	pipe     *pipe // nil: what is sent whole is copied
 	e        *differ.Encoder
 	pages    room
@@ -254,7 +253,7 @@ func (r *Relay) decode(to, from net.Conn) error {
 		in.finder = differ.NewFinder(d, r.opt.CopyMemory, *r.opt.Key)
 		defer in.finder.Close()
 	}
-	in.decoding = stage.Start(in.decodeBlock, r.failForward)
+	in.decoding = startStage(in.decodeBlock, r.failForward)
 	defer in.decoding.Close() // before the memory of the decoder and the finder is unmapped
 	r.wire.Add(differ.HeaderLen)
 	for {
@@ -270,7 +269,7 @@ func (r *Relay) decode(to, from net.Conn) error {
 // second goroutine finds pages and decodes, and a third one verifies checksums and writes to QEMU.
 type receiver struct {
 	mover
-	decoding  *stage.Stage
+	decoding  *stage
 	decoder   *differ.Decoder // with finder and raw, it belongs to that stage
 	finder    *differ.Finder  // nil: it takes no offers
 	raw       []byte
@@ -341,7 +340,7 @@ type mover struct {
 	from       net.Conn
 	in         *netconn.Records
 	pipe       *pipe // nil: it is copied
-	delivering *stage.Stage
+	delivering *stage
 	buf        []byte
 }
 
@@ -354,7 +353,7 @@ func (r *Relay) newMover(to, from net.Conn, p *pipe) mover {
 		}
 		return r.deliver(to, b)
 	}
-	return mover{Relay: r, from: from, in: netconn.RecordsOf(from), pipe: p, delivering: stage.Start(deliver, r.failForward)}
+	return mover{Relay: r, from: from, in: netconn.RecordsOf(from), pipe: p, delivering: startStage(deliver, r.failForward)}
 }
 
 // move passes on n bytes, each as soon as it is there.

@@ -12,7 +12,6 @@ import (
 	"colod/internal/checkpoint/differ"
 	"colod/internal/test/conntest"
 	"colod/internal/test/must"
-	"colod/internal/util/stage"
 )
 
 // TestLargeCheckpointsInEachManner: bytes keep their order when the relays change between one goroutine
@@ -53,7 +52,7 @@ func TestSecondaryReadsWhileThePrimaryWrites(t *testing.T) {
 	x.say(t, msgReply)
 	state, before := m.state(), x.rs.Stats().Forward
 	go io.Copy(io.Discard, x.sec)
-	for rest := state; x.rs.Stats().Forward-before < stage.WorthFrom; rest = rest[pageSize:] {
+	for rest := state; x.rs.Stats().Forward-before < stageWorthFrom; rest = rest[pageSize:] {
 		if len(rest) < 2*pageSize {
 			t.Fatalf("only %d bytes have arrived", x.rs.Stats().Forward-before)
 		}
@@ -82,7 +81,7 @@ func TestNothingPassesADamagedBlock(t *testing.T) {
 	send(t, qemu, append(word(msgReady), word(msgReply)...))
 	expect(t, primary, append(word(msgReady), word(msgReply)...))
 
-	const good = 2 * stage.WorthFrom / copySize
+	const good = 2 * stageWorthFrom / copySize
 	e, stream := differ.NewEncoder(1), differ.Header(1)
 	defer e.Close()
 	var want []byte

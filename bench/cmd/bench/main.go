@@ -23,11 +23,10 @@ import (
 	"time"
 
 	"colod/bench/internal/diskwrites"
-	"colod/bench/internal/floor"
+	"colod/bench/internal/harness"
 	"colod/bench/internal/lossy"
 	"colod/bench/internal/nativespeed"
 	"colod/bench/internal/parts"
-	"colod/bench/internal/release"
 	"colod/bench/internal/services"
 	"colod/bench/report"
 	"colod/bench/rig"
@@ -62,7 +61,7 @@ func run(ctx context.Context, args []string) int {
 	fs.DurationVar(&o.Each, "each", 0, "time of one measurement (default: each benchmark's own)")
 	fs.StringVar(&o.Case, "case", "", "run only this case; several of the report, disk-writes, line or native-speed are separated by commas")
 	fs.StringVar(&o.System, "system", "", "run only this system of the report: colod, base, qemu, qemu-250 or native; disk-writes and line take several")
-	fs.StringVar(&o.Base, "base", "", "an earlier release to check the figures against: a revision, or the path of a program (-system base takes "+release.Default+")")
+	fs.StringVar(&o.Base, "base", "", "an earlier release to check the figures against: a revision, or the path of a program (-system base takes "+harness.DefaultRelease+")")
 	fs.DurationVar(&o.Limit, "limit", 0, "time after which the report's remaining lines are left out; 0 for none")
 	program := fs.String("program", "", "the colod to measure, as COLOD_PROGRAM (default: built from this tree)")
 	fs.StringVar(&o.Congestion, "congestion", "", "TCP congestion control in data-path (default cubic)")
@@ -225,7 +224,7 @@ func measure(ctx context.Context, b rig.Benchmark, o rig.Options, dir string, re
 		failures = append(failures, r.Failures()...)
 	}
 	if o.Quick { // its few samples can be below a floor by chance
-		failures = slices.DeleteFunc(failures, floor.IsError)
+		failures = slices.DeleteFunc(failures, harness.IsBelowFloor)
 	}
 	if len(failures) > 0 {
 		return fmt.Errorf("these have failed: %s", strings.Join(failures, "; "))

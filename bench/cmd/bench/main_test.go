@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/bench/internal/floor"
+	"colod/bench/internal/harness"
 	"colod/bench/report"
 	"colod/bench/rig"
 	"colod/internal/test/must"
@@ -42,7 +42,7 @@ func TestErrorOfTheMethodFailsTheRun(t *testing.T) {
 	b := rig.Benchmark{Run: func(context.Context, rig.Options) ([]*report.Result, error) {
 		r := &report.Result{Table: 1}
 		r.AtMost("round trips", 2, 1, "")
-		floor.CheckLast(r, 2)
+		harness.CheckFloor(r, 2)
 		return []*report.Result{r}, nil
 	}}
 	for _, quick := range []bool{false, true} {

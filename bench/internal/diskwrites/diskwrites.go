@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"colod/bench/internal/release"
+	"colod/bench/internal/harness"
 	"colod/bench/report"
 	"colod/bench/rig"
 	"colod/bench/vmlab"
@@ -117,12 +117,12 @@ func run(ctx context.Context, o rig.Options) ([]*report.Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &runner{Options: o, plan: p, baseName: cmp.Or(o.Base, release.Default), sheets: map[string]*report.Sheet{}}
+	r := &runner{Options: o, plan: p, baseName: cmp.Or(o.Base, harness.DefaultRelease), sheets: map[string]*report.Sheet{}}
 	err = rig.Run(ctx, "disk-writes", o.Log, func(t *rig.TB) {
 		t.Must(vmlab.Sweep(ctx, o.Log))
 		r.program = vmlab.Program(t)
 		if slices.Contains(p.systems, base) {
-			r.baseProgram, r.baseName = release.Find(t, r.baseName)
+			r.baseProgram, r.baseName = harness.FindRelease(t, r.baseName)
 		}
 		if len(p.writes) > 0 {
 			r.template = r.makeTemplate(t)

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"colod/bench/internal/probe"
+	"colod/bench/internal/harness"
 	"colod/bench/report"
 	"colod/bench/rig"
 	"colod/internal/lab"
@@ -128,7 +128,7 @@ func (w *writer) measureOneByOne(title string, count int64) {
 }
 
 func (w *writer) measureAtOnce() {
-	count, p := w.choose(1000, 100), probe.Start(w.t, w.lab)
+	count, p := w.choose(1000, 100), harness.StartProbe(w.t, w.lab)
 	took := w.scatter(count, atOnce)
 	var waits []float64
 	for _, e := range p.Stop(w.t) {
@@ -142,11 +142,11 @@ func (w *writer) measureAtOnce() {
 
 // measureBulk lets the client ask through one more checkpoint, which meets whatever has piled up.
 func (w *writer) measureBulk(title string, off, size int64, cached bool) {
-	p := probe.Start(w.t, w.lab)
+	p := harness.StartProbe(w.t, w.lab)
 	took := runStep(w.t, func(ctx context.Context) error { return w.blocks.Write(ctx, off, size, cached) })
 	w.checkpoint(w.t)
 	w.record(title, byteRate, float64(size)/mib/took.Seconds())
-	w.record(title, longestWait, probe.LongestWait(p.Stop(w.t)))
+	w.record(title, longestWait, harness.LongestWait(p.Stop(w.t)))
 }
 
 // measureReprotection kills the primary's VM under writes that go on until the pair is protected

@@ -1,8 +1,7 @@
 package diskwrites
 
 import (
-	"colod/bench/internal/floor"
-	"colod/bench/internal/ratio"
+	"colod/bench/internal/harness"
 	"colod/bench/report"
 )
 
@@ -71,9 +70,9 @@ func (r *runner) summarize() *report.Result {
 	atMost := func(title string, f figure, least, want float64, pick func(report.Figure) float64) {
 		if got, ok := res.Find(title, current, f.name); ok {
 			res.AtMost(title+": "+f.name, want, pick(got), f.unit)
-			floor.CheckLast(res, least)
+			harness.CheckFloor(res, least)
 			if f.unit == "" {
-				ratio.MarkLast(res, len(got.Rounds))
+				harness.MarkRatio(res, len(got.Rounds))
 			}
 		}
 	}
@@ -81,7 +80,7 @@ func (r *runner) summarize() *report.Result {
 		ours, _ := res.Find(title, current, f.name)
 		if theirs, _ := res.Find(title, qemu, f.name); ours.Median > 0 && theirs.Median > 0 {
 			bound(title+": "+f.name+", of "+qemu, want, ours.Median/theirs.Median, "")
-			ratio.MarkLast(res, min(len(ours.Rounds), len(theirs.Rounds)))
+			harness.MarkRatio(res, min(len(ours.Rounds), len(theirs.Rounds)))
 		}
 	}
 	median, worst := func(f report.Figure) float64 { return f.Median }, func(f report.Figure) float64 { return f.Max }

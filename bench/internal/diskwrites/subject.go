@@ -5,7 +5,7 @@ import (
 	"math"
 	"time"
 
-	"colod/bench/internal/period"
+	"colod/bench/internal/harness"
 	"colod/bench/qemucolo"
 	"colod/bench/rig"
 	"colod/bench/vmlab"
@@ -97,9 +97,13 @@ func (s *subject) checkpoint(t *rig.TB) {
 	switch s.system {
 	case native:
 	case qemu:
-		runStep(t, func(ctx context.Context) error { return period.TakeCheckpoint(ctx, s.chain.Primary, period.Default) })
+		runStep(t, func(ctx context.Context) error {
+			return harness.TakeCheckpoint(ctx, s.chain.Primary, harness.DefaultPeriod)
+		})
 	case careful:
-		runStep(t, func(ctx context.Context) error { return period.TakeCheckpoint(ctx, s.chain.Primary, period.Careful) })
+		runStep(t, func(ctx context.Context) error {
+			return harness.TakeCheckpoint(ctx, s.chain.Primary, harness.CarefulPeriod)
+		})
 	default:
 		runStep(t, func(ctx context.Context) error {
 			_, err := s.daemon().Do(ctx, s.status.Pair, pair.OpCheckpoint, api.OpRequest{})

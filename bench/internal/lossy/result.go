@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"colod/bench/internal/ratio"
+	"colod/bench/internal/harness"
 	"colod/bench/report"
 	"colod/internal/lab/transfer"
 )
@@ -87,7 +87,7 @@ func addGoals(r *report.Result) {
 	}{{RouterTitle, MoreCheckpoints, 2}, {UploadTitle, MoreTimeouts, 1}} {
 		if f, ok := r.Find(c.title, current, Share); ok {
 			r.AtLeast(c.title+": "+Share, 0.9, f.Median, "")
-			ratio.MarkLast(r, len(f.Rounds))
+			harness.MarkRatio(r, len(f.Rounds))
 		}
 		if f, ok := r.Find(c.title, current, c.count); ok {
 			r.AtMost(c.title+": "+c.count, c.most, f.Median, "")
@@ -109,7 +109,7 @@ func addGoals(r *report.Result) {
 	}
 	if len(shares) > 0 {
 		r.AtLeast(WorstCell, leastShare, slices.Min(shares), "")
-		ratio.MarkLast(r, rounds)
+		harness.MarkRatio(r, rounds)
 	}
 	if len(low) > 0 {
 		r.Limits = append(r.Limits, "These cells miss the wanted rate: "+strings.Join(low, "; ")+".")

@@ -7,7 +7,7 @@ import (
 	"colod/internal/lab"
 	"colod/internal/lab/line"
 	"colod/internal/lab/transfer"
-	"colod/internal/util/delay"
+	"colod/internal/util/bounded"
 )
 
 // subject is the lab of one system.
@@ -58,7 +58,7 @@ func (s subject) sampleStream(t *rig.TB, spec transfer.Spec, settings string, se
 	}
 	began := time.Now()
 	bytesBefore, expiredBefore := read()
-	t.Must(delay.Sleep(ctx, each))
+	t.Must(bounded.Sleep(ctx, each))
 	bytes, expired := read()
 	v := values{Rate: float64(bytes-bytesBefore) * 8e-6 / time.Since(began).Seconds()}
 	if spec.Kind != transfer.Download {

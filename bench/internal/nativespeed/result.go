@@ -5,8 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"colod/bench/internal/floor"
-	"colod/bench/internal/ratio"
+	"colod/bench/internal/harness"
 	"colod/bench/report"
 )
 
@@ -97,8 +96,8 @@ func (r *runner) summarize() *report.Result {
 		// A quick run ends within the first short turns, which any burst gets.
 		if f, ok := res.Find(nameCase(l, 1), current, pausedShare.name); ok && !r.Quick {
 			res.AtMost(nameCase(l, 1)+": "+f.Name+" (modelled)", mostPaused, f.Median, f.Unit)
-			floor.CheckLast(res, 0)
-			ratio.MarkLast(res, len(f.Rounds))
+			harness.CheckFloor(res, 0)
+			harness.MarkRatio(res, len(f.Rounds))
 		}
 	}
 	return res

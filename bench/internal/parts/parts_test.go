@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/bench/internal/ratio"
+	"colod/bench/internal/harness"
 	"colod/bench/report"
 	"colod/bench/rig"
 	"colod/internal/test/must"
@@ -30,7 +30,7 @@ func makeSample(rounds int) []*report.Result {
 	}
 	r := &report.Result{Cases: []report.Case{sheet.Case()}}
 	r.AtLeast("a long title: ratio", 2, 2.1, "times")
-	ratio.MarkLast(r, rounds)
+	harness.MarkRatio(r, rounds)
 	return []*report.Result{r}
 }
 

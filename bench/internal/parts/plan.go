@@ -10,7 +10,6 @@ import (
 	"colod/bench/internal/lossy"
 	"colod/bench/internal/nativespeed"
 	"colod/bench/internal/services"
-	"colod/bench/internal/site"
 	"colod/bench/report"
 	"colod/bench/rig"
 	"colod/bench/scale"
@@ -23,7 +22,7 @@ var plan = []part{
 	{"disk-sizes", 320 * time.Second, choose(diskwrites.Benchmark, "idle-pause,raw,ext4", "qemu,colod"), []table{sizesTable}},
 	{"loads", 620 * time.Second, choose(scale.Benchmark, "loads", ""), nil},
 	{"recovery", 450 * time.Second, choose(scale.Benchmark, "recovery,disks", ""), nil},
-	{"site", 300 * time.Second, site.Measure, []table{siteTable}},
+	{"site", 300 * time.Second, measureSite, []table{siteTable}},
 	{"disk-writes", 500 * time.Second, choose(diskwrites.Benchmark, "scattered,bulk-direct,bulk-cached,reprotect,raw,ext4", "native,qemu,qemu-250,colod"), []table{bulkTable, scatteredTable}},
 	{"throughput", 1000 * time.Second, services.MeasureLoads, []table{throughputTable}},
 	{"line", 900 * time.Second, choose(lossy.Benchmark, "", ""), []table{lineTable, crossTable}},
@@ -73,7 +72,7 @@ var siteTable = table{
 		"Copies count from the host's return. Unprotected VMs would be down until then.",
 	systems: []system{colod, earlier},
 	rows: []row{{"idle", []cell{
-		{site.HostLost, "site", site.HostLost}, {site.LinkBroken, "site", site.LinkBroken}, {site.Half, "site", site.Half}, {site.All, "site", site.All},
+		{HostLost, "site", HostLost}, {LinkBroken, "site", LinkBroken}, {Half, "site", Half}, {All, "site", All},
 	}}},
 }
 

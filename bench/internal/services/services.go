@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"colod/bench/internal/release"
+	"colod/bench/internal/harness"
 	"colod/bench/report"
 	"colod/bench/rig"
 	"colod/bench/vmlab"
@@ -90,7 +90,7 @@ func run(ctx context.Context, o rig.Options) ([]*report.Result, error) {
 				continue
 			}
 			for i, asked := range strings.Split(o.Base, ",") {
-				old, name := release.Find(t, asked)
+				old, name := harness.FindRelease(t, asked)
 				if i > 0 {
 					system = base + " " + name
 				}

@@ -12,8 +12,8 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
-	"colod/internal/util/shellword"
 	"colod/internal/util/termsafe"
+	"colod/internal/util/usertext"
 )
 
 func (c *cli) adoptCommand() *cobra.Command {
@@ -80,7 +80,7 @@ func (c *cli) showAdoption(a *api.AdoptAnswer, req api.AdoptRequest) error {
 	}
 	if req.Arguments {
 		for _, w := range a.Arguments {
-			fmt.Fprintln(c.out, shellword.Quote(w))
+			fmt.Fprintln(c.out, usertext.QuoteWord(w))
 		}
 		return nil
 	}

@@ -16,9 +16,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/api"
-	"colod/internal/anyhost"
 	"colod/internal/site/daemon"
 	"colod/internal/site/health"
+	"colod/internal/site/hostapi"
 	"colod/internal/util/termsafe"
 )
 
@@ -103,7 +103,7 @@ func fetchOtherAudits(ctx context.Context, c *cli, limit int, vm string) (all []
 	query := url.Values{"limit": {strconv.Itoa(limit)}, "pair": {vm}}.Encode()
 	for _, host := range hosts {
 		var more []api.AuditEntry
-		if err := c.daemon().Call(ctx, http.MethodGet, anyhost.Route(host)+"/audit?"+query, nil, &more); err != nil {
+		if err := c.daemon().Call(ctx, http.MethodGet, hostapi.Route(host)+"/audit?"+query, nil, &more); err != nil {
 			fmt.Fprintln(c.err, termsafe.Line(fmt.Sprintf("warning: the entries of host %s are missing: %v", host, err)))
 		}
 		all = append(all, more...)

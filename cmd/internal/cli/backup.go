@@ -13,7 +13,6 @@ import (
 
 	"colod/cmd/internal/admin/backup"
 	"colod/coordinator/api"
-	"colod/internal/util/bytesize"
 	"colod/internal/util/termsafe"
 	"colod/internal/util/usertext"
 )
@@ -202,7 +201,7 @@ func (c *cli) showBackup(res *backup.Result) {
 		if f.Base != "" {
 			based = ", based on " + termsafe.Line(f.Base)
 		}
-		fmt.Fprintf(c.out, "%s: disk %d as of %s, %s%s\n", termsafe.Line(f.Path), f.Disk, res.Time.Local().Format("2006-01-02 15:04:05"), bytesize.Format(uint64(f.Bytes)), based)
+		fmt.Fprintf(c.out, "%s: disk %d as of %s, %s%s\n", termsafe.Line(f.Path), f.Disk, res.Time.Local().Format("2006-01-02 15:04:05"), usertext.FormatSize(uint64(f.Bytes)), based)
 	}
 	for _, dir := range res.Deleted {
 		fmt.Fprintf(c.out, "%s: deleted\n", termsafe.Line(dir))

@@ -14,7 +14,7 @@ import (
 	"colod/cmd/internal/capture"
 	"colod/coordinator/config"
 	"colod/internal/divergence/report"
-	"colod/internal/util/bytesize"
+	"colod/internal/util/usertext"
 )
 
 func (c *cli) compareCommand() *cobra.Command {
@@ -85,7 +85,7 @@ The exit status is 1 if something differs, or if no response could be compared.`
 const maxListed = 50
 
 func (c *cli) showCompared(r *capture.Result) error {
-	fmt.Fprintf(c.out, "%s and %s: %s compared, %d of them equal, %s of responses\n", r.Primary, r.Secondary, countOf(r.Connections, "connection"), r.Equal, bytesize.Format(r.Bytes))
+	fmt.Fprintf(c.out, "%s and %s: %s compared, %d of them equal, %s of responses\n", r.Primary, r.Secondary, countOf(r.Connections, "connection"), r.Equal, usertext.FormatSize(r.Bytes))
 	asked := "%s: the clients sent different bytes; compared up to there"
 	if len(r.Requests) == 2 {
 		asked = "%s: the clients sent different bytes (" + strings.ReplaceAll(fmt.Sprintf("%q and %q", r.Requests[0], r.Requests[1]), "%", "%%") + "); compared up to there"

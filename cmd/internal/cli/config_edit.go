@@ -13,8 +13,8 @@ import (
 	"colod/cmd/internal/admin/configfile"
 	"colod/cmd/internal/admin/doctor"
 	"colod/coordinator/pair"
-	"colod/internal/util/shellword"
 	"colod/internal/util/termsafe"
+	"colod/internal/util/usertext"
 )
 
 func (c *cli) configAddCommand() *cobra.Command {
@@ -110,7 +110,7 @@ func (c *cli) warnIfRunning(ctx context.Context, change *configfile.Change) {
 		fmt.Fprintf(c.err, "warning: %s still runs on host %s. Removing its entry does not shut it down.\n"+
 			"  To end it for good, run colod delete %[1]s before you reload or restart colod.\n"+
 			"  To undo the removal, run mv %[3]s %[4]s\n",
-			termsafe.Line(p.Pair), termsafe.Line(p.Speaker), shellword.Quote(change.Backup), shellword.Quote(strings.TrimSuffix(change.Backup, "~")))
+			termsafe.Line(p.Pair), termsafe.Line(p.Speaker), usertext.QuoteWord(change.Backup), usertext.QuoteWord(strings.TrimSuffix(change.Backup, "~")))
 	}
 }
 

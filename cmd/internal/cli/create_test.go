@@ -8,14 +8,14 @@ import (
 	"testing"
 
 	"colod/coordinator/config"
-	"colod/internal/test/cdtest"
 	"colod/internal/test/must"
+	"colod/internal/test/qemutest"
 )
 
 func TestCreate(t *testing.T) {
 	s := newProtectSite(t)
 	t.Chdir(s.dir)
-	s.write("installer.iso", string(cdtest.Make("an installer. ")))
+	s.write("installer.iso", string(qemutest.MakeCD("an installer. ")))
 	s.write("page.iso", "<html>Not found</html>")
 	s.write("installer.iso.bz2", "BZh91AY&SY")
 	s.write("key.pub", "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8g alice\n")

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/internal/util/shellword"
+	"colod/internal/util/usertext"
 )
 
 // listedDisk is a disk in the output of colod disk list.
@@ -32,12 +32,12 @@ func listDisks(vm *api.OverviewGuest) []listedDisk {
 
 func printKept(w io.Writer, name string, all []api.KeptImage) {
 	for _, k := range all {
-		path := shellword.Quote(safe(k.Path))
+		path := usertext.QuoteWord(safe(k.Path))
 		fmt.Fprintf(w, "\nHost %s keeps an image of disk %d, last written on %s, because %s.\n",
 			safe(k.Host), k.Disk, k.Written.Local().Format(time.DateTime), safe(k.Reason))
 		fmt.Fprintf(w, "  To delete it, run there:  rm %s\n", path)
 		fmt.Fprintf(w, "  To use it, run there:     colod shutdown %[1]s && mv --backup=numbered %[2]s %[3]s && colod start %[1]s --force\n",
-			safe(name), path, shellword.Quote(safe(k.Image)))
+			safe(name), path, usertext.QuoteWord(safe(k.Image)))
 	}
 	if len(all) > 0 {
 		fmt.Fprintln(w, "\ncolod never deletes a kept image. If you use one, the other host keeps the VM's present disks in the same way.")

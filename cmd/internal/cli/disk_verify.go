@@ -10,7 +10,6 @@ import (
 
 	"colod/coordinator/api"
 	"colod/internal/site/daemon"
-	"colod/internal/util/bytesize"
 	"colod/internal/util/termsafe"
 	"colod/internal/util/usertext"
 	"colod/internal/wiretext"
@@ -83,7 +82,7 @@ func (c *cli) showVerified(name string, v *api.DisksVerified) {
 	primary, secondary := termsafe.Line(v.Primary), termsafe.Line(v.Secondary)
 	if v.Equal {
 		fmt.Fprintf(c.out, "%s: the disks of hosts %s and %s are equal (%s compared in %s)\n",
-			name, primary, secondary, bytesize.Format(uint64(v.Compared)), (time.Duration(v.Took) * time.Millisecond).Round(100*time.Millisecond))
+			name, primary, secondary, usertext.FormatSize(uint64(v.Compared)), (time.Duration(v.Took) * time.Millisecond).Round(100*time.Millisecond))
 	} else {
 		least := ""
 		if v.Partly {

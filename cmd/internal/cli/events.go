@@ -17,7 +17,7 @@ import (
 	"colod/internal/site/daemon"
 	"colod/internal/site/health/timeline"
 	"colod/internal/util/termsafe"
-	"colod/internal/util/timearg"
+	"colod/internal/util/usertext"
 )
 
 func (c *cli) eventsCommand() *cobra.Command {
@@ -37,7 +37,7 @@ events, one object per line; add --sentences to get the sentences as JSON.`,
   colod events --since 2026-01-31T12:00:00Z`,
 		Args: rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			start, err := timearg.Parse(from, time.Now())
+			start, err := usertext.ParseSince(from, time.Now())
 			if err != nil {
 				return usageError(fmt.Errorf("--since %w", err))
 			}
@@ -66,7 +66,7 @@ events, one object per line; add --sentences to get the sentences as JSON.`,
 		},
 	}
 	c.socketFlag(cmd)
-	cmd.Flags().StringVar(&from, "since", "1d", "how far back: "+timearg.Forms)
+	cmd.Flags().StringVar(&from, "since", "1d", "how far back: "+usertext.SinceForms)
 	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "wait for new events, until interrupted")
 	cmd.Flags().BoolVar(&raw, "raw", false, "show each change of state on this host")
 	cmd.Flags().BoolVar(&sentences, "sentences", false, "with --json: the sentences instead of the raw events")

@@ -13,9 +13,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/api"
-	"colod/internal/anyhost"
 	"colod/internal/site/daemon"
 	"colod/internal/site/evacuation"
+	"colod/internal/site/hostapi"
 	"colod/internal/util/termsafe"
 )
 
@@ -93,7 +93,7 @@ func (c hostCommands) runOnHost(ctx context.Context, host, verb string, asJSON b
 	if site, err := c.daemon().FetchOverview(ctx); err == nil && !slices.ContainsFunc(site.Hosts, func(h api.OverviewHost) bool { return h.Name == host }) {
 		return usageError(fmt.Errorf("this is host %s, and it knows no host %q; see colod host list", site.Node, host))
 	}
-	for line, err := range readLines[anyhost.JobAnswer](ctx, c.client(), http.MethodPost, fmt.Sprint(anyhost.Route(host), "/", verb, "?json=", asJSON)) {
+	for line, err := range readLines[hostapi.JobAnswer](ctx, c.client(), http.MethodPost, fmt.Sprint(hostapi.Route(host), "/", verb, "?json=", asJSON)) {
 		switch {
 		case ctx.Err() != nil:
 		case err != nil:

@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/api"
-	"colod/internal/anyhost"
 	"colod/internal/site/daemon"
 	"colod/internal/site/evacuation"
+	"colod/internal/site/hostapi"
 	"colod/internal/util/termsafe"
 )
 
@@ -132,7 +132,7 @@ func listLeft(host string, answers []api.SiteHost, cl *api.Cluster) (left []stri
 		}
 	}
 	for _, n := range cl.Nodes {
-		if n.Colod != "" && !slices.Contains(n.Answers, anyhost.OfferRemoval) {
+		if n.Colod != "" && !slices.Contains(n.Answers, hostapi.OfferRemoval) {
 			left = append(left, fmt.Sprintf("Host %s has colod %s, and asks for host %s until you upgrade it.", n.Name, n.Colod, host))
 		}
 	}

@@ -12,8 +12,8 @@ import (
 	"colod/cmd/internal/cli/display"
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
-	"colod/internal/util/bytesize"
 	"colod/internal/util/termsafe"
+	"colod/internal/util/usertext"
 )
 
 func (c hostCommands) hostListCommand() *cobra.Command {
@@ -70,7 +70,7 @@ func printNodes(w io.Writer, cl *api.Cluster) {
 			pairs = strings.TrimPrefix(pairs+",(spare)", ",")
 		}
 		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%d\t%s/%s\t%s\n", safe(n.Name), link, safe(n.Address), safe(n.QEMU),
-			safe(strings.Join(n.Accel, ",")), n.CPUs, bytesize.Format(n.MemFree), bytesize.Format(n.MemTotal), safe(pairs))
+			safe(strings.Join(n.Accel, ",")), n.CPUs, usertext.FormatSize(n.MemFree), usertext.FormatSize(n.MemTotal), safe(pairs))
 	}
 	tw.Flush()
 	for _, n := range cl.Nodes {

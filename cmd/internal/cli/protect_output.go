@@ -12,8 +12,8 @@ import (
 	"colod/cmd/internal/cli/display"
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
-	"colod/internal/util/bytesize"
 	"colod/internal/util/termsafe"
+	"colod/internal/util/usertext"
 )
 
 // protectReporter shows the steps of colod protect, as text or as a stream of JSON objects.
@@ -74,7 +74,7 @@ What happens:
   - The VM is off for about %s: it is shut down, %s are copied to %s, and colod starts it. The old disks stay.
   - colod copies the VM to host %s while it runs. Then it is protected.
 If something fails before colod runs the VM, the old VM is started again.
-`, first, job.Downtime.Round(10*time.Second), bytesize.Format(uint64(job.CopyBytes)), job.Options.To, job.Other)
+`, first, job.Downtime.Round(10*time.Second), usertext.FormatSize(uint64(job.CopyBytes)), job.Options.To, job.Other)
 	if len(job.Notes) > 0 {
 		fmt.Fprintf(w, "\nWhat is left to you:\n")
 	}

@@ -8,19 +8,19 @@ import (
 
 	"colod/cmd/internal/admin/configfile"
 	"colod/cmd/internal/admin/doctor"
-	"colod/internal/test/standin"
+	"colod/internal/test/qemutest"
 )
 
 // TestProtectProvesCOLO: the VM keeps running where QEMU could not protect it, on either host.
 func TestProtectProvesCOLO(t *testing.T) {
 	for name, c := range map[string]struct {
-		here        standin.Build
+		here        qemutest.Build
 		files       map[string]string
 		want        string
 		vmStays     bool
 		unprovenToo bool
 	}{
-		"this host": {here: standin.SecondaryDies, want: "cannot protect a VM", vmStays: true},
+		"this host": {here: qemutest.SecondaryDies, want: "cannot protect a VM", vmStays: true},
 		"the other host": {files: map[string]string{"refusal": "it cannot"},
 			want: "host b: it cannot", vmStays: true},
 		"a faulty version in an older colod": {files: map[string]string{"qemu-b": "10.1.2", "older": ""},
@@ -33,7 +33,7 @@ func TestProtectProvesCOLO(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newProtectSite(t)
-			standin.QEMU(t, c.here)
+			qemutest.UseBuild(t, c.here)
 			configfile.RunDoctor = func(ctx context.Context, opt doctor.Options) []doctor.Finding { // the site has no bridge and no certificates
 				return slices.DeleteFunc(doctor.Run(ctx, opt), func(f doctor.Finding) bool { return f.Check != doctor.CheckCOLO })
 			}

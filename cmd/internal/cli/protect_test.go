@@ -22,9 +22,9 @@ import (
 	"colod/coordinator/registry"
 	"colod/internal/hardware"
 	"colod/internal/site/health/verdict"
-	"colod/internal/test/cdtest"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
+	"colod/internal/test/qemutest"
 )
 
 // The programs of a host with a domain and a VM of Proxmox VE. Each fails if there is a file fail-PROGRAM-VERB.
@@ -392,7 +392,7 @@ func TestProtectWithCD(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	s := newProtectSite(t)
 	t.Chdir(s.dir)
-	seed := string(cdtest.Make("a seed. "))
+	seed := string(qemutest.MakeCD("a seed. "))
 	s.write("seed.iso", seed)
 	must.OK(t, exec.Command("qemu-img", "convert", "-f", "raw", "-O", "qcow2", "seed.iso", "seed.qcow2").Run())
 	s.write("100.conf", s.read("100.conf")+"ide2: "+s.dir+"/seed.qcow2,media=cdrom,format=qcow2\n")

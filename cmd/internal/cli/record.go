@@ -12,8 +12,8 @@ import (
 
 	"colod/internal/site/daemon"
 	"colod/internal/util/atomicfile"
-	"colod/internal/util/bytesize"
 	"colod/internal/util/termsafe"
+	"colod/internal/util/usertext"
 )
 
 func (c *cli) recordCommand() *cobra.Command {
@@ -57,7 +57,7 @@ The file contains the VM's traffic. Keep it as secret as that.`,
 				c.printJSON(map[string]any{"pair": name, "file": path, "bytes": n})
 				return nil
 			}
-			_, err = fmt.Fprintf(c.out, "%s: %s written to %s\n", name, bytesize.Format(uint64(n)), termsafe.Line(path))
+			_, err = fmt.Fprintf(c.out, "%s: %s written to %s\n", name, usertext.FormatSize(uint64(n)), termsafe.Line(path))
 			return err
 		},
 	}

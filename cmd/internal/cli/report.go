@@ -22,9 +22,8 @@ import (
 	"colod/internal/site/daemon"
 	"colod/internal/site/exitcode"
 	"colod/internal/util/atomicfile"
-	"colod/internal/util/bytesize"
 	"colod/internal/util/termsafe"
-	"colod/internal/util/timearg"
+	"colod/internal/util/usertext"
 )
 
 // reportFlags choose reports and where they come from.
@@ -40,7 +39,7 @@ func (f *reportFlags) add(c *cli, cmd *cobra.Command) {
 	c.socketFlag(cmd)
 	cmd.Flags().StringVar(&f.dir, "dir", "", "read this directory of reports instead of asking the daemon")
 	cmd.Flags().StringVar(&f.host, "host", "", "only the reports that this host has written")
-	cmd.Flags().StringVar(&f.since, "since", "", "how far back: "+timearg.Forms)
+	cmd.Flags().StringVar(&f.since, "since", "", "how far back: "+usertext.SinceForms)
 	cmd.Flags().StringVar(&f.until, "until", "", "only those before this time, in the same form")
 	cmd.Flags().IntVar(&f.last, "last", 0, "only this many of the newest")
 }
@@ -73,7 +72,7 @@ func (f *reportFlags) filter(now time.Time) (report.Filter, error) {
 			continue
 		}
 		var err error
-		if *t.to, err = timearg.Parse(t.text, now); err != nil {
+		if *t.to, err = usertext.ParseSince(t.text, now); err != nil {
 			return out, usageError(fmt.Errorf("--%s %w", t.name, err))
 		}
 	}
@@ -483,7 +482,7 @@ func (c *cli) reportStats() *cobra.Command {
 
 func printReportStats(w io.Writer, st *api.ReportStats) error {
 	r := &st.Reports
-	fmt.Fprintf(w, "divergences %d, reports %d, on disk %s\n", r.Found, r.Written, bytesize.Format(r.Bytes))
+	fmt.Fprintf(w, "divergences %d, reports %d, on disk %s\n", r.Found, r.Written, usertext.FormatSize(r.Bytes))
 	if len(r.LeftOut) > 0 {
 		fmt.Fprintf(w, "without a report: %s\n", display.FormatCounts(r.LeftOut))
 	}

@@ -13,9 +13,9 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/placement"
 	"colod/internal/divergence/report"
-	"colod/internal/health/pausereport"
 	"colod/internal/site/daemon"
-	"colod/internal/util/bytesize"
+	"colod/internal/site/health"
+	"colod/internal/util/usertext"
 )
 
 // protectionCost is what protection costs a guest by what it did lately.
@@ -82,7 +82,7 @@ func costOf(records []api.CheckpointRecord, points []api.Point, st *api.PairStat
 		ahead += r.AheadMS
 		if i > 0 { // output that has waited since the checkpoint before counts once
 			last := &records[i-1]
-			gap := r.Time.Sub(last.Time).Seconds()*1000 - pausereport.MeasurePause(last)
+			gap := r.Time.Sub(last.Time).Seconds()*1000 - health.MeasurePause(last)
 			ahead -= min(max(r.BufferMS-gap, 0), last.AheadMS)
 		}
 		stop += r.StopMS
@@ -162,13 +162,13 @@ func estimateDelay(points []api.Point, quantile float64) float64 {
 // addPauses finds the longest pause, those beyond the bound, and how much the bound has slowed the guest.
 func (c *protectionCost) addPauses(records []api.CheckpointRecord, maxPauseMS float64) {
 	c.MaxPauseMS = maxPauseMS
-	misses := pausereport.FindMisses(records, maxPauseMS)
+	misses := health.FindPauseMisses(records, maxPauseMS)
 	c.Missed, c.MissedAdvice = misses.Count, misses.Advice
 	pausedMS := 0.0
 	for i, r := range records {
-		c.LongestPauseMS = max(c.LongestPauseMS, pausereport.MeasurePause(&r))
+		c.LongestPauseMS = max(c.LongestPauseMS, health.MeasurePause(&r))
 		// Only a checkpoint of the same run of colod tells when the interval began.
-		if pausereport.IsSlowed(r) && i > 0 && records[i-1].N+1 == r.N && r.Time.After(records[i-1].Time) {
+		if health.IsSlowed(r) && i > 0 && records[i-1].N+1 == r.N && r.Time.After(records[i-1].Time) {
 			c.SlowedSeconds += r.Time.Sub(records[i-1].Time).Seconds()
 			pausedMS += records[i-1].StopMS
 		}
@@ -243,7 +243,7 @@ func (c *protectionCost) write(w io.Writer) {
 		line("long pauses", "%d took longer than checkpoint.max_pause (%s ms), up to %.0f ms. %s", c.Missed, figure(c.MaxPauseMS), math.Ceil(c.LongestPauseMS), c.MissedAdvice)
 	}
 	line("added delay", "%.1f ms for half of the VM's packets, %.1f ms for 1 in 100%s", c.DelayP50US/1000, c.DelayP99US/1000, delayTime)
-	line("wire", "%s/s between the hosts, %s/s at the busiest moment%s", bytesize.Format(uint64(c.Wire)), bytesize.Format(uint64(c.WirePeak)), recent)
+	line("wire", "%s/s between the hosts, %s/s at the busiest moment%s", usertext.FormatSize(uint64(c.Wire)), usertext.FormatSize(uint64(c.WirePeak)), recent)
 	if c.Memory > 0 {
 		line("memory", "%d MiB on each of the two hosts", c.Memory>>20)
 	}

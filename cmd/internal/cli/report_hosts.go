@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/internal/anyhost"
 	"colod/internal/divergence/report"
+	"colod/internal/site/hostapi"
 	"colod/internal/util/termsafe"
 )
 
@@ -30,7 +30,7 @@ func findRoute(vm *api.PairStatus, host string) string {
 	if host == vm.Node {
 		return "/v1/pairs/" + url.PathEscape(vm.Pair)
 	}
-	return anyhost.Route(host) + "/pairs/" + url.PathEscape(vm.Pair)
+	return hostapi.Route(host) + "/pairs/" + url.PathEscape(vm.Pair)
 }
 
 // readHosts calls fn with the reports of all hosts, in the order of time.

@@ -15,8 +15,8 @@ import (
 	"colod/cmd/internal/admin/vmimport"
 	"colod/coordinator/api"
 	"colod/internal/site/daemon"
-	"colod/internal/util/bytesize"
 	"colod/internal/util/termsafe"
+	"colod/internal/util/usertext"
 )
 
 func (c *cli) restoreCommand() *cobra.Command {
@@ -135,7 +135,7 @@ func (r *restoreUser) showPlan(plan string) {
 			verdict = "checksum correct"
 		}
 		fmt.Fprintf(r.out, "  disk %d: %s, %s with %s of data, %s\n",
-			max(d.Disk, 0), termsafe.Line(d.Path), bytesize.Format(uint64(d.Size)), bytesize.Format(uint64(d.Bytes)), verdict)
+			max(d.Disk, 0), termsafe.Line(d.Path), usertext.FormatSize(uint64(d.Size)), usertext.FormatSize(uint64(d.Bytes)), verdict)
 		for _, base := range d.Bases {
 			fmt.Fprintf(r.out, "    based on %s\n", termsafe.Line(base))
 		}

@@ -16,7 +16,6 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/host"
 	"colod/internal/util/bounded"
-	"colod/internal/util/logrepeat"
 	"colod/internal/util/termsafe"
 )
 
@@ -95,7 +94,7 @@ func newLogger(l config.Log, w io.Writer) (log zerolog.Logger, flush func(), err
 		return fmt.Appendf(nil, `{"level":"warn","lost":%d,"time":%q,"message":"lines are missing, because the log did not take them"}`+"\n",
 			lines, time.Now().Format(time.RFC3339Nano))
 	}}
-	summary := logrepeat.NewWriter(queue)
+	summary := newRepeatFilter(queue)
 	if w = queue; level > zerolog.DebugLevel {
 		w = summary
 	}

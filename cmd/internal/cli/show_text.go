@@ -13,8 +13,8 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/internal/site/health/verdict"
-	"colod/internal/util/bytesize"
 	"colod/internal/util/termsafe"
+	"colod/internal/util/usertext"
 )
 
 // sheet writes labelled lines in sections. A section without lines is left out.
@@ -135,7 +135,7 @@ func (s *sheet) addProtection(vm *shownVM) {
 	}
 	s.add("Mode", p.Mode)
 	if c := vm.Cost; c != nil && p.Protected() {
-		s.addf("Cost", "in the last %d s, paused for %.1f %% of the time, %.1f checkpoints per second, %s/s between the hosts", c.Seconds, 100*c.Paused, c.Checkpoints, bytesize.Format(uint64(c.Wire)))
+		s.addf("Cost", "in the last %d s, paused for %.1f %% of the time, %.1f checkpoints per second, %s/s between the hosts", c.Seconds, 100*c.Paused, c.Checkpoints, usertext.FormatSize(uint64(c.Wire)))
 	}
 	if c := &p.Checkpoints; c.Count > 0 {
 		s.addf("Checkpoints", "%d (%s)", c.Count, display.FormatCounts(c.Reasons))
@@ -145,11 +145,11 @@ func (s *sheet) addProtection(vm *shownVM) {
 		}
 	}
 	if r := &p.Released; r.Frames > 0 {
-		s.addf("Output", "%s in %d frames (%d equal, %d after a checkpoint, %d unprotected)", bytesize.Format(r.Bytes), r.Frames, r.Agreed, r.Covered, r.Alone)
+		s.addf("Output", "%s in %d frames (%d equal, %d after a checkpoint, %d unprotected)", usertext.FormatSize(r.Bytes), r.Frames, r.Agreed, r.Covered, r.Alone)
 		s.addf("Delay", "median %s ms, 99 %% within %s ms", figure(p.HoldUS.P50/1000), figure(p.HoldUS.P99/1000))
 	}
 	for i, c := range p.Cards {
-		s.addf(fmt.Sprint("Network ", i), "%s (%s on %s): released %s in %d frames, %d divergences", c.MAC, c.Tap, c.Bridge, bytesize.Format(c.Released.Bytes), c.Released.Frames, c.Divergences)
+		s.addf(fmt.Sprint("Network ", i), "%s (%s on %s): released %s in %d frames, %d divergences", c.MAC, c.Tap, c.Bridge, usertext.FormatSize(c.Released.Bytes), c.Released.Frames, c.Divergences)
 	}
 	if d := &p.Divergences; d.Count > 0 {
 		s.addf("Divergences", "%d (%s)", d.Count, display.FormatCounts(d.ByReason))
@@ -162,7 +162,7 @@ func (s *sheet) addProtection(vm *shownVM) {
 func (s *sheet) addSaved(vm *shownVM) {
 	s.heading = "Snapshots and backups"
 	for _, snap := range vm.Snapshots {
-		s.addf("Snapshot", "%s, %s, %s%s", snap.Name, snap.Time.Local().Format("2006-01-02 15:04"), bytesize.Format(uint64(max(snap.Bytes, 0))), map[bool]string{true: ", with memory"}[snap.Memory])
+		s.addf("Snapshot", "%s, %s, %s%s", snap.Name, snap.Time.Local().Format("2006-01-02 15:04"), usertext.FormatSize(uint64(max(snap.Bytes, 0))), map[bool]string{true: ", with memory"}[snap.Memory])
 	}
 	if vm.NoSnapshots != "" {
 		s.add("Snapshots", "not known: "+vm.NoSnapshots)

@@ -12,8 +12,8 @@ import (
 
 	"colod/coordinator/api"
 	"colod/internal/site/daemon"
-	"colod/internal/util/bytesize"
 	"colod/internal/util/termsafe"
+	"colod/internal/util/usertext"
 )
 
 // snapshotCommand is the noun, and also the older colod snapshot VM [NAME] [--delete].
@@ -136,7 +136,7 @@ func (c snapshotCommands) takeSnapshot(ctx context.Context, pair string, req api
 		c.printJSON(s)
 		return nil
 	}
-	fmt.Fprintf(c.out, "%s: snapshot %s, %s, on %s\n", pair, safe(s.Name), bytesize.Format(uint64(s.Bytes)), safe(strings.Join(s.Nodes, " and ")))
+	fmt.Fprintf(c.out, "%s: snapshot %s, %s, on %s\n", pair, safe(s.Name), usertext.FormatSize(uint64(s.Bytes)), safe(strings.Join(s.Nodes, " and ")))
 	if s.Missing != "" {
 		fmt.Fprintf(c.err, "not on the other host yet, colod tries again while the VM is protected: %s\n", termsafe.Foreign(s.Missing))
 	}
@@ -206,7 +206,7 @@ func (c snapshotCommands) listSnapshots(pair string, all []api.Snapshot) error {
 		if s.Memory {
 			memory = "yes"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", at, safe(s.Name), bytesize.Format(uint64(s.Bytes)), memory, safe(nodes))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", at, safe(s.Name), usertext.FormatSize(uint64(s.Bytes)), memory, safe(nodes))
 	}
 	return w.Flush()
 }

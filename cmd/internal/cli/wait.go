@@ -12,15 +12,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/cmd/internal/cli/display"
-	"colod/internal/anyhost"
 	"colod/internal/site/daemon"
+	"colod/internal/site/hostapi"
 	"colod/internal/util/termsafe"
 )
 
 var (
-	afterOperation = []string{anyhost.Operation}
-	afterCopy      = []string{anyhost.Operation, anyhost.Copy}
-	afterBackup    = []string{anyhost.Operation, anyhost.Copy, anyhost.Backup}
+	afterOperation = []string{hostapi.Operation}
+	afterCopy      = []string{hostapi.Operation, hostapi.Copy}
+	afterBackup    = []string{hostapi.Operation, hostapi.Copy, hostapi.Backup}
 )
 
 // obstacles are what each command waits for, beside a change of roles. shutdown and delete override
@@ -33,7 +33,7 @@ var obstacles = map[string][]string{
 	"protect": afterCopy, "checkpoint": afterCopy, "failover": afterCopy, "record": afterCopy, "release": afterCopy, "vm release": afterCopy, "disk repair": afterCopy,
 	"migrate": afterCopy, "vm migrate": afterCopy, "switchover": afterCopy,
 	"disk resize": afterBackup, "backup": afterBackup, "snapshot": afterBackup, "snapshot create": afterBackup,
-	"disk verify": {anyhost.Operation, anyhost.Copy, anyhost.Verify},
+	"disk verify": {hostapi.Operation, hostapi.Copy, hostapi.Verify},
 }
 
 const waitPoll = 100 * time.Millisecond
@@ -71,7 +71,7 @@ func addWaiting(c *cli, cmd *cobra.Command) {
 			return fmt.Errorf("%s %s: %w; nothing was done", strings.TrimPrefix(cmd.CommandPath(), "colod "), name, err)
 		}
 		if asked {
-			defer w.ask(cmd.Context(), anyhost.WaitRequest{Done: true})
+			defer w.ask(cmd.Context(), hostapi.WaitRequest{Done: true})
 		}
 		return run(cmd, args)
 	}
@@ -91,10 +91,10 @@ type waiter struct {
 }
 
 // ask returns false if the daemon cannot say, such as one of an earlier release.
-func (w waiter) ask(ctx context.Context, q anyhost.WaitRequest) (busy string, ok bool) {
+func (w waiter) ask(ctx context.Context, q hostapi.WaitRequest) (busy string, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, w.askWithin)
 	defer cancel()
-	var a anyhost.WaitAnswer
+	var a hostapi.WaitAnswer
 	err := w.daemon().Call(ctx, http.MethodPost, "/v1/pairs/"+url.PathEscape(w.vm)+"/wait", q, &a)
 	return a.Busy, err == nil
 }
@@ -110,8 +110,8 @@ func (w waiter) await(cmd *cobra.Command, minded []string) (asked bool, err erro
 		every, format = time.Second, "\r%.79s\x1b[K"
 	}
 	for due, shown := began.Add(time.Second), false; ; time.Sleep(waitPoll) {
-		busy, ok := w.ask(ctx, anyhost.WaitRequest{For: minded})
-		if busy == anyhost.Copying && !f.Changed("timeout") {
+		busy, ok := w.ask(ctx, hostapi.WaitRequest{For: minded})
+		if busy == hostapi.Copying && !f.Changed("timeout") {
 			began = time.Now()
 		}
 		isLate := time.Since(began) >= limit

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"colod/cmd/internal/cli/clitest"
-	"colod/internal/anyhost"
+	"colod/internal/site/hostapi"
 )
 
 // TestWaiting: a command begins when its obstacle has ended, and never if it may not wait that long.
@@ -21,7 +21,7 @@ func TestWaiting(t *testing.T) {
 			if strings.HasSuffix(r.URL.Path, "/checkpoint") {
 				begunAt.Store(polls.Load())
 			} else if strings.HasSuffix(r.URL.Path, "/wait") && (polls.Add(1) < 3 || refusal != "") {
-				answer = anyhost.WaitAnswer{Busy: anyhost.Copying}
+				answer = hostapi.WaitAnswer{Busy: hostapi.Copying}
 			}
 			_ = json.NewEncoder(w).Encode(answer)
 		}))
@@ -36,9 +36,9 @@ func TestWaiting(t *testing.T) {
 func TestMovesDoNotWaitForBackups(t *testing.T) {
 	socket := serveSocket(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var answer any = clitest.NewPair("web1")
-		var q anyhost.WaitRequest
-		if json.NewDecoder(r.Body).Decode(&q) == nil && slices.Contains(q.For, anyhost.Backup) {
-			answer = anyhost.WaitAnswer{Busy: "a backup is under way"}
+		var q hostapi.WaitRequest
+		if json.NewDecoder(r.Body).Decode(&q) == nil && slices.Contains(q.For, hostapi.Backup) {
+			answer = hostapi.WaitAnswer{Busy: "a backup is under way"}
 		}
 		_ = json.NewEncoder(w).Encode(answer)
 	}))

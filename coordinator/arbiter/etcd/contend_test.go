@@ -11,14 +11,14 @@ import (
 
 	"colod/coordinator/arbiter"
 	"colod/internal/test/must"
-	"colod/internal/test/testlen"
+	"colod/internal/test/need"
 )
 
 // TestTwoContenders lets two nodes race for the record 2,000 times, in part with contexts that are too short for an
 // answer, and compares what each was told with etcd's own history.
 func TestTwoContenders(t *testing.T) {
 	c := newCluster(t, 3)
-	generations := testlen.Or[uint64](500, 2000)
+	generations := need.Amount[uint64](500, 2000)
 	var mu sync.Mutex
 	winners := map[uint64][]string{} // by generation: who was told that it has won
 	maybe := map[uint64][]string{}   // who was told that nobody knows

@@ -17,8 +17,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"colod/coordinator/statefile"
+	"colod/internal/disk/activitylog"
 	"colod/internal/site/identity"
-	"colod/internal/sys/crosscheck"
 	"colod/internal/sys/procstat"
 	"colod/qmp/disk"
 )
@@ -85,13 +85,13 @@ type Book struct {
 
 	mu       sync.Mutex
 	note     note
-	saved    *note            // what the file has; nil if that is not known
-	inUse    bool             // a QEMU of this colod has the images
-	labeled  identity.History // the last one that the records have followed
-	sound    []File           // the images that were as recorded when the present launch began
-	terms    crosscheck.Terms // of the present launch
-	vanished File             // the last image whose loss has made an event
-	spare    []File           // the former images that are proven to be ancestors
+	saved    *note             // what the file has; nil if that is not known
+	inUse    bool              // a QEMU of this colod has the images
+	labeled  identity.History  // the last one that the records have followed
+	sound    []File            // the images that were as recorded when the present launch began
+	terms    activitylog.Terms // of the present launch
+	vanished File              // the last image whose loss has made an event
+	spare    []File            // the former images that are proven to be ancestors
 }
 
 func locateNote(l *disk.Layout) string { return filepath.Join(l.Dir, "files.json") }

@@ -3,8 +3,8 @@ package images
 import (
 	"slices"
 
+	"colod/internal/disk/activitylog"
 	"colod/internal/site/identity"
-	"colod/internal/sys/crosscheck"
 )
 
 // The notes prove that an image is an ancestor, and the files' times that the notes are true. A block
@@ -49,20 +49,20 @@ func (f *finding) hasFailedCrosscheck() bool {
 
 // chooseExcuse returns "" if the image gets no crosscheck. A file gets only one, and no excuse from the
 // activity log, because keeping it costs only space.
-func (f *finding) chooseExcuse(c Copy) crosscheck.Excuse {
+func (f *finding) chooseExcuse(c Copy) activitylog.Excuse {
 	switch {
 	case !canCrosscheck(c.From), c.Hold, c.Overwrite, f.hasFailedCrosscheck():
 		return ""
 	case f.now.isDevice() && f.doubt == "":
-		return crosscheck.Logged
+		return activitylog.Logged
 	case f.now.isDevice():
-		return crosscheck.Written
+		return activitylog.Written
 	case f.record.Crosscheck != crosscheckNone, findSpoil(f) != "":
 		return ""
 	case f.doubt == doubtChanged: // a person may have written what the VM writes too
-		return crosscheck.Nowhere
+		return activitylog.Nowhere
 	}
-	return crosscheck.Written
+	return activitylog.Written
 }
 
 // explainUnchecked is why an image is kept whose crosscheck has failed, or is not possible.
@@ -79,7 +79,7 @@ func (b *Book) isGivenUp(source identity.Side) bool {
 }
 
 // beginCrosscheck notes the doubts that the launch of a QEMU is about to make invisible.
-func (b *Book) beginCrosscheck(terms crosscheck.Terms) {
+func (b *Book) beginCrosscheck(terms activitylog.Terms) {
 	b.change(func() {
 		b.terms = terms
 		b.rewrite(b.examine(), func(r *record, f *finding) {

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"colod/coordinator/api"
+	"colod/internal/disk/activitylog"
 	"colod/internal/site/identity"
-	"colod/internal/sys/crosscheck"
 	"colod/internal/wiretext"
 	"colod/qmp/disk"
 )
@@ -37,8 +37,8 @@ func (c Copy) isDoubted() bool {
 
 // Verdict is what the images here need before a copy. At most one of its maps is set.
 type Verdict struct {
-	Precious map[int]string   // why the image of a disk has to outlast the copy
-	Terms    crosscheck.Terms // on which the source may overwrite them
+	Precious map[int]string    // why the image of a disk has to outlast the copy
+	Terms    activitylog.Terms // on which the source may overwrite them
 }
 
 // IsProven reports whether the images need nothing.
@@ -50,7 +50,7 @@ func (b *Book) Judge(c Copy) Verdict {
 	defer b.mu.Unlock()
 	all := b.examine()
 	b.publish(all)
-	precious, terms := map[int]string{}, crosscheck.Terms{}
+	precious, terms := map[int]string{}, activitylog.Terms{}
 	for i, f := range all {
 		why := b.explainUnproven(&f, f.describe(), c)
 		if why == "" && f.needsCrosscheck(c.From) && !b.isGivenUp(c.From) {

@@ -98,7 +98,7 @@ func (r *Roster) explainUncarried(name string, hosts []string) string {
 func (r *Roster) fetchDemand(name string, hosts []string) (found *carry.Demand) {
 	for _, host := range hosts {
 		ctx, cancel := context.WithTimeout(r.ctx, r.cfg.Arbiter.Limit())
-		demand, err := carry.Fetch(ctx, func(ctx context.Context) (net.Conn, error) { return r.daemon.DialAPI(ctx, host) }, name)
+		demand, err := carry.FetchDemand(ctx, func(ctx context.Context) (net.Conn, error) { return r.daemon.DialAPI(ctx, host) }, name)
 		cancel()
 		switch {
 		case err != nil || demand.Spec.Pair != name:

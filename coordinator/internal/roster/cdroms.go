@@ -10,7 +10,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
-	"colod/coordinator/internal/cdcopy"
+	"colod/coordinator/internal/carry"
 )
 
 // IsNextCD reports whether a VM gets this CD image at its next start.
@@ -24,7 +24,7 @@ func (r *Roster) IsNextCD(name, path string) bool {
 // It returns how far it is, and what has failed.
 func (r *Roster) fetchCDs() (progress string, open []api.ConfigChange) {
 	for name, p := range r.site.outcome.Load().next {
-		var dials []cdcopy.Dial
+		var dials []carry.Dial
 		for _, host := range r.listHostsOf(p) {
 			dials = append(dials, func(ctx context.Context) (net.Conn, error) { return r.daemon.DialAPI(ctx, host) })
 		}
@@ -61,7 +61,7 @@ func (r *Roster) removeFetchedCDs(g *takenPair) (err error) {
 	}
 	for _, path := range g.OwnCDs {
 		isUsed := func(p *config.Pair) bool { return slices.Contains(p.CDROMs, path) }
-		if cdcopy.IsFetched(path) && !slices.ContainsFunc(r.listServed(), isUsed) {
+		if carry.IsFetched(path) && !slices.ContainsFunc(r.listServed(), isUsed) {
 			err = errors.Join(err, os.Remove(path))
 		}
 	}

@@ -11,8 +11,8 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
-	"colod/coordinator/internal/drainfile"
 	"colod/coordinator/internal/settings"
+	"colod/coordinator/internal/statedir"
 	"colod/coordinator/pair"
 	"colod/coordinator/placement"
 	"colod/internal/site/preflight"
@@ -78,7 +78,7 @@ func (r *Roster) CheckRestart(ctx context.Context, name string) error {
 	if d == nil || d.VM() == nil || d.Role() != pair.Speaker {
 		return nil
 	}
-	if err := drainfile.CheckStart(r.cfg.StateDir, r.cfg.Node); err != nil {
+	if err := statedir.CheckUndrained(r.cfg.StateDir, r.cfg.Node); err != nil {
 		return fmt.Errorf("the VM keeps running, because it would not be started again: %w", err)
 	}
 	r.askHosts(ctx, r.daemon.ListDifferingPeers(r.site.Digest()), settings.Exchange{})

@@ -7,7 +7,6 @@ import (
 
 	"colod/coordinator/arbiter"
 	"colod/coordinator/config"
-	"colod/coordinator/internal/live"
 	"colod/coordinator/internal/settings"
 )
 
@@ -77,5 +76,5 @@ func (r *Roster) awaitsApply(p *config.Pair) bool {
 	}
 	entry := *now
 	keepSizes(&entry, r.cfg.StateDir)
-	return live.ExplainNewSecondary(p, &entry) != ""
+	return settings.ExplainNewSecondary(p, &entry) != ""
 }

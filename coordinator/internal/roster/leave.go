@@ -8,10 +8,10 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/arbiter"
 	"colod/coordinator/driver"
-	"colod/coordinator/internal/drainfile"
 	"colod/coordinator/internal/settings"
+	"colod/coordinator/internal/statedir"
 	"colod/coordinator/pair"
-	"colod/internal/util/drain"
+	"colod/internal/site/hostapi"
 )
 
 // The daemon moves nothing for the removal of a host: colod host remove does that first. The daemon
@@ -173,8 +173,8 @@ func (r *Roster) forgetRemoved() {
 		}
 	}
 	if isOut && len(r.Drivers()) == 0 {
-		if state, _ := drainfile.Read(r.cfg.StateDir); state.Drained { // or it would take no VM if it is added again
-			drainfile.Set(r.cfg.StateDir, drain.State{})
+		if state, _ := statedir.ReadDrain(r.cfg.StateDir); state.Drained { // or it would take no VM if it is added again
+			statedir.SetDrain(r.cfg.StateDir, hostapi.DrainState{})
 		}
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"colod/coordinator/config"
-	"colod/coordinator/internal/live"
 	"colod/coordinator/internal/settings"
 	"colod/coordinator/pair"
 )
@@ -21,11 +20,11 @@ func (r *Roster) explainLoss(old, next *config.Pair, shared bool) string {
 	if !hasCopy && (!shared || st.Peer.State != pair.Protected.String() && st.Peer.State != pair.Checkpointing.String()) {
 		return ""
 	}
-	if why := live.ExplainNewSecondary(old, next); why != "" {
+	if why := settings.ExplainNewSecondary(old, next); why != "" {
 		return why
 	}
 	for _, host := range []string{st.Speaker, st.Standby} {
-		if peer := r.daemon.Peer(host); shared && peer != nil && r.daemon.Offers(host, settings.Offer) && !r.daemon.Offers(host, live.Offer) {
+		if peer := r.daemon.Peer(host); shared && peer != nil && r.daemon.Offers(host, settings.Offer) && !r.daemon.Offers(host, settings.OfferLive) {
 			return fmt.Sprintf("host %s has colod %s, which needs one for every changed setting", host, peer.Colod)
 		}
 	}
@@ -36,7 +35,7 @@ func (r *Roster) explainLoss(old, next *config.Pair, shared bool) string {
 // its driver while that disturbs the VM. A host of an earlier release cannot know that as a secondary.
 func (r *Roster) checkLoss(old, next *config.Pair) (string, error) {
 	loss := r.explainLoss(old, next, true)
-	if loss == "" && live.ExplainNewSecondary(old, next) == "" {
+	if loss == "" && settings.ExplainNewSecondary(old, next) == "" {
 		return "", nil
 	}
 	return loss, r.checkUndisturbed(old.Name)

@@ -6,7 +6,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
-	"colod/coordinator/internal/live"
+	"colod/coordinator/internal/settings"
 	"colod/coordinator/registry"
 )
 
@@ -24,7 +24,9 @@ func (pausedPrimary) Peer(name string) *registry.Node {
 	return map[string]*registry.Node{"b": {Colod: "0.2.0"}}[name]
 }
 
-func (d pausedPrimary) Offers(_, what string) bool { return what != live.Offer || !d.isOtherOld }
+func (d pausedPrimary) Offers(_, what string) bool {
+	return what != settings.OfferLive || !d.isOtherOld
+}
 
 // TestOldSecondaryKeepsItsCopyOfAPausedVM: an earlier release drops its secondary for any setting,
 // and a paused VM cannot be copied again.

@@ -14,7 +14,6 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
-	"colod/coordinator/internal/live"
 	"colod/coordinator/internal/settings"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
@@ -24,7 +23,7 @@ import (
 )
 
 // A node runs its file with the site's settings laid over it. The running driver takes most
-// changes of its entry. For the others, see live.ExplainNewSecondary, the pair gets a new driver, which
+// changes of its entry. For the others, see settings.ExplainNewSecondary, the pair gets a new driver, which
 // takes its VM up as after a restart of colod. The new driver has a boot number of its own, and that
 // tells the other nodes that the old one's session is gone. No other pair is touched.
 
@@ -311,7 +310,7 @@ func (r *Roster) addPair(p *config.Pair) error {
 	}
 	if d != nil {
 		var err error
-		keepsCopy := live.ExplainNewSecondary(d.Config(), p) == ""
+		keepsCopy := settings.ExplainNewSecondary(d.Config(), p) == ""
 		if keepsCopy {
 			err = r.reconfigure(d, p)
 		} else {
@@ -352,7 +351,7 @@ func (r *Roster) changePair(old, p *config.Pair) error {
 	if err := cmp.Or(r.findFailure(p), r.checkFit(p)); err != nil {
 		return err
 	}
-	if d := r.Driver(p.Name); d != nil && live.ExplainNewSecondary(old, p) == "" {
+	if d := r.Driver(p.Name); d != nil && settings.ExplainNewSecondary(old, p) == "" {
 		return r.reconfigure(d, p)
 	}
 	if err := r.checkUndisturbed(p.Name); err != nil {

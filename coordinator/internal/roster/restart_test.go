@@ -14,16 +14,15 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
-	"colod/coordinator/internal/drainfile"
 	"colod/coordinator/internal/settings"
-	"colod/coordinator/internal/working"
+	"colod/coordinator/internal/statedir"
 	"colod/coordinator/pair"
 	"colod/coordinator/placement"
 	"colod/coordinator/platform/platformtest"
 	"colod/internal/certs"
+	"colod/internal/site/hostapi"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
-	"colod/internal/util/drain"
 )
 
 // These tests pin the refusals before a restart, and "The undo" of docs/dev/site.md.
@@ -94,7 +93,7 @@ func (silentWitness) ReadSite(context.Context) ([]byte, error) { return nil, err
 func TestNoRestartOfAVMThatWouldStayOff(t *testing.T) {
 	for cause, spoil := range map[string]func(*Roster, *config.Pair) error{
 		"is drained": func(r *Roster, _ *config.Pair) error {
-			return drainfile.Write(r.cfg.StateDir, drain.State{Drained: true})
+			return statedir.WriteDrain(r.cfg.StateDir, hostapi.DrainState{Drained: true})
 		},
 		"no route": func(r *Roster, _ *config.Pair) error { r.arb = silentWitness{Arbiter: r.arb}; return nil },
 		"g.iso":    func(_ *Roster, p *config.Pair) error { return os.Remove(p.CDROMs[0]) },
@@ -132,7 +131,7 @@ func TestUndoKeepsAnAddedDiskWithData(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	for hasData, want := range map[bool]int{false: 1, true: 2} {
 		r, _ := openHost(t)
-		must.OK(t, working.Note(r.cfg.StateDir, readEntry(t, r)))
+		must.OK(t, statedir.NoteWorking(r.cfg.StateDir, readEntry(t, r)))
 		changeAndStart(t, r, api.SiteChange{AddDisk: "1M"})
 		failed := changeAndStart(t, r, api.SiteChange{Set: map[string]string{"vm.smp": "3"}})
 		_, own := r.site.Look()
@@ -152,7 +151,7 @@ func TestNoUndoUnderARunningVM(t *testing.T) {
 	r, d := openPrimary(t)
 	earlier := *d.Config()
 	earlier.VM.SMP = 3
-	must.OK(t, working.Note(r.cfg.StateDir, &earlier))
+	must.OK(t, statedir.NoteWorking(r.cfg.StateDir, &earlier))
 	if r.RecoverStart(t.Context(), d); readEntry(t, r).VM.SMP == 3 {
 		t.Error("the settings were undone")
 	}

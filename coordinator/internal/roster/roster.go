@@ -21,7 +21,7 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
-	"colod/coordinator/internal/cdcopy"
+	"colod/coordinator/internal/carry"
 	"colod/coordinator/internal/settings"
 	"colod/coordinator/placement"
 	"colod/coordinator/platform"
@@ -101,7 +101,7 @@ type Roster struct {
 	joining  sync.Mutex                         // held by joinVMs; taken before changing
 	unjoined atomic.Pointer[[]api.ConfigChange] // see listUnjoined
 
-	cds        cdcopy.Seeker
+	cds        carry.CDSeeker
 	uncarried  atomic.Pointer[map[string]string] // see ListUncarried
 	startOrder startOrder
 	confirmed  sync.Map // the pairs whose entries were compared with the witness's description

@@ -11,7 +11,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/guest"
 	"colod/coordinator/internal/settings"
-	"colod/coordinator/internal/working"
+	"colod/coordinator/internal/statedir"
 	"colod/coordinator/pair"
 	"colod/internal/util/atomicfile"
 )
@@ -50,7 +50,7 @@ func (r *Roster) PrepareStart(ctx context.Context, name, by string) error {
 			return fmt.Errorf("the VM is not started while %s is being copied to host %s: try again soon", lacking[0], r.cfg.Node)
 		}
 		if waiting {
-			if err := working.NoteFirst(r.cfg.StateDir, now); err != nil {
+			if err := statedir.NoteFirstWorking(r.cfg.StateDir, now); err != nil {
 				r.log.Warn().Err(err).Str("pair", name).Msg("the VM's present settings cannot be kept for an undo")
 			}
 		}

@@ -15,7 +15,7 @@ import (
 	"colod/coordinator/driver"
 	"colod/coordinator/guest"
 	"colod/coordinator/internal/settings"
-	"colod/coordinator/internal/working"
+	"colod/coordinator/internal/statedir"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/internal/site/preflight"
@@ -69,7 +69,7 @@ func (r *Roster) undoBridges(p *config.Pair) {
 	if _, alive := qmp.RegisteredTaps(platform.VMDir(r.cfg.RunDir, p.Name)); !due || !alive && !late {
 		return
 	}
-	m, values, held := working.Read(r.cfg.StateDir, p.Name), p.ListValues(), false
+	m, values, held := statedir.ReadWorking(r.cfg.StateDir, p.Name), p.ListValues(), false
 	_, own := r.site.Look()
 	m.Failed, m.Why = cloneMap(m.Failed), r.idleWhy(p.Name)
 	for key, old := range m.ListChanged(p) {
@@ -80,7 +80,7 @@ func (r *Roster) undoBridges(p *config.Pair) {
 	if !held {
 		return
 	}
-	if err := working.Write(r.cfg.StateDir, p.Name, m); err != nil {
+	if err := statedir.WriteWorking(r.cfg.StateDir, p.Name, m); err != nil {
 		r.log.Warn().Err(err).Str("pair", p.Name).Msg("the VM cannot go back to its last working bridge")
 	}
 	r.Apply(0)
@@ -88,7 +88,7 @@ func (r *Roster) undoBridges(p *config.Pair) {
 
 // hasWorkingCards reports whether an entry has the network cards with which its QEMU was started.
 func (r *Roster) hasWorkingCards(p *config.Pair) bool {
-	m := working.Read(r.cfg.StateDir, p.Name)
+	m := statedir.ReadWorking(r.cfg.StateDir, p.Name)
 	return m.Values != nil && !slices.ContainsFunc(slices.Collect(maps.Keys(m.ListChanged(p))), func(key string) bool { return strings.HasPrefix(key, "network") })
 }
 
@@ -137,7 +137,7 @@ var errNothingToUndo = errors.New("the VM has no other settings that have worked
 // undo replaces the settings of an entry with which a VM does not start. No host runs the VM, and
 // the caller holds the lock of its start.
 func (r *Roster) undo(ctx context.Context, failed *config.Pair, cause string) error {
-	name, m := failed.Name, working.Read(r.cfg.StateDir, failed.Name)
+	name, m := failed.Name, statedir.ReadWorking(r.cfg.StateDir, failed.Name)
 	if m.Values == nil || failed.VM.Adopt {
 		return errNothingToUndo
 	}
@@ -193,7 +193,7 @@ func (r *Roster) undo(ctx context.Context, failed *config.Pair, cause string) er
 		for _, key := range ownKeys {
 			m.Failed[key] = tried[key]
 		}
-		err = working.Write(r.cfg.StateDir, name, m)
+		err = statedir.WriteWorking(r.cfg.StateDir, name, m)
 	}
 	if err != nil {
 		return err
@@ -227,7 +227,7 @@ func (r *Roster) resolve(h *settings.Host, d settings.Description) (v *settings.
 	v = h.Resolve(d)
 	for i := range v.Config.Pairs {
 		p := &v.Config.Pairs[i]
-		m := working.Read(h.File.StateDir, p.Name)
+		m := statedir.ReadWorking(h.File.StateDir, p.Name)
 		for _, key := range slices.Sorted(maps.Keys(m.Failed)) {
 			if p.ListValues()[key] != m.Failed[key] || d.HasSetting(p.Name, key) || p.SetValue(key, m.Values[key]) != nil {
 				continue
@@ -246,9 +246,9 @@ func (r *Roster) resolve(h *settings.Host, d settings.Description) (v *settings.
 func (r *Roster) forgetFailures(file *config.Config) {
 	clear(r.site.failed)
 	for _, p := range file.Pairs {
-		if m := working.Read(r.cfg.StateDir, p.Name); len(m.Failed) > 0 {
+		if m := statedir.ReadWorking(r.cfg.StateDir, p.Name); len(m.Failed) > 0 {
 			m.Failed, m.Why = nil, ""
-			if err := working.Write(r.cfg.StateDir, p.Name, m); err != nil {
+			if err := statedir.WriteWorking(r.cfg.StateDir, p.Name, m); err != nil {
 				r.log.Warn().Err(err).Str("pair", p.Name).Msg("the VM keeps its last working settings")
 			}
 		}
@@ -257,7 +257,7 @@ func (r *Roster) forgetFailures(file *config.Config) {
 
 // keepSizes gives disks that cannot have their configured sizes their present ones, and returns these as conflicts.
 func keepSizes(p *config.Pair, stateDir string) (held []api.ConfigChange) {
-	kept, problems := preflight.KeepSizes(p, working.Read(stateDir, p.Name).Values != nil)
+	kept, problems := preflight.KeepSizes(p, statedir.ReadWorking(stateDir, p.Name).Values != nil)
 	*p = *kept
 	for _, problem := range problems {
 		held = append(held, api.ConfigChange{Pair: p.Name, Kind: api.ConfigConflict, Keys: []string{problem.Key}, Reason: problem.Error()})

@@ -6,7 +6,6 @@ import (
 
 	"colod/coordinator/arbiter"
 	"colod/coordinator/arbiter/etcd"
-	"colod/internal/identity/lineage"
 	"colod/internal/test/must"
 )
 
@@ -34,8 +33,8 @@ func TestNewestRecordAfterTheMoveCounts(t *testing.T) {
 }
 
 func TestMoveOnlyToASuccessor(t *testing.T) {
-	first := lineage.MakeHeir("")
-	second := lineage.MakeHeir(first)
+	first := MakeHeir("")
+	second := MakeHeir(first)
 	learned := reportGeneration(first, 4)
 	learned.Learned = []string{"g"}
 	for name, c := range map[string]struct {
@@ -45,8 +44,8 @@ func TestMoveOnlyToASuccessor(t *testing.T) {
 	}{
 		"the successor":           {reportGeneration(first, 3), Move{To: second}, true},
 		"the one it has replaced": {reportGeneration(second, 3), Move{To: first, Force: true}, false},
-		"one of the same rank":    {reportGeneration(second, 3), Move{To: lineage.MakeHeir(first), Force: true}, false},
-		"an unrelated one":        {reportGeneration(first, 3), Move{To: lineage.MakeHeir(lineage.MakeHeir("")), Force: true}, false},
+		"one of the same rank":    {reportGeneration(second, 3), Move{To: MakeHeir(first), Force: true}, false},
+		"an unrelated one":        {reportGeneration(first, 3), Move{To: MakeHeir(MakeHeir("")), Force: true}, false},
 		"a newer record":          {reportGeneration(first, 4), Move{To: second}, false},
 		"a newer record, forced":  {reportGeneration(first, 4), Move{To: second, Force: true}, true},
 		"a newer one of this run": {learned, Move{To: second, Force: true}, false},

@@ -13,7 +13,6 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/arbiter"
 	"colod/coordinator/arbiter/etcd"
-	"colod/internal/identity/lineage"
 )
 
 // Report is what a node knows of its arbiter.
@@ -144,7 +143,7 @@ func (s *survey) fill(ctx context.Context, site Site, c *etcd.Candidate, force b
 	if _, err := s.mergeRecords(force); err != nil { // while nothing has changed yet
 		return err
 	}
-	if err := c.Reserve(ctx, lineage.MakeHeir(last)); err != nil {
+	if err := c.Reserve(ctx, MakeHeir(last)); err != nil {
 		return err
 	}
 	if err := s.moveAll(ctx, site, s.listNodes(), Move{To: c.Reserved, Force: force}); err != nil {
@@ -177,9 +176,9 @@ func (s *survey) findLastArbiter() (last string, err error) {
 	for _, name := range s.listNodes() {
 		switch r := s.reports[name]; {
 		case len(r.Records) == 0:
-		case last != "" && !lineage.Same(last, r.Arbiter):
+		case last != "" && !IsSameLineage(last, r.Arbiter):
 			return "", fmt.Errorf("hosts %s and %s have used different witnesses, so their records cannot be compared: %s", user, name, manualWay)
-		case last == "" || lineage.Rank(r.Arbiter) > lineage.Rank(last):
+		case last == "" || RankInLineage(r.Arbiter) > RankInLineage(last):
 			last, user = r.Arbiter, name
 		}
 	}
@@ -231,7 +230,7 @@ func CheckMove(r Report, c *etcd.Candidate, move Move) error {
 		return errors.New("it reaches another etcd: compare the arbiter section of colod.yaml on all hosts")
 	case r.Arbiter == move.To, len(r.Records) == 0:
 		return nil
-	case !lineage.Same(r.Arbiter, move.To) || lineage.Rank(move.To) <= lineage.Rank(r.Arbiter):
+	case !IsSameLineage(r.Arbiter, move.To) || RankInLineage(move.To) <= RankInLineage(r.Arbiter):
 		return errors.New("this etcd is not a successor of the one that it has used. A witness that was replaced must stay off; otherwise " + manualWay)
 	case !c.IsHeir():
 		return nil

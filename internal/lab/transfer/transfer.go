@@ -14,7 +14,7 @@ import (
 	"colod/internal/lab"
 	"colod/internal/lab/workload/client"
 	"colod/internal/lab/workload/pattern"
-	"colod/internal/util/delay"
+	"colod/internal/util/bounded"
 )
 
 // Kind says who sends a stream to whom.
@@ -124,7 +124,7 @@ func (t *Transfer) AwaitBytes(ctx context.Context, want int64) error {
 		case time.Since(grownAt) > patience:
 			return fmt.Errorf("%s: stuck at byte %d for %s", t.Spec, n, patience)
 		}
-		if err := delay.Sleep(ctx, 10*time.Millisecond); err != nil {
+		if err := bounded.Sleep(ctx, 10*time.Millisecond); err != nil {
 			return err
 		}
 	}

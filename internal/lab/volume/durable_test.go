@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"colod/internal/disk/activitylog"
 	"colod/internal/disk/nbd"
-	"colod/internal/sys/activity"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
 	"colod/internal/util/atomicfile"
@@ -57,15 +57,15 @@ func TestCutKeepsOnlyWhatWasSynced(t *testing.T) {
 			}
 		})
 		t.Run(kind+"/activity log", func(t *testing.T) {
-			sizes := []int64{8 * activity.RegionSize}
+			sizes := []int64{8 * activitylog.RegionSize}
 			data := cutAfter(t, kind, func(path string) {
-				log, err := activity.Create(path, "s", sizes)
+				log, err := activitylog.Create(path, "s", sizes)
 				must.OK(t, err)
-				must.OK(t, log.Mark(0, nbd.Range{Off: 5 * activity.RegionSize, Len: 512}))
+				must.OK(t, log.Mark(0, nbd.Range{Off: 5 * activitylog.RegionSize, Len: 512}))
 				must.OK(t, log.Close())
 			})
-			regions, err := activity.Parse(data, "s", sizes)
-			if err != nil || len(regions[0]) != 1 || regions[0][0].Off != 5*activity.RegionSize {
+			regions, err := activitylog.Parse(data, "s", sizes)
+			if err != nil || len(regions[0]) != 1 || regions[0][0].Off != 5*activitylog.RegionSize {
 				t.Errorf("the log has %v, %v", regions, err)
 			}
 		})

@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/util/delay"
+	"colod/internal/util/bounded"
 )
 
 // Kinds are the file systems that a volume can have.
@@ -115,7 +115,7 @@ func (v Volume) Unmount(ctx context.Context) error {
 		if len(left) == 0 {
 			return nil
 		}
-		if err := delay.Sleep(ctx, 10*time.Millisecond); err != nil {
+		if err := bounded.Sleep(ctx, 10*time.Millisecond); err != nil {
 			return fmt.Errorf("unmount %s: a process still uses %s: %w", v.Dir, left[0], err)
 		}
 	}

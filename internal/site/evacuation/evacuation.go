@@ -12,11 +12,10 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
-	"colod/internal/anyhost"
 	"colod/internal/site/daemon"
 	"colod/internal/site/exitcode"
-	"colod/internal/util/delay"
-	"colod/internal/util/drain"
+	"colod/internal/site/hostapi"
+	"colod/internal/util/bounded"
 )
 
 const pollEvery = 250 * time.Millisecond
@@ -40,7 +39,7 @@ type Job struct {
 	Result
 	daemon daemon.Socket
 	show   func(step string)
-	state  drain.State
+	state  hostapi.DrainState
 }
 
 // NewJob returns a job that reports its steps to show.
@@ -144,7 +143,7 @@ func (j *Job) Resume(ctx context.Context) error {
 		return err
 	}
 	var errs []error
-	var left drain.State
+	var left hostapi.DrainState
 	for _, name := range j.state.Primaries {
 		if err := j.moveBack(ctx, name); err != nil {
 			errs, left.Primaries = append(errs, fmt.Errorf("move %s back: %w", name, err)), append(left.Primaries, name)
@@ -209,17 +208,17 @@ func (j *Job) reach(ctx context.Context, name string, patience time.Duration, wa
 			}
 			p := &st.Pairs[i]
 			isCopied := p.State == pair.Syncing.String() || p.Peer.State == pair.Syncing.String()
-			switch busy := j.explainBusy(ctx, name, anyhost.Copy); {
+			switch busy := j.explainBusy(ctx, name, hostapi.Copy); {
 			case !p.Peer.Up || !isCopied && busy == "":
 				return request()
-			case !isCopied && busy != anyhost.Copying: // only a copy has all the time that it needs
+			case !isCopied && busy != hostapi.Copying: // only a copy has all the time that it needs
 				return errors.New(busy)
 			}
 			if time.Since(copyShown) > 30*time.Second {
 				copyShown = time.Now()
 				j.show("waiting until " + name + " is copied; colod status shows the progress")
 			}
-			if err := delay.Sleep(ctx, pollEvery); err != nil {
+			if err := bounded.Sleep(ctx, pollEvery); err != nil {
 				return err
 			}
 		}
@@ -251,15 +250,15 @@ func (j *Job) begin(ctx context.Context) (end func(), err error) {
 	if end, err = j.awaitTurn(ctx); err != nil {
 		return nil, err
 	}
-	if err = j.daemon.Call(ctx, http.MethodGet, drain.Path, nil, &j.state); err != nil {
+	if err = j.daemon.Call(ctx, http.MethodGet, hostapi.DrainRoute, nil, &j.state); err != nil {
 		end()
 	}
 	return end, err
 }
 
 func (j *Job) store(ctx context.Context) error {
-	var answer drain.State
-	err := j.daemon.Call(ctx, http.MethodPost, drain.Path, j.state, &answer)
+	var answer hostapi.DrainState
+	err := j.daemon.Call(ctx, http.MethodPost, hostapi.DrainRoute, j.state, &answer)
 	j.Unsaved = answer.Unsaved
 	return err
 }
@@ -267,7 +266,7 @@ func (j *Job) store(ctx context.Context) error {
 // retry repeats step until it succeeds. patience counts from its first failure.
 func retry(ctx context.Context, patience time.Duration, step func() error) error {
 	err := step()
-	for end := time.Now().Add(patience); err != nil && time.Now().Before(end) && delay.Sleep(ctx, pollEvery) == nil; {
+	for end := time.Now().Add(patience); err != nil && time.Now().Before(end) && bounded.Sleep(ctx, pollEvery) == nil; {
 		err = step()
 	}
 	return err

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/coordinator/api"
-	"colod/internal/anyhost"
-	"colod/internal/util/delay"
+	"colod/internal/site/hostapi"
+	"colod/internal/util/bounded"
 )
 
 // awaitTurn waits until no other drain or resume of this host runs, and keeps them waiting until end.
@@ -31,7 +31,7 @@ func (j *Job) awaitTurn(ctx context.Context) (end func(), err error) {
 		if first {
 			j.show("waiting until another colod host drain or resume has ended")
 		}
-		if err := delay.Sleep(ctx, pollEvery); err != nil {
+		if err := bounded.Sleep(ctx, pollEvery); err != nil {
 			f.Close()
 			return nil, explainEnd(ctx, err)
 		}
@@ -49,9 +49,9 @@ func (j *Job) awaitVMs(ctx context.Context, toHere bool) (*api.NodeStatus, error
 		}
 		step := ""
 		for _, p := range st.Pairs {
-			obstacles := []string{anyhost.Operation}
+			obstacles := []string{hostapi.Operation}
 			if p.Speaker == j.Host || toHere {
-				obstacles = append(obstacles, anyhost.Copy)
+				obstacles = append(obstacles, hostapi.Copy)
 			}
 			if busy := j.explainBusy(ctx, p.Pair, obstacles...); busy != "" {
 				step = "waiting for " + p.Pair + ": " + busy
@@ -62,7 +62,7 @@ func (j *Job) awaitVMs(ctx context.Context, toHere bool) (*api.NodeStatus, error
 		} else if step != shown {
 			j.show(step)
 		}
-		if shown = step; delay.Sleep(ctx, pollEvery) != nil {
+		if shown = step; bounded.Sleep(ctx, pollEvery) != nil {
 			return nil, ctx.Err()
 		}
 	}
@@ -70,7 +70,7 @@ func (j *Job) awaitVMs(ctx context.Context, toHere bool) (*api.NodeStatus, error
 
 // explainBusy returns what the VM is busy with, or "". A daemon that cannot say is no obstacle.
 func (j *Job) explainBusy(ctx context.Context, vm string, obstacles ...string) string {
-	var a anyhost.WaitAnswer
-	_ = j.daemon.Call(ctx, http.MethodPost, "/v1/pairs/"+vm+"/wait", anyhost.WaitRequest{For: obstacles, Done: true}, &a)
+	var a hostapi.WaitAnswer
+	_ = j.daemon.Call(ctx, http.MethodPost, "/v1/pairs/"+vm+"/wait", hostapi.WaitRequest{For: obstacles, Done: true}, &a)
 	return a.Busy
 }

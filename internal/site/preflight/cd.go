@@ -11,8 +11,7 @@ import (
 	"slices"
 
 	"colod/coordinator/config"
-	"colod/internal/util/packed"
-	"colod/internal/util/shellword"
+	"colod/internal/util/usertext"
 	"colod/qmp"
 )
 
@@ -78,7 +77,7 @@ func CheckCDContent(path string, r io.ReaderAt, size int64) (what, cure string) 
 		what, cure = describeOtherFile(path, head)
 	case end > uint64(size):
 		what = fmt.Sprintf("is incomplete: it has %d bytes, and its file system needs %d", size, end)
-		cure = fmt.Sprintf("copy it again. If nothing is missing, as in images that leave out their end, enlarge it: truncate -s %d %s", end, shellword.Quote(path))
+		cure = fmt.Sprintf("copy it again. If nothing is missing, as in images that leave out their end, enlarge it: truncate -s %d %s", end, usertext.QuoteWord(path))
 	default:
 		return "", ""
 	}
@@ -143,13 +142,13 @@ var containers = map[string]string{"QFI\xfb": "qcow2", "KDMV": "vmdk", "vhdxfile
 // describeOtherFile says what a file without the file system of a CD is, and what to do with it.
 func describeOtherFile(path string, head []byte) (what, cure string) {
 	const asDisk = "give a disk to the VM as a disk, such as with colod create --image"
-	if what, cure := packed.Describe(path, head, "CD image"); what != "" {
+	if what, cure := DescribePacked(path, head, "CD image"); what != "" {
 		return "is " + what, cure
 	}
 	for mark, format := range containers {
 		if bytes.HasPrefix(head, []byte(mark)) {
 			return fmt.Sprintf("has the format %s, so the VM finds no files on it", format),
-				fmt.Sprintf("%s. If it holds a CD, convert it: qemu-img convert -f %s -O raw %s NEW.iso", asDisk, format, shellword.Quote(path))
+				fmt.Sprintf("%s. If it holds a CD, convert it: qemu-img convert -f %s -O raw %s NEW.iso", asDisk, format, usertext.QuoteWord(path))
 		}
 	}
 	isText := bytes.HasPrefix(head, []byte("\xff\xfe")) || !slices.ContainsFunc(head, func(c byte) bool { return c < '\t' })
@@ -163,5 +162,5 @@ func describeOtherFile(path string, head []byte) (what, cure string) {
 	case isText:
 		return "is text", "check the file's name. For cloud-init, use colod create --user-data, or make a CD: cloud-localds seed.iso user-data (Debian: apt install cloud-image-utils)"
 	}
-	return "has no file system of a CD (ISO 9660, UDF or FAT)", "download it again, or put the file on a CD: genisoimage -r -J -o NEW.iso " + shellword.Quote(path)
+	return "has no file system of a CD (ISO 9660, UDF or FAT)", "download it again, or put the file on a CD: genisoimage -r -J -o NEW.iso " + usertext.QuoteWord(path)
 }

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/test/cdtest"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
+	"colod/internal/test/qemutest"
 )
 
 // overlay returns size bytes that are zero, except for the texts at their offsets.
@@ -31,7 +31,7 @@ type cdCase struct {
 }
 
 func listCDCases(t testing.TB) []cdCase {
-	iso := cdtest.Make("\x00")
+	iso := qemutest.MakeCD("\x00")
 	hybrid := slices.Clone(iso)
 	copy(hybrid[510:], "\x55\xaa")
 	long := func(n uint32) string { return string(binary.LittleEndian.AppendUint32(nil, n)) }

@@ -15,7 +15,7 @@ import (
 
 	"colod/coordinator/config"
 	"colod/internal/disk/diskspace"
-	"colod/internal/util/bytesize"
+	"colod/internal/util/usertext"
 	"colod/qmp"
 	"colod/qmp/disk"
 )
@@ -119,7 +119,7 @@ func (h Host) checkDisks(was, next *config.Pair) (all []Problem) {
 	return all
 }
 
-func formatBytes(n int64) string { return bytesize.Format(uint64(n)) }
+func formatBytes(n int64) string { return usertext.FormatSize(uint64(n)) }
 
 // AdviseImageDir says how colod's service gets the right to write in a directory.
 func AdviseImageDir(dir string) string {

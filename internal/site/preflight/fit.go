@@ -23,7 +23,7 @@ import (
 	"colod/internal/site/policy"
 	"colod/internal/sys/kvmprobe"
 	"colod/internal/sys/procstat"
-	"colod/internal/util/bytesize"
+	"colod/internal/util/usertext"
 	"colod/netfilter"
 	"colod/qmp"
 )
@@ -206,7 +206,7 @@ func (h Host) checkMemory(was, next *config.Pair) []Problem {
 	}
 	p := Problem{
 		Key: "vm.memory", Warning: was != nil && next.VM.Memory < was.VM.Memory, Cure: "free memory on this host",
-		What: fmt.Sprintf("the secondary of a VM with %s needs %s, which is more than the host %s (%s)", next.VM.Memory, bytesize.Format(need), has, bytesize.Format(limit)),
+		What: fmt.Sprintf("the secondary of a VM with %s needs %s, which is more than the host %s (%s)", next.VM.Memory, usertext.FormatSize(need), has, usertext.FormatSize(limit)),
 	}
 	// The advice leaves a tenth, because free memory varies.
 	const step = 64 << 20

@@ -4,7 +4,7 @@ package faults
 // name, test, step; and below them the old text and the new text.
 var pages = []page{
 	{"Protecting the disks again", "dev/resync.md", []file{
-		{"internal/sys/activity/activity.go", []fault{
+		{"internal/disk/activitylog/activity.go", []fault{
 			{"log-span", "TestMarkWaitsForTheSync", "each region of a write is logged",
 				"(r.Off+r.Len-1)/RegionSize", "r.Off/RegionSize"},
 			{"log-no-sync", "TestMarkWaitsForTheSync", "the log is synced before a write passes",
@@ -230,7 +230,7 @@ var pages = []page{
 			{"hold-stays-after-cancel", "TestCancelledHoldEnds", "a cancelled hold releases the writes",
 				"context.WithoutCancel(ctx)", "ctx"},
 		}},
-		{"coordinator/internal/cdcopy/cdcopy.go", []fault{
+		{"coordinator/internal/carry/cd.go", []fault{
 			{"cd-unsynced", "TestCopyIsSynced", "a CD's copy is synced before it appears",
 				"part.Sync()", "error(nil)"},
 			{"cd-name-unsynced", "TestCopyIsSynced", "a CD's directory is synced",
@@ -302,9 +302,9 @@ var pages = []page{
 			{"accept-takes-older-record", "TestNewestRecordAfterTheMoveCounts", "new witness, step 4: the newest record is written",
 				"r.Generation > known.Generation ||", "!known.Exists() ||"},
 			{"accept-mixes-lineages", "TestRefusals", "records of unrelated witnesses are never compared",
-				"!lineage.Same(last, r.Arbiter)", "false"},
+				"!witness.IsSameLineage(last, r.Arbiter)", "false"},
 			{"accept-returns-to-old-witness", "TestMoveOnlyToASuccessor", "a host never returns to a replaced witness",
-				"|| lineage.Rank(move.To) <= lineage.Rank(r.Arbiter)", ""},
+				"|| witness.RankInLineage(move.To) <= witness.RankInLineage(r.Arbiter)", ""},
 			{"accept-hides-newer-record", "TestMoveOnlyToASuccessor", "a late host with a newer record needs `--force`",
 				"if !move.Force {", "if false {"},
 		}},
@@ -612,7 +612,7 @@ var pages = []page{
 			{"unreadable-id-changes", "TestUnreadableInstallationKeepsTheHistory", "such a host takes its identity from the history",
 				"saved.FindInstallation(d.node)", `""`},
 		}},
-		{"internal/identity/installation/installation.go", []fault{
+		{"coordinator/internal/statedir/installation.go", []fault{
 			{"installation-not-kept", "TestInstallationOutlastsARestart", "an installation keeps its identity",
 				"err = statefile.Write(Path(stateDir), idKind, id)", "err = nil"},
 			{"replaced-machine-admitted", "TestReplacedMachineGetsNoLink", "the other hosts refuse the link of a replaced machine",
@@ -746,7 +746,7 @@ var pages = []page{
 			{"undo-drops-used-disk", "TestUndoKeepsAnAddedDiskWithData", "an undo takes an added disk away only while it is empty",
 				"Blank(); !blank {", "Blank(); false && !blank {"},
 		}},
-		{"coordinator/internal/working/working.go", []fault{
+		{"coordinator/internal/statedir/working.go", []fault{
 			{"undo-changes-image", "TestUndoLeavesDataAndLimitsAlone", "an undo changes no key that names the VM's data",
 				`key != "cdroms" &&`, `key != "cdroms" && !strings.HasPrefix(key, "disks") &&`},
 		}},
@@ -938,7 +938,7 @@ var pages = []page{
 		}},
 		{"coordinator/driver/adopt.go", []fault{
 			{"adopted-after-failed-load", "TestHalfLoadedCopyIsNotAdopted", "it does not after a restart of colod either",
-				`unloaded.IsNoted(d.dir)`, `unloaded.IsNoted(d.dir) || true`},
+				`statedir.IsUnloaded(d.dir)`, `statedir.IsUnloaded(d.dir) || true`},
 		}},
 	}},
 	{"Digests of memory", "dev/architecture.md", []file{
@@ -1094,7 +1094,7 @@ var pages = []page{
 		}},
 	}},
 	{"Connection tracking", "reference/network.md", []file{
-		{"internal/sys/conntrack/conntrack.go", []fault{
+		{"internal/sys/hostnet/conntrack.go", []fault{
 			{"conntrack-keeps-sequences", "TestForgetSequences", "a host forgets the sequence numbers of a returning VM's connections",
 				"!mayBeStale(e.Data[nl.SizeofNfgenmsg:], own)", "!mayBeStale(nil, own)"},
 			{"conntrack-forgets-own", "TestForgetSequences", "the host's own connections are still checked",

@@ -22,7 +22,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"colod/internal/frame"
-	"colod/internal/util/delay"
+	"colod/internal/util/bounded"
 	"colod/proxy/afpacket"
 )
 
@@ -193,7 +193,7 @@ func (k *Keeper) Replay(ctx context.Context, since time.Time) {
 	if sent > 0 {
 		k.opt.Log.Debug().Int("segments", sent).Msg("repeated what clients have sent during the takeover")
 	}
-	_ = delay.Sleep(ctx, linger)
+	_ = bounded.Sleep(ctx, linger)
 }
 
 // takeSegments stops reading, and returns the ring's segments with those that wait in the sockets.

@@ -12,8 +12,8 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/siteconfig"
-	"colod/internal/anyhost"
 	"colod/internal/site/exitcode"
+	"colod/internal/site/hostapi"
 	"colod/internal/site/policy"
 )
 
@@ -68,7 +68,7 @@ func (r *Runner) TakeWanted(ctx context.Context, file, runDir string) ([]Outcome
 	wanted := map[string]bool{}
 	files, _ := os.ReadDir(runDir) // without it, nothing is wanted
 	for _, f := range files {
-		if name, is := strings.CutPrefix(f.Name(), anyhost.BackupWanted); is {
+		if name, is := strings.CutPrefix(f.Name(), hostapi.BackupWanted); is {
 			wanted[name] = os.Remove(filepath.Join(runDir, f.Name())) == nil
 		}
 	}

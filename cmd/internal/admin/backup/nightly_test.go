@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"colod/coordinator/api"
-	"colod/internal/anyhost"
 	"colod/internal/site/daemon"
+	"colod/internal/site/hostapi"
 	"colod/internal/test/must"
 )
 
@@ -36,8 +36,8 @@ backup: {keep: 1, to: %s}
 	dir, to := t.TempDir(), t.TempDir()
 	file, sock := filepath.Join(dir, "colod.yaml"), filepath.Join(dir, "api")
 	must.OK(t, os.WriteFile(file, fmt.Appendf(nil, settings, dir, to), 0o600))
-	must.OK(t, os.WriteFile(filepath.Join(dir, anyhost.BackupWanted+"web1"), nil, 0o600))
-	must.OK(t, os.WriteFile(filepath.Join(dir, anyhost.BackupWanted+"gone"), nil, 0o600))
+	must.OK(t, os.WriteFile(filepath.Join(dir, hostapi.BackupWanted+"web1"), nil, 0o600))
+	must.OK(t, os.WriteFile(filepath.Join(dir, hostapi.BackupWanted+"gone"), nil, 0o600))
 	mux := http.NewServeMux()
 	mux.HandleFunc("/v1/status", func(w http.ResponseWriter, _ *http.Request) {
 		_ = json.NewEncoder(w).Encode(api.NodeStatus{Node: "a", Pairs: []api.PairStatus{{Pair: "web1", Speaker: "a"}, {Pair: "gone", State: "stopped"}}})

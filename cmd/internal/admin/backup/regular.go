@@ -13,7 +13,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/internal/site/daemon"
 	"colod/internal/site/health/timeline"
-	"colod/internal/util/delay"
+	"colod/internal/util/bounded"
 	"colod/internal/util/termsafe"
 	"colod/internal/wiretext"
 )
@@ -127,7 +127,7 @@ func (r *Runner) takeEach(ctx context.Context, pending []api.PairStatus, o Optio
 			all = append(all, done)
 		}
 		if pending = again; len(again) > 0 {
-			_ = delay.Sleep(ctx, backupRetry) // the next round fails at once, and reports that
+			_ = bounded.Sleep(ctx, backupRetry) // the next round fails at once, and reports that
 		}
 	}
 	return all

@@ -15,8 +15,8 @@ import (
 
 	"colod/coordinator/api"
 	"colod/internal/test/must"
-	"colod/internal/test/nbdtest"
 	"colod/internal/test/need"
+	"colod/internal/test/qemutest"
 	"colod/internal/test/syncwatch"
 )
 
@@ -54,7 +54,7 @@ func serveDisk(t *testing.T, content []byte) (sock string) {
 	dir := t.TempDir()
 	raw, sock := filepath.Join(dir, "raw"), filepath.Join(dir, "s")
 	must.OK(t, os.WriteFile(raw, content, 0o600))
-	nbdtest.Serve(t, sock, "disk", "-r", "-f", "raw", raw)
+	qemutest.ServeNBD(t, sock, "disk", "-r", "-f", "raw", raw)
 	return sock
 }
 

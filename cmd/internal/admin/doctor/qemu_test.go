@@ -10,7 +10,7 @@ import (
 
 	"colod/internal/site/preflight"
 	"colod/internal/test/must"
-	"colod/internal/test/standin"
+	"colod/internal/test/qemutest"
 )
 
 func qemuFindings(ctx context.Context, withDisk bool) (fs []Finding) {
@@ -36,20 +36,20 @@ func ownTempDir(t *testing.T) {
 // TestProof: a QEMU with a good version and all commands is refused if it cannot do COLO.
 func TestProof(t *testing.T) {
 	for name, c := range map[string]struct {
-		build    standin.Build
+		build    qemutest.Build
 		withDisk bool
 		level    Level
 		want     string
 	}{
 		"the installed one":       {"", true, OK, "with a disk"},
-		"an ordinary migration":   {standin.EndsMigration, true, Bad, "cannot protect a VM"},
-		"a secondary that dies":   {standin.SecondaryDies, true, Bad, "the secondary reported: "},
-		"no replication":          {standin.NoReplication, true, Bad, "left-out"},
-		"no replication, no disk": {standin.NoReplication, false, OK, "without a disk"},
-		"a disk that loses data":  {standin.LosesWrites, true, Bad, "does not hold what was written"},
+		"an ordinary migration":   {qemutest.EndsMigration, true, Bad, "cannot protect a VM"},
+		"a secondary that dies":   {qemutest.SecondaryDies, true, Bad, "the secondary reported: "},
+		"no replication":          {qemutest.NoReplication, true, Bad, "left-out"},
+		"no replication, no disk": {qemutest.NoReplication, false, OK, "without a disk"},
+		"a disk that loses data":  {qemutest.LosesWrites, true, Bad, "does not hold what was written"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			standin.QEMU(t, c.build)
+			qemutest.UseBuild(t, c.build)
 			ownTempDir(t)
 			fs := find(qemuFindings(t.Context(), c.withDisk), CheckCOLO)
 			t.Log(fs)
@@ -61,7 +61,7 @@ func TestProof(t *testing.T) {
 }
 
 func TestProofOnProxmox(t *testing.T) {
-	standin.Proxmox(t)
+	qemutest.UseProxmox(t)
 	fs := qemuFindings(t.Context(), true)
 	if !Healthy(fs) || len(find(fs, CheckCOLO)) != 1 || !strings.Contains(fmt.Sprint(fs), "no out-of-band commands") {
 		t.Errorf("%+v", fs)
@@ -80,7 +80,7 @@ func TestProofInterrupted(t *testing.T) {
 
 // TestProofWithoutPairs: a host is tried before it has its first pair, with the QEMU that guests will get.
 func TestProofWithoutPairs(t *testing.T) {
-	standin.QEMU(t, standin.NoReplication)
+	qemutest.UseBuild(t, qemutest.NoReplication)
 	cfg := parse(t, t.TempDir(), "", "")
 	cfg.Pairs, cfg.Spare.Bridge = nil, "nobridge0"
 	if fs := find(Run(t.Context(), Options{Config: cfg}), CheckCOLO); len(fs) != 1 || fs[0].Level != Bad {

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"colod/internal/util/atomicfile"
-	"colod/internal/util/delay"
+	"colod/internal/util/bounded"
 )
 
 // VM is a VM that another program than colod runs.
@@ -264,7 +264,7 @@ func (v *VM) Shutdown(ctx context.Context, within time.Duration) error {
 		if time.Now().After(end) {
 			return ErrStillRuns
 		}
-		if err := delay.Sleep(ctx, 500*time.Millisecond); err != nil {
+		if err := bounded.Sleep(ctx, 500*time.Millisecond); err != nil {
 			return err
 		}
 	}

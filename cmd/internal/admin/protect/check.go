@@ -21,7 +21,7 @@ import (
 	"colod/coordinator/placement"
 	"colod/coordinator/siteconfig"
 	"colod/internal/site/exitcode"
-	"colod/internal/util/bytesize"
+	"colod/internal/util/usertext"
 	"colod/qmp"
 )
 
@@ -97,7 +97,7 @@ func (j *Job) checkResources(self, other *api.ClusterNode, cfg *config.Config) {
 		free += uint64(j.Machine.Memory)
 	}
 	if need := uint64(j.Machine.Memory) + placement.Overhead; free < need {
-		j.addProblem(self.Name, fmt.Sprintf("%s of memory are free, and the VM needs %s", bytesize.Format(free), bytesize.Format(need)))
+		j.addProblem(self.Name, fmt.Sprintf("%s of memory are free, and the VM needs %s", usertext.FormatSize(free), usertext.FormatSize(need)))
 	}
 }
 
@@ -154,7 +154,7 @@ func JudgeHosts(here *configfile.Change, there *api.SiteHost, need int64) (probl
 	}
 	checkRoom := func(node string, free int64) {
 		if free < need {
-			add(&problems, node, fmt.Sprintf("%s are free for images, and the disks need %s", bytesize.Format(uint64(free)), bytesize.Format(uint64(need))))
+			add(&problems, node, fmt.Sprintf("%s are free for images, and the disks need %s", usertext.FormatSize(uint64(free)), usertext.FormatSize(uint64(need))))
 		}
 	}
 	for _, f := range here.Findings {

@@ -16,7 +16,7 @@ import (
 	"colod/coordinator/registry"
 	"colod/internal/site/daemon"
 	"colod/internal/site/exitcode"
-	"colod/internal/util/delay"
+	"colod/internal/util/bounded"
 )
 
 // Time limits of the steps that an interruption does not end.
@@ -263,4 +263,4 @@ func (in *Installer) AwaitGuest(ctx context.Context, offSince time.Time) error {
 }
 
 // WaitForPoll waits for the interval between two requests for the status, or until ctx ends.
-func WaitForPoll(ctx context.Context) error { return delay.Sleep(ctx, 500*time.Millisecond) }
+func WaitForPoll(ctx context.Context) error { return bounded.Sleep(ctx, 500*time.Millisecond) }

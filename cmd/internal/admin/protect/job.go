@@ -15,7 +15,7 @@ import (
 	"colod/cmd/internal/admin/hypervisor"
 	"colod/cmd/internal/admin/vmimport"
 	"colod/internal/site/exitcode"
-	"colod/internal/util/bytesize"
+	"colod/internal/util/usertext"
 )
 
 // Options are the user's choices for a job. Most are flags of colod protect.
@@ -194,7 +194,7 @@ func (j *Job) copyDisks(ctx context.Context) error {
 			}
 		}
 	}
-	j.reportStep("copy", "copying %s", bytesize.Format(uint64(j.CopyBytes)))
+	j.reportStep("copy", "copying %s", usertext.FormatSize(uint64(j.CopyBytes)))
 	err := j.Machine.BeginCopies(ctx, j.Reporter.ShowCopy)
 	j.Reporter.EndCopy()
 	if err == nil {

@@ -18,7 +18,7 @@ import (
 	"colod/cmd/internal/admin/setup"
 	"colod/coordinator/arbiter/etcd"
 	"colod/internal/certs"
-	"colod/internal/util/delay"
+	"colod/internal/util/bounded"
 )
 
 // requestTimeout bounds one request to etcd.
@@ -135,7 +135,7 @@ func await(ctx context.Context, deadline time.Time, done func() bool) bool {
 		if time.Now().After(deadline) {
 			return false
 		}
-		if delay.Sleep(ctx, 500*time.Millisecond) != nil {
+		if bounded.Sleep(ctx, 500*time.Millisecond) != nil {
 			return false
 		}
 	}

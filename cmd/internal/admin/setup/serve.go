@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"colod/internal/certs"
-	"colod/internal/util/delay"
+	"colod/internal/util/bounded"
 )
 
 const (
@@ -171,7 +171,7 @@ func (s *Server) answer(ctx context.Context, raw net.Conn) {
 	t := s.take(proof, bound, cancel)
 	if t == nil {
 		s.Refused(raw.RemoteAddr())
-		_ = delay.Sleep(ctx, penalty)
+		_ = bounded.Sleep(ctx, penalty)
 		return
 	}
 	s.known(raw)

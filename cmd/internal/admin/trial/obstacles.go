@@ -8,7 +8,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/internal/hardware"
-	"colod/internal/sys/bond"
+	"colod/internal/sys/hostnet"
 )
 
 // Obstacle is something that keeps a site from what it could do.
@@ -83,9 +83,9 @@ func onHardware(nodes []api.TrialNode) (all []Obstacle) {
 		if i == 0 && hardware.VendorsDiffer(n.CPU, other.CPU) {
 			all = append(all, Obstacle{"vendors", false, "The hosts differ, and " + hardware.VendorRisk + ".", "Try each VM's programs after colod migrate, in both directions."})
 		}
-		if least := min(n.TimeoutMS, cmp.Or(other.TimeoutMS, n.TimeoutMS)); n.Bond != "" && len(n.Paths) < 2 && least < bond.Timeout.Milliseconds() {
+		if least := min(n.TimeoutMS, cmp.Or(other.TimeoutMS, n.TimeoutMS)); n.Bond != "" && len(n.Paths) < 2 && least < hostnet.BondTimeout.Milliseconds() {
 			all = append(all, Obstacle{"bond", false, fmt.Sprintf("A pulled cable of %s on host %s can outlast the heartbeat timeout of %d ms, which costs the protection if the bond also leads to the witness.",
-				n.Bond, n.Node, least), bond.Cure})
+				n.Bond, n.Node, least), hostnet.BondCure})
 		}
 		if n.Firewall != "" {
 			all = append(all, Obstacle{"firewall", n.FirewallDrops, fmt.Sprintf("Host %s: %s.", n.Node, n.Firewall), n.FirewallCure})

@@ -19,7 +19,7 @@ import (
 	"colod/internal/hardware"
 	"colod/internal/lab/workload/client"
 	"colod/internal/lab/workload/guest"
-	"colod/internal/util/delay"
+	"colod/internal/util/bounded"
 	"colod/internal/wiretext"
 )
 
@@ -283,7 +283,7 @@ func (r *run) look(ctx context.Context, sight bool) (*api.Trial, error) {
 		if !errors.Is(err, api.ErrUnreachable) || time.Now().After(end) {
 			return t, err
 		}
-		if err := delay.Sleep(ctx, pollEvery/5); err != nil {
+		if err := bounded.Sleep(ctx, pollEvery/5); err != nil {
 			return nil, err
 		}
 	}
@@ -356,7 +356,7 @@ func (r *run) protected(ctx context.Context, active string) (*api.Trial, error) 
 			r.Say(why)
 			last = why
 		}
-		if err := delay.Sleep(ctx, pollEvery); err != nil {
+		if err := bounded.Sleep(ctx, pollEvery); err != nil {
 			return nil, err
 		}
 	}
@@ -394,7 +394,7 @@ func (r *run) answers(ctx context.Context, active string, limit time.Duration) e
 			r.found(append(all, onHosts(t.Nodes)...))
 			return errFound
 		}
-		if err := delay.Sleep(ctx, pollEvery); err != nil {
+		if err := bounded.Sleep(ctx, pollEvery); err != nil {
 			return err
 		}
 	}
@@ -411,7 +411,7 @@ func services(ctx context.Context, target string) error {
 				c.Close()
 				break
 			}
-			if delay.Sleep(ctx, pollEvery/5) != nil {
+			if bounded.Sleep(ctx, pollEvery/5) != nil {
 				return fmt.Errorf("the VM's service on port %d has not started: %w", port, err)
 			}
 		}
@@ -444,7 +444,7 @@ func (r *run) load(ctx context.Context, target string) error {
 	began := time.Now()
 	var after *api.Trial
 	for {
-		if err := delay.Sleep(ctx, min(r.Load-time.Since(began), trialPoll)); err != nil {
+		if err := bounded.Sleep(ctx, min(r.Load-time.Since(began), trialPoll)); err != nil {
 			return err
 		}
 		if after, err = r.look(ctx, false); err != nil {
@@ -536,7 +536,7 @@ func (r *run) goOn(ctx context.Context, active string) (float64, error) {
 			}
 			return 0, errFound
 		}
-		if err := delay.Sleep(ctx, pollEvery/5); err != nil {
+		if err := bounded.Sleep(ctx, pollEvery/5); err != nil {
 			return 0, err
 		}
 	}

@@ -5,8 +5,8 @@ import (
 	"encoding/xml"
 	"io"
 
+	"colod/internal/site/preflight"
 	"colod/internal/util/lazyre"
-	"colod/internal/util/packed"
 	"colod/internal/util/usertext"
 )
 
@@ -29,7 +29,7 @@ const (
 // KindOf recognises a file by its first bytes.
 func KindOf(head []byte) Kind {
 	switch {
-	case packed.IsTar(head):
+	case preflight.IsTar(head):
 		return KindOVA
 	case IsDomain(head) && rootElement(head) == "Envelope":
 		return KindOVF

@@ -3,7 +3,7 @@ package vmimport
 import (
 	"fmt"
 
-	"colod/internal/util/packed"
+	"colod/internal/site/preflight"
 )
 
 // smallestDisk is less than any disk that a system is installed on, and the least that a pair's disk may have.
@@ -35,7 +35,7 @@ func (i *Image) noDisk() error {
 
 // rejectPacked refuses an archive or a compressed file, which qemu-img takes for a raw disk.
 func rejectPacked(path string, head []byte) error {
-	if what, cure := packed.Describe(path, head, "disk image"); what != "" {
+	if what, cure := preflight.DescribePacked(path, head, "disk image"); what != "" {
 		return fmt.Errorf("image %s is %s: %s", path, what, cure)
 	}
 	return nil

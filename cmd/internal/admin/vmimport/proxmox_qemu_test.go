@@ -9,7 +9,7 @@ import (
 
 	"colod/internal/test/must"
 	"colod/internal/test/need"
-	"colod/internal/test/standin"
+	"colod/internal/test/qemutest"
 )
 
 // TestInspectOnProxmox: a bad image is explained although qemu-img ends with status 0.
@@ -17,7 +17,7 @@ func TestInspectOnProxmox(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	image := filepath.Join(t.TempDir(), "web.vmdk")
 	must.OK(t, exec.Command("qemu-img", "create", "-q", "-f", "vmdk", "-o", "subformat=monolithicFlat", image, "1M").Run())
-	standin.Proxmox(t)
+	qemutest.UseProxmox(t)
 	if _, err := Inspect(t.Context(), image, ""); err != nil {
 		t.Errorf("a whole image: %v", err)
 	}

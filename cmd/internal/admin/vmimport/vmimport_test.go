@@ -15,8 +15,8 @@ import (
 	"testing"
 
 	"colod/coordinator/config"
-	"colod/internal/test/cdtest"
 	"colod/internal/test/need"
+	"colod/internal/test/qemutest"
 	"colod/qmp"
 	"colod/qmp/disk"
 )
@@ -61,7 +61,7 @@ func qemu(t *testing.T, program string, args ...string) {
 }
 
 // seed is smaller than any disk.
-var seed = string(cdtest.Make("a seed for cloud-init\n"))
+var seed = string(qemutest.MakeCD("a seed for cloud-init\n"))
 
 // images makes web.qcow2, which needs a backing file, and data.raw.
 func images(t *testing.T) (dir string) {

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/internal/util/delay"
+	"colod/internal/util/bounded"
 	"colod/internal/util/termsafe"
 )
 
@@ -133,7 +133,7 @@ func (g *Guest) relayScreen(ctx context.Context, viewer net.Conn) (lost bool) {
 			fmt.Fprintf(g.Err, "colod: screen of %s: %s\n", g.Pair, termsafe.Text(err.Error()))
 			return false
 		}
-		_ = delay.Sleep(wait, retryInterval)
+		_ = bounded.Sleep(wait, retryInterval)
 	}
 	stop := context.AfterFunc(ctx, func() { viewer.Close(); screen.Close() })
 	defer stop()

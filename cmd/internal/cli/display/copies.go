@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/internal/util/bytesize"
+	"colod/internal/util/usertext"
 )
 
 // FormatCopies returns one line for each long copy of a VM that is under way: disks, memory and backup.
@@ -56,10 +56,10 @@ func formatMemoryCopy(c *api.MemoryCopy) string {
 	}
 	s := "copying the memory to the other host: " + FormatProgress(c.Done, c.Total, pace)
 	if c.Left == 0 && c.Rate > 0 {
-		s += ", " + bytesize.Format(uint64(c.Rate)) + "/s"
+		s += ", " + usertext.FormatSize(uint64(c.Rate)) + "/s"
 	}
 	if c.Changes > 0 {
-		s += "; the VM changes " + bytesize.Format(uint64(c.Changes)) + "/s"
+		s += "; the VM changes " + usertext.FormatSize(uint64(c.Changes)) + "/s"
 	}
 	if c.Slowed > 0 {
 		s += fmt.Sprintf(" and runs %d %% slower until the copy ends", c.Slowed)
@@ -73,11 +73,11 @@ func FormatProgress(done, total int64, pace api.Pace) string {
 	if total > 0 {
 		part = 100 * float64(done) / float64(total)
 	}
-	s := fmt.Sprintf("%.0f %% of %s", part, bytesize.Format(uint64(max(total, 0))))
+	s := fmt.Sprintf("%.0f %% of %s", part, usertext.FormatSize(uint64(max(total, 0))))
 	if pace.Stalled > 0 {
 		s += fmt.Sprintf(", stalled for %s", time.Duration(pace.Stalled)*time.Second)
 	} else if pace.Rate > 0 {
-		s += fmt.Sprintf(", %s/s, %s left", bytesize.Format(uint64(pace.Rate)), (time.Duration(pace.Left) * time.Second).String())
+		s += fmt.Sprintf(", %s/s, %s left", usertext.FormatSize(uint64(pace.Rate)), (time.Duration(pace.Left) * time.Second).String())
 	}
 	return s
 }

@@ -12,7 +12,7 @@ import (
 	"colod/internal/hardware"
 	"colod/internal/lab"
 	"colod/internal/lab/workload/image"
-	"colod/internal/sys/bond"
+	"colod/internal/sys/hostnet"
 	"colod/internal/test/must"
 )
 
@@ -78,7 +78,7 @@ func TestMachineIsChosenAtBoot(t *testing.T) {
 // interruption of one costs no secondary.
 func TestTimeoutOutlastsAPulledCable(t *testing.T) {
 	beside(t)
-	l := up(t, "cable", lab.Options{Timeout: bond.Timeout})
+	l := up(t, "cable", lab.Options{Timeout: hostnet.BondTimeout})
 	before := status(t, l)
 	for range 5 {
 		watched(t, l, load(), 2*time.Second, func(mark func()) {

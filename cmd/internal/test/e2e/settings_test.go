@@ -13,8 +13,8 @@ import (
 	"colod/coordinator/config"
 	"colod/internal/lab"
 	"colod/internal/site/policy"
-	"colod/internal/test/cdtest"
 	"colod/internal/test/must"
+	"colod/internal/test/qemutest"
 )
 
 // listNewValues returns what TestEveryKey types for each key: its value, and then other settings
@@ -62,7 +62,7 @@ func prepareEveryKey(t *testing.T, l *lab.Lab, own *config.Config) (dir, kernel 
 		must.OK(t, err)
 		must.OK(t, os.WriteFile(to, content, 0o644))
 	}
-	for name, content := range map[string]string{"a.iso": string(cdtest.Make("a")), "b.iso": string(cdtest.Make("b")), "secret": "sesame", "header": "X-Key: sesame"} {
+	for name, content := range map[string]string{"a.iso": string(qemutest.MakeCD("a")), "b.iso": string(qemutest.MakeCD("b")), "secret": "sesame", "header": "X-Key: sesame"} {
 		must.OK(t, os.WriteFile(filepath.Join(dir, name), []byte(content), 0o644))
 	}
 	for _, node := range l.Nodes() {

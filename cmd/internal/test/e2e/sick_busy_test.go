@@ -9,7 +9,7 @@ import (
 	"colod/internal/lab"
 	"colod/internal/lab/workload/client"
 	"colod/internal/test/must"
-	"colod/internal/test/testlen"
+	"colod/internal/test/need"
 )
 
 // TestBusyHostsKeepProtection: busy programs beside the VM, and a load whose answers all differ,
@@ -25,7 +25,7 @@ func TestBusyHostsKeepProtection(t *testing.T) {
 	}
 	before := status(t, l)
 	clients := begin(t, l, working, client.Load{Kind: client.Random})
-	span, now := testlen.Or(time.Minute, time.Hour), before
+	span, now := need.Amount(time.Minute, time.Hour), before
 	for began := time.Now(); time.Since(began) < span; time.Sleep(time.Second) {
 		if now = status(t, l); now.Generation != before.Generation {
 			t.Fatalf("the protection has ended after %v: %s\n%s", time.Since(began).Round(time.Second), now.Reason, l.Logs(40))

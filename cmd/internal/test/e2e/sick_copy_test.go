@@ -7,7 +7,7 @@ import (
 
 	"colod/internal/lab"
 	"colod/internal/test/must"
-	"colod/internal/test/testlen"
+	"colod/internal/test/need"
 )
 
 // TestDiskBusyOnBothHosts: a slow disk delays only those who need it. The VM also stays where it
@@ -27,7 +27,7 @@ func TestDiskBusyOnBothHosts(t *testing.T) {
 		_, err := s.Break(t.Context(), lab.Fault{Kind: lab.SlowDisk, Node: host, Delay: time.Second})
 		must.OK(t, err)
 	}
-	span, kept := testlen.Or(35*time.Second, 2*time.Minute), time.Duration(0)
+	span, kept := need.Amount(35*time.Second, 2*time.Minute), time.Duration(0)
 	began := time.Now()
 	for buf := []byte{1}; time.Since(began) < span; time.Sleep(50 * time.Millisecond) {
 		asked := time.Now()

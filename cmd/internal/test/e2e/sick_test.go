@@ -17,7 +17,7 @@ import (
 
 	"colod/internal/lab"
 	"colod/internal/test/must"
-	"colod/internal/test/testlen"
+	"colod/internal/test/need"
 )
 
 const (
@@ -351,7 +351,7 @@ func TestDiskSpinning(t *testing.T) {
 	before := status(t, s.Lab)
 	_, err := s.Break(t.Context(), lab.Fault{Kind: lab.SlowDisk, Node: other(before.Speaker), Delay: spinningDelay})
 	must.OK(t, err)
-	span, rounds := testlen.Or(time.Minute, 5*time.Minute), 0
+	span, rounds := need.Amount(time.Minute, 5*time.Minute), 0
 	for began := time.Now(); time.Since(began) < span; rounds++ {
 		must.OK(t, s.load.blocks.Write(t.Context(), int64(rounds%8)*sickBulk, sickBulk, rounds%2 == 0))
 	}

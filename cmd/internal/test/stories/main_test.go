@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"colod/internal/test/need"
-	"colod/internal/test/testlen"
 	"colod/qmp/qmptest"
 )
 
@@ -51,7 +50,7 @@ func TestMain(m *testing.M) {
 }
 
 // lanes bounds the stories that are played at once. A story mostly waits for colod's timers.
-var lanes = make(chan struct{}, readNumber("COLOD_LANES", testlen.Or(4, 8)*runtime.NumCPU()))
+var lanes = make(chan struct{}, readNumber("COLOD_LANES", need.Amount(4, 8)*runtime.NumCPU()))
 
 // playAll plays each story as a subtest, and logs how they have ended.
 func playAll(t *testing.T, all map[string]Story) {

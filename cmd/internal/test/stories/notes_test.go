@@ -11,7 +11,7 @@ import (
 	"sync"
 	"testing"
 
-	"colod/internal/test/testlen"
+	"colod/internal/test/need"
 )
 
 // lastWeek is the time of the old notes.
@@ -42,7 +42,7 @@ func TestNotes(t *testing.T) {
 	needHosts(t)
 	t.Parallel()
 	r, pattern := rand.New(rand.NewPCG(seed, 0)), regexp.MustCompile(os.Getenv("COLOD_NOTES"))
-	count, names := readNumber("COLOD_STORIES", testlen.Or(2, 1<<30)), slices.Sorted(maps.Keys(situations))
+	count, names := readNumber("COLOD_STORIES", need.Amount(2, 1<<30)), slices.Sorted(maps.Keys(situations))
 	if count < len(names) { // finding the notes costs a story for each situation
 		names = []string{pick(r, names)}
 	}

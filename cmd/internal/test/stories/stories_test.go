@@ -9,13 +9,13 @@ import (
 	"time"
 
 	"colod/internal/test/must"
-	"colod/internal/test/testlen"
+	"colod/internal/test/need"
 )
 
 // TestStories plays COLOD_STORIES seeded stories, or the one in COLOD_STORY.
 func TestStories(t *testing.T) {
 	t.Parallel()
-	playAll(t, Choose(seed, readNumber("COLOD_STORIES", testlen.Or(3, 2000)), 3))
+	playAll(t, Choose(seed, readNumber("COLOD_STORIES", need.Amount(3, 2000)), 3))
 }
 
 // TestKnownLosses plays the stories in which earlier releases have lost data.

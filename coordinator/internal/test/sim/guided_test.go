@@ -8,7 +8,7 @@ import (
 
 	"colod/coordinator/arbiter"
 	"colod/coordinator/pair"
-	"colod/internal/test/testlen"
+	"colod/internal/test/need"
 )
 
 // The stories here begin with a protected pair, to which one thing happens, or a fault in the middle of an operation. Where a guest is
@@ -19,7 +19,7 @@ import (
 func eachKind(t *testing.T, kinds []string, story func(w *world, kind string)) {
 	t.Helper()
 	r := NewRunner()
-	first, seeds := testlen.SampleRange(1, 20)
+	first, seeds := need.SampleRange(1, 20)
 	first, seeds = number(t, "COLOD_SIM_FIRST", first), number(t, "COLOD_SIM_KIND", seeds)
 	lines := 200
 	if *seedFlag != 0 {

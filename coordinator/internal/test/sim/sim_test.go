@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"colod/internal/test/need"
-	"colod/internal/test/testlen"
 )
 
 var (
@@ -34,7 +33,7 @@ func stories(t *testing.T, name string, seeds uint64, opt Options) Stats {
 	}
 	first := uint64(1)
 	if !opt.Deaf && !opt.SetBack && !opt.BadDisks && !opt.Power { // these are judged by their sums
-		first, seeds = testlen.SampleRange(first, seeds)
+		first, seeds = need.SampleRange(first, seeds)
 	}
 	first, seeds = number(t, "COLOD_SIM_FIRST", first), number(t, name, seeds)
 	var sum Stats

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"colod/internal/util/delay"
+	"colod/internal/util/bounded"
 )
 
 // Kind of client.
@@ -189,5 +189,5 @@ func (p *pacer) wait(ctx context.Context, n int) {
 		}
 		return
 	}
-	_ = delay.Sleep(ctx, behind)
+	_ = bounded.Sleep(ctx, behind)
 }

@@ -17,7 +17,7 @@ import (
 	"colod/internal/site/daemon"
 	"colod/internal/site/exitcode"
 	"colod/internal/site/witnessaddr"
-	"colod/internal/sys/bond"
+	"colod/internal/sys/hostnet"
 )
 
 // SetUpFirstHost sets up the host that issues the certificates, and waits for the other machines.
@@ -145,7 +145,7 @@ func (w *Wizard) resumeFirstHost(ctx context.Context) error {
 	}
 	cluster := setup.NewCluster(cfg.Node)
 	cluster.Group = w.findGroup(cfg.Node)
-	if cfg.Heartbeat.Timeout.D() >= bond.Timeout {
+	if cfg.Heartbeat.Timeout.D() >= hostnet.BondTimeout {
 		cluster.Timeout = cfg.Heartbeat.Timeout.D()
 	}
 	if cluster.Nodes, err = setup.OpenTrusted(filepath.Join(dir, "nodes"), cfg.TLS.CA); err != nil {

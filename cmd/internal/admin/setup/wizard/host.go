@@ -17,8 +17,8 @@ import (
 	"colod/internal/hardware"
 	"colod/internal/site/daemon"
 	"colod/internal/site/exitcode"
-	"colod/internal/sys/bond"
-	"colod/internal/util/delay"
+	"colod/internal/sys/hostnet"
+	"colod/internal/util/bounded"
 	"colod/netfilter"
 )
 
@@ -49,8 +49,8 @@ func (w *Wizard) askHost(ctx context.Context, reached string) (n setup.Node, err
 	if n, err = w.askNameAndAddress(ctx, reached); err != nil {
 		return n, err
 	}
-	if name := bond.Find(n.Address); name != "" {
-		n.Timeout = bond.Timeout
+	if name := hostnet.FindBond(n.Address); name != "" {
+		n.Timeout = hostnet.BondTimeout
 		w.printf("%s is on the bond %s. heartbeat.timeout will be %s, so that a pulled cable does not count as a lost host.", n.Address, name, n.Timeout)
 	}
 	bridges, err := setup.Bridges("/sys")
@@ -145,7 +145,7 @@ func (w *Wizard) awaitConnection(ctx context.Context, other string) ([]string, e
 			}
 			last = errors.New(other + " does not answer; colod needs port 7420, TCP and UDP, between the hosts")
 		}
-		if delay.Sleep(ctx, 500*time.Millisecond) != nil {
+		if bounded.Sleep(ctx, 500*time.Millisecond) != nil {
 			return nil, last
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"colod/cmd/internal/admin/setup"
 	"colod/coordinator/api"
 	"colod/internal/site/exitcode"
-	"colod/internal/util/delay"
+	"colod/internal/util/bounded"
 )
 
 // joinResult is what a machine has reported after it got its grant.
@@ -272,7 +272,7 @@ func (w *Wizard) configureWithEtcd(ctx context.Context, cluster *setup.Cluster, 
 			last = err.Error()
 			w.printf("This host cannot reach etcd yet: %v. Is its TCP port open there?", err)
 		}
-		if err := delay.Sleep(ctx, time.Second); err != nil {
+		if err := bounded.Sleep(ctx, time.Second); err != nil {
 			return err
 		}
 	}

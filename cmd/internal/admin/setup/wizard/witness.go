@@ -15,7 +15,7 @@ import (
 	"colod/coordinator/config"
 	"colod/internal/site/daemon"
 	"colod/internal/site/witnessaddr"
-	"colod/internal/util/delay"
+	"colod/internal/util/bounded"
 	"colod/internal/util/termsafe"
 )
 
@@ -120,7 +120,7 @@ func (w *Wizard) acceptWitness(ctx context.Context, req api.WitnessRequest) erro
 		case refusal != nil && !starting, !time.Now().Before(end):
 			return fmt.Errorf("the witness is set up, but colod does not use it, so no host can take over: %w", cmp.Or(refusal, err))
 		}
-		if err := delay.Sleep(ctx, 500*time.Millisecond); err != nil {
+		if err := bounded.Sleep(ctx, 500*time.Millisecond); err != nil {
 			return err
 		}
 	}

@@ -1,0 +1,110 @@
+package harness
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"time"
+
+	"colod/bench/rig"
+	"colod/internal/lab"
+	"colod/internal/lab/workload/guest"
+)
+
+// This file is the client whose waits the benchmarks measure.
+
+// probeEvery is the time from an answer to the next request.
+const probeEvery = 10 * time.Millisecond
+
+// Exchange is one request of a probe.
+type Exchange struct{ Sent, Answered time.Time }
+
+// Probe is a client that asks the guest's echo service again and again over one connection.
+type Probe struct {
+	conn       net.Conn
+	quit, done chan struct{}
+	exchanges  []Exchange
+	err        error
+}
+
+// StartProbe returns when the guest has answered once. That answer does not count.
+func StartProbe(t *rig.TB, l *lab.Lab) *Probe {
+	conn, err := l.DialGuest(t.Context(), guest.PortEcho)
+	t.Must(err)
+	t.Cleanup(func() { conn.Close() })
+	context.AfterFunc(t.Context(), func() { conn.Close() })
+	p := &Probe{conn: conn, quit: make(chan struct{}), done: make(chan struct{})}
+	_, err = p.ask(0)
+	t.Must(err)
+	go p.run()
+	return p
+}
+
+func (p *Probe) run() {
+	defer close(p.done)
+	// The last request is sent after the end, so that a pause just before the end is always seen.
+	for n, last := byte(1), false; !last; n++ {
+		select {
+		case <-p.quit:
+			last = true
+		case <-time.After(probeEvery):
+		}
+		var e Exchange
+		if e, p.err = p.ask(n); p.err != nil {
+			return
+		}
+		p.exchanges = append(p.exchanges, e)
+	}
+}
+
+func (p *Probe) ask(n byte) (Exchange, error) {
+	e, b := Exchange{Sent: time.Now()}, []byte{n}
+	_, err := p.conn.Write(b)
+	if err == nil {
+		_, err = io.ReadFull(p.conn, b)
+	}
+	if err != nil {
+		return e, fmt.Errorf("the client's connection broke: %w", err)
+	}
+	if b[0] != n {
+		return e, fmt.Errorf("the client sent %d and got %d", n, b[0])
+	}
+	e.Answered = time.Now()
+	return e, nil
+}
+
+// Stop waits for the last answer, and returns all exchanges.
+func (p *Probe) Stop(t *rig.TB) []Exchange {
+	close(p.quit)
+	<-p.done
+	p.conn.Close()
+	t.Must(p.err)
+	return p.exchanges
+}
+
+// LongestWait is in ms.
+func LongestWait(all []Exchange) float64 {
+	e := FindLongest(all)
+	return float64(e.Answered.Sub(e.Sent).Microseconds()) / 1000
+}
+
+func FindLongest(all []Exchange) (longest Exchange) {
+	for _, e := range all {
+		if e.Answered.Sub(e.Sent) > longest.Answered.Sub(longest.Sent) {
+			longest = e
+		}
+	}
+	return longest
+}
+
+// UntilFirstAfter are the exchanges up to the first one that was sent after a time. If a VM was
+// dead by then, they end with an answer of its successor.
+func UntilFirstAfter(all []Exchange, at time.Time) []Exchange {
+	for i, e := range all {
+		if e.Sent.After(at) {
+			return all[:i+1]
+		}
+	}
+	return all
+}

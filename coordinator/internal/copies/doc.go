@@ -1,0 +1,2 @@
+// Package copies decides in which order a host copies its VMs to other hosts, and how fast.
+package copies

@@ -1,0 +1,153 @@
+package copies
+
+import (
+	"net"
+	"sync"
+	"time"
+
+	"colod/internal/sys/netconn"
+)
+
+// This file keeps a host's copies and backups behind what clients wait for.
+//
+// TCP fills the queue before the slowest wire, and every checkpoint then waits behind that queue.
+// So all bulk streams share one send buffer, which is just large enough to keep the wire busy.
+// Other streams have no such limit, and displace them.
+
+const (
+	queued      = 3 * time.Millisecond // of the link's time that bulk may occupy in queues
+	leastWindow = 32 << 10
+	mostWindow  = 64 << 20
+	leastBulk   = 16 << 10 // bytes between two looks by which a stream counts as active
+
+	pacerPoll = 40 * time.Millisecond
+	idleAfter = time.Second // then the link is measured anew, and looked at rarely
+	idleEvery = 250 * time.Millisecond
+	busyShare = 0.6 // of the peak, which includes a burst
+	busyLooks = 3
+	busyFor   = 1500 * time.Millisecond // which the next copy may take to fill the link
+	slackFor  = 10 * time.Second
+	averaged  = 3 * time.Second
+)
+
+// Pacer owns the bulk streams that leave one host. It is safe for concurrent use.
+type Pacer struct {
+	Limit func() int64 // bytes per second for all streams together; 0: none
+
+	mu        sync.Mutex
+	streams   map[*socket]bool // nil while nothing watches
+	peak      float64          // bytes per second
+	rate      float64          // their average
+	activeAt  time.Time
+	slackAt   time.Time
+	fullLooks int // more than others lately, within busyLooks either way
+	busyAt    time.Time
+}
+
+// Admit makes a connection a bulk stream until release is called, or it is closed.
+func (l *Pacer) Admit(c net.Conn) (release func()) {
+	s := openSocket(netconn.Bottom(c))
+	if s == nil {
+		return func() {}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.streams == nil {
+		l.streams = map[*socket]bool{}
+		go l.watch()
+	}
+	l.streams[s] = true
+	s.restrict(chooseWindow(l.peak, s.leastRTT), l.Limit())
+	return func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if l.streams[s] {
+			delete(l.streams, s)
+			s.restore()
+		}
+	}
+}
+
+// JudgeLoad reports whether the streams have lately had more to send than the link took, and whether
+// they have lately left much of it unused while they sent.
+func (l *Pacer) JudgeLoad() (wasFull, hadSlack bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return time.Since(l.busyAt) < busyFor, time.Since(l.slackAt) < slackFor
+}
+
+// Rate is how many bytes per second the streams have carried lately, while they were active; 0 if that is not known.
+func (l *Pacer) Rate() float64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.rate
+}
+
+// chooseWindow goes by the peak, because a window that followed the present rate would shrink with
+// it. Two round trips let the rate grow.
+func chooseWindow(peak float64, leastRTT time.Duration) int {
+	return int(min(max(peak*(2*leastRTT+queued).Seconds(), leastWindow), mostWindow))
+}
+
+func (l *Pacer) watch() {
+	for last, wait := time.Now(), pacerPoll; wait > 0; {
+		time.Sleep(wait)
+		wait, last = l.share(last)
+	}
+}
+
+// share measures the streams, and divides window and limit among the active ones. wait is 0 if no stream is left.
+func (l *Pacer) share(last time.Time) (wait time.Duration, now time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	active, carried, isAnyFull := 0, uint64(0), false
+	for s := range l.streams {
+		acked, isFull, ok := s.measure()
+		if !ok {
+			delete(l.streams, s)
+		}
+		isAnyFull = isAnyFull || isFull && acked > 0
+		if carried += acked; acked >= leastBulk || isFull && acked > 0 {
+			active++
+		}
+	}
+	if limit := float64(l.Limit()); limit > 0 {
+		l.peak = min(l.peak, limit)
+	}
+	wait, now = pacerPoll, time.Now()
+	span := now.Sub(last).Seconds()
+	switch rate := float64(carried) / span; {
+	case active > 0:
+		if l.peak == 0 {
+			l.rate = rate
+		}
+		l.peak, l.activeAt = max(l.peak, rate), now
+		l.judgeUse(now, isAnyFull && rate >= l.peak*busyShare)
+		l.rate += (rate - l.rate) * min(span/averaged.Seconds(), 1)
+	case now.Sub(l.activeAt) > idleAfter:
+		if l.peak, wait = 0, idleEvery; len(l.streams) == 0 {
+			l.streams = nil
+			return 0, now
+		}
+	}
+	active = max(active, 1)
+	for s := range l.streams {
+		s.restrict(chooseWindow(l.peak, s.leastRTT)/active, l.Limit()/int64(active))
+	}
+	return wait, now
+}
+
+// judgeUse takes a look at active streams. One that a processor or a disk holds back leaves room for another.
+func (l *Pacer) judgeUse(now time.Time, isFull bool) {
+	if isFull {
+		l.fullLooks = min(max(l.fullLooks, 0)+1, busyLooks)
+	} else {
+		l.fullLooks = max(l.fullLooks-1, -busyLooks)
+	}
+	switch l.fullLooks {
+	case busyLooks:
+		l.busyAt = now
+	case -busyLooks:
+		l.slackAt = now
+	}
+}

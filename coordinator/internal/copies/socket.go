@@ -1,0 +1,78 @@
+package copies
+
+import (
+	"math"
+	"net"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// socket is the sending side of a TCP connection. An option that the kernel refuses leaves it an ordinary stream.
+type socket struct {
+	raw           syscall.RawConn
+	buffer, locks int // as they were
+
+	acked    uint64
+	segment  int
+	leastRTT time.Duration
+
+	window int
+	limit  int64
+}
+
+// openSocket returns nil if the buffer could not be given back to the kernel's tuning, as before Linux 5.14.
+func openSocket(c net.Conn) *socket {
+	tcp, is := c.(*net.TCPConn)
+	if !is {
+		return nil
+	}
+	raw, err := tcp.SyscallConn()
+	s := &socket{raw: raw}
+	if err != nil || raw.Control(func(fd uintptr) {
+		s.buffer, _ = unix.GetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_SNDBUF)
+		s.locks, err = unix.GetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_BUF_LOCK)
+	}) != nil || err != nil {
+		return nil
+	}
+	s.measure()
+	return s
+}
+
+// measure returns the bytes that have arrived since the last call, and whether the sender keeps its window full.
+func (s *socket) measure() (acked uint64, isFull, isOpen bool) {
+	_ = s.raw.Control(func(fd uintptr) {
+		info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+		if isOpen = err == nil; !isOpen {
+			return
+		}
+		acked, s.acked, s.segment = info.Bytes_acked-s.acked, info.Bytes_acked, int(info.Snd_mss)
+		s.leastRTT = time.Duration(min(info.Min_rtt, info.Rtt)) * time.Microsecond
+		isFull = int(info.Notsent_bytes)+int(info.Unacked)*s.segment > s.window/3
+	})
+	return acked, isFull, isOpen
+}
+
+// restrict keeps room for some segments, because a receiver delays its acknowledgement of a single one.
+func (s *socket) restrict(window int, limit int64) {
+	if window = max(window, 8*s.segment); window != s.window {
+		s.window = window
+		s.set(unix.SO_SNDBUFFORCE, window/2) // the kernel doubles it
+	}
+	if limit != s.limit {
+		if s.limit = limit; limit == 0 || limit > math.MaxUint32 {
+			limit = -1
+		}
+		s.set(unix.SO_MAX_PACING_RATE, int(limit))
+	}
+}
+
+func (s *socket) restore() {
+	s.restrict(max(s.buffer, s.window), 0)
+	s.set(unix.SO_BUF_LOCK, s.locks)
+}
+
+func (s *socket) set(option, value int) {
+	_ = s.raw.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, option, value) })
+}

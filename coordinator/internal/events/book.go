@@ -1,0 +1,204 @@
+package events
+
+import (
+	"cmp"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/fnv"
+	"slices"
+	"sync"
+	"time"
+
+	"colod/coordinator/history"
+	"colod/internal/site/health/timeline"
+	"colod/internal/util/termsafe"
+)
+
+// This file keeps a host's copy of the timeline. Entries never change, and each host keeps the
+// newest ones of all hosts, so hosts that have exchanged their entries have the same list.
+
+const (
+	// MessageKind is the name of the message in which a host sends a new entry to the others.
+	MessageKind = "timeline-entry"
+	// Offer is what a host says of itself that keeps a timeline.
+	Offer = "timeline-1"
+
+	maxEntries = 4000
+	maxText    = 3000    // bytes; all entries together fit into one answer between hosts
+	maxOrder   = 1 << 53 // JavaScript's integers end here
+)
+
+// Book is safe for use by many goroutines. Record waits neither for the disk nor for the network.
+type Book struct {
+	host string
+	send func(timeline.Entry) // to the connected hosts
+
+	mu      sync.Mutex
+	store   *history.Store[timeline.Entry] // nil after Close
+	entries []timeline.Entry               // sorted by compare
+	digest  uint64
+}
+
+// OpenBook reads the book in dir. With an error it works all the same, but may not outlive the daemon.
+func OpenBook(dir, host string, send func(timeline.Entry)) (*Book, error) {
+	b := &Book{host: host, send: send}
+	store, err := history.Open[timeline.Entry](dir, history.Options{})
+	if err == nil {
+		err = store.Read(func(e timeline.Entry) bool { b.insert(e); return true })
+	}
+	b.store = store
+	return b, err
+}
+
+// Close writes what waits for the disk.
+func (b *Book) Close() error {
+	b.mu.Lock()
+	store := b.store
+	b.store = nil
+	b.mu.Unlock()
+	return store.Close()
+}
+
+func compare(a, b timeline.Entry) int {
+	return cmp.Or(cmp.Compare(a.Order, b.Order), cmp.Compare(a.ID, b.ID))
+}
+
+func hash(e timeline.Entry) uint64 {
+	h := fnv.New64a()
+	h.Write([]byte(e.ID))
+	return h.Sum64()
+}
+
+func check(e timeline.Entry) error {
+	size := len(e.ID) + len(e.Host) + len(e.VM) + len(e.Kind) + len(e.Cause) + len(e.Level) + len(e.What) + len(e.Rest) + len(e.About) + len(e.Path)
+	for _, id := range slices.Concat(e.Replaces, e.Pruned) {
+		size += len(id) + 1
+	}
+	if e.ID == "" || e.What == "" || e.Order <= 0 || e.Order > maxOrder || e.Time.Year() < 0 || e.Time.Year() > 9999 || size > maxText {
+		return errors.New("an entry of the timeline is incomplete or too large")
+	}
+	return nil
+}
+
+// DecodeEntry reads an entry that another host has sent.
+func DecodeEntry(body []byte) (timeline.Entry, error) {
+	var e timeline.Entry
+	if err := json.Unmarshal(body, &e); err != nil {
+		return e, fmt.Errorf("read an entry of the timeline: %w", err)
+	}
+	e.Time = e.Time.UTC()
+	return e, check(e)
+}
+
+// insert adds an entry and stores it, unless it is known, invalid, or older than all of a full book.
+func (b *Book) insert(e timeline.Entry) {
+	i, known := slices.BinarySearchFunc(b.entries, e, compare)
+	if known || check(e) != nil || i == 0 && len(b.entries) == maxEntries {
+		return
+	}
+	b.entries = slices.Insert(b.entries, i, e)
+	b.digest ^= hash(e)
+	if len(b.entries) > maxEntries {
+		b.digest ^= hash(b.entries[0])
+		b.entries = b.entries[1:]
+	}
+	b.store.Add(e)
+}
+
+// Record writes the sentence for something that this host has done, and sends it to the others.
+func (b *Book) Record(now time.Time, f timeline.Fact) {
+	e := timeline.Describe(f)
+	e.ID, e.Host, e.Time, e.Order = rand.Text()[:16], b.host, now.UTC(), max(now.UnixMicro(), 1)
+	e.What = termsafe.Line(e.What)
+	e.Path = termsafe.Cut(e.Path, maxText/3)
+	for check(e) != nil && len(e.Pruned) > 0 {
+		e.Pruned = e.Pruned[1:]
+	}
+	b.mu.Lock()
+	var before []timeline.Entry
+	for i := len(b.entries) - 1; i >= 0 && len(before) < 2; i-- {
+		if b.entries[i].VM == e.VM && b.entries[i].Kind != timeline.Note {
+			before = append(before, b.entries[i])
+		}
+	}
+	// A host or the witness is missed only some time after its end, and the entry belongs at that end.
+	isLate := e.VM == "" && e.About != "" && e.Kind != timeline.HostStopped
+	for _, last := range slices.Backward(b.entries) {
+		if !isLate || last.About == e.About && last.VM == "" || last.Time.After(time.Now()) {
+			e.Order = min(max(e.Order, last.Order+1), maxOrder)
+			break
+		}
+	}
+	e = timeline.SumUp(e, before)
+	b.insert(e)
+	b.mu.Unlock()
+	b.send(e)
+}
+
+// Merge adds the entries of another host.
+func (b *Book) Merge(entries ...timeline.Entry) {
+	for i, e := range entries {
+		b.mu.Lock()
+		before, store := b.digest, b.store
+		b.insert(e)
+		added := before != b.digest
+		b.mu.Unlock()
+		if added && i%mergeBatch == mergeBatch-1 {
+			_ = store.Read(func(timeline.Entry) bool { return false }) // waits for the writer, whose queue is short
+		}
+	}
+}
+
+// mergeBatch is how many entries Merge adds before it lets the disk catch up.
+const mergeBatch = 256
+
+// Digest is equal on hosts that have the same entries.
+func (b *Book) Digest() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return fmt.Sprintf("%016x", b.digest)
+}
+
+// FindLast returns the newest entry that matches, or an empty one.
+func (b *Book) FindLast(matches func(*timeline.Entry) bool) timeline.Entry {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for i := len(b.entries) - 1; i >= 0; i-- {
+		if matches(&b.entries[i]) {
+			return b.entries[i]
+		}
+	}
+	return timeline.Entry{}
+}
+
+// All returns every entry, also the replaced ones.
+func (b *Book) All() timeline.List {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return timeline.List{Digest: fmt.Sprintf("%016x", b.digest), Entries: append([]timeline.Entry{}, b.entries...)}
+}
+
+// Select returns the entries for people: those since a time, of one VM if it is named.
+func (b *Book) Select(vm string, since time.Time) timeline.List {
+	list := b.All()
+	list.Entries = append(list.Entries[:0], timeline.Complete(list.Entries)...)
+	list.LastOutage = timeline.FindLastOutage(list.Entries, vm)
+	for _, e := range list.Entries {
+		if e.IsTakeover() && (vm == "" || e.VM == vm) {
+			list.LastTakeover = &e
+		}
+	}
+	if last := list.LastTakeover; last != nil && vm == "" {
+		for _, e := range list.Entries {
+			if e.IsTakeover() && e.VM != last.VM && e.Host == last.Host && last.Time.Sub(e.Time).Abs() < time.Minute {
+				list.MovedAlong = append(list.MovedAlong, e)
+			}
+		}
+	}
+	list.Entries = slices.DeleteFunc(list.Entries, func(e timeline.Entry) bool {
+		return vm != "" && e.VM != vm || e.Time.Before(since)
+	})
+	return list
+}

@@ -1,0 +1,384 @@
+package events
+
+import (
+	"cmp"
+	"strings"
+	"time"
+
+	"colod/coordinator/arbiter"
+	"colod/coordinator/internal/restart"
+	"colod/coordinator/pair"
+	"colod/internal/site/health/timeline"
+	"colod/internal/wiretext"
+)
+
+// This file finds the things that happened to a VM in the steps of its state machine. It is
+// pure, and decides by states and types of events, not by the wording of reasons.
+//
+// Each thing has one author: the host that runs the VM afterwards, or that ran it last.
+
+// Narrator follows one VM on one host.
+type Narrator struct {
+	VM, Self string
+	// IsSilent reports whether a host runs a release without a timeline. This host then writes for it.
+	IsSilent func(host string) bool
+	// HasLeft reports whether colod on a host was stopped on purpose, which leaves its VMs running.
+	HasLeft func(host string) bool
+
+	role    pair.Role      // before the present step
+	record  arbiter.Record // likewise
+	deleted bool
+
+	protection
+	change
+
+	copying attempt
+
+	given        timeline.Cause // why this host gave its copy up last
+	offered      timeline.Cause // why it last asked whether the other host can take over
+	givenIn      string         // the session of that copy
+	quitting     bool
+	drained      bool
+	saving       bool   // the VM's memory, for a snapshot
+	lostOn       string // the host that was to run the VM when this colod began, until it is seen to run or to be off
+	reconfigured bool   // it quits because the VM's settings have changed
+	failedCopies int    // in a row
+	startFailed  bool   // told once until a start succeeds
+	stopping     bool   // the power button was pressed
+	restart      string // why the VM is being restarted; "" if it is not
+	paused       bool
+	pressedAt    time.Time
+	resetAt      time.Time
+	resetKind    timeline.Kind // of the reset that colod has ordered; Note if it is due to a crash
+	facts        []timeline.Fact
+
+	// A sentence waits for TakeSilence, so that it has the clients' wait.
+	awaitsSilence bool
+	held          timeline.Fact
+	heldAt        time.Time
+}
+
+// protection is the session in which the VM is protected, or was until the change under way.
+type protection struct{ session, partner string }
+
+// attempt is the last copy of the VM to a secondary.
+type attempt struct {
+	protection
+	isCancelled bool // a request on either host ends it
+}
+
+// change is what is known of the way from one settled state to Solo.
+type change struct {
+	cause     timeline.Cause
+	causeHost string
+	isTold    bool      // the cause is from the host where it arose
+	since     time.Time // from which on no output left the VM; zero if that is not known
+	from      string    // the former primary's host, if it is another one
+	booted    bool
+	adopted   bool
+	asked     timeline.Cause // of the operation that has asked to give the secondary up
+	blocked   bool           // it was told that the change waits for the witness
+}
+
+// sameReset is the time within which resets count as one: the firmware answers the first with a second.
+const sameReset = 5 * time.Second
+
+// Step takes an event that the machine has just handled, and its actions. The result is valid until
+// the next call.
+func (n *Narrator) Step(now time.Time, m *pair.Machine, ev pair.Event, actions []pair.Action) []timeline.Fact {
+	n.facts = n.facts[:0]
+	n.observe(now, m, ev)
+	noted := false
+	for _, a := range actions {
+		switch a := a.(type) {
+		case pair.Moved:
+			n.follow(now, m, ev, a)
+			n.role = a.Role
+		case pair.Swap:
+			// A primary that gives its secondary up changes its state only when the swap is won.
+			isProtected := m.State() == pair.Protected || m.State() == pair.Checkpointing
+			if isProtected && a.Next.Standby == "" && n.cause == "" {
+				n.cause, n.causeHost = n.findCause(m, ev, pair.Moved{From: m.State()})
+			}
+		case pair.LaunchVM:
+			n.booted = !a.Incoming
+		case pair.PowerDown:
+			if !n.stopping {
+				n.stopping, n.pressedAt = true, now
+			}
+		case pair.Wished:
+			// The VM may have ignored the button. A shutdown after the wish is the VM's own.
+			isAwaited := n.restart == "" || a.View.Phase == restart.Ending || a.View.Wish.Stage == restart.Cancelled
+			n.stopping, n.restart = n.stopping && isAwaited, a.View.Why
+			n.copying.isCancelled = n.copying.isCancelled || a.View.Phase == restart.Ending
+		case pair.Note:
+			noted = true
+		case pair.KeepCrash:
+			if n.role == pair.Speaker { // after a dump, the VM resets itself
+				n.resetKind = timeline.Note
+			}
+		case pair.ResetVM:
+			n.resetKind = timeline.Reset
+			if noted {
+				n.resetKind = timeline.Note
+			}
+		case pair.Maintained:
+			if ask, ok := ev.(pair.Ask); ok && ask.Rev == 0 && a.On {
+				n.tell(timeline.Fact{Kind: timeline.TakeoversOff})
+			} else if ok && ask.Rev == 0 {
+				n.tell(timeline.Fact{Kind: timeline.TakeoversOn})
+			}
+		}
+	}
+	n.followPause(m, ev)
+	n.followRecord(m, ev)
+	return n.facts
+}
+
+func (n *Narrator) tell(f timeline.Fact) {
+	f.VM, f.Host = n.VM, cmp.Or(f.Host, n.Self)
+	n.facts = append(n.facts, f)
+}
+
+// observe takes the events that count without a change of state.
+func (n *Narrator) observe(now time.Time, m *pair.Machine, ev pair.Event) {
+	switch ev := ev.(type) {
+	case pair.Quit:
+		n.quitting, n.reconfigured = true, n.reconfigured || ev.Reconfigured
+	case pair.PeerDown: // maintenance may hold the takeover back
+		if ev.Peer == n.partner && n.cause == "" {
+			n.cause, n.causeHost, n.awaitsSilence = timeline.HostLost, ev.Peer, true
+		}
+		if r := m.Record(); r.Speaker == ev.Peer && !r.Ended && r.Standby == "" && !n.quitting && !n.HasLeft(ev.Peer) {
+			n.tell(timeline.Fact{Kind: timeline.Missing, Cause: timeline.HostLost, CauseHost: ev.Peer})
+		}
+	case pair.Swapped:
+		if m.State() == pair.Claiming && n.session != "" && !n.blocked && (ev.Outcome == pair.SwapFailed || ev.Outcome == pair.SwapUnknown) {
+			n.blocked = true
+			n.tell(timeline.Fact{Kind: timeline.Blocked, Cause: n.cause, CauseHost: n.causeHost})
+		}
+	case pair.Saving:
+		n.saving = ev.On
+	case pair.Ask:
+		switch {
+		case ev.Op == wiretext.OpDrain:
+			n.drained = ev.On
+		case ev.Op != pair.OpAlone || n.session == "" || n.role != pair.Speaker:
+		case n.saving:
+			n.asked = timeline.Snapshot
+		default:
+			n.asked = timeline.Repair
+		}
+	case pair.VMLaunched:
+		n.adopted = ev.Outside
+		if ev.Err != "" && n.role == pair.Speaker && !n.startFailed {
+			n.startFailed = true
+			n.tell(timeline.Fact{Kind: timeline.StartFailed, Detail: ev.Err})
+		}
+	case pair.GuestReset:
+		switch {
+		case m.Role() != pair.Speaker:
+		case n.resetKind == timeline.Note:
+			n.tell(timeline.Fact{Kind: timeline.Rebooted, Cause: timeline.Crashed, CauseHost: n.Self})
+		case n.resetKind == timeline.Reset:
+			n.tell(timeline.Fact{Kind: timeline.Reset, Cause: timeline.Request})
+		case now.Sub(n.resetAt) > sameReset:
+			n.tell(timeline.Fact{Kind: timeline.Rebooted})
+		}
+		n.resetAt, n.resetKind = now, ""
+	}
+}
+
+// follow takes a change of state.
+func (n *Narrator) follow(now time.Time, m *pair.Machine, ev pair.Event, a pair.Moved) {
+	if a.From == pair.Syncing && n.role == pair.Speaker && a.Role == pair.Speaker && a.To != pair.Protected {
+		n.endCopy(m, ev)
+	}
+	switch a.To {
+	case pair.Syncing:
+		n.copying, n.lostOn = attempt{protection: protection{m.Session(), m.Partner()}}, ""
+	case pair.Protected:
+		if a.From != pair.Syncing {
+			return
+		}
+		n.protection, n.change, n.failedCopies, n.given = protection{m.Session(), m.Partner()}, change{}, 0, ""
+		if a.Role == pair.Speaker {
+			n.tell(timeline.Fact{Kind: timeline.Protected, Host: n.partner})
+		}
+	case pair.Claiming, pair.Promoting:
+		n.beginChange(m, ev, a)
+	case pair.Solo:
+		if a.From == pair.Promoting {
+			n.endChange(now, m)
+		}
+	case pair.Stopped:
+		if n.role == pair.Speaker {
+			f := n.describeStop(ev, a.Reason)
+			if n.stopping && f.Cause != timeline.KilledLate { // one that ignores the button keeps serving
+				f.Ending = now.Sub(n.pressedAt)
+			}
+			n.tell(f)
+		}
+		n.forget()
+	case pair.Idle:
+		// With a secondary in the record, its host takes over and writes the sentence. But without the
+		// witness, the record of a VM that is shut down with its host still names a secondary that is gone.
+		endsWithHost := n.stopping && m.HostEnds() && (a.From == pair.Solo || a.From == pair.Claiming)
+		if r := m.Record(); endsWithHost || n.role == pair.Speaker && r.Speaker == n.Self && r.Standby == "" {
+			n.tell(timeline.Fact{Kind: timeline.Down, Cause: n.findLocalCause(m, ev), CauseHost: n.Self})
+			n.forget()
+		}
+	case pair.Standby, pair.Fenced:
+		n.forget()
+	}
+}
+
+func (n *Narrator) forget() {
+	n.protection, n.change, n.stopping, n.paused, n.resetKind = protection{}, change{}, false, false, ""
+	n.failedCopies = 0
+}
+
+// endCopy tells of a copy that has failed. One that was given up on purpose is no failure.
+func (n *Narrator) endCopy(m *pair.Machine, ev pair.Event) {
+	_, died := ev.(pair.VMDied)
+	if n.copying.isCancelled || n.quitting || n.stopping || died || isRequest(ev) || m.HostEnds() {
+		return
+	}
+	// Once for a series. A single failure is common while the other host is still starting.
+	if n.failedCopies++; n.failedCopies == 2 {
+		n.tell(timeline.Fact{Kind: timeline.CopyFailed, Host: n.copying.partner})
+	}
+}
+
+// beginChange notes who had the VM, and what made this host claim or start it.
+func (n *Narrator) beginChange(m *pair.Machine, ev pair.Event, a pair.Moved) {
+	r := m.Record()
+	if a.To == pair.Claiming && r.Speaker != n.Self && !r.Ended {
+		n.from = r.Speaker
+	}
+	if a.From == pair.Idle && n.session == "" && n.from == "" && r.Standby != "" && m.HasVM() {
+		n.partner, n.cause, n.causeHost = r.Standby, timeline.DaemonRestarted, n.Self
+	}
+	if n.cause == "" && a.From != pair.Claiming {
+		n.cause, n.causeHost = n.findCause(m, ev, a)
+	}
+}
+
+// endChange tells how the VM came to run alone here.
+func (n *Narrator) endChange(now time.Time, m *pair.Machine) {
+	other := cmp.Or(n.from, n.partner)
+	if other != "" && !m.PeerUp(other) && (n.cause == "" || n.cause == timeline.ReplicationLost) {
+		n.cause, n.causeHost = timeline.HostLost, other
+	}
+	f := timeline.Fact{Cause: n.cause, CauseHost: n.causeHost}
+	if !n.booted && !n.since.IsZero() && !m.HeldStill() {
+		f.Waited = now.Sub(n.since)
+	}
+	switch {
+	case n.booted && n.adopted:
+		f = timeline.Fact{Kind: timeline.Adopted}
+	case n.booted && n.from != "":
+		f.Kind = timeline.Recovered
+	case n.booted && n.cause != "" && n.cause != timeline.Request:
+		f.Kind = timeline.Restarted
+	case n.booted:
+		f = timeline.Fact{Kind: timeline.Started}
+	case n.from != "":
+		f.Kind, f.About = timeline.Moved, n.from
+	case n.stopping && (n.cause == timeline.QEMUEnded || n.cause == timeline.ReplicationLost):
+		// Both copies shut down, and the secondary may be the first.
+	case n.partner != "":
+		f.Kind = timeline.Unprotected
+	}
+	if n.booted && (n.cause == "" || n.cause == timeline.HostLost || n.cause == timeline.Request) {
+		f.About = cmp.Or(n.from, n.lostOn)
+	}
+	n.lostOn = ""
+	if f.Kind != "" && n.awaitsSilence && f.Cause == timeline.HostLost && !n.booted && !m.HeldStill() {
+		f.VM, f.Host = n.VM, n.Self
+		n.held, n.heldAt = f, now
+	} else if f.Kind != "" {
+		n.tell(f)
+	}
+	if n.booted {
+		n.resetAt, n.stopping, n.paused = now, false, false
+	}
+	n.protection, n.change, n.startFailed = protection{}, change{}, false
+}
+
+// describeStop says how the VM ended here. What it reads of the reason are stored formats.
+func (n *Narrator) describeStop(ev pair.Event, reason string) timeline.Fact {
+	f := timeline.Fact{Kind: timeline.Stopped, CauseHost: n.Self}
+	_, died := ev.(pair.VMDied)
+	_, migrated := ev.(pair.VMMigration)
+	_, poweredOff := ev.(pair.VMShutdown)
+	switch kill := wiretext.FindKill(reason); {
+	case strings.HasPrefix(reason, pair.ReleasedOn(n.Self)):
+		f.Kind = timeline.Released
+	case kill == wiretext.KilledLate:
+		f.Cause = timeline.KilledLate
+	case kill == wiretext.KilledCrashed:
+		f.Cause = timeline.KilledCrashed
+	case (n.restart == restart.Reboot || n.restart == restart.Restart) && !isRequest(ev): // a request cancels it in this very step
+		f.Cause = timeline.Reboot
+	case n.stopping || isRequest(ev) || n.restart != "":
+		f.Cause = timeline.Request
+	case migrated:
+		f.Kind, f.Cause = timeline.Down, timeline.MigratedAway
+	case died:
+		f.Kind, f.Cause = timeline.Down, timeline.QEMUKeepsEnding
+	case poweredOff:
+		f.Cause = timeline.PoweredOff
+	}
+	return f
+}
+
+// followPause tells of an operator's pause. A host that takes a paused VM over pauses it again,
+// which is no news.
+func (n *Narrator) followPause(m *pair.Machine, ev pair.Event) {
+	_, found := ev.(pair.VMFound)
+	switch {
+	case m.Role() != pair.Speaker || found:
+		n.paused = m.HeldStill()
+	case !n.paused && m.HeldStill() && m.Paused():
+		n.paused = true
+		n.tell(timeline.Fact{Kind: timeline.Paused})
+	case n.paused && !m.HeldStill() && !m.Paused():
+		n.paused = false
+		n.tell(timeline.Fact{Kind: timeline.Resumed})
+	}
+}
+
+// followRecord tells what only the ownership record shows: a deletion, and what a host of an earlier
+// release has done.
+func (n *Narrator) followRecord(m *pair.Machine, ev pair.Event) {
+	old, r := n.record, m.Record()
+	if r.Generation == old.Generation {
+		return
+	}
+	_, swapped := ev.(pair.Swapped)
+	if r.Ended {
+		n.lostOn = ""
+	} else if !old.Exists() && !swapped {
+		n.lostOn = r.Speaker
+	}
+	silent := old.Exists() && r.Exists() && r.Speaker != n.Self && n.IsSilent(r.Speaker)
+	switch {
+	case m.Deleted() && !n.deleted && (silent || swapped && r.Speaker == n.Self):
+		n.tell(timeline.Fact{Kind: timeline.Deleted})
+	case !silent:
+	case r.Ended && !old.Ended:
+		n.tell(timeline.Fact{Kind: timeline.Stopped})
+	case r.Ended:
+	case old.Ended:
+		n.tell(timeline.Fact{Kind: timeline.Started, Host: r.Speaker})
+	case old.Speaker != r.Speaker:
+		n.tell(timeline.Fact{Kind: timeline.Moved, Host: r.Speaker, Cause: n.given, CauseHost: n.Self})
+	case old.Standby == n.Self && r.Standby == "":
+		n.tell(timeline.Fact{Kind: timeline.Unprotected})
+	}
+	if silent && r.Standby == n.Self && (old.Standby != n.Self || old.Speaker != r.Speaker) {
+		n.tell(timeline.Fact{Kind: timeline.Protected})
+	}
+	n.record, n.deleted = r, m.Deleted()
+}

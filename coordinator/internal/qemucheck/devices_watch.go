@@ -1,0 +1,80 @@
+package qemucheck
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"colod/coordinator/platform"
+)
+
+const (
+	devicePoll = 2 * time.Second
+	// patientLooks is how many looks a repair may wait for its checkpoint.
+	patientLooks = 3
+)
+
+// DeviceWatch looks for devices that QEMU gives up in a secondary. After a takeover the guest could not use
+// them, and could hang on them.
+type DeviceWatch struct {
+	VM     platform.Devices
+	Copied func() bool // reports whether the VM is a secondary
+	// Resetter makes the repair, and Repairing is told of it and has to ask for a checkpoint.
+	// Without a Resetter, each broken device is reported at once.
+	Resetter  *DeviceResetter
+	Repairing func(reason string)
+	// Broken is called once for a device that stays broken. The secondary has to be replaced.
+	Broken func(reason string)
+
+	looked   bool
+	accepted []string // were broken at the first look, so the primary's are too, or have been reported
+	repairs  int      // looks since the present repair began; 0: there is none
+}
+
+// Run watches until ctx ends.
+func (w *DeviceWatch) Run(ctx context.Context) {
+	tick := time.NewTicker(devicePoll)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+		if !w.Copied() {
+			continue
+		}
+		ask, cancel := context.WithTimeout(ctx, platform.AskTimeout)
+		broken, err := w.VM.BrokenDevices(ask)
+		cancel()
+		if err == nil { // a VM that does not answer is watched by others
+			w.judgeDevices(broken)
+		}
+	}
+}
+
+// judgeDevices takes the devices that are broken now.
+func (w *DeviceWatch) judgeDevices(broken []string) {
+	if !w.looked {
+		w.looked, w.accepted = true, broken
+		return
+	}
+	fresh := slices.DeleteFunc(broken, func(name string) bool { return slices.Contains(w.accepted, name) })
+	if len(fresh) == 0 {
+		w.repairs = 0
+		return
+	}
+	reason := "QEMU no longer serves a device of the secondary: " + strings.Join(fresh, ", ")
+	switch {
+	case w.Resetter != nil && w.repairs == 0:
+		w.repairs = 1
+		w.Resetter.RequestReset()
+		w.Repairing(reason)
+	case w.Resetter != nil && w.repairs < patientLooks && w.Resetter.ResetPending():
+		w.repairs++
+	default:
+		w.repairs, w.accepted = 0, append(w.accepted, fresh...)
+		w.Broken(reason)
+	}
+}

@@ -1,0 +1,94 @@
+package qemucheck
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+)
+
+// This file finds out that two versions of QEMU cannot form a pair, so that the primary names
+// them as the cause and stops trying. COLO's protocol is not as stable as ordinary migration.
+//
+// It is pure, and not safe for use by several goroutines.
+
+// attempts is how many copies in a row QEMU has to end before the versions are blamed.
+const attempts = 3
+
+// newDialect is the first major version that needs colod's translation of an older primary's stream.
+const newDialect = 11
+
+// VersionJudge remembers the copies that QEMU has ended. The zero value is ready.
+type VersionJudge struct {
+	hosts map[string]*failures
+}
+
+// failures are the copies to one host that QEMU has ended in a row.
+type failures struct {
+	Copy
+	count     int
+	cause     string
+	explained bool // cause is the last words of a secondary
+}
+
+// Copy is one attempt to make a secondary.
+type Copy struct {
+	Session, Host      string
+	Primary, Secondary string // versions of QEMU, such as 10.0.13; "" if not known
+}
+
+// CountFailure takes a copy that one of the two QEMUs has ended.
+func (j *VersionJudge) CountFailure(c Copy, cause string) {
+	if series(c.Primary) == series(c.Secondary) || c.Primary == "" || c.Secondary == "" {
+		return
+	}
+	f := j.hosts[c.Host]
+	if f == nil || f.Primary != c.Primary || f.Secondary != c.Secondary {
+		f = new(failures)
+	}
+	if j.hosts == nil {
+		j.hosts = map[string]*failures{}
+	}
+	if !f.explained {
+		f.cause = cause
+	}
+	f.Copy, f.count, j.hosts[c.Host] = c, f.count+1, f
+}
+
+// ExplainFailure takes the last words of a secondary. They often arrive after the primary has seen a
+// broken connection, which explains nothing.
+func (j *VersionJudge) ExplainFailure(host, session, cause string) {
+	if f := j.hosts[host]; f != nil && f.Session == session {
+		f.cause, f.explained = cause, true
+	}
+}
+
+// Forget lets a host try again: a copy has succeeded, or its colod has connected again.
+func (j *VersionJudge) Forget(host string) { delete(j.hosts, host) }
+
+// Refusal is why a primary in this version of QEMU makes no copy on the host; "" if it does.
+// installed is the host's version, and translates says that its colod knows both dialects.
+func (j *VersionJudge) Refusal(host, primary, installed string, translates bool) string {
+	if ours := major(primary); !translates && ours > 0 && ours < newDialect && major(installed) >= newDialect {
+		return fmt.Sprintf("QEMU %s there can take a VM from QEMU %s only with a newer colod: upgrade colod there", installed, primary)
+	}
+	f := j.hosts[host]
+	if f == nil || f.count < attempts || f.Primary != primary {
+		return ""
+	}
+	return fmt.Sprintf("QEMU %s there cannot take the VM from QEMU %s here, so colod has stopped trying after %d copies; "+
+		"shut the VM down and start it with the same QEMU on both hosts, or install QEMU %s there and restart colod (a copy ended with: %s)",
+		f.Secondary, primary, attempts, series(primary), f.cause)
+}
+
+// series is a version without its last number: releases of one series have the same protocol.
+func series(version string) string {
+	parts := strings.SplitN(version, ".", 3)
+	return strings.Join(parts[:min(len(parts), 2)], ".")
+}
+
+// major is 0 for a version that is not known.
+func major(version string) int {
+	first, _, _ := strings.Cut(version, ".")
+	n, _ := strconv.Atoi(first)
+	return n
+}

@@ -1,0 +1,46 @@
+package witness
+
+import (
+	"crypto/rand"
+	"fmt"
+	"strconv"
+	"strings"
+)
+
+// This file tells from the identities of two arbiters whether one has inherited the records of
+// the other. Generations can be compared only within one lineage.
+//
+// STORED FORMAT: the token of an heir is the first 16 characters of its predecessor's token, 16
+// random ones, "r", and the number of replacements so far. Earlier releases take it for random.
+
+const partLength = 16
+
+func cutToken(id string) string {
+	token, _, _ := strings.Cut(id, "-")
+	return token
+}
+
+func findFamily(id string) string {
+	return (cutToken(id) + strings.Repeat("0", partLength))[:partLength]
+}
+
+// IsSameLineage reports whether two identities are of one lineage.
+func IsSameLineage(a, b string) bool { return a != "" && b != "" && findFamily(a) == findFamily(b) }
+
+// RankInLineage returns how many predecessors an arbiter has.
+func RankInLineage(id string) int {
+	token := cutToken(id)
+	if len(token) <= 2*partLength || token[2*partLength] != 'r' {
+		return 0
+	}
+	rank, _ := strconv.Atoi(token[2*partLength+1:])
+	return rank
+}
+
+// MakeHeir returns a new token for the arbiter that follows id. With "" it begins a lineage.
+func MakeHeir(id string) string {
+	if id == "" {
+		id = rand.Text()
+	}
+	return fmt.Sprintf("%s%sr%d", findFamily(id), rand.Text()[:partLength], RankInLineage(id)+1)
+}

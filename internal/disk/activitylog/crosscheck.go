@@ -1,0 +1,28 @@
+package activitylog
+
+// This file describes the comparison that proves by their content that images may be overwritten.
+// The host that has them sets the terms, and the source of the copy carries it out.
+
+// Excuse says where an image may differ from its source.
+type Excuse string
+
+const (
+	// Nowhere lets only an equal image pass.
+	Nowhere Excuse = "nowhere"
+	// Written is what the source's QEMU has written since its last session or its start.
+	Written Excuse = "written"
+	// Logged is that too, and the regions in the activity log of that session.
+	Logged Excuse = "logged"
+)
+
+// Terms have the excuse for each disk that needs a crosscheck.
+type Terms map[int]Excuse
+
+// Crosscheck is the source's task.
+type Crosscheck struct {
+	Terms Terms
+	// Logs are the activity logs of both hosts. One of another session excuses nothing.
+	Logs [][]byte
+	// Passed is called before the first write to the other host's images.
+	Passed func() error
+}
