@@ -54,7 +54,6 @@ var keptTerms = []struct{ path, text, why string }{
 	{"internal/site/health/alerts/table.go", "hostname, node", "it is a list of labels"},
 	{"internal/site/health/alerts/table.go", `up{job="colod"}`, "it is PromQL"},
 	{"internal/site/health/alerts/table.go", "colod_pair_speaker", "it is PromQL"},
-	{"internal/site/policy/", "name nodes ", "it is a list of keys"},
 	{"internal/lab/workload/image/etc.go", "", "these are files inside the lab's VM, whose name is guest"},
 	{"internal/lab/workload/image/keys.go", "colod lab guest", "it is the comment of a key"},
 	{"internal/lab/pair.go", "# Node {{.Node}}", "it is a configuration file"},

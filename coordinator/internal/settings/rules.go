@@ -3,7 +3,6 @@ package settings
 import (
 	"fmt"
 	"net/url"
-	"slices"
 	"strings"
 
 	"colod/internal/site/policy"
@@ -29,28 +28,12 @@ const (
 // tokenPrefix begins the key of a token of the API. Its value is the token's role and hash.
 const tokenPrefix = "api.tokens."
 
-// rules has the first match for each key. Package guard decides which keys are local, atStart or
-// socketOnly.
-var rules = []struct {
-	keys []string // a key, or the beginning of keys if it ends in a dot
-	rule rule
-}{
-	{[]string{"vm.args", "vm.kernel", "vm.initrd", "vm.append"}, perHost},
-	{[]string{"cdroms", "vm.accel", "vm.allocator", "vm.agent", "network.bridge", "network.mtu", "disks.zeros"}, perHost},
-	{[]string{"state.transport", "state.differences", "notify.mail.helo", "notify.mail.from"}, perHost},
-	{[]string{"copy_rate", "api.listen", tokenPrefix}, perHost},
-	{[]string{"notify.mail.password_file", "notify.webhook.header_file", "notify.ca"}, content},
-}
-
-// sections are those of the node's keys that belong to the site.
-var sections = []string{"notify.", "backup.", "copy_rate", "api.listen", tokenPrefix}
-
 var indexed = lazyre.New(`^(disks|network)s?\[(\d{1,2})\]\.`)
 
-// ruleOf returns the rule of a key of a pair, or of the site for "".
+// ruleOf returns the rule of a key of a pair, or of the site for "". It only reads the key's
+// row in the table of package policy.
 func ruleOf(pair, key string) rule {
-	matches := func(k string) bool { return k == key || strings.HasSuffix(k, ".") && strings.HasPrefix(key, k) }
-	if pair == "" && !slices.ContainsFunc(sections, matches) || !policy.Allows(policy.Setting, key) {
+	if pair == "" && !policy.IsOfSite(key) || !policy.Allows(policy.Setting, key) {
 		return local
 	}
 	var who rule
@@ -60,11 +43,11 @@ func ruleOf(pair, key string) rule {
 	if policy.FindEffect(key).When == policy.NextStart {
 		who |= atStart
 	}
-	key = indexed().ReplaceAllString(key, "$1.")
-	for _, r := range rules {
-		if slices.ContainsFunc(r.keys, matches) {
-			return r.rule | who
-		}
+	if policy.IsPerHost(key) {
+		who |= perHost
+	}
+	if policy.TakesContent(key) {
+		who |= content
 	}
 	return who
 }

@@ -183,5 +183,5 @@ func layOverNode(c *config.Config, settings values, place func(key, content stri
 	if url, is := settings["notify.webhook.url"]; is && url == "" {
 		out.Notify.Webhook = config.Webhook{}
 	}
-	return &out, errors.Join(append(errs, findNewProblems(c.FindProblems(sections...), out.FindProblems(sections...)))...)
+	return &out, errors.Join(append(errs, findNewProblems(c.FindProblems(policy.SiteSections...), out.FindProblems(policy.SiteSections...)))...)
 }

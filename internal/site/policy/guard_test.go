@@ -21,24 +21,40 @@ func list(items ...string) string {
 	return string(text)
 }
 
+// TestOneRowForEachKey: the table has the keys of package config, and no others. The compiler
+// refuses a second row for a key.
+func TestOneRowForEachKey(t *testing.T) {
+	p := &config.Pair{Disks: make([]config.Disk, 2), Networks: make([]config.Network, 2)}
+	unused := policy.ListRows()
+	for _, values := range []policy.Values{p.ListValues(), new(config.Config).ListValues(), {"api.tokens.alice": ""}} {
+		for key := range values {
+			row := policy.NormalizeKey(key)
+			if !policy.ListRows()[row] {
+				t.Errorf("%s has no row in the table rules", key)
+			}
+			delete(unused, row)
+		}
+	}
+	for row := range unused {
+		t.Errorf("the table rules has a row for %s, which is no key", row)
+	}
+}
+
 // TestEveryKey: somebody has decided for each key by which ways it may come, and others are refused.
 func TestEveryKey(t *testing.T) {
 	p := &config.Pair{Disks: make([]config.Disk, 2), Networks: make([]config.Network, 2)}
 	for key := range p.ListValues() {
-		if !policy.IsListed(key) {
-			t.Errorf("%s is not in the table rules", key)
-		}
 		if e := policy.FindEffect(key); e.When == "" || (e.When == policy.AtOnce) != (e.Why == "") {
-			t.Errorf("%s needs a class in the table effects, with a reason unless it is in force at once", key)
+			t.Errorf("%s needs an effect in the table rules, with a reason unless it is in force at once", key)
 		}
 	}
 	for key := range new(config.Config).ListValues() {
 		ofSite := strings.HasPrefix(key, "notify.") || strings.HasPrefix(key, "backup.") || key == "api.listen" || key == "copy_rate"
-		if ofSite && !policy.IsListed(key) {
-			t.Errorf("%s is not in the table rules", key)
+		if ofSite != policy.IsOfSite(key) {
+			t.Errorf("%s belongs to the site: %v", key, !ofSite)
 		}
 		if ofSite && policy.FindEffect(key).When != policy.AtOnce {
-			t.Errorf("%s is not in the table effects", key)
+			t.Errorf("%s is not in force at once", key)
 		}
 		if !ofSite && policy.Allows(policy.Setting|policy.Operator|policy.Description, key) {
 			t.Errorf("%s of a host can come from elsewhere", key)

@@ -7,59 +7,184 @@ import (
 	"colod/internal/util/lazyre"
 )
 
-// rule says by which ways the value of a key may come, and what it may be.
+// This file has the one table that describes each key of the configuration: who may set the key,
+// which values are accepted, and what a change does to a running VM.
+
+// rule is the row of one key.
 type rule struct {
-	ways  Way
-	check func(c *check, key, item string) *Refusal // nil: all that package config accepts
-	split func(value string) []string               // nil: the value is one item
+	ways   Way    // by which a value may come, apart from the host's own file
+	effect Effect // of a change on a running VM
+	// perHost says that the key can be set for all hosts, but that their files may differ in it.
+	// So an edit of one host's file stays on that host.
+	perHost bool
+	// content says that the key names a file. The site's settings hold the content of that file,
+	// and each host writes its own copy.
+	content bool
+	check   func(c *check, key, item string) *Refusal // nil: all that package config accepts
+	split   func(value string) []string               // nil: the value is one item
 }
 
 const (
-	byNobody Way = 0
-	byHosts      = Description | Setting
-	byAnyone     = byHosts | Operator
+	byNobody   Way = 0
+	byHosts        = Description | Setting
+	bySettings     = Setting | Operator
+	byAnyone       = byHosts | Operator
 )
 
-// rules has all keys of a VM, and the keys of a host that belong to the site. A key that is missing
-// is refused. Give a new one a check if its value names a file or a program, or gets into QEMU's
-// command line as text. disks and network stand for each disk and card.
-// Each key also needs a class in effects.
-var rules = splitGroups(map[string]rule{
-	"vm.qemu vm.env fencing.command fencing.timeout fencing.required notify.command": {ways: byNobody},
+// rules has one row for each key that package config lists for a VM or for a host. A key without a
+// row is refused.
+//
+// Give a new key a check if its value names a file or a program, or gets into QEMU's command line
+// as text. A key that is in force AtOnce or with the NextCopy must be read from
+// settings.LiveEntry, or be handed on by driver.Reconfigure.
+var rules = map[string]rule{
+	// The VM as a whole.
+	"name":        {ways: Description, effect: newOwner},
+	"nodes":       {ways: Description, effect: atOnce},
+	"start.delay": {ways: byAnyone, effect: atOnce},
+	"start.order": {ways: byAnyone, effect: atOnce},
 
-	"name nodes network.tap network.uplink disks.format disks.kind vm.adopt": {ways: Description},
-	"disks.path": {ways: Description, check: (*check).checkDisk},
-	"vm.nvram":   {ways: Description, check: (*check).checkVariables},
-	"vm.reach":   {ways: Description, check: refuseReach, split: splitList},
+	// Its machine and its QEMU.
+	"vm.accel":     {ways: byAnyone, effect: newCommandLine, perHost: true},
+	"vm.adopt":     {ways: Description, effect: newOwner},
+	"vm.agent":     {ways: byAnyone, effect: newHardware, perHost: true, check: (*check).checkAgent},
+	"vm.allocator": {ways: byAnyone, effect: newCommandLine, perHost: true},
+	"vm.append":    {ways: byHosts, effect: newCommandLine, perHost: true},
+	"vm.args":      {ways: byHosts, effect: newCommandLine, perHost: true, check: (*check).checkOption, split: splitArgs},
+	"vm.boot_cd":   {ways: byAnyone, effect: newCommandLine},
+	"vm.cpu":       {ways: byAnyone, effect: newHardware, check: checkCPU},
+	"vm.disk_bus":  {ways: byAnyone, effect: newHardware},
+	"vm.env":       {ways: byNobody, effect: newProcess},
+	"vm.firmware":  {ways: byAnyone, effect: newHardware},
+	"vm.grace":     {ways: byAnyone, effect: atOnce},
+	"vm.initrd":    {ways: byHosts, effect: newCommandLine, perHost: true, check: (*check).checkKernel},
+	"vm.kernel":    {ways: byHosts, effect: newCommandLine, perHost: true, check: (*check).checkKernel},
+	"vm.machine":   {ways: byAnyone, effect: newHardware, check: (*check).checkMachine},
+	"vm.memory":    {ways: byAnyone, effect: newHardware},
+	"vm.nvram":     {ways: Description, effect: newProcess, check: (*check).checkVariables},
+	"vm.on_crash":  {ways: byAnyone, effect: newHardware},
+	"vm.qemu":      {ways: byNobody, effect: newProcess},
+	"vm.reach":     {ways: Description, effect: newProcess, check: refuseReach, split: splitList},
+	"vm.screen":    {ways: byAnyone, effect: newHardware},
+	"vm.smp":       {ways: byAnyone, effect: newHardware},
 
-	"vm.append state.encryption": {ways: byHosts},
-	"vm.kernel vm.initrd":        {ways: byHosts, check: (*check).checkKernel},
-	"vm.args":                    {ways: byHosts, check: (*check).checkOption, split: splitArgs},
+	// Its disks and CDs. "disks" stands for each disk.
+	"cdroms":       {ways: byAnyone, effect: newHardware, perHost: true, check: (*check).checkCD, split: splitList},
+	"disks.format": {ways: Description, effect: newDevice},
+	"disks.kind":   {ways: Description, effect: newDevice},
+	"disks.path":   {ways: Description, effect: newDevice, check: (*check).checkDisk},
+	"disks.serial": {ways: byAnyone, effect: newHardware},
+	"disks.size":   {ways: byAnyone, effect: newSize},
+	"disks.wwn":    {ways: byAnyone, effect: newHardware},
+	"disks.zeros":  {ways: byAnyone, effect: newCommandLine, perHost: true},
 
-	"cdroms":     {ways: byAnyone, check: (*check).checkCD, split: splitList},
-	"vm.agent":   {ways: byAnyone, check: (*check).checkAgent},
-	"vm.machine": {ways: byAnyone, check: (*check).checkMachine},
-	"vm.cpu":     {ways: byAnyone, check: checkCPU},
+	// Its network cards. "network" stands for each card.
+	"network.bridge":   {ways: byAnyone, effect: newPort, perHost: true},
+	"network.isolated": {ways: byAnyone, effect: newPort},
+	"network.mac":      {ways: byAnyone, effect: newHardware},
+	"network.model":    {ways: byAnyone, effect: newHardware},
+	"network.mtu":      {ways: byAnyone, effect: newHardware, perHost: true},
+	"network.pci":      {ways: byAnyone, effect: newHardware},
+	"network.tap":      {ways: Description, effect: newDevice},
+	"network.uplink":   {ways: Description, effect: newDevice},
+	"network.vlan":     {ways: byAnyone, effect: newPort},
 
-	"vm.accel vm.smp vm.memory vm.boot_cd vm.firmware vm.allocator vm.screen vm.disk_bus vm.on_crash vm.grace":      {ways: byAnyone},
-	"network.bridge network.mac network.pci network.model network.mtu network.vlan network.isolated":                {ways: byAnyone},
-	"disks.size disks.zeros disks.serial disks.wwn mode auto_protect tolerances epoch.interval epoch.latency_bound": {ways: byAnyone},
-	"keep_slow_secondary": {ways: byAnyone},
-	"hold.min hold.max verify.every verify.rate state.transport state.differences start.order start.delay": {ways: byAnyone},
-	"checkpoint.idle_interval checkpoint.dirty_limit checkpoint.max_pause checkpoint.max_slowdown_percent": {ways: byAnyone},
-	"checkpoint.timeout checkpoint.retrigger checkpoint.sync_timeout":                                      {ways: byAnyone},
-	"notify.after notify.ignore notify.webhook.url notify.webhook.service backup.keep backup.compress":     {ways: Setting | Operator},
-	"notify.mail.to notify.mail.from notify.mail.server notify.mail.tls notify.mail.user":                  {ways: Setting | Operator},
-	"notify.mail.helo notify.mail.oauth_url notify.mail.oauth_client_id notify.mail.oauth_scope":           {ways: Setting | Operator},
-	"notify.ca notify.mail.password_file notify.webhook.header_file" /* a setting has their content */ :    {ways: Setting | Operator},
+	// Its protection.
+	"auto_protect":                    {ways: byAnyone, effect: atOnce},
+	"checkpoint.dirty_limit":          {ways: byAnyone, effect: atOnce},
+	"checkpoint.idle_interval":        {ways: byAnyone, effect: atOnce},
+	"checkpoint.max_pause":            {ways: byAnyone, effect: atOnce},
+	"checkpoint.max_slowdown_percent": {ways: byAnyone, effect: atOnce},
+	"checkpoint.retrigger":            {ways: byAnyone, effect: atOnce},
+	"checkpoint.sync_timeout":         {ways: byAnyone, effect: atOnce},
+	"checkpoint.timeout":              {ways: byAnyone, effect: atOnce},
+	"epoch.interval":                  {ways: byAnyone, effect: atOnce},
+	"epoch.latency_bound":             {ways: byAnyone, effect: atOnce},
+	"hold.max":                        {ways: byAnyone, effect: atOnce},
+	"hold.min":                        {ways: byAnyone, effect: atOnce},
+	"keep_slow_secondary":             {ways: byAnyone, effect: atOnce},
+	"mode":                            {ways: byAnyone, effect: atOnce},
+	"state.differences":               {ways: byAnyone, effect: nextCopy, perHost: true},
+	"state.encryption":                {ways: byHosts, effect: newConnections},
+	"state.transport":                 {ways: byAnyone, effect: nextCopy, perHost: true},
+	"tolerances":                      {ways: byAnyone, effect: atOnce},
+	"verify.every":                    {ways: byAnyone, effect: atOnce},
+	"verify.rate":                     {ways: byAnyone, effect: atOnce},
 
-	"api.listen " + tokenKeys: {ways: Setting},
-	"copy_rate":               {ways: Setting | Operator},
-	"backup.to":               {ways: Setting, check: checkBackupDir},
-})
+	// Fencing, which a VM or a host can have.
+	"fencing.command":  {ways: byNobody, effect: atOnce},
+	"fencing.required": {ways: byNobody, effect: atOnce},
+	"fencing.timeout":  {ways: byNobody, effect: atOnce},
+
+	// The keys of a host that belong to the site. See SiteSections.
+	"api.listen":                  {ways: Setting, effect: atOnce, perHost: true},
+	tokenKeys:                     {ways: Setting, effect: atOnce, perHost: true},
+	"backup.compress":             {ways: bySettings, effect: atOnce},
+	"backup.keep":                 {ways: bySettings, effect: atOnce},
+	"backup.to":                   {ways: Setting, effect: atOnce, check: checkBackupDir},
+	"copy_rate":                   {ways: bySettings, effect: atOnce, perHost: true},
+	"notify.after":                {ways: bySettings, effect: atOnce},
+	"notify.ca":                   {ways: bySettings, effect: atOnce, content: true},
+	"notify.command":              {ways: byNobody, effect: atOnce},
+	"notify.ignore":               {ways: bySettings, effect: atOnce},
+	"notify.mail.from":            {ways: bySettings, effect: atOnce, perHost: true},
+	"notify.mail.helo":            {ways: bySettings, effect: atOnce, perHost: true},
+	"notify.mail.oauth_client_id": {ways: bySettings, effect: atOnce},
+	"notify.mail.oauth_scope":     {ways: bySettings, effect: atOnce},
+	"notify.mail.oauth_url":       {ways: bySettings, effect: atOnce},
+	"notify.mail.password_file":   {ways: bySettings, effect: atOnce, content: true},
+	"notify.mail.server":          {ways: bySettings, effect: atOnce},
+	"notify.mail.tls":             {ways: bySettings, effect: atOnce},
+	"notify.mail.to":              {ways: bySettings, effect: atOnce},
+	"notify.mail.user":            {ways: bySettings, effect: atOnce},
+	"notify.webhook.header_file":  {ways: bySettings, effect: atOnce, content: true},
+	"notify.webhook.service":      {ways: bySettings, effect: atOnce},
+	"notify.webhook.url":          {ways: bySettings, effect: atOnce},
+
+	// The keys that are each host's own. They have no effect here, because no setting changes them.
+	"accept.files":          {ways: byNobody},
+	"accept.values":         {ways: byNobody},
+	"api.cert":              {ways: byNobody},
+	"api.client_ca":         {ways: byNobody},
+	"api.key":               {ways: byNobody},
+	"api.socket":            {ways: byNobody},
+	"api.tokens":            {ways: byNobody},
+	"domain":                {ways: byNobody},
+	"heartbeat.interval":    {ways: byNobody},
+	"heartbeat.timeout":     {ways: byNobody},
+	"listen":                {ways: byNobody},
+	"log.format":            {ways: byNobody},
+	"log.level":             {ways: byNobody},
+	"node":                  {ways: byNobody},
+	"reports.context_bytes": {ways: byNobody},
+	"reports.max_age":       {ways: byNobody},
+	"reports.max_size":      {ways: byNobody},
+	"reports.payload":       {ways: byNobody},
+	"reports.rate":          {ways: byNobody},
+	"run_dir":               {ways: byNobody},
+	"spare.bridge":          {ways: byNobody},
+	"spare.env":             {ways: byNobody},
+	"spare.qemu":            {ways: byNobody},
+	"spare.tap":             {ways: byNobody},
+	"state_dir":             {ways: byNobody},
+	"tls.ca":                {ways: byNobody},
+	"tls.cert":              {ways: byNobody},
+	"tls.key":               {ways: byNobody},
+}
 
 // tokenKeys stands for the keys of the API's tokens, which end in the token's name.
 const tokenKeys = "api.tokens.*"
+
+// SiteSections are the keys of a host that belong to the site. An item that ends in a dot stands for
+// all keys that begin with it.
+var SiteSections = []string{"notify.", "backup.", "copy_rate", "api.listen", "api.tokens."}
+
+// IsOfSite reports whether a key of a host belongs to the site.
+func IsOfSite(key string) bool {
+	return slices.ContainsFunc(SiteSections, func(section string) bool {
+		return key == section || strings.HasSuffix(section, ".") && strings.HasPrefix(key, section)
+	})
+}
 
 var deviceNumber = lazyre.New(`^(?:(disks)|(network)s)\[\d{1,2}\]\.`)
 
@@ -75,11 +200,15 @@ func findRule(key string) rule { return rules[normalizeKey(key)] }
 // Allows reports whether any value of a key may come this way.
 func Allows(way Way, key string) bool { return findRule(key).ways&way != 0 }
 
-// IsListed reports whether somebody has decided by which ways a key may come.
-func IsListed(key string) bool {
-	_, listed := rules[normalizeKey(key)]
-	return listed
-}
+// FindEffect returns what a change of a key does to a running VM. Its When is "" for a key that is
+// unknown or each host's own.
+func FindEffect(key string) Effect { return findRule(key).effect }
+
+// IsPerHost reports whether the hosts' files may differ in a key that can be set for all hosts.
+func IsPerHost(key string) bool { return findRule(key).perHost }
+
+// TakesContent reports whether a key names a file whose content the site's settings hold.
+func TakesContent(key string) bool { return findRule(key).content }
 
 func refuseReach(*check, string, string) *Refusal {
 	return &Refusal{Why: "would widen the confinement of QEMU"}

@@ -21,8 +21,8 @@ func formatEffects() string {
 		onlyFile bool
 	}
 	keys := map[row][]string{}
-	for _, key := range slices.Sorted(maps.Keys(effects)) {
-		r := row{effects[key], !Allows(Setting, key)}
+	for _, key := range slices.Sorted(maps.Keys(rules)) {
+		r := row{FindEffect(key), !Allows(Setting, key)}
 		keys[r] = append(keys[r], "`"+strings.Replace(key, "disks.", "disks[N].", 1)+"`")
 	}
 	table := "| keys | in force | protection is kept | why not at once |\n|---|---|---|---|\n"
@@ -45,9 +45,6 @@ func formatEffects() string {
 
 // TestTableOfEffects keeps docs/reference/settings.md equal to the code.
 func TestTableOfEffects(t *testing.T) {
-	if a, b := slices.Sorted(maps.Keys(rules)), slices.Sorted(maps.Keys(effects)); !slices.Equal(a, b) {
-		t.Errorf("rules has the keys %v, and effects %v", a, b)
-	}
 	const path, begin, end = "../../../docs/reference/settings.md", "<!-- generated: go test ./internal/site/policy -update -->\n\n", "\n<!-- end of the generated table -->"
 	page, err := os.ReadFile(path)
 	must.OK(t, err)
