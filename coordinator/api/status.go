@@ -101,7 +101,9 @@ type PairStatus struct {
 	// Cards are the guest's network cards if it has several; path and released are of all of them.
 	Cards  []CardStatus `json:"cards,omitempty"`
 	Reason string       `json:"reason"` // why it is in this state
-	Since  time.Time    `json:"since"`  // of this state; a checkpoint does not count as a change
+	// Cause is the kind of Reason, for programs: drained, must-keep-image, start-failed, unusable-image or other. Earlier releases leave it out, and later ones may add values.
+	Cause string    `json:"cause,omitempty"`
+	Since time.Time `json:"since"` // of this state; a checkpoint does not count as a change
 	// Problem says which part of the pair does not answer; the values are those that were known last.
 	Problem string `json:"problem,omitempty"`
 	// Ended says why no host is to run the VM: stopped, deleted or released.

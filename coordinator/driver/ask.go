@@ -11,15 +11,15 @@ import (
 
 // requests are those of operators that the machine has not answered yet. Only the loop uses them.
 type requests struct {
-	open map[uint64]chan string
+	open map[uint64]chan error
 	last uint64 // ID given last
 }
 
-func newRequests() requests { return requests{open: map[uint64]chan string{}} }
+func newRequests() requests { return requests{open: map[uint64]chan error{}} }
 
-// add makes a request; its outcome comes to answer, "" or an error.
-func (r *requests) add() (id uint64, answer <-chan string) {
-	ch := make(chan string, 1)
+// add makes a request; its outcome comes to answer, nil or an error.
+func (r *requests) add() (id uint64, answer <-chan error) {
+	ch := make(chan error, 1)
 	r.last++
 	r.open[r.last] = ch
 	return r.last, ch
@@ -27,10 +27,10 @@ func (r *requests) add() (id uint64, answer <-chan string) {
 
 func (r *requests) waits(id uint64) bool { return r.open[id] != nil }
 
-func (r *requests) answer(id uint64, err string) {
-	if ch := r.open[id]; ch != nil {
-		delete(r.open, id)
-		ch <- err
+func (r *requests) answer(a pair.Answer) {
+	if ch := r.open[a.ID]; ch != nil {
+		delete(r.open, a.ID)
+		ch <- makeAnswerError(a)
 	}
 }
 
@@ -65,7 +65,7 @@ func (d *Driver) askIf(ctx context.Context, a pair.Ask, may func() error) error 
 		}
 	}
 	var id uint64
-	var answer <-chan string
+	var answer <-chan error
 	var refused error
 	if err := d.loop.callIn(ctx, func() {
 		if refused = may(); refused != nil {
@@ -86,11 +86,8 @@ func (d *Driver) askIf(ctx context.Context, a pair.Ask, may func() error) error 
 		return refused
 	}
 	select {
-	case s := <-answer:
-		if s != "" {
-			return errors.New(s)
-		}
-		return nil
+	case err := <-answer:
+		return err
 	case <-ctx.Done():
 		d.loop.box.post(func() { d.requests.drop(id) })
 		return fmt.Errorf("%s continues: %w", a.Op, ctx.Err())

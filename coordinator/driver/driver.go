@@ -42,7 +42,6 @@ import (
 	"colod/internal/fallback"
 	"colod/internal/util/termsafe"
 	"colod/internal/vmid"
-	"colod/internal/wiretext"
 	"colod/proxy"
 	"colod/qmp"
 )
@@ -243,7 +242,7 @@ func (d *Driver) step(ev pair.Event) {
 		case pair.Prepared:
 			d.disks.NoteAnswer(r.From, "")
 		case pair.Refused:
-			d.disks.NoteAnswer(r.From, msg.Reason)
+			d.disks.NoteRefusal(r.From, msg)
 		case pair.HandOver:
 			if s := d.Sessions.named(msg.Session); s != nil && msg.Paused {
 				s.disks.Given.Store(true)
@@ -368,7 +367,7 @@ func (d *Driver) act(a pair.Action) {
 					return
 				}
 				if h := d.vm.Load(); freed.err != nil && (h == nil || h.id == freed.id) { // another one was launched since, if not
-					d.post(pair.Speaking{Op: a.Op, Err: wiretext.NotFreed + ": " + pair.Why(freed.err)})
+					d.post(pair.Speaking{Op: a.Op, Err: "QEMU on this host has not left COLO: " + pair.Why(freed.err), IsUntouched: true})
 					return
 				}
 			}
@@ -412,7 +411,7 @@ func (d *Driver) act(a pair.Action) {
 	case pair.Answer:
 		// A launch that failed is tried again by the machine, and must be allowed to.
 		d.Custody.Answered(a.ID, a.Err != "" && d.loop.machine.State() != pair.Promoting)
-		d.requests.answer(a.ID, a.Err)
+		d.requests.answer(a)
 	case pair.Exit:
 		close(d.loop.exited)
 	}
@@ -524,7 +523,7 @@ func (d *Driver) offer(from string, p pair.Prepare, disks []int64) bool {
 			if !fetches {
 				d.log.Warn().Str("peer", from).Msg(why)
 			}
-			r := pair.Refused{Session: p.Session, Reason: termsafe.Foreign(why), Fetches: fetches}
+			r := pair.Refused{Session: p.Session, Reason: termsafe.Foreign(why), Cause: pair.CauseOther, Fetches: fetches}
 			d.network.Send(from, d.cfg.Name, r.Kind(), r)
 			return false
 		}

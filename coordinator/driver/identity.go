@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -125,7 +124,7 @@ func (d *Driver) writeHistory(r *identity.Report) bool {
 func (d *Driver) explainOneCopy() string {
 	m := d.loop.machine
 	r := m.Record()
-	isOff := m.State() == pair.Stopped && r.Ended && !m.Deleted() && !strings.HasPrefix(r.Reason, pair.ReleasedOn(r.Speaker))
+	isOff := m.State() == pair.Stopped && r.Ended && !m.Deleted() && !pair.IsReleased(r)
 	if !isOff || !d.disks.Replicates() || d.history.IsReplaced() {
 		return ""
 	}

@@ -13,7 +13,6 @@ import (
 	"colod/coordinator/peer"
 	"colod/coordinator/placement"
 	"colod/coordinator/statefile"
-	"colod/internal/wiretext"
 )
 
 // factsWait is how long a node that has just started may take to find out what it can run. Until then nothing speaks against it, although the
@@ -56,7 +55,7 @@ func (d *Driver) choose(a pair.Choose, latest time.Duration) {
 	ev := pair.Chosen{Op: a.Op, Peer: node, Reason: reason}
 	switch {
 	case node == "" && len(refused) == 0:
-		ev.Err = wiretext.NoHostReady
+		ev.Err, ev.HadNoHost = "the other hosts are down or not ready", true
 	case node == "":
 		ev.Err = placement.Refusals(refused)
 	case joinQueue(d, a):

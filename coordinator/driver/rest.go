@@ -5,11 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strings"
 	"time"
 
 	"colod/coordinator/pair"
-	"colod/internal/wiretext"
 	"colod/proxy"
 	"colod/qmp"
 )
@@ -83,7 +81,7 @@ func (d *Driver) checkSettled(alive bool) error {
 	case pair.Promoting:
 		// Between two failed launches, because a new entry may be the cure. No launch is under way
 		// while the VM's worker is idle.
-		settled = strings.HasPrefix(m.Reason(), wiretext.CannotStart) && d.workers.vm.doIfIdle(func() {}) && !alive && d.VM() == nil
+		settled = m.Cause().IsStartFailure() && d.workers.vm.doIfIdle(func() {}) && !alive && d.VM() == nil
 	case pair.Solo, pair.Syncing, pair.Protected, pair.Checkpointing:
 		primary := m.PeerStatus(m.Partner())
 		if d.doubtsPartner() {

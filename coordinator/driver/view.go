@@ -1,10 +1,8 @@
 package driver
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"colod/coordinator/api"
@@ -26,6 +24,7 @@ type view struct {
 	state  pair.State
 	role   pair.Role
 	reason string
+	cause  pair.Cause // of reason
 	since  time.Time
 	record arbiter.Record
 	peer   api.Peer   // the other node of the session or the record, else the first
@@ -85,7 +84,7 @@ func (d *Driver) openViews() {
 func (d *Driver) look() view {
 	m := d.loop.machine
 	v := view{
-		state: m.State(), role: m.Role(), reason: m.Reason(), since: d.loop.since, record: m.Record(),
+		state: m.State(), role: m.Role(), reason: m.Reason(), cause: m.Cause(), since: d.loop.since, record: m.Record(),
 		paused: m.Paused() && m.Halted() == "", halted: m.Halted(), hasVM: m.HasVM(),
 		strangers: m.Strangers(), loses: m.Loses(), killed: findKill(m),
 		parted: d.history.ExplainParted(), oneCopy: d.explainOneCopy(),
@@ -109,11 +108,11 @@ func (d *Driver) look() view {
 	if v.peer.Node == "" {
 		v.peer.Node = partner
 	}
-	if !m.MissesSpeaker() { // else it says what can be done
-		v.reason = cmp.Or(v.unheard(), v.reason)
+	if why := v.unheard(); why != "" && !m.MissesSpeaker() { // else it says what can be done
+		v.reason, v.cause = why, pair.CauseOther
 	}
 	if d.history.IsReplaced() && !v.hasVM {
-		v.reason = d.history.ExplainReplaced()
+		v.reason, v.cause = d.history.ExplainReplaced(), pair.CauseOther
 	}
 	return v
 }
@@ -201,7 +200,7 @@ func (d *Driver) Status() (api.PairStatus, bool) {
 		Pair: d.cfg.Name, Node: d.node, Mode: d.cadence.Mode(), Peer: v.peer, Peers: append([]api.Peer{}, slices.Clone(v.peers)...),
 		State: v.state.String(), Role: v.role.String(), Reason: v.reason, Since: api.Moment(v.since), Paused: v.paused, Halted: v.halted, Screen: d.cfg.VM.Screen,
 		Generation: v.record.Generation, Speaker: v.record.Speaker, Standby: v.record.Standby, Unreachable: d.clients.Problem(),
-		GraceMS: d.Config().VM.Grace.D().Milliseconds(), Killed: v.killed,
+		GraceMS: d.Config().VM.Grace.D().Milliseconds(), Killed: v.killed, Cause: string(v.cause),
 	}
 	if v.record.Ended {
 		st.Speaker = ""
@@ -221,7 +220,7 @@ func (d *Driver) Status() (api.PairStatus, bool) {
 	st.Size, st.Crashes = d.sizes.Compare(), d.Crashes.Kept()
 	st.Clock, st.Fallbacks = d.clock.Status(), d.fallbacks.List()
 	st.Memory, st.Queue = d.memory.Status(), d.place.describe()
-	if st.Queue != nil && v.state == pair.Solo && !strings.Contains(st.Reason, wiretext.CannotKeep) {
+	if st.Queue != nil && v.state == pair.Solo && v.cause != pair.CauseMustKeepImage {
 		st.Reason = "its copy waits for those of other VMs"
 	}
 	st.Disks, st.Reason = v.withHistory(d.disks.Status()), d.disks.Why(st.Reason)
@@ -233,7 +232,7 @@ func (d *Driver) Status() (api.PairStatus, bool) {
 	case !r.Ended:
 	case pair.IsDeleted(r):
 		st.Ended = verdict.Deleted
-	case strings.HasPrefix(r.Reason, pair.ReleasedOn(r.Speaker)):
+	case pair.IsReleased(r):
 		st.Ended = verdict.Released
 	default:
 		st.Ended, st.StoppedOn = verdict.Stopped, r.Speaker

@@ -2,10 +2,7 @@ package pair
 
 import (
 	"slices"
-	"strings"
 	"time"
-
-	"colod/internal/wiretext"
 )
 
 // After a move or a new setting, the other host needs a moment until it takes a secondary, and the
@@ -30,7 +27,7 @@ func (st *syncingState) isExpected() bool {
 	return m.autoProtects() && !m.vm.paused && isDue &&
 		slices.ContainsFunc(m.peers.order, func(name string) bool {
 			s := m.peers.lastStatus(name)
-			return m.peers.isUp(name) && (s == nil || !s.HostEnds && !strings.HasSuffix(s.Reason, wiretext.Drained))
+			return m.peers.isUp(name) && (s == nil || !s.HostEnds && s.findCause() != CauseDrained)
 		})
 }
 
@@ -46,7 +43,7 @@ func (p *planner) changesRoles() bool {
 	case Claiming, Switching, Fenced:
 		return !m.owner.ArbiterDown
 	case Promoting:
-		return !wiretext.IsStartFailure(m.reason)
+		return !m.Cause().IsStartFailure()
 	case Idle:
 		return m.idle.wait != waitHeld && m.idle.wait != waitFormer && !m.owner.ArbiterDown && m.peers.isUp(m.Partner())
 	case Stopped:

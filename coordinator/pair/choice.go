@@ -16,7 +16,7 @@ func (m *Machine) chosen(ev Chosen) {
 	switch {
 	case ev.Err != "" && m.cfg.Identity.ExplainParted() != "":
 		m.notChosen(m.cfg.Identity.ExplainParted())
-	case ev.Err == wiretext.NoHostReady && len(m.peers.listReady()) == 0:
+	case ev.Err != "" && ev.HadNoHost && len(m.peers.listReady()) == 0:
 		m.notChosen(m.peers.explainNoneReady())
 	case ev.Err != "":
 		m.notChosen("no host can run a secondary: " + ev.Err)
@@ -52,7 +52,7 @@ func (m *Machine) ExpectsCopy() bool { return m.state == Syncing || m.standby.of
 func (m *Machine) notChosen(why string) {
 	m.choice.failures++
 	m.choice.none = true
-	m.reason = wiretext.NotProtected + why
+	m.replaceReason(wiretext.NotProtected + why)
 	m.requests.answer(OpProtect, m.reason)
 	m.sendStatus()
 	m.clock.set(timerRetry, m.choice.backoff(m.promoting.how))

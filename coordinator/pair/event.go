@@ -185,6 +185,7 @@ type (
 		Op      uint64
 		Err     string
 		Outside bool
+		Cause   Cause // of Err; "" counts as CauseOther
 	}
 	// VMDied says that the process ended, or its monitor is gone for good.
 	VMDied struct {
@@ -326,6 +327,9 @@ type (
 	Speaking struct {
 		Op  uint64
 		Err string
+		// IsUntouched says that the attempt has failed before it touched the data path, so that no
+		// output has left. After any other error, some output may have left.
+		IsUntouched bool
 	}
 	// Linked is the result of Link on the speaker, and comes by itself on
 	// the secondary when the speaker has connected.
@@ -392,6 +396,8 @@ type (
 		Peer   string
 		Reason string // why this one
 		Err    string
+		// HadNoHost says that there was no host to choose from, so that Err names none.
+		HadNoHost bool
 	}
 	// FencedNode is the result of Fence.
 	FencedNode struct {

@@ -43,7 +43,7 @@ func (m *Machine) vmSlow(reason string) {
 		m.vm.warnSlow(reason + "; maintenance prevents the repair")
 	case m.role == Secondary && (m.state == Protected || m.state == Checkpointing || m.state == Syncing):
 		// The primary gives it up, and the record then no longer names it.
-		m.peers.send(m.with, COLOBroken{Session: m.session, Reason: clip(reason), Hung: true})
+		m.peers.send(m.with, COLOBroken{Session: m.session, Reason: clip(reason), Hung: true, Cause: CauseOther})
 	case m.role != Speaker:
 	case m.state == Protected || m.state == Checkpointing:
 		if m.canOfferTakeover() {

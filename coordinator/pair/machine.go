@@ -280,6 +280,7 @@ func (m *Machine) become(s State, r Role, reason string) {
 	routine := routine(from, s)
 	reason = ownership.FormatRestart("", identity.StripMark(reason)) // it may be that of a record
 	m.state, m.role, m.reason = s, r, reason
+	m.syncing.isImageRefused = false
 	if r == Secondary && routine {
 		// A checkpoint that begins or ends here says nothing of what the secondary waits for.
 		m.clock.clearStateTimers(timerSuspect, timerPoll)

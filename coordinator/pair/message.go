@@ -38,6 +38,7 @@ type (
 		Paused     bool   `json:"paused,omitempty"` // the guest stands still by its operator's wish
 		Session    string `json:"session,omitempty"`
 		Reason     string `json:"reason,omitempty"`
+		Cause      Cause  `json:"cause,omitempty"`     // of Reason; read it with findCause
 		HostEnds   bool   `json:"host_ends,omitempty"` // the sender hands over and takes nothing new
 		// Waived is the session whose secondary the sender was: its copy has ended, and it has not claimed the record and
 		// will not by that session.
@@ -127,6 +128,7 @@ type (
 	Refused struct {
 		Session string `json:"session"`
 		Reason  string `json:"reason"`
+		Cause   Cause  `json:"cause,omitempty"` // of Reason; read it with FindCause
 		// Fetches says that the sender only lacks a CD image, which it is fetching. Earlier releases do not say.
 		Fetches bool `json:"fetches,omitempty"`
 	}
@@ -169,11 +171,13 @@ type (
 		Session string `json:"session"`
 		Reason  string `json:"reason"`
 		Hung    bool   `json:"hung,omitempty"`
+		Cause   Cause  `json:"cause,omitempty"` // of Reason; read it with findCause
 	}
 	// Reply says what became of a Request. Err is "" when it is fulfilled.
 	Reply struct {
-		Op  Op     `json:"op"`
-		Err string `json:"err,omitempty"`
+		Op    Op     `json:"op"`
+		Err   string `json:"err,omitempty"`
+		Cause Cause  `json:"cause,omitempty"` // of Err; read it with findCause
 	}
 	// Request passes an operator's wish on to the speaker.
 	Request struct {
@@ -244,6 +248,13 @@ func checkReason(s string) error {
 	return nil
 }
 
+func checkCause(c Cause) error {
+	if len(c) > maxToken {
+		return fmt.Errorf("cause of %d bytes, at most %d allowed", len(c), maxToken)
+	}
+	return nil
+}
+
 func (m Status) check() error {
 	if _, ok := stateNames[m.State]; !ok {
 		return fmt.Errorf("state %d is not known", m.State)
@@ -272,7 +283,7 @@ func (m Status) check() error {
 		return fmt.Errorf("%d network cards that no client reaches are out of range", m.NetworkLost)
 	}
 	return errors.Join(checkReason(m.Reason), checkReason(m.MaintenanceWhy), checkReason(m.NetworkWhy), checkReason(m.Images), checkReason(m.Damage),
-		checkSize(m.Memory, m.SMP), m.Identity.Check(), m.Wish.Check())
+		checkCause(m.Cause), checkSize(m.Memory, m.SMP), m.Identity.Check(), m.Wish.Check())
 }
 
 func (m Prepare) check() error {
@@ -302,7 +313,9 @@ func (m Prepare) check() error {
 
 func (m Prepared) check() error { return checkSession(m.Session) }
 
-func (m Refused) check() error { return errors.Join(checkSession(m.Session), checkReason(m.Reason)) }
+func (m Refused) check() error {
+	return errors.Join(checkSession(m.Session), checkReason(m.Reason), checkCause(m.Cause))
+}
 
 func (m Armed) check() error {
 	return errors.Join(checkSession(m.Session), m.Record.Check(m.Record.Pair))
@@ -321,14 +334,14 @@ func (m HandOver) check() error {
 func (m PeerEnded) check() error { return checkReason(m.Reason) }
 
 func (m COLOBroken) check() error {
-	return errors.Join(checkSession(m.Session), checkReason(m.Reason))
+	return errors.Join(checkSession(m.Session), checkReason(m.Reason), checkCause(m.Cause))
 }
 
 func (m Reply) check() error {
 	if !slices.Contains(Ops, m.Op) {
 		return fmt.Errorf("operation %q is not known", m.Op)
 	}
-	return checkReason(m.Err)
+	return errors.Join(checkReason(m.Err), checkCause(m.Cause))
 }
 
 func (m Request) check() error {

@@ -129,7 +129,12 @@ func (ps *peerSet) send(to string, msg Message) {
 
 // refuse refuses the node's request for a session.
 func (ps *peerSet) refuse(to, session, why string) {
-	ps.send(to, Refused{Session: session, Reason: clip(why)})
+	ps.send(to, Refused{Session: session, Reason: clip(why), Cause: CauseOther})
+}
+
+// refuseAsDrained refuses a request for a session, because this host is drained.
+func (ps *peerSet) refuseAsDrained(to, session string) {
+	ps.send(to, Refused{Session: session, Reason: wiretext.ExplainDrained(ps.cfg.Self), Cause: CauseDrained})
 }
 
 // listNodes returns the names of all known nodes, this one first.
@@ -250,7 +255,7 @@ func (ps *peerSet) explainNotReady(name string) string {
 		return ps.explainStranger(name)
 	case ps.cfg.Identity.CheckTarget(name) != "":
 		return ps.cfg.Identity.CheckTarget(name)
-	case strings.HasSuffix(p.status.Reason, wiretext.Drained):
+	case p.status.findCause() == CauseDrained:
 		return wiretext.ExplainDrained(name)
 	case p.status.State == Standby:
 		return "host " + name + " is not ready: it is getting ready"

@@ -1,10 +1,6 @@
 package pair
 
-import (
-	"strings"
-
-	"colod/internal/wiretext"
-)
+import "colod/internal/wiretext"
 
 // promoteStage is what Promoting begins with.
 type promoteStage uint8
@@ -28,6 +24,7 @@ type promotion struct {
 	launching bool   // the VM is being launched, or will be once the former one is gone
 	spoken    bool   // the data path is open
 	failed    int    // launches in a row that failed
+	failure   Cause  // of the last of them; "" if none has failed
 	rival     rival  // to which it may still yield
 }
 
@@ -92,7 +89,7 @@ func (st *promotingState) handleEvent(ev Event) {
 			st.abandonAdoption(ev.Err)
 			return
 		case ev.Err != "":
-			st.retryLaunch(ev.Err)
+			st.retryLaunch(ev)
 			return
 		}
 		st.launching, st.rival = false, rival{}
@@ -135,7 +132,7 @@ func (st *promotingState) handleEvent(ev Event) {
 	case VMShutdown:
 		m.speakerShutdown(ev)
 	case Speaking:
-		if !strings.HasPrefix(ev.Err, wiretext.NotFreed) { // after any other error, some output may have left
+		if !ev.IsUntouched { // some output may have left
 			st.rival = rival{}
 		}
 		if ev.Err != "" {
@@ -166,10 +163,14 @@ func (st *promotingState) handleEvent(ev Event) {
 
 // retryLaunch schedules another launch with backoff. What is missing may still appear, such as a
 // file system that is mounted late.
-func (st *promotingState) retryLaunch(why string) {
-	m := st.m
+func (st *promotingState) retryLaunch(ev VMLaunched) {
+	m, why := st.m, ev.Err
 	st.failed++
 	wait := doubled(m.cfg.RetryMin, m.cfg.RetryMax, st.failed-1)
+	st.failure = CauseStartFailed
+	if ev.Cause == CauseUnusableImage {
+		st.failure = CauseUnusableImage
+	}
 	m.reason = wiretext.CannotStart + ": " + why
 	m.out.warn(m.reason + "; tried again in " + wait.String())
 	m.requests.answerStart(m.reason)

@@ -46,7 +46,7 @@ func (m *Machine) stepProtectedSpeaker(ev Event) {
 				m.planner.abort("host " + m.with + " refused to take over: " + msg.Reason)
 			}
 			if msg.Session == m.session {
-				m.remedy.handleRefusal(msg.Reason)
+				m.remedy.handleRefusal(msg)
 			}
 		case PeerVMDied:
 			if msg.Session == m.session {
@@ -59,7 +59,7 @@ func (m *Machine) stepProtectedSpeaker(ev Event) {
 		case COLOBroken:
 			switch {
 			case msg.Session != m.session:
-			case isSickness(msg):
+			case msg.findCause() == CauseSlowPart:
 				m.noteSickPart(msg)
 			case msg.Hung: // whatever the VM here does: it may be waiting for that one, or for its disk
 				m.choice.demote(m.with)

@@ -127,3 +127,7 @@ func (p *planner) abortRelease(why string) {
 // ReleasedOn is how the record's reason begins when the guest's VM was let go
 // on a node: it may run on there without colod.
 func ReleasedOn(node string) string { return ownership.FormatReleased(node) }
+
+// IsReleased reports whether the ownership record says that the VM was released on its primary's
+// host, where it may still run without colod.
+func IsReleased(r arbiter.Record) bool { return r.Ended && ownership.IsReleasedOn(r.Reason, r.Speaker) }

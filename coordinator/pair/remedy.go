@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"colod/coordinator/arbiter"
-	"colod/internal/wiretext"
 )
 
 // remedy takes the two steps that a protected primary chooses because a part is sick: it gives its
@@ -121,17 +120,17 @@ func (r *remedy) sendOffer() {
 }
 
 // handleRefusal takes the answer of a host that cannot take over now.
-func (r *remedy) handleRefusal(why string) {
+func (r *remedy) handleRefusal(msg Refused) {
 	m := r.m
 	switch {
 	case r.offer.fault == noFault:
-	case why == wiretext.ExplainDrained(m.with): // an earlier release, which takes over after a fault all the same
+	case msg.FindCause(m.with) == CauseDrained: // an earlier release, which takes over after a fault all the same
 		r.leave()
 	case r.offer.fault != hungQEMU && m.clock.now+2*m.cfg.RecordPoll < r.offerEnd:
 		// To stay costs the healthy copy, and etcd may only be electing a leader.
 		m.clock.set(timerRemedy, m.cfg.RecordPoll)
 	default:
-		r.stay(why)
+		r.stay(msg.Reason)
 	}
 }
 

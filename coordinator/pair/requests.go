@@ -59,14 +59,17 @@ func (q *requestQueue) addForwarded(a Ask) {
 }
 
 // reply answers one request, to the operator here or to the node that forwarded it.
-func (q *requestQueue) reply(a Ask, err string) {
+func (q *requestQueue) reply(a Ask, err string) { q.replyWithCause(a, err, CauseOther) }
+
+// replyWithCause is reply for an error whose cause may matter to whoever has asked.
+func (q *requestQueue) replyWithCause(a Ask, err string, cause Cause) {
 	switch {
 	case a.step:
 		q.stepAnswer = &err
 	case a.ID != 0:
-		q.out.emit(Answer{ID: a.ID, Err: err})
+		q.out.emit(Answer{ID: a.ID, Err: err, IsResultUnknown: cause == CauseResultUnknown})
 	case a.from != "":
-		q.peers.send(a.from, Reply{Op: a.Op, Err: clip(err)})
+		q.peers.send(a.from, Reply{Op: a.Op, Err: clip(err), Cause: cause})
 	}
 }
 
@@ -84,10 +87,14 @@ func (q *requestQueue) answer(op Op, err string) {
 }
 
 func (q *requestQueue) answerMatching(matches func(Ask) bool, err string) {
+	q.answerWithCause(matches, err, CauseOther)
+}
+
+func (q *requestQueue) answerWithCause(matches func(Ask) bool, err string, cause Cause) {
 	kept := q.pending[:0]
 	for _, a := range q.pending {
 		if matches(a) {
-			q.reply(a, err)
+			q.replyWithCause(a, err, cause)
 		} else {
 			kept = append(kept, a)
 		}
@@ -111,7 +118,7 @@ func (q *requestQueue) refuseAll(why string) {
 
 // relayReply answers the requests that were forwarded to a node with that node's reply.
 func (q *requestQueue) relayReply(from string, r Reply) {
-	q.answerMatching(func(a Ask) bool { return a.to == from && a.Op == r.Op }, r.Err)
+	q.answerWithCause(func(a Ask) bool { return a.to == from && a.Op == r.Op }, r.Err, r.findCause())
 }
 
 // answerTransition answers the requests that the move to state s fulfils or defeats. A plan answers
@@ -148,7 +155,7 @@ func (q *requestQueue) failForwarded(node string, role Role) {
 	kept := q.pending[:0]
 	for _, a := range q.pending {
 		if a.to == node && (role != Secondary || a.Op != OpFailover && a.Op != OpSwitchover) {
-			q.reply(a, "host "+node+" is lost; "+wiretext.ResultUnknown)
+			q.replyWithCause(a, "host "+node+" is lost; "+wiretext.ResultUnknown, CauseResultUnknown)
 		} else {
 			kept = append(kept, a)
 		}

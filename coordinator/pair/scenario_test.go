@@ -65,7 +65,8 @@ type storyNode struct {
 	heir         uint64 // kept by Inherit
 	last         Newest // known to the former colod
 	images       Images
-	told         bool // of them
+	told         bool  // of them
+	launchCause  Cause // of each launch that fails
 }
 
 type story struct {
@@ -139,6 +140,7 @@ func (s *story) took(n *storyNode, a Action) {
 			fmt.Fprintf(&s.out, "%s -> CheckVM\n", n.name)
 		}
 	case Send:
+		s.checkCauseIsSent(a.Msg)
 		if _, ok := a.Msg.(Status); ok {
 			break
 		}
@@ -251,7 +253,7 @@ func (s *story) answer(n *storyNode, a Action) {
 		if err == "" {
 			n.vm, n.found, n.runState, n.loose = a.Op, true, "", false
 		}
-		s.step(n, VMLaunched{Op: a.Op, Err: err, Outside: was})
+		s.step(n, VMLaunched{Op: a.Op, Err: err, Outside: was, Cause: n.launchCause})
 	case EndVM:
 		if err == "" {
 			n.loose = n.loose || n.found && a.LetGo
@@ -275,7 +277,7 @@ func (s *story) answer(n *storyNode, a Action) {
 	case Mute:
 		s.step(n, Muted{Op: a.Op, Err: err})
 	case Speak:
-		s.step(n, Speaking{Op: a.Op, Err: err})
+		s.step(n, Speaking{Op: a.Op, Err: err, IsUntouched: strings.Contains(err, "has not left COLO")})
 	case Unbind:
 		s.step(n, Unbound{Op: a.Op, Err: err})
 	case Link:

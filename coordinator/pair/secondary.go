@@ -1,9 +1,6 @@
 package pair
 
-import (
-	"colod/coordinator/pair/internal/ownership"
-	"colod/internal/wiretext"
-)
+import "colod/coordinator/pair/internal/ownership"
 
 // secondaryState handles Protected and Checkpointing on the secondary.
 type secondaryState struct {
@@ -52,7 +49,7 @@ func (st *secondaryState) handleEvent(ev Event) {
 			case isPlanned && m.handover.on:
 				m.peers.refuse(m.with, msg.Session, "host "+m.cfg.Self+" is being shut down")
 			case isPlanned && m.drain.on:
-				m.peers.refuse(m.with, msg.Session, wiretext.ExplainDrained(m.cfg.Self))
+				m.peers.refuseAsDrained(m.with, msg.Session)
 			case msg.Check:
 				st.mustConfirm = true
 				m.rereadRecord()
@@ -98,7 +95,7 @@ func (st *secondaryState) handleEvent(ev Event) {
 		m.toFenced(m.quitWhy)
 	case expired:
 		if ev.t == timerSuspect && st.suspicion != "" {
-			m.peers.send(m.with, COLOBroken{Session: m.session, Reason: clip(st.suspicion)})
+			m.peers.send(m.with, COLOBroken{Session: m.session, Reason: clip(st.suspicion), Cause: CauseOther})
 			m.clock.set(timerSuspect, m.cfg.SuspectWait)
 		}
 		if ev.t == timerPoll && st.heldTakeover != "" {

@@ -20,7 +20,7 @@ func show(v any) string {
 	var parts []string
 	for i := range t.NumField() {
 		f := rv.Field(i)
-		if !t.Field(i).IsExported() || f.IsZero() {
+		if !t.Field(i).IsExported() || f.IsZero() || f.Interface() == any(CauseOther) {
 			continue
 		}
 		x := f.Interface()

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"time"
-
-	"colod/internal/wiretext"
 )
 
 // A sick host lives, but one of its parts holds the VM back.
@@ -23,10 +21,6 @@ type sickPart struct {
 	at            time.Duration
 }
 
-// isSickness tells a secondary's report of a slow part from that of a silent one. Earlier releases
-// mark it by its words alone.
-func isSickness(msg COLOBroken) bool { return strings.Contains(msg.Reason, wiretext.TooSlow) }
-
 // handleHeldBack acts on a verdict of the judge.
 func (m *Machine) handleHeldBack(ev HeldBack) {
 	isProtected := m.state == Protected || m.state == Checkpointing
@@ -35,7 +29,7 @@ func (m *Machine) handleHeldBack(ev HeldBack) {
 		m.dropSickSecondary(ev)
 	case m.role == Secondary && (isProtected || m.state == Syncing):
 		// The primary decides by the VM's wait, and uses this only to name the part.
-		m.peers.send(m.with, COLOBroken{Session: m.session, Reason: clip(ev.Reason), Hung: true})
+		m.peers.send(m.with, COLOBroken{Session: m.session, Reason: markSlow(ev.Reason), Hung: true, Cause: CauseSlowPart})
 	case m.role == Speaker && !isProtected:
 		m.postponeCopy(ev.Reason)
 	case m.role == Speaker && ev.IsOvertaken:

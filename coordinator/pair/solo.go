@@ -86,7 +86,7 @@ func (m *Machine) protectAgain() {
 	switch {
 	case !m.autoProtects(), m.planner.step != planNone, m.cannotProtect() != "":
 	case m.clock.now < m.choice.starvedUntil && !m.handover.on:
-		m.reason = wiretext.NotProtected + m.choice.starved
+		m.replaceReason(wiretext.NotProtected + m.choice.starved)
 		m.sendStatus()
 		m.clock.set(timerRetry, m.choice.starvedUntil-m.clock.now)
 	default:

@@ -1,9 +1,6 @@
 package pair
 
-import (
-	"colod/coordinator/pair/internal/coldstart"
-	"colod/internal/wiretext"
-)
+import "colod/coordinator/pair/internal/coldstart"
 
 // standbyState handles Standby, and requests for a secondary in any state.
 type standbyState struct {
@@ -69,7 +66,8 @@ func (st *standbyState) followRecord() {
 	case m.owner.Record.Ended:
 		m.toStopped(m.owner.Record.Reason, stopKeep)
 	case m.owner.Record.Speaker != st.runsOn: // the reason is of the time before
-		m.reason, st.runsOn = "the VM runs on host "+m.owner.Record.Speaker, m.owner.Record.Speaker
+		st.runsOn = m.owner.Record.Speaker
+		m.replaceReason("the VM runs on host " + st.runsOn)
 	}
 }
 
@@ -143,7 +141,8 @@ func (st *standbyState) answerOffer() {
 	case m.handover.on:
 		refuse("host " + m.cfg.Self + " is being shut down")
 	case m.drain.on:
-		refuse(wiretext.ExplainDrained(m.cfg.Self))
+		st.offer = offer{}
+		m.peers.refuseAsDrained(from, p.Session)
 	case m.state != Idle && m.state != Standby:
 		refuse("host " + m.cfg.Self + " is " + m.state.Word() + ": " + m.reason)
 	case m.peers.isStranger(from):

@@ -12,7 +12,7 @@ func clip(s string) string {
 func (m *Machine) buildStatus() Status {
 	return Status{
 		Boot: m.boot, State: m.state, Role: m.role, Generation: m.owner.Record.Generation,
-		Session: m.session, Reason: clip(m.Reason()), Arbiter: m.owner.Arbiter,
+		Session: m.session, Reason: clip(m.Reason()), Cause: m.Cause(), Arbiter: m.owner.Arbiter,
 		Former: m.owner.FormerRecord().Generation, FormerArbiter: m.owner.FormerArbiter(),
 		HasVM: m.vm.id != 0 || m.vm.finding != 0, Ready: m.isReady(), Paused: m.vm.keepPaused,
 		AgeMS: min(m.vm.age(m.role), longAge).Milliseconds(), HostEnds: m.handover.on,
@@ -42,7 +42,7 @@ func (m *Machine) isReady() bool {
 // setReason changes the reason of the present state, and sends it to the other nodes.
 func (m *Machine) setReason(reason string) {
 	if m.reason != reason {
-		m.reason = reason
+		m.replaceReason(reason)
 		m.sendStatus()
 	}
 }

@@ -277,6 +277,7 @@ func TestRetryNamesTheImageThatCannotBeKept(t *testing.T) {
 		}
 	}
 	s.play("start a", "hold a Choose", "start b", "pass 5s")
+	s.node("b").launchCause = CauseMustKeepImage
 	for range 3 {
 		s.play("fail b LaunchVM "+wiretext.CannotKeep, "go a", "go b", "settle")
 		expect("after a refusal", Solo, true)

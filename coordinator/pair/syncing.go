@@ -1,6 +1,7 @@
 package pair
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -28,6 +29,9 @@ const (
 type syncingState struct {
 	m *Machine
 	syncStage
+	// isImageRefused says that the machine's reason, in Solo or Standby, is a refusal with
+	// CauseMustKeepImage. A transition and replaceReason reset it.
+	isImageRefused bool
 }
 
 // syncStage is the progress of one synchronisation.
@@ -47,7 +51,7 @@ type syncStage struct {
 // beginStage is called before the state changes to Syncing.
 func (st *syncingState) beginStage(step syncStep) {
 	st.syncStage = syncStage{step: step}
-	if strings.Contains(st.m.reason, wiretext.CannotKeep) {
+	if st.isImageRefused {
 		st.refusal = strings.TrimPrefix(st.m.reason, wiretext.NotProtected)
 	}
 }
@@ -127,6 +131,14 @@ func (st *syncingState) explainRefusal(r Refused) string {
 	return r.Reason
 }
 
+// noteRefusedImage is called on both hosts after a refusal has ended the synchronisation. It marks
+// the new state's reason if that names an image that has to be kept.
+func (st *syncingState) noteRefusedImage(cause Cause) {
+	if m := st.m; cause == CauseMustKeepImage && (m.state == Solo || m.state == Standby) {
+		st.isImageRefused = true
+	}
+}
+
 // handleAsPrimary drives the synchronisation on the primary.
 func (st *syncingState) handleAsPrimary(ev Event) {
 	m := st.m
@@ -144,14 +156,16 @@ func (st *syncingState) handleAsPrimary(ev Event) {
 			if msg.Session == m.session && msg.Fetches {
 				st.waitForCD()
 			} else if msg.Session == m.session {
+				cause := msg.FindCause(m.with)
 				st.abort("host " + m.with + " refused to run a secondary: " + st.explainRefusal(msg))
+				st.noteRefusedImage(cause)
 			}
 		case PeerVMDied:
 			if msg.Session == m.session {
 				st.abort("QEMU on host " + m.with + " ended: " + msg.Reason)
 			}
 		case COLOBroken:
-			if msg.Session == m.session && isSickness(msg) {
+			if msg.Session == m.session && msg.findCause() == CauseSlowPart {
 				m.noteSickPart(msg)
 			} else if msg.Session == m.session {
 				st.abort("host " + m.with + " no longer receives the VM's state: " + msg.Reason)
@@ -366,8 +380,9 @@ func (st *syncingState) handleAsSecondary(ev Event) {
 	switch ev := ev.(type) {
 	case VMLaunched:
 		if ev.Err != "" {
-			m.peers.send(m.with, Refused{Session: m.session, Reason: clip(ev.Err)})
+			m.peers.send(m.with, Refused{Session: m.session, Reason: clip(ev.Err), Cause: cmp.Or(ev.Cause, CauseOther)})
 			m.toStandby("the secondary could not be launched: " + ev.Err)
+			st.noteRefusedImage(ev.Cause)
 			return
 		}
 		st.step = syncWaiting

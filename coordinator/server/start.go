@@ -3,12 +3,11 @@ package server
 import (
 	"cmp"
 	"context"
-	"strings"
+	"errors"
 
 	"colod/coordinator/api"
 	"colod/coordinator/driver"
 	"colod/coordinator/pair"
-	"colod/internal/wiretext"
 )
 
 // guardedNode is a node that tries a VM's settings before a restart, and undoes them after a failed
@@ -37,7 +36,7 @@ func (s *Server) startVM(ctx context.Context, d *driver.Driver, a pair.Ask, req 
 		return true, s.carry(ctx, d, a, req, who)
 	}
 	carried, err := start()
-	if err != nil && strings.HasSuffix(err.Error(), wiretext.ResultUnknown) {
+	if errors.Is(err, driver.ErrResultUnknown) {
 		// The settings have also replaced the driver of the host to which the start was passed on.
 		carried, err = start()
 	}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,9 +16,7 @@ import (
 	"colod/coordinator/internal/restart"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
-	"colod/internal/wiretext"
 	"colod/qmp"
-	"colod/qmp/disk"
 )
 
 // Requests are what operators ask of a guest's disks. A guest without disks refuses all of them.
@@ -147,11 +144,19 @@ func (r *Requests) Repair(ctx context.Context) error {
 }
 
 // NoteAnswer takes a node's answer to a request for a secondary; refusal is "" if it has agreed.
+// It gets only the words of a refusal, so prefer NoteRefusal for one.
 func (r *Requests) NoteAnswer(node, refusal string) {
-	if strings.Contains(refusal, wiretext.CannotKeep) || strings.Contains(refusal, disk.ErrCannotKeep.Error()) { // the last: as 0011e8a6 says
-		r.blocked.Store(&node)
-	} else if refusal == "" {
+	if refusal == "" {
 		r.blocked.Store(nil)
+		return
+	}
+	r.NoteRefusal(node, pair.Refused{Reason: refusal})
+}
+
+// NoteRefusal remembers a host that runs no secondary because one of its images is in the way.
+func (r *Requests) NoteRefusal(host string, refusal pair.Refused) {
+	if cause := refusal.FindCause(host); cause == pair.CauseMustKeepImage || cause == pair.CauseCannotSetAside {
+		r.blocked.Store(&host)
 	}
 }
 

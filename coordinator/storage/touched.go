@@ -9,7 +9,6 @@ import (
 	"colod/coordinator/platform"
 	"colod/internal/fallback"
 	"colod/internal/site/identity"
-	"colod/internal/wiretext"
 	"colod/qmp/disk"
 )
 
@@ -85,7 +84,7 @@ func (k *Disks) makeWay(hold bool) error {
 	switch {
 	case unfinished == nil:
 	case !v.IsProven() && !c.Overwrite: // the launch would drop the overlays
-		return fmt.Errorf("%s whole. To overwrite it anyway, run colod disk repair %s: %w", wiretext.CannotKeep, k.Pair.Name, unfinished)
+		return fmt.Errorf("%w whole. To overwrite it anyway, run colod disk repair %s: %w", images.ErrMustKeep, k.Pair.Name, unfinished)
 	default: // the copy repairs the images
 		k.Log.Warn().Err(unfinished).Msg("the former disks of this host are incomplete")
 	}

@@ -3564,6 +3564,7 @@ components:
         starts_after: {type: string, description: "StartsAfter says why a guest that is off is to run again, such as \"a reboot\". colod starts it as soon as it can."}
         cards: {type: array, items: {$ref: "#/components/schemas/CardStatus"}, description: "Cards are the guest's network cards if it has several; path and released are of all of them."}
         reason: {type: string, description: "why it is in this state"}
+        cause: {type: string, description: "Cause is the kind of Reason, for programs: drained, must-keep-image, start-failed, unusable-image or other. Earlier releases leave it out, and later ones may add values."}
         since: {type: string, format: date-time, description: "of this state; a checkpoint does not count as a change"}
         problem: {type: string, description: "Problem says which part of the pair does not answer; the values are those that were known last."}
         ended: {type: string, description: "Ended says why no host is to run the VM: stopped, deleted or released."}

@@ -1,12 +1,9 @@
 package wiretext
 
-// NoHostReady is how a driver reports that it had no host to choose a secondary from.
-const NoHostReady = "the other hosts are down or not ready"
-
 // OpDrain is the operation by which the state machine of a VM learns that its host is drained, or resumed.
 const OpDrain = "drain"
 
-// Drained ends the reason of a VM's state on a drained host. The other hosts recognise it.
+// Drained ends the reason of a VM's state on a drained host. Earlier releases recognise it.
 const Drained = "this host is drained, and colod host resume ends that"
 
 // ExplainDrained is the refusal of a request that needs a drained host.
@@ -17,6 +14,3 @@ func ExplainDrained(host string) string {
 // OpHoldStart is how the driver of a VM tells its state machine why the VM must not start now. With
 // On it only waits for its turn. It is no operation of operators or of other hosts.
 const OpHoldStart = "hold-start"
-
-// NotFreed begins the error of a takeover's attempt to release output that has not touched the data path.
-const NotFreed = "QEMU on this host has not left COLO"

@@ -1,6 +1,6 @@
 // Package wiretext has the English texts that are formats, because colod recognises them in answers
 // and stored files. Those may come from an older release, so none of the texts may change. New code
-// decides by a type, a sentinel error or a code.
+// decides by a type, a sentinel error or a code, such as pair.Cause.
 package wiretext
 
 import (
@@ -12,8 +12,7 @@ import (
 const (
 	// NoKVM is in the reason of a guest that will not be protected, however long one waits.
 	NoKVM = "without KVM"
-	// CannotStart begins the reason of a VM whose QEMU did not start. For the reason of another
-	// host, use IsStartFailure.
+	// CannotStart begins the reason of a VM whose QEMU did not start.
 	CannotStart = "the VM cannot be started"
 	// NotProtected begins most reasons of a VM that has no secondary.
 	NotProtected = "not protected: "
@@ -21,6 +20,9 @@ const (
 	ResultUnknown = "the result of the request is not known"
 	// CannotKeep is in the refusal of a host that may neither overwrite an image nor can keep it.
 	CannotKeep = "an image has to be kept, and cannot be"
+	// CannotSetAside is in the refusal of a host that cannot move an image out of the way. It is the
+	// text of disk.ErrCannotKeep. Release 0011e8a6 sends it without CannotKeep.
+	CannotSetAside = "it may hold something that exists nowhere else, and the VM's disk would be copied over it"
 )
 
 // IsStartFailure reports whether a reason, which an earlier release may have written, says that the

@@ -2,7 +2,6 @@ package events
 
 import (
 	"cmp"
-	"strings"
 	"time"
 
 	"colod/coordinator/arbiter"
@@ -313,7 +312,7 @@ func (n *Narrator) describeStop(ev pair.Event, reason string) timeline.Fact {
 	_, migrated := ev.(pair.VMMigration)
 	_, poweredOff := ev.(pair.VMShutdown)
 	switch kill := wiretext.FindKill(reason); {
-	case strings.HasPrefix(reason, pair.ReleasedOn(n.Self)):
+	case pair.IsReleased(arbiter.Record{Speaker: n.Self, Ended: true, Reason: reason}): // as it will be stored
 		f.Kind = timeline.Released
 	case kill == wiretext.KilledLate:
 		f.Cause = timeline.KilledLate

@@ -8,7 +8,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"golang.org/x/sync/singleflight"
@@ -71,7 +70,7 @@ func (g *Gate) awaitClaims(ctx context.Context, host string) error {
 
 func isNamed(r arbiter.Record, host string) bool {
 	if r.Ended { // a released VM runs on
-		return r.Speaker == host && strings.HasPrefix(r.Reason, pair.ReleasedOn(host))
+		return r.Speaker == host && pair.IsReleased(r)
 	}
 	return r.Speaker == host || r.Standby == host
 }

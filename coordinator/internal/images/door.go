@@ -116,6 +116,10 @@ func (b *Book) judgePart(r *record, source identity.Side) string {
 	return b.askJudge(identity.Image{Disk: r.Disk, Epoch: r.PartOf, Copied: true, Over: b.own.Load().Head()}, source)
 }
 
+// ErrMustKeep says that an image may not be overwritten, and cannot be kept beside the new copy
+// either. Earlier releases recognise its text in a refusal.
+var ErrMustKeep = errors.New(wiretext.CannotKeep)
+
 // MakeWay renames the images before a copy, if [Book.Judge] has found one precious. All go together if
 // they can, because the disks of a VM belong together.
 func (b *Book) MakeWay(c Copy, v Verdict) error {
@@ -161,7 +165,7 @@ func (b *Book) MakeWay(c Copy, v Verdict) error {
 		return nil
 	}
 	first := slices.Min(slices.Collect(maps.Keys(precious))) // the reasons are mostly the same
-	return fmt.Errorf("%s, because %s. To overwrite it anyway, run colod disk repair %s: %w", wiretext.CannotKeep, precious[first], b.VM, err)
+	return fmt.Errorf("%w, because %s. To overwrite it anyway, run colod disk repair %s: %w", ErrMustKeep, precious[first], b.VM, err)
 }
 
 // noteAside registers the images that have been renamed, and what has taken their place.

@@ -200,7 +200,7 @@ func (r *Roster) RefuseIdle(from, name, kind string, body []byte) bool {
 			r.log.Warn().Err(err).Str("peer", from).Msg("message of the other host refused")
 			return true
 		}
-		refusal := pair.Refused{Session: msg.(pair.Prepare).Session, Reason: termsafe.Foreign("host " + r.cfg.Node + " cannot serve the VM: " + why)}
+		refusal := pair.Refused{Session: msg.(pair.Prepare).Session, Reason: termsafe.Foreign("host " + r.cfg.Node + " cannot serve the VM: " + why), Cause: pair.CauseOther}
 		r.daemon.Send(from, name, refusal.Kind(), refusal)
 	}
 	return true

@@ -79,7 +79,7 @@ func (r *Roster) HandleUnknown(from, name, kind string, body []byte) {
 	spare := r.cfg.Spare.Bridge != "" && r.daemon.Registry() != nil && !r.IsRemoved(r.cfg.Node)
 	if !spare || kind != (pair.Prepare{}).Kind() {
 		if msg, err := pair.DecodeMessage(kind, body); err == nil && kind == (pair.Prepare{}).Kind() { // it was ready before a reload removed the pair
-			refusal := pair.Refused{Session: msg.(pair.Prepare).Session, Reason: "the configuration of host " + r.cfg.Node + " has no such VM"}
+			refusal := pair.Refused{Session: msg.(pair.Prepare).Session, Reason: "the configuration of host " + r.cfg.Node + " has no such VM", Cause: pair.CauseOther}
 			r.daemon.Send(from, name, refusal.Kind(), refusal)
 		}
 		if !spare && kind != (pair.Status{}).Kind() {
@@ -93,7 +93,7 @@ func (r *Roster) HandleUnknown(from, name, kind string, body []byte) {
 		return
 	}
 	if r.daemon.Departs() {
-		refusal := pair.Refused{Session: msg.(pair.Prepare).Session, Reason: "host " + r.cfg.Node + " is being shut down"}
+		refusal := pair.Refused{Session: msg.(pair.Prepare).Session, Reason: "host " + r.cfg.Node + " is being shut down", Cause: pair.CauseOther}
 		r.daemon.Send(from, name, refusal.Kind(), refusal)
 		return
 	}
@@ -116,7 +116,7 @@ func (r *Roster) HandleUnknown(from, name, kind string, body []byte) {
 		r.mu.Unlock()
 		if err != nil {
 			r.log.Warn().Err(err).Str("pair", name).Str("peer", from).Msg("this spare host cannot take the VM")
-			refusal := pair.Refused{Session: msg.(pair.Prepare).Session, Reason: termsafe.Foreign(r.cfg.Node + ": " + err.Error())}
+			refusal := pair.Refused{Session: msg.(pair.Prepare).Session, Reason: termsafe.Foreign(r.cfg.Node + ": " + err.Error()), Cause: pair.CauseOther}
 			r.daemon.Send(from, name, refusal.Kind(), refusal)
 			return
 		}

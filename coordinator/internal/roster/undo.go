@@ -21,7 +21,6 @@ import (
 	"colod/internal/site/preflight"
 	"colod/internal/wiretext"
 	"colod/qmp"
-	"colod/qmp/disk"
 )
 
 // A VM that does not start with new settings goes back to the machine with which it last started on
@@ -94,14 +93,20 @@ func (r *Roster) hasWorkingCards(p *config.Pair) bool {
 
 // findStartFailure returns why a driver's QEMU does not start, or "".
 func findStartFailure(d *driver.Driver) string {
+	why, _ := readStartFailure(d)
+	return why
+}
+
+// readStartFailure is findStartFailure, and also returns the cause.
+func readStartFailure(d *driver.Driver) (why string, cause pair.Cause) {
 	if d.Role() != pair.Speaker || d.VM() != nil {
-		return ""
+		return "", pair.CauseOther
 	}
 	st, _ := d.Status()
-	if why, is := strings.CutPrefix(st.Reason, wiretext.CannotStart+": "); is && st.State == pair.Promoting.String() {
-		return why
+	if cause = pair.Cause(st.Cause); !cause.IsStartFailure() {
+		return "", pair.CauseOther
 	}
-	return ""
+	return strings.TrimPrefix(st.Reason, wiretext.CannotStart+": "), cause
 }
 
 // lockStart keeps the start of a VM and the undo of its settings apart.
@@ -116,9 +121,9 @@ func (r *Roster) lockStart(name string) (unlock func()) {
 func (r *Roster) RecoverStart(ctx context.Context, d *driver.Driver) *driver.Driver {
 	name := d.Name()
 	defer r.lockStart(name)()
-	switch why := findStartFailure(d); {
+	switch why, cause := readStartFailure(d); {
 	case why == "" || r.Driver(name) != d:
-	case strings.Contains(why, disk.ErrImage.Error()): // no other machine would help, but the image's own size may
+	case cause == pair.CauseUnusableImage: // no other machine would help, but the image's own size may
 		r.Apply(SettleWait)
 	default:
 		if err := r.undo(ctx, d.Config(), why); err != nil && !errors.Is(err, errNothingToUndo) {

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"encoding/json"
 	"testing"
 	"time"
 
@@ -52,6 +53,27 @@ func TestShareWithoutVerdict(t *testing.T) {
 	}, &api.Cluster{})
 	if vm, witness := o.Guests[0].Status.Verdict.Word, o.WitnessVerdict.Word; vm != "at risk, backup failed" || witness != "unusable from b" {
 		t.Errorf("the VM is %q, and the witness %q", vm, witness)
+	}
+}
+
+// TestVerdictFollowsTheCause: the words of a reason count only in a status without a cause.
+func TestVerdictFollowsTheCause(t *testing.T) {
+	for _, c := range []struct{ state, cause, reason, want string }{
+		{"syncing", "must-keep-image", "other words", verdict.Unprotected},
+		{"syncing", "other", wiretext.CannotKeep, verdict.Copying},
+		{"promoting", "start-failed", "other words", verdict.Down},
+		{"promoting", "unusable-image", "other words", verdict.Down},
+		{"promoting", "other", wiretext.CannotStart, verdict.Starting},
+		{"promoting", "", wiretext.CannotStart, verdict.Down},
+	} {
+		own := api.PairStatus{Pair: "g", Node: "a", State: c.state, Reason: c.reason, Role: "speaker", Speaker: "a", Generation: 2}
+		if err := json.Unmarshal([]byte(`{"cause":"`+c.cause+`"}`), &own); err != nil {
+			t.Fatal(err)
+		}
+		o := MergeShares(time.Now(), []api.Overview{MakeShare(time.Now(), &api.NodeStatus{Node: "a", Pairs: []api.PairStatus{own}}, nil, nil)}, &api.Cluster{})
+		if v := o.Guests[0].Status.Verdict; !v.Has(c.want) {
+			t.Errorf("%+v: the verdict is %+v", c, v)
+		}
 	}
 }
 

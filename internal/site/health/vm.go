@@ -111,15 +111,16 @@ func (m *vm) newState(code string, level verdict.Level, why, detail, advice stri
 func (m *vm) listStates() []verdict.Issue {
 	st := &m.lead.Status
 	state, reason := st.State, st.Reason
+	cause := pair.FindStatusCause(state, reason, pair.Cause(st.Cause))
 	if i := slices.IndexFunc(st.Peers, func(p api.Peer) bool { return p.Node == m.primary && p.Up && p.State != "" }); i >= 0 &&
 		(state == pair.Standby.String() || state == pair.Fenced.String()) {
-		state, reason = st.Peers[i].State, "" // the primary's report is missing, or older
+		state, reason, cause = st.Peers[i].State, "", pair.CauseOther // the primary's report is missing, or older
 	}
-	if idle, ok := m.judgeNotServing(state, reason); ok {
+	if idle, ok := m.judgeNotServing(state, reason, cause); ok {
 		return slices.Concat([]verdict.Issue{idle}, m.judgeDisks(), m.judgeMaintenance())
 	}
 	all := m.judgeService()
-	switch isRefused := strings.Contains(reason, wiretext.CannotKeep); {
+	switch isRefused := cause == pair.CauseMustKeepImage; {
 	case state == pair.Syncing.String() && isRefused: // the attempt before has failed, and a person has to decide
 		state = pair.Solo.String()
 	case state == pair.Solo.String() && m.lead.Status.Queue != nil && !isRefused: // nothing needs a repair
@@ -143,7 +144,7 @@ func (m *vm) listStates() []verdict.Issue {
 const adviceDown = "Fix that cause, and switch on any host that is off. Do not use --force before you know that the VM runs nowhere."
 
 // judgeNotServing returns the state of a VM that no host is known to serve.
-func (m *vm) judgeNotServing(state, reason string) (verdict.Issue, bool) {
+func (m *vm) judgeNotServing(state, reason string, cause pair.Cause) (verdict.Issue, bool) {
 	st := &m.lead.Status
 	isLost := m.primary != "" && !m.findHost(m.primary).Up
 	isOff := st.Ended != "" && st.VM == nil && (state == pair.Idle.String() || state == pair.Stopped.String()) // which the witness has not confirmed
@@ -166,7 +167,7 @@ func (m *vm) judgeNotServing(state, reason string) (verdict.Issue, bool) {
 		return m.newState(verdict.Unknown, verdict.Critical, "Host {primary}, which ran it last, does not answer, and takeovers are off", "", "Run colod maintenance off {vm} to let host "+st.Node+" take over."), true
 	case isLost:
 		return m.newState(verdict.Unknown, verdict.Critical, "Host {primary}, which ran it last, does not answer. Host "+st.Node+" reports", reason, "Check host {primary}, and the network to it. Do not use --force before you know that the VM runs nowhere."), true
-	case state == pair.Promoting.String() && !wiretext.IsStartFailure(reason), state == pair.Fenced.String():
+	case state == pair.Promoting.String() && !cause.IsStartFailure(), state == pair.Fenced.String():
 		return m.newState(verdict.Starting, verdict.Warning, "Host {primary} is making the VM ready for clients"+m.listReasons(), "", "If this lasts, see colod events {vm}."), true
 	case !isServing(state):
 		return m.newState(verdict.Down, verdict.Critical, "No host runs it"+m.listReasons(), "", adviceDown), true

@@ -362,6 +362,10 @@ var pages = []page{
 			{"named-before-checkpoint", "TestArmingTakesItsTime", "rule 5: a secondary is named only after the first checkpoint",
 				"m.ckpt.beginArming(ev.Memory)", "st.recordSecondary()"},
 		}},
+		{"coordinator/pair/earlier.go", []fault{
+			{"slow-report-ends-earlier-pair", "TestEarlierReleaseReadsWhatIsSent", "a primary of an earlier release keeps a secondary that only reports a slow part",
+				`clip("it " + wiretext.TooSlow + ": " + reason)`, "reason"},
+		}},
 		{"coordinator/pair/waived.go", []fault{
 			{"waiver-keeps-heirs-note", "TestScenarios", "the heir's note is deleted before a waiver",
 				"waived.session = m.session\n\t\tm.saveDisksCurrent(0)", "waived.session = m.session"},
@@ -432,7 +436,7 @@ var pages = []page{
 			{"failed-adoption-not-released", "TestScenarios", "after a failed adoption the record says that the VM is released",
 				"ReleasedOn(m.cfg.Self)+", ""},
 			{"yield-after-output", "TestScenarios", "a winner that may have released output does not give way",
-				"!strings.HasPrefix(ev.Err, wiretext.NotFreed)", "strings.HasPrefix(ev.Err, wiretext.NotFreed)"},
+				"!ev.IsUntouched", "ev.IsUntouched"},
 		}},
 		{"internal/site/identity/yield.go", []fault{
 			{"yield-to-old-disks", "TestYieldNeedsTheCommonEpoch", "a winner gives way only to a host with their common epoch",

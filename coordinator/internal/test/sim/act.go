@@ -9,7 +9,6 @@ import (
 	"colod/coordinator/internal/restart"
 	"colod/coordinator/pair"
 	"colod/internal/frame"
-	"colod/internal/wiretext"
 	"colod/proxy"
 )
 
@@ -409,10 +408,12 @@ func (n *node) quietCOLO(s *session) bool {
 func (n *node) speak(a pair.Speak) {
 	w := n.w
 	s := n.sess
+	isUntouched := false
 	n.onPath(func(reply func(error)) {
 		try := func() {
 			if a.How == pair.TakeOver && n.unsynced && !n.freed {
-				reply(errors.New(wiretext.NotFreed))
+				isUntouched = true
+				reply(errors.New("QEMU on this host has not left COLO"))
 				return
 			}
 			if w.chance(30) || a.How == pair.TakeOver && s != nil && !n.freed && n.vm != nil && !n.quietCOLO(s) {
@@ -448,7 +449,7 @@ func (n *node) speak(a pair.Speak) {
 			return
 		}
 		try()
-	}, func(err string) pair.Event { return pair.Speaking{Op: a.Op, Err: err} })
+	}, func(err string) pair.Event { return pair.Speaking{Op: a.Op, Err: err, IsUntouched: isUntouched} })
 }
 
 // now is a method of the data path that answers before it returns.

@@ -47,6 +47,9 @@ func FormatResume(text string) string { return resumePrefix + text }
 // FormatReleased returns the beginning of a reason that decodes with Released set.
 func FormatReleased(node string) string { return releasedPrefix + node }
 
+// IsReleasedOn reports whether a stored reason begins as FormatReleased does for that host.
+func IsReleasedOn(stored, host string) bool { return strings.HasPrefix(stored, FormatReleased(host)) }
+
 // FormatDeleted returns a reason that decodes with Deleted set.
 func FormatDeleted(text string) string { return deletedPrefix + " by an operator: " + text }
 

@@ -1,0 +1,45 @@
+package driver
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+
+	"colod/coordinator/internal/images"
+	"colod/coordinator/pair"
+	"colod/internal/wiretext"
+	"colod/qmp/disk"
+)
+
+func TestLaunchCause(t *testing.T) {
+	noRoom := fmt.Errorf("disk 0: %w: %w", disk.ErrImage, disk.ErrCannotKeep)
+	precious := fmt.Errorf("%w: %w", images.ErrMustKeep, noRoom)
+	for _, c := range []struct {
+		err         error
+		isSecondary bool
+		want        pair.Cause
+	}{
+		{precious, true, pair.CauseMustKeepImage},
+		{noRoom, true, pair.CauseCannotSetAside},
+		{fmt.Errorf("launch: %w", disk.ErrImage), false, pair.CauseUnusableImage},
+		{errors.New(precious.Error()), true, pair.CauseOther}, // such as in a path, or in QEMU's output
+		{errors.New(precious.Error()), false, pair.CauseOther},
+	} {
+		if got := findLaunchCause(c.err, c.isSecondary); got != c.want {
+			t.Errorf("%v: %q, want %q", c.err, got, c.want)
+		}
+		// An earlier release finds the same cause in the words.
+		if c.isSecondary && c.want != pair.CauseOther && (pair.Refused{Reason: pair.Why(c.err)}).FindCause("b") != c.want {
+			t.Errorf("an earlier release does not recognise %q", c.err)
+		}
+	}
+}
+
+func TestAnswerError(t *testing.T) {
+	if err := makeAnswerError(pair.Answer{Err: "no reply", IsResultUnknown: true}); !errors.Is(err, ErrResultUnknown) || err.Error() != "no reply" {
+		t.Errorf("an unknown result is %v", err)
+	}
+	if err := makeAnswerError(pair.Answer{Err: wiretext.ResultUnknown}); err == nil || errors.Is(err, ErrResultUnknown) {
+		t.Errorf("a refusal with the same words is %v", err)
+	}
+}
