@@ -195,6 +195,7 @@ func TestSilent(t *testing.T) {
 
 // TestStartIn: a program that was started is there for who looks for the lab's processes.
 func TestStartIn(t *testing.T) {
+	need.Root(t)
 	need.Programs(t, "ip")
 	ns := fmt.Sprintf("colod-start-%d", os.Getpid())
 	if out, err := exec.Command("ip", "netns", "add", ns).CombinedOutput(); err != nil {

@@ -12,6 +12,7 @@ import (
 
 // TestPlantedLink: the directory of the images belongs to the user that guests run as. Nothing there makes root write to a file of the host.
 func TestPlantedLink(t *testing.T) {
+	need.Root(t)
 	dir := images(t)
 	web, err := Inspect(t.Context(), filepath.Join(dir, "data.raw"), "raw")
 	if err != nil {
@@ -25,7 +26,7 @@ func TestPlantedLink(t *testing.T) {
 	if err := os.Mkdir(filepath.Dir(to), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Chown(filepath.Dir(to), 12345, 12345); err != nil { // tests run as root
+	if err := os.Chown(filepath.Dir(to), 12345, 12345); err != nil {
 		t.Fatal(err)
 	}
 	plant := func() {

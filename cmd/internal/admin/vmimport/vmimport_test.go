@@ -95,8 +95,12 @@ func TestThereAndBack(t *testing.T) {
 	if err := os.Mkdir(filepath.Join(dir, "colod"), 0o750); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Chown(filepath.Join(dir, "colod"), 12345, 12345); err != nil { // tests run as root
-		t.Fatal(err)
+	owner := os.Geteuid()
+	if owner == 0 { // only root can give a directory away
+		owner = 12345
+		if err := os.Chown(filepath.Join(dir, "colod"), owner, owner); err != nil {
+			t.Fatal(err)
+		}
 	}
 	var needs []int64
 	for _, d := range m.Disks {
@@ -126,7 +130,7 @@ func TestThereAndBack(t *testing.T) {
 		t.Errorf("the copy of the CD has %d bytes, want %d: %v", len(got), len(seed), err)
 	}
 
-	if st, err := os.Stat(filepath.Join(dir, "colod", "web-1.qcow2")); err != nil || st.Sys().(*syscall.Stat_t).Uid != 12345 {
+	if st, err := os.Stat(filepath.Join(dir, "colod", "web-1.qcow2")); err != nil || st.Sys().(*syscall.Stat_t).Uid != uint32(owner) {
 		t.Errorf("the copy is not of the directory's owner: %v", err)
 	}
 
