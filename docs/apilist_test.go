@@ -30,9 +30,23 @@ func isImportable(path string) bool {
 	return !slices.Contains(strings.Split(path, "/"), "internal")
 }
 
-// loadAPI lists the API of the given packages of the checkout in dir. It reads the compiler's
-// export data, which is in the build cache once the packages have been built.
+// loadAPI lists the API of the given packages of the checkout in dir.
 func loadAPI(t *testing.T, dir string, paths []string) goAPI {
+	t.Helper()
+	api := goAPI{aliases: map[string]string{}}
+	for _, pkg := range importPackages(t, dir, paths) {
+		for _, name := range pkg.Scope().Names() {
+			if token.IsExported(name) {
+				api.addObject(pkg.Scope().Lookup(name))
+			}
+		}
+	}
+	return api
+}
+
+// importPackages reads the compiler's export data, which is in the build cache once the packages
+// have been built.
+func importPackages(t *testing.T, dir string, paths []string) (all []*types.Package) {
 	t.Helper()
 	var stderr bytes.Buffer
 	list := exec.Command("go", append([]string{"list", "-export", "-f", "{{.ImportPath}} {{.Export}}"}, paths...)...)
@@ -49,17 +63,12 @@ func loadAPI(t *testing.T, dir string, paths []string) goAPI {
 	compiled := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) {
 		return os.Open(exports[path])
 	})
-	api := goAPI{aliases: map[string]string{}}
 	for _, path := range paths {
 		pkg, err := compiled.Import(path)
 		must.OK(t, err)
-		for _, name := range pkg.Scope().Names() {
-			if token.IsExported(name) {
-				api.addObject(pkg.Scope().Lookup(name))
-			}
-		}
+		all = append(all, pkg)
 	}
-	return api
+	return all
 }
 
 func (a *goAPI) addObject(object types.Object) {

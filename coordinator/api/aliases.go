@@ -1,0 +1,12 @@
+package api
+
+import "colod/internal/divergence/report"
+
+// The methods of Client take these types of an internal package, which other modules cannot import.
+type (
+	// Report describes one divergence between the output of the primary and that of the secondary.
+	// docs/reference/report-schema.json documents its fields.
+	Report = report.Report
+	// ReportFilter chooses the reports for [Client.Reports]. Its zero value chooses all.
+	ReportFilter = report.Filter
+)
