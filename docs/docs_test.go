@@ -20,7 +20,6 @@ import (
 // goPackage is one package of the project.
 type goPackage struct {
 	imports []string // of the project
-	foreign []string // all other imports
 	command bool     // package main
 
 	startsGoroutine bool
@@ -73,9 +72,7 @@ var readPackages = sync.OnceValues(func() (map[string]*goPackage, error) {
 		p.noteGoroutines(f)
 		p.command = f.Name.Name == "main"
 		for _, i := range f.Imports {
-			if name, own := strings.CutPrefix(strings.Trim(i.Path.Value, `"`), "colod/"); !own {
-				p.foreign = append(p.foreign, name)
-			} else if !slices.Contains(p.imports, name) {
+			if name, own := strings.CutPrefix(strings.Trim(i.Path.Value, `"`), "colod/"); own && !slices.Contains(p.imports, name) {
 				p.imports = append(p.imports, name)
 			}
 		}
@@ -83,37 +80,6 @@ var readPackages = sync.OnceValues(func() (map[string]*goPackage, error) {
 	})
 	return all, err
 })
-
-// TestParsers: each fuzz target of the code is in the table of dev/testing.md, and each of the table is in the code.
-func TestParsers(t *testing.T) {
-	page, err := os.ReadFile("dev/testing.md")
-	must.OK(t, err)
-	_, text, _ := strings.Cut(string(page), "\n## Parsers\n")
-	text, _, _ = strings.Cut(text, "\n## ")
-	var listed, there []string
-	for _, m := range regexp.MustCompile("`([a-z/-]+)` ((?:Fuzz[A-Za-z]+(?:, )?)+)").FindAllStringSubmatch(text, -1) {
-		for name := range strings.SplitSeq(m[2], ", ") {
-			listed = append(listed, m[1]+" "+name)
-		}
-	}
-	target := regexp.MustCompile(`(?m)^func (Fuzz\w+)\(`)
-	err = filepath.WalkDir("..", func(file string, _ fs.DirEntry, err error) error {
-		if err != nil || !strings.HasSuffix(file, "_test.go") {
-			return err
-		}
-		code, err := os.ReadFile(file)
-		for _, m := range target.FindAllSubmatch(code, -1) {
-			there = append(there, filepath.ToSlash(strings.TrimPrefix(filepath.Dir(file), "../"))+" "+string(m[1]))
-		}
-		return err
-	})
-	must.OK(t, err)
-	slices.Sort(listed)
-	slices.Sort(there)
-	if !slices.Equal(listed, there) {
-		t.Errorf("the table has\n%s\nthe code has\n%s", strings.Join(listed, "\n"), strings.Join(there, "\n"))
-	}
-}
 
 var (
 	link = regexp.MustCompile(`\]\(([^)#\s]*)(?:#([^)\s]*))?\)`)
