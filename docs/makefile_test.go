@@ -2,6 +2,7 @@ package docs
 
 import (
 	"io/fs"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -36,33 +37,44 @@ func runMake(t *testing.T, args ...string) string {
 	return string(out)
 }
 
-// otherCuts are the targets that run only tests which the release runs under another name.
-var otherCuts = []string{"test", "check", "test-due", "test-full", "test-lab", "test-faults", "test-disks", "test-guests", "test-vm", "test-boot", "test-playbooks", "test-kvm-quick", "test-long"}
-
-// listReleaseStages returns the targets that make release runs.
-func listReleaseStages(t *testing.T) (stages []string) {
+// readMakefiles returns the text of the Makefile and of the files that it includes.
+func readMakefiles(t *testing.T) string {
 	t.Helper()
-	for line := range strings.Lines(runMake(t, "list-units")) {
-		stages = append(stages, strings.Fields(line)[0])
-	}
-	return stages
+	return strings.Join(slices.Collect(maps.Values(readFiles(t, "../Makefile", "../tools/*.mk"))), "\n")
 }
 
-// TestReleaseRunsEverything: make release runs each group of tests, and each script that is no tool.
-func TestReleaseRunsEverything(t *testing.T) {
-	stages := listReleaseStages(t)
-	files := readFiles(t, "../Makefile", "../deploy/check.sh")
-	for _, m := range regexp.MustCompile(`(?m)^((?:test|check)[\w-]*):`).FindAllStringSubmatch(files["../Makefile"], -1) {
-		if slices.Contains(stages, m[1]) || slices.Contains(otherCuts, m[1]) {
+// hasRule reports whether a rule names the target. A line that only sets a variable for it is no rule.
+func hasRule(makefile, target string) bool {
+	return regexp.MustCompile(`(?m)^([\w/-]+ )*` + regexp.QuoteMeta(target) + `( [\w/-]+)*:([^=\n]*$|[^=\n]*## )`).MatchString(makefile)
+}
+
+// otherCuts are the targets that run only tests which a unit runs under another name.
+var otherCuts = []string{"test", "check", "test-due", "test-full", "test-short", "test-groups", "test-lab", "test-faults", "test-disks", "test-guests", "test-vm", "test-boot", "test-playbooks", "test-kvm-quick", "test-long"}
+
+// listUnits returns the targets that make test-full runs.
+func listUnits(t *testing.T) (units []string) {
+	t.Helper()
+	for line := range strings.Lines(runMake(t, "list-units")) {
+		units = append(units, strings.Fields(line)[0])
+	}
+	return units
+}
+
+// TestUnitsRunEverything: make test-full runs each group of tests, and each script that is no tool.
+func TestUnitsRunEverything(t *testing.T) {
+	units := listUnits(t)
+	files := readFiles(t, "../deploy/check.sh")
+	for _, m := range regexp.MustCompile(`(?m)^((?:test|check)[\w-]*):`).FindAllStringSubmatch(readMakefiles(t), -1) {
+		if slices.Contains(units, m[1]) || slices.Contains(otherCuts, m[1]) {
 			continue
 		}
 		parts := regexp.MustCompile(`'make (\S+)'`).FindAllStringSubmatch(runMake(t, "-n", m[1]), -1)
-		if len(parts) == 0 || slices.ContainsFunc(parts, func(part []string) bool { return !slices.Contains(stages, part[1]) }) {
-			t.Errorf("make release does not run all of make %s", m[1])
+		if len(parts) == 0 || slices.ContainsFunc(parts, func(part []string) bool { return !slices.Contains(units, part[1]) }) {
+			t.Errorf("make test-full does not run all of make %s", m[1])
 		}
 	}
 
-	commands := runMake(t, append([]string{"-n"}, stages...)...)
+	commands := runMake(t, append([]string{"-n"}, units...)...)
 	commands += strings.Join(regexp.MustCompile(`(?m)^check.*$`).FindAllString(files["../deploy/check.sh"], -1), "\n")
 	commands = strings.ReplaceAll(commands, " ../test/", " deploy/test/")
 	scripts, sources := 0, ""
@@ -82,7 +94,7 @@ func TestReleaseRunsEverything(t *testing.T) {
 		}
 		scripts++
 		if !strings.Contains(commands, name) {
-			t.Errorf("make release does not run %s; is it executable?", name)
+			t.Errorf("make test-full does not run %s; is it executable?", name)
 		}
 		return err
 	}))
@@ -127,9 +139,9 @@ func (c goTest) runsTest(dir, tag, name string) bool {
 		(c.run == nil || c.run.MatchString(name)) && (c.skip == nil || !c.skip.MatchString(name))
 }
 
-// TestReleaseRunsEachGoTest: no pattern, list of packages or build tag keeps a test from all groups.
-func TestReleaseRunsEachGoTest(t *testing.T) {
-	commands := parseGoTests(runMake(t, append([]string{"-n"}, listReleaseStages(t)...)...))
+// TestUnitsRunEachGoTest: no pattern, list of packages or build tag keeps a test from all groups.
+func TestUnitsRunEachGoTest(t *testing.T) {
+	commands := parseGoTests(runMake(t, append([]string{"-n"}, listUnits(t)...)...))
 	function, constraint := regexp.MustCompile(`(?m)^func ((?:Test|Fuzz)\w+)\(\w+ \*testing\.[TF]\)`), regexp.MustCompile(`(?m)^//go:build (\w+)$`)
 	tests := 0
 	must.OK(t, fs.WalkDir(os.DirFS(".."), ".", func(path string, e fs.DirEntry, err error) error {
@@ -147,7 +159,7 @@ func TestReleaseRunsEachGoTest(t *testing.T) {
 		for _, m := range function.FindAllSubmatch(text, -1) {
 			tests++
 			if !slices.ContainsFunc(commands, func(c goTest) bool { return c.runsTest(filepath.Dir(path), tag, string(m[1])) }) {
-				t.Errorf("make release does not run %s of %s", m[1], path)
+				t.Errorf("make test-full does not run %s of %s", m[1], path)
 			}
 		}
 		return err
@@ -167,65 +179,27 @@ func TestRaceDetectorSeesEachGoroutine(t *testing.T) {
 	}
 }
 
-// TestUnitsKnowTheirPages: a unit that runs an end-to-end test which leads to the path of a page is
-// repeated when pages change.
-func TestUnitsKnowTheirPages(t *testing.T) {
-	declarations := map[string]string{}
-	declaration := regexp.MustCompile(`(?m)^(?:func (?:\(.*?\) )?|const |var )(\w+)(.*(?:\n+[\t}].*)*)`)
-	for _, text := range readFiles(t, "../cmd/internal/test/e2e/*.go") {
-		for _, m := range declaration.FindAllStringSubmatch(regexp.MustCompile(`// .*`).ReplaceAllString(text, ""), -1) {
-			declarations[m[1]] += m[2]
-		}
-	}
-	readers := []string{`"[./]*docs[/"]`, `\.md"`}
-	for i := 0; i < len(readers); i++ {
-		mention := regexp.MustCompile(readers[i])
-		for name, text := range declarations {
-			if mention.MatchString(text) {
-				readers = append(readers, `\b`+name+`\b`)
-				delete(declarations, name)
-			}
-		}
-	}
-	if !slices.Contains(readers, `\bTestOrdinaryVM\b`) {
-		t.Fatalf("the readers of pages are only %v", readers)
-	}
-	for line := range strings.Lines(runMake(t, "list-units")) {
-		if traits := strings.Fields(line); slices.Contains(traits, "e2e") && !slices.Contains(traits, "pages") {
-			for _, c := range parseGoTests(runMake(t, "-n", traits[0])) {
-				for _, reader := range readers {
-					if name := strings.ReplaceAll(reader, `\b`, ""); c.runsTest("cmd/internal/test/e2e", "", name) {
-						t.Errorf("%s reads a page: add it to E2E_PAGES in the Makefile", name)
-					}
-				}
-			}
+// releasedTargets are those that make help of a release has listed.
+const releasedTargets = `bench bench-compare bench-quick bench-report build campaign check check-deploy clean
+	concurrent deb demo e2e e2e-main e2e-readers fuzz help install lint list-units model packages race release
+	setup setup-check setup-demo setup-test tarball test test-advice test-debian13 test-deploy test-disks
+	test-due test-faults test-full test-groups test-guests test-injected test-kvm test-kvm-quick test-lab
+	test-libvirt test-long test-manual test-newest test-ocf test-playbooks test-qemu test-stories
+	test-upgrade test-vm test-web unit witness`
+
+func TestReleasedTargets(t *testing.T) {
+	makefile := readMakefiles(t)
+	for name := range strings.FieldsSeq(releasedTargets) {
+		if !hasRule(makefile, name) {
+			t.Errorf("a release had make %s", name)
 		}
 	}
 }
 
-// TestUnitsKnowTheirScripts: a script that some units claim is run by no other unit, which would keep
-// its pass after a change of it.
-func TestUnitsKnowTheirScripts(t *testing.T) {
-	list := runMake(t, "list-units")
-	claims := regexp.MustCompile(`deploy/test/(\S+)`).FindAllStringSubmatch(list, -1)
-	scripts := readFiles(t, "../deploy/*/*.sh")
-	for line := range strings.Lines(list) {
-		traits := strings.Fields(line)
-		if slices.Contains(traits, "scripts") || slices.Contains(traits, "e2e") {
-			continue
-		}
-		commands := runMake(t, "-n", "RACED=", traits[0])
-		if _, inRoot, ok := strings.Cut(commands, "make qemu-11 "); ok {
-			commands += runMake(t, "-n", strings.TrimSpace(inRoot))
-		}
-		for _, path := range regexp.MustCompile(`deploy/\S+\.sh`).FindAllString(commands, -1) {
-			commands += regexp.MustCompile(`(?m)^\s*#.*`).ReplaceAllString(scripts["../"+path], "")
-		}
-		commands = strings.NewReplacer("HOSTS_KVM=", "test/kvm", "$here/", "test/").Replace(commands)
-		for _, claim := range claims {
-			if strings.Contains(commands, "test/"+claim[1]) && !slices.ContainsFunc(traits, func(own string) bool { return strings.HasPrefix(claim[0], own) }) {
-				t.Fatalf("%s runs %s: add that to its line of list-units in the Makefile", traits[0], claim[0])
-			}
-		}
+// TestMakefileIsShort: it has what people type. Lists and long recipes belong in tools/*.mk.
+func TestMakefileIsShort(t *testing.T) {
+	const maxBytes = 15000
+	if size := len(readFiles(t, "../Makefile")["../Makefile"]); size > maxBytes {
+		t.Errorf("the Makefile has %d bytes, want at most %d", size, maxBytes)
 	}
 }

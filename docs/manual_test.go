@@ -101,7 +101,7 @@ func findUntested(pages, tests map[string]string) (problems []string) {
 // TestEveryBlockIsTyped: a test runs each block of commands in the manual. A script counts only if the Makefile or deploy/check.sh runs it.
 func TestEveryBlockIsTyped(t *testing.T) {
 	tests := readFiles(t, "../deploy/check.sh", "../cmd/internal/test/e2e/*_test.go")
-	maps.Copy(tests, readFiles(t, "../deploy/test/*.sh")) // TestReleaseRunsEverything shows that they are run
+	maps.Copy(tests, readFiles(t, "../deploy/test/*.sh")) // TestUnitsRunEverything shows that they are run
 	for path, text := range tests {
 		if strings.HasSuffix(path, ".go") && !strings.Contains(text, "ReadRecipe") {
 			delete(tests, path)

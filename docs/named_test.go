@@ -26,7 +26,7 @@ func TestNamedFiles(t *testing.T) {
 		must.OK(t, err)
 		return string(text)
 	}
-	makefile, packaged := read("../Makefile"), read("../deploy/deb/build.sh")
+	makefile, packaged := readMakefiles(t), read("../deploy/deb/build.sh")
 	ignored := read("../.gitignore")
 	found := 0
 	for _, page := range pages(t) {
@@ -42,7 +42,7 @@ func TestNamedFiles(t *testing.T) {
 		}
 		for _, m := range target.FindAllStringSubmatch(text, -1) {
 			found++
-			if !regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(m[1]) + `:`).MatchString(makefile) {
+			if !hasRule(makefile, m[1]) {
 				t.Errorf("%s names make %s, which the Makefile does not have", page, m[1])
 			}
 		}

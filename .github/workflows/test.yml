@@ -1,4 +1,4 @@
-# make test for each push. On request, the units of make release or the benchmark. Each runs in a new Debian 12.
+# make test for each push. On request, the units of make test-full or the benchmark. Each runs in a new Debian 12.
 name: test
 on:
   push: {branches: [main]}
@@ -57,12 +57,9 @@ jobs:
       - run: |
           goal=(test-full "ONLY=$UNIT" REQUIRE=kvm)
           [[ $UNIT != bench ]] || goal=(bench)
-          sudo env "PATH=$PATH" deploy/test/root.sh --suite bookworm --keep .ci --keep "$KEPT" make "${goal[@]}"
+          sudo env "PATH=$PATH" deploy/test/root.sh --suite bookworm --keep "$KEPT" make "${goal[@]}"
       - uses: actions/upload-artifact@v4
         if: always()
         with:
           name: ${{ env.KEPT }}-${{ strategy.job-index }}
-          include-hidden-files: true
-          path: |
-            ${{ env.KEPT }}
-            .ci/receipts.jsonl
+          path: ${{ env.KEPT }}
