@@ -1,11 +1,3 @@
-// Package stories tests that colod loses no data, and judges by the image files alone.
-//
-// A story is a line of steps, such as "write; cut b; write; shutdown a; on b; start b". It is played
-// on a [Site], whose VM writes markers to its disks. At its end every confirmed marker must be in the
-// running VM, or in an image that the status names. The tests here play stories with a stand-in for
-// QEMU, and package e2e plays them with real VMs.
-//
-// The package also compiles in the previous release, to show what it finds there.
 package stories
 
 import (
