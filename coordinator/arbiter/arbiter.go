@@ -1,9 +1,10 @@
-// Package arbiter keeps the one record a pair that decides who may speak.
+// Package arbiter defines the witness, which keeps one ownership record per VM. The record decides
+// which host is the primary. The package also has a witness in a local directory ([File]). The
+// witness for several hosts is in package etcd.
 //
-// A record changes only by compare-and-swap, and its generation grows with
-// every change. Whoever wants a role swaps the record first and takes the
-// role only after having won: that is the whole protection against two
-// speakers. There are no leases and no clocks here.
+// A record changes only by compare-and-swap, and its generation grows with every change. A host
+// that wants a role swaps the record first, and takes the role only after it has won the swap. That
+// is the whole protection against two primaries. There are no leases and no clocks here.
 package arbiter
 
 import (
@@ -13,14 +14,16 @@ import (
 	"time"
 )
 
-// Record says who speaks for a pair. The zero Record means that there is none yet.
+// Record is the ownership record of a VM: it names the primary and the secondary. The zero Record
+// means that the VM has no record yet.
 type Record struct {
-	Pair       string `json:"pair"`
+	Pair       string `json:"pair"`       // name of the VM
 	Generation uint64 `json:"generation"` // from 1, grows with every change
-	Speaker    string `json:"speaker"`    // node that may speak
-	Standby    string `json:"standby"`    // node that may take over; "" = none
-	Ended      bool   `json:"ended"`      // the guest was ended on purpose: nobody speaks or takes over
-	Reason     string `json:"reason"`     // the sentence that goes with the last change
+	Speaker    string `json:"speaker"`    // the primary: the host whose output may reach clients
+	Standby    string `json:"standby"`    // the secondary: the host that may take over; "" = none
+	// the VM was ended on purpose: no host runs it or takes over
+	Ended  bool   `json:"ended"`
+	Reason string `json:"reason"` // why the record was changed last, as a sentence
 }
 
 // Exists reports whether there is a record at all.
@@ -40,7 +43,7 @@ func (r Record) String() string {
 	return s
 }
 
-// Check reports why r cannot be a record of pair.
+// Check reports why r cannot be a record of the VM named pair.
 func (r Record) Check(pair string) error {
 	switch {
 	case r.Pair != pair:
@@ -59,67 +62,71 @@ func (r Record) Check(pair string) error {
 
 // Errors that a caller decides on.
 var (
-	// ErrLost says that the swap did not happen because the record is not
-	// the expected one. The current record comes with it.
+	// ErrLost says that the swap did not happen because the record is not the expected one. The
+	// current record is returned with this error.
 	ErrLost = errors.New("record was changed by another host")
 	// ErrUnknown says that it is not known whether the swap happened: read
 	// the record before anything else.
 	ErrUnknown = errors.New("outcome of the swap is unknown")
 )
 
-// Unknown reports whether after this error of Swap nobody can tell if the record was changed: also the caller's own
-// deadline may have passed in the middle.
+// Unknown reports whether this error of Swap leaves open whether the record was changed. That
+// includes the caller's own deadline, which may have passed in the middle of the swap.
 func Unknown(err error) bool {
 	return errors.Is(err, ErrUnknown) || errors.Is(err, context.DeadlineExceeded)
 }
 
-// NotReadyError says in one sentence why no node could take over now, and what an operator can do about it.
+// NotReadyError says in one sentence why no host could take over now, and what an operator can do about it.
 type NotReadyError struct {
 	Problem string // such as "etcd's database is full"
 	Cure    string // such as "run etcdctl compact"
-	Refused bool   // the arbiter said so itself: asking again is of no use
-	Err     error  // in detail
+	Refused bool   // the witness itself refused, so a retry is of no use
+	Err     error  // the detailed cause
 }
 
 func (e *NotReadyError) Error() string { return e.Problem + ": " + e.Cure }
 
 func (e *NotReadyError) Unwrap() error { return e.Err }
 
-// Part is something of an arbiter that can fail unseen while the rest of it works, such as one of several members.
+// Part is a component of a witness that can fail unnoticed while the witness still works, such as
+// one of several etcd members.
 type Part struct {
 	Name  string
 	Check func(ctx context.Context) error // says what is wrong, and what to do about it
 }
 
-// Parted is an arbiter that has such parts.
+// Parted is a witness that has components of type [Part].
 type Parted interface{ Parts() []Part }
 
-// Certified is an arbiter whose members show certificates.
+// Certified is a witness whose members show certificates.
 type Certified interface {
-	// CertificateEnds are the ends of those that were seen last, by the members' addresses.
+	// CertificateEnds returns when the certificate that each member showed last expires, by the
+	// member's address.
 	CertificateEnds() map[string]time.Time
 }
 
-// Remover is an arbiter that can forget a record. Only that of a guest which no node runs, or will ever run again under this
-// name, may be forgotten: without it the first node of the pair would start the guest anew.
+// Remover is a witness that can remove a record. A record may be removed only if no host runs the
+// VM, or will ever run it again under this name. Without the record, the VM's first host would
+// start the VM again.
 type Remover interface {
 	Remove(ctx context.Context, pair string) error
 }
 
-// Arbiter holds the records. Implementations are safe for use by many goroutines.
+// Arbiter is the witness: it holds the ownership records. Implementations are safe for use by many
+// goroutines.
 type Arbiter interface {
-	// Get reads the record; a Record that does not exist and no error when
-	// there is none.
+	// Get reads the record of a VM. If there is none, it returns the zero Record and no error.
 	Get(ctx context.Context, pair string) (Record, error)
 	// Swap replaces prev by next if prev is still the record, as a whole. It
 	// returns the record that is current afterwards, with ErrLost if that is
 	// not next, or ErrUnknown if nobody can tell. Any other error means that
 	// nothing was changed. next.Generation must be higher than prev.Generation.
 	Swap(ctx context.Context, prev, next Record) (Record, error)
-	// Ready reports whether a swap of the pairs' records would be carried out now: it needs all that a swap needs,
-	// and changes no record. An error that says what an operator can do about it is a *NotReadyError.
+	// Ready reports whether a swap of the VMs' records would be carried out now: the check needs
+	// all that a swap needs, but changes no record. An error that says what an operator can do
+	// about it is a *NotReadyError.
 	Ready(ctx context.Context, pairs ...string) error
-	// Close gives up what the arbiter holds.
+	// Close frees the resources of the witness, such as its connections.
 	Close() error
 }
 

@@ -21,12 +21,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// File is an arbiter for one host: a directory with one file a record,
-// guarded by flock, replaced by rename. It is no arbiter between hosts, as a
-// shared file system's locks and renames are not what this needs.
+// File is a witness for use on one host. It is a directory with one file per record. Each file is
+// guarded by flock and replaced by rename. File is not safe between hosts, because the locks and
+// renames of a shared file system do not give the guarantees that it needs.
 type File struct {
 	dir      string
-	trying   atomic.Bool // Ready does
+	trying   atomic.Bool // a check of Ready is under way
 	identity fileIdentity
 }
 
@@ -42,8 +42,8 @@ const maxRecord = 16 << 10
 // holders keep it for a write and a sync only.
 const lockPoll = time.Millisecond
 
-// CorruptError is a record file that cannot be trusted: torn, foreign or of
-// another pair. It is never overwritten by itself.
+// CorruptError reports a record file that cannot be trusted: it is torn, is no record, or belongs
+// to another VM. Such a file is never overwritten automatically.
 type CorruptError struct {
 	Path string
 	Why  string
@@ -53,7 +53,7 @@ func (e *CorruptError) Error() string {
 	return fmt.Sprintf("read record %s: %s; no host will take a role until it is repaired or removed (stop both hosts first)", e.Path, e.Why)
 }
 
-// OpenFile opens the arbiter in directory dir, which is made if it is absent.
+// OpenFile opens the witness in directory dir, which is made if it is absent.
 func OpenFile(dir string) (*File, error) {
 	if err := atomicfile.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("make witness directory: %w", err)
@@ -71,7 +71,7 @@ func (f *File) path(pair string) (string, error) {
 	return filepath.Join(f.dir, pair+".record"), nil
 }
 
-// Get reads the record of pair.
+// Get reads the record of a VM.
 func (f *File) Get(ctx context.Context, pair string) (Record, error) {
 	if err := ctx.Err(); err != nil {
 		return Record{}, err
@@ -87,7 +87,7 @@ func (f *File) Get(ctx context.Context, pair string) (Record, error) {
 	return readRecord(path, pair)
 }
 
-// Swap replaces the record of a pair.
+// Swap replaces the record of a VM.
 func (f *File) Swap(ctx context.Context, prev, next Record) (Record, error) {
 	if err := CheckSwap(prev, next); err != nil {
 		return Record{}, fmt.Errorf("swap record: %w", err)
@@ -120,7 +120,8 @@ func (f *File) Swap(ctx context.Context, prev, next Record) (Record, error) {
 	return next, nil
 }
 
-// Remove forgets the record of pair; none is no error. It takes no lock, which a full file system might refuse: see Remover.
+// Remove deletes the record of a VM. A missing record is no error. Remove takes no lock, because a
+// full file system might refuse the lock file. [Remover] says when a record may be removed.
 func (f *File) Remove(_ context.Context, pair string) error {
 	path, err := f.path(pair)
 	if err != nil {
@@ -129,7 +130,8 @@ func (f *File) Remove(_ context.Context, pair string) error {
 	return errors.Join(remove(path), remove(path+".lock"))
 }
 
-// lock takes the lock file; the kernel gives it up when the process dies.
+// lock takes the lock file, and returns the function that unlocks it. The kernel also unlocks it
+// when the process dies.
 func lock(ctx context.Context, path string) (func(), error) {
 	fd, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
@@ -167,7 +169,7 @@ func encode(r Record) ([]byte, error) {
 	return b.Bytes(), nil
 }
 
-// decode is the reverse of encode; why is "" when data is whole.
+// decode is the reverse of encode; why is "" when data is a valid record of the VM.
 func decode(data []byte, pair string) (r Record, why string) {
 	lines := strings.Split(string(data), "\n")
 	if lines[0] != fileFormat {

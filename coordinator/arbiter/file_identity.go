@@ -13,11 +13,15 @@ import (
 	"colod/internal/util/atomicfile"
 )
 
-// identityFile holds a random value that tells a record directory from every other one: from the empty mount point, too, that
-// is there when the directory's file system is not mounted. No pair's file has this name.
+// This file makes sure that a File keeps using the same record directory. With another directory,
+// or an empty one, a host would miss the ownership records and could start a VM a second time.
+
+// identityFile holds a random value that distinguishes a record directory from every other one.
+// That includes the empty mount point that is there when the directory's file system is not
+// mounted. No VM's file has this name.
 const identityFile = "identity"
 
-// fileIdentity is which directory a File has to do with.
+// fileIdentity identifies the directory that a File has used so far.
 type fileIdentity struct {
 	mu   sync.Mutex
 	kept Kept
@@ -41,7 +45,8 @@ func (f *File) ID() string {
 	return f.identity.id
 }
 
-// Keep has the directory's identity outlive colod.
+// Keep stores the directory's identity in k, so that the identity survives a restart of colod. If k
+// holds an identity already, only that directory is accepted.
 func (f *File) Keep(k Kept) error {
 	id, err := k.Read()
 	if err != nil {
@@ -71,7 +76,7 @@ func (f *File) identify() error {
 	}
 	if have == "" {
 		if have, err = makeIdentity(path); err != nil {
-			return nil //nolint:nilerr // a directory that cannot be written can be read all the same; Ready tells of it
+			return nil //nolint:nilerr // an unwritable directory can still be read; Ready reports it
 		}
 	}
 	if i.kept.Write(have) == nil {
@@ -88,7 +93,8 @@ func readIdentity(path string) (string, error) {
 	return strings.TrimSpace(string(b)), nil
 }
 
-// makeIdentity writes a new identity, unless another node is faster.
+// makeIdentity writes a new identity, unless another host is faster. It returns the identity that
+// the file holds afterwards.
 func makeIdentity(path string) (string, error) {
 	fresh := path + ".new-" + rand.Text()
 	if err := atomicfile.Replace(fresh, []byte(rand.Text()+"\n")); err != nil {

@@ -12,9 +12,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Ready locks and reads each pair's record, and writes a file beside them as a swap does, which it removes again.
+// Ready checks that a swap would succeed. It locks and reads each VM's record. Then it writes a
+// test file into the directory as a swap does, and removes that file again.
 func (f *File) Ready(ctx context.Context, pairs ...string) error {
-	// A file system that does not answer holds whoever asks, whatever the context says: only one waits there at a time.
+	// A file system that does not answer blocks its caller, even after the context has ended. So
+	// only one goroutine at a time may access it here.
 	for !f.trying.CompareAndSwap(false, true) {
 		select {
 		case <-ctx.Done():
@@ -54,7 +56,7 @@ func (f *File) tryWrite(ctx context.Context, pairs []string) error {
 			return err
 		}
 	}
-	path := filepath.Join(f.dir, ".try-"+rand.Text()) // no pair's, and no other node's
+	path := filepath.Join(f.dir, ".try-"+rand.Text()) // unique among VMs and hosts
 	_, err := writeRecord(path, Record{})
 	return errors.Join(err, remove(path))
 }
@@ -66,7 +68,7 @@ func remove(path string) error {
 	return nil
 }
 
-// notReady puts an error of Ready into a sentence.
+// notReady turns an error of Ready into a NotReadyError, if a fix is known.
 func (f *File) notReady(err error) error {
 	n := &NotReadyError{Err: err, Refused: true}
 	switch {
@@ -86,7 +88,7 @@ func (f *File) notReady(err error) error {
 		n.Refused = false
 		n.Problem, n.Cure = "the file system of the record directory "+f.dir+" does not answer", "repair its disk or its server"
 	default:
-		return err // it names the file
+		return err // the error names the file
 	}
 	return n
 }

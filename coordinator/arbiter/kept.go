@@ -11,17 +11,18 @@ import (
 	"colod/internal/util/lazyre"
 )
 
-// Kept is the file in which a node keeps the identity of its arbiter. Two nodes that ask two arbiters could both become
-// primary, so a node goes on with the arbiter that it has used before, also after a restart. An empty Kept keeps nothing.
+// Kept is the path of the file in which a host stores the identity of its witness. Two hosts that
+// ask two different witnesses could both become primary. So a host keeps using the witness that it
+// has used before, also after a restart. An empty Kept stores nothing.
 type Kept string
 
-// Identified is an arbiter that can be told from others of its kind.
+// Identified is a witness that has an identity, which distinguishes it from other witnesses.
 type Identified interface {
-	// ID is the identity of the arbiter that this node uses; "" before the first contact.
+	// ID is the identity of the witness that this host uses; "" before the first contact.
 	ID() string
 }
 
-// IDOf is the identity of an arbiter, or "".
+// IDOf returns the identity of a witness, or "" if none is known.
 func IDOf(a Arbiter) string {
 	if i, ok := a.(Identified); ok {
 		return i.ID()
@@ -61,7 +62,7 @@ func (k Kept) Write(id string) error {
 	return nil
 }
 
-// Cure is the way to another arbiter.
+// Cure returns the instructions with which an operator moves the hosts to another witness.
 func (k Kept) Cure() string {
 	if k == "" {
 		return "if it was replaced on purpose, restart colod on all hosts"

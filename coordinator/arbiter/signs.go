@@ -11,7 +11,8 @@ import (
 	"colod/internal/util/atomicfile"
 )
 
-// ExchangeSigns implements rollcall.Board.
+// ExchangeSigns implements rollcall.Board. It writes the sign of life of host from for host to, and
+// returns the last sign in the opposite direction, or nil if there is none.
 func (f *File) ExchangeSigns(_ context.Context, from, to string, sign []byte) ([]byte, error) {
 	locate := func(from, to string) string { return filepath.Join(f.dir, url.PathEscape(from+"@"+to)+".sign") }
 	if err := f.identify(); err != nil {

@@ -12,12 +12,13 @@ import (
 	"colod/internal/util/atomicfile"
 )
 
-// SiteKeeper is an arbiter that also orders the changes of the site's description. It cannot read that.
+// SiteKeeper is a witness that also orders the changes of the site's description. The witness
+// treats the description as opaque bytes.
 type SiteKeeper interface {
 	// ReadSite returns the description, or nothing if there is none.
 	ReadSite(ctx context.Context) ([]byte, error)
 	// SwapSite replaces prev by next, and returns the description that is current afterwards. That is
-	// not next if another node was faster, before this swap or after it. After an error, [Unknown]
+	// not next if another host was faster, before this swap or after it. After an error, [Unknown]
 	// tells whether the swap may have happened.
 	SwapSite(ctx context.Context, prev, next []byte) ([]byte, error)
 }

@@ -1,4 +1,10 @@
-// Package cadence decides when a pair makes checkpoints that nobody asks for, and how its guests are kept in step between them.
+// Package cadence schedules the checkpoints of a VM that no divergence or operator asks for. It
+// combines three sources. Package mode says whether output is compared (lockstep) or buffered until
+// the next checkpoint (epoch mode). Package pace says how long the VM may run before a checkpoint
+// gets too long. The sampler (sampler.go) notices a sudden load between two checkpoints.
+//
+// A VM "talks" when it sends or receives frames. It "runs ahead" when it resumes before the
+// secondary has loaded the checkpoint.
 package cadence
 
 import (
@@ -20,7 +26,7 @@ import (
 	"colod/qmp"
 )
 
-// Cadence is that of one pair. The goroutine of the pair's machine owns it.
+// Cadence schedules the checkpoints of one VM. The pair machine's goroutine owns it.
 type Cadence struct {
 	// Relaxed says that checkpoint.max_slowdown_percent keeps the interval longer than checkpoint.max_pause
 	// asks for. Any goroutine may read it.
@@ -30,23 +36,27 @@ type Cadence struct {
 	data          platform.GuestPath
 	mode          *mode.Controller
 	pace          *pace.Controller
-	waits         uint64 // of the data path at the last checkpoint
-	sent, written uint64 // bytes to the other node's disks: in the session, and in the last epoch
+	waits         uint64 // frames that the data path had released at the last checkpoint
+	sent, written uint64 // bytes to the other host's disks: in the session, and in the last epoch
 
 	details  pace.Details  // of the checkpoint that comes next
 	decision mode.Decision // for the present epoch
-	talked   [2]bool       // in it, and in the one before: what is sent during a checkpoint belongs to either
-	last     time.Duration // when it began
-	took     time.Duration // by the checkpoint that began it
-	ahead    time.Duration // the part of that in which the guest ran
-	probing  bool          // a sudden load has ended the epoch before, so this one is short and measures its rate
-	leaving  bool          // a setting has ended the epochs, and no checkpoint has ended since
+	// the VM talked in this epoch, and in the one before; output during a checkpoint belongs to
+	// either
+	talked [2]bool
+	last   time.Duration // when this epoch began
+	took   time.Duration // the length of the checkpoint that began it
+	ahead  time.Duration // the part of took in which the VM ran ahead
+	// a sudden load has ended the epoch before, so this one is short and measures its rate
+	probing bool
+	// a changed setting has ended epoch mode, and no checkpoint has ended since
+	leaving bool
 
 	slowed atomic.Int32 // percent
 	watch  memoryWatch
 }
 
-// New begins with the mode that the configuration says.
+// New returns a Cadence that begins in the configured mode.
 func New(p *config.Pair, data platform.GuestPath, _ zerolog.Logger) *Cadence {
 	c := &Cadence{data: data, mode: mode.New(describeMode(p), 0), pace: pace.New(describePace(p))}
 	c.pair.Store(p)
@@ -81,7 +91,7 @@ func (c *Cadence) Reconfigure(p *config.Pair, now time.Duration) (interval, talk
 	return c.set(c.mode.Decision())
 }
 
-// Talked says that the guest talks.
+// Talked notes that the VM has sent or received something.
 func (c *Cadence) Talked() {
 	c.talked[0] = true
 	c.mode.Talked()
@@ -90,15 +100,16 @@ func (c *Cadence) Talked() {
 // Begin makes the first decision the present one; see Checkpoint for what it returns.
 func (c *Cadence) Begin() (interval, talking time.Duration) { return c.set(c.mode.Decision()) }
 
-// boundPart: output of a guest that runs ahead can wait for two checkpoints and the time between them. So
-// each may take this part of epoch.latency_bound.
+// The output of a VM that runs ahead can wait for two checkpoints and the time between them. So
+// each of the three may take 1/boundPart of epoch.latency_bound.
 const boundPart = 3
 
-// probePart is the part of checkpoint.max_pause for which the guest runs after a sudden load.
+// After a sudden load, the VM runs for 1/probePart of checkpoint.max_pause.
 const probePart = 3
 
-// PlanCheckpoint reports whether the guest may run ahead in the checkpoint that begins now, and whether
-// the epoch after it is buffered. It may unless that would break a bound on the clients' wait.
+// PlanCheckpoint reports whether the VM may run ahead in the checkpoint that begins now, and
+// whether the epoch after it is buffered. The VM may run ahead unless that would break a bound on
+// the clients' wait.
 func (c *Cadence) PlanCheckpoint() (runsAhead, isBuffered bool) {
 	e, bound := c.watch.epoch.Load(), c.pair.Load().Epoch.LatencyBound.D()
 	surges := e != nil && c.watch.surge.Load() == e.number
@@ -106,15 +117,16 @@ func (c *Cadence) PlanCheckpoint() (runsAhead, isBuffered bool) {
 	return !c.pace.Brakes && !surges && !c.probing && !isTight, c.decision.Buffered
 }
 
-// SetDetails takes the record of the checkpoint that Checkpoint is told of next.
+// SetDetails sets the record of the checkpoint that is passed to Checkpoint next.
 func (c *Cadence) SetDetails(r api.CheckpointRecord) {
 	c.details = pace.Details{Request: time.Duration(r.RequestMS * float64(time.Millisecond)), Wire: r.WireBytes, Zeros: r.ZeroPages}
 	c.details.Ahead, c.details.Equal = time.Duration(r.AheadMS*float64(time.Millisecond)), r.EqualBytes
 	c.details.Forced = slices.ContainsFunc(r.Reasons, func(reason string) bool { return reason != "timer" })
 }
 
-// Checkpoint takes what a checkpoint has cost, and decides how the next epochs are kept: it returns the longest time between two checkpoints,
-// and if there is one, the shorter one for when the guest talks.
+// Checkpoint notes what a checkpoint has cost, and decides on the next epoch. It returns the
+// longest time until the next checkpoint. In epoch mode it also returns talking, the shorter time
+// that applies if the VM talks.
 func (c *Cadence) Checkpoint(now, took time.Duration, diverged bool, state uint64) (interval, talking time.Duration) {
 	c.mode.Checkpoint(took, diverged)
 	c.details.Forced = c.details.Forced || diverged
@@ -134,12 +146,14 @@ func (c *Cadence) Checkpoint(now, took time.Duration, diverged bool, state uint6
 	return interval, talking
 }
 
-// SetDiskBytes takes what the session has sent to the other node's disks so far. It comes before Checkpoint.
+// SetDiskBytes notes how many bytes the session has sent to the other host's disks so far. Call it
+// before Checkpoint.
 func (c *Cadence) SetDiskBytes(sent uint64) { c.sent, c.written = sent, sent-min(c.sent, sent) }
 
-// isServing reports whether a guest has worked for its clients or its disks, at a rate at which it runs
-// out of work within one checkpoint. It loses the time in which they wait, although it is not paused.
-// Without that price, a database would get so many checkpoints that its clients wait half of the time.
+// isServing reports whether a VM has worked for its clients or its disks, at a rate at which it
+// runs out of work within one checkpoint. Such a VM loses the time in which it runs ahead, because
+// its clients and disks wait then. If that time did not count as lost, a database would get so many
+// checkpoints that its clients wait half of the time.
 func isServing(frames, written uint64, ran time.Duration) bool {
 	const frameRate, writeRate = 200, 100 << 10 // per second
 	return float64(frames) > frameRate*ran.Seconds() || float64(written) > writeRate*ran.Seconds()
@@ -162,7 +176,8 @@ func (c *Cadence) updatePace(now, took time.Duration, state uint64) {
 	}
 	if e := c.watch.epoch.Load(); e != nil {
 		next.number, next.began, next.forced = e.number+1, e.began+max(now-c.last-took+c.details.Ahead, 0), e.forced
-		// The controller spreads that load over the quiet time before it, and the sampler's first look counts nothing.
+		// The pace controller averages a sudden load over the quiet time before it, and the
+		// sampler's first look counts nothing. So a short epoch has to measure the load.
 		c.probing = c.watch.surge.Load() == e.number && state > e.allowed && next.allowed != 0 && !c.pace.Relaxed
 		if c.details.Forced {
 			next.forced = e.number
@@ -196,14 +211,15 @@ func (c *Cadence) set(dec mode.Decision) (interval, talking time.Duration) {
 	if !dec.Buffered {
 		return interval, 0
 	}
-	if c.pair.Load().Epoch.LatencyBound != 0 { // output has waited since the guest resumed
+	if c.pair.Load().Epoch.LatencyBound != 0 { // output has waited since the VM resumed
 		dec.Interval = max(dec.Interval-c.ahead, dec.Interval/boundPart)
 	}
 	return c.pace.Bound(dec.Quiet), c.pace.Bound(dec.Interval)
 }
 
-// WatchMemory follows how much memory the guest changes, until ctx ends. It calls due when a checkpoint has to begin at once to stay within
-// checkpoint.max_pause. due gets a function for the goroutine of the pair's machine, which reports whether that still holds.
+// WatchMemory follows how much memory the VM changes, until ctx ends. It calls due when a
+// checkpoint has to begin at once to stay within checkpoint.max_pause. due gets a function for the
+// goroutine of the pair machine, which reports whether the checkpoint is still due.
 func (c *Cadence) WatchMemory(ctx context.Context, m Memory, due func(still func() bool)) {
 	if c.pair.Load().Checkpoint.MaxPause == 0 || m.Size() < stratum {
 		return
@@ -217,7 +233,7 @@ func (c *Cadence) WatchMemory(ctx context.Context, m Memory, due func(still func
 	}
 }
 
-// SlowedPercent is the share of time in which the guest is paused, if it changes memory so fast that checkpoint.max_pause decides the interval.
+// SlowedPercent is the share of time in which the VM is paused, if it changes memory so fast that checkpoint.max_pause decides the interval.
 // Otherwise it is 0. It is called on any goroutine.
 func (c *Cadence) SlowedPercent() int { return int(c.slowed.Load()) }
 

@@ -8,9 +8,10 @@ import (
 	"time"
 )
 
-// The size of a checkpoint is known only afterwards, and QEMU does not report changed memory during COLO.
-// So a guest that suddenly reads a large file would collect it for a whole interval. The sampler notices
-// that in time: it reads one page of each MiB of the guest's memory in turns, and counts those that changed.
+// The size of a checkpoint is known only afterwards, and QEMU does not report changed memory during
+// COLO. So a VM that suddenly reads a large file would pile up changed memory for a whole interval.
+// The sampler notices that in time: it reads one page of each MiB of the VM's memory in turns, and
+// counts those that changed.
 const (
 	pageSize = 4096
 	// stratum is the memory that one sampled page stands for.
@@ -24,14 +25,15 @@ const (
 	// batchPages are read with one system call.
 	batchPages = 64
 
-	// The sampler wakes every sampleEvery, and works for sampleMost at most: 5 % of a processor. A guest
-	// that does not run changes nothing, so it also works for at most one part in guestPart of the VM's
-	// processor time.
+	// The sampler wakes every sampleEvery, and works for sampleMost at most: 5 % of a processor. A
+	// VM that does not run changes nothing, so it also works for at most one part in guestPart of
+	// QEMU's processor time.
 	sampleEvery = 40 * time.Millisecond
 	sampleMost  = 2 * time.Millisecond
 	guestPart   = 8
-	// It stops early when one part in calmPart of the samples in a row has shown nothing new. The
-	// order is random, so a load of 20 MiB escapes that in 3 of 1,000 tries, and only until the next.
+	// The sampler stops early when one part in calmPart of the samples in a row has shown nothing
+	// new. The order is random, so a load of 20 MiB escapes that in 3 of 1,000 tries, and only
+	// until the next look.
 	calmPart = 4
 )
 
@@ -40,20 +42,22 @@ type Memory interface {
 	Size() int64
 	// Gather fills dst with pieces of equal length, one from each offset.
 	Gather(dst []byte, offsets []int64) error
-	// CPUTime is the processor time that the VM has used.
+	// CPUTime is the processor time that QEMU has used.
 	CPUTime() time.Duration
 }
 
-// epoch is the time from one checkpoint to the next, as the pair's loop describes it to the sampler.
+// epoch is the time from one checkpoint to the next, as Cadence describes it to the sampler.
 type epoch struct {
 	number  uint32 // counts checkpoints, from 1
 	allowed uint64 // changed memory at which the next checkpoint is due, in bytes
-	carried uint64 // by the checkpoint that began it
+	carried uint64 // bytes that the checkpoint at its beginning carried
 
-	began   time.Duration // for how long the guest had run before it, in all
-	ahead   time.Duration // for how long it had run in it when the secondary had loaded that checkpoint
-	horizon time.Duration // for how long it would run without a bound
-	forced  uint32        // number of the newest epoch whose checkpoint would have come without a bound too
+	began time.Duration // for how long the VM had run in all before this epoch
+	// for how long the VM had run in this epoch when the secondary had loaded that checkpoint
+	ahead   time.Duration
+	horizon time.Duration // for how long the VM would run without a bound
+	// Number of the newest epoch whose checkpoint would have come without a bound too.
+	forced uint32
 }
 
 // sample is what is known of one page.
@@ -61,13 +65,13 @@ type sample struct {
 	hash    uint32
 	read    uint32 // number of the epoch in which it was read last; 0: never
 	changed uint32 // number of the newest epoch in which it was found changed
-	counted uint32 // the same, where the change was one of that epoch
+	counted uint32 // the same, but only for changes that are taken to have happened in that epoch
 	fresh   bool   // it was found changed when it was read last
 
-	changedAt time.Duration // when the epoch changed began
+	changedAt time.Duration // epoch.began of the epoch in the field changed
 }
 
-// sampler estimates how much memory the guest has changed since the last checkpoint.
+// sampler estimates how much memory the VM has changed since the last checkpoint.
 type sampler struct {
 	memory  Memory
 	offsets []int64 // in random order, so that any part of a turn covers all of the memory
@@ -77,13 +81,14 @@ type sampler struct {
 	buffer  [batchPages * pageSize]byte
 
 	epoch   epoch
-	changed int     // samples in this epoch
-	before  [16]int // the same before each of the last looks, the newest first
-	calm    int     // samples in a row that were read again in this epoch, without their first change in it
+	changed int     // changed samples in this epoch
+	before  [16]int // the value of changed before each of the last looks, the newest first
+	// samples in a row that were read again in this epoch, without their first change in it
+	calm int
 	// excess is how many more samples changed lately than the checkpoints justified. The sampled pages
-	// stay the same, so some guests hit more of them than their share.
+	// stay the same, so some VMs hit more of them than their share.
 	excess    int
-	rewritten float64 // share of the changes
+	rewritten float64 // share of the changes that hit recently changed pages
 	unsent    float64 // see pace.Details.Fresh; bytes since it was last taken
 }
 
@@ -95,10 +100,11 @@ func newSampler(m Memory, random *rand.Rand) *sampler {
 	return s
 }
 
-// beginEpoch is called before each look.
+// beginEpoch is called before each look at the memory. If e is a new epoch, it restarts the count
+// of changed samples.
 func (s *sampler) beginEpoch(e epoch) {
 	if e.number != s.epoch.number {
-		old := s.changed // what the guest has changed since it resumed is for the next checkpoint
+		old := s.changed // what the VM has changed since it resumed is for the next checkpoint
 		if looks := min(int(e.ahead/sampleEvery), len(s.before)); looks > 0 {
 			old = s.before[looks-1]
 		}
@@ -170,12 +176,12 @@ func (s *sampler) isCheckpointDue() bool {
 // isSurging reports whether half of the epoch's changes came in about the time of one checkpoint.
 func (s *sampler) isSurging() bool { return s.changed >= 2*s.before[1] }
 
-// memoryWatch is what the pair's loop and the sampler's goroutine share.
+// memoryWatch is what the pair machine's goroutine and the sampler's goroutine share.
 type memoryWatch struct {
 	epoch     atomic.Pointer[epoch] // nil before the first checkpoint
 	surge     atomic.Uint32         // the newest epoch that a sudden load has ended
 	rewritten atomic.Int32          // percent
-	fresh     atomic.Uint64         // see pace.Details.Fresh; the pair's loop takes it at each checkpoint
+	fresh     atomic.Uint64         // see pace.Details.Fresh; Cadence takes it at each checkpoint
 }
 
 // run samples until ctx ends, and calls due with an epoch's number when that epoch should end.
@@ -183,7 +189,8 @@ func (w *memoryWatch) run(ctx context.Context, m Memory, due func(number uint32)
 	s := newSampler(m, rand.New(rand.NewPCG(rand.Uint64(), 0)))
 	tick := time.NewTicker(sampleEvery)
 	defer tick.Stop()
-	var used, credit time.Duration // the first credit is all of the VM's time, for the first turn
+	// the first credit comes from all of QEMU's time so far, for the first pass over the memory
+	var used, credit time.Duration
 	var reported uint32
 	for {
 		select {
@@ -207,7 +214,8 @@ func (w *memoryWatch) run(ctx context.Context, m Memory, due func(number uint32)
 			}
 			read += n
 		}
-		credit -= min(time.Since(began), 2*sampleMost) // more is time in which this thread did not run
+		// more is time in which this thread did not run
+		credit -= min(time.Since(began), 2*sampleMost)
 		if s.samples[len(s.samples)-1].read != 0 {
 			credit = min(credit, sampleMost)
 		}

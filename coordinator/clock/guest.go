@@ -15,54 +15,63 @@ import (
 	"colod/qmp/agent"
 )
 
-// Intervals and limits of what keeps the clock.
+// This file is the loop that measures and sets the guest's clock through the guest agent. It asks
+// the Keeper (clock.go) when, and by how much.
+
+// Intervals and limits of the loop that keeps the clock.
 const (
 	every      = 50 * time.Millisecond
 	firstSet   = 200 * time.Millisecond // what the first correction is expected to take
 	askLimit   = 2 * time.Second        // an agent answers in milliseconds
-	setLimit   = 5 * time.Second        // it may wait for the hardware clock's next second
-	standEvery = time.Second            // between two looks whether the guest runs
-	precedence = time.Minute            // between two requests for it: the agent loses it when it is started again
-	often      = 10 * time.Second       // between two corrections: worth a program in the guest that waits for them
+	setLimit   = 5 * time.Second        // the agent may wait for the hardware clock's next second
+	standEvery = time.Second            // between two checks whether the VM is paused
+	// Between two requests to raise the agent's priority, which it loses when it is restarted.
+	precedence = time.Minute
+	// corrections that are less far apart are worth a program in the guest that waits for them
+	often = 10 * time.Second
 )
 
 // start is the moment from which the keeper of a clock counts.
 var start = time.Now()
 
-// Guest is the clock of the guest that clients reach. The zero value is the clock of a guest without an agent.
+// Guest is the guest's clock in the primary. The zero value is the clock of a guest without an
+// agent.
 type Guest struct {
 	Loss Loss // since the agent last answered
 
 	mu        sync.Mutex
 	keeper    Keeper
 	offset    offset
-	isResumed bool // and not measured since
+	isResumed bool // Resume was called, and the clock was not measured since
 	sets      uint64
 	problem   string
 	answered  time.Time // when the agent last told the time
-	stands    bool      // the guest is paused: its clock stands still, and its agent cannot answer
+	isPaused  bool      // the VM is paused: the clock does not advance, and the agent cannot answer
 
-	pause chan<- struct{} // gets a token after one that has to be made up for
+	pause chan<- struct{} // wakes Keep after a pause that makes a correction due
 }
 
-// OpenAgent connects to the guest's agent in a VM. Both nodes of a pair do that, so that a checkpoint finds the same port on both
-// sides: QEMU tells a guest whose port has lost its client by the restoring of a checkpoint, through queues that may be gone.
+// OpenAgent connects to the guest agent through a port of QEMU. It returns nil if there is no such
+// port. Both hosts of a VM connect, so that a checkpoint finds the port in the same state on both
+// sides. Otherwise the port would lose its client when a checkpoint is loaded, and QEMU would
+// notify the guest through queues that may be gone.
 func OpenAgent(port platform.AgentPort, log zerolog.Logger) *agent.Client {
 	ctx, cancel := context.WithTimeout(context.Background(), platform.CheckTimeout)
 	defer cancel()
 	path, err := port.AgentSocket(ctx)
 	if err != nil || path == "" {
-		log.Debug().Err(err).Msg("no port for the guest agent was found") // the caller reports the fallback
+		// the caller reports the fallback
+		log.Debug().Err(err).Msg("no port for the guest agent was found")
 		return nil
 	}
 	return agent.New(path)
 }
 
-// Lost takes a pause of the VM that has ended.
+// Lost notes that a pause of the VM has ended, and wakes Keep if a correction is due.
 func (c *Guest) Lost(stood time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.stands = false
+	c.isPaused = false
 	now := time.Since(start)
 	c.keeper.Lost(now, stood)
 	if c.keeper.Due(now) {
@@ -73,19 +82,20 @@ func (c *Guest) Lost(stood time.Duration) {
 	}
 }
 
-// stand notes whether the guest is paused for longer than a checkpoint.
-func (c *Guest) stand(still bool) {
+// setPaused notes whether the VM is paused for longer than a checkpoint.
+func (c *Guest) setPaused(still bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if still && !c.stands {
+	if still && !c.isPaused {
 		c.keeper.Forget()
 		c.problem = ""
 	}
-	c.stands = still
+	c.isPaused = still
 }
 
-// Keep sets the clock forward whenever it has lost too much, until ctx ends. present is the agent of the guest that clients reach, nil if it
-// is not here; still reports whether that guest is paused for longer than a checkpoint.
+// Keep sets the clock forward whenever it has lost too much, until ctx ends. present returns the
+// agent of the primary, or nil if the primary is not on this host. still reports whether the
+// primary is paused for longer than a checkpoint.
 func (c *Guest) Keep(ctx context.Context, present func() *agent.Client, still func() bool) {
 	tick := time.NewTicker(every)
 	defer tick.Stop()
@@ -111,16 +121,16 @@ func (c *Guest) Keep(ctx context.Context, present func() *agent.Client, still fu
 			continue
 		}
 		if time.Since(s.looked) >= standEvery {
-			c.stand(still())
+			c.setPaused(still())
 			s.looked = time.Now()
 		}
 		if c.due(time.Since(start)) {
-			s.tend(ctx)
+			s.correctClock(ctx)
 		}
 	}
 }
 
-// Forget is for a guest that begins anew.
+// Forget discards what is known of the clock, for a guest that starts again.
 func (c *Guest) Forget() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -133,7 +143,8 @@ func (c *Guest) trustsHost() bool {
 	return c.offset.trustsHost(time.Now())
 }
 
-// Resume is for a guest that has paused for a time that only the host's clock tells, as in a snapshot.
+// Resume is for a VM that was paused for a time that only the host's clock shows, as in a snapshot.
+// The whole lag of the next measurement then counts as lost in pauses.
 func (c *Guest) Resume() {
 	c.Forget()
 	c.mu.Lock()
@@ -144,7 +155,7 @@ func (c *Guest) Resume() {
 func (c *Guest) due(now time.Duration) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return !c.stands && c.keeper.Due(now)
+	return !c.isPaused && c.keeper.Due(now)
 }
 
 // setter looks after the clock of the guest behind one agent.
@@ -152,8 +163,8 @@ type setter struct {
 	clock    *Guest
 	agent    *agent.Client
 	took     time.Duration // how long the last measurement and correction took
-	looked   time.Time     // whether the guest runs
-	preceded time.Time     // when the agent last got precedence
+	looked   time.Time     // when it was last checked whether the VM is paused
+	preceded time.Time     // when the agent's priority was last raised
 	last     time.Time     // when the last correction began
 	failing  time.Time     // since when the clock cannot be read or set; zero if it can
 }
@@ -161,7 +172,8 @@ type setter struct {
 // bootTime is how long an agent may be silent before that is a fallback.
 const bootTime = 30 * time.Second
 
-// reportProblem keeps the fallback of a clock that cannot be read or set up to date.
+// reportProblem reports or clears the fallbacks for a clock that cannot be read or set, and for a
+// clock that differs from the host's.
 func (s *setter) reportProblem(ctx context.Context) {
 	s.clock.mu.Lock()
 	problem, offset := s.clock.problem, s.clock.offset
@@ -178,8 +190,8 @@ func (s *setter) reportProblem(ctx context.Context) {
 	}
 }
 
-// tend measures the clock and sets it if need be.
-func (s *setter) tend(ctx context.Context) {
+// correctClock measures the clock, and sets it if that is needed.
+func (s *setter) correctClock(ctx context.Context) {
 	c, began := s.clock, time.Now()
 	ask, cancel := context.WithTimeout(ctx, askLimit)
 	defer cancel()
@@ -207,7 +219,8 @@ func (s *setter) tend(ctx context.Context) {
 	now := time.Since(start)
 	step, ahead := c.keeper.Measured(now, lag, within, s.took)
 	switch {
-	case step > 0 && !settled: // the correction before is still to come: both would be too much
+	// The previous correction has not taken effect yet, and both together would be too much.
+	case step > 0 && !settled:
 		c.keeper.Failed(now)
 		step = 0
 	case step > 0:
@@ -256,7 +269,8 @@ func (s *setter) follow(ctx context.Context, began time.Time) error {
 	return nil
 }
 
-// hasten has the guest make the next corrections faster. Without that the clock is right too, but in a busy guest later.
+// hasten makes the next corrections faster, by a waiting program in the guest or by a higher
+// priority of the agent. Without that the clock is corrected too, but in a busy guest later.
 func (s *setter) hasten(ctx context.Context, began time.Time) {
 	ctx, cancel := context.WithTimeout(ctx, setLimit)
 	defer cancel()
@@ -271,7 +285,8 @@ func (s *setter) hasten(ctx context.Context, began time.Time) {
 	}
 }
 
-// set advances the clock by step. An agent that cannot do that sets it to the host's if it is far behind.
+// set advances the clock by step. If the agent cannot do that, and the clock is far behind, the
+// agent sets it to the host's time.
 func (s *setter) set(ctx context.Context, step time.Duration) (advanced bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, setLimit)
 	defer cancel()
@@ -280,7 +295,7 @@ func (s *setter) set(ctx context.Context, step time.Duration) (advanced bool, er
 	rough := errors.As(err, &refused)
 	if rough {
 		if frozen, _ := s.agent.Frozen(ctx); frozen {
-			return false, err // it refuses everything, and only for now
+			return false, err // a frozen agent refuses everything, but only for now
 		}
 	}
 	s.clock.mu.Lock()
@@ -292,24 +307,25 @@ func (s *setter) set(ctx context.Context, step time.Duration) (advanced bool, er
 	return false, s.agent.SetTime(ctx)
 }
 
-// failed notes why the clock cannot be read or set. What is known of it holds no longer.
+// failed notes why the clock cannot be read or set. Earlier measurements are no longer valid.
 func (c *Guest) failed(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.keeper.Forget()
-	if c.stands {
+	if c.isPaused {
 		return
 	}
 	c.keeper.Failed(time.Since(start))
 	c.problem = err.Error()
 }
 
-// Status is nil for a guest whose clock nobody looks at here.
+// Status returns the state of the clock for the API. It is nil if the VM is paused, or if this host
+// has not tried to measure the clock.
 func (c *Guest) Status() *api.GuestClock {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	lag, known := c.keeper.Lag()
-	if c.stands || !known && c.problem == "" {
+	if c.isPaused || !known && c.problem == "" {
 		return nil
 	}
 	st := &api.GuestClock{Set: c.sets, Problem: c.problem, Answered: c.answered.Round(0)}

@@ -157,7 +157,7 @@ func TestNeverBack(t *testing.T) {
 		g.behind += 200 * time.Millisecond
 		g.mu.Unlock()
 		s.clock.Lost(200 * time.Millisecond)
-		s.tend(t.Context())
+		s.correctClock(t.Context())
 	}
 	if g.back > 0 || g.behind > Rough || s.clock.sets == 0 {
 		t.Errorf("the clock was set %d times, back by %v, and is %v behind", s.clock.sets, g.back, g.behind)
@@ -187,8 +187,8 @@ func TestLateCorrection(t *testing.T) {
 	}))
 	defer a.Close()
 	s := setter{clock: &Guest{}, agent: a, took: firstSet}
-	s.tend(first)
-	s.tend(t.Context())
+	s.correctClock(first)
+	s.correctClock(t.Context())
 	if execs.Load() != 1 || told.Load() == 0 {
 		t.Fatalf("%d corrections, %d answers about them; want one correction", execs.Load(), told.Load())
 	}
@@ -196,7 +196,7 @@ func TestLateCorrection(t *testing.T) {
 	g.behind = 2 * time.Second // by another program
 	g.mu.Unlock()
 	runs.Store(true)
-	s.tend(t.Context())
+	s.correctClock(t.Context())
 	if execs.Load() != 2 || s.clock.sets != 1 {
 		t.Errorf("%d corrections, %d of them done: the next one does not come after the end of the first", execs.Load(), s.clock.sets)
 	}
@@ -213,7 +213,7 @@ func TestAgentPrecedes(t *testing.T) {
 		g.behind = time.Second
 		g.mu.Unlock()
 		s.clock.keeper.Forget()
-		s.tend(t.Context())
+		s.correctClock(t.Context())
 	}
 	if s.clock.sets != 3 || g.preceded != 1 {
 		t.Errorf("%d corrections, %d requests for precedence; want 3 and 1", s.clock.sets, g.preceded)
@@ -231,7 +231,7 @@ func TestFrequentCorrections(t *testing.T) {
 		g.behind = 200 * time.Millisecond
 		g.mu.Unlock()
 		s.clock.Lost(200 * time.Millisecond)
-		s.tend(t.Context())
+		s.correctClock(t.Context())
 		g.mu.Lock()
 		if g.behind > Bound/3 || g.furthest > Bound {
 			t.Errorf("the clock is %v behind after a correction, and was %v ahead", g.behind, g.furthest)

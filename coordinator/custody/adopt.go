@@ -16,8 +16,8 @@ import (
 
 const inspectTimeout = 90 * time.Second
 
-// Adopt takes a running VM that somebody else started, if it fits, and makes
-// this node the speaker with it.
+// Adopt takes over a running QEMU that another program has started, or that colod has released, if
+// it fits the VM's configuration. This host becomes the primary with that QEMU.
 func (c *Custody) Adopt(ctx context.Context, req api.AdoptRequest) (*api.AdoptAnswer, error) {
 	if req.Arguments {
 		return &api.AdoptAnswer{Pair: c.Pair.Name, Misfits: []api.Misfit{}, Arguments: c.arguments()}, nil
@@ -27,8 +27,8 @@ func (c *Custody) Adopt(ctx context.Context, req api.AdoptRequest) (*api.AdoptAn
 		return nil, err
 	}
 	defer end()
-	if vm := c.VM(); vm != nil {
-		return nil, fmt.Errorf("colod already runs this VM here, as process %d", vm.PID())
+	if qemu := c.VM(); qemu != nil {
+		return nil, fmt.Errorf("colod already runs this VM here, as process %d", qemu.PID())
 	}
 	if req.Monitor == "" {
 		l, err := c.findReleased()
@@ -64,17 +64,18 @@ func (c *Custody) Adopt(ctx context.Context, req api.AdoptRequest) (*api.AdoptAn
 	if a.Fits = len(a.Misfits) == 0; !a.Fits || req.Check {
 		return a, nil
 	}
-	l, err := c.note(got.Process, foreign)
+	l, err := c.noteAdoption(got.Process, foreign)
 	if err != nil {
 		return nil, err
 	}
 	err = c.Ask(ctx, pair.Ask{Op: pair.OpAdopt, On: true, Force: true})
-	if vm := c.VM(); err == nil && (vm == nil || vm.PID() != a.PID) {
+	if qemu := c.VM(); err == nil && (qemu == nil || qemu.PID() != a.PID) {
 		err = errors.New("the VM has been started meanwhile, in a different QEMU; see colod status")
 	}
 	if err != nil {
-		if l.Offered && ctx.Err() == nil && (c.Record().Speaker != c.Node || c.VM() != nil) {
-			c.forget() // this node does not start the guest by itself
+		mayForget := l.Offered && ctx.Err() == nil
+		if mayForget && (c.Record().Speaker != c.Node || c.VM() != nil) {
+			c.forget() // so that this host does not take the QEMU by itself later
 		}
 		return a, err
 	}
@@ -82,20 +83,23 @@ func (c *Custody) Adopt(ctx context.Context, req api.AdoptRequest) (*api.AdoptAn
 	return a, nil
 }
 
-// inspect looks at the VM behind a monitor, and at the machine that it is to be.
+// inspect returns the virtual hardware of the QEMU behind a monitor socket, and the hardware that
+// this QEMU should have.
 func (c *Custody) inspect(ctx context.Context, monitor string) (*guest.Running, *qmp.Machine, error) {
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
 	next := c.Size()
 	got, want, err := c.Host.InspectVM(ctx, guest.WithSize(c.Pair, next), monitor)
 	if err == nil && next != guest.SizeOf(c.Pair) && (want.Memory != got.Machine.Memory || want.CPUs != got.Machine.CPUs) {
-		return c.Host.InspectVM(ctx, c.Pair, monitor) // whoever starts it may go by the configuration
+		// The other program may have started QEMU with the size in the configuration.
+		return c.Host.InspectVM(ctx, c.Pair, monitor)
 	}
 	return got, want, err
 }
 
-// note keeps which VM is to be adopted. From then on it is taken where one would be launched, also by the next colod.
-func (c *Custody) note(p qmp.Process, f qmp.Foreign) (*letGo, error) {
+// noteAdoption stores which QEMU is to be adopted. From then on, Take returns that QEMU wherever
+// one would be launched, also after a restart of colod.
+func (c *Custody) noteAdoption(p qmp.Process, f qmp.Foreign) (*letGo, error) {
 	l := &letGo{Process: p, Foreign: f, Since: time.Now(), Offered: true}
 	if was := c.released(); was != nil {
 		if was.Process.PID != p.PID {

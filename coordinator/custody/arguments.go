@@ -8,11 +8,12 @@ import (
 	"colod/qmp"
 )
 
-// arguments are what a VM has to be started with to fit, but for what names
-// files and devices of its own.
+// arguments returns the command line with which another program has to start QEMU so that colod can
+// adopt it. The QEMU's own sockets and devices appear as placeholders, such as TAP.
 func (c *Custody) arguments() []string {
 	vm := &guest.WithSize(c.Pair, c.Size()).VM
-	firmware, _ := guest.FindFirmware(c.Pair, c.StateDir) // without it the secondary cannot be launched, and says so
+	// Without firmware the secondary cannot be launched, and that launch reports the error.
+	firmware, _ := guest.FindFirmware(c.Pair, c.StateDir)
 	if firmware != nil {
 		firmware.Variables = guest.Variables(c.Pair, c.StateDir)
 	}

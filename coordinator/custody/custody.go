@@ -1,5 +1,7 @@
-// Package custody is for VMs that run a guest without colod. It lets the guest's VM go, which runs on, and takes one that was let go or that
-// somebody else has started.
+// Package custody handles a QEMU that runs a VM without colod. It releases a QEMU, which keeps
+// running (colod release). It adopts a QEMU that was released, or that another program has started
+// (colod adopt). While such a QEMU runs, the package keeps colod from launching a second one for
+// the same VM.
 package custody
 
 import (
@@ -24,51 +26,56 @@ import (
 	"colod/qmp/disk"
 )
 
-// Options are what the custody of a guest knows of its pair.
+// Options are what a Custody needs from the driver of its VM.
 type Options struct {
 	Pair     *config.Pair
 	Node     string
-	Dir      string // of what is kept of the pair
-	StateDir string // of the node
-	VMDir    string // of the VM that colod has
+	Dir      string // the VM's directory of state files
+	StateDir string // the host's state directory
+	VMDir    string // the directory of the QEMU that colod controls
 	Host     platform.Adopter
 	Cards    *guestnet.Cards
 	Log      zerolog.Logger
 
-	VM      func() *platform.Running // that colod has here; nil: none
-	Size    func() guest.Size        // that the guest gets when it is started here
-	Disks   func() *disk.Layout      // nil: the guest has none
-	Record  func() arbiter.Record    // as the pair knows it
-	Primary func() bool              // this node has the primary
+	VM      func() *platform.Running // the QEMU that colod controls here; nil: none
+	Size    func() guest.Size        // the size that the VM gets when it is started here
+	Disks   func() *disk.Layout      // nil: the VM has none
+	Record  func() arbiter.Record    // the ownership record as the pair machine knows it
+	Primary func() bool              // reports whether this host is the primary
 	Ask     func(context.Context, pair.Ask) error
 }
 
-// Custody is whether colod has a guest's VM, or may launch one. Operators' requests change it; whoever launches the VM goes by it.
+// Custody tracks whether colod controls a VM's QEMU on this host, and whether it may launch one.
+// Operators' requests change that, and the code that launches QEMU asks first (see Free and Take).
 type Custody struct {
 	Options
-	busy     atomic.Bool // an adoption or a release is under way
-	launches atomic.Bool // an operator had the VM launched although it is somebody else's to start
+	busy atomic.Bool // an adoption or a release is under way
+	// an operator has asked colod to launch QEMU, although another program normally starts it
+	launches atomic.Bool
 	starts   starts
 }
 
-// New begins with what an earlier colod has left.
+// New returns the Custody of a VM. The note that an earlier colod has left in Options.Dir stays
+// valid.
 func New(o Options) *Custody { return &Custody{Options: o} }
 
-// letGo is what is kept of a VM that runs the guest here without colod: one that was let go, or that is to be adopted. While it
-// runs, no other one is launched.
+// letGo is the stored note about a QEMU that runs the VM here without colod: it was released, or is
+// to be adopted. While that QEMU runs, no other one is launched.
 type letGo struct {
 	Process qmp.Process `json:"process"`
 	Foreign qmp.Foreign `json:"foreign"`
 	Since   time.Time   `json:"since"`
-	Offered bool        `json:"offered,omitempty"` // somebody else has started it
+	Offered bool        `json:"offered,omitempty"` // another program has started this QEMU
 }
 
 const letGoKind = "colod-released-1"
 
 func (c *Custody) file() string { return filepath.Join(c.Dir, "released") }
 
-// findReleased returns the VM that was let go here and still runs, or nil. One that is registered is colod's as yet, or again: a colod that
-// died in between has left the file. After an error, such a VM may run.
+// findReleased returns the note about the QEMU that was released here and still runs, or nil. A
+// QEMU that is registered in VMDir belongs to colod, still or again. Then the note was left by a
+// colod that died during a release or an adoption, and does not count. After an error, a released
+// QEMU may be running.
 func (c *Custody) findReleased() (*letGo, error) {
 	l := new(letGo)
 	err := statefile.Read(c.file(), letGoKind, l)
@@ -84,16 +91,18 @@ func (c *Custody) findReleased() (*letGo, error) {
 	return l, nil
 }
 
-// released is findReleased for those who launch nothing and leave the network alone.
+// released is findReleased without the error. It is only for callers that launch nothing and leave
+// the network alone.
 func (c *Custody) released() *letGo {
 	l, _ := c.findReleased()
 	return l
 }
 
-// Outside reports whether a VM runs the guest here without colod.
+// Outside reports whether a QEMU runs the VM here without colod.
 func (c *Custody) Outside() bool { return c.released() != nil }
 
-// Free is the reason why no VM may be launched here: one that was let go still runs the guest, or may do so.
+// Free returns nil if a QEMU may be launched here. Otherwise it returns why not: a released QEMU
+// still runs the VM, or may do so.
 func (c *Custody) Free() error {
 	l, err := c.findReleased()
 	if err != nil {
@@ -117,14 +126,16 @@ func (c *Custody) begin() (end func(), err error) {
 	return func() { c.busy.Store(false) }, nil
 }
 
+// forget removes the note about the released QEMU.
 func (c *Custody) forget() {
 	if err := statefile.Remove(c.file()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		c.Log.Warn().Err(err).Msg("cannot remove the files about the released VM")
 	}
 }
 
-// OpenNetwork opens the guest's path to the network as this node needs it: that of the VM that runs, or none while a VM that was let go
-// has it, or may have it. A launch or an adoption opens it then.
+// OpenNetwork opens the VM's paths to the network. If a QEMU of colod runs, they are opened on that
+// QEMU's taps. No path is opened on a tap that a released QEMU uses, or may use. A launch or an
+// adoption opens that path later.
 func (c *Custody) OpenNetwork() error {
 	l, unknown := c.findReleased()
 	if unknown != nil {
@@ -137,7 +148,8 @@ func (c *Custody) OpenNetwork() error {
 	}
 	registered, alive := qmp.RegisteredTaps(c.VMDir)
 	own := func(card int, taps []string) bool { return card < len(taps) && taps[card] == c.Pair.Cards()[card].Tap }
-	if !alive && len(registered) > 0 && !own(0, registered) && !own(0, released) {
+	hasEnded := !alive && len(registered) > 0
+	if hasEnded && !own(0, registered) && !own(0, released) {
 		if err := c.Host.CleanPaths(c.Pair); err != nil {
 			c.Log.Warn().Err(err).Msg("cannot remove all network devices of an adopted VM that ended")
 		}
@@ -147,7 +159,7 @@ func (c *Custody) OpenNetwork() error {
 		case own(card, released):
 			return "", false
 		case alive && card < len(registered):
-			return registered[card], true // a release may have made it a port of the bridge
+			return registered[card], true // a release may have made the tap a port of the bridge
 		}
 		return tap, false
 	})

@@ -8,17 +8,25 @@ import (
 	"colod/coordinator/platform"
 )
 
-// starts are the requests of operators to have the VM launched that are not answered yet. Only the machine's goroutine uses them.
+// This file decides where the VM's QEMU comes from when the pair machine needs one: colod launches
+// it, or takes a QEMU that already runs. With vm.adopt, colod launches QEMU only on an operator's
+// request.
+
+// starts are the operators' requests to start the VM that are not answered yet. Only the pair
+// machine's goroutine uses them.
 type starts struct {
 	open   map[uint64]bool
-	before bool // Custody.launches, before the first of them
+	before bool // the value of Custody.launches before the first of these requests
 }
 
-// Launches reports whether an operator had the VM launched although it is somebody else's to start.
+// Launches reports whether an operator has asked colod to launch QEMU, although another program
+// normally starts it.
 func (c *Custody) Launches() bool { return c.launches.Load() }
 
-// Start has the machine take a request to start the guest, on its goroutine; take reports whether the request waits for its answer. The VM may
-// be launched while the machine takes it, so that is allowed before. A request that is answered at once has launched nothing, and changes nothing.
+// Start allows a launch for an operator's request to start the VM. It is called on the pair
+// machine's goroutine. take passes the request to the pair machine, and reports whether the request
+// still waits for its answer. QEMU may be launched during take, so the launch is allowed first. A
+// request that is answered at once has launched nothing, and changes nothing.
 func (c *Custody) Start(id uint64, take func() (waits bool)) {
 	before := c.launches.Swap(true)
 	if !take() {
@@ -31,8 +39,9 @@ func (c *Custody) Start(id uint64, take func() (waits bool)) {
 	c.starts.open[id] = true
 }
 
-// Answered notes the answer to a request, which may be one to start the guest, on the machine's goroutine. If it was refused after all, the VM may
-// be launched no more than before.
+// Answered notes that a request was answered, on the pair machine's goroutine. It ignores requests
+// that did not come through Start. If the last open request to start the VM was refused, the
+// permission to launch returns to what it was before.
 func (c *Custody) Answered(id uint64, refused bool) {
 	if !c.starts.open[id] {
 		return
@@ -43,8 +52,9 @@ func (c *Custody) Answered(id uint64, refused bool) {
 	}
 }
 
-// Take takes the VM that runs the guest here without colod; nil: there is none, and one may be launched. The record names this node, so it is to
-// be adopted. It is called in a turn at the VM.
+// Take adopts the QEMU that runs the VM here without colod. It returns nil and no error if there is
+// none, and a QEMU may be launched. The ownership record names this host, so such a QEMU is to be
+// adopted. The caller holds a platform.Turn.
 func (c *Custody) Take(ctx context.Context) (platform.VM, error) {
 	l := c.released()
 	switch {

@@ -13,16 +13,15 @@ import (
 	"colod/coordinator/statefile"
 )
 
-// releaseWait is how long the guest's connections may take to need colod no
-// more: the kernel carries them 2 s after the guest goes on alone, unless some
-// have to be rewritten.
+// releaseWait is how long a release waits until the VM's connections no longer need colod. The
+// kernel carries them 2 s after the VM becomes unprotected, unless some have to be rewritten.
 const releaseWait = 20 * time.Second
 
-// joinWait is how long a bridge may make the guest's tap wait: with STP twice
+// joinWait is how long a bridge may make the VM's tap wait: with STP twice
 // its forward delay, which is 30 s at most.
 const joinWait = 75 * time.Second
 
-// Release stops protecting the guest and lets its VM go, which runs on without colod.
+// Release stops protecting the VM and lets its QEMU go, which keeps running without colod.
 func (c *Custody) Release(ctx context.Context, req api.ReleaseRequest) error {
 	end, err := c.begin()
 	if err != nil {
@@ -30,7 +29,7 @@ func (c *Custody) Release(ctx context.Context, req api.ReleaseRequest) error {
 	}
 	defer end()
 	if n := c.Cards.Data().Stats().Rewritten; n > 0 && !req.Force && c.Primary() {
-		return errRewritten(n) // before the secondary is given up for it
+		return errRewritten(n) // refuse before the secondary is given up for the release
 	}
 	return c.Ask(ctx, pair.Ask{Op: pair.OpRelease, Force: req.Force})
 }
@@ -39,7 +38,7 @@ func errRewritten(n int) error {
 	return fmt.Errorf("%d connections survived a takeover, and colod must rewrite them: a release would end them; wait until they are closed, or use --force", n)
 }
 
-// Unbind waits until the kernel alone can carry the guest's connections, and the bridge has taken its taps. With force, connections may end.
+// Unbind waits until the kernel alone can carry the VM's connections, and the bridge has taken its taps. With force, connections may end.
 func (c *Custody) Unbind(ctx context.Context, force bool) error {
 	data := c.Cards.Data()
 	if err := poll(ctx, releaseWait, func() (bool, error) {
@@ -60,7 +59,7 @@ func (c *Custody) Unbind(ctx context.Context, force bool) error {
 	return nil
 }
 
-// poll calls done until it says so.
+// poll calls done until that returns true or an error, for at most limit.
 func poll(ctx context.Context, limit time.Duration, done func() (bool, error)) error {
 	t := time.NewTicker(10 * time.Millisecond)
 	defer t.Stop()
@@ -78,10 +77,11 @@ func poll(ctx context.Context, limit time.Duration, done func() (bool, error)) e
 	}
 }
 
-// LetGo lets a VM go, which runs on; what names it is kept first, so that no second one is launched beside it.
+// LetGo gives up control of a QEMU, which keeps running. It first stores the note that identifies
+// the QEMU, so that no second one is launched beside it.
 func (c *Custody) LetGo(now platform.Turn) error {
-	vm := now.VM
-	l := letGo{Process: vm.Process(), Foreign: vm.Sockets(), Since: time.Now()}
+	qemu := now.VM
+	l := letGo{Process: qemu.Process(), Foreign: qemu.Sockets(), Since: time.Now()}
 	if err := statefile.Write(c.file(), letGoKind, &l); err != nil {
 		return fmt.Errorf("record which QEMU is released: %w", err)
 	}
@@ -89,11 +89,11 @@ func (c *Custody) LetGo(now platform.Turn) error {
 		if cards := c.Pair.Cards(); i >= len(cards) || tap != cards[i].Tap {
 			continue
 		}
-		if err := vm.ForgetTap(tap); err != nil {
+		if err := qemu.ForgetTap(tap); err != nil {
 			c.Log.Warn().Err(err).Msg("the VM's tap will remain after its QEMU has ended")
 		}
 	}
-	if err := vm.Disown(); err != nil {
+	if err := qemu.Disown(); err != nil {
 		return err
 	}
 	c.Log.Info().Int("pid", l.Process.PID).Str("tap", strings.Join(l.Foreign.Taps(), ", ")).Msg("VM released; it keeps running without colod")

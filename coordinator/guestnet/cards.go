@@ -14,14 +14,16 @@ import (
 	"colod/proxy"
 )
 
-// Cards are the network cards of one guest. Each has a path, a data path and a link to the other node of its own; what concerns
-// the guest as a whole, such as a checkpoint, is done with all of them.
+// Cards are the network cards of one VM. Each card has its own path through the kernel, its own
+// data path and its own link to the other host. An operation on the VM as a whole, such as a
+// checkpoint, is done on all of them.
 type Cards struct {
 	all  []*Network
 	data platform.GuestPath
 }
 
-// NewCards prepares the cards of a pair's guest; nothing is opened yet. events is told of which card an event is.
+// NewCards prepares the cards of a VM, but opens nothing yet. events is called with each event of a
+// data path and the index of its card.
 func NewCards(p platform.Platform, pair *config.Pair, log zerolog.Logger, events func(card int, ev proxy.Event)) *Cards {
 	if len(pair.Cards()) == 1 {
 		w := &Network{Platform: p, Pair: pair, Log: log, Events: func(ev proxy.Event) { events(0, ev) }}
@@ -38,13 +40,14 @@ func NewCards(p platform.Platform, pair *config.Pair, log zerolog.Logger, events
 	return c
 }
 
-// Data is the data paths of all cards.
+// Data returns the data paths of all cards, combined into one.
 func (c *Cards) Data() platform.GuestPath { return c.data }
 
-// Each are the cards, in their order.
+// Each returns the cards, in their order.
 func (c *Cards) Each() []*Network { return c.all }
 
-// Name names one of several cards in reports and counters, by its MAC address; "" is the guest's only one.
+// Name returns the name of a card in reports and counters: its MAC address, or "" if the VM has
+// only one card.
 func (c *Cards) Name(card int) string {
 	if len(c.all) == 1 {
 		return ""
@@ -52,7 +55,7 @@ func (c *Cards) Name(card int) string {
 	return c.all[card].Pair.Network.HardwareAddr().String()
 }
 
-// ByMAC is the card with a MAC address; "" stands for the guest's only one.
+// ByMAC returns the card with a MAC address. "" stands for the VM's only card.
 func (c *Cards) ByMAC(mac string) (*Network, error) {
 	if len(c.all) == 1 && mac == "" {
 		return c.all[0], nil
@@ -74,8 +77,8 @@ func (c *Cards) ByMAC(mac string) (*Network, error) {
 	return nil, fmt.Errorf("VM %s has no network card %q; it has %s", pair, mac, all)
 }
 
-// Silences is how many checkpoints were taken since the secondary's guest did not say on a card what the primary's said there.
-// It is known of guests with several cards only.
+// Silences returns how many checkpoints were taken because the secondary did not send on a card
+// what the primary sent there. It is counted only for VMs with several cards.
 func (c *Cards) Silences(card int) uint64 {
 	if j, ok := c.data.(*joint); ok {
 		return j.silencesOf(card)
@@ -83,7 +86,7 @@ func (c *Cards) Silences(card int) uint64 {
 	return 0
 }
 
-// do calls fn for each card, whatever becomes of the others.
+// do calls fn for each card, even if it fails for some.
 func (c *Cards) do(fn func(*Network) error) error {
 	var errs []error
 	for _, w := range c.all {
@@ -92,8 +95,10 @@ func (c *Cards) do(fn func(*Network) error) error {
 	return errors.Join(errs...)
 }
 
-// Open opens the paths as on says for each card's number and the tap that the configuration names: on which tap, "" for none, and
-// whether that is a running guest's. nil stands for the configuration's taps. The caller is alone.
+// Open opens the path of each card. on gets the card's index and the tap that the configuration
+// names. It returns the tap to use, or "" to open no path, and whether a running QEMU uses that
+// tap. If on is nil, the configuration's taps are used. No other goroutine may use the cards
+// meanwhile.
 func (c *Cards) Open(on func(card int, own string) (tap string, running bool)) error {
 	for i, w := range c.all {
 		tap, running := w.Pair.Network.Tap, false
@@ -113,12 +118,12 @@ func (c *Cards) Open(on func(card int, own string) (tap string, running bool)) e
 	return nil
 }
 
-// UseOwn changes to the taps that the configuration names, where another one is used.
+// UseOwn changes each card to the tap that the configuration names, if it uses another tap.
 func (c *Cards) UseOwn() error {
 	return c.do(func(w *Network) error { return w.Use(w.Pair.Network.Tap, false) })
 }
 
-// UseForeign changes to the taps of a running guest, of all cards or of none.
+// UseForeign changes to the taps of a QEMU that already runs, either for all cards or for none.
 func (c *Cards) UseForeign(taps []string) error {
 	for i, w := range c.all {
 		if err := w.Use(taps[i], true); err != nil {
@@ -131,7 +136,7 @@ func (c *Cards) UseForeign(taps []string) error {
 	return nil
 }
 
-// Join has the guest's taps wait on their bridges for the hand-over, and says whether all have waited long enough.
+// Join calls [Network.Join] for each card, and reports whether all taps are ready for HandOver.
 func (c *Cards) Join() (ready bool, err error) {
 	ready = true
 	err = c.do(func(w *Network) error {
@@ -142,17 +147,19 @@ func (c *Cards) Join() (ready bool, err error) {
 	return ready, err
 }
 
-// Look says what is wrong with the paths on this host.
+// Look returns what is wrong with the paths on this host.
 func (c *Cards) Look() error { return c.do((*Network).Look) }
 
-// HandOver gives the guest its networks without colod.
+// HandOver connects the VM to its networks directly, without colod.
 func (c *Cards) HandOver() error { return c.do((*Network).HandOver) }
 
-// SetMode changes what the kernel does with the guest's frames.
+// SetMode changes what the kernel does with the VM's frames.
 func (c *Cards) SetMode(m proxy.Mode) error {
 	return c.do(func(w *Network) error { return w.SetMode(m) })
 }
 
-// Detach leaves the paths as they are; Remove takes them out.
+// Detach lets go of the paths, and leaves their devices and filters in the kernel.
 func (c *Cards) Detach() error { return c.do((*Network).Detach) }
+
+// Remove takes the paths out of the kernel.
 func (c *Cards) Remove() error { return c.do((*Network).Remove) }

@@ -21,7 +21,7 @@ func (c *Cards) OnAny(taps []string) bool {
 	return false
 }
 
-// Only returns the guest's network card, or nil if it has several.
+// Only returns the VM's network card, or nil if it has several.
 //
 // Deprecated: Use [Cards.Each].
 func (c *Cards) Only() *Network {

@@ -1,5 +1,10 @@
-// Package guestnet is a guest's paths to the network, one for each network card. A path can be exchanged under a running pair: a VM that
-// was adopted has a tap of its own, and one that was released takes its tap along.
+// Package guestnet manages a VM's connections to the network on this host. Each network card has a
+// [Network], which consists of a path (the devices and filters in the kernel, see package
+// netfilter) and a data path (which compares and holds frames, see package proxy). [Cards] combines
+// the cards of one VM, and [Watch] repairs their paths.
+//
+// A path can be replaced while colod manages the VM: an adopted QEMU brings its own tap, and a
+// released QEMU takes its tap along.
 package guestnet
 
 import (
@@ -19,10 +24,10 @@ import (
 	"colod/proxy"
 )
 
-// Network is a guest's path to the network with the data path on it, for a driver
-// whose VM may have been started by somebody else: then its tap is another one
-// than the configuration's, and when such a VM is let go there is none. It is
-// a Path and a DataPath.
+// Network is the path and the data path of one network card. It implements platform.Path and
+// platform.DataPath by passing each call on to the present path or data path, so the driver can
+// keep one Network while they are replaced. If another program has started QEMU, the tap is not the
+// configuration's. After a QEMU was released, there may be no path at all.
 type Network struct {
 	Platform platform.Platform
 	Pair     *config.Pair
@@ -32,24 +37,25 @@ type Network struct {
 	IsWaitingForDisk func() bool
 
 	mu   sync.RWMutex // held for as long as an operation on path or data takes
-	tap  string       // that the path is on; "" with none
+	tap  string       // the tap that the path is on; "" without a path
 	path platform.Path
 	data platform.DataPath
 
-	moment   sync.Mutex        // never held while anything waits: the driver's loop takes it
+	// guards the fields below; never held during a wait, because the driver's loop takes it
+	moment   sync.Mutex
 	now      platform.DataPath // the same as data
 	buffered bool
 	changed  *config.Pair // see Cards.Reconfigure; nil before
 }
 
-// errNoPath is the answer to what needs the guest's network when it is not
-// colod's.
+// errNoPath is the error of an operation that needs the VM's network while colod does not manage
+// it.
 var errNoPath = errors.New("colod does not manage the VM's network now")
 
-// Open opens the path on a tap. A running guest's tap may be a port of the
-// bridge. The caller holds the lock, or is alone.
+// Open opens the path and the data path on a tap. running says that a running QEMU uses the tap,
+// which may then be a port of the bridge. The caller holds w.mu, or is the only user of w.
 func (w *Network) Open(tap string, running bool) error {
-	on := w.on(tap)
+	on := w.configureTap(tap)
 	open := w.Platform.OpenPath
 	if running {
 		open = w.Platform.TakePath
@@ -85,8 +91,9 @@ type filtered interface {
 	Firewall() ([]firewall.Finding, error)
 }
 
-// Look says what is wrong with the path on this host: with devices and filters, which others may have changed, and with the
-// host's firewall. A path that is being changed is left alone.
+// Look returns what is wrong with the path on this host. It checks the devices and filters, which
+// other programs may have changed, and the host's firewall. A path that is being changed is not
+// checked.
 func (w *Network) Look() error {
 	if !w.mu.TryRLock() {
 		return nil
@@ -108,7 +115,8 @@ func (w *Network) Look() error {
 	return err
 }
 
-// set makes a path the present one. The caller holds the lock, or is alone.
+// set makes a path and a data path the present ones. The caller holds w.mu, or is the only user of
+// w.
 func (w *Network) set(tap string, path platform.Path, data platform.DataPath) {
 	w.tap, w.path, w.data = tap, path, data
 	w.moment.Lock()
@@ -122,21 +130,22 @@ func (w *Network) set(tap string, path platform.Path, data platform.DataPath) {
 	}
 }
 
-// on is the pair's configuration with its guest on a tap.
-func (w *Network) on(tap string) *config.Pair {
+// configureTap returns a copy of the VM's configuration that names this tap.
+func (w *Network) configureTap(tap string) *config.Pair {
 	p := *w.Pair
 	p.Network.Tap = tap
 	return &p
 }
 
-// Use changes to another tap, if it is not the present one.
+// Use changes to another tap, if that is not the present one. If the tap of a running QEMU cannot
+// be opened, Use returns to the configuration's tap and reports the error.
 func (w *Network) Use(tap string, running bool) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.tap == tap && w.path != nil {
 		return nil
 	}
-	if err := w.shut(); err != nil {
+	if err := w.closePath(); err != nil {
 		w.Log.Warn().Err(err).Msg("cannot remove all of the VM's former network devices")
 	}
 	err := w.Open(tap, running)
@@ -146,8 +155,9 @@ func (w *Network) Use(tap string, running bool) error {
 	return err
 }
 
-// shut takes the present path out, but for what the next one goes on to use. The caller holds the lock.
-func (w *Network) shut() error {
+// closePath removes the present path, except for the uplink, which the next path keeps using. The
+// caller holds w.mu.
+func (w *Network) closePath() error {
 	if w.path == nil {
 		return nil
 	}
@@ -160,7 +170,8 @@ func (w *Network) shut() error {
 	return err
 }
 
-// HandOver gives the guest its network without colod. Nothing is done if it has it.
+// HandOver connects the VM to its network directly, without colod. It does nothing if no path is
+// open.
 func (w *Network) HandOver() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -184,7 +195,8 @@ func (w *Network) HandOver() error {
 	return nil
 }
 
-// Join has the guest's tap wait on the bridge for the hand-over, and says whether it has waited long enough.
+// Join prepares HandOver: it makes the VM's tap wait on the bridge, which with STP takes a while to
+// accept a new port. It reports whether the tap has waited long enough.
 func (w *Network) Join() (ready bool, err error) {
 	w.mu.RLock()
 	defer w.mu.RUnlock()
@@ -201,8 +213,8 @@ func (w *Network) Device() string {
 	return w.tap
 }
 
-// with calls fn with the data path.
-func (w *Network) with(fn func(platform.DataPath) error) error {
+// withDataPath calls fn with the data path, which is not replaced meanwhile.
+func (w *Network) withDataPath(fn func(platform.DataPath) error) error {
 	w.mu.RLock()
 	defer w.mu.RUnlock()
 	if w.data == nil {
@@ -211,9 +223,10 @@ func (w *Network) with(fn func(platform.DataPath) error) error {
 	return fn(w.data)
 }
 
-// tell is with for the driver's loop: it does not wait for an operation that is under way. A data path that is being closed
-// takes no harm from it. It reports whether there is one.
-func (w *Network) tell(fn func(platform.DataPath)) bool {
+// withoutWaiting is withDataPath for the driver's loop: it does not wait for an operation that is
+// under way. A data path that is being closed is not harmed by the call. It reports whether there
+// is a data path.
+func (w *Network) withoutWaiting(fn func(platform.DataPath)) bool {
 	w.moment.Lock()
 	d := w.now
 	w.moment.Unlock()
@@ -223,10 +236,11 @@ func (w *Network) tell(fn func(platform.DataPath)) bool {
 	return d != nil
 }
 
-// Mute lets nothing of the guest out. Where there is no path, nothing can; and
-// a tap that went with the VM that somebody else had started is no path.
+// Mute blocks all output of the VM. Without a path no output can leave, so that is no error.
+// Neither is an adopted QEMU's tap that has disappeared with its process: then Mute changes to the
+// configuration's tap.
 func (w *Network) Mute(ctx context.Context) error {
-	err := w.with(func(d platform.DataPath) error { return d.Mute(ctx) })
+	err := w.withDataPath(func(d platform.DataPath) error { return d.Mute(ctx) })
 	switch tap := w.Device(); {
 	case err == nil:
 		return nil
@@ -244,46 +258,47 @@ func (w *Network) Mute(ctx context.Context) error {
 }
 
 func (w *Network) Solo(ctx context.Context) error {
-	return w.with(func(d platform.DataPath) error { return d.Solo(ctx) })
+	return w.withDataPath(func(d platform.DataPath) error { return d.Solo(ctx) })
 }
 func (w *Network) GoSolo(ctx context.Context) error {
-	return w.with(func(d platform.DataPath) error { return d.GoSolo(ctx) })
+	return w.withDataPath(func(d platform.DataPath) error { return d.GoSolo(ctx) })
 }
 
 func (w *Network) Promote(ctx context.Context) error {
-	return w.with(func(d platform.DataPath) error { return d.Promote(ctx) })
+	return w.withDataPath(func(d platform.DataPath) error { return d.Promote(ctx) })
 }
 
 func (w *Network) StartPrimary(ctx context.Context, l platform.NetLink, s proxy.Session) error {
-	return w.with(func(d platform.DataPath) error { return d.StartPrimary(ctx, l, s) })
+	return w.withDataPath(func(d platform.DataPath) error { return d.StartPrimary(ctx, l, s) })
 }
 
 func (w *Network) StartSecondary(ctx context.Context, l platform.NetLink, s proxy.Session) error {
-	return w.with(func(d platform.DataPath) error { return d.StartSecondary(ctx, l, s) })
+	return w.withDataPath(func(d platform.DataPath) error { return d.StartSecondary(ctx, l, s) })
 }
 
 func (w *Network) Moment(found func()) {
-	w.tell(func(d platform.DataPath) { d.Moment(found) })
+	w.withoutWaiting(func(d platform.DataPath) { d.Moment(found) })
 }
 
 func (w *Network) Hold(n uint64, done func(error)) {
-	if !w.tell(func(d platform.DataPath) { d.Hold(n, done) }) {
+	if !w.withoutWaiting(func(d platform.DataPath) { d.Hold(n, done) }) {
 		done(errNoPath)
 	}
 }
 
-// BeginEarly is that of [platform.EarlyPath]. Any other data path waits for its peer as usual.
+// BeginEarly calls the method of [platform.EarlyPath]. Any other data path waits for its peer as
+// usual.
 func (w *Network) BeginEarly(n uint64) {
-	w.tell(func(d platform.DataPath) {
+	w.withoutWaiting(func(d platform.DataPath) {
 		if e, ok := d.(platform.EarlyPath); ok {
 			e.BeginEarly(n)
 		}
 	})
 }
 
-// CountAnswers is that of [proxy.Proxy]. Any other data path knows of no requests.
+// CountAnswers calls the method of [proxy.Proxy]. Any other data path knows of no requests.
 func (w *Network) CountAnswers() (open int, agreed uint64) {
-	w.tell(func(d platform.DataPath) {
+	w.withoutWaiting(func(d platform.DataPath) {
 		if p, ok := d.(interface{ CountAnswers() (int, uint64) }); ok {
 			open, agreed = p.CountAnswers()
 		}
@@ -291,9 +306,9 @@ func (w *Network) CountAnswers() (open int, agreed uint64) {
 	return open, agreed
 }
 
-// AwaitBegin is that of [platform.EarlyPath]. Any other data path has nothing to wait for.
+// AwaitBegin calls the method of [platform.EarlyPath]. Any other data path has nothing to wait for.
 func (w *Network) AwaitBegin(n uint64, begun func()) {
-	w.tell(func(d platform.DataPath) {
+	w.withoutWaiting(func(d platform.DataPath) {
 		if e, ok := d.(platform.EarlyPath); ok {
 			e.AwaitBegin(n, begun)
 		} else {
@@ -303,25 +318,27 @@ func (w *Network) AwaitBegin(n uint64, begun func()) {
 }
 
 func (w *Network) Cover(n uint64, at time.Time, done func(error)) {
-	if !w.tell(func(d platform.DataPath) { d.Cover(n, at, done) }) {
+	if !w.withoutWaiting(func(d platform.DataPath) { d.Cover(n, at, done) }) {
 		done(errNoPath)
 	}
 }
 
 func (w *Network) Stopped(n uint64, at time.Time) {
-	w.tell(func(d platform.DataPath) { d.Stopped(n, at) })
+	w.withoutWaiting(func(d platform.DataPath) { d.Stopped(n, at) })
 }
-func (w *Network) Deaf(from, to time.Time) { w.tell(func(d platform.DataPath) { d.Deaf(from, to) }) }
+func (w *Network) Deaf(from, to time.Time) {
+	w.withoutWaiting(func(d platform.DataPath) { d.Deaf(from, to) })
+}
 func (w *Network) SecondaryStopped(at time.Time) {
-	w.tell(func(d platform.DataPath) { d.SecondaryStopped(at) })
+	w.withoutWaiting(func(d platform.DataPath) { d.SecondaryStopped(at) })
 }
 func (w *Network) SecondaryResumed(at time.Time) {
-	w.tell(func(d platform.DataPath) { d.SecondaryResumed(at) })
+	w.withoutWaiting(func(d platform.DataPath) { d.SecondaryResumed(at) })
 }
 func (w *Network) SetCheckpointCost(c time.Duration) {
-	w.tell(func(d platform.DataPath) { d.SetCheckpointCost(c) })
+	w.withoutWaiting(func(d platform.DataPath) { d.SetCheckpointCost(c) })
 }
-func (w *Network) Announce() { w.tell(func(d platform.DataPath) { d.Announce() }) }
+func (w *Network) Announce() { w.withoutWaiting(func(d platform.DataPath) { d.Announce() }) }
 
 func (w *Network) SetBuffered(on bool) {
 	w.moment.Lock()
@@ -332,25 +349,25 @@ func (w *Network) SetBuffered(on bool) {
 	}
 }
 
-// Stats are those of the present data path; with none, it is said to be idle.
+// Stats returns the counters of the present data path. Without one, the role is "idle".
 func (w *Network) Stats() proxy.Stats {
 	st := proxy.Stats{Role: "idle"}
-	w.tell(func(d platform.DataPath) { st = d.Stats() })
+	w.withoutWaiting(func(d platform.DataPath) { st = d.Stats() })
 	return st
 }
 
 func (w *Network) WarmUp() (d time.Duration) {
-	w.tell(func(p platform.DataPath) { d = p.WarmUp() })
+	w.withoutWaiting(func(p platform.DataPath) { d = p.WarmUp() })
 	return d
 }
 
 func (w *Network) Waits() (frames uint64, sum time.Duration) {
-	w.tell(func(d platform.DataPath) { frames, sum = d.Waits() })
+	w.withoutWaiting(func(d platform.DataPath) { frames, sum = d.Waits() })
 	return frames, sum
 }
 
 func (w *Network) Observe(ctx context.Context, begin func(compare.Config, []byte, int64, int64) compare.Observer) error {
-	return w.with(func(d platform.DataPath) error {
+	return w.withDataPath(func(d platform.DataPath) error {
 		if l, ok := d.(platform.Observable); ok {
 			return l.Observe(ctx, begin)
 		}
@@ -359,7 +376,7 @@ func (w *Network) Observe(ctx context.Context, begin func(compare.Config, []byte
 }
 
 func (w *Network) Unobserve(ctx context.Context, obs compare.Observer) (was bool, err error) {
-	err = w.with(func(d platform.DataPath) error {
+	err = w.withDataPath(func(d platform.DataPath) error {
 		l, ok := d.(platform.Observable)
 		if !ok {
 			return platform.ErrNotRecorded
@@ -371,7 +388,7 @@ func (w *Network) Unobserve(ctx context.Context, obs compare.Observer) (was bool
 }
 
 func (w *Network) Close() error {
-	err := w.with(platform.DataPath.Close)
+	err := w.withDataPath(platform.DataPath.Close)
 	if errors.Is(err, errNoPath) {
 		return nil
 	}

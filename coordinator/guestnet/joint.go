@@ -11,26 +11,31 @@ import (
 	"colod/proxy"
 )
 
-// joint makes one of the data paths of several network cards. None of them knows of the others: each compares, holds and
-// releases what is said on its card. What joint sees to:
+// joint combines the data paths of several network cards into one. The data paths do not know of
+// each other: each compares, holds and releases the output of its own card. joint adds two rules:
 //
-//   - A checkpoint is of all cards. The guest is stopped for it when each card holds its output on both nodes, and it is over when
-//     each has let out what it covers. So a frame on any card leaves only under the rules for one card.
-//   - A divergence on one card is the pair's, under a number that no other card's has.
+//   - A checkpoint covers all cards. The VM is paused for it when each card holds its output on
+//     both hosts. It is over when each card has released the output that it covers. So a frame on
+//     any card leaves only under the rules for one card.
+//   - A divergence on one card is a divergence of the VM. It gets a number that is unique among all
+//     cards.
 //
-// In a takeover the cards are promoted at the same time, and the first one speaks without waiting for the last. That breaks no
-// rule: the record is won before, and on the others the former primary, should it live, still releases only what both guests say.
-// Such a frame may leave twice, as in every takeover, and never differently.
+// In a takeover the cards are promoted at the same time, and the first card sends without waiting
+// for the last. That breaks no rule. The ownership record was won before. If the former primary
+// still lives, it releases on the other cards only what both copies have sent. Such a frame may
+// leave twice, as in every takeover, but never with different content.
 type joint struct {
 	cards  []*Network
 	events func(card int, ev proxy.Event)
 
-	mu       sync.Mutex
-	newest   uint32              // number of the newest divergence
-	numbers  []map[uint32]uint32 // by card: the number of a divergence by that of its engine
-	covered  proxy.Covered       // by the checkpoint that ends, up to now
-	silent   []bool              // cards on which the secondary's guest was missed since the last checkpoint
-	silences []uint64
+	mu     sync.Mutex
+	newest uint32 // number of the newest divergence
+	// by card: maps the number that the card's engine gave a divergence to the joint number
+	numbers []map[uint32]uint32
+	covered proxy.Covered // what the ending checkpoint has released so far, on all cards
+	// by card: the secondary failed to send some output since the last checkpoint
+	silent   []bool
+	silences []uint64 // by card; see Cards.Silences
 }
 
 func newJoint(n int, events func(int, proxy.Event)) *joint {
@@ -41,10 +46,10 @@ func newJoint(n int, events func(int, proxy.Event)) *joint {
 	return j
 }
 
-// maxNumbers bounds the divergences of a card of which more may become known.
+// maxNumbers bounds how many divergences of a card are remembered for later details.
 const maxNumbers = 4096
 
-// event takes an event of a card, on its data path's thread.
+// event handles an event of a card, on the thread of the card's data path.
 func (j *joint) event(card int, ev proxy.Event) {
 	switch ev := ev.(type) {
 	case proxy.Diverged:
@@ -58,7 +63,7 @@ func (j *joint) event(card int, ev proxy.Event) {
 			j.covered.Bytes += ev.Bytes
 			j.covered.Longest = max(j.covered.Longest, ev.Longest)
 		}
-		return // told when that of all cards is known
+		return // finishCheckpoint reports the sum of all cards
 	}
 	j.events(card, ev)
 }
@@ -79,10 +84,12 @@ func (j *joint) diverged(card int, ev proxy.Diverged) {
 	}
 	n, ok := known[ev.ID]
 	if !ok {
-		return // more about one that is forgotten
+		return // details of a divergence that is forgotten
 	}
 	ev.ID = n
-	j.events(card, ev) // with the lock: whoever listens knows a new one by its number, which has to grow
+	// The lock is held, because the receiver recognizes a new divergence by its number, which has
+	// to grow.
+	j.events(card, ev)
 }
 
 func (j *joint) silencesOf(card int) uint64 {
@@ -91,8 +98,8 @@ func (j *joint) silencesOf(card int) uint64 {
 	return j.silences[card]
 }
 
-// role gives all cards their role at the same time.
-func (j *joint) role(fn func(*Network) error) error {
+// onAllCards calls fn for all cards at the same time, and waits for the results.
+func (j *joint) onAllCards(fn func(*Network) error) error {
 	errs := make([]error, len(j.cards))
 	var all sync.WaitGroup
 	for i, w := range j.cards {
@@ -102,8 +109,9 @@ func (j *joint) role(fn func(*Network) error) error {
 	return errors.Join(errs...)
 }
 
-// Speak has a guest's output let out alone, by first. What a data path is may be less than the caller thinks, such as when its
-// link was never made: then it is another way that leads there.
+// Speak makes a data path release the VM's output without a secondary. It calls first, which is one
+// of Solo, GoSolo and Promote. The data path may have another role than the caller thinks, such as
+// when its link was never made. Then Speak tries the three methods until one fits the role.
 func Speak(ctx context.Context, d platform.GuestPath, first func(platform.GuestPath, context.Context) error) error {
 	err := first(d, ctx)
 	for _, other := range []func(platform.GuestPath, context.Context) error{platform.GuestPath.GoSolo, platform.GuestPath.Promote, platform.GuestPath.Solo} {
@@ -115,22 +123,23 @@ func Speak(ctx context.Context, d platform.GuestPath, first func(platform.GuestP
 	return err
 }
 
-// The cards of one guest may be in different roles: when protection ends while it is being made, some have had no link yet.
+// Solo, GoSolo and Promote use Speak, because the cards of one VM may be in different roles. If
+// protection ends while it is being set up, some cards have had no link yet.
 
 func (j *joint) Solo(ctx context.Context) error {
-	return j.role(func(w *Network) error { return Speak(ctx, w, platform.GuestPath.Solo) })
+	return j.onAllCards(func(w *Network) error { return Speak(ctx, w, platform.GuestPath.Solo) })
 }
 
 func (j *joint) GoSolo(ctx context.Context) error {
-	return j.role(func(w *Network) error { return Speak(ctx, w, platform.GuestPath.GoSolo) })
+	return j.onAllCards(func(w *Network) error { return Speak(ctx, w, platform.GuestPath.GoSolo) })
 }
 
 func (j *joint) Promote(ctx context.Context) error {
-	return j.role(func(w *Network) error { return Speak(ctx, w, platform.GuestPath.Promote) })
+	return j.onAllCards(func(w *Network) error { return Speak(ctx, w, platform.GuestPath.Promote) })
 }
 
 func (j *joint) Mute(ctx context.Context) error {
-	return j.role(func(w *Network) error { return w.Mute(ctx) })
+	return j.onAllCards(func(w *Network) error { return w.Mute(ctx) })
 }
 
 // gather makes a function that is to be called once for each card: done is called with the first error, or when all have succeeded.
@@ -151,7 +160,8 @@ func (j *joint) gather(done func(error)) func(error) {
 	}
 }
 
-// Moment is found when each card has had one. It is then that of the card with the most work.
+// Moment calls found when each card has had a moment at which no client waits. So the busiest card
+// decides the time.
 func (j *joint) Moment(found func()) {
 	one := j.gather(func(error) { found() })
 	for _, w := range j.cards {
@@ -172,7 +182,7 @@ func (j *joint) Cover(n uint64, at time.Time, done func(error)) {
 	j.mu.Unlock()
 	one := j.gather(func(err error) {
 		if err == nil {
-			j.over()
+			j.finishCheckpoint()
 		}
 		done(err)
 	})
@@ -181,8 +191,9 @@ func (j *joint) Cover(n uint64, at time.Time, done func(error)) {
 	}
 }
 
-// over: a checkpoint has let out on all cards what it covers.
-func (j *joint) over() {
+// finishCheckpoint is called when a checkpoint has released its output on all cards. It counts the
+// silences, and reports the sum of what was released.
+func (j *joint) finishCheckpoint() {
 	j.mu.Lock()
 	covered := j.covered
 	for i, was := range j.silent {
@@ -253,7 +264,7 @@ func (j *joint) WarmUp() (longest time.Duration) {
 }
 
 func (j *joint) Close() error {
-	return j.role((*Network).Close)
+	return j.onAllCards((*Network).Close)
 }
 
 func (j *joint) Stats() proxy.Stats {

@@ -9,8 +9,12 @@ import (
 	"colod/netfilter"
 )
 
-// kept is a Path that others may take apart, and that can be put together again; see [netfilter.Path].
-type kept interface {
+// This file repairs a card's path after other programs have changed or deleted its devices. Watch
+// calls it.
+
+// repairable is a Path that other programs may take apart, and that can be put together again; see
+// [netfilter.Path].
+type repairable interface {
 	Repair() (did string, fresh bool, err error)
 	Carrier() error
 }
@@ -18,17 +22,18 @@ type kept interface {
 // replugLimit is how long the data path may take to open its sockets again.
 const replugLimit = 5 * time.Second
 
-// ErrBusy says that the path is being exchanged, and was not looked at.
+// ErrBusy says that the path is being replaced, and was not checked.
 var ErrBusy = errors.New("the VM's network path is being changed")
 
-// Keep puts back what others have taken of the path, and says why no client reaches the guest by it, or nil. gone says that
-// the tap was deleted: Renew makes another one for the next VM.
+// Keep restores the parts of the path that other programs have removed. It returns why no client
+// can reach the VM by this path, or nil. gone says that the tap was deleted. Then Renew makes a new
+// tap for the next QEMU.
 func (w *Network) Keep() (gone bool, err error) {
 	if !w.mu.TryRLock() {
 		return false, ErrBusy
 	}
 	defer w.mu.RUnlock()
-	k, ok := w.path.(kept)
+	k, ok := w.path.(repairable)
 	if !ok {
 		return false, nil
 	}
@@ -45,13 +50,14 @@ func (w *Network) Keep() (gone bool, err error) {
 		w.data.Announce()
 	}
 	if err != nil {
-		return errors.Is(err, netfilter.ErrGone), short(err)
+		return errors.Is(err, netfilter.ErrGone), shortenError(err)
 	}
-	return false, short(k.Carrier())
+	return false, shortenError(k.Carrier())
 }
 
-// short leaves out of an error of package netfilter what was attempted: the device says enough.
-func short(err error) error {
+// shortenError removes the attempted operation from an error of package netfilter, because the
+// device's name says enough.
+func shortenError(err error) error {
 	e := new(netfilter.Error)
 	switch {
 	case !errors.As(err, &e):
@@ -62,18 +68,19 @@ func short(err error) error {
 	return fmt.Errorf("%s: %w (%s)", e.Device, e.Err, e.Cure)
 }
 
-// Renew makes the path again whose tap was deleted. The caller makes sure that no VM is there that has used it.
+// Renew makes the path again after its tap was deleted. The caller makes sure that the QEMU which
+// used the tap has ended.
 func (w *Network) Renew() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	k, ok := w.path.(kept)
+	k, ok := w.path.(repairable)
 	if !ok || w.tap != w.Pair.Network.Tap {
 		return nil
 	}
 	if _, _, err := k.Repair(); !errors.Is(err, netfilter.ErrGone) {
 		return nil // it was made again already
 	}
-	if err := w.shut(); err != nil {
+	if err := w.closePath(); err != nil {
 		w.Log.Warn().Err(err).Msg("cannot remove all of the VM's former network devices")
 	}
 	if err := w.Open(w.Pair.Network.Tap, false); err != nil {

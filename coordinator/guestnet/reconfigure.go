@@ -23,7 +23,9 @@ func (c *Cards) Reconfigure(p *config.Pair) {
 	}
 }
 
-// passChanges is also for a data path that was opened later, with w.Pair. The caller holds w.moment.
+// passChanges gives the settings of the last Reconfigure to the data path. A data path that is
+// opened later needs that too, because it starts with the settings in w.Pair. The caller holds
+// w.moment.
 func (w *Network) passChanges() {
 	if data, ok := w.now.(reconfigurable); ok && w.changed != nil {
 		data.Reconfigure(w.changed.Hold.Min.D(), w.changed.Hold.Max.D(), w.changed.Compared())

@@ -9,8 +9,9 @@ import (
 	"colod/proxy"
 )
 
-// Sum is what the data paths of a guest's cards have counted together. Role and mode are those of the card that is farthest from a
-// guest whose frames the kernel carries: whoever waits for that waits for all cards.
+// Sum adds up the counters of the data paths of a VM's cards. Role and mode are those of the first
+// card whose frames the kernel does not carry by itself (mode pass). So a caller that waits for the
+// mode pass waits for all cards.
 func Sum(all []proxy.Stats) proxy.Stats {
 	s := all[0]
 	if len(all) == 1 {

@@ -14,19 +14,20 @@ import (
 	"colod/internal/util/bounded"
 )
 
-// Watch keeps the paths of a guest together and tells whether clients reach the guest by them.
+// Watch repairs the paths of a VM, and reports whether clients can reach the VM by them.
 type Watch struct {
 	Cards *Cards
-	HasVM func() bool
-	Alone func(func())         // runs something where no VM is launched meanwhile
-	Tell  func(pair.Network)   // is told of each change
-	Check func(card int) error // says why a path that is whole cannot carry the guest; may be nil
+	HasVM func() bool        // reports whether the VM has a QEMU on this host
+	Alone func(func())       // runs a function while no QEMU can be launched
+	Tell  func(pair.Network) // is called at each change
+	// returns why an intact path cannot carry the VM's traffic; may be nil
+	Check func(card int) error
 	Log   zerolog.Logger
 
-	lost atomic.Pointer[string] // why no client reaches the guest here; nil: they do
+	lost atomic.Pointer[string] // why no client reaches the VM here; nil: clients do
 }
 
-// Problem is why clients do not reach the guest here, or "".
+// Problem is why clients do not reach the VM here, or "".
 func (w *Watch) Problem() string {
 	if s := w.lost.Load(); s != nil {
 		return *s
@@ -34,7 +35,7 @@ func (w *Watch) Problem() string {
 	return ""
 }
 
-// watchEvery is how often the guest's network is looked at without a notice of the kernel.
+// watchEvery is how often the VM's network is checked without a notification from the kernel.
 const watchEvery = 10 * time.Second
 
 // Run watches until ctx ends.
@@ -56,7 +57,7 @@ func (w *Watch) Run(ctx context.Context) {
 	said := pair.Network{Lost: -1}
 	for {
 		began := time.Now()
-		now, err := w.look()
+		now, err := w.repairPaths()
 		switch {
 		case err != nil:
 			time.AfterFunc(100*time.Millisecond, notice)
@@ -68,8 +69,9 @@ func (w *Watch) Run(ctx context.Context) {
 			}
 			w.Tell(now)
 		}
-		// Changes come in crowds, and there may be many pairs: looks take one hundredth of the time at most. What is missing may be back
-		// at any moment.
+		// Changes come in bursts, and there may be many VMs, so the checks take about one hundredth
+		// of the time at most. While a path is broken they are more frequent, because the missing
+		// part may be back at any moment.
 		pause := min(100*time.Since(began), time.Second)
 		if said.Lost > 0 {
 			pause = min(pause, 50*time.Millisecond)
@@ -86,8 +88,9 @@ func (w *Watch) Run(ctx context.Context) {
 	}
 }
 
-// look repairs the paths of all cards. An error says that this cannot be done now.
-func (w *Watch) look() (now pair.Network, err error) {
+// repairPaths repairs the paths of all cards, and returns which are still broken. An error says
+// that this cannot be done now.
+func (w *Watch) repairPaths() (now pair.Network, err error) {
 	var why []string
 	for i, card := range w.Cards.all {
 		gone, err := card.Keep()
@@ -113,7 +116,8 @@ func (w *Watch) look() (now pair.Network, err error) {
 	return now, nil
 }
 
-// renew makes the path of a card again whose tap was deleted, unless there is a VM, which has lost it for good.
+// renew makes the path of a card again after its tap was deleted. It does nothing while QEMU runs,
+// because that QEMU has lost the tap for good.
 func (w *Watch) renew(card *Network) {
 	if w.HasVM() {
 		return

@@ -16,17 +16,20 @@ import (
 	"colod/internal/sys/pollset"
 )
 
+// This file is the loop of the heartbeat thread. It owns the UDP sockets, sends pings, answers the
+// peers' pings, and passes what it observes to each peer's state (state.go).
+
 const (
 	// maxExpected is how many keys of one peer are accepted at a time.
 	maxExpected = 4
-	// maxPeers bounds what is kept in all.
+	// maxPeers bounds the number of peers.
 	maxPeers = 256
 	// readBatch is how many datagrams are read of a socket before anything else
 	// is done: a flood must not keep the service from sending.
 	readBatch = 256
 )
 
-// loop is what the thread owns.
+// loop holds the data that only the heartbeat thread uses.
 type loop struct {
 	t     *thread
 	socks []socket
@@ -34,8 +37,8 @@ type loop struct {
 	keys  map[uint64]*recvKey
 	stats Stats
 
-	fed    time.Duration // when the thread was fed
-	unfed  bool          // that is too long ago
+	fed    time.Duration // when colod last showed that it runs; see settings.Feed
+	unfed  bool          // fed is too long ago, so the thread sends nothing
 	retry  time.Duration // when to try again to open sockets
 	buf    [packetLen + 1]byte
 	out    [packetLen]byte
@@ -43,7 +46,7 @@ type loop struct {
 	set    *pollset.Set
 }
 
-// socket is one of this node's paths.
+// socket is one of this host's paths.
 type socket struct {
 	fd    int // -1: it cannot be opened, for the reason err
 	local netip.AddrPort
@@ -56,7 +59,7 @@ type remote struct {
 	*state
 	addrs  []netip.AddrPort
 	to     []pathTo
-	send   *signer // nil before use
+	send   *signer // nil until Service.Use
 	sendID uint64
 	since  time.Duration // when these paths were made
 	next   time.Duration // when to ping
@@ -72,7 +75,7 @@ type pathTo struct {
 	err  error
 }
 
-// recvKey are keys that a peer may send with.
+// recvKey is a key that a peer may send with, and the sequence numbers that were seen with it.
 type recvKey struct {
 	peer    *remote
 	id      uint64
@@ -84,9 +87,12 @@ type recvKey struct {
 // CLOCK_MONOTONIC.
 func (l *loop) now() time.Duration { return time.Since(l.t.start) }
 
+// run is the heartbeat thread. It reports on ready whether the sockets could be opened, and then
+// runs the loop until the thread is closed.
 func (t *thread) run(ready chan<- error) {
 	if !t.own {
-		// Not unlocked: the thread's priority, and its namespace, end with it.
+		// The thread is never unlocked, so it ends with this goroutine. No other goroutine inherits
+		// its priority or its namespace.
 		runtime.LockOSThread()
 	}
 	defer close(t.done)
@@ -115,7 +121,8 @@ func (l *loop) open() error {
 	for i, a := range l.t.Listen {
 		so := socket{fd: -1, local: a, v6: a.Addr().Is6()}
 		err := so.open()
-		if err != nil && i == 0 && !errors.Is(err, unix.EADDRNOTAVAIL) { // one whose address this host does not have now is tried again
+		// If the host does not have the address now, the socket is opened later.
+		if err != nil && i == 0 && !errors.Is(err, unix.EADDRNOTAVAIL) {
 			return fmt.Errorf("listen on UDP %s: %w; does another colod run?", a, err)
 		}
 		l.socks = append(l.socks, so)
@@ -145,11 +152,11 @@ func (so *socket) open() (err error) {
 	if err != nil {
 		return os.NewSyscallError("socket", err)
 	}
-	// Before bulk, in our own queues and, where it is obeyed, in the network's:
-	// TC_PRIO_CONTROL (linux/pkt_sched.h), class selector 6 (RFC 2474). Harmless
-	// where it fails.
+	// Heartbeats go before bulk traffic, in this host's queues and in networks that honor the mark:
+	// TC_PRIO_CONTROL (linux/pkt_sched.h), class selector 6 (RFC 2474). A failure is harmless.
 	const cs6 = 48 << 2
-	_ = unix.SetsockoptInt(fd, unix.IPPROTO_IP, unix.IP_TOS, cs6) // first, because it also sets the priority (__ip_sock_set_tos)
+	// First, because it also sets the priority (__ip_sock_set_tos).
+	_ = unix.SetsockoptInt(fd, unix.IPPROTO_IP, unix.IP_TOS, cs6)
 	_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_PRIORITY, 6)
 	if so.v6 {
 		_ = unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_TCLASS, cs6)
@@ -166,7 +173,7 @@ func (so *socket) open() (err error) {
 	return nil
 }
 
-// sockaddr is an address for a socket, of IPv6 or not.
+// sockaddr converts an address for use with a socket. v6 says whether that is an IPv6 socket.
 func sockaddr(a netip.AddrPort, v6 bool) unix.Sockaddr {
 	if !v6 && a.Addr().Is4() {
 		return &unix.SockaddrInet4{Port: int(a.Port()), Addr: a.Addr().As4()}
@@ -231,14 +238,15 @@ func (l *loop) turn() {
 	}
 }
 
-// work does what is due.
+// work does what is due: it retries sockets that could not be opened, sends pings, and checks each
+// peer's silence.
 func (l *loop) work() {
 	now := l.now()
 	if now >= l.retry {
 		l.retry = now + time.Second
 		for i := range l.socks {
 			if l.socks[i].fd < 0 {
-				_ = l.socks[i].open() // the status tells
+				_ = l.socks[i].open() // the path's status reports the error
 			}
 		}
 	}
@@ -251,11 +259,11 @@ func (l *loop) work() {
 		if p.send != nil && now >= p.next {
 			l.ping(p, now)
 		}
-		l.events = p.look(now, p.tellLateness(now, l.events))
+		l.events = p.look(now, p.reportLateness(now, l.events))
 	}
 }
 
-// deadline is when something has to be done without anything arriving.
+// deadline returns when work is due next, even if no packet arrives.
 func (l *loop) deadline() time.Duration {
 	at := l.now() + time.Hour
 	if slices.ContainsFunc(l.socks, func(so socket) bool { return so.fd < 0 }) {
@@ -275,26 +283,27 @@ func (l *loop) deadline() time.Duration {
 	return at
 }
 
-// read takes what has arrived at a socket.
+// read handles the datagrams that have arrived at a socket.
 func (l *loop) read(sock int) {
 	for range readBatch {
 		n, from, err := unix.Recvfrom(l.socks[sock].fd, l.buf[:], 0)
 		if err != nil {
 			return // nothing more, or an error of an earlier sending
 		}
-		l.take(sock, l.buf[:n], from)
+		l.handleDatagram(sock, l.buf[:n], from)
 	}
 }
 
-// take handles one datagram.
-func (l *loop) take(sock int, b []byte, from unix.Sockaddr) {
+// handleDatagram checks one datagram, and then answers a ping or counts a pong.
+func (l *loop) handleDatagram(sock int, b []byte, from unix.Sockaddr) {
 	p, err := parsePacket(b)
 	if err != nil {
 		l.stats.Refused++
 		return
 	}
 	k := l.keys[p.id]
-	if k == nil || p.path >= len(k.peer.paths) || !k.signer.check(b) || !k.windows[p.path].take(p.seq) {
+	isKnown := k != nil && p.path < len(k.peer.paths)
+	if !isKnown || !k.signer.check(b) || !k.windows[p.path].take(p.seq) {
 		l.stats.Refused++
 		return
 	}
@@ -303,16 +312,16 @@ func (l *loop) take(sock int, b []byte, from unix.Sockaddr) {
 	l.dropOlder(r, k)
 	now := l.now()
 	if p.kind == kindPing {
-		r.heard(p.path)
+		r.notePing(p.path)
 		if r.send == nil || l.unfed {
 			return
 		}
-		// To where it came from, and from where it arrived.
+		// The pong goes to the ping's source address, from the socket at which the ping arrived.
 		l.sendTo(r, p.path, sock, from, &packet{kind: kindPong, path: p.path, time: p.time, held: int64(l.now() - now)})
 		return
 	}
-	// The time is of our own clock, which it has come back from; the numbers
-	// make sure that it comes back once.
+	// The pong echoes a time of this host's own clock. The sequence numbers make sure that each
+	// pong counts only once.
 	rtt := now - time.Duration(p.time) - time.Duration(p.held)
 	if rtt < 0 || time.Duration(p.time) > now || time.Duration(p.time) < r.since {
 		l.stats.Refused++
@@ -328,7 +337,7 @@ func (l *loop) ping(r *remote, now time.Duration) {
 		r.pinged(i)
 		t.err = l.sendTo(r, i, t.sock, t.sa, &packet{kind: kindPing, path: i, time: int64(now)})
 	}
-	// In step, but without catching up on what was missed.
+	// Keep the rhythm, but do not catch up on missed pings.
 	r.next += l.t.Interval
 	if r.next <= now {
 		r.next = now + l.t.Interval
@@ -337,7 +346,7 @@ func (l *loop) ping(r *remote, now time.Duration) {
 
 func (l *loop) sendTo(r *remote, path, sock int, to unix.Sockaddr, p *packet) error {
 	if l.socks[sock].fd < 0 {
-		return nil // its own error tells
+		return nil // the path's status reports the socket's error
 	}
 	r.to[path].seq++
 	p.id, p.seq = r.sendID, r.to[path].seq
@@ -373,7 +382,7 @@ func (l *loop) addPeer(name string, addrs []netip.AddrPort) error {
 			k.peer = r
 		}
 		for i := range r.to {
-			r.to[i].seq = 1 // of a new path; above all earlier ones of an old path
+			r.to[i].seq = 1 // a new path; an old path continues above all earlier numbers
 			for _, t := range old.to {
 				r.to[i].seq = max(r.to[i].seq, t.seq+1)
 			}
@@ -404,7 +413,7 @@ func (l *loop) expect(peer string, k Keys) error {
 	l.keys[k.ID] = rk
 	r.recv = append(r.recv, rk)
 	if len(r.recv) > maxExpected {
-		// The first may be the one in use.
+		// Drop the second oldest key, because the oldest may be in use.
 		delete(l.keys, r.recv[1].id)
 		r.recv = append(r.recv[:1], r.recv[2:]...)
 	}

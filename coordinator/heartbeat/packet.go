@@ -40,7 +40,7 @@ var magic = []byte("CLHB")
 // errPacket is the cause of every refusal of a packet.
 var errPacket = errors.New("not an authentic heartbeat")
 
-// packet is the content of one datagram.
+// packet is the content of one datagram. The table above describes the fields.
 type packet struct {
 	kind byte
 	path int
@@ -50,15 +50,14 @@ type packet struct {
 	held int64
 }
 
-// Keys authenticate the heartbeats of two nodes in both directions.
+// Keys authenticate the heartbeats of two hosts in both directions.
 type Keys struct {
 	ID         uint64 // tells which keys a packet was made with
 	send, recv [keySize]byte
 }
 
-// DeriveKeys takes keys from a TLS connection between the nodes self and peer;
-// export is the ExportKeyingMaterial of its state (RFC 8446, 7.5). Both nodes
-// come to matching keys.
+// DeriveKeys derives keys from a TLS connection between the hosts self and peer. export is the
+// ExportKeyingMaterial of the connection's state (RFC 8446, 7.5). Both hosts get matching keys.
 func DeriveKeys(export func(label string, context []byte, length int) ([]byte, error), self, peer string) (Keys, error) {
 	if self == peer {
 		return Keys{}, fmt.Errorf("derive keys of heartbeats: both hosts are named %q", self)
@@ -79,7 +78,8 @@ func DeriveKeys(export func(label string, context []byte, length int) ([]byte, e
 	return k, nil
 }
 
-// signer makes and checks the packets' ends with one key; for one thread.
+// signer makes and checks the HMAC at the end of a packet, with one key. Only one thread may use
+// it.
 type signer struct {
 	mac hash.Hash
 	sum [sha256.Size]byte
@@ -132,16 +132,16 @@ func parsePacket(b []byte) (p packet, err error) {
 	return p, nil
 }
 
-// check reports whether the datagram, which parsePacket took, is authentic.
+// check reports whether the datagram, which parsePacket has accepted, is authentic.
 func (s *signer) check(b []byte) bool {
 	return hmac.Equal(s.tag(b[:signedLen]), b[signedLen:packetLen])
 }
 
-// window takes each sequence number once, and those that are more than 63 older
-// than the newest never.
+// window protects against replays. It accepts each sequence number once, and never accepts a number
+// that is more than 63 below the newest.
 type window struct {
 	newest uint64
-	seen   uint64 // bit i: newest-i was taken
+	seen   uint64 // bit i: newest-i was accepted
 }
 
 func (w *window) take(seq uint64) bool {

@@ -22,16 +22,17 @@ import (
 	"colod/internal/sys/priority"
 )
 
-// A process that does much else is a bad place for heartbeats: when its garbage
-// is collected, all of its threads wait for those that have no processor, for
-// 100 ms and more on a loaded host. So the thread can have a process of its own,
-// which makes hardly any garbage and has real-time priority as a whole. The two
-// talk over a socket that keeps messages apart (SOCK_SEQPACKET), in JSON.
+// A process that does much else is a bad place for heartbeats: when its garbage is collected, all
+// of its threads wait for those that have no processor, for 100 ms and more on a loaded host. So
+// the heartbeat thread can run in a separate heartbeat process, which makes hardly any garbage and
+// has real-time priority as a whole. colod and that process communicate over a socket that keeps
+// messages apart (SOCK_SEQPACKET), in JSON. This file has both sides: type process in colod, and
+// ProcessMain in the heartbeat process.
 
 const (
 	processFD = 3
-	// feedEvery is how often the process is told that the one it serves runs,
-	// feedLimit after what time without it falls silent.
+	// colod "feeds" the heartbeat process every feedEvery, to show that colod still runs. After
+	// feedLimit without that, the process stops sending heartbeats.
 	feedEvery = 100 * time.Millisecond
 	feedLimit = 2 * time.Second
 	// maxMessage bounds a message; eight paths make about 3 KiB.
@@ -40,14 +41,15 @@ const (
 	callTimeout  = 10 * time.Second
 	endTimeout   = 2 * time.Second
 	memoryLimit  = 32 << 20 // bytes, of the process
-	// Pauses before the process is started again: the first, the longest, and how
-	// long one has to live for the next to be a first again.
+	// The pause before the process is started again grows from restartMin to restartMax. It returns
+	// to restartMin once a process has lived for restartCalm.
 	restartMin  = 20 * time.Millisecond
 	restartMax  = 5 * time.Second
 	restartCalm = time.Minute
 )
 
-// request goes to the process. One without a number is not answered.
+// request is a message from colod to the heartbeat process. An answer repeats its number N; only
+// the first request, opStart, has none.
 type request struct {
 	N     uint64           `json:"n,omitempty"`
 	Op    string           `json:"op"`
@@ -72,7 +74,7 @@ const (
 	opLook   = "look"
 )
 
-// answer comes from the process: to a request, or with an event.
+// answer is a message from the heartbeat process: the answer to a request, or an event.
 type answer struct {
 	N    uint64     `json:"n,omitempty"`
 	Err  string     `json:"err,omitempty"`
@@ -81,7 +83,7 @@ type answer struct {
 	Ev   *wireEvent `json:"event,omitempty"`
 }
 
-// wireEvent is one event: exactly one part is there.
+// wireEvent is one event. Exactly one of its fields is set.
 type wireEvent struct {
 	PathUp   *PathUp   `json:",omitempty"`
 	PathDown *PathDown `json:",omitempty"`
@@ -122,7 +124,7 @@ func (w *wireEvent) event() Event {
 	return nil
 }
 
-// process is the service's side that serves this process.
+// process is colod's handle on the heartbeat process. It implements backend.
 type process struct {
 	command []string
 	set     settings
@@ -150,7 +152,7 @@ func startProcess(command []string, set settings, emit func(Event)) (*process, e
 		close(p.done)
 		return nil, err
 	}
-	go p.keep(cmd)
+	go p.supervise(cmd)
 	return p, nil
 }
 
@@ -189,6 +191,7 @@ func (p *process) launch() (*exec.Cmd, error) {
 	return cmd, nil
 }
 
+// greet sends the settings to a new heartbeat process, and waits until that has opened its sockets.
 func (p *process) greet(conn *net.UnixConn) error {
 	if err := conn.SetDeadline(time.Now().Add(startTimeout)); err != nil {
 		return err
@@ -208,13 +211,13 @@ func (p *process) greet(conn *net.UnixConn) error {
 	}
 	p.mu.Lock()
 	p.is = *a.Info
-	p.set.Listen = a.Info.Local // a port that was chosen stays
+	p.set.Listen = a.Info.Local // a restarted process keeps the ports that the kernel has chosen
 	p.mu.Unlock()
 	return conn.SetDeadline(time.Time{})
 }
 
-// keep serves the process, and starts another one when it ends.
-func (p *process) keep(cmd *exec.Cmd) {
+// supervise serves the heartbeat process, and starts a new one when it ends.
+func (p *process) supervise(cmd *exec.Cmd) {
 	defer close(p.done)
 	began, tries := time.Now(), 0
 	for again := false; ; again = true {
@@ -222,13 +225,15 @@ func (p *process) keep(cmd *exec.Cmd) {
 		served := make(chan struct{})
 		wg.Go(func() { p.feed(served) })
 		if again {
-			wg.Go(p.tellAgain)
+			wg.Go(p.restorePeers)
 		}
 		p.serve()
 		close(served)
 		wg.Wait()
-		end := time.AfterFunc(endTimeout, func() { _ = cmd.Process.Kill() }) // it has ended already, if this fails
-		_ = cmd.Wait()                                                       // how it ended does not matter
+		// It has ended already, if this fails.
+		end := time.AfterFunc(endTimeout, func() { _ = cmd.Process.Kill() })
+		// How it ended does not matter.
+		_ = cmd.Wait()
 		end.Stop()
 		if time.Since(began) > restartCalm {
 			tries = 0
@@ -240,26 +245,26 @@ func (p *process) keep(cmd *exec.Cmd) {
 			case <-time.After(min(restartMin<<min(tries, 10), restartMax)):
 			}
 			began = time.Now()
-			cmd, _ = p.launch() // tried again
+			cmd, _ = p.launch() // a failure is retried
 		}
 	}
 }
 
-// tellAgain gives a new process the peers that the last one knew. Their keys are
-// not told again, as the numbers of the packets begin anew.
-func (p *process) tellAgain() {
+// restorePeers gives a new process the peers that the last process knew. Their keys are not
+// restored, because the new process numbers its packets from the start again.
+func (p *process) restorePeers() {
 	p.mu.Lock()
 	peers := maps.Clone(p.peers)
 	p.mu.Unlock()
 	for name, addrs := range peers {
 		if _, err := p.call(&request{Op: opAdd, Peer: name, Addrs: addrs}); err != nil {
-			return // it has ended too
+			return // the new process has ended too
 		}
 	}
 	p.emit(Restarted{})
 }
 
-// feed tells the process that this one runs.
+// feed regularly shows the heartbeat process that colod still runs.
 func (p *process) feed(end <-chan struct{}) {
 	t := time.NewTicker(feedEvery)
 	defer t.Stop()
@@ -267,7 +272,7 @@ func (p *process) feed(end <-chan struct{}) {
 	conn := p.conn
 	p.mu.Unlock()
 	if conn == nil {
-		return // ended while it began
+		return // the process ended while it was starting
 	}
 	for {
 		select {
@@ -275,16 +280,17 @@ func (p *process) feed(end <-chan struct{}) {
 			return
 		case <-t.C:
 		}
-		if _, err := conn.Write(meal); err != nil {
+		if _, err := conn.Write(feedMessage); err != nil {
 			return // the reading side ends too
 		}
 	}
 }
 
-// meal is the message that feeds.
-var meal = []byte{'.'}
+// feedMessage is the message that feed sends.
+var feedMessage = []byte{'.'}
 
-// serve reads what the process says until it ends.
+// serve reads the messages of the heartbeat process until that ends, and then fails the calls that
+// still wait.
 func (p *process) serve() {
 	p.mu.Lock()
 	conn := p.conn
@@ -296,7 +302,7 @@ func (p *process) serve() {
 			if err := receive(conn, buf, &a); err != nil {
 				break
 			}
-			p.take(&a)
+			p.dispatch(&a)
 		}
 	}
 	p.mu.Lock()
@@ -313,7 +319,8 @@ func (p *process) serve() {
 
 var errEnded = errors.New("the heartbeat process has ended")
 
-func (p *process) take(a *answer) {
+// dispatch emits an event, or passes an answer to the call that waits for it.
+func (p *process) dispatch(a *answer) {
 	if a.Ev != nil {
 		if e := a.Ev.event(); e != nil {
 			p.emit(e)
@@ -413,20 +420,20 @@ func (p *process) close() {
 	for {
 		p.mu.Lock()
 		if p.conn != nil {
-			_ = p.conn.Close() // the process ends with it; keep forgets it
+			_ = p.conn.Close() // the process ends with its connection, and supervise reaps it
 		}
 		p.mu.Unlock()
 		select {
 		case <-p.done:
 			return
-		case <-time.After(restartMax): // another one was just being launched
+		case <-time.After(restartMax): // a new process was just being launched
 		}
 	}
 }
 
-// ProcessMain is the whole of a process that was started by Options.Command. It
-// returns when the process that it serves ends. Signals that ask for an end are
-// ignored: that end follows from the other process's.
+// ProcessMain is the main function of the heartbeat process, which Options.Command starts. It
+// returns when the parent process ends. It ignores SIGINT, SIGTERM and SIGHUP, because it has to
+// run for as long as its parent does.
 func ProcessMain() error {
 	signal.Ignore(syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 	// Next to nothing is allocated: what there is of garbage is collected every
@@ -454,7 +461,8 @@ func ProcessMain() error {
 	if first.Op != opStart || first.Set == nil {
 		return fmt.Errorf("serve heartbeats: the first message is %q", first.Op)
 	}
-	events := newEventQueue(func(e Event) { _ = send(conn, &answer{Ev: toWire(e)}) }) // its reader sees the end too
+	// If this fails, the read below fails too.
+	events := newEventQueue(func(e Event) { _ = send(conn, &answer{Ev: toWire(e)}) })
 	defer events.close()
 	t, err := startThread(*first.Set, true, events.put)
 	if err != nil {
@@ -464,14 +472,14 @@ func ProcessMain() error {
 	is := t.info()
 	is.Scheduling = raiseProcess(is.Scheduling)
 	if err := send(conn, &answer{Info: &is}); err != nil {
-		return nil // nobody to serve
+		return nil // the parent has ended
 	}
 	for {
 		n, err := conn.Read(buf)
 		if err != nil || n == 0 {
-			return nil // the end
+			return nil // the parent has ended
 		}
-		if n == len(meal) {
+		if n == len(feedMessage) {
 			t.feed()
 			continue
 		}

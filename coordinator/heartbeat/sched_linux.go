@@ -12,10 +12,10 @@ import (
 // the kernel's own threads (50), such as those of interrupts.
 const rtPriority = 10
 
-// raise gives the calling thread the policy SCHED_RR (sched(7)), or, where that
-// is not allowed, a higher ordinary priority. It says which.
+// raise gives the calling thread the policy SCHED_RR (sched(7)), or, where that is not allowed, a
+// higher ordinary priority. It returns a description of the result.
 func raise() string {
-	// Threads that are made by this one are ordinary.
+	// Threads that this thread creates get the ordinary policy.
 	if err := realtime(0, unix.SCHED_FLAG_RESET_ON_FORK); err == nil {
 		return fmt.Sprintf("SCHED_RR, priority %d", rtPriority)
 	}
@@ -31,11 +31,11 @@ func realtime(tid int, flags uint64) error {
 	return unix.SchedSetAttr(tid, &attr, 0)
 }
 
-// raiseProcess gives all threads of this process the real-time policy, and those
-// that they will make, and keeps their memory from being swapped out. It says what
-// came of it, with a failure of the latter after a semicolon; otherwise is what it was before.
+// raiseProcess gives the real-time policy to all present and future threads of this process, and
+// keeps their memory from being swapped out. It returns a description of the result, or otherwise
+// if the policy cannot be set. If the memory cannot be locked, that follows after a semicolon.
 func raiseProcess(otherwise string) string {
-	// Only what is touched: the runtime reserves far more than it uses.
+	// Lock only the pages that are touched, because the runtime reserves far more than it uses.
 	unlocked := ""
 	if err := unix.Mlockall(unix.MCL_CURRENT | unix.MCL_FUTURE | unix.MCL_ONFAULT); err != nil {
 		unlocked = "; their memory cannot be locked: " + err.Error()

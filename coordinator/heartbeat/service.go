@@ -18,22 +18,22 @@ const (
 
 // Options of a Service.
 type Options struct {
-	// Listen are the UDP addresses (host:port) of this node's paths, 1 to
+	// Listen are the UDP addresses (host:port) of this host's paths, 1 to
 	// MaxPaths; the first is that of path 0.
 	Listen []string
 	// Interval is the time between two pings on a path, 5 ms at least; Timeout the
 	// silence after which a path, or a peer with all its paths, is down, two
 	// intervals at least. 0 means the default.
 	Interval, Timeout time.Duration
-	// Events gets what happens, in order, on a goroutine of its own. It may
-	// call the Service's methods but for Close.
+	// Events is called with each event, in order, on a goroutine of its own. It may call the
+	// Service's methods but for Close.
 	Events func(Event)
-	// Late is told, in order with the events, when a peer has been silent for half of
-	// the timeout, and when it answers again. It may be nil.
+	// Late is called, in order with the events, when a peer has been silent for half of the
+	// timeout, and when it answers again. It may be nil.
 	Late func(peer string, isLate bool)
-	// Command starts a process of its own for the heartbeats, by calling
-	// ProcessMain at once; see there. Empty: they are a thread of this process.
-	// It ends with this one, and stays silent while this one does not run.
+	// Command starts a separate process for the heartbeats. The command must call [ProcessMain] at
+	// once. That process ends with this one, and sends nothing while this one does not run. If
+	// Command is empty, a thread of this process sends the heartbeats.
 	Command []string
 }
 
@@ -49,7 +49,7 @@ func (o *Options) deliver(e Event) {
 // ErrClosed is returned by the methods of a closed Service.
 var ErrClosed = errors.New("heartbeat service is closed")
 
-// Service exchanges heartbeats with other nodes. Its methods are safe for use
+// Service exchanges heartbeats with other hosts. Its methods are safe for use
 // by many goroutines.
 type Service struct {
 	backend
@@ -68,21 +68,22 @@ type backend interface {
 	close()
 }
 
-// view is what can be seen of the service and one peer.
+// view is a snapshot of the service's counters and of one peer's state.
 type view struct {
 	Up, Known bool
 	Paths     []PathStatus
 	Stats     Stats
 }
 
-// info does not change.
+// info holds the facts about a backend that do not change after its start.
 type info struct {
 	Scheduling string
 	Local      []netip.AddrPort
 }
 
-// New opens the sockets and starts the service; it knows no peer yet. Path 0
-// must be there; the address of another one may come later.
+// New opens the sockets and starts the service, which knows no peer yet. It fails if the socket of
+// path 0 cannot be opened, unless only its address is missing on this host. Any other socket that
+// cannot be opened is retried every second.
 func New(opt Options) (*Service, error) {
 	opt.Interval = cmp.Or(opt.Interval, DefaultInterval)
 	opt.Timeout = cmp.Or(opt.Timeout, DefaultTimeout)
@@ -125,11 +126,10 @@ func (s *Service) Local() []string {
 	return out
 }
 
-// AddPeer makes a node known, with its address on each path. A path that only
-// one of the two nodes has an address for begins, or ends, at the last address
-// of the other one. Nothing is sent before Use. A peer that is known already
-// gets the new addresses; what was known of its paths is forgotten if they
-// differ.
+// AddPeer makes a host known, with its address on each path. If one of the two hosts has fewer
+// addresses than the other, its last address serves for the remaining paths. Nothing is sent before
+// Use. A peer that is known already gets the new addresses. If they differ from the old ones, the
+// state of its paths is forgotten.
 func (s *Service) AddPeer(name string, addrs []string) error {
 	if len(addrs) == 0 || len(addrs) > MaxPaths {
 		return fmt.Errorf("add host %s to heartbeats: %d addresses, 1 to %d are possible", name, len(addrs), MaxPaths)
@@ -144,13 +144,12 @@ func (s *Service) AddPeer(name string, addrs []string) error {
 	return nil
 }
 
-// RemovePeer forgets a node; no event of it is made afterwards.
+// RemovePeer forgets a host. No event is generated for that host afterwards.
 func (s *Service) RemovePeer(name string) error { return s.removePeer(name) }
 
-// Expect accepts packets of the peer that were made with the keys, besides those
-// made with earlier ones, until the first with the new ones comes. A node
-// expects keys before it tells the peer that it does, and uses them once the
-// peer has told the same.
+// Expect makes the service accept the peer's packets that were made with these keys. Earlier keys
+// stay valid until the first packet with the new keys arrives. A host calls Expect before it tells
+// the peer that it is ready, and calls Use once the peer has said the same.
 func (s *Service) Expect(peer string, k Keys) error { return s.expect(peer, k) }
 
 // Use sends to the peer with the keys from now on.
@@ -168,10 +167,10 @@ func (s *Service) Peer(peer string) (up, known bool) {
 	return v.Up, v.Known
 }
 
-// Stats counts what the service met.
+// Stats counts the packets that the service has received.
 type Stats struct {
 	Received uint64 // authentic packets
-	Refused  uint64 // packets that were not, or came twice
+	Refused  uint64 // packets that were not authentic, or came twice
 }
 
 // Stats returns the counters.
@@ -180,8 +179,8 @@ func (s *Service) Stats() Stats {
 	return v.Stats
 }
 
-// Check goes once through the service's thread and returns an error if that does not
-// answer within the limit.
+// Check makes one call to the service's thread, and returns an error if the thread does not answer
+// within the limit.
 func (s *Service) Check(limit time.Duration) error {
 	ch := make(chan error, 1)
 	go func() {
@@ -223,8 +222,8 @@ func resolveAll(addrs []string) ([]netip.AddrPort, error) {
 	return out, nil
 }
 
-// eventQueue hands events to a function, in order, on its own goroutine; put
-// never waits for that.
+// eventQueue hands events to a function, in order, on its own goroutine; put never waits for that
+// function.
 type eventQueue struct {
 	mu     sync.Mutex
 	events []Event

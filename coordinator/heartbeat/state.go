@@ -6,11 +6,14 @@ import (
 	"time"
 )
 
+// This file is the pure core of the package. From pings, answers and the passing of time it decides
+// whether each path and the peer are up, and generates the events.
+
 // Event is one of PathUp, PathDown, PeerUp, PeerDown, Restarted.
 type Event interface{ event() }
 
-// The events. A peer and its paths are neither up nor down until the first
-// answer: there is no PeerDown of a peer that was never heard of.
+// The events. A peer and its paths are neither up nor down until the first answer: there is no
+// PeerDown of a peer that has never answered.
 type (
 	// PathUp says that answers come over a path, for the first time or again.
 	PathUp struct {
@@ -51,11 +54,13 @@ func (Restarted) event() {}
 func (lateness) event()  {}
 
 const (
-	// again is how many answers in a row a path that was down needs to be up.
-	again = 3
+	// answersToRecover is how many answers in a row a path that was down needs to be up.
+	answersToRecover = 3
 	// rttSamples is how many round trips the quantiles are made of.
 	rttSamples = 512
-	// A path is full if most round trips wait that long in a queue, which colod's copies stay below. It is lossy at about 0.5 %.
+	// A path is "full" if most round trips wait fullQueue in a queue. The traffic of colod's own
+	// copies stays below that. A path is "lossy" from manyLosses on, which is about 0.5 % of its
+	// packets.
 	fullQueue  = 5 * time.Millisecond
 	manyLosses = 5
 )
@@ -68,26 +73,26 @@ type state struct {
 	interval time.Duration
 	timeout  time.Duration
 
-	looked  time.Duration
-	silence time.Duration // awake, since an answer came over any path
+	looked  time.Duration // when silence was last counted
+	silence time.Duration // time awake since an answer came over any path
 	known   bool          // an answer has come once
 	up      bool
-	isLate  bool // as told last
+	isLate  bool // as last reported
 	paths   []pathState
 }
 
 type pathState struct {
-	silence  time.Duration // awake, since the last answer
-	unheard  time.Duration // awake, since anything authentic
+	silence  time.Duration // time awake since the last answer
+	unheard  time.Duration // time awake since the last authentic packet
 	known    bool
 	up       bool
-	row      int // answers since it was down
+	row      int // answers in a row since the path was down
 	sent     uint64
 	answered uint64
 	lastAt   time.Duration // of the last answer
-	worst    time.Duration // longest awake silence that an answer ended while it was up
+	worst    time.Duration // longest silence that an answer ended while the path was up
 	rtt      [rttSamples]time.Duration
-	open     [rttSamples]uint64 // pings without an answer, after each of those
+	open     [rttSamples]uint64 // how many pings had no answer, at each sample of rtt
 	leastRTT time.Duration
 	rtts     uint64
 }
@@ -96,11 +101,11 @@ func newState(name string, interval, timeout, now time.Duration, paths int) *sta
 	return &state{name: name, interval: interval, timeout: timeout, looked: now, paths: make([]pathState, paths)}
 }
 
-// maxStep is how much silence can be added between two looks. An awake node
-// looks at least once an interval.
+// maxStep is the most silence that one call of advance can add. A host that is awake calls look at
+// least once per interval.
 func (s *state) maxStep() time.Duration { return s.interval + s.interval/2 }
 
-// advance counts the time since the last look as silence, as far as this node
+// advance counts the time since the last look as silence, as far as this host
 // was awake.
 func (s *state) advance(now time.Duration) {
 	step := now - s.looked
@@ -116,17 +121,17 @@ func (s *state) advance(now time.Duration) {
 	}
 }
 
-// sleep tells that this node was silent itself up to now.
+// sleep skips the time up to now, in which this host itself has sent nothing.
 func (s *state) sleep(now time.Duration) { s.looked = now }
 
-// pinged tells that a ping was sent over a path.
+// pinged notes that a ping was sent over a path.
 func (s *state) pinged(path int) { s.paths[path].sent++ }
 
-// heard tells that a ping of the peer came over a path.
-func (s *state) heard(path int) { s.paths[path].unheard = 0 }
+// notePing notes that a ping of the peer came over a path.
+func (s *state) notePing(path int) { s.paths[path].unheard = 0 }
 
-// answered tells that the answer to a ping came over a path, with the round
-// trip without what the peer took. The events are added to out.
+// answered notes that the answer to a ping came over a path. rtt is the round trip without the time
+// that the peer took. The resulting events are appended to out.
 func (s *state) answered(now time.Duration, path int, rtt time.Duration, out []Event) []Event {
 	s.advance(now)
 	p := &s.paths[path]
@@ -144,7 +149,7 @@ func (s *state) answered(now time.Duration, path int, rtt time.Duration, out []E
 	p.rtts++
 	if !p.up {
 		p.row++
-		if p.row >= again || !p.known {
+		if p.row >= answersToRecover || !p.known {
 			p.up, p.known = true, true
 			out = append(out, PathUp{Peer: s.name, Path: path})
 		}
@@ -156,7 +161,8 @@ func (s *state) answered(now time.Duration, path int, rtt time.Duration, out []E
 	return out
 }
 
-// look tells the time, after everything that has arrived was told.
+// look advances the time to now, and appends an event to out for each path, and for the peer, that
+// has timed out. The caller first passes on all packets that have arrived.
 func (s *state) look(now time.Duration, out []Event) []Event {
 	s.advance(now)
 	for i := range s.paths {
@@ -170,20 +176,21 @@ func (s *state) look(now time.Duration, out []Event) []Event {
 		}
 		p.up = false
 		reason := fmt.Sprintf("nothing arrived for %s", s.timeout)
-		if s.sends(p) {
+		if s.stillPings(p) {
 			reason = fmt.Sprintf("it sends, but has not answered for %s: the other direction fails", s.timeout)
 		}
 		out = append(out, PathDown{Peer: s.name, Path: i, Alone: !s.anyUp(), Reason: reason})
 	}
 	if s.up && s.silence >= s.timeout {
 		s.up = false
-		out = append(out, PeerDown{Peer: s.name, Reason: s.why()})
+		out = append(out, PeerDown{Peer: s.name, Reason: s.explainSilence()})
 	}
 	return out
 }
 
-// tellLateness comes before look. It says when the silence has reached half of the timeout, and when it has ended.
-func (s *state) tellLateness(now time.Duration, out []Event) []Event {
+// reportLateness is called before look. It appends an event when the silence has reached half of
+// the timeout, and when that silence has ended.
+func (s *state) reportLateness(now time.Duration, out []Event) []Event {
 	s.advance(now)
 	if isLate := s.known && s.silence >= s.timeout/2; isLate != s.isLate {
 		s.isLate = isLate
@@ -192,7 +199,7 @@ func (s *state) tellLateness(now time.Duration, out []Event) []Event {
 	return out
 }
 
-// findLateness returns the next time at which tellLateness may have something to say.
+// findLateness returns the next time at which reportLateness may have an event.
 func (s *state) findLateness() time.Duration {
 	if !s.known || s.isLate {
 		return s.looked + time.Hour
@@ -204,24 +211,26 @@ func (s *state) anyUp() bool {
 	return slices.ContainsFunc(s.paths, func(p pathState) bool { return p.up })
 }
 
-// sends: the peer's pings arrived for long after its last answer. In a network that fails in both directions the last ping may be
-// a little younger than the last answer.
-func (s *state) sends(p *pathState) bool { return p.unheard <= s.timeout/2 }
+// stillPings reports whether the peer's pings kept arriving over a path long after its last answer,
+// so that only one direction fails. The margin is needed because the last ping may be a little
+// younger than the last answer even if both directions fail.
+func (s *state) stillPings(p *pathState) bool { return p.unheard <= s.timeout/2 }
 
-func (s *state) why() string {
+// explainSilence returns the reason for PeerDown.
+func (s *state) explainSilence() string {
 	over := "over its path"
 	if n := len(s.paths); n > 1 {
 		over = fmt.Sprintf("over any of %d paths", n)
 	}
 	for i := range s.paths {
-		if s.sends(&s.paths[i]) {
+		if s.stillPings(&s.paths[i]) {
 			return fmt.Sprintf("it sends, but has answered nothing %s for %s", over, s.timeout)
 		}
 	}
 	return fmt.Sprintf("it sent nothing %s for %s", over, s.timeout)
 }
 
-// deadline is the next time at which look may have something to say.
+// deadline returns the next time at which look may have an event.
 func (s *state) deadline() time.Duration {
 	left := time.Hour
 	if s.up {
@@ -243,12 +252,13 @@ type PathStatus struct {
 	Up        bool
 	RTTP50    time.Duration // of the last 512 round trips; 0 = none
 	RTTP99    time.Duration
-	Sent      uint64        // pings, of the last second and a half too
-	Lost      uint64        // pings without an answer, but for those that may still be under way
-	LastHeard time.Duration // ago; below 0: never
-	WorstGap  time.Duration // longest silence between two answers while it was up, own sleep apart
-	Err       string        // of the last sending, if it failed
-	Trouble   string        // "full", "lossy" or "", by the last 512 round trips
+	Sent      uint64        // pings, including the latest ones
+	Lost      uint64        // pings without an answer, except those that may still be under way
+	LastHeard time.Duration // time since the last answer; below 0: never
+	// longest silence between two answers while the path was up, without this host's own sleep
+	WorstGap time.Duration
+	Err      string // of the last sending, if it failed
+	Trouble  string // "full", "lossy" or "", by the last 512 round trips
 }
 
 // status is the present status of a path.
@@ -261,7 +271,7 @@ func (s *state) status(now time.Duration, path int) PathStatus {
 	if p.up {
 		st.WorstGap = max(st.WorstGap, p.silence)
 	}
-	// Those of the last timeout may still be answered.
+	// The pings of the last timeout may still be answered.
 	if under := uint64(s.timeout/s.interval) + 1; p.sent > p.answered+under {
 		st.Lost = p.sent - p.answered
 	}

@@ -64,7 +64,7 @@ func TestDeathBetweenPingAndAnswer(t *testing.T) {
 		s := testState(1)
 		s.answered(50*ms, 0, ms, nil)
 		s.look(50*ms+after, nil)
-		s.heard(0)
+		s.notePing(0)
 		var got []Event
 		for now := 50*ms + after; now <= 300*ms; now += 25 * ms {
 			got = s.look(now, got)
@@ -103,7 +103,7 @@ func TestPaths(t *testing.T) {
 	for range 4 {
 		expect(step(1))
 	}
-	s.heard(0) // its pings come
+	s.notePing(0) // its pings come
 	expect(step(1), PathDown{Peer: "b", Path: 0, Reason: "it sends, but has not answered for 250ms: the other direction fails"})
 	expect(step(0, 1))
 	expect(step(1))

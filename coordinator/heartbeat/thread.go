@@ -12,25 +12,28 @@ import (
 type settings struct {
 	Listen            []netip.AddrPort
 	Interval, Timeout time.Duration
-	// Feed is how long the thread may go without being fed before it falls
-	// silent; 0: for ever.
+	// Feed is how long the thread may go without a call of feed before it stops sending heartbeats;
+	// 0: for ever. So a colod that hangs looks dead to its peers, even if the thread runs in a
+	// separate process.
 	Feed time.Duration
 }
 
-// thread is the side of the service that others call.
+// thread is the handle on the heartbeat thread. It implements backend: other goroutines call its
+// methods, which run their work on that thread.
 type thread struct {
 	settings
-	own   bool // the process is there for it alone
+	own   bool // this process exists only for the heartbeats
 	emit  func(Event)
 	start time.Time
 	is    info
 
 	calls *pollset.Calls
-	loop  *loop         // the thread's
+	loop  *loop         // only the heartbeat thread uses it
 	done  chan struct{} // the thread has ended
 }
 
-// startThread starts the thread; own says that this process is there for it alone, so that any of its threads may carry it.
+// startThread starts the heartbeat thread. own says that this process exists only for the
+// heartbeats, so that the loop may run on any of its threads.
 func startThread(set settings, own bool, emit func(Event)) (*thread, error) {
 	calls, err := pollset.NewCalls()
 	if err != nil {
@@ -69,7 +72,7 @@ func (t *thread) look(peer string) (v view, err error) {
 	return v, err
 }
 
-// feed says that the process that the thread serves runs.
+// feed notes that colod, which the thread serves, still runs.
 func (t *thread) feed() { t.post(func(l *loop) { l.fed = l.now() }) }
 
 func (t *thread) close() {

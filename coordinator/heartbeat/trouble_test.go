@@ -13,10 +13,10 @@ func TestLateness(t *testing.T) {
 	now := time.Duration(0)
 	for len(got) == 0 {
 		now = min(now+50*ms, s.findLateness())
-		got = s.tellLateness(now, got)
+		got = s.reportLateness(now, got)
 	}
 	s.answered(now, 0, ms, nil)
-	if got = s.tellLateness(now, got); now != 125*ms || !slices.Equal(got, []Event{lateness{"b", true}, lateness{"b", false}}) {
+	if got = s.reportLateness(now, got); now != 125*ms || !slices.Equal(got, []Event{lateness{"b", true}, lateness{"b", false}}) {
 		t.Errorf("after %v: %v", now, got)
 	}
 }

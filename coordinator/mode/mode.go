@@ -1,5 +1,7 @@
-// Package mode decides how a pair is kept in step: by comparing output (lock-step), or by buffering it until the next
-// checkpoint (epoch), and how long an epoch is. It is pure: times and measurements come in.
+// Package mode decides how the two copies of a VM are kept equal. In lockstep their output is
+// compared. In epoch mode output is buffered until the next checkpoint, and the package also
+// decides how long an epoch is. It is pure: times and measurements are passed in. Package cadence
+// uses it.
 package mode
 
 import "time"
@@ -7,21 +9,24 @@ import "time"
 // Kind is what the configuration asks for.
 type Kind uint8
 
-// The kinds. Adaptive is Lockstep, which has no more checkpoints than epochs that end when output waits.
+// The kinds. Adaptive behaves as Lockstep, because lockstep has no more checkpoints than epochs
+// that end as soon as output waits.
 const (
 	Lockstep Kind = iota
 	Epoch
 	Adaptive
 )
 
-// Config of a pair.
+// Config holds the settings of one VM.
 type Config struct {
 	Kind Kind
-	// Interval is how long the guest runs between two checkpoints, at least MinInterval; 0: DefaultInterval, or with a
-	// LatencyBound that. With a LatencyBound it is the longest one.
+	// Interval is how long the VM runs between two checkpoints, at least MinInterval. 0 means
+	// DefaultInterval, or LatencyBound if that is longer. With a LatencyBound, Interval is only the
+	// upper limit.
 	Interval time.Duration
-	// LatencyBound, if not 0, is what the longest wait of a frame in epoch mode is to stay below: the interval follows
-	// from it and from how long checkpoints take. It may then be shorter than MinInterval, down to MinBoundInterval.
+	// LatencyBound, if not 0, is the limit for how long a frame waits in epoch mode. The interval
+	// follows from it and from how long checkpoints take. The interval may then be shorter than
+	// MinInterval, down to MinBoundInterval.
 	LatencyBound time.Duration
 }
 
@@ -29,42 +34,51 @@ type Config struct {
 const (
 	MinInterval     = 5 * time.Millisecond
 	DefaultInterval = 25 * time.Millisecond // Remus' default (Cully et al., NSDI 2008)
-	// MinBoundInterval is the shortest interval that a LatencyBound leads to. A bound of 5 ms holds a checkpoint of 2 to 4 ms and
-	// what is left: with MinInterval it could never be kept.
+	// MinBoundInterval is the shortest interval that a LatencyBound leads to. A bound of 5 ms has
+	// to hold a checkpoint of 2 to 4 ms and the interval, so with MinInterval it could never be
+	// kept.
 	MinBoundInterval = time.Millisecond
 
-	// decay is how much of the longest checkpoint so far is remembered at the next one; boundDecay where a LatencyBound is to be kept.
-	// By the records of 800 bounded epochs of a loaded pair (bound 30 ms), of which 3.9 % held a checkpoint that alone was longer:
-	// 0.98 leaves 8.5 % beyond the bound, 0.99 5.8 %, 0.995 4.7 %, 0.998 4.1 %, at intervals of 10.0, 7.1, 4.7 and 2.6 ms.
+	// decay is the share of the longest checkpoint so far that is remembered at the next
+	// checkpoint. boundDecay replaces it if there is a LatencyBound. Its value comes from the
+	// records of 800 epochs of a loaded VM with a bound of 30 ms, of which 3.9 % had a checkpoint
+	// that alone exceeded the bound. The values 0.98, 0.99, 0.995 and 0.998 leave 8.5, 5.8, 4.7 and
+	// 4.1 % of the epochs beyond the bound, at intervals of 10.0, 7.1, 4.7 and 2.6 ms.
 	decay      = 0.98
 	boundDecay = 0.995
-	// headroom is how much longer than the longest remembered a checkpoint may be without a bound being missed. By the records of 3,059
-	// bounded epochs (30 ms) under ping, HTTP and redis, of which 0.7 % held a checkpoint that alone was longer: without it 3.3 % are
-	// beyond the bound, with 1.1 2.0 %, 1.2 1.4 %, 1.3 1.1 %, at intervals of 11.6, 10.1, 8.9 and 8.0 ms.
+	// headroom is the factor by which a checkpoint may exceed the longest remembered one without
+	// missing the bound. Its value comes from the records of 3,059 epochs with a bound of 30 ms
+	// under ping, HTTP and redis, of which 0.7 % had a checkpoint that alone exceeded the bound.
+	// The values 1 (none), 1.1, 1.2 and 1.3 leave 3.3, 2.0, 1.4 and 1.1 % of the epochs beyond the
+	// bound, at intervals of 11.6, 10.1, 8.9 and 8.0 ms.
 	headroom = 1.3
-	// leastShare: between two checkpoints the guest runs for this part of their usual length at least, whatever the bound. Otherwise a host
-	// whose checkpoints reach the bound now and then leaves it a twentieth of the time, and each answer takes many epochs.
+	// Between two checkpoints the VM runs for at least leastShare of their usual length, whatever
+	// the bound. Otherwise, on a host whose checkpoints reach the bound now and then, the VM would
+	// run a twentieth of the time, and each response would take many epochs.
 	leastShare = 0.25
-	// smooth is the weight of the newest checkpoint in their mean.
+	// smooth is the weight of the newest checkpoint in the mean of the checkpoints' lengths.
 	smooth = 0.125
 )
 
-// Decision is how the pair is kept in step from the next checkpoint on.
+// Decision says how the two copies are kept equal from the next checkpoint on.
 type Decision struct {
-	Buffered bool
+	Buffered bool          // epoch mode: output waits for the next checkpoint
 	Trial    bool          // never set
-	Interval time.Duration // how long the guest runs until the next checkpoint at most, when Buffered
-	Quiet    time.Duration // the same for a guest that does not talk, when Buffered; at least Interval
-	Reason   string        // never set
+	Interval time.Duration // how long the VM runs until the next checkpoint at most, when Buffered
+	// the same for a VM that neither sends nor receives, when Buffered; at least Interval
+	Quiet  time.Duration
+	Reason string // never set
 }
 
-// Controller decides for one pair. Its zero value is not usable; see New.
+// Controller decides for one VM. Its zero value is not usable; see New.
 type Controller struct {
 	cfg Config
 
 	buffered bool
 	total    float64 // decayed maximum of what a checkpoint adds to the interval, s
-	usual    float64 // smoothed mean of that; none counts as longer than the one before it, or than twice the LatencyBound
+	// smoothed mean of that; a checkpoint counts as no longer than the previous one, or than twice
+	// the LatencyBound
+	usual float64
 
 	looked time.Duration // time of the last look in epoch mode; 0: none
 	ran    time.Duration // interval that was asked for then
@@ -81,11 +95,11 @@ func New(cfg Config, _ time.Duration) *Controller {
 		}
 	}
 	cfg.Interval = max(cfg.Interval, MinInterval)
-	// How long a checkpoint takes is not known yet: half of the bound.
+	// How long a checkpoint takes is not known yet, so assume half of the bound.
 	return &Controller{cfg: cfg, buffered: cfg.Kind == Epoch, total: cfg.LatencyBound.Seconds() / 2 / headroom}
 }
 
-// Decision is the present one.
+// Decision returns the present decision.
 func (c *Controller) Decision() Decision {
 	d := Decision{Buffered: c.buffered, Interval: c.interval()}
 	if c.buffered {
@@ -94,7 +108,7 @@ func (c *Controller) Decision() Decision {
 	return d
 }
 
-// interval is how long the guest runs between two checkpoints. The longest wait of a frame is that and the checkpoint that
+// interval is how long the VM runs between two checkpoints. The longest wait of a frame is that and the checkpoint that
 // follows.
 func (c *Controller) interval() time.Duration {
 	if c.cfg.LatencyBound == 0 {
@@ -104,15 +118,17 @@ func (c *Controller) interval() time.Duration {
 	return min(max(d, MinBoundInterval, seconds(c.usual*leastShare)), c.cfg.Interval)
 }
 
-// Checkpoint tells of a completed checkpoint: how long it held output, from the request to the release.
+// Checkpoint notes a completed checkpoint. total is how long it held output, from the request to
+// the release.
 func (c *Controller) Checkpoint(total time.Duration, _ bool) {
 	c.remember(total)
 	c.usual += (min(total, c.quiet.cost, 2*c.cfg.LatencyBound).Seconds() - c.usual) * smooth
 	c.quiet.cost = total
 }
 
-// remember takes what a checkpoint added to the interval. More than the bound is not told apart: the interval is the shortest then
-// anyway, and one that took much longer is forgotten as soon as any other.
+// remember notes how long a checkpoint took. A length beyond the bound counts as the bound, because
+// the interval is the shortest then anyway. So a very long checkpoint is forgotten as soon as any
+// other.
 func (c *Controller) remember(total time.Duration) {
 	left := decay
 	if bound := c.cfg.LatencyBound; bound != 0 {
@@ -126,22 +142,24 @@ func (c *Controller) remember(total time.Duration) {
 // Deprecated: the mode does not depend on waits.
 func (c *Controller) Waited(int, time.Duration) {}
 
-// Look decides anew. It belongs behind each checkpoint.
+// Look makes a new decision. Call it after each checkpoint.
 func (c *Controller) Look(now time.Duration) Decision {
-	if c.late(now); c.buffered {
+	if c.noteOverrun(now); c.buffered {
 		c.quiet.next(c.interval(), c.cfg.LatencyBound)
 	}
 	return c.Decision()
 }
 
-// late takes what an epoch was longer than its interval: a timer and a loop that are late add to a checkpoint's own time, and a
-// frame waits for all of it; at most the bound, as remember does.
-func (c *Controller) late(now time.Duration) {
+// noteOverrun notes by how much an epoch was longer than its interval, up to the bound as in
+// remember. A late timer and a late loop add to the checkpoint's own time, and a frame waits for
+// all of it.
+func (c *Controller) noteOverrun(now time.Duration) {
 	if !c.buffered || c.cfg.LatencyBound == 0 {
 		c.looked = 0
 		return
 	}
-	if c.looked != 0 && c.quiet.runs <= c.ran { // a quiet guest's epoch is longer by intention
+	// A quiet VM's epoch is longer on purpose.
+	if c.looked != 0 && c.quiet.runs <= c.ran {
 		over := min(now-c.looked-c.ran, c.cfg.LatencyBound)
 		c.total = max(c.total, over.Seconds())
 	}

@@ -2,30 +2,34 @@ package mode
 
 import "time"
 
-// A checkpoint lets held output go and brings the other copy up to date. A guest that neither speaks nor is spoken to needs it for
-// neither, and pays for it: 17 % of its time and of its clock, if checkpoints of 4 ms are 25 ms apart. So it runs longer and
-// longer between two of them, until it talks again.
+// A checkpoint releases held output and brings the secondary up to date. A quiet VM, which neither
+// sends nor receives, needs neither. It still pays for the checkpoints: with 17 % of its time and
+// of its clock, if checkpoints of 4 ms are 25 ms apart. So in epoch mode its epochs get longer and
+// longer, until it "talks" (sends or receives) again.
 
 const (
-	// longestQuiet is the longest time between two checkpoints of a guest in epochs.
+	// longestQuiet is the longest time between two checkpoints of a VM in epoch mode.
 	longestQuiet = time.Second
-	// dearer is how much more than one of a talking guest a checkpoint may cost after a longer run: the next output waits for it.
+	// dearer is the factor by which a checkpoint after a longer run may cost more than that of a
+	// talking VM. It is limited because the next output waits for that checkpoint.
 	dearer = 1.5
-	// slackCost is a difference that counts as none.
+	// slackCost is a difference in cost that is ignored.
 	slackCost = time.Millisecond
 )
 
-// quiet is how long a guest runs that does not talk. The zero value begins with the epochs' own interval.
+// quiet decides how long a VM that does not talk runs between two checkpoints. The zero value
+// begins with the ordinary interval.
 type quiet struct {
 	runs   time.Duration // until the next checkpoint; 0: one interval
 	talked bool          // since the last checkpoint
 	base   float64       // mean cost of checkpoints after one interval, s
-	cost   time.Duration // of the last one
+	cost   time.Duration // of the last checkpoint
 }
 
-// next takes the epoch that has ended. interval is that of a talking guest, bound the longest wait that is wanted, or 0.
+// next adjusts q.runs after an epoch has ended. interval is the interval of a talking VM. bound is
+// the LatencyBound, or 0.
 func (q *quiet) next(interval, bound time.Duration) {
-	plain := q.runs <= interval // the epoch was no longer than one of a talking guest
+	plain := q.runs <= interval // the epoch was no longer than one of a talking VM
 	if plain {
 		if q.base == 0 {
 			q.base = q.cost.Seconds()
@@ -47,5 +51,5 @@ func (q *quiet) next(interval, bound time.Duration) {
 	q.talked = false
 }
 
-// Talked says that the guest has sent something since the last checkpoint, or was sent something.
+// Talked notes that the VM has sent or received something since the last checkpoint.
 func (c *Controller) Talked() { c.quiet.talked = true }

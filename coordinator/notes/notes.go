@@ -1,4 +1,6 @@
-// Package notes keeps what a pair's state machine has to know after a restart of colod.
+// Package notes stores what the pair machine of a VM has to know after a restart of colod. There
+// are three notes, each in its own file: the newest ownership record that this host knows, the
+// heir's note (see pair.Inherit), and the maintenance mode.
 package notes
 
 import (
@@ -20,27 +22,28 @@ import (
 	"colod/internal/util/termsafe"
 )
 
-// Options are what the notes of a pair need of it.
+// Options are what the notes need from the driver of their VM.
 type Options struct {
-	Dir     string // of what is kept of the pair
+	Dir     string // the VM's directory of state files
 	Log     zerolog.Logger
-	Save    func(func())     // runs what writes to the host's disk, one after the other
-	Post    func(pair.Event) // tells the pair's machine something
-	Arbiter func() string    // identity of the arbiter that holds the record
+	Save    func(func())     // runs the jobs that write to the host's disk, one after the other
+	Post    func(pair.Event) // sends an event to the pair machine
+	Arbiter func() string    // identity of the witness that holds the record
 }
 
-// Notes are those of one pair. What does not say otherwise is called on the machine's goroutine.
+// Notes are the notes of one VM. Its methods are called on the pair machine's goroutine, unless
+// their comment says otherwise.
 type Notes struct {
 	Options
-	newest pair.Newest // as it was kept last, or will be
+	newest pair.Newest // as it was stored last, or will be
 
 	// isHeirInDoubt is set after a failed removal of the heir's note, which may be gone from the
-	// kernel's cache only. A note of no generation must then reach the disk. Only jobs of Save use
+	// kernel's cache only. A note with generation 0 must then reach the disk. Only jobs of Save use
 	// it.
 	isHeirInDoubt bool
 
 	maintenance *Maintenance                // what is in its file, or will be
-	shown       atomic.Pointer[Maintenance] // nil: the pair is not in maintenance
+	shown       atomic.Pointer[Maintenance] // nil: the VM is not in maintenance
 }
 
 // The kinds of the files. Their names are newest-record, heir and maintenance.
@@ -52,7 +55,8 @@ const (
 
 const newestFile = "newest-record"
 
-// Open reads what a former colod has kept, and makes the machine's first event of it.
+// Open reads the notes that an earlier colod has stored, and makes the pair machine's first event
+// from them.
 func Open(o Options, boot uint64) (*Notes, pair.Start) {
 	n := &Notes{Options: o}
 	if err := statefile.Read(n.file(newestFile), newestKind, &n.newest); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -64,15 +68,15 @@ func Open(o Options, boot uint64) (*Notes, pair.Start) {
 
 func (n *Notes) file(name string) string { return filepath.Join(n.Dir, name) }
 
-// Newest keeps the newest ownership record that the node knows, so that an arbiter which was restored from an older backup is noticed.
+// Newest keeps the newest ownership record that the host knows, so that a witness which was restored from an older backup is noticed.
 func (n *Notes) Newest(r arbiter.Record) {
 	if r != n.newest.Record {
 		n.Keep(r, n.Arbiter())
 	}
 }
 
-// Keep is Newest for a record of the arbiter with that identity. With "", no arbiter has answered
-// yet, and the note keeps naming the one that it came from.
+// Keep is Newest for a record from the witness with the identity arbiterID. "" means that no
+// witness has answered yet, and the note keeps the identity that it has.
 func (n *Notes) Keep(r arbiter.Record, arbiterID string) {
 	now := pair.Newest{Record: r, Arbiter: cmp.Or(arbiterID, n.newest.Arbiter), Named: n.newest.Named && r == n.newest.Record}
 	if now != n.newest && r.Exists() {
@@ -81,7 +85,7 @@ func (n *Notes) Keep(r arbiter.Record, arbiterID string) {
 	}
 }
 
-// ListNewest returns the newest records of the pairs whose directories are in dir. It skips a
+// ListNewest returns the newest records of the VMs whose directories are in dir. It skips a
 // damaged note, as Open does.
 func ListNewest(dir string) (all []pair.Newest, err error) {
 	entries, err := os.ReadDir(dir)
@@ -100,14 +104,16 @@ func ListNewest(dir string) (all []pair.Newest, err error) {
 	return all, nil
 }
 
-// Named notes that a swap of the record known is about to name a standby, which may then take over. The channel is closed when that is safe.
+// Named notes that the record known is about to be swapped for next. If next names a secondary,
+// that host may then take over, and this host has to remember that across a restart. The swap waits
+// for the returned channel, which is closed when the write of the note has ended.
 func (n *Notes) Named(known, next arbiter.Record) <-chan struct{} {
 	kept := make(chan struct{})
 	if next.Standby == "" {
 		close(kept)
 		return kept
 	}
-	n.Newest(known) // it may have changed in this very step
+	n.Newest(known) // the record may have changed in this very step of the pair machine
 	n.newest.Named = true
 	now := n.newest
 	n.Save(func() {
@@ -117,7 +123,8 @@ func (n *Notes) Named(known, next arbiter.Record) <-chan struct{} {
 	return kept
 }
 
-// Close writes what Save may have dropped. The machine's goroutine has ended.
+// Close writes the newest record, in case Save has dropped that job. Call it after the pair
+// machine's goroutine has ended.
 func (n *Notes) Close() {
 	if n.newest.Record.Exists() {
 		n.writeNewest(n.newest)
@@ -130,12 +137,14 @@ func (n *Notes) writeNewest(now pair.Newest) {
 	}
 }
 
-// inherits is the note of pair.Inherit.
+// inherits is the heir's note, which pair.Inherit asks for. It names the generation of the
+// ownership record for which this host may start the VM although it is the secondary.
 type inherits struct {
 	Generation uint64 `json:"generation"`
 }
 
-// Inherit carries out pair.Inherit.
+// Inherit carries out pair.Inherit: it writes the heir's note, or removes it for generation 0. The
+// result goes to the pair machine as pair.Noted.
 func (n *Notes) Inherit(a pair.Inherit) {
 	n.Save(func() {
 		var err error
@@ -150,7 +159,7 @@ func (n *Notes) Inherit(a pair.Inherit) {
 	})
 }
 
-// heir is what the last pair.Inherit has left.
+// heir returns the generation in the heir's note; 0 if there is no usable note.
 func (n *Notes) heir() uint64 {
 	var h inherits
 	if err := statefile.Read(n.file("heir"), heirKind, &h); err != nil {
@@ -162,7 +171,7 @@ func (n *Notes) heir() uint64 {
 	return h.Generation
 }
 
-// Maintenance is the maintenance mode of a pair, as it is kept.
+// Maintenance is the maintenance mode of a VM, as it is stored.
 type Maintenance struct {
 	On    bool      `json:"on"`
 	Why   string    `json:"why"`
@@ -180,16 +189,17 @@ func (n *Notes) set(now *Maintenance) {
 	}
 }
 
-// Maintenance is the present mode; nil: the pair is not in maintenance. It is called on any goroutine.
+// Maintenance is the present mode; nil: the VM is not in maintenance. It is called on any goroutine.
 func (n *Notes) Maintenance() *Maintenance { return n.shown.Load() }
 
-// Forget removes what is kept of a guest that was deleted. The record stays, because a new arbiter
-// has to learn of the deletion. It is called on any goroutine.
+// Forget removes the files of a VM that was deleted. The note of the newest record stays, because a
+// new witness has to learn of the deletion. It is called on any goroutine.
 func (n *Notes) Forget() {
 	n.shown.Store(nil)
 	entries, err := os.ReadDir(n.Dir)
 	for _, e := range entries {
-		if !strings.Contains(e.Name(), newestFile) { // also its next version, which may be being written
+		// The note's next version, which may just be being written, stays too.
+		if !strings.Contains(e.Name(), newestFile) {
 			err = errors.Join(err, os.RemoveAll(n.file(e.Name())))
 		}
 	}
@@ -198,10 +208,10 @@ func (n *Notes) Forget() {
 	}
 }
 
-// Maintain carries out pair.Maintained.
+// Maintain carries out pair.Maintained: it stores the maintenance mode.
 func (n *Notes) Maintain(a pair.Maintained) {
 	if m := n.maintenance; m != nil && m.Rev == a.Rev && m.On == a.On {
-		return // what was given back after a restart
+		return // this is the mode that Restore gave back after a restart
 	}
 	m := &Maintenance{On: a.On, Why: a.Why, Rev: a.Rev, Since: time.Now()}
 	n.set(m)
@@ -212,9 +222,9 @@ func (n *Notes) Maintain(a pair.Maintained) {
 	})
 }
 
-// Restore gives the machine the maintenance mode back, before its goroutine begins. A file that cannot
-// be trusted counts as maintenance: what an operator may have held is not
-// released by a disk's error.
+// Restore gives the stored maintenance mode back to the pair machine, before that goroutine begins.
+// A file that cannot be trusted counts as maintenance, so that a disk error does not end a
+// maintenance that an operator has begun.
 func (n *Notes) Restore() {
 	m := &Maintenance{}
 	switch err := statefile.Read(n.file("maintenance"), maintenanceKind, m); {

@@ -5,56 +5,67 @@ import (
 	"time"
 )
 
+// This file keeps a checkpoint within Config.MaxPause, which the package calls the bound or the
+// longest pause. It learns what checkpoints cost and how fast the VM changes memory, and derives
+// the interval from that. price.go limits how much of the VM's time the additional checkpoints may
+// take.
+
 const (
-	// Checkpoints are planned to take a part of the longest pause, because their length varies. Where a
-	// guest writes new memory, shorter intervals cost little, so the part is small. Where it rewrites the
-	// same memory, they cost much, so the part is large. At the large part a checkpoint is due at once.
+	// Checkpoints are planned to take a part of the longest pause, because their length varies.
+	// Where a VM writes new memory, shorter intervals cost little, so the part is small. Where it
+	// rewrites the same memory, shorter intervals cost much, so the part is large. At the large
+	// part a checkpoint is due at once.
 	partNew       = 0.4
 	partRewritten = 0.7
 
 	// leastAllowed is the least changed memory that is worth a checkpoint, in bytes. If less takes too
-	// long, the cause is not the memory, and more checkpoints would only keep the guest from running.
+	// long, the cause is not the memory, and more checkpoints would only keep the VM from running.
 	leastAllowed = 2 << 20
 	// A checkpoint with up to mostSmall bytes measures the fixed cost, and a larger one the cost per byte.
 	mostSmall = 2 * leastAllowed
 	// assumedPerByte, in nanoseconds, is the cost of memory of which nothing is known: that of 1 Gbit/s.
 	assumedPerByte = 8.5
 
-	// New memory costs several times more as soon as the secondary's guest lags and lacks the pages. So a
-	// checkpoint must also fit into partWorst of the longest pause at the highest cost per byte of the
-	// last worstMemory checkpoints or so.
+	// New memory costs several times more as soon as the secondary lags and lacks the pages. So a
+	// checkpoint must also fit into partWorst of the longest pause at the highest cost per byte of
+	// the last worstMemory checkpoints or so.
 	partWorst   = 0.8
 	worstMemory = 64
-	// It must also fit if this share of its pages has to cross the network, whatever was seen.
+	// A checkpoint must also fit if this share of its pages has to cross the network, whatever was
+	// measured.
 	usualMisses = 0.7
 
-	// leastRunPart: between two checkpoints, the guest runs for at least this part of the longest pause.
+	// leastRunPart: between two checkpoints, the VM runs for at least this part of the longest pause.
 	leastRunPart = 20
 	// mostGrowth is the factor by which the interval grows at most in one step.
 	mostGrowth = 4
-	// A guest fills new memory in bursts, so the interval has to fit its highest rate. This share of that
-	// rate is remembered at each checkpoint, and for each longest pause that the guest has run. Less is
+	// A VM fills new memory in bursts, so the interval has to fit its highest rate. This share of that
+	// rate is remembered at each checkpoint, and for each longest pause that the VM has run. Less is
 	// remembered at a checkpoint that carries next to nothing.
 	peakKept, peakKeptIdle = 0.93, 0.25
 	// slowRate, in bytes per nanosecond, is slow enough for the sampler to ask for a checkpoint in time.
 	slowRate = 0.012
 )
 
-// pauseBound keeps checkpoints shorter than a bound, by taking them often enough. If the guest changes
-// memory faster than checkpoints carry it, it then runs and pauses in short turns.
+// pauseBound keeps checkpoints shorter than a bound, by taking them often enough. If the VM changes
+// memory faster than checkpoints carry it, the VM then runs and pauses in short turns.
 type pauseBound struct {
 	longest time.Duration // 0: there is no bound
 
-	fixed     time.Duration // of a checkpoint that carries next to nothing
-	perByte   float64       // nanoseconds
-	worst     float64       // the same, the highest lately
-	wire      float64       // the same of a byte that crosses the network, the lowest lately
-	rewritten float64       // share of the changed memory that the guest had changed shortly before, too
-	peak      float64       // bytes per nanosecond at which the guest has changed memory, the highest lately
-	interval  time.Duration // 0: any
+	fixed   time.Duration // the cost of a checkpoint that carries next to nothing
+	perByte float64       // the cost of a changed byte, in nanoseconds
+	worst   float64       // the highest perByte lately
+	wire    float64       // the cost of a byte that crosses the network, the lowest lately
+	// share of the changed memory that the VM had changed shortly before, too
+	rewritten float64
+	// bytes per nanosecond at which the VM has changed memory, the highest lately
+	peak float64
+	// the longest run that keeps the next checkpoint within the bound; 0: any
+	interval time.Duration
 }
 
-// observe takes a checkpoint that carried what the guest had changed while it ran for some time.
+// observe learns from a checkpoint and adjusts the interval. The VM had run for ran, and changed
+// that many bytes.
 func (b *pauseBound) observe(ran time.Duration, changed float64, cost time.Duration) {
 	if b.longest == 0 {
 		return
@@ -63,7 +74,8 @@ func (b *pauseBound) observe(ran time.Duration, changed float64, cost time.Durat
 	b.learnPeak(ran, changed)
 	room := b.computeRoom(ran, changed)
 	if room >= 2 && (b.interval == 0 || ran < b.interval/2) {
-		// A short run changes more per second than a long one, so this one says nothing against the interval.
+		// A short run changes more per second than a long one, so this run is no reason to change
+		// the interval.
 		return
 	}
 	next := float64(ran) * min(room, mostGrowth)
@@ -78,8 +90,9 @@ func (b *pauseBound) observe(ran time.Duration, changed float64, cost time.Durat
 
 // computeRoom returns by which factor the next checkpoint may carry more than this one.
 //
-// A slow guest may use the large part. Otherwise a service that touches a few MiB after each checkpoint
-// would look like one that fills new memory, and would keep a short interval for ever.
+// A slow VM may use the large part (partRewritten). Otherwise a service that touches a few MiB
+// after each checkpoint would look like one that fills new memory, and would keep a short interval
+// for ever.
 func (b *pauseBound) computeRoom(ran time.Duration, changed float64) float64 {
 	planned := b.allowedBytes(partNew + (partRewritten-partNew)*b.rewritten)
 	slow := min(b.allowedBytes(partRewritten), slowRate*float64(ran))
@@ -89,7 +102,7 @@ func (b *pauseBound) computeRoom(ran time.Duration, changed float64) float64 {
 func (b *pauseBound) learnCost(changed float64, cost time.Duration) {
 	whole := float64(cost) / max(changed, 1)
 	if changed > mostSmall {
-		// Bad news counts at once, and good news by halves.
+		// A higher cost counts at once, and a lower cost only by half.
 		seen := max(float64(cost-b.fixed)/changed, whole/4)
 		b.perByte = max(seen, (b.perByte+seen)/2)
 		b.worst = max(seen, b.worst+(seen-b.worst)/worstMemory)
@@ -118,7 +131,8 @@ func (b *pauseBound) learnPeak(ran time.Duration, changed float64) {
 	}
 }
 
-// learnWire takes the bytes that a checkpoint has sent. The network is at least as fast as it has been.
+// learnWire learns the network's speed from the bytes that a checkpoint has sent. The network is at
+// least as fast as it has been.
 func (b *pauseBound) learnWire(sent float64, cost time.Duration) {
 	if sent > mostSmall {
 		b.wire = min(b.wire+(assumedPerByte-b.wire)/worstMemory, max(float64(cost-b.fixed), 0)/sent)

@@ -1,6 +1,10 @@
-// Package pace decides how long a guest in lock-step may run before a checkpoint is taken in the background, so that changed memory
-// does not pile up: the checkpoint that a divergence asks for holds output for as long as it takes to send what has changed. It
-// also keeps each checkpoint within a longest pause, as far as the guest can afford that. It is pure: times and measurements come in.
+// Package pace decides how long a VM in lockstep may run before a checkpoint is taken in the
+// background. Such checkpoints keep changed memory from piling up. That matters because the
+// checkpoint after a divergence holds output until all changed memory is sent.
+//
+// The package also keeps each checkpoint within a longest pause (bound.go), as far as the VM can
+// afford that (price.go). It is pure: times and measurements are passed in. Package cadence uses
+// it.
 package pace
 
 import (
@@ -8,7 +12,7 @@ import (
 	"time"
 )
 
-// Config of a pair.
+// Config holds the settings of one VM.
 type Config struct {
 	// Idle is the longest time without a checkpoint; 0: none.
 	Idle time.Duration
@@ -24,45 +28,55 @@ type Config struct {
 const (
 	// share bounds what background checkpoints may cost: they are at least so many times their own length apart (1 %).
 	share = 100
-	// shortest is the least time between two of them.
+	// shortest is the least time between two background checkpoints.
 	shortest = 200 * time.Millisecond
-	// mostBase is the most state that counts as that of devices. A busy guest may never have a checkpoint that shows how little it is.
+	// mostBase is the most state of a checkpoint that counts as device state, and not as changed
+	// memory. A busy VM may never have a checkpoint that shows how small its device state is.
 	mostBase = 1 << 20
-	// Up to this part of the longest pause, the time from the request to the guest's stop is a usual part of a checkpoint.
+	// The time from the request until the VM is paused counts as a usual part of a checkpoint, up
+	// to 1/usualRequestPart of the longest pause.
 	usualRequestPart = 5
-	// most is what an interval that no bound asks for counts as, so that it can be compared.
+	// most stands for an interval without end, so that such an interval can be compared with
+	// others.
 	most = 24 * time.Hour
 	// zeroWeight is for how many bytes a page of zeros counts. It never crosses the network, and both
 	// QEMUs together need a quarter of the time that they need for another page.
 	zeroWeight = 1024
-	// mostAhead is the part of its planned run that a guest may spend ahead of the secondary. Output flows only in the rest.
+	// A VM "runs ahead" when it resumes before the secondary has loaded the checkpoint. mostAhead
+	// is the part of its planned run that it may spend so. Output flows only in the rest.
 	mostAhead = 0.6
-	// The secondary lacks the pages of that part. So it is smaller while digests find one page in equalPart.
+	// The secondary lacks the pages that the VM changes while it runs ahead. So that part is only
+	// mostAheadEqual while digests show that the secondary already has one page in equalPart.
 	mostAheadEqual, equalPart = 0.15, 4
-	// However far the guest has run ahead, the secondary gets this part of the longest pause to respond.
+	// However far the VM has run ahead, the secondary gets 1/catchUpPart of the longest pause to
+	// respond.
 	catchUpPart = 5
 )
 
-// Controller decides for one pair; its zero value has no bounds. See New.
+// Controller decides for one VM; its zero value has no bounds. See New.
 type Controller struct {
 	// Relaxed says that the interval is longer than MaxPause asks for, because of MaxSlowdown. Only the controller sets it.
 	Relaxed bool
-	// Brakes says that the guest must stay paused until the next checkpoint is loaded. It would change
-	// more meanwhile than the one after that may carry. Only the controller sets it.
+	// Brakes says that the VM must stay paused until the next checkpoint is loaded. Otherwise it
+	// would change more meanwhile than the following checkpoint may carry. Only the controller sets
+	// it.
 	Brakes bool
 
 	cfg   Config
 	last  time.Duration // end of the newest checkpoint
-	ahead time.Duration // for how long the guest had run by then
-	known bool          // last and base are
-	base  uint64        // least state of a checkpoint so far: what one carries however little has changed
-	after time.Duration // what output waited for the secondary after checkpoints, lately
-	next  time.Duration // by the changed memory and the share of time
+	ahead time.Duration // for how long the VM had run by then
+	known bool          // last and base are set
+	// the least state that a checkpoint has carried so far, which it carries however little has
+	// changed
+	base  uint64
+	after time.Duration // how long output waited for the secondary after checkpoints, lately
+	// the interval without a bound, from the changed memory and the share of time
+	next time.Duration
 
 	bound   pauseBound
 	price   priceLimit
 	details Details // of the checkpoint that comes next
-	paused  float64 // share of the time, lately
+	paused  float64 // share of the time in which the VM was paused, lately
 }
 
 // New makes a controller.
@@ -74,9 +88,10 @@ func New(cfg Config) *Controller {
 	}
 }
 
-// Checkpoint tells of a checkpoint that ended at now and carried so many bytes of state; cost is what checkpoints cost at present,
-// from the request to their end, and after how long output waited for the secondary after the one before: an emulated guest
-// translates all its code anew when it was loaded, which costs its client more than the stop does.
+// Checkpoint notes a checkpoint that ended at now and carried so many bytes of state. cost is what
+// checkpoints cost at present, from the request to their end. after is how long output waited for
+// the secondary after the previous checkpoint. An emulated secondary translates all its code again
+// after it has loaded a checkpoint, which costs the client more than the pause does.
 func (c *Controller) Checkpoint(now time.Duration, bytes uint64, cost, after time.Duration) {
 	c.after = max(after, c.after*3/4)
 	ran := now - c.last - cost + c.ahead
@@ -88,7 +103,7 @@ func (c *Controller) Checkpoint(now time.Duration, bytes uint64, cost, after tim
 	if first {
 		return
 	}
-	// A secondary that is slow to stop says nothing about the cost of memory, and the guest runs meanwhile.
+	// A secondary that is slow to stop says nothing about the cost of memory, and the VM runs meanwhile.
 	late := min(max(c.details.Request-c.cfg.MaxPause/usualRequestPart, 0), cost)
 	zeros := c.details.Zeros * zeroWeight
 	t := c.describeTurn(max(ran, 0)+late, cost-late, float64(bytes-min(c.base, mostBase)+zeros))
@@ -124,8 +139,9 @@ func (c *Controller) describeTurn(ran, cost time.Duration, changed float64) turn
 // computeUsual returns the interval without a bound.
 func (c *Controller) computeUsual(ran time.Duration, changed uint64, cost time.Duration) time.Duration {
 	idle := cmp.Or(c.cfg.Idle, most)
-	// A guest that changes the same memory again and again changes less in a longer time than in proportion: then the next
-	// checkpoint is smaller than expected, and the interval grows by itself.
+	// A VM that changes the same memory again and again changes less in a longer time than in
+	// proportion: then the next checkpoint is smaller than expected, and the interval grows
+	// automatically.
 	d := idle
 	if changed > 0 {
 		if want := max(ran, time.Millisecond).Seconds() * float64(c.cfg.Limit) / float64(changed); want < idle.Seconds() {
@@ -141,31 +157,34 @@ func (c *Controller) computeUsual(ran time.Duration, changed uint64, cost time.D
 
 // Details are what may be known of a checkpoint besides its size and cost.
 type Details struct {
-	Request time.Duration // the part of the cost that passed before the guest was paused
-	Ahead   time.Duration // the part of the cost that passed after it had resumed
+	Request time.Duration // the part of the cost that passed before the VM was paused
+	Ahead   time.Duration // the part of the cost that passed after the VM had resumed
 	Wire    uint64        // bytes that crossed the network; 0: all of the state
 	Equal   uint64        // bytes that the secondary had already
 	Zeros   uint64        // pages of zeros, which take only nine bytes of the state each
-	Forced  bool          // it would have come without a bound too, such as for a divergence
-	// Usual is the interval that the checkpoint would have had without a bound, if that is not the controller's: the one of epochs.
+	// the checkpoint would have come without a bound too, such as for a divergence
+	Forced bool
+	// Usual is the interval that the checkpoint would have had without a bound, if the controller
+	// does not choose that interval. That is so in epoch mode.
 	Usual time.Duration
 	// Fresh is the changed memory that would have been sent without a bound too, in bytes. A page
-	// counts in the proportion of the guest's run time since its last change to Usual, or else to
+	// counts in the proportion of the VM's run time since its last change to Usual, or else to
 	// Config.Idle, or else to 10 s, and at most once. It counts once if a Forced checkpoint lies between,
 	// and not at all if the checkpoint before had it.
 	Fresh uint64
 }
 
-// SetDetails comes before [Controller.Checkpoint].
+// SetDetails sets the details of the checkpoint that is passed to [Controller.Checkpoint] next.
 func (c *Controller) SetDetails(d Details) { c.details = d }
 
-// SetRewritten tells which share of the memory that the guest changes it had changed shortly before, too: 0 to 1.
+// SetRewritten sets which share of the changed memory the VM had also changed shortly before: 0 to
+// 1.
 func (c *Controller) SetRewritten(share float64) { c.bound.rewritten = share }
 
-// Interval is how long the guest may run from the end of the newest checkpoint on; 0: without bound.
+// Interval is how long the VM may run from the end of the newest checkpoint on; 0: without bound.
 func (c *Controller) Interval() time.Duration { return c.Bound(c.next) }
 
-// Bound shortens an interval to what the longest pause allows and the guest can afford. 0 stands for an interval without end.
+// Bound shortens an interval to what the longest pause allows and the VM can afford. 0 stands for an interval without end.
 func (c *Controller) Bound(interval time.Duration) time.Duration {
 	run := c.boundRun(most)
 	if left := max(run-c.ahead, min(run, c.cfg.MaxPause/catchUpPart)); run < most && left < cmp.Or(interval, most) {
@@ -174,7 +193,7 @@ func (c *Controller) Bound(interval time.Duration) time.Duration {
 	return interval
 }
 
-// boundRun is Bound for the guest's whole run, which begins when it resumes.
+// boundRun is Bound for the VM's whole run, which begins when it resumes.
 func (c *Controller) boundRun(interval time.Duration) time.Duration {
 	if b := max(c.bound.interval, c.price.least); c.bound.interval != 0 && b < cmp.Or(interval, most) {
 		return b
@@ -182,7 +201,7 @@ func (c *Controller) boundRun(interval time.Duration) time.Duration {
 	return interval
 }
 
-// Allowed is how many bytes the guest may change before a checkpoint is due at once, whatever the interval; 0: any amount.
+// Allowed is how many bytes the VM may change before a checkpoint is due at once, whatever the interval; 0: any amount.
 func (c *Controller) Allowed() uint64 {
 	if c.cfg.MaxPause == 0 {
 		return 0
@@ -194,7 +213,9 @@ func (c *Controller) Allowed() uint64 {
 	return uint64(allowed)
 }
 
-// Slowed is the share of time that the guest was paused lately, if the longest pause makes that more than twice their usual share. Otherwise it is 0.
+// Slowed returns the share of time in which the VM was paused lately, if the bound shortens the
+// interval and that share is at least twice what background checkpoints may cost. Otherwise it
+// returns 0.
 func (c *Controller) Slowed() float64 {
 	if c.Interval() == c.next || c.paused < 2.0/share {
 		return 0

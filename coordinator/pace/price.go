@@ -2,9 +2,15 @@ package pace
 
 import "time"
 
+// This file enforces Config.MaxSlowdown. The bound on pauses (bound.go) needs additional
+// checkpoints, and their cost in the VM's time is its price. Each VM has an account: it saves while
+// it runs, and pays for each checkpoint that the bound has caused. When the account is empty, the
+// interval grows, and pauses may exceed the bound.
+
 const (
 	defaultSlowdown = 0.1
-	// saveFor is for how long a VM can save up the share that the bound may take. A burst spends it.
+	// saveFor is for how long a VM can save up the share that the bound may take. A burst of
+	// changes spends these savings.
 	saveFor = 10 * time.Second
 	// mostDebt is how many times those savings a VM can owe. It repays them before it saves again.
 	mostDebt = 10
@@ -26,7 +32,7 @@ type turn struct {
 	lost      time.Duration // the part of the cost before the VM resumed
 	changed   float64       // bytes
 	fresh     float64       // see Details.Fresh
-	// horizon is how long the VM would run without a bound, if its pauses were beyond it.
+	// horizon is how long the VM would run without a bound, if its pauses exceeded the bound.
 	horizon time.Duration
 	// full: the turn lasted as long as it would without a bound. cut: the bound ended it earlier.
 	// If neither is set, something else did, such as a divergence.
@@ -39,11 +45,12 @@ type turn struct {
 type priceLimit struct {
 	limit   float64       // share of the time
 	balance time.Duration // what the bound may still spend
-	fresh   float64       // share of the changed memory, lately
+	fresh   float64       // share of the changed memory that is fresh, lately
 
-	least   time.Duration // the shortest interval that the VM can afford; 0: any, most: only the usual one
-	allowed float64       // bytes that it may change in that interval
-	calm    time.Duration // for how long it has run since a pause was beyond the bound
+	// the shortest interval that the VM can afford; 0: any, most: only the usual one
+	least   time.Duration
+	allowed float64       // bytes that the VM may change in that interval
+	calm    time.Duration // for how long the VM has run since a pause exceeded the bound
 }
 
 func newPriceLimit(limit float64) priceLimit {
@@ -54,7 +61,8 @@ func newPriceLimit(limit float64) priceLimit {
 
 func (p *priceLimit) computeSavings() time.Duration { return scale(saveFor, p.limit) }
 
-// observe takes a turn, of which b knows already. usual is the next interval without a bound.
+// observe books a turn, and chooses the shortest interval that the VM can afford. b has observed
+// the turn already. usual is the next interval without a bound.
 func (p *priceLimit) observe(t turn, b *pauseBound, usual time.Duration) {
 	p.learnFresh(t)
 	// The bound is on the whole cost, and the price is only its lost part.
@@ -77,7 +85,8 @@ func (p *priceLimit) observe(t turn, b *pauseBound, usual time.Duration) {
 		if b.interval == 0 || b.interval >= min(p.least, max(min(t.horizon, usual), t.ran)) {
 			p.least = 0
 		}
-	case p.calm >= t.horizon: // other causes end all turns early, so none will show that the load is over
+	// Other causes end all turns early, so no turn will show that the load is over.
+	case p.calm >= t.horizon:
 		p.least = 0
 	}
 }
@@ -111,7 +120,8 @@ func chooseInterval(t turn, needed time.Duration, affordable float64, longest ti
 	rate, again := divide(needed, t.ran), t.lost-needed
 	interval := scale(again, 1/(affordable/(1-affordable)-rate))
 	pause, unbounded := again+scale(interval, rate), again+scale(t.horizon, rate)
-	if interval >= t.horizon || unbounded <= longest || pause > longest && unbounded <= leastGain*pause {
+	gainsTooLittle := pause > longest && unbounded <= leastGain*pause
+	if interval >= t.horizon || unbounded <= longest || gainsTooLittle {
 		return most
 	}
 	return interval

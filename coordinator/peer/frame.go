@@ -9,6 +9,8 @@ import (
 	"io"
 )
 
+// This file is the wire format of the control connection (ClassCtl, "ctl").
+
 // MaxFrame bounds one frame of a ctl connection, without its length.
 const MaxFrame = 64 << 10
 
@@ -26,10 +28,10 @@ type frame struct {
 // hello is the first frame in each direction.
 type hello struct {
 	Node    string `json:"node"`    // must be the name in the certificate
-	Boot    uint64 `json:"boot"`    // run of colod
+	Boot    uint64 `json:"boot"`    // identifies this run of colod
 	Version string `json:"version"` // of the software, for people
 
-	Installation string `json:"installation,omitempty"` // earlier releases do not say
+	Installation string `json:"installation,omitempty"` // earlier releases do not send it
 }
 
 // beat is a heartbeat. Times are the sender's own, in nanoseconds.
@@ -37,12 +39,13 @@ type beat struct {
 	Seq  uint64 `json:"seq"`
 	Time int64  `json:"time"`
 	Echo int64  `json:"echo,omitempty"` // time in the last beat received
-	Held int64  `json:"held,omitempty"` // how long ago that was, by the sender's clock
+	// how long ago that beat was received, by the sender's clock
+	Held int64 `json:"held,omitempty"`
 }
 
-// note is a message of a pair's machine.
+// note is a message between the pair machines of one VM.
 type note struct {
-	Name string          `json:"name"` // the pair
+	Name string          `json:"name"` // the VM, or NodeItself
 	Kind string          `json:"kind"`
 	Body json.RawMessage `json:"body"`
 }
@@ -87,7 +90,7 @@ func readFrame(r io.Reader, buf []byte) (*frame, []byte, error) {
 	return f, buf, err
 }
 
-// decodeFrame checks everything that can be checked without knowing the pairs.
+// decodeFrame checks everything that can be checked without knowing the VMs.
 func decodeFrame(b []byte) (*frame, error) {
 	f := new(frame)
 	dec := json.NewDecoder(bytes.NewReader(b))
@@ -109,7 +112,9 @@ func decodeFrame(b []byte) (*frame, error) {
 	}
 	if f.Pair != nil {
 		parts++
-		if f.Pair.Name == "" || len(f.Pair.Name) > maxName || f.Pair.Kind == "" || len(f.Pair.Kind) > maxName || len(f.Pair.Body) == 0 {
+		hasName := f.Pair.Name != "" && len(f.Pair.Name) <= maxName
+		hasKind := f.Pair.Kind != "" && len(f.Pair.Kind) <= maxName
+		if !hasName || !hasKind || len(f.Pair.Body) == 0 {
 			return nil, fmt.Errorf("%w: message without name, kind or body, or too long ones", ErrFrame)
 		}
 		f.Pair.Body = bytes.Clone(f.Pair.Body)

@@ -17,7 +17,7 @@ import (
 	"colod/internal/certs"
 )
 
-// LinkOptions describe the link to one other node.
+// LinkOptions describe the link to one other host.
 type LinkOptions struct {
 	Self, Peer string
 	// Addrs are the peer's addresses, the one to try first in front.
@@ -25,43 +25,43 @@ type LinkOptions struct {
 	Boot     uint64
 	Version  string
 	Identity *certs.Identity
-	// Installation tells this machine from others of its name; "" if it is not known.
+	// Installation distinguishes this machine from others with the same host name; "" if it is not
+	// known.
 	Installation string
 	Interval     time.Duration // between heartbeats
 	Timeout      time.Duration // silence after which Down is called
 	Log          zerolog.Logger
 
-	// Steady reports whether the peer is heard in another way than over this
-	// link's connection. While it is, a connection that breaks or is silent is
-	// made anew, and only after SteadyTimeout the peer counts as lost. Nil means
-	// that it never is.
+	// Steady reports whether the peer is known to be alive by other means than this link's
+	// connection, such as UDP heartbeats. While it is, a connection that breaks or is silent is
+	// made again, and the peer counts as lost only after SteadyTimeout. Nil means never.
 	Steady func() bool
-	// IsExcused reports whether somebody else judges the peer's present silence, which then does not count here. It may be nil.
+	// IsExcused reports whether another component decides what the peer's present silence means.
+	// The link does not count the silence then. It may be nil.
 	IsExcused func() bool
-	// Admit returns why the installation that greets as the peer is not let in. It gets "" for an
-	// earlier release. Nil admits all.
+	// Admit returns an error if the installation that greets as the peer must be refused. It gets
+	// "" for a peer of an earlier release. Nil admits all.
 	Admit func(installation string) error
-	// Secured gets the state of each new connection before, Greeted after the
-	// nodes have greeted each other: what both sides take from it for
-	// themselves is expected when Greeted comes. Both may be nil.
+	// Secured gets the TLS state of each new connection before the hosts exchange their hello, and
+	// Greeted gets it afterwards. So when Greeted is called, the peer has run its Secured, and
+	// expects the keys that both sides derive from the connection. Both may be nil.
 	Secured func(cs *tls.ConnectionState) error
 	Greeted func(cs *tls.ConnectionState)
 
-	// The callbacks come from one goroutine at a time each and must not
-	// block. Up comes with every new connection, Down when the other node is
-	// considered lost, Message with every message of a pair, or of NodeItself.
-	// Up and Down never overlap, and the later one is the one that holds.
+	// The callbacks come from one goroutine at a time each and must not block. Up comes with every
+	// new connection, Down when the other host is considered lost, Message with every message of a
+	// VM, or of NodeItself. Up and Down never overlap, and the later call is valid.
 	Up      func()
 	Down    func(reason string)
 	Message func(pair, kind string, body []byte)
 }
 
-// NodeItself stands for the name of a pair in messages that are about the
-// nodes. It is no pair's name.
+// NodeItself takes the place of a VM's name in messages that are about the hosts. No VM has this
+// name.
 const NodeItself = "@"
 
-// SteadyTimeout is how long a connection may be away while the peer is heard
-// in another way.
+// SteadyTimeout is how long the connection may be missing while LinkOptions.Steady reports that the
+// peer is alive.
 const SteadyTimeout = 2 * time.Second
 
 // Limits of the link.
@@ -75,11 +75,13 @@ const (
 	reconnectTime = time.Second
 )
 
-// lastWords is how long the end of a link waits for the peer to take what was sent. Tests on a busy machine wait longer.
-var lastWords = 500 * time.Millisecond
+// closeTimeout is how long Close waits for the peer to read what was sent. Tests on a busy machine
+// wait longer.
+var closeTimeout = 500 * time.Millisecond
 
-// Link is the ctl connection to one other node: one at a time, made anew
-// whenever it breaks. The node with the smaller name dials.
+// Link is the control connection (ClassCtl) to one other host. It carries heartbeats and the
+// messages of the pair machines. There is one connection at a time, and it is made again whenever
+// it breaks. The host with the smaller name dials.
 type Link struct {
 	o     LinkOptions
 	start time.Time
@@ -88,7 +90,8 @@ type Link struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	turn sync.Mutex // held from the decision for Up or Down to the end of that call; taken before mu
+	// held from the decision for Up or Down to the end of that call; taken before mu
+	turn sync.Mutex
 
 	mu   sync.Mutex
 	conn *linkConn // the present connection, or nil
@@ -101,7 +104,8 @@ type Link struct {
 	trouble atomic.Pointer[string] // why there is no connection
 }
 
-// Trouble is why the last connection failed or was refused; empty while there is one, and before the first attempt.
+// Trouble is why the last connection failed or was refused; empty while there is a connection, and
+// before the first attempt.
 func (l *Link) Trouble() string {
 	if s := l.trouble.Load(); s != nil {
 		return *s
@@ -109,7 +113,8 @@ func (l *Link) Trouble() string {
 	return ""
 }
 
-// Refused keeps why a connection that probably came from the peer was refused here.
+// Refused records why this host refused a connection that probably came from the peer. Trouble
+// returns it.
 func (l *Link) Refused(err error) {
 	s := err.Error()
 	l.trouble.Store(&s)
@@ -150,7 +155,7 @@ func (c *linkConn) finish() {
 	}
 	select {
 	case <-c.done:
-	case <-time.After(lastWords):
+	case <-time.After(closeTimeout):
 	}
 }
 
@@ -172,7 +177,7 @@ func NewLink(o LinkOptions) *Link {
 	return l
 }
 
-// Start begins to send heartbeats and, on the node that has to, to connect.
+// Start begins to send heartbeats and, on the host with the smaller name, to connect.
 func (l *Link) Start() {
 	l.wg.Add(1)
 	go l.watch()
@@ -182,9 +187,8 @@ func (l *Link) Start() {
 	}
 }
 
-// Close ends the link and waits for its goroutines. No callback comes
-// afterwards. What was sent before goes out first, unless the peer does not
-// take it within lastWords.
+// Close ends the link and waits for its goroutines. No callback comes afterwards. What was sent
+// before goes out first, unless the peer does not read it within closeTimeout.
 func (l *Link) Close() {
 	l.mu.Lock()
 	last := l.conn
@@ -199,7 +203,7 @@ func (l *Link) Close() {
 	}
 	l.mu.Unlock()
 	l.wg.Wait()
-	l.turn.Lock() // a Down of Lost
+	l.turn.Lock() // waits for a call of Down that Lost has begun
 	defer l.turn.Unlock()
 }
 
@@ -209,7 +213,7 @@ func (l *Link) RTT() time.Duration { return time.Duration(l.rtt.Load()) }
 // HeardAt is when the last frame of the peer came.
 func (l *Link) HeardAt() time.Time { return l.start.Add(time.Duration(l.heard.Load())) }
 
-// PeerVersion is the software version that the peer told, or "".
+// PeerVersion is the software version that the peer has sent in its hello, or "".
 func (l *Link) PeerVersion() string {
 	if p := l.version.Load(); p != nil {
 		return *p
@@ -217,8 +221,8 @@ func (l *Link) PeerVersion() string {
 	return ""
 }
 
-// Send queues a message of a pair. Without a connection it is dropped: the
-// machines tell each other anew where they stand at every connection.
+// Send queues a message of a VM's pair machine. Without a connection the message is dropped. That
+// is safe because the pair machines send each other their state again at every new connection.
 func (l *Link) Send(pair, kind string, body any) {
 	b, err := json.Marshal(body)
 	if err != nil {
@@ -241,8 +245,8 @@ func (c *linkConn) send(f *frame) {
 	}
 }
 
-// Cut ends the present connection, so that another is made; the peer does not
-// count as lost by that.
+// Cut ends the present connection, so that another is made; the peer does not count as lost because
+// of that.
 func (l *Link) Cut(reason string) {
 	l.mu.Lock()
 	c := l.conn
@@ -262,8 +266,9 @@ func (l *Link) Lost(reason string) {
 	}
 }
 
-// silent is Lost for a peer that was silent for that long, unless it was heard meanwhile.
-func (l *Link) silent(limit time.Duration) {
+// declareSilent is Lost for a peer that was silent for limit. It does nothing if a frame has
+// arrived meanwhile.
+func (l *Link) declareSilent(limit time.Duration) {
 	l.turn.Lock()
 	defer l.turn.Unlock()
 	l.mu.Lock()
@@ -274,7 +279,8 @@ func (l *Link) silent(limit time.Duration) {
 	}
 }
 
-// down ends the present connection and says that the peer is lost, if it counted as up. The caller holds turn.
+// down ends the present connection and calls Down, if the peer counted as up. why is the
+// connection's error, and reason goes to Down. The caller holds turn.
 func (l *Link) down(why, reason string) {
 	l.mu.Lock()
 	c, up := l.conn, l.up
@@ -288,7 +294,7 @@ func (l *Link) down(why, reason string) {
 	}
 }
 
-// greeted says that the peer is up, unless the connection has ended since it was made.
+// greeted calls Up, unless the connection has ended since it was made.
 func (l *Link) greeted(c *linkConn) {
 	l.turn.Lock()
 	defer l.turn.Unlock()
@@ -296,7 +302,7 @@ func (l *Link) greeted(c *linkConn) {
 	up := l.conn == c && !c.ended()
 	if up {
 		l.up = true
-		l.live.heard()
+		l.live.noteFrame()
 	}
 	l.mu.Unlock()
 	if up {
@@ -351,7 +357,7 @@ func (l *Link) watch() {
 			c.send(&frame{Beat: b})
 		}
 		if lost {
-			l.silent(limit)
+			l.declareSilent(limit)
 		}
 	}
 }
@@ -448,7 +454,8 @@ func (l *Link) run(raw net.Conn, conn *tls.Conn) error {
 	case f.Hello.Node != l.o.Peer:
 		return fmt.Errorf("%w: hello of %q over the certificate of %q", ErrFrame, f.Hello.Node, l.o.Peer)
 	}
-	if l.o.Admit != nil { // before the connection takes the place of the right machine's
+	// Check before this connection replaces that of the right machine.
+	if l.o.Admit != nil {
 		if err := l.o.Admit(f.Hello.Installation); err != nil {
 			return err
 		}
@@ -489,7 +496,7 @@ func (l *Link) adopt(c *linkConn) bool {
 		l.conn.end(errors.New("replaced by a newer connection"))
 	}
 	l.conn = c
-	l.live.heard()
+	l.live.noteFrame()
 	return true
 }
 
@@ -509,7 +516,7 @@ func (l *Link) read(c *linkConn, r *bufio.Reader, buf []byte) error {
 			l.mu.Unlock()
 			return errors.New("replaced by a newer connection")
 		}
-		l.live.heard()
+		l.live.noteFrame()
 		l.mu.Unlock()
 		switch {
 		case f.Beat != nil:
@@ -528,7 +535,8 @@ func (l *Link) read(c *linkConn, r *bufio.Reader, buf []byte) error {
 	}
 }
 
-// write sends what is queued; several frames that wait go in one record. Nil is the end.
+// write sends the queued frames. Several frames that wait go into one TLS record. A nil frame asks
+// it to close the connection.
 func (c *linkConn) write(timeout time.Duration) {
 	var buf []byte
 	for {
@@ -556,8 +564,9 @@ func (c *linkConn) write(timeout time.Duration) {
 			return
 		}
 		if f == nil {
-			// Only this direction: a close with beats of the peer unread would be a reset, which takes back what is on its way. The
-			// peer ends the other one.
+			// Close only this direction. A full close with unread beats of the peer would send a
+			// reset, which discards the data that is still under way. The peer closes the other
+			// direction.
 			if t, ok := c.tls.NetConn().(*net.TCPConn); !ok || t.CloseWrite() != nil {
 				c.end(errors.New("link is being closed"))
 			}

@@ -13,48 +13,50 @@ import (
 	"colod/internal/sys/netconn"
 )
 
-// Bounds of what strangers can cost. The addresses of known nodes have places of their own, more than all connections of a node.
+// These limits bound what unauthenticated connections (strangers) can cost. Connections from the
+// addresses of known hosts have a separate limit, which is higher than all connections of a host.
 const (
 	preambleTimeout = 5 * time.Second
-	maxStrangers    = 256 // connections that have not shown who they are
-	maxOfNodes      = 4096
-	listenEvery     = 2 * time.Second // between two attempts to use an address
-	tellEvery       = 30 * time.Second
+	maxStrangers    = 256              // connections that have not shown who they are
+	maxOfHosts      = 4096             // the same, from the addresses of known hosts
+	listenEvery     = 2 * time.Second  // between two attempts to use an address
+	warnEvery       = 30 * time.Second // between two warnings about too many strangers
 )
 
-// Handler takes over a connection whose preamble was read. It runs on a
-// goroutine of its own and owns the connection. It says netconn.Known(ctx) when
-// it knows the other side, unless it returns then.
+// Handler takes over a connection whose preamble was read. It runs on a goroutine of its own and
+// owns the connection. Once it has authenticated the other side, it calls netconn.Known(ctx) or
+// returns.
 type Handler func(ctx context.Context, conn net.Conn, plain bool)
 
-// Listener accepts the connections of the other nodes.
+// Listener accepts the connections of the other hosts.
 type Listener struct {
 	addrs    []string
 	handlers map[Class]Handler
 	log      zerolog.Logger
-	isNode   func(net.Addr) bool
+	isHost   func(net.Addr) bool
 
 	ctx    context.Context
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	strangers, nodes *netconn.Gate
+	strangers, hosts *netconn.Gate
 
-	mu   sync.Mutex
-	lns  []net.Listener // of addrs; nil: errs says why
-	errs []error
-	told time.Time // that strangers are too many
+	mu     sync.Mutex
+	lns    []net.Listener // of addrs; nil: errs says why
+	errs   []error
+	warned time.Time // when the last warning about too many strangers was logged
 }
 
-// Listen opens the addresses, which may be of networks that are not there now. One that cannot be used is tried again until it can:
-// guests run without other nodes, too. Handlers are called from Serve on.
+// Listen opens the addresses, which may belong to networks that are not there now. An address that
+// cannot be used is retried until it can, because VMs also run without other hosts. Handlers are
+// called only after Serve.
 func Listen(addrs []string, log zerolog.Logger) (*Listener, error) {
 	if len(addrs) == 0 {
 		return nil, errors.New("listen for other hosts: no address")
 	}
 	l := &Listener{
-		addrs: addrs, handlers: map[Class]Handler{}, log: log, isNode: func(net.Addr) bool { return false },
-		strangers: netconn.NewGate(maxStrangers), nodes: netconn.NewGate(maxOfNodes), lns: make([]net.Listener, len(addrs)), errs: make([]error, len(addrs)),
+		addrs: addrs, handlers: map[Class]Handler{}, log: log, isHost: func(net.Addr) bool { return false },
+		strangers: netconn.NewGate(maxStrangers), hosts: netconn.NewGate(maxOfHosts), lns: make([]net.Listener, len(addrs)), errs: make([]error, len(addrs)),
 	}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	for i := range addrs {
@@ -71,13 +73,14 @@ func (l *Listener) open(i int) (net.Listener, error) {
 	defer l.mu.Unlock()
 	l.errs[i] = err
 	if err != nil {
-		return nil, err // not ln, which is no nil interface then
+		return nil, err // not ln, which would be a non-nil interface with a nil value
 	}
 	l.lns[i] = ln
 	return ln, nil
 }
 
-// Addr is the address it listens on, the first one of several; nil while that cannot be used.
+// Addr returns the first address that the Listener listens on; nil while that address cannot be
+// used.
 func (l *Listener) Addr() net.Addr {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -94,10 +97,10 @@ func (l *Listener) Err() error {
 	return errors.Join(l.errs...)
 }
 
-// Nodes sets what tells the addresses of known nodes from others; before Serve.
-func (l *Listener) Nodes(is func(net.Addr) bool) { l.isNode = is }
+// Nodes sets the function that recognizes the addresses of known hosts. Call it before Serve.
+func (l *Listener) Nodes(is func(net.Addr) bool) { l.isHost = is }
 
-// Handle sets the handler of a class; before Serve.
+// Handle sets the handler of a class. Call it before Serve.
 func (l *Listener) Handle(c Class, h Handler) { l.handlers[c] = h }
 
 // Serve starts accepting.
@@ -117,7 +120,8 @@ func (l *Listener) Serve() {
 					l.log.Info().Stringer("listen", ln.Addr()).Msg("other hosts can connect to this address now")
 				}
 			}
-			defer context.AfterFunc(l.ctx, func() { ln.Close() })() // it may have come after Close
+			// Ln may have been opened after Close.
+			defer context.AfterFunc(l.ctx, func() { ln.Close() })()
 			l.accept(ln)
 		})
 	}
@@ -147,7 +151,8 @@ func (l *Listener) accept(ln net.Listener) {
 			if l.ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
 				return
 			}
-			// Out of descriptors or the like: others may be closed meanwhile.
+			// The process may be out of file descriptors. Other connections may be closed
+			// meanwhile.
 			l.log.Warn().Err(err).Msg("cannot accept a connection")
 			select {
 			case <-l.ctx.Done():
@@ -156,24 +161,25 @@ func (l *Listener) accept(ln net.Listener) {
 			}
 			continue
 		}
-		gate := l.strangers
-		if l.isNode(conn.RemoteAddr()) {
-			gate = l.nodes
+		limiter := l.strangers
+		if l.isHost(conn.RemoteAddr()) {
+			limiter = l.hosts
 		}
-		guest, closed := gate.Enter(conn)
+		admitted, closed := limiter.Enter(conn)
 		if closed != nil {
-			l.tell(closed)
+			l.warnOfStrangers(closed)
 		}
-		l.wg.Go(func() { l.serve(conn, guest) })
+		l.wg.Go(func() { l.serve(conn, admitted) })
 	}
 }
 
-// tell says that a stranger had to go. Whoever sends many has them in the log now and then.
-func (l *Listener) tell(closed net.Conn) {
+// warnOfStrangers logs that an unauthenticated connection was closed to make room, at most once per
+// warnEvery.
+func (l *Listener) warnOfStrangers(closed net.Conn) {
 	l.mu.Lock()
-	due := time.Since(l.told) > tellEvery
+	due := time.Since(l.warned) > warnEvery
 	if due {
-		l.told = time.Now()
+		l.warned = time.Now()
 	}
 	l.mu.Unlock()
 	if due {
@@ -181,8 +187,8 @@ func (l *Listener) tell(closed net.Conn) {
 	}
 }
 
-func (l *Listener) serve(conn net.Conn, guest *netconn.Guest) {
-	defer guest.Known()
+func (l *Listener) serve(conn net.Conn, admitted *netconn.Guest) {
+	defer admitted.Known()
 	stop := context.AfterFunc(l.ctx, func() { conn.Close() })
 	_ = conn.SetReadDeadline(time.Now().Add(preambleTimeout))
 	class, plain, err := readPreamble(conn)
@@ -202,10 +208,10 @@ func (l *Listener) serve(conn net.Conn, guest *netconn.Guest) {
 	_ = conn.SetReadDeadline(time.Time{})
 	tune(conn, class)
 	stop()
-	h(netconn.WithGuest(l.ctx, guest), conn, plain)
+	h(netconn.WithGuest(l.ctx, admitted), conn, plain)
 }
 
-// Dial connects to a node and says what the connection is for. TLS is up to
+// Dial connects to a host and says what the connection is for. TLS is up to
 // the caller.
 func Dial(ctx context.Context, addr string, class Class, plain bool) (net.Conn, error) {
 	var d net.Dialer
@@ -225,7 +231,7 @@ func Dial(ctx context.Context, addr string, class Class, plain bool) (net.Conn, 
 	return conn, nil
 }
 
-// DialAny connects to the first of a node's addresses that answers. Each is
+// DialAny connects to the first of a host's addresses that answers. Each is
 // given dialTimeout at most; ctx ends it all.
 func DialAny(ctx context.Context, addrs []string, class Class, plain bool) (net.Conn, error) {
 	if len(addrs) == 0 {

@@ -1,11 +1,11 @@
-// Package peer is the way to the other node: one TCP listener a node,
-// connections of several classes, mutual TLS 1.3, heartbeats and a bounded
-// message stream.
+// Package peer connects colod to the other hosts. Each host has one TCP listener, which accepts
+// connections of several classes (see [Class]). They use mutual TLS 1.3. The control connection,
+// [Link], carries heartbeats and a bounded stream of messages.
 //
-// What the other side says is input like any other: its length is bounded
-// before it is read, its content is checked, and whatever is wrong with it
-// ends the connection, never the service. The package decides nothing about
-// roles: it reports that the other node is there, silent, or says something.
+// What another host sends is untrusted input. Its length is bounded before it is read, its content
+// is checked, and any fault in it ends the connection, never the service. The package decides
+// nothing about roles. It only reports that the other host is connected, is silent, or has sent a
+// message.
 package peer
 
 import (
@@ -23,11 +23,13 @@ type Class uint8
 // heartbeat.
 const (
 	ClassCtl   Class = 1 // heartbeats, roles, checkpoint requests
-	ClassNet   Class = 2 // mirrored input, descriptors, watermarks
-	ClassState Class = 3 // the guest's memory and devices
+	ClassNet   Class = 2 // mirrored input, frame digests, watermarks
+	ClassState Class = 3 // the VM's memory and devices
 	ClassDisk  Class = 4 // replicated disk writes
-	ClassAPI   Class = 5 // requests of the API that only the other node can answer; colod of before knows none
-	ClassTrial Class = 6 // the guest of a trial, and questions about it
+	// requests of the API that only the other host can answer; early releases do not know this
+	// class
+	ClassAPI   Class = 5
+	ClassTrial Class = 6 // the VM of a trial, and questions about it
 )
 
 func (c Class) String() string {
@@ -53,8 +55,8 @@ func (c Class) String() string {
 const (
 	preambleLen     = 16
 	protocolVersion = 1
-	// flagPlain says that no TLS follows; accepted for state connections
-	// that were announced with a token only.
+	// flagPlain says that no TLS follows. The listener accepts it only for ClassState and
+	// ClassDisk, whose connections must then have been announced with a token.
 	flagPlain = 1 << 0
 )
 
@@ -75,8 +77,8 @@ func writePreamble(w io.Writer, c Class, plain bool) error {
 	return err
 }
 
-// readPreamble reads and checks the first bytes of a connection. It never
-// reads more than they are.
+// readPreamble reads and checks the first bytes of a connection. It never reads beyond the
+// preamble.
 func readPreamble(r io.Reader) (c Class, plain bool, err error) {
 	var b [preambleLen]byte
 	if _, err := io.ReadFull(r, b[:]); err != nil {
@@ -95,7 +97,7 @@ func readPreamble(r io.Reader) (c Class, plain bool, err error) {
 	return Class(b[6]), b[7]&flagPlain != 0, nil
 }
 
-// tune sets what a connection of a class wants. Go sets TCP_NODELAY itself.
+// tune sets the TCP options for a connection of a class. Go sets TCP_NODELAY itself.
 func tune(c net.Conn, class Class) {
 	if t, ok := c.(*net.TCPConn); ok {
 		_ = t.SetNoDelay(true)

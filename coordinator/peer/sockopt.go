@@ -15,8 +15,10 @@ const (
 	keepCount    = 5
 	userTimeout  = 15 * time.Second
 
-	// Linux also counts the time in which the receiver reads nothing, although its host answers. QEMU reads nothing while it loads a
-	// checkpoint, and whoever stores a backup nothing while the disk is busy. Heartbeats notice a lost host long before.
+	// slowTimeout is for bulk connections. Linux also counts the time in which the receiver reads
+	// nothing, although its host answers. QEMU reads nothing while it loads a checkpoint, and the
+	// receiver of a backup reads nothing while its disk is busy. Heartbeats detect a lost host long
+	// before.
 	slowTimeout = 10 * time.Minute
 )
 

@@ -1,10 +1,9 @@
-// Package placement decides whether a node can run the secondary of a guest,
-// and which of several nodes is to.
+// Package placement decides whether a host can run the secondary of a VM, and which of several
+// hosts gets it.
 //
-// It is pure: what it knows of nodes and guest is given to it, and everything
-// it says no to comes with a sentence that names the value and the need. The
-// same check is made twice: by the speaker, when it chooses a node, and by the
-// node itself, when it is asked for a secondary.
+// The package is pure: the facts about the hosts and the VM are passed in. Every refusal comes with
+// a sentence that names what the host has and what the VM needs. The same check is made twice: by
+// the primary when it chooses a host, and by that host when it is asked to run the secondary.
 package placement
 
 import (
@@ -16,55 +15,55 @@ import (
 	"colod/internal/hardware"
 )
 
-// Needs are what a guest asks of the node of its secondary.
+// Needs are what a VM requires of the host of its secondary.
 type Needs struct {
 	Pair        string
-	Memory      uint64   // of the guest, bytes
+	Memory      uint64   // of the VM, bytes
 	SMP         int      // virtual CPUs
 	Machine     string   // QEMU machine type
 	CPU         string   // QEMU CPU model; may have flags behind it ("qemu64,+ssse3")
-	Accel       string   // kvm or tcg, as the speaker's VM runs; "" = either
-	QEMU        string   // version of the speaker's QEMU, such as 7.2.22; "" = not known
-	CPUFeatures []string // flags of the host's CPU that the guest uses; may be empty
-	Domain      string   // failure domain of the speaker's node; "" = none
-	Listed      []string // nodes of the pair's list, in its order
-	Last        []string // nodes with which protection failed lately, the latest last
-	Partner     string   `json:"-"` // node that had the other copy last; "" = not known
-	Env         []string // names of the variables in the environment of the guest's QEMU
-	File        string   // that the guest's arguments name outside the images; "" = none
+	Accel       string   // kvm or tcg, as the primary's QEMU uses; "" = either
+	QEMU        string   // version of the primary's QEMU, such as 7.2.22; "" = not known
+	CPUFeatures []string // flags of the host's CPU that the VM uses; may be empty
+	Domain      string   // failure domain of the primary's host; "" = none
+	Listed      []string // hosts of the VM's list, in its order
+	Last        []string // hosts with which protection failed lately, the latest last
+	Partner     string   `json:"-"` // host that had the other copy last; "" = not known
+	Env         []string // names of the variables in the environment of the VM's QEMU
+	File        string   // a file outside the images that the VM's arguments name; "" = none
 }
 
-// Facts are what a node says of itself. Lists that are empty are not known
-// and not checked.
+// Facts are what a host publishes about itself. An empty list means that the values are not known,
+// and they are not checked.
 type Facts struct {
 	Name, Domain string
 	QEMU         string   // version
 	Machines     []string // QEMU machine types
 	CPUs         []string // QEMU CPU models
-	Guests       []string // of CPUs, those that guests can have there with all their features
-	Accel        []string // accelerators that work
-	CPUFlags     []string // of the host, as in /proc/cpuinfo
-	CPUCount     int
-	MemTotal     uint64   // bytes
-	MemFree      uint64   // bytes that can be had
-	Maintenance  string   // why the node takes nothing new; "" = it does
-	Pairs        int      // pairs that have a VM there
-	Spare        bool     // takes pairs that do not list it
-	Env          []string // names of the variables that it sets for those
-	Starting     bool     // its colod has just started, and does not know yet what the host can run
-	Unreached    bool     // clients would not reach the guest there
+	// those models of the variable CPUs that VMs can have there with all their features
+	Guests      []string
+	Accel       []string // accelerators that work
+	CPUFlags    []string // of the host, as in /proc/cpuinfo
+	CPUCount    int
+	MemTotal    uint64   // bytes
+	MemFree     uint64   // bytes available
+	Maintenance string   // why the host takes no new VMs; "" = it takes them
+	Pairs       int      // number of VMs that have a QEMU there
+	Spare       bool     // takes VMs that do not list it
+	Env         []string // names of the environment variables that it sets for such VMs
+	Starting    bool     // its colod has just started, and does not know yet what the host can run
+	Unreached   bool     // clients would not reach the VM there
 }
 
-// Overhead is what a secondary needs beside the guest's memory, which it
-// needs twice: once for the guest and once for the state of the checkpoint
-// that is arriving (bytes).
+// Overhead is the memory, in bytes, that a secondary needs besides twice the VM's memory. The VM's
+// memory is needed once for the running copy, and once for the checkpoint that is arriving.
 const Overhead = 256 << 20
 
-// SecondaryMemory is what a secondary of a guest with that much memory needs
+// SecondaryMemory is what a secondary of a VM with that much memory needs
 // (bytes).
 func SecondaryMemory(guest uint64) uint64 { return 2*guest + Overhead }
 
-// Check says why the node cannot run the secondary; nothing means that it can.
+// Check returns the reasons why the host cannot run the secondary. No reason means that it can.
 func Check(n Needs, f Facts) []string {
 	var no []string
 	refuse := func(format string, a ...any) { no = append(no, fmt.Sprintf(format, a...)) }
@@ -89,8 +88,10 @@ func Check(n Needs, f Facts) []string {
 		refuse("%s of memory are free of %s, a secondary needs %s (twice the VM's %s and %s)",
 			mib(f.MemFree), mib(f.MemTotal), mib(want), mib(n.Memory), mib(Overhead))
 	}
-	// A guest with more processors than the host has runs there, but slower. Who lists the node has chosen that.
-	if !listed && n.SMP > 0 && f.CPUCount > 0 && f.CPUCount < n.SMP {
+	// A VM with more processors than the host has runs there, but slower. An operator who lists the
+	// host has accepted that.
+	hasTooFewCPUs := n.SMP > 0 && f.CPUCount > 0 && f.CPUCount < n.SMP
+	if !listed && hasTooFewCPUs {
 		refuse("%d CPUs, the VM has %d; a host of the VM's list may have fewer", f.CPUCount, n.SMP)
 	}
 	if kind, _ := hardware.SplitMachine(n.Machine); missing(f.Machines, kind) {
@@ -113,37 +114,37 @@ func Check(n Needs, f Facts) []string {
 			refuse("its CPU lacks %s, which the VM uses; give vm.cpu a model that all hosts have", strings.Join(lacking, ", "))
 		}
 	}
-	if why := versions(n.QEMU, f.QEMU); why != "" {
+	if why := checkVersions(n.QEMU, f.QEMU); why != "" {
 		refuse("%s", why)
 	}
 	return no
 }
 
-// missing reports whether want is something and known not to be there.
+// missing reports whether want is set, and the list have is known and lacks it.
 func missing(have []string, want string) bool {
 	return want != "" && len(have) > 0 && !slices.Contains(have, want)
 }
 
-// versions says why a guest cannot move between two versions of QEMU. QEMU
-// keeps its state readable for newer releases, and for older ones only within
-// a major version. So the way to the next major version is open, and no way
-// leads back.
-func versions(speaker, node string) string {
-	if speaker == "" || node == "" {
+// checkVersions returns why a VM cannot move from the primary's version of QEMU to the host's, or
+// "". Newer releases of QEMU can read the state of older ones, but older releases can read newer
+// state only within a major version. So a VM can move to the next major version, and cannot move
+// back.
+func checkVersions(primary, host string) string {
+	if primary == "" || host == "" {
 		return ""
 	}
-	a, aok := major(speaker)
-	b, bok := major(node)
+	a, aok := major(primary)
+	b, bok := major(host)
 	if aok && bok && a > b {
-		return fmt.Sprintf("QEMU %s there, and the VM has run with %s: an older major version cannot take the VM; upgrade QEMU there, then restart colod", node, speaker)
+		return fmt.Sprintf("QEMU %s there, and the VM has run with %s: an older major version cannot take the VM; upgrade QEMU there, then restart colod", host, primary)
 	}
 	return ""
 }
 
-// newer is 1 for a node with a newer major version of QEMU than the speaker's, else 0.
-func newer(speaker, node string) int {
-	a, aok := major(speaker)
-	b, bok := major(node)
+// rankVersion returns 1 for a host with a newer major version of QEMU than the primary's, else 0.
+func rankVersion(primary, host string) int {
+	a, aok := major(primary)
+	b, bok := major(host)
 	if aok && bok && b > a {
 		return 1
 	}
@@ -158,23 +159,26 @@ func major(version string) (int, bool) {
 
 func mib(bytes uint64) string { return fmt.Sprintf("%d MiB", bytes>>20) }
 
-// Choose takes the node that is to run the secondary, out of those whose
-// facts are given, with the reason for it. node is "" if none can; refused
-// says for each that cannot why not.
+// Choose selects the host that is to run the secondary, out of those whose facts are given, and
+// returns the reason for the choice. node is "" if no host can run it. refused has the reason for
+// each host that cannot.
 //
-// In this order a node is preferred: with which protection has not failed
-// lately (then the longest ago); on which clients reach the guest; with QEMU of the speaker's major version, as
-// the guest could not come back from a newer one; in another failure domain than the speaker;
-// the one that had the last copy; in the pair's list, the first there. Of two equals it is the one with fewer
-// pairs; then with more free memory; then the first by name. Of more than two,
-// two are drawn by lot, and the one with clearly fewer pairs is taken, else
-// the first drawn. The lot depends on the pair and its attempts alone, so the
-// same facts give the same answer.
+// Among the hosts that fit, these preferences apply in order:
+//   - protection has not failed with the host lately, or else it failed the longest ago;
+//   - clients reach the VM on the host;
+//   - its QEMU has the primary's major version, as the VM could not return from a newer one;
+//   - it is in another failure domain than the primary;
+//   - it had the last copy;
+//   - it comes first in the VM's list of hosts.
 //
-// Two are drawn, and not the best of all taken, because facts are seconds old
-// and many pairs choose at once when a node is lost: all would take the same
-// one. The better of two keeps the load even all the same
-// (M. Mitzenmacher, "How useful is old information?", 2000).
+// Of two equal hosts, the one with fewer VMs is taken, then the one with more free memory, then the
+// first by name. Of more than two, two are drawn by lot. The one with clearly fewer VMs is taken,
+// or else the first drawn. The lot depends only on the VM and its attempts, so the same facts give
+// the same answer.
+//
+// Two hosts are drawn, instead of taking the best of all, because the facts are seconds old and
+// many VMs choose at once when a host is lost. They would all take the same host. The better of two
+// still keeps the load even (M. Mitzenmacher, "How useful is old information?", 2000).
 func Choose(n Needs, all []Facts) (node, reason string, refused map[string]string) {
 	refused = map[string]string{}
 	var fit []*Facts
@@ -225,12 +229,12 @@ func Choose(n Needs, all []Facts) (node, reason string, refused map[string]strin
 	return a.Name, fmt.Sprintf(why, b.Name), refused
 }
 
-// near: numbers of pairs that differ by less than this part of the greater
-// one are equal. In a burst of choices small differences are chance, and to
-// follow them doubles the burst on the nodes that were ahead by one.
+// Numbers of VMs count as equal if they differ by at most 1/near of the greater one. In a burst of
+// choices, small differences are chance. Following them would double the burst on the hosts that
+// were ahead by one.
 const near = 8
 
-// draw takes two by lot.
+// draw selects two hosts by lot.
 func draw(n Needs, from []*Facts) [2]*Facts {
 	base := hash(offset64, n.Pair+"/"+strconv.Itoa(len(n.Last))+"/")
 	var two [2]*Facts
@@ -248,9 +252,10 @@ func draw(n Needs, from []*Facts) [2]*Facts {
 	return two
 }
 
-// FNV-1a of 64 bits, which goes on from h.
+// The constants of FNV-1a with 64 bits.
 const offset64, prime64 = 14695981039346656037, 1099511628211
 
+// hash continues the FNV-1a hash h with s.
 func hash(h uint64, s string) uint64 {
 	for i := range len(s) {
 		h = (h ^ uint64(s[i])) * prime64
@@ -266,9 +271,8 @@ func mix(h uint64) uint64 {
 	return h ^ h>>33
 }
 
-// rank is negative if a is to be preferred to b whatever their load is, with
-// the reason why the preferred one is, as a format with a place for the
-// other's name.
+// rank compares two hosts without regard to their load. It is negative if a is preferred to b. It
+// also returns the reason for the preference, as a format with a place for the other host's name.
 func rank(n Needs, a, b *Facts) (int, string) {
 	failed := func(f *Facts) int { return slices.Index(n.Last, f.Name) + 1 }
 	sameDomain := func(f *Facts) int {
@@ -295,7 +299,7 @@ func rank(n Needs, a, b *Facts) (int, string) {
 	if d := unreached(a) - unreached(b); d != 0 {
 		return d, "clients reach the VM there, unlike on %s"
 	}
-	if d := newer(n.QEMU, a.QEMU) - newer(n.QEMU, b.QEMU); d != 0 {
+	if d := rankVersion(n.QEMU, a.QEMU) - rankVersion(n.QEMU, b.QEMU); d != 0 {
 		return d, "the primary's version of QEMU, unlike %s"
 	}
 	if d := sameDomain(a) - sameDomain(b); d != 0 {
@@ -310,7 +314,7 @@ func rank(n Needs, a, b *Facts) (int, string) {
 	return listed(a) - listed(b), "earlier in the VM's list than %s"
 }
 
-// compare is rank, and between equals by their load.
+// compare is rank, but decides between equal hosts by their load.
 func compare(n Needs, a, b *Facts) (int, string) {
 	if d, why := rank(n, a, b); d != 0 {
 		return d, why
@@ -327,7 +331,7 @@ func compare(n Needs, a, b *Facts) (int, string) {
 	return strings.Compare(a.Name, b.Name), "as good as %s, and first by name"
 }
 
-// Refusals is one sentence for those that Choose refused, in the order of the names.
+// Refusals joins the reasons for which Choose refused hosts into one text, ordered by host name.
 func Refusals(refused map[string]string) string {
 	var parts []string
 	for name, why := range refused {

@@ -1,7 +1,8 @@
-// Package reach tells whether a guest or a host answers on the network of a bridge, as a client there would see it.
+// Package reach checks whether a VM or a host answers on the network of a bridge, as a client there
+// would see it.
 //
-// It needs no address of its own: connections go out from the bridge's link-local IPv6 address, and a question by ARP may come
-// from nobody (RFC 5227).
+// The bridge needs no configured address. Connections go out from its link-local IPv6 address, and
+// an ARP request may have the sender address 0.0.0.0 (RFC 5227).
 package reach
 
 import (
@@ -19,7 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// every is how often a question is asked again: one frame may be lost.
+// every is how often a request is repeated, because a frame may be lost.
 const every = 500 * time.Millisecond
 
 // ErrNoIPv6 says that a bridge has no link-local address.
@@ -64,10 +65,11 @@ func Echo(ctx context.Context, addr netip.Addr) (time.Duration, error) {
 	return time.Since(began), nil
 }
 
-// Broadcast is for ARP: all on the network get the question.
+// Broadcast is the destination for [ARP] that reaches all machines on the network.
 var Broadcast = net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
 
-// ARP asks a MAC address on the bridge's network who has an IPv4 address, and returns how long the answer took.
+// ARP sends a request for the IPv4 address addr to the MAC address to, on the bridge's network. It
+// returns how long the answer took.
 func ARP(ctx context.Context, bridge string, to net.HardwareAddr, addr netip.Addr) (time.Duration, error) {
 	dev, err := net.InterfaceByName(bridge)
 	if err != nil {
@@ -107,7 +109,7 @@ func ARP(ctx context.Context, bridge string, to net.HardwareAddr, addr netip.Add
 	return 0, fmt.Errorf("nobody answers for %s: %w", addr, ctx.Err())
 }
 
-// question is an ARP request from nobody's address (RFC 826, RFC 5227).
+// question returns an ARP request for addr with the sender address 0.0.0.0 (RFC 826, RFC 5227).
 func question(from net.HardwareAddr, addr netip.Addr) []byte {
 	b := []byte{0, 1, 8, 0, 6, 4, 0, 1}
 	b = append(b, from...)
@@ -115,20 +117,21 @@ func question(from net.HardwareAddr, addr netip.Addr) []byte {
 	return append(b, addr.AsSlice()...)
 }
 
-// answers reports whether an ARP packet says who has addr.
+// answers reports whether an ARP packet is a reply from the owner of addr.
 func answers(b []byte, addr netip.Addr) bool {
 	return len(b) >= 28 && b[6] == 0 && b[7] == 2 && netip.AddrFrom4([4]byte(b[14:18])) == addr
 }
 
-// Neighbour reports whether a host has its address on the bridge's network. A firewall there does not matter: the host's kernel
-// answers for its address before any rule is asked.
+// Neighbour reports whether a host with this link-local IPv6 address is on the bridge's network. A
+// firewall on that host does not matter, because its kernel answers neighbour discovery before any
+// rule applies.
 func Neighbour(ctx context.Context, bridge string, addr netip.Addr) (bool, error) {
 	dev, err := net.InterfaceByName(bridge)
 	if err != nil {
 		return false, fmt.Errorf("bridge %s: %w", bridge, err)
 	}
 	addr = addr.WithZone("")
-	// What is remembered of it says nothing of now.
+	// An old entry in the neighbour table does not prove that the host is there now.
 	_ = netlink.NeighDel(&netlink.Neigh{LinkIndex: dev.Index, Family: netlink.FAMILY_V6, IP: addr.AsSlice()})
 	c, err := net.Dial("udp", netip.AddrPortFrom(addr.WithZone(bridge), 9).String()) // discard
 	if err != nil {
@@ -138,7 +141,8 @@ func Neighbour(ctx context.Context, bridge string, addr netip.Addr) (bool, error
 	t := time.NewTicker(every / 10)
 	defer t.Stop()
 	for {
-		_, _ = c.Write(nil) // the kernel looks for the neighbour; a refusal by its port is an answer too
+		// makes the kernel look for the neighbour; a refusal by its port is an answer too
+		_, _ = c.Write(nil)
 		known, err := netlink.NeighList(dev.Index, netlink.FAMILY_V6)
 		if err != nil {
 			return false, fmt.Errorf("look for neighbours: %w", err)

@@ -5,13 +5,15 @@ import (
 	"time"
 )
 
-// What changes all the time is written every now and then: in ten years it fills some hundred MiB.
+// Values that change all the time, such as free memory, are written only at these intervals. At
+// that rate they fill some hundred MiB in ten years.
 const (
 	memoryEvery = time.Hour
 	reasonEvery = 10 * time.Minute
 )
 
-// Same reports whether the entry need not be written again after an older one.
+// Same reports whether n is so like the entry old, which was written before, that it need not be
+// written.
 func (n Node) Same(old Node) bool {
 	if n.Updated.Sub(old.Updated) < memoryEvery || max(n.MemFree, old.MemFree)-min(n.MemFree, old.MemFree) < n.MemTotal/8 {
 		old.MemFree = n.MemFree
@@ -20,8 +22,9 @@ func (n Node) Same(old Node) bool {
 	return reflect.DeepEqual(n, old)
 }
 
-// Same reports whether the view need not be written again after an older one. A checkpoint that begins or ends changes State
-// and Reason of a protected pair, and nothing that others want to know.
+// Same reports whether v is so like the view old, which was written before, that it need not be
+// written. Each checkpoint changes State and Reason of a protected VM, and other hosts do not need
+// to know that.
 func (v View) Same(old View) bool {
 	if v.Protected && old.Protected {
 		old.State = v.State

@@ -1,11 +1,10 @@
 // Package statefile keeps small values on disk that must survive a crash of
 // the program or of the host.
 //
-// A file is replaced as a whole: written beside the old one, synced, renamed,
-// and its directory synced. After a crash at any moment there is the old value
-// or the new one. A file that is torn, was edited or belongs to something else
-// is recognised by its first line and its checksum, and is never taken for
-// what it is not.
+// A file is replaced as a whole: written beside the old one, synced, renamed, and its directory
+// synced. After a crash at any moment there is the old value or the new one. A file that is torn,
+// was edited or belongs to something else is recognised by its first line and its checksum, and is
+// refused.
 package statefile
 
 import (
@@ -30,9 +29,9 @@ const MaxSize = 1 << 20
 // ErrUnusable is the cause of every refusal of a file's content.
 var ErrUnusable = errors.New("file cannot be used")
 
-// Write replaces the file by v as JSON. kind is the first line of the file:
-// one word that tells it from others, with a version. Directories are made
-// as needed, for their owner only.
+// Write replaces the file by v as JSON. kind is the first line of the file: one word that
+// distinguishes it from other files, with a version. Directories are made as needed, for their
+// owner only.
 func Write(path, kind string, v any) error { return write(path, kind, v, 1, Replace) }
 
 // Renew is Write for a value of which only the last fields change, and often. It overwrites the
@@ -42,7 +41,8 @@ func Renew(path, kind string, v any) error { return write(path, kind, v, sector,
 // sector is what a disk writes wholly or not at all when it loses power.
 const sector = 512
 
-// overwriteEnd takes whole sectors. It replaces the file if it cannot make it data by one write.
+// overwriteEnd stores data, whose length is a multiple of sector. If only the last sector differs
+// from the file, it overwrites that sector. Otherwise it replaces the file.
 func overwriteEnd(path string, data []byte) error {
 	end := len(data) - sector
 	if old, err := os.ReadFile(path); err != nil || len(old) != len(data) || !bytes.Equal(old[:end], data[:end]) {
@@ -130,7 +130,7 @@ func decode(data []byte, kind string, v any) string {
 	return ""
 }
 
-// Remove removes the file for good; none is no error.
+// Remove removes the file, so that it stays removed after a crash. A missing file is no error.
 func Remove(path string) error {
 	if err := os.Remove(path); err != nil {
 		if errors.Is(err, fs.ErrNotExist) {

@@ -10,17 +10,18 @@ import (
 	"colod/qmp/relay"
 )
 
-// A checkpoint's time, from the arrival of the oldest output that it covers to the release of that, is cut into phases that follow
-// each other without a gap:
+// A checkpoint's time runs from the arrival of the oldest output that it covers to the release of
+// that output. It is divided into phases that follow each other without a gap:
 //
 //	buffer    output waited before the checkpoint was asked for
-//	request   from there until the guest is paused: output is held, and QEMU is asked
-//	transfer  until the secondary has said that it has all of the state
-//	load      until the guest runs again, if it waits for the secondary to load the state
+//	request   from there until the VM is paused: output is held, and QEMU is asked
+//	transfer  until the secondary has confirmed that it has all of the state
+//	load      until the VM runs again, if it waits for the secondary to load the state
 //	release   until the output has been sent
 //
-// So their sum is the wait of the oldest output, the longest that a client sees. Transfer and load are the guest's standstill,
-// unless it runs ahead. Then it resumes within the transfer.
+// So their sum is the wait of the oldest output, which is the longest that a client sees. The VM is
+// paused during transfer and load, unless it runs ahead of the secondary. Then it resumes within
+// the transfer.
 
 // Phases is how many phases a checkpoint has.
 const Phases = 5
@@ -28,7 +29,7 @@ const Phases = 5
 // PhaseNames are the phases in their order, each beginning where the one before ends.
 var PhaseNames = [Phases]string{"buffer", "request", "transfer", "load", "release"}
 
-// phases are a checkpoint's, in their order; see above.
+// phases are the lengths of one checkpoint's phases, in their order; see above.
 type phases struct{ buffer, request, transfer, load, release time.Duration }
 
 func (p phases) list() [Phases]time.Duration {
@@ -42,40 +43,42 @@ func (p phases) sum() (d time.Duration) {
 	return d
 }
 
-// cut makes the phases of a checkpoint that was asked for at began and whose output was released took later. stopped and resumed are
-// QEMU's stamps, received when the relay saw that the other side has everything; a zero time means that it is not known, and its
-// phase is 0. longest is the wait of the oldest output. A wall clock that was set in between moves time from one phase to another;
-// it never changes the sum, and no phase is below 0.
+// cut computes the phases of a checkpoint that was asked for at began, and whose output was
+// released took later. stopped and resumed are QEMU's timestamps. received is when the relay saw
+// that the secondary has all of the state. A zero time is not known, and its phase is 0. longest is
+// the wait of the oldest output. If the wall clock was set in between, time moves from one phase to
+// another, but the sum stays and no phase is below 0.
 func cut(began time.Time, stopped, received, resumed time.Time, took, longest time.Duration) phases {
 	at := func(t time.Time, from time.Duration) time.Duration {
 		if t.IsZero() {
 			return from
 		}
-		return min(max(t.Sub(began.Round(0)), from), took) // Round takes the monotonic clock off: QEMU's stamps have none
+		// Round takes the monotonic clock off: QEMU's stamps have none.
+		return min(max(t.Sub(began.Round(0)), from), took)
 	}
 	stop := at(stopped, 0)
 	got := at(received.Round(0), stop)
 	run := at(resumed, got)
 	if received.IsZero() {
-		got = run // no relay told: all of the standstill counts as transfer
+		got = run // the relay reported nothing, so the whole pause counts as transfer
 	}
 	return phases{buffer: max(longest-took, 0), request: stop, transfer: got - stop, load: run - got, release: took - run}
 }
 
-// records are the last checkpoints, and what their phases were since colod started.
+// records holds the last checkpoints, and the distributions of the phases since colod started.
 type records struct {
 	last [1024]api.CheckpointRecord // a ring
 	n    int                        // how many were ever written
 	hist [Phases]loghist.Hist
 	All  loghist.Hist // of the sums
 
-	state   relay.Checkpoint // of the one under way, once told of
-	covered proxy.Covered    // of the one under way, once told of
+	state   relay.Checkpoint // of the checkpoint under way, once it is reported
+	covered proxy.Covered    // the same
 	slowed  bool             // the same
 	relaxed bool             // the same
 }
 
-// begin forgets what was told of the one before.
+// begin forgets what was reported of the previous checkpoint.
 func (r *records) begin() { r.state, r.covered, r.slowed = relay.Checkpoint{}, proxy.Covered{}, false }
 
 // add writes the record of a checkpoint.
@@ -87,7 +90,8 @@ func (r *records) add(n uint64, reasons []string, began, stopped, resumed time.T
 	p := cut(began, stopped, received, resumed, took, r.covered.Longest)
 	stop, ahead := p.transfer+p.load, time.Duration(0)
 	if !received.IsZero() && !stopped.IsZero() && !resumed.Before(stopped) {
-		stop = min(max(stop, received.Add(r.state.Load).Sub(stopped)), resumed.Sub(stopped)) // a level checkpoint pauses beyond its release
+		// In a "level" checkpoint (see package driver), the VM stays paused beyond the release.
+		stop = min(max(stop, received.Add(r.state.Load).Sub(stopped)), resumed.Sub(stopped))
 		ahead = max(received.Add(r.state.Load).Sub(began)-p.request-stop, 0)
 	}
 	for i, d := range p.list() {

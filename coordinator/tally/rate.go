@@ -8,12 +8,12 @@ import (
 	"colod/coordinator/api"
 )
 
-// Rate tells how fast something long goes on, from the last half minute of it. The zero value is ready; it is safe for use by
-// many goroutines.
+// Rate measures how fast a long operation, such as a disk copy, progresses. It uses the last half
+// minute. The zero value is ready to use, and is safe for use by many goroutines.
 type Rate struct {
 	mu    sync.Mutex
 	marks []mark
-	moved time.Time // when more was done last; zero before the first note
+	moved time.Time // when the operation last made progress; zero before the first Note
 }
 
 type mark struct {
@@ -27,7 +27,7 @@ const (
 	stallAfter = 10 * time.Second
 )
 
-// Note says how much is done now.
+// Note records how much of the operation is done at the time now.
 func (r *Rate) Note(now time.Time, done int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -35,7 +35,7 @@ func (r *Rate) Note(now time.Time, done int64) {
 		r.moved = now
 	}
 	if n := len(r.marks); n > 0 && done < r.marks[n-1].done {
-		r.marks = r.marks[:0] // it has begun again
+		r.marks = r.marks[:0] // the operation has begun again
 	}
 	if n := len(r.marks); n > 1 && now.Sub(r.marks[n-2].at) < rateStep {
 		r.marks[n-1] = mark{now, done}
@@ -47,14 +47,15 @@ func (r *Rate) Note(now time.Time, done int64) {
 	}
 }
 
-// Reset begins anew.
+// Reset forgets all progress, for a new operation.
 func (r *Rate) Reset() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.marks, r.moved = r.marks[:0], time.Time{}
 }
 
-// Pace is how fast something goes on of which so much is to be done.
+// Pace returns the speed and the remaining time of an operation of size total, or for how long it
+// has stalled.
 func (r *Rate) Pace(total int64) api.Pace {
 	r.mu.Lock()
 	moved := r.moved
@@ -66,7 +67,8 @@ func (r *Rate) Pace(total int64) api.Pace {
 	return api.Pace{Rate: rate, Left: int64(left / time.Second)}
 }
 
-// Left is how much is done per second, and how long the rest takes at that rate; 0 is not known.
+// Left returns how much is done per second, and how long the rest of total takes at that rate. 0
+// means not known.
 func (r *Rate) Left(total int64) (perSecond int64, left time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -1,4 +1,6 @@
-// Package tally counts what the checkpoints and divergences of a pair have cost.
+// Package tally counts the checkpoints and divergences of a VM, and what they have cost, for the
+// status and the metrics. It also counts the uses of tolerances, and measures the progress of long
+// operations.
 package tally
 
 import (
@@ -20,7 +22,8 @@ import (
 	"colod/qmp/relay"
 )
 
-// Tally counts what the status tells. Safe for use by many goroutines.
+// Tally counts the checkpoints and divergences of one VM. Call Init first. It is safe for use by
+// many goroutines.
 type Tally struct {
 	// IsRelaxed, if set, is asked at the beginning of each checkpoint; see api.CheckpointRecord.Relaxed.
 	IsRelaxed func() bool
@@ -28,20 +31,21 @@ type Tally struct {
 	mu sync.Mutex
 
 	// Checkpoints since colod started, taken here as primary.
-	count          uint64
-	reasons        map[string]uint64
-	bytes          uint64
-	pauses         [4096]time.Duration // the last ones, a ring
-	paused         int                 // how many were ever written
-	longest        time.Duration
-	stop, transfer loghist.Hist  // the same since colod started, and the transfer of the state
-	cost           time.Duration // moving average of begin to end
+	count   uint64
+	reasons map[string]uint64
+	bytes   uint64
+	pauses  [4096]time.Duration // how long the last checkpoints held output, a ring
+	paused  int                 // how many were ever written
+	longest time.Duration
+	// since colod started: the VM's pauses, and the transfers of the state
+	stop, transfer loghist.Hist
+	cost           time.Duration // moving average of a checkpoint's time from begin to end
 	meanHeld       time.Duration // the same up to the release
 	records        records
 
-	// The one under way.
+	// The checkpoint under way.
 	n       uint64
-	now     []string
+	now     []string // its reasons
 	began   time.Time
 	held    time.Duration // from then until the release; 0 before it
 	stopAt  time.Time     // QEMU's clock
@@ -50,14 +54,16 @@ type Tally struct {
 	divergences uint64
 	byReason    map[string]uint64
 	last        *compare.Divergence
-	lastID      uint32 // newest number of the session's engine
+	lastID      uint32 // the newest divergence number in this session
 }
 
+// Init prepares a zero Tally for use.
 func (s *Tally) Init() {
 	s.reasons = map[string]uint64{}
 	s.byReason = map[string]uint64{}
 }
 
+// Begin notes that checkpoint n was asked for now, for these reasons.
 func (s *Tally) Begin(n uint64, reasons []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -73,33 +79,36 @@ func (s *Tally) Began() time.Time {
 	return s.began
 }
 
-// MarkSlowed notes that the checkpoint under way is one of those that slow a guest which changes memory fast.
+// MarkSlowed notes that the checkpoint under way is one of those that slow a VM which changes memory fast.
 func (s *Tally) MarkSlowed() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.records.slowed = true
 }
 
+// Stopped notes when QEMU paused the VM for the checkpoint under way.
 func (s *Tally) Stopped(at time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.stopAt = at
 }
 
+// Resumed notes when QEMU resumed the VM.
 func (s *Tally) Resumed(at time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.resumeT = at
 }
 
+// LastResume returns the time of the last call of Resumed, as QEMU reported it.
 func (s *Tally) LastResume() time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.resumeT
 }
 
-// standstill is how long the checkpoint under way has stopped the guest, by QEMU's clock; ok is false if that is not known. The
-// caller holds the lock.
+// standstill is how long the checkpoint under way has paused the VM, by QEMU's clock; ok is false
+// if that is not known. The caller holds the lock.
 func (s *Tally) standstill() (d time.Duration, ok bool) {
 	d = s.resumeT.Sub(s.stopAt)
 	if s.stopAt.IsZero() || d < 0 {
@@ -108,9 +117,9 @@ func (s *Tally) standstill() (d time.Duration, ok bool) {
 	return d, true
 }
 
-// Done counts checkpoint n and returns what a checkpoint costs at present:
-// the time from its request until it is both released and loaded; and for this one
-// alone the same, and whether divergence had asked for it.
+// Done counts checkpoint n. cost is what a checkpoint costs on average at present: the time from
+// its request until it is both released and loaded. took is the same time for this checkpoint
+// alone. diverged reports whether a divergence had asked for it.
 func (s *Tally) Done(n uint64) (cost, took time.Duration, diverged bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -147,7 +156,7 @@ func (s *Tally) Relayed(c relay.Checkpoint) {
 	s.records.state = c
 }
 
-// Covered takes what a checkpoint has let out, on the data path's thread.
+// Covered notes what output a checkpoint has released, on the data path's thread.
 func (s *Tally) Covered(c proxy.Covered) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -156,16 +165,16 @@ func (s *Tally) Covered(c proxy.Covered) {
 	}
 }
 
-// Session begins a new count of the engine's divergence numbers.
+// Session notes that a new session has begun, whose engine numbers its divergences from the start
+// again.
 func (s *Tally) Session() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.lastID = 0
 }
 
-// Diverged counts a divergence, on the data path's thread. It reports
-// whether it is a new one: the exact position comes later under the same
-// number.
+// Diverged counts a divergence, on the data path's thread. It reports whether the divergence is
+// new, because its exact position is reported later under the same number.
 func (s *Tally) Diverged(v compare.Divergence) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -179,8 +188,8 @@ func (s *Tally) Diverged(v compare.Divergence) bool {
 	return true
 }
 
-// Silences is how many checkpoints were taken since the secondary's guest did not
-// say what the primary's said.
+// Silences returns how many checkpoints were taken because the secondary did not send what the
+// primary sent.
 func (s *Tally) Silences() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -209,8 +218,8 @@ func (s *Tally) Fill(st *api.PairStatus) {
 	}
 }
 
-// Spent is what the checkpoint under way has cost until now: the guest's standstill, the time for which output was held, and all state
-// sent since colod started.
+// Spent returns how long the checkpoint under way has paused the VM and has held output until now.
+// state is all the state that was sent since colod started, in bytes.
 func (s *Tally) Spent() (stop, took time.Duration, state uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -224,6 +233,7 @@ type Hists struct {
 	Phases                [Phases]loghist.Hist
 }
 
+// Hists returns a copy of the distributions.
 func (s *Tally) Hists() Hists {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -240,7 +250,7 @@ func (s *Tally) CheckpointsAfter(from int) ([]api.CheckpointRecord, int) {
 // LastState is how many bytes of state the newest checkpoint has carried.
 func (s *Tally) LastState() uint64 { return s.LastRecord().Bytes }
 
-// LastRecord is that of the newest checkpoint; empty before the first.
+// LastRecord returns the record of the newest checkpoint; empty before the first.
 func (s *Tally) LastRecord() api.CheckpointRecord {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -258,8 +268,10 @@ func quantile(sorted []time.Duration, q float64) time.Duration {
 	return sorted[min(int(q*float64(len(sorted))), len(sorted)-1)]
 }
 
+// MS returns d in milliseconds, to the microsecond.
 func MS(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
+// US returns d in microseconds.
 func US(d time.Duration) float64 { return float64(d.Nanoseconds()) / 1000 }
 
 func describeDivergence(v *compare.Divergence) *api.DivergenceInfo {
@@ -270,7 +282,7 @@ func describeDivergence(v *compare.Divergence) *api.DivergenceInfo {
 	}
 }
 
-// FlowName is a flow as a person reads it, from the guest's side.
+// FlowName is a flow as a person reads it, from the VM's side.
 func FlowName(k *frame.FlowKey) string {
 	if *k == (frame.FlowKey{}) {
 		return ""

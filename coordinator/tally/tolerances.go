@@ -8,16 +8,16 @@ import (
 	"colod/coordinator/config"
 )
 
-// Tolerances count the uses of a pair's tolerances since colod started; an
-// engine counts only those of its protection. The zero value counts nothing
-// until init.
+// Tolerances count the uses of a VM's tolerances since colod started. The comparison engine cannot
+// do that, because it lives only as long as one protection. The zero value counts nothing until
+// Init.
 type Tolerances struct {
 	mu     sync.Mutex
 	All    []api.ToleranceUses
 	byName map[string]int
 }
 
-// Init sets the rules. One that was there before, by its name, keeps its counts.
+// Init sets the rules. A rule whose name was there before keeps its counts.
 func (c *Tolerances) Init(rules []config.Tolerance) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -32,7 +32,7 @@ func (c *Tolerances) Init(rules []config.Tolerance) {
 	}
 }
 
-// Used takes one use, on the data path's thread.
+// Used counts one use, on the data path's thread.
 func (c *Tolerances) Used(t compare.Tolerated) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

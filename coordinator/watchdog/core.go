@@ -125,13 +125,13 @@ type part struct {
 	state  State
 	since  time.Duration
 	reason string
-	bad    int // in a row
-	good   int // in a row
+	bad    int // results in a row
+	good   int // results in a row
 
 	beat time.Duration // pushed: the last beat, or bad result
 
-	step    int // the next one
-	tries   int // of it
+	step    int // index of the next step
+	tries   int // of that step
 	due     time.Duration
 	waiting time.Duration // the present pause
 	doing   bool
@@ -320,6 +320,7 @@ func (c *Core) Look(now time.Duration) []Effect {
 	return out
 }
 
+// act takes the part's next step, unless the Guard postpones it.
 func (c *Core) act(now time.Duration, p *part) []Effect {
 	s := &p.Steps[p.step]
 	if !s.Free {

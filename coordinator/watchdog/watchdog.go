@@ -214,7 +214,7 @@ func (w *Watchdog) run() {
 	}
 }
 
-// dispatch needs w.mu.
+// dispatch reports the effects and starts their actions. The caller holds w.mu.
 func (w *Watchdog) dispatch(effects []Effect) {
 	for _, e := range effects {
 		w.told(e)
@@ -224,7 +224,7 @@ func (w *Watchdog) dispatch(effects []Effect) {
 	}
 }
 
-// act needs w.mu.
+// act runs an action on a goroutine of its own. The caller holds w.mu.
 func (w *Watchdog) act(do Do) {
 	fn := func(context.Context, Do) error { return nil }
 	if h := w.specs[do.Part]; h != nil && h.spec.Actions[do.Action] != nil {

@@ -13,23 +13,25 @@ import (
 	"colod/coordinator/registry"
 )
 
-// A node's sign of life is a small key with a lease. Renewing a lease writes nothing into the database, and the key goes by
-// itself some time after the node. It serves the registry alone: no right to speak depends on it.
+// Each host shows that it is alive by a small key with an etcd lease. Renewing a lease writes
+// nothing into the database, and the key expires some time after the host has died. This sign of
+// life serves only the registry: no host's right to be the primary depends on it.
 
-// aliveFor is how long after its last sign of life a node is taken to be alive.
+// aliveFor is how long after its last sign of life a host is taken to be alive.
 const aliveFor = 30 * time.Second
 
 func (a *Arbiter) aliveKey(node string) string { return a.cfg.Prefix + "/alive/" + node }
 
-// own is what was written of a node from here.
+// own is what this Arbiter has written to the registry for one host.
 type own struct {
 	lease     int64 // of the sign of life; 0 = none
 	node      registry.Node
-	views     map[string]registry.View // by pair
-	revisions map[string]int64         // of the keys of node and views
+	views     map[string]registry.View // by VM
+	revisions map[string]int64         // of the keys of host and views
 }
 
-// own needs a.register.
+// own returns what was written for a host, and creates the entry if needed. The caller holds
+// a.register.
 func (a *Arbiter) own(node string) *own {
 	o := a.owns[node]
 	if o == nil {
@@ -39,15 +41,17 @@ func (a *Arbiter) own(node string) *own {
 	return o
 }
 
-// tellAlive renews the node's sign of life. It also looks for entries that are no longer as they were written from here, such
-// as after colod nodes forget, and forgets their revisions, so that they are written again.
-func (a *Arbiter) tellAlive(ctx context.Context, node string, o *own) error {
+// renewSignOfLife renews the host's sign of life. It also looks for entries that are no longer as
+// they were written from here, such as after colod nodes forget, and forgets their revisions, so
+// that they are written again.
+func (a *Arbiter) renewSignOfLife(ctx context.Context, node string, o *own) error {
 	type found struct {
 		alive     bool
 		revisions map[string]int64
 	}
 	now, _, err := ask(ctx, a, func(ctx context.Context, e *endpoint) (f found, err error) {
-		// With its value: etcd 3.7 leaves the lease out of a key without.
+		// The sign of life is read with its value, because etcd 3.7 omits the lease if only keys
+		// are asked for.
 		res, err := e.kv.Txn(ctx).Then(clientv3.OpGet(a.aliveKey(node)), clientv3.OpGet(a.nodeKey(node), clientv3.WithKeysOnly()),
 			clientv3.OpGet(a.viewKey(node, ""), clientv3.WithPrefix(), clientv3.WithKeysOnly())).Commit()
 		if err != nil {
@@ -86,7 +90,7 @@ func (a *Arbiter) tellAlive(ctx context.Context, node string, o *own) error {
 	return nil
 }
 
-// renew reports whether the lease was still there.
+// renew extends a lease, and reports whether the lease still existed.
 func renew(ctx context.Context, e *endpoint, lease int64) (bool, error) {
 	ctx, cancel := context.WithCancel(ctx) // ends the stream
 	defer cancel()
@@ -101,7 +105,7 @@ func renew(ctx context.Context, e *endpoint, lease int64) (bool, error) {
 	return res.GetTTL() > 0, err
 }
 
-// seenAlive takes the signs of life that there are, and returns when each node was last seen alive from here.
+// seenAlive notes the signs of life in kvs, and returns when this Arbiter last saw each host alive.
 func (a *Arbiter) seenAlive(kvs []*mvccpb.KeyValue) map[string]time.Time {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -111,8 +115,9 @@ func (a *Arbiter) seenAlive(kvs []*mvccpb.KeyValue) map[string]time.Time {
 	return maps.Clone(a.alive)
 }
 
-// lastSeen is when a node was last known to be alive, of what it says itself and what was seen from here. A clock that is ahead of
-// this one makes no dead node alive.
+// lastSeen returns when a host was last known to be alive. told is the time in the host's own
+// entry, and seen is when its sign of life was last seen from here. A time in the future does not
+// count if the host was seen, so a clock that is ahead does not make a dead host look alive.
 func lastSeen(told, seen time.Time) time.Time {
 	if seen.After(told) || !seen.IsZero() && told.After(time.Now()) {
 		return seen

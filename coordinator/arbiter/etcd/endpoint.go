@@ -23,8 +23,11 @@ import (
 	"google.golang.org/grpc/stats"
 )
 
-// Connection parameters. A member that comes back is to be noticed within a second or two, as a node may be mute until
-// then; gRPC's own backoff grows to two minutes.
+// This file makes the gRPC connection to one etcd member: its options, its TLS credentials, and the
+// hook that notes whether a request was sent.
+
+// Connection parameters. A member that comes back is to be noticed within a second or two, as a
+// VM's output may be blocked until then; gRPC's own backoff grows to two minutes.
 const (
 	backoffMin = 100 * time.Millisecond
 	backoffMax = 1500 * time.Millisecond
@@ -34,8 +37,8 @@ const (
 	keepaliveTimeout = 3 * time.Second
 )
 
-// endpoint is one member, with a client of its own: which member is asked, and when the next one is, is decided here
-// and not in a balancer.
+// endpoint is one etcd member, with a client of its own. So ask, and not gRPC's balancer, decides
+// which member is asked and when the next one is.
 type endpoint struct {
 	index  int
 	place  *place
@@ -60,7 +63,7 @@ func checkEndpoint(e string, plain bool) error {
 	return nil
 }
 
-// openTLS reads the files; nil without TLS.
+// openTLS reads the certificate files. It returns nil if TLS is off.
 func (c *Config) openTLS() (*certs.Files, error) {
 	if c.Plain {
 		return nil, nil
@@ -93,14 +96,15 @@ func newEndpoint(ctx context.Context, index int, url string, cfg Config, files *
 	client, err := clientv3.New(clientv3.Config{
 		Endpoints: []string{url}, Context: ctx, Logger: log, DialOptions: opts,
 		DialKeepAliveTime: keepaliveTime, DialKeepAliveTimeout: keepaliveTimeout,
-		MaxUnaryRetries: 1, // none: repeating is decided here
-		// Whatever others have written to etcd, a list of it does not take this host's memory.
+		MaxUnaryRetries: 1, // no retries: this package retries by itself
+		// Whatever others have written to etcd, listing it must not exhaust this host's memory.
 		MaxCallRecvMsgSize: maxList,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("endpoint %s: %w", url, err)
 	}
-	// Not client.KV, which waits for a broken connection instead of telling what is wrong with it.
+	// Not client.KV, which waits for a broken connection instead of reporting the connection's
+	// error.
 	kv := clientv3.NewKVFromKVClient(pb.NewKVClient(client.ActiveConnection()), nil)
 	client.ActiveConnection().Connect()
 	return &endpoint{index: index, place: at, client: client, kv: kv}, nil
@@ -109,10 +113,11 @@ func newEndpoint(ctx context.Context, index int, url string, cfg Config, files *
 // freshTLS reads the files of the connection at each handshake, so that neither a new certificate nor a new authority needs a
 // restart.
 type freshTLS struct {
-	credentials.TransportCredentials // of what the files held at the start
+	credentials.TransportCredentials // made from what the files held at the start
 	files                            *certs.Files
-	name                             string // in the certificate of every member; "" is the endpoint's host
-	place                            *place
+	// in the certificate of every member; "" is the endpoint's host
+	name  string
+	place *place
 }
 
 func newCredentials(files *certs.Files, name string, at *place) credentials.TransportCredentials {
@@ -121,18 +126,20 @@ func newCredentials(files *certs.Files, name string, at *place) credentials.Tran
 	return f
 }
 
-// present are the credentials by what the files held when they were last read.
+// present returns credentials made from what the files held when they were last read.
 func (f freshTLS) present() credentials.TransportCredentials {
 	m := f.files.Now()
 	return credentials.NewTLS(&tls.Config{
 		RootCAs: m.Pool, ServerName: f.name, MinVersion: tls.VersionTLS13,
-		// Also when etcd names authorities that this one is not of: its refusal says more than silence.
+		// Send the certificate even if etcd asks for other authorities, because etcd's refusal
+		// explains more than silence does.
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &m.Cert, nil },
 	})
 }
 
 func (f freshTLS) ClientHandshake(ctx context.Context, _ string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	_, _ = f.files.Reload() // if the new ones cannot be used, the old ones are; explain tells why
+	// if the new files cannot be used, the old ones stay in use, and explain reports why
+	_, _ = f.files.Reload()
 	return f.present().ClientHandshake(ctx, cmp.Or(f.name, f.place.getHost()), conn)
 }
 
@@ -141,7 +148,7 @@ func (f freshTLS) Clone() credentials.TransportCredentials {
 	return f
 }
 
-// wake makes a connection that waits to be tried again try now.
+// wake makes an idle or failed connection connect now, without waiting for its backoff.
 func (e *endpoint) wake() {
 	conn := e.client.ActiveConnection()
 	switch conn.GetState() {
@@ -159,7 +166,9 @@ func (e *endpoint) close() error {
 	return nil
 }
 
-// departures notes when a request has left: one that has not cannot have changed anything.
+// departures is a gRPC stats handler that notes when a request has been sent. A request that was
+// never sent cannot have changed anything. The handler also calls Config.Doubt when a connection
+// ends.
 type departures struct{ doubt func(error) }
 
 type departureKey struct{}

@@ -17,7 +17,7 @@ var errClosed = errors.New("the connection to etcd was closed")
 
 // Error says why an operation failed, for each endpoint that was asked.
 type Error struct {
-	Op        string // what was to be done, such as "swap record of pair guest1"
+	Op        string // what was to be done, such as "swap record of VM web"
 	Endpoints []EndpointError
 	// Unknown says that the swap may have been, or may still be, carried out. The error is then arbiter.ErrUnknown, too.
 	Unknown bool
@@ -41,7 +41,8 @@ func (e *Error) Error() string {
 	return b.String()
 }
 
-// Unwrap gives arbiter.ErrUnknown if that is so, and the endpoints' errors.
+// Unwrap returns the endpoints' errors. It adds arbiter.ErrUnknown if the outcome is unknown, and
+// the context's error if the caller has canceled.
 func (e *Error) Unwrap() []error {
 	var all []error
 	if e.Unknown {
@@ -73,7 +74,8 @@ func (e *EndpointError) Error() string {
 
 func (e *EndpointError) Unwrap() error { return e.Cause }
 
-// CorruptError is a key whose value cannot be trusted. It is never overwritten by itself.
+// CorruptError reports a key whose value cannot be trusted. Such a key is never overwritten
+// automatically.
 type CorruptError struct {
 	Key string
 	Why string
@@ -83,8 +85,8 @@ func (e *CorruptError) Error() string {
 	return fmt.Sprintf("read %s from etcd: %s; no host will take a role until it is repaired or removed (etcdctl get or del %[1]s; stop both hosts first)", e.Key, e.Why)
 }
 
-// WentBackError says that etcd holds an older record than was seen before, as when a backup of it was restored. Who
-// speaks by the older record may not be who does.
+// WentBackError says that etcd holds an older record than was seen before, as after a backup of
+// etcd was restored. The primary in the older record may not be the real primary.
 type WentBackError struct {
 	Pair      string
 	Seen, Now arbiter.Record
@@ -95,8 +97,8 @@ func (e *WentBackError) Error() string {
 		"no host can take over until the record is written again: colod failover %[1]s --force on the host that runs the VM", e.Pair, e.Seen, e.Now)
 }
 
-// OtherClusterError says that an endpoint belongs to another cluster than the one that was asked first, or that this
-// one was emptied.
+// OtherClusterError says that an endpoint belongs to another cluster than the one that was asked
+// first, or that the cluster was emptied.
 type OtherClusterError struct {
 	Want, Have string // identities; "" = none
 }
@@ -117,7 +119,7 @@ func (e *FewError) Error() string {
 	return "its cluster " + e.Have + " is not known to have more than half of the endpoints"
 }
 
-// failure makes an *Error of what the endpoints said.
+// failure makes an *Error from the endpoints' errors, which failures has by endpoint index.
 func (a *Arbiter) failure(failures []error, cause error) error {
 	e := &Error{ended: cause}
 	for i, err := range failures {
@@ -128,7 +130,8 @@ func (a *Arbiter) failure(failures []error, cause error) error {
 	return e
 }
 
-// final reports whether the other endpoints would say the same.
+// final reports whether the other endpoints would return the same error, so that asking them is of
+// no use.
 func final(err error) bool {
 	switch {
 	case errors.Is(err, rpctypes.ErrPermissionDenied), errors.Is(err, rpctypes.ErrUserEmpty), errors.Is(err, rpctypes.ErrNoSpace),
@@ -139,8 +142,9 @@ func final(err error) bool {
 	return errors.As(err, &corrupt)
 }
 
-// harmless reports whether the error says that nothing was, or will be, changed by the request. That there is no space says
-// nothing of the kind: etcd carries out the write that crosses its quota, and then answers so (see put).
+// harmless reports whether the error proves that the request has changed nothing, and will change
+// nothing. "No space" does not prove that: etcd carries out the write that crosses its quota, and
+// then returns this error (see afterNoSpace).
 func harmless(err error) bool {
 	var corrupt *CorruptError
 	var other *OtherClusterError
@@ -154,12 +158,13 @@ func harmless(err error) bool {
 	return false
 }
 
-// notDoneError is an error after which it was read that the write was not carried out.
+// notDoneError wraps the error of a write, after a read has shown that the write was not carried
+// out.
 type notDoneError struct{ error }
 
 func (e notDoneError) Unwrap() error { return e.error }
 
-// explain names the cure of what etcd, gRPC or TLS said.
+// explain adds to an error of etcd, gRPC or TLS what an operator can do about it.
 func (a *Arbiter) explain(endpoint string, err error) EndpointError {
 	e := EndpointError{Endpoint: endpoint, Cause: err}
 	text := err.Error()
@@ -214,13 +219,15 @@ func (a *Arbiter) explain(endpoint string, err error) EndpointError {
 	return e
 }
 
+// grant returns the fix for a host that lacks permissions in etcd.
 func (a *Arbiter) grant() string {
 	return "grant the user of this host's certificate read and write on keys that begin with " + a.cfg.Prefix + "/"
 }
 
 var errSilence = errors.New("no answer")
 
-// silent reports whether an attempt ended by our own limits, for which gRPC has words that say less.
+// silent reports whether an attempt got no answer before our own deadline or cancellation. gRPC's
+// texts for these cases say little.
 func silent(err error) bool {
 	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) ||
 		status.Code(err) == codes.DeadlineExceeded || status.Code(err) == codes.Canceled

@@ -1,9 +1,11 @@
-// Package etcd keeps the records of the pairs in an etcd cluster, for nodes on several hosts.
+// Package etcd is the witness for several hosts. It keeps the VMs' ownership records in an etcd
+// cluster, and also the registry, the site's description and the hosts' signs of life.
 //
-// One key holds one pair's record. It changes only by one transaction that compares the key's revision and value with
-// what the caller has seen: etcd orders all of them, so of two contenders exactly one wins. There is no lease, no lock
-// and no clock in it (package clientv3/concurrency is not used): who has won stays the speaker until somebody wins the
-// next generation, however long either sleeps.
+// One key holds one VM's record. The key changes only by one transaction that compares its revision
+// and value with what the caller has seen. etcd orders all transactions, so of two contenders
+// exactly one wins. No lease, lock or clock is involved (package clientv3/concurrency is not used).
+// The winner stays the primary until a host wins the next generation, however long either host is
+// paused.
 //
 // Each swap carries a token of its own. That makes it repeatable: the same swap may be sent to several endpoints and
 // sent again after silence, because it can be applied only once, and whoever reads the record later sees by the token
@@ -35,28 +37,29 @@ import (
 	"colod/internal/util/lazyre"
 )
 
-// Config says which cluster, and how to be let in. Endpoints must be set, and TLS unless Plain is.
+// Config says which cluster to use, and how to authenticate. Endpoints must be set, and TLS unless
+// Plain is set.
 type Config struct {
 	// Endpoints are the client URLs of the members of one cluster, https://host:port. Members that are not named are
 	// never asked.
 	Endpoints []string
-	// Prefix begins every key; it starts with a slash. Empty means /colod. Pairs of one cluster must have different
-	// names under one prefix.
+	// Prefix begins every key; it starts with a slash. Empty means /colod. VMs of one cluster must
+	// have different names under one prefix.
 	Prefix string
 	// TLS are the files of the connection. They are read again at every connection, so that neither a new certificate
 	// nor a new authority needs a restart.
 	TLS TLS
-	// Plain allows http endpoints, where anybody on the network can become a speaker. For tests.
+	// Plain allows http endpoints, where anybody on the network can become a primary. For tests.
 	Plain bool
 
-	// Kept is where the cluster's identity is kept: from then on this node uses no other one.
+	// Kept is where the cluster's identity is kept: from then on this host uses no other cluster.
 	Kept arbiter.Kept
 
 	// Timeout bounds an operation whose context has no deadline; default 3 s.
 	Timeout time.Duration
 	// Hedge is the silence of one endpoint after which the next one is asked as well; default 100 ms.
 	Hedge time.Duration
-	// Attempt bounds one question to one endpoint; default 1 s.
+	// Attempt bounds one request to one endpoint; default 1 s.
 	Attempt time.Duration
 
 	// Doubt is called when a request has had no answer in time, and with nil when a connection has ended. It must not block.
@@ -71,8 +74,8 @@ type TLS struct {
 	CA, Cert, Key string
 	// ServerName is the name that the members' certificates must hold; empty means the host of each endpoint.
 	ServerName string
-	// Kept is where the last files that could be used are kept. With it, files that cannot be used are no error of Open: they are
-	// like an etcd that is away, until they are repaired.
+	// Kept is where the last usable files are kept. If it is set, unusable files are no error of
+	// Open. They have the effect of an unreachable etcd until they are repaired.
 	Kept string
 }
 
@@ -87,15 +90,16 @@ const (
 // maxEndpoints is more than any sensible cluster has members.
 const maxEndpoints = 16
 
-// Arbiter is an open connection to the cluster. It is safe for use by many goroutines.
+// Arbiter is the witness in etcd: an open connection to the cluster. It is safe for use by many
+// goroutines.
 type Arbiter struct {
 	cfg       Config
 	files     *certs.Files // nil without TLS
 	endpoints []*endpoint
 	preferred atomic.Uint32 // index of the endpoint that answered last
-	number    number        // of the cluster
-	keeps     atomic.Bool   // its identity is in the file
-	keeping   sync.Mutex    // one writes that file at a time
+	number    number        // etcd's ID of the cluster
+	keeps     atomic.Bool   // the cluster's identity is in the file cfg.Kept
+	keeping   sync.Mutex    // held while that file is written
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
@@ -104,12 +108,12 @@ type Arbiter struct {
 	mu       sync.Mutex
 	closed   bool
 	identity identity             // of the cluster; none until the first contact
-	seen     map[string]state     // by pair: the newest that was seen
-	alive    map[string]time.Time // by node: when it was last seen alive
+	seen     map[string]state     // by VM: the newest record that was seen
+	alive    map[string]time.Time // by host: when it was last seen alive
 	ends     map[string]time.Time // by member: when the certificate that it showed last expires
 
-	register sync.Mutex      // one writes to the registry at a time
-	owns     map[string]*own // by node
+	register sync.Mutex      // held while the registry is written
+	owns     map[string]*own // by host
 }
 
 // state is a record as etcd holds it.
@@ -128,8 +132,9 @@ var (
 
 var prefixForm = lazyre.New(`^(/[A-Za-z0-9._-]+)+$`)
 
-// Open checks the configuration and begins to connect. An etcd that is away is no error here, as colod must be able to
-// start and to adopt its guests meanwhile: see Check. ctx is for opening only.
+// Open checks the configuration and begins to connect. An etcd that is unreachable is no error
+// here, as colod must be able to start and to adopt its VMs meanwhile: see Check. ctx is for
+// opening only.
 func Open(ctx context.Context, cfg Config) (*Arbiter, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, fmt.Errorf("open etcd: %w", err)
@@ -236,7 +241,7 @@ func (a *Arbiter) bounded(ctx context.Context) (context.Context, context.CancelF
 	return ctx, func() { stop(); cancel(); cancelTimeout() }
 }
 
-// Keys.
+// Keys in etcd. registry.go lists those of the registry.
 
 func (a *Arbiter) identityKey() string { return a.cfg.Prefix + "/identity" }
 

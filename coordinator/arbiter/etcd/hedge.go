@@ -6,8 +6,11 @@ import (
 	"time"
 )
 
-// hedgeMax is the longest time between two attempts of one operation: how long a majority that has just come together
-// again, such as after an election, may wait to be asked.
+// This file sends a request to the members of the cluster. It hedges: if one member is slow, the
+// same request also goes to the next, and the first answer counts.
+
+// hedgeMax is the longest time between two attempts of one operation. It bounds how long a cluster
+// that has just regained its majority, such as after an election, waits to be asked.
 const hedgeMax = 250 * time.Millisecond
 
 // outcome of one attempt at one endpoint.
@@ -18,9 +21,10 @@ type outcome[T any] struct {
 	err  error
 }
 
-// ask puts one question to the endpoints until one answers or ctx ends: first to the one that answered last, then,
-// after each silence or failure, to the next one, without giving up those before. The question must therefore be one
-// that may be answered, and carried out, several times. An answer that would be the same elsewhere ends it (final).
+// ask sends one request, question, to the endpoints until one answers or ctx ends. It begins with
+// the endpoint that answered last. After each silence or failure it also asks the next endpoint,
+// without canceling the earlier attempts. So the request must be safe to carry out several times.
+// An error that all endpoints would return ends the operation (see final).
 //
 // The error is an *Error. left reports whether a request that has no good answer may have been, or may still be,
 // carried out.
@@ -36,7 +40,8 @@ func ask[T any](ctx context.Context, a *Arbiter, question func(context.Context, 
 	take := func(o outcome[T]) {
 		running--
 		left = left || (o.left && !harmless(o.err))
-		// Silence, such as of an attempt that ends with the operation, says less than what was told before.
+		// A timeout, such as that of an attempt that ends with the operation, says less than the
+		// endpoint's earlier error.
 		if o.err != nil && (failures[o.e.index] == nil || !silent(o.err)) {
 			failures[o.e.index] = o.err
 		}
@@ -46,7 +51,7 @@ func ask[T any](ctx context.Context, a *Arbiter, question func(context.Context, 
 		for running > 0 {
 			o := <-results
 			if take(o); o.err == nil && err != nil {
-				v, err = o.v, nil // an answer that came with the end
+				v, err = o.v, nil // an answer arrived just as the operation ended
 			}
 		}
 		if err != nil {

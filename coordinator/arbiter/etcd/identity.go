@@ -16,14 +16,18 @@ import (
 	"colod/internal/util/lazyre"
 )
 
-// identity tells a cluster from every other one, which would be another arbiter. It needs both parts: clusters that were set up
-// with default settings have the same number, and one that was made from a backup of another holds the same token.
+// This file makes sure that all answers come from the same etcd cluster. settle.go chooses that
+// cluster at the first contact, and replace.go moves to a new one.
+
+// identity distinguishes a cluster from every other one, which would be another witness. It needs
+// both parts. Clusters that were set up with default settings have the same number, and a cluster
+// that was made from another one's backup holds the same token.
 type identity struct {
-	token   string // a random value that the first node to come writes beside the records
+	token   string // a random value that the first host writes beside the records
 	cluster uint64 // etcd's own number, which comes with each answer
 }
 
-// tokenForm is what newToken makes, and a little more.
+// tokenForm matches the tokens of newToken, and a few more.
 var tokenForm = lazyre.New(`^[0-9A-Za-z]{1,64}$`)
 
 func (i identity) known() bool { return i.token != "" }
@@ -52,13 +56,15 @@ func (a *Arbiter) ID() string {
 	return ""
 }
 
+// settled returns the identity of the cluster in use. It is not known before the first contact.
 func (a *Arbiter) settled() identity {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.identity
 }
 
-// settle makes id the only cluster whose answers count, if there is none yet, and returns the one that it is.
+// settle makes id the only cluster whose answers count, unless a cluster was chosen already. It
+// returns the chosen cluster.
 func (a *Arbiter) settle(id identity) identity {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -69,7 +75,7 @@ func (a *Arbiter) settle(id identity) identity {
 	return a.identity
 }
 
-// remember opens what this node knows of its cluster from earlier.
+// remember loads the identity of the cluster that this host used before colod was restarted.
 func (a *Arbiter) remember() error {
 	kept, err := a.cfg.Kept.Read()
 	if err != nil || kept == "" {
@@ -107,7 +113,8 @@ func (n *number) check(h *pb.ResponseHeader) error {
 	return nil
 }
 
-// intercept checks every answer to a single question.
+// intercept is a gRPC interceptor that checks the cluster's number in the answer to every unary
+// call.
 func (n *number) intercept(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 	if err := invoke(ctx, method, req, reply, cc, opts...); err != nil {
 		return err
@@ -130,8 +137,8 @@ func sameIdentity(want identity, kv *mvccpb.KeyValue) error {
 	return nil
 }
 
-// identify asks one endpoint which cluster it belongs to. The question is linearizable: a member that is cut off from the others
-// does not answer it.
+// identify asks one endpoint which cluster it belongs to. The read is linearizable: a member that
+// is cut off from the others does not answer it.
 func (a *Arbiter) identify(ctx context.Context, e *endpoint) (identity, error) {
 	ctx, cancel := context.WithTimeout(ctx, a.cfg.Attempt)
 	defer cancel()
@@ -149,8 +156,8 @@ func (a *Arbiter) identify(ctx context.Context, e *endpoint) (identity, error) {
 	return id, nil
 }
 
-// name gives a cluster its token, unless it has one.
-func (a *Arbiter) name(ctx context.Context, e *endpoint) error {
+// assignToken gives the endpoint's cluster a token, unless it has one.
+func (a *Arbiter) assignToken(ctx context.Context, e *endpoint) error {
 	ctx, cancel := context.WithTimeout(ctx, a.cfg.Attempt)
 	defer cancel()
 	_, err := e.kv.Txn(ctx).If(clientv3.Compare(clientv3.CreateRevision(a.identityKey()), "=", 0)).

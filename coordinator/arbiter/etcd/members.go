@@ -20,8 +20,12 @@ import (
 	"colod/internal/certs"
 )
 
-// Parts are the members and this node's certificate. A cluster works with a majority of its members, so one that fails is a
-// warning as long as Ready finds nothing.
+// This file has the health checks of the single members and of the certificates. ready.go checks
+// the cluster as a whole.
+
+// Parts returns a check for each member, for this host's certificate, and for the file that keeps
+// the cluster's identity. A cluster works with a majority of its members, so a failed member is
+// only a warning as long as Ready succeeds.
 func (a *Arbiter) Parts() []arbiter.Part {
 	var parts []arbiter.Part
 	for _, e := range a.endpoints {
@@ -45,7 +49,7 @@ func (a *Arbiter) CertificateEnds() map[string]time.Time {
 
 var _ arbiter.Certified = (*Arbiter)(nil)
 
-// Check looks after all parts at once, and returns what is wrong with them, joined.
+// Check checks all parts at once, and returns what is wrong with them, joined.
 func (a *Arbiter) Check(ctx context.Context) error {
 	parts := a.Parts()
 	found := make([]chan error, len(parts))
@@ -60,8 +64,8 @@ func (a *Arbiter) Check(ctx context.Context) error {
 	return errors.Join(problems...)
 }
 
-// checkMember asks one member over a new connection: the one that exists says nothing about certificates that have expired,
-// or were replaced, since it was made.
+// checkMember asks one member over a new connection. The existing connection says nothing about
+// certificates that have expired, or were replaced, since it was made.
 func (a *Arbiter) checkMember(ctx context.Context, e *endpoint) error {
 	if !a.begin() {
 		return errClosed
@@ -70,7 +74,7 @@ func (a *Arbiter) checkMember(ctx context.Context, e *endpoint) error {
 	ctx, cancel := a.bounded(ctx)
 	defer cancel()
 	e.wake() // it may be the next one to be asked for a record
-	err := a.meet(ctx, e)
+	err := a.probeMember(ctx, e)
 	if err == nil {
 		return nil
 	}
@@ -85,7 +89,9 @@ func (a *Arbiter) checkMember(ctx context.Context, e *endpoint) error {
 	return &ep
 }
 
-func (a *Arbiter) meet(ctx context.Context, e *endpoint) error {
+// probeMember connects to a member again, and checks its cluster's identity and the expiry of its
+// certificate.
+func (a *Arbiter) probeMember(ctx context.Context, e *endpoint) error {
 	fresh, err := newEndpoint(ctx, e.index, e.place.getURL(), a.cfg, a.files, &a.number, zap.NewNop())
 	if err != nil {
 		return err
@@ -126,7 +132,8 @@ func (a *Arbiter) moved(ctx context.Context, e *endpoint) []string {
 		if urls == nil {
 			continue
 		}
-		// Endpoints may be written with names where the members tell addresses: then nothing can be said.
+		// The configuration may have host names where the members report addresses. Then the two
+		// cannot be compared.
 		if slices.ContainsFunc(urls, func(u string) bool { return sameHost(u, e.place.getURL()) }) || !slices.ContainsFunc(urls, func(u string) bool { return sameHost(u, o.place.getURL()) }) {
 			return nil
 		}

@@ -8,13 +8,14 @@ import (
 	"sync"
 )
 
-// place is where a member answers. It can change while its client lives.
+// place is the URL at which a member answers. Relocate can change it while the member's client
+// lives.
 type place struct {
 	dial func(ctx context.Context, addr string) (net.Conn, error) // Config.Dial
 
 	mu   sync.Mutex
 	url  string
-	conn net.Conn // the last one that was made
+	conn net.Conn // the newest connection
 }
 
 func (p *place) getURL() string {
@@ -57,8 +58,9 @@ func (a *Arbiter) listURLs() (urls []string) {
 	return urls
 }
 
-// Relocate makes the only endpoint another one, if a cluster answers there and save has succeeded. The
-// identity stays, so another cluster decides nothing until this node has moved to it.
+// Relocate changes the only endpoint to url, if a cluster answers there and save succeeds. The kept
+// identity does not change, so another cluster at url decides nothing until this host has moved to
+// it (see MoveTo).
 func (a *Arbiter) Relocate(ctx context.Context, url string, save func(from, to string) error) error {
 	if len(a.endpoints) != 1 {
 		return errors.New("its etcd has several members: change arbiter.etcd.endpoints in colod.yaml, and restart colod")

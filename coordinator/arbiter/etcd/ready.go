@@ -13,7 +13,7 @@ import (
 	"colod/coordinator/arbiter"
 )
 
-// Ready asks for a swap of each pair's record under a condition that is never true. etcd treats it as any other write: a
+// Ready asks for a swap of each VM's record under a condition that is never true. etcd treats it as any other write: a
 // majority puts it into its logs, and rights, alarms and quota are checked. Then nothing is changed, so the database does
 // not grow.
 func (a *Arbiter) Ready(ctx context.Context, pairs ...string) error {
@@ -37,7 +37,9 @@ func (a *Arbiter) Ready(ctx context.Context, pairs ...string) error {
 	return nil
 }
 
-// tryWrite does all of a write to the keys but the write itself, and looks at the records of those that belong to a pair.
+// tryWrite goes through all steps of a write to the keys, but changes nothing. pairs maps each key
+// to its VM, or to "". tryWrite also checks that the VMs' records are valid, and not older than
+// those seen before.
 func (a *Arbiter) tryWrite(ctx context.Context, pairs map[string]string) error {
 	identity, err := a.pin(ctx)
 	if err != nil {
@@ -86,7 +88,7 @@ func (a *Arbiter) tryWrite(ctx context.Context, pairs map[string]string) error {
 	return err
 }
 
-// notReady puts an error of Ready into a sentence.
+// notReady turns an error of Ready into an arbiter.NotReadyError, if a fix is known.
 func (a *Arbiter) notReady(err error) error {
 	n := &arbiter.NotReadyError{Err: err, Refused: true}
 	var e *Error
@@ -100,7 +102,7 @@ func (a *Arbiter) notReady(err error) error {
 	case errors.Is(err, rpctypes.ErrPermissionDenied), errors.Is(err, rpctypes.ErrUserEmpty):
 		n.Problem, n.Cure = "etcd refuses the writes of this host", a.grant()
 	case !errors.As(err, &e) || len(e.Endpoints) == 0:
-		return err // it says what to do, or that the arbiter was closed
+		return err // the error says what to do, or that the Arbiter was closed
 	case errors.As(err, new(*OtherClusterError)):
 		n.Problem, n.Cure = "this is not the etcd cluster that this host has used", e.cures()
 	case errors.As(err, new(*FewError)):

@@ -9,7 +9,8 @@ import (
 	"colod/coordinator/arbiter"
 )
 
-// recordFormat stands in every record; a newer form gets another name, which this colod then refuses to touch.
+// recordFormat is part of every record. A newer format gets another name, and this colod refuses to
+// touch such a record.
 const recordFormat = "colod-record-1"
 
 // maxRecord bounds a record's value, in bytes.
@@ -33,7 +34,7 @@ func encodeRecord(r arbiter.Record, writer string) ([]byte, error) {
 	return data, nil
 }
 
-// decodeRecord is the reverse; why is "" when data is a record of pair.
+// decodeRecord is the reverse of encodeRecord. why is "" if data is a valid record of the VM.
 func decodeRecord(data []byte, pair string) (s stored, why string) {
 	if len(data) > maxRecord {
 		return s, fmt.Sprintf("it is larger than %d bytes", maxRecord)

@@ -13,20 +13,22 @@ import (
 	"colod/coordinator/registry"
 )
 
+// This file implements registry.Registry in etcd.
+
 // Keys of the registry:
 //
 //	<prefix>/nodes/<node>               registry.Node
-//	<prefix>/alive/<node>               since when the node runs; goes with its lease (see alive.go)
+//	<prefix>/alive/<node>               since when the host runs; expires with its lease (see alive.go)
 //	<prefix>/views/<node>/<pair>        registry.View
 //	<prefix>/specs/<pair>               registry.Spec
-//	<prefix>/pairs/<pair>/record        the record
+//	<prefix>/pairs/<pair>/record        the ownership record
 
 const (
 	// maxEntry bounds an entry, in bytes.
 	maxEntry = 16 << 10
 	// maxEntries bounds what a list reads: far more than one cluster serves.
 	maxEntries = 10000
-	// maxList bounds what they have together, in bytes.
+	// maxList bounds the total size of the entries of one list, in bytes.
 	maxList = 64 << 20
 )
 
@@ -36,7 +38,7 @@ func (a *Arbiter) viewKey(node, pair string) string {
 	return a.cfg.Prefix + "/views/" + node + "/" + pair
 }
 
-// RegisterNode tells that the node is alive, and writes its entry if it has changed.
+// RegisterNode reports that the host is alive, and writes its entry if it has changed.
 func (a *Arbiter) RegisterNode(ctx context.Context, n registry.Node) error {
 	op := "register host " + n.Name
 	if err := checkName("node", n.Name); err != nil {
@@ -45,7 +47,7 @@ func (a *Arbiter) RegisterNode(ctx context.Context, n registry.Node) error {
 	a.register.Lock()
 	defer a.register.Unlock()
 	o := a.own(n.Name)
-	if err := a.tellAlive(ctx, n.Name, o); err != nil {
+	if err := a.renewSignOfLife(ctx, n.Name, o); err != nil {
 		return named(op, false, err)
 	}
 	key := a.nodeKey(n.Name)
@@ -62,8 +64,8 @@ func (a *Arbiter) RegisterNode(ctx context.Context, n registry.Node) error {
 // maxOps bounds the operations of one transaction: half of what etcd takes (server/embed/config.go, DefaultMaxTxnOps = 128).
 const maxOps = 64
 
-// Publish writes what a node sees of its pairs, where that has changed: up to maxOps of them at a time, of which all or none
-// are there.
+// Publish writes those views of a host that have changed. One transaction writes up to maxOps
+// views, either all or none of them.
 func (a *Arbiter) Publish(ctx context.Context, views ...registry.View) error {
 	a.register.Lock()
 	defer a.register.Unlock()
@@ -110,7 +112,7 @@ func (a *Arbiter) write(ctx context.Context, op, key string, entry any) (revisio
 	return a.change(ctx, op, put)
 }
 
-// put is the writing of an entry.
+// put returns the operation that writes an entry as JSON.
 func put(key string, entry any) (clientv3.Op, error) {
 	value, err := json.Marshal(entry)
 	if err != nil {
@@ -122,7 +124,7 @@ func put(key string, entry any) (clientv3.Op, error) {
 	return clientv3.OpPut(key, string(value)), nil
 }
 
-// ForgetNode removes a node's entry and views.
+// ForgetNode removes a host's entry and views.
 func (a *Arbiter) ForgetNode(ctx context.Context, name string) error {
 	op := "forget host " + name
 	if err := checkName("node", name); err != nil {
@@ -133,7 +135,7 @@ func (a *Arbiter) ForgetNode(ctx context.Context, name string) error {
 	return err
 }
 
-// Forget removes a node's view of a pair.
+// Forget removes a host's view of a VM.
 func (a *Arbiter) Forget(ctx context.Context, pair, node string) error {
 	op := "forget VM " + pair
 	if err := checkName("node", node); err != nil {
@@ -148,7 +150,7 @@ func (a *Arbiter) Forget(ctx context.Context, pair, node string) error {
 
 func (a *Arbiter) specKey(pair string) string { return a.cfg.Prefix + "/specs/" + pair }
 
-// PutSpec writes the description of a pair.
+// PutSpec writes the description of a VM.
 func (a *Arbiter) PutSpec(ctx context.Context, s registry.Spec) error {
 	op := "write description of VM " + s.Pair
 	if err := checkName("pair", s.Pair); err != nil {
@@ -158,7 +160,7 @@ func (a *Arbiter) PutSpec(ctx context.Context, s registry.Spec) error {
 	return err
 }
 
-// Spec reads the description of a pair.
+// Spec reads the description of a VM.
 func (a *Arbiter) Spec(ctx context.Context, pair string) (registry.Spec, error) {
 	op := "read description of VM " + pair
 	if err := checkName("pair", pair); err != nil {
@@ -178,7 +180,7 @@ func (a *Arbiter) Spec(ctx context.Context, pair string) (registry.Spec, error) 
 	return s, named(op, false, err)
 }
 
-// ForgetPair removes what the registry has of a pair. Its record stays.
+// ForgetPair removes what the registry has of a VM. Its record stays.
 func (a *Arbiter) ForgetPair(ctx context.Context, pair string) error {
 	op := "forget VM " + pair
 	if err := checkName("pair", pair); err != nil {
@@ -200,7 +202,7 @@ func (a *Arbiter) ForgetPair(ctx context.Context, pair string) error {
 	return err
 }
 
-// Remove forgets the record of a pair.
+// Remove deletes the ownership record of a VM. arbiter.Remover says when that is allowed.
 func (a *Arbiter) Remove(ctx context.Context, pair string) error {
 	op := "remove record of VM " + pair
 	if err := checkName("pair", pair); err != nil {
@@ -215,8 +217,9 @@ func (a *Arbiter) Remove(ctx context.Context, pair string) error {
 	return err
 }
 
-// change carries out operations that may be carried out twice, and returns the revision that they made. One that arrives late
-// can undo a newer one of the same node; the node's next sign of life finds out.
+// change carries out operations that are safe to repeat, and returns the revision that they made. A
+// request that arrives late can undo a newer one of the same host. The host notices that when it
+// next renews its sign of life.
 func (a *Arbiter) change(ctx context.Context, op string, ops ...clientv3.Op) (revision int64, err error) {
 	revision, _, err = ask(ctx, a, func(ctx context.Context, e *endpoint) (int64, error) {
 		res, err := e.kv.Txn(ctx).Then(ops...).Commit()
@@ -228,7 +231,7 @@ func (a *Arbiter) change(ctx context.Context, op string, ops ...clientv3.Op) (re
 	return revision, named(op, false, err)
 }
 
-// Nodes lists the nodes.
+// Nodes lists the hosts.
 func (a *Arbiter) Nodes(ctx context.Context) ([]registry.Node, error) {
 	const op = "list hosts"
 	kvs, err := a.list(ctx, a.nodeKey(""), a.aliveKey(""))
@@ -241,7 +244,7 @@ func (a *Arbiter) Nodes(ctx context.Context) ([]registry.Node, error) {
 		var n registry.Node
 		name := strings.TrimPrefix(string(kv.Key), a.nodeKey(""))
 		if err := json.Unmarshal(kv.Value, &n); err != nil || n.Name != name {
-			// Somebody else's, or of a newer colod: it is shown that there is something.
+			// The entry is another program's, or that of a newer colod. List its name at least.
 			n = registry.Node{Name: name}
 		}
 		n.Updated = lastSeen(n.Updated, seen[name])
@@ -250,7 +253,7 @@ func (a *Arbiter) Nodes(ctx context.Context) ([]registry.Node, error) {
 	return nodes, nil
 }
 
-// Pairs lists the pairs.
+// Pairs lists the VMs.
 func (a *Arbiter) Pairs(ctx context.Context) ([]registry.Pair, error) {
 	const op = "list VMs"
 	kvs, err := a.list(ctx, a.cfg.Prefix+"/pairs/", a.cfg.Prefix+"/views/", a.aliveKey(""))
@@ -286,7 +289,7 @@ func (a *Arbiter) Pairs(ctx context.Context) ([]registry.Pair, error) {
 			v = registry.View{Pair: pair, Node: node, Reason: "its entry cannot be read"}
 		}
 		v.Updated = lastSeen(v.Updated, seen[node])
-		at(pair).Views = append(at(pair).Views, v) // in the keys' order: by node
+		at(pair).Views = append(at(pair).Views, v) // in the keys' order: by host
 	}
 	var all []registry.Pair
 	for _, p := range pairs {

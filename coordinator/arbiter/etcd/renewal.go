@@ -6,7 +6,7 @@ import (
 	"colod/internal/certs"
 )
 
-// ReadRenewalRequest returns a number that identifies the open request for the node to renew its
+// ReadRenewalRequest returns a number that identifies the open request for the host to renew its
 // certificates, or 0 if there is none.
 func (a *Arbiter) ReadRenewalRequest(ctx context.Context, node string) (int64, error) {
 	request, _, err := ask(ctx, a, func(ctx context.Context, e *endpoint) (int64, error) {

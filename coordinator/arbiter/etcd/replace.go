@@ -17,8 +17,8 @@ import (
 // A new, empty cluster replaces a lost one in three steps. docs/dev/arbitration.md has the argument.
 //
 //  1. Candidate.Reserve fixes the identity that the new cluster will get.
-//  2. Each node moves to that identity (Arbiter.MoveTo). No cluster has it yet, so none answers.
-//  3. Candidate.Fill writes the nodes' records and the identity in one transaction.
+//  2. Each host moves to that identity (Arbiter.MoveTo). No cluster has it yet, so none answers.
+//  3. Candidate.Fill writes the hosts' records and the identity in one transaction.
 
 // inheritance is the value of the key <prefix>/inheritance.
 type inheritance struct {
@@ -28,12 +28,12 @@ type inheritance struct {
 
 func (a *Arbiter) inheritanceKey() string { return a.cfg.Prefix + "/inheritance" }
 
-// Candidate is the cluster that answers at the endpoints now, whichever one this node has used.
+// Candidate is the cluster that answers at the endpoints now, whichever one this host has used.
 type Candidate struct {
 	ID        string            // its identity; "" = it has none
 	Reserved  string            // the identity that it has, or will get, as an heir; "" = none
-	Pairs     []string          // those of which it has a record
-	Inherited map[string]uint64 // by pair: the generation that Fill wrote
+	Pairs     []string          // the VMs of which it has a record
+	Inherited map[string]uint64 // by VM: the generation that Fill wrote
 
 	probe    *Arbiter // has no identity, so it refuses no cluster
 	at       *endpoint
@@ -41,7 +41,7 @@ type Candidate struct {
 	revision int64  // of the inheritance
 }
 
-// IsHeir reports whether the cluster was filled with the records of another one.
+// IsHeir reports whether the cluster was filled with the records of another cluster.
 func (c *Candidate) IsHeir() bool { return c.Reserved != "" && c.Reserved == c.ID }
 
 // Close ends the connections.
@@ -70,7 +70,7 @@ func (a *Arbiter) inspect(ctx context.Context, urls []string) (*Candidate, error
 	return c, nil
 }
 
-// findMajority returns an endpoint of the cluster that has more than half of them.
+// findMajority returns an endpoint of the cluster that has more than half of the endpoints.
 func (a *Arbiter) findMajority(ctx context.Context) (*endpoint, error) {
 	ctx, cancel := a.bounded(ctx)
 	defer cancel()
@@ -83,7 +83,8 @@ func (a *Arbiter) findMajority(ctx context.Context) (*endpoint, error) {
 		case <-ctx.Done():
 			return nil, a.failure(s.problems(), context.Cause(ctx))
 		case <-time.After(hedgeMax):
-			if end, _ := ctx.Deadline(); time.Until(end) < hedgeMax { // the next survey would only tell of silence
+			// The next survey would only report timeouts.
+			if end, _ := ctx.Deadline(); time.Until(end) < hedgeMax {
 				return nil, a.failure(s.problems(), nil)
 			}
 		}
@@ -139,7 +140,7 @@ func (c *Candidate) putInheritance(in inheritance) clientv3.Op {
 var errOccupied = errors.New("it has got ownership records from somewhere else meanwhile")
 
 // Reserve sets Reserved. The first token that reaches the cluster stays, so that a second attempt,
-// also one on another node at the same time, moves the nodes to the same identity.
+// also one on another host at the same time, moves the hosts to the same identity.
 func (c *Candidate) Reserve(ctx context.Context, token string) (err error) {
 	if c.Reserved == "" {
 		err = c.commit(ctx, []clientv3.Op{c.putInheritance(inheritance{Token: token})})
@@ -151,7 +152,7 @@ func (c *Candidate) Reserve(ctx context.Context, token string) (err error) {
 }
 
 // Fill writes the records and the reserved identity, all or nothing. It is no error if another
-// node has done that first.
+// host has done that first.
 func (c *Candidate) Fill(ctx context.Context, records []arbiter.Record) error {
 	const op = "write the ownership records to the new etcd"
 	if c.IsHeir() {
@@ -198,7 +199,7 @@ func (a *Arbiter) MoveTo(id string) error {
 	return nil
 }
 
-// Seen returns the newest record of each pair that etcd has shown since Open.
+// Seen returns the newest record of each VM that etcd has shown since Open.
 func (a *Arbiter) Seen() (records []arbiter.Record) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

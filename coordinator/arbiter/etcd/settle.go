@@ -8,11 +8,12 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// Which cluster is the arbiter is decided once on each node, at its first contact: the one to which more than half of the
-// configured endpoints belong. Nodes with the same list can therefore never settle on different clusters, whichever endpoints
-// each of them reaches. From then on the identity is kept, and one endpoint of that cluster is enough.
+// Each host decides once, at its first contact, which cluster is the witness: the cluster to which
+// more than half of the configured endpoints belong. Hosts with the same list can therefore never
+// settle on different clusters, whichever endpoints each of them reaches. From then on the identity
+// is kept, and one endpoint of that cluster is enough.
 
-// Identity is the identity of the cluster. Two nodes of a pair must see the same one.
+// Identity returns the identity of the cluster. Both hosts of a VM must see the same identity.
 func (a *Arbiter) Identity(ctx context.Context) (string, error) {
 	ctx, cancel := a.bounded(ctx)
 	defer cancel()
@@ -39,11 +40,12 @@ func (a *Arbiter) pin(ctx context.Context) (identity, error) {
 		s := a.survey(ctx)
 		if id, ok := s.decided(); ok {
 			id = a.settle(id)
-			_ = a.keep() // the check of the part tells what keeps it from that
+			_ = a.keep() // if this fails, the part "identity" retries and reports why (see Parts)
 			return id, nil
 		}
 		for i, err := range s.problems() {
-			// Silence, such as of a question that ends with the operation, says less than what was told before.
+			// A timeout, such as that of a request that ends with the operation, says less than the
+			// endpoint's earlier error.
 			if failures[i] == nil || !silent(err) {
 				failures[i] = err
 			}
@@ -55,7 +57,7 @@ func (a *Arbiter) pin(ctx context.Context) (identity, error) {
 			return identity{}, a.failure(failures, nil)
 		}
 		if i := s.nameless(); i >= 0 {
-			err := a.name(ctx, a.endpoints[i])
+			err := a.assignToken(ctx, a.endpoints[i])
 			if err == nil {
 				continue
 			}
@@ -71,15 +73,18 @@ func (a *Arbiter) pin(ctx context.Context) (identity, error) {
 	}
 }
 
-// survey is what the endpoints say at one time, each at its index.
+// survey holds the answers of all endpoints in one round, by endpoint index.
 type survey struct {
-	ids     []identity
-	errs    []error
-	members [][]string // client URLs of all members of the endpoint's cluster; only if that may decide
-	urls    []string   // of the endpoints
+	ids  []identity
+	errs []error
+	// client URLs of all members of the endpoint's cluster; read only if the answers have not
+	// decided
+	members [][]string
+	urls    []string // of the endpoints
 }
 
-// survey asks all endpoints at the same time, and not longer than until they have decided.
+// survey asks all endpoints at the same time for their cluster's identity. It stops waiting as soon
+// as the answers decide on a cluster.
 func (a *Arbiter) survey(ctx context.Context) *survey {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -118,7 +123,8 @@ func (a *Arbiter) survey(ctx context.Context) *survey {
 	return s
 }
 
-// members are the client URLs of the members of the endpoint's cluster, as far as it tells them.
+// members returns the client URLs of the members of the endpoint's cluster, or nil if the endpoint
+// does not answer.
 func (a *Arbiter) members(ctx context.Context, e *endpoint) (urls []string) {
 	ctx, cancel := context.WithTimeout(ctx, a.cfg.Attempt)
 	defer cancel()
@@ -132,7 +138,8 @@ func (a *Arbiter) members(ctx context.Context, e *endpoint) (urls []string) {
 	return urls
 }
 
-// decided is the cluster to which more than half of the endpoints belong.
+// decided returns the cluster to which more than half of the endpoints belong, if that cluster has
+// a token.
 func (s *survey) decided() (identity, bool) {
 	i := s.leading(true)
 	if i < 0 {
@@ -141,11 +148,13 @@ func (s *survey) decided() (identity, bool) {
 	return s.ids[i], true
 }
 
-// nameless is an endpoint of that cluster if it has no token yet, else -1.
+// nameless returns the index of an endpoint of the majority's cluster if that cluster has no token
+// yet, else -1.
 func (s *survey) nameless() int { return s.leading(false) }
 
-// leading is the first endpoint of the cluster to which more than half of them belong, if that has a token or not; else -1. An
-// endpoint that does not answer belongs to the cluster that lists it as a member.
+// leading returns the index of the first endpoint of the cluster to which more than half of the
+// endpoints belong, or -1. known selects whether that cluster must have a token or must have none.
+// An endpoint that does not answer belongs to the cluster that lists it as a member.
 func (s *survey) leading(known bool) int {
 	for i, id := range s.ids {
 		if s.errs[i] != nil || id.known() != known {
@@ -153,7 +162,8 @@ func (s *survey) leading(known bool) int {
 		}
 		votes := 0
 		for j := range s.ids {
-			if s.errs[j] == nil && s.ids[j] == id || s.errs[j] != nil && lists(s.members[i], s.urls[j]) {
+			answersAlike := s.errs[j] == nil && s.ids[j] == id
+			if answersAlike || s.errs[j] != nil && lists(s.members[i], s.urls[j]) {
 				votes++
 			}
 		}
@@ -182,7 +192,7 @@ func (s *survey) divided() bool {
 	return true
 }
 
-// problems say of each endpoint why it does not decide.
+// problems returns for each endpoint why its answer has not decided on a cluster.
 func (s *survey) problems() []error {
 	all := make([]error, len(s.ids))
 	for i, id := range s.ids {

@@ -12,7 +12,8 @@ var _ rollcall.Board = (*Arbiter)(nil)
 
 func (a *Arbiter) signKey(from, to string) string { return a.cfg.Prefix + "/signs/" + from + "/" + to }
 
-// ExchangeSigns implements rollcall.Board.
+// ExchangeSigns implements rollcall.Board. It writes the sign of life of host from for host to, and
+// returns the last sign in the opposite direction, or nil if there is none.
 func (a *Arbiter) ExchangeSigns(ctx context.Context, from, to string, sign []byte) ([]byte, error) {
 	theirs, _, err := a.writeAndRead(ctx, a.signKey(to, from), nil, clientv3.OpPut(a.signKey(from, to), string(sign)))
 	return theirs, named("write a sign of life", false, err)

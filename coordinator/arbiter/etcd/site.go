@@ -29,7 +29,8 @@ func (a *Arbiter) SwapSite(ctx context.Context, prev, next []byte) ([]byte, erro
 	return now, named("write the description of the site", left, err)
 }
 
-// writeAndRead carries out writes if the conditions hold in this node's cluster, and then reads a key.
+// writeAndRead carries out writes if the conditions hold in this host's cluster, and then reads a
+// key. left is that of ask.
 func (a *Arbiter) writeAndRead(ctx context.Context, key string, conditions []clientv3.Cmp, writes ...clientv3.Op) (now []byte, left bool, err error) {
 	ctx, cancel := a.bounded(ctx)
 	defer cancel()

@@ -13,13 +13,16 @@ import (
 	"colod/coordinator/arbiter"
 )
 
-// Get reads the record of pair.
+// This file reads and swaps ownership records. The safety of a takeover rests on the transaction in
+// put.
+
+// Get reads the record of a VM.
 func (a *Arbiter) Get(ctx context.Context, pair string) (arbiter.Record, error) {
 	s, err := a.get(ctx, pair)
 	return s.record, named("read record of VM "+pair, false, err)
 }
 
-// Swap replaces the record of a pair. See the package's comment for what happens to a swap whose answer is lost.
+// Swap replaces the record of a VM. See the package's comment for what happens to a swap whose answer is lost.
 func (a *Arbiter) Swap(ctx context.Context, prev, next arbiter.Record) (arbiter.Record, error) {
 	op := "swap record of VM " + next.Pair
 	if err := checkSwap(prev, next); err != nil {
@@ -27,7 +30,8 @@ func (a *Arbiter) Swap(ctx context.Context, prev, next arbiter.Record) (arbiter.
 	}
 	ctx, cancel := a.bounded(ctx)
 	defer cancel()
-	// What is known of prev's key; a swap that follows a read or a swap needs no further one.
+	// base is the last known state of the key. A swap that follows a read or a swap needs no
+	// further read.
 	base, ok := a.newest(next.Pair)
 	if !ok || base.record != prev {
 		var err error
@@ -53,13 +57,16 @@ func (a *Arbiter) Swap(ctx context.Context, prev, next arbiter.Record) (arbiter.
 		case now.writer == writer:
 			return next, nil
 		}
-		// The key has another revision than base, so this swap is not applied, nor will it ever be: revisions only
-		// grow. The same record under another revision was removed and written again by somebody's hand.
+		// The key has another revision than base, so this swap is not applied, nor will it ever be:
+		// revisions only grow. If the key still holds prev, somebody has removed it and written it
+		// again by hand, and the loop tries again.
 		base, unknown = now, false
 	}
 }
 
-// put asks etcd to write value if the key is still as in base. It returns what the key holds after it.
+// put asks etcd to write value if the key is still as in base. It returns what the key holds
+// afterwards. left reports whether a write without a good answer may have been, or may still be,
+// carried out.
 func (a *Arbiter) put(ctx context.Context, base state, value []byte, pair string) (now state, left bool, err error) {
 	identity, err := a.pin(ctx)
 	if err != nil {
@@ -71,7 +78,7 @@ func (a *Arbiter) put(ctx context.Context, base state, value []byte, pair string
 		clientv3.Compare(clientv3.ModRevision(key), "=", base.revision),
 	}
 	if base.revision != 0 {
-		// Revisions start anew where a backup of etcd is restored.
+		// Revisions start again where a backup of etcd is restored.
 		conditions = append(conditions, clientv3.Compare(clientv3.Value(key), "=", string(base.raw)))
 	}
 	now, left, err = ask(ctx, a, func(ctx context.Context, e *endpoint) (state, error) {
@@ -98,13 +105,16 @@ func (a *Arbiter) put(ctx context.Context, base state, value []byte, pair string
 	})
 	if err == nil {
 		err = a.note(identity, pair, now)
-		left = left || err != nil // another node may have read it there, and then the new cluster inherits it
+		// Another host may have read the write in the former cluster, and then the new cluster
+		// inherits it.
+		left = left || err != nil
 	}
 	return now, left, err
 }
 
-// afterNoSpace finds out what became of a write that etcd answered with "no space": it carries out the one that crosses its
-// quota, and refuses those that follow. The write is over when that answer comes, so a read decides.
+// afterNoSpace finds out what became of a write that etcd answered with "no space": etcd carries
+// out the write that crosses its quota, and refuses those that follow. The write is over when that
+// answer comes, so a read decides.
 func afterNoSpace(ctx context.Context, e *endpoint, key, pair string, base state, cause error) (state, error) {
 	res, err := e.kv.Get(ctx, key)
 	if err != nil {
@@ -120,7 +130,7 @@ func afterNoSpace(ctx context.Context, e *endpoint, key, pair string, base state
 	return stateOf(kv, key, pair)
 }
 
-// get reads the key of a pair.
+// get reads the key of a VM.
 func (a *Arbiter) get(ctx context.Context, pair string) (state, error) {
 	if err := checkName("pair", pair); err != nil {
 		return state{}, err
@@ -155,7 +165,7 @@ func (a *Arbiter) get(ctx context.Context, pair string) (state, error) {
 	return s, nil
 }
 
-// only is the key-value of an answer to a question for one key; nil if there is none.
+// only returns the key-value in the answer to a read of one key; nil if the key does not exist.
 func only(r *pb.RangeResponse) *mvccpb.KeyValue {
 	if r == nil || len(r.Kvs) == 0 {
 		return nil
@@ -174,7 +184,7 @@ func stateOf(kv *mvccpb.KeyValue, key, pair string) (state, error) {
 	return state{record: st.Record, raw: kv.Value, revision: kv.ModRevision, writer: st.Writer}, nil
 }
 
-// newest is the newest state of a pair's key that was seen.
+// newest is the newest state of a VM's key that was seen.
 func (a *Arbiter) newest(pair string) (state, bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -182,8 +192,10 @@ func (a *Arbiter) newest(pair string) (state, bool) {
 	return s, ok
 }
 
-// note keeps the newest state. An older one is a late answer, or that of an etcd which was restored from a backup: the pair decides which.
-// It refuses the late answer of a cluster that was given up, because the new one has not inherited it.
+// note remembers s if it is the newest state of the VM's key. An older state is a late answer, or
+// comes from an etcd that was restored from a backup. The pair machine decides which. note refuses
+// the late answer of a cluster that was given up, because the new cluster has not inherited that
+// state.
 func (a *Arbiter) note(from identity, pair string, s state) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -196,7 +208,7 @@ func (a *Arbiter) note(from identity, pair string, s state) error {
 	return nil
 }
 
-// named gives an error of ask its operation.
+// named adds the name of the operation to an error of ask, and whether its outcome is unknown.
 func named(op string, unknown bool, err error) error {
 	var e *Error
 	switch {

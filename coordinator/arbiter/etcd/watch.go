@@ -14,9 +14,9 @@ import (
 // watchPause is the wait before a watch that ended is begun at the next endpoint.
 const watchPause = 200 * time.Millisecond
 
-// Watch tells of changes of a pair's record until ctx ends or the arbiter is closed, which closes the channel. It is a
-// hint: it may be late, and of several changes it may tell only the last. Nothing may depend on it but how soon a record
-// is read.
+// Watch reports changes of a VM's record until ctx ends or the Arbiter is closed, and then closes
+// the channel. A report is only a hint: it may be late, and of several changes only the last may be
+// reported. Nothing may depend on it except how soon a record is read.
 func (a *Arbiter) Watch(ctx context.Context, pair string) (<-chan arbiter.Record, error) {
 	if err := checkName("pair", pair); err != nil {
 		return nil, err
@@ -52,14 +52,15 @@ type watch struct {
 	last arbiter.Record
 }
 
-// follow watches at one endpoint until its stream ends. It is etcd's stream itself and not clientv3's watcher, which
-// would wait for this endpoint to come back and say nothing meanwhile.
+// follow watches at one endpoint until its stream ends. It uses etcd's stream directly, and not
+// clientv3's watcher, which would wait for this endpoint to come back and report nothing meanwhile.
 func (w *watch) follow(ctx context.Context, e *endpoint) {
-	// Cut off from a majority, a member would know of no change: it is to say so.
+	// A member that is cut off from the majority would see no changes, so it must end the stream.
 	ctx, cancel := context.WithCancel(clientv3.WithRequireLeader(ctx))
 	defer cancel()
 	e.wake()
-	// A member that is frozen says nothing at all; later it is the connection's keepalive that finds out.
+	// A frozen member does not answer at all, so the creation of the watch has a timeout. After the
+	// creation, the connection's keepalive detects such a member.
 	created := time.AfterFunc(w.a.cfg.Attempt, cancel)
 	defer created.Stop()
 	stream, err := pb.NewWatchClient(e.client.ActiveConnection()).Watch(ctx)
@@ -72,25 +73,30 @@ func (w *watch) follow(ctx context.Context, e *endpoint) {
 	}
 	for {
 		res, err := stream.Recv()
-		if err != nil || res.Canceled || !created.Stop() && res.Created || w.a.number.check(res.Header) != nil {
+		if err != nil || res.Canceled {
+			return
+		}
+		wasCreatedLate := !created.Stop() && res.Created
+		if wasCreatedLate || w.a.number.check(res.Header) != nil {
 			return
 		}
 		if res.Created {
-			// What changed between two streams.
+			// The record may have changed between two streams.
 			if r, err := w.a.Get(ctx, w.pair); err == nil && r.Exists() {
-				w.tell(r)
+				w.offerRecord(r)
 			}
 		}
 		for _, ev := range res.Events {
 			if st, why := decodeRecord(ev.Kv.Value, w.pair); ev.Type == mvccpb.Event_PUT && why == "" {
-				w.tell(st.Record)
+				w.offerRecord(st.Record)
 			}
 		}
 	}
 }
 
-// tell leaves the newest record to be taken.
-func (w *watch) tell(r arbiter.Record) {
+// offerRecord puts r into the channel if r is newer than the last record, and drops a record that
+// nobody has taken.
+func (w *watch) offerRecord(r arbiter.Record) {
 	if r.Generation <= w.last.Generation {
 		return
 	}
