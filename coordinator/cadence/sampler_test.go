@@ -75,7 +75,7 @@ func readAll(t *testing.T, s *sampler) {
 	}
 }
 
-// TestSamplerEstimatesChanges: in one piece or scattered, in a small guest and in a large one.
+// TestSamplerEstimatesChanges: in one piece or scattered, in a small VM and in a large one.
 func TestSamplerEstimatesChanges(t *testing.T) {
 	for _, size := range []int64{256 * mib, 8 << 30} {
 		for _, stride := range []int64{1, 3, 97} {
@@ -150,7 +150,7 @@ func TestSamplerForgetsWhatWasCarried(t *testing.T) {
 	}
 }
 
-// TestSamplerLearnsItsBadLuck: a guest that rewrites just the sampled pages gets one needless checkpoint.
+// TestSamplerLearnsItsBadLuck: a VM that rewrites just the sampled pages gets one needless checkpoint.
 func TestSamplerLearnsItsBadLuck(t *testing.T) {
 	m := newMemory(1 << 30)
 	s := newSampler(m, rand.New(rand.NewPCG(1, 1)))
@@ -172,7 +172,7 @@ func TestSamplerLearnsItsBadLuck(t *testing.T) {
 	}
 }
 
-// TestSamplerTellsRewritingFromNewMemory: the guest writes 12 MiB in each epoch, round and round in some memory.
+// TestSamplerTellsRewritingFromNewMemory: the VM writes 12 MiB in each epoch, round and round in some memory.
 func TestSamplerTellsRewritingFromNewMemory(t *testing.T) {
 	for set, want := range map[int64]float64{12: 1, 24: 1, 600: 0} {
 		m := newMemory(1 << 30)
@@ -189,7 +189,7 @@ func TestSamplerTellsRewritingFromNewMemory(t *testing.T) {
 	}
 }
 
-// TestWatchMemory: a guest that does not run is not read, and a burst is reported once.
+// TestWatchMemory: a VM that does not run is not read, and a burst is reported once.
 func TestWatchMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -214,7 +214,7 @@ func TestWatchMemory(t *testing.T) {
 	})
 }
 
-// TestCalmGuestIsReadLess: a guest that rewrites the same pages costs a quarter of the reads, and a
+// TestCalmGuestIsReadLess: a VM that rewrites the same pages costs a quarter of the reads, and a
 // load is still found at the next look.
 func TestCalmGuestIsReadLess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -247,7 +247,7 @@ func TestCalmGuestIsReadLess(t *testing.T) {
 	})
 }
 
-// TestChangesWhileAheadCount: a burst between the guest's RESUME and the secondary's load is for the next checkpoint.
+// TestChangesWhileAheadCount: a burst between the VM's RESUME and the secondary's load is for the next checkpoint.
 func TestChangesWhileAheadCount(t *testing.T) {
 	s := &sampler{}
 	for _, found := range []int{3, 0, 20} {

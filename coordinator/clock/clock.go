@@ -35,7 +35,7 @@ const (
 	enough = Bound / 3 // a lag that is worth a correction
 	// The time between two corrections of a clock that loses a third of the time.
 	between = 150 * time.Millisecond
-	// how long a measurement stays valid, because oscillators drift too
+	// How long a measurement stays valid, because oscillators drift too.
 	renew = 30 * time.Second
 	// The time between two requests to an agent that does not answer; after the first failure a
 	// quarter of it.
@@ -46,7 +46,7 @@ const (
 	hiccup = 5 * time.Millisecond
 	weight = 0.2              // the weight of the newest pause in the usual length
 	exact  = time.Millisecond // the error that a correction adds
-	// the expected lag may be wrong by 1/part of the time lost in pauses
+	// The expected lag may be wrong by 1/part of the time lost in pauses
 	part  = 16
 	drift = 2000 // and by 1/drift of all the time since the last measurement
 )

@@ -18,9 +18,9 @@ import (
 	"colod/proxy"
 )
 
-// TestTakeoverMovesAllAddresses: the primary's guest has sent from two more MAC addresses, once while
+// TestTakeoverMovesAllAddresses: the primary has sent from two more MAC addresses, once while
 // the kernel carried its frames and once in a session. After a takeover the bridge has both on the
-// secondary's port, whose guest has never sent a frame.
+// secondary's port, whose copy has never sent a frame.
 func TestTakeoverMovesAllAddresses(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

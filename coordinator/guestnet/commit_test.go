@@ -16,28 +16,28 @@ import (
 	"colod/proxy"
 )
 
-// modelCards is how many network cards the guests of the model have.
+// modelCards is how many network cards the VM of the model has.
 const modelCards = 3
 
-// model is a pair whose guests send numbers, each of which follows from all before it. Data paths, links and guests take their turns by lot.
+// model is a VM whose two copies send numbers, each of which follows from all before it. Data paths, links and copies take their turns by lot.
 type model struct {
 	t                  *testing.T
 	r                  *rand.Rand
 	now                int64
 	primary, secondary modelGuest
-	epoch              int // of the secondary's guest
+	epoch              int // of the secondary
 	paths              []*modelPath
 	cards              *Cards
 
 	n       uint64 // of the newest checkpoint
 	busy    bool   // it is under way
-	copying bool   // its turn to stop and copy the guest has come
+	copying bool   // its turn to stop and copy the VM has come
 	wanted  bool
 	covered uint64 // frames, by counting all cards
 	numbers []uint32
 }
 
-// modelGuest is a guest, with all that it has sent. A copy has sent what the other one had.
+// modelGuest is one copy of the VM, with all that it has sent. After a checkpoint it has sent what the primary had.
 type modelGuest struct {
 	state uint64
 	said  [modelCards][]sent
@@ -55,7 +55,7 @@ func (g *modelGuest) run(now int64) (card int) {
 	return card
 }
 
-// modelPath is the data path of one card on the primary's side: it lets out what both guests have sent, or what a checkpoint covers.
+// modelPath is the data path of one card on the primary's side: it lets out what both copies have sent, or what a checkpoint covers.
 type modelPath struct {
 	*platformtest.DataPath
 	m       *model
@@ -64,7 +64,7 @@ type modelPath struct {
 	asked   []func() // and not done yet
 	link    []described
 	epoch   int
-	heard   []uint64 // from the secondary's guest in this epoch
+	heard   []uint64 // from the secondary in this epoch
 	first   int      // frame of this epoch
 	seen    []uint64 // by clients
 	holding bool
@@ -164,7 +164,7 @@ func (m *model) turn() {
 	m.now++
 	switch k := m.r.IntN(8); {
 	case m.copying:
-		// Both guests stand still.
+		// Both copies are paused.
 		if k == 0 {
 			m.copying = false
 			m.secondary = m.primary
@@ -180,7 +180,7 @@ func (m *model) turn() {
 		return
 	case k == 1:
 		if m.r.IntN(20) == 0 {
-			m.secondary.state++ // something that the guests do not have in common
+			m.secondary.state++ // something that the two copies do not have in common
 		}
 		card := m.secondary.run(m.now)
 		m.paths[card].link = append(m.paths[card].link, described{m.epoch, m.secondary.said[card][len(m.secondary.said[card])-1].value})

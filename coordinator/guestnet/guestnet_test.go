@@ -85,7 +85,7 @@ func (p *bridgePlatform) OpenPath(pair *config.Pair) (platform.Path, error) {
 	return hostPath{path, p}, err
 }
 
-// TestFirewallIsNamed: a firewall that drops the guest's packets is in the log when the pair starts, and in what the
+// TestFirewallIsNamed: a firewall that drops the VM's packets is in the log when the VM starts, and in what the
 // supervision sees.
 func TestFirewallIsNamed(t *testing.T) {
 	drops := firewall.Finding{Family: "ip", Table: "filter", Chain: "FORWARD", Certain: true, Why: "the policy drop", Cure: "insert a rule"}
@@ -116,7 +116,7 @@ func TestFirewallIsNamed(t *testing.T) {
 	}
 }
 
-// TestPortStaysWhenTapChanges: the guest's port on the bridge is not taken away to be made again.
+// TestPortStaysWhenTapChanges: the VM's port on the bridge is not taken away to be made again.
 func TestPortStaysWhenTapChanges(t *testing.T) {
 	p := &bridgePlatform{Platform: &platformtest.Platform{}}
 	w := &Network{Platform: p, Pair: &config.Pair{Name: "g"}}

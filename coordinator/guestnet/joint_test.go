@@ -50,7 +50,7 @@ func (p *openPlatform) OpenDataPath(_ *config.Pair, _ platform.Path, _ zerolog.L
 	return d, nil
 }
 
-// threeCards are the cards of a guest whose data paths the test has in its hands, and what they tell.
+// threeCards are the cards of a VM whose data paths the test has in its hands, and what they tell.
 func threeCards(t *testing.T, role string) (cards *Cards, data []*openData, told *[]string) {
 	t.Helper()
 	p := &openPlatform{Platform: &platformtest.Platform{}, role: role}
@@ -69,7 +69,7 @@ func threeCards(t *testing.T, role string) (cards *Cards, data []*openData, told
 	return cards, p.data, told
 }
 
-// TestCheckpointOfAllCards: the guest may be stopped when every card holds its output, and a checkpoint is over when every card has let
+// TestCheckpointOfAllCards: the VM may be stopped when every card holds its output, and a checkpoint is over when every card has let
 // out what it covers. One card that cannot is enough to know that it fails.
 func TestCheckpointOfAllCards(t *testing.T) {
 	cards, data, told := threeCards(t, "primary")
@@ -119,7 +119,7 @@ func TestCheckpointOfAllCards(t *testing.T) {
 	}
 }
 
-// TestDivergencesOfAllCards: each engine numbers its own divergences from 1, and the pair's have one number each, also when more is told
+// TestDivergencesOfAllCards: each engine numbers its own divergences from 1, and the VM's divergences have one number each, also when more is told
 // of them. What is missed on a card counts as that card's.
 func TestDivergencesOfAllCards(t *testing.T) {
 	cards, data, told := threeCards(t, "primary")
@@ -146,7 +146,7 @@ func TestDivergencesOfAllCards(t *testing.T) {
 	}
 }
 
-// TestRolesOfAllCards: whatever roles the cards are in, all of them speak afterwards, and one that cannot is named.
+// TestRolesOfAllCards: whatever roles the cards are in, all of them send afterwards, and one that cannot is named.
 func TestRolesOfAllCards(t *testing.T) {
 	cards, data, _ := threeCards(t, "secondary")
 	data[1].DataPath = platformtest.NewDataPath("solo") // it was promoted by an attempt that failed for another card

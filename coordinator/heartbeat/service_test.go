@@ -106,7 +106,7 @@ func rekey(t *testing.T, a, b *node, text string) {
 
 func TestService(t *testing.T) { testService(t, nil) }
 
-// TestProcess is the same with a process of its own for each node.
+// TestProcess is the same with a process of its own for each host.
 func TestProcess(t *testing.T) { testService(t, inProcess()) }
 
 func testService(t *testing.T, command []string) {
@@ -293,7 +293,7 @@ func TestIPv6(t *testing.T) {
 	b.await(t, PeerUp{Peer: "a"})
 }
 
-// peerProcess is node b in a process of its own: it says its address, reads
+// peerProcess is host b in a process of its own: it says its address, reads
 // that of a and runs until its input ends.
 func peerProcess(command []string) {
 	s, err := New(Options{Listen: []string{"127.0.0.1:0"}, Command: command, Interval: 10 * ms, Timeout: 2 * time.Second, Events: func(e Event) {
@@ -436,7 +436,7 @@ func TestRestart(t *testing.T) {
 }
 
 // TestSoak: nobody who is there is suspected on a host whose processors never rest. COLOD_SOAK=1h measures for as long,
-// with the timeout that nodes have by default.
+// with the timeout that hosts have by default.
 func TestSoak(t *testing.T) {
 	length, patience := time.Second, func(o *Options) { o.Timeout = time.Minute }
 	if s := os.Getenv("COLOD_SOAK"); s != "" {

@@ -122,7 +122,7 @@ func TestPaths(t *testing.T) {
 	}
 }
 
-// TestOwnSleep: time in which this node did nothing is not the peer's silence,
+// TestOwnSleep: time in which this host did nothing is not the peer's silence,
 // but a peer that died meanwhile is found within a timeout of the awakening.
 func TestOwnSleep(t *testing.T) {
 	s := testState(1)
@@ -146,7 +146,7 @@ func TestOwnSleep(t *testing.T) {
 	}
 }
 
-// TestRandom runs a node against a peer over lossy paths, with sleeps and
+// TestRandom runs a host against a peer over lossy paths, with sleeps and
 // deaths on both sides: no suspicion that is not founded, no death that is not
 // seen, whatever happens when.
 func TestRandom(t *testing.T) {

@@ -84,7 +84,7 @@ func TestLateTimers(t *testing.T) {
 	if 50*beyond > epochs {
 		t.Errorf("%d of %d epochs beyond the bound", beyond, epochs)
 	}
-	// A gap, as while the pair is protected anew, is no measure: the interval recovers.
+	// A gap, as while the VM is protected again, is no measure: the interval recovers.
 	c.Look(2 * time.Minute)
 	for now := 2 * time.Minute; now < 2*time.Minute+10*time.Second; {
 		now += c.Decision().Interval + took
@@ -97,7 +97,7 @@ func TestLateTimers(t *testing.T) {
 	}
 }
 
-// TestBoundLeavesTheGuestTime: where checkpoints use up the bound, the guest still runs for a fifth of the time. A single long one does not
+// TestBoundLeavesTheGuestTime: where checkpoints use up the bound, the VM still runs for a fifth of the time. A single long one does not
 // lengthen the epochs after it.
 func TestBoundLeavesTheGuestTime(t *testing.T) {
 	const ms = time.Millisecond

@@ -12,7 +12,7 @@ import (
 	"colod/internal/test/must"
 )
 
-// host is the notes of a pair, whose writes wait until the test lets them run.
+// host is the notes of a VM, whose writes wait until the test lets them run.
 type host struct {
 	*Notes
 	waiting []func()

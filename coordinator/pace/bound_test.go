@@ -16,11 +16,11 @@ const (
 
 var defaults = Config{Idle: 10 * time.Second, Limit: 16 * mib, MaxPause: maxPause}
 
-// site is a model of two hosts and a guest.
+// site is a model of two hosts and a VM.
 type site struct {
 	fixed time.Duration // of a checkpoint
 	wire  float64       // bytes per second
-	rate  float64       // at which the guest changes memory
+	rate  float64       // at which the VM changes memory
 	set   float64       // the most that it changes; 0: any amount
 }
 
@@ -61,7 +61,7 @@ func (s site) simulate(c *Controller, length time.Duration) (o outcome) {
 	return o
 }
 
-// TestPauseIsBounded: at any rate of new memory the pauses stay short, and the guest loses little more time
+// TestPauseIsBounded: at any rate of new memory the pauses stay short, and the VM loses little more time
 // than the network needs for its memory anyway.
 func TestPauseIsBounded(t *testing.T) {
 	for _, wire := range []float64{112 * mib, 1120 * mib} {
@@ -104,7 +104,7 @@ func TestSecondaryThatLagsNowAndThen(t *testing.T) {
 	}
 }
 
-// TestRewritingGuestIsLeftAlone: more checkpoints do not help a guest that changes the same memory again and
+// TestRewritingGuestIsLeftAlone: more checkpoints do not help a VM that changes the same memory again and
 // again. It gets none while its pauses are well within the bound, and beyond it only those that it can afford.
 func TestRewritingGuestIsLeftAlone(t *testing.T) {
 	for _, set := range []float64{1, 4, 8, 12, 16, 20} {
@@ -123,7 +123,7 @@ func TestRewritingGuestIsLeftAlone(t *testing.T) {
 	}
 }
 
-// TestSlowHostKeepsRunning: where even an empty checkpoint breaks the bound, the guest is not buried in them.
+// TestSlowHostKeepsRunning: where even an empty checkpoint breaks the bound, the VM is not buried in them.
 func TestSlowHostKeepsRunning(t *testing.T) {
 	for _, set := range []float64{0.5, 3, 8} {
 		c, s := New(defaults), site{fixed: 400 * ms, wire: 20 * mib, rate: 20 * mib, set: set * mib}
@@ -147,7 +147,7 @@ func TestDivergencesDoNotShortenTheInterval(t *testing.T) {
 	}
 }
 
-// TestBoundWithAnyMeasurements: the guest always runs between checkpoints, and the idle interval still holds.
+// TestBoundWithAnyMeasurements: the VM always runs between checkpoints, and the idle interval still holds.
 func TestBoundWithAnyMeasurements(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := New(defaults)
@@ -195,7 +195,7 @@ func TestFirstMissesFit(t *testing.T) {
 	}
 }
 
-// TestBurstsFit: a guest that reads a file is fast and slow by turns. A slow epoch must not make the next interval long.
+// TestBurstsFit: a VM that reads a file is fast and slow by turns. A slow epoch must not make the next interval long.
 func TestBurstsFit(t *testing.T) {
 	const fixed, wire = 6 * ms, 112 * mib
 	c := New(defaults)
@@ -231,7 +231,7 @@ func TestSmallServiceIsLeftAlone(t *testing.T) {
 	}
 }
 
-// simulateLag takes checkpoints of a guest whose secondary loses some time after each. The pages of
+// simulateLag takes checkpoints of a VM whose secondary loses some time after each. The pages of
 // that time cross a wire of 1 Gbit/s, and the others are found. It returns their share.
 func simulateLag(c *Controller, rate float64, lag time.Duration, checkpoints int) (found float64) {
 	const device, fixed, wire, memory = 200 << 10, 6 * ms, 112 * mib, 700 * mib

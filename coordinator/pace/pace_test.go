@@ -9,7 +9,7 @@ import (
 
 const mib = 1 << 20
 
-// run lets a guest run for a minute of checkpoints as the controller asks for them. It changes rate bytes a second, at most set bytes.
+// run lets a VM run for a minute of checkpoints as the controller asks for them. It changes rate bytes a second, at most set bytes.
 func run(c *Controller, rate, set float64, cost time.Duration) (count int, longest time.Duration, biggest uint64) {
 	const device = 200 << 10
 	now := time.Second
@@ -32,7 +32,7 @@ func run(c *Controller, rate, set float64, cost time.Duration) (count int, longe
 	return count, longest, biggest
 }
 
-// TestSteadyChange: a guest that changes memory all the time is given checkpoints before the limit is far exceeded.
+// TestSteadyChange: a VM that changes memory all the time is given checkpoints before the limit is far exceeded.
 func TestSteadyChange(t *testing.T) {
 	c := New(Config{Idle: 10 * time.Second, Limit: 16 * mib})
 	count, longest, biggest := run(c, 32*mib, 1e12, 4*time.Millisecond)

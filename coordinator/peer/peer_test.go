@@ -268,7 +268,7 @@ func newTwo(t *testing.T, change ...func(*LinkOptions)) *two {
 	return w
 }
 
-// await reads what a node saw until it is want.
+// await reads what a host saw until it is want.
 func (w *two) await(node, want string) {
 	w.t.Helper()
 	limit := time.After(30 * time.Second)
@@ -300,8 +300,8 @@ func TestLastWords(t *testing.T) {
 	}
 }
 
-// TestSteady: while a node is heard in another way, a connection that breaks is
-// made anew and the node does not count as lost; once it is known to be lost,
+// TestSteady: while a host is heard in another way, a connection that breaks is
+// made again and the host does not count as lost; once it is known to be lost,
 // it does at once. An address that does not answer is passed over.
 func TestSteady(t *testing.T) {
 	w := newTwo(t, func(o *LinkOptions) {
@@ -502,8 +502,8 @@ func TestLastWordHolds(t *testing.T) {
 	}
 }
 
-// TestSlowReaders: a node whose QEMU reads nothing for a minute, because it loads a large guest, keeps its connections for state and disks.
-// On those of colod itself, a minute without a reader means that the node is lost.
+// TestSlowReaders: a host whose QEMU reads nothing for a minute, because it loads a large VM, keeps its connections for state and disks.
+// On those of colod itself, a minute without a reader means that the host is lost.
 func TestSlowReaders(t *testing.T) {
 	l, err := Listen([]string{"127.0.0.1:0"}, zerolog.Nop())
 	must.OK(t, err)

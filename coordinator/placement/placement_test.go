@@ -96,7 +96,7 @@ func TestChoose(t *testing.T) {
 }
 
 // TestChooseAny: whatever the facts are, the choice does not depend on their
-// order, is one that fits, and every node is either fit or refused.
+// order, is one that fits, and every host is either fit or refused.
 func TestChooseAny(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	for range 2000 {
@@ -134,8 +134,8 @@ func TestChooseAny(t *testing.T) {
 	}
 }
 
-// TestChooseMany: pairs that choose at once, from the same old facts, do not all choose the same node. With the better of
-// two, the node with the fewest pairs is drawn twice as often as the average.
+// TestChooseMany: VMs that choose at once, from the same old facts, do not all choose the same host. With the better of
+// two, the host with the fewest VMs is drawn twice as often as the average.
 func TestChooseMany(t *testing.T) {
 	const nodes, pairs = 100, 4000
 	var all []Facts

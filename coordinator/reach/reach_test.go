@@ -16,7 +16,7 @@ import (
 
 func TestMain(m *testing.M) { netnstest.Main(m) }
 
-// TestReach: two hosts whose bridges are on one network, and a guest on the one, with link-local addresses alone.
+// TestReach: two hosts whose bridges are on one network, and a VM on one of them, with link-local addresses alone.
 func TestReach(t *testing.T) {
 	a, b, guest := netnstest.New(t, "a"), netnstest.New(t, "b"), netnstest.New(t, "guest")
 	netnstest.Veth(a, "lan0", b, "lan0")
@@ -67,7 +67,7 @@ func TestReach(t *testing.T) {
 	if echo, arp, host := look(long); !echo || !arp || !host {
 		t.Errorf("answers: echo %v, ARP %v, host %v", echo, arp, host)
 	}
-	// A switch that keeps the guest's address at another port sends it broadcasts alone.
+	// A switch that keeps the VM's address at another port sends it broadcasts alone.
 	var mac net.HardwareAddr
 	guest.Must(func() error {
 		dev, err := net.InterfaceByName("eth0")

@@ -9,7 +9,7 @@ import (
 	"colod/coordinator/config"
 )
 
-// TestToleranceCounts: uses are counted by rule; what names no rule of the pair is nobody's.
+// TestToleranceCounts: uses are counted by rule; what names no rule of the VM is nobody's.
 func TestToleranceCounts(t *testing.T) {
 	var c Tolerances
 	c.Used(compare.Tolerated{}) // before the rules are known

@@ -93,7 +93,7 @@ func TestPushed(t *testing.T) {
 	s.until(began + 100*time.Millisecond).expect(Changed{Part: "p", From: OK, To: Suspect, Reason: "silent for 100ms"})
 	s.until(began + 200*time.Millisecond).expect(Changed{Part: "p", From: Suspect, To: Failed, Reason: "silent for 100ms"})
 	s.good("p").expect(Changed{Part: "p", From: Failed, To: OK})
-	// The whole program slept: the part could not speak. It has one second and
+	// The whole program slept: the part could not beat. It has one second and
 	// its limit more.
 	s.now += time.Hour
 	s.got = append(s.got, s.c.Look(s.now)...)

@@ -10,7 +10,7 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestRegistryDoesNotGrow: a day of a node with a protected pair leaves a handful of revisions, and others see all the time
+// TestRegistryDoesNotGrow: a day of a host with a protected VM leaves a handful of revisions, and others see all the time
 // that it is alive.
 func TestRegistryDoesNotGrow(t *testing.T) {
 	c := newCluster(t, 1)
@@ -55,7 +55,7 @@ func TestRegistryDoesNotGrow(t *testing.T) {
 		t.Errorf("alive, and last seen at %v and %v", node, view)
 	}
 
-	// The node dies: its lease runs out.
+	// The host dies: its lease runs out.
 	if _, err := a.endpoints[0].client.Revoke(ctx, clientv3.LeaseID(a.own("a").lease)); err != nil {
 		t.Fatal(err)
 	}

@@ -37,7 +37,7 @@ func twoClusters(t *testing.T, members int, sameNumber bool) *clusters {
 	}
 }
 
-// node is what one node reaches of the endpoints.
+// node is what one host reaches of the endpoints.
 type node struct {
 	mu    sync.Mutex
 	cut   map[string]bool // ports
@@ -59,7 +59,7 @@ func (n *node) reach(ports ...string) {
 	}
 }
 
-// dial connects to an endpoint, if the node reaches it.
+// dial connects to an endpoint, if the host reaches it.
 func (n *node) dial(ctx context.Context, addr string, dial func(ctx context.Context, network, addr string) (net.Conn, error)) (net.Conn, error) {
 	_, port, _ := net.SplitHostPort(addr)
 	n.mu.Lock()
@@ -77,7 +77,7 @@ func (n *node) dial(ctx context.Context, addr string, dial func(ctx context.Cont
 	return c, err
 }
 
-// open opens the arbiter of a node whose configuration names the endpoints, in this order.
+// open opens the witness of a host whose configuration names the endpoints, in this order.
 func (c *clusters) open(t *testing.T, n *node, kept string, endpoints ...string) *Arbiter {
 	t.Helper()
 	return c.right.open(t, func(cfg *Config) {
@@ -101,7 +101,7 @@ func claim(a *Arbiter, node string) func(context.Context) error {
 	}
 }
 
-// TestTwoClustersNeverDecide: two nodes whose list mixes two clusters cannot both win a record, whatever each of them reaches.
+// TestTwoClustersNeverDecide: two hosts whose list mixes two clusters cannot both win a record, whatever each of them reaches.
 func TestTwoClustersNeverDecide(t *testing.T) {
 	for name, sameNumber := range map[string]bool{"default settings": true, "other settings": false} {
 		t.Run(name, func(t *testing.T) {
@@ -129,7 +129,7 @@ func TestTwoClustersNeverDecide(t *testing.T) {
 	}
 }
 
-// TestMajorityOfEndpointsDecides: with two of three endpoints right, all nodes settle on the right cluster, and stay with it over
+// TestMajorityOfEndpointsDecides: with two of three endpoints right, all hosts settle on the right cluster, and stay with it over
 // restarts; the third is named.
 func TestMajorityOfEndpointsDecides(t *testing.T) {
 	c := twoClusters(t, 2, false)
@@ -169,7 +169,7 @@ func TestMajorityOfEndpointsDecides(t *testing.T) {
 	holds(t, c.open(t, &n, kept, list...), record("p", 1, "a", "")) // one endpoint of the right cluster is enough by now
 }
 
-// TestClusterOfABackup: a cluster that was made from a backup holds the same records and token, and is another arbiter all the same
+// TestClusterOfABackup: a cluster that was made from a backup holds the same records and token, and is another witness all the same
 // while the first one lives. The way to it is to remove the file that keeps the identity.
 func TestClusterOfABackup(t *testing.T) {
 	c := twoClusters(t, 1, false)

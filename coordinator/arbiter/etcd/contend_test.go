@@ -14,7 +14,7 @@ import (
 	"colod/internal/test/need"
 )
 
-// TestTwoContenders lets two nodes race for the record 2,000 times, in part with contexts that are too short for an
+// TestTwoContenders lets two hosts race for the record 2,000 times, in part with contexts that are too short for an
 // answer, and compares what each was told with etcd's own history.
 func TestTwoContenders(t *testing.T) {
 	c := newCluster(t, 3)
@@ -54,7 +54,7 @@ func TestTwoContenders(t *testing.T) {
 			}
 			mu.Unlock()
 			if err != nil && !errors.Is(err, arbiter.ErrLost) {
-				// As the pair's machine does: read, then decide.
+				// As the pair machine does: read, then decide.
 				ctx, cancel := context.WithTimeout(context.Background(), longEnough)
 				r, rerr := a.Get(ctx, "p")
 				cancel()
@@ -102,7 +102,7 @@ func TestTwoContenders(t *testing.T) {
 }
 
 // TestLeaderKilledInTheMiddleOfSwaps: with one of three members gone, and be it the leader, every swap is decided
-// within the limit that a node gives it.
+// within the limit that a host gives it.
 func TestLeaderKilledInTheMiddleOfSwaps(t *testing.T) {
 	c := newCluster(t, 3)
 	a := c.open(t)

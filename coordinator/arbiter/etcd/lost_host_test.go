@@ -54,7 +54,7 @@ func TestHostVanishes(t *testing.T) {
 		sw.Up(fmt.Sprintf("p%d", gone+1))
 		must.OK(t, c.WaitHealthy(t.Context(), gone))
 	}
-	// Cut off itself, the node is told that nobody answers, and goes on when it is back.
+	// Cut off itself, the host is told that nobody answers, and goes on when it is back.
 	sw.Down("pc")
 	if _, err := a.Get(within(t, time.Second), "p"); err == nil {
 		t.Error("read while cut off")

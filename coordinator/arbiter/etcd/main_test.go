@@ -74,14 +74,14 @@ func verifyLeaks(t *testing.T) {
 	t.Cleanup(func() { goleak.VerifyNone(t, before) })
 }
 
-// config is what a node is configured with.
+// config is what a host is configured with.
 func (c *cluster) config(t *testing.T) Config {
 	t.Helper()
 	f := c.Identity(t, "a")
 	return Config{Endpoints: c.Endpoints(), TLS: TLS{CA: f.CA, Cert: f.Cert, Key: f.Key}, Dial: c.Dial}
 }
 
-// open opens an arbiter, until the test ends.
+// open opens a witness, until the test ends.
 func (c *cluster) open(t *testing.T, change ...func(*Config)) *Arbiter {
 	t.Helper()
 	cfg := c.config(t)

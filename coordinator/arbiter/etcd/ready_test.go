@@ -115,7 +115,7 @@ func TestNotReady(t *testing.T) {
 		if err := a.Ready(within(t, longEnough), "p"); !refused(err) {
 			t.Errorf("%v: it does not count as refused", kind)
 		}
-		// A colod that is started meanwhile can read who speaks, and finds the same.
+		// A colod that is started meanwhile can read which host is the primary, and finds the same.
 		late := c.open(t)
 		holds(t, late, r)
 		becomes(t, kind.String()+", at a start", ready(late), want)

@@ -24,7 +24,7 @@ func TestRegistry(t *testing.T) {
 		must.OK(t, a.RegisterNode(ctx, n))
 	}
 	began := time.Now()
-	// seen puts the time of writing in the place of the time at which a node was seen to be alive, which is now.
+	// seen puts the time of writing in the place of the time at which a host was seen to be alive, which is now.
 	seen := func(updated *time.Time) {
 		if updated.After(began) {
 			*updated = now
@@ -100,7 +100,7 @@ func TestRegistry(t *testing.T) {
 	holds(t, b, rp)
 }
 
-// TestPublishMany: the views of a node with many pairs are few requests.
+// TestPublishMany: the views of a host with many VMs are few requests.
 func TestPublishMany(t *testing.T) {
 	c := newCluster(t, 1)
 	a := c.open(t)
@@ -132,8 +132,8 @@ func TestPublishMany(t *testing.T) {
 	}
 }
 
-// TestSpec: the description of a pair is written by one node and read by
-// another; a pair is forgotten with all views of it, and its record stays.
+// TestSpec: the description of a VM is written by one host and read by
+// another; a VM is forgotten with all views of it, and its record stays.
 func TestSpec(t *testing.T) {
 	c := newCluster(t, 1)
 	a, b := c.open(t), c.open(t)

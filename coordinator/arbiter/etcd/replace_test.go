@@ -64,7 +64,7 @@ func (c tellingConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// TestLateAnswerOfFormerCluster: a swap that the old cluster grants after the node has reported its
+// TestLateAnswerOfFormerCluster: a swap that the old cluster grants after the host has reported its
 // records is not won. The new cluster knows nothing of it.
 func TestLateAnswerOfFormerCluster(t *testing.T) {
 	c := newCluster(t, 1)

@@ -14,7 +14,7 @@ import (
 	"colod/internal/test/must"
 )
 
-// In each case a node sends a swap from what it remembers, so only etcd's comparison can refuse it.
+// In each case a host sends a swap from what it remembers, so only etcd's comparison can refuse it.
 func TestEtcdComparesEachSwap(t *testing.T) {
 	c := newCluster(t, 1)
 	a, b := c.open(t), c.open(t)

@@ -54,7 +54,7 @@ func TestSwap(t *testing.T) {
 	won(t, b, r3, ended)
 	holds(t, a, ended)
 
-	// Pairs and prefixes are apart.
+	// VMs and prefixes are kept apart.
 	won(t, a, arbiter.Record{}, record("q", 1, "b", ""))
 	x := c.open(t, func(cfg *Config) { cfg.Prefix = "/other" })
 	if r, err := x.Get(ctx, "p"); err != nil || r.Exists() {
@@ -90,7 +90,7 @@ func TestSwapRefusesWhatNoCallerMeans(t *testing.T) {
 	}
 }
 
-// put writes raw values behind the arbiter's back.
+// put writes raw values behind the witness's back.
 func (c *cluster) put(t *testing.T, a *Arbiter, key, value string) {
 	t.Helper()
 	if _, err := a.endpoints[0].kv.Put(within(t, longEnough), key, value); err != nil {
@@ -131,8 +131,8 @@ func TestForeignValuesAreNeverOverwritten(t *testing.T) {
 	}
 }
 
-// TestRecordThatWentBack: etcd is restored from a backup that is older than a takeover. Ready reports that. colod is restarted on the node that has
-// taken over, and does not end the guest there.
+// TestRecordThatWentBack: etcd is restored from a backup that is older than a takeover. Ready reports that. colod is restarted on the host that has
+// taken over, and does not end the VM there.
 func TestRecordThatWentBack(t *testing.T) {
 	c := newCluster(t, 1)
 	a := c.open(t)
@@ -308,7 +308,7 @@ func TestAwayAndBack(t *testing.T) {
 		if errors.Is(err, arbiter.ErrUnknown) {
 			t.Errorf("a swap that nothing listened to is called unknown: %v", err)
 		}
-		// While it is away, too, an arbiter can be opened.
+		// While it is away, too, a witness can be opened.
 		late := c.open(t)
 		must.OK(t, c.Restart(0))
 		began := time.Now()
@@ -341,7 +341,7 @@ func TestCloseEndsWhatIsUnderWay(t *testing.T) {
 	must.OK(t, c.Continue(0))
 }
 
-// history is every record of a pair that etcd ever held, in order.
+// history is every record of a VM that etcd ever held, in order.
 func (c *cluster) history(t *testing.T, a *Arbiter, pair string, last uint64) []stored {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), longEnough)

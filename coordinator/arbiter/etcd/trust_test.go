@@ -63,7 +63,7 @@ func TestOpenRefuses(t *testing.T) {
 	}
 }
 
-// strange are the files of node a by an authority that the cluster does not know.
+// strange are the files of host a by an authority that the cluster does not know.
 func strange(t *testing.T) TLS {
 	t.Helper()
 	stranger, err := certs.NewAuthority("stranger", 0)
