@@ -1,4 +1,5 @@
-// Package audit keeps the log of who asked a node for what, and what came of it.
+// Package audit keeps a host's audit log: who asked the host for which operation, and with which
+// outcome.
 package audit
 
 import (
@@ -22,9 +23,8 @@ import (
 	"colod/internal/util/jsonl"
 )
 
-// Log appends to the audit log. Unless the disk hangs, every entry is on it before the answer to
-// what it tells of. Nothing is ever taken out of it; an operator may move the
-// file away at any time.
+// Log appends to the audit log. Unless the disk hangs, each entry is on disk before its operation
+// is answered. Entries are never removed, but an operator may move the file away at any time.
 type Log struct {
 	path string
 	node string
@@ -32,11 +32,13 @@ type Log struct {
 	mu   sync.Mutex
 }
 
+// Open returns the audit log at path for the named host. The file is opened again for each entry.
 func Open(path, node string, log zerolog.Logger) *Log {
 	return &Log{path: path, node: node, log: log}
 }
 
-// Write appends an entry. A failure is told in the log, with the entry.
+// Write appends an entry, and repeats it in colod's own log. If the file cannot be written, that
+// log line has the error too.
 func (a *Log) Write(e api.AuditEntry) {
 	e.Time, e.Node = time.Now(), a.node
 	err := bounded.Limit(writeWait, func() error { return a.add(e) })
@@ -62,7 +64,8 @@ func (a *Log) add(e api.AuditEntry) error {
 	if err != nil {
 		return fmt.Errorf("write audit log: %w", err)
 	}
-	// A line that a crash tore off must not swallow this one.
+	// A crash may have left a last line without its newline. The new entry must not continue that
+	// line.
 	var last [1]byte
 	if st, err := f.Stat(); err == nil && st.Size() > 0 {
 		if _, err := f.ReadAt(last[:], st.Size()-1); err == nil && last[0] != '\n' {
@@ -82,8 +85,8 @@ func (a *Log) add(e api.AuditEntry) error {
 // maxAuditLine is longer than any entry.
 const maxAuditLine = 256 << 10
 
-// Last are the last n entries, of one pair if it is named; lines that are no
-// entries, such as one that a crash has torn, are left out.
+// Last returns the last n entries. If pair names a VM, only that VM's entries count. Lines that are
+// not entries, such as a line that a crash cut short, are left out.
 func (a *Log) Last(n int, pair string) ([]api.AuditEntry, error) {
 	f, err := os.Open(a.path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -101,15 +104,15 @@ func (a *Log) Last(n int, pair string) ([]api.AuditEntry, error) {
 		if pair != "" && e.Pair != pair {
 			continue
 		}
-		if all = append(all, discreet(e)); len(all) > n {
+		if all = append(all, hideFenceArgs(e)); len(all) > n {
 			all = all[1:]
 		}
 	}
 	return all, nil
 }
 
-// AtSocket is the process at the other end of a unix socket, as the kernel
-// knows it (unix(7), SO_PEERCRED).
+// AtSocket returns the user and the process at the other end of a unix socket, as the kernel
+// reports them (unix(7), SO_PEERCRED).
 func AtSocket(c syscall.Conn) api.AuditWho {
 	raw, err := c.SyscallConn()
 	if err != nil {

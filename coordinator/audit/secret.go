@@ -8,11 +8,14 @@ import (
 	"colod/coordinator/api"
 )
 
-// shortest is the length from which on a word of a command can be a secret. Shorter ones, such as "off", are parts of other words.
+// shortest is the least length of a word that Hide treats as a secret. Shorter words, such as
+// "off", also occur inside harmless words.
 const shortest = 4
 
-// Hide takes what may be a secret of a command out of a text, such as what the command has written: its arguments, the values of its
-// options, and those in a script among its arguments. Addresses and the words in keep stay, because a person looks for them.
+// Hide replaces the possible secrets of a command by "***" in a text, such as the command's output.
+// Possible secrets are the command's arguments, the values of its options, and the values of
+// options in a script among its arguments. IP addresses and the words in keep stay, because a
+// person looks for them.
 func Hide(text string, command []string, keep ...string) string {
 	var secrets []string
 	add := func(word string) {
@@ -29,7 +32,7 @@ func Hide(text string, command []string, keep ...string) string {
 		if script {
 			add(arg)
 		}
-		option := false // the last word was the name of one
+		option := false // the previous word was the name of an option
 		for _, w := range words {
 			name, value, given := strings.Cut(w, "=")
 			switch {
@@ -52,8 +55,9 @@ func Hide(text string, command []string, keep ...string) string {
 	return text
 }
 
-// discreet is an entry as it may be shown. Earlier releases wrote all arguments of the fencing command.
-func discreet(e api.AuditEntry) api.AuditEntry {
+// hideFenceArgs returns an entry in the form that may be shown. Earlier releases logged all
+// arguments of the fencing command, which may include a password.
+func hideFenceArgs(e api.AuditEntry) api.AuditEntry {
 	all, _ := e.Args["command"].([]any)
 	if e.What != "fence" || len(all) < 2 {
 		return e

@@ -1,4 +1,9 @@
-// Package backup offers the disks of a VM as they are at one moment, for whoever reads them.
+// Package backup offers a snapshot of a VM's disks to a reader, by NBD. The reader stores the data
+// and reports its progress; this package is the daemon's half of a backup.
+//
+// The snapshot of a running VM is taken in the primary's QEMU (backup.go), while the guest agent
+// keeps the file systems frozen (freeze.go). A VM that is shut down is read from its image files
+// (stopped.go, images.go).
 package backup
 
 import (
@@ -28,45 +33,50 @@ import (
 	"colod/qmp/disk"
 )
 
-// Options are what the backups of a guest know of its pair.
+// Options are what the backups of a VM need from the VM's driver.
 type Options struct {
+	// Pair and Node are the names of the VM and of this host.
 	Pair, Node string
-	VMDir      string       // run directory of the guest's VM
-	Sock       string       // of the server of snapshots in the guest's QEMU; "": the one of the VM in VMDir
-	Layout     *disk.Layout // nil: the guest has no disks of colod's
+	VMDir      string       // QEMU's run directory
+	Sock       string       // socket of QEMU's NBD server; "": the usual one in VMDir
+	Layout     *disk.Layout // nil: colod manages no disks of the VM
 	Log        zerolog.Logger
 
 	Config      *config.Pair
-	OutcomePath string                // of the file that keeps how the last regular backup ended
-	Age         *statedir.BackupWatch // is told of each outcome; may be nil
+	OutcomePath string                // file that stores the last regular backup's outcome
+	Age         *statedir.BackupWatch // receives each outcome; may be nil
 
-	Identity    func() *vmid.VMIdentity // of the VM; returns nil while it is not known
-	Record      func() arbiter.Record   // as the pair knows it
-	CheckImages func() error            // says why the images here are not the disks of the stopped VM
+	Identity    func() *vmid.VMIdentity // returns nil while the VM's identity is not known
+	Record      func() arbiter.Record   // the ownership record, as the pair machine knows it
+	CheckImages func() error            // says why the images here are not the stopped VM's disks
 
-	Ctx context.Context // ends with the pair's driver
-	Go  func(func())    // runs what the driver waits for at its end
+	Ctx context.Context // ends with the VM's driver
+	Go  func(func())    // starts a goroutine that the driver waits for when it ends
 
-	VM     func() *platform.Running // that runs here; nil: none
-	Turns  platform.Turns           // of those who work on it
+	VM     func() *platform.Running // returns the QEMU on this host; nil: there is none
+	Turns  platform.Turns           // lets one task at a time work on that QEMU
 	Where  func() (state pair.State, role pair.Role, why string)
-	Agent  func() *agent.Client // of the guest that clients reach; nil: none
-	Stands func() string        // why the guest does not run; "" if it does
+	Agent  func() *agent.Client // returns the primary's guest agent; nil: there is none
+	Stands func() string        // says why the VM is not running; "" if it runs
 }
 
-// Backups are those of a guest. There is one at a time.
+// Backups runs the backups of one VM, one at a time.
 type Backups struct {
 	Options
 	now atomic.Pointer[backup] // nil: none is under way
 
-	freezing sync.Mutex                   // held while a backup has the guest frozen, or the remains of one are undone
-	frozen   atomic.Pointer[agent.Client] // of a guest whose file systems it does not release after a backup; nil: there is none
+	// freezing is held while a backup has the file systems frozen, and while the freeze of an
+	// earlier backup is undone.
+	freezing sync.Mutex
+	// frozen is the guest agent that has failed to thaw the file systems after a backup; nil: there
+	// is none.
+	frozen atomic.Pointer[agent.Client]
 
 	noting  sync.Mutex // held while an outcome is written
 	outcome atomic.Pointer[savedOutcome]
 }
 
-// backup is a snapshot of the guest's disks that somebody reads.
+// backup is one snapshot of the VM's disks, for as long as its reader needs it.
 type backup struct {
 	api.BackupSnapshot
 	began  time.Time
@@ -81,7 +91,7 @@ type backup struct {
 	rate     tally.Rate
 }
 
-// turnWait is how long a backup waits for the one before.
+// turnWait is how long a backup waits for the previous backup to end.
 const turnWait = 5 * time.Second
 
 var (
@@ -94,7 +104,8 @@ var (
 
 func (k *Backups) replicates() bool { return k.Layout != nil && k.Layout.Replicates() }
 
-// findSocket returns the socket of QEMU's one NBD server, which comparisons of the disks use too. Each VM has another name for it.
+// findSocket returns the socket of QEMU's only NBD server, which comparisons of the disks use too.
+// Its name differs from one QEMU to the next.
 func (k *Backups) findSocket() string {
 	if k.Sock != "" {
 		return k.Sock
@@ -102,8 +113,11 @@ func (k *Backups) findSocket() string {
 	return qmp.Socket(k.VMDir, qmp.FileSnapshot)
 }
 
-// Backup takes a snapshot of the guest's disks and gives it to begun. It returns when the reader says that the backup is complete, or
-// with the reason why it is not. The snapshot is taken in the given moment; nil: while the guest runs, with its file systems frozen.
+// Backup takes a snapshot of the VM's disks and passes it to begun. It returns nil when the reader
+// reports that the backup is complete, and otherwise the reason why the backup has ended.
+//
+// If at is not nil, it chooses the moment of the snapshot. Otherwise the snapshot is taken while
+// the VM runs, with its file systems frozen if possible, or the images of a stopped VM are offered.
 func (k *Backups) Backup(ctx context.Context, req api.BackupRequest, at platform.Moment, begun func(*api.BackupSnapshot) error) error {
 	state, role, why := k.Where()
 	vm := k.VM()
@@ -123,7 +137,7 @@ func (k *Backups) Backup(ctx context.Context, req api.BackupRequest, at platform
 	b := &backup{BackupSnapshot: api.BackupSnapshot{ID: rand.Text(), Pair: k.Pair, Node: k.Node, Machine: true}, began: time.Now(), vm: vm, stop: stop}
 	b.ctx, b.cancel = context.WithCancelCause(ctx)
 	defer b.cancel(nil)
-	// One that has just ended is still being taken out of QEMU.
+	// The snapshot of a backup that has just ended may still be in QEMU. Wait for its removal.
 	for limit := time.Now().Add(turnWait); !k.now.CompareAndSwap(nil, b); {
 		if time.Now().After(limit) {
 			return api.WithCode(api.CodeTemporary, errors.New("another backup of this VM is under way, see colod status"))
@@ -137,15 +151,15 @@ func (k *Backups) Backup(ctx context.Context, req api.BackupRequest, at platform
 		return k.backUpStopped(ctx, b, begun)
 	}
 	defer func() {
-		// Only the next backup waits for that. The reader of this one is told the reason of its end first.
+		// Only the next backup waits for the removal. This backup's reader gets the result first.
 		k.Go(func() {
-			// What is left behind when colod ends, the next one removes.
+			// If colod ends before this is done, the next colod removes the remains.
 			_ = k.Turns(0, func(t platform.Turn) { k.drop(t, vm) })
 			k.now.Store(nil)
 		})
 	}()
 	if err := k.take(b, req, at); err != nil {
-		return cmp.Or(b.left(ctx), err)
+		return cmp.Or(b.explainInterruption(ctx), err)
 	}
 	k.Log.Info().Bool("frozen", b.Frozen).Msg("a backup of the disks has begun")
 	if err := begun(&b.BackupSnapshot); err != nil {
@@ -162,26 +176,29 @@ func (k *Backups) Backup(ctx context.Context, req api.BackupRequest, at platform
 	return b.await(ctx)
 }
 
-// await returns when the reader has all that it wants, or with the reason why it has not.
+// await waits for the end of the backup. It returns nil if the reader has completed it, and
+// otherwise the reason.
 func (b *backup) await(ctx context.Context) error {
 	<-b.ctx.Done()
 	if cause := context.Cause(b.ctx); !errors.Is(cause, errComplete) {
-		return cmp.Or(b.left(ctx), cause)
+		return cmp.Or(b.explainInterruption(ctx), cause)
 	}
 	return nil
 }
 
-// left is what is known of a backup whose reader has gone without a word.
-func (b *backup) left(ctx context.Context) error {
+// explainInterruption returns an error if the backup ended because the reader's request (ctx) did,
+// and nil otherwise.
+func (b *backup) explainInterruption(ctx context.Context) error {
 	if ctx.Err() == nil || context.Cause(b.ctx) != context.Cause(ctx) {
 		return nil
 	}
 	return errors.New("the backup was interrupted before it was complete; start it again")
 }
 
+// take creates the snapshot, offers it by NBD, and lists its disks in b.
 func (k *Backups) take(b *backup, req api.BackupRequest, at platform.Moment) error {
 	l := k.Layout
-	if err := k.step(b, l.DropSnapshot); err != nil { // what an earlier colod left
+	if err := k.step(b, l.DropSnapshot); err != nil { // remains of an earlier colod
 		return err
 	}
 	if err := l.MakeKept(b.ctx); err != nil {
@@ -205,7 +222,7 @@ func (k *Backups) take(b *backup, req api.BackupRequest, at platform.Moment) err
 	})
 }
 
-// takePaused is for a guest that is paused at the end of a migration.
+// takePaused takes the snapshot of a VM that is paused at the end of a migration.
 func (k *Backups) takePaused(b *backup) error {
 	return k.step(b, func(ctx context.Context, q disk.QMP) error {
 		b.Time = time.Now()
@@ -213,7 +230,8 @@ func (k *Backups) takePaused(b *backup) error {
 	})
 }
 
-// takeRunning has the guest's file systems frozen only between two turns at the VM, and only for the second.
+// takeRunning takes the snapshot of a running VM in two turns at its QEMU. The file systems are
+// frozen only after the first turn, and only until the second has ended.
 func (k *Backups) takeRunning(b *backup, req api.BackupRequest) error {
 	l := k.Layout
 	if err := k.step(b, l.PrepareSnapshot); err != nil {
@@ -234,6 +252,7 @@ func (k *Backups) takeRunning(b *backup, req api.BackupRequest) error {
 	return err
 }
 
+// step runs one step of a backup in a turn at the backup's QEMU.
 func (k *Backups) step(b *backup, step func(context.Context, disk.QMP) error) error {
 	err := k.Turns.Step(b.ctx, b.vm, func(ctx context.Context, q *qmp.Monitor) error { return step(ctx, q) })
 	if errors.Is(err, platform.ErrVMGone) || errors.Is(err, qmp.ErrClosed) {
@@ -242,7 +261,8 @@ func (k *Backups) step(b *backup, step func(context.Context, disk.QMP) error) er
 	return err
 }
 
-// Drop removes what a backup needed, also from the present VM, if there is one.
+// Drop removes the files of a snapshot. If a QEMU runs here, it removes the snapshot from that QEMU
+// too.
 func (k *Backups) Drop(t platform.Turn) { k.drop(t, t.VM) }
 
 func (k *Backups) drop(t platform.Turn, vm *platform.Running) {
@@ -264,9 +284,9 @@ func (k *Backups) drop(t platform.Turn, vm *platform.Running) {
 	err = k.Layout.DropSnapshot(ctx, q)
 	if err != nil {
 		select {
-		case <-vm.Died(): // meanwhile: nobody uses the files any more
+		case <-vm.Died(): // QEMU has ended meanwhile, so nothing uses the files any more
 			err = k.Layout.ForgetSnapshot()
-		case <-time.After(time.Second): // its monitor closes before its end is known
+		case <-time.After(time.Second): // QEMU's monitor closes before its end is known
 		}
 	}
 	if err != nil {
@@ -274,15 +294,15 @@ func (k *Backups) drop(t platform.Turn, vm *platform.Running) {
 	}
 }
 
-// Enlarged ends the present backup, whose snapshot is gone when the guest's disks are enlarged.
+// Enlarged ends the current backup, because enlarging the VM's disks destroys the snapshot.
 func (k *Backups) Enlarged() {
 	if b := k.now.Load(); b != nil {
 		b.cancel(errEnlarged)
 	}
 }
 
-// named is the present backup, if that is its name.
-func (k *Backups) named(id string) (*backup, error) {
+// findBackup returns the current backup if it has this ID and has not ended.
+func (k *Backups) findBackup(id string) (*backup, error) {
 	b := k.now.Load()
 	if b == nil || b.ID != id || b.ctx.Err() != nil {
 		return nil, errOver
@@ -290,9 +310,10 @@ func (k *Backups) named(id string) (*backup, error) {
 	return b, nil
 }
 
-// Reader returns what joins a client with the snapshot of a backup, until either closes.
+// Reader returns a function that connects an NBD client with the snapshot of a backup, until either
+// side closes.
 func (k *Backups) Reader(id string) (func(io.ReadWriteCloser) error, error) {
-	b, err := k.named(id)
+	b, err := k.findBackup(id)
 	if err != nil {
 		return nil, err
 	}
@@ -309,13 +330,16 @@ func (k *Backups) Reader(id string) (func(io.ReadWriteCloser) error, error) {
 	}, nil
 }
 
-// Progress notes for the status how far the reader is, and ends the backup when the reader has done so.
+// Progress notes the reader's progress for the status. It ends the backup if the reader reports
+// completion or failure.
 func (k *Backups) Progress(id string, p api.BackupProgress) error {
-	b, err := k.named(id)
+	b, err := k.findBackup(id)
 	if err != nil {
 		return err
 	}
-	was := b.progress.Swap(&p) // also the last phase: the status has it until the snapshot is out of QEMU
+	// The last phase is stored too, because the status shows it until the snapshot is removed from
+	// QEMU.
+	was := b.progress.Swap(&p)
 	switch p.Phase {
 	case api.BackupComplete:
 		b.cancel(errComplete)
@@ -331,7 +355,7 @@ func (k *Backups) Progress(id string, p api.BackupProgress) error {
 	return nil
 }
 
-// Status is that of the backup under way; nil if there is none.
+// Status returns the status of the current backup; nil if there is none.
 func (k *Backups) Status() *api.BackupStatus {
 	b := k.now.Load()
 	if b == nil {

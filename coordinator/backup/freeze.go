@@ -9,17 +9,23 @@ import (
 	"colod/qmp/agent"
 )
 
+// This file freezes and thaws the VM's file systems through the guest agent. Programs in the VM
+// cannot write while the file systems are frozen, so a thaw is retried until it succeeds.
+
 const (
-	// freezeTimeout is how long the guest's agent may take for its file systems.
+	// freezeTimeout is how long the guest agent may take to freeze or thaw the file systems.
 	freezeTimeout = 10 * time.Second
-	// windowsFreeze is that for Windows, which first has each of its services get ready. Programs write meanwhile.
+	// windowsFreeze is the limit for a freeze in Windows, which first lets each of its services
+	// prepare. Programs can still write meanwhile.
 	windowsFreeze = time.Minute
 	pingTimeout   = 3 * time.Second
-	// thawAgain is the time between two requests to release them.
+	// thawAgain is the time between two requests to thaw the file systems.
 	thawAgain = 2 * time.Second
 )
 
-// freeze asks the guest's agent to freeze the file systems. why says why it has not, or why they have not stood still until the thaw.
+// freeze asks the guest agent to freeze the file systems. If they are not frozen, why has the
+// reason. The caller must call thaw, which returns a reason if the file systems did not stay frozen
+// until then.
 func (k *Backups) freeze(ctx context.Context) (thaw func() (why string), why string) {
 	none := func() string { return why }
 	a := k.Agent()
@@ -37,7 +43,7 @@ func (k *Backups) freeze(ctx context.Context) (thaw func() (why string), why str
 	}()
 	pctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
-	if err := a.Ping(pctx); err != nil { // nobody waits long for an agent that is not there
+	if err := a.Ping(pctx); err != nil { // do not wait long for an agent that does not run
 		return none, err.Error()
 	}
 	limit := freezeTimeout
@@ -47,7 +53,9 @@ func (k *Backups) freeze(ctx context.Context) (thaw func() (why string), why str
 	fctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	if _, err := a.Freeze(fctx); err != nil {
-		if errors.Is(err, agent.ErrSilent) { // it may still come to it, and the thaw may have failed
+		// A silent agent may still freeze later, and the thaw after the failed freeze may have
+		// failed too.
+		if errors.Is(err, agent.ErrSilent) {
 			k.Release(a)
 		}
 		return none, err.Error()
@@ -58,8 +66,11 @@ func (k *Backups) freeze(ctx context.Context) (thaw func() (why string), why str
 	}, ""
 }
 
-// thaw lets the guest write again. If its agent does not do that in time, it is asked again and again, and the supervision tells of it. why
-// is what the agent has against it: the guest may have written before, as Windows does after ten seconds.
+// thaw lets the VM write again. If the guest agent does not thaw in time, it is asked again in the
+// background, and [Backups.Frozen] reports the problem meanwhile.
+//
+// why is the agent's error if it refused. The VM may then have written before the thaw, as Windows
+// does after ten seconds.
 func (k *Backups) thaw(ctx context.Context, a *agent.Client) (why string) {
 	ask := func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, freezeTimeout)
@@ -83,7 +94,7 @@ func (k *Backups) thaw(ctx context.Context, a *agent.Client) (why string) {
 	k.frozen.Store(a)
 	k.Go(func() {
 		defer k.frozen.CompareAndSwap(a, nil)
-		for err != nil && !errors.Is(err, net.ErrClosed) { // the VM has ended
+		for err != nil && !errors.Is(err, net.ErrClosed) { // ErrClosed: QEMU has ended
 			select {
 			case <-k.Ctx.Done():
 				return
@@ -96,7 +107,8 @@ func (k *Backups) thaw(ctx context.Context, a *agent.Client) (why string) {
 	return why
 }
 
-// Frozen says that the guest's programs wait for its file systems.
+// Frozen returns an error while the guest agent fails to thaw the file systems, so that programs in
+// the VM cannot write.
 func (k *Backups) Frozen() error {
 	if a := k.frozen.Load(); a == nil || a != k.Agent() {
 		return nil
@@ -104,14 +116,15 @@ func (k *Backups) Frozen() error {
 	return errors.New("the VM's file systems are frozen for a backup, and the guest agent does not thaw them: restart qemu-guest-agent in the VM, or reset it with colod reset")
 }
 
-// Release lets a guest write again that was frozen for a backup by a node or a colod that has failed since. Right after a takeover its agent may
-// be slow, so it is asked until it answers. a is nil for a guest without one.
+// Release thaws file systems that were frozen for a backup by a host or a colod that has failed
+// since. The guest agent may be slow right after a takeover, so it is asked until it answers. a is
+// nil for a VM without an agent.
 func (k *Backups) Release(a *agent.Client) {
 	if a == nil || !k.replicates() {
 		return
 	}
 	k.Go(func() {
-		for !k.unfrozen(a) {
+		for !k.thawIfFrozen(a) {
 			select {
 			case <-k.Ctx.Done():
 				return
@@ -121,8 +134,9 @@ func (k *Backups) Release(a *agent.Client) {
 	})
 }
 
-// unfrozen reports whether no earlier backup has left the guest frozen, or the VM has ended.
-func (k *Backups) unfrozen(a *agent.Client) bool {
+// thawIfFrozen thaws the file systems if an earlier backup has left them frozen. It returns false
+// if the agent must be asked again: it has not answered, and QEMU has not ended.
+func (k *Backups) thawIfFrozen(a *agent.Client) bool {
 	k.freezing.Lock()
 	defer k.freezing.Unlock()
 	ctx, cancel := context.WithTimeout(k.Ctx, pingTimeout)

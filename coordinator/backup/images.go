@@ -34,7 +34,7 @@ type imageServer struct {
 
 // serveImages starts the server. It ends with ctx at the latest.
 func serveImages(ctx context.Context, l *disk.Layout) (*imageServer, error) {
-	if err := checkWhole(l); err != nil {
+	if err := checkImagesComplete(l); err != nil {
 		return nil, err
 	}
 	o := new(imageServer)
@@ -83,8 +83,9 @@ func serveImages(ctx context.Context, l *disk.Layout) (*imageServer, error) {
 	return o, nil
 }
 
-// checkWhole refuses images that alone are not the VM's disks.
-func checkWhole(l *disk.Layout) error {
+// checkImagesComplete returns an error unless the image files alone hold the VM's disks, and no
+// other process uses them.
+func checkImagesComplete(l *disk.Layout) error {
 	if err := l.Usable(); err != nil {
 		return err
 	}
@@ -107,7 +108,8 @@ func checkWhole(l *disk.Layout) error {
 	return nil
 }
 
-// readSize returns the size that an image has. It grows to the configured one when the VM is started.
+// readSize returns the current virtual size of an image. The image grows to the configured size
+// only when the VM is started.
 func readSize(ctx context.Context, d disk.Disk, chain []string) (int64, error) {
 	cmd, err := qmp.ImageTool(ctx, sandbox.Spec{Read: chain}, "info", "-U", "--output=json", "-f", d.Format, d.Path)
 	if err != nil {
@@ -128,7 +130,8 @@ func readSize(ctx context.Context, d disk.Disk, chain []string) (int64, error) {
 	return info.Size, nil
 }
 
-// runServer returns when the server listens. After an error its directory is gone.
+// runServer starts qemu-storage-daemon, and returns when it listens. After an error, the directory
+// of its socket has been removed.
 func (o *imageServer) runServer(ctx context.Context, spec sandbox.Spec, args []string) error {
 	ctx, cancel := context.WithCancel(ctx)
 	ended := make(chan struct{})
@@ -146,7 +149,8 @@ func (o *imageServer) runServer(ctx context.Context, spec sandbox.Spec, args []s
 			failure = fmt.Errorf("%w: install it (Debian: apt install --no-remove qemu-system-common qemu-utils)", err)
 			return
 		}
-		// The kernel sends the signal when the thread ends that has started the program.
+		// The kernel sends Pdeathsig when the thread that started the program ends, so that thread
+		// must live as long as the program.
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		if cmd.SysProcAttr == nil {

@@ -11,15 +11,16 @@ import (
 	"colod/coordinator/internal/settings"
 )
 
-// Describe is the guest's description, without its UEFI variables.
+// Describe returns the VM's description for a backup, without its UEFI variables.
 func (k *Backups) Describe() (*api.BackupMachine, error) {
 	text, err := config.EncodePair(settings.ReadLive(k.Ctx, k.Config))
 	return &api.BackupMachine{Config: string(text)}, err
 }
 
-// Machine is what belongs into the backup with this ID besides the disks.
+// Machine returns what the backup with this ID contains besides the disks: the VM's description and
+// its UEFI variables.
 func (k *Backups) Machine(id string) (*api.BackupMachine, error) {
-	if _, err := k.named(id); err != nil {
+	if _, err := k.findBackup(id); err != nil {
 		return nil, err
 	}
 	m, err := k.Describe()
@@ -31,8 +32,8 @@ func (k *Backups) Machine(id string) (*api.BackupMachine, error) {
 	return m, err
 }
 
-// readSettled reads a file until it is the same twice. The firmware survives a power cut between
-// two of its writes, but not a mixture of two moments.
+// readSettled reads a file until two reads in a row are equal. The firmware survives a power cut
+// between two of its writes, but not a file that mixes two moments.
 func readSettled(path string) ([]byte, error) {
 	var last []byte
 	for range 100 {

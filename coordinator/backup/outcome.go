@@ -11,10 +11,11 @@ import (
 
 const outcomeKind = "colod-backup-outcome-1"
 
-// savedOutcome is kept by the VM's name, and so may be that of a deleted VM.
+// savedOutcome is the stored outcome of a regular backup. It is stored under the VM's name, so it
+// may belong to a deleted VM of the same name.
 type savedOutcome struct {
 	api.BackupOutcome
-	VM string `json:"vm,omitempty"` // its ID; earlier releases write none
+	VM string `json:"vm,omitempty"` // the VM's ID; earlier releases write none
 }
 
 func (k *Backups) identify() *vmid.VMIdentity {
@@ -24,7 +25,7 @@ func (k *Backups) identify() *vmid.VMIdentity {
 	return k.Identity()
 }
 
-// NoteOutcome keeps how a regular backup has ended, for the status and for messages.
+// NoteOutcome stores how a regular backup has ended, for the status and for notifications.
 func (k *Backups) NoteOutcome(o api.BackupOutcome) {
 	k.noting.Lock()
 	defer k.noting.Unlock()
@@ -39,7 +40,7 @@ func (k *Backups) NoteOutcome(o api.BackupOutcome) {
 	}
 }
 
-// LoadOutcome reads what an earlier colod has noted.
+// LoadOutcome reads the outcome that an earlier colod has stored.
 func (k *Backups) LoadOutcome() {
 	o := new(savedOutcome)
 	if err := statefile.Read(k.OutcomePath, outcomeKind, o); err == nil {
@@ -49,7 +50,8 @@ func (k *Backups) LoadOutcome() {
 	}
 }
 
-// Outcome is that of the VM's last regular backup of which this node knows; nil if there was none.
+// Outcome returns the outcome of the VM's last regular backup that this host knows of; nil if there
+// was none.
 func (k *Backups) Outcome() *api.BackupOutcome {
 	if o := k.outcome.Load(); o != nil && !k.identify().Disowns(o.VM, o.Time) {
 		return &o.BackupOutcome

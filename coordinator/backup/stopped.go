@@ -11,13 +11,13 @@ import (
 	"colod/coordinator/pair"
 )
 
-// A VM that is shut down is backed up from its images, on the host that ran it last. Nothing holds
-// its start back: a start ends the backup.
+// This file backs up a VM that is shut down. Its images are read on the host that ran it last. A
+// backup never delays the VM's start: a start ends the backup.
 
 var errStarted = api.WithCode(api.CodeTemporary, errors.New("the VM was started during its backup; start the backup again"))
 
-// findStop returns the generation of the record that says that the VM was shut down on this host;
-// 0 if it runs, may run, or ran elsewhere.
+// findStop returns the generation of the ownership record that says that the VM was shut down on
+// this host. It returns 0 if the VM runs, may run, or ran elsewhere.
 func (k *Backups) findStop() uint64 {
 	state, _, _ := k.Where()
 	if r := k.Record(); state == pair.Stopped && r.Ended && r.Speaker == k.Node && k.VM() == nil {
@@ -26,7 +26,7 @@ func (k *Backups) findStop() uint64 {
 	return 0
 }
 
-// backUpStopped is Backup for a VM that is shut down. It holds the turn of backups.
+// backUpStopped is Backup for a VM that is shut down. The caller has made b the current backup.
 func (k *Backups) backUpStopped(ctx context.Context, b *backup, begun func(*api.BackupSnapshot) error) error {
 	if err := k.CheckImages(); err != nil {
 		return fmt.Errorf("the VM is shut down, and its disks on host %s cannot be backed up: %w", k.Node, err)
@@ -64,8 +64,9 @@ func (k *Backups) checkStillStopped(b *backup) error {
 	return errStarted
 }
 
-// stoppedReader passes data on only if the VM is still shut down after the data was read. The record
-// changes before any QEMU opens the images, so the reader never gets a block that a start has changed.
+// stoppedReader is the connection to the reader of a stopped VM. It passes data on only if the VM
+// is still shut down after the data was read. The ownership record changes before any QEMU opens
+// the images, so the reader never gets a block that a start has changed.
 type stoppedReader struct {
 	io.ReadWriteCloser
 	check func() error

@@ -1,7 +1,8 @@
-// Package console reads and writes the serial console of a running VM.
+// Package console connects people with the serial console and the screen of a running VM.
 //
-// QEMU writes what the guest prints into a log, and reads what is typed from a pipe. So any number of people can watch and
-// type, and none of them can hold the guest up.
+// QEMU writes what the VM prints into a log file, and reads what is typed from a pipe. So any
+// number of people can watch and type, and none of them can block the VM. A parameter named dir is
+// QEMU's run directory, which holds both.
 package console
 
 import (
@@ -19,7 +20,7 @@ import (
 	"colod/qmp"
 )
 
-// Size is how much of the log there is in a VM's directory; 0 without one.
+// Size returns the length of the console's current log file in bytes; 0 if there is none.
 func Size(dir string) int64 {
 	st, err := os.Stat(filepath.Join(dir, qmp.FileConsole))
 	if err != nil {
@@ -28,7 +29,7 @@ func Size(dir string) int64 {
 	return st.Size()
 }
 
-// Log is all that is kept of what the guest printed, oldest first.
+// Log returns all console output that is kept, oldest first.
 func Log(dir string) (io.ReadCloser, error) {
 	path := filepath.Join(dir, qmp.FileConsole)
 	now, err := os.Open(path)
@@ -66,15 +67,15 @@ func (f files) Close() error {
 	return errors.Join(errs...)
 }
 
-// Tail follows the log as it grows.
+// Tail follows the console's log as it grows.
 type Tail struct {
 	log  *os.File
 	told *os.File // inotify: the log has changed
 	at   int64
 }
 
-// Follow opens the log in a VM's directory at an offset. One behind its end is of a log that was emptied since: all of the
-// new one follows.
+// Follow opens the console's log at an offset. An offset beyond the end means that the log was
+// emptied since, and the new log is then read from its beginning.
 func Follow(dir string, at int64) (*Tail, error) {
 	path := filepath.Join(dir, qmp.FileConsole)
 	fail := func(err error) (*Tail, error) { return nil, fmt.Errorf("follow the console's log: %w", err) }
@@ -94,7 +95,8 @@ func Follow(dir string, at int64) (*Tail, error) {
 	return t, nil
 }
 
-// Recent moves back to the beginning of a line, at most n bytes before the present place. It returns how far.
+// Recent moves back to the beginning of a line, at most n bytes before the current offset. It
+// returns by how many bytes it has moved.
 func (t *Tail) Recent(n int64) (int64, error) {
 	from := max(0, t.at-n)
 	b := make([]byte, t.at-from)
@@ -140,8 +142,8 @@ func (t *Tail) Read(b []byte) (int, error) {
 
 func (t *Tail) Close() error { return errors.Join(t.told.Close(), t.log.Close()) }
 
-// Input opens what the guest reads from its serial port. Writing waits for a guest that reads slowly, as a serial port takes
-// some bytes only; Close ends the wait.
+// Input opens the pipe that feeds the VM's serial port. A serial port takes only a few bytes at a
+// time, so a write blocks while the VM reads slowly. Close ends the wait.
 func Input(dir string) (*os.File, error) {
 	f, err := os.OpenFile(filepath.Join(dir, qmp.FileConsoleIn), os.O_WRONLY|unix.O_NONBLOCK, 0)
 	if err != nil {
@@ -150,8 +152,8 @@ func Input(dir string) (*os.File, error) {
 	return f, nil
 }
 
-// Join connects a person with a console until ctx ends, the person hangs up or the log cannot be read. typed is called after
-// each input that the guest was given.
+// Join connects a person with a console until ctx ends, the person hangs up or the log cannot be
+// read. typed is called after each input that was passed to the VM.
 func Join(ctx context.Context, person io.ReadWriteCloser, tail *Tail, input *os.File, typed func()) {
 	hangUp := func() {
 		person.Close()
@@ -162,7 +164,7 @@ func Join(ctx context.Context, person io.ReadWriteCloser, tail *Tail, input *os.
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		_, _ = io.Copy(notified{input, typed}, person) // either end is the person's or the guest's
+		_, _ = io.Copy(notified{input, typed}, person) // ends when the person or QEMU closes
 		tail.Close()
 	}()
 	_, _ = io.Copy(person, tail)
@@ -186,7 +188,7 @@ func (n notified) Write(b []byte) (int, error) {
 	return m, err
 }
 
-// End is the end of what the guest printed, at most limit bytes.
+// End returns the last console output, at most limit bytes.
 func End(dir string, limit int64) ([]byte, error) {
 	log, err := Log(dir)
 	if err != nil {

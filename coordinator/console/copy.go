@@ -11,16 +11,19 @@ import (
 	"colod/qmp"
 )
 
-// While a VM is the secondary, its directory has a copy of what the primary printed. In a takeover the copy becomes the older
-// part of the log: the guest's output is one, although two VMs printed it, and the first one's host may be lost.
+// This file carries the console's log over a takeover. The secondary's host keeps a copy of what
+// the primary printed. In a takeover that copy becomes the older part of the log. So the VM has one
+// continuous log, although two QEMUs wrote it and the first one's host may be lost.
 const (
 	fileCopy    = "console.copy"
 	filePartial = "console.copy.part" // lacks the newest output yet
-	maxCopy     = 8 << 20             // as long as a log
-	keptCopy    = 1 << 20
+	maxCopy     = 8 << 20             // bytes; as long as a log may be
+	// keptCopy is how many bytes remain when a copy exceeds maxCopy
+	keptCopy = 1 << 20
 )
 
-// All is the log from its beginning, with what is printed from now on. size is how much of it there is now.
+// All returns a reader of the log from its beginning, which then follows new output. size is the
+// log's current length.
 func All(dir string) (_ io.ReadCloser, size int64, err error) {
 	tail, err := Follow(dir, 0)
 	if err != nil {
@@ -53,7 +56,8 @@ func (all closers) Close() error {
 	return errors.Join(errs...)
 }
 
-// Copy keeps what the primary printed until log ends. The copy counts once it has the first size bytes.
+// Copy stores the primary's console output until log ends. A takeover uses the copy only once the
+// first size bytes have arrived.
 func Copy(dir string, log io.Reader, size int64) error {
 	part := filepath.Join(dir, filePartial)
 	f, err := os.OpenFile(part, os.O_CREATE|os.O_RDWR|os.O_TRUNC, 0o600)
@@ -81,12 +85,12 @@ func Copy(dir string, log io.Reader, size int64) error {
 			}
 		}
 		if rerr != nil {
-			return nil // the primary's end, or this copy's
+			return nil // the primary or the secondary has ended
 		}
 	}
 }
 
-// keepEnd leaves the last bytes of a file.
+// keepEnd shortens a file to its last keptCopy bytes, and returns the new size.
 func keepEnd(f *os.File, size int64) (int64, error) {
 	b := make([]byte, keptCopy)
 	if _, err := f.ReadAt(b, size-keptCopy); err != nil {
@@ -102,7 +106,7 @@ func keepEnd(f *os.File, size int64) (int64, error) {
 	return keptCopy, err
 }
 
-// Forget removes a copy before a VM is launched.
+// Forget removes the copy of the primary's log. It is called before a QEMU is launched.
 func Forget(dir string) error {
 	var errs []error
 	for _, name := range []string{fileCopy, filePartial} {
@@ -113,8 +117,8 @@ func Forget(dir string) error {
 	return errors.Join(errs...)
 }
 
-// TakeOver makes the copy the older part of the log. What the VM printed as the secondary goes: the primary printed it, too.
-// Without a copy the log stays as it is.
+// TakeOver makes the copy the older part of the log. It discards what this QEMU printed as the
+// secondary, because the primary printed that too. Without a copy the log stays as it is.
 func TakeOver(dir string) error {
 	log := filepath.Join(dir, qmp.FileConsole)
 	err := os.Rename(filepath.Join(dir, fileCopy), qmp.LogBefore(log))

@@ -15,54 +15,54 @@ import (
 	"colod/qmp"
 )
 
-// VM is one that people can be connected with.
+// VM is the QEMU process to whose console and screen people can connect.
 type VM interface {
 	platform.Serial
 	PID() int
 	Died() <-chan struct{}
-	Gone() <-chan struct{} // closed when it is no longer this node's
-	AwaitRun()             // returns when no checkpoint pauses it
+	Gone() <-chan struct{} // closed when this host no longer manages the QEMU
+	AwaitRun()             // returns when no checkpoint pauses the VM
 }
 
-// Options are what the console and the screen of a guest know of its pair.
+// Options are what the console and the screen of a VM need from the VM's driver.
 type Options struct {
 	Pair    string
-	Dir     string // of the VM
-	Screen  bool   // the guest is configured with one
+	Dir     string // QEMU's run directory
+	Screen  bool   // the VM is configured with a screen
 	VM      func() VM
-	Primary func() bool // the VM here is the primary's
-	Input   func()      // is called a moment after the primary's guest was given input that the secondary's was not
+	Primary func() bool // reports whether the QEMU here is the primary
+	Input   func()      // is called shortly after input that only the primary has received
 	Log     zerolog.Logger
 }
 
-// Guest is the serial console and the screen of a pair's guest.
+// Guest is the serial console and the screen of a VM, whichever QEMU runs it on this host.
 type Guest struct {
 	Options
-	since atomic.Int64 // length of the log when the guest began to run here as primary
+	since atomic.Int64 // length of the log when the VM began to run here as primary
 	due   atomic.Bool  // Input is about to be called
 }
 
 func New(o Options) *Guest { return &Guest{Options: o} }
 
-// Console is the serial console of a guest whose primary runs on this node.
+// Console is the serial console of a VM whose primary runs on this host.
 type Console struct {
-	Dir   string // of the VM
-	Since int64  // length of its log when the guest began to run here as primary
+	Dir   string // QEMU's run directory
+	Since int64  // length of the log when the VM began to run here as primary
 
 	attached
 }
 
-// attached is something of a guest that ends with its VM.
+// attached ties a console or a screen to the QEMU with which it ends.
 type attached struct{ vm VM }
 
 var (
-	// ErrElsewhere says that the guest's primary does not run on this node.
+	// ErrElsewhere says that the VM's primary does not run on this host.
 	ErrElsewhere = errors.New("the VM's primary does not run on this host")
-	// ErrNoScreen says that a guest has none.
+	// ErrNoScreen says that a VM has no screen.
 	ErrNoScreen = errors.New("the VM has no screen")
 )
 
-// primary is the primary's VM.
+// primary returns this host's QEMU if it is the primary, and otherwise [ErrElsewhere].
 func (g *Guest) primary() (VM, error) {
 	vm := g.VM()
 	if vm == nil || !g.Primary() {
@@ -71,7 +71,8 @@ func (g *Guest) primary() (VM, error) {
 	return vm, nil
 }
 
-// Open is the guest's serial console, with input. [ErrElsewhere] if its primary is not here.
+// Open returns the VM's serial console, ready for input. It returns [ErrElsewhere] if the primary
+// is not on this host.
 func (g *Guest) Open(ctx context.Context) (*Console, error) {
 	vm, err := g.primary()
 	if err != nil {
@@ -85,7 +86,7 @@ func (g *Guest) Open(ctx context.Context) (*Console, error) {
 	return &Console{Dir: g.Dir, Since: g.since.Load(), attached: attached{vm}}, nil
 }
 
-// Wait returns when the VM has ended or is no longer this node's, or with ctx.
+// Wait returns when QEMU has ended, when this host no longer manages it, or when ctx ends.
 func (a attached) Wait(ctx context.Context) {
 	select {
 	case <-a.vm.Died():
@@ -94,20 +95,22 @@ func (a attached) Wait(ctx context.Context) {
 	}
 }
 
-// PID is that of the VM.
+// PID returns QEMU's process ID.
 func (a attached) PID() int { return a.vm.PID() }
 
-// Wait returns when the VM that is here now has ended or is no longer this node's, or with ctx.
+// Wait returns when the current QEMU has ended, when this host no longer manages it, or when ctx
+// ends. Without a QEMU it returns at once.
 func (g *Guest) Wait(ctx context.Context) {
 	if vm := g.VM(); vm != nil {
 		attached{vm}.Wait(ctx)
 	}
 }
 
-// typedAfter is how long the secondary's guest may lack what was typed.
+// typedAfter is how long the secondary may lack what was typed.
 const typedAfter = time.Second
 
-// Typed says that the primary's guest was given input. The secondary's guest was not: a checkpoint soon makes up for that.
+// Typed notes that the primary has received input. The secondary has not, so Options.Input is
+// called soon, and a checkpoint makes the two equal again.
 func (g *Guest) Typed() {
 	if g.due.Swap(true) {
 		return
@@ -118,10 +121,10 @@ func (g *Guest) Typed() {
 	})
 }
 
-// Begins notes how long the log is before the guest is started or found here.
+// Begins notes the length of the log before the VM is started or adopted on this host.
 func (g *Guest) Begins() { g.since.Store(Size(g.Dir)) }
 
-// Taken continues the former primary's log with the guest's that is taken over.
+// Taken is called in a takeover. It makes this host's log continue that of the former primary.
 func (g *Guest) Taken() {
 	if err := TakeOver(g.Dir); err != nil {
 		g.Log.Warn().Err(err).Msg("the log of the VM's console has a gap")
@@ -129,13 +132,14 @@ func (g *Guest) Taken() {
 	g.Begins()
 }
 
-// Screen is a connection with the screen and keyboard of a guest whose primary runs on this node, in VNC's protocol.
+// Screen is a VNC connection to the screen and keyboard of a VM whose primary runs on this host.
 type Screen struct {
 	net.Conn
 	attached
 }
 
-// Write passes on what a viewer sends. QEMU drops keys and clicks of a guest that is paused, so they wait for the end of a checkpoint.
+// Write passes on what a viewer sends. QEMU drops keys and clicks while the VM is paused, so Write
+// waits for the end of a checkpoint.
 func (s *Screen) Write(b []byte) (int, error) {
 	s.vm.AwaitRun()
 	return s.Conn.Write(b)
@@ -144,7 +148,8 @@ func (s *Screen) Write(b []byte) (int, error) {
 // exitTime is how long QEMU may take to end after it has removed its sockets.
 const exitTime = time.Second
 
-// OpenScreen connects with the guest's screen. [ErrElsewhere] if its primary is not here.
+// OpenScreen connects to the VM's screen. It returns [ErrElsewhere] if the primary is not on this
+// host.
 func (g *Guest) OpenScreen(ctx context.Context) (*Screen, error) {
 	vm, err := g.primary()
 	if err != nil {

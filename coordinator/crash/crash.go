@@ -1,4 +1,5 @@
-// Package crash keeps the last moment of guests whose operating system has crashed.
+// Package crash counts the crashes of a VM's operating system, and saves the console's output and a
+// picture of the screen from the moment of each crash.
 package crash
 
 import (
@@ -21,12 +22,15 @@ import (
 	"colod/internal/util/atomicfile"
 )
 
-// What is kept of a guest's crashes, each in a directory whose name is its time and its kind.
+// Each saved crash has a directory, whose name is the crash's time and kind.
 const (
-	kept           = 5
-	every          = 10 * time.Second // so that a guest that crashes all the time does not keep colod busy
-	consoleLimit   = 64 << 10         // bytes of the console's log
-	pictureLimit   = 16 << 20         // bytes
+	// kept is how many crashes are saved. Older ones are removed.
+	kept = 5
+	// every is the least time between two saved crashes, so that a VM that crashes all the time
+	// does not keep colod busy.
+	every          = 10 * time.Second
+	consoleLimit   = 64 << 10 // bytes of the console's log
+	pictureLimit   = 16 << 20 // bytes
 	pictureTimeout = 2 * time.Second
 	presentLasts   = time.Minute
 	stamp          = "20060102T150405Z"
@@ -36,29 +40,30 @@ const (
 
 var kinds = []pair.CrashKind{pair.CrashPanic, pair.CrashDump, pair.CrashHang}
 
-// Options are what the crashes of a guest know of its pair.
+// Options are what Crashes needs from the VM's driver.
 type Options struct {
 	Pair, Node string
-	Dir        string                            // in which they are kept
-	Screen     bool                              // the guest is configured with one
+	Dir        string                            // directory in which crashes are saved
+	Screen     bool                              // the VM is configured with a screen
 	Primary    func() bool                       // not used
-	Boots      func() uint64                     // how often the guest was started, reset or overwritten
-	Console    func(limit int64) ([]byte, error) // the end of what it has printed
+	Boots      func() uint64                     // counts the VM's starts, resets and overwrites
+	Console    func(limit int64) ([]byte, error) // returns the end of the console's log
 	Log        zerolog.Logger
 }
 
-// Crashes are those of a pair's guest on this node.
+// Crashes counts and saves the crashes of one VM on this host.
 type Crashes struct {
 	Options
-	last   time.Time     // when something was kept last; for Keep only
-	boots  atomic.Uint64 // of the guest when it crashed
+	last   time.Time     // when the last crash was saved; only Keep uses it
+	boots  atomic.Uint64 // the value of Boots when the VM crashed
 	counts [3]atomic.Uint64
-	shown  atomic.Pointer[[]api.Crash] // what is kept; nil: not looked at yet
+	shown  atomic.Pointer[[]api.Crash] // the saved crashes; nil: not read from Dir yet
 }
 
 func New(o Options) *Crashes { return &Crashes{Options: o} }
 
-// Count is how many there were by kind since colod started, from 0 on, so that the first one is an increase.
+// Count returns the number of crashes by kind since colod started. Every kind is listed from 0 on,
+// so that a metric shows the first crash as an increase.
 func (c *Crashes) Count() map[string]uint64 {
 	all := map[string]uint64{}
 	for i, k := range kinds {
@@ -67,22 +72,23 @@ func (c *Crashes) Count() map[string]uint64 {
 	return all
 }
 
-// Reported takes QEMU's report of a crash, in the order of its events.
+// Reported notes that QEMU has reported a crash. It must be called in the order of QEMU's events,
+// so that Keep can tell whether a reset came afterwards.
 func (c *Crashes) Reported() { c.boots.Store(c.Boots()) }
 
-// Keep keeps the last moment of a guest that has crashed. screen is nil if its VM is gone. It is called for one crash after the other, and
-// before the guest is reset or ended.
+// Keep counts a crash, and saves the console's output and the screen. screen is nil if QEMU has
+// ended. Keep is called for one crash at a time, before the VM is reset or ended.
 func (c *Crashes) Keep(ctx context.Context, kind pair.CrashKind, screen platform.Screen) {
 	if i := slices.Index(kinds, kind); i >= 0 {
 		c.counts[i].Add(1)
 	}
-	if screen == nil || c.Present() == kind { // an earlier colod has kept it
+	if screen == nil || c.Present() == kind { // QEMU is gone, or an earlier colod saved the crash
 		return
 	}
 	err := os.MkdirAll(c.Dir, 0o700)
 	if err == nil {
 		err = atomicfile.ReplaceQuick(c.presentFile(), []byte(kind))
-		if c.Boots() != c.boots.Load() { // it was reset or overwritten meanwhile
+		if c.Boots() != c.boots.Load() { // the VM was reset or overwritten meanwhile
 			c.Over()
 		}
 	}
@@ -114,7 +120,8 @@ func (c *Crashes) Keep(ctx context.Context, kind pair.CrashKind, screen platform
 	c.shown.Store(&all)
 }
 
-// keepPicture keeps what the guest's screen shows. Without the key vm.screen, vm.args may have given the guest one.
+// keepPicture saves a picture of the VM's screen. It tries even without the key vm.screen, because
+// vm.args may have given the VM a screen.
 func (c *Crashes) keepPicture(ctx context.Context, screen platform.Screen, path string) {
 	ctx, cancel := context.WithTimeout(ctx, pictureTimeout)
 	defer cancel()
@@ -130,10 +137,13 @@ func (c *Crashes) keepPicture(ctx context.Context, screen platform.Screen, path 
 	}
 }
 
-// presentFile is the file that says how the guest here has crashed while it is not rebooted, for the next colod.
+// presentFile returns the path of the file that holds the kind of a crash until the VM is rebooted.
+// A restarted colod learns from it that the VM has crashed.
 func (c *Crashes) presentFile() string { return filepath.Join(c.Dir, "now") }
 
-// Present is what the colod of a moment ago has written there; "" if nothing. Later, the guest may have restarted itself unseen.
+// Present returns the kind of the crash from which the VM has not been rebooted yet; "" if there is
+// none. A note older than presentLasts is ignored, because the VM may have restarted itself while
+// no colod watched.
 func (c *Crashes) Present() pair.CrashKind {
 	st, err := os.Stat(c.presentFile())
 	if err != nil || time.Since(st.ModTime()).Abs() > presentLasts {
@@ -146,14 +156,15 @@ func (c *Crashes) Present() pair.CrashKind {
 	return ""
 }
 
-// Over: the guest here is reset or overwritten, or another one is started.
+// Over forgets the present crash. It is called when the VM here is reset or overwritten, or another
+// QEMU is started.
 func (c *Crashes) Over() {
 	if err := os.Remove(c.presentFile()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		c.Log.Warn().Err(err).Msg("after a restart, colod may reboot the VM for an earlier crash")
 	}
 }
 
-// Kept are those of which this node keeps something, the latest first.
+// Kept returns the crashes that this host has saved, the latest first.
 func (c *Crashes) Kept() []api.Crash {
 	if all := c.shown.Load(); all != nil {
 		return *all
@@ -181,7 +192,8 @@ func (c *Crashes) find() (all []api.Crash) {
 	return all
 }
 
-// File opens what is kept of a crash: the end of the console's log (name console.log), or the picture of the screen (screen.png).
+// File opens a file of a saved crash: the end of the console's log (name console.log), or the
+// picture of the screen (screen.png).
 func (c *Crashes) File(id, name string) (*os.File, error) {
 	all := c.Kept()
 	i := slices.IndexFunc(all, func(k api.Crash) bool { return k.ID == id })

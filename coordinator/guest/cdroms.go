@@ -8,17 +8,21 @@ import (
 	"colod/qmp"
 )
 
-// CDROMSizes are the sizes of the images of the guest's CDs on this node, in bytes; 0 for one that cannot be read.
+// CDROMSizes returns the sizes of the VM's CD images on this host, in bytes; 0 for an image that
+// cannot be read.
 func CDROMSizes(p *config.Pair) []int64 {
 	var sizes []int64
 	for _, path := range p.CDROMs {
-		size, _ := qmp.CDROMSize(path) // a VM that runs may have it open, and does without the name
+		// a running QEMU may have a deleted file open, and still read it
+		size, _ := qmp.CDROMSize(path)
 		sizes = append(sizes, size)
 	}
 	return sizes
 }
 
-// OtherCDROM says which CD image of this node is not that of the primary's node, whose sizes are given; "" if none is.
+// OtherCDROM says which CD image on this host is unreadable or differs in size from the primary's;
+// "" if none does. primary has the primary's sizes. here and there are the names of this host and
+// of the primary's host.
 func OtherCDROM(p *config.Pair, primary []int64, here, there string) string {
 	if len(primary) != len(p.CDROMs) {
 		return "" // the configurations differ, which the fingerprint shows
@@ -34,7 +38,8 @@ func OtherCDROM(p *config.Pair, primary []int64, here, there string) string {
 	return ""
 }
 
-// compareCDROMs looks at the CDs of a running VM that were made as colod makes them.
+// compareCDROMs compares the sizes of a running VM's CDs with the configured images. It looks only
+// at CDs whose block nodes have the names that colod gives them.
 func compareCDROMs(p *config.Pair, got []foreignDisk) []api.Misfit {
 	var all []api.Misfit
 	for i, path := range p.CDROMs {

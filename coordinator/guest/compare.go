@@ -14,30 +14,35 @@ import (
 	"colod/qmp/disk"
 )
 
+// This file compares a running VM that another program has started with the VM's configuration.
+// colod can adopt the VM only if a secondary that is made from the configuration fits it. Each
+// difference is reported with where it was read, and how to fix it.
+
 func misfit(what, read, cure string) api.Misfit {
 	return api.Misfit{What: what, Read: read, Cure: cure}
 }
 
-// Running is all that is known of a running VM that somebody else started.
+// Running is all that colod knows of a running VM that another program has started.
 type Running struct {
 	Machine *qmp.Machine
 	Process qmp.Process
 	Status  string   // QEMU's run state
-	COLO    string   // mode
+	COLO    string   // QEMU's COLO mode
 	Moving  string   // status of a migration, "" for none
 	Blocked []string // why QEMU refuses to migrate it
 	Objects []string // types of its user-made objects
 	Disks   []foreignDisk
-	MayTap  error             // why its tap cannot be reached
-	Taps    map[string]string // taps of its network cards, by MAC address; only of a guest with several
+	MayTap  error             // why colod cannot reach the VM's tap; nil if it can
+	Taps    map[string]string // taps by MAC address; only for a VM with several network cards
 	Ports   map[string]*Port  // its taps on bridges, by name
-	// LateTimers is set if the guest may run its timers by the processor's time stamp counter.
+	// LateTimers is set if the VM may run its timers by the processor's time stamp counter.
 	LateTimers bool
-	// Variables is the file in which the configuration has the guest's UEFI variables; "" for a guest without.
+	// Variables is the configured file of the VM's UEFI variables; "" for a VM without UEFI.
 	Variables string
 }
 
-// CardTaps are the taps of a pair's network cards, in their order; nil if it is not known of each.
+// CardTaps returns the taps of the VM's network cards, in the order of the cards; nil unless each
+// card's tap is known.
 func (r *Running) CardTaps(p *config.Pair) []string {
 	cards := p.Cards()
 	if len(r.Process.Taps) != len(cards) {
@@ -57,24 +62,24 @@ func (r *Running) CardTaps(p *config.Pair) []string {
 	return taps
 }
 
-// Port is the guest's port on a bridge.
+// Port is the VM's port on a bridge.
 type Port struct {
-	VLAN     config.VLANs // nil: that of every new port
+	VLAN     config.VLANs // nil: the VLAN that every new port gets
 	Isolated bool
 }
 
-// foreignDisk is one block device of the guest.
+// foreignDisk is one block device of a running VM.
 type foreignDisk struct {
 	Device   string `json:"device"` // QOM path or name of the device
-	Node     string `json:"node"`   // that it is on
+	Node     string `json:"node"`   // the block node to which the device is attached
 	Driver   string `json:"driver"`
 	File     string `json:"file"`
 	Writable bool   `json:"writable"`
 	Size     int64  `json:"size"` // bytes
 }
 
-// Compare says what of a running VM does not fit its pair: want is the
-// machine that the pair's configuration makes, whose like the secondary is.
+// Compare lists how a running VM differs from its configuration. want is the machine that the
+// configuration produces, and so the machine of the secondary.
 func Compare(p *config.Pair, got *Running, want *qmp.Machine) []api.Misfit {
 	var all []api.Misfit
 	bad := func(read, cure, what string, args ...any) {
@@ -112,8 +117,8 @@ func Compare(p *config.Pair, got *Running, want *qmp.Machine) []api.Misfit {
 	return all
 }
 
-// comparePort looks for what the guest's port on the other nodes would lack
-// after a takeover. key is that of the network card in the pair's configuration.
+// comparePort lists the settings that the VM's bridge port would lack on another host after a
+// takeover. key is the network card's key in the VM's configuration.
 func comparePort(n *config.Network, key string, got *Port) (all []api.Misfit) {
 	if got == nil {
 		return nil
@@ -201,8 +206,8 @@ func compareProps(got, want qmp.Device) []api.Misfit {
 	return all
 }
 
-// compareBlocks compares the memory in the state stream: a block that the
-// other side lacks ends the copy.
+// compareBlocks compares the memory blocks of the migration stream. A block that the other QEMU
+// lacks makes the copy to the secondary fail.
 func compareBlocks(got, want []qmp.RAMBlock) []api.Misfit {
 	const read, cure = "info ramblock", "it follows from machine, memory and devices; a ROM from romfile= of its device"
 	have := map[string]uint64{}
@@ -225,7 +230,8 @@ func compareBlocks(got, want []qmp.RAMBlock) []api.Misfit {
 	return all
 }
 
-// compareDisks looks at what the guest writes, and where it goes.
+// compareDisks checks that the VM has the configured disks, and that it writes to no disk that is
+// not replicated.
 func compareDisks(p *config.Pair, got []foreignDisk, variables string) []api.Misfit {
 	const read = "query-block"
 	var all []api.Misfit
@@ -242,7 +248,8 @@ func compareDisks(p *config.Pair, got []foreignDisk, variables string) []api.Mis
 		case !there:
 			all = append(all, misfit(fmt.Sprintf("disk %d (%s) of the configuration is not there: no device is on the block node %s", i, d.Path, node), read,
 				"start the VM with the -blockdev and -device arguments that colod adopt --arguments prints"))
-		case h.Size > int64(d.Size), h.Size < int64(d.Size) && d.Kind != string(disk.Replicated): // others are enlarged
+		// A replicated disk may be smaller than configured, because colod enlarges it.
+		case h.Size > int64(d.Size), h.Size < int64(d.Size) && d.Kind != string(disk.Replicated):
 			all = append(all, misfit(fmt.Sprintf("disk %d has %d bytes, and %d in the configuration", i, h.Size, int64(d.Size)), read,
 				"set its size in disks to "+config.Size(h.Size).String()+" on all hosts"))
 		case h.Writable != (d.Kind == string(disk.Replicated)):
@@ -253,7 +260,7 @@ func compareDisks(p *config.Pair, got []foreignDisk, variables string) []api.Mis
 		if known[h.Node] || !h.Writable {
 			continue
 		}
-		if strings.HasPrefix(h.Device, flash) { // its content is a part of the guest's memory
+		if strings.HasPrefix(h.Device, flash) { // its content is a part of the VM's memory
 			if h.File != variables {
 				all = append(all, misfit(fmt.Sprintf("it keeps its UEFI variables in %s, and the configuration in %s", h.File, cmp.Or(variables, "none")), read,
 					"set vm.firmware to uefi on all hosts, and vm.nvram to "+h.File+" on this one"))
@@ -279,7 +286,8 @@ func writable(b bool) string {
 	return "read only"
 }
 
-// compareProcess looks at what is not a part of the guest's machine.
+// compareProcess checks what is not a part of the virtual machine: QEMU's state, its taps and
+// environment, and colod's access to the process.
 func compareProcess(p *config.Pair, got *Running) []api.Misfit {
 	var all []api.Misfit
 	bad := func(read, cure, what string, args ...any) {
@@ -338,8 +346,8 @@ func compareProcess(p *config.Pair, got *Running) []api.Misfit {
 	return all
 }
 
-// hasVariable reports whether a process was started with a variable. Libraries to preload may have others beside them: a VM that
-// colod started has its allocator there.
+// hasVariable reports whether a process was started with an environment variable of this value.
+// LD_PRELOAD may list further libraries, because colod adds an allocator there when it starts QEMU.
 func hasVariable(env []string, name, value string) bool {
 	if name != "LD_PRELOAD" {
 		return slices.Contains(env, name+"="+value)

@@ -13,13 +13,14 @@ import (
 	"colod/qmp/disk"
 )
 
-// Disks is the disks of a pair on this node; stateDir is where their overlays and ledger are.
+// Disks returns the layout of a VM's disks on this host. Their overlays and ledger are stored below
+// stateDir.
 func Disks(p *config.Pair, stateDir string) *disk.Layout {
 	l := &disk.Layout{Dir: filepath.Join(stateDir, "disks", p.Name), Bus: disk.Bus(p.VM.DiskBus), FollowsCD: p.VM.BootCD}
 	l.Backing = qmp.BackingList(filepath.Join(stateDir, "backing"))
 	l.VariablesPath = Variables(p, stateDir)
 	for _, d := range p.Disks {
-		st, err := os.Stat(d.Path) // what is not there yet is looked at again before a VM is launched
+		st, err := os.Stat(d.Path) // a missing file is checked again before QEMU is launched
 		l.Disks = append(l.Disks, disk.Disk{
 			Path: d.Path, Format: d.Format, Size: int64(d.Size), Kind: disk.Kind(d.Kind), FreeZeros: d.Zeros == "free",
 			Serial: d.Serial, WWN: d.WWN,
@@ -29,8 +30,9 @@ func Disks(p *config.Pair, stateDir string) *disk.Layout {
 	return l
 }
 
-// Resized is the pair with replicated disks of these sizes, in bytes, none of which is larger than configured; nil if it cannot have
-// them.
+// Resized returns a copy of the VM's configuration in which the disks have these sizes, in bytes.
+// Only replicated disks may differ, and only by being smaller than configured. For other sizes
+// Resized returns nil.
 func Resized(p *config.Pair, sizes []int64) *config.Pair {
 	if len(sizes) != len(p.Disks) {
 		return nil
@@ -49,14 +51,14 @@ func Resized(p *config.Pair, sizes []int64) *config.Pair {
 
 // Limits and intervals.
 const (
-	recoverTimeout = 10 * time.Minute // overlays of a dead VM are written into the images
-	RenewInterval  = 30 * time.Second // of the record of what is written
+	recoverTimeout = 10 * time.Minute // for writing a dead QEMU's overlays into the images
+	RenewInterval  = 30 * time.Second // between two renewals of the record of what is written
 	LeaveTimeout   = 30 * time.Second
 	ProgressEvery  = 5 * time.Second
 )
 
-// PrepareDisks makes this node's images ready for a VM that is about to be launched, and returns QEMU's
-// arguments for them.
+// PrepareDisks makes this host's images ready for a QEMU that is about to be launched, and returns
+// QEMU's arguments for them. incoming is set for a QEMU that receives the VM from another host.
 func PrepareDisks(ctx context.Context, l *disk.Layout, incoming bool) ([]string, error) {
 	if l.Empty() {
 		return nil, nil
@@ -75,7 +77,7 @@ func PrepareDisks(ctx context.Context, l *disk.Layout, incoming bool) ([]string,
 			return nil, err
 		}
 	} else {
-		// It must not end half way because of the time allowed for a launch.
+		// The recovery must not be cut short by the time limit of the launch.
 		rctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recoverTimeout)
 		defer cancel()
 		if _, err := l.Recover(rctx); err != nil {

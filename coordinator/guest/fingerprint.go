@@ -11,20 +11,20 @@ import (
 	"colod/coordinator/config"
 )
 
-// Fingerprint is a digest of what the guest sees of its machine. The two
-// nodes compare it before a VM is launched for a copy that would not fit.
-// Paths may differ between nodes, so files count by their size only, and
-// further QEMU arguments not at all. An MTU that follows the bridge counts as
-// the one that nodes had which knew no such.
+// Fingerprint returns a digest of the virtual hardware. The two hosts compare their digests first,
+// so that no QEMU is launched for a secondary that would not fit.
+//
+// Paths may differ between hosts, so files count by their size only, and further QEMU arguments not
+// at all. An MTU that follows the bridge counts as 1500, as in releases that had no such setting.
 func Fingerprint(p *config.Pair) string { return FilesOf(p).Fingerprint(p) }
 
-// Files are the sizes of the files that a guest boots from directly, in bytes.
+// Files are the sizes of the kernel and the initrd from which a VM boots directly, in bytes.
 type Files struct{ kernel, initrd int64 }
 
-// FilesOf looks at the files of a pair.
+// FilesOf reads the sizes of a VM's kernel and initrd.
 func FilesOf(p *config.Pair) Files { return Files{fileSize(p.VM.Kernel), fileSize(p.VM.Initrd)} }
 
-// Fingerprint is [Fingerprint] with the files as they were.
+// Fingerprint is like the function [Fingerprint], but uses the file sizes in f.
 func (f Files) Fingerprint(p *config.Pair) string {
 	h := sha256.New()
 	io.WriteString(h, "colod guest 1\x00")
@@ -66,8 +66,8 @@ func (f Files) Fingerprint(p *config.Pair) string {
 	return hex.EncodeToString(h.Sum(nil)[:16])
 }
 
-// fileSize is 0 for a file that is not used, -1 for one that cannot be read;
-// the launch of the VM then says why.
+// fileSize returns the size of a file: 0 for an empty path, and -1 for a file that cannot be read.
+// The launch of QEMU then reports the reason.
 func fileSize(path string) int64 {
 	if path == "" {
 		return 0

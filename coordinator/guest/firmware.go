@@ -14,7 +14,7 @@ import (
 	"colod/qmp"
 )
 
-// Variables is the file of the guest's UEFI variables on this node; "" for a guest without.
+// Variables returns the path of the VM's UEFI variables on this host; "" for a VM without UEFI.
 func Variables(p *config.Pair, stateDir string) string {
 	switch {
 	case !p.VM.UEFI():
@@ -25,7 +25,8 @@ func Variables(p *config.Pair, stateDir string) string {
 	return filepath.Join(stateDir, "nvram", p.Name+".fd")
 }
 
-// VariablesSize is the size of the guest's UEFI variables on this node in bytes, 0 if there are none.
+// VariablesSize returns the size of the VM's UEFI variables on this host in bytes; 0 if there are
+// none.
 func VariablesSize(p *config.Pair, stateDir string) int64 {
 	if st, err := os.Stat(Variables(p, stateDir)); err == nil {
 		return st.Size()
@@ -41,7 +42,8 @@ func SyncVariables(path string, quit <-chan struct{}) {
 	syncChanges(path, t.C, quit, atomicfile.SyncFiles)
 }
 
-// syncChanges compares the content, because a secondary's QEMU rewrites the file at each checkpoint.
+// syncChanges calls sync after each tick at which the file has changed. It compares the content,
+// because a secondary's QEMU rewrites the file at each checkpoint.
 func syncChanges(path string, tick <-chan time.Time, quit <-chan struct{}, sync func(...string) error) {
 	var synced []byte
 	for ended := false; !ended; {
@@ -50,14 +52,16 @@ func syncChanges(path string, tick <-chan time.Time, quit <-chan struct{}, sync 
 		case <-quit:
 			ended = true
 		}
-		// After an error it is tried again, and the kernel writes the file in its own time.
+		// After an error the next tick tries again, and the kernel writes the file eventually
+		// anyway.
 		if now, err := os.ReadFile(path); err == nil && !bytes.Equal(now, synced) && sync(path) == nil {
 			synced = now
 		}
 	}
 }
 
-// FindFirmware finds the UEFI firmware that fits the guest's variables, and the file of empty ones; nil for a guest that boots by BIOS.
+// FindFirmware finds the UEFI firmware that fits the VM's variables, and its template of empty
+// variables. It returns nil for a VM that boots by BIOS.
 func FindFirmware(p *config.Pair, stateDir string) (*qmp.Firmware, error) {
 	if !p.VM.UEFI() {
 		return nil, nil
@@ -69,7 +73,8 @@ func FindFirmware(p *config.Pair, stateDir string) (*qmp.Firmware, error) {
 	return qmp.FindFirmware(size)
 }
 
-// prepareFirmware makes this node's file of UEFI variables ready for a VM that is about to be launched.
+// prepareFirmware makes this host's file of UEFI variables ready for a QEMU that is about to be
+// launched.
 func prepareFirmware(p *config.Pair, stateDir string) (*qmp.Firmware, error) {
 	f, err := FindFirmware(p, stateDir)
 	if f == nil || err != nil {
@@ -97,7 +102,7 @@ func prepareFirmware(p *config.Pair, stateDir string) (*qmp.Firmware, error) {
 	return f, nil
 }
 
-// Prepare makes the files of a VM that is about to be launched ready, and returns its configuration.
+// Prepare makes the files ready that a QEMU needs for its launch, and returns QEMU's configuration.
 func Prepare(p *config.Pair, dir, stateDir string, accel qmp.Accel) (qmp.VMConfig, error) {
 	c := VMConfig(p, dir, accel)
 	var err error

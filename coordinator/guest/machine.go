@@ -1,4 +1,6 @@
-// Package guest knows the machine that a pair's configuration makes, and whether a running VM is one.
+// Package guest derives a virtual machine from a VM's configuration: QEMU's settings, the disks,
+// the firmware, and the memory and processors. It also checks that two machines are alike: those of
+// two hosts by a fingerprint, and that of a running VM which is to be adopted by a full comparison.
 package guest
 
 import (
@@ -8,6 +10,7 @@ import (
 	"colod/qmp"
 )
 
+// VMConfig translates a VM's configuration into that of its QEMU. dir is QEMU's run directory.
 func VMConfig(p *config.Pair, dir string, accel qmp.Accel) qmp.VMConfig {
 	env := make([]string, 0, len(p.VM.Env))
 	for k, v := range p.VM.Env {

@@ -8,7 +8,7 @@ import (
 	"colod/qmp"
 )
 
-// Inspect reads what is to be known of a running VM.
+// Inspect asks a running QEMU for all that [Compare] needs, except the fields Ports and Variables.
 func Inspect(ctx context.Context, vm *qmp.VM) (*Running, error) {
 	q := vm.Monitor()
 	f := &Running{Process: vm.Process()}
@@ -83,7 +83,7 @@ func Inspect(ctx context.Context, vm *qmp.VM) (*Running, error) {
 	return f, err
 }
 
-// NICArgs are QEMU's arguments for the guest's network cards.
+// NICArgs returns QEMU's arguments for the VM's network cards.
 func NICArgs(p *config.Pair) []string {
 	c := qmp.VMConfig{Binary: p.VM.QEMU}
 	setNICs(&c, p)

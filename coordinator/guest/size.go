@@ -1,5 +1,8 @@
 package guest
 
+// This file has the rules for how much memory and how many processors a VM gets when the hosts'
+// configurations differ. sizes.go applies them to a running colod.
+
 import (
 	"cmp"
 	"path/filepath"
@@ -9,32 +12,35 @@ import (
 	"colod/coordinator/statefile"
 )
 
-// Size is how much memory and how many processors a guest has.
+// Size is how much memory and how many processors a VM has.
 type Size struct {
 	Memory int64 `json:"memory"` // bytes
 	SMP    int   `json:"smp"`
 }
 
-// SizeOf is what a configuration says.
+// SizeOf returns the size that a configuration gives its VM.
 func SizeOf(p *config.Pair) Size { return Size{int64(p.VM.Memory), p.VM.SMP} }
 
-// WithSize is the pair with a guest of this size.
+// WithSize returns a copy of a VM's configuration with this size.
 func WithSize(p *config.Pair, s Size) *config.Pair {
 	r := *p
 	r.VM.Memory, r.VM.SMP = config.Size(s.Memory), s.SMP
 	return &r
 }
 
-// Last is what a node remembers of the size that the guest had last. The node that starts a guest decides on it, and the others give the
-// guest the same size when they start it, until their own configuration says something else than it did.
+// Last is what a host remembers of the VM's last size. The host that starts a VM decides its size.
+// The other hosts give the VM the same size when they start it later, unless their own
+// configuration has been changed since.
 type Last struct {
 	Size Size `json:"size"`
-	// Config is what this node's configuration said when the guest got its size. Of a value that was changed since it is 0, and the
-	// configuration counts.
+	// Config is the size in this host's configuration at the time when the VM got its size. A value
+	// that has been changed in the configuration since is 0 here, and the configuration then
+	// applies.
 	Config Size `json:"config"`
 }
 
-// Next is the size that the guest gets when it is started here. own is what the configuration says.
+// Next returns the size that the VM gets when it is started on this host. own is the configured
+// size.
 func (l Last) Next(own Size) Size {
 	if l.Config.Memory == own.Memory {
 		own.Memory = cmp.Or(l.Size.Memory, own.Memory)
@@ -45,7 +51,7 @@ func (l Last) Next(own Size) Size {
 	return own
 }
 
-// Read is what is remembered once the configuration was read, which says own.
+// Read returns what to remember after the configuration has been read. own is the configured size.
 func (l Last) Read(own Size) Last {
 	if l.Config.Memory != own.Memory {
 		l.Config.Memory = 0
@@ -56,8 +62,9 @@ func (l Last) Read(own Size) Last {
 	return l
 }
 
-// Follow is what is remembered of a guest that another node has started with this size. A value that the guest had before is no news: the
-// configuration may have been changed since.
+// Follow returns what to remember when another host has started the VM with size s. A value that
+// the VM had before changes nothing, so that a change of this host's configuration still applies at
+// the next start.
 func (l Last) Follow(s, own Size) Last {
 	if s.Memory != l.Size.Memory {
 		l.Size.Memory, l.Config.Memory = s.Memory, own.Memory
@@ -68,11 +75,13 @@ func (l Last) Follow(s, own Size) Last {
 	return l
 }
 
-// Found is what is remembered of a guest that runs here with this size since before this colod. If that is news, such as after an upgrade
-// from a release that remembers nothing, the configuration counts at the next start.
+// Found returns what to remember when colod starts and finds the VM running here with size s. If
+// that size is not the remembered one, such as after an upgrade from a release that remembers
+// nothing, the configuration applies at the next start.
 func (l Last) Found(s Size) Last { return l.Follow(s, Size{}) }
 
-// Compare compares what is remembered with the configuration, which says own; nil if they agree, or nothing is remembered.
+// Compare compares the remembered size with the configured size, own. It returns nil if they agree,
+// or if nothing is remembered.
 func (l Last) Compare(own Size) *api.GuestSize {
 	next := l.Next(own)
 	if l.Size == (Size{}) || l.Size == own && next == own {
@@ -83,13 +92,14 @@ func (l Last) Compare(own Size) *api.GuestSize {
 	}
 }
 
-// LastFile is the name of the file in which a node keeps [Last], in the pair's directory.
+// LastFile is the name of the file in which a host stores [Last], in the VM's state directory.
 const LastFile = "size"
 
 // LastKind is the kind of that file.
 const LastKind = "colod-size-1"
 
-// ReadLast reads what the node with this state directory remembers of a pair's guest. The error is fs.ErrNotExist if that is nothing.
+// ReadLast reads the size that the host with this state directory remembers for a VM. The error is
+// fs.ErrNotExist if it remembers none.
 func ReadLast(stateDir, pair string) (Last, error) {
 	var l Last
 	if err := statefile.Read(filepath.Join(stateDir, "pairs", pair, LastFile), LastKind, &l); err != nil {
@@ -98,7 +108,8 @@ func ReadLast(stateDir, pair string) (Last, error) {
 	return l, nil
 }
 
-// AsStarted is the pair with the guest as this node starts it, which may remember another size than the configuration says.
+// AsStarted returns the VM's configuration with the size that a start on this host would give it. A
+// remembered size may differ from the configured one.
 func AsStarted(p *config.Pair, stateDir string) *config.Pair {
 	last, err := ReadLast(stateDir, p.Name)
 	if err != nil {

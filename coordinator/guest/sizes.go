@@ -16,32 +16,33 @@ import (
 	"colod/coordinator/statefile"
 )
 
-// SizesOptions are what is needed of a pair to agree on its guest's size.
+// SizesOptions are what Sizes needs from the VM's driver.
 type SizesOptions struct {
 	Pair     *config.Pair
 	Node     string
-	StateDir string // of the node
+	StateDir string // the host's state_dir
 	Log      zerolog.Logger
-	Save     func(func())   // runs what writes to the host's disk
-	Changed  func()         // is called when something was learnt
-	Disks    func() []int64 // sizes of the guest's disks now, in bytes; nil: none is replicated
+	Save     func(func())   // runs a function that writes to the host's disk
+	Changed  func()         // is called whenever a size was reported to Sizes
+	Disks    func() []int64 // returns the disks' sizes in bytes; nil: none is replicated
 }
 
-// Sizes are how large a pair's guest is. The node that starts the guest decides how much memory and how many processors it has. The others are
-// told, give the copy the same, and remember it for the day on which they start the guest. Safe for use by many goroutines.
+// Sizes lets the hosts agree on a VM's size. The host that starts the VM decides how much memory
+// and how many processors it has. The other hosts learn that size, give it to the secondary, and
+// remember it for when they start the VM themselves. Safe for use by many goroutines.
 type Sizes struct {
 	SizesOptions
-	own         Size // that this node's configuration says
+	own         Size // the size in this host's configuration
 	files       Files
-	fingerprint string // of the guest, as configured
+	fingerprint string // of the VM as it is configured here
 
 	mu   sync.Mutex
 	last Last
 
-	told []string // differences that events were made of; for the machine's goroutine
+	told []string // differences that have had their event; for the pair machine's goroutine
 }
 
-// OpenSizes reads what an earlier colod has remembered.
+// OpenSizes reads the size that an earlier colod has stored.
 func OpenSizes(o SizesOptions) *Sizes {
 	s := &Sizes{SizesOptions: o, own: SizeOf(o.Pair), files: FilesOf(o.Pair)}
 	s.fingerprint = s.files.Fingerprint(o.Pair)
@@ -55,42 +56,47 @@ func OpenSizes(o SizesOptions) *Sizes {
 	return s
 }
 
-// Fingerprint is that of the guest, as configured here.
+// Fingerprint returns the fingerprint of the VM as it is configured on this host.
 func (s *Sizes) Fingerprint() string { return s.fingerprint }
 
-// Next is the size that the guest gets when it is started here.
+// Next returns the size that the VM gets when it is started on this host.
 func (s *Sizes) Next() Size {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.last.Next(s.own)
 }
 
-// Had is the size that the guest had last, as far as is known.
+// Had returns the VM's last known size, or else the configured size.
 func (s *Sizes) Had() Size {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return cmp.Or(s.last.Size, s.own)
 }
 
-// Started remembers the size of a guest that was started here.
+// Started remembers the size with which this host has started the VM.
 func (s *Sizes) Started(now Size) {
 	s.learn(func(Last) Last { return Last{Size: now, Config: s.own} })
 }
 
-// Found remembers the size of a guest that runs here, and that this colod has not started with it.
+// Found remembers the size of a VM that runs here, and that this colod has not started with that
+// size.
 func (s *Sizes) Found(now Size) { s.learn(func(l Last) Last { return l.Found(now) }) }
 
-// Follow remembers the size of a guest that another node has started.
+// Follow remembers the size with which another host has started the VM.
 func (s *Sizes) Follow(now Size) { s.learn(func(l Last) Last { return l.Follow(now, s.own) }) }
 
-// Heard learns from the primary's node how large the guest is, on the machine's goroutine.
+// Heard takes the VM's size from another host's status, if that host is the current primary. It is
+// called on the pair machine's goroutine.
 func (s *Sizes) Heard(m *pair.Machine, st pair.Status) {
-	if st.Role == pair.Speaker && st.Memory != 0 && m.Role() != pair.Speaker && st.Generation >= m.Record().Generation {
+	fromPrimary := st.Role == pair.Speaker && st.Memory != 0 && m.Role() != pair.Speaker &&
+		st.Generation >= m.Record().Generation
+	if fromPrimary {
 		s.Follow(Size{Memory: st.Memory, SMP: st.SMP})
 	}
 }
 
-// learn changes what is remembered, and has an event made of what differs from the configuration.
+// learn changes the remembered size and stores it. It calls Changed, so that a difference from the
+// configuration becomes an event.
 func (s *Sizes) learn(change func(Last) Last) {
 	s.mu.Lock()
 	was := s.last
@@ -112,14 +118,16 @@ func (s *Sizes) write() {
 	}
 }
 
-// Compare compares the size of the guest with the configuration; nil if they agree, or there was no guest.
+// Compare compares the VM's size with the configuration. It returns nil if they agree, or if no
+// size is remembered.
 func (s *Sizes) Compare() *api.GuestSize {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.last.Compare(s.own)
 }
 
-// Tell makes an event of each difference from the configuration, once, on the machine's goroutine.
+// Tell calls say once for each new difference from the configuration. It is called on the pair
+// machine's goroutine.
 func (s *Sizes) Tell(say func(string)) {
 	now := s.Compare().Differences(s.Node)
 	for _, text := range now {
@@ -130,15 +138,16 @@ func (s *Sizes) Tell(say func(string)) {
 	s.told = now
 }
 
-// Forget is for a guest that was deleted: a new one is as the configuration says.
+// Forget drops the remembered size of a deleted VM, so that a new VM gets the configured size.
 func (s *Sizes) Forget() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.last = Last{}
 }
 
-// Asked is the guest that the primary's node asks a copy of: as configured here, but of the size that it has there. An earlier release does
-// not say, and needs the same configuration.
+// Asked returns the configuration for the secondary that the primary's host requests: this host's
+// configuration with the primary's size. An earlier release sends no size, and needs equal
+// configurations on both hosts.
 func (s *Sizes) Asked(p *pair.Prepare) *config.Pair {
 	if p.Memory == 0 {
 		return s.Pair
@@ -146,7 +155,8 @@ func (s *Sizes) Asked(p *pair.Prepare) *config.Pair {
 	return WithSize(s.Pair, Size{Memory: p.Memory, SMP: p.SMP})
 }
 
-// Propose describes the guest that runs here with this size to the other node.
+// Propose completes a request to the other host for a secondary. It adds the sizes of the running
+// VM (now) and of its disks, and the fingerprints that result from them.
 func (s *Sizes) Propose(p *pair.Prepare, now Size) {
 	here := s.Pair
 	if now != s.own {
@@ -161,8 +171,9 @@ func (s *Sizes) Propose(p *pair.Prepare, now Size) {
 	}
 }
 
-// Agree looks whether the guest that the primary's node describes is the one here, but for its size and that of its disks. If so the
-// description is made that of the guest here. The result are the sizes of the disks if they are not those configured.
+// Agree checks whether the primary's VM equals the one configured here, apart from its size and the
+// sizes of its disks. If so, Agree replaces the fingerprint in p by this host's, so that the later
+// comparison passes. It returns the disks' sizes if they differ from the configured ones.
 func (s *Sizes) Agree(p *pair.Prepare) (disks []int64) {
 	if p.Guest == s.fingerprint {
 		return nil

@@ -8,8 +8,9 @@ import (
 	"colod/internal/hardware"
 )
 
-// ChooseTraits returns those of a VM that boots on this host now. The usual MTU is not told, because
-// Linux would refuse to raise it later. A bridge with a larger one says nothing of the VM's neighbours.
+// ChooseTraits returns the hardware traits of a VM that boots on this host now. The usual MTU is
+// not advertised to the VM, because Linux would refuse to raise it later. Nor is a bridge's larger
+// MTU, because it says nothing about the VM's neighbours.
 func ChooseTraits(p *config.Pair) hardware.Traits {
 	t := hardware.Traits{NoVAPIC: true}
 	for _, card := range p.Cards() {

@@ -1,10 +1,9 @@
 // Package history keeps the latest records of a kind on disk, one JSON object
 // a line, in a bounded number of files of bounded size.
 //
-// It is for what people read afterwards: a record that could not be written
-// is counted, and never holds up the one who told it. What was being written
-// when the machine lost its power is recognised at the next start and cut off;
-// a file that holds something else is left out, line by line.
+// The records are for people to read later. So a record that cannot be written is only counted, and
+// never blocks the caller. A line that was half written when the host lost power is cut off at the
+// next start. Lines that hold something other than a record are skipped.
 package history
 
 import (
@@ -34,27 +33,28 @@ const (
 
 // Options of a store; zero values mean the defaults.
 type Options struct {
-	Files    int   // kept at most, the one being written included; at least 2
-	FileSize int64 // at which the next file is begun, bytes
+	Files    int   // most files kept, including the one being written; at least 2
+	FileSize int64 // size in bytes at which the next file is begun
 }
 
-// Store keeps records of type T. Safe for use by many goroutines. A nil one keeps nothing.
+// Store keeps records of type T. Safe for use by many goroutines. A nil Store keeps nothing.
 type Store[T any] struct {
 	dir  segments.Dir
 	opt  Options
-	log  *segments.Log // the writer's; nil until the directory can be used
+	log  *segments.Log // only the writer uses it; nil until the directory can be used
 	in   chan []byte
 	done chan struct{}
 	lost atomic.Uint64
 
-	added, written atomic.Uint64 // records that the writer was given, and those that it is done with
+	added, written atomic.Uint64 // records that the writer has received, and has finished
 
 	closing sync.Once
 	err     error // of Close
 }
 
-// Open opens or makes a store in dir and starts its writer. If the directory cannot be used, such as on a file system that is
-// read-only, it returns the store and the error: records are lost until it can.
+// Open opens or creates a store in dir and starts its writer. If the directory cannot be used, such
+// as on a read-only file system, Open returns both the store and the error. Records are then lost
+// until the directory can be used.
 func Open[T any](dir string, opt Options) (*Store[T], error) {
 	if opt.Files == 0 {
 		opt.Files = DefaultFiles
@@ -80,8 +80,8 @@ func (s *Store[T]) open() error {
 	return nil
 }
 
-// wholeLines is the length of f up to and with its last line end. Only the
-// end is looked at: no line is longer than MaxLine.
+// wholeLines returns the length of f up to and including its last newline. It reads only the end of
+// f, because no line is longer than MaxLine.
 func wholeLines(f *os.File) (size int64, newest time.Time, err error) {
 	st, err := f.Stat()
 	if err != nil {
@@ -95,7 +95,7 @@ func wholeLines(f *os.File) (size int64, newest time.Time, err error) {
 	return from + int64(bytes.LastIndexByte(tail, '\n')) + 1, newest, nil
 }
 
-// Add keeps a record. It never waits: what the disk is too slow for is counted as lost.
+// Add queues a record. It never waits: if the disk is too slow, the record is counted as lost.
 func (s *Store[T]) Add(v T) {
 	if s == nil {
 		return
@@ -121,8 +121,8 @@ func (s *Store[T]) Lost() uint64 {
 	return s.lost.Load()
 }
 
-// write is the store's writer: what waits is written together, then made to
-// survive a loss of power.
+// write is the store's writer goroutine. It writes the queued records in batches, and syncs each
+// batch so that it survives a loss of power. A nil line ends it.
 func (s *Store[T]) write() {
 	defer close(s.done)
 	for line := range s.in {
@@ -169,9 +169,9 @@ func (s *Store[T]) put(batch []byte) error {
 // readWait is how long a reader waits for a slow disk.
 const readWait = 5 * time.Second
 
-// Read calls fn for each record that is on disk, oldest first, until it
-// returns false. Lines that are no record are passed over. It first waits
-// for what was added before.
+// Read calls fn for each record on disk, oldest first, until fn returns false. Lines that are not
+// records are skipped. Read first waits, for at most readWait, until the records added before are
+// written.
 func (s *Store[T]) Read(fn func(T) bool) error {
 	if s == nil {
 		return nil
@@ -195,7 +195,7 @@ func (s *Store[T]) Read(fn func(T) bool) error {
 	return nil
 }
 
-// Close writes what waits and ends the writer. Add must not be called any more.
+// Close writes the queued records and ends the writer. Add must not be called any more.
 func (s *Store[T]) Close() error {
 	if s == nil {
 		return nil

@@ -20,8 +20,9 @@ import (
 	"colod/qmp"
 )
 
-// accelChoice decides what "accel: auto" means on this host. The test of KVM runs real guests and takes seconds. So a good outcome is kept
-// until reboot, and a bad one, which may only mean that the host was busy, for a while.
+// accelChoice decides what "accel: auto" means on this host. The test of KVM runs real VMs and
+// takes seconds. So a success is remembered until the host reboots. A failure may only mean that
+// the host was busy, so it is remembered for tryAgain.
 type accelChoice struct {
 	file    string
 	test    func(ctx context.Context, binary, kernel string) error
@@ -33,14 +34,14 @@ type accelChoice struct {
 	fails map[string]failure
 }
 
-// failure is why KVM did not run a guest.
+// failure is a failed test of KVM.
 type failure struct {
 	at     time.Time
-	device bool // whether there was one
+	device bool // whether /dev/kvm was usable at that time
 	err    error
 }
 
-// tryAgain is how long a bad outcome counts.
+// tryAgain is how long a failed test is remembered.
 const tryAgain = 10 * time.Minute
 
 func newAccelChoice(runDir string) *accelChoice {
@@ -52,7 +53,7 @@ func newAccelChoice(runDir string) *accelChoice {
 
 func hasUsableKVM() bool { return kvmprobe.Check() == nil }
 
-// bootTime is how long a host with an able processor may take to load KVM.
+// bootTime is how long a host whose processor supports KVM may take to load it.
 const bootTime = 3 * time.Minute
 
 // booting reports whether this host has just booted, and its processor could run KVM.
@@ -66,8 +67,9 @@ func booting() bool {
 	return slices.Contains(flags, "svm") || slices.Contains(flags, "vmx")
 }
 
-// of is the accelerator of a VM. That of a copy is the primary's, or an error says why it cannot be.
-func (a *accelChoice) of(ctx context.Context, vm *config.VM) (qmp.Accel, error) {
+// choose returns the accelerator for a VM's QEMU. A secondary gets the primary's accelerator
+// (vm.RunsOn), or an error that says why it cannot.
+func (a *accelChoice) choose(ctx context.Context, vm *config.VM) (qmp.Accel, error) {
 	want := vm.Accel
 	if want == "auto" && vm.RunsOn == "tcg" {
 		want = "tcg"
@@ -79,7 +81,7 @@ func (a *accelChoice) of(ctx context.Context, vm *config.VM) (qmp.Accel, error) 
 	case "tcg":
 		return qmp.TCG, nil
 	}
-	err := a.kvm(ctx, vm)
+	err := a.checkKVM(ctx, vm)
 	switch {
 	case ctx.Err() != nil:
 		return 0, fmt.Errorf("choose accelerator: %w", ctx.Err())
@@ -98,8 +100,8 @@ func (a *accelChoice) await(ctx context.Context) {
 	}
 }
 
-// kvm says why KVM runs no guests here.
-func (a *accelChoice) kvm(ctx context.Context, vm *config.VM) error {
+// checkKVM returns why KVM cannot run VMs on this host; nil if it can.
+func (a *accelChoice) checkKVM(ctx context.Context, vm *config.VM) error {
 	a.await(ctx)
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -31,15 +31,15 @@ func TestKVMComesLate(t *testing.T) {
 		return nil
 	}
 	vm := &config.VM{Accel: "auto", QEMU: "qemu"}
-	if got, err := a.of(t.Context(), vm); got != qmp.TCG || err != nil || a.broken() {
+	if got, err := a.choose(t.Context(), vm); got != qmp.TCG || err != nil || a.broken() {
 		t.Errorf("without KVM: %v, %v, broken %v", got, err, a.broken())
 	}
 	boots = true
-	if got, err := a.of(t.Context(), vm); got != qmp.KVM || err != nil {
+	if got, err := a.choose(t.Context(), vm); got != qmp.KVM || err != nil {
 		t.Errorf("while the host boots: %v, %v", got, err)
 	}
 	asked, vm.Accel = 0, "kvm"
-	if got, err := a.of(t.Context(), vm); got != qmp.KVM || err != nil || asked <= 3 {
+	if got, err := a.choose(t.Context(), vm); got != qmp.KVM || err != nil || asked <= 3 {
 		t.Errorf("accel: kvm while the host boots: %v, %v after %d looks at the device", got, err, asked)
 	}
 }
@@ -62,7 +62,7 @@ func TestAccelOfCopy(t *testing.T) {
 	} {
 		a := testChoice(t)
 		a.test = func(context.Context, string, string) error { return c.kvm }
-		got, err := a.of(t.Context(), &config.VM{Accel: c.accel, RunsOn: c.primary})
+		got, err := a.choose(t.Context(), &config.VM{Accel: c.accel, RunsOn: c.primary})
 		if got != c.want || (err != nil) != (c.refused != "") || err != nil && !strings.Contains(err.Error(), c.refused) {
 			t.Errorf("%s: %v, %v", c.name, got, err)
 		}
@@ -76,7 +76,7 @@ func TestAccelIsTriedAgain(t *testing.T) {
 	vm := &config.VM{Accel: "auto", QEMU: "qemu"}
 	expect := func(want qmp.Accel, after int) {
 		t.Helper()
-		if got, err := a.of(t.Context(), vm); got != want || err != nil || tests != after {
+		if got, err := a.choose(t.Context(), vm); got != want || err != nil || tests != after {
 			t.Errorf("%v, %v after %d tests; want %v after %d", got, err, tests, want, after)
 		}
 	}

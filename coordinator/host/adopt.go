@@ -1,5 +1,8 @@
 package host
 
+// This file has the host's part in adopting a VM that another program has started: it inspects the
+// QEMU, claims it, and puts colod's network path on its tap.
+
 import (
 	"context"
 	"fmt"
@@ -14,29 +17,29 @@ import (
 	"colod/qmp"
 )
 
-// TakePath opens the path on a running guest's tap.
+// TakePath opens the network path on the tap of a VM that already runs.
 func (h *Host) TakePath(p *config.Pair) (platform.Path, error) {
 	c := h.pathConfig(p)
 	c.Running, c.FromBridge = true, true
 	return openPath(c)
 }
 
-// CleanPaths removes what ended processes have left of the pair's paths.
+// CleanPaths removes what ended processes have left of the VM's network paths.
 func (h *Host) CleanPaths(p *config.Pair) error {
 	_, err := netfilter.Clean(filepath.Join(h.runDir, "netfilter"), p.Name)
 	return err
 }
 
-// ClaimVM makes a running VM the one of dir.
+// ClaimVM registers a running QEMU in the run directory dir, so that colod manages it from now on.
 func (h *Host) ClaimVM(ctx context.Context, dir string, f qmp.Foreign) (platform.VM, error) {
 	vm, err := qmp.Claim(ctx, dir, f)
 	if err != nil {
 		return nil, err
 	}
-	return newHostVM(ctx, vm), nil
+	return newHostQEMU(ctx, vm), nil
 }
 
-// guestPorts looks at the guest's taps on their bridges.
+// guestPorts reads the VLANs and the isolation of the VM's taps on their bridges.
 func guestPorts(taps []string) (map[string]*guest.Port, error) {
 	all := map[string]*guest.Port{}
 	for _, tap := range taps {
@@ -56,9 +59,10 @@ func guestPorts(taps []string) (map[string]*guest.Port, error) {
 	return all, nil
 }
 
-// InspectVM looks at the VM behind a monitor.
+// InspectVM inspects the QEMU behind a monitor socket. It also returns the machine that the VM's
+// configuration produces, for [guest.Compare].
 func (h *Host) InspectVM(ctx context.Context, p *config.Pair, monitor string) (*guest.Running, *qmp.Machine, error) {
-	accel, err := h.accel.of(ctx, &p.VM)
+	accel, err := h.accel.choose(ctx, &p.VM)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -76,7 +80,7 @@ func (h *Host) InspectVM(ctx context.Context, p *config.Pair, monitor string) (*
 	}
 	got.Variables = guest.Variables(p, h.stateDir)
 	p = new(*p)
-	p.VM.Traits = hardware.ReadTraits(got.Process.Args) // as its copy will have them
+	p.VM.Traits = hardware.ReadTraits(got.Process.Args) // as the secondary will have them
 	cfg := guest.VMConfig(p, os.TempDir(), accel)
 	if cfg.Firmware, err = guest.FindFirmware(p, h.stateDir); err != nil {
 		return nil, nil, err

@@ -17,20 +17,21 @@ import (
 	"colod/qmp"
 )
 
-// connections keeps, in the VM's directory, the connections that lived through a takeover and have to be rewritten for as
-// long as they live: a colod that is started again goes on with them.
+// connections stores the connections that have survived a takeover, in QEMU's run directory. Their
+// sequence numbers must be rewritten for as long as they live, so a restarted colod needs them too.
 type connections struct {
 	dir  string
-	card int // number of the network card that they go over
+	card int // number of the network card that the connections use
 	log  zerolog.Logger
 
 	mu   sync.Mutex
-	next *[]byte // to be written; nil: nothing is
+	next *[]byte // the table to write next; nil: there is nothing to write
 	busy bool    // a goroutine writes
 	work sync.WaitGroup
 }
 
-// fileConnections is the file's name. Its first line is the identity of the VM that it belongs to.
+// fileConnections is the file's name. Its first line is the identity of the QEMU that it belongs
+// to.
 const fileConnections = "connections"
 
 func (c *connections) path() string {
@@ -41,7 +42,7 @@ func (c *connections) path() string {
 	return filepath.Join(c.dir, name)
 }
 
-// save takes the saved table, nil for none. It does not block.
+// save has the encoded table of connections written in the background; nil removes the file.
 func (c *connections) save(b []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -86,7 +87,7 @@ func (c *connections) put(b []byte) error {
 	return nil
 }
 
-// load returns what was saved for the VM that runs now, nil if there is nothing.
+// load returns the table that was saved for the QEMU that runs now; nil if there is none.
 func (c *connections) load() ([]byte, error) {
 	b, err := os.ReadFile(c.path())
 	if errors.Is(err, fs.ErrNotExist) {
@@ -98,7 +99,7 @@ func (c *connections) load() ([]byte, error) {
 	saved, table, ok := strings.Cut(string(b), "\n")
 	id, err := qmp.Identity(c.dir)
 	if !ok || errors.Is(err, qmp.ErrNoVM) || err == nil && id != saved {
-		return nil, c.put(nil) // of an earlier VM
+		return nil, c.put(nil) // the file belongs to an earlier QEMU
 	}
 	if err != nil {
 		return nil, fmt.Errorf("load connections: %w", err)
@@ -106,21 +107,22 @@ func (c *connections) load() ([]byte, error) {
 	return []byte(table), nil
 }
 
-// Close is the data path's; what it had to be kept is on disk then.
+// Close closes the data path, and waits until its connections are saved.
 func (d hostDataPath) Close() error {
 	err := d.Proxy.Close()
 	d.conns.work.Wait()
 	return err
 }
 
-// Solo is the data path's, which goes on with the connections that an earlier process has left.
+// Solo lets the data path serve an unprotected VM. First it restores the connections that an
+// earlier colod has saved.
 func (d hostDataPath) Solo(ctx context.Context) error {
 	saved, err := d.conns.load()
 	if err == nil && saved != nil {
 		err = d.RestoreAdjusted(ctx, saved)
 	}
 	switch {
-	case errors.Is(err, proxy.ErrRole): // it has them
+	case errors.Is(err, proxy.ErrRole): // the data path has them already
 	case err != nil:
 		d.conns.log.Warn().Err(err).Msg("connections that survived a takeover are lost")
 	case saved != nil:

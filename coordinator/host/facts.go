@@ -17,10 +17,11 @@ import (
 // qemuTimeout bounds one question to a QEMU binary.
 const qemuTimeout = 20 * time.Second
 
-// basis is what the facts of a host follow from. It may change while colod runs: a host that boots loads KVM late, and QEMU is upgraded.
+// basis is what the facts of a host depend on. It may change while colod runs, because a booting
+// host loads KVM late, and because QEMU may be upgraded.
 type basis struct {
 	kvm  bool
-	qemu string // the program, with the time of its last change
+	qemu string // the program's path, time of last change and size
 }
 
 func (h *Host) basis(binary string) basis {
@@ -33,7 +34,8 @@ func (h *Host) basis(binary string) basis {
 	return b
 }
 
-// Facts finds out what the host can run. The first answer takes a moment, as does one after a change; others are remembered.
+// Facts returns what the host can run. Finding that out takes a moment, so the answer is cached
+// until its basis changes.
 func (h *Host) Facts(ctx context.Context, binary string) platform.HostFacts {
 	h.known.Lock()
 	defer h.known.Unlock()
@@ -50,7 +52,8 @@ func (h *Host) Facts(ctx context.Context, binary string) platform.HostFacts {
 func findFacts(ctx context.Context, binary string, kvm bool) platform.HostFacts {
 	asked, cancel := context.WithTimeout(ctx, qemuTimeout)
 	defer cancel()
-	version, _ := exec.CommandContext(asked, binary, "-version").Output() // without QEMU, the launch of a VM says so
+	// If QEMU is missing, the launch of a VM reports that.
+	version, _ := exec.CommandContext(asked, binary, "-version").Output()
 	f := platform.HostFacts{QEMU: qemuVersion(version), Accel: []string{"tcg"}}
 	if kvm {
 		f.Accel = append(f.Accel, "kvm")
@@ -58,7 +61,8 @@ func findFacts(ctx context.Context, binary string, kvm bool) platform.HostFacts 
 	all := qmp.HostAbilities(ctx, binary)
 	if len(all) > 0 { // machine types and models are the same with each accelerator
 		f.Machines = all[0].Machines
-		f.GuestFlags = all[len(all)-1].SpeculationFlags // those of KVM, if it is there: an emulated VM runs without them
+		// These are KVM's flags if KVM is available. An emulated VM runs without them.
+		f.GuestFlags = all[len(all)-1].SpeculationFlags
 		for _, c := range all[0].CPUs {
 			f.Models = append(f.Models, c.Name)
 		}
@@ -69,8 +73,9 @@ func findFacts(ctx context.Context, binary string, kvm bool) platform.HostFacts 
 	return f
 }
 
-// guestCPUs are the models to choose from that guests can have. KVM of Intel's hosts says that the old one lacks AMD's virtualisation,
-// which no guest gets.
+// guestCPUs returns those of placement's CPU models that a VM can have on this host. The old model
+// is always among them: KVM on Intel hosts reports that it lacks AMD's virtualisation, but no VM
+// gets that feature anyway.
 func guestCPUs(all []*qmp.Abilities) []string {
 	models := qmp.GuestCPUs(all, placement.CPUs)
 	if !slices.Contains(models, placement.OldCPU) {

@@ -1,4 +1,5 @@
-// Package host makes the parts of a real host that package platform describes.
+// Package host implements the interfaces of package platform on a real host, with QEMU (package
+// qmp), the data path (package proxy) and the network devices (package netfilter).
 package host
 
 import (
@@ -32,7 +33,7 @@ import (
 type Host struct {
 	runDir   string
 	stateDir string
-	private  struct { // what no guest's image may refer to
+	private  struct { // files to which no VM's image may refer
 		sync.Mutex
 		paths []string
 	}
@@ -44,14 +45,15 @@ type Host struct {
 	}
 }
 
-// NewHost prepares the platform of the node with this configuration.
+// NewHost returns the platform of the host with this configuration.
 func NewHost(cfg *config.Config) *Host {
 	h := &Host{runDir: cfg.RunDir, stateDir: cfg.StateDir, accel: newAccelChoice(cfg.RunDir)}
 	h.AddPrivateFiles(cfg)
 	return h
 }
 
-// AddPrivateFiles keeps the files of a configuration, such as its guests' disks, from other guests that are launched later.
+// AddPrivateFiles denies the files of a configuration, such as its VMs' disks, to other VMs that
+// are launched later.
 func (h *Host) AddPrivateFiles(cfg *config.Config) {
 	h.private.Lock()
 	defer h.private.Unlock()
@@ -68,7 +70,8 @@ func (h *Host) listPrivateFiles() []string {
 	return slices.Clone(h.private.paths)
 }
 
-// privateFiles are colod's own files and the disks of all guests. Who breaks out of a guest can make its image refer to any file.
+// privateFiles returns colod's own files and the disks of all VMs. They need protection because
+// anyone who breaks out of a VM can make its image refer to any file.
 func privateFiles(cfg *config.Config) []string {
 	all := []string{cfg.File, cfg.TLS.Key, cfg.API.Key, cfg.API.Tokens, cfg.RunDir, filepath.Join(cfg.StateDir, "audit.log")}
 	if e := cfg.Arbiter.Etcd; e != nil {
@@ -90,7 +93,8 @@ type hostPath struct{ *netfilter.Path }
 
 func (p hostPath) SetMode(m proxy.Mode) error { return p.Path.SetMode(netfilter.Mode(m)) }
 
-// bridgeOf lists for the proxy what the path's bridge has learned.
+// bridgeOf returns a function with which the proxy lists the addresses that the path's bridge has
+// learned; nil if the path is not a real one.
 func bridgeOf(path platform.Path) func() ([]proxy.BridgeEntry, error) {
 	p, ok := path.(hostPath)
 	if !ok {
@@ -106,7 +110,7 @@ func bridgeOf(path platform.Path) func() ([]proxy.BridgeEntry, error) {
 	}
 }
 
-// OpenPath makes or adopts the devices between guest and bridge.
+// OpenPath creates or adopts the network devices between the VM and its bridge.
 func (h *Host) OpenPath(p *config.Pair) (platform.Path, error) {
 	return openPath(h.pathConfig(p))
 }
@@ -122,7 +126,7 @@ func openPath(c netfilter.Config) (platform.Path, error) {
 	return hostPath{path}, nil
 }
 
-// pathConfig is what a pair's configuration asks of its guest's path.
+// pathConfig translates a VM's configuration into that of its network path.
 func (h *Host) pathConfig(p *config.Pair) netfilter.Config {
 	c := netfilter.Config{
 		Bridge: p.Network.Bridge, Tap: p.Network.Tap, Uplink: p.Network.Uplink, MTU: min(p.Network.MTU, config.MaxMTU), Isolated: p.Network.Isolated,
@@ -149,7 +153,7 @@ func (d hostDataPath) StartPrimary(ctx context.Context, l platform.NetLink, s pr
 }
 
 func (d hostDataPath) StartSecondary(ctx context.Context, l platform.NetLink, s proxy.Session) error {
-	go func() { // now, so that no takeover waits for it
+	go func() { // done now, so that no takeover has to wait for it
 		if err := hostnet.ForgetSequences(); err != nil {
 			fallback.StaleConnections.ReportFor(context.WithoutCancel(ctx), 24*time.Hour, err.Error())
 		}
@@ -181,9 +185,10 @@ func (h *Host) Link(ctx context.Context, raw net.Conn, conf *tls.Config, server 
 	return hostLink{l}, nil
 }
 
-// LaunchVM launches a VM.
+// LaunchVM prepares the VM's files and launches its QEMU, with dir as the run directory. incoming
+// is set for a QEMU that receives the VM from another host.
 func (h *Host) LaunchVM(ctx context.Context, p *config.Pair, dir string, incoming bool) (platform.VM, error) {
-	accel, err := h.accel.of(ctx, &p.VM)
+	accel, err := h.accel.choose(ctx, &p.VM)
 	if err != nil {
 		return nil, err
 	}
@@ -216,12 +221,14 @@ func (h *Host) LaunchVM(ctx context.Context, p *config.Pair, dir string, incomin
 	if err != nil {
 		return nil, err
 	}
-	// It has inherited ours. Whoever may raise a priority may lower it.
+	// QEMU has inherited colod's raised priority. A process that may raise a priority may also
+	// lower it.
 	_ = setNice(vm.PID(), 0)
-	return newHostVM(ctx, vm), nil
+	return newHostQEMU(ctx, vm), nil
 }
 
-// loadState has the guest of a new VM go on with the memory in a file, or ends the VM.
+// loadState lets a new QEMU resume the VM from the memory saved in a file. If that fails, it ends
+// the QEMU.
 func loadState(ctx context.Context, vm *qmp.VM, path string) error {
 	f, err := os.Open(path)
 	if err == nil {
@@ -242,33 +249,35 @@ func loadState(ctx context.Context, vm *qmp.VM, path string) error {
 	return errors.Join(err, vm.Remove(), vm.Close())
 }
 
-// hostVM is a VM whose threads have the priorities of a guest, and whose events come as a plain channel.
-type hostVM struct {
+// hostQEMU is a real QEMU process as a platform.VM. It manages the priorities of QEMU's threads,
+// and delivers QEMU's events on a plain channel.
+type hostQEMU struct {
 	*qmp.VM
-	threads *guestThreads
+	threads *qemuThreads
 }
 
-func newHostVM(ctx context.Context, vm *qmp.VM) hostVM {
+func newHostQEMU(ctx context.Context, vm *qmp.VM) hostQEMU {
 	tctx, cancel := context.WithTimeout(ctx, platform.CheckTimeout)
 	defer cancel()
-	_ = vm.TellMigrations(tctx) // what refuses was asked when it was launched
-	return hostVM{vm, newGuestThreads(vm)}
+	_ = vm.TellMigrations(tctx) // a QEMU that refuses this was asked at its launch
+	return hostQEMU{vm, newQEMUThreads(vm)}
 }
 
-func (v hostVM) Events() (<-chan qmp.Event, func()) {
+func (v hostQEMU) Events() (<-chan qmp.Event, func()) {
 	sub := v.Subscribe(4096)
 	return sub.C, sub.Close
 }
 
-// LostHeartbeat lets the VM go on alone. Its guest stands still meanwhile, so
-// that nothing else on the host is more urgent.
-func (v hostVM) LostHeartbeat(ctx context.Context) (time.Time, error) {
-	defer urge(v.PID())()
+// LostHeartbeat lets QEMU continue without the other copy. The VM is paused meanwhile, so QEMU gets
+// a raised priority for that time.
+func (v hostQEMU) LostHeartbeat(ctx context.Context) (time.Time, error) {
+	defer boostPriority(v.PID())()
 	return v.VM.LostHeartbeat(ctx)
 }
 
-// StartColo copies the guest without taking the processor from it. The checkpoints that follow have precedence.
-func (v hostVM) StartColo(ctx context.Context, sock string) (time.Time, error) {
+// StartColo makes the first copy of the VM, without taking processor time from the VM. The
+// checkpoints that follow get precedence.
+func (v hostQEMU) StartColo(ctx context.Context, sock string) (time.Time, error) {
 	v.threads.copying.Store(true)
 	resumed, err := v.VM.StartColo(ctx, sock)
 	v.threads.copying.Store(false)
@@ -278,17 +287,17 @@ func (v hostVM) StartColo(ctx context.Context, sock string) (time.Time, error) {
 	return resumed, err
 }
 
-// Disown lets the VM run on as any other.
-func (v hostVM) Disown() error {
+// Disown gives QEMU up, and lets it keep running with ordinary priorities.
+func (v hostQEMU) Disown() error {
 	if err := v.VM.Disown(); err != nil {
-		return err // it is still ours
+		return err // colod still manages the QEMU
 	}
 	v.threads.leave()
 	return nil
 }
 
-// MarkExpendable makes the VM the first choice of the OOM killer, or takes that back.
-func (v hostVM) MarkExpendable(on bool) error {
+// MarkExpendable makes QEMU the first choice of the OOM killer, or undoes that.
+func (v hostQEMU) MarkExpendable(on bool) error {
 	if on {
 		return priority.MarkExpendable(v.PID())
 	}
@@ -296,21 +305,21 @@ func (v hostVM) MarkExpendable(on bool) error {
 }
 
 // Unanswered is how many commands the monitor has not answered yet.
-func (v hostVM) Unanswered() int { return v.Monitor().Unanswered() }
+func (v hostQEMU) Unanswered() int { return v.Monitor().Unanswered() }
 
-// Tend gives threads that the VM has made meanwhile their priorities.
-func (v hostVM) Tend(ctx context.Context) { v.threads.tend(ctx) }
+// Tend sets the priorities of the threads that QEMU has created since the last call.
+func (v hostQEMU) Tend(ctx context.Context) { v.threads.tend(ctx) }
 
-// AdoptVM takes over a running VM.
+// AdoptVM connects to the QEMU that already runs in the run directory dir.
 func (h *Host) AdoptVM(ctx context.Context, dir string) (platform.VM, error) {
 	vm, err := qmp.Adopt(ctx, dir)
 	if err != nil {
 		return nil, err
 	}
-	return newHostVM(ctx, vm), nil
+	return newHostQEMU(ctx, vm), nil
 }
 
-// EndStale ends a VM that cannot be adopted.
+// EndStale ends a QEMU that cannot be adopted.
 func (h *Host) EndStale(ctx context.Context, dir string) error { return qmp.EndStale(ctx, dir) }
 
 // PrimaryRelay carries the state from the primary's QEMU.
@@ -333,7 +342,7 @@ func (h *Host) SecondaryRelay(ctx context.Context, conn net.Conn, sock string, o
 
 var (
 	_ platform.Platform = (*Host)(nil)
-	_ platform.VM       = hostVM{}
+	_ platform.VM       = hostQEMU{}
 )
 
 func (h *Host) String() string { return fmt.Sprintf("host with run directory %s", h.runDir) }

@@ -11,32 +11,38 @@ import (
 	"colod/qmp"
 )
 
+// This file sets the scheduling priorities of colod and of QEMU's threads. QEMU's main loop gets
+// the batch policy, so that it does not interrupt the virtual CPUs. Threads that the main loop
+// creates inherit that policy, but checkpoints wait for them, so they get precedence instead.
+
 // niceness of colod's own threads.
 const niceness = priority.Niceness
 
-// RaisePriority gives this process a little precedence; VMs that it launches
-// are set back to the ordinary one.
+// RaisePriority gives this process a slightly higher priority. A QEMU that it launches is set back
+// to the ordinary priority.
 func RaisePriority() error { return priority.Raise() }
 
 // setNice sets the niceness of all threads of a process.
 func setNice(pid, nice int) error { return priority.Set(pid, nice) }
 
-// guestThreads gives the threads of a VM the priorities that suit a guest. Where that may not be, the VM runs as it is.
-type guestThreads struct {
+// qemuThreads gives the threads of a QEMU the priorities that suit the VM. Where that is not
+// permitted, QEMU runs with the priorities that it has.
+type qemuThreads struct {
 	vm   *qmp.VM
 	mu   sync.Mutex
 	left bool
-	// copying is set during a first copy. Nobody waits for QEMU's thread of migration then, so it gets no precedence over the guest.
+	// copying is set during the first copy to a secondary. Nothing waits for QEMU's migration
+	// thread then, so that thread gets no precedence over the VM.
 	copying atomic.Bool
 }
 
-func newGuestThreads(vm *qmp.VM) *guestThreads {
-	patient(vm.PID())
-	return &guestThreads{vm: vm}
+func newQEMUThreads(vm *qmp.VM) *qemuThreads {
+	setBatchPolicy(vm.PID())
+	return &qemuThreads{vm: vm}
 }
 
-// tend gives those that the main loop has made since it was last called their precedence.
-func (g *guestThreads) tend(ctx context.Context) {
+// tend gives precedence to the threads that QEMU's main loop has created since the last call.
+func (g *qemuThreads) tend(ctx context.Context) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.left || g.copying.Load() {
@@ -47,9 +53,10 @@ func (g *guestThreads) tend(ctx context.Context) {
 	}
 }
 
-// heirs are the threads that have inherited the main loop's patience: none when a virtual CPU is among them, for that was there
-// before, and somebody has chosen the policy for all.
-func (g *guestThreads) heirs(ctx context.Context) []int {
+// heirs returns the threads that have inherited the main loop's batch policy. It returns none if a
+// virtual CPU has that policy: those threads existed earlier, so somebody else has chosen the
+// policy for the whole process.
+func (g *qemuThreads) heirs(ctx context.Context) []int {
 	heirs, err := priority.Heirs(g.vm.PID())
 	if err != nil || len(heirs) == 0 {
 		return nil
@@ -61,33 +68,35 @@ func (g *guestThreads) heirs(ctx context.Context) []int {
 	return heirs
 }
 
-// leave makes all of them ordinary again, for good.
-func (g *guestThreads) leave() {
+// leave gives all threads the ordinary policy again, and tend does nothing afterwards.
+func (g *qemuThreads) leave() {
 	ctx, cancel := context.WithTimeout(context.Background(), platform.AskTimeout)
 	defer cancel()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.left = true
 	heirs := g.heirs(ctx)
-	ordinary(g.vm.PID())
+	setOrdinaryPolicy(g.vm.PID())
 	for _, tid := range heirs {
-		ordinary(tid)
+		setOrdinaryPolicy(tid)
 	}
 	_ = priority.Unprompt(g.vm.PID())
 }
 
-// patient makes a VM's main loop one that does not interrupt virtual CPUs: the thread that has the process's number.
-func patient(pid int) { _ = priority.Batch(pid, true) }
+// setBatchPolicy keeps QEMU's main loop from interrupting virtual CPUs. The main loop is the thread
+// whose ID is the process's.
+func setBatchPolicy(pid int) { _ = priority.Batch(pid, true) }
 
-// ordinary takes that back.
-func ordinary(tid int) { _ = priority.Batch(tid, false) }
+// setOrdinaryPolicy undoes setBatchPolicy for a thread.
+func setOrdinaryPolicy(tid int) { _ = priority.Batch(tid, false) }
 
-// urge lets a VM whose guest stands still run before anything else, until the function is called that it returns.
-func urge(pid int) (calm func()) {
-	ordinary(pid)
+// boostPriority gives a QEMU whose VM is paused a raised priority, until the returned function is
+// called.
+func boostPriority(pid int) (calm func()) {
+	setOrdinaryPolicy(pid)
 	_ = setNice(pid, niceness)
 	return func() {
 		_ = setNice(pid, 0)
-		patient(pid)
+		setBatchPolicy(pid)
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"colod/qmp/agent"
 )
 
-// ShutDownGuests has guests shut themselves down that run without a colod, and waits for their VMs to end until ctx does. What it
-// does is written to out.
+// ShutDownGuests asks the operating system of each VM that runs without a colod to shut down. It
+// waits until their QEMUs have ended, or until ctx ends. It reports what it does to out.
 func ShutDownGuests(ctx context.Context, runDir string, out io.Writer) error {
 	vms, err := os.ReadDir(platform.VMDir(runDir, ""))
 	if errors.Is(err, os.ErrNotExist) {
@@ -55,7 +55,7 @@ func shutDownGuest(ctx context.Context, dir string, out io.Writer) error {
 	if path, err := vm.AgentSocket(ctx); err == nil && path != "" {
 		a := agent.New(path)
 		defer a.Close()
-		_ = a.ShutDownWindows(ctx) // the button may have been enough
+		_ = a.ShutDownWindows(ctx) // the power button may have been enough
 	}
 	fmt.Fprintf(out, "%s: colod does not run; the VM is shut down\n", filepath.Base(dir))
 	select {

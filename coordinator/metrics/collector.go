@@ -27,16 +27,15 @@ type collector struct {
 	desc   map[string]*prometheus.Desc
 }
 
-// maxReasons bounds the label values of a reason. The data path has a dozen;
-// what comes beyond is counted together, as "other".
+// maxReasons limits the number of values of a reason label. The data path has a dozen reasons.
+// Those beyond the limit are counted together as "other".
 const maxReasons = 64
 
 // maxLabel bounds the length of a label's value, bytes.
 const maxLabel = 256
 
-// NewRegistry makes a registry with colod's own metrics, those of the Go
-// runtime and those of the process. states are the names of all states in
-// which a pair can be.
+// NewRegistry makes a registry with colod's own metrics, those of the Go runtime and those of the
+// process. states are the names of all states in which a VM can be on a host.
 func NewRegistry(source Source, states []string) *prometheus.Registry {
 	c := &collector{source: source, states: states, desc: map[string]*prometheus.Desc{}}
 	for _, f := range families {
@@ -58,7 +57,7 @@ func (c *collector) Describe(ch chan<- *prometheus.Desc) {
 	}
 }
 
-// sink writes the metrics of one family. prefix are the first labels.
+// sink writes the metrics of one family. prefix has the values of their first labels.
 type sink struct {
 	c      *collector
 	ch     chan<- prometheus.Metric
@@ -109,7 +108,7 @@ func (s sink) hist(h *loghist.Hist, labels ...string) {
 
 var bounds = loghist.Octaves()
 
-// reasons counts by reason; equal labels are added up.
+// reasons writes one counter per reason. Reasons that get the same label are added up.
 func (s sink) reasons(by map[string]uint64) {
 	sum := map[string]uint64{}
 	for _, r := range slices.Sorted(maps.Keys(by)) {
@@ -144,14 +143,16 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// micros writes a time in microseconds, which is 0 while it is not known.
+// micros writes a duration that is given in microseconds as a gauge in seconds. It writes nothing
+// for 0, which means unknown.
 func (s sink) micros(us float64) {
 	if us > 0 {
 		s.gauge(us / 1e6)
 	}
 }
 
-// peers, paths and pairs write a family for each of them, whose name is the first label.
+// peers, paths and pairs make a family's function from one that writes the metrics of a single
+// other host, network path or VM. Its name becomes the first label.
 func peers(tell func(sink, *api.Peer)) func(sink, *Snapshot) {
 	return func(s sink, n *Snapshot) {
 		for i := range n.Peers {
@@ -179,7 +180,7 @@ func pairs(tell func(sink, *Pair)) func(sink, *Snapshot) {
 	}
 }
 
-// cards counts for each network card.
+// cards makes the function of a family with one counter per network card.
 func cards(count func(*Card) uint64) func(sink, *Snapshot) {
 	return pairs(func(s sink, p *Pair) {
 		for i := range p.Cards {
@@ -188,7 +189,7 @@ func cards(count func(*Card) uint64) func(sink, *Snapshot) {
 	})
 }
 
-// tolerances counts for each rule.
+// tolerances makes the function of a family with one counter per tolerance rule.
 func tolerances(count func(*api.ToleranceUses) uint64) func(sink, *Snapshot) {
 	return pairs(func(s sink, p *Pair) {
 		by := map[string]uint64{}

@@ -10,13 +10,14 @@ import (
 // costPoints is how many intervals a cost is the average of.
 const costPoints = 60
 
-// spent is what protection took in one interval.
+// spent is what protection has cost a VM in one interval.
 type spent struct {
 	length, paused, waiting time.Duration
 	checkpoints, wire       uint64
 }
 
-// addSpent keeps the intervals of the present protection. A first copy does not count.
+// addSpent records the cost of one more interval. Only intervals of the current protection count,
+// without the first copy.
 func (s *series) addSpent(length time.Duration, p *Pair) {
 	was := &s.last
 	if !isProtectedPrimary(p.Status) || !isProtectedPrimary(was.Status) {
@@ -42,7 +43,8 @@ func diskBytes(st *api.PairStatus) uint64 {
 	return st.Disks.Out + st.Disks.In
 }
 
-// Cost is what protection has cost a pair in the last minute; nil unless its protected primary runs here.
+// Cost returns what protection has cost a VM in the last minute; nil unless the VM is protected and
+// its primary runs on this host.
 func (s *Series) Cost(pair string) *api.Cost {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -9,10 +9,11 @@ import (
 	"colod/internal/util/loghist"
 )
 
-// Kept is how many points of a pair are kept: at one a second, 15 minutes.
+// Kept is how many points of a VM are kept. At one per second, that is 15 minutes.
 const Kept = 900
 
-// Series keeps the last points of each pair. Safe for use by many goroutines.
+// Series keeps the latest points of each VM. A point has the rates and quantiles of the interval
+// between two snapshots. Safe for use by many goroutines.
 type Series struct {
 	mu    sync.Mutex
 	pairs map[string]*series
@@ -29,7 +30,8 @@ type series struct {
 // NewSeries makes an empty history.
 func NewSeries() *Series { return &Series{pairs: map[string]*series{}} }
 
-// Add takes a snapshot at a time. Pairs that it does not hold are forgotten.
+// Add adds a point for each VM in a snapshot that was taken at now. VMs that the snapshot lacks are
+// forgotten.
 func (s *Series) Add(now time.Time, n *Snapshot) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -84,9 +86,9 @@ func (s *series) add(now time.Time, p *Pair) {
 	s.next++
 }
 
-// After returns the points of a pair whose ID is above after, oldest first,
-// and whether the pair is known. An ID that was never given out is of an
-// earlier colod: then all points are returned.
+// After returns the points of a VM whose ID is above after, oldest first, and whether the VM is
+// known. An ID that was never given out must come from an earlier colod, so all points are returned
+// for it.
 func (s *Series) After(pair string, after uint64) ([]api.Point, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -105,7 +107,7 @@ func (s *Series) After(pair string, after uint64) ([]api.Point, bool) {
 	return points, true
 }
 
-// grown is how much a counter grew; one that is smaller began anew.
+// grown returns by how much a counter has grown. A counter that has shrunk has restarted from 0.
 func grown(now, before uint64) uint64 {
 	if now < before {
 		return now

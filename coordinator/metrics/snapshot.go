@@ -1,9 +1,9 @@
-// Package metrics tells what a node and its pairs do, in numbers: for
-// Prometheus, and as a short history for people who look now.
+// Package metrics reports in numbers what a host and its VMs do: for Prometheus, and as a short
+// history for people.
 //
-// It counts nothing itself. A Snapshot is taken of what the data paths and
-// drivers count anyhow; the table families says which of it is a metric, and
-// Series makes rates and quantiles over the last seconds of it.
+// It counts nothing itself. A Snapshot collects what the data paths and drivers count anyway. The
+// table in families.go turns a snapshot into metrics, and Series turns consecutive snapshots into
+// rates and quantiles.
 package metrics
 
 import (
@@ -14,46 +14,46 @@ import (
 	"colod/proxy"
 )
 
-// Snapshot is a node at one moment.
+// Snapshot is the state of a host at one moment.
 type Snapshot struct {
 	Node, Version string
 	Since         time.Time            // start of this colod
-	CertExpires   time.Time            // of the node's certificate
+	CertExpires   time.Time            // of the host's certificate
 	EtcdExpires   map[string]time.Time // of the certificate of each member of etcd, by its address
-	EventsLost    uint64               // that could not be kept on disk
+	EventsLost    uint64               // events that could not be stored on disk
 	Supervision   Supervision
 	Parts         []api.SupervisedPart // with their reasons, for messages
 	Pairs         []Pair
-	Peers         []api.Peer // that any of the pairs has
+	Peers         []api.Peer // the other hosts of all VMs
 }
 
-// Supervision is how the parts of a node are. Counters count since colod started.
+// Supervision is the health of a host's supervised parts. Counters count since colod started.
 type Supervision struct {
 	Parts             map[string]uint64 // by state
 	Failures, Actions map[string]uint64 // by kind of part
-	HeartbeatRestarts uint64            // of the process that exchanges them
+	HeartbeatRestarts uint64            // restarts of the heartbeat process
 	Arbiter           *Arbiter          // nil: not known yet
 	StorageLow        bool              // a file system of the images or of state_dir is nearly full
 }
 
-// Arbiter is whether a takeover would find the arbiter ready.
+// Arbiter says whether the witness is ready for a takeover.
 type Arbiter struct {
 	Ready   bool
-	Problem string // with its cure, in one sentence; "" while Ready
+	Problem string // the cause and its fix, in one sentence; "" while Ready
 }
 
-// Pair is one pair at one moment: all that is counted of it anyhow, since colod started.
+// Pair is one VM at one moment, with all that has been counted for it since colod started.
 type Pair struct {
 	Status  *api.PairStatus
 	Traffic proxy.Stats // of all network cards
-	Cards   []Card      // of a guest with several
-	Took    tally.Hists // by checkpoints
+	Cards   []Card      // only for a VM with several cards
+	Took    tally.Hists // durations of checkpoints
 	Reports api.ReportStats
-	Crashes map[string]uint64 // of the guest here, by kind
+	Crashes map[string]uint64 // of the VM's copy on this host, by kind
 	Faults  uint64            // takeovers, lost secondaries and failed starts that this host has seen
 }
 
-// Card is one of several network cards of a guest.
+// Card is one of several network cards of a VM.
 type Card struct {
 	MAC string
 	proxy.Stats

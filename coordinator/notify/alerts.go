@@ -11,11 +11,15 @@ import (
 	"colod/internal/util/termsafe"
 )
 
+// This file decides when the findings of package alerts become messages, and writes those messages.
+// Alerts are the faults for which Prometheus has rules too, such as a witness that is not ready.
+// What happens to the VMs themselves is handled in core.go.
+
 // Alert is a condition of the table of alerts that has begun, still lasts, or is over.
 type Alert struct {
 	Name     string    `json:"alert"` // as in Prometheus, such as ColodArbiterNotReady
 	Severity string    `json:"severity"`
-	Guest    string    `json:"guest,omitempty"` // absent if it concerns the host
+	Guest    string    `json:"guest,omitempty"` // the VM; absent if the alert concerns the host
 	Title    string    `json:"title"`
 	Reason   string    `json:"reason,omitempty"`
 	Advice   string    `json:"advice,omitempty"`
@@ -27,27 +31,29 @@ type Alert struct {
 // settle is how long checks may take to find a fault again after colod has started.
 const settle = time.Minute
 
-// alertTracker decides which findings are sent. Like Core it has no clock and no I/O, but each node
-// reports for itself.
+// alertTracker decides which findings are sent. Like Core it has no clock and no I/O. Unlike with
+// Core, each host reports its own findings.
 type alertTracker struct {
 	after   time.Duration
 	started time.Time
 	tracked map[string]*trackedAlert // by the finding's key
 }
 
-// trackedAlert is stored as far as it is exported.
+// trackedAlert is the state of one finding. Its exported fields are stored.
 type trackedAlert struct {
-	Open  *Alert    `json:"open,omitempty"` // sent, and not resolved since
-	Once  bool      `json:"once,omitempty"`
-	Sent  time.Time `json:"sent"`
-	Often int       `json:"often,omitempty"` // earlier beginnings, each within a day of the message before
+	Open *Alert    `json:"open,omitempty"` // sent, and not resolved since
+	Once bool      `json:"once,omitempty"`
+	Sent time.Time `json:"sent"`
+	// earlier beginnings, each within a day of the previous message
+	Often int `json:"often,omitempty"`
 
 	present spell
 	absent  time.Time
 }
 
-// hold is how long a finding must last. Those for which Prometheus waits briefly wait as long as an
-// unprotected guest, so that a reboot of the witness sends nothing.
+// hold returns how long a finding must last before it is sent. Findings for which Prometheus waits
+// only briefly wait as long as an unprotected VM does, so that a reboot of the witness sends
+// nothing.
 func (t *alertTracker) hold(c *alerts.Condition) time.Duration {
 	switch {
 	case c.Severity == alerts.Critical:
@@ -58,9 +64,9 @@ func (t *alertTracker) hold(c *alerts.Condition) time.Duration {
 	return t.after
 }
 
-// step takes what holds now, and returns what is to be sent in one message.
+// step takes the current findings, and returns the alerts that are to be sent in one message.
 func (t *alertTracker) step(now time.Time, findings []alerts.Finding) (due []Alert) {
-	begin(&t.started, now)
+	setIfZero(&t.started, now)
 	present := map[string]bool{}
 	for i := range findings {
 		f := &findings[i]
@@ -95,12 +101,13 @@ func (t *alertTracker) step(now time.Time, findings []alerts.Finding) (due []Ale
 	return due
 }
 
-// resolve steps an alert that does not hold now. One that keeps coming back must stay away longer
-// each time, which bounds the number of its messages.
+// resolve handles a tracked alert that is not among the current findings, and returns its
+// resolution when that is due. An alert that keeps coming back must stay away longer each time,
+// which limits the number of its messages.
 func (t *alertTracker) resolve(now time.Time, key string) []Alert {
 	a := t.tracked[key]
 	a.present.step(now, false, min(calm, t.after))
-	begin(&a.absent, now)
+	setIfZero(&a.absent, now)
 	if a.Open == nil {
 		if a.present.since.IsZero() && now.Sub(a.Sent) >= remindAfter {
 			delete(t.tracked, key)
@@ -119,7 +126,7 @@ func (t *alertTracker) resolve(now time.Time, key string) []Alert {
 	return []Alert{over}
 }
 
-// stored is what outlives colod.
+// stored returns the alerts that must survive a restart of colod: those that were sent.
 func (t *alertTracker) stored() map[string]trackedAlert {
 	all := map[string]trackedAlert{}
 	for key, a := range t.tracked {
@@ -138,8 +145,8 @@ func newAlertTracker(after time.Duration, stored map[string]trackedAlert) *alert
 	return t
 }
 
-// writeAlerts makes the message of some alerts. Its list of events is empty: programs that read it
-// expect a guest and a known kind in each.
+// writeAlerts makes one message of the due alerts. Its list of events is empty, because programs
+// that read the list expect a VM and a known kind in each event.
 func writeAlerts(node string, now time.Time, due []Alert) Message {
 	m := Message{ID: fmt.Sprintf("%s-%d-alerts", node, now.UnixNano()), Time: now.UTC().Truncate(time.Second), Node: node, Events: []Event{}, Alerts: due}
 	var b strings.Builder

@@ -1,5 +1,6 @@
-// Package notify tells people of their guests: it decides what is worth a message, writes it, and sends it by mail, to a web address, and
-// through a command.
+// Package notify informs people about their VMs and hosts. It decides what is worth a message
+// (core.go, alerts.go), writes the message (text.go), and queues it (notify.go). A message is sent
+// by mail, to a webhook and through a command (send.go, webhook.go); the code calls these the ways.
 package notify
 
 import (
@@ -11,7 +12,7 @@ import (
 	"colod/internal/site/health/verdict"
 )
 
-// Condition is how well a guest is served.
+// Condition is how well a VM is served.
 type Condition string
 
 // The conditions.
@@ -23,7 +24,7 @@ const (
 	ShutDown    Condition = "shut_down"   // on purpose
 )
 
-// harm orders the conditions.
+// harm ranks the conditions: 0 is harmless, 1 is a risk, and 2 is an outage.
 func (c Condition) harm() int {
 	switch c {
 	case Unprotected, Damaged:
@@ -34,15 +35,15 @@ func (c Condition) harm() int {
 	return 0
 }
 
-// Guest is what a node sees of a guest at a moment.
+// Guest is a VM as this host sees it at one moment.
 type Guest struct {
 	Name      string
 	Condition Condition
-	Primary   string // the node that runs it, or did so last
-	Reason    string // for its condition
-	Held      bool   // it is in maintenance
-	Ours      bool   // this node is the one that reports its condition
-	// Events are its entries of the timeline that this node has written, oldest first.
+	Primary   string // the host that runs the VM, or ran it last
+	Reason    string // why the VM is in its condition
+	Held      bool   // the VM is in maintenance
+	Ours      bool   // this host is the one that reports the VM's condition
+	// Events are the VM's entries of the timeline that this host has written, oldest first.
 	Events []timeline.Entry
 
 	// Deprecated: takeovers and crashes come from Events.
@@ -50,96 +51,103 @@ type Guest struct {
 	Crashed         time.Time
 }
 
-// Told is what people were told of a guest last, by any node. Nodes exchange it, so that each can go on where another one ended.
+// Told is what the last message of any host said about a VM. The hosts exchange it, so that each
+// host can continue where another one stopped.
 type Told struct {
 	Condition Condition `json:"condition"`
 	Primary   string    `json:"primary"`
 	At        time.Time `json:"at"`
-	Often     int       `json:"often,omitempty"`  // bad news before it, each within a day of the news before
-	Crashed   time.Time `json:"crashed,omitzero"` // for earlier releases
+	// Often counts the earlier bad news that each came within a day of the previous message.
+	Often   int       `json:"often,omitempty"`
+	Crashed time.Time `json:"crashed,omitzero"` // for earlier releases
 }
 
-// The kinds of events beside the conditions.
+// The kinds of events that are not conditions.
 const (
 	TakenOver = "taken_over"
-	Crashed   = "crashed" // the VM, its QEMU or its host; the VM has booted again there
+	Crashed   = "crashed" // the VM, its QEMU or its host crashed; the VM has booted again there
 )
 
-// Event is one thing that people are to know.
+// Event is one thing that a message reports about a VM.
 type Event struct {
 	Event     string    `json:"event"` // taken_over, crashed, unprotected, damaged, not_served, protected, shut_down
 	Guest     string    `json:"guest"`
-	Node      string    `json:"node"`           // that runs the guest, or did so last
-	From      string    `json:"from,omitempty"` // the node that ran it before a takeover
+	Node      string    `json:"node"`           // the host that runs the VM, or ran it last
+	From      string    `json:"from,omitempty"` // the host that ran the VM before a takeover
 	Condition Condition `json:"condition"`      // now
 	Reason    string    `json:"reason"`
 	Since     time.Time `json:"since"`
 	Reminder  bool      `json:"reminder,omitempty"` // nothing has changed for a day
-	Booted    bool      `json:"booted,omitempty"`   // it was down, and has booted from its disks in a new QEMU
+	Booted    bool      `json:"booted,omitempty"`   // the VM was down, and has booted in a new QEMU
 	// Verdict is how the VM is when the message is written, as colod status shows it.
 	Verdict *verdict.Verdict `json:"verdict,omitempty"`
 }
 
-// What a message waits for. Each repetition within a day doubles the pauses, up to maxPause.
+// How long a message waits. Each repetition within a day doubles the waits, up to maxPause.
 const (
 	holdNotServed = 30 * time.Second
-	holdMoved     = 10 * time.Second // so that the guests of a host come in one message
-	calm          = time.Minute      // a better condition that lasts shorter interrupts nothing
+	holdMoved     = 10 * time.Second // so that all VMs of a host come in one message
+	calm          = time.Minute      // a shorter improvement does not interrupt a bad condition
 	maxPause      = time.Hour
-	holdHeld      = 4 * time.Hour // in maintenance somebody knows that a guest is unprotected
+	holdHeld      = 4 * time.Hour // in maintenance, people know that the VM is unprotected
 	remindAfter   = 24 * time.Hour
 )
 
-// Core decides what people are told. It has no clock and no I/O. What has happened comes from the
-// timeline, and each entry's author reports it. A condition is reported when it has lasted.
+// Core decides which messages about VMs are due. It has no clock and no I/O. Takeovers and crashes
+// come from the timeline, and the host that wrote an entry reports it. A condition is reported once
+// it has lasted long enough.
 type Core struct {
-	after  time.Duration // that a guest may be unprotected before people are told; the other times are never longer
+	// after is how long a VM may be unprotected before a message is sent. It also caps the other
+	// waits.
+	after  time.Duration
 	guests map[string]*watched
 	read   bookmarks
 }
 
-// bookmarks say which entries of the timeline are no news.
+// bookmarks say which entries of the timeline need no message any more.
 type bookmarks struct {
-	Since  time.Time        `json:"since"`  // messages were set up
-	Orders map[string]int64 `json:"orders"` // of each guest's last entry in a message
+	Since  time.Time        `json:"since"`  // when messages were set up
+	Orders map[string]int64 `json:"orders"` // by VM: the last entry that was in a message
 }
 
+// watched is what Core remembers of one VM.
 type watched struct {
-	told   Told
-	bad    [3]spell // for each harm: the guest is at least as bad
+	told Told
+	bad  [3]spell // by harm: since when the VM is at least that bad
+	// better is since when the VM is in a better condition than the last message said.
 	better time.Time
 }
 
-// spell is a time with interruptions that are shorter than calm.
+// spell is a period in which something holds. Interruptions shorter than calm do not end it.
 type spell struct{ since, interrupted time.Time }
 
 func (s *spell) step(now time.Time, on bool, calm time.Duration) {
 	switch {
 	case on:
 		s.interrupted = time.Time{}
-		begin(&s.since, now)
+		setIfZero(&s.since, now)
 	case !s.since.IsZero():
-		if begin(&s.interrupted, now); now.Sub(s.interrupted) >= calm {
+		if setIfZero(&s.interrupted, now); now.Sub(s.interrupted) >= calm {
 			*s = spell{}
 		}
 	}
 }
 
-// begin notes the first of several moments.
-func begin(t *time.Time, now time.Time) {
+// setIfZero sets t to now unless t is set already, so that t keeps the first of several moments.
+func setIfZero(t *time.Time, now time.Time) {
 	if t.IsZero() {
 		*t = now
 	}
 }
 
-// NewCore begins with what people were told by an earlier one.
+// NewCore returns a Core that continues from the messages of an earlier one (told).
 func NewCore(after time.Duration, told map[string]Told) *Core {
 	c := &Core{after: after, guests: map[string]*watched{}, read: bookmarks{Orders: map[string]int64{}}}
 	c.Heard(told)
 	return c
 }
 
-// Told is what people were told of each guest.
+// Told returns what the last message said about each VM.
 func (c *Core) Told() map[string]Told {
 	all := make(map[string]Told, len(c.guests))
 	for name, w := range c.guests {
@@ -148,7 +156,7 @@ func (c *Core) Told() map[string]Told {
 	return all
 }
 
-// Heard takes what another node has told people: the latest counts.
+// Heard merges what another host has reported to people. For each VM the latest message counts.
 func (c *Core) Heard(told map[string]Told) {
 	for name, t := range told {
 		if w := c.guests[name]; w == nil {
@@ -159,15 +167,16 @@ func (c *Core) Heard(told map[string]Told) {
 	}
 }
 
-// Forget lets what another node has told count, whenever that was.
+// Forget makes the next Heard replace this host's last message about a VM, however old the other
+// host's message is.
 func (c *Core) Forget(guest string) {
 	if w := c.guests[guest]; w != nil {
 		w.told.At = time.Time{}
 	}
 }
 
-// Step takes what there is to see now, and returns what people are to be told: nothing most of the time. Events of one Step belong in
-// one message.
+// Step takes the current state of the VMs, and returns the events that are due; usually none. The
+// events of one Step belong in one message.
 func (c *Core) Step(now time.Time, guests []Guest) []Event {
 	if !c.observe(now, guests) {
 		return nil
@@ -181,7 +190,8 @@ func (c *Core) Step(now time.Time, guests []Guest) []Event {
 	return events
 }
 
-// observe reports whether a Step at the same time would return events.
+// observe notes the current state of the VMs, and reports whether a Step at the same time would
+// return events.
 func (c *Core) observe(now time.Time, guests []Guest) (due bool) {
 	for i := range guests {
 		g := &guests[i]
@@ -190,27 +200,28 @@ func (c *Core) observe(now time.Time, guests []Guest) (due bool) {
 			w = &watched{told: Told{Condition: Protected}}
 			c.guests[g.Name] = w
 		}
-		c.see(now, g, w)
+		c.trackCondition(now, g, w)
 		due = due || c.due(now, g, w, 0)
 	}
 	return due
 }
 
-func (c *Core) see(now time.Time, g *Guest, w *watched) {
+// trackCondition notes since when a VM is in a bad condition, or in a better one than was reported.
+func (c *Core) trackCondition(now time.Time, g *Guest, w *watched) {
 	harm := g.Condition.harm()
 	for h := 1; h < len(w.bad); h++ {
 		w.bad[h].step(now, harm >= h, min(calm, c.after))
 	}
 	if harm < w.told.Condition.harm() {
-		begin(&w.better, now)
+		setIfZero(&w.better, now)
 	} else {
 		w.better = time.Time{}
 	}
 	w.told.Primary = g.Primary // an earlier release takes a difference for a takeover
 }
 
-// findNews returns a guest's moves and outages that no message has had. They wait while it is not
-// served. A move is no news if the guest has moved on.
+// findNews returns the moves and ended outages of a VM that no message has reported yet. They are
+// held back while the VM is not served. A move is left out if the VM has moved on since.
 func (c *Core) findNews(now time.Time, g *Guest) (news []timeline.Entry) {
 	for i := range g.Events {
 		e := &g.Events[i]
@@ -222,7 +233,7 @@ func (c *Core) findNews(now time.Time, g *Guest) (news []timeline.Entry) {
 	return news
 }
 
-// due reports whether people are to be told of a guest, or would be a little later.
+// due reports whether a message about a VM is due, or will be within the time early.
 func (c *Core) due(now time.Time, g *Guest, w *watched, early time.Duration) bool {
 	lasts := func(since time.Time, hold time.Duration) bool {
 		hold = min(hold, c.after)
@@ -230,9 +241,10 @@ func (c *Core) due(now time.Time, g *Guest, w *watched, early time.Duration) boo
 	}
 	harm, told, age := g.Condition.harm(), w.told.Condition.harm(), now.Sub(w.told.At)
 	news := c.findNews(now, g)
+	newsDue := news != nil && (news[0].Kind == timeline.Rebooted || lasts(news[0].Time, holdMoved)) &&
+		(w.told.Often == 0 || age >= backOff(holdMoved, c.after, w.told.Often))
 	switch {
-	case news != nil && (news[0].Kind == timeline.Rebooted || lasts(news[0].Time, holdMoved)) &&
-		(w.told.Often == 0 || age >= backOff(holdMoved, c.after, w.told.Often)):
+	case newsDue:
 		return true
 	case !g.Ours:
 		return false
@@ -248,11 +260,13 @@ func (c *Core) due(now time.Time, g *Guest, w *watched, early time.Duration) boo
 	return lasts(w.bad[harm].since, c.after)
 }
 
-// backOff is how long something has to last that has come back so often.
+// backOff returns the wait for something that has come back often times: the first wait, doubled
+// for each time.
 func backOff(first, after time.Duration, often int) time.Duration {
 	return min(min(first, after)<<min(often, 20), maxPause)
 }
 
+// tell makes the event for a VM whose message is due, and remembers it as reported.
 func (c *Core) tell(now time.Time, g *Guest, w *watched) Event {
 	harm, told := g.Condition.harm(), w.told.Condition.harm()
 	e := Event{Event: string(g.Condition), Guest: g.Name, Node: g.Primary, Condition: g.Condition, Reason: g.Reason, Since: now}
@@ -267,7 +281,8 @@ func (c *Core) tell(now time.Time, g *Guest, w *watched) Event {
 		e.Since = w.better
 	}
 	next := w.told
-	if next.Condition, next.At = g.Condition, now; !now.After(w.told.At) { // the clock of the node that told last is ahead
+	// The clock of the host that reported last may be ahead, but At must grow.
+	if next.Condition, next.At = g.Condition, now; !now.After(w.told.At) {
 		next.At = w.told.At.Add(1)
 	}
 	if news != nil || harm > told {
@@ -279,8 +294,8 @@ func (c *Core) tell(now time.Time, g *Guest, w *watched) Event {
 	return e
 }
 
-// describe makes e stand for entries of the timeline. Its kind is that of the last boot, because
-// clients notice that most. Its reason has their sentences, newest first.
+// describe fills e from entries of the timeline. The last boot among them decides e's kind, because
+// clients notice a boot most. The reason has the sentences of all entries, newest first.
 func (e *Event) describe(news []timeline.Entry) {
 	main, sentences := news[len(news)-1], ""
 	for _, n := range slices.Backward(news) {

@@ -15,7 +15,8 @@ import (
 	"colod/coordinator/config"
 )
 
-// authenticate logs in with the password, or with a token that the password buys.
+// authenticate logs in with the password, or with an OAuth token for which the password is the
+// client secret.
 func authenticate(ctx context.Context, s *smtp.Client, c *config.Notify, host string) error {
 	to := &c.Mail
 	if _, encrypted := s.TLSConnectionState(); !encrypted { // go-mail would send a token anyway
@@ -51,7 +52,7 @@ func authenticate(ctx context.Context, s *smtp.Client, c *config.Notify, host st
 }
 
 // fetchToken asks for an access token with the credentials of an application (RFC 6749, 4.4).
-// Messages are rare, so none is kept.
+// Messages are rare, so tokens are not cached.
 func fetchToken(ctx context.Context, c *config.Notify, clientSecret string) (string, error) {
 	client, err := newHTTPClient(c.CA)
 	if err != nil {
@@ -68,7 +69,7 @@ func fetchToken(ctx context.Context, c *config.Notify, clientSecret string) (str
 	if refused := new(oauth2.RetrieveError); errors.As(err, &refused) { // without the rest of the body
 		err = fmt.Errorf("answer %d %s %s", refused.Response.StatusCode, refused.ErrorCode, refused.ErrorDescription)
 	} else if wrapped := new(url.Error); errors.As(err, &wrapped) {
-		err = untrusted(wrapped.Err)
+		err = explainUntrusted(wrapped.Err)
 	}
 	return "", fmt.Errorf("notify.mail.oauth_url gives no token: %s", hide(err.Error(), clientSecret))
 }

@@ -10,13 +10,13 @@ import (
 	"colod/coordinator/config"
 )
 
-// hostname is the kernel's; tests have another one.
+// hostname returns the kernel's host name. Tests replace it.
 var hostname = os.Hostname
 
-// fullName is the host's name with its domain, or "" if it has none. It reads /etc/hosts as
-// hostname -f does, but asks no name server: that may be the guest which is down.
+// fullName returns the host's name with its domain, or "" if it has none. It reads /etc/hosts as
+// hostname -f does, but asks no name server, because that may be the VM which is down.
 func fullName(ctx context.Context, node string) string {
-	host, _ := hostname() // without it, the node's name may do
+	host, _ := hostname() // without it, the host's name in the configuration may do
 	files := net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) { return nil, errors.ErrUnsupported }}
 	canonical, _ := files.LookupCNAME(ctx, host) // most hosts have none
 	for _, name := range []string{node, host, strings.TrimSuffix(canonical, ".")} {
@@ -27,7 +27,8 @@ func fullName(ctx context.Context, node string) string {
 	return ""
 }
 
-// addressLiteral is what a client without a full name greets with (RFC 5321, 4.1.3 and 4.1.4).
+// addressLiteral returns the name with which a client greets if it has no full name (RFC 5321,
+// 4.1.3 and 4.1.4).
 func addressLiteral(local net.Addr) string {
 	ip := local.(*net.TCPAddr).IP
 	if ip.To4() == nil {

@@ -22,7 +22,7 @@ import (
 	"colod/internal/util/termsafe"
 )
 
-// Limits of what waits for a receiver.
+// Limits of the queue of messages, and of the pause between two attempts.
 const (
 	maxWaiting = 20
 	maxAge     = 3 * 24 * time.Hour
@@ -30,8 +30,9 @@ const (
 	lastRetry  = 30 * time.Minute
 )
 
-// lastWord is how long Close waits for the outcome of an attempt. A receiver may have the message already, and would get it twice.
-const lastWord = 2 * time.Second
+// closeWait is how long Close waits for the outcome of an attempt. Without the wait, a receiver
+// that already has the message would get it twice.
+const closeWait = 2 * time.Second
 
 const fileKind = "colod-notify-1"
 
@@ -41,16 +42,19 @@ type Options struct {
 	Node     string
 	StateDir string
 	Log      zerolog.Logger
-	Look     func() []Guest // may take long
-	// Snapshot is the node's latest, in which alerts are looked for. It may be nil, or return nil.
+	Look     func() []Guest // returns the state of all VMs; may take long
+	// Snapshot returns the host's latest metrics, from which alerts are derived. It may be nil, or
+	// return nil.
 	Snapshot func() *metrics.Snapshot
-	IsTrial  func(pair string) bool // its faults are made on purpose; may be nil
+	// IsTrial reports whether a VM is a trial's, whose faults are made on purpose. It may be nil.
+	IsTrial func(pair string) bool
 	// Judge returns the VMs with their verdicts. It asks other hosts, so it is called only for a message. It may be nil.
 	Judge func() []api.PairStatus
 }
 
-// Notifier looks at the guests, and sends messages about them. Each way has a goroutine of its own, and so has the disk: nothing that is
-// slow holds up another one, or colod. A nil one does nothing.
+// Notifier watches the VMs and the alerts, and sends messages about them. Each way of sending has
+// its own goroutine, and so has the writing of the state file. So nothing slow delays another way,
+// or colod. A nil Notifier does nothing.
 type Notifier struct {
 	opt    Options
 	ways   []*way
@@ -65,6 +69,7 @@ type Notifier struct {
 	waiting []waiting // oldest first
 }
 
+// way is one configured way of sending: mail, webhook or command.
 type way struct {
 	name string
 	send sender
@@ -76,13 +81,14 @@ type way struct {
 type waiting struct {
 	Message Message  `json:"message"`
 	Ways    []string `json:"ways"`
-	Left    []string `json:"left,omitempty"` // recipients of mail that have not got it yet, if others have
+	// recipients who still lack a mail that others have received
+	Left []string `json:"left,omitempty"`
 }
 
-// unread reports whether nobody has got the message.
+// unread reports whether nobody has received the message yet.
 func (n *Notifier) unread(m *waiting) bool { return len(m.Ways) == len(n.ways) && m.Left == nil }
 
-// kept is what survives a restart.
+// kept is the content of the state file, which survives a restart of colod.
 type kept struct {
 	Told    map[string]Told         `json:"told"`
 	Waiting []waiting               `json:"waiting,omitempty"`
@@ -90,13 +96,14 @@ type kept struct {
 	Read    bookmarks               `json:"read"`
 }
 
-// Start begins to look and to send. It returns nil if nobody is to get messages.
+// Start starts a Notifier. It returns nil if no recipient is configured.
 func Start(o Options) *Notifier {
 	if !o.Config.Used() {
 		return nil
 	}
 	n := &Notifier{opt: o, dirty: make(chan struct{}, 1)}
-	k := kept{Read: bookmarks{time.Now(), map[string]int64{}}} // without a file of this release, history is no news
+	// Without a state file of this release, what happened before now gets no message.
+	k := kept{Read: bookmarks{time.Now(), map[string]int64{}}}
 	if err := statefile.Read(n.file(), fileKind, &k); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		o.Log.Warn().Err(err).Msg("what was sent before is not known: a message may be repeated")
 	}
@@ -119,7 +126,7 @@ func Start(o Options) *Notifier {
 	n.cancel = cancel
 	var changing sync.WaitGroup
 	changing.Go(func() { everySecond(ctx, n.checkGuests) })
-	if o.Snapshot != nil { // in a goroutine of its own, because Look may wait for the arbiter
+	if o.Snapshot != nil { // its own goroutine, because Look may wait for the witness
 		changing.Go(func() { everySecond(ctx, n.checkAlerts) })
 	}
 	for _, w := range n.ways {
@@ -131,7 +138,7 @@ func Start(o Options) *Notifier {
 	return n
 }
 
-// Close ends it; what waits is kept for the next start.
+// Close ends the Notifier. Queued messages are stored for the next start.
 func (n *Notifier) Close() {
 	if n == nil {
 		return
@@ -140,7 +147,8 @@ func (n *Notifier) Close() {
 	n.work.Wait()
 }
 
-// Told is what people were told last, for the other nodes. What nobody has got yet does not count.
+// Told returns what the last message said about each VM, for the other hosts. A VM is left out
+// while nobody has received its message yet.
 func (n *Notifier) Told() map[string]Told {
 	if n == nil {
 		return nil
@@ -158,7 +166,7 @@ func (n *Notifier) Told() map[string]Told {
 	return told
 }
 
-// Heard takes what another node has told people.
+// Heard merges what another host has reported to people.
 func (n *Notifier) Heard(told map[string]Told) {
 	if n == nil {
 		return
@@ -185,7 +193,7 @@ func (n *Notifier) checkGuests(ctx context.Context) {
 		return
 	}
 	n.mu.Lock()
-	n.correct(guests)
+	n.retractOutages(guests)
 	isDue := n.core.observe(now, guests)
 	n.mu.Unlock()
 	if !isDue {
@@ -224,9 +232,10 @@ func (n *Notifier) checkAlerts(context.Context) {
 	}
 }
 
-// correct takes out of the queue that nobody serves a guest, if another node does. This node was cut off, also from its receivers, and the
-// other one has told people what happened. The caller holds the lock.
-func (n *Notifier) correct(guests []Guest) {
+// retractOutages removes unsent "not served" events from the queue if another host does serve the
+// VM. This host was then cut off, also from its receivers, and the other host has reported what
+// happened. The caller holds the lock.
+func (n *Notifier) retractOutages(guests []Guest) {
 	for _, g := range guests {
 		if g.Ours || g.Condition.harm() == NotServed.harm() {
 			continue
@@ -249,7 +258,8 @@ func (n *Notifier) correct(guests []Guest) {
 	}
 }
 
-// clear takes out of the queue what no way has to send any more. The caller holds the lock.
+// clear removes the messages from the queue that no way has to send any more. The caller holds the
+// lock.
 func (n *Notifier) clear() {
 	n.waiting = slices.DeleteFunc(n.waiting, func(m waiting) bool { return len(m.Ways) == 0 })
 }
@@ -263,13 +273,13 @@ func (n *Notifier) add(m Message) {
 		signal(way.wake)
 	}
 	n.waiting = append(n.waiting, w)
-	for len(n.waiting) > maxWaiting { // alerts go before news of guests
+	for len(n.waiting) > maxWaiting { // alerts are dropped before messages about VMs
 		n.drop(max(slices.IndexFunc(n.waiting, func(m waiting) bool { return len(m.Message.Alerts) > 0 }), 0))
 	}
 	signal(n.dirty)
 }
 
-// drop gives a message up. The caller holds the lock.
+// drop removes a message from the queue undelivered. The caller holds the lock.
 func (n *Notifier) drop(i int) {
 	n.opt.Log.Error().Str("subject", n.waiting[i].Message.Subject).Strs("ways", n.waiting[i].Ways).Msg("a message could not be delivered, and is dropped")
 	n.waiting = slices.Delete(n.waiting, i, i+1)
@@ -282,7 +292,8 @@ func signal(ch chan struct{}) {
 	}
 }
 
-// next is the oldest message that a way has still to send, but for those that its receiver has refused.
+// next returns the oldest message that a way still has to send, except those that its receiver has
+// refused.
 func (n *Notifier) next(w *way, refused map[string]bool) (Message, bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -298,7 +309,8 @@ func (n *Notifier) next(w *way, refused map[string]bool) (Message, bool) {
 	return Message{}, false
 }
 
-// deliver sends what waits, one message after the other. One that is refused is sent again later, and holds up no other.
+// deliver sends the queued messages on one way, one at a time. A refused message is sent again
+// later, and does not delay the others.
 func (n *Notifier) deliver(ctx context.Context, w *way) {
 	pause, refused := firstRetry, map[string]bool{}
 	var again <-chan time.Time // the end of the pause
@@ -306,7 +318,7 @@ func (n *Notifier) deliver(ctx context.Context, w *way) {
 	defer abort()
 	abandoned, abandon := context.WithCancel(context.Background())
 	defer abandon()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(lastWord, abort); time.AfterFunc(2*lastWord, abandon) })()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(closeWait, abort); time.AfterFunc(2*closeWait, abandon) })()
 	for ctx.Err() == nil {
 		wake := w.wake
 		if m, ok := n.next(w, refused); ok {
@@ -315,7 +327,7 @@ func (n *Notifier) deliver(ctx context.Context, w *way) {
 			if err != nil && sending.Err() != nil {
 				return
 			}
-			n.tried(w, m.ID, answer, err)
+			n.noteAttempt(w, m.ID, answer, err)
 			if err == nil {
 				pause = firstRetry
 				continue
@@ -324,7 +336,7 @@ func (n *Notifier) deliver(ctx context.Context, w *way) {
 				refused[m.ID] = true
 				continue
 			}
-			wake = nil // another message does not make the receiver answer
+			wake = nil // the receiver is down, so a new message does not end the pause
 		}
 		if again == nil && (wake == nil || len(refused) > 0) {
 			again, pause = time.After(pause), min(2*pause, lastRetry)
@@ -350,8 +362,8 @@ func attempt(ctx context.Context, w *way, m Message) (string, error) {
 	return answer, err
 }
 
-// tried notes what came of an attempt.
-func (n *Notifier) tried(w *way, id, answer string, err error) {
+// noteAttempt logs the outcome of an attempt to send a message, and updates the queue.
+func (n *Notifier) noteAttempt(w *way, id, answer string, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	r := new(refusal)
@@ -398,7 +410,7 @@ func (n *Notifier) count(w *way) (count int) {
 
 func (n *Notifier) file() string { return filepath.Join(n.opt.StateDir, "notify") }
 
-// save keeps on disk what has changed, at the end too.
+// save writes the state file after each change, and once more when ctx ends.
 func (n *Notifier) save(ctx context.Context) {
 	failed := false
 	for ended := false; !ended; {
@@ -422,7 +434,8 @@ func (n *Notifier) save(ctx context.Context) {
 	}
 }
 
-// Problems are what stands in the way of messages, by way; nil for a way that works.
+// Problems returns a check for each way. The check returns why messages cannot be sent on that way,
+// or nil if the way works.
 func (n *Notifier) Problems() map[string]func(context.Context) error {
 	if n == nil {
 		return nil

@@ -33,7 +33,7 @@ func urlSecrets(u *url.URL) []string {
 		parts = append(parts, values...)
 	}
 	for _, part := range parts {
-		if len(part) >= 6 { // shorter ones, such as api and true, are words of the answer too
+		if len(part) >= 6 { // shorter parts, such as api and true, also occur in ordinary answers
 			all = append(all, part)
 		}
 	}
@@ -47,7 +47,7 @@ func urlSecrets(u *url.URL) []string {
 // anyURL finds addresses whose tokens colod does not know, as in a file that a command reads.
 var anyURL = regexp.MustCompile(`(https?://)(?:[^/\s@]*@)?([^/\s?"']+)(?:[/?][^\s"']*)?`)
 
-// hide makes what a receiver has answered fit to be shown, in one short line.
+// hide removes secrets from a receiver's answer, and makes it one short line that is safe to show.
 func hide(text string, secrets ...string) string {
 	return termsafe.Foreign(strings.TrimSpace(redact(text, secrets)))
 }

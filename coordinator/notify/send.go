@@ -29,20 +29,23 @@ import (
 	"colod/coordinator/config"
 )
 
-// limit is how long one attempt may take.
+// This file sends one message by mail or through a command. webhook.go has the third way.
+
+// limit is how long one attempt to send a message may take.
 const limit = 30 * time.Second
 
-// sender sends a message, and returns what the receiver answered. Neither that nor an error has a password in it.
+// sender sends a message, and returns the receiver's answer. Neither the answer nor an error
+// contains a password.
 type sender func(context.Context, Message) (answer string, err error)
 
-// refusal is the answer of a receiver that does not take this message. It may take the next one.
+// refusal is the error of a receiver that rejects this message, but may accept the next one.
 type refusal struct {
 	error
-	taken bool     // some recipients have got the message
-	later []string // those of the others to whom it may be sent again
+	taken bool     // some recipients have received the message
+	later []string // the other recipients, as far as a retry makes sense
 }
 
-// senders are the ways that are configured, by their keys.
+// senders returns the configured ways of sending, by their keys in the configuration.
 func senders(c *config.Notify, node string) map[string]sender {
 	all := map[string]sender{}
 	if c.Mail.Used() {
@@ -57,8 +60,9 @@ func senders(c *config.Notify, node string) map[string]sender {
 	return all
 }
 
-// trust is the TLS configuration for a server, with the authority of notify.ca beside those of the host.
-func trust(ca, server string) (*tls.Config, error) {
+// newTLSConfig returns the TLS configuration for a connection to a server. It trusts the authority
+// in notify.ca in addition to the host's.
+func newTLSConfig(ca, server string) (*tls.Config, error) {
 	t := &tls.Config{ServerName: server, MinVersion: tls.VersionTLS12}
 	if ca == "" {
 		return t, nil
@@ -76,8 +80,8 @@ func trust(ca, server string) (*tls.Config, error) {
 	return t, nil
 }
 
-// untrusted says what to do about a certificate that nobody on this host trusts.
-func untrusted(err error) error {
+// explainUntrusted adds advice to the error about a certificate that this host does not trust.
+func explainUntrusted(err error) error {
 	if unknown := new(x509.UnknownAuthorityError); errors.As(err, unknown) {
 		return fmt.Errorf("%w; for a server of your own, name the certificate of its authority in notify.ca, otherwise install ca-certificates", err)
 	}
@@ -90,7 +94,7 @@ func sendMail(ctx context.Context, c *config.Notify, node string, m Message) (st
 	if err != nil {
 		return "", err
 	}
-	t, err := trust(c.CA, host)
+	t, err := newTLSConfig(c.CA, host)
 	if err != nil {
 		return "", err
 	}
@@ -107,7 +111,7 @@ func sendMail(ctx context.Context, c *config.Notify, node string, m Message) (st
 	}
 	s, err := smtp.NewClient(conn, host)
 	if err != nil {
-		return "", fmt.Errorf("port %s of %s does not answer as a mail server: %w", port, host, untrusted(err))
+		return "", fmt.Errorf("port %s of %s does not answer as a mail server: %w", port, host, explainUntrusted(err))
 	}
 	name := to.Helo
 	if name == "" {
@@ -121,7 +125,7 @@ func sendMail(ctx context.Context, c *config.Notify, node string, m Message) (st
 			return "", fmt.Errorf("%s does not offer STARTTLS: set notify.mail.tls to tls, or to none if the network to it is trusted", to.Server)
 		}
 		if err := s.StartTLS(t); err != nil {
-			return "", fmt.Errorf("secure the connection to %s: %w", to.Server, untrusted(err))
+			return "", fmt.Errorf("secure the connection to %s: %w", to.Server, explainUntrusted(err))
 		}
 	}
 	if to.User != "" {
@@ -142,7 +146,7 @@ func sendMail(ctx context.Context, c *config.Notify, node string, m Message) (st
 			continue
 		case !errors.As(err, &answer):
 			return "", err
-		case answer.Code < 500: // as of a full mailbox, or of a server that lets unknown senders wait
+		case answer.Code < 500: // temporary, such as a full mailbox or greylisting
 			later = append(later, r)
 		}
 		refused = append(refused, fmt.Sprintf("%s refuses the recipient %s: %s", to.Server, r, answer))
@@ -162,7 +166,7 @@ func sendMail(ctx context.Context, c *config.Notify, node string, m Message) (st
 			return "", &refusal{error: fmt.Errorf("%s refuses the message: %w", to.Server, err)}
 		}
 	}
-	_ = s.Quit() // it has the message
+	_ = s.Quit() // the server has the message already
 	answer := to.Server + " accepted it for " + strings.Join(taken, ", ")
 	if len(refused) > 0 {
 		return "", &refusal{fmt.Errorf("%s; %s", strings.Join(refused, "; "), answer), true, later}
@@ -170,7 +174,7 @@ func sendMail(ctx context.Context, c *config.Notify, node string, m Message) (st
 	return answer, nil
 }
 
-// recipients are those of all who have not got the message yet.
+// recipients returns those of all who have not received the message yet.
 func (m *Message) recipients(all []string) []string {
 	if m.left == nil {
 		return all
@@ -180,7 +184,8 @@ func (m *Message) recipients(all []string) []string {
 
 func encoded(s string) string { return base64.StdEncoding.EncodeToString([]byte(s)) }
 
-// letter is a message as mail servers take it. What it says is encoded, so that nothing in it can begin a header.
+// letter formats a message as a mail. Subject and text are encoded, so that nothing in them can
+// begin a header.
 func letter(from string, to []string, m Message) []byte {
 	var b bytes.Buffer
 	for _, h := range [][2]string{
@@ -209,12 +214,14 @@ func run(ctx context.Context, command []string, m Message) (string, error) {
 	cmd.Env = append(os.Environ(), "COLOD_SUBJECT="+m.Subject, "COLOD_JSON="+string(body))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
-	cmd.WaitDelay = time.Second // whoever keeps its output open does not keep us
+	cmd.WaitDelay = time.Second // a child that keeps the output open must not block colod
 	out, err := cmd.CombinedOutput()
-	if errors.Is(err, exec.ErrWaitDelay) { // it has succeeded, and left a child
+	if errors.Is(err, exec.ErrWaitDelay) { // the command has succeeded, and left a child
 		err = nil
 	}
-	if program, _, line := strings.Cut(command[0], " "); line && cmd.Process == nil && ctx.Err() == nil { // err repeats the arguments
+	// The program's name has a space, so it is probably a whole command line. err would repeat its
+	// arguments, which may be secret, and is therefore left out.
+	if program, _, line := strings.Cut(command[0], " "); line && cmd.Process == nil && ctx.Err() == nil {
 		return "", &refusal{error: fmt.Errorf("%s ... cannot be started: in notify.command, make the program and each argument an item of the list",
 			hide(program))}
 	}

@@ -11,7 +11,10 @@ import (
 	"colod/internal/site/health/alerts"
 )
 
-// What the services take of one message, by their documentation. Counted in bytes here, which are
+// This file formats a message for the service behind a webhook: Slack, Discord, Teams, ntfy or
+// Gotify. Any other address gets colod's own JSON.
+
+// How long a message may be for each service, by its documentation. colod counts bytes, which are
 // never fewer than characters.
 const (
 	discordLimit = 2000  // characters of content
@@ -24,8 +27,8 @@ const cutNote = "\n[shortened; colod status has the rest]"
 
 type object = map[string]any
 
-// detectService knows a service by its host. In doubt the address gets colod's own JSON, which
-// somebody's program may read.
+// detectService recognises a service by the host in its URL. In doubt the address gets colod's own
+// JSON, which somebody's program may read.
 func detectService(u *url.URL, own http.Header) string {
 	host := strings.ToLower(u.Hostname())
 	within := func(domains ...string) bool {
@@ -71,7 +74,7 @@ func encode(service string, u *url.URL, own http.Header, m Message) ([]byte, htt
 		body = object{"content": cutEscaped(m.headedText(), markdownEscapes, discordLimit), "allowed_mentions": object{"parse": []string{}}, "flags": suppressEmbeds}
 	case "teams":
 		card := teamsMessage{Type: "message", Attachments: []object{teamsCard(m)}}
-		if detected { // a flow of somebody's own has the same kind of address, and reads colod's JSON
+		if detected { // a custom flow has the same kind of address, and reads colod's JSON
 			card.Message = &m
 		}
 		body = card

@@ -11,20 +11,20 @@ import (
 	"colod/internal/util/termsafe"
 )
 
-// Message is what is sent. Its JSON is what a web address gets.
+// Message is one notification. A webhook of no known service gets it as JSON.
 type Message struct {
 	ID      string    `json:"id"` // the same when it is sent again
 	Time    time.Time `json:"time"`
-	Node    string    `json:"node"` // that sends it
+	Node    string    `json:"node"` // the host that sends the message
 	Subject string    `json:"subject"`
 	Text    string    `json:"text"`
 	Events  []Event   `json:"events"` // none in a test, and none beside alerts
 	Alerts  []Alert   `json:"alerts,omitempty"`
-	left    []string  // recipients of mail that have not got it yet; nil for all
+	left    []string  // recipients of mail who have not received it yet; nil for all
 	isTest  bool      // only the operator who asked for it sees the answer
 }
 
-// page has a heading for each kind of event.
+// page is the troubleshooting page, which has a heading for each kind of event.
 const page = "/usr/share/doc/colod/docs/troubleshooting.md"
 
 // wording is what people read of an event. The words {guest}, {node} and {from} stand for names.
@@ -98,7 +98,7 @@ var reminderTitles = map[string]string{
 	string(NotServed):   "{guest} still does not serve clients",
 }
 
-// write makes the message of some events.
+// write makes one message of the events.
 func write(node string, now time.Time, events []Event) Message {
 	m := Message{ID: fmt.Sprintf("%s-%d", node, now.UnixNano()), Time: now.UTC().Truncate(time.Second), Node: node, Events: events}
 	var b strings.Builder
@@ -153,7 +153,7 @@ func write(node string, now time.Time, events []Event) Message {
 	return m
 }
 
-// test is a message with which people try the way.
+// test returns the message with which people test the ways of sending.
 func test(node string, now time.Time) Message {
 	return Message{
 		ID: fmt.Sprintf("%s-%d", node, now.UnixNano()), Time: now.UTC().Truncate(time.Second), Node: node, Events: []Event{}, isTest: true,

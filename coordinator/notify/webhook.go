@@ -15,10 +15,10 @@ import (
 	"colod/coordinator/config"
 )
 
-// newHTTPClient trusts notify.ca too. It follows no redirect: a POST would become a GET, and a
-// secret would go to another address.
+// newHTTPClient returns a client that also trusts notify.ca. It follows no redirect, because a POST
+// would become a GET, and a secret would go to another address.
 func newHTTPClient(ca string) (*http.Client, error) {
-	t, err := trust(ca, "")
+	t, err := newTLSConfig(ca, "")
 	return &http.Client{
 		Transport:     &http.Transport{TLSClientConfig: t, DisableKeepAlives: true, Proxy: http.ProxyFromEnvironment},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
@@ -48,6 +48,7 @@ func readHeaders(file string) (http.Header, error) {
 	return h, nil
 }
 
+// post sends a message to the webhook.
 func post(ctx context.Context, c *config.Notify, m Message) (string, error) {
 	u, err := url.Parse(c.Webhook.URL)
 	if err != nil {
@@ -81,7 +82,7 @@ func post(ctx context.Context, c *config.Notify, m Message) (string, error) {
 		if wrapped := new(url.Error); errors.As(err, &wrapped) {
 			err = wrapped.Err // without the address
 		}
-		return "", fmt.Errorf("%s: %s", u.Host, hide(untrusted(err).Error(), secrets...))
+		return "", fmt.Errorf("%s: %s", u.Host, hide(explainUntrusted(err).Error(), secrets...))
 	}
 	defer resp.Body.Close()
 	// A receiver may repeat a token in any spelling. So its words are only shown to an operator

@@ -9,17 +9,16 @@ import (
 	"colod/qmp"
 )
 
-// Adopter takes over VMs of others.
+// Adopter takes over VMs that another program has started.
 type Adopter interface {
-	// TakePath is OpenPath for the tap of a running guest, which may be a
-	// port of the pair's bridge.
+	// TakePath is OpenPath for the tap of a running VM. The tap may be a port of the VM's bridge.
 	TakePath(p *config.Pair) (Path, error)
-	// CleanPaths removes what is left of a pair's paths.
+	// CleanPaths removes what is left of a VM's network paths.
 	CleanPaths(p *config.Pair) error
-	// InspectVM looks at the VM behind a monitor, and at the machine that the
-	// pair's configuration makes.
+	// InspectVM inspects the QEMU behind a monitor socket, and also returns the machine that the
+	// VM's configuration produces.
 	InspectVM(ctx context.Context, p *config.Pair, monitor string) (*guest.Running, *qmp.Machine, error)
-	// ClaimVM makes that VM the one of dir.
+	// ClaimVM registers that QEMU in the run directory dir, so that colod manages it.
 	ClaimVM(ctx context.Context, dir string, f qmp.Foreign) (VM, error)
 }
 

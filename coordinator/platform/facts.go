@@ -6,12 +6,12 @@ import (
 	"strings"
 )
 
-// HostFacts are what a host can run. What is empty is not known.
+// HostFacts say what a host can run. An empty field is not known.
 type HostFacts struct {
 	QEMU             string
-	Machines, Models []string // of QEMU
-	Guests           []string // of placement.CPUs, those that guests can have with all their features
-	GuestFlags       []string // of QEMU's flags against speculation attacks, those that guests can have
+	Machines, Models []string // QEMU's machine types and CPU models
+	Guests           []string // the models of placement.CPUs that VMs can have with all features
+	GuestFlags       []string // QEMU's flags against speculation attacks that VMs can have
 	CPU              string   // model name
 	Flags            []string // of the CPU, as in /proc/cpuinfo
 	Accel            []string

@@ -2,8 +2,9 @@ package platform
 
 import "context"
 
-// LoadPreparer is a [VM] that may need something done before it loads a checkpoint.
+// LoadPreparer is a [VM] whose QEMU may need a preparation before it loads a checkpoint.
 type LoadPreparer interface {
-	// BeforeLoad returns that, or nil. It is to be called after the secondary's guest has stopped.
+	// BeforeLoad returns the preparation, or nil if none is needed. The preparation is to be called
+	// after the secondary has paused.
 	BeforeLoad(context.Context) (func(context.Context) error, error)
 }

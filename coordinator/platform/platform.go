@@ -1,5 +1,8 @@
-// Package platform is what a pair's driver works with: the guest's path through the kernel, the data path, the VM and the
-// state relay, as interfaces. Package host makes the real ones; tests have their own.
+// Package platform declares, as interfaces, what a VM's driver works with: the VM's network path
+// through the kernel, the data path, QEMU and the state relay. Package host implements them for a
+// real host, and package platformtest for tests.
+//
+// In the names of this package, VM means the QEMU process of one copy.
 package platform
 
 import (
@@ -18,68 +21,67 @@ import (
 	"colod/qmp/relay"
 )
 
-// Platform makes the parts of the world that a pair's driver works with:
-// the guest's way through the kernel, the data path, the VM and the state
-// relay. The host's real ones are made by Host; tests have their own.
+// Platform creates the parts that a VM's driver works with: the network path, the data path, QEMU
+// and the state relay.
 type Platform interface {
 	Adopter
 	// WatchNetwork calls changed after each change of the host's network devices, until stop is called.
 	WatchNetwork(changed func()) (stop func(), err error)
-	// OpenPath makes or adopts the devices between guest and bridge.
+	// OpenPath creates or adopts the network devices between the VM and its bridge.
 	OpenPath(p *config.Pair) (Path, error)
 	// OpenDataPath starts the data path on a path.
 	OpenDataPath(p *config.Pair, path Path, log zerolog.Logger, events func(proxy.Event)) (DataPath, error)
-	// Link makes a connection of class net of raw, of which only the
-	// preamble was sent. It owns raw from then on. On the server side check
-	// decides on the greeting received.
+	// Link turns raw, on which only the preamble was sent, into a secured connection of class net.
+	// It owns raw from then on. On the server side, check accepts or rejects the greeting.
 	Link(ctx context.Context, raw net.Conn, conf *tls.Config, server bool, hello proxy.Hello, check func(proxy.Hello) error) (NetLink, error)
-	// LaunchVM launches a VM in dir; AdoptVM takes over the one that runs
-	// there, qmp.ErrNoVM if there is none; EndStale ends one that cannot be
-	// adopted.
+	// LaunchVM launches a QEMU with the run directory dir. AdoptVM connects to the QEMU that runs
+	// there, and returns qmp.ErrNoVM if there is none. EndStale ends a QEMU that cannot be adopted.
 	LaunchVM(ctx context.Context, p *config.Pair, dir string, incoming bool) (VM, error)
 	AdoptVM(ctx context.Context, dir string) (VM, error)
 	EndStale(ctx context.Context, dir string) error
-	// Facts are what the host can run with the QEMU binary.
+	// Facts returns what the host can run with this QEMU binary.
 	Facts(ctx context.Context, binary string) HostFacts
-	// PrimaryRelay and SecondaryRelay carry the state; see package relay.
+	// PrimaryRelay and SecondaryRelay carry the VM's state between the two QEMUs; see package
+	// relay.
 	PrimaryRelay(sock string, dial func(context.Context) (net.Conn, error), opt relay.Options) (Relay, error)
 	SecondaryRelay(ctx context.Context, conn net.Conn, sock string, opt relay.Options) (Relay, error)
 }
 
 const (
-	// CheckTimeout bounds a question to a VM that is well.
+	// CheckTimeout limits the wait for the answer of a healthy QEMU.
 	CheckTimeout = time.Second
-	// AskTimeout is how long an answer of the monitor is waited for before others
-	// may ask it; it may still come later, and counts.
+	// AskTimeout is how long a caller waits for an answer of QEMU's monitor before others may use
+	// the monitor. A later answer still counts.
 	AskTimeout = 200 * time.Millisecond
 )
 
-// Path is the guest's way through the kernel; *netfilter.Path, but for the
-// type of the mode.
+// Path is the VM's network path through the kernel. It is *netfilter.Path, except for the type of
+// the mode.
 type Path interface {
 	proxy.Path
-	// Detach leaves everything as it is; Remove takes it all out.
+	// Detach leaves the path's devices and filters in place. Remove removes them.
 	Detach() error
 	Remove() error
 }
 
 // NetLink is a secured connection of class net, to be given to a DataPath.
 type NetLink interface {
-	// PeerName is the node in the peer's certificate.
+	// PeerName returns the host's name in the peer's certificate.
 	PeerName() string
 	// HangUp breaks the connection, also when a DataPath has the link already.
 	HangUp()
 	Close() error
 }
 
-// DataPath is *proxy.Proxy, but for the type of the link. It serves one network card.
+// DataPath is *proxy.Proxy, except for the type of the link. It serves one network card.
 type DataPath interface {
 	GuestPath
 	StartPrimary(ctx context.Context, link NetLink, s proxy.Session) error
 	StartSecondary(ctx context.Context, link NetLink, s proxy.Session) error
 }
 
-// GuestPath is what is done with the data paths of all network cards of a guest at once. With one card it is that card's.
+// GuestPath has the operations that apply to the data paths of all network cards of a VM at once.
+// *proxy.Proxy documents them. For a VM with one card, it is that card's data path.
 type GuestPath interface {
 	Solo(context.Context) error
 	Mute(context.Context) error
@@ -127,7 +129,7 @@ var (
 	_ EarlyPath  = (*proxy.Proxy)(nil)
 )
 
-// ErrNotRecorded is the answer of a data path that is no listener.
+// ErrNotRecorded is the error for a data path that is not [Observable].
 var ErrNotRecorded = errors.New("this data path cannot be recorded")
 
 // Observable is a data path that can be recorded.
@@ -136,5 +138,5 @@ type Observable interface {
 	Unobserve(ctx context.Context, obs compare.Observer) (bool, error)
 }
 
-// VMDir is where a pair's VM has its sockets and registry.
+// VMDir returns the run directory of a VM's QEMU, which holds its sockets and its registry.
 func VMDir(runDir, pair string) string { return filepath.Join(runDir, "vm", pair) }

@@ -8,21 +8,24 @@ import (
 	"colod/qmp"
 )
 
-// Running is a VM that a pair's driver has, for those who work with it.
+// This file lets several tasks, such as checkpoints and backups, share one QEMU. They take turns,
+// so that only one task works on it at a time.
+
+// Running is the QEMU that a VM's driver currently manages, as the driver's tasks see it.
 type Running struct {
 	VM
-	ID   uint64          // the pair machine's number for it
-	Quit <-chan struct{} // closed when the driver lets go of it
-	// Aside is called before the guest is paused for a moment of which the pair's machine is not to be told.
+	ID   uint64          // the pair machine's number for this QEMU
+	Quit <-chan struct{} // closed when the driver stops managing this QEMU
+	// Aside is called before a short pause of the VM that must not be reported to the pair machine.
 	Aside func()
 }
 
-// Moment pauses the guest of a VM, calls take, and has the guest run on.
+// Moment pauses a VM, calls take, and resumes the VM.
 type Moment func(ctx context.Context, vm *Running, take func(context.Context) error) error
 
 var errNoMonitor = errors.New("the VM's block devices cannot be reached")
 
-// QMP is the monitor of a real VM.
+// QMP returns QEMU's monitor, or an error if there is none, as with the fakes of tests.
 func (r *Running) QMP() (*qmp.Monitor, error) {
 	if r == nil || r.VM == nil || r.Monitor() == nil {
 		return nil, errNoMonitor
@@ -30,13 +33,15 @@ func (r *Running) QMP() (*qmp.Monitor, error) {
 	return r.Monitor(), nil
 }
 
-// Turn is held by whoever works on a pair's VM. The VM's worker gives it to one job after the other, so what takes a Turn runs there.
+// Turn is the right to work on a VM's QEMU. The driver's worker goroutine gives it to one job after
+// the other, so a function that takes a Turn runs on that goroutine.
 type Turn struct {
-	VM *Running // that the driver has; nil: none
+	VM *Running // the driver's current QEMU; nil: there is none
 }
 
-// Turns gives a job its turn between checkpoints, and returns when it is done, or with ErrVMBusy if it has not begun within that time and never will; 0 is without
-// a limit.
+// Turns gives a job its turn between checkpoints, and returns when the job is done. If the job has
+// not begun within the given time, Turns returns ErrVMBusy and the job never runs. A time of 0
+// means no limit.
 type Turns func(within time.Duration, job func(Turn)) error
 
 var (
@@ -45,13 +50,15 @@ var (
 )
 
 const (
-	// StepTimeout bounds one step of QEMU's.
+	// StepTimeout limits one step of work on QEMU.
 	StepTimeout = 30 * time.Second
-	// stepWait is how long a step waits for its turn: what is under way may copy disks for hours.
+	// stepWait is how long a step waits for its turn. It is short, because the current job may copy
+	// disks for hours.
 	stepWait = 2 * time.Second
 )
 
-// Step does something with the monitor of a VM, if its turn comes soon: whoever frees the VM from its peer waits no longer than the step takes.
+// Step runs step on the monitor of vm, if its turn comes within stepWait. Work is split into such
+// steps so that a job which frees QEMU from a lost peer waits for at most one step.
 func (t Turns) Step(ctx context.Context, vm *Running, step func(context.Context, *qmp.Monitor) error) error {
 	var err error
 	busy := t(stepWait, func(now Turn) {

@@ -9,7 +9,9 @@ import (
 	"colod/qmp"
 )
 
-// VM is all that colod does with a guest's VM: *qmp.VM, but for the type of the events. Who needs a part of it takes the interface of that part.
+// VM is the QEMU process of one copy of a VM, with all that colod does with it. It is *qmp.VM,
+// except for the type of the events. Code that needs only a part of it takes the interface of that
+// part.
 type VM interface {
 	Process
 	Machine
@@ -22,45 +24,46 @@ type VM interface {
 	Screen
 	Devices
 	Owned
-	// Monitor is the way to the VM's block devices; nil: it has none.
+	// Monitor returns the monitor through which the block devices are managed; nil if there is
+	// none.
 	Monitor() *qmp.Monitor
-	// Events are the VM's events from now on, until stop is called or the monitor ends.
+	// Events returns QEMU's events from now on, until stop is called or the monitor ends.
 	Events() (events <-chan qmp.Event, stop func())
 	TapFD(tap string) (*os.File, error)
 }
 
-// Process is the VM as a process of the host.
+// Process is QEMU as a process of the host.
 type Process interface {
 	PID() int
 	Died() <-chan struct{}
 	// Exited is closed when the process is gone, which may be after Died.
 	Exited() <-chan struct{}
 	DeathReport() string
-	// Stays reports whether the process is still there when the guest has switched itself off.
+	// Stays reports whether the process keeps running after the VM has powered itself off.
 	Stays() bool
-	// Confined says whether the process reaches only what its guest needs, and why not wholly.
+	// Confined says how far the process is limited to what its VM needs, and if not fully, why.
 	Confined() (how, why string)
 	Kill(context.Context) error
 	Remove() error
 	Close() error
 }
 
-// Machine is the guest's hardware, which its copy needs as well.
+// Machine is the VM's virtual hardware, which the secondary must have as well.
 type Machine interface {
 	Version() qmp.Version
 	Accel() string // kvm or tcg; empty: not known
-	// MachineType is the type of the guest's machine with its version.
+	// MachineType returns QEMU's machine type with its version.
 	MachineType(ctx context.Context) (string, error)
-	// Size is how many bytes of memory and how many processors the guest has.
+	// Size returns how many bytes of memory and how many processors the VM has.
 	Size(ctx context.Context) (memory int64, cpus int, err error)
 	Processor(context.Context) (qmp.Processor, error)
-	// RAM is the guest's memory, to be read while it runs. The caller closes it.
+	// RAM opens the VM's memory for reading while the VM runs. The caller closes it.
 	RAM(context.Context) (*qmp.RAM, error)
-	// Tunnels reports whether the guest's network card may offer the segmentation of tunnels.
+	// Tunnels reports whether the VM's network card may offer the segmentation of tunnels.
 	Tunnels() bool
 }
 
-// Runner has the guest run or stand still.
+// Runner pauses, resumes, resets and shuts down the VM.
 type Runner interface {
 	QueryStatus(context.Context) (qmp.Status, error)
 	SystemPowerdown(context.Context) error
@@ -69,13 +72,14 @@ type Runner interface {
 	Cont(context.Context) error
 }
 
-// Copier makes and follows the copy of a guest: COLO.
+// Copier is QEMU's COLO: it makes the first copy of the VM, and takes the checkpoints.
 type Copier interface {
 	PrepareSecondary(ctx context.Context, sock string) error
-	// MakeCopyable is called before StartColo, and calls pausing if it has to pause the guest for a moment.
+	// MakeCopyable is called before StartColo. It calls pausing if it has to pause the VM briefly.
 	MakeCopyable(ctx context.Context, pausing func()) error
 	StartColo(ctx context.Context, sock string) (time.Time, error)
-	// FirstCopy is how far StartColo or SaveState is; nil before the first one.
+	// FirstCopy returns the progress of StartColo or SaveState; nil before the first call of
+	// either.
 	FirstCopy() *qmp.FirstCopy
 	TriggerCheckpoint(context.Context) error
 	FireCheckpoint(done func(error)) bool
@@ -93,51 +97,52 @@ type PauseBounder interface {
 
 var _ PauseBounder = (*qmp.VM)(nil)
 
-// Saver saves the guest's memory. The guest runs meanwhile, and is only paused at the end, when still is called.
+// Saver saves the VM's memory. The VM runs meanwhile, and is only paused at the end, when still is
+// called.
 type Saver interface {
 	SaveState(ctx context.Context, to io.Writer, still func(context.Context) error) (paused time.Duration, err error)
 	FirstCopy() *qmp.FirstCopy
 }
 
-// Monitored is a VM that can be watched.
+// Monitored is what the supervision needs of a QEMU.
 type Monitored interface {
 	PID() int
 	QueryStatus(context.Context) (qmp.Status, error)
 	// Unanswered is how many commands its monitor has not answered yet.
 	Unanswered() int
-	// Tend sees to the VM's threads.
+	// Tend sets the priorities of QEMU's new threads.
 	Tend(context.Context)
 }
 
-// AgentPort leads to the guest's agent.
+// AgentPort is the channel to the guest agent.
 type AgentPort interface {
-	// AgentSocket is the path of its socket; empty: there is none.
+	// AgentSocket returns the path of the agent's socket; empty if there is none.
 	AgentSocket(context.Context) (string, error)
 }
 
-// Serial is the guest's serial console.
+// Serial is the VM's serial console.
 type Serial interface {
-	// OpenConsole makes sure that it takes input.
+	// OpenConsole makes sure that the console takes input.
 	OpenConsole(context.Context) error
 }
 
-// Screen is what the guest shows.
+// Screen is the VM's screen.
 type Screen interface {
-	// Picture writes it to a file, as PNG.
+	// Picture writes what the screen shows to a file, as PNG.
 	Picture(ctx context.Context, path string) error
 }
 
-// Devices are those of the guest.
+// Devices are the VM's devices.
 type Devices interface {
-	// BrokenDevices names those that QEMU serves no longer.
+	// BrokenDevices names the devices that QEMU no longer serves.
 	BrokenDevices(context.Context) ([]string, error)
 }
 
-// Owned is a VM that colod can let go, to run on as any other.
+// Owned is a QEMU that colod can give up, so that it keeps running as an ordinary QEMU.
 type Owned interface {
 	Process() qmp.Process
 	Sockets() qmp.Foreign
-	// ForgetTap makes the tap go with the VM.
+	// ForgetTap makes the tap disappear when QEMU ends.
 	ForgetTap(tap string) error
 	Disown() error
 }

@@ -10,11 +10,12 @@ import (
 	"colod/internal/divergence/recording"
 )
 
-// observeTimeout bounds what the data path is asked for.
+// observeTimeout limits each request to the data path.
 const observeTimeout = 10 * time.Second
 
-// Record records what the pair's comparison is told and says, for as long as length and ctx allow. mac names the network card of a
-// guest that has several. Once it has begun it asks begin where to write to. An error says why it has not begun.
+// Record records the input and the decisions of the VM's comparison, until length has passed or ctx
+// ends. mac selects the network card of a VM that has several. Once the recording has begun, Record
+// calls begin for the place to write to. An error means that the recording has not begun.
 func (r *Reports) Record(ctx context.Context, mac string, length time.Duration, begin func() (w io.Writer, flush func() error)) error {
 	if err := r.Payload.Recording(); err != nil {
 		return fmt.Errorf("record VM %s: %w", r.Pair.Name, err)

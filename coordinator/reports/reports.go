@@ -1,4 +1,5 @@
-// Package reports stores the divergences of a pair, and records the input of its comparison for colod replay.
+// Package reports stores the reports on a VM's divergences, and records the input of its comparison
+// for colod replay.
 package reports
 
 import (
@@ -18,27 +19,29 @@ import (
 	"colod/proxy"
 )
 
-// Options are what the reports know of their pair.
+// Options are what Reports needs from the VM's driver.
 type Options struct {
 	Node  *config.Config
 	Pair  *config.Pair
-	Cards *guestnet.Cards // of the guest
+	Cards *guestnet.Cards // the VM's network cards
 	Log   zerolog.Logger
-	// Present returns the pair with the settings that have changed since; nil: none do.
+	// Present returns the VM's configuration with the settings that have been changed since the
+	// start. It is nil if settings never change.
 	Present func() *config.Pair
 }
 
-// Reports are those of one pair. Nil collectors take nothing: reports never keep a guest from running.
+// Reports writes and reads the divergence reports of one VM. Without a collector it drops what it
+// is given, because reports must never keep a VM from running.
 type Reports struct {
 	Options
 	Dir        string         // of the reports
-	Payload    report.Payload // what may be said of the guest's data
+	Payload    report.Payload // how much of the VM's data a report may show
 	Tolerances tally.Tolerances
-	Generation atomic.Uint64 // of the pair's record
+	Generation atomic.Uint64 // of the ownership record
 
 	collector *report.Collector
 	mu        sync.Mutex
-	bytes     uint64 // of state, up to the last checkpoint
+	bytes     uint64 // state sent up to the last checkpoint
 	recording atomic.Bool
 }
 
@@ -66,7 +69,7 @@ func (r *Reports) Open(o Options) {
 	}
 }
 
-// Close writes what waits. What could not be written was told of by then.
+// Close writes the queued reports. Failures to write have been logged by then.
 func (r *Reports) Close() {
 	if r.collector != nil {
 		_ = r.collector.Close()
@@ -78,21 +81,21 @@ func (r *Reports) Diverged(v compare.Divergence, card string) {
 	r.TakeDivergence(proxy.Diverged{Divergence: v}, card)
 }
 
-// TakeDivergence is called on the data path's thread.
+// TakeDivergence queues a report on a divergence. It is called on the data path's thread.
 func (r *Reports) TakeDivergence(ev proxy.Diverged, card string) {
 	if r.collector != nil {
 		r.collector.Diverged(&ev.Divergence, r.Generation.Load(), card, ev.Request)
 	}
 }
 
-// Session says that a protection begins.
+// Session notes that a protection begins.
 func (r *Reports) Session() {
 	if r.collector != nil {
 		r.collector.Session()
 	}
 }
 
-// Begun says that checkpoint n begins.
+// Begun notes that checkpoint n begins.
 func (r *Reports) Begun(n uint64, reasons []string) {
 	if r.collector != nil {
 		r.collector.CheckpointBegun(n, reasons)
@@ -112,8 +115,8 @@ func (r *Reports) Done(n uint64, s *tally.Tally) {
 	r.collector.CheckpointDone(n, stop, took, sent)
 }
 
-// Read calls fn for the pair's reports that the filter lets through, oldest first. Those that were written under another setting
-// of the payload show no more than the present one allows.
+// Read calls fn for the VM's reports that pass the filter, oldest first. A report that was written
+// under another payload setting shows no more than the current setting allows.
 func (r *Reports) Read(f report.Filter, fn func(*report.Report) error) error {
 	if r.collector != nil {
 		r.collector.Flush()

@@ -1,4 +1,5 @@
-// Package rfb finds in what a VNC viewer sends (RFC 6143) that somebody uses the guest's keyboard or mouse.
+// Package rfb detects, in what a VNC viewer sends (RFC 6143), that somebody uses the VM's keyboard
+// or mouse. Only the primary receives such input, so a checkpoint has to follow.
 package rfb
 
 import (
@@ -22,19 +23,19 @@ const (
 	qemuSetFormat = 2 // of the audio
 )
 
-// Viewer follows what one viewer sends. The server must ask for no password.
+// Viewer parses the bytes that one viewer sends. It works only if the server asks for no password.
 type Viewer struct {
-	head    [12]byte // begin of the present message
+	head    [12]byte // the first n bytes of the current message
 	n       int
-	rest    int64 // bytes of it that are of no interest
+	rest    int64 // bytes of the message that are still to be skipped
 	greeted int   // parts of the greeting that are complete
 	short   bool  // the greeting has no choice of security
 	buttons byte
-	lost    bool // a message is not known: from now on everything counts
+	lost    bool // a message was unknown: from now on all bytes count as use
 }
 
-// Sent takes the next bytes, cut anywhere. It reports whether the guest was given a key or a click with them. Movements of the
-// mouse without a button do not count.
+// Sent parses the next bytes, which may be cut anywhere. It reports whether they gave the VM a key
+// or a click. Movements of the mouse without a button do not count.
 func (v *Viewer) Sent(b []byte) (used bool) {
 	for len(b) > 0 && !v.lost {
 		if v.rest > 0 {
@@ -75,8 +76,8 @@ func (v *Viewer) greet() {
 	}
 }
 
-// message is how long the message with this begin is, 0 as long as that is not known. use says that the last byte of the begin
-// shows a use of the guest.
+// message returns the length of the message that begins with head, or 0 while head is too short to
+// tell. use reports that the last byte of head shows a use of the VM.
 func (v *Viewer) message(head []byte) (size int64, use bool) {
 	enough := func(n int) bool { return len(head) >= n }
 	switch head[0] {

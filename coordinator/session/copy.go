@@ -15,13 +15,15 @@ import (
 	"colod/qmp/disk"
 )
 
-// Memory is the first copy of a guest's memory, as people see it.
+// Memory runs the first copy of a VM's memory to the secondary, and keeps its progress for the
+// status.
 type Memory struct {
-	from   atomic.Pointer[platform.Running] // the VM that is being copied; nil if none is
+	from   atomic.Pointer[platform.Running] // the QEMU that is being copied; nil if none is
 	copied atomic.Pointer[api.MemoryCopied]
 }
 
-// Copy copies the guest to the session's other node by its socket, and returns when both VMs run.
+// Copy copies the VM to the other host through the session's socket, and returns when both copies
+// run.
 func (m *Memory) Copy(ctx context.Context, vm *platform.Running, sock string, log zerolog.Logger) (resumed time.Time, err error) {
 	if err := vm.MakeCopyable(ctx, vm.Aside); err != nil {
 		return time.Time{}, err
@@ -55,7 +57,7 @@ func (m *Memory) Copy(ctx context.Context, vm *platform.Running, sock string, lo
 	return resumed, err
 }
 
-// now is how far the copy is; nil if there is none.
+// now returns the progress of the current copy; nil if there is none.
 func (m *Memory) now() *qmp.FirstCopy {
 	if vm := m.from.Load(); vm != nil {
 		return vm.FirstCopy()
@@ -63,7 +65,8 @@ func (m *Memory) now() *qmp.FirstCopy {
 	return nil
 }
 
-// Status is called on any goroutine.
+// Status returns the progress of the current copy and the result of the last one; nil if there is
+// neither. It may be called on any goroutine.
 func (m *Memory) Status() *api.MemoryStatus {
 	st := api.MemoryStatus{Copied: m.copied.Load()}
 	if c := m.now(); c != nil && c.Total != 0 {
@@ -78,8 +81,9 @@ func (m *Memory) Status() *api.MemoryStatus {
 	return &st
 }
 
-// Watch calls further whenever the copy of the guest has come further, until ctx ends. It looks at least every so often; disks is how far the
-// copy of a disk is, nil if there is none.
+// Watch calls further whenever the copy of the VM has made progress, until ctx ends. It checks at
+// least once in each interval of length every. disks returns the progress of a disk's copy, or nil
+// if no disk is being copied.
 func (m *Memory) Watch(ctx context.Context, every time.Duration, disks func() *disk.Progress, further func()) {
 	t := time.NewTicker(min(guest.ProgressEvery, every))
 	defer t.Stop()
@@ -96,19 +100,19 @@ func (m *Memory) Watch(ctx context.Context, every time.Duration, disks func() *d
 	}
 }
 
-// reached is how far a copy was.
+// reached is the progress of a copy at the last check.
 type reached struct {
 	disk   disk.Progress
-	memory int64 // the most that the other node had, bytes
+	memory int64 // the most bytes of memory that the other host has had
 }
 
-// further reports whether the other node has more of a disk than before, or more of the memory than ever. If the guest changes memory as
-// fast as it is sent, that does not count.
+// further reports whether the other host has more of a disk than before, or more of the memory than
+// ever. If the VM changes memory as fast as it is sent, that is no progress.
 func (r *reached) further(p *disk.Progress, c *qmp.FirstCopy) bool {
 	was := *r
 	if p != nil {
 		r.disk = *p
-		r.disk.Total = 0 // grows while the guest writes
+		r.disk.Total = 0 // grows while the VM writes
 	}
 	if c != nil {
 		r.memory = max(r.memory, c.Total-c.Left)

@@ -9,9 +9,11 @@ import (
 	"time"
 )
 
-// maxGreeting is the length of the greeting of a connection of class state or disk, inside TLS where that is used: lengths
-// of pair and session (one byte each), both, and the token. The answer is one
-// byte of length and a refusal; length 0 means welcome.
+// maxGreeting is the greatest length of a greeting.
+//
+// A connection of class state or disk begins with a greeting, inside TLS where that is used: the
+// lengths of the VM's name and of the session's name (one byte each), both names, and the token.
+// The answer is one byte of length and the text of a refusal. Length 0 accepts the connection.
 const maxGreeting = 2 + 64 + 64 + sha256.Size
 
 // Greeting is what a connection of class state or disk begins with.
@@ -52,13 +54,13 @@ func ReadGreeting(r io.Reader) (*Greeting, error) {
 	return g, nil
 }
 
-// Refuse answers the greeting of a connection that ends for this reason, and returns it.
+// Refuse answers a greeting with the reason why the connection is refused, and returns that reason.
 func Refuse(conn io.Writer, reason error) error {
 	_ = writeAnswer(conn, reason) // the connection ends anyway
 	return reason
 }
 
-// writeAnswer answers a greeting: welcome, if refusal is nil.
+// writeAnswer answers a greeting. A nil refusal accepts the connection.
 func writeAnswer(w io.Writer, refusal error) error {
 	b := []byte{0}
 	if refusal != nil {
@@ -87,8 +89,7 @@ func readAnswer(r io.Reader) error {
 	return fmt.Errorf("the other host refused: %s", text)
 }
 
-// greet says on a fresh connection what it is for and waits to be
-// welcomed.
+// greet sends the greeting on a new connection, and waits until the other host accepts it.
 func greet(conn net.Conn, g *Greeting, limit time.Duration) error {
 	if err := conn.SetDeadline(time.Now().Add(limit)); err != nil {
 		return err

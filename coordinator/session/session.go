@@ -1,4 +1,6 @@
-// Package session is what two nodes have in common while one of them makes and keeps a copy of the other's guest.
+// Package session holds what two hosts share while one of them runs the secondary of the other's
+// VM: a secret, the connections for state, disks and network, and the state relay. A session lasts
+// for one first copy and the protection that follows.
 package session
 
 import (
@@ -21,15 +23,16 @@ import (
 	"colod/qmp/relay"
 )
 
-// Session is what two nodes have in common for one synchronisation and the protection that follows.
+// Session is one host's side of a first copy and the protection that follows.
 type Session struct {
 	Name   string
-	With   string          // the other node
+	With   string          // the other host
 	Ctx    context.Context // ends with the session
 	cancel context.CancelFunc
 	secret [32]byte
 
-	// Lead is the primary's, if the other node lets it run ahead. It is set before the state connection is made.
+	// Lead is set on the primary's side if the other host lets the primary run ahead. It is set
+	// before the state connection is made.
 	Lead atomic.Pointer[runahead.Lead]
 
 	copyMemory atomic.Pointer[qmp.RAM] // the secondary's; nil if it cannot be read
@@ -38,21 +41,23 @@ type Session struct {
 	cut   bool
 	relay platform.Relay
 	conns []*wire
-	// Of the secondary: whether its VM stands still for a checkpoint; how many checkpoints the data path has been told the
-	// end of; and the time of the newest RESUME that it was told of.
+	// Only on the secondary's side: stopped says that the secondary is paused for a checkpoint.
+	// told counts the checkpoints whose end was reported to the data path. toldAt is the time of
+	// the newest RESUME event that was reported to it.
 	stopped bool
 	told    uint64
 	toldAt  time.Time
 }
 
-// wire is a connection of a session, without what secures it.
+// wire is a connection of a session, beneath TLS.
 type wire struct {
 	conn net.Conn
-	link interface{ HangUp() } // has taken the connection over: conn is closed; nil with other connections
-	left bool                  // the path is dead
+	// link is set if a data path's link has taken the connection over. conn is closed then.
+	link interface{ HangUp() }
+	left bool // Leave has broken the connection, because its network path is dead
 }
 
-// New makes a session with a secret of its own.
+// New makes a session with a new secret. with is the other host.
 func New(name, with string) (*Session, error) {
 	s := &Session{Name: name, With: with}
 	if _, err := rand.Read(s.secret[:]); err != nil {
@@ -62,7 +67,7 @@ func New(name, with string) (*Session, error) {
 	return s, nil
 }
 
-// Of is the session that the other node has made, with its secret.
+// Of returns this host's side of a session that the other host has made, from its secret.
 func Of(name, with, secret string) (*Session, error) {
 	s := &Session{Name: name, With: with}
 	b, err := hex.DecodeString(secret)
@@ -74,7 +79,8 @@ func Of(name, with, secret string) (*Session, error) {
 	return s, nil
 }
 
-// CardNumber is the number for the link of a network card. That of the first card is the session's.
+// CardNumber returns the number that identifies the link of a network card in this session. The
+// first card has the session's own number.
 func (s *Session) CardNumber(card int) uint64 {
 	if card == 0 {
 		return sessionNumber(s.Name)
@@ -82,7 +88,7 @@ func (s *Session) CardNumber(card int) uint64 {
 	return sessionNumber(fmt.Sprintf("%s card %d", s.Name, card))
 }
 
-// CardOf is the card whose link has the number, of n; -1 if it is none's.
+// CardOf returns which of n network cards has the link with this number; -1 if none has.
 func (s *Session) CardOf(number uint64, n int) int {
 	for i := range n {
 		if s.CardNumber(i) == number {
@@ -98,20 +104,20 @@ func sessionNumber(name string) uint64 {
 	return h.Sum64()
 }
 
-// Derive makes independent keys of the session's secret, which only the two
-// nodes know: it crossed the ctl connection.
+// Derive derives an independent key for each purpose from the session's secret. Only the two hosts
+// know the secret, which was sent over the ctl connection.
 func (s *Session) Derive(purpose string) [sha256.Size]byte {
 	return sha256.Sum256(append([]byte("colod "+purpose+"\x00"), s.secret[:]...))
 }
 
-// DigestKey is the key of the descriptors' digests.
+// DigestKey returns the key of the frame digests.
 func (s *Session) DigestKey() (k [16]byte) {
 	d := s.Derive("digest")
 	copy(k[:], d[:])
 	return k
 }
 
-// Secret is what the other node makes the session of.
+// Secret returns the session's secret in the form that the other host passes to [Of].
 func (s *Session) Secret() string { return hex.EncodeToString(s.secret[:]) }
 
 func (s *Session) socketKey() []byte {
@@ -119,15 +125,15 @@ func (s *Session) socketKey() []byte {
 	return k[:7] // a socket's path is short
 }
 
-// Sock is the unix socket between QEMU and relay. Each session has its own:
-// QEMU's listener of an earlier one may still be there. QEMUs of other guests
-// must not find it, see qmp.Socket.
+// Sock returns the path of the unix socket between QEMU and the relay. Each session has its own,
+// because QEMU may still listen on that of an earlier session. QEMUs of other VMs must not be able
+// to find it; see qmp.Socket.
 func (s *Session) Sock(dir string) string {
 	return filepath.Join(dir, fmt.Sprintf("m-%x", s.socketKey()))
 }
 
-// SetRelay gives the session its relay; a session that was cut meanwhile
-// cuts it at once.
+// SetRelay gives the session its relay. If the session has ended meanwhile, the relay is cut at
+// once.
 func (s *Session) SetRelay(r platform.Relay) {
 	s.mu.Lock()
 	cut := s.cut
@@ -138,7 +144,8 @@ func (s *Session) SetRelay(r platform.Relay) {
 	}
 }
 
-// SetCopyMemory gives the secondary's side the memory of its VM, before the state connection is accepted.
+// SetCopyMemory gives the secondary's side access to its QEMU's memory. It is called before the
+// state connection is accepted.
 func (s *Session) SetCopyMemory(m *qmp.RAM) { s.copyMemory.Store(m) }
 
 // Checkpointing reports whether a checkpoint's state is being sent or loaded.
@@ -147,21 +154,21 @@ func (s *Session) Checkpointing() bool {
 	return r != nil && r.Stats().Phase > relay.Idle
 }
 
-// Relay is nil before there is one.
+// Relay returns the session's relay; nil before SetRelay.
 func (s *Session) Relay() platform.Relay {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.relay
 }
 
-// Carries tells the session of a connection of its own.
+// Carries registers a connection of the session, so that Leave can break it.
 func (s *Session) Carries(c net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.conns = append(s.conns, &wire{conn: c})
 }
 
-// CarriesLink tells the session of the link that was made of a connection of its own.
+// CarriesLink registers the link that has taken over a registered connection.
 func (s *Session) CarriesLink(c net.Conn, l interface{ HangUp() }) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -175,7 +182,8 @@ func (s *Session) CarriesLink(c net.Conn, l interface{ HangUp() }) {
 	}
 }
 
-// Leave breaks the connections whose ends fulfil over.
+// Leave breaks the connections for whose two addresses over returns true: those on a network path
+// that has failed.
 func (s *Session) Leave(over func(local, remote net.Addr) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -196,18 +204,21 @@ func (s *Session) Leave(over func(local, remote net.Addr) bool) {
 // its descriptor.
 func hangUp(c net.Conn) {
 	if t, ok := c.(*net.TCPConn); ok {
-		_ = t.CloseRead() // closed already: it is what is wanted
+		_ = t.CloseRead() // an error means that it is closed already
 		_ = t.CloseWrite()
 	}
 }
 
-// TellStopped and TellResumed count the checkpoints of whose end the
-// secondary's data path knows. The relay's reading may be behind QEMU's events,
-// but not by a checkpoint: QEMU stops the secondary for one only after its word
-// that it has loaded the one before has passed the relay. So the count is
-// taken when it stops, and the checkpoint that it stopped for is one more.
-// If the STOP is handled late, the relay has counted that one too. It shows by
-// a reply after the newest RESUME, and the count stays.
+// TellStopped notes a STOP event of the secondary. Together with TellResumed it counts the
+// checkpoints whose end the secondary's data path knows of.
+//
+// The relay's count may lag behind QEMU's events, but not by a whole checkpoint: QEMU pauses the
+// secondary for a checkpoint only after its message that it has loaded the previous one has passed
+// the relay. So the relay's count is taken at the STOP, and TellResumed adds the checkpoint for
+// which the secondary paused.
+//
+// If the STOP is handled late, the relay has counted that checkpoint too. Its last checkpoint then
+// has a reply that is later than the newest RESUME, and the count is left as it is.
 func (s *Session) TellStopped() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -220,12 +231,12 @@ func (s *Session) TellStopped() {
 	}
 }
 
-// TellResumed notes a RESUME at that time. It always returns true.
+// TellResumed notes a RESUME event of the secondary at that time. It always returns true.
 func (s *Session) TellResumed(at time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.relay != nil && s.stopped {
-		// With nothing on the stream since it stopped, it was an operator's stop and cont.
+		// If nothing has crossed the stream since the STOP, an operator paused and resumed the VM.
 		if st := s.relay.Stats(); st.Phase != relay.Idle || st.Checkpoints != s.told {
 			s.told++
 		}
@@ -244,20 +255,20 @@ func (s *Session) Hush(func() bool) {}
 // Deprecated: See [Session.Hush].
 func (s *Session) WasHushed() bool { return false }
 
-// Untold is how many checkpoints the secondary has taken of whose end its
-// data path does not know, and the newest RESUME that it does know of.
+// Untold returns how many checkpoints the secondary has taken whose end its data path does not know
+// of, and the time of the newest RESUME that the data path does know of.
 //
-// QEMU loads a checkpoint if and only if its word that it has received it
-// could be sent (migration/colo.c, colo_incoming_process_checkpoint), and the
-// relay has seen that word. A checkpoint that was not received as a whole is
-// thrown away, and the VM goes on from its own state.
+// QEMU loads a checkpoint if and only if it could send its message that it has received the
+// checkpoint (migration/colo.c, colo_incoming_process_checkpoint), and the relay sees that message.
+// QEMU discards a checkpoint that it has not received completely, and continues from its own state.
 func (s *Session) Untold() (n uint64, toldAt time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return max(s.taken(), s.told) - s.told, s.toldAt
 }
 
-// LastReply is when the secondary last said that it stands still for a checkpoint: only then QEMU stops the primary.
+// LastReply returns when the secondary last replied that it is paused for a checkpoint. QEMU pauses
+// the primary only after that reply.
 func (s *Session) LastReply() time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -267,8 +278,7 @@ func (s *Session) LastReply() time.Time {
 	return s.relay.Stats().Reply
 }
 
-// taken is how many checkpoints the secondary has received as a whole;
-// needs s.mu.
+// taken returns how many checkpoints the secondary has received completely. The caller holds s.mu.
 func (s *Session) taken() uint64 {
 	if s.relay == nil {
 		return 0
@@ -280,36 +290,41 @@ func (s *Session) taken() uint64 {
 	return st.Checkpoints
 }
 
-// Waits reports whether the VM here may be waiting for the other node on the state stream, with its
-// monitor silent. A secondary before QEMU 11.1 holds its main lock while it reads a checkpoint
-// (migration/colo.c). A primary holds it while it sends the end of the first copy, and since 11.1
-// while it sends a checkpoint. One that runs ahead may hold it for a disk request that waits for the load.
+// Waits reports whether this host's QEMU may be waiting for the other host on the state stream, so
+// that its monitor does not answer.
+//
+// A secondary before QEMU 11.1 holds its main lock while it reads a checkpoint (migration/colo.c).
+// A primary holds the lock while it sends the end of the first copy, and since 11.1 while it sends
+// a checkpoint. A primary that runs ahead may hold it for a disk request that waits until the
+// secondary has loaded the checkpoint.
 func (s *Session) Waits() bool {
 	r := s.Relay()
 	if r == nil || s.Ctx.Err() != nil {
 		return false
 	}
 	st := r.Stats()
-	// Bytes that are not taken keep a primary waiting. A secondary waits if it has taken all.
+	// A primary waits while bytes that it has sent are unread. A secondary waits once it has read
+	// all bytes.
 	return s.Lead.Load().IsAhead() || (st.Phase == relay.Copying || st.Phase == relay.Transferring) && st.Unread == st.Primary
 }
 
-// Copying reports whether the guest's memory is still being copied.
+// Copying reports whether the first copy of the VM's memory is not complete yet.
 func (s *Session) Copying() bool {
 	r := s.Relay()
 	return r == nil || r.Stats().Phase < relay.Idle
 }
 
-// Quiet reports that no checkpoint is under way that the secondary could
-// still take: it has not even answered to one.
+// Quiet reports that no checkpoint is under way that the secondary could still take: the secondary
+// has not even replied to a request for one.
 func (s *Session) Quiet() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.relay != nil && s.relay.Stats().Phase == relay.Idle && s.taken() == s.told
 }
 
-// End closes the relay hard and ends whatever waits for the peer. cutDisks comes first: a disk request that waits for the peer would keep QEMU
-// from everything else.
+// End closes the relay hard, and ends whatever waits for the other host. cutDisks is called before
+// the relay is cut, because a disk request that waits for the other host would block all else in
+// QEMU.
 func (s *Session) End(cutDisks func()) {
 	s.mu.Lock()
 	s.cut = true

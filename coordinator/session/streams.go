@@ -25,59 +25,63 @@ import (
 	"colod/qmp/relay"
 )
 
-// OffersAhead is what a node says of itself whose relay takes memory that is sent ahead of a checkpoint.
+// OffersAhead is announced by a host whose relay accepts memory that is sent ahead of a checkpoint.
 const OffersAhead = "differences-ahead-1"
 
-// OffersEqualPages is what a node says of itself whose relay takes digests in place of pages that its guest has already.
+// OffersEqualPages is announced by a host whose relay accepts digests in place of pages that the
+// secondary already has.
 const OffersEqualPages = "equal-pages-1"
 
-// OffersEarly is what a node says of itself whose relay takes checkpoints that begin early.
+// OffersEarly is announced by a host whose relay accepts checkpoints that begin early.
 const OffersEarly = "early-checkpoints-1"
 
-// OffersDifferences is what a node says of itself whose relay reads the state as differences, in the format of package differ.
+// OffersDifferences is announced by a host whose relay reads the state as differences, in the
+// format of package differ.
 const OffersDifferences = "differences-2"
 
 const dialTimeout = 5 * time.Second
 
-// Network is what connects this node with the others.
+// Network connects this host with the others.
 type Network interface {
-	// Dial makes a connection to a node over the path that is in the best
-	// health; TLS is up to the caller.
+	// Dial connects to a host over the healthiest network path. TLS is up to the caller.
 	Dial(ctx context.Context, to string, class peer.Class, plain bool) (net.Conn, error)
-	// Offers reports whether a connected node has said that it knows something that earlier releases did not.
+	// Offers reports whether a connected host has announced a feature that earlier releases lack.
 	Offers(node, what string) bool
-	// MemoryIsShort reports whether a connected node has said that its host is short of memory.
+	// MemoryIsShort reports whether a connected host has reported that it is short of memory.
 	MemoryIsShort(node string) bool
 }
 
-// Streams make and take the connections of a pair's sessions, which carry the guest's state, disks and network.
+// Streams makes and accepts the connections of a VM's sessions, which carry the VM's state, disk
+// writes and network traffic.
 type Streams struct {
 	Pair     *config.Pair
-	Dir      string // of the VM
+	Dir      string // QEMU's run directory
 	Platform platform.Platform
 	Identity *certs.Identity
 	Network  Network
-	Relayed  func(relay.Checkpoint) // is told of each checkpoint that was sent
+	Relayed  func(relay.Checkpoint) // is called for each checkpoint that was sent
 	Log      zerolog.Logger
 
-	// BeforeLoad, if set, returns what the secondary's VM needs in each checkpoint; see [relay.Options].
+	// BeforeLoad, if set, returns the preparation that the secondary's QEMU needs in each
+	// checkpoint; see [relay.Options].
 	BeforeLoad func(context.Context) (func(context.Context) error, error)
-	// BeforeRequest is that of [relay.Options].
+	// BeforeRequest is passed on in [relay.Options].
 	BeforeRequest func(ctx context.Context, n uint64) error
-	// QEMU, if set, returns the version of the secondary's VM.
+	// QEMU, if set, returns the version of the secondary's QEMU.
 	QEMU func() qmp.Version
 }
 
-// Stream is a connection that another node has made, with its greeting.
+// Stream is a connection that another host has made, with its greeting.
 type Stream struct {
 	Conn     net.Conn // secured, unless it is plain
-	Raw      net.Conn // beneath it
-	From     string   // the other node by its certificate; "" on a plain one
+	Raw      net.Conn // the connection beneath TLS
+	From     string   // the other host's name in its certificate; "" if Plain is set
 	Plain    bool
 	Greeting *Greeting
 }
 
-// token proves that a connection comes from the node that the ctl connection speaks with.
+// token returns the proof that a connection comes from the host at the other end of the ctl
+// connection.
 func (s *Session) token(class peer.Class) [32]byte {
 	if class == peer.ClassDisk {
 		return s.Derive("disk")
@@ -97,13 +101,14 @@ func (o *Streams) options(s *Session) relay.Options {
 	}}
 }
 
-// pages is for how many pages of the guest's memory both nodes remember what was sent.
+// pages returns for how many pages of the VM's memory both hosts remember what was sent.
 func (o *Streams) pages(s *Session, memory int64) int {
 	return int(settings.ReadLive(s.Ctx, o.Pair).State.Differences.For(config.Size(memory)) / 4096)
 }
 
-// Connect makes the way of the guest's state to the session's other node: what QEMU sends to the session's socket. memory is the size of the
-// guest's, and ram that memory, or nil.
+// Connect starts the primary's relay, which carries to the other host what QEMU sends to the
+// session's socket. memory is the size of the VM's memory in bytes. ram gives access to that
+// memory, and may be nil.
 func (o *Streams) Connect(s *Session, memory int64, ram relay.Memory) (platform.Relay, error) {
 	opt := o.options(s)
 	opt.OnCheckpoint, opt.Lead = o.Relayed, s.Lead.Load()
@@ -137,7 +142,8 @@ func (o *Streams) isMemoryShort(s *Session) bool {
 	return true
 }
 
-// Dial makes a connection of class state or disk to the session's other node, secured unless state.encryption is plain, and greets it.
+// Dial makes a connection of class state or disk to the session's other host, and sends the
+// greeting. The connection uses TLS unless state.encryption is plain.
 func (o *Streams) Dial(ctx context.Context, s *Session, class peer.Class) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
@@ -147,7 +153,8 @@ func (o *Streams) Dial(ctx context.Context, s *Session, class peer.Class) (net.C
 		return nil, err
 	}
 	s.Carries(raw)
-	// The end of ctx ends the greeting, too: whoever cuts the session waits for this, and the other node may be frozen.
+	// The end of ctx must abort the greeting too, because whoever ends the session waits for Dial,
+	// and the other host may be frozen.
 	stop := context.AfterFunc(ctx, func() { netconn.CloseHard(raw) })
 	defer stop()
 	conn := raw
@@ -199,7 +206,8 @@ func (o *Streams) link(ctx context.Context, s *Session, card int) (platform.NetL
 	return link, nil
 }
 
-// Admit answers the greeting of a connection: whether it is one of the session, which is nil if there is none.
+// Admit accepts a connection that belongs to the session s, and refuses any other. It answers the
+// greeting in both cases. s is nil if there is no session.
 func (o *Streams) Admit(s *Session, class peer.Class, in *Stream) error {
 	if err := o.check(s, class, in); err != nil {
 		return Refuse(in.Conn, err)
@@ -230,7 +238,8 @@ func (o *Streams) check(s *Session, class peer.Class, in *Stream) error {
 	return nil
 }
 
-// AcceptState joins a state connection with the VM here. It is called on the connection's goroutine.
+// AcceptState admits a state connection, and starts the relay between it and the secondary's QEMU.
+// It is called on the connection's goroutine.
 func (o *Streams) AcceptState(ctx context.Context, s *Session, in *Stream) error {
 	if err := o.Admit(s, peer.ClassState, in); err != nil {
 		return err

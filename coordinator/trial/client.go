@@ -20,7 +20,8 @@ type echoClient struct {
 	failure atomic.Pointer[error]
 }
 
-// keepClient starts the client if there is none, and returns what it has seen.
+// keepClient starts the client unless it runs already. It returns how many echoes the client has
+// received, and its error if it has failed.
 func (n *Node) keepClient(target netip.Addr) (echoes int64, problem string) {
 	ctx, stop := context.WithCancel(context.Background())
 	if c := (&echoClient{stop: stop}); n.client.CompareAndSwap(nil, c) {
@@ -36,7 +37,8 @@ func (n *Node) keepClient(target netip.Addr) (echoes int64, problem string) {
 	return c.echoes.Load(), problem
 }
 
-// run returns only with an error.
+// run sends random data to the VM's echo service and checks the answers. It returns only with an
+// error.
 func (c *echoClient) run(ctx context.Context, target netip.Addr) error {
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", netip.AddrPortFrom(target, 7).String())
 	if err != nil {
@@ -44,7 +46,7 @@ func (c *echoClient) run(ctx context.Context, target netip.Addr) error {
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	// A jumbo frame, if the hosts have those, so that a switch without them shows.
+	// The data fills a jumbo frame if the hosts use those, which reveals a switch that drops them.
 	sent, got := make([]byte, 9000), make([]byte, 9000)
 	for ; ; time.Sleep(250 * time.Millisecond) {
 		rand.Read(sent)

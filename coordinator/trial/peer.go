@@ -1,5 +1,8 @@
 package trial
 
+// This file has the requests between the two hosts of a trial, and the checks that each host makes
+// of the trial's VM. A request is a line of JSON (question), and so is its answer (reply).
+
 import (
 	"bufio"
 	"context"
@@ -28,13 +31,13 @@ import (
 	"colod/netfilter"
 )
 
-// What one node of a trial asks of the other. Each question has a connection of its own.
+// The requests of one host of a trial to the other. Each request has its own connection.
 const (
-	doBegin = "begin" // the guest's kernel and its initial file system follow
-	doMeet  = "meet"  // the asking node has begun with the guest: what the other one said of it before was lost
+	doBegin = "begin" // the VM's kernel and initrd follow
+	doMeet  = "meet"  // the asking host now runs its driver, and has missed earlier messages
 	doLook  = "look"
 	doKill  = "kill"
-	doLose  = "lose" // the asking node counts as lost
+	doLose  = "lose" // treat the asking host as lost
 	doEnd   = "end"
 )
 
@@ -44,7 +47,7 @@ type question struct {
 	Kernel int64  `json:"kernel,omitempty"` // bytes
 	Initrd int64  `json:"initrd,omitempty"`
 	Sight  bool   `json:"sight,omitempty"`
-	Host   string `json:"host,omitempty"` // address of the asking node's bridge
+	Host   string `json:"host,omitempty"` // address of the asking host's bridge
 	Step   string `json:"step,omitempty"`
 	Client bool   `json:"client,omitempty"`
 }
@@ -54,15 +57,15 @@ type reply struct {
 	Node  api.TrialNode `json:"node"`
 }
 
-// Limits of a question between the nodes of a trial.
+// Limits of a request between the hosts of a trial.
 const (
 	withFiles   = 5 * time.Minute  // with the files, over a slow link
-	patience    = 90 * time.Second // the end of a pair may take long
+	patience    = 90 * time.Second // removing the trial's VM may take long
 	sightLimit  = 3 * time.Second
 	maxTrialAsk = 64 << 10
 )
 
-// ask asks the other node of a trial.
+// ask sends a request, and the files after it, to the other host of a trial.
 func (n *Node) ask(ctx context.Context, with string, ask question, files ...io.Reader) (*api.TrialNode, error) {
 	limit := patience
 	if len(files) > 0 {
@@ -105,7 +108,7 @@ func (n *Node) ask(ctx context.Context, with string, ask question, files ...io.R
 	return &a.Node, nil
 }
 
-// offer gives the guest to the other node.
+// offer sends the trial's VM, with its kernel and initrd, to the other host.
 func (n *Node) offer(ctx context.Context, g *guest) error {
 	ask := question{Do: doBegin, Guest: g}
 	var files []io.Reader
@@ -123,13 +126,13 @@ func (n *Node) offer(ctx context.Context, g *guest) error {
 			return err
 		}
 		*part.size = st.Size()
-		files = append(files, n.while(f))
+		files = append(files, n.renewWhileReading(f))
 	}
 	_, err := n.ask(ctx, g.With, ask, files...)
 	return err
 }
 
-// Handle answers another node's question about a trial.
+// Handle answers another host's request about a trial.
 func (n *Node) Handle(ctx context.Context, raw net.Conn, _ bool) {
 	conn, name, err := n.Accept(ctx, raw)
 	if err != nil {
@@ -145,7 +148,7 @@ func (n *Node) Handle(ctx context.Context, raw net.Conn, _ bool) {
 	} else {
 		a.Node = *node
 	}
-	_ = json.NewEncoder(conn).Encode(a) // who has gone needs no answer
+	_ = json.NewEncoder(conn).Encode(a) // fails only if the other host has hung up
 	_ = conn.CloseWrite()
 }
 
@@ -192,7 +195,7 @@ func (n *Node) answer(ctx context.Context, from string, r *bufio.Reader) (*api.T
 	return nil, fmt.Errorf("host %s does not know the trial request %q; run the same release of colod on both hosts", n.Config.Node, ask.Do)
 }
 
-// join takes part in the trial that another node begins.
+// join takes part in the trial that another host begins.
 func (n *Node) join(g *guest, kernel, initrd int64, files io.Reader) error {
 	if !Is(g.Pair) {
 		return fmt.Errorf("%q is not the name of a trial", g.Pair)
@@ -204,7 +207,7 @@ func (n *Node) join(g *guest, kernel, initrd int64, files io.Reader) error {
 		n.changing.Unlock()
 		return fmt.Errorf("host %s: %w", n.Config.Node, errRuns)
 	}
-	err := n.take(g, kernel, initrd, files)
+	err := n.storeFiles(g, kernel, initrd, files)
 	if err == nil {
 		err = n.open(g)
 	}
@@ -216,7 +219,8 @@ func (n *Node) join(g *guest, kernel, initrd int64, files io.Reader) error {
 	return nil
 }
 
-// Look says how the guest is on both nodes, and lets it run on for another lease.
+// Look returns the state of the trial's VM on both hosts, after running the requested step, if any.
+// It also renews the trial's lease.
 func (n *Node) Look(ctx context.Context, req api.TrialLook) (*api.Trial, error) {
 	g := n.guest.Load()
 	if g == nil {
@@ -242,7 +246,7 @@ func (n *Node) Look(ctx context.Context, req api.TrialLook) (*api.Trial, error) 
 	return t, nil
 }
 
-// target is the guest's address for clients on a host with that bridge.
+// target returns the VM's address for clients on a host with that bridge.
 func (g *guest) target(bridge string) netip.Addr {
 	if g.Routed {
 		return parseAddr(g.IPv4)
@@ -250,13 +254,14 @@ func (g *guest) target(bridge string) netip.Addr {
 	return parseAddr(g.IPv6).WithZone(bridge)
 }
 
-// parseAddr is the zero address for what is none.
+// parseAddr returns the zero address if s is not an address.
 func parseAddr(s string) netip.Addr {
 	a, _ := netip.ParseAddr(s)
 	return a
 }
 
-// lookHere says how the guest is on this node. host is the address of the other node's bridge.
+// lookHere returns the state of the trial's VM on this host. With sight it also runs the slower
+// checks of the network. host is the address of the other host's bridge.
 func (n *Node) lookHere(ctx context.Context, g *guest, sight bool, host string) *api.TrialNode {
 	t, bridge := n.Here(g.Pair, g.With), n.bridge(g)
 	t.Bridge, t.TimeoutMS = bridge, n.Config.Heartbeat.Timeout.D().Milliseconds()
@@ -265,7 +270,7 @@ func (n *Node) lookHere(ctx context.Context, g *guest, sight bool, host string) 
 	}
 	if sight { // these take longer
 		t.Bond = hostnet.FindBond(n.Self().Address)
-		found, _ := netfilter.Firewall(bridge) // the clients try it in any case
+		found, _ := netfilter.Firewall(bridge) // the trial's clients test the firewall anyway
 		for _, f := range found {
 			if !t.FirewallDrops {
 				t.Firewall, t.FirewallCure, t.FirewallDrops = f.String(), f.Cure, f.Certain
@@ -290,7 +295,7 @@ func (n *Node) lookHere(ctx context.Context, g *guest, sight bool, host string) 
 	return t
 }
 
-// runsWithKVM reports whether a VM runs with KVM; nil: it does not say so.
+// runsWithKVM reports whether a QEMU uses KVM; nil if QEMU does not answer.
 func runsWithKVM(ctx context.Context, vm *platform.Running) *bool {
 	q, err := vm.QMP()
 	if err != nil {
@@ -305,7 +310,7 @@ func runsWithKVM(ctx context.Context, vm *platform.Running) *bool {
 	return &kvm.Enabled
 }
 
-// tryRecord finds out how long the arbiter takes to write, or why it would not.
+// tryRecord measures how long the witness takes to write, or finds out why it would not write.
 func (n *Node) tryRecord(ctx context.Context, pair string) (ms float64, problem, cure string) {
 	ctx, cancel := context.WithTimeout(ctx, n.Config.Arbiter.Limit())
 	defer cancel()
@@ -321,7 +326,7 @@ func (n *Node) tryRecord(ctx context.Context, pair string) (ms float64, problem,
 	return ms, "", ""
 }
 
-// sight finds out what of the guest, and of the other host, can be seen from here.
+// sight checks whether this host reaches the VM, by TCP and ARP, and the other host's bridge.
 func (n *Node) sight(ctx context.Context, g *guest, bridge string, host netip.Addr) *api.TrialSight {
 	ctx, cancel := context.WithTimeout(ctx, sightLimit)
 	defer cancel()
@@ -343,7 +348,7 @@ func (n *Node) sight(ctx context.Context, g *guest, bridge string, host netip.Ad
 		if arp != nil || err != nil {
 			return
 		}
-		// Not at the same time: nothing tells the answer to one question from that to the other.
+		// This request follows the broadcast, because the answers to the two cannot be told apart.
 		if took, direct = reach.ARP(ctx, bridge, mac, parseAddr(g.IPv4)); direct == nil {
 			s.DirectMS = tally.MS(took)
 		}
@@ -376,5 +381,5 @@ func (n *Node) killHere(ctx context.Context, name string) error {
 	if vm == nil || !primary {
 		return fmt.Errorf("host %s does not run the trial's primary", n.Config.Node)
 	}
-	return vm.Kill(ctx) // as a failure would: the other node takes over
+	return vm.Kill(ctx) // as a failure would, so that the other host takes over
 }

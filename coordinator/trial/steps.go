@@ -19,7 +19,8 @@ func (n *Node) runStep(ctx context.Context, g *guest, step string) error {
 	case wiretext.TrialProtect:
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		_ = n.Ask(ctx, g.Pair, pair.OpProtect) // the copy goes on, and the status tells of a failure
+		// The copy continues after the timeout, and the status shows a failure.
+		_ = n.Ask(ctx, g.Pair, pair.OpProtect)
 		return nil
 	case wiretext.TrialMove:
 		return n.Ask(ctx, g.Pair, pair.OpSwitchover)
@@ -32,8 +33,10 @@ func (n *Node) runStep(ctx context.Context, g *guest, step string) error {
 // IsSilent reports whether this host is to send no message about the trial's VM. n may be nil.
 func (n *Node) IsSilent() bool { return n != nil && n.silent.Load() }
 
-// fallSilent loses this host for the trial's VM alone: its QEMU freezes, and the other host is told
-// nothing. The heartbeats must go on for the other VMs, so their timeout is waited for in their place.
+// fallSilent imitates the loss of this host, for the trial's VM only: its QEMU is frozen, and no
+// message about it is sent to the other host. The heartbeats must continue for the other VMs, so
+// fallSilent waits for their timeout itself, and then asks the other host to treat this one as
+// lost.
 func (n *Node) fallSilent(ctx context.Context, g *guest) error {
 	vm, primary := n.VM(g.Pair)
 	if vm == nil || !primary {
@@ -46,7 +49,7 @@ func (n *Node) fallSilent(ctx context.Context, g *guest) error {
 	}
 	n.silent.Store(true)
 	time.Sleep(min(n.Config.Heartbeat.Timeout.D(), wiretext.LongestTrialSilence))
-	_ = qemu.Kill() // or this host would compete for the record
+	_ = qemu.Kill() // otherwise this host would compete for the ownership record
 	_, err := n.ask(ctx, g.With, question{Do: doLose, Guest: &guest{Pair: g.Pair}})
 	n.silent.Store(false)
 	if err == nil {
@@ -56,7 +59,8 @@ func (n *Node) fallSilent(ctx context.Context, g *guest) error {
 	return err
 }
 
-// loseOther tells the trial's pair that its other host is lost, and waits for the takeover.
+// loseOther reports to the trial's pair machine that the other host is lost, and waits for the
+// takeover.
 func (n *Node) loseOther(ctx context.Context, name, other string) error {
 	n.Lose(name, other)
 	for end := time.Now().Add(lease / 2); time.Now().Before(end) && ctx.Err() == nil; time.Sleep(20 * time.Millisecond) {

@@ -1,4 +1,8 @@
-// Package trial is a node's part in a trial of the site: a temporary guest on two nodes, which is removed when nobody asks for it any more.
+// Package trial is the daemon's half of colod trial. A trial tests a site with a temporary VM on
+// two hosts, which is removed when nobody asks about it any more.
+//
+// This file creates and removes that VM. peer.go has the requests between the two hosts, and
+// steps.go the steps of a full trial.
 package trial
 
 import (
@@ -38,39 +42,44 @@ import (
 	"colod/qmp"
 )
 
-// lease is how long the guest of a trial runs after somebody has asked for it last. Nothing else keeps it: it goes also when
-// the one who began the trial, or a node, has died.
+// lease is how long a trial's VM keeps running after the last request about it. Nothing else keeps
+// the VM, so it is also removed when the command that began the trial, or one of the hosts, has
+// died.
 const lease = time.Minute
 
 const (
-	prefix   = "colod-trial-" // of the pair's name, which is never used twice
+	prefix   = "colod-trial-" // of the VM's name, which is never used twice
 	tapName  = "colodtry"
 	memory   = "256M"
 	diskSize = 16 << 20
 	maxSMP   = 4
 	kind     = "colod-trial-1"
-	// maxFile bounds the guest's kernel and its initial file system, in bytes.
+	// maxFile limits the size of the VM's kernel and of its initrd, in bytes.
 	maxFile = 1 << 30
 )
 
-// Is reports whether a pair is the guest of a trial. No node but the two that the trial names takes part in it.
+// Is reports whether a VM's name is that of a trial. Only the two hosts that the trial names take
+// part in it.
 func Is(pair string) bool { return strings.HasPrefix(pair, prefix) }
 
-// guest describes the guest of a trial. Both nodes keep it in a file, from before anything is made of it until all is removed.
+// guest describes the VM of a trial. Both hosts store it in a file before they create anything for
+// the VM, and keep the file until everything is removed.
 type guest struct {
-	Pair   string          `json:"pair"`
-	With   string          `json:"with"`   // the other node
-	Config json.RawMessage `json:"config"` // as of config.EncodePair; devices, files and QEMU are each node's own
-	Bridge string          `json:"bridge"` // "": that of the node's own guests
+	Pair string `json:"pair"`
+	With string `json:"with"` // the other host
+	// Config is in the format of config.EncodePair. Each host chooses devices, files and QEMU
+	// itself.
+	Config json.RawMessage `json:"config"`
+	Bridge string          `json:"bridge"` // "": the bridge of the host's own VMs
 	MAC    string          `json:"mac"`
 	IPv4   string          `json:"ipv4"`
 	IPv6   string          `json:"ipv6"`
-	Routed bool            `json:"routed"`         // the IPv4 address was given by the operator, for clients to use
+	Routed bool            `json:"routed"`         // the operator gave the IPv4 address, for clients to use
 	Full   bool            `json:"full,omitempty"` // see api.TrialRequest
-	Boot   string          `json:"boot"`           // of the host that has the file
+	Boot   string          `json:"boot"`           // the host's boot ID when it wrote the file
 }
 
-// Options are what a trial needs of the node.
+// Options are what a trial needs from the daemon.
 type Options struct {
 	Config   *config.Config
 	Version  string
@@ -78,30 +87,42 @@ type Options struct {
 	Identity *certs.Identity
 	Arbiter  arbiter.Arbiter
 
-	Pairs   func() []config.Pair                       // the node's own, which a reload changes; nil: those of Config
-	Self    func() config.PairNode                     // the entry of this node in a pair's list
-	Partner func(name string) (config.PairNode, error) // the other node: the named one, or the only one that is connected
-	Wait    time.Duration                              // how long it may take until Partner knows one
-	Dial    func(ctx context.Context, to string) (net.Conn, error)
-	Accept  func(context.Context, net.Conn) (conn *tls.Conn, from string, err error)
-	Open    func(*config.Pair) error                               // begins with a pair
-	Discard func(pair string) error                                // ends it, and removes all that the node keeps of it
-	Meet    func(pair, node string)                                // tells it that the other node is up, if it is
-	VM      func(pair string) (vm *platform.Running, primary bool) // that runs here; nil: none
-	Here    func(pair, with string) *api.TrialNode                 // says how the node and the pair are
+	// Pairs returns the host's own VMs, which a reload may change. If it is nil, those of Config
+	// count.
+	Pairs func() []config.Pair
+	// Self returns this host's entry for a VM's list of hosts.
+	Self func() config.PairNode
+	// Partner returns the other host: the named one, or else the only one that is connected.
+	Partner func(name string) (config.PairNode, error)
+	// Wait is how long it may take until Partner knows a host.
+	Wait   time.Duration
+	Dial   func(ctx context.Context, to string) (net.Conn, error)
+	Accept func(context.Context, net.Conn) (conn *tls.Conn, from string, err error)
+	// Open starts the driver of a VM.
+	Open func(*config.Pair) error
+	// Discard ends a VM's driver, and removes all that the host stores for the VM.
+	Discard func(pair string) error
+	// Meet reports to a VM's driver that the other host is up, if it is.
+	Meet func(pair, node string)
+	// VM returns a VM's QEMU on this host, or nil, and whether it is the primary.
+	VM func(pair string) (vm *platform.Running, primary bool)
+	// Here returns the state of this host and of the VM on it.
+	Here func(pair, with string) *api.TrialNode
 
-	// These are for a full trial.
-	Processors func(with string) int // that both nodes have; 0 if the other one cannot take part
+	// Processors, Ask and Lose are for a full trial. Processors returns how many processors both
+	// hosts have; 0 if the other host cannot take part.
+	Processors func(with string) int
 	Ask        func(ctx context.Context, name string, op pair.Op) error
-	Lose       func(name, node string) // tells the pair that the other node is lost
+	// Lose reports to a VM's driver that the other host is lost.
+	Lose func(name, node string)
 }
 
-// Node is a node that can take part in one trial.
+// Node is this host's part in trials. It takes part in one trial at a time.
 type Node struct {
 	Options
-	changing sync.Mutex            // held while the guest is made or removed
+	changing sync.Mutex            // held while the VM is created or removed
 	guest    atomic.Pointer[guest] // nil: none
-	until    atomic.Int64          // when the guest is removed, ns since 1970
+	until    atomic.Int64          // when the lease ends, in ns since 1970
 	silent   atomic.Bool           // see fallSilent
 	client   atomic.Pointer[echoClient]
 }
@@ -112,8 +133,9 @@ func (n *Node) renew() { n.until.Store(time.Now().Add(lease).UnixNano()) }
 
 func (n *Node) over(now time.Time) bool { return now.UnixNano() > n.until.Load() }
 
-// while renews the lease as long as something is read: the files may take long on their way.
-func (n *Node) while(r io.Reader) io.Reader { return renewing{r, n} }
+// renewWhileReading returns a reader that renews the lease at each read, because the transfer of
+// the files may take long.
+func (n *Node) renewWhileReading(r io.Reader) io.Reader { return renewing{r, n} }
 
 type renewing struct {
 	io.Reader
@@ -133,7 +155,8 @@ var (
 
 func (n *Node) file(name string) string { return filepath.Join(n.Config.StateDir, "trial", name) }
 
-// diskPath is the guest's image, in a directory of its own. It is on the storage of the host's other images.
+// diskPath returns the path of the VM's image, which has a directory of its own on the storage of
+// the host's other images.
 func (n *Node) diskPath() string {
 	if n.Config.StateDir == "/var/lib/colod" {
 		return "/var/lib/colod-images/.colod-trial/disk.raw"
@@ -141,17 +164,18 @@ func (n *Node) diskPath() string {
 	return n.file("images/disk.raw")
 }
 
-// Begin makes the guest of a trial on this node and another one. files are its kernel and its initial file system.
+// Begin creates the VM of a trial on this host and on another one. files has the VM's kernel,
+// followed by its initrd.
 func (n *Node) Begin(ctx context.Context, req api.TrialRequest, files io.Reader) (*api.Trial, error) {
 	g, err := n.describe(ctx, req)
 	if err != nil {
 		return nil, err
 	}
 	begun := func() error {
-		if err := n.take(g, req.Kernel, req.Initrd, files); err != nil {
+		if err := n.storeFiles(g, req.Kernel, req.Initrd, files); err != nil {
 			return err
 		}
-		if g.Full { // the other node gets a copy
+		if g.Full { // the other host gets a copy of this disk
 			if err := os.WriteFile(n.diskPath(), make([]byte, diskSize), 0o600); err != nil {
 				return fmt.Errorf("host %s cannot make the VM's disk: %w", n.Config.Node, err)
 			}
@@ -159,7 +183,7 @@ func (n *Node) Begin(ctx context.Context, req api.TrialRequest, files io.Reader)
 		if err := n.offer(ctx, g); err != nil {
 			return err
 		}
-		if err := n.open(g); err != nil { // last: this node starts the guest
+		if err := n.open(g); err != nil { // last, because this host starts the VM
 			return err
 		}
 		_, err := n.ask(ctx, g.With, question{Do: doMeet, Guest: &guest{Pair: g.Pair}})
@@ -181,7 +205,8 @@ func (n *Node) Begin(ctx context.Context, req api.TrialRequest, files io.Reader)
 	return n.Look(ctx, api.TrialLook{})
 }
 
-// describe describes a guest for this node and another one. How it is protected, and its machine, are those of the node's own guests.
+// describe makes the description of a VM for this host and another one. Its machine and the
+// settings of its protection are those of this host's first VM.
 func (n *Node) describe(ctx context.Context, req api.TrialRequest) (*guest, error) {
 	other, err := n.Partner(req.With)
 	for end := time.Now().Add(n.Wait); errors.Is(err, ErrAlone) && time.Now().Before(end) && ctx.Err() == nil; time.Sleep(200 * time.Millisecond) {
@@ -230,7 +255,9 @@ func (n *Node) describe(ctx context.Context, req api.TrialRequest) (*guest, erro
 	return g, err
 }
 
-// pair is the pair as this node runs it. What another node has said of it decides neither which program runs here nor what it reads.
+// pair returns the configuration with which this host runs the trial's VM. The description may come
+// from another host, so it decides neither which program runs here nor which files that program
+// reads.
 func (n *Node) pair(g *guest) (*config.Pair, error) {
 	p, err := config.DecodePair("VM of the trial", g.Config, n.bridge(g), tapName)
 	if err != nil {
@@ -250,18 +277,19 @@ func (n *Node) pair(g *guest) (*config.Pair, error) {
 	}
 	if own := n.findModel(); own != nil {
 		vm.QEMU, vm.Env, vm.Allocator = own.VM.QEMU, own.VM.Env, own.VM.Allocator
-	} else { // as after colod setup: the host runs other nodes' guests like this
+	} else { // as after colod setup: the host runs other hosts' VMs like this
 		vm.QEMU, vm.Env = cmp.Or(n.Config.Spare.QEMU, vm.QEMU), n.Config.Spare.Env
 	}
 	p.VM, p.Disks, p.Tolerances, p.AutoProtect = vm, nil, nil, !g.Full
 	if g.Full {
 		p.Disks = []config.Disk{{Path: n.diskPath(), Format: "raw", Size: diskSize, Kind: "replicated", Zeros: "keep"}}
 	}
-	p.Fencing = config.Fencing{} // the death of its VM is no reason to turn a host off
+	p.Fencing = config.Fencing{} // the death of a trial's QEMU is no reason to turn a host off
 	return p, nil
 }
 
-// findModel returns the node's first pair, whose settings the guest of a trial gets; nil if it has none.
+// findModel returns the host's first VM, whose settings the VM of a trial gets; nil if the host has
+// none.
 func (n *Node) findModel() *config.Pair {
 	pairs := n.Config.Pairs
 	if n.Pairs != nil {
@@ -285,8 +313,9 @@ func (n *Node) bridge(g *guest) string {
 	return "br0"
 }
 
-// take stores what the guest needs here. It is called with changing held.
-func (n *Node) take(g *guest, kernel, initrd int64, files io.Reader) error {
+// storeFiles stores the VM's description, kernel and initrd on this host. The caller holds
+// n.changing.
+func (n *Node) storeFiles(g *guest, kernel, initrd int64, files io.Reader) error {
 	if _, err := reach.LinkLocal(n.bridge(g)); !g.Routed && errors.Is(err, reach.ErrNoIPv6) {
 		return fmt.Errorf("host %s: %w; give the VM a free IPv4 address of the hosts' network instead, such as --address 192.0.2.50/24", n.Config.Node, err)
 	}
@@ -295,7 +324,7 @@ func (n *Node) take(g *guest, kernel, initrd int64, files io.Reader) error {
 	own := *g
 	own.Boot, _ = procstat.Boot()
 	if err := statefile.Write(n.file("guest"), kind, own); err != nil {
-		return n.storage(err, kernel+initrd)
+		return n.explainStorage(err, kernel+initrd)
 	}
 	for _, f := range []struct {
 		name string
@@ -304,8 +333,8 @@ func (n *Node) take(g *guest, kernel, initrd int64, files io.Reader) error {
 		if f.size <= 0 || f.size > maxFile {
 			return fmt.Errorf("the VM's %s has %d bytes; 1 to %d are possible", f.name, f.size, maxFile)
 		}
-		if err := writeFile(n.file(f.name), n.while(io.LimitReader(files, f.size)), f.size); err != nil {
-			return n.storage(err, kernel+initrd)
+		if err := writeFile(n.file(f.name), n.renewWhileReading(io.LimitReader(files, f.size)), f.size); err != nil {
+			return n.explainStorage(err, kernel+initrd)
 		}
 	}
 	_, err := n.pair(g)
@@ -315,8 +344,8 @@ func (n *Node) take(g *guest, kernel, initrd int64, files io.Reader) error {
 	return err
 }
 
-// storage explains why the guest's files cannot be stored.
-func (n *Node) storage(err error, size int64) error {
+// explainStorage returns an error that says why the VM's files cannot be stored.
+func (n *Node) explainStorage(err error, size int64) error {
 	if errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
 		return fmt.Errorf("the state directory of host %s is full: free at least %d MB in %s there (%w)", n.Config.Node, size/1e6+1, n.Config.StateDir, err)
 	}
@@ -335,7 +364,7 @@ func writeFile(path string, from io.Reader, size int64) error {
 	return errors.Join(err, f.Close())
 }
 
-// open begins with the guest. It is called with changing held.
+// open starts the driver of the trial's VM. The caller holds n.changing.
 func (n *Node) open(g *guest) error {
 	p, err := n.pair(g)
 	if err != nil {
@@ -348,7 +377,7 @@ func (n *Node) open(g *guest) error {
 	return nil
 }
 
-// End removes the guest of the trial from both nodes; none is no error.
+// End removes the trial's VM from both hosts. It is no error if there is no trial.
 func (n *Node) End(ctx context.Context) error {
 	g := n.guest.Load()
 	if g == nil {
@@ -361,7 +390,7 @@ func (n *Node) End(ctx context.Context) error {
 	return errors.Join(err, n.drop(g.Pair, true))
 }
 
-// Expire removes the guest if nobody has asked for it until now.
+// Expire removes the trial's VM if its lease has ended by now.
 func (n *Node) Expire(now time.Time) error {
 	n.changing.Lock()
 	defer n.changing.Unlock()
@@ -373,7 +402,8 @@ func (n *Node) Expire(now time.Time) error {
 	return n.remove(g.Pair, true)
 }
 
-// drop removes the guest from this node; last says that the other one has none of it any more.
+// drop removes the trial's VM from this host. last says that the other host has nothing of it any
+// more, so that its records at the witness are removed too.
 func (n *Node) drop(pair string, last bool) error {
 	n.changing.Lock()
 	defer n.changing.Unlock()
@@ -383,13 +413,14 @@ func (n *Node) drop(pair string, last bool) error {
 	return n.remove(pair, last)
 }
 
-// remove is called with changing held.
+// remove does the work of drop. The caller holds n.changing.
 func (n *Node) remove(pair string, last bool) error {
 	if c := n.client.Swap(nil); c != nil {
 		c.stop()
 	}
 	err := errors.Join(n.Discard(pair), os.RemoveAll(filepath.Dir(n.diskPath())))
-	if Is(pair) && pair == filepath.Base(pair) { // after a crash of the host, there is no pair to discard
+	// after a crash of the host, no driver removes these
+	if Is(pair) && pair == filepath.Base(pair) {
 		for _, dir := range []string{"disks", "pairs", "reports"} {
 			err = errors.Join(err, os.RemoveAll(filepath.Join(n.Config.StateDir, dir, pair)))
 		}
@@ -410,7 +441,7 @@ func (n *Node) remove(pair string, last bool) error {
 	return nil
 }
 
-// forget removes what the arbiter has of the guest.
+// forget removes what the witness stores about the trial's VM.
 func (n *Node) forget(pair string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), n.Config.Arbiter.Limit())
 	defer cancel()
@@ -424,8 +455,9 @@ func (n *Node) forget(pair string) error {
 	return err
 }
 
-// Resume goes on with a guest that this node had when it was ended, for one lease: the trial may restart colod. What a host
-// had that was started anew since is removed.
+// Resume continues, for one lease, a trial in which this host took part when colod ended, because a
+// trial may restart colod. If the host has rebooted since, the lease counts as ended, and the
+// remains of the trial are removed.
 func (n *Node) Resume() {
 	g := &guest{}
 	err := statefile.Read(n.file("guest"), kind, g)
@@ -448,7 +480,7 @@ func (n *Node) Resume() {
 	}
 }
 
-// Keep removes the guest of a trial that nobody asks for any more, until ctx ends.
+// Keep removes the VM of a trial whose lease has ended. It runs until ctx ends.
 func (n *Node) Keep(ctx context.Context) {
 	t := time.NewTicker(lease / 12)
 	defer t.Stop()

@@ -9,8 +9,8 @@ import (
 
 const causesPath = "/causes.js"
 
-// fillCauses puts the reports' names of all causes into the page's script, so that they stand in one
-// place only.
+// fillCauses puts the names that reports give to the causes of divergences into the page's script,
+// so that the names are defined in one place only.
 func fillCauses(script []byte) []byte {
 	names := map[string]string{}
 	for _, kind := range report.Kinds() {

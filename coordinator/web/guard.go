@@ -17,7 +17,10 @@ import (
 	"colod/internal/sys/netconn"
 )
 
-// refuse answers as the API does.
+// This file has the guards in front of the API: Local for the unix socket, and Remote for TLS, with
+// the sessions of browsers.
+
+// refuse answers with an error in the API's format.
 func refuse(w http.ResponseWriter, code int, sentence string) {
 	answer(w, code, map[string]string{"error": sentence})
 }
@@ -64,8 +67,8 @@ func sameSite(cross *http.CrossOriginProtection, r *http.Request) error {
 	return cross.Check(r)
 }
 
-// localHost reports whether a Host header names this machine as a tunnel's
-// user does, or the API's clients.
+// localHost reports whether a Host header is one that the API's clients or the user of a tunnel
+// would send.
 func localHost(host string) bool {
 	if h, _, err := net.SplitHostPort(host); err == nil {
 		host = h
@@ -78,7 +81,7 @@ func localHost(host string) bool {
 	return err == nil && a.IsLoopback()
 }
 
-// secured sets what keeps a browser from doing more than the page needs.
+// secured sets the headers that keep a browser from doing more than the page needs.
 func secured(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		hd := w.Header()
@@ -96,7 +99,7 @@ func secured(h http.Handler) http.Handler {
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
-// screenPolicy is that of the page with a guest's screen, whose parts come as images.
+// screenPolicy is the policy of the page with a VM's screen, whose parts arrive as images.
 var screenPolicy = strings.Replace(policy, "img-src 'self'", "img-src 'self' data: blob:", 1)
 
 // Remote guards the API over TLS.
@@ -129,13 +132,13 @@ func NewRemote(tokens *Tokens) *Remote {
 	return &Remote{tokens: tokens, now: time.Now, cross: http.NewCrossOriginProtection(), sessions: map[[sha256.Size]byte]session{}}
 }
 
-// Guard lets through who may. Everybody may fetch the page, which shows
-// nothing by itself, and the session.
+// Guard passes a request on to h if the caller's role allows it. Everybody may fetch the page's
+// files, which contain no data, and use /v1/session.
 func (g *Remote) Guard(h http.Handler) http.Handler {
 	return secured(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Strict-Transport-Security", "max-age=31536000")
 		id := g.identify(r)
-		bound(w, r, id)
+		limitStranger(w, r, id)
 		if err := sameSite(g.cross, r); err != nil {
 			refuse(w, http.StatusForbidden, "the request comes from another site's page")
 			return
@@ -173,13 +176,14 @@ func refuseMetricsOnly(w http.ResponseWriter, id Identity) {
 	refuse(w, http.StatusForbidden, fmt.Sprintf("%s has the role metrics, and may only get %s", id.Name, metricsPath))
 }
 
-// bound limits how long a caller without a role may take for the rest of a request and for its answer. One with a role takes no place of
-// a stranger any more.
-func bound(w http.ResponseWriter, r *http.Request, id Identity) {
+// limitStranger limits how long a caller without a role may take for the rest of a request and for
+// reading the answer. A caller with a role has no such limit, and no longer counts towards
+// maxStrangers.
+func limitStranger(w http.ResponseWriter, r *http.Request, id Identity) {
 	c := http.NewResponseController(w)
 	if id.Role != NoRole {
 		netconn.Known(r.Context())
-		_ = c.SetWriteDeadline(time.Time{}) // that of an earlier request on the connection
+		_ = c.SetWriteDeadline(time.Time{}) // clears that of an earlier request on the connection
 		return
 	}
 	now := time.Now()
@@ -187,7 +191,7 @@ func bound(w http.ResponseWriter, r *http.Request, id Identity) {
 	_ = c.SetWriteDeadline(now.Add(strangerWrite))
 }
 
-// public are the files of the page.
+// public reports whether a request reads one of the page's files.
 func public(r *http.Request) bool {
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		return false
@@ -196,7 +200,8 @@ func public(r *http.Request) bool {
 	return ok
 }
 
-// identify finds who calls: what is shown first counts, certificate, token, session.
+// identify finds out who the caller is. It tries the client certificate, then a token, then the
+// session's cookie.
 func (g *Remote) identify(r *http.Request) Identity {
 	if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 {
 		if id := certificateIdentity(r.TLS.VerifiedChains[0][0]); id.Role != NoRole {
@@ -222,14 +227,14 @@ func (g *Remote) identify(r *http.Request) Identity {
 	if !ok {
 		return Identity{}
 	}
-	if id, _ := g.tokens.lookup(s.token); id.Role != metricsOnly { // ends with its token
+	if id, _ := g.tokens.lookup(s.token); id.Role != metricsOnly { // a session ends with its token
 		return id
 	}
 	return Identity{}
 }
 
-// session serves /v1/session: GET tells who one is, POST begins a session
-// with a token, DELETE ends it.
+// session serves /v1/session: GET returns the caller's name and role, POST begins a session with a
+// token, and DELETE ends it.
 func (g *Remote) session(w http.ResponseWriter, r *http.Request) {
 	switch r.Method {
 	case http.MethodPost:
@@ -310,7 +315,8 @@ func (g *Remote) begin(token [sha256.Size]byte) (string, error) {
 	return value, nil
 }
 
-// setCookie: the prefix __Host- binds the cookie to this host, TLS and the path /.
+// setCookie sets the session's cookie. The prefix __Host- binds it to this host, TLS and the path
+// /.
 func setCookie(w http.ResponseWriter, value string, age int) {
 	http.SetCookie(w, &http.Cookie{
 		Name: cookieName, Value: value, Path: "/", MaxAge: age, Secure: true, HttpOnly: true, SameSite: http.SameSiteStrictMode,

@@ -1,6 +1,5 @@
-// Package web is the way in for people and programs: it decides who may call
-// the API, on the local socket and over TLS, and holds the page that shows a
-// node in a browser.
+// Package web controls access to colod's API, on the local socket and over TLS. It also holds the
+// web page that shows a host in a browser.
 //
 // The local socket is guarded by its file mode. Over TLS, a caller shows a
 // client certificate or a token, and each of them has a role.
@@ -22,7 +21,7 @@ type Role uint8
 const (
 	NoRole  Role = iota
 	Read         // look at everything, reports with their payload included
-	Operate      // change things: end guests, fail over, stop colod
+	Operate      // change things: end VMs, fail over, stop colod
 )
 
 // metricsOnly may fetch metricsPath, and nothing else. It stands outside the order of the other
@@ -61,14 +60,14 @@ func needs(r *http.Request) Role {
 	return Operate
 }
 
-// showsScreen reports whether a request is for the picture of a crashed guest's screen, which shows
+// showsScreen reports whether a request is for the picture of a crashed VM's screen, which reveals
 // as much as the screen itself.
 func showsScreen(r *http.Request) bool {
 	return strings.Contains(r.URL.Path, "/crashes/") && strings.HasSuffix(r.URL.Path, "/screen.png")
 }
 
-// upgrades reports whether a request wants its connection to carry another protocol: a guest's console or screen, on which
-// the caller may type.
+// upgrades reports whether a request wants its connection to carry another protocol: a VM's console
+// or screen, on which the caller may type.
 func upgrades(r *http.Request) bool { return r.Header.Get("Upgrade") != "" }
 
 // Identity is a caller.
@@ -92,8 +91,8 @@ func withCaller(r *http.Request, id Identity) *http.Request {
 // RoleURI is the name in a client certificate that gives its holder a role.
 func RoleURI(r Role) *url.URL { return &url.URL{Scheme: "colod", Opaque: r.String()} }
 
-// certificateIdentity is what a verified client certificate says. The
-// certificate of a node has no role.
+// certificateIdentity returns the name and the role in a verified client certificate. A host's
+// certificate has no role.
 func certificateIdentity(c *x509.Certificate) Identity {
 	id := Identity{Name: c.Subject.CommonName}
 	for _, u := range c.URIs {
@@ -101,7 +100,7 @@ func certificateIdentity(c *x509.Certificate) Identity {
 			continue
 		}
 		if r, err := ParseRole(u.Opaque); err == nil && id.Role != Operate && (r != metricsOnly || id.Role == NoRole) {
-			id.Role = r // the one that allows most
+			id.Role = r // of several roles, the one that allows most counts
 		}
 	}
 	return id

@@ -30,10 +30,11 @@ func listFiles() map[string]file {
 
 const screenPath = "/screen.html"
 
-// viewer is where the package novnc of Debian and Ubuntu puts its files, with which the page shows a guest's screen.
+// viewer is where the package novnc of Debian and Ubuntu puts its files, with which the page shows
+// a VM's screen.
 const viewer = "/usr/share/novnc"
 
-// Routes tells where the page's parts are; register is called for each.
+// Routes calls register with the pattern and the handler of each of the page's files.
 func Routes(register func(pattern string, h func(http.ResponseWriter, *http.Request))) {
 	for path, f := range files {
 		body, err := assets.ReadFile("assets/" + f.name)

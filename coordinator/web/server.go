@@ -23,8 +23,12 @@ import (
 type Options struct {
 	Listen    string // address and port
 	Cert, Key string // files shown to callers
-	ClientCA  string // file with the authority of clients' certificates; all three are read again when they change
-	Tokens    string // file of tokens; may be empty. One with a mistake lets nobody in until it is repaired.
+	// ClientCA is the file with the authority of clients' certificates. It is read again when it
+	// changes, as are Cert and Key.
+	ClientCA string
+	// Tokens is the file of tokens, or empty. While the file has a mistake, none of its tokens is
+	// accepted.
+	Tokens string
 	// SiteTokens is a second such file, which the daemon writes. It may be missing.
 	SiteTokens string
 	Kept       string // where the last certificate that could be used is kept; may be empty
@@ -32,7 +36,8 @@ type Options struct {
 	Log        zerolog.Logger
 }
 
-// Bounds of what callers without a role can cost. A caller with a role is no longer counted.
+// Limits on what callers without a role (strangers) can cost. A caller with a role is no longer
+// counted as a stranger.
 const (
 	maxStrangers  = 128
 	strangerRead  = 10 * time.Second // for the rest of a request
@@ -73,15 +78,16 @@ func Listen(opt Options) (*Server, error) {
 		MaxHeaderBytes:    16 << 10,
 		ErrorLog:          stdlog.New(quiet{opt.Log}, "", 0),
 		ConnContext:       netconn.GuestContext,
-		TLSConfig:         (&fresh{files: files, log: opt.Log}).config(),
+		TLSConfig:         (&certReloader{files: files, log: opt.Log}).config(),
 	}
 	return s, nil
 }
 
-// Addr is the address taken.
+// Addr returns the address on which the server listens.
 func (s *Server) Addr() net.Addr { return s.ln.Addr() }
 
-// Err is why not everybody who may is let in; nil if nothing is wrong.
+// Err returns why the certificate files or a file of tokens cannot be used; nil if nothing is
+// wrong.
 func (s *Server) Err() error {
 	if _, err := s.files.Reload(); err != nil {
 		return fmt.Errorf("the last good certificate is used for the API, because the new files cannot be used: %w", err)
@@ -114,8 +120,8 @@ func (s *Server) Close() error {
 	return err
 }
 
-// quiet passes what net/http complains of, such as handshakes that failed, on
-// to the log at the level for details: anybody can cause it.
+// quiet passes the complaints of net/http, such as failed handshakes, on to the log. It uses the
+// debug level, because anybody can cause them.
 type quiet struct{ log zerolog.Logger }
 
 func (q quiet) Write(b []byte) (int, error) {
@@ -123,14 +129,14 @@ func (q quiet) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// fresh reads the server's files at each handshake.
-type fresh struct {
+// certReloader reloads the server's certificate files at each handshake.
+type certReloader struct {
 	files *certs.Files
 	log   zerolog.Logger
 	told  atomic.Value // text of the last error, which is logged once
 }
 
-func (f *fresh) config() *tls.Config {
+func (f *certReloader) config() *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,
 		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {

@@ -103,7 +103,8 @@ func parseTokens(path string, data []byte) ([]token, error) {
 	return all, nil
 }
 
-// Tokens are those of this host's file and of the site's, read anew when they change. Safe for use by many goroutines.
+// Tokens are the tokens in this host's file and in the site's file. A file is read again when it
+// changes. Safe for use by many goroutines.
 type Tokens struct {
 	mu        sync.Mutex
 	own, site tokenFile
@@ -113,19 +114,20 @@ type tokenFile struct {
 	path     string
 	optional bool // it may be missing
 
-	read os.FileInfo // what all and err come from; nil if there was no file
+	// the version of the file from which all and err come; nil if there was no file
+	read os.FileInfo
 	all  []token
 	err  error
 }
 
-// OpenTokens reads the file once, to tell its mistakes early. Without a path
-// there are no tokens.
+// OpenTokens reads the file once, so that its mistakes are reported early. Without a path there are
+// no tokens.
 func OpenTokens(path string) (*Tokens, error) {
 	t := &Tokens{own: tokenFile{path: path}}
 	return t, t.Err()
 }
 
-// refresh reads a changed file. One with a mistake has no tokens.
+// refresh reads the file if it has changed. A file with a mistake has no tokens.
 func (t *tokenFile) refresh() {
 	if t.path == "" {
 		return
@@ -138,7 +140,10 @@ func (t *tokenFile) refresh() {
 		}
 		return
 	}
-	if was := t.read; was != nil && os.SameFile(st, was) && st.ModTime().Equal(was.ModTime()) && st.Size() == was.Size() && st.Mode() == was.Mode() {
+	was := t.read
+	unchanged := was != nil && os.SameFile(st, was) && st.ModTime().Equal(was.ModTime()) &&
+		st.Size() == was.Size() && st.Mode() == was.Mode()
+	if unchanged {
 		return
 	}
 	t.read, t.all, t.err = st, nil, nil
@@ -181,7 +186,7 @@ func (t *Tokens) lookup(hash [sha256.Size]byte) (Identity, bool) {
 	return id, id.Role != NoRole
 }
 
-// Err is why the tokens of a file do not count at present; nil if both files are good.
+// Err returns why the tokens of a file are not accepted at present; nil if both files are good.
 func (t *Tokens) Err() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()

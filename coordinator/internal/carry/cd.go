@@ -22,8 +22,8 @@ import (
 	"colod/internal/util/atomicfile"
 )
 
-// This file brings the CD images of a VM to a host that lacks them, such as a new one. The
-// host fetches them from the primary's, because only it knows its own paths.
+// This file copies the CD images of a VM to a host that lacks them, such as a new host. That host
+// fetches them from the primary's host, because only the receiving host knows its own paths.
 
 // CDRoute is where a host serves the images to the other hosts of a VM.
 const CDRoute = "GET /v1/pairs/{name}/cdroms/{index}"
@@ -31,7 +31,7 @@ const CDRoute = "GET /v1/pairs/{name}/cdroms/{index}"
 // reserve is the space that a copy leaves free, because disks of other VMs may grow there.
 const reserve = 256 << 20
 
-// ServeCD answers a request for Route.
+// ServeCD answers a request for [CDRoute].
 func ServeCD(w http.ResponseWriter, r *http.Request, p *config.Pair) {
 	i, err := strconv.Atoi(r.PathValue("index"))
 	if err != nil || i < 0 || i >= len(p.CDROMs) {
@@ -52,8 +52,9 @@ type CDFetcher struct {
 }
 
 // Begin returns the job that fetches the missing images, and a sentence for the status. sizes are
-// those on the primary's host. The job is nil if one is running, or nothing is missing.
-// isUnderWay says that an image is missing, and that no attempt to fetch it has failed.
+// the images' sizes on the primary's host. The job is nil if one is running already, or if nothing
+// is missing. isUnderWay says that an image is missing, and that the last attempt to fetch it has
+// not failed.
 func (f *CDFetcher) Begin(p *config.Pair, sizes []int64, dial Dial) (job func(context.Context) error, status string, isUnderWay bool) {
 	var missing []int
 	for i, path := range p.CDROMs {
@@ -87,7 +88,8 @@ func (f *CDFetcher) Begin(p *config.Pair, sizes []int64, dial Dial) (job func(co
 	}, status, f.failed == nil
 }
 
-// fetch makes the file appear complete or not at all, and never replaces one. A size of 0 is any.
+// fetch downloads url to path. The file appears complete or not at all, and never replaces another
+// file. A size of 0 accepts any size.
 func fetch(ctx context.Context, dial Dial, url, path string, size int64, count *progress) error {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {

@@ -15,8 +15,9 @@ import (
 	"colod/internal/site/preflight"
 )
 
-// This file finds out whether a host could run a copy of a VM, before a failure asks it to. The
-// VM's host says what the VM needs, and only the other host knows its own files and bridges.
+// This file finds out whether a host could run the secondary of a VM, before a failure makes that
+// necessary. The VM's host says what the VM needs. The other host makes the check, because only it
+// knows its own files and bridges.
 
 // DemandRoute is where a host answers with the Demand of a VM. An earlier release does not have it.
 const DemandRoute = "GET /v1/pairs/{name}/demand"
@@ -35,7 +36,7 @@ type Demand struct {
 	IsDeleted bool `json:"is_deleted"`
 }
 
-// FetchDemand asks the host behind dial for the demand of a VM.
+// FetchDemand asks the host that dial connects to for the Demand of a VM.
 func FetchDemand(ctx context.Context, dial func(context.Context) (net.Conn, error), vm string) (*Demand, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://colod/v1/pairs/"+url.PathEscape(vm)+"/demand", nil)
 	if err != nil {
@@ -54,7 +55,8 @@ func FetchDemand(ctx context.Context, dial func(context.Context) (net.Conn, erro
 	return d, json.NewDecoder(io.LimitReader(answer.Body, maxAnswer)).Decode(d)
 }
 
-// ListObstacles returns why this host could not run the secondary by its entry p.
+// ListObstacles returns why this host could not run the secondary. p is the VM's configuration on
+// this host, and own are this host's facts.
 func (d *Demand) ListObstacles(p *config.Pair, own placement.Facts, stateDir string) []string {
 	needs := d.Needs
 	needs.Env, needs.File, needs.Listed = nil, "", nil // p has passed this host's rules

@@ -1,5 +1,8 @@
 package carry
 
+// This file fetches a CD image that a VM gets only at its next start, after a change of its
+// settings. Any of the VM's hosts may have that image, so they are asked in turn.
+
 import (
 	"context"
 	"errors"
@@ -12,7 +15,7 @@ import (
 // NextCDRoute is where a host serves an image that a VM gets at its next start. The query has its path.
 const NextCDRoute = "GET /v1/pairs/{name}/next-cdrom"
 
-// retryAfter is how long a failure stands.
+// retryAfter is how long a failed search is reported before a new one begins.
 const retryAfter = 10 * time.Second
 
 // progress counts what is written to it.
@@ -23,6 +26,7 @@ func (p *progress) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
+// search is one attempt to fetch an image from the VM's other hosts.
 type search struct {
 	progress
 	err     error
@@ -35,7 +39,8 @@ type CDSeeker struct {
 	searches map[string]*search // by path, until they succeed
 }
 
-// Seek begins to fetch an image unless that is under way, and returns how far it is, or why it has failed lately.
+// Seek begins to fetch an image unless that is under way. It returns the progress, or the error of
+// a search that has failed within retryAfter.
 func (s *CDSeeker) Seek(ctx context.Context, vm, path string, hosts []Dial) (percent int64, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

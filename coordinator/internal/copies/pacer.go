@@ -8,39 +8,52 @@ import (
 	"colod/internal/sys/netconn"
 )
 
-// This file keeps a host's copies and backups behind what clients wait for.
+// This file keeps a host's bulk streams, which are its first copies and backups, from delaying the
+// traffic that clients wait for.
 //
-// TCP fills the queue before the slowest wire, and every checkpoint then waits behind that queue.
-// So all bulk streams share one send buffer, which is just large enough to keep the wire busy.
-// Other streams have no such limit, and displace them.
+// TCP fills the queue in front of the slowest link, and every checkpoint would then wait behind
+// that queue. So all bulk streams share one budget for their send buffers, the window, which is
+// just large enough to keep the link busy. Other streams have no such limit, and so displace the
+// bulk streams.
 
 const (
-	queued      = 3 * time.Millisecond // of the link's time that bulk may occupy in queues
-	leastWindow = 32 << 10
-	mostWindow  = 64 << 20
-	leastBulk   = 16 << 10 // bytes between two looks by which a stream counts as active
+	bulkQueueTime = 3 * time.Millisecond // of the link's time that bulk data may occupy in queues
+	leastWindow   = 32 << 10
+	mostWindow    = 64 << 20
+	leastBulk     = 16 << 10 // bytes per poll from which a stream counts as active
 
 	pacerPoll = 40 * time.Millisecond
-	idleAfter = time.Second // then the link is measured anew, and looked at rarely
+	// After idleAfter without an active stream, the peak rate is forgotten, and the streams are
+	// polled only every idleEvery.
+	idleAfter = time.Second
 	idleEvery = 250 * time.Millisecond
-	busyShare = 0.6 // of the peak, which includes a burst
+	// The link counts as full while the streams carry at least busyShare of their peak rate. The
+	// share is well below 1 because the peak includes a burst.
+	busyShare = 0.6
+	// busyLooks is how many polls it takes to judge the link full, or underused.
 	busyLooks = 3
-	busyFor   = 1500 * time.Millisecond // which the next copy may take to fill the link
-	slackFor  = 10 * time.Second
-	averaged  = 3 * time.Second
+	// busyFor is how long the link then counts as full. The next copy may need that long to fill
+	// it.
+	busyFor = 1500 * time.Millisecond
+	// slackFor is how long the link then counts as underused.
+	slackFor = 10 * time.Second
+	// averaged is the time over which the rate is averaged.
+	averaged = 3 * time.Second
 )
 
 // Pacer owns the bulk streams that leave one host. It is safe for concurrent use.
 type Pacer struct {
 	Limit func() int64 // bytes per second for all streams together; 0: none
 
-	mu        sync.Mutex
-	streams   map[*socket]bool // nil while nothing watches
-	peak      float64          // bytes per second
-	rate      float64          // their average
-	activeAt  time.Time
-	slackAt   time.Time
-	fullLooks int // more than others lately, within busyLooks either way
+	mu       sync.Mutex
+	streams  map[*socket]bool // nil while nothing watches
+	peak     float64          // bytes per second
+	rate     float64          // recent average, in bytes per second
+	activeAt time.Time
+	slackAt  time.Time
+	// fullLooks rises with each poll that finds the link full, and falls with each other poll. It
+	// stays between -busyLooks and busyLooks.
+	fullLooks int
 	busyAt    time.Time
 }
 
@@ -83,10 +96,11 @@ func (l *Pacer) Rate() float64 {
 	return l.rate
 }
 
-// chooseWindow goes by the peak, because a window that followed the present rate would shrink with
-// it. Two round trips let the rate grow.
+// chooseWindow returns the window of all streams together, in bytes. It uses the peak rate, because
+// a window that followed the current rate would shrink with it. Room for two round trips lets the
+// rate grow.
 func chooseWindow(peak float64, leastRTT time.Duration) int {
-	return int(min(max(peak*(2*leastRTT+queued).Seconds(), leastWindow), mostWindow))
+	return int(min(max(peak*(2*leastRTT+bulkQueueTime).Seconds(), leastWindow), mostWindow))
 }
 
 func (l *Pacer) watch() {
@@ -137,7 +151,8 @@ func (l *Pacer) share(last time.Time) (wait time.Duration, now time.Time) {
 	return wait, now
 }
 
-// judgeUse takes a look at active streams. One that a processor or a disk holds back leaves room for another.
+// judgeUse counts one poll of active streams as full or not. A stream that is limited by a
+// processor or a disk leaves room on the link for another copy.
 func (l *Pacer) judgeUse(now time.Time, isFull bool) {
 	if isFull {
 		l.fullLooks = min(max(l.fullLooks, 0)+1, busyLooks)

@@ -8,31 +8,39 @@ import (
 	"time"
 )
 
-// This file orders the copies by which a host protects its VMs.
+// This file orders the first copies with which a host protects its VMs.
 //
-// A copy passes two gates. After the first, the other host reserves room and launches its QEMU. After
-// the second, data flows. So the next secondary is ready when the link becomes free.
+// A copy needs two permissions. After its admission, the other host reserves room and launches its
+// QEMU. When the copy then gets the link, data flows. So the next secondary is ready when the link
+// becomes free.
 
 const (
 	queuePoll = 20 * time.Millisecond
-	gathering = 50 * time.Millisecond // VMs that ask at about the same time are sorted first
-	starting  = time.Second           // between two copies, so that one sends while the other prepares or compresses
-	stuck     = 5 * time.Second       // without progress, after which a copy holds no other up
-	// long is how long a single copy has the link to itself. Each further one that runs makes that four
-	// times as long, so that many large VMs do not all end up side by side.
+	// gathering is the least wait for admission, so that VMs which ask at about the same time are
+	// sorted first.
+	gathering = 50 * time.Millisecond
+	// starting is the time between the starts of two copies, so that one sends while the other
+	// prepares or compresses.
+	starting = time.Second
+	// stuck is the time without progress after which a copy no longer delays the others.
+	stuck = 5 * time.Second
+	// long is how long a single copy has the link to itself. Each further running copy makes that
+	// time four times as long, so that many large VMs do not all end up being copied at once.
 	long = 30 * time.Second
 )
 
-// Link is what the copies share.
+// Link is the network link that the copies share. [Pacer] implements it.
 type Link interface {
 	JudgeLoad() (wasFull, hadSlack bool)
 	Rate() float64 // bytes per second; 0 if unknown
 }
 
-// Queue is safe for concurrent use.
+// Queue decides when each of a host's copies may begin. It is safe for concurrent use.
 type Queue struct {
-	Link  Link
-	Width int // copies that share a link which one does not fill; one more than that is launched ahead
+	Link Link
+	// Width is how many copies may share a link that a single copy does not fill. One more
+	// secondary than that is launched ahead.
+	Width int
 
 	mu        sync.Mutex
 	tickets   []*Ticket // by rank, then by arrival
@@ -42,10 +50,11 @@ type Queue struct {
 // Request describes a copy. Its functions must not block, or call the queue.
 type Request struct {
 	Order   int                       // start.order
-	Measure func() (done, left int64) // bytes; of done only changes count
-	Admit   func()                    // the first gate opens
+	Measure func() (done, left int64) // bytes; for done, only changes matter
+	Admit   func()                    // is called when the secondary may be launched
 }
 
+// stage is how far a copy has come in the queue.
 type stage uint8
 
 const (
@@ -81,7 +90,8 @@ func (q *Queue) Join(r Request) *Ticket {
 	return t
 }
 
-// AskForLink says that the secondary is ready. The channel is closed when the second gate opens.
+// AskForLink reports that the secondary is ready. The channel is closed when the copy may send its
+// data.
 func (t *Ticket) AskForLink() <-chan struct{} {
 	t.queue.change(func() { t.stage = max(t.stage, ready) })
 	return t.turn
@@ -93,8 +103,8 @@ func (t *Ticket) Leave() {
 	q.change(func() { q.tickets = slices.DeleteFunc(q.tickets, func(o *Ticket) bool { return o == t }) })
 }
 
-// Locate returns the place among the copies that wait, from 1, and how long all copies will take.
-// place is 0 if this one waits for no other, and left is 0 if it is not known.
+// Locate returns this copy's place among the waiting copies, counted from 1, and how long all
+// copies will take. place is 0 if this copy waits for no other, and left is 0 if it is not known.
 func (t *Ticket) Locate() (place int, left time.Duration) {
 	q := t.queue
 	q.mu.Lock()
@@ -125,6 +135,7 @@ func (q *Queue) watch() {
 	}
 }
 
+// change calls apply under the lock, and then lets the copies advance that may.
 func (q *Queue) change(apply func()) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -141,7 +152,8 @@ func (t *Ticket) enter(s stage, now time.Time) { t.stage, t.since, t.movedAt = s
 
 func (t *Ticket) isStuck(now time.Time) bool { return now.Sub(t.movedAt) >= stuck }
 
-// admitNext counts only those in front, so an important VM that comes late is launched at once.
+// admitNext admits the waiting copies that have at most Width others in front of them. It counts
+// only copies in front, so an important VM that comes late is launched at once.
 func (q *Queue) admitNext(now time.Time) {
 	ahead := 0
 	for _, t := range q.tickets {
@@ -155,12 +167,13 @@ func (q *Queue) admitNext(now time.Time) {
 	}
 }
 
+// hasRoomOnLink reports whether next may begin to send beside the copies that are running.
 func (q *Queue) hasRoomOnLink(now time.Time, next *Ticket) bool {
 	if next == nil {
 		return false
 	}
 	wasFull, hadSlack := q.Link.JudgeLoad()
-	var ages []time.Duration // of the copies that move
+	var ages []time.Duration // of the copies that make progress
 	for _, t := range q.tickets {
 		if t.stage != copying {
 			continue
@@ -178,10 +191,12 @@ func (q *Queue) hasRoomOnLink(now time.Time, next *Ticket) bool {
 	if len(ages) == 0 {
 		return true
 	}
-	return slices.Min(ages) >= long<<(2*min(len(ages)-1, 2)) || len(ages) < q.Width && (!wasFull || hadSlack)
+	hasWaitedLong := slices.Min(ages) >= long<<(2*min(len(ages)-1, 2))
+	return hasWaitedLong || len(ages) < q.Width && (!wasFull || hadSlack)
 }
 
-// findNext lets a copy pass one whose QEMU is slower to start only if both have the same order.
+// findNext returns the ready copy whose turn is next, or nil. A copy may overtake one whose QEMU is
+// slower to start only if both have the same order.
 func (q *Queue) findNext(now time.Time) *Ticket {
 	awaited := math.MaxInt
 	for _, t := range q.tickets {

@@ -9,10 +9,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// socket is the sending side of a TCP connection. An option that the kernel refuses leaves it an ordinary stream.
+// socket is the sending side of a bulk stream's TCP connection. If the kernel refuses an option,
+// the connection stays an ordinary stream.
 type socket struct {
 	raw           syscall.RawConn
-	buffer, locks int // as they were
+	buffer, locks int // SO_SNDBUF and SO_BUF_LOCK before the pacer changed them
 
 	acked    uint64
 	segment  int
@@ -22,7 +23,8 @@ type socket struct {
 	limit  int64
 }
 
-// openSocket returns nil if the buffer could not be given back to the kernel's tuning, as before Linux 5.14.
+// openSocket returns nil if c is not a TCP connection, or if its send buffer could not be returned
+// to the kernel's automatic tuning later, as before Linux 5.14.
 func openSocket(c net.Conn) *socket {
 	tcp, is := c.(*net.TCPConn)
 	if !is {
@@ -40,7 +42,8 @@ func openSocket(c net.Conn) *socket {
 	return s
 }
 
-// measure returns the bytes that have arrived since the last call, and whether the sender keeps its window full.
+// measure returns the bytes that were acknowledged since the last call, whether the sender keeps
+// its window full, and whether the connection is still open.
 func (s *socket) measure() (acked uint64, isFull, isOpen bool) {
 	_ = s.raw.Control(func(fd uintptr) {
 		info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
@@ -54,7 +57,8 @@ func (s *socket) measure() (acked uint64, isFull, isOpen bool) {
 	return acked, isFull, isOpen
 }
 
-// restrict keeps room for some segments, because a receiver delays its acknowledgement of a single one.
+// restrict sets the send buffer, and the rate limit in bytes per second (0: none). The buffer keeps
+// room for eight segments, because a receiver delays its acknowledgement of a single one.
 func (s *socket) restrict(window int, limit int64) {
 	if window = max(window, 8*s.segment); window != s.window {
 		s.window = window

@@ -22,7 +22,7 @@ import (
 const (
 	// MessageKind is the name of the message in which a host sends a new entry to the others.
 	MessageKind = "timeline-entry"
-	// Offer is what a host says of itself that keeps a timeline.
+	// Offer is announced by a host that keeps a timeline.
 	Offer = "timeline-1"
 
 	maxEntries = 4000
@@ -30,18 +30,20 @@ const (
 	maxOrder   = 1 << 53 // JavaScript's integers end here
 )
 
-// Book is safe for use by many goroutines. Record waits neither for the disk nor for the network.
+// Book is this host's copy of the timeline. It is safe for use by many goroutines. Record waits
+// neither for the disk nor for the network.
 type Book struct {
 	host string
 	send func(timeline.Entry) // to the connected hosts
 
 	mu      sync.Mutex
 	store   *history.Store[timeline.Entry] // nil after Close
-	entries []timeline.Entry               // sorted by compare
+	entries []timeline.Entry               // sorted by compareEntries
 	digest  uint64
 }
 
-// OpenBook reads the book in dir. With an error it works all the same, but may not outlive the daemon.
+// OpenBook reads the book in dir. The book works even after an error, but its entries may then be
+// lost when colod ends.
 func OpenBook(dir, host string, send func(timeline.Entry)) (*Book, error) {
 	b := &Book{host: host, send: send}
 	store, err := history.Open[timeline.Entry](dir, history.Options{})
@@ -52,7 +54,7 @@ func OpenBook(dir, host string, send func(timeline.Entry)) (*Book, error) {
 	return b, err
 }
 
-// Close writes what waits for the disk.
+// Close writes the queued entries to the disk.
 func (b *Book) Close() error {
 	b.mu.Lock()
 	store := b.store
@@ -61,17 +63,17 @@ func (b *Book) Close() error {
 	return store.Close()
 }
 
-func compare(a, b timeline.Entry) int {
+func compareEntries(a, b timeline.Entry) int {
 	return cmp.Or(cmp.Compare(a.Order, b.Order), cmp.Compare(a.ID, b.ID))
 }
 
-func hash(e timeline.Entry) uint64 {
+func hashEntry(e timeline.Entry) uint64 {
 	h := fnv.New64a()
 	h.Write([]byte(e.ID))
 	return h.Sum64()
 }
 
-func check(e timeline.Entry) error {
+func checkEntry(e timeline.Entry) error {
 	size := len(e.ID) + len(e.Host) + len(e.VM) + len(e.Kind) + len(e.Cause) + len(e.Level) + len(e.What) + len(e.Rest) + len(e.About) + len(e.Path)
 	for _, id := range slices.Concat(e.Replaces, e.Pruned) {
 		size += len(id) + 1
@@ -89,19 +91,20 @@ func DecodeEntry(body []byte) (timeline.Entry, error) {
 		return e, fmt.Errorf("read an entry of the timeline: %w", err)
 	}
 	e.Time = e.Time.UTC()
-	return e, check(e)
+	return e, checkEntry(e)
 }
 
-// insert adds an entry and stores it, unless it is known, invalid, or older than all of a full book.
+// insert adds an entry and stores it, unless it is known, invalid, or older than all entries of a
+// full book.
 func (b *Book) insert(e timeline.Entry) {
-	i, known := slices.BinarySearchFunc(b.entries, e, compare)
-	if known || check(e) != nil || i == 0 && len(b.entries) == maxEntries {
+	i, known := slices.BinarySearchFunc(b.entries, e, compareEntries)
+	if known || checkEntry(e) != nil || i == 0 && len(b.entries) == maxEntries {
 		return
 	}
 	b.entries = slices.Insert(b.entries, i, e)
-	b.digest ^= hash(e)
+	b.digest ^= hashEntry(e)
 	if len(b.entries) > maxEntries {
-		b.digest ^= hash(b.entries[0])
+		b.digest ^= hashEntry(b.entries[0])
 		b.entries = b.entries[1:]
 	}
 	b.store.Add(e)
@@ -113,7 +116,7 @@ func (b *Book) Record(now time.Time, f timeline.Fact) {
 	e.ID, e.Host, e.Time, e.Order = rand.Text()[:16], b.host, now.UTC(), max(now.UnixMicro(), 1)
 	e.What = termsafe.Line(e.What)
 	e.Path = termsafe.Cut(e.Path, maxText/3)
-	for check(e) != nil && len(e.Pruned) > 0 {
+	for checkEntry(e) != nil && len(e.Pruned) > 0 {
 		e.Pruned = e.Pruned[1:]
 	}
 	b.mu.Lock()
@@ -123,7 +126,8 @@ func (b *Book) Record(now time.Time, f timeline.Fact) {
 			before = append(before, b.entries[i])
 		}
 	}
-	// A host or the witness is missed only some time after its end, and the entry belongs at that end.
+	// The loss of a host or of the witness is noticed only some time later. Its entry is sorted in
+	// at the time of the loss, so it need not follow the newest entry.
 	isLate := e.VM == "" && e.About != "" && e.Kind != timeline.HostStopped
 	for _, last := range slices.Backward(b.entries) {
 		if !isLate || last.About == e.About && last.VM == "" || last.Time.After(time.Now()) {

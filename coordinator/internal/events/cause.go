@@ -8,6 +8,9 @@ import (
 	"colod/internal/site/health/timeline"
 )
 
+// This file finds the cause of a change for the narrator. Often only one host knows the cause and
+// the other host writes the entry, so causes are also sent between the hosts.
+
 func isRequest(ev pair.Event) bool {
 	switch ev := ev.(type) {
 	case pair.Ask:
@@ -19,8 +22,9 @@ func isRequest(ev pair.Event) bool {
 	return false
 }
 
-// ExplainLoss returns why this host gives its copy of the VM up or refuses one, if msg is the first message
-// that says so. The other host is the author of the sentence, but only this one knows the cause.
+// ExplainLoss returns why this host gives up its copy of the VM or refuses one, if msg is the first
+// message of a session that says so. The other host writes the timeline's entry, but only this host
+// knows the cause.
 func (n *Narrator) ExplainLoss(m *pair.Machine, ev pair.Event, msg pair.Message) (session string, cause timeline.Cause) {
 	switch msg := msg.(type) {
 	case pair.PeerVMDied:
@@ -62,7 +66,8 @@ func (n *Narrator) ExplainLoss(m *pair.Machine, ev pair.Event, msg pair.Message)
 	return session, cause
 }
 
-// nameHoldUp tells a part that is only slow from one that has failed.
+// nameHoldUp returns the cause for a part that holds the VM back. It tells a part that is only slow
+// from one that has failed.
 func nameHoldUp(ev pair.HeldBack) timeline.Cause {
 	switch {
 	case !ev.IsSilent:
@@ -162,13 +167,17 @@ func (n *Narrator) TakeCause(now time.Time, from, session string, cause timeline
 	}
 	n.cause, n.causeHost, n.isTold = cause, from, true
 	// With these causes the primary served clients until just now. A hang began at an unknown time.
-	if n.role == pair.Secondary && (cause == timeline.Request || cause == timeline.HostLeaves || cause == timeline.Drained || cause == timeline.Sick || cause == timeline.QEMUEnded) {
+	servedUntilNow := n.role == pair.Secondary && (cause == timeline.Request ||
+		cause == timeline.HostLeaves || cause == timeline.Drained || cause == timeline.Sick ||
+		cause == timeline.QEMUEnded)
+	if servedUntilNow {
 		n.since = now
 	}
 }
 
-// TakeSilence must follow each PeerDown, with the time of that host's last heartbeat, or the zero time.
-// No output leaves a protected VM without both hosts. It returns the fact that has waited for this.
+// TakeSilence must follow each PeerDown event. since is the time of that host's last heartbeat, or
+// the zero time. No output leaves a protected VM without both hosts, so clients have waited since
+// then. If a fact was held back for this call, TakeSilence returns it with its time.
 func (n *Narrator) TakeSilence(host string, since time.Time) (f timeline.Fact, at time.Time, ok bool) {
 	if n.held.Kind != "" && host == n.held.CauseHost {
 		f, n.held, n.awaitsSilence = n.held, timeline.Fact{}, false

@@ -1,3 +1,3 @@
-// Package events finds and keeps what colod events shows. The narrator finds the events of a VM,
-// and the book keeps those of all hosts.
+// Package events produces and stores the timeline that colod events shows. A [Narrator] finds what
+// has happened to one VM on this host, and the [Book] stores the entries of all hosts.
 package events

@@ -11,10 +11,10 @@ import (
 	"colod/internal/wiretext"
 )
 
-// This file finds the things that happened to a VM in the steps of its state machine. It is
-// pure, and decides by states and types of events, not by the wording of reasons.
+// This file derives the facts for the timeline from the steps of a VM's pair machine. It has no
+// clock and no I/O, and decides by states and types of events, not by the wording of reasons.
 //
-// Each thing has one author: the host that runs the VM afterwards, or that ran it last.
+// Each fact has one author: the host that runs the VM afterwards, or that ran it last.
 
 // Narrator follows one VM on one host.
 type Narrator struct {
@@ -24,8 +24,8 @@ type Narrator struct {
 	// HasLeft reports whether colod on a host was stopped on purpose, which leaves its VMs running.
 	HasLeft func(host string) bool
 
-	role    pair.Role      // before the present step
-	record  arbiter.Record // likewise
+	role    pair.Role      // before the current step
+	record  arbiter.Record // the ownership record before the current step
 	deleted bool
 
 	protection
@@ -33,16 +33,18 @@ type Narrator struct {
 
 	copying attempt
 
-	given        timeline.Cause // why this host gave its copy up last
-	offered      timeline.Cause // why it last asked whether the other host can take over
-	givenIn      string         // the session of that copy
-	quitting     bool
-	drained      bool
-	saving       bool   // the VM's memory, for a snapshot
-	lostOn       string // the host that was to run the VM when this colod began, until it is seen to run or to be off
-	reconfigured bool   // it quits because the VM's settings have changed
+	given    timeline.Cause // why this host last gave up its copy
+	offered  timeline.Cause // why this host last asked whether the other can take over
+	givenIn  string         // the session of the copy that given is about
+	quitting bool
+	drained  bool
+	saving   bool // the VM's memory is being saved for a snapshot
+	// lostOn is the host that was to run the VM when this colod started. It is cleared when the VM
+	// is seen to run or to be off.
+	lostOn       string
+	reconfigured bool   // colod quits because the VM's settings have changed
 	failedCopies int    // in a row
-	startFailed  bool   // told once until a start succeeds
+	startFailed  bool   // a failed start was reported, and no start has succeeded since
 	stopping     bool   // the power button was pressed
 	restart      string // why the VM is being restarted; "" if it is not
 	paused       bool
@@ -51,7 +53,7 @@ type Narrator struct {
 	resetKind    timeline.Kind // of the reset that colod has ordered; Note if it is due to a crash
 	facts        []timeline.Fact
 
-	// A sentence waits for TakeSilence, so that it has the clients' wait.
+	// The fact in held waits for TakeSilence, which adds how long clients have waited.
 	awaitsSilence bool
 	held          timeline.Fact
 	heldAt        time.Time
@@ -66,24 +68,26 @@ type attempt struct {
 	isCancelled bool // a request on either host ends it
 }
 
-// change is what is known of the way from one settled state to Solo.
+// change is what is known about the transition from a settled state to Solo, in which the VM runs
+// unprotected on this host.
 type change struct {
 	cause     timeline.Cause
 	causeHost string
-	isTold    bool      // the cause is from the host where it arose
-	since     time.Time // from which on no output left the VM; zero if that is not known
+	isTold    bool      // the host where the cause arose has sent it
+	since     time.Time // since when no output has left the VM; zero if that is not known
 	from      string    // the former primary's host, if it is another one
 	booted    bool
 	adopted   bool
 	asked     timeline.Cause // of the operation that has asked to give the secondary up
-	blocked   bool           // it was told that the change waits for the witness
+	blocked   bool           // it was reported that the change waits for the witness
 }
 
-// sameReset is the time within which resets count as one: the firmware answers the first with a second.
+// sameReset is the time within which resets count as one, because the firmware answers a reset with
+// a second one.
 const sameReset = 5 * time.Second
 
-// Step takes an event that the machine has just handled, and its actions. The result is valid until
-// the next call.
+// Step takes an event that the pair machine has just handled, and the resulting actions. It returns
+// the new facts, which are valid until the next call.
 func (n *Narrator) Step(now time.Time, m *pair.Machine, ev pair.Event, actions []pair.Action) []timeline.Fact {
 	n.facts = n.facts[:0]
 	n.observe(now, m, ev)
@@ -94,7 +98,8 @@ func (n *Narrator) Step(now time.Time, m *pair.Machine, ev pair.Event, actions [
 			n.follow(now, m, ev, a)
 			n.role = a.Role
 		case pair.Swap:
-			// A primary that gives its secondary up changes its state only when the swap is won.
+			// A primary that gives up its secondary changes its state only once it has won the swap
+			// of the ownership record, so the cause is noted now.
 			isProtected := m.State() == pair.Protected || m.State() == pair.Checkpointing
 			if isProtected && a.Next.Standby == "" && n.cause == "" {
 				n.cause, n.causeHost = n.findCause(m, ev, pair.Moved{From: m.State()})
@@ -106,7 +111,8 @@ func (n *Narrator) Step(now time.Time, m *pair.Machine, ev pair.Event, actions [
 				n.stopping, n.pressedAt = true, now
 			}
 		case pair.Wished:
-			// The VM may have ignored the button. A shutdown after the wish is the VM's own.
+			// The VM may have ignored the power button. A shutdown after the restart request has
+			// ended is then the VM's own.
 			isAwaited := n.restart == "" || a.View.Phase == restart.Ending || a.View.Wish.Stage == restart.Cancelled
 			n.stopping, n.restart = n.stopping && isAwaited, a.View.Why
 			n.copying.isCancelled = n.copying.isCancelled || a.View.Phase == restart.Ending
@@ -139,7 +145,7 @@ func (n *Narrator) tell(f timeline.Fact) {
 	n.facts = append(n.facts, f)
 }
 
-// observe takes the events that count without a change of state.
+// observe handles the events that matter even without a change of state.
 func (n *Narrator) observe(now time.Time, m *pair.Machine, ev pair.Event) {
 	switch ev := ev.(type) {
 	case pair.Quit:
@@ -188,7 +194,7 @@ func (n *Narrator) observe(now time.Time, m *pair.Machine, ev pair.Event) {
 	}
 }
 
-// follow takes a change of state.
+// follow handles a change of the pair machine's state.
 func (n *Narrator) follow(now time.Time, m *pair.Machine, ev pair.Event, a pair.Moved) {
 	if a.From == pair.Syncing && n.role == pair.Speaker && a.Role == pair.Speaker && a.To != pair.Protected {
 		n.endCopy(m, ev)
@@ -213,15 +219,17 @@ func (n *Narrator) follow(now time.Time, m *pair.Machine, ev pair.Event, a pair.
 	case pair.Stopped:
 		if n.role == pair.Speaker {
 			f := n.describeStop(ev, a.Reason)
-			if n.stopping && f.Cause != timeline.KilledLate { // one that ignores the button keeps serving
+			// a VM that ignores the button keeps serving
+			if n.stopping && f.Cause != timeline.KilledLate {
 				f.Ending = now.Sub(n.pressedAt)
 			}
 			n.tell(f)
 		}
 		n.forget()
 	case pair.Idle:
-		// With a secondary in the record, its host takes over and writes the sentence. But without the
-		// witness, the record of a VM that is shut down with its host still names a secondary that is gone.
+		// If the ownership record names a secondary, that host takes over and writes the entry. The
+		// exception is a VM that is shut down with its host while the witness is unreachable: its
+		// record still names a secondary that is gone.
 		endsWithHost := n.stopping && m.HostEnds() && (a.From == pair.Solo || a.From == pair.Claiming)
 		if r := m.Record(); endsWithHost || n.role == pair.Speaker && r.Speaker == n.Self && r.Standby == "" {
 			n.tell(timeline.Fact{Kind: timeline.Down, Cause: n.findLocalCause(m, ev), CauseHost: n.Self})
@@ -237,19 +245,23 @@ func (n *Narrator) forget() {
 	n.failedCopies = 0
 }
 
-// endCopy tells of a copy that has failed. One that was given up on purpose is no failure.
+// endCopy reports first copies that fail repeatedly. A copy that was given up on purpose is no
+// failure.
 func (n *Narrator) endCopy(m *pair.Machine, ev pair.Event) {
 	_, died := ev.(pair.VMDied)
-	if n.copying.isCancelled || n.quitting || n.stopping || died || isRequest(ev) || m.HostEnds() {
+	isExcused := n.copying.isCancelled || n.quitting || n.stopping || died ||
+		isRequest(ev) || m.HostEnds()
+	if isExcused {
 		return
 	}
-	// Once for a series. A single failure is common while the other host is still starting.
+	// Only the second failure in a row is reported. A single failure is common while the other host
+	// is still starting.
 	if n.failedCopies++; n.failedCopies == 2 {
 		n.tell(timeline.Fact{Kind: timeline.CopyFailed, Host: n.copying.partner})
 	}
 }
 
-// beginChange notes who had the VM, and what made this host claim or start it.
+// beginChange notes which host had the VM, and what made this host claim or start it.
 func (n *Narrator) beginChange(m *pair.Machine, ev pair.Event, a pair.Moved) {
 	r := m.Record()
 	if a.To == pair.Claiming && r.Speaker != n.Self && !r.Ended {
@@ -263,7 +275,7 @@ func (n *Narrator) beginChange(m *pair.Machine, ev pair.Event, a pair.Moved) {
 	}
 }
 
-// endChange tells how the VM came to run alone here.
+// endChange reports how the VM came to run unprotected on this host.
 func (n *Narrator) endChange(now time.Time, m *pair.Machine) {
 	other := cmp.Or(n.from, n.partner)
 	if other != "" && !m.PeerUp(other) && (n.cause == "" || n.cause == timeline.ReplicationLost) {
@@ -305,7 +317,8 @@ func (n *Narrator) endChange(now time.Time, m *pair.Machine) {
 	n.protection, n.change, n.startFailed = protection{}, change{}, false
 }
 
-// describeStop says how the VM ended here. What it reads of the reason are stored formats.
+// describeStop returns the fact of how the VM ended on this host. The parts of reason that it reads
+// are stored formats.
 func (n *Narrator) describeStop(ev pair.Event, reason string) timeline.Fact {
 	f := timeline.Fact{Kind: timeline.Stopped, CauseHost: n.Self}
 	_, died := ev.(pair.VMDied)
@@ -318,7 +331,8 @@ func (n *Narrator) describeStop(ev pair.Event, reason string) timeline.Fact {
 		f.Cause = timeline.KilledLate
 	case kill == wiretext.KilledCrashed:
 		f.Cause = timeline.KilledCrashed
-	case (n.restart == restart.Reboot || n.restart == restart.Restart) && !isRequest(ev): // a request cancels it in this very step
+	// A request cancels the restart in this very step.
+	case (n.restart == restart.Reboot || n.restart == restart.Restart) && !isRequest(ev):
 		f.Cause = timeline.Reboot
 	case n.stopping || isRequest(ev) || n.restart != "":
 		f.Cause = timeline.Request
@@ -332,8 +346,8 @@ func (n *Narrator) describeStop(ev pair.Event, reason string) timeline.Fact {
 	return f
 }
 
-// followPause tells of an operator's pause. A host that takes a paused VM over pauses it again,
-// which is no news.
+// followPause reports that an operator has paused or resumed the VM. A host that takes over a
+// paused VM pauses it again, which is not reported.
 func (n *Narrator) followPause(m *pair.Machine, ev pair.Event) {
 	_, found := ev.(pair.VMFound)
 	switch {
@@ -348,8 +362,8 @@ func (n *Narrator) followPause(m *pair.Machine, ev pair.Event) {
 	}
 }
 
-// followRecord tells what only the ownership record shows: a deletion, and what a host of an earlier
-// release has done.
+// followRecord reports what only the ownership record shows: a deletion, and what a host of an
+// earlier release has done.
 func (n *Narrator) followRecord(m *pair.Machine, ev pair.Event) {
 	old, r := n.record, m.Record()
 	if r.Generation == old.Generation {

@@ -1,7 +1,8 @@
 // Package fencing decides once for all VMs whether a lost host may be switched off.
 //
-// That is so when no ownership record names it. It then has no right to any VM, and cannot win one.
-// A host fences only after it has won a record, so two hosts never fence each other.
+// A host may be switched off when no ownership record names it. It then has no right to any VM, and
+// cannot win one. A host fences only after it has won a record, so two hosts never fence each
+// other.
 package fencing
 
 import (
@@ -22,19 +23,20 @@ const (
 	claimsPoll = 20 * time.Millisecond
 )
 
-// ErrSpared is no failure: the VM that has asked continues, because its record is enough.
+// ErrSpared says that the lost host was not fenced, on purpose. It is no failure: the VM that has
+// asked continues, because winning its ownership record is enough.
 var ErrSpared = errors.New("colod does not run the command")
 
-// Gate stands before the fencing commands of one host. It is safe for concurrent use.
+// Gate decides whether this host's fencing commands may run. It is safe for concurrent use.
 type Gate struct {
-	ListVMs    func(host string) []string // those that the host may have
+	ListVMs    func(host string) []string // returns the VMs that the host may have
 	ReadRecord func(ctx context.Context, vm string) (arbiter.Record, error)
 
 	checks, commands singleflight.Group
 }
 
-// Pass calls run if the host may be fenced, and returns why it was not. VMs that ask at the same time
-// for the same command share one call.
+// Pass calls run if the host may be fenced. It returns run's error, or why run was not called. VMs
+// that ask at the same time for the same command share one call.
 func (g *Gate) Pass(ctx context.Context, host string, command []string, run func() error) error {
 	_, err, _ := g.commands.Do(fmt.Sprintf("%q %q", host, command), func() (any, error) {
 		_, err, _ := g.checks.Do(host, func() (any, error) { return nil, g.awaitClaims(ctx, host) })
@@ -46,7 +48,8 @@ func (g *Gate) Pass(ctx context.Context, host string, command []string, run func
 	return err
 }
 
-// awaitClaims returns nil when no record names the host.
+// awaitClaims waits, for about claimsWait at most, until no ownership record names the host.
+// Otherwise it returns why the host must not be fenced.
 func (g *Gate) awaitClaims(ctx context.Context, host string) error {
 	end := time.Now().Add(claimsWait)
 	for vms := g.ListVMs(host); len(vms) > 0; {
@@ -68,8 +71,9 @@ func (g *Gate) awaitClaims(ctx context.Context, host string) error {
 	return nil
 }
 
+// isNamed reports whether, by the ownership record, the host may still run a copy of the VM.
 func isNamed(r arbiter.Record, host string) bool {
-	if r.Ended { // a released VM runs on
+	if r.Ended { // a VM that colod has released keeps running
 		return r.Speaker == host && pair.IsReleased(r)
 	}
 	return r.Speaker == host || r.Standby == host

@@ -11,14 +11,15 @@ import (
 
 // This file keeps the virtio devices of a secondary fit for a takeover.
 //
-// Before 11.1, QEMU loads each checkpoint into devices that the secondary's own guest has used. It
-// keeps the old index of a queue that the checkpoint has not set up (virtio_load in hw/virtio/virtio.c).
-// When the guest then sets the queue up, QEMU reads entries that are not there, and gives the device
-// up. No checkpoint clears that flag. Only a reset of the machine clears index and flag, so the
-// secondary is reset right before it loads a checkpoint, as QEMU 11.1 always does.
+// Before 11.1, QEMU loads each checkpoint into devices that the secondary has used itself. It keeps
+// the old index of a queue that the checkpoint has not set up (virtio_load in hw/virtio/virtio.c).
+// When the VM's operating system then sets the queue up, QEMU reads entries that are not there, and
+// flags the device as broken. No checkpoint clears that flag. Only a reset of the machine clears
+// index and flag, so the secondary is reset right before it loads a checkpoint, as QEMU 11.1 always
+// does.
 //
-// If the primary is lost during that one checkpoint, the guest boots on the secondary. So the reset is
-// only made when the primary's guest has just begun to boot, or when a device is lost anyway.
+// If the primary is lost during that one checkpoint, the VM boots on the secondary. So the reset is
+// only made when the primary has just begun to boot, or when a device is lost anyway.
 
 const (
 	// bootStart is for how long after a reboot of the primary nothing is lost by booting once more.
@@ -27,7 +28,7 @@ const (
 	resetTimeout = 5 * time.Second
 )
 
-// DeviceMonitor is the secondary's VM.
+// DeviceMonitor is the secondary's QEMU.
 type DeviceMonitor interface {
 	Version() qmp.Version
 	SystemReset(context.Context) error
@@ -37,7 +38,7 @@ type DeviceMonitor interface {
 // many goroutines.
 type DeviceResetter struct {
 	mu       sync.Mutex
-	rebooted time.Time     // when the primary's guest did; zero once the reset is made
+	rebooted time.Time     // when the primary rebooted; zero once the reset is made
 	broken   bool          // a device waits for the reset
 	awaited  chan struct{} // is closed by the RESET event of a reset that is under way; else nil
 }
@@ -63,7 +64,8 @@ func (r *DeviceResetter) ResetPending() bool {
 	return r.broken || r.awaited != nil
 }
 
-// ClaimResetEvent reports whether a RESET event comes from BeforeLoad, and is no reboot of the guest.
+// ClaimResetEvent reports whether a RESET event of QEMU was caused by BeforeLoad, and so is no
+// reboot of the VM.
 func (r *DeviceResetter) ClaimResetEvent() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -82,8 +84,8 @@ func (r *DeviceResetter) BeforeLoad(ctx context.Context, vm DeviceMonitor) error
 	if done == nil {
 		return nil
 	}
-	// The end of the session does not break this off: a reset that came after a takeover would hit
-	// the only copy at a later moment.
+	// The end of the session does not abort the reset. Otherwise the reset could happen later,
+	// after a takeover, and hit the only copy.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), resetTimeout)
 	defer cancel()
 	err := vm.SystemReset(ctx)
@@ -100,7 +102,7 @@ func (r *DeviceResetter) BeforeLoad(ctx context.Context, vm DeviceMonitor) error
 	return fmt.Errorf("reset the secondary's devices for a checkpoint: %w", err)
 }
 
-// beginReset returns nil if no reset is due.
+// beginReset returns a channel that the RESET event closes, or nil if no reset is due.
 func (r *DeviceResetter) beginReset(vm DeviceMonitor) <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -11,25 +11,27 @@ import (
 
 const (
 	devicePoll = 2 * time.Second
-	// patientLooks is how many looks a repair may wait for its checkpoint.
+	// patientLooks is for how many polls a repair may wait for its checkpoint.
 	patientLooks = 3
 )
 
-// DeviceWatch looks for devices that QEMU gives up in a secondary. After a takeover the guest could not use
-// them, and could hang on them.
+// DeviceWatch polls a secondary for devices that QEMU has flagged as broken (see devices.go). After
+// a takeover the VM could not use them, and could hang on them.
 type DeviceWatch struct {
 	VM     platform.Devices
-	Copied func() bool // reports whether the VM is a secondary
-	// Resetter makes the repair, and Repairing is told of it and has to ask for a checkpoint.
-	// Without a Resetter, each broken device is reported at once.
+	Copied func() bool // reports whether the QEMU is a secondary
+	// Resetter makes the repair. Repairing is called when a repair begins, and must ask for a
+	// checkpoint. Without a Resetter, each broken device is reported at once.
 	Resetter  *DeviceResetter
 	Repairing func(reason string)
 	// Broken is called once for a device that stays broken. The secondary has to be replaced.
 	Broken func(reason string)
 
-	looked   bool
-	accepted []string // were broken at the first look, so the primary's are too, or have been reported
-	repairs  int      // looks since the present repair began; 0: there is none
+	looked bool
+	// accepted are the broken devices that need no action: those that have been reported, and those
+	// that were broken at the first poll, and so are broken on the primary too.
+	accepted []string
+	repairs  int // polls since the current repair began; 0: there is none
 }
 
 // Run watches until ctx ends.
@@ -48,13 +50,13 @@ func (w *DeviceWatch) Run(ctx context.Context) {
 		ask, cancel := context.WithTimeout(ctx, platform.AskTimeout)
 		broken, err := w.VM.BrokenDevices(ask)
 		cancel()
-		if err == nil { // a VM that does not answer is watched by others
+		if err == nil { // the supervision deals with a QEMU that does not answer
 			w.judgeDevices(broken)
 		}
 	}
 }
 
-// judgeDevices takes the devices that are broken now.
+// judgeDevices takes the devices that are broken now, and repairs or reports the new ones.
 func (w *DeviceWatch) judgeDevices(broken []string) {
 	if !w.looked {
 		w.looked, w.accepted = true, broken

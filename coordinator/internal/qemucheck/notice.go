@@ -8,27 +8,27 @@ import (
 	"colod/internal/util/lazyre"
 )
 
-// This file is the message in which the drivers of a pair tell each other about their QEMUs.
-// The pair's machine does not see it. Losing one costs no safety.
+// This file defines the message in which a VM's two drivers inform each other about their QEMUs.
+// The pair machine does not see it, and losing one costs no safety.
 
 const (
 	// NoticeKind is the message's name on the wire.
 	NoticeKind = "qemu-notice"
-	// NoticeOffer is what a host says of itself that reads notices, and translates an older primary's
+	// NoticeOffer is announced by a host that reads notices, and that translates an older primary's
 	// stream for QEMU 11.
 	NoticeOffer = "qemu-notices-1"
 )
 
-// Notice belongs to one session.
+// Notice is a message about the sender's QEMU in one session.
 type Notice struct {
 	Session  string `json:"session"`
 	QEMU     string `json:"qemu,omitempty"`     // from the secondary: the version that it was launched with
-	Rebooted bool   `json:"rebooted,omitempty"` // from the primary: its guest was reset just now
+	Rebooted bool   `json:"rebooted,omitempty"` // from the primary: the VM was reset just now
 	// Cause is why the sender gives its copy of the VM up. It is for the timeline.
 	Cause timeline.Cause `json:"cause,omitempty"`
 }
 
-var version = lazyre.New(`^([0-9]{1,4}\.[0-9]{1,4}\.[0-9]{1,4})?$`)
+var versionForm = lazyre.New(`^([0-9]{1,4}\.[0-9]{1,4}\.[0-9]{1,4})?$`)
 
 // DecodeNotice reads a notice of the other host.
 func DecodeNotice(body []byte) (Notice, error) {
@@ -36,7 +36,7 @@ func DecodeNotice(body []byte) (Notice, error) {
 	if err := json.Unmarshal(body, &n); err != nil {
 		return Notice{}, fmt.Errorf("read a notice: %w", err)
 	}
-	if !version().MatchString(n.QEMU) {
+	if !versionForm().MatchString(n.QEMU) {
 		return Notice{}, fmt.Errorf("read a notice: %.20q is no version of QEMU", n.QEMU)
 	}
 	return n, nil

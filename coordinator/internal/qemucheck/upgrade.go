@@ -13,8 +13,8 @@ import (
 	"colod/qmp"
 )
 
-// This file says that a newly installed QEMU cannot take a running VM, while the VM still has
-// its secondary. Every new secondary runs in the installed QEMU, so such a VM needs a shutdown.
+// This file warns, while a VM still has its secondary, that a newly installed QEMU cannot take the
+// running VM. Every new secondary runs in the installed QEMU, so such a VM needs a shutdown.
 
 // upgradePoll is short, because an administrator asks right after the installation.
 const upgradePoll = time.Second
@@ -24,13 +24,13 @@ const upgradePoll = time.Second
 // larger queue, and has no setting for those of a PCI device. An ordinary migration fails as well.
 const wideQueue = 1024
 
-// RunningQEMU is the running VM.
+// RunningQEMU is the QEMU in which the VM runs now.
 type RunningQEMU interface {
 	Version() qmp.Version
 	Monitor() *qmp.Monitor // nil: it cannot be asked
 }
 
-// UpgradeWatch compares one running VM with the QEMU that is installed.
+// UpgradeWatch compares the QEMU of one running VM with the QEMU that is installed.
 type UpgradeWatch struct {
 	VM      RunningQEMU
 	Machine string // the VM's machine type with its version; "" if it is not known
@@ -62,7 +62,8 @@ func (w *UpgradeWatch) Run(ctx context.Context) {
 	}
 }
 
-// stampProgram changes when the program is replaced. It is "" while there is none.
+// stampProgram returns a text that changes when the program is replaced; "" while the program does
+// not exist.
 func stampProgram(binary string) string {
 	path, err := exec.LookPath(binary)
 	if err != nil {

@@ -6,18 +6,18 @@ import (
 	"strings"
 )
 
-// This file finds out that two versions of QEMU cannot form a pair, so that the primary names
-// them as the cause and stops trying. COLO's protocol is not as stable as ordinary migration.
-//
-// It is pure, and not safe for use by several goroutines.
+// This file finds out that two versions of QEMU cannot protect a VM together, so that the primary's
+// host names them as the cause and stops trying. COLO's protocol is not as stable as that of
+// ordinary migration.
 
-// attempts is how many copies in a row QEMU has to end before the versions are blamed.
-const attempts = 3
+// failuresToBlame is how many copies in a row QEMU has to end before the versions are blamed.
+const failuresToBlame = 3
 
 // newDialect is the first major version that needs colod's translation of an older primary's stream.
 const newDialect = 11
 
-// VersionJudge remembers the copies that QEMU has ended. The zero value is ready.
+// VersionJudge remembers the first copies that QEMU has ended. The zero value is ready. It has no
+// clock and no I/O, and is not safe for use by several goroutines.
 type VersionJudge struct {
 	hosts map[string]*failures
 }
@@ -27,7 +27,7 @@ type failures struct {
 	Copy
 	count     int
 	cause     string
-	explained bool // cause is the last words of a secondary
+	explained bool // cause is the secondary's own error message
 }
 
 // Copy is one attempt to make a secondary.
@@ -36,7 +36,8 @@ type Copy struct {
 	Primary, Secondary string // versions of QEMU, such as 10.0.13; "" if not known
 }
 
-// CountFailure takes a copy that one of the two QEMUs has ended.
+// CountFailure counts a copy that one of the two QEMUs has ended, if their versions are of
+// different series.
 func (j *VersionJudge) CountFailure(c Copy, cause string) {
 	if series(c.Primary) == series(c.Secondary) || c.Primary == "" || c.Secondary == "" {
 		return
@@ -54,30 +55,32 @@ func (j *VersionJudge) CountFailure(c Copy, cause string) {
 	f.Copy, f.count, j.hosts[c.Host] = c, f.count+1, f
 }
 
-// ExplainFailure takes the last words of a secondary. They often arrive after the primary has seen a
-// broken connection, which explains nothing.
+// ExplainFailure takes the error with which a secondary has ended as the cause of the failure. That
+// error often arrives after the primary has seen a broken connection, which explains nothing.
 func (j *VersionJudge) ExplainFailure(host, session, cause string) {
 	if f := j.hosts[host]; f != nil && f.Session == session {
 		f.cause, f.explained = cause, true
 	}
 }
 
-// Forget lets a host try again: a copy has succeeded, or its colod has connected again.
+// Forget allows copies to a host again. It is called when a copy has succeeded, or when the host's
+// colod has connected again.
 func (j *VersionJudge) Forget(host string) { delete(j.hosts, host) }
 
-// Refusal is why a primary in this version of QEMU makes no copy on the host; "" if it does.
-// installed is the host's version, and translates says that its colod knows both dialects.
+// Refusal returns why a primary with the QEMU version primary is not copied to the host; "" if it
+// may be. installed is the host's version of QEMU, and translates says that the host's colod can
+// translate an older primary's stream.
 func (j *VersionJudge) Refusal(host, primary, installed string, translates bool) string {
 	if ours := major(primary); !translates && ours > 0 && ours < newDialect && major(installed) >= newDialect {
 		return fmt.Sprintf("QEMU %s there can take a VM from QEMU %s only with a newer colod: upgrade colod there", installed, primary)
 	}
 	f := j.hosts[host]
-	if f == nil || f.count < attempts || f.Primary != primary {
+	if f == nil || f.count < failuresToBlame || f.Primary != primary {
 		return ""
 	}
 	return fmt.Sprintf("QEMU %s there cannot take the VM from QEMU %s here, so colod has stopped trying after %d copies; "+
 		"shut the VM down and start it with the same QEMU on both hosts, or install QEMU %s there and restart colod (a copy ended with: %s)",
-		f.Secondary, primary, attempts, series(primary), f.cause)
+		f.Secondary, primary, failuresToBlame, series(primary), f.cause)
 }
 
 // series is a version without its last number: releases of one series have the same protocol.

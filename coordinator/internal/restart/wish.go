@@ -1,7 +1,8 @@
-// Package restart is the stored request that a VM be shut down and run again. It is pure.
+// Package restart defines the stored request that a VM be shut down and run again, called a wish.
+// Whichever host of the VM lives completes it. The package has no clock and no I/O.
 //
-// A Wish never starts a VM. It only has the VM's end recorded as one that a start follows, and the
-// ownership record then decides. So an old copy of a wish cannot undo a later shutdown.
+// A Wish never starts a VM. It only makes the VM's end be recorded as one that a start follows, and
+// the ownership record then decides. So an old copy of a wish cannot undo a later shutdown.
 package restart
 
 import (
@@ -19,8 +20,8 @@ const (
 	Rollback = "a rollback to " // the snapshot or the backup follows
 )
 
-// Shutdown is the cause of a cancelled wish that stands in for the record of the VM's end, while the
-// witness does not answer.
+// Shutdown is the Why of a cancelled wish that keeps a VM off. Such a wish stands in for the
+// ownership record of the VM's end while the witness does not answer.
 const Shutdown = "a shutdown"
 
 // IsRollback reports whether the VM is to get other disks, which only one host has.
@@ -32,12 +33,13 @@ type Stage uint8
 // The stages.
 const (
 	ShutDown  Stage = iota + 1 // the primary's host shuts the VM down
-	Await                      // nobody does, but the VM is started again if it shuts down
+	Await                      // no host shuts it down, but it is started again if it ends
 	Over                       // the wish is fulfilled or has expired
 	Cancelled                  // an operator wants the VM off
 )
 
-// Wish is one request. All hosts of the VM keep it. The zero value is none.
+// Wish is one request to restart a VM. All hosts of the VM store it. The zero value means that
+// there is no request.
 type Wish struct {
 	Rev   uint64 `json:"rev"` // the higher one is the later request
 	Stage Stage  `json:"stage"`
@@ -45,28 +47,33 @@ type Wish struct {
 	// since the request. An end and a start take two generations, so the wish is void after two.
 	Generation uint64        `json:"generation"`
 	Why        string        `json:"why,omitempty"`
-	Host       string        `json:"host,omitempty"` // that took the request
+	Host       string        `json:"host,omitempty"` // the host that took the request
 	Grace      time.Duration `json:"grace,omitempty"`
 	Orderly    bool          `json:"orderly,omitempty"` // the VM is not killed after Grace
-	Changes    bool          `json:"changes,omitempty"` // it gets other settings or disks, so a boot after a crash is not enough
+	// Changes says that the VM gets other settings or disks, so that a boot after a crash does not
+	// fulfil the request.
+	Changes bool `json:"changes,omitempty"`
 }
 
 // IsOpen reports whether an end of the VM is to be followed by a start.
 func (w Wish) IsOpen() bool { return w.Stage == ShutDown || w.Stage == Await }
 
-// Reach returns w at a stage, unless it is further already.
+// Reach returns w advanced to stage s, unless it is further already.
 func (w Wish) Reach(s Stage) Wish {
 	w.Stage = max(w.Stage, s)
 	return w
 }
 
-// Merge returns what a host knows that has heard of both, in any order.
+// Merge combines two wishes that a host has learned of. Their order does not matter.
 func Merge(a, b Wish) Wish {
 	if a.Rev > b.Rev {
 		a, b = b, a
 	}
-	// A host may cancel a restart that it knows only from the record, and so without its revision.
-	if a.Rev == b.Rev && a.Stage != 0 || a.Stage == Cancelled && a.Generation > b.Generation {
+	// A host may cancel a restart that it knows only from the ownership record, and so without its
+	// revision.
+	isSameRequest := a.Rev == b.Rev && a.Stage != 0 ||
+		a.Stage == Cancelled && a.Generation > b.Generation
+	if isSameRequest {
 		if b.Why == "" {
 			a, b = b, a
 		}
@@ -76,22 +83,24 @@ func Merge(a, b Wish) Wish {
 }
 
 // Patience is how long after its grace period a VM that shuts down is still started again. Systems
-// that install updates at shutdown need that long. A later shutdown is taken for a person's.
+// that install updates at shutdown need that long. A later shutdown counts as one that a person
+// wants.
 const Patience = 30 * time.Minute
 
-// Age returns the wish that a host has known for so long. It is negative if the clock was set back.
+// Age returns the wish as it stands after a host has known it for the time d. d is negative if the
+// clock was set back.
 func (w Wish) Age(d time.Duration) Wish {
 	switch {
 	case !w.IsOpen():
 	case d.Abs() > w.Grace+Patience:
 		return w.Reach(Over)
-	case d.Abs() > w.Grace+Patience/2: // too late to surprise anybody with a shutdown
+	case d.Abs() > w.Grace+Patience/2: // so late that a shutdown would surprise people
 		return w.Reach(Await)
 	}
 	return w
 }
 
-// Check refuses a wish from another host or from a file that is out of bounds. w may be nil.
+// Check returns an error if a wish from another host or from a file is out of bounds. w may be nil.
 func (w *Wish) Check() error {
 	if w == nil {
 		return nil
@@ -103,13 +112,13 @@ func (w *Wish) Check() error {
 	return nil
 }
 
-// Phase is what a host makes of the wish and the ownership record.
+// Phase is the state of a restart, as a host derives it from the wish and the ownership record.
 type Phase uint8
 
 // The phases.
 const (
 	None    Phase = iota // no restart is under way
-	Unknown              // the record has not been read yet
+	Unknown              // the ownership record has not been read yet
 	Ending               // the VM is being shut down
 	Late                 // it has not shut down in time, and still runs
 	Off                  // it is off, and is to run again
@@ -120,8 +129,8 @@ const (
 type View struct {
 	Wish  Wish
 	Phase Phase
-	Why   string // of the restart; the record knows it also without a wish
-	// HasFailed is for the machine: an attempt of this host to start the VM has failed.
+	Why   string // the restart's reason; without a wish, from the ownership record
+	// HasFailed tells the pair machine that an attempt of this host to start the VM has failed.
 	HasFailed bool
 }
 

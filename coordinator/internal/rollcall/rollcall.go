@@ -2,9 +2,10 @@
 // that, when each VM gives the host up.
 //
 // Two hosts that miss each other's heartbeats keep writing signs of life to the witness. The result
-// only orders their claims: each VM's swap of its record still decides who may send.
+// only decides which host claims a VM first. The swap of each VM's ownership record still decides
+// which host may send.
 //
-// A Call is pure. Times come in, since any fixed moment.
+// A Call has no clock and no I/O. The caller passes times in, as durations since any fixed moment.
 package rollcall
 
 import (
@@ -12,23 +13,26 @@ import (
 	"time"
 )
 
-// Offer is what a host says of itself that writes signs.
+// Offer is announced by a host that writes signs of life.
 const Offer = "roll-call-1"
 
-// Hold is how long after the heartbeats' timeout a VM keeps its session with a host that lives.
-// The side that is to lose waits twice as long, and so claims only what the other has failed to.
+// Hold is how long after the heartbeats' timeout a VM keeps its session with a host that lives. The
+// host that is meant to lose waits twice as long, and so claims only the VMs that the other host
+// has failed to claim.
 const Hold = 2 * time.Second
 
 // Board is a witness that keeps the signs.
 type Board interface {
-	// ExchangeSigns writes the sign of one host for another, and returns that one's last; nil if it has none.
+	// ExchangeSigns writes the sign of host from for host to. It returns the last sign that to has
+	// written for from; nil if there is none.
 	ExchangeSigns(ctx context.Context, from, to string, sign []byte) ([]byte, error)
 }
 
-// Sign is what a host shows at the witness.
+// Sign is the sign of life that a host writes to the witness.
 type Sign struct {
 	Stamp string `json:"stamp"` // differs from all earlier ones
-	// Copies are the VMs that the host could continue, each with its network cards that no client reaches there.
+	// Copies has the VMs that the host could continue. Each value is the number of the VM's network
+	// cards that no client reaches on that host.
 	Copies map[string]int `json:"copies"`
 }
 
@@ -37,12 +41,12 @@ type Stake struct {
 	VM          string
 	Partner     string // the other host while the VM is protected, else ""
 	IsSecondary bool
-	HasCopy     bool // that could continue here
+	HasCopy     bool // this host has a copy that could continue
 	Cards       int
-	LostCards   int // which no client reaches here
+	LostCards   int // network cards that no client reaches on this host
 }
 
-// Call is one silence of another host.
+// Call is the roll call for one silence of another host.
 type Call struct {
 	host   string
 	window time.Duration // from the opening to the expected timeout
@@ -52,17 +56,17 @@ type Call struct {
 
 	isAsking bool
 	askedAt  time.Duration
-	nextAt   time.Duration // of an exchange
+	nextAt   time.Duration // of the next exchange
 
 	hasRead  bool
 	sign     Sign          // the host's newest
-	dueAt    time.Duration // by when a living host has written another
-	hasLived bool          // it has written one during this call
-	isMissed bool          // it has missed dueAt, or the witness refuses to tell
+	dueAt    time.Duration // by when a living host must have written a new sign
+	hasLived bool          // the host has written a sign during this call
+	isMissed bool          // the host has missed dueAt, or the witness refuses to answer
 }
 
-// Open begins a call when the host has been silent for half of the heartbeats' timeout. So the
-// answer is there when the timeout ends.
+// Open begins a call when the host has been silent for half of the heartbeats' timeout, so that the
+// result is known when the timeout ends.
 func Open(now time.Duration, host string, timeout time.Duration) *Call {
 	return &Call{host: host, window: timeout / 2, nextAt: now}
 }
@@ -95,7 +99,8 @@ func (c *Call) TakeSign(now time.Duration, s Sign) {
 	c.planExchange(now)
 }
 
-// TakeFailure takes an exchange that the witness has refused. Without any knowledge, VMs claim at the timeout.
+// TakeFailure notes an exchange that the witness has refused. If the host has shown no life so far,
+// the VMs claim at the timeout.
 func (c *Call) TakeFailure(now time.Duration) {
 	c.isMissed = c.isMissed || !c.hasLived
 	c.planExchange(now)
@@ -111,7 +116,7 @@ func (c *Call) planExchange(now time.Duration) {
 // IsAlive reports whether the host shows itself at the witness.
 func (c *Call) IsAlive() bool { return c.hasLived && !c.isMissed }
 
-// IsOver reports whether every VM has given the host up, here and there.
+// IsOver reports whether every VM has given the other host up by now, on both hosts.
 func (c *Call) IsOver(now time.Duration) bool { return c.hasTimedOut && now >= c.timeoutAt+2*Hold }
 
 // ShouldGiveUp reports whether a VM is to take the host for lost now.
@@ -119,12 +124,15 @@ func (c *Call) ShouldGiveUp(now time.Duration, s Stake) bool {
 	return c.hasTimedOut && now >= c.timeoutAt+c.choosePatience(s)
 }
 
-// choosePatience waits for a silent witness as for a living host, because no claim could succeed.
+// choosePatience returns how long after the timeout a VM waits before it gives the host up. The
+// host with the better copy waits less, and so claims first. While the witness is silent, the VM
+// waits as it would for a living host, because no claim could succeed.
 func (c *Call) choosePatience(s Stake) time.Duration {
 	isPaired := s.Partner == c.host
+	isUnreachable := isPaired && s.LostCards > 0 && s.LostCards >= s.Cards // on all network cards
 	lostThere, hasCopyThere := c.sign.Copies[s.VM]
 	switch canCompare := isPaired && c.IsAlive(); {
-	case isPaired && s.LostCards > 0 && s.LostCards >= s.Cards && !canCompare:
+	case isUnreachable && !canCompare:
 		return 2 * Hold // no client gains by haste, and the other host may only be slow
 	case c.isMissed, canCompare && (!hasCopyThere || lostThere > s.LostCards):
 		return 0

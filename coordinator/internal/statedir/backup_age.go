@@ -24,10 +24,13 @@ const ageKind = "colod-backup-age-1"
 type savedAge struct {
 	VM   string    `json:"vm"`
 	Time time.Time `json:"time"`
-	Made bool      `json:"made"` // a backup succeeded then; otherwise the first one has been due since then
+	// Made says that a backup succeeded at Time. Otherwise the first backup has been due since
+	// then.
+	Made bool `json:"made"`
 }
 
-// overdueAfter lets one night fail. The second one has had its last attempt by then.
+// overdueAfter is the age from which backups count as missing. One night may fail, and by then the
+// second night has had its last attempt.
 const overdueAfter = 53 * time.Hour
 
 // BackupWatch keeps the time of one VM's newest backup.
@@ -54,7 +57,7 @@ func (w *BackupWatch) Load() {
 	}
 }
 
-// Note is called with a new outcome, before w.Outcome returns it. A nil Watch ignores it.
+// Note is called with a new outcome, before w.Outcome returns it. A nil BackupWatch ignores it.
 func (w *BackupWatch) Note(o api.BackupOutcome) {
 	if w == nil {
 		return
@@ -63,7 +66,8 @@ func (w *BackupWatch) Note(o api.BackupOutcome) {
 	defer w.noting.Unlock()
 	if o.Error == "" {
 		w.saveAge(&savedAge{VM: w.Identity().String(), Time: o.Time, Made: true})
-	} else if age := w.findAge(); age != nil { // the outcome that is replaced may be the only one that has it
+		// the time may be only in the outcome that is replaced
+	} else if age := w.findAge(); age != nil {
 		w.saveAge(age)
 	}
 }
@@ -75,13 +79,15 @@ func (w *BackupWatch) saveAge(age *savedAge) {
 	}
 }
 
-// findAge returns nil if the VM has no backup, and none has been due yet.
+// findAge returns the time from which the wait for the next backup counts. It returns nil if the VM
+// has no backup, and none has been due yet.
 func (w *BackupWatch) findAge() *savedAge {
 	id, age := w.Identity(), w.age.Load()
 	if age != nil && id.Disowns(age.VM, age.Time) {
 		age = nil
 	}
-	if o := w.Outcome(); o != nil && o.Error == "" && (age == nil || o.Time.After(age.Time)) { // noted by an earlier release
+	// An earlier release has stored only the outcome.
+	if o := w.Outcome(); o != nil && o.Error == "" && (age == nil || o.Time.After(age.Time)) {
 		return &savedAge{VM: id.String(), Time: o.Time, Made: true}
 	}
 	return age

@@ -14,33 +14,34 @@ import (
 // This file keeps the state of a drained host over restarts of colod and of the host.
 
 const (
-	name      = "drain"
+	drainFile = "drain"
 	drainKind = "colod-drain-1"
 )
 
 // A host with a full or failing disk is the one that most needs a drain. So a state that cannot be
-// written counts for as long as colod runs.
+// written is kept in memory, and applies for as long as colod runs.
 var (
 	drainMu sync.Mutex
 	unsaved = map[string]hostapi.DrainState{} // by state_dir
 )
 
-// ReadDrain returns the present state, and tries again to write one that is not saved. A host without the
-// file is not drained, nor is one with an error.
+// ReadDrain returns the current state, and tries again to write a state that is not saved. A host
+// counts as not drained if the file is missing or cannot be read.
 func ReadDrain(stateDir string) (hostapi.DrainState, error) {
 	drainMu.Lock()
 	defer drainMu.Unlock()
 	if s, is := unsaved[stateDir]; is {
-		return keep(stateDir, s), nil
+		return storeDrain(stateDir, s), nil
 	}
 	var s hostapi.DrainState
-	if err := statefile.Read(filepath.Join(stateDir, name), drainKind, &s); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := statefile.Read(filepath.Join(stateDir, drainFile), drainKind, &s); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return hostapi.DrainState{}, err
 	}
 	return s, nil
 }
 
-// CheckUndrained returns why this host would not start a VM again that is shut down now.
+// CheckUndrained returns an error if this host is drained, and so would not start a VM again that
+// is shut down now.
 func CheckUndrained(stateDir, host string) error {
 	if s, _ := ReadDrain(stateDir); s.Drained { // with an error it is not drained
 		return errors.New(wiretext.ExplainDrained(host))
@@ -48,14 +49,16 @@ func CheckUndrained(stateDir, host string) error {
 	return nil
 }
 
-// SetDrain makes s the present state. The result says if it is not saved.
+// SetDrain makes s the current state. The field Unsaved of the result says why it could not be
+// written, if so.
 func SetDrain(stateDir string, s hostapi.DrainState) hostapi.DrainState {
 	drainMu.Lock()
 	defer drainMu.Unlock()
-	return keep(stateDir, s)
+	return storeDrain(stateDir, s)
 }
 
-func keep(stateDir string, s hostapi.DrainState) hostapi.DrainState {
+// storeDrain writes the state, or keeps it in memory if that fails. The caller holds drainMu.
+func storeDrain(stateDir string, s hostapi.DrainState) hostapi.DrainState {
 	s.Unsaved = ""
 	delete(unsaved, stateDir)
 	if err := WriteDrain(stateDir, s); err != nil {
@@ -68,7 +71,7 @@ func keep(stateDir string, s hostapi.DrainState) hostapi.DrainState {
 // WriteDrain stores the state. An empty one removes the file.
 func WriteDrain(stateDir string, s hostapi.DrainState) error {
 	if !s.Drained && len(s.Primaries)+len(s.Secondaries) == 0 {
-		return statefile.Remove(filepath.Join(stateDir, name))
+		return statefile.Remove(filepath.Join(stateDir, drainFile))
 	}
-	return statefile.Write(filepath.Join(stateDir, name), drainKind, s)
+	return statefile.Write(filepath.Join(stateDir, drainFile), drainKind, s)
 }

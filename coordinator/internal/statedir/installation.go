@@ -13,8 +13,8 @@ import (
 	"colod/internal/site/identity"
 )
 
-// This file keeps the identity of this host's installation in its state directory, and
-// the machines that are known to have been replaced.
+// This file stores the identity of this host's installation, and the list of machines that are
+// known to have been replaced. The identity tells a host from another machine with the same name.
 
 const (
 	idKind       = "colod-installation-1"
@@ -22,7 +22,7 @@ const (
 	idLength     = 12 // 60 random bits
 )
 
-// installationMu orders the changes of the files, which all pairs of a host share.
+// installationMu orders the changes of the files, which all VMs of a host share.
 var installationMu sync.Mutex
 
 // LocateInstallation returns the file that holds the identity.
@@ -72,13 +72,14 @@ func AddReplaced(stateDir string, machines []identity.Machine) error {
 	return statefile.Write(replacedPath(stateDir), replacedKind, all)
 }
 
-// Installation is this machine.
+// Installation is this machine's name and identity, with its state directory.
 type Installation struct {
 	identity.Machine
 	StateDir string
 }
 
-// OpenInstallation returns this machine. Without a usable state directory it has no identity, which its pairs report.
+// OpenInstallation returns this machine's Installation. Without a usable state directory it has no
+// identity, and the VMs' drivers report that.
 func OpenInstallation(stateDir, name string) Installation {
 	id, _ := LoadInstallation(stateDir)
 	return Installation{identity.Machine{Name: name, Installation: id}, stateDir}

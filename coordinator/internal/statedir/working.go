@@ -10,43 +10,47 @@ import (
 	"colod/coordinator/statefile"
 )
 
-// This file keeps the machine with which a VM's QEMU last started on this host, so that a VM
-// which does not start with new settings can go back to it.
+// This file stores the settings with which a VM's QEMU last started on this host: its working
+// machine. A VM that does not start with new settings can go back to them.
 
-// WorkingMachine is what a host keeps of one VM.
+// WorkingMachine has the settings with which a VM last started on this host.
 type WorkingMachine struct {
 	Values map[string]string `json:"values"` // by key
 	Disks  int               `json:"disks"`
-	// Failed are values of this host's file with which the VM did not start. While the file has
-	// them, the host uses those of Values.
+	// Failed are the values in this host's configuration with which the VM did not start. While the
+	// configuration has them, the host uses those of Values instead.
 	Failed map[string]string `json:"failed,omitempty"`
 	Why    string            `json:"why,omitempty"` // of that failure
 }
 
 const workingKind = "colod-working-1"
 
-func makePath(stateDir, pair string) string { return filepath.Join(stateDir, "pairs", pair, "working") }
+func locateWorking(stateDir, pair string) string {
+	return filepath.Join(stateDir, "pairs", pair, "working")
+}
 
 // ReadWorking returns a VM's last working machine. Its Values are nil if none is known.
 func ReadWorking(stateDir, pair string) (m WorkingMachine) {
-	if statefile.Read(makePath(stateDir, pair), workingKind, &m) != nil {
+	if statefile.Read(locateWorking(stateDir, pair), workingKind, &m) != nil {
 		return WorkingMachine{}
 	}
 	return m
 }
 
-// WriteWorking replaces it.
+// WriteWorking replaces a VM's last working machine.
 func WriteWorking(stateDir, pair string, m WorkingMachine) error {
-	return statefile.Write(makePath(stateDir, pair), workingKind, m)
+	return statefile.Write(locateWorking(stateDir, pair), workingKind, m)
 }
 
-// ForgetWorking is for a VM that was deleted.
-func ForgetWorking(stateDir, pair string) error { return statefile.Remove(makePath(stateDir, pair)) }
+// ForgetWorking removes the working machine of a VM that was deleted.
+func ForgetWorking(stateDir, pair string) error {
+	return statefile.Remove(locateWorking(stateDir, pair))
+}
 
-// NoteWorking records that QEMU has started with an entry.
+// NoteWorking records that QEMU has started with the configuration p.
 func NoteWorking(stateDir string, p *config.Pair) error {
 	was := ReadWorking(stateDir, p.Name)
-	now := WorkingMachine{Values: listValues(p), Disks: len(p.Disks), Failed: maps.Clone(was.Failed), Why: was.Why}
+	now := WorkingMachine{Values: listUndoableValues(p), Disks: len(p.Disks), Failed: maps.Clone(was.Failed), Why: was.Why}
 	if maps.Equal(was.Values, now.Values) && was.Disks == now.Disks {
 		return nil
 	}
@@ -54,7 +58,8 @@ func NoteWorking(stateDir string, p *config.Pair) error {
 	return WriteWorking(stateDir, p.Name, now)
 }
 
-// NoteFirstWorking is Note for a VM of which nothing is kept, because an earlier release has started it.
+// NoteFirstWorking is [NoteWorking] for a VM that has no working machine yet, because an earlier
+// release has started it. For other VMs it does nothing.
 func NoteFirstWorking(stateDir string, p *config.Pair) error {
 	if ReadWorking(stateDir, p.Name).Values != nil {
 		return nil
@@ -62,10 +67,10 @@ func NoteFirstWorking(stateDir string, p *config.Pair) error {
 	return NoteWorking(stateDir, p)
 }
 
-// ListChanged returns the working value of each key in which an entry differs.
+// ListChanged returns the working value of each key in which the configuration p differs.
 func (m WorkingMachine) ListChanged(p *config.Pair) map[string]string {
 	changed := map[string]string{}
-	for key, value := range listValues(p) {
+	for key, value := range listUndoableValues(p) {
 		if old, has := m.Values[key]; has && old != value {
 			changed[key] = old
 		}
@@ -73,9 +78,9 @@ func (m WorkingMachine) ListChanged(p *config.Pair) map[string]string {
 	return changed
 }
 
-// listValues returns the keys that colod may take back by itself. These are none that name the VM's
-// data, and none that limit what its QEMU may reach.
-func listValues(p *config.Pair) map[string]string {
+// listUndoableValues returns the keys that colod may set back automatically, with their values.
+// None of them names the VM's data, or limits what its QEMU may reach.
+func listUndoableValues(p *config.Pair) map[string]string {
 	values := p.ListValues()
 	maps.DeleteFunc(values, func(key, _ string) bool {
 		return key != "cdroms" && !strings.HasPrefix(key, "vm.") && !strings.HasPrefix(key, "network") ||

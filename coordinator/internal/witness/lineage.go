@@ -7,8 +7,11 @@ import (
 	"strings"
 )
 
-// This file tells from the identities of two arbiters whether one has inherited the records of
-// the other. Generations can be compared only within one lineage.
+// This file tells from the identities of two witnesses whether one, the heir, has inherited the
+// ownership records of the other. A witness and its heirs form a lineage. Generations can be
+// compared only within one lineage.
+//
+// An identity's token is its part before the first hyphen.
 //
 // STORED FORMAT: the token of an heir is the first 16 characters of its predecessor's token, 16
 // random ones, "r", and the number of replacements so far. Earlier releases take it for random.
@@ -27,7 +30,7 @@ func findFamily(id string) string {
 // IsSameLineage reports whether two identities are of one lineage.
 func IsSameLineage(a, b string) bool { return a != "" && b != "" && findFamily(a) == findFamily(b) }
 
-// RankInLineage returns how many predecessors an arbiter has.
+// RankInLineage returns how many predecessors the witness with this identity has.
 func RankInLineage(id string) int {
 	token := cutToken(id)
 	if len(token) <= 2*partLength || token[2*partLength] != 'r' {
@@ -37,7 +40,8 @@ func RankInLineage(id string) int {
 	return rank
 }
 
-// MakeHeir returns a new token for the arbiter that follows id. With "" it begins a lineage.
+// MakeHeir returns a new token for the witness that follows the one with identity id. With "" it
+// begins a lineage.
 func MakeHeir(id string) string {
 	if id == "" {
 		id = rand.Text()

@@ -1,4 +1,4 @@
-// Package witness moves the nodes of a site from a lost etcd to a new, empty one while they run.
+// Package witness moves the hosts of a site from a lost etcd to a new, empty one while they run.
 // docs/dev/arbitration.md says why that is safe.
 package witness
 
@@ -15,26 +15,29 @@ import (
 	"colod/coordinator/arbiter/etcd"
 )
 
-// Report is what a node knows of its arbiter.
+// Report is what a host knows of its witness.
 type Report struct {
-	Arbiter  string           `json:"arbiter"`  // identity of the one that it uses; "" = none yet
-	Records  []arbiter.Record `json:"records"`  // the newest one of each pair
-	Alone    []string         `json:"alone"`    // pairs whose guest runs there unprotected
-	Peers    []string         `json:"peers"`    // the other nodes that it knows
-	Endpoint string           `json:"endpoint"` // its first one; "" if it does not know Move.Endpoint
-	Learned  []string         `json:"-"`        // pairs whose record it has read in this run of colod; for CheckMove
+	Arbiter string           `json:"arbiter"` // identity of the witness that it uses; "": none yet
+	Records []arbiter.Record `json:"records"` // the newest ownership record of each VM
+	Alone   []string         `json:"alone"`   // the VMs that run unprotected on that host
+	Peers   []string         `json:"peers"`   // the other hosts that it knows
+	// Endpoint is the host's first endpoint of etcd; "" if its release does not know Move.Endpoint.
+	Endpoint string `json:"endpoint"`
+	// Learned are the VMs whose ownership record the host has read since its colod started. It is
+	// for CheckMove.
+	Learned []string `json:"-"`
 }
 
-// Move asks a node to use the etcd with an identity, or else the one at an endpoint.
+// Move asks a host to use the etcd with the identity To, or else the one at Endpoint.
 type Move struct {
 	To       string `json:"to"`
 	Force    bool   `json:"force,omitempty"`
 	Endpoint string `json:"endpoint,omitempty"`
 }
 
-// Site reaches the nodes, also this one.
+// Site reaches all hosts, including this one.
 type Site interface {
-	// Ask returns a node's report. With a move, the node carries that out first.
+	// Ask returns a host's report. If move is not nil, the host carries it out first.
 	Ask(ctx context.Context, node string, move *Move) (Report, error)
 }
 
@@ -49,13 +52,14 @@ var ErrSilent = errors.New("the witness cannot be reached")
 
 const manualWay = `see "Another etcd cluster" in docs/reference/failures.md`
 
-// survey is what the nodes have said, by their names.
+// survey has the hosts' answers, by their names.
 type survey struct {
 	reports map[string]Report
 	missing map[string]error // ErrAbsent or ErrTooOld
 }
 
-// Accept makes all nodes use c. It can be repeated after any failure, and run on several nodes at once.
+// Accept makes all hosts use the witness c. It can be repeated after any failure, and run on
+// several hosts at once.
 func Accept(ctx context.Context, site Site, self string, c *etcd.Candidate, force bool) (api.WitnessAnswer, error) {
 	answer := api.WitnessAnswer{Moved: []string{}}
 	s, err := askAll(ctx, site, self)
@@ -84,8 +88,9 @@ func Accept(ctx context.Context, site Site, self string, c *etcd.Candidate, forc
 	return answer, err
 }
 
-// Relocate gives the nodes that answer the witness's new address. It changes no identity, so it is safe in any order.
-// former is this node's address before, if any node may have left it.
+// Relocate gives the witness's new address to the hosts that answer. It changes no identity, so it
+// is safe in any order. former is this host's previous address of the witness, if any host may have
+// left that address.
 func Relocate(ctx context.Context, site Site, self, endpoint string) (former string, err error) {
 	s, err := askAll(ctx, site, self)
 	if err != nil {
@@ -102,7 +107,7 @@ func Relocate(ctx context.Context, site Site, self, endpoint string) (former str
 	return former, s.moveAll(ctx, site, s.listNodes(), Move{Endpoint: endpoint})
 }
 
-// askAll asks this node, and every node that an answer names.
+// askAll asks this host, and every host that an answer names.
 func askAll(ctx context.Context, site Site, self string) (*survey, error) {
 	s := &survey{reports: map[string]Report{}, missing: map[string]error{}}
 	for queue := []string{self}; len(queue) > 0; queue = queue[1:] {
@@ -121,7 +126,7 @@ func askAll(ctx context.Context, site Site, self string) (*survey, error) {
 		s.reports[name] = r
 		queue = append(queue, r.Peers...)
 		for _, record := range r.Records {
-			if !record.Ended { // a guest that ended long ago may name a host that is gone
+			if !record.Ended { // a VM that ended long ago may name a host that is gone
 				queue = append(queue, record.Speaker, record.Standby)
 			}
 		}
@@ -131,16 +136,16 @@ func askAll(ctx context.Context, site Site, self string) (*survey, error) {
 
 func (s *survey) listNodes() []string { return slices.Sorted(maps.Keys(s.reports)) }
 
-// fill moves all nodes to the empty cluster c, and gives it their records.
+// fill moves all hosts to the empty cluster c, and writes their ownership records into it.
 func (s *survey) fill(ctx context.Context, site Site, c *etcd.Candidate, force bool) error {
 	if err := s.checkMissing(force); err != nil {
 		return err
 	}
-	last, err := s.findLastArbiter()
+	last, err := s.findLastWitness()
 	if err != nil {
 		return err
 	}
-	if _, err := s.mergeRecords(force); err != nil { // while nothing has changed yet
+	if _, err := s.mergeRecords(force); err != nil { // a check, while nothing has changed yet
 		return err
 	}
 	if err := c.Reserve(ctx, MakeHeir(last)); err != nil {
@@ -157,6 +162,7 @@ func (s *survey) fill(ctx context.Context, site Site, c *etcd.Candidate, force b
 	return c.Fill(ctx, records)
 }
 
+// checkMissing returns an error if a host is too old to move, or is absent and force is not set.
 func (s *survey) checkMissing(force bool) error {
 	for _, name := range slices.Sorted(maps.Keys(s.missing)) {
 		switch err := s.missing[name]; {
@@ -170,8 +176,9 @@ func (s *survey) checkMissing(force bool) error {
 	return nil
 }
 
-// findLastArbiter returns the youngest arbiter of the nodes that know records, or "".
-func (s *survey) findLastArbiter() (last string, err error) {
+// findLastWitness returns the identity of the youngest witness among the hosts that know records,
+// or "".
+func (s *survey) findLastWitness() (last string, err error) {
 	var user string
 	for _, name := range s.listNodes() {
 		switch r := s.reports[name]; {
@@ -194,8 +201,8 @@ func (s *survey) moveAll(ctx context.Context, site Site, nodes []string, move Mo
 	return nil
 }
 
-// mergeRecords returns the newest record of each pair. Nodes can contradict each other only after
-// something was forced, or after the restore of a backup.
+// mergeRecords returns the newest ownership record of each VM. Hosts can contradict each other only
+// after something was forced, or after the restore of a backup.
 func (s *survey) mergeRecords(force bool) ([]arbiter.Record, error) {
 	newest := map[string]arbiter.Record{}
 	for _, name := range s.listNodes() {
@@ -222,8 +229,8 @@ func (s *survey) mergeRecords(force bool) ([]arbiter.Record, error) {
 	return slices.Collect(maps.Values(newest)), nil
 }
 
-// CheckMove returns why the node with that report must not carry out a move. c is what it finds at
-// its own endpoints.
+// CheckMove returns why the host with report r must not carry out a move. c is the etcd that the
+// host finds at its own endpoints.
 func CheckMove(r Report, c *etcd.Candidate, move Move) error {
 	switch {
 	case c.Reserved != move.To:
@@ -241,8 +248,9 @@ func CheckMove(r Report, c *etcd.Candidate, move Move) error {
 		}
 		newer := fmt.Sprintf("it knows a newer state of %s (%s) than the hosts that accepted the witness without it. "+
 			"If its disks hold data that the VM lacks now, they are kept until you run colod disk choose. To join", record.Pair, record)
-		// A pair gives up only a record from before its start. It would write any other one over
-		// that of the new witness, also after its VM was shut down, and so end the other hosts' VM.
+		// A VM's pair machine gives up only a record from before its start. It would write any
+		// other record over that of the new witness, even after its VM was shut down, and so end
+		// the VM on the other hosts.
 		if slices.Contains(r.Learned, record.Pair) {
 			return errors.New(newer + ", run on that host: systemctl restart colod, then colod witness accept --force")
 		}

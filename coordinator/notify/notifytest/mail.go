@@ -16,7 +16,7 @@ import (
 	"strings"
 )
 
-// MailServer is the server. Its zero value takes everything from everybody.
+// MailServer is the server. Its zero value accepts all mail from everybody.
 type MailServer struct {
 	Addr    string      // set by Start
 	Got     chan string // accepted mail, with what the client sent before it; made by Start
@@ -27,7 +27,8 @@ type MailServer struct {
 	Mood func(session string) string
 }
 
-// Start lets the server answer until the listener is closed. It can be started again with another one.
+// Start lets the server answer until the listener is closed. It can be started again with another
+// listener.
 func (s *MailServer) Start(l net.Listener) {
 	s.Addr = l.Addr().String()
 	if s.Got == nil {
@@ -109,7 +110,7 @@ func (s *MailServer) serve(c net.Conn) {
 	}
 }
 
-// Letter is the mail of a session as its reader sees it.
+// Letter decodes the mail of an SMTP session, as received from Got.
 func Letter(session string) (header mail.Header, subject, text string, err error) {
 	_, data, found := strings.Cut(session, "DATA\r\n")
 	if !found {

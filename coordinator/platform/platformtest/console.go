@@ -12,7 +12,7 @@ import (
 	"colod/qmp"
 )
 
-// serial is the serial port of a VM, on which a guest echoes what is typed.
+// serial is the serial port of a fake QEMU. It echoes what is typed.
 type serial struct {
 	in, log *os.File
 	ended   chan struct{}
@@ -49,7 +49,7 @@ func (s *serial) close() {
 	s.log.Close()
 }
 
-// Print has the guest print on its serial port.
+// Print makes the VM print text on its serial port.
 func (v *VM) Print(text string) error {
 	_, err := v.serial.log.WriteString(text)
 	return err

@@ -17,16 +17,16 @@ type DataPath struct {
 	mu    sync.Mutex
 	role  string
 	link  platform.NetLink
-	count func(*proxy.Stats) // what it has counted; nil: next to nothing
+	count func(*proxy.Stats) // fills in the counters; nil: next to nothing was counted
 }
 
-// NewDataPath makes one that is in a role already, for a test without a platform.
+// NewDataPath returns a data path that already has a role, for a test without a platform.
 func NewDataPath(role string) *DataPath { return &DataPath{role: role, events: func(proxy.Event) {}} }
 
 // Tell passes an event on to whoever has opened the data path.
 func (d *DataPath) Tell(ev proxy.Event) { d.events(ev) }
 
-// Count has fn complete the counters of each answer of Stats.
+// Count sets a function that fills in the counters of each result of Stats.
 func (d *DataPath) Count(fn func(*proxy.Stats)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

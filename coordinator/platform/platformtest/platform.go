@@ -1,5 +1,6 @@
-// Package platformtest is a platform without a kernel and QEMU: VMs that are no more than their monitor, and data paths that are no more
-// than their role. Links and state relays are real. It also makes the certificates, addresses and configurations of nodes that meet on the
+// Package platformtest is a platform without a kernel and QEMU. Its QEMUs (type VM) only imitate
+// the monitor, and its data paths only keep track of their role. Links and state relays are real.
+// The package also makes the certificates, addresses and configurations of hosts that meet on the
 // loopback device.
 package platformtest
 
@@ -20,32 +21,33 @@ import (
 	"colod/qmp"
 )
 
-// Hosts are the machines on which the VMs of a test live: they outlast the platforms of nodes that are started again.
+// Hosts holds the fake QEMUs of all hosts of a test. They outlive a Platform, as real ones outlive
+// a colod that is restarted.
 type Hosts struct {
 	mu  sync.Mutex
 	vms map[string]*VM // by directory
 	all []*VM
 
-	accel string // of the VMs that are launched; "" if it is not known
+	accel string // of the QEMUs that are launched; "" if it is not known
 }
 
 func NewHosts() *Hosts { return &Hosts{vms: map[string]*VM{}} }
 
-// VM is the VM that was launched last in a directory, or nil.
+// VM returns the QEMU that was launched last in a directory, or nil.
 func (h *Hosts) VM(dir string) *VM {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.vms[dir]
 }
 
-// Emulate makes the VMs that are launched from now on run without KVM.
+// Emulate makes the QEMUs that are launched from now on run without KVM.
 func (h *Hosts) Emulate() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.accel = "tcg"
 }
 
-// End ends all VMs.
+// End ends all QEMUs.
 func (h *Hosts) End() {
 	h.mu.Lock()
 	all := slices.Clone(h.all)
@@ -55,7 +57,7 @@ func (h *Hosts) End() {
 	}
 }
 
-// Platform is the platform of one node.
+// Platform is the platform of one host.
 type Platform struct {
 	*host.Host
 	hosts *Hosts
@@ -69,8 +71,8 @@ type Platform struct {
 	factsTake time.Duration
 }
 
-// FailLaunches makes each launch of a VM fail with err, until it is called with nil. An error with
-// a method Spares(*config.Pair) bool lets the VMs start for which that is true.
+// FailLaunches makes each launch of a QEMU fail with err, until it is called with nil. If err has a
+// method Spares(*config.Pair) bool, the VMs for which that returns true still start.
 func (p *Platform) FailLaunches(err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -87,26 +89,28 @@ func (p *Platform) FailPaths(bridge string, err error) {
 	p.pathErr[bridge] = err
 }
 
-// SetFacts changes what the host can run, and how long it takes to find that out, before a node asks for it.
+// SetFacts changes what the host can run, and how long it takes to find that out. It must be called
+// before colod asks for the facts.
 func (p *Platform) SetFacts(f platform.HostFacts, takes time.Duration) {
 	p.facts, p.factsTake = f, takes
 }
 
-// PathCalls are the modes that the guest's path was given, and how it was closed, in order.
+// PathCalls returns, in order, the modes that the VM's network path was given, and how it was
+// closed.
 func (p *Platform) PathCalls() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.Clone(p.paths)
 }
 
-// NewPlatform makes the platform of the node with this configuration.
+// NewPlatform returns the platform of the host with this configuration.
 func NewPlatform(cfg *config.Config, hosts *Hosts) *Platform {
 	return &Platform{Host: host.NewHost(cfg), hosts: hosts, facts: platform.HostFacts{
 		QEMU: "7.2.0", Machines: []string{"pc", "pc-i440fx-7.2"}, Models: []string{"qemu64", "Penryn", "Nehalem", "Westmere"}, Accel: []string{"tcg"},
 	}}
 }
 
-// guestPath is a path that is no more than a note of what is done with it.
+// guestPath is a network path that only notes what is done with it.
 type guestPath struct{ p *Platform }
 
 func (f guestPath) SetMode(m proxy.Mode) error {
@@ -116,7 +120,7 @@ func (f guestPath) SetMode(m proxy.Mode) error {
 func (f guestPath) Detach() error { f.p.note("detach"); return nil }
 func (f guestPath) Remove() error { f.p.note("remove"); return nil }
 
-// HandOver leaves the guest its network.
+// HandOver notes that the VM keeps its network without colod.
 func (f guestPath) HandOver() error { f.p.note("hand over"); return nil }
 
 func (p *Platform) note(s string) {
@@ -208,7 +212,7 @@ func (p *Platform) AdoptVM(_ context.Context, dir string) (platform.VM, error) {
 	return nil, qmp.ErrNoVM
 }
 
-// ClaimVM makes a VM that was let go the one of dir again.
+// ClaimVM registers a QEMU that colod has given up in the run directory dir again.
 func (p *Platform) ClaimVM(_ context.Context, dir string, f qmp.Foreign) (platform.VM, error) {
 	h := p.hosts
 	h.mu.Lock()

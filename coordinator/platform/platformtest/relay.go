@@ -5,7 +5,7 @@ import (
 	"colod/qmp/relay"
 )
 
-// Relay shows what it is told to.
+// Relay is a relay whose Stats returns what the test has put into Now.
 type Relay struct{ Now relay.Stats }
 
 func (r *Relay) Cut()                  {}

@@ -11,7 +11,8 @@ import (
 	"colod/qmp"
 )
 
-// screen is the screen of a VM: viewers are sent the VM's greeting, and then what they send.
+// screen is the screen of a fake QEMU. It sends viewers ScreenGreeting, and then echoes what they
+// send.
 type screen struct {
 	ln net.Listener
 	wg sync.WaitGroup

@@ -19,23 +19,23 @@ import (
 	"colod/internal/test/must"
 )
 
-// Site is what nodes a, b and c of a test need to meet on the loopback device: certificates, addresses and configurations with one
-// pair, g.
+// Site is what the hosts a, b and c of a test need to meet on the loopback device: certificates,
+// addresses, and configurations with one VM, named g.
 type Site struct {
 	T     testing.TB
-	Dir   string // of all files, in a directory for each node
+	Dir   string // holds all files, in a directory for each host
 	Hosts *Hosts
 	CA    *certs.Authority
-	Addr  map[string]string // by node
+	Addr  map[string]string // by host
 
-	Nodes       []string // of the pair; a and b if it is empty. Others are spare
-	ArbiterYAML string   // the arbiter in the configuration; a file if it is empty
-	PairYAML    string   // further lines of the pair in the configuration; {dir} is the node's directory
-	VMYAML      string   // further keys of its VM, each behind a comma
-	NetworkYAML string   // the pair's network, if it is not one card
+	Nodes       []string // the VM's hosts; a and b if it is empty. The others are spares
+	ArbiterYAML string   // the witness in the configuration; a file if it is empty
+	PairYAML    string   // further lines of the VM's configuration; {dir} is the host's directory
+	VMYAML      string   // further keys below vm, each after a comma
+	NetworkYAML string   // the VM's network, if it is not one card
 }
 
-// NewSite makes a site, which goes with the test.
+// NewSite makes a site, which is removed when the test ends.
 func NewSite(t testing.TB) *Site {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "colod") // short: unix sockets live in it
@@ -55,8 +55,9 @@ func NewSite(t testing.TB) *Site {
 // given holds the ports that FreeAddr has returned.
 var given sync.Map
 
-// FreeAddr is an address of the loopback device on which nobody listens, another one at each call. The kernel gives ports from 32768 on to
-// connections and to whoever asks for any port, so none of these can be taken before it is used.
+// FreeAddr returns a loopback address on which nobody listens, a different one at each call. Its
+// port is below 32768, where the ports begin that the kernel assigns itself. So no outgoing
+// connection, and no listener on port 0, can take it before it is used.
 func FreeAddr(t testing.TB) string {
 	t.Helper()
 	for range 1000 {
@@ -73,7 +74,8 @@ func FreeAddr(t testing.TB) string {
 	return ""
 }
 
-// WriteCerts makes the files of a node, with the certificate of name.
+// WriteCerts writes a host's certificate files. The certificate is issued for name, which may
+// differ from the host's name.
 func (s *Site) WriteCerts(node, name string, ca *certs.Authority) {
 	s.T.Helper()
 	dir := filepath.Join(s.Dir, node, "tls")
@@ -88,7 +90,7 @@ func (s *Site) WriteCerts(node, name string, ca *certs.Authority) {
 	must.OK(s.T, err)
 }
 
-// Config is the configuration of a node.
+// Config writes and returns the configuration of a host.
 func (s *Site) Config(node string) *config.Config {
 	s.T.Helper()
 	dir := filepath.Join(s.Dir, node)
@@ -128,7 +130,7 @@ pairs:%s`, node, s.Addr[node], dir, dir, arb, pairs)
 	return cfg
 }
 
-// VM is the VM of pair g that was launched last on a node, or nil.
+// VM returns the QEMU of the VM g that was launched last on a host, or nil.
 func (s *Site) VM(node string) *VM {
 	return s.Hosts.VM(platform.VMDir(filepath.Join(s.Dir, node, "run"), "g"))
 }

@@ -20,11 +20,12 @@ import (
 	"colod/qmp"
 )
 
-// VM is a QEMU without a guest.
+// VM is a fake QEMU. It answers as the monitor would and sends its events, but runs no operating
+// system. The methods of platform.VM imitate those of *qmp.VM, and the others let a test steer it.
 type VM struct {
 	hosts   *Hosts
 	serial  *serial
-	screen  *screen // nil: the guest has none
+	screen  *screen // nil: the VM has no screen
 	dir     string
 	id      int
 	taps    []string
@@ -35,27 +36,27 @@ type VM struct {
 	alive     bool
 	hung      bool
 	paused    bool
-	halted    string   // run state in which it stopped by itself
+	halted    string   // the run state in which QEMU has paused the VM on its own
 	tunnels   bool     // its NIC offers segmentation of tunnels
 	broken    []string // devices that QEMU has given up
 	looks     int
-	accel     string // it does not change
-	machine   string // nor does this
-	memory    int64  // nor this
+	accel     string // never changes
+	machine   string // never changes
+	memory    int64  // never changes
 	cpus      int
 	processor qmp.Processor
-	state     string // that its guest goes on with; "": it has booted
+	state     string // the saved memory from which the VM resumed; "": it has booted
 	subs      map[chan qmp.Event]bool
 	died      chan struct{}
 	report    string
 	peer      *VM
-	source    *VM // that it has been copied from
+	source    *VM // the QEMU from which this one was copied
 	primary   bool
 	stream    net.Conn
 	listener  net.Listener
 }
 
-// Lives reports whether the VM has not ended.
+// Lives reports whether the QEMU has not ended.
 func (v *VM) Lives() bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -65,7 +66,7 @@ func (v *VM) Lives() bool {
 func (v *VM) PID() int      { return os.Getpid() }
 func (v *VM) Accel() string { return v.accel }
 
-// MachineType is that of *qmp.VM: pc is an alias there, too.
+// MachineType returns the machine type. As in a real QEMU, pc is an alias.
 func (v *VM) MachineType(context.Context) (string, error) {
 	if v.machine == "pc" {
 		return "pc-i440fx-7.2", nil
@@ -73,42 +74,42 @@ func (v *VM) MachineType(context.Context) (string, error) {
 	return v.machine, nil
 }
 
-// Size is that of *qmp.VM.
+// Size returns the VM's memory and its number of processors.
 func (v *VM) Size(context.Context) (memory int64, cpus int, err error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.memory, v.cpus, nil
 }
 
-// RAM is what no fake has: nothing is sent ahead.
+// RAM fails, because a fake has no memory. So nothing is sent ahead of a checkpoint.
 func (v *VM) RAM(context.Context) (*qmp.RAM, error) { return nil, errors.New("a fake has no memory") }
 
-// Plug gives the running guest this number of processors.
+// Plug gives the running VM this number of processors.
 func (v *VM) Plug(cpus int) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.cpus = cpus
 }
 
-// Machine is the type that the VM was launched with.
+// Machine returns the machine type that the QEMU was launched with.
 func (v *VM) Machine() string      { return v.machine }
 func (v *VM) Version() qmp.Version { return qmp.Version{Major: 7, Minor: 2} }
 
-// State is the memory that the guest was launched with; "": it has booted.
+// State returns the saved memory that the QEMU was launched with; "" if the VM has booted.
 func (v *VM) State() string { return v.state }
 
-// SaveState writes a word in place of the guest's memory.
+// SaveState writes a word in place of the VM's memory.
 func (v *VM) SaveState(ctx context.Context, to io.Writer, still func(context.Context) error) (time.Duration, error) {
 	_, err := io.WriteString(to, "memory")
 	return 0, errors.Join(err, still(ctx))
 }
 
-// AgentSocket is that of *qmp.VM.
+// AgentSocket returns the usual path of the guest agent's socket.
 func (v *VM) AgentSocket(context.Context) (string, error) {
 	return filepath.Join(v.dir, qmp.FileAgent), nil
 }
 
-// BrokenDevices is that of *qmp.VM.
+// BrokenDevices returns the devices that were passed to Break.
 func (v *VM) BrokenDevices(context.Context) ([]string, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -116,28 +117,29 @@ func (v *VM) BrokenDevices(context.Context) ([]string, error) {
 	return slices.Clone(v.broken), nil
 }
 
-// Unanswered is 0: a VM that hangs refuses at once.
+// Unanswered returns 0, because a fake that hangs fails each command at once.
 func (v *VM) Unanswered() int { return 0 }
 
 // Tend has nothing to do.
 func (v *VM) Tend(context.Context) {}
 
-// Monitor is none: the VM has no block devices.
+// Monitor returns nil, because a fake has no block devices.
 func (v *VM) Monitor() *qmp.Monitor { return nil }
 
-// Stays is false: the VM ends with its guest.
+// Stays returns false: the QEMU ends when the VM powers off.
 func (v *VM) Stays() bool { return false }
 
-// Confined says nothing.
+// Confined returns empty texts.
 func (v *VM) Confined() (how, why string) { return "", "" }
 
 // OpenConsole has nothing to do: the console takes input from the start.
 func (v *VM) OpenConsole(context.Context) error { return nil }
 
-// Picture is refused, as QEMU does it for a guest without a screen.
+// Picture fails, as it does in QEMU for a VM without a screen.
 func (v *VM) Picture(context.Context, string) error { return errors.New("there is no picture") }
 
-// Process, Sockets, ForgetTap and Disown let the VM go: it lives on, and is found no more.
+// Process, Sockets, ForgetTap and Disown let colod give the QEMU up. It keeps running, and AdoptVM
+// no longer finds it.
 func (v *VM) Process() qmp.Process {
 	p := qmp.Process{PID: v.PID()}
 	p.Boot, _ = procstat.Boot()
@@ -147,7 +149,7 @@ func (v *VM) Process() qmp.Process {
 	return p
 }
 
-// Sockets name the VM for ClaimVM.
+// Sockets identifies the QEMU for ClaimVM.
 func (v *VM) Sockets() qmp.Foreign {
 	return qmp.Foreign{Monitor: fmt.Sprint(v.id), Tap: v.taps[0], MoreTaps: v.taps[1:]}
 }
@@ -159,7 +161,7 @@ func (v *VM) Disown() error {
 	return nil
 }
 
-// Looks is how often somebody has asked for broken devices.
+// Looks returns how often BrokenDevices was called.
 func (v *VM) Looks() int {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -173,28 +175,30 @@ func (v *VM) Break(device string) {
 	v.broken = append(v.broken, device)
 }
 
-// Tunnels is that of *qmp.VM.
+// Tunnels reports whether the network card offers the segmentation of tunnels.
 func (v *VM) Tunnels() bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.tunnels
 }
 
-// Processor is that of *qmp.VM.
+// Processor returns the VM's processor; see SetProcessor.
 func (v *VM) Processor(context.Context) (qmp.Processor, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.processor, nil
 }
 
-// SetProcessor makes the VM one that an earlier colod launched, or another one. colod asks when it finds or launches a VM.
+// SetProcessor changes the processor, as if an earlier colod or another program had launched the
+// QEMU. colod asks for it when it finds or launches a QEMU.
 func (v *VM) SetProcessor(p qmp.Processor) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.processor = p
 }
 
-// OfferTunnels makes the VM one that an earlier colod launched, or another one.
+// OfferTunnels changes the result of Tunnels, as if an earlier colod or another program had
+// launched the QEMU.
 func (v *VM) OfferTunnels(on bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -236,10 +240,10 @@ func (v *VM) Died() <-chan struct{}   { return v.died }
 func (v *VM) Exited() <-chan struct{} { return v.died }
 func (v *VM) DeathReport() string     { return "fake VM ended: " + v.report }
 
-// Hang keeps the VM from answering until Wake is called.
+// Hang keeps the QEMU from answering until Wake is called.
 func (v *VM) Hang() { v.setHung(true) }
 
-// Wake has the VM answer again.
+// Wake lets the QEMU answer again.
 func (v *VM) Wake() { v.setHung(false) }
 
 func (v *VM) setHung(hung bool) {
@@ -248,7 +252,7 @@ func (v *VM) setHung(hung bool) {
 	v.hung = hung
 }
 
-// Die ends the VM; its peer in COLO sees the stream end.
+// Die ends the QEMU. Its peer in COLO sees the stream end.
 func (v *VM) Die(report string) {
 	v.mu.Lock()
 	if !v.alive {
@@ -423,7 +427,7 @@ func (v *VM) QueryStatus(context.Context) (qmp.Status, error) {
 	return qmp.Status{Status: "running", Running: true}, nil
 }
 
-// Halt stops the VM as QEMU does by itself, in one of its run states.
+// Halt pauses the VM as QEMU does on its own, in one of its run states.
 func (v *VM) Halt(state string) {
 	v.mu.Lock()
 	v.halted = state
@@ -431,7 +435,7 @@ func (v *VM) Halt(state string) {
 	v.emit(qmp.EventStop, nil)
 }
 
-// Crash is that of the guest's operating system, which QEMU reports.
+// Crash sends QEMU's report that the VM's operating system has crashed.
 func (v *VM) Crash() { v.emit(qmp.EventPanicked, map[string]any{"action": "run"}) }
 
 func (v *VM) SystemPowerdown(context.Context) error {
@@ -445,10 +449,10 @@ func (v *VM) SystemPowerdown(context.Context) error {
 // Presses is how often the power button was pressed.
 func (v *VM) Presses() int { return int(v.presses.Load()) }
 
-// Lock has the guest ignore its power button, as Windows does while nobody is logged in.
+// Lock makes the VM ignore its power button, as Windows does while nobody is logged in.
 func (v *VM) Lock() { v.locked.Store(true) }
 
-// PowerOff is the guest's own wish.
+// PowerOff imitates a VM that powers itself off.
 func (v *VM) PowerOff() {
 	v.emit(qmp.EventShutdown, map[string]any{"guest": true, "reason": "guest-shutdown"})
 	v.Die("exit status 0")
@@ -459,7 +463,7 @@ func (v *VM) SystemReset(context.Context) error {
 	return nil
 }
 
-// Stop and Cont are an operator's, through colod or behind its back.
+// Stop and Cont pause and resume the VM as an operator would, through colod or without it.
 func (v *VM) Stop(context.Context) error {
 	v.mu.Lock()
 	v.paused = true
