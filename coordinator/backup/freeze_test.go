@@ -15,7 +15,7 @@ import (
 	"colod/qmp/disk"
 )
 
-// withAgent are the backups of a guest that runs and has this agent; nil: it has none.
+// withAgent are the backups of a VM that runs and has this agent; nil: it has none.
 func withAgent(t *testing.T, a *agent.Client) (k *Backups, wait func()) {
 	var work sync.WaitGroup
 	return &Backups{Options: Options{
@@ -24,7 +24,7 @@ func withAgent(t *testing.T, a *agent.Client) (k *Backups, wait func()) {
 	}}, work.Wait
 }
 
-// TestFreeze: the guest's file systems are frozen for the snapshot and released after it, and what keeps the agent from that is said.
+// TestFreeze: the VM's file systems are frozen for the snapshot and released after it, and what keeps the agent from that is said.
 func TestFreeze(t *testing.T) {
 	k, _ := withAgent(t, nil)
 	if _, why := k.freeze(t.Context()); !strings.Contains(why, "no guest agent") {
@@ -68,7 +68,7 @@ func TestFreeze(t *testing.T) {
 	}
 }
 
-// TestThawThatFails: an agent that does not release the guest's file systems is asked until it does, and the supervision tells of it
+// TestThawThatFails: an agent that does not thaw the VM's file systems is asked until it does, and the supervision tells of it
 // meanwhile.
 func TestThawThatFails(t *testing.T) {
 	var thaws atomic.Int32
@@ -101,7 +101,7 @@ func TestThawThatFails(t *testing.T) {
 	}
 }
 
-// TestReleaseAfterFailure: a guest that a failed node or colod has left frozen is released, also if its agent is slow at first or
+// TestReleaseAfterFailure: a VM that a failed host or colod has left frozen is released, also if its agent is slow at first or
 // refuses the first request.
 func TestReleaseAfterFailure(t *testing.T) {
 	var asked, thaws atomic.Int32

@@ -49,7 +49,8 @@ func serveImages(ctx context.Context, l *disk.Layout) (*imageServer, error) {
 		}
 		chain := []string{d.Path}
 		if d.Format == disk.QCOW2 {
-			allowed, _ := l.Backing.Allowed(d.Path, l.Private) // qemu-img reports the file that it cannot open
+			// If the chain is incomplete, qemu-img reports the file that it cannot open.
+			allowed, _ := l.Backing.Allowed(d.Path, l.Private)
 			chain = append(chain, allowed...)
 		}
 		size, err := readSize(ctx, d, chain)

@@ -8,7 +8,7 @@ import (
 	"colod/internal/test/must"
 )
 
-// pausedVM is one of which only the pause is known.
+// pausedVM is a QEMU that only implements the pause.
 type pausedVM struct {
 	VM
 	asked, run chan struct{}
@@ -19,7 +19,7 @@ func (v *pausedVM) AwaitRun() {
 	<-v.run
 }
 
-// TestKeysWaitForTheGuest: QEMU drops keys of a guest that a checkpoint pauses.
+// TestKeysWaitForTheGuest: QEMU drops keys of a VM that a checkpoint pauses.
 func TestKeysWaitForTheGuest(t *testing.T) {
 	viewer, guest := net.Pipe()
 	defer viewer.Close()
@@ -38,7 +38,7 @@ func TestKeysWaitForTheGuest(t *testing.T) {
 	must.OK(t, <-written)
 }
 
-// mortalVM is one of which only the end is known.
+// mortalVM is a QEMU that only implements its end.
 type mortalVM struct {
 	VM
 	died chan struct{}
@@ -47,8 +47,8 @@ type mortalVM struct {
 func (v mortalVM) Died() <-chan struct{} { return v.died }
 func (v mortalVM) Gone() <-chan struct{} { return nil }
 
-// TestScreenOfEndedVM: a viewer that comes before the node has noticed the end of its VM is sent to
-// the next primary. It is not told to restart the guest.
+// TestScreenOfEndedVM: a viewer that comes before the host has noticed the end of its QEMU is sent to
+// the next primary. It is not told to restart the VM.
 func TestScreenOfEndedVM(t *testing.T) {
 	vm := mortalVM{died: make(chan struct{})}
 	g := New(Options{Pair: "g", Dir: t.TempDir(), Screen: true, VM: func() VM { return vm }, Primary: func() bool { return true }})

@@ -62,7 +62,7 @@ func TestKeep(t *testing.T) {
 		t.Errorf("the next colod is told %q", next.Present())
 	}
 	next.Over()
-	boots++ // the guest has reset itself before the crash is kept
+	boots++ // the VM has reset itself before the crash is kept
 	next.Keep(t.Context(), pair.CrashHang, screen{dark: true})
 	if next.Present() != "" {
 		t.Errorf("a guest that runs again counts as crashed: %q", next.Present())

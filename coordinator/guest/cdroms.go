@@ -45,7 +45,8 @@ func compareCDROMs(p *config.Pair, got []foreignDisk) []api.Misfit {
 	for i, path := range p.CDROMs {
 		size, err := qmp.CDROMSize(path)
 		for _, d := range got {
-			if d.Node == qmp.CDROMNode(i) && err == nil && d.Size != (size+511)/512*512 { // QEMU counts in sectors
+			// QEMU rounds the size up to whole sectors.
+			if d.Node == qmp.CDROMNode(i) && err == nil && d.Size != (size+511)/512*512 {
 				all = append(all, misfit(fmt.Sprintf("its CD %d has %d bytes, and %s has %d", i, d.Size, path, size), "query-block",
 					"write the image that the VM has into cdroms, on all hosts"))
 			}

@@ -11,7 +11,7 @@ import (
 	"colod/qmp"
 )
 
-// TestOtherCDROM: a secondary is refused with the CD that this node lacks, or has in another size than the primary's.
+// TestOtherCDROM: a secondary is refused with the CD that this host lacks, or has in another size than the primary's.
 func TestOtherCDROM(t *testing.T) {
 	dir := t.TempDir()
 	seed, gone := filepath.Join(dir, "seed.iso"), filepath.Join(dir, "gone.iso")
@@ -26,7 +26,7 @@ func TestOtherCDROM(t *testing.T) {
 		want    string
 	}{
 		{[]string{seed}, []int64{1000}, ""},
-		{[]string{seed}, []int64{0}, ""}, // the primary's VM has it open, and its name is gone
+		{[]string{seed}, []int64{0}, ""}, // the primary's QEMU has it open, and its name is gone
 		{[]string{seed}, []int64{2048}, seed + " has 1000 bytes on host b, and 2048 on host a: copy it from host a"},
 		{[]string{seed, gone}, []int64{1000, 7}, "host b: the CD image " + gone + " does not exist on this host: copy it"},
 		{nil, nil, ""},
@@ -46,7 +46,7 @@ func TestOtherCDROM(t *testing.T) {
 	}
 }
 
-// TestFingerprintCDROMs: the number of CDs is part of the guest's machine.
+// TestFingerprintCDROMs: the number of CDs is part of the VM's machine.
 func TestFingerprintCDROMs(t *testing.T) {
 	none, one, other := Fingerprint(&config.Pair{}), Fingerprint(&config.Pair{CDROMs: []string{"/a"}}), Fingerprint(&config.Pair{CDROMs: []string{"/b"}})
 	if none == one || one != other {

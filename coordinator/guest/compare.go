@@ -353,7 +353,8 @@ func hasVariable(env []string, name, value string) bool {
 		return slices.Contains(env, name+"="+value)
 	}
 	libraries := func(list string) []string {
-		return strings.FieldsFunc(list, func(r rune) bool { return r == ':' || r == ' ' }) // ld.so(8)
+		// The separators are those of ld.so(8).
+		return strings.FieldsFunc(list, func(r rune) bool { return r == ':' || r == ' ' })
 	}
 	for _, e := range env {
 		if list, ok := strings.CutPrefix(e, name+"="); ok {

@@ -98,7 +98,7 @@ func TestCompareDisksReadOnly(t *testing.T) {
 	}
 }
 
-// TestCompareCards: a guest with several network cards fits by their MAC addresses, on whichever taps they are, and each of its ports
+// TestCompareCards: a VM with several network cards fits by their MAC addresses, on whichever taps they are, and each of its ports
 // is compared with its own card.
 func TestCompareCards(t *testing.T) {
 	p := &config.Pair{Networks: []config.Network{{MAC: "52:54:00:12:34:56"}, {MAC: "52:54:00:12:34:57"}}}
@@ -124,7 +124,7 @@ func TestCompareCards(t *testing.T) {
 	}
 }
 
-// TestComparePort: a guest's VLANs are compared by what they are, not by how they are written.
+// TestComparePort: a VM's VLANs are compared by what they are, not by how they are written.
 func TestComparePort(t *testing.T) {
 	p := &config.Pair{Network: config.Network{VLAN: config.VLANs{{First: 10, Last: 12}, {First: 5, Last: 5, Untagged: true}}, Isolated: true}}
 	same := &Port{VLAN: config.VLANs{{First: 5, Last: 5, Untagged: true}, {First: 10, Last: 10}, {First: 11, Last: 12}}}

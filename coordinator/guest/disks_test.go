@@ -11,7 +11,7 @@ import (
 	"colod/internal/test/need"
 )
 
-// TestFingerprintDisks: the layout of the disks is part of what two nodes compare, their paths are not.
+// TestFingerprintDisks: the layout of the disks is part of what two hosts compare, their paths are not.
 func TestFingerprintDisks(t *testing.T) {
 	p := config.Pair{Name: "g"}
 	seen := map[string]int{Fingerprint(&p): -1}

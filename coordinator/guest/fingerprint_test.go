@@ -6,7 +6,7 @@ import (
 	"colod/coordinator/config"
 )
 
-// TestFingerprintOfUnsetMTU: a node whose MTU follows its bridge fits one that knows 1500 only.
+// TestFingerprintOfUnsetMTU: a host whose MTU follows its bridge fits one that knows 1500 only.
 func TestFingerprintOfUnsetMTU(t *testing.T) {
 	of := func(mtu int) string { return Fingerprint(&config.Pair{Network: config.Network{MTU: mtu}}) }
 	if of(0) != of(1500) || of(0) == of(9000) {

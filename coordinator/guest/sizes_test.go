@@ -18,7 +18,7 @@ func sizesOf(t *testing.T, p *config.Pair) *Sizes {
 	}})
 }
 
-// TestSizeOfEarlierReleases: a node that neither says nor reads how large the guest is protects it, and is protected, with the same
+// TestSizeOfEarlierReleases: a host that neither says nor reads how large the VM is protects it, and is protected, with the same
 // configuration only.
 func TestSizeOfEarlierReleases(t *testing.T) {
 	node := func(memory config.Size) *Sizes {
@@ -26,9 +26,9 @@ func TestSizeOfEarlierReleases(t *testing.T) {
 	}
 	for _, c := range []struct {
 		what     string
-		now      int64 // MiB of the running guest, and in the configurations of its node and the other one
+		now      int64 // MiB of the running VM, and in the configurations of its host and the other one
 		a, b     config.Size
-		old, new bool // whether the other node accepts it as an earlier release, and as this one
+		old, new bool // whether the other host accepts it as an earlier release, and as this one
 	}{
 		{"the same", 64, 64, 64, true, true},
 		{"the primary's node was changed", 64, 128, 64, true, true},
@@ -53,7 +53,7 @@ func TestSizeOfEarlierReleases(t *testing.T) {
 	}
 }
 
-// TestSizesAgreed: the pair is protected with the present sizes of its disks while only one node has larger ones in its configuration.
+// TestSizesAgreed: the VM is protected with the present sizes of its disks while only one host has larger ones in its configuration.
 func TestSizesAgreed(t *testing.T) {
 	const g = int64(1) << 30
 	node := func(kind string, bytes int64) *Sizes {
@@ -62,10 +62,10 @@ func TestSizesAgreed(t *testing.T) {
 	for _, c := range []struct {
 		what     string
 		kind     string
-		now      int64 // size of the running guest's disk, in GiB
-		a, b     int64 // and in the configurations of its node and the other one
+		now      int64 // size of the running VM's disk, in GiB
+		a, b     int64 // and in the configurations of its host and the other one
 		accepted bool
-		smaller  []int64 // what the other node's disks are to have instead of its configured sizes
+		smaller  []int64 // what the other host's disks are to have instead of its configured sizes
 	}{
 		{"nothing has changed", "replicated", 1, 1, 1, true, nil},
 		{"only the secondary's node was restarted", "replicated", 1, 1, 2, true, []int64{g, g}},
@@ -85,7 +85,7 @@ func TestSizesAgreed(t *testing.T) {
 			t.Errorf("%s: accepted %v with %v, want %v with %v", c.what, accepted, smaller, c.accepted, c.smaller)
 		}
 	}
-	// The primary's node has an earlier release.
+	// The primary's host has an earlier release.
 	b := node("replicated", 2*g)
 	if p := (pair.Prepare{Guest: node("replicated", g).fingerprint}); b.Agree(&p) != nil || p.Guest == b.fingerprint {
 		t.Error("another guest is accepted")

@@ -18,7 +18,7 @@ func testChoice(t *testing.T) *accelChoice {
 	return a
 }
 
-// TestKVMComesLate: a host that boots may load KVM after colod has started. Its guests are not emulated for that, and a failure of the time without
+// TestKVMComesLate: a host that boots may load KVM after colod has started. Its VMs are not emulated for that, and a failure of the time without
 // KVM counts no more.
 func TestKVMComesLate(t *testing.T) {
 	a, asked, boots := testChoice(t), 0, false
@@ -44,7 +44,7 @@ func TestKVMComesLate(t *testing.T) {
 	}
 }
 
-// TestAccelOfCopy: with accel: auto a copy runs as the primary's VM does, or is refused before it is launched.
+// TestAccelOfCopy: with accel: auto a copy runs as the primary's QEMU does, or is refused before it is launched.
 func TestAccelOfCopy(t *testing.T) {
 	broken := errors.New("a boot sector does not run")
 	for _, c := range []struct {

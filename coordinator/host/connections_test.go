@@ -14,7 +14,7 @@ import (
 	"colod/qmp"
 )
 
-// registerSelf makes this process the VM that is registered in dir, started at the given ticks.
+// registerSelf makes this process the QEMU that is registered in dir, started at the given ticks.
 func registerSelf(t *testing.T, dir string, shift uint64) {
 	t.Helper()
 	boot, err := procstat.Boot()
@@ -26,7 +26,7 @@ func registerSelf(t *testing.T, dir string, shift uint64) {
 	must.OK(t, os.WriteFile(filepath.Join(dir, qmp.FileRegistry), b, 0o600))
 }
 
-// TestSavedConnections: they are there for a later process while the same VM runs, and not for another one.
+// TestSavedConnections: they are there for a later process while the same QEMU runs, and not for another one.
 func TestSavedConnections(t *testing.T) {
 	dir := t.TempDir()
 	registerSelf(t, dir, 0)

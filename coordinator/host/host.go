@@ -259,7 +259,8 @@ type hostQEMU struct {
 func newHostQEMU(ctx context.Context, vm *qmp.VM) hostQEMU {
 	tctx, cancel := context.WithTimeout(ctx, platform.CheckTimeout)
 	defer cancel()
-	_ = vm.TellMigrations(tctx) // a QEMU that refuses this was asked at its launch
+	// A QEMU that is being copied refuses this, but it was already asked at its launch.
+	_ = vm.TellMigrations(tctx)
 	return hostQEMU{vm, newQEMUThreads(vm)}
 }
 

@@ -19,7 +19,7 @@ import (
 	"colod/qmp/qmptest"
 )
 
-// lastWord ends the wait for a VM once it was told of: the VM is this process, and does not end.
+// lastWord ends the wait for a QEMU once its shutdown was reported: the QEMU is this process, and does not end.
 type lastWord struct {
 	text   string
 	cancel func()
@@ -31,8 +31,8 @@ func (w *lastWord) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// TestShutDownGuests: a guest that has lost its colod has its power button pressed, and is resumed first if it was paused. What an
-// earlier VM has left is no guest.
+// TestShutDownGuests: a VM that has lost its colod has its power button pressed, and is resumed first if it was paused. What an
+// earlier QEMU has left behind is ignored.
 func TestShutDownGuests(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

@@ -33,7 +33,7 @@ func hist(d ...time.Duration) *loghist.Hist {
 
 var states = []string{"solo", "protected"}
 
-// sample is a node with all that a snapshot can hold.
+// sample is a host with all that a snapshot can hold.
 func sample() Snapshot {
 	return Snapshot{
 		Node: "a", Version: "1.0", Since: time.Unix(1000, 0), CertExpires: time.Unix(2000, 500e6), EtcdExpires: map[string]time.Time{"192.0.2.1:2379": time.Unix(3000, 0)}, EventsLost: 1,
@@ -170,8 +170,8 @@ func TestLint(t *testing.T) {
 	}
 }
 
-// TestEmpty: a pair without a data path has all its metrics nevertheless, and
-// a node without pairs its own.
+// TestEmpty: a VM without a data path has all its metrics nevertheless, and
+// a host without VMs its own.
 func TestEmpty(t *testing.T) {
 	text := scrape(t, registry(Snapshot{Pairs: []Pair{{Status: &api.PairStatus{Pair: "g"}}}}))
 	if !strings.Contains(text, `colod_hold_seconds_count{pair="g"} 0`) {

@@ -33,7 +33,8 @@ type Supervision struct {
 	Failures, Actions map[string]uint64 // by kind of part
 	HeartbeatRestarts uint64            // restarts of the heartbeat process
 	Arbiter           *Arbiter          // nil: not known yet
-	StorageLow        bool              // a file system of the images or of state_dir is nearly full
+	// StorageLow says that a file system of the images or of state_dir is nearly full.
+	StorageLow bool
 }
 
 // Arbiter says whether the witness is ready for a takeover.
@@ -50,7 +51,8 @@ type Pair struct {
 	Took    tally.Hists // durations of checkpoints
 	Reports api.ReportStats
 	Crashes map[string]uint64 // of the VM's copy on this host, by kind
-	Faults  uint64            // takeovers, lost secondaries and failed starts that this host has seen
+	// Faults counts the takeovers, lost secondaries and failed starts that this host has seen.
+	Faults uint64
 }
 
 // Card is one of several network cards of a VM.

@@ -70,7 +70,8 @@ const (
 
 // Event is one thing that a message reports about a VM.
 type Event struct {
-	Event     string    `json:"event"` // taken_over, crashed, unprotected, damaged, not_served, protected, shut_down
+	// Event is taken_over, crashed, unprotected, damaged, not_served, protected or shut_down.
+	Event     string    `json:"event"`
 	Guest     string    `json:"guest"`
 	Node      string    `json:"node"`           // the host that runs the VM, or ran it last
 	From      string    `json:"from,omitempty"` // the host that ran the VM before a takeover

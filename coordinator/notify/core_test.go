@@ -12,14 +12,14 @@ import (
 
 var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// happen adds an entry that the guest's primary has written.
+// happen adds an entry that the VM's primary has written.
 func happen(g *Guest, now time.Time, kind timeline.Kind, cause timeline.Cause) {
 	e := timeline.Describe(timeline.Fact{Kind: kind, VM: g.Name, Host: g.Primary, Cause: cause})
 	e.Host, e.Time, e.Order = g.Primary, now, now.UnixMicro()
 	g.Events = append(g.Events, e)
 }
 
-// become changes a guest, and adds the move that this takes.
+// become changes a VM, and adds the move that this takes.
 func become(g *Guest, now time.Time, primary string, c Condition) {
 	moves := g.Primary != primary && g.Condition != ShutDown
 	if g.Primary, g.Condition = primary, c; moves {
@@ -27,7 +27,7 @@ func become(g *Guest, now time.Time, primary string, c Condition) {
 	}
 }
 
-// story plays what a node sees of guest g, such as "a+ 600s, b- 30s": the primary, then + protected, - unprotected, ! not served or . shut
+// story plays what a host sees of VM g, such as "a+ 600s, b- 30s": the primary, then + protected, - unprotected, ! not served or . shut
 // down, c if it crashes and is rebooted, and r if its QEMU is restarted. It returns what people are told, with the seconds at which they are.
 func story(t *testing.T, c *Core, now *time.Time, text string) string {
 	t.Helper()
@@ -98,7 +98,7 @@ func TestStories(t *testing.T) {
 	}
 }
 
-// TestJoined: the guests of a lost host come in one message, also if they were taken over some seconds apart.
+// TestJoined: the VMs of a lost host come in one message, also if they were taken over some seconds apart.
 func TestJoined(t *testing.T) {
 	c, now := NewCore(5*time.Minute, nil), start
 	var steps [][]Event
@@ -159,7 +159,7 @@ func TestFlapping(t *testing.T) {
 	t.Logf("at most %d messages in a day", most)
 }
 
-// TestSeveralNodes: one node tells at a time, each goes on where the other one ended, and a clock that is wrong changes nothing.
+// TestSeveralNodes: one host tells at a time, each goes on where the other one ended, and a clock that is wrong changes nothing.
 func TestSeveralNodes(t *testing.T) {
 	for _, ahead := range []time.Duration{0, time.Hour, -time.Hour} {
 		a, b := NewCore(5*time.Minute, nil), NewCore(5*time.Minute, nil)

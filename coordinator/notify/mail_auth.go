@@ -66,7 +66,8 @@ func fetchToken(ctx context.Context, c *config.Notify, clientSecret string) (str
 	if err == nil {
 		return token.AccessToken, nil
 	}
-	if refused := new(oauth2.RetrieveError); errors.As(err, &refused) { // without the rest of the body
+	// The rest of the answer's body is left out.
+	if refused := new(oauth2.RetrieveError); errors.As(err, &refused) {
 		err = fmt.Errorf("answer %d %s %s", refused.Response.StatusCode, refused.ErrorCode, refused.ErrorDescription)
 	} else if wrapped := new(url.Error); errors.As(err, &wrapped) {
 		err = explainUntrusted(wrapped.Err)

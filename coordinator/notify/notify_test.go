@@ -67,7 +67,7 @@ func eventually(t *testing.T, what string, cond func() bool) {
 	}
 }
 
-// TestKept: a message that a receiver does not take waits, also over a restart; other ways and the look at the guests do not wait for it.
+// TestKept: a message that a receiver does not take waits, also over a restart; other ways and the look at the VMs do not wait for it.
 func TestKept(t *testing.T) {
 	dir := t.TempDir()
 	g := atomic.Pointer[Guest]{}
@@ -127,7 +127,7 @@ func TestEachEventOnce(t *testing.T) {
 		if earlier != nil {
 			must.OK(t, statefile.Write(dir+"/notify", fileKind, earlier))
 		}
-		// run lets a colod look at the guest once, and returns the messages of all so far.
+		// run lets a colod look at the VM once, and returns the messages of all so far.
 		run := func() []waiting {
 			var looks atomic.Int32
 			n := Start(Options{
@@ -212,7 +212,7 @@ func TestRefusedMailbox(t *testing.T) {
 	eventually(t, "the mailbox's problem", func() bool { return strings.Contains(problem(), "refuses the recipient gone@example.org: 550") })
 }
 
-// TestCutOff: a node that was cut off from all others and from its receivers does not say afterwards that nobody served the guests.
+// TestCutOff: a host that was cut off from all others and from its receivers does not say afterwards that nobody served the VMs.
 func TestCutOff(t *testing.T) {
 	var guests atomic.Pointer[[]Guest]
 	see := func(c Condition, primary string, ours bool) {

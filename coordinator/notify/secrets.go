@@ -61,7 +61,8 @@ func redact(text string, secrets []string) string {
 			spellings = append(spellings, s, url.QueryEscape(s), url.PathEscape(s), strings.ReplaceAll(s, "/", `\/`))
 		}
 	}
-	slices.SortFunc(spellings, func(a, b string) int { return len(b) - len(a) }) // one may be a part of another
+	// The longest comes first, because one secret may be a part of another.
+	slices.SortFunc(spellings, func(a, b string) int { return len(b) - len(a) })
 	text = anyURL.ReplaceAllString(text, "$1$2")
 	for _, s := range spellings {
 		text = strings.ReplaceAll(text, s, "***")

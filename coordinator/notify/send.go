@@ -189,7 +189,8 @@ func encoded(s string) string { return base64.StdEncoding.EncodeToString([]byte(
 func letter(from string, to []string, m Message) []byte {
 	var b bytes.Buffer
 	for _, h := range [][2]string{
-		{"From", "colod <" + from + ">"}, {"To", strings.Join(to, ",\r\n ")}, // folded, because a line may have 998 bytes
+		// To is folded, because a line may have at most 998 bytes.
+		{"From", "colod <" + from + ">"}, {"To", strings.Join(to, ",\r\n ")},
 		{"Subject", strings.ReplaceAll(mime.QEncoding.Encode("utf-8", m.Subject), "?= =?", "?=\r\n =?")},
 		{"Date", m.Time.Format(time.RFC1123Z)}, {"Message-ID", "<" + m.ID + "@colod>"}, {"Auto-Submitted", "auto-generated"},
 		{"MIME-Version", "1.0"}, {"Content-Type", "text/plain; charset=utf-8"}, {"Content-Transfer-Encoding", "quoted-printable"},
@@ -227,7 +228,8 @@ func run(ctx context.Context, command []string, m Message) (string, error) {
 	}
 	var secrets []string
 	for _, arg := range command[1:] {
-		for _, address := range append(anyURL.FindAllString(arg, -1), arg) { // also in a script, or after --url=
+		// An address may also be in a script, or follow --url=.
+		for _, address := range append(anyURL.FindAllString(arg, -1), arg) {
 			if u, err := url.Parse(address); err == nil && u.Host != "" {
 				secrets = append(secrets, urlSecrets(u)...)
 			}

@@ -99,7 +99,8 @@ func (v *Viewer) message(head []byte) (size int64, use bool) {
 		}
 	case cutText:
 		if enough(8) {
-			n := int64(int32(binary.BigEndian.Uint32(head[4:]))) // negative: of the extended clipboard
+			// A negative length is that of the extended clipboard.
+			n := int64(int32(binary.BigEndian.Uint32(head[4:])))
 			return 8 + max(n, -n), false
 		}
 	case xvp:

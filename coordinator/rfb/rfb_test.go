@@ -22,7 +22,7 @@ const (
 	qemuPress = "\xff\x00\x00\x01\x00\x00\x00a\x00\x00\x00\x1e"
 )
 
-// uses counts the pieces of so many bytes with which the guest was used.
+// uses counts the pieces of so many bytes with which the VM was used.
 func uses(sent string, piece int) int {
 	var v Viewer
 	n := 0

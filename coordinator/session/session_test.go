@@ -16,7 +16,7 @@ import (
 )
 
 // TestCheckpointThatArrivedWhole: at a takeover in the middle of a checkpoint
-// the data path has to know from which state the guest goes on.
+// the data path has to know from which state the VM goes on.
 func TestCheckpointThatArrivedWhole(t *testing.T) {
 	s, err := New("s-1", "b")
 	must.OK(t, err)
@@ -142,7 +142,7 @@ func TestStateAnswer(t *testing.T) {
 	}
 }
 
-// TestRememberedPages: what both nodes remember of the guest's memory goes by the guest that runs, which may have another size than the
+// TestRememberedPages: what both hosts remember of the VM's memory goes by the VM that runs, which may have another size than the
 // configuration here says.
 func TestRememberedPages(t *testing.T) {
 	o := Streams{Pair: &config.Pair{VM: config.VM{Memory: 1 << 30}}}

@@ -74,9 +74,10 @@ type guest struct {
 	MAC    string          `json:"mac"`
 	IPv4   string          `json:"ipv4"`
 	IPv6   string          `json:"ipv6"`
-	Routed bool            `json:"routed"`         // the operator gave the IPv4 address, for clients to use
-	Full   bool            `json:"full,omitempty"` // see api.TrialRequest
-	Boot   string          `json:"boot"`           // the host's boot ID when it wrote the file
+	// Routed says that the operator gave the IPv4 address, for clients to use.
+	Routed bool   `json:"routed"`
+	Full   bool   `json:"full,omitempty"` // see api.TrialRequest
+	Boot   string `json:"boot"`           // the host's boot ID when it wrote the file
 }
 
 // Options are what a trial needs from the daemon.
@@ -220,8 +221,9 @@ func (n *Node) describe(ctx context.Context, req api.TrialRequest) (*guest, erro
 	rand.Read(id[:]) // never fails (Go 1.24)
 	g := &guest{
 		Pair: prefix + hex.EncodeToString(id[:]), With: with, Bridge: req.Bridge,
-		MAC:  fmt.Sprintf("52:54:00:%02x:%02x:%02x", id[0], id[1], id[2]),
-		IPv4: fmt.Sprintf("169.254.%d.%d", 1+id[1]%254, id[2]), // RFC 3927, without its first and last 256
+		MAC: fmt.Sprintf("52:54:00:%02x:%02x:%02x", id[0], id[1], id[2]),
+		// The range of RFC 3927, without its first and last 256 addresses.
+		IPv4: fmt.Sprintf("169.254.%d.%d", 1+id[1]%254, id[2]),
 		IPv6: fmt.Sprintf("fe80::5054:ff:fe%02x:%02x%02x", id[0], id[1], id[2]),
 	}
 	prefix := "/16"
@@ -267,7 +269,8 @@ func (n *Node) pair(g *guest) (*config.Pair, error) {
 	if !Is(p.Name) || p.Name != g.Pair || len(p.Nodes) != 2 || len(with) != 1 || with[0] != g.With {
 		return nil, fmt.Errorf("VM %q of hosts %s is not the VM of a trial of %s and %s", p.Name, strings.Join(with, ", "), n.Config.Node, g.With)
 	}
-	given := policy.Values{"vm.machine": p.VM.Machine, "vm.cpu": p.VM.CPU} // all other text is replaced below
+	// Only these values need the check, because all other text is replaced below.
+	given := policy.Values{"vm.machine": p.VM.Machine, "vm.cpu": p.VM.CPU}
 	if err := policy.Check[policy.Entry](n.Config, policy.Description, given, policy.Values{}, nil).Err(); err != nil {
 		return nil, err
 	}
@@ -424,7 +427,8 @@ func (n *Node) remove(pair string, last bool) error {
 		for _, dir := range []string{"disks", "pairs", "reports"} {
 			err = errors.Join(err, os.RemoveAll(filepath.Join(n.Config.StateDir, dir, pair)))
 		}
-		_ = unix.Rmdir(filepath.Join(n.Config.StateDir, "disks")) // only if it is empty, and never a link
+		// Rmdir removes the directory only if it is empty, and never a link.
+		_ = unix.Rmdir(filepath.Join(n.Config.StateDir, "disks"))
 	}
 	if last {
 		err = errors.Join(err, n.forget(pair))

@@ -14,7 +14,7 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestOtherNode: another node decides neither what runs here nor what becomes of another pair.
+// TestOtherNode: another host decides neither what runs here nor what becomes of another VM.
 func TestOtherNode(t *testing.T) {
 	n := New(Options{
 		Config: &config.Config{Node: "b", StateDir: t.TempDir()}, Log: zerolog.Nop(),

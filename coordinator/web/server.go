@@ -151,7 +151,8 @@ func (f *certReloader) config() *tls.Config {
 			return &tls.Config{
 				MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{m.Cert}, NextProtos: []string{"h2", "http/1.1"},
 				ClientAuth: tls.VerifyClientCertIfGiven, ClientCAs: m.Pool,
-				SessionTicketsDisabled: true, // a ticket would outlive the authority of a client's certificate
+				// A ticket would outlive the authority of a client's certificate.
+				SessionTicketsDisabled: true,
 			}, nil
 		},
 	}

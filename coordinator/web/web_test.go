@@ -339,7 +339,7 @@ func TestServer(t *testing.T) {
 		{"GET", "grafana", 200, "grafana read"},
 		{"POST", "grafana", 403, "grafana may read"},
 		{"POST", "alice", 200, "alice operate"},
-		{"GET", "a", 401, ""}, // a node is no caller
+		{"GET", "a", 401, ""}, // a host's certificate has no role
 	} {
 		code, body, err := call(tt.method, tt.cert)
 		if err != nil || code != tt.code || !strings.Contains(body, tt.body) {

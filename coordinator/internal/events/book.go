@@ -150,7 +150,8 @@ func (b *Book) Merge(entries ...timeline.Entry) {
 		added := before != b.digest
 		b.mu.Unlock()
 		if added && i%mergeBatch == mergeBatch-1 {
-			_ = store.Read(func(timeline.Entry) bool { return false }) // waits for the writer, whose queue is short
+			// Read waits for the store's writer, whose queue is short.
+			_ = store.Read(func(timeline.Entry) bool { return false })
 		}
 	}
 }

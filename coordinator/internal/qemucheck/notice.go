@@ -21,8 +21,9 @@ const (
 
 // Notice is a message about the sender's QEMU in one session.
 type Notice struct {
-	Session  string `json:"session"`
-	QEMU     string `json:"qemu,omitempty"`     // from the secondary: the version that it was launched with
+	Session string `json:"session"`
+	// QEMU comes from the secondary: the version that it was launched with.
+	QEMU     string `json:"qemu,omitempty"`
 	Rebooted bool   `json:"rebooted,omitempty"` // from the primary: the VM was reset just now
 	// Cause is why the sender gives its copy of the VM up. It is for the timeline.
 	Cause timeline.Cause `json:"cause,omitempty"`

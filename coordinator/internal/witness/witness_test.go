@@ -9,7 +9,7 @@ import (
 	"colod/coordinator/arbiter/etcd"
 )
 
-// fakeSite has nodes that must not be moved. A node without a report answers with err.
+// fakeSite has hosts that must not be moved. A host without a report answers with err.
 type fakeSite struct {
 	t       *testing.T
 	reports map[string]Report
@@ -26,7 +26,7 @@ func (s fakeSite) Ask(_ context.Context, node string, move *Move) (Report, error
 	return Report{}, s.err
 }
 
-// TestRefusals: these are found before any node has given up its witness.
+// TestRefusals: these are found before any host has given up its witness.
 func TestRefusals(t *testing.T) {
 	report := func(id string, generation uint64, speaker string, alone ...string) Report {
 		return Report{Arbiter: id, Peers: []string{"b"}, Alone: alone, Records: []arbiter.Record{{Pair: "g", Generation: generation, Speaker: speaker}}}
