@@ -11,13 +11,15 @@ func Reference() string {
 	var b strings.Builder
 	b.WriteString(`# Configuration
 
-colod reads ` + "`/etc/colod/colod.yaml`" + ` when it starts, and on ` + "`colod reload`" + `. [Settings](settings.md) made with ` + "`colod set`" + ` override it.
+This page lists all keys of ` + "`/etc/colod/colod.yaml`" + `. Among the keys, ` + "`pairs`" + ` is the list of VMs, a ` + "`node`" + ` is a host, and ` + "`arbiter`" + ` is the witness.
+
+colod reads the file when it starts, and on ` + "`colod reload`" + `. [Settings](settings.md) made with ` + "`colod set`" + ` override the file.
 ` + "`colod config example`" + ` prints a file with all keys, and ` + "`colod config schema`" + ` a JSON Schema for editors.
 ` + "`man colod.yaml`" + ` shows the keys on a host.
 <!-- generated: go test ./coordinator/config -update -->
 
-What a VM sees must be the same on all of its hosts: machine type, CPU model, MAC address, kernel, arguments, disks. Memory and processors may differ, because the
-host that starts the VM [decides on them](settings.md#apply-an-edited-file).
+Each host has its own file. The files of a VM's hosts must describe the same virtual hardware: machine type, CPU model, MAC address, kernel, arguments and disks.
+They may differ in memory and processors, because the VM gets [the values of the host that starts it](settings.md#apply-an-edited-file).
 
 ` + "`colod config check`" + ` reports every mistake with its place and the correction:
 
