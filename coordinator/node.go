@@ -1,7 +1,3 @@
-// Package coordinator is one node: it knows the other nodes, learns spare nodes from the registry, and starts and stops
-// the roster of its pairs, the API and the heartbeats.
-//
-// It decides nothing by itself: roles follow from the pairs' state machines (package pair), and they from the arbiter's record.
 package coordinator
 
 import (
