@@ -16,20 +16,20 @@ import (
 // import is listed, with the reason.
 func TestPure(t *testing.T) {
 	allowed := map[string]string{
-		"colod/internal/frame":         "parsing and rewriting",
-		"colod/internal/util/wiretext": "details that reports recognize",
-		"crypto/aes":                   "digests",
-		"crypto/cipher":                "digests",
-		"encoding/binary":              "nonces",
-		"fmt":                          "details of divergences",
-		"errors":                       "snapshots that cannot be used",
-		"reflect":                      "snapshots",
-		"bytes":                        "snapshots",
-		"slices":                       "snapshots",
-		"regexp":                       "patterns of tolerances",
-		"strings":                      "names in tolerances",
-		"time":                         "durations only: see below",
-		"unsafe":                       "snapshots: reading and setting unexported fields of this package and of frame",
+		"colod/internal/frame":    "parsing and rewriting",
+		"colod/internal/wiretext": "details that reports recognize",
+		"crypto/aes":              "digests",
+		"crypto/cipher":           "digests",
+		"encoding/binary":         "nonces",
+		"fmt":                     "details of divergences",
+		"errors":                  "snapshots that cannot be used",
+		"reflect":                 "snapshots",
+		"bytes":                   "snapshots",
+		"slices":                  "snapshots",
+		"regexp":                  "patterns of tolerances",
+		"strings":                 "names in tolerances",
+		"time":                    "durations only: see below",
+		"unsafe":                  "snapshots: reading and setting unexported fields of this package and of frame",
 	}
 	for _, dir := range []string{".", "../internal/frame"} {
 		names, err := filepath.Glob(filepath.Join(dir, "*.go"))

@@ -11,7 +11,9 @@ func Markdown() string {
 	var b strings.Builder
 	b.WriteString(`# Metrics
 
-colod serves metrics at ` + "`/metrics`" + ` of the API: on the unix socket, and with ` + "`api.listen`" + ` also over TLS.
+This page lists the metrics that Prometheus can read from each host. Their names use older words for the VM, the host, the primary and the witness, which [the glossary](glossary.md) explains.
+
+colod serves the metrics at ` + "`/metrics`" + ` of the API: on the unix socket, and with ` + "`api.listen`" + ` also over TLS.
 Tests keep this table equal to the code (` + "`go test ./coordinator/metrics -update`" + `).
 
 | name | type | unit | labels | what |

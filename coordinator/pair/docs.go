@@ -13,17 +13,17 @@ var meanings = []struct {
 	state State
 	text  string
 }{
-	{Idle, "nothing is decided yet: colod has just started, or the other host is taking over from a QEMU that died here, or it should have taken over and does not answer"},
+	{Idle, "this host has no role yet. Either colod has just started, or QEMU has died here and the other host is to take over. The state lasts while that host does not answer"},
 	{Standby, "this host can run the secondary. The VM runs on another host"},
 	{Syncing, "the VM is being copied to the secondary. It is not protected yet"},
 	{Protected, "both copies run, and either host may be lost"},
-	{Checkpointing, "as protected, and a checkpoint is being taken"},
-	{Claiming, "the other side is lost, and this host asks the witness whether it may continue unprotected"},
-	{Promoting, "this host may continue unprotected, and is preparing QEMU and the network"},
+	{Checkpointing, "the VM is protected, and a checkpoint is being taken"},
+	{Claiming, "the other copy or its host is lost, and this host asks the witness whether it may continue unprotected"},
+	{Promoting, "this host may run the VM unprotected, and is preparing QEMU and the network for that"},
 	{Solo, "the VM runs here and is not protected"},
 	{Stopped, "the VM was shut down on purpose, or cannot be kept running. No host runs it"},
 	{Fenced, "the other host is the primary although QEMU runs here. This QEMU is being ended"},
-	{Switching, "a switchover: the VM is paused until the other host has taken over, or continues here"},
+	{Switching, "a switchover is under way. The VM is paused until the other host has taken over. If that fails, the VM continues here"},
 }
 
 // StatesDocument is the content of docs/reference/states.md.
@@ -31,7 +31,11 @@ func StatesDocument() string {
 	var b strings.Builder
 	b.WriteString(`# States of a VM
 
-Each host has its own state for each VM. ` + "`colod status --all`" + ` shows it. ` + "`colod status`" + ` shows [the verdict](verdicts.md), which is made of the states of all hosts. JSON and metrics use the names in the last column.
+This page explains the states that appear in raw events, JSON and metrics, and what colod does for each request. For the usual words of the status, see [Verdicts](verdicts.md).
+
+Each host has its own state for each VM. When a VM starts, its primary's host goes through promoting, unprotected and syncing to protected. When that host dies, the secondary's host goes through claiming and promoting to unprotected.
+
+To see these states, run ` + "`colod status --all`" + `. Plain ` + "`colod status`" + ` shows [the verdict](verdicts.md), which is made of the states of all hosts. JSON and metrics use the names in the last column.
 
 | state | meaning | in JSON |
 |---|---|---|
@@ -43,6 +47,9 @@ Each host has its own state for each VM. ` + "`colod status --all`" + ` shows it
 ## Transitions
 
 *The record* is the ownership record: the witness's entry that names the VM's primary and secondary ([arbitration](../dev/arbitration.md)).
+A host *wins the record* if it is the first to write itself there as the primary. A host is *sick* if it runs, but one of its parts is so slow that it holds the VM back.
+
+Each row is a change of state on one host, which the row calls *this host* or *here*. A case that begins with (primary) or (secondary) applies only to the host with that role.
 
 | from | to | when |
 |---|---|---|
@@ -56,7 +63,11 @@ In the states protected, checkpointing and switching, the primary releases only 
 
 ## Requests
 
-What happens on each request, and what follows if something fails in the middle. Any host of the VM accepts a request, and passes it on to the primary's host. Only a start happens on the host that is asked.
+Commands send requests to the daemon. This table shows what colod does for each request, and what follows if something fails in the middle. Some requests differ in name from their command: *cont* is the command resume, *reboot* is reset, *stop* is shutdown, and *force* is failover with --force.
+
+*The record decides* means that the hosts follow the ownership record: only the host that it names as the primary may run the VM.
+
+Any host of the VM accepts a request, and passes it on to the primary's host. Only a start happens on the host that is asked.
 
 | request | what happens | if something fails |
 |---|---|---|

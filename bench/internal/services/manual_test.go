@@ -57,7 +57,7 @@ func formatTable(t *testing.T, res *report.Result) string {
 			wait, rates = "its wait", beside("one client")+" | "+beside("many clients")
 		}
 		alone := find("unprotected", wait)
-		fmt.Fprintf(&b, "| %s | %.0f | %s ms (to %s ms) | %s | %s |\n", l.title, find("colod", "divergences per 100 operations"),
+		fmt.Fprintf(&b, "| %s | %.0f | %s ms (on top of %s ms) | %s | %s |\n", l.title, find("colod", "divergences per 100 operations"),
 			formatNumber(find("colod", wait)-alone), formatNumber(alone), rates, remedies[l.name])
 	}
 	return b.String()
