@@ -10,20 +10,24 @@ import (
 	"colod/qmp/disk"
 )
 
+// The regular comparison of the disks runs in the background, and gives way while the VM is short
+// of processors. This file detects that shortage.
+
 const (
-	// A guest lacks processors if one of its own has waited for one part in contendedPart of a contentionSpan.
+	// The VM lacks processors if one of its virtual CPUs has waited for more than 1/contendedPart
+	// of the time. That is measured over at least contentionSpan.
 	contendedPart  = 10
 	contentionSpan = 250 * time.Millisecond
 	// contentionHold keeps work that has given way from taking the processors back at once.
 	contentionHold = 2 * time.Second
 )
 
-// contention finds out whether a guest's virtual CPUs wait for the host's processors.
+// contention finds out whether a VM's virtual CPUs wait for the host's processors.
 type contention struct {
-	threads []string // their directories in /proc
-	waited  []uint64 // by each, in ns
+	threads []string // the directories in /proc of QEMU's threads for the virtual CPUs
+	waited  []uint64 // how long each thread has waited in all, in ns
 	sampled time.Time
-	until   time.Time
+	until   time.Time // contention is assumed until this time
 }
 
 // newContention assumes contention until it has measured for contentionHold.
@@ -45,6 +49,8 @@ func (c *contention) sample(now time.Time) (longest time.Duration) {
 	return longest
 }
 
+// isPresent reports whether the VM has lacked processors within the last contentionHold. It takes a
+// new sample if one is due.
 func (c *contention) isPresent(now time.Time) bool {
 	if span := now.Sub(c.sampled); span >= contentionSpan && c.sample(now) > span/contendedPart {
 		c.until = now.Add(contentionHold)
@@ -52,7 +58,7 @@ func (c *contention) isPresent(now time.Time) bool {
 	return now.Before(c.until)
 }
 
-// watchContention returns a function that reports whether the guest lacks processors, or nil if
+// watchContention returns a function that reports whether the VM lacks processors, or nil if
 // QEMU does not name its threads.
 func (k *Disks) watchContention(ctx context.Context, vm *platform.Running) func() bool {
 	var cpus []struct {

@@ -18,7 +18,12 @@ import (
 	"colod/qmp/disk"
 )
 
-// Offer opens this node's images to the primary's. The VM here waits for the guest.
+// This file begins and ends the replication of the disks. The driver calls Offer on the secondary's
+// host and Copy on the primary's. When a QEMU is to continue without the other copy, the driver
+// calls BeforeFree and AfterFree. link.go has the messages that the hosts exchange during a copy.
+
+// Offer exports this host's images to the primary's host. The QEMU here has been launched as a
+// secondary, and waits for the VM's state.
 func (k *Disks) Offer(ctx context.Context, t platform.Turn, s *Session) error {
 	if !k.Replicates() {
 		return nil
@@ -31,16 +36,17 @@ func (k *Disks) Offer(ctx context.Context, t platform.Turn, s *Session) error {
 		return err
 	}
 	s.Carry(disk.NewSecondaryStream(func(err error) {
-		// What is posted here comes before whatever the speaker may do about it, its death included.
+		// This event is posted before the primary can react to the error in any way, even by dying.
 		s.faulted.Store(true)
 		err = fmt.Errorf("disks of host %s: %w", k.Node, err)
-		k.last.Store(&vmFault{api.DiskFault{Disk: -1, Write: true, Text: sentence(err), At: time.Now()}, t.VM.ID})
+		k.last.Store(&qemuFault{api.DiskFault{Disk: -1, Write: true, Text: sentence(err), At: time.Now()}, t.VM.ID})
 		k.Post(pair.VMHung{VM: t.VM.ID, Reason: sentence(err)})
 	}))
 	return nil
 }
 
-// prepareSource returns when the images here hold all that the guest has written.
+// prepareSource returns when the images here hold all that the VM has written. After a takeover,
+// some of that may still be in the overlays.
 func (k *Disks) prepareSource(ctx context.Context, vm *platform.Running, q disk.QMP) error {
 	if st, err := vm.QueryStatus(ctx); err == nil && st.Status == statusIOError {
 		return errors.New("it is paused at a disk error") // the first checkpoint could abort QEMU
@@ -51,11 +57,12 @@ func (k *Disks) prepareSource(ctx context.Context, vm *platform.Running, q disk.
 		}
 		return err
 	}
-	_ = k.layout.Committed() // for the overlays' space; the end of the copy repeats it
+	_ = k.layout.Committed() // frees the overlays' space; the end of the copy repeats this call
 	return nil
 }
 
-// Copy makes the images of the session's other node equal to those here, and makes them follow. The guest runs.
+// Copy makes the images of the session's other host equal to those here. From then on, each write
+// goes to the images of both hosts. Copy is called on the primary's host, and the VM keeps running.
 func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 	if !k.Replicates() {
 		return nil
@@ -65,10 +72,11 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 	if err != nil {
 		return err
 	}
-	if err := k.leave(t); err != nil { // what an earlier session left
+	if err := k.leaveReplication(t); err != nil { // removes what an earlier session left
 		return err
 	}
-	if err := k.prepareSource(ctx, t.VM, q); err != nil { // the other node does not wait for it
+	// This step comes before the talk, so that the other host does not wait for it.
+	if err := k.prepareSource(ctx, t.VM, q); err != nil {
 		return err
 	}
 	talk, err := s.talk(ctx)
@@ -88,7 +96,8 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 	var since string
 	begin := func() (err error) {
 		since, err = talk.begin(func(base string) (bool, error) {
-			if known := k.known(); talk.terms != nil || known.Node == s.With || known.Unknown != "" { // damage is in no bitmap
+			// No bitmap shows damage, so the copy cannot be limited to changes if there may be any.
+			if known := k.known(); talk.terms != nil || known.Node == s.With || known.Unknown != "" {
 				return false, nil
 			}
 			return k.layout.Knows(ctx, q, base)
@@ -122,14 +131,14 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 		compare = &disk.Compare{Conn: conn, Secret: s.Key("sums"), Server: k.server()}
 		changes = k.findChanges(ctx, q, talk)
 	}
-	writeOut := func() { // it only saves time, and later flushes report errors
+	writeOut := func() { // only saves time; later flushes report any error
 		awaitSync := k.beginSync()
 		if talk.rounds {
 			_ = s.sendRound(ctx, 0)
 		}
 		_ = awaitSync(ctx)
 	}
-	k.gated.Store(true)
+	k.mayFilterWrites.Store(true)
 	done, err := k.layout.Start(ctx, q, disk.Sync{
 		Sock: k.sock(s), Session: s.Name, Since: since, Compare: compare, Changes: changes, Given: k.givenBy(&talk.offer), Attach: s.noteAttached,
 		Crosscheck: crosscheck, WriteOut: writeOut, Progress: k.noteProgress(),
@@ -156,10 +165,12 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 			err = fmt.Errorf("%w (disk stream: %w)", err, cause)
 		}
 		stream.Cut()
-		return errors.Join(err, k.leave(t))
+		return errors.Join(err, k.leaveReplication(t))
 	}
-	stream.HideBreak(5 * time.Second) // the state machine cuts it at once, see streamEnded
-	// AwaitCommit is a part of Start: what a takeover had left is in the images.
+	// The pair machine cuts a broken stream at once, see streamEnded.
+	stream.HideBreak(5 * time.Second)
+	// Start has waited for AwaitCommit, so what a takeover had left in the overlays is in the
+	// images.
 	if err := errors.Join(k.layout.Committed(), k.layout.Copied()); err != nil {
 		k.Log.Warn().Err(err).Msg("cannot save that the disks are complete")
 	}
@@ -178,21 +189,23 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 	k.copied.Store(&api.DiskCopied{Bytes: st.Out, Took: took.Milliseconds(), Changes: done.Changed, Compared: done.Compared, Partly: done.Partly, Read: uint64(done.Read) + st.Out})
 	k.Log.Info().Dur("took_ms", took).Uint64("bytes", st.Out).Bool("changes_only", done.Changed).Bool("compared", done.Compared).
 		Bool("partly", done.Partly).Int64("compared_bytes", done.Read).Msg("disks copied; each write now goes to both images")
-	if !talk.rounds { // an earlier release
-		k.Go(func() { k.renew(s, q) })
+	if !talk.rounds { // the other host runs an earlier release
+		k.Go(func() { k.renewBitmaps(s, q) })
 	} else if err := k.logActivity(ctx, t, q, s); err != nil && ctx.Err() == nil {
 		fallback.NoWriteLog.Report(s.Ctx, err.Error())
-		k.Go(func() { k.renew(s, q) })
+		k.Go(func() { k.renewBitmaps(s, q) })
 	}
 	return nil
 }
 
-// reportFullResync says for an hour why the next or the present copy cannot be limited to changes.
+// reportFullResync reports for an hour why the next or the present copy cannot be limited to
+// changes.
 func (k *Disks) reportFullResync(cause error) {
 	fallback.FullResync.ReportFor(k.Ctx, time.Hour, cause.Error())
 }
 
-// noteProgress keeps how far a copy is for the status, and tells the log of it from time to time.
+// noteProgress returns a function that keeps the progress of a copy for the status, and logs it
+// from time to time.
 func (k *Disks) noteProgress() func(disk.Progress) {
 	told := time.Now()
 	return func(p disk.Progress) {
@@ -211,8 +224,9 @@ func (k *Disks) noteProgress() func(disk.Progress) {
 	}
 }
 
-// renew keeps the record of what is written small, on a goroutine of its own.
-func (k *Disks) renew(s *Session, q *qmp.Monitor) {
+// renewBitmaps regularly replaces QEMU's bitmaps of what was written, so that they stay small. It
+// is for a session without rounds, and runs on a goroutine of its own.
+func (k *Disks) renewBitmaps(s *Session, q *qmp.Monitor) {
 	t := time.NewTicker(guest.RenewInterval)
 	defer t.Stop()
 	for {
@@ -230,7 +244,8 @@ func (k *Disks) renew(s *Session, q *qmp.Monitor) {
 	}
 }
 
-// streamEnded is called on the stream's goroutine.
+// streamEnded reports to the pair machine that the disk stream has broken, unless it was cut on
+// purpose. It is called on the stream's goroutine.
 func (k *Disks) streamEnded(vm *platform.Running, err error) {
 	if err == nil || errors.Is(err, disk.ErrCut) {
 		return
@@ -239,8 +254,9 @@ func (k *Disks) streamEnded(vm *platform.Running, err error) {
 	k.Post(pair.COLOExit{VM: vm.ID, Reason: notReplicated(err)})
 }
 
-// BeforeFree is to be done before the VM here is let go of its peer in session s, which may be nil; both streams have been cut.
-// The output of a former secondary has to wait for it, because the guest's flushes had no effect until then.
+// BeforeFree must be called before the QEMU here is freed from the other copy of session s, which
+// may be nil. Both streams have been cut. On a secondary, BeforeFree makes the disks durable. The
+// secondary's output has to wait for that, because the VM's flushes had no effect here until then.
 func (k *Disks) BeforeFree(ctx context.Context, t platform.Turn, s *Session) error {
 	if !k.Replicates() {
 		return nil
@@ -264,27 +280,30 @@ func (k *Disks) BeforeFree(ctx context.Context, t platform.Turn, s *Session) err
 		k.endTrailFile(removed, func() error { return atomicfile.SyncDir(k.layout.Dir) })
 	}
 	if errors.Is(err, disk.ErrUnsynced) {
-		// The guest goes on; its disks are safe when the overlays are committed, in some seconds.
+		// The VM keeps running. Its disks are safe when the overlays are committed, in some
+		// seconds.
 		k.Log.Error().Err(err).Msg("a crash of this host would now lose what the VM writes")
 		return nil
 	}
 	return err
 }
 
-// AfterFree is to be done when the VM here runs alone.
+// AfterFree must be called when the QEMU here runs without the other copy. It removes the rest of
+// the replication, retries a request at which the VM is paused, and waits in the background for the
+// commit of a takeover's overlays.
 func (k *Disks) AfterFree(t platform.Turn) {
 	if !k.Replicates() {
 		return
 	}
 	q, err := t.VM.QMP()
 	if err != nil {
-		return // it is gone
+		return // QEMU is gone
 	}
 	began := time.Now()
-	if err := k.leave(t); err != nil {
+	if err := k.leaveReplication(t); err != nil {
 		k.Log.Warn().Err(err).Msg("removing the rest of the former disk replication")
 	}
-	k.Loop(func(m *pair.Machine) { // behind the errors that QEMU has reported until now
+	k.Loop(func(m *pair.Machine) { // runs after the errors that QEMU has reported until now
 		// A later retry would have to wait for all of the next copy.
 		if f := k.last.Load(); k.orphaned.Swap(false) || f != nil && f.vm == t.VM.ID {
 			k.tryAgain(m, t.VM)
@@ -296,7 +315,7 @@ func (k *Disks) AfterFree(t platform.Turn) {
 			k.Say("on host " + k.Node + ", " + err.Error() + "; nothing is lost, and each attempt at protection repeats that")
 			return
 		} else if err != nil {
-			return // ended meanwhile: the next launch looks at what is left
+			return // QEMU has ended meanwhile: the next launch looks at what is left
 		}
 		if err := k.layout.Committed(); err != nil {
 			k.Log.Error().Err(err).Msg("cannot save that the disks are complete")
@@ -306,23 +325,25 @@ func (k *Disks) AfterFree(t platform.Turn) {
 	})
 }
 
-func (k *Disks) leave(t platform.Turn) error {
+// leaveReplication ends the trail, takes everything that belongs to the other host out of QEMU's
+// block graph, and closes the activity log.
+func (k *Disks) leaveReplication(t platform.Turn) error {
 	q, err := t.VM.QMP()
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), guest.LeaveTimeout)
 	defer cancel()
-	k.removeTrail() // the guest's writes are about to pass the log by
+	k.removeTrail() // the VM's writes are about to bypass the activity log
 	if err := k.layout.Leave(ctx, q); err != nil {
 		return err
 	}
-	k.gated.Store(false)
+	k.mayFilterWrites.Store(false)
 	k.activity.Swap(nil).Close()
 	return nil
 }
 
-// isCopyingChanges reports whether the guest's writes pass the filter of a copy of changes. An error counts as no.
+// isCopyingChanges reports whether the VM's writes pass the filter of a copy of changes. An error counts as no.
 func isCopyingChanges(ctx context.Context, q disk.QMP) bool {
 	type node struct {
 		Name string `json:"node-name"`
@@ -332,29 +353,32 @@ func isCopyingChanges(ctx context.Context, q disk.QMP) bool {
 	return slices.ContainsFunc(all, func(n node) bool { return strings.HasPrefix(n.Name, "colod-saved") })
 }
 
-// endOrphanedLog lets a guest write again whose activity log or copy has ended with an earlier colod.
+// endOrphanedLog lets a VM write again whose activity log or copy has ended together with an
+// earlier colod.
 func (k *Disks) endOrphanedLog(t platform.Turn) {
-	if err := k.leave(t); err != nil {
+	if err := k.leaveReplication(t); err != nil {
 		k.Log.Warn().Err(err).Msg("the VM may be paused at its next write")
 	}
 }
 
-// Close is called when colod ends and leaves the VM running. Its guest could not write without the
-// activity log, and an earlier release could neither take the gate out nor end a hold.
+// Close is called when colod ends and leaves QEMU running. It takes the replication out of QEMU,
+// because the VM could not write without the activity log. Also, an earlier release could neither
+// remove the block node "gate" of package disk nor end a hold of the writes.
 func (k *Disks) Close(t platform.Turn) {
 	if q, err := t.VM.QMP(); err == nil && k.Replicates() {
 		k.endHold(context.Background(), q)
 	}
-	if k == nil || !k.gated.Load() {
+	if k == nil || !k.mayFilterWrites.Load() {
 		return
 	}
-	if err := k.leave(t); err != nil {
+	if err := k.leaveReplication(t); err != nil {
 		k.Log.Warn().Err(err).Msg("the VM may be paused at its next write until colod runs again")
 	}
 	k.activity.Swap(nil).Close()
 }
 
-// Gave notes that the guest has moved to the other node as planned, and that both have equal disks.
+// Gave notes that a switchover has moved the VM to the other host, and that both hosts have equal
+// disks.
 func (k *Disks) Gave(s *Session) {
 	if !k.Replicates() {
 		return
@@ -366,8 +390,9 @@ func (k *Disks) Gave(s *Session) {
 	})
 }
 
-// givenBy is the session by which the guest came here as planned, if the other node's images may differ from those here only in what was written
-// since. Once damage is known, the images there are kept, and there is nothing to compare with.
+// givenBy returns the session in which a switchover brought the VM here, if the other host's images
+// may differ from those here only in what was written since. Otherwise it returns "". Once the
+// images here may be damaged, the other host keeps its own, and there is nothing to compare with.
 func (k *Disks) givenBy(o *disk.Offer) string {
 	if known := k.known(); known.worse(k.Node) {
 		return ""

@@ -8,10 +8,12 @@ import (
 	"colod/qmp/disk"
 )
 
-// A crosscheck comes between the offer and the beginning of a copy. Until it has passed, the secondary's
-// node notes no copy, so its images stay whole.
+// A crosscheck compares the content of two hosts' images, where their records alone cannot prove
+// that the secondary's may be overwritten. It comes between the offer and the beginning of a copy.
+// Until it has passed, the secondary's host notes no copy, so its images stay whole.
 
-// planCrosscheck returns what the other node has asked for, or nil. begin is called when it has passed.
+// planCrosscheck returns the crosscheck that the other host has asked for, or nil. begin is called
+// when the crosscheck has passed.
 func (k *Disks) planCrosscheck(talk *talker, begin func() error) *activitylog.Crosscheck {
 	if len(talk.terms) == 0 {
 		return nil
@@ -20,39 +22,42 @@ func (k *Disks) planCrosscheck(talk *talker, begin func() error) *activitylog.Cr
 	// A log excuses the writes that a crash has cut off. After a shutdown it would only hide an image
 	// that was set back.
 	if from := k.known().Origin; from == (origin{}) || from.Until != 0 {
-		own, _ := k.layout.ReadActivity() // only the session's primary has one
+		own, _ := k.layout.ReadActivity() // only the session's primary has a log
 		a.Logs = [][]byte{talk.activity, own}
 	}
 	return a
 }
 
-// failCrosscheck tells the other node that its images differ, and returns that for people.
+// failCrosscheck reports to the other host that its images differ, and returns the error for the
+// operator.
 func (t *talker) failCrosscheck(node string) error {
-	if t.say(word{Differs: true}) == nil {
-		_, _ = t.hear(noteTimeout)
+	if t.send(word{Differs: true}) == nil {
+		_, _ = t.receive(noteTimeout)
 	}
 	return fmt.Errorf("%w, so those of host %s are not overwritten", disk.ErrUnexplained, node)
 }
 
-// hearPlan waits until the speaker says what it copies. That follows the crosscheck, if there is one.
-func (k *Disks) hearPlan(t *talker, terms activitylog.Terms) (word, error) {
+// receivePlan waits for the message in which the primary's host announces what it copies. That
+// message follows the crosscheck, if there is one.
+func (k *Disks) receivePlan(t *talker, terms activitylog.Terms) (word, error) {
 	if terms == nil {
-		return t.hear(noteTimeout)
+		return t.receive(noteTimeout)
 	}
-	w, err := t.hear(0)
+	w, err := t.receive(0)
 	switch {
 	case err != nil:
 		return w, err
 	case w.Differs:
 		k.Book.FailCrosscheck()
-		return w, errors.Join(disk.ErrUnexplained, t.say(word{Done: true}))
+		return w, errors.Join(disk.ErrUnexplained, t.send(word{Done: true}))
 	case !w.Crosschecked:
 		return w, errors.New("the primary's host has not compared the disks")
 	}
 	return w, nil
 }
 
-// readActivity returns nil for a log that is missing or too long. It then explains nothing.
+// readActivity returns this host's activity log, or nil if that is missing or too long. Such a log
+// excuses no difference between the images.
 func (k *Disks) readActivity() []byte {
 	if log, err := k.layout.ReadActivity(); err == nil && len(log) <= maxActivity {
 		return log

@@ -1,4 +1,18 @@
-// Package storage keeps a guest's disks equal on both nodes: it copies and compares them, enlarges them, and takes them back to a snapshot.
+// Package storage keeps a VM's disks equal on both hosts. It copies, compares and enlarges them,
+// and takes them back to a snapshot. The VM's driver calls it. Package disk carries out the steps
+// in QEMU, and package images decides whether an image may be overwritten.
+//
+// [Disks] is the state of one VM's disks on this host. [Session] is their part in one period of
+// replication with another host. [Requests] adds what operators ask for.
+//
+// These notes in state_dir outlive colod:
+//   - The ledger has an unfinished copy or takeover, and whether the images are outdated.
+//   - The trail says when the images were last equal to another host's (trail.go).
+//   - The activity log says where the primary has written lately (rounds.go).
+//   - The findings say whose images are damaged (verify.go).
+//
+// A "turn" is the right to work on QEMU between two checkpoints, see [platform.Turns]. Fields and
+// variables named VM or vm stand for the QEMU process here.
 package storage
 
 import (
@@ -23,81 +37,104 @@ import (
 	"colod/qmp/disk"
 )
 
-// Options are what a guest's disks know of their pair.
+// Options are what the disks need from the VM's driver.
 type Options struct {
 	Pair     *config.Pair
 	Node     string
-	StateDir string // of the node
-	VMDir    string // of the VM's sockets
+	StateDir string // of this host
+	VMDir    string // holds QEMU's sockets
 	Log      zerolog.Logger
 
-	Ctx  context.Context // ends with the pair's driver
-	Go   func(func())    // runs what the driver waits for at its end
-	Save func(func())    // runs what writes notes to the host's disk, one after the other
+	Ctx  context.Context // ends with the VM's driver
+	Go   func(func())    // starts a goroutine that the driver waits for at its end
+	Save func(func())    // runs functions that write notes to the host's disk, one after the other
 
-	VM      func() *platform.Running // that runs here; nil: none
-	Turns   platform.Turns           // of those who work on it
-	Session func() *Session          // the present one; nil: none
+	VM      func() *platform.Running // returns the QEMU that runs here, or nil
+	Turns   platform.Turns           // lets one job at a time work on that QEMU
+	Session func() *Session          // returns the present session, or nil
 
-	Post func(pair.Event)          // tells the pair's machine something
-	Loop func(func(*pair.Machine)) // runs something on the machine's goroutine
-	Say  func(string)              // makes an event
+	Post func(pair.Event)          // sends an event to the pair machine
+	Loop func(func(*pair.Machine)) // runs a function on the pair machine's goroutine
+	Say  func(string)              // adds an event for the operator
 
-	Identity func() *vmid.VMIdentity // of the VM; it may be nil, or return nil
+	Identity func() *vmid.VMIdentity // returns the VM's identity; it may be nil, or return nil
 
-	History identity.History       // of the disks here, as it was saved
-	Publish func(*identity.Images) // is given the records of the images when they change; it may be nil
+	History identity.History // of the disks here, as it was saved
+	// Publish is given the records of the images when they change; it may be nil.
+	Publish func(*identity.Images)
 
-	Enlarging func() // is called before the disks of a running guest grow
+	Enlarging func() // is called before the disks of a running VM grow
 
-	IsPauseLong func() bool // reports whether pauses are beyond checkpoint.max_pause anyway; it may be nil
+	// IsPauseLong reports whether pauses are beyond checkpoint.max_pause anyway; it may be nil.
+	IsPauseLong func() bool
 }
 
-// Disks are those of a guest on this node; nil for a guest without.
+// Disks are the disks of one VM on this host. The pointer is nil for a VM without disks.
 type Disks struct {
 	Options
-	Book      *images.Book // has the records of the images
-	launching *bool        // whether the launch under way is for a copy; nil: there is none. For turns at the VM
+	Book *images.Book // has the records of the images
+	// launching says whether the launch under way is to receive a copy; nil without a launch. Used only
+	// in a turn.
+	launching *bool
 
 	layout   *disk.Layout
 	progress atomic.Pointer[disk.Progress]  // of the copy under way; nil if there is none
 	rate     tally.Rate                     // of that copy
 	copied   atomic.Pointer[api.DiskCopied] // the last copy from here
-	last     atomic.Pointer[vmFault]        // the newest fault of the VM here; nil if there was none
-	findings atomic.Pointer[findings]       // of verifications; nil: none
-	learning sync.Mutex                     // held while they are changed
-	trying   atomic.Bool                    // an attempt to let the guest go on waits for its turn
+	// last is the newest disk fault of a QEMU here; nil if there was none.
+	last     atomic.Pointer[qemuFault]
+	findings atomic.Pointer[findings] // what verifications have found; nil: nothing
+	learning sync.Mutex               // held while findings is changed
+	trying   atomic.Bool              // an attempt to resume the VM waits for its turn
 
 	verifying atomic.Pointer[verification] // the one under way; nil: there is none
-	repair    atomic.Bool                  // an operator has the damaged images copied again: they are kept meanwhile
-	chosen    atomic.Int32                 // repairs under way: an operator has decided for the images here
+	// repair says that an operator has asked to copy the damaged images again; they are kept meanwhile.
+	repair atomic.Bool
+	// chosen counts the repairs under way, in which an operator has decided for the images here.
+	chosen atomic.Int32
 
-	trail     atomic.Pointer[trail]         // as in its file; nil: there is none
-	trailing  sync.Mutex                    // held while it is changed
-	storing   sync.Mutex                    // held while its file is
-	removed   <-chan struct{}               // closed when the last removal no longer has to be waited for; under trailing
-	lastTrail atomic.Pointer[trail]         // of images that await a copy, also if it is doubted: see checkOrigin
-	bootTrail atomic.Pointer[trail]         // of the images from which a guest is being started
-	gated     atomic.Bool                   // this colod may have put the gate of package disk into the VM here
-	orphaned  atomic.Bool                   // the VM here was found with the activity log or the copy of an earlier colod
-	activity  atomic.Pointer[disk.Activity] // of the VM here; nil: its writes are not logged
+	trail    atomic.Pointer[trail] // as in its file; nil: there is none
+	trailing sync.Mutex            // held while trail is changed
+	storing  sync.Mutex            // held while the trail's file is changed
+	// removed is closed when nobody has to wait for the trail's last removal any more; guarded by
+	// trailing.
+	removed <-chan struct{}
+	// lastTrail is the trail of images that await a copy, also if it is doubted: see checkOrigin.
+	lastTrail atomic.Pointer[trail]
+	// bootTrail is the trail of the images from which the VM is being started.
+	bootTrail atomic.Pointer[trail]
+	// mayFilterWrites says that this colod may have put the block node "gate" of package disk into the QEMU
+	// here.
+	mayFilterWrites atomic.Bool
+	// orphaned says that the QEMU here was found with the activity log or the copy of an earlier colod.
+	orphaned atomic.Bool
+	// activity is the activity log of the QEMU here; nil if its writes are not logged.
+	activity atomic.Pointer[disk.Activity]
 
-	hasLaunched atomic.Bool // so this colod knows of each fault since
-	keepOther   atomic.Bool // by a rollback: the other node is to keep its images until it has these
-	wasDeleted  atomic.Bool // since the last launch, so the notes of the images are those of an earlier VM
-	ranOn       bool        // a VM ran here when colod started
+	hasLaunched atomic.Bool // this colod has launched a QEMU, so it knows of each fault since
+	// keepOther is set by a rollback or a repair: the other host is to keep its images until it has
+	// these.
+	keepOther atomic.Bool
+	// wasDeleted says that the VM was deleted since the last launch, so the notes of the images are those of
+	// an earlier VM.
+	wasDeleted atomic.Bool
+	ranOn      bool // a QEMU ran here when colod started
 
-	booted atomic.Pointer[string] // why the last rollback has not gone on with the memory of its snapshot; nil: it has, or there was none
+	// booted is why the last rollback has not resumed from the memory of its snapshot; nil if it has,
+	// or if there was no rollback.
+	booted atomic.Pointer[string]
 
-	writeOut func(context.Context, *Session) error // has all that was written to the images here reach the disk
+	// writeOut makes all that was written to the images here durable.
+	writeOut func(context.Context, *Session) error
 
-	// For the machine's goroutine.
-	cause    disk.Fault         // the newest one of an image here
-	state    pair.State         // as of the last change
-	endLease context.CancelFunc // of a VM that runs alone; nil: there is none
+	// Only the pair machine's goroutine uses these fields.
+	cause    disk.Fault         // the newest fault of an image here
+	state    pair.State         // as of the last call of Moved
+	endLease context.CancelFunc // ends the lease of an unprotected VM; nil without a lease
 }
 
-// New completes what an earlier colod has begun with the disks.
+// New returns the disks of a VM, or nil if the VM has none. It completes what an earlier colod has
+// begun with them.
 func New(o Options) *Disks {
 	l := guest.Disks(o.Pair, o.StateDir)
 	if l.Empty() {
@@ -112,10 +149,10 @@ func New(o Options) *Disks {
 	return k
 }
 
-// Replicates reports whether any disk of the guest is replicated.
+// Replicates reports whether any disk of the VM is replicated.
 func (k *Disks) Replicates() bool { return k != nil && k.layout.Replicates() }
 
-// Layout describes the disks; nil: there are none.
+// Layout describes the disks. It returns nil if there are none.
 func (k *Disks) Layout() *disk.Layout {
 	if k == nil {
 		return nil
@@ -123,17 +160,19 @@ func (k *Disks) Layout() *disk.Layout {
 	return k.layout
 }
 
-// sentence is an error as a part of a reason, which is one line.
+// sentence returns an error's text on one line, so that it can be part of a reason.
 func sentence(err error) string { return strings.ReplaceAll(err.Error(), "\n", "; ") }
 
-// sock is the unix socket of a session's stream at QEMU, on either side. Its path is short.
+// sock returns the unix socket that joins QEMU to a session's stream, on either host. Its path is
+// short.
 func (k *Disks) sock(s *Session) string {
 	key := s.Key("sockets")
 	return filepath.Join(k.VMDir, fmt.Sprintf("d-%x", key[:7]))
 }
 
-// Moved is called after a change of the pair's state, on the machine's goroutine: images that another node's guest goes on without are noted as
-// such.
+// Moved is called on the pair machine's goroutine after the VM's state has changed. It begins or
+// ends the lease. If the VM continues on another host without the images here, it notes them as
+// outdated.
 func (k *Disks) Moved(m *pair.Machine, to pair.State) {
 	if !k.Replicates() {
 		return
@@ -151,13 +190,17 @@ func (k *Disks) Moved(m *pair.Machine, to pair.State) {
 	default:
 		return
 	}
-	if !rec.Exists() || rec.Speaker == k.Node || rec.Standby == k.Node || to == pair.Idle && m.HasVM() {
-		return // the last: the guest may still continue here
+	mayBeCurrent := !rec.Exists() || rec.Speaker == k.Node || rec.Standby == k.Node ||
+		to == pair.Idle && m.HasVM() // the VM may still continue here
+	if mayBeCurrent {
+		return
 	}
-	// Not in a turn at the VM: it must not wait for a launch, nor be waited for by a takeover.
+	// This takes no turn at QEMU, because it must neither wait for a launch nor delay a takeover.
 	k.Save(func() {
 		if g, err := k.layout.Ledger(); err == nil && pair.IsDeleted(rec) && g == (disk.Ledger{Format: g.Format}) {
-			return // the deleted VM has not used these images, so they are those of its namesake
+			// The deleted VM has not used these images, so they belong to a new VM of the same
+			// name.
+			return
 		}
 		if err := k.layout.LeftBehind(rec.Speaker); err != nil {
 			k.Log.Error().Err(err).Msg("cannot save that the disks here are outdated")
@@ -165,8 +208,9 @@ func (k *Disks) Moved(m *pair.Machine, to pair.State) {
 	})
 }
 
-// moveLease keeps a lease while the VM here runs alone. That begins with its claim, because the trail ends
-// there, and the power cut that has hit the other host may be about to hit this one.
+// moveLease keeps a lease while the VM runs here unprotected. The lease begins as soon as this host
+// claims the VM, because the trail ends there, and the power cut that has hit the other host may be
+// about to hit this one.
 func (k *Disks) moveLease(to pair.State) {
 	from := k.state
 	k.state = to
@@ -186,7 +230,7 @@ func (k *Disks) moveLease(to pair.State) {
 	}
 }
 
-// Why adds to the reason of the pair's state that the guest stands still at a disk error.
+// Why extends the reason for the VM's state, if the VM is paused at a disk error.
 func (k *Disks) Why(reason string) string {
 	if k == nil {
 		return reason
@@ -197,7 +241,7 @@ func (k *Disks) Why(reason string) string {
 	return reason
 }
 
-// Copying is how far the copy under way is; nil if there is none.
+// Copying returns the progress of the copy under way, or nil if there is none.
 func (k *Disks) Copying() *disk.Progress {
 	if k == nil {
 		return nil
@@ -205,7 +249,7 @@ func (k *Disks) Copying() *disk.Progress {
 	return k.progress.Load()
 }
 
-// Status is that of the disks; nil if there is nothing to be said.
+// Status returns the status of the disks, or nil if there is nothing to report.
 func (k *Disks) Status() *api.DiskStatus {
 	if k == nil {
 		return nil

@@ -16,8 +16,8 @@ import (
 	"colod/qmp/disk"
 )
 
-// talk lets say speak to a node whose images are described by layout, in the session of that name, and
-// returns what that node's side ended with.
+// talk lets the function say talk to a host whose images are described by layout, in the session of that name, and
+// returns what that host's side ended with.
 func talk(t *testing.T, l *disk.Layout, name string, say func(*talker)) error {
 	t.Helper()
 	return talkWith(t, newTestPair().disks(t, l), name, say)
@@ -42,7 +42,7 @@ func talkWith(t *testing.T, k *Disks, name string, say func(*talker)) error {
 	}
 }
 
-// TestDiskTalk: what two nodes say of their images, and what is remembered of it.
+// TestDiskTalk: what two hosts say of their images, and what is remembered of it.
 func TestDiskTalk(t *testing.T) {
 	p := &config.Pair{Name: "g", Disks: []config.Disk{{Path: "/i/a", Format: "raw", Size: 1 << 30, Kind: "replicated"}}}
 	l := guest.Disks(p, t.TempDir())
@@ -86,16 +86,16 @@ func TestDiskTalk(t *testing.T) {
 		t.Errorf("%v, base %q", err, base())
 	}
 	// Broken off before anything was copied: the images are what they were.
-	if err := talk(t, l, "s3", func(d *talker) { d.hear(time.Minute) }); err == nil || base() != "s2" {
+	if err := talk(t, l, "s3", func(d *talker) { d.receive(time.Minute) }); err == nil || base() != "s2" {
 		t.Errorf("%v, base %q", err, base())
 	}
 	for _, words := range [][]word{{{}}, {{Equal: true}}} {
 		err := talk(t, l, "s3", func(d *talker) {
-			d.hear(time.Minute)
+			d.receive(time.Minute)
 			for _, w := range words {
-				d.say(w)
+				d.send(w)
 			}
-			if _, err := d.hear(time.Minute); err == nil || !strings.Contains(err.Error(), "unexpected message") {
+			if _, err := d.receive(time.Minute); err == nil || !strings.Contains(err.Error(), "unexpected message") {
 				t.Errorf("answer to %+v: %v", words, err)
 			}
 		})
@@ -118,7 +118,7 @@ func TestDiskTalk(t *testing.T) {
 	if err := talk(t, l, "s5", whole("", false)); err != nil || l.Usable() != nil {
 		t.Errorf("%v, usable %v", err, l.Usable())
 	}
-	// The VM ends when all is copied, and before it has written the images out: they are not whole.
+	// QEMU ends when all is copied, and before it has written the images out: they are not whole.
 	k := newTestPair().disks(t, l)
 	k.writeOut = k.flush
 	err = talkWith(t, k, "s6", func(d *talker) {
@@ -140,7 +140,7 @@ func TestDiskTalk(t *testing.T) {
 	}
 	// A flood is not read to its end.
 	err = talk(t, l, "s6", func(d *talker) {
-		d.hear(time.Minute)
+		d.receive(time.Minute)
 		d.conn.SetWriteDeadline(time.Now().Add(time.Minute))
 		d.conn.Write([]byte(`{"copy":"` + strings.Repeat("x", 2*maxTalk)))
 	})
@@ -149,7 +149,7 @@ func TestDiskTalk(t *testing.T) {
 	}
 }
 
-// TestAttemptsDoNotPileUp: while the VM is busy, one attempt to let a guest go on waits for its turn, not one for every interval.
+// TestAttemptsDoNotPileUp: while QEMU is busy, one attempt to resume the VM waits for its turn, not one for every interval.
 func TestAttemptsDoNotPileUp(t *testing.T) {
 	p, waiting := newTestPair(), 0
 	p.turns = func(time.Duration, func(platform.Turn)) error { waiting++; return nil }
@@ -197,8 +197,8 @@ func TestLostConnectionIsNoDiskFault(t *testing.T) {
 	}
 }
 
-// TestLateWordOfAFormerReplication: QEMU tells of a write that the other node's image lacks up to a second late, when the next copy to
-// that node may have begun. That one is not to be given up for it.
+// TestLateWordOfAFormerReplication: QEMU tells of a write that the other host's image lacks up to a second late, when the next copy to
+// that host may have begun. That one is not to be given up for it.
 func TestLateWordOfAFormerReplication(t *testing.T) {
 	p := newTestPair()
 	k := p.disks(t, nil)
@@ -235,7 +235,7 @@ func TestLateWordOfAFormerReplication(t *testing.T) {
 	}
 }
 
-// TestFailedWriteMovesTheVM, also if the machine hears first that QEMU has paused the guest for it.
+// TestFailedWriteMovesTheVM, also if the machine hears first that QEMU has paused the VM for it.
 func TestFailedWriteMovesTheVM(t *testing.T) {
 	p := newTestPair()
 	k := p.disks(t, &disk.Layout{Dir: t.TempDir(), Disks: []disk.Disk{{Path: "/i/a", Kind: disk.Replicated}}})

@@ -10,19 +10,20 @@ import (
 	"colod/qmp/disk"
 )
 
-// Anything can happen to an image while no VM has it, and the file may look the same afterwards.
-// There are two defences. An image that is plainly spoiled is not started from, so the other node
-// starts the guest. Other changes cannot be told from the writes that a power cut loses, not even
-// by a comparison. So unless the images are exactly as the last VM left them, or their trail
-// vouches for them, their records get a gap, and the other node keeps its own.
+// Anything can happen to an image while no QEMU has it open, and the file may look the same
+// afterwards. There are two defences. The VM does not start from an image that is plainly spoiled,
+// so the other host starts it. Other changes cannot be distinguished from the writes that a power
+// cut loses, not even by a comparison. So unless the images are exactly as the last QEMU left them,
+// or their trail vouches for them, their records get a gap: a note that they may lack writes. The
+// other host then keeps its own images.
 
-// InDoubt reports whether the images here may hold something else than what the guest has written.
-// No record of the guest's writes then tells where they differ from another node's.
+// InDoubt reports whether the images here may hold something other than what the VM has written. No
+// record of the VM's writes then shows where they differ from another host's.
 func (k *Disks) InDoubt() bool {
 	return k.layout.Unchecked() || k.layout.Doubtful() || slices.Contains(k.Book.ListStrange(), true)
 }
 
-// doubtImages has the other node keep its images, if a rollback is about to replace ones that may
+// doubtImages has the other host keep its images, if a rollback is about to replace ones that may
 // have changed.
 func (k *Disks) doubtImages() error {
 	if k.Book.Replace() {
@@ -31,13 +32,15 @@ func (k *Disks) doubtImages() error {
 	return nil
 }
 
-// noteUnchecked is the second note of a gap in the records, and the only one that 0011e8a6 reads.
+// noteUnchecked notes a second time, outside the images' records, that those have a gap. Release
+// 0011e8a6 reads only this note.
 func (k *Disks) noteUnchecked() error {
 	k.forgetOrigin() // so that an operator's repair ends the doubt
 	if k.layout.Unchecked() {
 		return nil
 	}
-	if err := k.layout.NoteUnchecked(); err != nil || k.wasDeleted.Load() { // a new VM has no earlier disks
+	// A new VM has no earlier disks, so it gets no event.
+	if err := k.layout.NoteUnchecked(); err != nil || k.wasDeleted.Load() {
 		return err
 	}
 	k.Say("colod cannot prove that the VM's disks are as it left them, so the other host keeps its own, with the ending .undamaged; " +
@@ -45,17 +48,20 @@ func (k *Disks) noteUnchecked() error {
 	return nil
 }
 
-// origin is the trail from which the guest was started, and the other node of its session.
+// origin is the trail of the images from which the VM was started, and the other host of that
+// trail's session.
 type origin struct {
 	disk.Trail
-	With  string `json:"with"`
-	Until int64  `json:"until_ns,omitempty"` // the end of its lease, if the VM had not ended
+	With string `json:"with"`
+	// Until is the end of the trail's lease, if colod had not seen QEMU end.
+	Until int64 `json:"until_ns,omitempty"`
 }
 
 func (k *Disks) forgetOrigin() { k.learn(func(f *findings) { f.Origin = origin{} }) }
 
-// findUncheckedOrigin returns the origin unless a copy to node checks it. A third node inherits it
-// with the disks, because it may be the one that later overwrites those of the origin's node.
+// findUncheckedOrigin returns the origin, unless a copy to the host node checks it. A third host
+// inherits the origin with the disks, because that host may later overwrite the images of the host
+// that the origin names.
 func (k *Disks) findUncheckedOrigin(node string) origin {
 	if o := k.known().Origin; o.With != node {
 		return o
@@ -63,9 +69,10 @@ func (k *Disks) findUncheckedOrigin(node string) origin {
 	return origin{}
 }
 
-// checkOrigin refuses a copy to a node whose trail does not fit the one that the guest was started
-// from. This host may then have been set back together with its notes, as by a snapshot of its file
-// system. In the next attempt the other node keeps its images. written is that of its trail.
+// checkOrigin refuses a copy to a host whose trail, other, does not fit the trail that the VM was
+// started from. This host may then have been set back together with its notes, as by a snapshot of
+// its file system. In the next attempt the other host keeps its images. written is the field
+// Written of the other host's trail.
 func (k *Disks) checkOrigin(node string, other *disk.Trail, written int64) error {
 	own := k.known().Origin
 	if other == nil || own == (origin{}) || own.With != node {
@@ -86,7 +93,8 @@ func (k *Disks) checkOrigin(node string, other *disk.Trail, written int64) error
 // finishTimeout is for a commit of large overlays to a slow disk.
 const finishTimeout = time.Hour
 
-// finishTakeover makes the images whole before they are set aside, or get new overlays.
+// finishTakeover commits the overlays that a takeover has left, before the images are set aside or
+// get new overlays.
 func (k *Disks) finishTakeover() error {
 	ctx, cancel := context.WithTimeout(k.Ctx, finishTimeout)
 	defer cancel()
@@ -94,7 +102,8 @@ func (k *Disks) finishTakeover() error {
 	return err
 }
 
-// Quitting is called when QEMU has announced its orderly end, before the pair's machine knows.
+// Quitting is called when QEMU has announced its orderly end, before the pair machine learns of
+// that.
 func (k *Disks) Quitting() {
 	if !k.Replicates() {
 		return

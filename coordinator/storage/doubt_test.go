@@ -20,8 +20,8 @@ import (
 	"colod/qmp/disk"
 )
 
-// TestImageChangedWhileOff: whatever happens to an image while its host is off, the guest does not
-// start from it, or the other node is asked to keep its own.
+// TestImageChangedWhileOff: whatever happens to an image while its host is off, the VM does not
+// start from it, or the other host is asked to keep its own.
 func TestImageChangedWhileOff(t *testing.T) {
 	const size = 1 << 20
 	content := func(fill string) []byte { return append([]byte("QFI\xfb"), bytes.Repeat([]byte(fill), size-4)...) }
@@ -39,7 +39,7 @@ func TestImageChangedWhileOff(t *testing.T) {
 	for _, c := range []struct {
 		name, format string
 		change       func(path string) error
-		lost         string // why the guest is not started; "": it is
+		lost         string // why the VM is not started; "": it is
 	}{
 		{"missing", "raw", os.Remove, "does not exist"},
 		{"new", "raw", func(p string) error {

@@ -14,20 +14,24 @@ import (
 	"colod/qmp/disk"
 )
 
-// vmFault is a fault and the VM that has it, by the machine's number.
-type vmFault struct {
+// This file handles the disk errors that QEMU reports. It ends the session in favour of the healthy
+// host, keeps the error for the status, and regularly tries to resume a VM that is paused at it.
+
+// qemuFault is a disk fault, with the pair machine's number for the QEMU that has it.
+type qemuFault struct {
 	api.DiskFault
 	vm uint64
 }
 
 const (
-	// retryEvery is the time between two attempts to let a guest go on that stands still at a disk error.
+	// retryEvery is the time between two attempts to resume a VM that is paused at a disk error.
 	retryEvery = 5 * time.Second
-	// calmAfter is how long it must run without another error to count as mended.
+	// calmAfter is how long the VM must run without another error before the fault counts as
+	// repaired.
 	calmAfter = 2 * time.Second
 )
 
-// Event takes one of QEMU's.
+// Event handles an event of QEMU, if that reports a disk fault.
 func (k *Disks) Event(vm *platform.Running, e qmp.Event) {
 	if k == nil {
 		return
@@ -40,7 +44,8 @@ func (k *Disks) Event(vm *platform.Running, e qmp.Event) {
 	}
 }
 
-// Resumed is called when the guest runs again.
+// Resumed is called when the VM runs again. If no other fault follows within calmAfter, the status
+// no longer shows a pause.
 func (k *Disks) Resumed() {
 	if k == nil {
 		return
@@ -52,7 +57,7 @@ func (k *Disks) Resumed() {
 	time.AfterFunc(calmAfter, func() {
 		k.Loop(func(*pair.Machine) {
 			if k.last.Load() != was {
-				return // it did not last
+				return // another fault has followed
 			}
 			now := *was
 			now.Stopped = ""
@@ -62,10 +67,11 @@ func (k *Disks) Resumed() {
 	})
 }
 
-// statusIOError is QEMU's word for a guest that it has stopped at a disk error.
+// statusIOError is QEMU's run state for a VM that it has paused at a disk error.
 const statusIOError = "io-error"
 
-// Found takes the status of a VM that an earlier colod had.
+// Found takes the run state of a QEMU that an earlier colod has left. A pause at a disk error is
+// handled like a new fault.
 func (k *Disks) Found(vm *platform.Running, status string) {
 	if k != nil && status == statusIOError {
 		k.Loop(func(m *pair.Machine) {
@@ -74,12 +80,13 @@ func (k *Disks) Found(vm *platform.Running, status string) {
 	}
 }
 
-// retry lets a guest that stands still at a disk error make its request again from time to time, until it goes
-// on or ends. It runs on a goroutine of its own.
+// retry regularly resumes a VM that is paused at a disk error, so that QEMU repeats the request. It
+// returns when the VM keeps running or QEMU ends, and runs on a goroutine of its own.
 func (k *Disks) retry(vm *platform.Running) {
 	t := time.NewTicker(retryEvery)
 	defer t.Stop()
-	// The first at once: a copy that failed may have stopped the guest, and is gone when the worker is free.
+	// The first attempt is made at once. A failed copy may have paused the VM, and that copy is
+	// over when the attempt gets its turn.
 	for first := true; ; first = false {
 		if !first {
 			select {
@@ -103,8 +110,9 @@ func (k *Disks) retry(vm *platform.Running) {
 	}
 }
 
-// tryAgain has one attempt made, unless one waits for its turn already: with a QEMU that hangs each takes its time there, and the end of a session
-// would wait for all of them. It is called on the machine's goroutine.
+// tryAgain starts one attempt to resume the VM, unless another attempt waits for its turn already.
+// With a QEMU that hangs, each attempt waits for its timeout, and the end of a session would wait
+// for all of them. tryAgain is called on the pair machine's goroutine.
 func (k *Disks) tryAgain(m *pair.Machine, vm *platform.Running) {
 	if m.HeldStill() || !k.trying.CompareAndSwap(false, true) {
 		return
@@ -113,16 +121,17 @@ func (k *Disks) tryAgain(m *pair.Machine, vm *platform.Running) {
 		_ = k.Turns(0, func(t platform.Turn) {
 			k.trying.Store(false)
 			if t.VM == vm {
-				k.again(t)
+				k.resumeAfterError(t)
 			}
 		})
 	})
 }
 
-// again is one attempt.
-func (k *Disks) again(t platform.Turn) {
+// resumeAfterError resumes the VM if it is still paused at a disk error.
+func (k *Disks) resumeAfterError(t platform.Turn) {
 	if k.Session().Replicates() {
-		return // the session is about to end; until then the other image could confirm a repeated flush
+		// The session is about to end; until then the other image could confirm a repeated flush.
+		return
 	}
 	ctx, cancel := context.WithTimeout(k.Ctx, settleTimeout)
 	defer cancel()
@@ -134,10 +143,11 @@ func (k *Disks) again(t platform.Turn) {
 	}
 }
 
-// note keeps a fault for the status. It reports whether it is a new one: not the repetition of the last within
-// a minute. While the guest stands still at a fault that one stays: QEMU tells of others late, one a second.
+// note keeps a fault for the status. It reports whether the fault is new, which it is not if it
+// repeats the last one within a minute. While the VM is paused at a fault, that fault stays in the
+// status, because QEMU reports others late, one per second.
 func (k *Disks) note(vm *platform.Running, f disk.Fault, stopped string) bool {
-	now := &vmFault{api.DiskFault{Disk: f.Disk, Write: f.Write, Text: f.String(), At: time.Now(), Stopped: stopped}, vm.ID}
+	now := &qemuFault{api.DiskFault{Disk: f.Disk, Write: f.Write, Text: f.String(), At: time.Now(), Stopped: stopped}, vm.ID}
 	was := k.last.Load()
 	if stopped == "" && was != nil && was.Stopped != "" && was.vm == vm.ID {
 		return false
@@ -146,14 +156,15 @@ func (k *Disks) note(vm *platform.Running, f disk.Fault, stopped string) bool {
 	return was == nil || was.Text != now.Text || was.Stopped != now.Stopped || now.At.Sub(was.At) > time.Minute
 }
 
-// notReplicated is why a pair whose disk stream ended like this is not protected.
+// notReplicated returns the reason why a VM is unprotected after its disk stream has ended with
+// err.
 func notReplicated(err error) string { return "the disks are no longer replicated: " + sentence(err) }
 
 // isStale reports whether a fault says nothing about the disks as they are now.
 func (k *Disks) isStale(s *Session, f disk.Fault) bool {
 	switch f.Where {
 	case disk.Guest:
-		return k.orphaned.Load() // no disk has failed, and the guest is resumed when it is freed
+		return k.orphaned.Load() // no disk has failed, and the VM is resumed when its QEMU is freed
 	case disk.Remote:
 		// The image was cut off, or is that of an earlier session: QEMU holds such an event back for up to a second.
 		return !s.Replicates() || f.Replica && s.isBeforeAttach(f.At)
@@ -161,23 +172,25 @@ func (k *Disks) isStale(s *Session, f disk.Fault) bool {
 	return false
 }
 
-// explainPause is what people read of a guest that QEMU has paused at a disk error. After one failed
-// fdatasync, the kernel has dropped the data, and QEMU fails each later flush (page_cache_inconsistent).
+// explainPause returns the text for operators about a VM that QEMU has paused at a disk error.
+// After one failed fdatasync, the kernel has dropped the data, and QEMU fails each later flush
+// (page_cache_inconsistent).
 func (k *Disks) explainPause() string {
 	return "the VM is paused in this request, which is repeated every 5 s until the cause is repaired; no confirmed write is lost. " +
 		"If it stays paused then, the host has dropped cached data: run colod shutdown " + k.Pair.Name + " --now, and start it again"
 }
 
-// fault answers a disk error, on the machine's goroutine. QEMU itself keeps a request waiting that the
-// image here has failed (see replica.go in package disk). So all that is left is to end the session in
-// favour of the healthy host, and to repeat the request.
+// fault handles a disk error, on the pair machine's goroutine. If the image here has failed a
+// request, QEMU itself keeps that request waiting (see replica.go in package disk). So all that is
+// left is to end the session in favour of the healthy host, and to repeat the request.
 func (k *Disks) fault(m *pair.Machine, vm *platform.Running, f disk.Fault) {
 	s := k.Session()
 	if k.isStale(s, f) {
 		return
 	}
 	if err := s.lost(); f.Where == disk.Remote && err != nil {
-		// No disk failed: QEMU says so of a connection that broke, and may say it before the stream does.
+		// No disk has failed. QEMU reports a broken connection as a disk error, and may do so
+		// before the stream reports it.
 		k.Post(pair.COLOExit{VM: vm.ID, Reason: notReplicated(err)})
 		return
 	}
@@ -204,7 +217,8 @@ func (k *Disks) fault(m *pair.Machine, vm *platform.Running, f disk.Fault) {
 		if isNew && s.Replicates() {
 			k.Say(f.String() + "; read from the other host's image instead: replace the disk here after a switchover")
 		}
-	case hasSession && stopped != "" && !hasCause: // a copy of changes also pauses the guest if the other host fails
+	// A copy of changes also pauses the VM if the other host fails.
+	case hasSession && stopped != "" && !hasCause:
 		k.Post(pair.VMHung{VM: vm.ID, Reason: f.String()})
 	case hasSession:
 		k.Post(pair.VMHung{VM: vm.ID, Reason: "the disks of host " + k.Node + " have failed: " + f.String()})

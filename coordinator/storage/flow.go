@@ -17,6 +17,10 @@ import (
 	"colod/qmp/disk"
 )
 
+// This file limits how many disk writes pile up between two checkpoints. A checkpoint has to wait
+// for them while the VM is paused, and a takeover has to write out the secondary's overlays.
+// Package diskflow measures the writes; this file applies its limits on each host.
+
 // connectData makes one of the primary's NBD connections.
 func (s *Session) connectData(ctx context.Context) (net.Conn, error) {
 	conn, err := s.connect(ctx, forData)
@@ -26,15 +30,17 @@ func (s *Session) connectData(ctx context.Context) (net.Conn, error) {
 	return s.flow.WatchWrites(conn), nil
 }
 
-// limitWrites keeps the guest's writes from piling up for a checkpoint, from the end of the copy to the
-// end of the session. due is nil on the secondary's node.
+// limitWrites keeps the VM's writes from piling up for a checkpoint, from the end of the copy to
+// the end of the session. due is called when the writes call for a checkpoint, and is nil on the
+// secondary's host.
 func (k *Disks) limitWrites(s *Session, due func()) {
 	maxPause := func() time.Duration { return settings.ReadLive(k.Ctx, k.Pair).Checkpoint.MaxPause.D() }
 	s.flow.Start(diskflow.Options{MaxPause: maxPause, WriteOut: k.syncImages, Due: due, IsPauseLong: k.IsPauseLong})
 }
 
-// limitSecondaryWrites also bounds what the VM here writes into its overlays. Its writes cost no
-// sync, so it would run far ahead of the primary, and a takeover would have to write all that out.
+// limitSecondaryWrites is limitWrites for the secondary's host. It also bounds what the QEMU here
+// writes into its overlays. Those writes cost no sync, so the secondary would run far ahead of the
+// primary, and a takeover would have to write all of them out.
 func (k *Disks) limitSecondaryWrites(s *Session) {
 	k.limitWrites(s, nil)
 	if vm := k.VM(); vm != nil {
@@ -42,7 +48,7 @@ func (k *Disks) limitSecondaryWrites(s *Session) {
 	}
 }
 
-// The overlays are measured again when a VM that writes fastestWriter bytes per ms would have
+// The overlays are measured again when a QEMU that writes fastestWriter bytes per ms would have
 // filled them.
 const (
 	fastestWriter                     = 1 << 20
@@ -62,7 +68,7 @@ func (k *Disks) boundOverlays(s *Session, vm *platform.Running) {
 			isHeld = isFull
 			hadFailed := failure != nil
 			failure = k.stepper(vm)(ctx, func(ctx context.Context, q disk.QMP) error {
-				if !s.Replicates() { // a takeover may have had its turn, and nothing would end the hold
+				if !s.Replicates() { // a takeover may have had its turn; nothing would end the hold
 					return errNotProtected
 				}
 				return k.layout.HoldWrites(ctx, q, isHeld)
@@ -75,7 +81,7 @@ func (k *Disks) boundOverlays(s *Session, vm *platform.Running) {
 	}
 }
 
-// endHold is for a VM that boundOverlays no longer watches.
+// endHold lets a QEMU write freely that boundOverlays no longer watches.
 func (k *Disks) endHold(ctx context.Context, q disk.QMP) {
 	ctx, cancel := context.WithTimeout(ctx, platform.CheckTimeout)
 	defer cancel()
@@ -84,7 +90,8 @@ func (k *Disks) endHold(ctx context.Context, q disk.QMP) {
 	}
 }
 
-// limitPrimaryWrites also asks for a checkpoint whenever the secondary's overlays are large enough.
+// limitPrimaryWrites is limitWrites for the primary's host. It also asks for a checkpoint whenever
+// the secondary's overlays are large enough.
 func (k *Disks) limitPrimaryWrites(s *Session, vm *platform.Running, answersRounds bool) {
 	due := make(chan struct{}, 1)
 	k.limitWrites(s, func() {
@@ -119,11 +126,11 @@ func (k *Disks) limitPrimaryWrites(s *Session, vm *platform.Running, answersRoun
 	})
 }
 
-// settleWrites returns when the guest's writes are on the disks of both nodes, as far as that can be
-// while it runs. It needs a turn at the VM: a change of the block graph would wait for the held
-// completions, with QEMU's main loop stopped.
+// settleWrites returns when the VM's writes are on the disks of both hosts, as far as that is
+// possible while the VM runs. It needs a turn at QEMU, because a change of the block graph would
+// wait for the held completions, with QEMU's main loop stopped.
 func (k *Disks) settleWrites(ctx context.Context, s *Session, q disk.QMP) error {
-	if !s.Replicates() { // the gate may be gone
+	if !s.Replicates() { // the block node "gate" may be gone
 		return errNotProtected
 	}
 	return diskflow.Settle(ctx, q, func() bool { return s.Unanswered() != 0 }, func(ctx context.Context) error {
@@ -132,7 +139,8 @@ func (k *Disks) settleWrites(ctx context.Context, s *Session, q disk.QMP) error 
 	})
 }
 
-// beginSync starts syncImages. The returned function waits for it, but a disk that hangs does not keep the caller.
+// beginSync starts syncImages. The returned function waits for the sync, but only until its context
+// ends, so that a disk that hangs does not block the caller.
 func (k *Disks) beginSync() (await func(context.Context) error) {
 	done := make(chan struct{})
 	k.Go(func() { k.syncImages(); close(done) })
@@ -150,7 +158,7 @@ func (k *Disks) beginSync() (await func(context.Context) error) {
 // a failed write-out once to each open file, so QEMU's next flush fails too.
 func (k *Disks) syncImages() { k.visitImages(func(fd int) { _ = unix.Fdatasync(fd) }) }
 
-// visitImages leaves out those that cannot be opened.
+// visitImages calls do for each replicated image that can be opened.
 func (k *Disks) visitImages(do func(fd int)) {
 	for _, d := range k.layout.Disks {
 		if d.Kind != disk.Replicated {

@@ -15,16 +15,20 @@ import (
 	"colod/qmp/disk"
 )
 
+// This file has the protocol between the two hosts of a session for their disks. The primary's host
+// makes all connections, and the secondary's host serves them. Around each copy they hold a "talk":
+// a short exchange of JSON messages about their images.
+
 // A connection for the disks begins with one byte that says what it carries.
 const (
-	forTalk  byte = 'T' // what the two nodes say of their images
+	forTalk  byte = 'T' // the talk: messages of the two hosts about their images
 	forData  byte = 'D' // one NBD connection
-	forSums  byte = 'S' // digests of what the images hold; only to a node that offers them
-	forSaved byte = 'P' // one request about the guest's snapshots
-	forRound byte = 'R' // one request to flush the images; only to a node that knows rounds
+	forSums  byte = 'S' // digests of what the images hold; only to a host that offers them
+	forSaved byte = 'P' // one request about the VM's snapshots
+	forRound byte = 'R' // one request to flush the images; only to a host that knows rounds
 )
 
-// Serve serves a connection that the session's other node has made, on its goroutine.
+// Serve serves a connection that the session's other host has made, on the connection's goroutine.
 func (k *Disks) Serve(ctx context.Context, conn net.Conn, s *Session) error {
 	var what [1]byte
 	if _, err := io.ReadFull(conn, what[:]); err != nil {
@@ -55,34 +59,44 @@ func (k *Disks) Serve(ctx context.Context, conn net.Conn, s *Session) error {
 	return fmt.Errorf("disk connection for %q is not known", what[:])
 }
 
-// Talk between the nodes about their images: one JSON object after the other, each in its turn. The secondary's
-// node begins with what its images are worth; the speaker says that it copies, then that they are equal.
+// word is one message of the talk, sent as a JSON object. The hosts send in turns. The secondary's
+// host begins with an offer that describes its images. The primary's host announces the copy, and
+// later reports that the images are equal. The comment of each field names its sender.
 type word struct {
 	Offer *disk.Offer `json:"offer,omitempty"` // secondary, first
-	Copy  string      `json:"copy,omitempty"`  // speaker: "all" or "changes"
-	Equal bool        `json:"equal,omitempty"` // speaker: the images are equal
-	Keep  bool        `json:"keep,omitempty"`  // speaker, then: the former images are needed until both nodes have the same snapshots
-	Spare bool        `json:"spare,omitempty"` // speaker: nothing was written to the images, and nothing will be
-	Done  bool        `json:"done,omitempty"`  // secondary: noted
-	Error string      `json:"error,omitempty"` // secondary: cannot
+	Copy  string      `json:"copy,omitempty"`  // primary: "all" or "changes"
+	Equal bool        `json:"equal,omitempty"` // primary: the images are equal
+	// Keep is sent by the primary, with Equal: the former images are needed until both hosts have the same snapshots.
+	Keep bool `json:"keep,omitempty"`
+	// Spare is sent by the primary: nothing was written to the images, and nothing will be.
+	Spare bool   `json:"spare,omitempty"`
+	Done  bool   `json:"done,omitempty"`  // secondary: the message is carried out and noted
+	Error string `json:"error,omitempty"` // secondary: why it cannot carry the message out
 
-	Rounds   bool        `json:"rounds,omitempty"`    // secondary, with the offer: it answers forRound
+	// Rounds is sent by the secondary, with the offer: it answers forRound.
+	Rounds   bool        `json:"rounds,omitempty"`
 	Trail    *disk.Trail `json:"trail,omitempty"`     // secondary, with the offer
-	WantsLog bool        `json:"wants_log,omitempty"` // speaker, with Copy
-	Activity []byte      `json:"activity,omitempty"`  // secondary, in reply: the file of its trail's activity log
-	Round    uint64      `json:"round,omitempty"`     // speaker, on forRound
-	Unlogged bool        `json:"unlogged,omitempty"`  // speaker, on forRound: its activity log has failed
-	Origin   origin      `json:"origin,omitzero"`     // speaker, with Equal: see findUncheckedOrigin
+	WantsLog bool        `json:"wants_log,omitempty"` // primary, with Copy
+	// Activity is sent by the secondary, in reply: the file of its trail's activity log.
+	Activity []byte `json:"activity,omitempty"`
+	Round    uint64 `json:"round,omitempty"` // primary, on forRound
+	// Unlogged is sent by the primary, on forRound: its activity log has failed.
+	Unlogged bool `json:"unlogged,omitempty"`
+	// Origin is sent by the primary, with Equal: see findUncheckedOrigin.
+	Origin origin `json:"origin,omitzero"`
 
-	Crosscheck   activitylog.Terms `json:"crosscheck,omitempty"`   // secondary, with the offer and its Activity
-	Crosschecked bool              `json:"crosschecked,omitempty"` // speaker, with Copy: the crosscheck has passed
-	Differs      bool              `json:"differs,omitempty"`      // speaker, in place of Copy: it has failed
+	// Crosscheck is sent by the secondary, with the offer and its Activity.
+	Crosscheck activitylog.Terms `json:"crosscheck,omitempty"`
+	// Crosschecked is sent by the primary, with Copy: the crosscheck has passed.
+	Crosschecked bool `json:"crosschecked,omitempty"`
+	// Differs is sent by the primary, in place of Copy: it has failed.
+	Differs bool `json:"differs,omitempty"`
 
 	Clock   int64 `json:"clock_ns,omitempty"`   // both, on forRound: the sender's wall clock
 	Written int64 `json:"written_ns,omitempty"` // secondary, with Trail: see trail.Written
 }
 
-// maxTalk bounds what one side reads of the other, in bytes.
+// maxTalk bounds what one side reads from the other, in bytes.
 const (
 	maxTalk     = 8 << 20
 	maxActivity = maxTalk / 2 // the log of 30 TiB
@@ -96,12 +110,12 @@ type talker struct {
 	stop func() bool
 
 	offer  disk.Offer // what the other side has offered; set by listen
-	keep   bool       // it is to keep its former images for longer than the copy takes
-	origin origin     // it is to inherit
+	keep   bool       // the other host is to keep its former images for longer than the copy takes
+	origin origin     // the origin that the other host is to inherit
 
-	rounds   bool              // it knows rounds; set by listen
+	rounds   bool              // the other host knows rounds; set by listen
 	trail    *disk.Trail       // of its images; set by listen
-	written  int64             // that trail's; set by listen
+	written  int64             // the field Written of that trail; set by listen
 	activity []byte            // its activity log; set by begin, or by listen for a crosscheck
 	terms    activitylog.Terms // of the crosscheck that it asks for; set by listen
 }
@@ -118,13 +132,14 @@ func (t *talker) close() {
 	t.conn.Close()
 }
 
-func (t *talker) say(w word) error {
-	_ = t.conn.SetWriteDeadline(time.Now().Add(sayTimeout))
+func (t *talker) send(w word) error {
+	_ = t.conn.SetWriteDeadline(time.Now().Add(sendTimeout))
 	return t.out.Encode(w)
 }
 
-// hear waits for a word; limit 0 is without one: the session's end breaks it off.
-func (t *talker) hear(limit time.Duration) (w word, err error) {
+// receive waits for a message. With limit 0 there is no timeout, and only the session's end
+// interrupts the wait.
+func (t *talker) receive(limit time.Duration) (w word, err error) {
 	var at time.Time
 	if limit > 0 {
 		at = time.Now().Add(limit)
@@ -140,11 +155,11 @@ func (t *talker) hear(limit time.Duration) (w word, err error) {
 }
 
 const (
-	sayTimeout  = 5 * time.Second
-	noteTimeout = 30 * time.Second // for a note that the other node writes to its disk
+	sendTimeout = 5 * time.Second
+	noteTimeout = 30 * time.Second // for a note that the other host writes to its disk
 )
 
-// talk begins one with the session's other node.
+// talk begins a talk with the session's other host.
 func (s *Session) talk(ctx context.Context) (*talker, error) {
 	conn, err := s.connect(ctx, forTalk)
 	if err != nil {
@@ -153,9 +168,9 @@ func (s *Session) talk(ctx context.Context) (*talker, error) {
 	return newTalker(conn, s), nil
 }
 
-// listen hears what the other node offers.
+// listen receives the other host's offer.
 func (t *talker) listen() error {
-	w, err := t.hear(noteTimeout)
+	w, err := t.receive(noteTimeout)
 	if err != nil {
 		return err
 	}
@@ -167,7 +182,9 @@ func (t *talker) listen() error {
 	return nil
 }
 
-// begin answers the offer with what is copied; since is the session since which only changes are, or "".
+// begin answers the offer by announcing what is copied. If only changes are copied, since is the
+// session since which they were made. Otherwise it is "". knows reports whether QEMU has recorded
+// all changes since a session.
 func (t *talker) begin(knows func(base string) (bool, error)) (since string, err error) {
 	what := "all"
 	if yes, err := knows(t.offer.Base); err != nil {
@@ -175,10 +192,10 @@ func (t *talker) begin(knows func(base string) (bool, error)) (since string, err
 	} else if yes {
 		what, since = "changes", t.offer.Base
 	}
-	if err := t.say(word{Copy: what, Crosschecked: t.terms != nil, WantsLog: t.trail != nil && t.trail.Primary}); err != nil {
+	if err := t.send(word{Copy: what, Crosschecked: t.terms != nil, WantsLog: t.trail != nil && t.trail.Primary}); err != nil {
 		return "", err
 	}
-	w, err := t.hear(noteTimeout)
+	w, err := t.receive(noteTimeout)
 	if err == nil && !w.Done {
 		err = errors.New("the other host did not agree")
 	}
@@ -186,12 +203,12 @@ func (t *talker) begin(knows func(base string) (bool, error)) (since string, err
 	return since, err
 }
 
-// equal tells that the images are equal, and waits until that is noted.
+// equal reports that the images are equal, and waits until the other host has noted that.
 func (t *talker) equal() error {
-	if err := t.say(word{Equal: true, Keep: t.keep, Origin: t.origin}); err != nil {
+	if err := t.send(word{Equal: true, Keep: t.keep, Origin: t.origin}); err != nil {
 		return fmt.Errorf("report that the disks are equal: %w", err)
 	}
-	w, err := t.hear(noteTimeout)
+	w, err := t.receive(noteTimeout)
 	if err == nil && !w.Done {
 		err = errors.New("the other host did not agree")
 	}
@@ -201,17 +218,20 @@ func (t *talker) equal() error {
 	return nil
 }
 
-// spare tells that the other images are as they were, and waits until that is noted, if it can be.
+// spare reports that the copy has not written the other host's images, and waits until that host
+// has noted it. Errors are ignored.
 func (t *talker) spare() {
-	if t.say(word{Spare: true}) == nil {
-		_, _ = t.hear(noteTimeout)
+	if t.send(word{Spare: true}) == nil {
+		_, _ = t.receive(noteTimeout)
 	}
 }
 
-// flushEvery is the time between two flushes of images that are being copied: so the last one, for which the primary's node waits, is short.
+// flushEvery is the time between two flushes of images that are being copied. These flushes keep
+// the last one short, for which the primary's host waits.
 const flushEvery = 10 * time.Second
 
-// keepFlushed has the images here written out to the disk from time to time. The returned function ends that, and does it once more.
+// keepFlushed has the images here written out to the disk from time to time. The returned function
+// ends that, and flushes them once more.
 func (k *Disks) keepFlushed(ctx context.Context, s *Session) (last func() error) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
@@ -222,7 +242,7 @@ func (k *Disks) keepFlushed(ctx context.Context, s *Session) (last func() error)
 		for {
 			select {
 			case <-t.C:
-				_ = k.writeOut(ctx, s) // the last one counts
+				_ = k.writeOut(ctx, s) // only the result of the last flush counts
 			case <-ctx.Done():
 				return
 			}
@@ -237,7 +257,8 @@ func (k *Disks) keepFlushed(ctx context.Context, s *Session) (last func() error)
 	}
 }
 
-// flush has QEMU write out the images here. Without the VM they are not whole: it keeps a part of them in its memory until then.
+// flush has QEMU write out the images here. It fails if QEMU has ended: QEMU keeps a part of the
+// images in its memory until a flush, so they are then not whole.
 func (k *Disks) flush(ctx context.Context, s *Session) error {
 	if k.VM() == nil {
 		return errors.New("the QEMU that received the disks has ended")
@@ -252,7 +273,7 @@ func (k *Disks) answer(ctx context.Context, conn net.Conn, s *Session) error {
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	defer stop()
 	fail := func(err error) error {
-		_ = t.say(word{Error: termsafe.Foreign(sentence(err))})
+		_ = t.send(word{Error: termsafe.Foreign(sentence(err))})
 		return err
 	}
 	o, err := k.layout.Offer()
@@ -265,14 +286,15 @@ func (k *Disks) answer(ctx context.Context, conn net.Conn, s *Session) error {
 	}
 	if terms := s.terms.Load(); terms != nil {
 		offer.Crosscheck, offer.Activity = *terms, k.readActivity()
-		if last := k.lastTrail.Load(); last != nil { // it can only speak against the source
+		// Even a doubted trail is sent, because it can only count against the source.
+		if last := k.lastTrail.Load(); last != nil {
 			offer.Trail, offer.Written = &last.Trail, last.Written
 		}
 	}
-	if err := t.say(offer); err != nil {
+	if err := t.send(offer); err != nil {
 		return err
 	}
-	w, err := k.hearPlan(t, offer.Crosscheck)
+	w, err := k.receivePlan(t, offer.Crosscheck)
 	if err != nil {
 		return err
 	}
@@ -290,11 +312,11 @@ func (k *Disks) answer(ctx context.Context, conn net.Conn, s *Session) error {
 	if w.WantsLog {
 		reply.Activity = k.readActivity()
 	}
-	if err := t.say(reply); err != nil {
+	if err := t.send(reply); err != nil {
 		return err
 	}
 	flushed := k.keepFlushed(ctx, s)
-	w, err = t.hear(0)
+	w, err = t.receive(0)
 	if err != nil {
 		_ = flushed()
 		return fmt.Errorf("the disks were not copied to the end: %w", err)
@@ -305,7 +327,7 @@ func (k *Disks) answer(ctx context.Context, conn net.Conn, s *Session) error {
 		if err := k.layout.Spared(s.Name); err != nil {
 			return fail(err)
 		}
-		return t.say(word{Done: true})
+		return t.send(word{Done: true})
 	}
 	if !w.Equal {
 		return fail(errors.New("unexpected message from the primary's host"))
@@ -324,5 +346,5 @@ func (k *Disks) answer(ctx context.Context, conn net.Conn, s *Session) error {
 	if err != nil {
 		return fail(err)
 	}
-	return t.say(word{Done: true})
+	return t.send(word{Done: true})
 }

@@ -14,12 +14,14 @@ import (
 	"colod/qmp/disk"
 )
 
-// A snapshot can have the guest's memory, of the same moment as its disks. QEMU cannot write the memory to a file and to another node at the same time.
-// So the guest runs unprotected while it is being saved. In the end it is paused for a moment, for the rest of the memory and for the disks. Then it is
-// protected again, while its disks are still being copied.
+// A snapshot can include the VM's memory, from the same moment as its disks. QEMU cannot write the
+// memory to a file and to another host at the same time. So the VM runs unprotected while its
+// memory is saved. At the end it is paused for a moment, for the rest of the memory and for the
+// disks. Then it is protected again, while the snapshot's disks are still being copied.
 
-// alone ends the protection of the guest, until the pair's machine is told that its memory is no longer being saved.
-func (r *Requests) alone(ctx context.Context) error {
+// endProtection leaves the VM unprotected, until an event pair.Saving reports that its memory is no
+// longer being saved.
+func (r *Requests) endProtection(ctx context.Context) error {
 	r.Post(pair.Saving{On: true})
 	err := r.AskIf(ctx, pair.Ask{Op: pair.OpAlone, Why: "its memory is being saved for a snapshot"}, func(m *pair.Machine) error {
 		if m.Paused() || m.HeldStill() {
@@ -33,10 +35,10 @@ func (r *Requests) alone(ctx context.Context) error {
 	return err
 }
 
-// errHostEnds ends a snapshot with the guest's memory: the guest has to be copied to another node instead.
+// errHostEnds ends a snapshot with the VM's memory: the VM has to be copied to another host instead.
 var errHostEnds = errors.New("the snapshot was cancelled, because this host is being shut down: take it again on the VM's new host")
 
-// mayGiveUp returns a context that StopSaving ends, until end is called.
+// mayGiveUp returns a context that StopSaving can cancel until end is called.
 func (r *Requests) mayGiveUp(ctx context.Context) (_ context.Context, end func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	giveUp := context.CancelFunc(func() { cancel(errHostEnds) })
@@ -44,7 +46,7 @@ func (r *Requests) mayGiveUp(ctx context.Context) (_ context.Context, end func()
 	return ctx, func() { r.giveUp.Store(nil); cancel(nil) }
 }
 
-// StopSaving ends the saving of the guest's memory, because its host ends.
+// StopSaving cancels the saving of the VM's memory, because this host is being shut down.
 func (r *Requests) StopSaving() {
 	if giveUp := r.giveUp.Load(); giveUp != nil {
 		(*giveUp)()
@@ -55,10 +57,11 @@ func (r *Requests) StopSaving() {
 type memoryFile struct {
 	*os.File
 	of     *disk.SavedMemory
-	paused time.Duration // that the guest was
+	paused time.Duration // how long the VM was paused
 }
 
-// openMemory finds out whether the guest's memory can be saved, and whether there is room for it.
+// openMemory creates the file for the VM's memory. It fails if the memory cannot be saved, or if
+// there is no room for it.
 func (r *Requests) openMemory(ctx context.Context, s *disk.Saved) (*memoryFile, error) {
 	guest, err := r.Guest()
 	if err != nil {
@@ -77,7 +80,7 @@ func (r *Requests) openMemory(ctx context.Context, s *disk.Saved) (*memoryFile, 
 	if err != nil {
 		return nil, err
 	}
-	f, err := r.layout.SaveMemory(s, size+size/4) // some of it is written twice
+	f, err := r.layout.SaveMemory(s, size+size/4) // some of the memory is written twice
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +88,7 @@ func (r *Requests) openMemory(ctx context.Context, s *disk.Saved) (*memoryFile, 
 	return &memoryFile{File: f, of: s.Memory}, nil
 }
 
-// save writes the guest's memory, and has the disks taken in the same moment.
+// save writes the VM's memory, and calls take to capture the disks at the same moment.
 func (f *memoryFile) save(ctx context.Context, vm *platform.Running, take func(context.Context) error, tell func(api.SnapshotProgress)) error {
 	tell(api.SnapshotProgress{What: "saving the memory; the VM runs, and is not protected meanwhile"})
 	stop, done := make(chan struct{}), make(chan struct{})
@@ -120,7 +123,8 @@ func (f *memoryFile) complete(tell func(api.SnapshotProgress)) error {
 	return err
 }
 
-// GoesOn is the memory that the guest goes on with when it is started now; nil: it boots. It is asked once for each start.
+// GoesOn returns the saved memory from which the VM resumes if it is started now: the VM's
+// description, and the file. It returns nil if the VM boots. It is called once for each start.
 func (k *Disks) GoesOn() (guest json.RawMessage, file string) {
 	if !k.Replicates() {
 		return nil, ""
@@ -135,7 +139,7 @@ func (k *Disks) GoesOn() (guest json.RawMessage, file string) {
 	return s.Memory.Guest, file
 }
 
-// Boots notes why a guest boots that was to go on with the memory of a snapshot.
+// Boots notes why the VM boots, although it was to resume from the memory of a snapshot.
 func (k *Disks) Boots(why error) {
 	text := sentence(why)
 	k.booted.Store(&text)

@@ -9,8 +9,11 @@ import (
 	"colod/qmp/disk"
 )
 
-// findNeeded returns the first image of a snapshot that a VM depends on, as an error, and the
-// snapshot without all such images.
+// A VM may depend on another VM's image or snapshot, for example as its backing file. This file
+// keeps such images from being deleted or replaced.
+
+// findNeeded returns the snapshot without the images that a VM depends on. first describes the
+// first such image, and is nil if there is none.
 func (k *Disks) findNeeded(s disk.Saved) (rest disk.Saved, first, err error) {
 	files, err := vmfiles.Load(k.StateDir, k.Pair.Name)
 	s.Disks = slices.DeleteFunc(slices.Clone(s.Disks), func(d disk.SavedDisk) bool {

@@ -22,7 +22,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// testPair stands for the pair of a guest whose disks are tested, on node a.
+// testPair stands for the driver of a VM whose disks are tested, on host a.
 type testPair struct {
 	machine *pair.Machine
 	vm      *platform.Running
@@ -56,7 +56,7 @@ func (p *testPair) options(t *testing.T, cfg *config.Pair, stateDir string) Opti
 	}
 }
 
-// disks are those of a guest whose disks are described by l.
+// disks are those of a VM whose disks are described by l.
 func (p *testPair) disks(t *testing.T, l *disk.Layout) *Disks {
 	k := &Disks{
 		Options: p.options(t, &config.Pair{Name: "g"}, ""), layout: l,
@@ -73,7 +73,7 @@ func newSession(name, with string) (s *Session, end func()) {
 	return &Session{Name: name, With: with, Ctx: ctx, Key: func(purpose string) [sha256.Size]byte { return sha256.Sum256([]byte(purpose)) }}, end
 }
 
-// protect makes this node the primary's of a protected guest, whose VM has the number it returns.
+// protect makes this host the primary's of a protected VM, whose QEMU has the number it returns.
 func (p *testPair) protect(t *testing.T) (vm uint64) {
 	t.Helper()
 	m := pair.New(pair.Config{Pair: "g", Self: "a", Peers: []string{"b"}, First: true, AutoProtect: true})

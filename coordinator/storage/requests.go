@@ -19,47 +19,60 @@ import (
 	"colod/qmp"
 )
 
-// Requests are what operators ask of a guest's disks. A guest without disks refuses all of them.
+// Requests carries out what operators ask of a VM's disks. For a VM without disks it refuses all
+// requests.
 type Requests struct {
 	*Disks
 	RequestOptions
 
 	rollback rollbackState
 
-	saving  sync.Mutex                         // held while something is done with the guest's snapshots
-	sharing atomic.Pointer[context.CancelFunc] // ends what nobody waits for of that
-	giveUp  atomic.Pointer[context.CancelFunc] // ends the saving of the guest's memory; nil: it is not being saved
+	saving sync.Mutex // held during any operation on the VM's snapshots
+	// sharing cancels such an operation if it runs in the background, see ShareLater.
+	sharing atomic.Pointer[context.CancelFunc]
+	// giveUp ends the saving of the VM's memory; nil: it is not being saved.
+	giveUp atomic.Pointer[context.CancelFunc]
 
-	blocked   atomic.Pointer[string] // the node whose last refusal was for an image that it cannot keep
-	overwrite atomic.Pointer[string] // the node whose images an operator lets be overwritten; nil: none
+	// blocked is the host whose last refusal was for an image that it cannot keep.
+	blocked atomic.Pointer[string]
+	// overwrite is the host whose images an operator allows to be overwritten; nil: none.
+	overwrite atomic.Pointer[string]
 }
 
-// RequestOptions are what they need of the pair besides.
+// RequestOptions are what Requests needs from the VM's driver, in addition to [Options].
 type RequestOptions struct {
-	Where    func() (state pair.State, role pair.Role, why string)
-	Record   func() arbiter.Record                 // as the pair knows it
-	Arbiter  func(context.Context) error           // says why it would not let the record be changed now
-	Released func() error                          // says whether a VM that was let go still runs the guest here
-	Ask      func(context.Context, pair.Ask) error // has the pair's machine do something, and waits for it
-	// AskIf is Ask, if may allows it, which is called on the machine's goroutine right before.
+	Where func() (state pair.State, role pair.Role, why string)
+	// Record returns the ownership record as the pair machine knows it.
+	Record func() arbiter.Record
+	// Arbiter returns why the witness would not let that record be changed now.
+	Arbiter func(context.Context) error
+	// Released returns an error if a QEMU that colod has let go still runs the VM here.
+	Released func() error
+	// Ask has the pair machine do something, and waits for the result.
+	Ask func(context.Context, pair.Ask) error
+	// AskIf is Ask with a condition. may is called on the pair machine's goroutine right before,
+	// and refuses the request by returning an error.
 	AskIf func(ctx context.Context, a pair.Ask, may func(*pair.Machine) error) error
-	// StoreWish has the guest restarted, if may allows it as for AskIf. ReadWish says how far that is.
+	// StoreWish stores a request to restart the VM, with a condition as for AskIf. ReadWish returns
+	// the progress of that restart.
 	StoreWish func(ctx context.Context, w restart.Wish, may func(*pair.Machine) error) error
 	ReadWish  func() restart.Progress
 	Backups   Backups
-	// Guest describes the VM that runs here, for another one that is to go on with its memory. Fits says why none can do that on this node.
+	// Guest describes the QEMU that runs here, for a later QEMU that is to resume from its memory.
+	// Fits returns why no QEMU on this host can resume from memory with that description.
 	Guest func() (json.RawMessage, error)
 	Fits  func(guest json.RawMessage) error
 }
 
-// Backups read what the disks of a running guest hold at one moment.
+// Backups read what the disks of a running VM hold at one moment.
 type Backups interface {
 	Backup(ctx context.Context, req api.BackupRequest, at platform.Moment, begun func(*api.BackupSnapshot) error) error
 	Reader(id string) (func(io.ReadWriteCloser) error, error)
 	Progress(id string, p api.BackupProgress) error
 }
 
-// Start begins what is done without a request.
+// Start begins the work that needs no request: the regular comparison of the disks, and the rest of
+// an interrupted rollback.
 func (r *Requests) Start() {
 	if !r.Replicates() {
 		return
@@ -68,7 +81,8 @@ func (r *Requests) Start() {
 	r.resumeRollback()
 }
 
-// Resize gives the disks of a guest that is not protected the sizes that the configuration here has. The guest runs.
+// Resize gives the disks of an unprotected VM the sizes that this host's configuration has. The VM
+// keeps running.
 func (r *Requests) Resize(ctx context.Context) ([]api.DiskResized, error) {
 	if !r.Replicates() {
 		return nil, errors.New("the VM has no disks that could be enlarged while it runs")
@@ -96,7 +110,7 @@ func (r *Requests) Resize(ctx context.Context) ([]api.DiskResized, error) {
 	return all, err
 }
 
-// Repair has the disks of the guest copied to the secondary's node again, and returns when the guest is protected. The images there are
+// Repair has the disks of the VM copied to the secondary's host again, and returns when the VM is protected. The images there are
 // kept until the copy is whole, if there is room for both.
 func (r *Requests) Repair(ctx context.Context) error {
 	if !r.Replicates() {
@@ -117,14 +131,14 @@ func (r *Requests) Repair(ctx context.Context) error {
 	case r.known().Unknown != "":
 		r.learn(func(f *findings) { f.damaged("", "") })
 		r.keepOther.Store(true)
-		return r.soon(ctx, pair.OpProtect, always)
+		return r.askWithRetries(ctx, pair.OpProtect, always)
 	case r.known().Node == "" && r.layout.Unchecked():
 		if err := r.layout.NoteChecked(); err != nil {
 			return err
 		}
-		return r.soon(ctx, pair.OpProtect, always)
+		return r.askWithRetries(ctx, pair.OpProtect, always)
 	case blocked != nil:
-		return r.soon(ctx, pair.OpProtect, always)
+		return r.askWithRetries(ctx, pair.OpProtect, always)
 	case r.known().Node == "":
 		return fmt.Errorf("no damage of the disks is known; colod disk verify %s looks for it", r.Pair.Name)
 	}
@@ -135,16 +149,16 @@ func (r *Requests) Repair(ctx context.Context) error {
 	if err := r.Ask(ctx, pair.Ask{Op: pair.OpAlone, Why: "an operator asked to copy the damaged disks of host " + r.known().Node + " again"}); err != nil {
 		return err
 	}
-	err := r.soon(ctx, pair.OpProtect, r.repair.Load)
+	err := r.askWithRetries(ctx, pair.OpProtect, r.repair.Load)
 	if err == nil || ctx.Err() != nil || r.repair.Load() {
 		return err
 	}
 	r.Say("the damaged disks are repaired in place, because they cannot be kept: " + sentence(err))
-	return r.soon(ctx, pair.OpProtect, always)
+	return r.askWithRetries(ctx, pair.OpProtect, always)
 }
 
-// NoteAnswer takes a node's answer to a request for a secondary; refusal is "" if it has agreed.
-// It gets only the words of a refusal, so prefer NoteRefusal for one.
+// NoteAnswer takes a host's answer to a request for a secondary; refusal is "" if the host has
+// agreed. NoteAnswer gets only the text of a refusal, so prefer NoteRefusal for refusals.
 func (r *Requests) NoteAnswer(node, refusal string) {
 	if refusal == "" {
 		r.blocked.Store(nil)
@@ -160,20 +174,22 @@ func (r *Requests) NoteRefusal(host string, refusal pair.Refused) {
 	}
 }
 
-// MayOverwrite reports whether an operator lets the images of a node be overwritten that cannot be kept.
+// MayOverwrite reports whether an operator allows a host's images to be overwritten if they cannot
+// be kept.
 func (r *Requests) MayOverwrite(node string) bool {
 	named := r.overwrite.Load()
 	return named != nil && *named == node
 }
 
-// readyWait is how long a node that was let go may take until it can run a secondary again.
+// readyWait is how long a host whose secondary was ended may take until it can run a secondary
+// again.
 const readyWait = 30 * time.Second
 
 func always() bool { return true }
 
-// soon has the pair's machine do something that may have to wait for the end of something else. It tries again for a while, as long as again
-// says so.
-func (r *Requests) soon(ctx context.Context, op pair.Op, again func() bool) error {
+// askWithRetries has the pair machine carry out op, which may be refused until something else has
+// ended. It retries for up to readyWait, as long as again returns true.
+func (r *Requests) askWithRetries(ctx context.Context, op pair.Op, again func() bool) error {
 	for limit := time.Now().Add(readyWait); ; {
 		err := r.Ask(ctx, pair.Ask{Op: op})
 		if err == nil || time.Now().After(limit) || !again() {
@@ -187,8 +203,10 @@ func (r *Requests) soon(ctx context.Context, op pair.Op, again func() bool) erro
 	}
 }
 
-// Keeps says whether the disks here are damaged or may be, and those of a node to which they are copied were not; and whether the images there are to be
-// kept until the copy is whole. An operator's repair asks for that with the first attempt alone.
+// Keeps reports what the host node is to do with its images when the disks here are copied there.
+// former says that the disks here are damaged or may be, and that those of that host were not.
+// doubtful says that the images there are to be kept at least until the copy is whole. An
+// operator's repair asks for that only in its first attempt.
 func (k *Disks) Keeps(node string) (former, doubtful bool) {
 	if !k.Replicates() {
 		return false, false
@@ -197,9 +215,11 @@ func (k *Disks) Keeps(node string) (former, doubtful bool) {
 	// A comparison cannot tell which images are the damaged ones.
 	isUndecided := known.Node == node && (k.chosen.Load() == 0 || known.Elder == node)
 	former = known.worse(k.Node) || isUndecided || k.layout.Unchecked()
-	return former, former || k.layout.Doubtful() || k.repairs(node) || k.keepOther.CompareAndSwap(true, false)
+	return former, former || k.layout.Doubtful() || k.takeRepairRequest(node) || k.keepOther.CompareAndSwap(true, false)
 }
 
-func (k *Disks) repairs(node string) bool {
+// takeRepairRequest reports, only once, that an operator has asked to repair the images of the host
+// node.
+func (k *Disks) takeRepairRequest(node string) bool {
 	return k.known().Node == node && k.repair.CompareAndSwap(true, false)
 }

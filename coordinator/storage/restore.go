@@ -13,12 +13,12 @@ import (
 	"colod/qmp/disk"
 )
 
-// CheckRestore says why the guest cannot be restored from such a backup now.
+// CheckRestore returns why the VM cannot be restored now from the backup that req describes.
 func (r *Requests) CheckRestore(req api.RestoreRequest) error {
 	if !r.Replicates() {
 		return errors.New("colod manages no disks of this VM: list them under disks in colod.yaml, or restore it under another name")
 	}
-	if err := errors.Join(r.snapshotsHere(), r.Released()); err != nil {
+	if err := errors.Join(r.checkSnapshotsHere(), r.Released()); err != nil {
 		return err
 	}
 	deleted := make(chan bool, 1)
@@ -41,8 +41,9 @@ func restoreDisks(req api.RestoreRequest) (all []disk.SavedDisk) {
 	return all
 }
 
-// RestoreBackup gives the guest the disks of a backup, as Rollback gives it those of a snapshot. content
-// has them in the form of package sparse. tell is not called before all of content is read.
+// RestoreBackup gives the VM the disks of a backup, as Rollback gives it those of a snapshot.
+// content has the disks in the format of package sparse. tell is not called before all of content
+// is read.
 func (r *Requests) RestoreBackup(ctx context.Context, req api.RestoreRequest, content io.Reader, tell func(api.SnapshotProgress),
 ) (*api.Snapshot, error) {
 	if err := r.CheckRestore(req); err != nil {
@@ -77,8 +78,8 @@ func (r *Requests) RestoreBackup(ctx context.Context, req api.RestoreRequest, co
 	})
 }
 
-// waitsForImages reports whether the guest is not started because its images here are lost. It
-// cannot be shut down then, and a restore is what it needs.
+// waitsForImages reports whether the VM is not started because its images here are lost. The VM
+// cannot be shut down then, and needs a restore.
 func (r *Requests) waitsForImages(state pair.State) bool {
 	return state == pair.Idle && r.VM() == nil && r.Worth(true).Lost != ""
 }

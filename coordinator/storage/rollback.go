@@ -23,16 +23,22 @@ import (
 	"colod/qmp/disk"
 )
 
-// A rollback happens on the primary's node: the guest is shut down, its images change places with copies of the snapshot, and it is
-// started from them. The other node then gets the disks as after any start, and the snapshot of the replaced disks like any other. So the
-// record, and not the rollback, decides whose disks count. The other node keeps its images until the copy is whole, if it has room for
-// both: should the primary's host be lost before, they are what is left of the replaced disks. The shutdown and the start are those of any
-// restart (package wish), so they outlive this colod. Only the exchange between them is done here.
+// A rollback happens on the primary's host. The VM is shut down, its images change places with
+// copies of the snapshot, and the VM is started from those copies. The other host then gets the
+// disks as after any start, and the snapshot of the replaced disks like any other snapshot. So the
+// ownership record, and not the rollback, decides whose disks count.
+//
+// The other host keeps its images until the copy is whole, if it has room for both. If the
+// primary's host is lost before that, they are all that is left of the replaced disks.
+//
+// The shutdown and the start are those of any restart: a stored request, or "wish", of package
+// restart. So they outlive this colod. Only the exchange of the images between them is done here.
 
-// Rollback gives the guest the disks of a snapshot. If the snapshot has its memory, the guest goes on with that, unless it is to boot. The result is the
-// snapshot that its present disks have become.
+// Rollback gives the VM the disks of a snapshot. If the snapshot includes the memory, the VM
+// resumes from that, unless req asks for a boot. The result is the snapshot that the VM's present
+// disks have become.
 func (r *Requests) Rollback(ctx context.Context, name string, req api.RollbackRequest, tell func(api.SnapshotProgress)) (*api.Snapshot, error) {
-	if err := r.snapshotsHere(); err != nil {
+	if err := r.checkSnapshotsHere(); err != nil {
 		return nil, err
 	}
 	if err := r.Released(); err != nil {
@@ -68,7 +74,7 @@ func (r *Requests) Rollback(ctx context.Context, name string, req api.RollbackRe
 	})
 }
 
-// replaceDisks gives the guest the copies that prepare makes. The caller has locked saving.
+// replaceDisks gives the VM the copies that prepare makes. The caller has locked saving.
 func (r *Requests) replaceDisks(ctx context.Context, tell func(api.SnapshotProgress), prepare func(kept disk.Saved) (*disk.Rollback, error),
 ) (*api.Snapshot, error) {
 	r.rollback.busy.Store(true)
@@ -102,23 +108,24 @@ func (r *Requests) replaceDisks(ctx context.Context, tell func(api.SnapshotProgr
 		return nil, errors.Join(ctx.Err(), r.layout.EndRollback())
 	}
 	r.booted.Store(nil)
-	// The guest is not left without its disks because nobody waits any longer.
+	// The VM must not be left without its disks just because the caller has stopped waiting.
 	killed, err := r.setBack(context.WithoutCancel(ctx), back, tell)
 	if err != nil {
 		return nil, err
 	}
 	if state == pair.Protected || state == pair.Checkpointing || state == pair.Syncing {
 		tell(api.SnapshotProgress{What: "the VM runs; its disks are being copied to the other host"})
-		if err := r.soon(ctx, pair.OpProtect, always); err != nil {
+		if err := r.askWithRetries(ctx, pair.OpProtect, always); err != nil {
 			return nil, fmt.Errorf("the VM runs with the disks of %s, but is not protected yet: %w", back.Origin(), err)
 		}
 		if err := r.share(ctx, tell); err != nil {
 			r.Log.Warn().Err(err).Msg("the snapshot of the replaced disks is not on the other host yet")
-			r.Go(func() { r.ShareLater(r.protected()) })
+			r.Go(func() { r.ShareLater(r.findProtectedSession()) })
 		}
 	}
 	a := r.describe(&back.Kept)
-	if now, err := r.layout.Find(back.Kept.Name); err == nil { // it knows whether the other node has it
+	// The saved description says whether the other host has the snapshot.
+	if now, err := r.layout.Find(back.Kept.Name); err == nil {
 		a = r.describe(now)
 	}
 	if why := r.booted.Load(); why != nil {
@@ -128,25 +135,26 @@ func (r *Requests) replaceDisks(ctx context.Context, tell func(api.SnapshotProgr
 	return &a, nil
 }
 
-// checkStart returns why a guest that is ended now could not be started again.
+// checkStart returns why a VM that is ended now could not be started again.
 func (r *Requests) checkStart(ctx context.Context) error {
 	if err := statedir.CheckUndrained(r.StateDir, r.Node); err != nil {
 		return err
 	}
-	if _, missing := preflight.CheckFiles(r.Pair); len(missing) > 0 && r.VM() != nil { // one that is off loses nothing
+	// Missing files count only while the VM runs, because a VM that is off loses nothing.
+	if _, missing := preflight.CheckFiles(r.Pair); len(missing) > 0 && r.VM() != nil {
 		return fmt.Errorf("it would not start again: %w", missing[0])
 	}
 	return r.Arbiter(ctx)
 }
 
-// canShutDown reports whether a primary in this state can end its guest for a rollback.
+// canShutDown reports whether a primary in this state can shut the VM down for a rollback.
 func canShutDown(state pair.State) bool {
 	return slices.Contains([]pair.State{pair.Stopped, pair.Promoting, pair.Solo, pair.Syncing, pair.Protected, pair.Checkpointing}, state)
 }
 
 func keepsDisks(err error) error { return fmt.Errorf("the VM keeps its disks: %w", err) }
 
-// lookEvery is how often a rollback looks how far its restart is.
+// lookEvery is how often a rollback checks the progress of its restart.
 const lookEvery = 20 * time.Millisecond
 
 // rollbackState is the rollback under way on this host.
@@ -154,8 +162,8 @@ type rollbackState struct {
 	busy atomic.Bool
 
 	mu     sync.Mutex
-	back   *disk.Rollback // waits for the guest's end; nil: none does
-	killed string         // why the guest did not shut itself down
+	back   *disk.Rollback // the rollback that waits for the VM's shutdown; nil if there is none
+	killed string         // why the VM did not shut itself down
 	err    error          // of the exchange
 }
 
@@ -173,8 +181,9 @@ func (r *Requests) wishFor(back *disk.Rollback) restart.Wish {
 	return restart.Wish{Stage: restart.ShutDown, Why: restart.Rollback + back.Origin(), Grace: settings.ReadLive(r.Ctx, r.Pair).VM.Grace.D(), Changes: true}
 }
 
-// setBack has the guest restarted with the copies, and waits for that. One that was shut down is started as well: else the other node, which has
-// the replaced disks, could start it. killed says why the guest did not shut itself down, if so.
+// setBack has the VM restarted with the copies, and waits for that. A VM that was off is started as
+// well, because otherwise the other host, which has the replaced disks, could start it. If the VM
+// did not shut itself down, killed says why.
 func (r *Requests) setBack(ctx context.Context, back *disk.Rollback, tell func(api.SnapshotProgress)) (killed string, err error) {
 	state, _, _ := r.Where()
 	lost, ran, w := r.waitsForImages(state), false, r.wishFor(back)
@@ -188,7 +197,7 @@ func (r *Requests) setBack(ctx context.Context, back *disk.Rollback, tell func(a
 		r.rollback.begin(back)
 		err = r.StoreWish(ctx, w, func(m *pair.Machine) error {
 			ran = m.HasVM()
-			return r.mayEnd(m, lost)
+			return r.checkMayEnd(m, lost)
 		})
 	}
 	if err != nil {
@@ -201,21 +210,24 @@ func (r *Requests) setBack(ctx context.Context, back *disk.Rollback, tell func(a
 	return killed, err
 }
 
-// announceEnd tells the other node of a protected guest that a start follows, in the way of the releases that do not know wishes.
+// announceEnd informs the other host of a protected VM that a start follows the shutdown. It uses
+// the message of the releases that do not know wishes.
 func (r *Requests) announceEnd(ctx context.Context) {
-	s := r.protected()
+	s := r.findProtectedSession()
 	if s == nil || !s.saves.Load() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, sayTimeout)
+	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
-	if _, err := r.askSaved(ctx, s, savedRequest{Op: "restart"}, nil); err != nil { // one of an earlier release does not know that
+	// An earlier release does not know this request.
+	if _, err := r.askSaved(ctx, s, savedRequest{Op: "restart"}, nil); err != nil {
 		r.Log.Debug().Err(err).Msg("the other host does not know that the VM is to be started again after its shutdown")
 	}
 }
 
-// mayEnd says why the guest must not be ended for a rollback on this node. Another node does not have the copies. lost says that it waits for images.
-func (r *Requests) mayEnd(m *pair.Machine, lost bool) error {
+// checkMayEnd returns why the VM must not be shut down for a rollback on this host. The VM has to
+// be here still, because no other host has the copies. lost is the result of waitsForImages.
+func (r *Requests) checkMayEnd(m *pair.Machine, lost bool) error {
 	at := m.Record().Speaker
 	switch state := m.State(); {
 	case at != r.Node:
@@ -229,8 +241,10 @@ func (r *Requests) mayEnd(m *pair.Machine, lost bool) error {
 	}
 }
 
-// ExchangeImages is called before the guest is started for a restart. If that is for the rollback under way, the guest gets its images.
-// chosen says that it has them: a person has named them, so their history does not count. Otherwise it starts with its present disks.
+// ExchangeImages is called before the VM is started for a restart. If the restart is for the
+// rollback under way, the VM gets the rollback's images. chosen says that the VM has those images:
+// a person has named them, so their history does not count. Otherwise the VM starts with its
+// present disks.
 func ExchangeImages(r *Requests, why string) (chosen bool) {
 	s := &r.rollback
 	s.mu.Lock()
@@ -257,7 +271,8 @@ func (r *Requests) awaitRollback(back *disk.Rollback, tell func(api.SnapshotProg
 		p = r.ReadWish()
 		over = p.Phase != restart.Unknown && !p.Starting && (p.Why != why || p.Phase == restart.Late || r.Record().Speaker != r.Node)
 		s.mu.Lock()
-		// The VM has not got its images, and does not start with the present ones. A person has to act.
+		// The VM has not got the rollback's images, and does not start with the present ones. A
+		// person has to act.
 		over = over || s.err != nil && p.Failure != "" && !p.Starting
 		step := told
 		if p.Failure != "" && !over {
@@ -289,7 +304,7 @@ func (r *Requests) awaitRollback(back *disk.Rollback, tell func(api.SnapshotProg
 	return s.killed, errors.Join(err, r.layout.EndRollback())
 }
 
-// exchange exchanges the images, if no VM has them.
+// exchange puts the rollback's copies in the place of the images, if no QEMU has those open.
 func (r *Requests) exchange(ctx context.Context, back *disk.Rollback) (err error) {
 	stopped := r.Turns(0, func(t platform.Turn) {
 		rec := r.Record()
@@ -301,7 +316,7 @@ func (r *Requests) exchange(ctx context.Context, back *disk.Rollback) (err error
 			err = keepsDisks(err)
 			return
 		}
-		// The replaced images may be lost or spoiled. Then the other node has the ones worth keeping.
+		// The replaced images may be lost or spoiled. Then the other host has the ones worth keeping.
 		if err = r.doubtImages(); err != nil {
 			err = keepsDisks(err)
 			return
@@ -323,7 +338,8 @@ func (r *Requests) exchange(ctx context.Context, back *disk.Rollback) (err error
 	return err
 }
 
-// completeRollback is called when colod starts, before anything looks at the images.
+// completeRollback completes an exchange of images that was interrupted. It is called when colod
+// starts, before anything looks at the images.
 func (k *Disks) completeRollback() {
 	_, gone := qmp.Identity(k.VMDir)
 	k.ranOn = !errors.Is(gone, qmp.ErrNoVM)
@@ -339,7 +355,8 @@ func (k *Disks) completeRollback() {
 	}
 }
 
-// resumeRollback takes up a rollback that ended with an earlier colod. It is completed only if the wish or the record still asks for it.
+// resumeRollback continues a rollback that the end of an earlier colod has interrupted. The
+// rollback is completed only if the wish or the ownership record still asks for it.
 func (r *Requests) resumeRollback() {
 	report := func(err error) {
 		if err != nil && r.Ctx.Err() == nil {
@@ -357,13 +374,19 @@ func (r *Requests) resumeRollback() {
 	r.Go(func() {
 		defer r.saving.Unlock()
 		defer r.rollback.busy.Store(false)
-		// The launch must still find the note of the saved memory.
+		// The launch must still find the note of the saved memory, so the rollback waits for it.
+		mayProceed := func(end time.Time) bool {
+			return !isDone || !loads || r.Record().Ended || r.VM() != nil || time.Now().After(end)
+		}
 		for end := time.Now().Add(readyWait); r.Ctx.Err() == nil; time.Sleep(lookEvery) {
-			if r.ReadWish().Phase != restart.Unknown && (!isDone || !loads || r.Record().Ended || r.VM() != nil || time.Now().After(end)) {
+			if r.ReadWish().Phase != restart.Unknown && mayProceed(end) {
 				break
 			}
 		}
-		if rec := r.Record(); isOld && rec.Speaker == r.Node && (rec.Ended || r.ranOn && !isDone) { // the file is all that an earlier release has kept
+		rec := r.Record()
+		// An earlier release has stored no wish, only the rollback's file.
+		needsWish := isOld && rec.Speaker == r.Node && (rec.Ended || r.ranOn && !isDone)
+		if needsWish {
 			report(r.StoreWish(r.Ctx, r.wishFor(back), func(*pair.Machine) error { return nil }))
 		}
 		_, err := r.awaitRollback(back, func(api.SnapshotProgress) {})

@@ -26,7 +26,7 @@ func TestRestartOfEarlierRelease(t *testing.T) {
 	}
 }
 
-// TestNoRollbackOnADrainedHost: the host would not start the guest again.
+// TestNoRollbackOnADrainedHost: the host would not start the VM again.
 func TestNoRollbackOnADrainedHost(t *testing.T) {
 	r := &Requests{Disks: &Disks{Options: Options{Node: "a", StateDir: t.TempDir()}}}
 	r.Where = func() (pair.State, pair.Role, string) { return pair.Solo, pair.Speaker, "" }
@@ -36,7 +36,7 @@ func TestNoRollbackOnADrainedHost(t *testing.T) {
 	}
 }
 
-// TestNoRollbackWithoutTheKernel: the running guest needs the file no more, but its next start does.
+// TestNoRollbackWithoutTheKernel: the running VM needs the file no more, but its next start does.
 func TestNoRollbackWithoutTheKernel(t *testing.T) {
 	p := &config.Pair{VM: config.VM{Kernel: filepath.Join(t.TempDir(), "deleted")}}
 	r := &Requests{Disks: &Disks{Options: Options{Pair: p, StateDir: t.TempDir(), VM: func() *platform.Running { return &platform.Running{} }}}}

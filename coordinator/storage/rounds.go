@@ -16,17 +16,21 @@ import (
 	"colod/qmp/disk"
 )
 
-// A round makes the images of both nodes durably equal up to a moment, so that the activity log and
+// The primary's host keeps an activity log of the regions that the VM writes. After a failure, only
+// those regions have to be compared. This file starts the log and keeps it small, by rounds.
+// docs/dev/resync.md has the steps.
+
+// A round makes the images of both hosts durably equal up to a moment, so that the activity log and
 // the bitmaps can forget what was written before it.
 const (
 	roundPoll = 5 * time.Second
-	// After a round the log has to learn the guest's working set again, which costs some dozen syncs. So
+	// After a round the log has to learn the VM's working set again, which costs some dozen syncs. So
 	// a round is due only after roundAge, or when a log of more than roundSize has seen roundWrites
 	// bytes of writes, or at activitylog.MostData.
 	roundAge    = 5 * time.Minute
 	roundSize   = 64 << 20
 	roundWrites = 256 << 20
-	// After logTimeout the guest is protected without a log.
+	// After logTimeout the VM is protected without a log.
 	logTimeout = time.Minute
 	// faultDelay is longer than QEMU holds back the event of a failed write.
 	faultDelay = 2 * time.Second
@@ -34,17 +38,18 @@ const (
 
 // logActivity starts the activity log of a session whose images are equal, and makes the first round.
 func (k *Disks) logActivity(ctx context.Context, t platform.Turn, q *qmp.Monitor, s *Session) error {
-	// This may take long. What follows does not, and the guest is unprotected until its end.
+	// This sync may take long. The steps after it do not, and the VM is unprotected until they end.
 	if err := k.beginSync()(ctx); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, logTimeout)
 	defer cancel()
 	flush := func() error { return k.layout.FlushPrimary(ctx, disk.Directly(q), k.server()) }
-	if err := flush(); err != nil { // else QEMU does it when the trap is put in, and the guest waits
+	// Otherwise QEMU flushes when the log's block node (the trap) is put in, and the VM waits.
+	if err := flush(); err != nil {
 		return err
 	}
-	var once sync.Once // it also holds back the other writes
+	var once sync.Once // Do also holds back the other writes until endTrails has returned
 	log, err := k.layout.LogActivity(ctx, q, s.Name, k.sock(s)+"l", func(err error) { once.Do(func() { k.endTrails(s, err) }) })
 	k.activity.Store(log)
 	if err != nil {
@@ -65,7 +70,7 @@ func (k *Disks) logActivity(ctx context.Context, t platform.Turn, q *qmp.Monitor
 func (k *Disks) IsLoggingWrite() bool { return k.activity.Load().HoldsWrite() }
 
 // endTrails is called before a write continues that could not be logged. The storage that has failed
-// the log may not let the trail be removed either, so the secondary's node removes its own too.
+// the log may not let the trail be removed either, so the secondary's host removes its own too.
 func (k *Disks) endTrails(s *Session, cause error) {
 	s.faulted.Store(true)
 	fallback.NoWriteLog.Report(s.Ctx, cause.Error())
@@ -81,7 +86,7 @@ func (k *Disks) endTrails(s *Session, cause error) {
 	}
 }
 
-// server is the socket of the NBD server of a primary's QEMU.
+// server returns the socket of the NBD server of a primary's QEMU.
 func (k *Disks) server() string { return qmp.Socket(k.VMDir, qmp.FileSnapshot) }
 
 // runRounds keeps the log small until the session ends, on a goroutine of its own.
@@ -95,7 +100,7 @@ func (k *Disks) runRounds(vm *platform.Running, s *Session, log *disk.Activity) 
 			continue
 		}
 		err := k.stepper(vm)(ctx, func(ctx context.Context, q disk.QMP) error {
-			// Replacing the traps completes all writes and flushes both images while the guest waits.
+			// Replacing the traps completes all writes and flushes both images while the VM waits.
 			if err := k.settleWrites(ctx, s, q); err != nil {
 				return err
 			}
@@ -111,11 +116,14 @@ func (k *Disks) runRounds(vm *platform.Running, s *Session, log *disk.Activity) 
 	}
 }
 
-// isRoundDue takes the log's size, and the bytes written and the time since the last round.
+// isRoundDue decides from the log's size, and from the bytes written and the time passed since the
+// last round.
 func isRoundDue(size int64, written uint64, age time.Duration) bool {
 	return size > 0 && age >= roundAge || size > roundSize && written >= roundWrites || size > activitylog.MostData
 }
 
+// endRound flushes the images of both hosts, waits for QEMU's late reports of failed writes, and
+// notes the round in the trail. Only then may the log forget the earlier writes.
 func (k *Disks) endRound(ctx context.Context, vm *platform.Running, s *Session, log *disk.Activity, round uint64) error {
 	do := k.stepper(vm)
 	files := k.images()
@@ -134,7 +142,8 @@ func (k *Disks) endRound(ctx context.Context, vm *platform.Running, s *Session, 
 	return log.EndRound(ctx, do, round)
 }
 
-// stepper runs steps on a VM, and waits up to verifyWait for their turn.
+// stepper returns a function that runs one step on a QEMU. Each step waits up to verifyWait for its
+// turn.
 func (k *Disks) stepper(vm *platform.Running) disk.Do {
 	return func(ctx context.Context, step func(context.Context, disk.QMP) error) error {
 		for limit := time.Now().Add(verifyWait); ; {
@@ -159,7 +168,7 @@ func sleep(ctx context.Context, d time.Duration) error {
 	return ctx.Err()
 }
 
-// sendRound has the secondary's node flush its images and note a round. With 0 it only flushes.
+// sendRound has the secondary's host flush its images and note a round. With 0 it only flushes.
 func (s *Session) sendRound(ctx context.Context, round uint64) error {
 	if err := s.askSecondary(ctx, word{Round: round}); err != nil {
 		return fmt.Errorf("flush the other host's disks: %w", err)
@@ -177,17 +186,18 @@ func (s *Session) askSecondary(ctx context.Context, request word) error {
 	defer t.close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	request.Clock = time.Now().UnixNano()
-	if err := t.say(request); err != nil {
+	if err := t.send(request); err != nil {
 		return err
 	}
-	w, err := t.hear(2 * noteTimeout)
+	w, err := t.receive(2 * noteTimeout)
 	if s.noteClock(w.Clock); err == nil && !w.Done {
 		err = errors.New("the other host did not agree")
 	}
 	return err
 }
 
-// noteClock takes the time at which the other node has sent a word; 0 is that of an earlier release.
+// noteClock updates the lead of this host's clock over the other host's. sent is the time at which
+// that host has sent a message; an earlier release sends 0.
 func (s *Session) noteClock(sent int64) {
 	if sent != 0 {
 		s.lead.Store(new(time.Now().UnixNano() - sent))
@@ -199,7 +209,7 @@ func (k *Disks) answerRound(ctx context.Context, conn net.Conn, s *Session) erro
 	t := newTalker(conn, s)
 	defer t.close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	w, err := t.hear(noteTimeout)
+	w, err := t.receive(noteTimeout)
 	if err != nil {
 		return err
 	}
@@ -207,14 +217,14 @@ func (k *Disks) answerRound(ctx context.Context, conn net.Conn, s *Session) erro
 	if w.Unlogged {
 		s.faulted.Store(true)
 		k.removeTrail()
-		return t.say(word{Done: true})
+		return t.send(word{Done: true})
 	}
 	files := k.images()
 	if err = k.writeOut(s.Ctx, s); err == nil && w.Round > 0 {
 		err = k.saveRound(s, w.Round, false, files)
 	}
 	if err != nil {
-		return t.say(word{Error: termsafe.Foreign(sentence(err))})
+		return t.send(word{Error: termsafe.Foreign(sentence(err))})
 	}
-	return t.say(word{Done: true, Clock: time.Now().UnixNano()})
+	return t.send(word{Done: true, Clock: time.Now().UnixNano()})
 }

@@ -17,41 +17,47 @@ import (
 	"colod/qmp/disk"
 )
 
-// Session is the disks' side of a pair's session with another node.
+// Session is the disks' part of a session: one period in which this host and another one replicate
+// the VM, from the first copy on.
 type Session struct {
 	Name string
-	With string                                      // the other node
-	Ctx  context.Context                             // ends with the session
-	Key  func(purpose string) [sha256.Size]byte      // that only the two nodes know
-	Dial func(ctx context.Context) (net.Conn, error) // makes a connection for the disks; for the primary's node only
-	// KeepFormer: the primary's disks are damaged, and those here were not.
+	With string                                 // the other host
+	Ctx  context.Context                        // ends with the session
+	Key  func(purpose string) [sha256.Size]byte // derives a key that only the two hosts know
+	// Dial makes a connection for the disks; for the primary's host only.
+	Dial func(ctx context.Context) (net.Conn, error)
+	// KeepFormer says that the primary's disks are damaged, and that those here were not.
 	KeepFormer bool
-	// Source is the report of the primary's node, and Overwrite a person's word for images that
-	// cannot be kept. Both are for the secondary's node.
+	// Source is the report of the primary's host on its images. Overwrite is an operator's
+	// permission to overwrite images that cannot be kept. Both are for the secondary's host.
 	Source    *identity.Report
 	Overwrite bool
-	Given     atomic.Bool // the guest moves as planned: the primary's is paused
+	Given     atomic.Bool // a switchover moves the VM, and the primary is paused
 
-	replicas    atomic.Bool // the other node's images take part in every write of this session
-	digests     atomic.Bool // the other node can compare its images with others
-	saves       atomic.Bool // it keeps snapshots
-	sharing     atomic.Bool // its snapshots are being made the same as those here
-	faulted     atomic.Bool // an image here has failed a request, or the activity log has: no more rounds
+	replicas atomic.Bool // the other host's images take part in every write of this session
+	digests  atomic.Bool // the other host can compare its images with others
+	saves    atomic.Bool // the other host keeps snapshots
+	sharing  atomic.Bool // the other host's snapshots are being made the same as those here
+	// faulted says that an image here has failed a request, or the activity log has: no more rounds.
+	faulted     atomic.Bool
 	isUnlogging atomic.Bool // a write waits for endTrails
 	leasing     sync.Once   // starts renewLease
 
-	attached atomic.Pointer[time.Time]         // just before replicas became true
-	lead     atomic.Pointer[int64]             // see trail.Lead
-	terms    atomic.Pointer[activitylog.Terms] // on which the images here may be overwritten; nil: they are proven
+	attached atomic.Pointer[time.Time] // the time just before replicas became true
+	lead     atomic.Pointer[int64]     // see trail.Lead
+	// terms is the crosscheck that the images here must pass before they are overwritten; nil if they
+	// need none.
+	terms atomic.Pointer[activitylog.Terms]
 
-	flow diskflow.Meter // of the writes that pass the stream
+	flow diskflow.Meter // measures the writes that pass the stream
 
 	mu     sync.Mutex
 	cut    bool
 	stream *disk.Stream
 }
 
-// Carry gives the session its stream; a session that was cut meanwhile cuts it at once.
+// Carry gives the session its disk stream. If the session was cut meanwhile, the stream is cut at
+// once.
 func (s *Session) Carry(r *disk.Stream) {
 	s.mu.Lock()
 	cut, old := s.cut, s.stream
@@ -67,7 +73,7 @@ func (s *Session) Carry(r *disk.Stream) {
 
 // Cut breaks the stream. It may be called again.
 func (s *Session) Cut() {
-	s.flow.Stop() // the stream may be waiting for it
+	s.flow.Stop() // the stream may be waiting for the meter
 	s.mu.Lock()
 	s.cut = true
 	stream := s.stream
@@ -77,7 +83,7 @@ func (s *Session) Cut() {
 	}
 }
 
-// Stream is nil before there is one.
+// Stream returns the disk stream, or nil before there is one.
 func (s *Session) Stream() *disk.Stream {
 	if s == nil {
 		return nil
@@ -97,11 +103,13 @@ func (s *Session) Replicates() bool {
 	return s.stream != nil && !s.cut
 }
 
-// Unanswered is the number of the oldest request of the VM here to the other node's images that has no answer; 0: there is none.
+// Unanswered returns the number of the oldest request from the QEMU here to the other host's images
+// that has no answer, or 0 if there is none.
 func (s *Session) Unanswered() uint64 { return s.Backlog().Oldest }
 
-// Backlog is what the VM here waits for of the other node's images. While they are copied, it waits only for
-// writes, and their pace is that of the copy. The copy's flush may take minutes, and holds nobody up.
+// Backlog returns the requests to the other host's images for which the QEMU here waits. While
+// those images are copied, QEMU waits only for writes, and their pace is that of the copy. The
+// copy's flush may take minutes, and delays nobody.
 func (s *Session) Backlog() diskflow.Backlog {
 	if !s.Replicates() {
 		return diskflow.Backlog{}
@@ -114,7 +122,7 @@ func (s *Session) Backlog() diskflow.Backlog {
 	return b
 }
 
-// lost returns what broke the stream, or nil if it lives or was cut.
+// lost returns the error that broke the stream, or nil if the stream works or was cut on purpose.
 func (s *Session) lost() error {
 	stream := s.Stream()
 	if stream == nil {
@@ -126,7 +134,7 @@ func (s *Session) lost() error {
 	return nil
 }
 
-// connect makes a connection for one thing.
+// connect makes a connection to the other host. what is its purpose, such as forData.
 func (s *Session) connect(ctx context.Context, what byte) (net.Conn, error) {
 	conn, err := s.Dial(ctx)
 	if err != nil {
@@ -139,14 +147,14 @@ func (s *Session) connect(ctx context.Context, what byte) (net.Conn, error) {
 	return conn, nil
 }
 
-// noteAttached is called before the other node's images take part in every write.
+// noteAttached is called before the other host's images take part in every write.
 func (s *Session) noteAttached() {
 	now := time.Now()
 	s.attached.Store(&now)
 	s.replicas.Store(true)
 }
 
-// isBeforeAttach reports whether a time of the wall clock is before the other node's images took part in
+// isBeforeAttach reports whether a time of the wall clock is before the other host's images took part in
 // this session. A clock that was set meanwhile can fool one of the two comparisons, but not both.
 func (s *Session) isBeforeAttach(at time.Time) bool {
 	attached := s.attached.Load()

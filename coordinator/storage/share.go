@@ -21,20 +21,24 @@ import (
 	"colod/qmp/disk"
 )
 
-// Both nodes of a protected guest have the same snapshots. The primary's node compares the lists, and copies or deletes what differs, over
-// connections of the session: one for each request, which is a line of JSON. Images follow as in package sparse.
+// Both hosts of a protected VM have the same snapshots. The primary's host compares the lists, and
+// copies or deletes what differs. Each request has a connection of the session to itself, and is a
+// line of JSON. Images follow in the format of package sparse. "Saved" in a name means a snapshot,
+// as in [disk.Saved].
 
-// savedRequest is what the primary's node asks of the other one.
+// savedRequest is what the primary's host asks of the other one.
 type savedRequest struct {
 	Op    string      `json:"op"`              // list, put, get, delete, same or restart
-	Saved *disk.Saved `json:"saved,omitempty"` // which
+	Saved *disk.Saved `json:"saved,omitempty"` // the snapshot to put, get or delete
 }
 
-// savedAnswer is what it answers: to put before the images come, and once more when they are there.
+// savedAnswer is the other host's answer. A put gets two answers: one before the images are sent,
+// and one when they have arrived.
 type savedAnswer struct {
-	All    []disk.Saved `json:"all,omitempty"`    // of list
-	Former bool         `json:"former,omitempty"` // of list: the node keeps its former images until it is told that the snapshots are the same
-	Error  string       `json:"error,omitempty"`
+	All []disk.Saved `json:"all,omitempty"` // of list
+	// Former, in the answer to list, says that the host keeps its former images until it gets the request "same".
+	Former bool   `json:"former,omitempty"`
+	Error  string `json:"error,omitempty"`
 }
 
 // maxSavedLine bounds a request or an answer, in bytes.
@@ -50,9 +54,9 @@ func readSaved(r *bufio.Reader, v any) error {
 	return json.Unmarshal(b, v)
 }
 
-// share makes the snapshots of both nodes the same, if the guest is protected. The caller has locked saving.
+// share makes the snapshots of both hosts the same, if the VM is protected. The caller has locked saving.
 func (r *Requests) share(ctx context.Context, tell func(api.SnapshotProgress)) error {
-	s := r.protected()
+	s := r.findProtectedSession()
 	if s == nil {
 		return errors.New("the VM is not protected")
 	}
@@ -93,7 +97,8 @@ func (r *Requests) share(ctx context.Context, tell func(api.SnapshotProgress)) e
 	return errors.Join(errs...)
 }
 
-// shareOne makes a snapshot that is known here the same on the other node, which may not know it.
+// shareOne makes a snapshot that is known here the same on the other host. theirs is nil if that
+// host does not know the snapshot.
 func (r *Requests) shareOne(ctx context.Context, s *Session, mine, theirs *disk.Saved, tell func(api.SnapshotProgress)) error {
 	_, missing := r.layout.SavedFiles(mine)
 	switch {
@@ -120,7 +125,7 @@ func (r *Requests) shareOne(ctx context.Context, s *Session, mine, theirs *disk.
 	return r.layout.Describe(mine)
 }
 
-// fetch copies a snapshot of the other node to this one.
+// fetch copies a snapshot of the other host to this one.
 func (r *Requests) fetch(ctx context.Context, s *Session, theirs *disk.Saved, tell func(api.SnapshotProgress)) error {
 	if err := r.layout.ValidSaved(theirs); err != nil {
 		return err
@@ -129,7 +134,8 @@ func (r *Requests) fetch(ctx context.Context, s *Session, theirs *disk.Saved, te
 	return err
 }
 
-// savedProgress adds the images of a snapshot up.
+// savedProgress returns a function that reports the progress of all images of a snapshot as one
+// sum, at most once a second.
 func savedProgress(what string, s *disk.Saved, tell func(api.SnapshotProgress)) func(sent int64) {
 	var total, before, last int64
 	for _, d := range s.Parts() {
@@ -148,7 +154,7 @@ func savedProgress(what string, s *disk.Saved, tell func(api.SnapshotProgress)) 
 	}
 }
 
-// askSaved carries out one request on the other node.
+// askSaved carries out one request on the other host.
 func (r *Requests) askSaved(ctx context.Context, s *Session, req savedRequest, tell func(api.SnapshotProgress)) (*savedAnswer, error) {
 	conn, err := s.connect(ctx, forSaved)
 	if err != nil {
@@ -164,24 +170,26 @@ func (r *Requests) askSaved(ctx context.Context, s *Session, req savedRequest, t
 	return a, err
 }
 
+// talkSaved sends a request to the host with, receives the answer, and transfers the images of a
+// get or put.
 func (k *Disks) talkSaved(conn net.Conn, with string, req savedRequest, tell func(api.SnapshotProgress)) (*savedAnswer, error) {
 	if err := json.NewEncoder(conn).Encode(req); err != nil {
 		return nil, err
 	}
 	r := bufio.NewReaderSize(conn, maxSavedLine)
-	a, err := hearSaved(r)
+	a, err := receiveSaved(r)
 	if err == nil && req.Op == "get" {
 		err = k.receiveImages(r, *req.Saved, with)
 	}
 	if err == nil && req.Op == "put" {
 		if err = k.sendImages(conn, req.Saved, savedProgress("copying snapshot "+req.Saved.Name+" to host "+with, req.Saved, tell)); err == nil {
-			_, err = hearSaved(r)
+			_, err = receiveSaved(r)
 		}
 	}
 	return a, err
 }
 
-func hearSaved(r *bufio.Reader) (*savedAnswer, error) {
+func receiveSaved(r *bufio.Reader) (*savedAnswer, error) {
 	a := new(savedAnswer)
 	err := readSaved(r, a)
 	if err == nil && a.Error != "" {
@@ -190,7 +198,7 @@ func hearSaved(r *bufio.Reader) (*savedAnswer, error) {
 	return a, err
 }
 
-// answerSaved carries out a request of the primary's node.
+// answerSaved carries out a request of the primary's host.
 func (k *Disks) answerSaved(ctx context.Context, conn net.Conn, s *Session) error {
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
@@ -228,7 +236,8 @@ func (k *Disks) answerSaved(ctx context.Context, conn net.Conn, s *Session) erro
 	switch req.Op {
 	case "put":
 		err := k.layout.MayReceive(req.Saved)
-		if errors.As(err, new(disk.RoomError)) && k.layout.HasFormer() { // these make room
+		// Deleting the former images makes room.
+		if errors.As(err, new(disk.RoomError)) && k.layout.HasFormer() {
 			if err = k.Book.DropFormer(); err == nil {
 				err = k.layout.MayReceive(req.Saved)
 			}
@@ -252,7 +261,7 @@ func (k *Disks) answerSaved(ctx context.Context, conn net.Conn, s *Session) erro
 	return answer(nil, fmt.Errorf("%q is not known", req.Op))
 }
 
-// savedHere are the snapshots that are complete here, and those that were deleted.
+// savedHere returns the snapshots that are complete here, and those that were deleted.
 func (k *Disks) savedHere() ([]disk.Saved, error) {
 	all, err := k.layout.Saved()
 	return slices.DeleteFunc(all, func(s disk.Saved) bool {
@@ -306,10 +315,11 @@ func (k *Disks) receiveImages(r io.Reader, s disk.Saved, from string) (err error
 	return k.layout.Keep(&s)
 }
 
-// shareEvery is the time between the first two attempts to have the same snapshots on both nodes. The others are rarer.
+// shareEvery is the time between the first two attempts to have the same snapshots on both hosts.
+// Later attempts are rarer.
 const shareEvery = 10 * time.Second
 
-// ShareLater tries to have the same snapshots on both nodes until that is so, or the session ends.
+// ShareLater tries to have the same snapshots on both hosts until that is so, or the session ends.
 func (r *Requests) ShareLater(s *Session) {
 	if s == nil || !s.saves.Load() || !s.sharing.CompareAndSwap(false, true) {
 		return
@@ -323,7 +333,7 @@ func (r *Requests) ShareLater(s *Session) {
 			return
 		case <-time.After(wait):
 		}
-		if r.protected() != s || !r.saving.TryLock() {
+		if r.findProtectedSession() != s || !r.saving.TryLock() {
 			continue
 		}
 		ctx, cancel := context.WithCancel(r.Ctx)

@@ -12,10 +12,11 @@ import (
 	"colod/qmp/disk"
 )
 
-// A disk grows when both nodes have its new size in their configurations. Until then the pair is protected with the present one. While it is
-// not protected, an operator may have the disk grow at once, see [Requests.Resize].
+// A disk grows when both hosts have its new size in their configurations. Until then the VM is
+// protected with the present size. While the VM is unprotected, an operator may have the disk grow
+// at once, see [Requests.Resize]. This file also inspects the disks of a new or adopted QEMU.
 
-// Sizes are those of the guest's disks, in bytes; nil if none is replicated.
+// Sizes returns the sizes of the VM's disks in bytes, or nil if no disk is replicated.
 func (k *Disks) Sizes() []int64 {
 	if !k.Replicates() {
 		return nil
@@ -23,9 +24,10 @@ func (k *Disks) Sizes() []int64 {
 	return k.layout.Sizes()
 }
 
-// enlarge gives the guest's disks the sizes that the other node's have. The guest runs.
+// enlarge gives the VM's disks the sizes that the other host's disks have. The VM keeps running.
 func (k *Disks) enlarge(ctx context.Context, vm *platform.Running, q *qmp.Monitor, sizes []int64) ([]disk.Grown, error) {
-	if sizes == nil { // an earlier release: it has agreed to the configuration
+	// The other host runs an earlier release, which has agreed to the configuration.
+	if sizes == nil {
 		sizes = k.layout.Configured()
 	}
 	grown, err := k.layout.Enlarge(ctx, q, sizes, func() {
@@ -45,7 +47,7 @@ func (k *Disks) enlarge(ctx context.Context, vm *platform.Running, q *qmp.Monito
 	return grown, err
 }
 
-// Smaller reports disks that are smaller than configured here, because the other node does not have the new size yet.
+// Smaller reports disks that are smaller than configured here, because the other host does not have the new size yet.
 func (k *Disks) Smaller(sizes []int64) {
 	for i, want := range k.layout.Configured() {
 		if i < len(sizes) && sizes[i] < want {
@@ -54,7 +56,8 @@ func (k *Disks) Smaller(sizes []int64) {
 	}
 }
 
-// SettleLater tries to give the guest its disks back until that is done, or the VM ends. It runs on a goroutine of its own.
+// SettleLater repeats [Disks.Settle] until it succeeds or QEMU ends. It runs on a goroutine of its
+// own.
 func (k *Disks) SettleLater(vm *platform.Running) {
 	tick := time.NewTicker(settleEvery)
 	defer tick.Stop()
@@ -77,7 +80,7 @@ const (
 	settleTimeout = 2 * time.Second // QEMU answers at once, unless it hangs
 )
 
-// Look reads the sizes that the disks of a new or adopted VM have, and how they are written.
+// Look reads the sizes of the disks of a new or adopted QEMU, and how they are written.
 func (k *Disks) Look(t platform.Turn) {
 	if k == nil {
 		return
@@ -99,14 +102,17 @@ func (k *Disks) Look(t platform.Turn) {
 	if !k.orphaned.Load() {
 		return
 	}
-	// A guest in COLO is blocked until the record says who goes on, and keeps its trail for that.
+	// A QEMU that is still in COLO is blocked until the ownership record says which host continues.
+	// It keeps its trail until then.
 	if c, err := t.VM.QueryColo(ctx); err == nil && c.Mode == "none" {
 		k.endOrphanedLog(t)
 		k.orphaned.Store(false)
 	}
 }
 
-// Settle ends what an earlier colod has begun with the guest's disks, before the VM's state is looked at: it may have paused the guest.
+// Settle ends an interrupted enlargement or commit of the VM's disks, and reports whether that has
+// succeeded. It must be called before QEMU's run state is read, because an earlier colod may have
+// paused the VM for the operation.
 func (k *Disks) Settle(ctx context.Context, vm platform.VM) bool {
 	if !k.Replicates() || vm.Monitor() == nil {
 		return true

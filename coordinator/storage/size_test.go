@@ -13,7 +13,7 @@ import (
 	"colod/qmp/qmptest"
 )
 
-// TestBackupOutlivesRefusal: a disk that cannot be enlarged, which is tried with each attempt to protect the guest, ends no backup.
+// TestBackupOutlivesRefusal: a disk that cannot be enlarged, which is tried with each attempt to protect the VM, ends no backup.
 func TestBackupOutlivesRefusal(t *testing.T) {
 	const mib = 1 << 20
 	image := filepath.Join(t.TempDir(), "image")

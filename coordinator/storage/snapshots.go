@@ -20,16 +20,17 @@ import (
 	"colod/qmp/disk"
 )
 
-// A snapshot is a backup that colod keeps on both nodes. The primary's node copies the guest's disks as they were at one moment, and sends
-// the copy to the other node; see snapshots_share.go.
+// A snapshot is a backup that colod keeps on both hosts. The primary's host copies the VM's disks
+// as they were at one moment, and sends the copy to the other host; see share.go.
 
-// errSnapshotBusy: one thing is done with the snapshots of a guest at a time.
+// errSnapshotBusy refuses a second operation on a VM's snapshots while one is under way.
 var errSnapshotBusy = errors.New("another snapshot operation on this VM is under way: wait until it has ended, see colod status")
 
-// ErrNoSnapshot: there is none of that name.
+// ErrNoSnapshot says that no snapshot has the given name.
 var ErrNoSnapshot = disk.ErrNoSaved
 
-// beginSaving locks saving, or says that somebody else is at it. What goes on in the background gives way.
+// beginSaving locks saving, or fails if another request holds the lock. An operation in the
+// background is cancelled instead.
 func (r *Requests) beginSaving() error {
 	for !r.saving.TryLock() {
 		end := r.sharing.Load()
@@ -42,8 +43,8 @@ func (r *Requests) beginSaving() error {
 	return nil
 }
 
-// snapshotsHere says why nothing can be done with the snapshots of the guest on this node.
-func (r *Requests) snapshotsHere() error {
+// checkSnapshotsHere returns why this host cannot work on the VM's snapshots, or nil if it can.
+func (r *Requests) checkSnapshotsHere() error {
 	if !r.Replicates() {
 		return errors.New("colod manages no disks of this VM: only the disks that its configuration lists under disks have snapshots")
 	}
@@ -53,9 +54,9 @@ func (r *Requests) snapshotsHere() error {
 	return nil
 }
 
-// Snapshots lists those of the guest, the oldest first.
+// Snapshots lists the VM's snapshots, the oldest first.
 func (r *Requests) Snapshots() ([]api.Snapshot, error) {
-	if err := r.snapshotsHere(); err != nil {
+	if err := r.checkSnapshotsHere(); err != nil {
 		return nil, err
 	}
 	known, err := r.layout.ListSaved(func(err error) {
@@ -77,8 +78,8 @@ func (k *Disks) identify() *vmid.VMIdentity {
 	return k.Identity()
 }
 
-// isForeign reports whether a snapshot is of an earlier VM with this name. That one was deleted stays
-// known, whosever it was.
+// isForeign reports whether a snapshot is of an earlier VM with this name. A deleted snapshot is
+// never foreign, so that its deletion stays known, whichever VM it belonged to.
 func (k *Disks) isForeign(s *disk.Saved) bool {
 	return !s.Deleted && k.identify().Disowns(s.VM, s.Time)
 }
@@ -103,9 +104,10 @@ func (k *Disks) describe(s *disk.Saved) api.Snapshot {
 	return a
 }
 
-// Take saves what the guest's disks hold at one moment. It returns when the other node of a protected guest has it as well.
+// Take saves what the VM's disks hold at one moment. For a protected VM, it returns when the other
+// host has the snapshot as well.
 func (r *Requests) Take(ctx context.Context, req api.SnapshotRequest, tell func(api.SnapshotProgress)) (*api.Snapshot, error) {
-	if err := r.snapshotsHere(); err != nil {
+	if err := r.checkSnapshotsHere(); err != nil {
 		return nil, err
 	}
 	if err := r.beginSaving(); err != nil {
@@ -119,7 +121,7 @@ func (r *Requests) Take(ctx context.Context, req api.SnapshotRequest, tell func(
 	if r.VM() == nil && req.Memory {
 		return nil, errors.New("the VM does not run, so it has no memory to save: leave --memory out")
 	}
-	was := r.protected()
+	was := r.findProtectedSession()
 	err := r.take(ctx, &s, req, tell)
 	if err == nil {
 		err = r.layout.Keep(&s)
@@ -131,31 +133,32 @@ func (r *Requests) Take(ctx context.Context, req api.SnapshotRequest, tell func(
 	missing := ""
 	if was != nil && req.Memory {
 		tell(api.SnapshotProgress{What: "waiting until the VM is protected again"})
-		if err := r.soon(ctx, pair.OpProtect, always); err != nil {
+		if err := r.askWithRetries(ctx, pair.OpProtect, always); err != nil {
 			r.Log.Warn().Err(err).Msg("the VM is not protected yet")
 		}
 	}
 	if err := r.share(ctx, tell); err != nil {
-		if ctx.Err() != nil { // whoever has asked for it does not want it any more
+		if ctx.Err() != nil { // the caller no longer wants the snapshot
 			return nil, errors.Join(ctx.Err(), r.layout.Delete(s))
 		}
 		missing = sentence(err)
 		r.Log.Warn().Err(err).Msg("the snapshot is not on the other host yet")
-		r.Go(func() { r.ShareLater(r.protected()) })
+		r.Go(func() { r.ShareLater(r.findProtectedSession()) })
 	}
-	timeline.Tell(r.Ctx, timeline.Fact{Kind: timeline.SnapshotTaken, Detail: s.Name}, "snapshot "+s.Name+" of the "+held(&s)+" was taken")
+	timeline.Tell(r.Ctx, timeline.Fact{Kind: timeline.SnapshotTaken, Detail: s.Name}, "snapshot "+s.Name+" of the "+describeContent(&s)+" was taken")
 	now, err := r.layout.Find(s.Name)
 	if err != nil {
 		return nil, err
 	}
 	a := r.describe(now)
-	if a.Missing = missing; len(a.Nodes) > 1 { // it was another one that could not be copied
+	// If both hosts have this snapshot, the error was about another one.
+	if a.Missing = missing; len(a.Nodes) > 1 {
 		a.Missing = ""
 	}
 	return &a, nil
 }
 
-// take copies what the guest has at one moment.
+// take copies the VM's disks as they are at one moment, and its memory if req asks for that.
 func (r *Requests) take(ctx context.Context, s *disk.Saved, req api.SnapshotRequest, tell func(api.SnapshotProgress)) (err error) {
 	var memory *memoryFile
 	var at platform.Moment
@@ -172,7 +175,7 @@ func (r *Requests) take(ctx context.Context, s *disk.Saved, req api.SnapshotRequ
 			return err
 		}
 		defer memory.Close()
-		if err := r.alone(ctx); err != nil {
+		if err := r.endProtection(ctx); err != nil {
 			return err
 		}
 		defer r.Post(pair.Saving{})
@@ -183,7 +186,7 @@ func (r *Requests) take(ctx context.Context, s *disk.Saved, req api.SnapshotRequ
 	return r.Backups.Backup(ctx, api.BackupRequest{NoFreeze: req.NoFreeze}, at, func(b *api.BackupSnapshot) error {
 		s.Time, s.Frozen, s.Note = b.Time, b.Frozen, b.Note
 		if memory != nil {
-			r.Post(pair.Saving{}) // it is protected again while the disks are copied
+			r.Post(pair.Saving{}) // the VM is protected again while the disks are copied
 			if err := memory.complete(tell); err != nil {
 				return err
 			}
@@ -195,14 +198,14 @@ func (r *Requests) take(ctx context.Context, s *disk.Saved, req api.SnapshotRequ
 	})
 }
 
-func held(s *disk.Saved) string {
+func describeContent(s *disk.Saved) string {
 	if s.Memory != nil {
 		return "memory and the disks"
 	}
 	return "disks"
 }
 
-// nameOf is a name for a snapshot of that time, which no other one has.
+// nameOf returns an unused name for a snapshot of that time.
 func (k *Disks) nameOf(at time.Time, prefix string) string {
 	name := prefix + at.Format("2006-01-02-150405")
 	if k.layout.MayBeNamed(name) != nil {
@@ -211,7 +214,7 @@ func (k *Disks) nameOf(at time.Time, prefix string) string {
 	return name
 }
 
-// copySnapshot copies what QEMU offers of the guest's disks.
+// copySnapshot copies what QEMU offers of the VM's disks.
 func (r *Requests) copySnapshot(ctx context.Context, s *disk.Saved, b *api.BackupSnapshot, tell func(api.SnapshotProgress)) error {
 	sock, stop, err := r.readSnapshot(b.ID)
 	if err != nil {
@@ -224,7 +227,8 @@ func (r *Requests) copySnapshot(ctx context.Context, s *disk.Saved, b *api.Backu
 	source := func(i int) string { return fmt.Sprintf("nbd+unix:///%s?socket=%s", find(i).Export, sock) }
 	err = r.layout.Save(ctx, s, source, func(i int, done, total int64) {
 		tell(api.SnapshotProgress{What: fmt.Sprintf("copying disk %d", i), Done: done, Total: total})
-		_ = r.Backups.Progress(b.ID, api.BackupProgress{Disk: i, Phase: api.BackupCopying, Done: done, Total: total}) // for the status
+		// The status shows this progress.
+		_ = r.Backups.Progress(b.ID, api.BackupProgress{Disk: i, Phase: api.BackupCopying, Done: done, Total: total})
 	})
 	for n, d := range s.Disks { // the images of a VM that is off grow only at its next start
 		s.Disks[n].Size = find(d.Disk).Size
@@ -235,7 +239,8 @@ func (r *Requests) copySnapshot(ctx context.Context, s *disk.Saved, b *api.Backu
 	return err
 }
 
-// readSnapshot opens a unix socket at which qemu-img finds a backup's snapshot: QEMU's own would make the guest wait for a slow reader.
+// readSnapshot opens a unix socket at which qemu-img finds a backup's snapshot. QEMU's own socket
+// would make the VM wait for a slow reader.
 func (r *Requests) readSnapshot(id string) (sock string, stop func(), err error) {
 	join, err := r.Backups.Reader(id)
 	if err != nil {
@@ -248,9 +253,10 @@ func (r *Requests) readSnapshot(id string) (sock string, stop func(), err error)
 	})
 }
 
-// Delete removes a snapshot from all nodes: from one that cannot be reached, when the guest is protected there again.
+// Delete removes a snapshot from all hosts. A host that cannot be reached deletes it when it next
+// runs the secondary.
 func (r *Requests) Delete(ctx context.Context, name string) error {
-	if err := r.snapshotsHere(); err != nil {
+	if err := r.checkSnapshotsHere(); err != nil {
 		return err
 	}
 	if err := r.beginSaving(); err != nil {
@@ -269,14 +275,15 @@ func (r *Requests) Delete(ctx context.Context, name string) error {
 	}
 	if err := r.share(ctx, func(api.SnapshotProgress) {}); err != nil {
 		r.Log.Warn().Err(err).Msg("the other host deletes the snapshot later")
-		r.Go(func() { r.ShareLater(r.protected()) })
+		r.Go(func() { r.ShareLater(r.findProtectedSession()) })
 	}
 	timeline.Tell(r.Ctx, timeline.Fact{Kind: timeline.SnapshotDeleted, Detail: name}, "snapshot "+name+" was deleted")
 	return nil
 }
 
-// protected is the session of a guest that has its copy here or from here; nil if it is not protected.
-func (r *Requests) protected() *Session {
+// findProtectedSession returns the session if this host is the primary of a protected VM, and
+// otherwise nil.
+func (r *Requests) findProtectedSession() *Session {
 	state, role, _ := r.Where()
 	if role != pair.Speaker || state != pair.Protected && state != pair.Checkpointing {
 		return nil
@@ -284,9 +291,9 @@ func (r *Requests) protected() *Session {
 	return r.Session()
 }
 
-// Image opens the image of one disk of a snapshot, which is only read.
+// Image opens the image of one disk of a snapshot for reading.
 func (r *Requests) Image(name string, index int) (*os.File, error) {
-	if err := r.snapshotsHere(); err != nil {
+	if err := r.checkSnapshotsHere(); err != nil {
 		return nil, err
 	}
 	s, err := r.layout.Find(name)

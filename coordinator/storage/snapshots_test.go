@@ -17,7 +17,7 @@ import (
 	"colod/qmp/disk"
 )
 
-// savedNode is a node with the image of a guest, and nothing else.
+// savedNode is a host with the image of a VM, and nothing else.
 func savedNode(t *testing.T, name string) *Disks {
 	t.Helper()
 	dir := t.TempDir()
@@ -45,7 +45,7 @@ func askNode(t *testing.T, from, to *Disks, req savedRequest) (*savedAnswer, err
 	return answer, err
 }
 
-// TestReplacedDisksStay: after a rollback, the other node keeps the replaced disks until it has the snapshot that they have become.
+// TestReplacedDisksStay: after a rollback, the other host keeps the replaced disks until it has the snapshot that they have become.
 func TestReplacedDisksStay(t *testing.T) {
 	b := savedNode(t, "b")
 	image := b.layout.Disks[0].Path
@@ -82,7 +82,7 @@ func TestReplacedDisksStay(t *testing.T) {
 	}
 }
 
-// TestSnapshotsTravel: the primary's node gives the other one a snapshot, gets one from it, and has it delete one. What cannot be taken is
+// TestSnapshotsTravel: the primary's host gives the other one a snapshot, gets one from it, and has it delete one. What cannot be taken is
 // refused with the reason, and leaves nothing.
 func TestSnapshotsTravel(t *testing.T) {
 	a, b := savedNode(t, "a"), savedNode(t, "b")
@@ -139,7 +139,7 @@ func TestSnapshotsTravel(t *testing.T) {
 		t.Fatal(err)
 	}
 	has(b, false)
-	if _, err := ask(b, a, savedRequest{Op: "get", Saved: &s}); err != nil { // the node that has it back is b
+	if _, err := ask(b, a, savedRequest{Op: "get", Saved: &s}); err != nil { // the host that has it back is b
 		t.Fatal(err)
 	}
 	has(b, true)

@@ -40,7 +40,7 @@ type fakeVM struct {
 
 func (vm fakeVM) Monitor() *qmp.Monitor { return vm.monitor }
 
-// launch gives the node a VM with these block nodes. seen is called before each command is answered.
+// launch gives the host a QEMU with these block nodes. seen is called before each command is answered.
 func (n *trailNode) launch(t *testing.T, nodes string, seen func(qmptest.Command)) *platform.Running {
 	q, err := qmp.Dial(t.Context(), qmptest.Serve(t, qmptest.Greeting, func(c *qmptest.Conn, cmd qmptest.Command) {
 		seen(cmd)
@@ -145,7 +145,7 @@ func TestTrailGoesBeforeOtherWrites(t *testing.T) {
 	// Each returns when the first write may come, and calls check then or earlier.
 	for name, begin := range map[string]func(n *trailNode, check func()){
 		"alone": func(n *trailNode, check func()) {
-			must.OK(t, n.leave(platform.Turn{VM: n.launch(t, "[]", func(qmptest.Command) { check() })}))
+			must.OK(t, n.leaveReplication(platform.Turn{VM: n.launch(t, "[]", func(qmptest.Command) { check() })}))
 		},
 		"a takeover":         func(n *trailNode, _ func()) { n.recordTakeover(t.Context(), emptyQEMU{}, n.session) },
 		"a VM without a log": func(n *trailNode, _ func()) { n.followTrail(t.Context(), emptyQEMU{}) },
@@ -194,7 +194,7 @@ func TestTrailOfOtherSizeIsNotOffered(t *testing.T) {
 	}
 }
 
-// A device has no times, so its trail holds only from the end of a VM to the next secondary. After a boot, a crosscheck checks it.
+// A device has no times, so its trail holds only from the end of a QEMU to the next secondary. After a boot, a crosscheck checks it.
 func TestTrailOfADevice(t *testing.T) {
 	n := newTrailNode(t)
 	n.layout.Disks[0].Path = os.DevNull
@@ -300,7 +300,7 @@ func TestWriteWithinTheLeaseIsNoted(t *testing.T) {
 	}
 }
 
-// A VM that colod has not seen end may have been started by hand meanwhile.
+// A VM whose QEMU colod has not seen end may have been started by hand meanwhile.
 func TestLeaseAloneStartsNoTrustedVM(t *testing.T) {
 	n := newTrailNode(t)
 	tr := *n.trail.Load()

@@ -12,11 +12,13 @@ import (
 	"colod/qmp/disk"
 )
 
-// This file tells package images what happens to the images from a launch to the end of its QEMU.
+// This file reports to package images what happens to the images, from the launch of a QEMU to its
+// end. Before each launch, it finds out whether anything else has touched them.
 
-// openBook is called before anything else of the guest is kept here. A release that noted nothing of
-// the images has left a directory for the guest's reports. Without that one, this node has not had
-// the guest, whatever lies at the paths of its disks.
+// openBook reads the records of the images. It is called before this host stores anything else for
+// the VM, because it looks for the directory of the VM's reports. A release that kept no records
+// has left that directory. Without the directory, this host has not had the VM, whatever files are
+// at the paths of its disks.
 func (k *Disks) openBook() {
 	_, err := os.Stat(filepath.Join(k.StateDir, "reports", k.Pair.Name))
 	k.Book = images.Open(images.Options{
@@ -35,8 +37,10 @@ func (k *Disks) openBook() {
 
 func (k *Disks) images() []images.File { return images.Stat(k.layout) }
 
-// BeforeLaunch looks at the images before a VM is launched: one that receives a copy, or one that starts the guest from them, which an operator may
-// have chosen. doubtful says that the guest to be copied was started from disks that may not be the newest.
+// BeforeLaunch checks the images before a QEMU is launched. With incoming, that QEMU receives a
+// copy, and doubtful says that the VM to be copied was started from disks that may not be the
+// newest. Otherwise the QEMU starts the VM from the images here, and chosen says that an operator
+// has decided for them.
 func (k *Disks) BeforeLaunch(_ platform.Turn, incoming, doubtful, chosen bool) error {
 	if !k.Replicates() {
 		return nil
@@ -71,7 +75,9 @@ func (k *Disks) BeforeLaunch(_ platform.Turn, incoming, doubtful, chosen bool) e
 	return err
 }
 
-// makeWay has the images pass the door of package images, before a secondary is launched on them.
+// makeWay has package images decide whether a copy may overwrite the images, and sets aside those
+// that must be kept. It is called before a secondary is launched on them. hold is
+// [images.Copy.Hold].
 func (k *Disks) makeWay(hold bool) error {
 	unfinished := k.finishTakeover()
 	k.Book.NoteOwnWrites()
@@ -91,25 +97,27 @@ func (k *Disks) makeWay(hold bool) error {
 	if err := k.Book.MakeWay(c, v); err != nil || v.IsProven() {
 		return err
 	}
-	if v.Terms != nil { // only with a source
+	if v.Terms != nil { // there are terms only with a source, so s is not nil
 		s.terms.Store(&v.Terms)
 	}
 	k.removeTrail() // no record says where such images differ
 	return k.layout.Touched()
 }
 
-// inspect finds out, before a VM is launched, whether the images are as the last VM left them. If not, the ledger has it, because the
-// next VM may end before anything is copied. The bitmaps of the other node's QEMU know nothing of such a change, so only a comparison
-// finds it. doubted is the verdict of the trail, which also sees a write that has kept the mtime.
+// inspect finds out, before a QEMU is launched, whether the images are as the last QEMU left them.
+// If not, it notes that in the ledger, because the next QEMU may end before anything is copied. The
+// bitmaps of the other host's QEMU know nothing of such a change, so only a comparison finds it.
+// doubted is the verdict of the trail, which also detects a write that has kept the mtime.
 func (k *Disks) inspect(doubted bool) error {
-	// The launch reads the ledger from the disk, so a takeover that could not be saved has to be now.
+	// The launch reads the ledger from the disk, so a takeover that could not be saved has to be
+	// saved now.
 	if g, _ := k.layout.Ledger(); !doubted && !g.Promoted && k.Book.AreAsLeft() {
 		return nil
 	}
 	return k.layout.Touched()
 }
 
-// Opened notes which files the VM has opened, or which a rollback has put there.
+// Opened notes which files QEMU has opened, or which files a rollback has put in their place.
 func (k *Disks) Opened() {
 	if !k.Replicates() {
 		return
@@ -117,7 +125,7 @@ func (k *Disks) Opened() {
 	incoming := k.launching
 	k.launching = nil
 	k.wasDeleted.Store(false)
-	back, _ := k.layout.Unfinished() // one that cannot be read is not done
+	back, _ := k.layout.Unfinished() // a rollback whose note cannot be read counts as not done
 	k.Book.NoteOpened(incoming != nil && *incoming, incoming != nil || back == nil || back.Stage != disk.RollbackDone)
 }
 
@@ -129,7 +137,8 @@ func (k *Disks) NotOpened() {
 	}
 }
 
-// Adopted notes the files of a VM that an earlier colod has launched, if that did not.
+// Adopted notes the files of a QEMU that an earlier colod has launched, unless that colod has noted
+// them.
 func (k *Disks) Adopted() {
 	if k.Replicates() {
 		k.Book.NoteAdopted()
@@ -146,12 +155,12 @@ func (k *Disks) reportDisplaced() {
 	}
 }
 
-// Left is called when a VM has ended.
+// Left is called when a QEMU has ended. It notes how that QEMU has left the images.
 func (k *Disks) Left() {
 	if !k.Replicates() {
 		return
 	}
-	k.gated.Store(false)
+	k.mayFilterWrites.Store(false)
 	k.activity.Swap(nil).Close()
 	if k.Book.NoteLeft() {
 		k.endTrail()
@@ -159,8 +168,8 @@ func (k *Disks) Left() {
 	}
 }
 
-// NoteDiskCount records that a guest has only its first n disks so far. Those behind them then count
-// as new, and may be empty. l are its disks with the new ones.
+// NoteDiskCount records that the VM has only its first n disks so far. The disks after them then
+// count as new, and may be empty. l describes all disks, including the new ones.
 func (r *Requests) NoteDiskCount(l *disk.Layout, n int) error {
 	if r.Disks != nil {
 		return r.Book.CutDisks(n)

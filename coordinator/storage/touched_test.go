@@ -12,7 +12,7 @@ import (
 	"colod/coordinator/platform"
 )
 
-// TestTouchedImages: images that somebody has changed while no VM had them are not offered as those that lack only the last changes.
+// TestTouchedImages: images that somebody has changed while no QEMU had them are not offered as those that lack only the last changes.
 func TestTouchedImages(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "image")
@@ -86,7 +86,7 @@ func TestTouchedImages(t *testing.T) {
 		if got := offered(); got != c.want {
 			t.Errorf("%s: offered %q, want %q", c.name, got, c.want)
 		}
-		k.Opened() // by a VM that ends before anything is copied
+		k.Opened() // by a QEMU that ends before anything is copied
 		k.Left()
 		if inspect(); offered() != c.want {
 			t.Errorf("%s, and then a session was lost before its copy began: the offer is not %q again", c.name, c.want)
@@ -94,7 +94,7 @@ func TestTouchedImages(t *testing.T) {
 	}
 }
 
-// TestWorthOfImages: a guest that has run before is started from the images that it used here, and from no others without a person's word.
+// TestWorthOfImages: a VM that has run before is started from the images that it used here, and from no others without a person's word.
 func TestWorthOfImages(t *testing.T) {
 	dir := t.TempDir()
 	path, state := filepath.Join(dir, "image"), filepath.Join(dir, "state")
@@ -140,7 +140,7 @@ func TestWorthOfImages(t *testing.T) {
 	before("events", "reports/g")
 	worth(pair.Images{})
 
-	// A node that is new in the pair's list, and has had other guests, does not know what lies there. A copy of the guest's disk does not replace it.
+	// A host that is new in the VM's list, and has had other VMs, does not know what lies there. A copy of the VM's disk does not replace it.
 	before("events", "reports/other")
 	worth(pair.Images{Lost: other, Restored: true})
 	if err := colod().BeforeLaunch(platform.Turn{}, true, false, false); err != nil {
@@ -151,7 +151,7 @@ func TestWorthOfImages(t *testing.T) {
 	}
 }
 
-// TestWorthOfAnAddedDisk: only a disk that the guest never had may be empty.
+// TestWorthOfAnAddedDisk: only a disk that the VM never had may be empty.
 func TestWorthOfAnAddedDisk(t *testing.T) {
 	dir := t.TempDir()
 	colod := func(names ...string) *Disks {

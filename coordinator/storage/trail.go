@@ -17,17 +17,20 @@ import (
 	"colod/qmp/disk"
 )
 
-// A node has a trail on its disk for as long as its images have no writes other than those that the
-// session's primary has recorded. It is removed before any other write. docs/dev/resync.md has the
-// argument.
+// A trail is a host's note of the session and the round in which its images were last equal to
+// another host's. With it, the next copy can be limited to what has changed since. A host has a
+// trail on its disk for as long as its images have no writes other than those that the session's
+// primary has recorded. The trail is removed before any other write. docs/dev/resync.md has the
+// argument, and trailfile.go stores the trail.
 
 // trail is a [disk.Trail] with what shows that nobody else has written the images.
 type trail struct {
 	disk.Trail
-	With  string        `json:"with,omitempty"` // the session's other node
+	With  string        `json:"with,omitempty"` // the session's other host
 	Sizes []int64       `json:"sizes"`
 	Files []images.File `json:"files"` // as they were synced in the round
-	// The lease is exact once the VM has Ended. [statefile.Renew] needs it near the end.
+	// The lease is exact once QEMU has Ended. [statefile.Renew] needs the lease near the end of the
+	// file.
 	images.Lease
 	Ended bool `json:"ended,omitempty"`
 	// Lead is at most by how many ns this host's clock is ahead of the other one's; nil if that is not known.
@@ -43,7 +46,8 @@ func (t *trail) noteWrite(at int64) {
 	}
 }
 
-// noTrail has the writes since a boot recorded for a crosscheck alone. No session has its name.
+// noTrail stands in for a trail, so that the writes since a boot are recorded, but only for a
+// crosscheck. No session has its name.
 var noTrail = &trail{Trail: disk.Trail{Session: "boot"}}
 
 // loadTrail takes the trail that an earlier colod has left.
@@ -78,7 +82,8 @@ func (k *Disks) saveRound(s *Session, round uint64, primary bool, files []images
 		if d.Kind != disk.Replicated {
 			continue
 		}
-		if err := atomicfile.SyncFiles(d.Path); err != nil { // QEMU's flush leaves out the file's times
+		// QEMU's flush leaves out the file's times.
+		if err := atomicfile.SyncFiles(d.Path); err != nil {
 			return err
 		}
 	}
@@ -102,7 +107,7 @@ func (k *Disks) saveRound(s *Session, round uint64, primary bool, files []images
 
 func (k *Disks) lastChange() int64 { return images.FindLastChange(k.layout) }
 
-// renewLease keeps the trail's lease ahead of the guest's writes, and saves Written each second in which there are any.
+// renewLease keeps the trail's lease ahead of the VM's writes, and saves Written each second in which there are any.
 func (k *Disks) renewLease(s *Session) {
 	tick := time.NewTicker(images.LeasePoll)
 	defer tick.Stop()
@@ -126,7 +131,8 @@ func (k *Disks) renewLease(s *Session) {
 	}
 }
 
-// endTrail notes how a VM has left the images.
+// endTrail notes in the trail when a QEMU that has ended last changed the images. The trail stays
+// valid.
 func (k *Disks) endTrail() {
 	last := k.lastChange()
 	err := k.changeTrail(func(t *trail) bool {
@@ -138,8 +144,9 @@ func (k *Disks) endTrail() {
 	}
 }
 
-// checkTrail removes the trail before a VM is launched, unless the images are as its VM left them.
-// A VM that boots the guest takes the trail over, see [Disks.followTrail].
+// checkTrail removes the trail before a QEMU is launched, unless the images are as the trail's QEMU
+// left them. It reports whether they may not be. A QEMU that boots the VM takes the trail over, see
+// [Disks.followTrail].
 func (k *Disks) checkTrail(incoming, chosen bool) (doubted bool) {
 	k.bootTrail.Store(nil)
 	t := k.trail.Load()
@@ -152,7 +159,8 @@ func (k *Disks) checkTrail(incoming, chosen bool) (doubted bool) {
 		return false
 	}
 	err := k.doubtTrail(t, incoming)
-	if isRequested := k.keepOther.Load() || k.wasDeleted.Load(); err != nil && !isRequested { // a rollback and a new VM bring other files
+	// A rollback and a new VM bring other files.
+	if isRequested := k.keepOther.Load() || k.wasDeleted.Load(); err != nil && !isRequested {
 		k.reportFullResync(err)
 	}
 	if err != nil || !incoming {
@@ -164,7 +172,8 @@ func (k *Disks) checkTrail(incoming, chosen bool) (doubted bool) {
 	return err != nil
 }
 
-// doubtTrail says why something else than the trail's session may have written the images.
+// doubtTrail returns why something other than the trail's session may have written the images, or
+// nil.
 func (k *Disks) doubtTrail(t *trail, incoming bool) error {
 	if err := k.doubtFiles(t); err != nil {
 		return err
@@ -173,15 +182,17 @@ func (k *Disks) doubtTrail(t *trail, incoming bool) error {
 	if err != nil {
 		return err
 	}
-	if !incoming && !t.Ended && boot == t.Boot { // the lease alone is too little to let the other images be overwritten
+	// The lease alone is too little to let the other images be overwritten.
+	if !incoming && !t.Ended && boot == t.Boot {
 		return errors.New("colod did not see the VM's QEMU end")
 	}
 	if err := k.checkLease(t); err != nil {
 		return err
 	}
 	for i, d := range k.layout.Disks {
-		// A device has no times. It is trusted only from the end of a VM to the next secondary. A boot
-		// from it is blind, so a crosscheck checks what the trail says.
+		// A block device has no times. It is trusted only from the end of a QEMU to the launch of
+		// the next secondary. A boot from it is "blind", so a crosscheck checks what the trail
+		// says.
 		if d.Kind == disk.Replicated && t.Files[i].Modified == 0 && incoming && (!t.Ended || boot != t.Boot) {
 			return fmt.Errorf("it is not known whether the device %s was written", d.Path)
 		}
@@ -201,7 +212,8 @@ func (k *Disks) checkLease(t *trail) error {
 	return nil
 }
 
-// doubtFiles is the part of doubtTrail that also holds while a secondary's VM has the images open.
+// doubtFiles is the part of doubtTrail that also holds while a secondary's QEMU has the images
+// open.
 func (k *Disks) doubtFiles(t *trail) error {
 	if g, err := k.layout.Ledger(); err != nil {
 		return err
@@ -216,8 +228,9 @@ func (k *Disks) doubtFiles(t *trail) error {
 	return nil
 }
 
-// followTrail looks at a VM that was launched or adopted. If its guest writes without an activity log,
-// the trail ends here, and for a guest that has just been started, QEMU's bitmaps go on from it.
+// followTrail inspects a QEMU that was launched or adopted. If that QEMU writes without an activity
+// log, the trail ends here. If the VM has just been started, QEMU's bitmaps record the changes
+// since the trail.
 func (k *Disks) followTrail(ctx context.Context, q disk.QMP) {
 	logged, _ := k.layout.Logged(ctx, q) // an error counts as no
 	secondary, _ := k.layout.Secondary(ctx, q)
@@ -243,8 +256,9 @@ func (k *Disks) followTrail(ctx context.Context, q disk.QMP) {
 	}
 }
 
-// recordTakeover has QEMU's bitmaps go on from the trail, before the overlays are committed. s may be nil.
-// It returns the trail, whose removal is not synced: the ledger's note of the takeover does that for both.
+// recordTakeover has QEMU's bitmaps record the changes since the trail, before the overlays are
+// committed. s may be nil. It removes the trail and returns it. The removal is not synced, because
+// the ledger's note of the takeover syncs both changes.
 func (k *Disks) recordTakeover(ctx context.Context, q disk.QMP, s *Session) *trail {
 	t := k.removeTrailBy(os.Remove)
 	g, err := k.layout.Ledger()
@@ -269,12 +283,16 @@ func (k *Disks) offerTrail() *disk.Trail {
 	return nil
 }
 
-// findChanges returns where the other node's images may differ; nil if that may be anywhere.
+// findChanges returns where the other host's images may differ; nil if that may be anywhere.
 func (k *Disks) findChanges(ctx context.Context, q disk.QMP, talk *talker) *disk.Changes {
-	if known := k.known(); talk.trail == nil || talk.terms != nil || known.Node != "" || known.Unknown != "" || k.InDoubt() { // damage is in no log
+	// No activity log shows where an image is damaged.
+	known := k.known()
+	mayDifferAnywhere := talk.trail == nil || talk.terms != nil || known.Node != "" || known.Unknown != "" || k.InDoubt()
+	if mayDifferAnywhere {
 		return nil
 	}
-	if k.known().Origin != (origin{}) && k.Book.IsBootBlind() { // nothing has checked the trail of that boot
+	// Nothing has checked the trail of that boot.
+	if k.known().Origin != (origin{}) && k.Book.IsBootBlind() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, platform.StepTimeout)

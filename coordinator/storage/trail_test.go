@@ -24,7 +24,7 @@ import (
 	"colod/qmp/disk"
 )
 
-// trailNode is a node whose VM has one image, in a session that has made its first round.
+// trailNode is a host whose QEMU has one image, in a session that has made its first round.
 type trailNode struct {
 	*Disks
 	session *Session
@@ -102,7 +102,7 @@ func TestTrailEnds(t *testing.T) {
 	}
 }
 
-// TestTrailAfterTheVM: once the VM has ended, the lease no longer covers a write, even one that keeps the mtime.
+// TestTrailAfterTheVM: once QEMU has ended, the lease no longer covers a write, even one that keeps the mtime.
 func TestTrailAfterTheVM(t *testing.T) {
 	n := newTrailNode(t)
 	must.OK(t, errors.Join(n.layout.BeginCopy("s", "b"), n.layout.EndCopy("s")))
@@ -141,7 +141,7 @@ func TestNoRoundAfterAFaultOrTheSession(t *testing.T) {
 	}
 }
 
-// TestDamageAfterAMove: if the comparison that follows a move finds damage, the images that the guest
+// TestDamageAfterAMove: if the comparison that follows a move finds damage, the images that the VM
 // came from may be the good ones, so a repair keeps them.
 func TestDamageAfterAMove(t *testing.T) {
 	n := newTrailNode(t)
@@ -151,12 +151,12 @@ func TestDamageAfterAMove(t *testing.T) {
 	if !n.known().Owed {
 		t.Error("no comparison follows")
 	}
-	n.verified(differ)
+	n.noteVerified(differ)
 	if keeps, _ := n.Keeps("b"); !keeps || n.known().Owed || !strings.Contains(n.Status().Damaged, "has used those of host b before") {
 		t.Errorf("keeps %v, %+v", keeps, n.known())
 	}
-	n.verified(&api.DisksVerified{Primary: "a", Secondary: "b", Equal: true})
-	n.verified(differ)
+	n.noteVerified(&api.DisksVerified{Primary: "a", Secondary: "b", Equal: true})
+	n.noteVerified(differ)
 	if keeps, _ := n.Keeps("b"); keeps {
 		t.Error("images are kept that were equal after the move")
 	}
@@ -168,7 +168,7 @@ type emptyQEMU struct{}
 func (emptyQEMU) Run(context.Context, string, any, any) error { return nil }
 
 // TestHostSetBack: a host that was set back as a whole has a trail that fits its images. Only the
-// other node's trail shows that they are old.
+// other host's trail shows that they are old.
 func TestHostSetBack(t *testing.T) {
 	for name, c := range map[string]struct {
 		node  string

@@ -15,12 +15,13 @@ import (
 	"colod/qmp/disk"
 )
 
-// The trail changes in memory first, and its file follows. So a state_dir that hangs holds up only those
-// who need the file.
+// This file stores and removes the trail of trail.go. The trail changes in memory first, and its
+// file follows. So a state_dir that hangs delays only the callers that need the file.
 
 const trailKind = "colod-trail-1"
 
-// removalWait outlasts the trail's lease. A write after that shows that the file no longer holds.
+// removalWait is longer than the trail's lease. A write after that time shows that the trail's file
+// is no longer valid.
 const removalWait = images.LeaseTime + time.Second
 
 func (k *Disks) trailPath() string { return filepath.Join(k.layout.Dir, "trail.json") }
@@ -46,7 +47,7 @@ func (k *Disks) changeTrailBy(write noteWriter, change func(*trail) bool) error 
 	}
 	isChanged := change(&t)
 	if t.Boot = boot; isChanged {
-		k.trail.Store(&t) // the file may have it in spite of an error
+		k.trail.Store(&t) // the file may have the change in spite of an error
 	}
 	k.trailing.Unlock()
 	if !isChanged {
@@ -55,7 +56,7 @@ func (k *Disks) changeTrailBy(write noteWriter, change func(*trail) bool) error 
 	return k.storeTrail(write, statefile.Remove)
 }
 
-// storeTrail makes the file what the trail is now.
+// storeTrail writes the present trail to its file, or removes the file if there is no trail.
 func (k *Disks) storeTrail(write noteWriter, remove func(path string) error) error {
 	k.storing.Lock()
 	defer k.storing.Unlock()
@@ -65,8 +66,8 @@ func (k *Disks) storeTrail(write noteWriter, remove func(path string) error) err
 	return remove(k.trailPath())
 }
 
-// removeTrail returns the trail that there was, or nil. If the file cannot be removed, its lease
-// still runs out.
+// removeTrail removes the trail and returns it, or nil if there was none. If the file cannot be
+// removed, the lease in it still runs out.
 func (k *Disks) removeTrail() *trail { return k.removeTrailBy(statefile.Remove) }
 
 func (k *Disks) removeTrailBy(remove func(path string) error) *trail {
@@ -88,7 +89,8 @@ func (k *Disks) removeTrailBy(remove func(path string) error) *trail {
 	return t
 }
 
-// endTrailFile runs a step of the removal of a trail's file. If that fails, it makes the file worthless.
+// endTrailFile runs a step of the removal of a trail's file. If the step fails, it makes the file
+// invalid: it waits for the end of the lease, and then touches the images.
 func (k *Disks) endTrailFile(t *trail, step func() error) {
 	if err := bounded.Limit(removalWait, step); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		err = errors.Join(err, k.outlastLease(t), k.touchImages())
@@ -96,7 +98,8 @@ func (k *Disks) endTrailFile(t *trail, step func() error) {
 	}
 }
 
-// outlastLease waits for the end of the lease in the trail's file. That lacks the changes that could not be saved.
+// outlastLease waits for the end of the lease in the trail's file. The file may differ from t,
+// because it lacks the changes that could not be saved.
 func (k *Disks) outlastLease(t *trail) error {
 	const tick = 20 * time.Millisecond // by which a ctime may lag behind the clock
 	left := func(t *trail) time.Duration { return min(time.Until(time.Unix(0, t.Until))+tick, removalWait) }
@@ -110,7 +113,7 @@ func (k *Disks) outlastLease(t *trail) error {
 	return nil
 }
 
-// touchImages gives the images a durable ctime. QEMU's flushes leave that out.
+// touchImages gives the images a new and durable ctime. QEMU's flushes do not sync the ctime.
 func (k *Disks) touchImages() error {
 	return bounded.Limit(removalWait, func() (err error) {
 		for _, d := range k.layout.Disks {

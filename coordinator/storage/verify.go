@@ -22,37 +22,42 @@ import (
 	"colod/qmp/disk"
 )
 
-// While the pair is protected, the images of both nodes are equal. Whether they still are is found out by request, and regularly.
+// While the VM is protected, the images of both hosts should be equal. This file verifies that by a
+// comparison, on request and regularly, and remembers whose images are damaged.
 
 // findings are what verifications have found. They outlive colod.
 type findings struct {
-	Last *api.DisksVerified `json:"last,omitempty"` // done from this node
-	// Node is the one whose images are damaged, and How says how they differ. It is kept until they are copied again.
+	Last *api.DisksVerified `json:"last,omitempty"` // the last verification that this host has made
+	// Node is the host whose images are damaged, and How says how they differ. Both are kept until
+	// those images are copied again.
 	Node string `json:"node,omitempty"`
 	How  string `json:"how,omitempty"`
-	// Unknown is why it is not known whether the images of a node are damaged. It is kept as long.
+	// Unknown is why it is not known whether the images of a host are damaged. It is kept as long
+	// as Node would be.
 	Unknown string `json:"unknown,omitempty"`
-	// Owed: the last copy has compared only what may have changed, so a full comparison has to follow.
+	// Owed says that the last copy has compared only what may have changed, so a full comparison
+	// has to follow.
 	Owed bool `json:"owed,omitempty"`
-	// Elder is the node whose images were not compared in full since the guest began to use those
+	// Elder is the host whose images were not compared in full since the VM began to use those
 	// here. If they differ, either may be the damaged ones.
 	Elder string `json:"elder,omitempty"`
-	// Origin is set from the guest's start here until the next copy, if only a trail says that its
+	// Origin is set from the VM's start here until the next copy, if only a trail says that its
 	// images are good.
 	Origin origin `json:"origin,omitzero"`
 }
 
-// damaged notes whose images are, and how they differ; node "": nobody's.
+// damaged notes which host's images are damaged, and how they differ. With node "", none are.
 func (f *findings) damaged(node, how string) { f.Node, f.How, f.Unknown = node, how, "" }
 
-// worse reports whether the images of this node may be damaged, and those of the other one not. Then those are not to be overwritten.
+// worse reports whether the images of the host node may be damaged, and those of the other host
+// not. The other host's images must then not be overwritten.
 func (f *findings) worse(node string) bool { return f.Node == node || f.Unknown != "" }
 
 const findingsKind = "colod-verified-1"
 
 func (k *Disks) findingsPath() string { return filepath.Join(k.layout.Dir, "verified.json") }
 
-// known returns what is known; it may be called on any goroutine.
+// known returns the findings. It may be called on any goroutine.
 func (k *Disks) known() findings {
 	if f := k.findings.Load(); f != nil {
 		return *f
@@ -60,7 +65,7 @@ func (k *Disks) known() findings {
 	return findings{}
 }
 
-// Restore tells the pair's machine what an earlier colod has found.
+// Restore loads the findings of an earlier colod, and reports them to the pair machine.
 func (k *Disks) Restore() {
 	if !k.Replicates() {
 		return
@@ -79,7 +84,7 @@ func (k *Disks) Restore() {
 	k.Post(pair.Damaged{Node: f.Node, How: f.How})
 }
 
-// learn changes the findings, and tells the pair's machine whose disks are damaged.
+// learn changes and saves the findings, and reports to the pair machine whose disks are damaged.
 func (k *Disks) learn(change func(*findings)) {
 	k.learning.Lock()
 	defer k.learning.Unlock()
@@ -99,7 +104,8 @@ func (k *Disks) learn(change func(*findings)) {
 	})
 }
 
-// Heard takes what the primary's node says of the images here, on the machine's goroutine.
+// Heard takes the primary's status, which says whether the images here are damaged. It is called on
+// the pair machine's goroutine.
 func (k *Disks) Heard(m *pair.Machine, s pair.Status) {
 	if !k.Replicates() || s.Role != pair.Speaker || m.Role() != pair.Secondary || s.Session != m.Session() {
 		return
@@ -111,7 +117,7 @@ func (k *Disks) Heard(m *pair.Machine, s pair.Status) {
 	})
 }
 
-// copiedWhole notes that the other node's images were made equal to those here, whatever they held.
+// copiedWhole notes that the other host's images were made equal to those here, whatever they held.
 func (k *Disks) copiedWhole() {
 	k.learn(func(f *findings) {
 		f.damaged("", "")
@@ -119,8 +125,8 @@ func (k *Disks) copiedWhole() {
 	})
 }
 
-// copiedChanges notes that the images of a node were made equal to those here where they may have
-// differed. elder says that the guest has come here, or was started here, since they were equal.
+// copiedChanges notes that the images of a host were made equal to those here where they may have
+// differed. elder says that the VM has come here, or was started here, since they were equal.
 func (k *Disks) copiedChanges(node string, elder bool) {
 	k.learn(func(f *findings) {
 		if f.Owed = true; elder {
@@ -135,10 +141,11 @@ var (
 	errNotProtected = errors.New("the VM is no longer protected, which has ended the comparison of the disks; start it again when the VM is protected")
 )
 
-// verifyWait is for how long a verification waits for its turn on a busy VM.
+// verifyWait is how long a verification waits for its turn at a busy QEMU.
 const verifyWait = time.Minute
 
-// Verify compares the disks of a protected guest with those of the secondary's node. tell is given how far it is. It ends with ctx.
+// Verify compares the disks of a protected VM with those of the secondary's host, and reports the
+// progress to tell. It ends with ctx.
 func (r *Requests) Verify(ctx context.Context, req api.VerifyRequest, tell func(api.DiskCopy)) (*api.DisksVerified, error) {
 	if !r.Replicates() {
 		return nil, errors.New("the VM has no replicated disks")
@@ -201,7 +208,7 @@ func (r *Requests) verify(ctx context.Context, req api.VerifyRequest, progress *
 	}
 	v := resultOf(&found, r.Node, s.With)
 	v.Took = time.Since(began).Milliseconds()
-	r.verified(v)
+	r.noteVerified(v)
 	return v, nil
 }
 
@@ -216,9 +223,9 @@ func resultOf(found *disk.Verified, primary, secondary string) *api.DisksVerifie
 	return v
 }
 
-// verified takes the result of a verification.
-func (k *Disks) verified(v *api.DisksVerified) {
-	how := differs(v)
+// noteVerified stores the result of a verification, and makes an event of it.
+func (k *Disks) noteVerified(v *api.DisksVerified) {
+	how := describeDifferences(v)
 	if k.known().Elder == v.Secondary {
 		how += "; the VM has used those of host " + v.Secondary + " before, so a repair keeps them as PATH.undamaged"
 	}
@@ -255,11 +262,11 @@ func damageText(node, how, name string) string {
 	return fmt.Sprintf("the disks differ: on host %s, %s. %s", node, how, wiretext.ExplainChoice(name))
 }
 
-// mostNamed parts are in a sentence.
+// mostNamed is how many differing parts a message names.
 const mostNamed = 3
 
-// differs says in a sentence what does.
-func differs(v *api.DisksVerified) string {
+// describeDifferences says in one sentence which parts of the disks differ.
+func describeDifferences(v *api.DisksVerified) string {
 	var parts []string
 	for i, p := range v.Parts {
 		if i == mostNamed {
@@ -276,19 +283,20 @@ func differs(v *api.DisksVerified) string {
 }
 
 const (
-	dueEvery   = time.Minute // it is looked whether a verification is due
-	verifyLate = time.Hour   // after one that has failed
+	dueEvery   = time.Minute // how often colod checks whether a verification is due
+	verifyLate = time.Hour   // the wait after a verification that has failed
 )
 
-// turn is held by the one regular comparison of this node that is under way.
-var turn = make(chan struct{}, 1)
+// verifySlot lets only one regular comparison run on this host at a time, whichever VM it is for.
+var verifySlot = make(chan struct{}, 1)
 
 // keepVerified compares the disks regularly, and after a copy of changes, on a goroutine of its own.
 func (r *Requests) keepVerified() {
 	t := time.NewTicker(dueEvery)
 	defer t.Stop()
 	var failed time.Time
-	var failedIn *Session // a comparison that ended with its session says nothing about the next one
+	// A comparison that ended with its session says nothing about the next one.
+	var failedIn *Session
 	for {
 		select {
 		case <-r.Ctx.Done():
@@ -298,19 +306,20 @@ func (r *Requests) keepVerified() {
 		r.reportDisplaced()
 		state, role, _ := r.Where()
 		known, every := r.known(), settings.ReadLive(r.Ctx, r.Pair).Verify.Every.D()
-		wanted := known.Owed || every != 0 && due(known.Last, every, time.Now())
+		wanted := known.Owed || every != 0 && isVerifyDue(known.Last, every, time.Now())
 		session := r.Session()
 		resting := session == failedIn && time.Since(failed) < verifyLate
-		if role != pair.Speaker || state != pair.Protected && state != pair.Checkpointing || !wanted || resting {
+		cannotVerify := role != pair.Speaker || state != pair.Protected && state != pair.Checkpointing
+		if cannotVerify || !wanted || resting {
 			continue
 		}
 		select {
-		case turn <- struct{}{}:
+		case verifySlot <- struct{}{}:
 		default:
 			continue
 		}
 		_, err := r.verify(r.Ctx, api.VerifyRequest{}, &verification{tell: func(api.DiskCopy) {}, background: true})
-		<-turn
+		<-verifySlot
 		if err != nil && r.Ctx.Err() == nil && !errors.Is(err, errNotProtected) && !errors.Is(err, errSuperseded) && !errors.Is(err, errVerifying) {
 			failed, failedIn = time.Now(), session
 			r.Log.Warn().Err(err).Msg("the regular comparison of the disks has failed; it is tried again in an hour, or when the VM is protected again")
@@ -318,22 +327,23 @@ func (r *Requests) keepVerified() {
 	}
 }
 
-// due reports whether the disks are to be compared again. The clock may have been set back since.
-func due(last *api.DisksVerified, every time.Duration, now time.Time) bool {
+// isVerifyDue reports whether the disks are to be compared again. The clock may have been set back
+// since the last comparison.
+func isVerifyDue(last *api.DisksVerified, every time.Duration, now time.Time) bool {
 	return last == nil || now.Sub(last.Time).Abs() >= every
 }
 
-// damagedHere notes damage that was found after a planned move from another node, whose images are the good ones. They are kept for good when the
-// guest is protected again.
+// damagedHere notes damage that was found after a switchover from another host, whose images are
+// the good ones. That host keeps them permanently when the VM is protected again.
 func (k *Disks) damagedHere(from string, damage *disk.DamageError) {
-	how := differs(resultOf(&damage.Verified, from, k.Node))
+	how := describeDifferences(resultOf(&damage.Verified, from, k.Node))
 	k.learn(func(f *findings) { f.damaged(k.Node, how) })
 	text := fmt.Sprintf("the VM has moved to damaged disks: on host %s, %s; host %s keeps its undamaged ones", k.Node, how, from)
 	k.Log.Error().Msg(text)
 	k.Say(text)
 }
 
-// verification is how far a comparison of the disks is.
+// verification is the progress of a running comparison of the disks.
 type verification struct {
 	background bool // nobody waits for it, so an operator's verification takes its place
 	cancel     context.CancelCauseFunc
@@ -345,10 +355,10 @@ type verification struct {
 	now  atomic.Pointer[api.DiskCopy]
 }
 
-// tellEvery is the time between two words about a verification.
+// tellEvery is the time between two reports of a verification's progress.
 const tellEvery = 500 * time.Millisecond
 
-// note is called on the verification's goroutine.
+// note records and reports the progress. It is called on the verification's goroutine.
 func (v *verification) note(p disk.Progress) {
 	now := time.Now()
 	was := v.now.Load()
@@ -365,7 +375,7 @@ func (v *verification) note(p disk.Progress) {
 	v.tell(c)
 }
 
-// status is called on any goroutine; nil if there is none.
+// status returns the progress, or nil if no verification runs. It may be called on any goroutine.
 func (v *verification) status() *api.DiskCopy {
 	if v == nil {
 		return nil

@@ -12,7 +12,7 @@ import (
 	"colod/qmp/disk"
 )
 
-// TestFindings: damage that was found is known after a restart of colod, also on the node that has it, until the disks were copied again.
+// TestFindings: damage that was found is known after a restart of colod, also on the host that has it, until the disks were copied again.
 func TestFindings(t *testing.T) {
 	l := &disk.Layout{Dir: t.TempDir(), Disks: []disk.Disk{{Path: "/i/a", Format: disk.Raw, Kind: disk.Replicated, Size: 1 << 30}}}
 	colod := func() *Disks {
@@ -22,7 +22,7 @@ func TestFindings(t *testing.T) {
 	}
 	v := &api.DisksVerified{Time: time.Now(), Primary: "a", Secondary: "b", Differs: 128 << 10, Parts: []api.DiskPart{{Disk: 1, Offset: 64 << 10, Length: 128 << 10}}}
 	k := colod()
-	k.learn(func(f *findings) { f.Last = v; f.damaged(v.Secondary, differs(v)) })
+	k.learn(func(f *findings) { f.Last = v; f.damaged(v.Secondary, describeDifferences(v)) })
 
 	k = colod()
 	const want = "the disks differ: on host b, 128 KiB differ from the disks of host a (disk 1 bytes 65536 to 196607). colod cannot tell which"
@@ -37,7 +37,7 @@ func TestFindings(t *testing.T) {
 		t.Error("they are kept against an operator's choice")
 	}
 	k.repair.Store(true)
-	if k.repairs("c") || !k.repairs("b") || k.repairs("b") {
+	if k.takeRepairRequest("c") || !k.takeRepairRequest("b") || k.takeRepairRequest("b") {
 		t.Error("the damaged images are not kept in the first attempt alone")
 	}
 	k.copiedWhole()
@@ -47,7 +47,7 @@ func TestFindings(t *testing.T) {
 	}
 }
 
-// TestFindingsUnreadable: the disks here may be damaged, and those of the other node may be the only good ones. They are kept, until an operator
+// TestFindingsUnreadable: the disks here may be damaged, and those of the other host may be the only good ones. They are kept, until an operator
 // knows better, or a copy with them kept is whole.
 func TestFindingsUnreadable(t *testing.T) {
 	l := &disk.Layout{Dir: t.TempDir(), Disks: []disk.Disk{{Path: "/i/a", Format: disk.Raw, Kind: disk.Replicated, Size: 1 << 30}}}
@@ -103,7 +103,7 @@ func TestDue(t *testing.T) {
 		if c.last != 0 {
 			last = &api.DisksVerified{Time: now.Add(-c.last)}
 		}
-		if got := due(last, 24*time.Hour, now); got != c.want {
+		if got := isVerifyDue(last, 24*time.Hour, now); got != c.want {
 			t.Errorf("%s ago: %v", c.last, got)
 		}
 	}

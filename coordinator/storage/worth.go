@@ -7,8 +7,8 @@ import (
 	"colod/coordinator/pair"
 )
 
-// Worth is whether the images here are those with which the guest ran last. ran says that it has run before: a new guest may begin with
-// any image.
+// Worth reports whether the images here are those with which the VM ran last. ran says that the VM
+// has run before: a new VM may begin with any image.
 func (k *Disks) Worth(ran bool) pair.Images {
 	if !k.Replicates() {
 		return pair.Images{}
@@ -16,7 +16,8 @@ func (k *Disks) Worth(ran bool) pair.Images {
 	return pair.Images(k.Book.Examine(ran))
 }
 
-// Written says when the images here were last written, to be added to a sentence; "" if that cannot be told.
+// Written returns a clause for a message, which says when the images here were last written. It
+// returns "" if that is not known.
 func (k *Disks) Written() string {
 	if !k.Replicates() {
 		return ""

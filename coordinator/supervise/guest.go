@@ -23,7 +23,7 @@ const guestBite = time.Minute
 const maxAgentReply = 64 << 10
 
 // GuestWatch tracks the guest operating system: how often it has booted, and whether its watchdog
-// device has expired recently. A failover cannot fix a guest that hangs, because both copies behave
+// device has expired recently. A takeover cannot fix a guest that hangs, because both copies behave
 // the same. So such a problem is only reported.
 type GuestWatch struct {
 	Boots atomic.Uint64 // starts and resets of the guest since colod started

@@ -10,12 +10,16 @@ import (
 	"colod/internal/wiretext"
 )
 
-// HangLook is the interval at which a VM is checked.
+// This file has two judges, which only compute. HangJudge decides whether a QEMU hangs or is held
+// back, from the checks in vm.go. DeafJudge decides whether the secondary has stopped sending, from
+// the counters that pair.go reads.
+
+// HangLook is the interval at which a QEMU is checked.
 const HangLook = 200 * time.Millisecond
 
-// How long a VM must be unresponsive to count as hung. A process that was stopped by a signal
-// certainly does nothing. Any other gets twice as long: it may be waiting inside QEMU for a stopped
-// VM on the other host, and that host should detect its own VM first.
+// How long a QEMU must be unresponsive to count as hung. A process that was stopped by a signal
+// certainly does nothing. Any other gets twice as long: it may be waiting for a stopped QEMU on the
+// other host, and that host should detect its own QEMU first.
 const (
 	hangStopped = 2 * time.Second
 	hangAfter   = 4 * time.Second
@@ -25,7 +29,7 @@ const (
 // it counts as hung. A disk that is only slow is no reason to move the VM.
 const hangBlocked = 8 * time.Second
 
-// vitals is the result of one check of a VM. CPU, Stopped, Runnable and Blocked are read only if
+// vitals is the result of one check of a QEMU. CPU, Stopped, Runnable and Blocked are read only if
 // the monitor has not responded, or in a checkpoint.
 type vitals struct {
 	Answered bool   // the monitor has responded since the last check
@@ -33,78 +37,83 @@ type vitals struct {
 	Stopped  bool   // the process is stopped, by a signal or a debugger
 	Runnable bool   // a thread is running, or waits for a processor
 	Blocked  bool   // a thread waits in the kernel, as for a disk
-	Waits    bool   // it may be waiting for the other host's VM, in a checkpoint
-	IsSent   bool   // it has sent all of its first copy, and is paused until the secondary has opened its disks
+	Waits    bool   // QEMU may be waiting for the other host's QEMU, in a checkpoint
+	// IsSent says that QEMU has sent all of its first copy, and is paused until the secondary has opened its
+	// disks.
+	IsSent bool
 	Awaits
 	usage usage
 }
 
-// Awaits describes how a VM depends on the other host at the moment.
+// Awaits describes how a QEMU depends on the other host at the moment.
 type Awaits struct {
-	// Request is the number of the oldest unanswered request to that disk, or 0.
+	// Request is the number of the oldest unanswered request to the other host's disk, or 0.
 	Request uint64
-	// Pause is set while the guest is being paused, as for a checkpoint. Both VMs must finish all
+	// Pause is set while the VM is being paused, as for a checkpoint. Both QEMUs must finish all
 	// requests first.
 	Pause bool
-	// Copying is set while the guest's memory is copied. The other host's QEMU is slow to handle
+	// Copying is set while the VM's memory is copied. The other host's QEMU is slow to handle
 	// requests then.
 	Copying bool
 	// Backlog tells a slow disk from a busy one.
 	Backlog diskflow.Backlog
 	// KeepSlow is the setting keep_slow_secondary.
 	KeepSlow bool
-	// IsSecondary says that the other host's VM depends on this one instead.
+	// IsSecondary says that the other host's QEMU depends on this one instead.
 	IsSecondary bool
 	// Session has the waits for checkpoints and for the secondary's output.
 	Session pace.Session
 }
 
-// Blame is the cause of a VM's hang.
+// Blame is the cause of a QEMU's hang.
 type Blame uint8
 
 // The causes.
 const (
-	Nothing   Blame = iota // the VM does not hang
-	ThisVM                 // the VM itself, or this host's disk
-	OtherDisk              // the other host's disk or QEMU, so this VM must continue without it
-	thisHost               // the VM runs, but a part of its host is sick
+	Nothing Blame = iota // QEMU does not hang
+	ThisVM               // this host's QEMU, or this host's disk
+	// OtherDisk is the other host's disk or QEMU, so the VM must continue without that host.
+	OtherDisk
+	thisHost // QEMU runs, but a part of this host holds the VM back
 )
 
-// HangJudge decides from periodic checks whether a VM hangs. That is so if its monitor does not
+// HangJudge decides from periodic checks whether a QEMU hangs. That is so if its monitor does not
 // respond, its process uses no processor time, and it is not just waiting for the other host. All
-// three must hold for the whole period. It also finds a part that only holds the VM back.
+// three must hold for the whole period. The judge also finds a part that only holds the VM back.
 //
 // The judge is pure. Each check adds at most 2*HangLook to its durations, so a pause of colod
-// itself is not held against the VM.
+// itself is not held against QEMU.
 type HangJudge struct {
 	began  bool          // Look was called before
 	looked time.Duration // the time of the last call
 	cpu    uint64        // vitals.CPU at the last call
 
 	silent  time.Duration // how long the monitor has not responded
-	still   time.Duration // how long the VM has also been idle, and not in a checkpoint; <= silent
+	still   time.Duration // how long QEMU has also been idle, and not in a checkpoint; <= silent
 	stopped time.Duration // how long its process has also been stopped; <= silent
 
 	answers uint64        // Backlog.Answers at the last call
-	quiet   time.Duration // how long it has been the same
+	quiet   time.Duration // how long that number has been the same
 
-	other   pace.Judge   // of the other host
-	strain  strain       // of this host
+	other   pace.Judge   // judges the other host
+	strain  strain       // judges this host
 	verdict pace.Verdict // of the last call, on a part that holds the VM back
 }
 
-// Look takes the result of a check, and returns the cause if the VM hangs or is held back. With
+// Look takes the result of a check, and returns the cause if QEMU hangs or is held back. With
 // Nothing, a reason that is not empty describes a delay that may become a hang.
 //
-// Every write goes to the disks of both hosts. When QEMU pauses the guest, it waits for all writes
-// with its main lock held. So a VM that waits for the other host's disk looks like one that hangs.
+// Every write goes to the disks of both hosts. When QEMU pauses the VM, it waits for all writes
+// with its main lock held. So a QEMU that waits for the other host's disk looks like one that
+// hangs.
 func (j *HangJudge) Look(now time.Duration, v vitals) (reason string, by Blame) {
 	step := min(max(now-j.looked, 0), 2*HangLook)
 	j.looked = now
 	j.verdict = j.judgePace(step, v)
 	reason, isHung := j.judgeSilence(step, v)
 	switch {
-	case isHung && v.IsSecondary && v.Blocked && !v.Stopped: // the primary decides whether that harms the VM
+	// The primary decides whether that harms the VM.
+	case isHung && v.IsSecondary && v.Blocked && !v.Stopped:
 		j.verdict = pace.Verdict{Part: pace.OwnDisk, Reason: "its disk " + wiretext.TooSlow + ": QEMU waits for its images or overlays, and " + reason}
 	case isHung:
 		j.verdict = pace.Verdict{}
@@ -157,7 +166,7 @@ func (v vitals) isAwaitingCopyFlush() bool {
 	return !v.Answered && v.Request == 0 && v.Backlog.IsFlushing
 }
 
-// judgeSilence decides on a silent monitor.
+// judgeSilence decides whether a QEMU whose monitor does not respond hangs.
 func (j *HangJudge) judgeSilence(step time.Duration, v vitals) (reason string, isHung bool) {
 	count := func(d *time.Duration, on bool) {
 		if on {
@@ -215,7 +224,7 @@ const (
 // arbitrary start.
 type Outputs struct {
 	Session  string // the session that they belong to; "" if there is none
-	Boots    uint64 // starts and resets of the guest on this host
+	Boots    uint64 // starts and resets of the VM on this host
 	Silences uint64 // checkpoints because the secondary did not match the primary's output
 	Heard    uint64 // frames that the secondary has sent
 	Said     uint64 // frames of the primary that were released

@@ -11,7 +11,7 @@ import (
 	"colod/internal/disk/diskflow"
 )
 
-// hangRun runs a judge with looks of the usual distance; it returns when the VM
+// hangRun runs a judge with looks of the usual distance; it returns when QEMU
 // was found to hang, and what was said last.
 func hangRun(t *testing.T, looks int, look func(i int) vitals) (after time.Duration, reason string) {
 	t.Helper()
@@ -68,7 +68,7 @@ func TestHangJudgeSlept(t *testing.T) {
 	}
 }
 
-// TestHangJudgeDisks: a VM that waits for the other node's disk is well, and one that waits for the disk here is not.
+// TestHangJudgeDisks: a QEMU that waits for the other host's disk is well, and one that waits for the disk here is not.
 func TestHangJudgeDisks(t *testing.T) {
 	const mostPause = 8 * time.Second
 	for name, c := range map[string]struct {

@@ -17,9 +17,9 @@ type PairOptions struct {
 	Loop func()
 	// Data does the same for the data path.
 	Data func()
-	// Looks checks the guest that the clients reach.
+	// Looks checks the guest operating system of the copy that the clients reach.
 	Looks func(context.Context) error
-	// Network checks the guest's network paths.
+	// Network checks the VM's network paths.
 	Network func() error
 	// Outputs returns the counters of each network card, always in the same order.
 	Outputs func() []CardOutputs
@@ -131,8 +131,8 @@ func (q *question) awaitReturn(ctx context.Context, fn func()) bool {
 	}
 }
 
-// silenceError means that the secondary has stopped sending. The log gets the whole text. The VM's
-// state machine gets only the reason, because it names the secondary itself.
+// silenceError means that the secondary has stopped sending. The log gets the whole text. The pair
+// machine gets only the reason, because it names the secondary itself.
 type silenceError struct{ reason string }
 
 func (e *silenceError) Error() string { return "the secondary: " + e.reason }

@@ -38,7 +38,7 @@ type Part struct {
 	// error is always enough. With 0, only such an error counts.
 	FailAfter int
 
-	// Tell, if set, reports the failure to the VM's state machine, which decides what to do.
+	// Tell, if set, reports the failure to the VM's pair machine, which decides what to do.
 	Tell func(reason string)
 	// Again is the interval at which Tell is repeated while the part is Failed. An obstacle to the
 	// remedy, such as an unreachable peer, may have gone by then.
@@ -104,8 +104,8 @@ func (s *Supervisor) Check(name string, every, limit time.Duration, failAfter in
 	return s.Add(Part{Name: name, Every: every, Limit: limit, FailAfter: failAfter, Check: fn})
 }
 
-// Recheck has a part checked now. With an error, which a use of the part has met, it is Failed until
-// a check succeeds.
+// Recheck has a part checked now. err, if not nil, is an error that a use of the part has met. The
+// part is then Failed until a check succeeds.
 func (s *Supervisor) Recheck(name string, err error) {
 	s.mu.Lock()
 	p := s.parts[name]
@@ -194,7 +194,7 @@ func (s *Supervisor) updatePart(p *part, now time.Time, err error) bool {
 	p.due = now.Add(p.Again)
 	p.actions++
 	s.actions[classifyPart(p.Name)]++
-	if !p.logged { // log it once; the state machine logs the effects of later reports
+	if !p.logged { // log it once; the pair machine logs the effects of later reports
 		p.logged = true
 		s.log.Info().Str("part", p.Name).Str("action", reportAction).Msg("supervision acts: " + p.reason)
 	}

@@ -9,11 +9,15 @@ import (
 	"colod/internal/wiretext"
 )
 
+// This file finds out whether this host holds the VM back, by giving QEMU too little processor time
+// or a slow disk. Such a host is called sick. Package pace judges the other host.
+
 // strainLook is the interval at which a QEMU's usage is read.
 const strainLook = time.Second
 
-// How long a host may give QEMU too little time before it counts as sick. A secondary and a copy
-// have the shorter limit: the former only names the part, and the latter can be made later.
+// How long a host may give QEMU too little time before it counts as sick. The shorter limit applies
+// to a secondary, whose verdict only names the slow part, and during a copy, which can be made
+// later.
 const (
 	secondaryStrain = 8 * time.Second
 	primaryStrain   = 20 * time.Second
@@ -21,8 +25,9 @@ const (
 	starvedRatio = 10
 )
 
-// The secondary counts as the faster copy if it had at least leastFirst recent answers before the
-// primary, firstRatio times as many as the other way round, and if the VM hardly waits for it.
+// The secondary counts as the faster copy if three things hold. It had at least leastFirst recent
+// answers before the primary. It was first firstRatio times as often as the primary. And its lag is
+// below fasterLag, so the VM hardly waits for it.
 const (
 	leastFirst = 3
 	firstRatio = 4
@@ -31,10 +36,10 @@ const (
 
 // usage is what a QEMU has got of its own host since the last look.
 type usage struct {
-	span      time.Duration // since that look; 0: there is no new one
-	ran       time.Duration // by all threads
-	queued    time.Duration // for a processor, by the thread that has waited longest
-	isStopped bool          // by a signal, at this look
+	span      time.Duration // the time since that look; 0 if this check has not read the usage
+	ran       time.Duration // processor time of all threads
+	queued    time.Duration // the longest time that one thread has waited for a processor
+	isStopped bool          // the process is stopped by a signal, at this look
 	disk      diskWork
 }
 
@@ -44,22 +49,27 @@ type diskWork struct {
 	requests, bytes uint64
 }
 
-// strain adds up how long a VM has waited for each part of its own host, less all other time. So one
-// that keeps half of its speed has none. It names a part, and gives no secondary up.
+// strain adds up how long QEMU has waited for each part of its own host, and subtracts all other
+// time. So a QEMU that keeps half of its speed has no strain. The result only names a slow part,
+// and does not itself end a secondary.
 type strain struct {
 	processor, disk time.Duration
-	remote          time.Duration // waited for the other host since the last look
-	owed            time.Duration // of long requests, which QEMU counts only at their end
-	isStopped       bool          // at the last look that added to processor
+	remote          time.Duration // how long QEMU has waited for the other host since the last look
+	// owed is the time of long requests that is still to be added, because QEMU counts a request only at
+	// its end.
+	owed      time.Duration
+	isStopped bool // QEMU was stopped at the last look that added to processor
 
 	session                      pace.Session // at the last look
 	secondaryFirst, primaryFirst float64      // recent answers that each copy had first
 }
 
+// addUsage adds the waits of one look to the sums for the processor and the disk.
 func (s *strain) addUsage(u usage) {
 	span := min(u.span, 2*strainLook) // a pause of colod is not held against the host
 	add := func(sum *time.Duration, waited time.Duration) {
-		*sum = min(max(*sum+2*waited-span, 0), primaryStrain+5*strainLook) // a verdict lasts, but ends soon
+		// The cap lets a verdict last for some looks, but end soon after its cause.
+		*sum = min(max(*sum+2*waited-span, 0), primaryStrain+5*strainLook)
 	}
 	var queued time.Duration
 	if u.isStopped {
@@ -74,7 +84,8 @@ func (s *strain) addUsage(u usage) {
 	waited := min(s.owed, span)
 	s.owed -= waited
 	excess := waited - max(s.remote, queued) - diskflow.Allow(u.disk.requests, u.disk.bytes)
-	add(&s.disk, excess+span/4) // QEMU does not count the flushes of checkpoints, so a quarter of the time is enough
+	// QEMU does not count the flushes of checkpoints, so a quarter of the time is enough.
+	add(&s.disk, excess+span/4)
 	s.remote = 0
 }
 
@@ -89,7 +100,8 @@ func (s *strain) addAnswers(now pace.Session) {
 	s.session = now
 }
 
-// findSickness returns which part of this host holds the VM back. lag is that of the other host.
+// findSickness returns which part of this host holds the VM back. isDispensable selects the shorter
+// limit, secondaryStrain. lag is that of the other host.
 func (s *strain) findSickness(isDispensable bool, lag time.Duration) pace.Verdict {
 	limit := primaryStrain
 	if isDispensable {

@@ -1,5 +1,6 @@
-// Package supervise checks the parts of a host periodically, and detects a VM that hangs or a
-// secondary that has stopped sending.
+// Package supervise checks the parts of a host periodically, and detects a QEMU that hangs, a host
+// that holds a VM back, or a secondary that has stopped sending. It only reports failures; the VM's
+// pair machine decides what to do.
 package supervise
 
 import (
@@ -15,8 +16,8 @@ import (
 )
 
 // Supervisor checks the parts of this host. For each VM these are its event loop, its data path,
-// its QEMU and the guests' output. It also checks the other hosts and the network paths to them,
-// the witness, and the heartbeats.
+// its QEMU and the output of its copies. It also checks the other hosts and the network paths to
+// them, the witness, and the heartbeats.
 type Supervisor struct {
 	// log receives the changes of state.
 	log zerolog.Logger
@@ -33,7 +34,7 @@ type Supervisor struct {
 	parts map[string]*part
 	// failures counts, by kind of part, how often one has entered the state Failed.
 	failures map[string]uint64
-	// actions counts, by kind of part, how often a failure was reported to a VM's state machine.
+	// actions counts, by kind of part, how often a failure was reported to a VM's pair machine.
 	actions map[string]uint64
 	// restarts counts the restarts of the heartbeat process.
 	restarts uint64
@@ -94,7 +95,7 @@ const PartStorage = "storage"
 // PartNotify is the prefix of the notification channels, which are named PartNotify/CHANNEL.
 const PartNotify = "notify"
 
-// partPace is the part of a VM that has failed while either host holds the VM back.
+// partPace is a part of a VM that is in the state Failed while either host holds the VM back.
 const partPace = "pace"
 
 // PairPart returns the full name of a part of a VM.

@@ -22,10 +22,11 @@ type usageMeter struct {
 
 type threadTimes struct{ ran, queued uint64 }
 
-// readProcess counts a thread from the second look on. One that cannot be read has ended.
+// readProcess returns what QEMU's threads have used since the last call. A thread counts from its
+// second look on. A thread that cannot be read has ended.
 func (m *usageMeter) readProcess(pid int) (u usage) {
 	u.span, m.at = time.Since(m.at), time.Now()
-	if pid == os.Getpid() { // the VM is no process of its own
+	if pid == os.Getpid() { // there is no separate QEMU process to measure
 		return u
 	}
 	before := m.threads
@@ -48,7 +49,8 @@ func (m *usageMeter) readProcess(pid int) (u usage) {
 	return u
 }
 
-// readDisks returns no work if QEMU does not answer. The next answer has it.
+// readDisks returns the disk requests that QEMU has completed since its last answer. It returns no
+// work if QEMU does not answer; the next answer then includes that work.
 func (m *usageMeter) readDisks(ctx context.Context, vm platform.Monitored) diskWork {
 	var devices []struct {
 		Stats struct {
@@ -75,7 +77,8 @@ func (m *usageMeter) readDisks(ctx context.Context, vm platform.Monitored) diskW
 		writes = writes.add(diskWork{s.WriteTime + s.FlushTime, s.Writes + s.Flushes, s.Written})
 	}
 	work, read := writes.subtract(m.writes), reads.subtract(m.reads)
-	if m.reads, m.writes = reads, writes; read.took > diskflow.Allow(read.requests, read.bytes) { // quick reads excuse no slow write
+	// Quick reads excuse no slow write.
+	if m.reads, m.writes = reads, writes; read.took > diskflow.Allow(read.requests, read.bytes) {
 		work = work.add(read)
 	}
 	return work
@@ -85,7 +88,8 @@ func (w diskWork) add(o diskWork) diskWork {
 	return diskWork{w.took + o.took, w.requests + o.requests, w.bytes + o.bytes}
 }
 
-// subtract returns no work if a device is gone.
+// subtract returns the work since o, or no work if the counters have shrunk because a device is
+// gone.
 func (w diskWork) subtract(o diskWork) diskWork {
 	if w.requests < o.requests || w.bytes < o.bytes {
 		return diskWork{}

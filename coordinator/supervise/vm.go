@@ -11,31 +11,31 @@ import (
 	"colod/coordinator/platform"
 )
 
-// vmWatch checks whether one QEMU hangs.
-type vmWatch struct {
+// qemuWatch checks whether one QEMU hangs.
+type qemuWatch struct {
 	vm    platform.Monitored               // the QEMU process and its monitor
 	waits func() (state bool, disk Awaits) // see WatchVM
 
 	start time.Time  // the origin of the judge's time
 	judge HangJudge  // decides from the results of the checks
-	meter usageMeter // of this host
+	meter usageMeter // reads what QEMU gets of this host
 	due   bool       // a monitor command has timed out, and its reply is outstanding
 
 	verdict atomic.Pointer[paceError] // of the last check; nil if nothing holds the VM back
-	fail    func(error)               // fails the part that shows it
+	fail    func(error)               // fails the part partPace, which shows the verdict
 }
 
-// WatchVM checks whether vm hangs or is held back, until the returned function is called. waits
-// reports whether the VM may be waiting for the other host's VM in a checkpoint, and how it depends
-// on the other host. hung receives the reason for a hang. Without PairOptions.HeldBack it also
-// receives that for a slow part, and whether the part is on the other host.
+// WatchVM checks whether the QEMU vm hangs or is held back, until the returned function is called.
+// waits reports whether QEMU may be waiting for the other host's QEMU in a checkpoint, and how it
+// depends on the other host. hung receives the reason for a hang. Without PairOptions.HeldBack,
+// hung also receives the reason for a slow part, and whether the part is on the other host.
 func (p *Pair) WatchVM(vm platform.Monitored, waits func() (state bool, disk Awaits), hung func(reason string, disk bool)) (end func()) {
 	if p.by == nil {
 		return func() {}
 	}
-	// A part of its own, so that nothing says that this host's QEMU has hung.
+	// Slowness has a part of its own, so that nothing reports it as a hang of this host's QEMU.
 	paceName := PairPart(p.Pair, partPace)
-	w := &vmWatch{vm: vm, waits: waits, start: time.Now(), fail: func(err error) { p.by.Recheck(paceName, err) }}
+	w := &qemuWatch{vm: vm, waits: waits, start: time.Now(), fail: func(err error) { p.by.Recheck(paceName, err) }}
 	endPace := p.by.Add(Part{
 		Name: paceName, Every: 2 * time.Second, Limit: time.Second, Check: w.checkPace, Again: 500 * time.Millisecond,
 		onFailure: func(err error) {
@@ -49,14 +49,14 @@ func (p *Pair) WatchVM(vm platform.Monitored, waits func() (state bool, disk Awa
 		},
 	})
 	endVM := p.by.Add(Part{
-		Name: PairPart(p.Pair, "vm"), Every: HangLook, Limit: 2 * time.Second, Check: w.checkVM, Again: 2 * time.Second,
+		Name: PairPart(p.Pair, "vm"), Every: HangLook, Limit: 2 * time.Second, Check: w.checkQEMU, Again: 2 * time.Second,
 		Tell: func(reason string) { hung("the VM does not answer: "+reason, false) },
 	})
 	return func() { endVM(); endPace() }
 }
 
 // paceError means that a part holds the VM back. The status and the log get the whole text. The
-// VM's state machine gets only the verdict, because it names the host itself.
+// pair machine gets only the verdict, because it names the host itself.
 type paceError struct{ pace.Verdict }
 
 func (e *paceError) isOtherHost() bool { return e.Part == pace.OtherDisk || e.Part == pace.OtherQEMU }
@@ -71,18 +71,19 @@ func (e *paceError) Error() string {
 	return "this host: " + e.Reason
 }
 
-// checkPace returns the verdict of the last checkVM.
-func (w *vmWatch) checkPace(context.Context) error {
+// checkPace returns the verdict of the last checkQEMU.
+func (w *qemuWatch) checkPace(context.Context) error {
 	if held := w.verdict.Load(); held != nil {
 		return Certain(held)
 	}
 	return nil
 }
 
-// checkVM checks the VM once. Reading the state of QEMU's threads is the most expensive part, so
-// that is done only when it is needed.
-func (w *vmWatch) checkVM(ctx context.Context) error {
-	// Before the question to the monitor, whose answer comes when a wait has just ended.
+// checkQEMU checks QEMU once. Reading the state of its threads is the most expensive part, so that
+// is done only when it is needed.
+func (w *qemuWatch) checkQEMU(ctx context.Context) error {
+	// The waits are read before the monitor is asked, because its answer comes when a wait has just
+	// ended.
 	waits, awaits := w.waits()
 	var v vitals
 	isInDoubt := awaits.Session.Turn == pace.EitherTurn
@@ -125,7 +126,7 @@ func (w *vmWatch) checkVM(ctx context.Context) error {
 
 // pingMonitor reports whether the monitor responds. It sends no command while one is unanswered, so
 // that commands do not pile up. A late reply counts as a response, without a run state.
-func (w *vmWatch) pingMonitor(ctx context.Context) (state string, isAnswered bool) {
+func (w *qemuWatch) pingMonitor(ctx context.Context) (state string, isAnswered bool) {
 	if w.vm.Unanswered() > 0 {
 		w.due = true
 		return "", false
@@ -140,8 +141,8 @@ func (w *vmWatch) pingMonitor(ctx context.Context) (state string, isAnswered boo
 	return st.Status, err == nil
 }
 
-// tendThreads lets a VM whose monitor responds adjust its threads; see platform.Monitored.
-func (w *vmWatch) tendThreads(ctx context.Context) {
+// tendThreads lets a QEMU whose monitor responds adjust its threads; see platform.Monitored.
+func (w *qemuWatch) tendThreads(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, platform.AskTimeout)
 	defer cancel()
 	w.vm.Tend(ctx)
@@ -149,7 +150,7 @@ func (w *vmWatch) tendThreads(ctx context.Context) {
 
 // WatchDevices calls broken for each device that QEMU marks as broken in a secondary, until ctx
 // ends. A device that was broken from the start is ignored: it is broken in the primary too, so the
-// secondary is a true copy. copied reports whether the VM is a secondary.
+// secondary is a true copy. copied reports whether this QEMU is a secondary.
 //
 // Deprecated: colod first tries to repair such a device.
 func WatchDevices(ctx context.Context, vm platform.Devices, copied func() bool, broken func(reason string)) {

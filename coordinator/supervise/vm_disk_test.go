@@ -20,7 +20,7 @@ func (answeringVM) Unanswered() int                                        { ret
 func (answeringVM) Tend(context.Context)                                   {}
 func (answeringVM) QueryStatus(context.Context) (st qmp.Status, err error) { return st, nil }
 
-// TestPeerDiskHangs: the pair gets the bare reason and learns that the disk is to blame. The status
+// TestPeerDiskHangs: the pair machine gets the bare reason and learns that the disk is to blame. The status
 // names the disk.
 func TestPeerDiskHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -40,7 +40,7 @@ func TestPeerDiskHangs(t *testing.T) {
 				t.Error("the metrics say that QEMU on this host has hung")
 			}
 			if shown := s.Status()[0].Reason; shown != "the other host's disk: "+reason {
-				t.Errorf("the pair gets %q, and the status shows %q", reason, shown)
+				t.Errorf("the pair machine gets %q, and the status shows %q", reason, shown)
 			}
 		case <-time.After(time.Hour):
 			t.Error("the hang is not reported")

@@ -24,7 +24,7 @@ func (m *monitored) QueryStatus(context.Context) (qmp.Status, error) { return qm
 func (m *monitored) Unanswered() int                                 { return m.owes }
 func (m *monitored) Tend(context.Context)                            {}
 
-// TestVMWatch: the process of a VM that answers is read only once a second, and one that is stopped is found when its monitor falls silent.
+// TestVMWatch: the process of a QEMU that answers is read only once a second, and one that is stopped is found when its monitor falls silent.
 func TestVMWatch(t *testing.T) {
 	cmd := exec.Command("cat")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
@@ -37,11 +37,11 @@ func TestVMWatch(t *testing.T) {
 	must.Come(t, "the process is stopped", func() bool { v, _ := ReadProcess(cmd.Process.Pid); return v.Stopped })
 
 	vm := &monitored{pid: cmd.Process.Pid}
-	w := &vmWatch{vm: vm, waits: func() (bool, Awaits) { return false, Awaits{} }, start: time.Now()}
+	w := &qemuWatch{vm: vm, waits: func() (bool, Awaits) { return false, Awaits{} }, start: time.Now()}
 	watch := func() (err error) { // for as long as a stopped process may take to be found
 		for range hangStopped / HangLook {
 			w.start = w.start.Add(-HangLook)
-			err = w.checkVM(t.Context())
+			err = w.checkQEMU(t.Context())
 		}
 		return err
 	}

@@ -1,8 +1,18 @@
-// Package images keeps the record of each image that a host has of a VM, and is the only way by
-// which a copy from another host overwrites or deletes one.
+// Package images keeps the record of each image that a host has of a VM. A copy from another host
+// can overwrite or delete an image only through this package. Package storage calls it around each
+// launch of QEMU and each copy.
 //
 // A record says which disk an image is, from which epochs it descends, and how the file was left.
 // [identity.Judge] compares the records of two hosts. docs/dev/identity.md has the rules.
+//
+// The package uses these words:
+//   - An epoch is an [identity.Epoch]: a time in which one host wrote the VM's disks, unprotected
+//     or with one secondary. It is not the time between two checkpoints.
+//   - An ancestor is an image from which the source of a copy descends, so it may be overwritten.
+//   - A gap names epochs whose writes an image may lack.
+//   - A doubt is a reason why a file may not be what its record describes.
+//   - A former image is one that was renamed to PATH.former to make way for a copy.
+//   - The ledger is [disk.Ledger], the host's note of an unfinished copy or takeover.
 package images
 
 import (
@@ -23,17 +33,19 @@ import (
 	"colod/qmp/disk"
 )
 
-// record is the record of one image. Its Doubt is one that the file itself no longer shows.
+// record is the record of one image. Its field Doubt keeps a doubt that the file itself no longer
+// shows.
 type record struct {
 	File
 	identity.Image
 	Path  string `json:"path,omitempty"`
-	Mount string `json:"mount,omitempty"` // of its file system when a QEMU opened it
+	Mount string `json:"mount,omitempty"` // the mount point of the file when a QEMU opened it
 	// Partial says that a copy is about to fill the file, or has begun to. It then holds nothing
 	// that its source did not have in the epoch PartOf, which is "" if no source has named one.
 	Partial bool           `json:"partial,omitempty"`
 	PartOf  identity.Epoch `json:"part_of,omitempty"`
-	// Seal is that of a block device as its last QEMU left it, in the host's boot Boot.
+	// Seal is the checksum of a block device as its last QEMU left it, see readSeal. Boot
+	// identifies the host's boot in which that was.
 	Seal       string          `json:"seal,omitempty"`
 	Boot       string          `json:"boot,omitempty"`
 	Crosscheck crosscheckState `json:"crosscheck,omitempty"`
@@ -42,9 +54,10 @@ type record struct {
 // note has all records of a VM. STORED FORMAT: earlier releases read Files and Ended, and drop the
 // rest when they write the note.
 type note struct {
-	Files   []record `json:"files"` // by disk; nil if this host has never had the VM
-	Ended   bool     `json:"ended"`
-	Removed []record `json:"removed,omitempty"` // of images that the VM no longer has, the newest first
+	Files []record `json:"files"` // by disk; nil if this host has never had the VM
+	Ended bool     `json:"ended"`
+	// Removed has the records of images that the VM no longer has, the newest first.
+	Removed []record `json:"removed,omitempty"`
 	// Overlaid says that the VM has taken over here, as the ledger does: see [Book.restoreTakeover].
 	Overlaid bool       `json:"overlaid,omitempty"`
 	Kept     []keptNote `json:"kept,omitempty"`
@@ -55,7 +68,7 @@ const (
 	maxRemoved = 32
 )
 
-// Options are what the records need of their pair.
+// Options are what the records need from package storage.
 type Options struct {
 	Layout  *disk.Layout
 	VM      string
@@ -76,18 +89,19 @@ type Options struct {
 // and may wait for the disk unless they say otherwise.
 type Book struct {
 	Options
-	boot     string                          // of this host
-	own      atomic.Pointer[identity.Report] // of this host
-	report   atomic.Pointer[identity.Images] // as published last
-	damaged  atomic.Pointer[string]          // the host whose images are
-	shutDown atomic.Bool                     // the VM was shut down since a QEMU had the images
+	boot    string                          // of this host
+	own     atomic.Pointer[identity.Report] // this host's report
+	report  atomic.Pointer[identity.Images] // as published last
+	damaged atomic.Pointer[string]          // the host whose images are damaged, or ""
+	// shutDown says that the VM was shut down since a QEMU last opened the images.
+	shutDown atomic.Bool
 	kept     keptList
 
 	mu       sync.Mutex
 	note     note
-	saved    *note             // what the file has; nil if that is not known
+	saved    *note             // what the note's file has; nil if that is not known
 	inUse    bool              // a QEMU of this colod has the images
-	labeled  identity.History  // the last one that the records have followed
+	labeled  identity.History  // the last history that the records have followed
 	sound    []File            // the images that were as recorded when the present launch began
 	terms    activitylog.Terms // of the present launch
 	vanished File              // the last image whose loss has made an event
@@ -96,17 +110,18 @@ type Book struct {
 
 func locateNote(l *disk.Layout) string { return filepath.Join(l.Dir, "files.json") }
 
-// Open reads the records. Without any that can be read, nothing is known of the images.
+// Open reads the records. If none can be read, nothing is known of the images.
 func Open(o Options) *Book {
 	b := &Book{Options: o, labeled: o.History}
-	b.boot, _ = procstat.Boot() // without it, no copy is made at all
+	b.boot, _ = procstat.Boot() // without the boot's ID, no copy is made at all
 	b.own.Store(&identity.Report{History: o.History})
 	b.damaged.Store(new(string))
 	head := o.History.Head()
 	switch err := statefile.Read(locateNote(o.Layout), noteKind, &b.note); {
 	case err == nil:
 		b.saved = b.note.clone()
-		if len(b.note.Files) > 0 && b.note.Files[0].Path == "" { // of an earlier release
+		// A note without paths is from an earlier release.
+		if len(b.note.Files) > 0 && b.note.Files[0].Path == "" {
 			b.note.Files = b.note.Files[:min(len(b.note.Files), len(o.Layout.Disks))]
 			for i := range b.note.Files {
 				b.note.Files[i].Path, b.note.Files[i].Image = o.Layout.Disks[i].Path, identity.Image{Disk: i, Epoch: head, Open: !b.note.Ended}
@@ -130,8 +145,9 @@ func Open(o Options) *Book {
 	return b
 }
 
-// restoreTakeover gives a ledger that was lost or set back its note of a takeover again. Without
-// that, a launch would drop the overlays, which have confirmed writes until they are committed.
+// restoreTakeover notes a takeover in the ledger again, if the ledger was lost or set back. Without
+// that note, a launch would drop the overlays, which hold confirmed writes until they are
+// committed.
 func (b *Book) restoreTakeover() {
 	if g, err := b.Layout.Ledger(); err != nil && !errors.Is(err, disk.ErrLedger) || g.Promoted || !b.note.Overlaid {
 		return
@@ -160,7 +176,7 @@ func (b *Book) NoteShutdown() { b.shutDown.Store(true) }
 // Report returns the records as they were published last, and never waits.
 func (b *Book) Report() *identity.Images { return b.report.Load() }
 
-// Save has the records follow the host's history.
+// Save updates the records from the host's history, and saves and publishes them.
 func (b *Book) Save() { b.change(func() {}) }
 
 // change calls do, and saves and publishes the result. What cannot be saved still counts for as
@@ -184,7 +200,7 @@ func (b *Book) change(do func()) {
 	b.publish(b.examine())
 }
 
-// followHistory gives the images that a QEMU has the host's newest epoch.
+// followHistory labels the images that a QEMU has open with the host's newest epoch.
 func (b *Book) followHistory() {
 	h := &b.own.Load().History
 	isNewEpoch := b.inUse && h.Head() != b.labeled.Head()
@@ -193,7 +209,8 @@ func (b *Book) followHistory() {
 		if isNewEpoch && h.Head() != "" {
 			r.Epoch, r.Unheard, r.Copied, r.Over = h.Head(), h.Unheard, false, ""
 		}
-		if r.Epoch == h.Head() && h.Unheard != b.labeled.Unheard { // the machine may learn of the VM's end last
+		// The pair machine may learn of QEMU's end last.
+		if r.Epoch == h.Head() && h.Unheard != b.labeled.Unheard {
 			r.Unheard = h.Unheard
 		}
 		if b.inUse && *b.damaged.Load() == b.Host {
@@ -201,12 +218,13 @@ func (b *Book) followHistory() {
 		}
 	}
 	if isNewEpoch {
-		g, _ := b.Layout.Ledger() // one that cannot be read stops each start
+		g, _ := b.Layout.Ledger() // a ledger that cannot be read stops each start
 		b.note.Overlaid = b.note.Overlaid || g.Promoted
 	}
 	b.labeled = *h
 }
 
+// publish gives Options.Publish the report for other hosts, if that has changed.
 func (b *Book) publish(all []finding) {
 	report := &identity.Images{Crosschecks: true, Damaged: *b.damaged.Load(), Unusable: b.findWorth(all).Lost != ""}
 	for _, f := range all {
@@ -235,8 +253,9 @@ func (b *Book) listRemoved(all []finding) (removed []record) {
 	return removed
 }
 
-// CutDisks records that the VM has only its first n disks so far. Those behind them then count as
-// added, and may be empty, also if the VM had no disk before, or once had others in their places.
+// CutDisks records that the VM has only its first n disks so far. The disks after them then count
+// as added, and may be empty. That also holds if the VM had no disk before, or once had other disks
+// in their places.
 func (b *Book) CutDisks(n int) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -7,10 +7,12 @@ import (
 	"colod/internal/site/identity"
 )
 
-// The notes prove that an image is an ancestor, and the files' times that the notes are true. A block
-// device has no times, and a file that was moved is another one. Then the content is the proof.
+// Normally the records prove that an image is an ancestor, and the files' times prove that the
+// records are true. But a block device has no times, and a file that was moved is another file.
+// Then the content is the proof: a crosscheck compares it with the source of the copy. This file
+// decides which images get a crosscheck, and which differences it excuses.
 
-// crosscheckState is how far that proof is for one image. A copy and a boot end it.
+// crosscheckState is the progress of the crosscheck of one image. A copy or a boot resets it.
 type crosscheckState string
 
 const (
@@ -19,12 +21,13 @@ const (
 	crosscheckFailed crosscheckState = "failed"
 )
 
-// canCrosscheck is false for an earlier release.
+// canCrosscheck reports whether the source supports crosschecks. An earlier release does not.
 func canCrosscheck(source identity.Side) bool {
 	return source.Report != nil && source.Images != nil && source.Images.Crosschecks
 }
 
-// isBlindSince reports whether the source has booted from an image without times since this one was written.
+// isBlindSince reports whether the source has booted from an image without times since the image
+// here was written.
 func (f *finding) isBlindSince(source identity.Side) bool {
 	theirs := source.Images.Find(f.record.Disk)
 	return theirs != nil && theirs.Blind > max(f.record.Epoch.Generation(), f.record.PartOf.Generation())
@@ -41,14 +44,16 @@ func (f *finding) needsCrosscheck(source identity.Side) bool {
 	return f.now.isDevice() && f.state != fileAsLeft || f.isBlindSince(source)
 }
 
-// hasFailedCrosscheck holds until the path leads to other bytes. A later crosscheck would excuse more, because
-// the VM keeps writing.
+// hasFailedCrosscheck reports whether the image has failed a crosscheck. That result holds until
+// the path leads to other bytes. A later crosscheck would excuse more, because the VM keeps
+// writing.
 func (f *finding) hasFailedCrosscheck() bool {
 	return f.record.Crosscheck == crosscheckFailed && (f.state == fileAsLeft || f.state == fileUnseen)
 }
 
-// chooseExcuse returns "" if the image gets no crosscheck. A file gets only one, and no excuse from the
-// activity log, because keeping it costs only space.
+// chooseExcuse returns where the image may differ from its source in a crosscheck, or "" if it gets
+// no crosscheck. A regular file gets only one crosscheck, and no excuse from the activity log,
+// because keeping the file costs only space.
 func (f *finding) chooseExcuse(c Copy) activitylog.Excuse {
 	switch {
 	case !canCrosscheck(c.From), c.Hold, c.Overwrite, f.hasFailedCrosscheck():
@@ -65,7 +70,7 @@ func (f *finding) chooseExcuse(c Copy) activitylog.Excuse {
 	return activitylog.Written
 }
 
-// explainUnchecked is why an image is kept whose crosscheck has failed, or is not possible.
+// explainUnchecked returns why an image is kept whose crosscheck has failed or is not possible.
 func (f *finding) explainUnchecked(source string) string {
 	if f.hasFailedCrosscheck() {
 		return "it differs from the VM's disk on host " + source + " where no record explains that, and colod cannot tell which is right"
@@ -73,12 +78,14 @@ func (f *finding) explainUnchecked(source string) string {
 	return "colod cannot tell whether it or the VM's disk on host " + source + " was changed or exchanged"
 }
 
-// isGivenUp reports whether a person has named this host's images in a choice.
+// isGivenUp reports whether an operator who chose the source's images has named this host's images
+// as given up.
 func (b *Book) isGivenUp(source identity.Side) bool {
 	return source.Report != nil && slices.Contains(source.GivenUp, b.own.Load().Head())
 }
 
-// beginCrosscheck notes the doubts that the launch of a QEMU is about to make invisible.
+// beginCrosscheck marks the images that get a crosscheck. It saves their doubts, because after the
+// launch of a QEMU the files no longer show them.
 func (b *Book) beginCrosscheck(terms activitylog.Terms) {
 	b.change(func() {
 		b.terms = terms

@@ -15,9 +15,10 @@ import (
 	"colod/qmp/disk"
 )
 
-// This file is the door to destruction. A copy from another host passes it before it overwrites an
-// image, and before the former image is deleted. Both need a proof, or a person's word. The proof
-// that a former image is worthless is only in memory, so no note can fake it.
+// This file is the "door" that every copy from another host must pass before it overwrites an
+// image, and again before the former image is deleted. Both steps need a proof that the image is an
+// ancestor, or an operator's permission. The proof that a former image is worthless is kept only in
+// memory, so no note on the disk can fake it.
 
 // Copy describes a copy that is about to be made to this host.
 type Copy struct {
@@ -25,7 +26,7 @@ type Copy struct {
 	// Keep says that the source itself doubts its images. Hold asks to keep the images here at least
 	// until the copy is whole.
 	Keep, Hold bool
-	// Overwrite is a person's word that the images here may be overwritten if they cannot be kept.
+	// Overwrite is an operator's permission to overwrite the images here if they cannot be kept.
 	Overwrite bool
 }
 
@@ -37,14 +38,16 @@ func (c Copy) isDoubted() bool {
 
 // Verdict is what the images here need before a copy. At most one of its maps is set.
 type Verdict struct {
-	Precious map[int]string    // why the image of a disk has to outlast the copy
-	Terms    activitylog.Terms // on which the source may overwrite them
+	Precious map[int]string // why the image of a disk has to outlast the copy
+	// Terms describe the crosscheck that the images must pass before the source overwrites them.
+	Terms activitylog.Terms
 }
 
-// IsProven reports whether the images need nothing.
+// IsProven reports whether the images may be overwritten without further steps.
 func (v Verdict) IsProven() bool { return v.Precious == nil && v.Terms == nil }
 
-// Judge decides on the images before a copy. They get a crosscheck only if that can prove all of them.
+// Judge decides before a copy whether the images may be overwritten, need a crosscheck, or must be
+// kept. They get a crosscheck only if that can prove all of them.
 func (b *Book) Judge(c Copy) Verdict {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -87,10 +90,10 @@ func isUnfinished(g disk.Ledger) bool { return g.Copying != "" || g.Aside }
 // explainUnproven returns why the notes do not prove an image to be an ancestor of the source's, or "".
 func (b *Book) explainUnproven(f *finding, image identity.Image, c Copy) (why string) {
 	r := &f.record
-	g, _ := b.Layout.Ledger() // one that cannot be read proves nothing
+	g, _ := b.Layout.Ledger() // a ledger that cannot be read proves nothing
 	isHalfCopy := r.Partial && r.MayBe(f.now) && isUnfinished(g)
 	hasOnlyCopiedData := r.Copied && r.Over == b.own.Load().Head()
-	if isHalfCopy { // its former data has passed this door
+	if isHalfCopy { // the data that the file had before has passed this check already
 		hasOnlyCopiedData = hasOnlyCopiedData || r.Doubt == doubtEmpty
 	} else {
 		why = b.askJudge(image, c.From)
@@ -101,14 +104,15 @@ func (b *Book) explainUnproven(f *finding, image identity.Image, c Copy) (why st
 	return why
 }
 
+// askJudge returns why [identity.Judge] finds an image here unproven against the source, or "".
 func (b *Book) askJudge(image identity.Image, source identity.Side) string {
 	own := *b.own.Load()
 	own.Images = &identity.Images{List: []identity.Image{image}, Damaged: *b.damaged.Load()}
 	return identity.Judge(identity.Side{Host: b.Host, Report: &own}, source, false).Unproven[image.Disk]
 }
 
-// judgePart returns why half a copy has to be kept, or "". No VM can start from it, but it may be all
-// that is left of what its source had. So it needs the same proof as a whole copy.
+// judgePart returns why an unfinished copy has to be kept, or "". No VM can start from it, but it
+// may be all that is left of what its source had. So it needs the same proof as a whole copy.
 func (b *Book) judgePart(r *record, source identity.Side) string {
 	if r.PartOf == "" || source.Report != nil && source.Head() == r.PartOf {
 		return ""
@@ -120,8 +124,9 @@ func (b *Book) judgePart(r *record, source identity.Side) string {
 // either. Earlier releases recognise its text in a refusal.
 var ErrMustKeep = errors.New(wiretext.CannotKeep)
 
-// MakeWay renames the images before a copy, if [Book.Judge] has found one precious. All go together if
-// they can, because the disks of a VM belong together.
+// MakeWay renames the images before a copy, if [Book.Judge] has found that one must be kept, or if
+// c asks to hold them. All images are renamed if that is possible, because the disks of a VM belong
+// together.
 func (b *Book) MakeWay(c Copy, v Verdict) error {
 	if v.Terms != nil {
 		b.beginCrosscheck(v.Terms)
@@ -136,7 +141,8 @@ func (b *Book) MakeWay(c Copy, v Verdict) error {
 		return nil
 	}
 	g, _ := b.Layout.Ledger() // SetAside reports an error
-	// The ledger alone cannot make a precious image half a copy, whose former image would do for it.
+	// SetAside skips an image that the ledger calls an unfinished copy, because its former image is
+	// kept instead. The ledger alone must not decide that for a precious image.
 	strange, before := b.ListStrange(), Stat(b.Layout)
 	for i := range strange {
 		strange[i] = precious[i] != "" && strange[i] || precious != nil && g.Copying != ""
@@ -152,7 +158,8 @@ func (b *Book) MakeWay(c Copy, v Verdict) error {
 	}
 	if precious != nil && errors.Is(err, disk.ErrCannotKeep) {
 		err = nil
-		for _, i := range slices.Sorted(maps.Keys(precious)) { // the others are proven, and may be overwritten
+		// The other images are proven, and may be overwritten.
+		for _, i := range slices.Sorted(maps.Keys(precious)) {
 			err = cmp.Or(err, disk.SetAsideOne(b.Layout, i))
 		}
 	}
@@ -194,7 +201,8 @@ func (b *Book) noteAside(before []File, precious map[int]string) {
 	b.ListKept()
 }
 
-// BeginCopy registers that a copy begins to write the images. undo is for one that has written nothing.
+// BeginCopy registers that a copy begins to write the images. undo takes that back, for a copy that
+// has written nothing.
 func (b *Book) BeginCopy(source *identity.Report) (undo func()) {
 	var was []record
 	b.change(func() {
@@ -217,7 +225,7 @@ func (b *Book) BeginCopy(source *identity.Report) (undo func()) {
 }
 
 // EndCopy registers that the images are equal to the source's. Former images that are not proven to
-// be ancestors get their lasting names.
+// be ancestors get their lasting names (PATH.undamaged), and are kept.
 func (b *Book) EndCopy(from identity.Side) error {
 	if err := b.keepUnproven(); err != nil {
 		return err
@@ -235,7 +243,8 @@ func (b *Book) EndCopy(from identity.Side) error {
 			if source := from.Images.Find(i); source != nil {
 				r.Gaps, r.Made, r.Booted, r.Blind = source.Gaps, source.Made, source.Booted, source.Blind
 				if differing := from.Images.Damaged; differing != "" && differing != b.Host && differing != from.Host {
-					r.AddGap(identity.Gap{Before: from.Head().Generation()}) // that host may have the right data
+					// That host may have the right data.
+					r.AddGap(identity.Gap{Before: from.Head().Generation()})
 				}
 			}
 		}
@@ -270,8 +279,8 @@ func (b *Book) announceKept(earlier []api.KeptImage) {
 	}
 }
 
-// DropFormer deletes the former images once those in their place are whole, if they are proven to be
-// ancestors. Others are kept.
+// DropFormer deletes the former images once the images in their place are whole, if the former ones
+// are proven to be ancestors. Otherwise they are kept.
 func (b *Book) DropFormer() error {
 	if !b.Layout.HasFormer() {
 		return nil

@@ -11,33 +11,39 @@ import (
 	"colod/qmp/disk"
 )
 
-// fileState is what the file at a disk's path is beside its record.
+// This file compares each image file with its record. The result says whether the VM may start from
+// the image, and which doubts other hosts are to learn of.
+
+// fileState is what the file at a disk's path is, compared with its record.
 type fileState uint8
 
 const (
-	fileInUse    fileState = iota // by a QEMU of this colod, or only for reading
-	fileAsLeft                    // by the last QEMU, whose end colod has seen
-	fileUnseen                    // colod has not seen that end, or it is a device from before the host's boot
-	fileMoved                     // another file in another place, with the recorded time
-	fileChanged                   // written by something else than the VM
-	fileReplaced                  // another file
+	fileInUse  fileState = iota // a QEMU of this colod has it open, or the disk is only read
+	fileAsLeft                  // as the last QEMU left it, whose end colod has seen
+	// fileUnseen says that colod has not seen the last QEMU end, or that the image is a device from before the host's boot.
+	fileUnseen
+	fileMoved    // another file in another place, with the recorded time
+	fileChanged  // written by something other than the VM
+	fileReplaced // another file
 	fileMissing
 	fileAdded   // of a disk that the VM has not had here
 	fileUnknown // its record is lost
 )
 
-// finding is the image of one disk beside its record.
+// finding is the result of comparing the image of one disk with its record.
 type finding struct {
 	disk   *disk.Disk
 	record record // with Disk and Use as they are now
 	now    File
 	state  fileState
 	doubt  string // why the file may not be what the record describes
-	// strange says why the VM must not start from it unasked: it is another file, or plainly spoiled.
+	// strange says why the VM must not start from the image unless an operator asks for that: the
+	// image is another file, or plainly spoiled.
 	strange string
 }
 
-// Why an image may not be what its record describes. They travel to other hosts, so they name no path.
+// The doubts: why an image may not be what its record describes. They are sent to other hosts, so
+// they name no path.
 const (
 	doubtUnknown  = "colod has no record of it"
 	doubtMissing  = "it does not exist"
@@ -48,6 +54,7 @@ const (
 
 func (f *finding) isReplicated() bool { return f.disk.Kind == disk.Replicated }
 
+// describe returns the image as it is reported to other hosts.
 func (f *finding) describe() identity.Image {
 	image := f.record.Image
 	image.Doubt = f.doubt
@@ -69,8 +76,8 @@ func (b *Book) examine() []finding {
 	return all
 }
 
-// findRecord returns the record of the image that is disk i now. An image keeps it under another
-// path, and while it is not among the VM's disks.
+// findRecord returns the record of the image that is disk i now. An image keeps its record under
+// another path, and while it is not among the VM's disks.
 func (b *Book) findRecord(i int, now File) record {
 	path, files := b.Layout.Disks[i].Path, b.note.Files
 	isOf := func(r record) bool { return r.Path == path || r.Is(now) }
@@ -134,7 +141,7 @@ func (b *Book) classifyDevice(f *finding) fileState {
 	return fileAsLeft
 }
 
-// judgeFile sets what the file's state says against it.
+// judgeFile sets f.doubt and f.strange from the file's state.
 func (b *Book) judgeFile(f *finding) {
 	r, replaced := &f.record, f.disk.Path+" is not the file that the VM used here last"
 	switch {
@@ -143,7 +150,7 @@ func (b *Book) judgeFile(f *finding) {
 			f.doubt = doubtMissing
 		}
 	case f.state == fileUnknown:
-		// If only the record is lost, the history still speaks for the image.
+		// If only the record is lost, the host's history still vouches for the image.
 		if f.doubt = doubtUnknown; r.Epoch == "" || isBlank(f.disk) {
 			f.strange = replaced
 		}
@@ -160,7 +167,7 @@ func (b *Book) judgeFile(f *finding) {
 }
 
 func isBlank(d *disk.Disk) bool {
-	blank, _ := d.Blank() // what cannot be read is not
+	blank, _ := d.Blank() // an image that cannot be read does not count as blank
 	return blank
 }
 
@@ -177,7 +184,8 @@ func findSpoil(f *finding) string {
 	return ""
 }
 
-// Worth is what the files alone say against a start from the images. It converts to pair.Images.
+// Worth holds the objections to a start from the images that follow from the files alone. It
+// converts to pair.Images, which explains the fields.
 type Worth struct {
 	Lost     string
 	Restored bool
@@ -191,7 +199,8 @@ func (b *Book) Examine(ran bool) Worth {
 	defer b.mu.Unlock()
 	all := b.examine()
 	if slices.ContainsFunc(all, func(f finding) bool { return f.doubt == doubtChanged }) && b.Layout.InUse() {
-		for i := range all { // a QEMU that runs without colod is to be adopted, whatever other hosts have
+		// A QEMU that runs without colod is to be adopted, whatever other hosts have.
+		for i := range all {
 			all[i].doubt = ""
 		}
 	}
@@ -224,7 +233,7 @@ func (b *Book) findWorth(all []finding) (w Worth) {
 
 func toSentence(err error) string { return strings.ReplaceAll(err.Error(), "\n", "; ") }
 
-// ListStrange says of each disk whether its image is absent, unknown, another file or spoiled.
+// ListStrange reports for each disk whether its image is absent, unknown, another file or spoiled.
 func (b *Book) ListStrange() []bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

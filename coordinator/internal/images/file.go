@@ -13,30 +13,32 @@ import (
 	"colod/qmp/disk"
 )
 
-// File tells one image file from others, and from itself after a write. Modified stays 0 for a
-// block device, whose node says nothing about writes.
+// File identifies an image file, and shows whether it was written. Modified stays 0 for a block
+// device, because the times of a device node say nothing about writes.
 type File struct {
 	Device   uint64 `json:"device"`
 	Inode    uint64 `json:"inode"`
 	Born     int64  `json:"born_ns,omitempty"` // 0 where the file system does not say
 	Modified int64  `json:"modified_ns"`
-	// Length of a file, and whether the image is not blank. Both are noted while a VM has the image, and only after a sync.
+	// Length is that of a regular file, and Used says that the image is not blank. Both are noted
+	// while a QEMU has the image open, and only after a sync.
 	Length int64 `json:"length,omitempty"`
 	Used   bool  `json:"used,omitempty"`
 }
 
-// Is reports whether it is the same file, perhaps written since. The number of its device may be
-// another one after each start of the host.
+// Is reports whether now is the same file as f, perhaps written since. It ignores the number of the
+// device, which may change at each start of the host.
 func (f File) Is(now File) bool {
 	return f.Inode != 0 && f.Inode == now.Inode && (f.Born == 0 || now.Born == 0 || f.Born == now.Born)
 }
 
 func (f File) isDevice() bool { return f.Inode != 0 && f.Modified == 0 }
 
-// MayBe is Is, but takes any two block devices for the same: their nodes are made at each boot.
+// MayBe is like Is, but takes any two block devices for the same, because device nodes are made
+// again at each boot.
 func (f File) MayBe(now File) bool { return f.isDevice() && now.isDevice() || f.Is(now) }
 
-// Stat looks at the images of all disks. One that is absent has the inode 0.
+// Stat returns the files of all disks. An image that is absent has the inode 0.
 func Stat(l *disk.Layout) []File {
 	files := make([]File, len(l.Disks))
 	for i := range l.Disks {
@@ -69,7 +71,8 @@ func readBirth(x *unix.Statx_t) int64 {
 	return x.Btime.Sec*1e9 + int64(x.Btime.Nsec)
 }
 
-// measureFiles returns the images with what no power cut can take from them any more.
+// measureFiles is Stat, but syncs the replicated images, so that no power cut can make Length and
+// Used untrue.
 func measureFiles(l *disk.Layout) []File {
 	files := Stat(l)
 	for i := range files {
@@ -90,7 +93,8 @@ func measureFiles(l *disk.Layout) []File {
 // sealSize covers a partition table, and the label of the file system in the first partition.
 const sealSize = 2 << 20
 
-// readSeal returns a checksum of the beginning of a device. One that cannot be read has the checksum of less.
+// readSeal returns a checksum of the beginning of a device. After a read error, the checksum covers
+// only what was read.
 func readSeal(path string) string {
 	sum := crc32.NewIEEE()
 	if f, err := os.Open(path); err == nil {

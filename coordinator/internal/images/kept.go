@@ -15,7 +15,10 @@ import (
 	"colod/qmp/disk"
 )
 
-// keptNote says why a file is kept. The file's name alone keeps it, so this may be lost.
+// An image that a copy must not overwrite is renamed to PATH.former, and later to its lasting name
+// PATH.undamaged. This file lists such images for the operator.
+
+// keptNote says why a file is kept. The file's name alone protects it, so this note may be lost.
 type keptNote struct {
 	File
 	Reason string    `json:"reason"`
@@ -36,7 +39,7 @@ type keptList struct {
 	all  atomic.Pointer[[]api.KeptImage]
 	made atomic.Int64 // when it was last made or begun, in ns since 1970
 
-	isListing atomic.Bool // a status has asked for a new one
+	isListing atomic.Bool // a status has asked for a new list
 }
 
 // keptAge is how long the list may show a file that somebody has deleted.
@@ -61,7 +64,8 @@ func (b *Book) findKept() (all []Kept, err error) {
 		seen[r.Path] = true
 		image := realpath.Resolve(r.Path)
 		entries, unread := os.ReadDir(filepath.Dir(image))
-		if !errors.Is(unread, fs.ErrNotExist) && r.Inode == 0 { // those of the present disks count
+		// Only errors at the paths of the present disks count.
+		if !errors.Is(unread, fs.ErrNotExist) && r.Inode == 0 {
 			err = errors.Join(err, unread)
 		}
 		for _, e := range entries {

@@ -14,7 +14,9 @@ import (
 	"colod/qmp/disk"
 )
 
-// Lease shows after a power cut that nothing but the VM has written the images.
+// Lease shows after a power cut that nothing but the VM has written the images. While the VM runs,
+// colod keeps saving a time that is slightly in the future. A change after that time is not the
+// VM's.
 type Lease struct {
 	// Until is the latest time at which the VM may have changed an image, in ns since 1970.
 	Until int64  `json:"until_ns"`
@@ -39,24 +41,27 @@ func FindLastChange(l *disk.Layout) (last int64) {
 	return last
 }
 
-// Renew moves the lease ahead of the last change and of the clock, and reports whether it is time to
-// save it. It must not run out during a rest, because the power may fail just after the next write.
-// last is 0 if no image has times.
+// Renew moves the lease ahead of the last change and of the clock, and reports whether it is time
+// to save the lease. The lease must not run out while the VM writes nothing, because the power may
+// fail just after the next write. last is the time of the last change, or 0 if no image has times.
 func (l *Lease) Renew(last int64) (isDue bool) {
 	now, was := time.Now().UnixNano(), l.Until
 	l.Until = max(last, now) + int64(LeaseTime)
 	runsOut := last != 0 && time.Duration(was-now) < LeaseTime/3
-	return time.Duration(was-last) < LeaseTime*2/3 || runsOut || l.Until < was // the last: the clock was set back
+	// With the last condition, the clock was set back.
+	return time.Duration(was-last) < LeaseTime*2/3 || runsOut || l.Until < was
 }
 
-var sinceBoot = procstat.SinceBoot // tests boot no host
+var sinceBoot = procstat.SinceBoot // a variable, because tests cannot reboot the host
 
-// Covers reports whether the VM may have made the last change. boot is the host's present one.
+// Covers reports whether the VM may have made the last change. boot identifies the host's present
+// boot.
 func (l *Lease) Covers(last int64, boot string) bool {
 	return last <= l.Until && (boot == l.Boot || last < sinceBoot().UnixNano())
 }
 
-// aloneLease is the lease of a VM that runs without a secondary. A protected one has it in its trail.
+// aloneLease is the lease of an unprotected VM. A protected VM has its lease in the trail of
+// package storage.
 type aloneLease struct {
 	Epoch identity.Epoch `json:"epoch"`
 	// Cut has the images as they were synced last, if the lease began when the replication was cut. It then
@@ -70,7 +75,7 @@ const leaseKind = "colod-lease-1"
 
 func (b *Book) locateLease() string { return filepath.Join(b.Layout.Dir, "lease.json") }
 
-// KeepLease renews the lease of a VM that runs alone, until ctx ends.
+// KeepLease renews the lease of an unprotected VM, until ctx ends.
 func (b *Book) KeepLease(ctx context.Context, cut []File) {
 	tick := time.NewTicker(LeasePoll)
 	defer tick.Stop()
@@ -87,19 +92,22 @@ func (b *Book) KeepLease(ctx context.Context, cut []File) {
 	}
 }
 
-// isLeased reports whether the host has lost power while the VM ran alone on an image, and nothing
-// has written it since. In the same boot, somebody may have started the VM by hand.
+// isLeased reports whether the host has lost power while the VM ran unprotected on an image, and
+// nothing has written the image since. A lease from the present boot does not count, because
+// somebody may have started the VM by hand.
 func (b *Book) isLeased(f *finding) bool {
 	var lease aloneLease
-	_ = statefile.Read(b.locateLease(), leaseKind, &lease) // an empty one has no boot
+	// A lease that cannot be read stays empty, and has no boot.
+	_ = statefile.Read(b.locateLease(), leaseKind, &lease)
 	isOfEarlierBoot := lease.Boot != "" && lease.Boot != b.boot
 	if slices.ContainsFunc(lease.Cut, func(synced File) bool { return synced.Is(f.now) && f.now.Modified < synced.Modified }) {
-		return false // it was set back
+		return false // the image was set back
 	}
 	return isOfEarlierBoot && b.hasLeasedEpoch(lease, f.record.Epoch) && !f.now.isDevice() && lease.Covers(FindLastChange(b.Layout), b.boot)
 }
 
-// hasLeasedEpoch reports whether no other host got writes of an epoch after the lease began.
+// hasLeasedEpoch reports whether the lease holds for the epoch e, and no other host got writes of
+// that epoch after the lease began.
 func (b *Book) hasLeasedEpoch(lease aloneLease, e identity.Epoch) bool {
 	h := b.own.Load()
 	isShared := slices.ContainsFunc(h.Holders, func(o identity.Holder) bool { return o.Name != b.Host && o.Epoch == e })

@@ -10,6 +10,7 @@ import (
 )
 
 // A path may stop leading to its image: a mount is missing, or covers the file that QEMU has open.
+// This file detects both cases.
 
 // findMount returns the top directory of the file system that holds a file, or would hold it.
 func findMount(path string) string {
@@ -22,8 +23,8 @@ func findMount(path string) string {
 	return dir
 }
 
-// CheckMounts refuses a copy that would make a new image in the empty mount point of the present one.
-// It makes an event of any other image that has vanished.
+// CheckMounts refuses a copy that would make a new image in the empty mount point of the present
+// image's file system. For any other image that has vanished, it makes an event.
 func (b *Book) CheckMounts() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -32,7 +33,8 @@ func (b *Book) CheckMounts() error {
 		if f.doubt != doubtMissing || r.isDevice() || r.Path != d.Path {
 			continue
 		}
-		leadsThere := realpath.IsWithin(realpath.Resolve(d.Path), r.Mount) // not if its link was removed
+		// leadsThere is false if the path was a link that has been removed.
+		leadsThere := realpath.IsWithin(realpath.Resolve(d.Path), r.Mount)
 		if now := findMount(d.Path); leadsThere && now != r.Mount && realpath.IsWithin(r.Mount, now) {
 			return fmt.Errorf("%s does not exist, because nothing is mounted on %s: mount it. To do without that file system, run qemu-img create -f %s %[1]s %[4]d",
 				d.Path, r.Mount, d.Format, d.Size)
@@ -45,7 +47,8 @@ func (b *Book) CheckMounts() error {
 	return nil
 }
 
-// isHeld reports whether a QEMU may have the file at a disk's path open. It locks each image.
+// isHeld reports whether a QEMU may have the file at a disk's path open. QEMU locks each image that
+// it opens.
 func isHeld(d *disk.Disk) bool {
 	locked, err := qemutool.IsLocked(d.Path)
 	return locked || err != nil && statFile(d.Path).Inode != 0

@@ -8,6 +8,9 @@ import (
 	"colod/qmp/disk"
 )
 
+// This file updates the records through the life of a QEMU: its launch or adoption, the VM's boot,
+// and its end.
+
 // rewrite makes the records those of the VM's present disks, after edit has changed each one.
 func (b *Book) rewrite(all []finding, edit func(r *record, f *finding)) {
 	files := make([]record, len(all))
@@ -19,8 +22,9 @@ func (b *Book) rewrite(all []finding, edit func(r *record, f *finding)) {
 	b.note.Files, b.note.Removed = files, b.listRemoved(all)
 }
 
-// BeginLaunch is called first of all, because a launch changes the files, and removes the trail
-// that tells whether something else has.
+// BeginLaunch notes which images are as recorded. It must be the first step of a launch, because a
+// launch changes the files, and removes the trail that shows whether something else has changed
+// them.
 func (b *Book) BeginLaunch() {
 	b.change(func() {
 		all := b.examine()
@@ -49,8 +53,8 @@ func (b *Book) NoteOwnWrites() {
 }
 
 // Boot registers that the VM is about to start from the images, in the host's newest epoch.
-// isVouched says that a trail speaks for images whose QEMU colod has not seen end. It reports whether
-// images that the VM has had may have changed.
+// isVouched says that a trail vouches for images whose QEMU colod has not seen end. Boot reports
+// whether images that the VM has used before may have changed.
 func (b *Book) Boot(isVouched bool) (changed bool) {
 	return b.noteGaps(b.own.Load().Head().Generation(), isVouched)
 }
@@ -60,8 +64,8 @@ func (b *Book) IsBootBlind() bool {
 	return slices.ContainsFunc(b.Report().List, func(i identity.Image) bool { return i.Blind != 0 && i.Blind == i.Booted })
 }
 
-// Replace registers that the images are about to become a snapshot, as in a rollback. Their
-// successors have their gaps. It reports the same as [Book.Boot].
+// Replace registers that the images are about to become a snapshot, as in a rollback. The images
+// that take their place inherit their gaps. It reports the same as [Book.Boot].
 func (b *Book) Replace() (changed bool) {
 	return b.noteGaps(b.own.Load().Head().Generation()+1, false)
 }
@@ -103,8 +107,9 @@ func (b *Book) Distrust() {
 	})
 }
 
-// NoteOpened registers which files a QEMU has opened; its launch may have made them. The VM runs on
-// them, unless they are to get a copy. Those that a rollback has put there are not open yet.
+// NoteOpened registers which files a QEMU has opened; its launch may have made them. With incoming
+// they are to get a copy, and otherwise the VM runs on them. isOpen is false for files that a
+// rollback has put there, which no QEMU has opened yet.
 func (b *Book) NoteOpened(incoming, isOpen bool) {
 	files := measureFiles(b.Layout)
 	b.change(func() {
@@ -113,7 +118,7 @@ func (b *Book) NoteOpened(incoming, isOpen bool) {
 			switch now := files[r.Disk]; {
 			case !incoming:
 				*r = record{Path: r.Path, Image: identity.Image{Disk: r.Disk, Epoch: head, Gaps: r.Gaps, Made: r.Made, Booted: r.Booted, Blind: r.Blind}}
-			case b.terms[r.Disk] != "": // the record has its doubts
+			case b.terms[r.Disk] != "": // a crosscheck follows, so the record keeps its doubts
 			case !slices.ContainsFunc(b.sound, now.Is) || r.Use == identity.Added:
 				r.Image, r.Crosscheck = identity.Image{Disk: r.Disk, Doubt: doubtEmpty}, crosscheckNone
 			}
@@ -130,7 +135,7 @@ func (b *Book) NoteAdopted() {
 	b.change(func() {
 		b.rewrite(b.examine(), func(r *record, f *finding) {
 			isRecorded := r.MayBe(files[r.Disk])
-			isLost := !r.Open || !isRecorded // the record of this launch
+			isLost := !r.Open || !isRecorded // the record of this launch is lost
 			if isLost {
 				r.AddGap(identity.Gap{Before: b.own.Load().Head().Generation() + 1})
 			}
@@ -145,7 +150,8 @@ func (b *Book) NoteAdopted() {
 	})
 }
 
-// Measure is for images that a copy has filled, or the VM since its start.
+// Measure updates the recorded length and use of the open images, after a copy has filled them or
+// the VM has written them.
 func (b *Book) Measure() {
 	files := measureFiles(b.Layout)
 	b.change(func() {
@@ -175,7 +181,8 @@ func (b *Book) NoteLeft() (areSame bool) {
 	return areSame
 }
 
-// closeRecord notes what shows a later write. That is not the length: what the VM has added may not be on the disk.
+// closeRecord notes the time or the seal by which a later write can be detected. It does not note
+// the length, because what the VM has appended may not be on the disk yet.
 func closeRecord(r *record, now File) {
 	if r.Modified, r.Open = now.Modified, false; now.isDevice() {
 		r.Seal = readSeal(r.Path)
@@ -185,8 +192,8 @@ func closeRecord(r *record, now File) {
 // NoteReleased registers that the QEMU which has the images runs on without colod.
 func (b *Book) NoteReleased() { b.change(func() { b.inUse = false }) }
 
-// SyncTimes writes the images' times to the disk, which QEMU's flushes leave out. After a power cut
-// the images would else look as if they had been set back.
+// SyncTimes writes the images' times to the disk, which QEMU's flushes leave out. Otherwise, after
+// a power cut, the images would look as if they had been set back.
 func (b *Book) SyncTimes() {
 	for _, d := range b.Layout.Disks {
 		if d.Kind == disk.Replicated {

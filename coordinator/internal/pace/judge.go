@@ -1,5 +1,9 @@
 // Package pace judges a secondary by its effect: how long the VM and its clients wait for the other
-// host, whatever the cause is there. It is pure.
+// host, whatever the cause is there. It only computes; package supervise gives it the samples.
+//
+// The judge keeps a sum, the lag. Time in which the VM waits for the other host adds to the lag,
+// and other time is subtracted. So is an allowance for each checkpoint and disk request that the
+// other host completes. That host is too slow when the lag reaches [MostLag].
 package pace
 
 import (
@@ -10,23 +14,23 @@ import (
 	"colod/internal/wiretext"
 )
 
-// MostLag is how long the VM may have waited beyond the allowance, less all other time. So a VM
-// that keeps half of its speed stays protected.
+// MostLag is the lag at which the other host counts as too slow. Time without a wait is subtracted
+// from the lag, so a VM that keeps half of its speed stays protected.
 const MostLag = 12 * time.Second
 
 // The allowance for a checkpoint. That for disk requests is [diskflow.Allow].
 const (
 	// perCheckpoint covers the round trips to a distant host, and a busy host's load of the state.
 	perCheckpoint = 250 * time.Millisecond
-	// perLateCheckpoint is for one that only the secondary's lateness has caused. With the same
-	// allowance, a secondary that is late for every answer would earn as much as it costs.
+	// perLateCheckpoint is for a checkpoint that only the secondary's lateness has caused. With the
+	// full allowance, a secondary that is late for every answer would earn as much as it costs.
 	perLateCheckpoint = 50 * time.Millisecond
 	// perStateMiB is the least rate at which a large checkpoint counts as alive: 8 MiB a second.
 	perStateMiB = time.Second / 8
 )
 
-// How long one request may stay unanswered. The sum does not cover these cases: the answers of
-// another disk take it down again, and keep_slow_secondary switches it off.
+// How long one request may stay unanswered. The lag does not cover these cases: the answers of
+// another disk reduce it again, and keep_slow_secondary switches it off.
 const (
 	// mostPause applies if the whole VM waits. It is less than a checkpoint may take by default, so
 	// that the disk is named as the cause.
@@ -72,8 +76,8 @@ type Sample struct {
 	// IsOpening says that the VM is paused at the end of its copy, until the secondary has opened
 	// its disks.
 	IsOpening bool
-	// IsStarved says that this host gives QEMU too little time. The VM then gets little done while
-	// it does not wait, so that time makes up for no wait.
+	// IsStarved says that this host gives QEMU too little time. The VM then gets little done even
+	// while it does not wait, so that time is not subtracted from the lag.
 	IsStarved bool
 	// KeepSlow is the setting keep_slow_secondary.
 	KeepSlow bool
@@ -85,7 +89,7 @@ type Part uint8
 // The parts.
 const (
 	None      Part = iota
-	OtherDisk      // or the link to it
+	OtherDisk      // the other host's disk, or the link to it
 	OtherQEMU
 	OwnProcessor
 	OwnDisk
@@ -104,18 +108,20 @@ type Verdict struct {
 // Judge adds up the waits of one session. Its zero value is ready.
 type Judge struct {
 	last    Sample
-	silence time.Duration // for which the same request or step has been unanswered
-	output  time.Duration // of Session.OutputWait that no step has been charged with yet
+	silence time.Duration // how long the same request or step has been unanswered
+	output  time.Duration // the part of Session.OutputWait that no step has been charged with yet
 	spell
 }
 
-// spell is the time since the lag was last zero.
+// spell holds the sums for the time since the lag was last zero.
 type spell struct {
 	lag, span                 time.Duration
 	flushes, requests, others time.Duration // waits for the disk, and for checkpoints and output
-	excused                   time.Duration // of flushes and requests, by the allowance for each request
-	answers, checkpoints      uint64
-	isSlow                    bool // the verdict stays, because a supervisor may act only on one that lasts
+	// excused is the part of flushes and requests that the allowance for each request has covered.
+	excused              time.Duration
+	answers, checkpoints uint64
+	// isSlow keeps the verdict for the rest of the spell, because a supervisor may act only on one that lasts.
+	isSlow bool
 }
 
 // Lag returns how far the other host is behind its allowance.
@@ -152,7 +158,8 @@ func (j *Judge) Look(step time.Duration, s Sample) Verdict {
 // any other step.
 func (j *Judge) addWait(step time.Duration, s Sample) {
 	j.span += step
-	j.output = min(j.output+max(s.OutputWait-j.last.OutputWait, 0), MostLag/4) // one wait may span a pause
+	// One wait may span a pause.
+	j.output = min(j.output+max(s.OutputWait-j.last.OutputWait, 0), MostLag/4)
 	// While the disks are copied, their stream counts no answers, and its flush holds nobody up.
 	isRequestOpen := (s.Disks.OldestWrite != 0 || s.Disks.IsFlushing) && s.Disks.Answers > 0
 	switch {
@@ -160,9 +167,10 @@ func (j *Judge) addWait(step time.Duration, s Sample) {
 		j.lag, j.flushes = j.lag+step, j.flushes+step
 	case isRequestOpen && !s.IsCopying:
 		j.lag, j.requests = j.lag+step, j.requests+step
-	case s.Turn == OtherTurn && s.Checkpoints > 0: // the first one has its own limit
+	case s.Turn == OtherTurn && s.Checkpoints > 0: // the first checkpoint has its own limit
 		j.lag, j.others = j.lag+step, j.others+step
-	case s.Turn == OwnTurn: // the VM gets nothing done, and an unprotected one would
+	// No credit: the VM gets nothing done, whereas an unprotected VM would run.
+	case s.Turn == OwnTurn:
 	default:
 		waited := min(j.output, step)
 		j.lag, j.others, j.output = j.lag+waited, j.others+waited, j.output-waited
@@ -189,6 +197,7 @@ func (j *Judge) subtractAllowance(s Sample) bool {
 	return answers+checkpoints > 0 || s.OutputWait > j.last.OutputWait
 }
 
+// limitSilence returns how long one request or step may stay unanswered.
 func limitSilence(s Sample) time.Duration {
 	switch {
 	case s.KeepSlow:
