@@ -15,7 +15,10 @@ import (
 	"colod/internal/site/health/alerts"
 )
 
-// MakeShare returns as much of a host's share of the overview as its status has. The other arguments
+// This file builds the overview of a site. Each host contributes a share: an overview of only
+// itself and its VMs. The host that was asked merges the shares.
+
+// MakeShare returns the parts of a host's share that follow from its status. The other arguments
 // are those of JudgeHost.
 func MakeShare(now time.Time, st *api.NodeStatus, sample *metrics.Snapshot, trends []alerts.Finding) api.Overview {
 	o := api.Overview{Node: st.Node, Witness: []string{}, Hosts: []api.OverviewHost{{
@@ -23,13 +26,14 @@ func MakeShare(now time.Time, st *api.NodeStatus, sample *metrics.Snapshot, tren
 		Verdict: JudgeHost(now, st, sample, trends),
 	}}}
 	for _, p := range st.Pairs {
-		p.Divergences.Last = nil // has bytes of the VM
+		p.Divergences.Last = nil // it contains bytes of the VM's output
 		o.Guests = append(o.Guests, api.OverviewGuest{Status: p, Primary: p.Speaker})
 	}
 	return o
 }
 
-// JudgeStatus makes an overview of one host's status, for a daemon that is too old to give one.
+// JudgeStatus makes an overview from one host's status, for a daemon that is too old to serve an
+// overview.
 func JudgeStatus(now time.Time, st *api.NodeStatus) api.Overview {
 	shares := []api.Overview{MakeShare(now, st, nil, nil)}
 	for _, p := range ListPeers(st.Pairs) {
@@ -39,8 +43,8 @@ func JudgeStatus(now time.Time, st *api.NodeStatus) api.Overview {
 	return MergeShares(now, shares, &api.Cluster{})
 }
 
-// MergeShares makes the overview, with all verdicts, of the hosts' shares. The first is that of the
-// host that answers. The cluster fills in for the hosts that did not answer.
+// MergeShares makes the overview, with all verdicts, from the hosts' shares. The first share is
+// that of the host that answers. cluster supplies what is known of the hosts that did not answer.
 func MergeShares(now time.Time, shares []api.Overview, cluster *api.Cluster) api.Overview {
 	o := api.Overview{Node: shares[0].Node, Witness: shares[0].Witness, Guests: []api.OverviewGuest{}}
 	hosts, guests := map[string]api.OverviewHost{}, map[string][]api.OverviewGuest{}
@@ -59,19 +63,19 @@ func MergeShares(now time.Time, shares []api.Overview, cluster *api.Cluster) api
 	for _, p := range cluster.Pairs {
 		for _, v := range p.Views {
 			if h := hosts[v.Node]; h.Problem != "" {
-				guests[p.Name] = append(guests[p.Name], guestOfView(&p, &v, &h))
+				guests[p.Name] = append(guests[p.Name], makeVMFromView(&p, &v, &h))
 			}
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(guests)) {
-		o.Guests = append(o.Guests, mergeGuest(guests[name], o.Node, hosts))
+		o.Guests = append(o.Guests, mergeVMReports(guests[name], o.Node, hosts))
 	}
 	JudgeSite(now, &o, slices.Concat(slices.Collect(maps.Values(guests))...))
 	return o
 }
 
-// guestOfView is the little that is known of a guest on a host that gave no share.
-func guestOfView(p *registry.Pair, v *registry.View, h *api.OverviewHost) api.OverviewGuest {
+// makeVMFromView returns the little that is known of a VM on a host that gave no share.
+func makeVMFromView(p *registry.Pair, v *registry.View, h *api.OverviewHost) api.OverviewGuest {
 	g := api.OverviewGuest{Primary: p.Record.Speaker, Note: h.Problem, Stale: !h.Up, Status: api.PairStatus{
 		Pair: p.Name, Node: v.Node, State: v.State, Role: v.Role, Generation: v.Generation, Reason: v.Reason, Since: v.Since,
 		Standby: p.Record.Standby, Peers: []api.Peer{},
@@ -85,8 +89,9 @@ func guestOfView(p *registry.Pair, v *registry.View, h *api.OverviewHost) api.Ov
 	return g
 }
 
-// mergeGuest chooses among what the nodes know of one guest. Those with a note come from views.
-func mergeGuest(all []api.OverviewGuest, self string, hosts map[string]api.OverviewHost) api.OverviewGuest {
+// mergeVMReports picks the best of the hosts' reports of one VM, and completes it from the other
+// reports. A report with a note was made by makeVMFromView.
+func mergeVMReports(all []api.OverviewGuest, self string, hosts map[string]api.OverviewHost) api.OverviewGuest {
 	newest := slices.MaxFunc(all, func(a, b api.OverviewGuest) int { return cmp.Compare(a.Status.Generation, b.Status.Generation) })
 	rank := func(g api.OverviewGuest) (n int) {
 		for _, good := range []bool{!g.Stale, g.Note == "", g.Status.Node == newest.Primary, g.Status.Generation == newest.Status.Generation} {
@@ -105,7 +110,8 @@ func mergeGuest(all []api.OverviewGuest, self string, hosts map[string]api.Overv
 	for _, o := range all {
 		st := &o.Status
 		g.Here = g.Here || st.Node == self
-		// A node that is merely ready does not know how the guest is. The older colod of its primary does.
+		// A host that is merely ready does not know the VM's state. The primary's host does, even
+		// if its colod is too old to give a share.
 		if st.Node == g.Primary && !o.Stale && g.Status.State == pair.Standby.String() && st.Generation >= g.Status.Generation {
 			g.Status.State, g.Status.Reason, g.Status.Since = st.State, st.Reason, st.Since
 		}

@@ -12,7 +12,7 @@ import (
 	"colod/internal/wiretext"
 )
 
-// TestOlderPrimary: of a guest whose primary has an older colod, the overview has what is known, with a note.
+// TestOlderPrimary: of a VM whose primary has an older colod, the overview has what is known, with a note.
 func TestOlderPrimary(t *testing.T) {
 	const older = "host a has an older colod"
 	cluster := api.Cluster{Pairs: []registry.Pair{{

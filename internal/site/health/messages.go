@@ -11,10 +11,12 @@ import (
 	"colod/internal/site/health/verdict"
 )
 
-// DescribeGuest returns a VM as the messages see it. It runs every second, so it judges by what a
-// host knows without asking: its own status and parts, and the views of the hosts that are alive.
+// DescribeGuest returns a VM's condition for package notify, which sends messages to people. It
+// runs every second, so it uses only what a host knows without asking: its own status and
+// supervised parts, and the views of the hosts that are alive.
 //
-// The primary's host sends the messages. If that is not alive, the first of the other hosts does.
+// The primary's host sends the messages. If that host is not alive, the first of the other hosts by
+// name does.
 func DescribeGuest(now time.Time, st *api.PairStatus, parts []api.SupervisedPart, others []registry.View) notify.Guest {
 	reports := []api.OverviewGuest{{Status: *st}}
 	hosts := []api.OverviewHost{{Name: st.Node, Up: true, Supervision: parts}}
@@ -35,7 +37,7 @@ func DescribeGuest(now time.Time, st *api.PairStatus, parts []api.SupervisedPart
 	v := JudgeVM(now, reports, hosts)
 	g := notify.Guest{Name: st.Pair, Condition: ConditionOf(v), Primary: st.Speaker, Reason: st.Reason, Held: st.Maintenance != nil}
 	if v.Code == verdict.Halted || v.Code == verdict.NoNetwork || g.Condition == notify.Damaged {
-		g.Reason = v.Why // the pair's state does not show these
+		g.Reason = v.Why // the pair machine's state does not show these faults
 	}
 	switch {
 	case st.Role == pair.Speaker.String() && isServing(st.State):

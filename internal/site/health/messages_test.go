@@ -18,7 +18,7 @@ func TestDescribeGuest(t *testing.T) {
 	for name, c := range map[string]struct {
 		st     api.PairStatus
 		others []registry.View
-		want   string // condition, primary, and whether this node tells of it
+		want   string // condition, primary, and whether this host sends the message
 	}{
 		"primary":                       {api.PairStatus{Role: "speaker", State: "protected", Speaker: "b"}, []registry.View{view("a", "secondary", "protected")}, "protected b true"},
 		"being copied":                  {api.PairStatus{Role: "speaker", State: "syncing", Speaker: "b"}, nil, "unprotected b true"},

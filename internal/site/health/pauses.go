@@ -8,17 +8,19 @@ import (
 	"colod/coordinator/api"
 )
 
-// This file says how checkpoints have missed checkpoint.max_pause, and what would help.
+// This file finds the checkpoints that took longer than checkpoint.max_pause, and advises what
+// would help.
 
 const (
 	pageSize = 4096
-	// mostSmall is the changed memory, in bytes, that cannot be the cause of a long pause.
+	// mostSmall is the largest amount of changed memory, in bytes, that cannot be the cause of a
+	// long pause.
 	mostSmall = 4 << 20
-	// The network matters if it carried at least one of so many changed bytes.
+	// The network counts as the bottleneck if it carried at least 1/wirePart of the changed bytes.
 	wirePart = 4
 )
 
-// PauseMisses are the pauses beyond the bound.
+// PauseMisses sums up the pauses that took longer than the bound.
 type PauseMisses struct {
 	Count     int
 	LongestMS float64
@@ -31,7 +33,7 @@ func MeasurePause(r *api.CheckpointRecord) float64 {
 	return r.RequestMS + max(r.StopMS+r.AheadMS, max(r.StopMS, r.TransferMS)+r.ReleaseMS)
 }
 
-// FindPauseMisses looks at records of checkpoints. A bound of 0 is never missed.
+// FindPauseMisses finds the checkpoints whose pause exceeded boundMS. A bound of 0 is never missed.
 func FindPauseMisses(records []api.CheckpointRecord, boundMS float64) (m PauseMisses) {
 	var longest *api.CheckpointRecord
 	for i := range records {
@@ -65,6 +67,6 @@ func advise(r *api.CheckpointRecord) string {
 	return fmt.Sprintf("The VM had changed %d MiB, faster or at a higher cost than colod had planned for. If that repeats, give the hosts %s", changed>>20, hardware)
 }
 
-// IsSlowed reports whether a checkpoint was taken because the VM changes memory fast. One for a
-// divergence would have been taken anyway.
+// IsSlowed reports whether a checkpoint was taken because the VM changes memory fast. A checkpoint
+// for a divergence does not count, because it would have been taken anyway.
 func IsSlowed(r api.CheckpointRecord) bool { return r.Slowed && slices.Contains(r.Reasons, "timer") }

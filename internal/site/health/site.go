@@ -1,8 +1,9 @@
-// Package health says how each VM, each host and the witness is, why, and what to do. The status,
-// top, the web page, the messages and the metrics all show these verdicts, and judge nothing.
+// Package health gives each VM, each host and the witness a verdict: its condition, the reason, and
+// what to do. The status, top, the web page, the messages and the metrics all show these verdicts,
+// and judge nothing themselves.
 //
-// It has no I/O and no clock. A verdict depends on what the hosts report, and not on which of them
-// asks, so all hosts that reach each other come to the same one.
+// The package has no I/O and no clock. A verdict depends on what the hosts report, and not on which
+// host asks, so all hosts that reach each other come to the same verdict.
 package health
 
 import (
@@ -33,8 +34,9 @@ const (
 // codeDrained is the issue of a host that was emptied for maintenance.
 const codeDrained = "drained"
 
-// JudgeHost returns what a host finds wrong with itself and its VMs. The sample is its latest, for
-// the certificates, and may be nil. trends are the findings of its alerts.Evaluator.
+// JudgeHost returns what a host finds wrong with itself and its VMs. sample is the host's latest
+// snapshot of metrics. It supplies the certificates' expiry, and may be nil. trends are the
+// findings of the host's alerts.Evaluator.
 func JudgeHost(now time.Time, st *api.NodeStatus, sample *metrics.Snapshot, trends []alerts.Finding) *verdict.Verdict {
 	s := metrics.Snapshot{Node: st.Node, Parts: st.Supervision}
 	if sample != nil {
@@ -193,8 +195,9 @@ func judgeWitness(hosts []api.OverviewHost) *verdict.Verdict {
 	return summarize(v)
 }
 
-// labels are what an issue adds to the word of a verdict. Any other warning adds "needs attention",
-// and any other notice changes neither the word nor the level.
+// labels has, by an issue's code, what the issue adds to the word of a verdict. A warning without a
+// label adds "needs attention", and a notice without a label changes neither the word nor the
+// level.
 var labels = map[string]string{
 	verdict.Halted: "halted", verdict.NoNetwork: "no network", verdict.Paused: "paused", verdict.Unprotected: "unprotected",
 	verdict.Copying: "copying", verdict.Damaged: "damaged disks", verdict.AtRisk: "at risk", verdict.Maintenance: "maintenance",
@@ -203,8 +206,8 @@ var labels = map[string]string{
 	"one_copy": "one copy", "kept_images": "kept images", "pending": "settings pending", "undone": "settings undone", "no_details": "no details", "drained": "drained",
 }
 
-// summarize orders the issues and removes repetitions. The worst issue with a label shows in the
-// word and the level.
+// summarize orders the issues and removes repetitions. The worst issue that counts (see labels)
+// extends the verdict's word, and may raise its level.
 func summarize(v *verdict.Verdict) *verdict.Verdict {
 	var issues []verdict.Issue
 	for _, i := range v.Issues {
@@ -241,7 +244,8 @@ func sentence(text string) string {
 	return text + "."
 }
 
-// capitalize is for a text that begins with an ordinary word.
+// capitalize makes the first letter a capital. The text must begin with an ordinary word, and not
+// with a name.
 func capitalize(text string) string {
 	if text == "" {
 		return ""

@@ -14,7 +14,9 @@ import (
 	"colod/internal/wiretext"
 )
 
-// words are those of the codes that do not read well as they are.
+// This file makes the verdict of one VM from the reports of all its hosts.
+
+// words has the verdict's word for each code that does not read well as it is.
 var words = map[string]string{
 	verdict.NoNetwork: "no network", verdict.Damaged: "damaged disks", verdict.AtRisk: "at risk", verdict.Maintenance: "takeovers off",
 }
@@ -22,15 +24,15 @@ var words = map[string]string{
 // vm is what the hosts report of one VM.
 type vm struct {
 	name    string
-	primary string              // the host that runs it, or ran it last
-	lead    *api.OverviewGuest  // the report that knows its state best
-	live    []api.OverviewGuest // of the hosts that answer: the lead, then by name
+	primary string              // the host that runs the VM, or ran it last
+	lead    *api.OverviewGuest  // the report that knows the VM's state best
+	live    []api.OverviewGuest // reports of the hosts that answer: lead, then by name
 	hosts   []api.OverviewHost
 	now     time.Time
 }
 
-// JudgeVM returns the verdict of a VM, of which there must be at least one report. A report with a
-// note has only the state, and a stale one is the last of a host that does not answer.
+// JudgeVM returns the verdict of a VM. There must be at least one report. A report with a note has
+// only the VM's state, and a stale report is the last one of a host that does not answer.
 func JudgeVM(now time.Time, reports []api.OverviewGuest, hosts []api.OverviewHost) *verdict.Verdict {
 	m := newVM(reports, hosts)
 	m.now = now
@@ -38,7 +40,7 @@ func JudgeVM(now time.Time, reports []api.OverviewGuest, hosts []api.OverviewHos
 	first := states[0]
 	v := &verdict.Verdict{Code: first.Code, Level: first.Level, Word: cmp.Or(words[first.Code], first.Code), Why: first.Why, Advice: first.Advice}
 	if !v.Has(verdict.Unknown, verdict.Halted, verdict.NoNetwork, verdict.Paused, verdict.Damaged, verdict.AtRisk, verdict.Maintenance) {
-		v.Since = m.lead.Status.Since // the others begin without a change of the pair's state
+		v.Since = m.lead.Status.Since // the codes above begin without a change of state
 	}
 	v.Issues = slices.Concat(states[1:], m.listAlerts(v.Code), m.listNotes(now))
 	for i := range v.Issues {
@@ -47,6 +49,9 @@ func JudgeVM(now time.Time, reports []api.OverviewGuest, hosts []api.OverviewHos
 	return summarize(v)
 }
 
+// newVM finds the VM's primary, and picks the lead among the reports. In this order, it prefers a
+// report that is not stale, has the newest generation, is from a host with a part in the VM, and is
+// from the primary.
 func newVM(reports []api.OverviewGuest, hosts []api.OverviewHost) *vm {
 	all := slices.SortedFunc(slices.Values(reports), func(a, b api.OverviewGuest) int {
 		return cmp.Or(cmp.Compare(b.Status.Generation, a.Status.Generation), strings.Compare(a.Status.Node, b.Status.Node))
@@ -97,8 +102,8 @@ func (m *vm) findFailure(host, part string) string {
 	return ""
 }
 
-// newState returns a state or an issue. In its texts, {vm}, {primary} and {secondary} stand for the
-// names. The detail is another component's text, and follows why after a colon.
+// newState returns a state or an issue. In why and advice, {vm}, {primary} and {secondary} stand
+// for the names. detail is another component's text, and is appended to why after a colon.
 func (m *vm) newState(code string, level verdict.Level, why, detail, advice string) verdict.Issue {
 	fill := strings.NewReplacer("{vm}", m.name, "{primary}", m.primary, "{secondary}", m.lead.Status.Standby).Replace
 	if why = fill(why); detail != "" {
@@ -107,7 +112,8 @@ func (m *vm) newState(code string, level verdict.Level, why, detail, advice stri
 	return verdict.Issue{Code: code, Level: level, Why: sentence(why), Advice: fill(advice)}
 }
 
-// listStates returns the states that hold, at least one. The first is the verdict's code.
+// listStates returns the states that apply to the VM, at least one. The first gives the verdict its
+// code.
 func (m *vm) listStates() []verdict.Issue {
 	st := &m.lead.Status
 	state, reason := st.State, st.Reason
@@ -121,9 +127,11 @@ func (m *vm) listStates() []verdict.Issue {
 	}
 	all := m.judgeService()
 	switch isRefused := cause == pair.CauseMustKeepImage; {
-	case state == pair.Syncing.String() && isRefused: // the attempt before has failed, and a person has to decide
+	// If the previous copy was refused, a person has to decide, so the VM counts as unprotected. If
+	// the copy only waits in the queue, nothing needs a repair, so the VM counts as copying.
+	case state == pair.Syncing.String() && isRefused:
 		state = pair.Solo.String()
-	case state == pair.Solo.String() && m.lead.Status.Queue != nil && !isRefused: // nothing needs a repair
+	case state == pair.Solo.String() && m.lead.Status.Queue != nil && !isRefused:
 		state = pair.Syncing.String()
 	}
 	switch state {
@@ -143,11 +151,13 @@ func (m *vm) listStates() []verdict.Issue {
 
 const adviceDown = "Fix that cause, and switch on any host that is off. Do not use --force before you know that the VM runs nowhere."
 
-// judgeNotServing returns the state of a VM that no host is known to serve.
+// judgeNotServing returns the state of a VM that no host is known to serve. It returns false if a
+// host serves the VM.
 func (m *vm) judgeNotServing(state, reason string, cause pair.Cause) (verdict.Issue, bool) {
 	st := &m.lead.Status
 	isLost := m.primary != "" && !m.findHost(m.primary).Up
-	isOff := st.Ended != "" && st.VM == nil && (state == pair.Idle.String() || state == pair.Stopped.String()) // which the witness has not confirmed
+	// The VM was shut down, but the witness has not confirmed that.
+	isOff := st.Ended != "" && st.VM == nil && (state == pair.Idle.String() || state == pair.Stopped.String())
 	switch witness := m.findFailure(st.Node, "arbiter"); {
 	case state == pair.Stopped.String() && st.Speaker == "":
 		return m.judgeStopped(), true
@@ -175,7 +185,8 @@ func (m *vm) judgeNotServing(state, reason string, cause pair.Cause) (verdict.Is
 	return verdict.Issue{}, false
 }
 
-// listReasons returns a sentence from each host. Where nobody serves the VM, any of them may know the way out.
+// listReasons returns one sentence per host with that host's reason. If no host serves the VM, any
+// of them may know what to fix.
 func (m *vm) listReasons() (text string) {
 	for _, r := range m.live {
 		if r.Status.Reason != "" {
@@ -211,7 +222,8 @@ func (m *vm) judgeStopped() verdict.Issue {
 // judgeService returns why clients get no answer from a primary that runs.
 func (m *vm) judgeService() (all []verdict.Issue) {
 	st := &m.lead.Status
-	// The only copy of a VM is left running when its QEMU hangs, so its state looks as if it served clients.
+	// If the only QEMU of a VM hangs, colod leaves it running, so the VM's state looks as if it
+	// served clients.
 	if why := cmp.Or(st.Halted, m.findFailure(m.primary, "pair/"+m.name+"/vm")); why != "" {
 		all = append(all, m.newState(verdict.Halted, verdict.Critical, "It has stopped on host {primary}, and clients get no answer", why, "Fix that cause. If its system has crashed or hangs, run colod reset {vm}."))
 	}
@@ -224,8 +236,8 @@ func (m *vm) judgeService() (all []verdict.Issue) {
 	return all
 }
 
-// judgeUnprotected prefers the plainest cause: no other host answers. If one answers, only the
-// primary's reason says why that host has no copy.
+// judgeUnprotected returns the state of an unprotected VM. It prefers the plainest cause: no other
+// host answers. If another host answers, only the primary's reason says why that host has no copy.
 func (m *vm) judgeUnprotected(reason string) verdict.Issue {
 	reason = strings.TrimPrefix(reason, wiretext.NotProtected)
 	advice := "Fix that cause, and colod protects the VM again."
@@ -289,8 +301,10 @@ func (m *vm) judgeRisks() []verdict.Issue {
 
 func (m *vm) judgeMaintenance() []verdict.Issue {
 	for _, r := range m.live {
-		// A host without a part in the VM holds nothing back while others protect it.
-		if st := &r.Status; st.Maintenance != nil && (!m.lead.Status.Protected() || st.Node == m.primary || st.Node == m.lead.Status.Standby) {
+		st := &r.Status
+		// While two other hosts protect the VM, maintenance on a third host prevents no takeover.
+		hostMatters := !m.lead.Status.Protected() || st.Node == m.primary || st.Node == m.lead.Status.Standby
+		if st.Maintenance != nil && hostMatters {
 			state := m.newState(verdict.Maintenance, verdict.Warning, "It is in maintenance, so no host takes over or restarts it automatically", "",
 				"End the maintenance with colod maintenance off {vm} on host "+st.Node+".")
 			if why := st.Maintenance.Why; why != "" {
@@ -302,8 +316,8 @@ func (m *vm) judgeMaintenance() []verdict.Issue {
 	return nil
 }
 
-// listAlerts returns what the hosts have found of this VM in the table of alerts, unless a state
-// with this code says the same.
+// listAlerts returns the hosts' findings about this VM from the table of alerts. It leaves out
+// those that repeat the VM's state, whose code is given.
 func (m *vm) listAlerts(code string) (all []verdict.Issue) {
 	for _, h := range m.hosts {
 		if h.Verdict == nil || !h.Up {
@@ -322,7 +336,7 @@ func (m *vm) listAlerts(code string) (all []verdict.Issue) {
 	return all
 }
 
-// crashShown is how long a crash needs attention, as in the alert.
+// crashShown is how long a crash needs attention, as in the alert ColodGuestCrashed.
 const crashShown = time.Hour
 
 // listNotes returns the issues that have no Find in the table of alerts.
@@ -377,7 +391,8 @@ func (m *vm) listNotes(now time.Time) (all []verdict.Issue) {
 	return all
 }
 
-// explainLink has the same words for all VMs of two hosts, so that the status shows them once.
+// explainLink describes a full or lossy link between the VM's hosts. It uses the same words for all
+// VMs of these hosts, so that the status shows them once.
 func explainLink(st *api.PairStatus) (why, advice string) {
 	used := slices.IndexFunc(st.Peer.Paths, func(p api.PeerPath) bool { return p.Up })
 	if used < 0 || !st.Protected() {

@@ -1,7 +1,8 @@
 package identity
 
-// CarryMark returns the mark of r for the next generation, for a record that differs only in the
-// text of its reason. Any host may write that one, because it claims nothing about its own disks.
+// CarryMark returns the mark of the ownership record r for the next generation, for a record that
+// differs only in the text of its reason. Any host may write such a record, because the host claims
+// nothing about its own disks in it. The result is "" if r has no mark.
 func CarryMark(r Record) string {
 	m := parseMark(r)
 	if m == nil {

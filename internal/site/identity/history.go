@@ -1,7 +1,17 @@
-// Package identity tells installations of a host, and histories of a VM's disks, from their
-// namesakes. A name or a higher generation proves neither.
+// Package identity tells apart two machines that have the same host name, and two copies of a VM's
+// disks that have the same VM name. Names and generations cannot do that, because a host or the
+// witness may have been restored from a backup.
 //
-// It does no I/O and has no clock. docs/dev/identity.md has the rules, and why they are safe.
+// Each host keeps a [History] of its copy of the disks, and an [Image] record for each image. Hosts
+// send both to each other in a [Report]. [Judge] compares two reports, and so decides where the VM
+// may start and which images a copy may overwrite. A [Tracker] holds this state for one VM on one
+// host, and writes a summary of it, the mark, into the ownership record.
+//
+// In this package, an epoch is always an [Epoch] of a history, and never the time between two
+// checkpoints.
+//
+// The package does no I/O and has no clock. docs/dev/identity.md has the rules, and why they are
+// safe.
 package identity
 
 import (
@@ -12,11 +22,12 @@ import (
 	"strings"
 )
 
-// An Epoch is a time in which one host wrote the VM's disks, either alone or together with one
-// secondary. It is the generation of the record in which it began, a dot, and a random part.
+// An Epoch is a period in which one host wrote the VM's disks, either alone or together with one
+// secondary. Its text is the generation of the ownership record in which it began, a dot, and a
+// random part.
 type Epoch string
 
-// Generation grows along a history. It is 0 for "".
+// Generation returns the number before the dot, which grows along a history. It is 0 for "".
 func (e Epoch) Generation() uint64 {
 	text, _, _ := strings.Cut(string(e), ".")
 	gen, _ := strconv.ParseUint(text, 10, 64)
@@ -29,33 +40,40 @@ type Machine struct {
 	Installation string `json:"id,omitempty"`
 }
 
-// Holder is a machine that has had the VM's disks.
+// Holder is a machine that has had a copy of the VM's disks.
 type Holder struct {
 	Machine
-	Epoch Epoch `json:"epoch,omitempty"` // in which it had them last; "" with an earlier release
+	// Epoch is the last epoch in which the machine had the disks. It is "" if the machine ran a
+	// release without histories.
+	Epoch Epoch `json:"epoch,omitempty"`
 }
 
-// History says from which writes a copy of the VM's disks descends. Its slices are never changed
-// in place, because reports and saved notes share them.
+// History lists the epochs whose writes a copy of the VM's disks contains. Two histories have
+// parted if neither contains the other's newest epoch. The slices are never changed in place,
+// because reports and saved notes share them.
 type History struct {
-	VM      string  `json:"vm,omitempty"`      // its ID, if that was known
-	Epochs  []Epoch `json:"epochs,omitempty"`  // oldest first
-	Dropped []Epoch `json:"dropped,omitempty"` // of other histories, which a person has overruled
-	// GivenUp are the dropped epochs whose disks a person has named, so that they may be overwritten.
+	VM     string  `json:"vm,omitempty"`     // the VM's ID, if it was known
+	Epochs []Epoch `json:"epochs,omitempty"` // oldest first
+	// epochs of other histories that a person has overruled
+	Dropped []Epoch `json:"dropped,omitempty"`
+	// GivenUp are the dropped epochs whose disks a person has explicitly given up (colod disk
+	// choose), so that these disks may be overwritten.
 	GivenUp []Epoch `json:"given_up,omitempty"`
-	Unheard Unheard `json:"unheard,omitempty"` // what the disks got after the newest epoch
-	// Floor is the last generation in which an earlier release had the disks. Nothing is known of
-	// the epochs until then, so they count as ancestors.
+	Unheard Unheard `json:"unheard,omitempty"` // writes after the newest epoch that no client saw
+	// Floor is the last generation in which a release without histories had the disks. Nothing is
+	// known of the epochs until then, so they count as ancestors.
 	Floor uint64 `json:"floor,omitempty"`
-	// Doubted is the generation of the last epoch that began with images which may have been set
-	// back. Disks with an older head may be the better ones, although they are ancestors.
+	// Doubted is the generation of the last epoch that began with images which may have been
+	// restored to an older state. Disks with an older head may then be the better ones, although
+	// they are ancestors.
 	Doubted uint64 `json:"doubted,omitempty"`
 
-	Holders  []Holder  `json:"hosts,omitempty"`
-	Replaced []Machine `json:"replaced,omitempty"` // another installation has taken their name
+	Holders []Holder `json:"hosts,omitempty"`
+	// machines whose name another installation has taken
+	Replaced []Machine `json:"replaced,omitempty"`
 }
 
-// How many entries of each kind are kept. An epoch that is forgotten counts as parted.
+// How many entries of each kind a history keeps. An epoch that is forgotten counts as parted.
 const (
 	maxEpochs   = 128
 	maxDropped  = 16
@@ -71,19 +89,19 @@ func (h *History) Head() Epoch {
 	return h.Epochs[len(h.Epochs)-1]
 }
 
-// descendsFrom reports whether e is known to be an ancestor.
+// descendsFrom reports whether the epoch e is known to be an ancestor of these disks.
 func (h *History) descendsFrom(e Epoch) bool {
 	return e != "" && (slices.Contains(h.Epochs, e) || slices.ContainsFunc(h.Holders, func(o Holder) bool { return o.Epoch == e }))
 }
 
-// contains reports whether e is known to be an ancestor, or was overruled.
+// contains reports whether the epoch e is known to be an ancestor, or was overruled by a person.
 func (h *History) contains(e Epoch) bool { return h.descendsFrom(e) || slices.Contains(h.Dropped, e) }
 
 func (h *History) isOfSameVM(o *History) bool { return h.VM == o.VM || h.VM == "" || o.VM == "" }
 
-// covers reports whether these disks may take the place of those with the other history. That is no
-// proof that the others are worthless: see [Judge]. The floor says nothing about the disks of another
-// VM that had the same name.
+// covers reports whether disks with the history h may take the place of disks with the history o.
+// That does not prove that the replaced disks are worthless: see [Judge]. The floor does not apply
+// to the disks of another VM that had the same name.
 func (h *History) covers(o *History) bool {
 	sameVM := h.isOfSameVM(o)
 	return o.Head() == "" || h.contains(o.Head()) || sameVM && o.Head().Generation() <= h.Floor
@@ -96,7 +114,8 @@ func (h *History) findHolder(name string) Holder {
 	return Holder{}
 }
 
-// FindInstallation returns that of the machine which has had the disks under a name, or "".
+// FindInstallation returns the installation of the machine that has had the disks under a host
+// name, or "".
 func (h *History) FindInstallation(name string) string { return h.findHolder(name).Installation }
 
 func (h *History) setHolder(o Holder) {
@@ -106,13 +125,14 @@ func (h *History) setHolder(o Holder) {
 	}
 }
 
-// Equals reports whether two histories say the same.
+// Equals reports whether two histories have the same content.
 func (h *History) Equals(o *History) bool {
 	return h.VM == o.VM && h.Floor == o.Floor && h.Doubted == o.Doubted && h.Unheard == o.Unheard && slices.Equal(h.Epochs, o.Epochs) &&
 		slices.Equal(h.Dropped, o.Dropped) && slices.Equal(h.GivenUp, o.GivenUp) && slices.Equal(h.Holders, o.Holders) && slices.Equal(h.Replaced, o.Replaced)
 }
 
-// addMissing returns the last limit entries of list and of those in more that are new and not zero.
+// addMissing appends the entries of more that are neither zero nor in list, and returns the last
+// limit entries of the result. It does not change list in place.
 func addMissing[T comparable](list []T, limit int, more ...T) []T {
 	var zero T
 	for _, x := range more {
@@ -123,15 +143,16 @@ func addMissing[T comparable](list []T, limit int, more ...T) []T {
 	return list[max(len(list)-limit, 0):]
 }
 
-// Report is what a host tells the others about itself and its copy of the disks.
+// Report is what a host sends to the other hosts about itself and its copy of the disks.
 type Report struct {
 	Installation string `json:"installation"`
 	History
-	Images *Images `json:"images,omitempty"` // nil with 0011e8a6, and without disks
+	Images *Images `json:"images,omitempty"` // nil from release 0011e8a6, or without disks
 	Heir   uint64  `json:"heir,omitempty"`   // see [Tracker.NoteHeir]
 }
 
-// Check reports why r cannot have come from colod. A nil report is that of an earlier release.
+// Check returns an error if r cannot have come from colod. A nil report is valid, and stands for a
+// release without histories.
 func (r *Report) Check() error {
 	if r == nil {
 		return nil
@@ -139,7 +160,7 @@ func (r *Report) Check() error {
 	return errors.Join(checkToken(r.Installation), r.History.Check(), r.Images.check())
 }
 
-// Check reports why h cannot have come from colod.
+// Check returns an error if h cannot have come from colod.
 func (h *History) Check() error {
 	if len(h.Epochs) > maxEpochs || max(len(h.Dropped), len(h.GivenUp)) > maxDropped || len(h.Holders) > maxHolders || len(h.Replaced) > maxReplaced {
 		return errors.New("the history of the disks is too long")

@@ -5,33 +5,39 @@ import (
 	"slices"
 )
 
-// Image is what a host's record says of one image of the VM's disks. Its epochs are those of the
-// host's history up to Epoch, without Gaps.
+// Image is a host's record of one image of the VM's disks. The image has the writes of the epochs
+// in the host's history up to Epoch, except those in Gaps.
 type Image struct {
-	Disk  int   `json:"disk"`            // its place among the VM's disks
-	Epoch Epoch `json:"epoch,omitempty"` // in which it was written last; "" with an earlier release
-	// Gaps are the epochs whose writes it may lack, because it was replaced, damaged or out of use.
-	Gaps []Gap  `json:"gaps,omitempty"`
-	Made uint64 `json:"made,omitempty"` // the generation in which it began as an empty disk, if that is known
+	Disk int `json:"disk"` // the disk's index among the VM's disks
+	// Epoch is the epoch in which the image was last written. It is "" if a release without
+	// histories wrote it.
+	Epoch Epoch `json:"epoch,omitempty"`
+	// Gaps are the epochs whose writes the image may lack, because it was replaced, damaged or out
+	// of use.
+	Gaps []Gap `json:"gaps,omitempty"`
+	// Made is the generation in which the image began as an empty disk, if that is known.
+	Made uint64 `json:"made,omitempty"`
 	// Booted is the generation of the last epoch that began with a boot, and not with a running VM.
 	Booted uint64 `json:"booted,omitempty"`
-	// Blind is the same for a boot from a block device or a moved file, whose times prove nothing.
+	// Blind is like Booted, for a boot from a block device or a moved file. Their timestamps cannot
+	// prove that the image was unchanged.
 	Blind   uint64  `json:"blind,omitempty"`
-	Unheard Unheard `json:"unheard,omitempty"` // what it got after Epoch
-	// Copied says that a copy has filled it, and that the host has not taken the source's history
-	// yet. The host's newest epoch was Over then.
+	Unheard Unheard `json:"unheard,omitempty"` // writes after Epoch that no client saw
+	// Copied says that a copy has filled the image, and that the host has not taken the source's
+	// history yet. Over is the host's newest epoch at the time of that copy.
 	Copied bool  `json:"copied,omitempty"`
 	Over   Epoch `json:"over,omitempty"`
-	Open   bool  `json:"open,omitempty"` // colod has not seen the end of the QEMU that had it last
+	// Open says that colod has not seen the end of the QEMU that last had the image open.
+	Open bool `json:"open,omitempty"`
 
 	Doubt string `json:"doubt,omitempty"` // why the file may not be what this record describes
 	Use   Use    `json:"use,omitempty"`
 }
 
-// DoubtChanged is the Doubt of an image that something else than the VM has written.
+// DoubtChanged is the Doubt of an image that something other than the VM has written.
 const DoubtChanged = "it was changed while the VM did not have it"
 
-// A Gap is the epochs whose generations are between After and Before, without these two.
+// A Gap is a range of epochs: those whose generations are above After and below Before.
 type Gap struct {
 	After  uint64 `json:"after"`
 	Before uint64 `json:"before"`
@@ -41,28 +47,30 @@ type Gap struct {
 type Use string
 
 const (
-	InUse    Use = ""
-	Added    Use = "added"    // the VM has never had it here
+	InUse    Use = ""         // it is among the VM's disks
+	Added    Use = "added"    // the VM has never had the image on this host
 	Removed  Use = "removed"  // it is not among the VM's disks any more
 	Returned Use = "returned" // it was removed, and is among them again
 )
 
-// Unheard says that the VM has written alone since replication was cut, while its output was
-// blocked. No client has seen these writes, so they do not make a history part from another one.
-// They become an epoch when the host wins the record.
+// Unheard marks writes that no client has seen: the VM kept running after replication was cut,
+// while its output was blocked. Such writes do not make a history part from another one. They
+// become an epoch when the host wins the ownership record.
 type Unheard string
 
 const (
-	Cut   Unheard = "cut"
-	Ended Unheard = "ended" // and then it was shut down; sorts after Cut
+	Cut   Unheard = "cut"   // replication was cut
+	Ended Unheard = "ended" // and then the VM was shut down; sorts after Cut
 )
 
 // Images are the records of all images that a host has of a VM.
 type Images struct {
-	List        []Image `json:"list,omitempty"`
-	Unusable    bool    `json:"unusable,omitempty"`    // the VM cannot simply be started from them
-	Damaged     string  `json:"damaged,omitempty"`     // the host whose images a comparison has found damaged
-	Crosschecks bool    `json:"crosschecks,omitempty"` // the host can crosscheck the images of another one; not up to bbf56c3f
+	List     []Image `json:"list,omitempty"`
+	Unusable bool    `json:"unusable,omitempty"` // the VM cannot simply be started from them
+	Damaged  string  `json:"damaged,omitempty"`  // the host whose images a comparison has found damaged
+	// Crosschecks says that the host supports the crosscheck, which proves an image by comparing
+	// its content with another host's. Releases up to bbf56c3f do not.
+	Crosschecks bool `json:"crosschecks,omitempty"`
 }
 
 const (
@@ -78,25 +86,25 @@ func (i *Image) AddGap(g Gap) {
 		return
 	}
 	gaps := append(slices.DeleteFunc(slices.Clone(i.Gaps), func(o Gap) bool { return covers(g, o) }), g)
-	if len(gaps) > maxGaps { // a gap that is too wide only costs space
+	if len(gaps) > maxGaps { // merge the two oldest gaps; a gap that is too wide only costs space
 		gaps[1] = Gap{min(gaps[0].After, gaps[1].After), max(gaps[0].Before, gaps[1].Before)}
 		gaps = gaps[1:]
 	}
 	i.Gaps = gaps
 }
 
-// Rejoin registers that the VM uses the image again from a generation on. It lacks the epochs of h
-// that it has missed until then.
+// Rejoin registers that the VM uses the image again from a generation on. The epochs of h that the
+// image has missed until then become a gap.
 func (i *Image) Rejoin(h *History, generation uint64) {
-	gap := Gap{i.findWhole(), generation}
+	gap := Gap{i.findLastCompleteGeneration(), generation}
 	if i.Copied || slices.ContainsFunc(h.Epochs, gap.has) {
 		i.AddGap(gap)
 	}
 }
 
-// findWhole returns the generation up to which the image has all writes. The source of a copy has
-// continued its epoch alone.
-func (i *Image) findWhole() uint64 {
+// findLastCompleteGeneration returns the generation up to which the image has all writes. For an image that a copy
+// has filled, its own epoch does not count, because the source has continued that epoch alone.
+func (i *Image) findLastCompleteGeneration() uint64 {
 	if i.Copied {
 		return max(i.Epoch.Generation(), 1) - 1
 	}
@@ -105,13 +113,13 @@ func (i *Image) findWhole() uint64 {
 
 func (g Gap) has(e Epoch) bool { return g.After < e.Generation() && e.Generation() < g.Before }
 
-// lacks reports whether writes of an epoch may be missing. "" is the time before all epochs.
+// lacks reports whether the image may lack writes of an epoch. "" is the time before all epochs.
 func (i *Image) lacks(e Epoch) bool {
 	return slices.ContainsFunc(i.Gaps, func(g Gap) bool { return g.has(e) || e == "" && g.After == 0 })
 }
 
-// Find returns the image of a disk, or else a removed one that had its place. It returns nil if
-// there is none, and for an earlier release.
+// Find returns the image of a disk, or else a removed image that had the same index. It returns nil
+// if there is neither, and if s is nil, as in the report of an earlier release.
 func (s *Images) Find(disk int) *Image {
 	if s == nil {
 		return nil
@@ -122,7 +130,9 @@ func (s *Images) Find(disk int) *Image {
 	return nil
 }
 
-// needsCrosscheckBy reports whether a host would have to ask for a crosscheck of these images, and cannot.
+// needsCrosscheckBy reports whether the host that sent r would have to ask for a crosscheck of
+// these images, but runs a release that cannot. A crosscheck is needed if these images had a blind
+// boot after that host's newest epoch.
 func (s *Images) needsCrosscheckBy(r *Report) bool {
 	if s == nil || r.Head() == "" || r.Images != nil && r.Images.Crosschecks {
 		return false

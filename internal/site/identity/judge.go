@@ -11,12 +11,12 @@ type Side struct {
 	*Report
 }
 
-// Verdict says what the images of one host are worth beside those of another.
+// Verdict is the result of [Judge]: how this host's images compare with those of another host.
 type Verdict struct {
-	// Ahead: the host has writes that clients may have seen, and that the other one lacks. It gets no
-	// copy from there, unless a person gives them up.
+	// Ahead says that this host has writes that clients may have seen, and that the other host
+	// lacks. This host gets no copy from the other host, unless a person gives those writes up.
 	Ahead bool
-	// Behind says why the VM is to start on the other host instead; "" if nothing says so.
+	// Behind says why the VM should start on the other host instead; "" if there is no reason.
 	Behind string
 	// Unproven has the reason for each disk whose image is not proven to be an ancestor of the other
 	// host's. Such an image is kept when the other host's is copied here.
@@ -24,7 +24,8 @@ type Verdict struct {
 }
 
 // Judge compares what two hosts know of their images. Every start, copy, rollback, restore and
-// choice goes by it. shutDown says that the ownership record has the VM's orderly end.
+// choice of disks relies on its verdict. shutDown says that the ownership record shows an orderly
+// shutdown of the VM.
 func Judge(own, other Side, shutDown bool) Verdict {
 	var v Verdict
 	if own.Report == nil {
@@ -48,18 +49,18 @@ func Judge(own, other Side, shutDown bool) Verdict {
 	return v
 }
 
-// hasRecords is false for a release that keeps no records of images.
+// hasRecords reports whether the host sent records of its images. Earlier releases keep none.
 func (s Side) hasRecords() bool { return s.Report != nil && s.Images != nil }
 
 // blames reports whether this side knows that a host's images are damaged.
 func (s Side) blames(host string) bool { return s.hasRecords() && s.Images.Damaged == host }
 
-// isDamaged reports whether either host knows that the images of the first one are damaged.
+// isDamaged reports whether either host knows that the images of s are damaged.
 func isDamaged(s, other Side) bool { return s.blames(s.Host) || other.blames(s.Host) }
 
 func isDoubted(i Image) bool { return i.Doubt != "" && i.Use != Removed }
 
-// isSound reports whether the first host has all epochs of the other, and nothing speaks against its images.
+// isSound reports whether s has all epochs of other, and has no damaged, unusable or doubted image.
 func isSound(s, other Side) bool {
 	switch {
 	case s.Head() == "", !s.covers(&other.History), isDamaged(s, other):
@@ -107,19 +108,20 @@ func explainWorse(image Image, own, other Side, shutDown bool) string {
 	return ""
 }
 
-// continues reports whether the image was in use for longer than another one, and has that one's writes.
+// continues reports whether the image was in use for longer than older, and has all writes of
+// older.
 func (i *Image) continues(older *Image) bool {
-	return i.findWhole() > older.findWhole() && !i.lacks(older.Epoch)
+	return i.findLastCompleteGeneration() > older.findLastCompleteGeneration() && !i.lacks(older.Epoch)
 }
 
-// mayBeBehind reports whether a host that does not answer may have better images than these,
-// although its history is no newer.
+// mayBeBehind reports whether the absent host, which does not answer, may have better images than
+// own, although its history is no newer.
 func mayBeBehind(own Side, absent Holder) bool {
 	if !own.hasRecords() || absent.Epoch == "" {
 		return false
 	}
 	return slices.ContainsFunc(own.Images.List, func(i Image) bool {
-		hasMissedEpochs := i.Use == Returned && absent.Epoch.Generation() > i.findWhole()
+		hasMissedEpochs := i.Use == Returned && absent.Epoch.Generation() > i.findLastCompleteGeneration()
 		isSuspect := isDoubted(i) || own.blames(own.Host)
 		return hasMissedEpochs || isSuspect && absent.Epoch == own.Head()
 	})

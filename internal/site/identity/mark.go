@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// Record is the ownership record of package arbiter, which converts to it.
+// Record has the fields of the ownership record of package arbiter, so that one converts to the
+// other. Pair is the VM's name, Speaker the primary's host, and Standby the secondary's host.
 type Record struct {
 	Pair             string
 	Generation       uint64
@@ -14,31 +15,39 @@ type Record struct {
 	Reason           string
 }
 
-// STORED FORMAT: a mark is the end of a record's reason, behind markPrefix. It cannot be a field
-// of the record, because every release refuses a record with a field that it does not know.
+// STORED FORMAT: a mark is the JSON at the end of an ownership record's reason, after markPrefix.
+// It cannot be a field of the record, because every release refuses a record with a field that it
+// does not know.
 const markPrefix = " #identity"
 
 // maxTail is how many epochs a mark lists.
 const maxTail = 8
 
-// mark says who wrote a record, and which history of the disks it is about.
+// mark says which run of colod wrote an ownership record, and which history of the disks the record
+// is about.
 type mark struct {
-	// Generation is that of the record. An earlier release copies a reason into later records,
-	// where its mark does not count.
+	// Generation is the record's generation. An earlier release copies a reason, with its mark,
+	// into later records. There the generation does not match, and the mark does not count.
 	Generation uint64 `json:"generation"`
-	Run        uint64 `json:"run,omitempty"`  // of the primary's colod; 0 if another host wrote it
-	Over       uint64 `json:"over,omitempty"` // the run of that name from which it took the VM unasked
-	// Parent is the epoch before those of History, if that begins with a new one. A secondary that
-	// has missed the primary's last report still knows the primary by it.
-	Parent Epoch  `json:"parent,omitempty"`
-	Yield  *Yield `json:"yield,omitempty"` // of the host that has written the record, to its primary
+	// Run is the run of the primary's colod (see Options.Run). It is 0 if another host wrote the
+	// record.
+	Run uint64 `json:"run,omitempty"`
+	// Over is the run with the same host name from which this run took the VM, without a person or
+	// another host having asked for that.
+	Over uint64 `json:"over,omitempty"`
+	// Parent is the epoch before those of History, if History begins with a new epoch. A secondary
+	// that has missed the primary's last report still recognizes the primary by Parent.
+	Parent Epoch `json:"parent,omitempty"`
+	// Yield is set if the host that wrote the record gives the VM back to the host that the record
+	// names as primary.
+	Yield *Yield `json:"yield,omitempty"`
 
-	// History is the primary's. Its Epochs begin with the newest one that was safely on its disk,
-	// or with "" if none was.
+	// History is the primary's history. Its Epochs begin with the newest epoch that was safely
+	// saved on the primary's disk, or with "" if none was.
 	History
 }
 
-// StripMark returns a record's reason as people read it.
+// StripMark returns an ownership record's reason without the mark, as people read it.
 func StripMark(reason string) string {
 	text, _, _ := strings.Cut(reason, markPrefix)
 	return text
@@ -49,7 +58,8 @@ func formatMark(m *mark) string {
 	return markPrefix + string(text)
 }
 
-// parseMark returns the mark of a record, or nil if an earlier release wrote it.
+// parseMark returns the mark of an ownership record. It returns nil if the mark is missing, invalid
+// or of another generation, as in a record that an earlier release wrote.
 func parseMark(r Record) *mark {
 	_, text, _ := strings.Cut(r.Reason, markPrefix)
 	m := new(mark)

@@ -2,8 +2,9 @@ package identity
 
 import "slices"
 
-// proof is the question whether the source of a copy has all writes of one image here.
-// docs/dev/identity.md has its rules, and the glossary its words.
+// proof decides whether the source of a copy has all writes of one image on this host. Only then
+// may the copy overwrite the image. docs/dev/identity.md has the rules, and the glossary explains
+// the words.
 type proof struct {
 	image       Image
 	own, source Side
@@ -59,27 +60,30 @@ func (p proof) explainLack(e Epoch) string {
 	case !p.source.descendsFrom(e):
 		return "it has writes that the VM's disk on host " + p.source.Host + " lacks"
 	}
-	isDoubted := e != "" && e.Generation() < p.source.Doubted // as a release without gaps says it
+	// how a release without gaps reports a doubt
+	isDoubted := e != "" && e.Generation() < p.source.Doubted
 	if isDoubted || p.findSourceImage().lacks(e) {
 		return "the VM's disk on host " + p.source.Host + " may have been set back, replaced or damaged since"
 	}
 	return ""
 }
 
-// isFresh reports whether a copy has filled the image, and the host's history is still that from before.
+// isFresh reports whether a copy has filled the image, while the host still has its history from
+// before that copy.
 func (p proof) isFresh() bool { return p.image.Copied && p.image.Over == p.own.Head() }
 
-// needsHistory reports whether the host's history speaks about the image too. Record and history are
-// then two notes, and both have to bear the proof.
+// needsHistory reports whether the host's history describes the image too. The image's record and
+// the history are then two separate notes, and the proof must hold for both.
 func (p proof) needsHistory() bool { return p.image.Use == InUse && !p.isFresh() }
 
-// isGivenUp reports whether a person has chosen the source, and the image was not written since.
+// isGivenUp reports whether a person has chosen the source's disks over this host's, and the image
+// has not been written since.
 func (p proof) isGivenUp() bool {
 	return slices.Contains(p.source.GivenUp, p.own.Head()) && slices.Contains(p.own.Epochs, p.image.Epoch)
 }
 
-// isBelowFloor reports whether an epoch is from the time of a release without histories. That counts
-// only for a host that the source knows without any epoch.
+// isBelowFloor reports whether an epoch is from the time of a release without histories. The floor
+// counts only if the source knows no epoch in which this host had the disks.
 func (p proof) isBelowFloor(e Epoch) bool {
 	if p.findHeldEpoch() != "" || !p.source.isOfSameVM(&p.own.History) {
 		return false
@@ -87,7 +91,8 @@ func (p proof) isBelowFloor(e Epoch) bool {
 	return p.source.Floor > 0 && e.Generation() <= p.source.Floor
 }
 
-// isRecordStale reports whether a QEMU may have written the image in a later epoch than its notes say.
+// isRecordStale reports whether a QEMU may have written the image in a later generation than
+// newest, which is the last one that this host's notes show.
 func (p proof) isRecordStale(newest uint64) bool {
 	return p.image.Open && p.image.Use == InUse && p.findHeldEpoch().Generation() > newest
 }
@@ -95,7 +100,7 @@ func (p proof) isRecordStale(newest uint64) bool {
 // findHeldEpoch returns the last epoch in which the source knows this host to have had the disks.
 func (p proof) findHeldEpoch() Epoch { return p.source.findHolder(p.own.Host).Epoch }
 
-// findSourceImage returns an empty record if the source has none of the disk.
+// findSourceImage returns the source's record of the same disk, or an empty record if it has none.
 func (p proof) findSourceImage() *Image {
 	if image := p.source.Images.Find(p.image.Disk); image != nil {
 		return image

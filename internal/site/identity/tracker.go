@@ -12,35 +12,38 @@ import (
 
 // Options describe one run of colod for one VM.
 type Options struct {
-	Pair string
-	// Self is this machine. Without an installation the tracker behaves as an earlier release
-	// does: it writes no marks, sends no reports, and objects to nothing.
+	Pair string // the VM's name
+	// Self is this machine. Without an installation the tracker behaves as an earlier release does:
+	// it writes no marks, sends no reports, and objects to nothing.
 	Self     Machine
-	Run      uint64  // random, and not 0
-	HasDisks bool    // without any, no history is worth keeping
-	Saved    History // by the previous run
-	IDFile   string  // where the installation is kept, for messages
+	Run      uint64  // identifies this run of colod; random, and not 0
+	HasDisks bool    // without disks, no history is worth keeping
+	Saved    History // the history that the previous run saved
+	IDFile   string  // the file that holds the installation's ID, for messages
 }
 
-// Tracker keeps the history of this host's copy of a VM's disks, and what it knows of the others.
-// The pair's state machine feeds it. Whoever runs the machine saves each new Report, on the same
-// goroutine, and then calls NoteSaved.
+// Tracker keeps the history of this host's copy of a VM's disks, and the last reports of the other
+// hosts. The pair machine feeds it. The caller that runs the machine saves each new Report, on the
+// same goroutine, and then calls NoteSaved.
+//
+// This file has the methods that change the state. verdict.go and yield.go have the decisions that
+// follow from it.
 type Tracker struct {
 	Options
 	history History
 	images  *Images            // of this host; nil while they are not known
-	report  *Report            // of both, as it was last asked for
+	report  *Report            // history and images, as Report last returned them
 	saved   Epoch              // the head that is safely on the disk
-	peers   map[string]*Report // the last one of each host, also of one that is lost since
+	peers   map[string]*Report // the last report of each host, even of a lost one
 
 	vm *vmid.VMIdentity // nil while it is not known
 
-	record Record // the newest one
-	mark   *mark  // of that record
+	record Record // the newest ownership record
+	mark   *mark  // the mark of that record; nil if it has none
 	heir   uint64 // generation in which this host's disks were known to be current
 
 	open    bool   // the head began in this run, and no other host can have it
-	pending Epoch  // proposed in a record, and not begun yet
+	pending Epoch  // an epoch that a record proposes, and that has not begun yet
 	made    uint64 // how many epochs this run has made
 	named   uint64 // the last generation that is known to name this run; 0 = none yet
 	over    uint64 // see mark.Over
@@ -55,7 +58,8 @@ func New(o Options) *Tracker {
 
 func (t *Tracker) isOff() bool { return t.Self.Installation == "" }
 
-// Report returns what is sent to the other hosts, and saved. The pointer changes with the content.
+// Report returns the report to send to the other hosts and to save. The pointer changes whenever
+// the content does.
 func (t *Tracker) Report() *Report {
 	if !t.isOff() && (t.report == nil || t.report.Images != t.images || t.report.Heir != t.heir || !t.report.Equals(&t.history)) {
 		t.report = &Report{Installation: t.Self.Installation, History: t.history, Images: t.images, Heir: t.heir}
@@ -63,10 +67,11 @@ func (t *Tracker) Report() *Report {
 	return t.report
 }
 
-// NoteSaved registers that r will survive a power cut.
+// NoteSaved registers that r is on the disk, and will survive a power cut.
 func (t *Tracker) NoteSaved(r *Report) { t.saved = r.Head() }
 
-// NoteImages registers the records of the images here, which are not changed afterwards.
+// NoteImages registers the records of this host's images. The caller must not change them
+// afterwards.
 func (t *Tracker) NoteImages(images *Images) { t.images = images }
 
 // NoteVM registers the VM's identity, which can come late, and can change.
@@ -80,7 +85,7 @@ func (t *Tracker) NoteReplaced(machines ...Machine) {
 	t.history.Replaced = addMissing(t.history.Replaced, maxReplaced, machines...)
 }
 
-// Hear stores another host's report; nil is that of an earlier release.
+// Hear stores another host's report. nil stands for a release without histories.
 func (t *Tracker) Hear(host string, r *Report) {
 	if r == nil || t.isOff() {
 		delete(t.peers, host)
@@ -89,7 +94,7 @@ func (t *Tracker) Hear(host string, r *Report) {
 	t.peers[host] = r
 }
 
-// Observe stores the newest record.
+// Observe stores the newest ownership record, and adds what its mark proves to the history.
 func (t *Tracker) Observe(r Record) {
 	if r == t.record || t.isOff() {
 		return
@@ -115,14 +120,15 @@ func (t *Tracker) Observe(r Record) {
 	}
 }
 
-// Write describes the circumstances in which a record is written.
+// Write describes the circumstances in which an ownership record is written.
 type Write struct {
-	Overrules bool // a person has chosen the disks here, or a new VM, against the present record
-	HasVM     bool
+	Overrules bool   // a person has chosen the disks here, or a new VM, against the present record
+	HasVM     bool   // this host has a QEMU of the VM
 	Yield     *Yield // for a record that names another host
 }
 
-// Stamp returns the mark for next, which is to replace the newest record.
+// Stamp returns the mark for the ownership record next, which is to replace the newest record. It
+// also makes the epoch that begins with next, and registers the hosts that next names.
 func (t *Tracker) Stamp(next Record, w Write) string {
 	switch {
 	case t.isOff():
@@ -133,13 +139,15 @@ func (t *Tracker) Stamp(next Record, w Write) string {
 		t.catchUp()
 		t.notePredecessor(w.HasVM)
 	}
-	// Both hosts write a new epoch together, so a backup from before cannot pass for its disks.
-	// A record with a secondary is written only after the notes, so it need not list an older one.
+	// Two hosts that share the disks begin a new epoch together, so that a backup from before
+	// cannot pass for their disks. A record with a secondary is written only after the history is
+	// saved, so its mark need not list an older epoch.
 	shares, savesWork := next.Standby != "" && t.open, t.saved == t.history.Head()
 	if shares {
 		t.history.Epochs = addMissing(t.history.Epochs, maxEpochs, t.makeEpoch(next.Generation))
 	}
-	// The record of an end has the writes since a cut as an epoch, so no other host has the last state.
+	// If the VM ends with unheard writes, the record gets an epoch for them, so that no other host
+	// counts as having the VM's last state.
 	if next.Standby != "" || next.Ended && t.history.Unheard == "" {
 		t.open, t.pending = false, ""
 	} else if !t.open && t.pending == "" {
@@ -155,7 +163,7 @@ func (t *Tracker) Stamp(next Record, w Write) string {
 	}
 
 	m := &mark{Generation: next.Generation, Run: t.Run, Over: t.over, History: t.history}
-	m.GivenUp, m.Unheard = nil, "" // the record has no need for them
+	m.GivenUp, m.Unheard = nil, "" // the record does not need these fields
 	if m.Epochs = t.listTail(); shares && savesWork {
 		m.Parent, m.Epochs = m.Epochs[0], m.Epochs[1:]
 	}
@@ -173,8 +181,8 @@ func (t *Tracker) makeEpoch(generation uint64) Epoch {
 	return Epoch(fmt.Sprintf("%d.%s", generation, strconv.FormatUint(t.Run+t.made*spread, 36)))
 }
 
-// listTail returns the epochs from the saved one on. After a power cut, this host's head is one of
-// them, whichever notes were lost.
+// listTail returns the epochs from the last saved one on. After a power cut, this host's head is
+// one of them, no matter which later saves were lost.
 func (t *Tracker) listTail() []Epoch {
 	all := t.history.Epochs
 	later := addMissing(all[slices.Index(all, t.saved)+1:], maxTail-1, t.pending)
@@ -190,7 +198,8 @@ func (t *Tracker) listForeignEpochs() []Epoch {
 	return slices.DeleteFunc(append(all, t.mark.Epochs...), t.history.contains)
 }
 
-// enroll registers who has the disks under a name. That replaces any other installation.
+// enroll registers which machine has the disks under a host name. Any other installation with that
+// name counts as replaced from then on.
 func (t *Tracker) enroll(o Holder) {
 	former := []Holder{t.history.findHolder(o.Name)}
 	if t.mark != nil {
@@ -204,8 +213,9 @@ func (t *Tracker) enroll(o Holder) {
 	t.history.setHolder(o)
 }
 
-// notePredecessor remembers from which run of this name the VM is taken. That run has normally
-// ended. If it is alive on another machine, it learns from Over that no person has chosen this one.
+// notePredecessor remembers from which run with this host's name the VM is taken. That run has
+// normally ended. If it is alive on another machine, mark.Over shows it that no person has chosen
+// this machine.
 func (t *Tracker) notePredecessor(hasVM bool) {
 	switch m := t.mark; {
 	case m == nil || m.Run == t.Run || t.record.Speaker != t.Self.Name:
@@ -216,8 +226,8 @@ func (t *Tracker) notePredecessor(hasVM bool) {
 	}
 }
 
-// catchUp adds the epochs that the newest record proves the disks here to have. Their notes may
-// have been lost in a crash.
+// catchUp adds the epochs that the disks here must have according to the newest record. The saved
+// history may lack them after a crash.
 func (t *Tracker) catchUp() {
 	m, h := t.mark, &t.history
 	switch {
@@ -254,7 +264,8 @@ func (t *Tracker) Follow() {
 	}
 }
 
-// BeginAlone is called before the disks here get a write that no other host gets.
+// BeginAlone begins an epoch that only this host has, unless one is open already. Call it before
+// the disks here get a write that no other host gets.
 func (t *Tracker) BeginAlone() {
 	if t.open || t.isOff() {
 		return
@@ -272,27 +283,30 @@ func (t *Tracker) beginPending() {
 	t.pending, t.history.Unheard = "", ""
 }
 
-// Cut is called when replication ends under a running VM whose output stays blocked.
+// Cut marks the following writes as unheard. Call it when replication ends while the VM keeps
+// running with its output blocked.
 func (t *Tracker) Cut() {
 	if t.HasDisks && !t.open && !t.isOff() && t.history.Head() != "" {
 		t.history.Unheard = max(t.history.Unheard, Cut)
 	}
 }
 
-// End is called when this host ends the VM for good.
+// End registers that this host shuts the VM down for good. That matters only after unheard writes.
 func (t *Tracker) End() {
 	if t.history.Unheard != "" {
 		t.history.Unheard = Ended
 	}
 }
 
-// Doubt registers that the images here may have been set back before the present epoch.
+// Doubt registers that the images here may have been restored to an older state before the present
+// epoch.
 func (t *Tracker) Doubt() { t.history.Doubted = t.history.Head().Generation() }
 
 // Leave is called when this host no longer has the VM, and is not about to start it.
 func (t *Tracker) Leave() { t.open, t.pending, t.named = false, "", 0 }
 
-// Prevail gives up the writes that only other hosts have, as a person has decided.
+// Prevail gives up the writes that only other hosts have, because a person has chosen the disks
+// here.
 func (t *Tracker) Prevail() {
 	ahead := t.listAhead()
 	for _, host := range slices.Sorted(maps.Keys(t.peers)) {

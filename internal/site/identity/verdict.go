@@ -7,6 +7,10 @@ import (
 	"strings"
 )
 
+// This file has the decisions that a Tracker draws from the histories and the ownership record:
+// whether the VM may start here, whether disks may be copied, and whether another machine uses this
+// host's name.
+
 // OpChoose is the operation of the API by which a person chooses between parted histories.
 const OpChoose = "choose"
 
@@ -16,7 +20,8 @@ func (t *Tracker) IsReplaced() bool { return slices.Contains(t.history.Replaced,
 // ExplainReplaced tells an operator what IsReplaced means, and what to do.
 func (t *Tracker) ExplainReplaced() string { return ExplainReplaced(t.Self.Name, t.IDFile) }
 
-// ExplainReplaced is that text for a host whose installation is kept in idFile.
+// ExplainReplaced returns the text of [Tracker.ExplainReplaced] for a host whose installation is
+// kept in idFile.
 func ExplainReplaced(host, idFile string) string {
 	return fmt.Sprintf("this machine was replaced by another one named %s, so it starts no VM: switch it off. "+
 		"To use it instead of the other one, switch that off, delete %s here, and restart colod", host, idFile)
@@ -30,7 +35,7 @@ func (t *Tracker) ObjectToStart() string {
 	case t.isYieldedTo() && t.HasDisks && !t.TakesYield():
 		return "the other host has given way, but the disks here may lack what the VM has saved there"
 	case m == nil || m.Run == 0:
-	case m.VM != "" && m.VM != t.history.VM && t.vm != nil && !t.vm.Has(m.VM) && (t.HasDisks || !r.Ended):
+	case t.isAnotherVM(m) && (t.HasDisks || !r.Ended):
 		return "the ownership record is that of another VM named " + t.Pair + ": check that no other site uses this witness with the same prefix"
 	case !t.HasDisks:
 	case r.Speaker == t.Self.Name && t.history.Head() == "" && !t.fitsAsPrimary():
@@ -65,6 +70,12 @@ func (t *Tracker) ObjectToStart() string {
 	return ""
 }
 
+// isAnotherVM reports whether the VM ID in a mark is neither that of the disks here nor one of this
+// VM's IDs.
+func (t *Tracker) isAnotherVM(m *mark) bool {
+	return m.VM != "" && m.VM != t.history.VM && t.vm != nil && !t.vm.Has(m.VM)
+}
+
 // HasEditedImage reports whether an image here had the VM's last state, and was changed since. That
 // may be an administrator's repair as well as an accident.
 func (t *Tracker) HasEditedImage() bool {
@@ -86,15 +97,16 @@ func (t *Tracker) listPeers() []string {
 	})
 }
 
-// fitsAsPrimary reports whether the writer of the newest record had the disks that are here. An
-// epoch may also have begun after the record, while the witness was unreachable.
+// fitsAsPrimary reports whether the host that wrote the newest record had the disks that are here.
+// The head may also have begun after that record, while the witness was unreachable.
 func (t *Tracker) fitsAsPrimary() bool {
 	head := t.history.Head()
 	return slices.Contains(t.mark.Epochs, head) ||
 		slices.Contains(t.history.Epochs, t.mark.Head()) && head.Generation() > t.record.Generation
 }
 
-// wasOldSecondary reports whether this host may have been the secondary while it kept no history.
+// wasOldSecondary reports whether this host may have been the secondary under a release without
+// histories.
 func (t *Tracker) wasOldSecondary() bool {
 	if t.mark == nil {
 		return true
@@ -115,15 +127,16 @@ func (t *Tracker) HasLastState() bool {
 	return slices.Contains(t.history.Epochs, t.mark.Head())
 }
 
-// IsOfAnotherRun reports whether another run of colod has made this host's name the primary in the
-// newest record. That run may be alive, so this one must write the record before it runs the VM.
+// IsOfAnotherRun reports whether another run of colod wrote the newest record, and named this host
+// as the primary. That run may be alive, so this run must write the record itself before it runs
+// the VM.
 func (t *Tracker) IsOfAnotherRun() bool {
 	return t.isYieldedTo() || t.mark != nil && t.mark.Run != 0 && t.mark.Run != t.Run && t.record.Speaker == t.Self.Name
 }
 
-// IsUsurped reports whether another machine of this name has written r directly over this run's
-// record, and no person or other host had a part in that. The VM that runs here is then the right
-// one, so this run writes its record again.
+// IsUsurped reports whether another machine with this host's name has written r directly over this
+// run's record, without a person or another host having a part in that. The copy of the VM that
+// runs here is then the right one, so this run writes its record again.
 func (t *Tracker) IsUsurped(r Record) bool {
 	if t.named == 0 || r.Generation <= t.named || r.Speaker != t.Self.Name || t.record.Speaker != t.Self.Name || t.record.Ended {
 		return false
@@ -134,8 +147,8 @@ func (t *Tracker) IsUsurped(r Record) bool {
 	return r.Generation == t.named+1
 }
 
-// NamesAnotherMachine reports whether the newest record has this host's name, and means another
-// machine by it. hasVM is false for a host that is about to start the VM from its disks.
+// NamesAnotherMachine reports whether the newest record has this host's name, but means another
+// machine with that name. hasVM is false for a host that is about to start the VM from its disks.
 func (t *Tracker) NamesAnotherMachine(hasVM bool) bool {
 	r, m := &t.record, t.mark
 	switch {
@@ -144,10 +157,11 @@ func (t *Tracker) NamesAnotherMachine(hasVM bool) bool {
 	case slices.Contains(m.Replaced, t.Self):
 		return true
 	case t.named == 0:
-		// A VM that was found running proves more than notes, which may have been lost under it.
+		// A QEMU that was found running is better proof than the saved history, which may have been
+		// lost while that QEMU ran.
 		return !hasVM && r.Speaker == t.Self.Name && t.HasDisks && !t.fitsAsPrimary()
 	case r.Speaker == t.Self.Name:
-		return r.Generation >= t.named // equal after the witness was set back
+		return r.Generation >= t.named // equal after the witness was restored
 	}
 	return m.Head() != t.history.Head() && r.Generation > t.named
 }
@@ -175,8 +189,10 @@ func (t *Tracker) CheckTarget(host string) string {
 	return ""
 }
 
-// MayBeBetter reports whether a host with 0011e8a6 has to be told to keep its images. That release
-// has no records of them, and does not ask for a proof itself. bbf56c3f has to be told after a blind boot.
+// MayBeBetter reports whether the target of a copy may have better images than this host, and
+// cannot find that out itself. This host must then ask the target to keep its images. Release
+// 0011e8a6 has no records of images, and does not ask for a proof. Release bbf56c3f needs the
+// request only after a blind boot (see [Image.Blind]).
 func (t *Tracker) MayBeBetter(host string) bool {
 	r := t.peers[host]
 	if r != nil && t.images.needsCrosscheckBy(r) {

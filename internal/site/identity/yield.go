@@ -2,23 +2,25 @@ package identity
 
 import "slices"
 
-// A host may win the record and then be unable to run the VM. If no output has left it, it yields to
-// the other host of the record before. Its newest epoch then has no write that a client has seen, and
-// the mark says so. The other host checks that its disks are those from which that epoch began.
+// A host may win the ownership record and then be unable to run the VM. If it has released no
+// output, it yields: it gives the VM back to the other host of the previous record. Its newest
+// epoch then has no write that a client has seen, and the mark says so. The other host checks that
+// its disks are those from which that epoch began.
 
-// Yield is that part of a mark.
+// Yield is the part of a mark by which a host gives the VM back.
 type Yield struct {
-	Void   Epoch `json:"void,omitempty"`   // the epoch in which nothing was released
-	Parent Epoch `json:"parent,omitempty"` // the one before, which both hosts have written
-	// Heir is the generation for which the other host's disks must be noted as current, because it was
-	// the secondary. It is 0 if it was the primary.
+	Void   Epoch `json:"void,omitempty"`   // the epoch in which no output was released
+	Parent Epoch `json:"parent,omitempty"` // the epoch before, which both hosts wrote
+	// Heir is the generation for which the other host's disks must be noted as current, if that
+	// host was the secondary. It is 0 if that host was the primary.
 	Heir uint64 `json:"heir,omitempty"`
 }
 
 // IsAlone reports whether the disks here have an epoch of this run that no other host can have.
 func (t *Tracker) IsAlone() bool { return t.open }
 
-// OfferYield returns the mark for a yield to host, or nil if that host would not start the VM by it.
+// OfferYield returns the Yield that gives the VM back to host, or nil if that host would not accept
+// it and start the VM.
 func (t *Tracker) OfferYield(host string, heir uint64) *Yield {
 	if !t.HasDisks {
 		return &Yield{}
@@ -27,7 +29,7 @@ func (t *Tracker) OfferYield(host string, heir uint64) *Yield {
 	if r == nil || !t.open || len(epochs) < 2 || r.Head() != epochs[len(epochs)-2] || heir != 0 && r.Heir != heir {
 		return nil
 	}
-	// A host with 0011e8a6 reports no images, and knows no yield.
+	// A host with release 0011e8a6 reports no images, and does not know yields.
 	if t.images != nil && (r.Images == nil || slices.ContainsFunc(r.Images.List, isDoubted) || isDamaged(t.side(host), t.own())) {
 		return nil
 	}
@@ -38,8 +40,8 @@ func (t *Tracker) isYieldedTo() bool {
 	return t.mark != nil && t.mark.Yield != nil && t.record.Speaker == t.Self.Name
 }
 
-// TakesYield reports whether the newest record yields to this host, and the disks here have all that
-// clients have seen.
+// TakesYield reports whether the newest record yields to this host, and the disks here have all
+// writes that clients have seen.
 func (t *Tracker) TakesYield() bool {
 	if !t.isYieldedTo() {
 		return false

@@ -1,5 +1,6 @@
 // Package alerts is the one table of the conditions that people must learn of. Prometheus' rules,
-// colod's own messages and the issues of a verdict are made from it, so none knows less than another.
+// colod's own messages and the issues of a verdict are all made from this table, so they cover the
+// same conditions.
 //
 // To add a condition, add its row in table.go and a case in TestFind. Then
 // go test ./internal/site/health/alerts -update writes the rules.
@@ -25,15 +26,15 @@ const (
 type Condition struct {
 	Name     string
 	Severity string
-	For      time.Duration // how long it must last
+	For      time.Duration // how long the condition must last
 	Expr     string        // PromQL
 	Comment  string        // explains Expr in the file of rules
 
 	// Summary and Description are templates of Prometheus. Messages fill in $labels and $value too.
 	Summary, Description string
 
-	// Find evaluates the condition on one node, which knows itself and what its peers report. It
-	// is nil if the message that SentAs names covers the condition.
+	// Find evaluates the condition on one host, which knows its own state and what the other hosts
+	// report. Find is nil if the message that SentAs names covers the condition.
 	Find   func(*view) []match
 	SentAs string // an event of package notify, or another condition
 	Title  string // replaces Summary in messages
@@ -48,7 +49,7 @@ func ListConditions() []Condition { return slices.Clone(table) }
 type match struct {
 	labels labels
 	value  string // for $value
-	reason string // what the node knows beyond the alert
+	reason string // what the host knows beyond the alert's text
 	quiet  bool   // see Finding
 }
 
@@ -57,18 +58,18 @@ type labels map[string]string
 // Finding is a condition that holds now, in words for people.
 type Finding struct {
 	*Condition
-	Key                   string // the same for as long as it lasts
-	Guest                 string // "" if it concerns the node
+	Key                   string // stays the same while the condition lasts
+	Guest                 string // the VM's name; "" if the finding concerns the host
 	Title, Reason, Advice string
 	// Quiet means that another message reports the same fault. The finding is not over, though.
 	Quiet bool
 }
 
-// Evaluator finds the conditions that hold on a node. It has no clock and no I/O. The zero value
-// is ready to use.
+// Evaluator finds the conditions that hold on a host. It has no clock and no I/O. The zero value is
+// ready to use.
 type Evaluator struct {
 	counters counters
-	since    map[string]time.Time // of the trends that held last, by key
+	since    map[string]time.Time // when each trend that last held began, by key
 }
 
 // view is what a row's Find sees.
@@ -77,13 +78,15 @@ type view struct {
 	*counters
 }
 
-// Evaluate takes the snapshots of one run of colod in their order.
+// Evaluate returns the conditions that hold in s. It must get the snapshots of one run of colod in
+// their order.
 func (e *Evaluator) Evaluate(now time.Time, s *metrics.Snapshot) []Finding {
 	e.counters.advance(now)
 	return find(&view{s, &e.counters}, func(*Condition) bool { return true })
 }
 
-// isTrend reports whether a condition needs the host's past: counters, or minutes in which it lasts.
+// isTrend reports whether a condition needs the host's past, because it reads counters or must last
+// for minutes.
 func (c *Condition) isTrend() bool { return c.Once || c.For >= 5*time.Minute }
 
 // FindTrends is Evaluate for the conditions that need the past. It returns those that have lasted
@@ -100,8 +103,8 @@ func (e *Evaluator) FindTrends(now time.Time, s *metrics.Snapshot) (lasted []Fin
 	return lasted
 }
 
-// FindPresent returns the other conditions, which one snapshot decides. Of its pairs it reads only
-// the status.
+// FindPresent returns the conditions that are not trends, which one snapshot decides. Of each VM in
+// the snapshot it reads only the status.
 func FindPresent(now time.Time, s *metrics.Snapshot) []Finding {
 	return find(&view{s, &counters{now: now}}, func(c *Condition) bool { return !c.isTrend() })
 }

@@ -13,7 +13,7 @@ import (
 
 var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// healthy is node a, the primary of the protected pair g.
+// healthy is host a, the primary of the protected VM g.
 func healthy() *metrics.Snapshot {
 	peers := []api.Peer{{Node: "b", Up: true, State: "protected", Paths: []api.PeerPath{{Up: true}, {Path: 1, Up: true}}}}
 	s := &metrics.Snapshot{

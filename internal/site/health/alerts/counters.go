@@ -23,7 +23,8 @@ type point struct {
 	value uint64
 }
 
-// advance begins an evaluation. It forgets the series of pairs that are gone.
+// advance begins an evaluation. It forgets the series that the last evaluation did not use, such as
+// those of removed VMs.
 func (c *counters) advance(now time.Time) {
 	for key, s := range c.series {
 		if s.used.Before(c.now) {
@@ -33,7 +34,7 @@ func (c *counters) advance(now time.Time) {
 	c.now = now
 }
 
-// get begins a new series with first.
+// get returns the series of a key. A new series begins with first as its last value.
 func (c *counters) get(key string, first uint64) *series {
 	s := c.series[key]
 	if s == nil {
@@ -47,13 +48,13 @@ func (c *counters) get(key string, first uint64) *series {
 	return s
 }
 
-// increase is how much a counter has grown within span. It must be called in each evaluation.
-// Counters begin at 0 with colod, so the first value counts whole.
+// increase returns how much a counter has grown within span. It must be called in each evaluation.
+// Counters begin at 0 when colod starts, so all of the first value counts as growth.
 func (c *counters) increase(key string, value uint64, span time.Duration) uint64 {
 	return c.get(key, 0).add(c.now, value, span)
 }
 
-// changes is how often a value has changed within span.
+// changes returns how often a value has changed within span.
 func (c *counters) changes(key string, value uint64, span time.Duration) uint64 {
 	s := c.get(key, value)
 	if value != s.last {

@@ -14,9 +14,11 @@ import (
 	"colod/internal/util/loghist"
 )
 
+// This file has the longer Find functions of the rows in table.go, and their helpers.
+
 // Supervised parts that have rows of their own, and the state of a failed one, as the API names them.
 const (
-	partArbiter     = "arbiter"
+	partWitness     = "arbiter"
 	partCertificate = "certificate"
 	partStorage     = "storage"
 	stateFailed     = "failed"
@@ -33,8 +35,8 @@ func when(holds bool, m match) []match {
 	return []match{m}
 }
 
-// eachPair evaluates a condition for each pair, and adds the label pair.
-func eachPair(find func(*view, *metrics.Pair) []match) func(*view) []match {
+// eachVM evaluates a condition for each VM, and adds the VM's name as the label "pair".
+func eachVM(find func(*view, *metrics.Pair) []match) func(*view) []match {
 	return func(v *view) (all []match) {
 		for i := range v.Pairs {
 			for _, m := range find(v, &v.Pairs[i]) {
@@ -69,7 +71,8 @@ func findTwoPrimaries(_ *view, p *metrics.Pair) []match {
 	return []match{{reason: fmt.Sprintf("it runs on host %s and on host %s", p.Status.Node, p.Status.Peers[i].Node)}}
 }
 
-// findLostPeers is quiet about a node for whose loss a guest is reported as unprotected.
+// findLostPeers finds the hosts that this host cannot reach. A match is quiet if a VM of the lost
+// host is reported as unprotected anyway.
 func findLostPeers(v *view) (all []match) {
 	for _, o := range v.Peers {
 		missed := slices.ContainsFunc(v.Pairs, func(p metrics.Pair) bool {
@@ -102,7 +105,7 @@ func findManyCheckpoints(v *view, p *metrics.Pair) []match {
 	return when(rate > 5, match{value: fmt.Sprintf("%.0f", rate)})
 }
 
-// findSlow holds if the 99th percentile of the last 5 minutes is above limit, which is so if more
+// findSlow matches if the 99th percentile of the last 5 minutes is above limit, that is, if more
 // than 1 of 100 durations were.
 func (v *view) findSlow(key string, h *loghist.Hist, limit time.Duration) []match {
 	if h == nil {
@@ -116,8 +119,9 @@ func (v *view) findSlow(key string, h *loghist.Hist, limit time.Duration) []matc
 	return when(slow*100 > all, match{value: "more than " + limit.String(), reason: fmt.Sprintf("%d of %d in the last 5 minutes took that long", slow, all)})
 }
 
-// expiresSoon asks the supervised part too. It knows how long the certificate lives, and waits for
-// the last tenth of one that is renewed every few days.
+// expiresSoon reports whether a certificate has expired, or will within expiryWarning. The
+// supervised part must agree with the latter. It knows how long the certificate lives, so it waits
+// for the last tenth of a certificate that is renewed every few days.
 func (v *view) expiresSoon(part string, end time.Time) bool {
 	expiring := slices.ContainsFunc(v.Parts, func(p api.SupervisedPart) bool { return p.Part == part && p.State == stateFailed && p.Expiring })
 	return !end.IsZero() && end.Sub(v.now) < expiryWarning && (end.Before(v.now) || expiring)
@@ -134,7 +138,7 @@ func (v *view) findExpiry(part string, end time.Time, l labels) []match {
 
 func findEtcdExpiry(v *view) (all []match) {
 	for member, end := range v.EtcdExpires {
-		all = append(all, v.findExpiry(partArbiter+"/"+member, end, labels{"member": member})...)
+		all = append(all, v.findExpiry(partWitness+"/"+member, end, labels{"member": member})...)
 	}
 	slices.SortFunc(all, func(a, b match) int { return strings.Compare(a.labels["member"], b.labels["member"]) })
 	return all
@@ -150,11 +154,11 @@ func findFailedParts(v *view) (all []match) {
 		switch kind, rest, _ := strings.Cut(p.Part, "/"); kind {
 		case "node", partStorage:
 			continue
-		case partArbiter:
+		case partWitness:
 			if rest == "" {
 				continue
 			}
-			_, m.quiet = v.failed(partArbiter)
+			_, m.quiet = v.failed(partWitness)
 			m.quiet = m.quiet || v.expiresSoon(p.Part, v.EtcdExpires[rest])
 		case partCertificate:
 			m.quiet = v.expiresSoon(p.Part, v.CertExpires)
@@ -178,7 +182,7 @@ func describePart(part string) string {
 	case kind == "pair":
 		vm, name, _ := strings.Cut(rest, "/")
 		return cmp.Or(partsOfVM[name], name) + " of " + vm
-	case kind == partArbiter && rest != "":
+	case kind == partWitness && rest != "":
 		return "the check of the witness (" + rest + ")"
 	}
 	return part

@@ -55,7 +55,7 @@ func TestRules(t *testing.T) {
 	}
 }
 
-// TestRulesKeepLabels: "by" and "on" drop the labels that tell two sites' pairs of one name apart.
+// TestRulesKeepLabels: "by" and "on" drop the labels that tell two sites' VMs of one name apart.
 func TestRulesKeepLabels(t *testing.T) {
 	for _, c := range table {
 		if found := regexp.MustCompile(`\b(by|on) ?\(`).FindString(c.Expr); found != "" {

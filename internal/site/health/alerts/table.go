@@ -7,8 +7,9 @@ import (
 	"colod/coordinator/metrics"
 )
 
-// perHost are the labels in which the hosts of one pair may differ. Rules aggregate without these,
-// and never by a list: every other label is an operator's, such as site, and tells pairs apart.
+// perHost are the labels in which the hosts of one VM may differ. Rules aggregate without these
+// labels, and never by a list of labels, because any other label may be an operator's, such as
+// site, and tell VMs apart.
 const perHost = "instance, job, host, hostname, node"
 
 var table = []Condition{
@@ -17,7 +18,7 @@ var table = []Condition{
 		Expr:        `up{job="colod"} == 0`,
 		Summary:     "colod on {{ $labels.instance }} cannot be scraped",
 		Description: "Its VMs may still run, but nobody watches them. Check the host, and systemctl status colod.",
-		SentAs:      "ColodPeerLost", // by the other nodes
+		SentAs:      "ColodPeerLost", // by the other hosts
 	},
 	{
 		Name: "ColodNobodySpeaks", Severity: Critical, For: 30 * time.Second,
@@ -80,14 +81,14 @@ Second: no host that had the VM until it went down can be scraped, for up to a w
 		Expr:        `sum without (` + perHost + `) (colod_pair_speaker) > 1`,
 		Summary:     "two hosts are the primary of {{ $labels.pair }}",
 		Description: "Clients may get contradicting answers. This only happens after colod failover --force. Stop the VM on the host that colod status does not name as primary.",
-		Find:        eachPair(findTwoPrimaries),
+		Find:        eachVM(findTwoPrimaries),
 	},
 	{
 		Name: "ColodClientsNetworkLost", Severity: Warning, For: 2 * time.Minute,
 		Expr:        `colod_pair_unreachable == 1`,
 		Summary:     "{{ $labels.instance }} has no network to the clients of {{ $labels.pair }}",
 		Description: "Clients could not reach the VM on that host. Repair its bridge or network card, which colod status names.",
-		Find: eachPair(func(_ *view, p *metrics.Pair) []match {
+		Find: eachVM(func(_ *view, p *metrics.Pair) []match {
 			return when(p.Status.Unreachable != "", match{reason: p.Status.Unreachable, quiet: isPrimary(p.Status)})
 		}),
 	},
@@ -103,7 +104,7 @@ Second: no host that had the VM until it went down can be scraped, for up to a w
 		Expr:        `max without (` + perHost + `) (colod_pair_disks_parted) == 1`,
 		Summary:     "the disks of {{ $labels.pair }} have parted",
 		Description: "Two hosts have writes that the other one lacks, so the VM may be running with old data. colod keeps both disks. Find the right one, then run colod disk choose {{ $labels.pair }} HOST.",
-		Find: eachPair(func(_ *view, p *metrics.Pair) []match {
+		Find: eachVM(func(_ *view, p *metrics.Pair) []match {
 			if st := p.Status; st.Disks != nil && st.Disks.Parted != "" {
 				return []match{{reason: st.Disks.Parted, quiet: st.Speaker != "" && st.Speaker != st.Node}}
 			}
@@ -116,7 +117,7 @@ Second: no host that had the VM until it went down can be scraped, for up to a w
 		Summary:     "the backup of {{ $labels.pair }} on {{ $labels.instance }} has failed",
 		Description: "The VM is not affected, and its older backups are kept. colod status shows the cause. Fix it, and run the backup again.",
 		Advice:      "Fix the cause, and run the backup again. The VM is not affected, and its older backups are kept.",
-		Find: eachPair(func(_ *view, p *metrics.Pair) []match {
+		Find: eachVM(func(_ *view, p *metrics.Pair) []match {
 			if b := p.Status.LastBackup; b != nil && b.Error != "" {
 				return []match{{reason: b.Error}}
 			}
@@ -128,7 +129,7 @@ Second: no host that had the VM until it went down can be scraped, for up to a w
 		Expr:        `colod_backup_overdue == 1`,
 		Summary:     "{{ $labels.pair }} has had no backup for two nights",
 		Description: "The nightly run on {{ $labels.instance }} did not start, hangs or failed. Check systemctl status colod-nightly.timer and journalctl -u colod-nightly there.",
-		Find: eachPair(func(_ *view, p *metrics.Pair) []match {
+		Find: eachVM(func(_ *view, p *metrics.Pair) []match {
 			return when(p.Status.BackupOverdue != "", match{reason: p.Status.BackupOverdue})
 		}),
 	},
@@ -146,7 +147,7 @@ Second: no host that had the VM until it went down can be scraped, for up to a w
 		Description: "{{ $labels.problem }}",
 		Advice:      "Repair the witness (etcd), or the network to it. Until then, the failure of a host stops its VMs.",
 		Find: func(v *view) []match {
-			problem, failed := v.failed(partArbiter)
+			problem, failed := v.failed(partWitness)
 			return when(failed, match{reason: problem})
 		},
 	},
@@ -182,7 +183,7 @@ Second: no host that had the VM until it went down can be scraped, for up to a w
 		Summary:     "{{ $labels.pair }} changes its roles again and again",
 		Description: "It lost its primary or its secondary several times in ten minutes. colod events {{ $labels.pair }} shows why.",
 		Once:        true,
-		Find: eachPair(func(v *view, p *metrics.Pair) []match {
+		Find: eachVM(func(v *view, p *metrics.Pair) []match {
 			n := v.changes("generation "+p.Status.Pair, p.Status.Generation, 10*time.Minute)
 			faults := v.increase("faults "+p.Status.Pair, p.Faults, 10*time.Minute)
 			return when(n > 4 && faults > 1, match{quiet: !isPrimary(p.Status) || p.Status.Maintenance != nil})
@@ -195,7 +196,7 @@ Second: no host that had the VM until it went down can be scraped, for up to a w
 		Summary:     "{{ $labels.pair }} needs {{ $value | humanize }} checkpoints per second",
 		Description: "The two copies rarely agree. colod report summary shows what differs, and colod report suggest what helps.",
 		Once:        true,
-		Find:        eachPair(findManyCheckpoints),
+		Find:        eachVM(findManyCheckpoints),
 	},
 	{
 		Name: "ColodStandsStill", Severity: Warning, For: 10 * time.Minute,
@@ -204,8 +205,9 @@ Second: no host that had the VM until it went down can be scraped, for up to a w
 		Summary:     "checkpoints pause {{ $labels.pair }} for {{ $value | humanizeDuration }}",
 		Description: "The VM changes much memory between checkpoints, or the network between the hosts is slow.",
 		Once:        true,
-		Find: eachPair(func(v *view, p *metrics.Pair) []match {
-			// To its clients, a VM that runs ahead is paused for the transfer.
+		Find: eachVM(func(v *view, p *metrics.Pair) []match {
+			// A VM may resume before the transfer ends, but its output waits. So its clients see a
+			// pause for the whole transfer.
 			found := append(v.findSlow("pauses "+p.Status.Pair, &p.Took.Stop, 250*time.Millisecond),
 				v.findSlow("transfers "+p.Status.Pair, &p.Took.Transfer, 250*time.Millisecond)...)
 			return found[:min(len(found), 1)]
@@ -217,7 +219,7 @@ Second: no host that had the VM until it went down can be scraped, for up to a w
 		Summary:     "clients of {{ $labels.pair }} wait {{ $value | humanizeDuration }} for colod",
 		Description: "99 of 100 frames wait less. Check divergences, the load of both hosts, and the network between them.",
 		Once:        true,
-		Find: eachPair(func(v *view, p *metrics.Pair) []match {
+		Find: eachVM(func(v *view, p *metrics.Pair) []match {
 			return v.findSlow("frames "+p.Status.Pair, p.Traffic.Delay, 500*time.Millisecond)
 		}),
 	},
@@ -227,8 +229,8 @@ Second: no host that had the VM until it went down can be scraped, for up to a w
 		Summary:     "colod on {{ $labels.instance }} is too slow for {{ $labels.pair }}",
 		Description: "Frames are lost before they can be compared, and each loss costs a checkpoint. colod needs more CPU.",
 		Once:        true,
-		Find: eachPair(func(v *view, p *metrics.Pair) []match {
-			// A single loss lasts for the span, and must not reach For.
+		Find: eachVM(func(v *view, p *metrics.Pair) []match {
+			// A single loss counts for the whole span, so the span must be shorter than For.
 			n := v.increase("lost "+p.Status.Pair, p.Traffic.InputLost+p.Traffic.OutputLost, 4*time.Minute)
 			return when(n > 0, match{reason: fmt.Sprintf("%d frames were lost in 4 minutes", n)})
 		}),
@@ -239,7 +241,7 @@ Second: no host that had the VM until it went down can be scraped, for up to a w
 		Summary:     "the clock of {{ $labels.pair }} has lost {{ $value | humanizeDuration }}",
 		Description: "Each checkpoint pauses the VM's clock, and colod cannot set it. Install qemu-guest-agent in the VM, and set vm.agent: true. A time service in the VM may have corrected it, which colod cannot see.",
 		Once:        true,
-		Find: eachPair(func(_ *view, p *metrics.Pair) []match {
+		Find: eachVM(func(_ *view, p *metrics.Pair) []match {
 			lost := time.Duration(p.Status.TimeLostMS) * time.Millisecond
 			return when(lost > 10*time.Second, match{value: lost.Round(time.Second).String()})
 		}),
@@ -249,7 +251,7 @@ Second: no host that had the VM until it went down can be scraped, for up to a w
 		Expr:        `colod_pair_maintenance == 1`,
 		Summary:     "{{ $labels.pair }} has been in maintenance for hours",
 		Description: "No host takes over automatically. colod maintenance off ends it.",
-		Find: eachPair(func(_ *view, p *metrics.Pair) []match {
+		Find: eachVM(func(_ *view, p *metrics.Pair) []match {
 			if st := p.Status; st.Maintenance != nil {
 				return []match{{reason: st.Maintenance.Why, quiet: st.Speaker != "" && st.Speaker != st.Node}}
 			}
@@ -314,6 +316,6 @@ Second: no host that had the VM until it went down can be scraped, for up to a w
 		Summary:     "tolerance {{ $labels.rule }} of {{ $labels.pair }} may hide too much",
 		Description: "{{ $value | humanize }} divergences in an hour followed what it had hidden. Something in the VM depends on the value. colod report summary names an example.",
 		Once:        true,
-		Find:        eachPair(findHidingTolerances),
+		Find:        eachVM(findHidingTolerances),
 	},
 }

@@ -9,14 +9,15 @@ import (
 // sameChange is the time within which the hosts notice one change of a host or of the witness.
 const sameChange = 30 * time.Second
 
-// Complete returns the entries as people read them. An outage begins and ends in entries of different
-// hosts, which cannot reach each other then. So its length is added here, and what several hosts have
-// noticed becomes one entry. The result depends only on all, which is in order.
+// Complete returns the entries as people read them. The begin and the end of an outage are in
+// entries of different hosts, which cannot reach each other at that time. So Complete adds the
+// outage's length, and merges the entries of several hosts that noticed the same change. The result
+// depends only on all, which must be in order.
 func Complete(all []Entry) []Entry {
 	var out []Entry
 	newest := map[string]int{} // index in out, by host or Witness
-	lost := map[string]Entry{} // the beginning of the last absence, likewise
-	down := map[string]Entry{} // why a VM does not run
+	lost := map[string]Entry{} // the entry that began the last absence, by host or Witness
+	down := map[string]Entry{} // the entry that says why a VM does not run, by VM
 	replaced := map[string]bool{}
 	for _, e := range all {
 		for _, id := range e.Replaces {
@@ -52,8 +53,9 @@ func Complete(all []Entry) []Entry {
 	return slices.DeleteFunc(out, func(e Entry) bool { return replaced[e.ID] })
 }
 
-// completeBoot adds the outage that a boot ends. stop is the VM's last entry if that says that it does
-// not run, and absence is the last one of the host that had the VM.
+// completeBoot adds the outage that ends with the boot e. stop is the VM's last entry, if that
+// entry says that the VM does not run. absence is the entry that began the last absence of the host
+// that had the VM.
 func completeBoot(e *Entry, stop, absence Entry) {
 	since := stop.Time.Add(-time.Duration(stop.DownMS) * time.Millisecond)
 	switch {
@@ -71,12 +73,14 @@ func completeBoot(e *Entry, stop, absence Entry) {
 	addAbsence(e, since, " It was down for ")
 }
 
-// joinSightings makes one entry of two about the same change.
+// joinSightings merges two entries about the same change into one.
 func joinSightings(first, second Entry) Entry {
 	switch also := " and host " + second.Host; {
 	case first.About == Witness && first.Host != second.Host && !strings.Contains(first.What, also):
 		first.What += also
-	case first.Kind == HostDown && first.Host == first.About: // the heartbeats know the time better than its disk
+	// A host's entry about its own failure takes the time from its disk. The other host's
+	// heartbeats know that time better.
+	case first.Kind == HostDown && first.Host == first.About:
 		return second
 	}
 	return first

@@ -2,7 +2,9 @@ package timeline
 
 import "context"
 
-// Teller takes a fact for the timeline, and its text for the raw events and the log.
+// Teller takes a fact for the timeline, and the fact's text for the raw events and the log. A
+// context carries the Teller, so that code which works on a VM can report facts without knowing the
+// timeline.
 type Teller func(f Fact, raw string)
 
 type tellerKey struct{}

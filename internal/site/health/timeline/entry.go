@@ -1,5 +1,5 @@
-// Package timeline turns what happened at a site into sentences for people. The host that did a thing
-// writes its sentence, and all hosts keep it unchanged.
+// Package timeline turns what happened at a site into sentences for people. The host that did
+// something writes the sentence about it, and all hosts keep that sentence unchanged.
 package timeline
 
 import "time"
@@ -57,7 +57,7 @@ type List struct {
 	LastOutage []Entry `json:"last_outage,omitempty"`
 }
 
-// Sentence returns the entry's text. That of a move has the time of day in the given zone.
+// Sentence returns the entry's text. The text of a move includes the time of day in the given zone.
 func (e *Entry) Sentence(zone *time.Location) string {
 	if e.Kind == Moved || e.Kind == Recovered {
 		return e.What + " at " + e.Time.In(zone).Format("15:04") + e.Rest

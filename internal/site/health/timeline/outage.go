@@ -19,8 +19,9 @@ func (e *Entry) IsBoot() bool {
 // EndsOutage reports whether the VM booted because of a fault. The entry must come from Complete.
 func (e *Entry) EndsOutage() bool { return e.Kind == Recovered || e.IsBoot() && e.Level == Warning }
 
-// FindLastOutage returns the newest entry in which a fault interrupted a VM, and those of other VMs in
-// the minute before, oldest first. all must come from Complete. vm may name the only VM that counts.
+// FindLastOutage returns the newest entry in which a fault interrupted a VM, and such entries of
+// other VMs in the minute before, oldest first. all must come from Complete. If vm is not "", only
+// that VM counts.
 func FindLastOutage(all []Entry, vm string) (found []Entry) {
 	served, ended := map[string]bool{}, map[string]bool{} // what the later entries say of a VM
 	for _, e := range slices.Backward(all) {

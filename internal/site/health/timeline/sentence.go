@@ -9,6 +9,9 @@ import (
 	"colod/internal/util/termsafe"
 )
 
+// This file has the kinds and causes of what can happen, their wording, and the functions that make
+// an entry from them.
+
 // Kind says what happened. The values are stored, and are part of the API.
 type Kind string
 
@@ -65,7 +68,7 @@ const (
 	NewSettings     Cause = "new-settings"
 	QEMUEnded       Cause = "qemu-ended"
 	QEMUKeepsEnding Cause = "qemu-keeps-ending"
-	CopyEnded       Cause = "copy-ended" // an earlier release does not tell why
+	CopyEnded       Cause = "copy-ended" // an earlier release does not report why
 	Hung            Cause = "hung"
 	Sick            Cause = "sick"
 	DiskFailed      Cause = "disk-failed"
@@ -90,7 +93,7 @@ type Fact struct {
 	Cause     Cause
 	CauseHost string        // where the cause arose
 	Waited    time.Duration // 0 if it was not measured
-	Ending    time.Duration // that a shutdown has taken, in which the VM's services end
+	Ending    time.Duration // how long a shutdown took, while the VM's services ended
 	Detail    string        // a snapshot, settings, an error, or the text of a note
 	About     string        // see Entry
 	Backup    BackupNote
@@ -169,7 +172,8 @@ var causePhrases = map[Cause]phrase{
 
 const stayedOpen = " Connections stayed open."
 
-// IsFault reports whether nobody has asked for what has this cause. An unknown cause counts as a fault.
+// IsFault reports whether the cause is a fault, and not something that a person asked for. An
+// unknown cause counts as a fault.
 func (c Cause) IsFault() bool {
 	p, known := causePhrases[c]
 	return p.isFault || !known
@@ -227,8 +231,9 @@ const sumUpWithin = time.Minute
 
 func isOrderly(c Cause) bool { return c == Request || c == Reboot }
 
-// SumUp makes e stand for the steps that led to it, if it ends a restart, a rollback or a deletion.
-// before are the earlier entries of its VM, newest first. A forced shutdown stays an entry of its own.
+// SumUp makes e replace the steps that led to it, if e ends a restart, a rollback or a deletion.
+// before are the earlier entries of the same VM, newest first. A forced shutdown stays an entry of
+// its own.
 func SumUp(e Entry, before []Entry) Entry {
 	follows := func(kinds ...Kind) bool {
 		next := e.Time

@@ -1,4 +1,4 @@
-// Package verdict has the type in which colod says how a VM, a host or the witness is. Package
+// Package verdict has the type that describes the condition of a VM, a host or the witness. Package
 // health makes the verdicts, and the API carries them.
 package verdict
 
@@ -62,7 +62,7 @@ const (
 	Moving      = "moving"      // a takeover or a switchover is under way
 	Paused      = "paused"      // by an operator
 	Unprotected = "unprotected" // it runs on one host only
-	Copying     = "copying"     // the same, and the secondary is being made
+	Copying     = "copying"     // unprotected, and the secondary is being made
 	Damaged     = "damaged"     // the disks of one host are damaged
 	AtRisk      = "at_risk"     // it has a secondary, but a takeover would fail
 	Maintenance = "maintenance" // it has a secondary, but takeovers are off
@@ -78,7 +78,7 @@ const (
 	Unreachable = "unreachable"
 )
 
-// Has reports whether one of the codes is that of the verdict or of one of its issues.
+// Has reports whether the verdict or one of its issues has one of the codes.
 func (v *Verdict) Has(codes ...string) bool {
 	return slices.Contains(codes, v.Code) || slices.ContainsFunc(v.Issues, func(i Issue) bool { return slices.Contains(codes, i.Code) })
 }
