@@ -74,13 +74,14 @@ type BackupStatus struct {
 
 var errBackupCut = WithCode(CodeTemporary, errors.New("colod has ended the backup: the host that ran the VM has failed, or the VM has moved; start the backup again"))
 
-// reasonWait is how long the reason of an end may be behind the end.
+// reasonWait is how long after the end of a backup the daemon's reason for it may arrive.
 const reasonWait = 2 * time.Second
 
-// NBDProtocol is what a connection is upgraded to that reads a snapshot.
+// NBDProtocol is the protocol to which an HTTP connection is upgraded to read a snapshot.
 const NBDProtocol = "nbd"
 
-// Backup takes a snapshot and calls fn with it. ctx of fn ends when the snapshot does, with its cause. The snapshot ends with fn.
+// Backup takes a snapshot of a VM's disks and calls fn with it. If the snapshot ends early, the
+// context of fn is canceled with the reason as its cause. The snapshot ends when fn returns.
 func (c *Client) Backup(ctx context.Context, pair string, req BackupRequest, fn func(context.Context, *BackupSnapshot) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -115,14 +116,15 @@ func (c *Client) Backup(ctx context.Context, pair string, req BackupRequest, fn 
 	case s := <-begun:
 		err := fn(ctx, s)
 		if err == nil {
-			c.backupEnds(ctx, s, BackupProgress{Phase: BackupComplete})
+			c.reportBackupEnd(ctx, s, BackupProgress{Phase: BackupComplete})
 			return nil
 		}
-		// A reader fails before the reason why there is nothing more to read has arrived.
+		// If the snapshot has ended, fn fails before the daemon's reason arrives. Wait for that
+		// reason.
 		select {
 		case <-ctx.Done():
 		case <-time.After(reasonWait):
-			c.backupEnds(ctx, s, BackupProgress{Phase: BackupFailed, Error: err.Error()})
+			c.reportBackupEnd(ctx, s, BackupProgress{Phase: BackupFailed, Error: err.Error()})
 			return err
 		}
 	case <-ctx.Done():
@@ -130,8 +132,9 @@ func (c *Client) Backup(ctx context.Context, pair string, req BackupRequest, fn 
 	return context.Cause(ctx)
 }
 
-// backupEnds tells colod how a backup has ended. That it does not arrive changes nothing of the backup.
-func (c *Client) backupEnds(ctx context.Context, s *BackupSnapshot, p BackupProgress) {
+// reportBackupEnd reports to colod how a backup has ended. It ignores errors, because a lost report does
+// not affect the backup.
+func (c *Client) reportBackupEnd(ctx context.Context, s *BackupSnapshot, p BackupProgress) {
 	ctx, cancel := context.WithTimeout(ctx, reasonWait)
 	defer cancel()
 	_ = c.BackupProgress(ctx, s, p)
@@ -157,7 +160,7 @@ func (c *Client) BackupRead(ctx context.Context, s *BackupSnapshot) (io.ReadWrit
 	return conn, nil
 }
 
-// BackupProgress tells how far the reader of a snapshot is.
+// BackupProgress reports to colod how far the reader of a snapshot is.
 func (c *Client) BackupProgress(ctx context.Context, s *BackupSnapshot, p BackupProgress) error {
 	return c.do(ctx, http.MethodPost, "/v1/pairs/"+url.PathEscape(s.Pair)+"/backup/"+url.PathEscape(s.ID)+"/progress", p, nil)
 }

@@ -24,7 +24,8 @@ import (
 // ErrUnreachable says that no daemon answers on the socket.
 var ErrUnreachable = errors.New("cannot connect to colod")
 
-// Client speaks with a daemon over its API socket.
+// Client sends requests to a daemon over its API socket. A parameter called pair is the name of a
+// VM.
 type Client struct {
 	socket string
 	http   *http.Client
@@ -41,14 +42,14 @@ func NewClient(socket string) *Client {
 	}}}
 }
 
-// Status asks for the node's status.
+// Status returns the status of the host and its VMs.
 func (c *Client) Status(ctx context.Context) (*NodeStatus, error) {
 	st := new(NodeStatus)
 	return st, c.do(ctx, http.MethodGet, "/v1/status", nil, st)
 }
 
-// Ask asks for an operation on a pair and waits for its outcome. grace is
-// for OpStop; below zero the pair's own is used.
+// Ask requests an operation on a VM and waits for its outcome. grace is for OpStop: how long the VM
+// may take to shut down. If grace is negative, the VM's own setting applies.
 func (c *Client) Ask(ctx context.Context, name string, op pair.Op, grace time.Duration) (*PairStatus, error) {
 	var req OpRequest
 	if grace >= 0 {
@@ -57,33 +58,33 @@ func (c *Client) Ask(ctx context.Context, name string, op pair.Op, grace time.Du
 	return c.Do(ctx, name, op, req)
 }
 
-// Do asks for an operation on a pair and waits for its outcome.
+// Do requests an operation on a VM and waits for its outcome.
 func (c *Client) Do(ctx context.Context, name string, op pair.Op, req OpRequest) (*PairStatus, error) {
 	st := new(PairStatus)
 	return st, c.do(ctx, http.MethodPost, "/v1/pairs/"+url.PathEscape(name)+"/"+string(op), req, st)
 }
 
-// Maintenance holds, or no longer, what happens by itself with all pairs of
-// the node.
+// Maintenance turns maintenance on or off for all VMs of the host. Maintenance suspends automatic
+// actions, such as takeovers.
 func (c *Client) Maintenance(ctx context.Context, on bool, why string) (*NodeStatus, error) {
 	st := new(NodeStatus)
 	return st, c.do(ctx, http.MethodPost, "/v1/maintenance", OpRequest{On: on, Why: why}, st)
 }
 
-// Cluster asks for all nodes and pairs.
+// Cluster returns what the host knows of all hosts and VMs.
 func (c *Client) Cluster(ctx context.Context) (*Cluster, error) {
 	cl := new(Cluster)
 	return cl, c.do(ctx, http.MethodGet, "/v1/cluster", nil, cl)
 }
 
-// ForgetNode removes a node from the registry.
+// ForgetNode removes a host from the registry.
 func (c *Client) ForgetNode(ctx context.Context, name string) (*Cluster, error) {
 	cl := new(Cluster)
 	return cl, c.do(ctx, http.MethodDelete, "/v1/nodes/"+url.PathEscape(name), nil, cl)
 }
 
-// Audit asks for the last entries of the audit log, of one pair if it is
-// named.
+// Audit returns the last entries of the audit log. If name is not "", it returns only those of that
+// VM.
 func (c *Client) Audit(ctx context.Context, limit int, name string) ([]AuditEntry, error) {
 	var all []AuditEntry
 	q := url.Values{"limit": {strconv.Itoa(limit)}, "pair": {name}}
@@ -95,7 +96,8 @@ func (c *Client) Stop(ctx context.Context, withGuests bool) error {
 	return c.do(ctx, http.MethodPost, "/v1/stop", map[string]any{"with_guests": withGuests}, nil)
 }
 
-// HandOver asks the node to prepare for the end of its host, and waits until it has.
+// HandOver asks the daemon to prepare for the shutdown of its host, and waits until the daemon is
+// prepared.
 func (c *Client) HandOver(ctx context.Context, within time.Duration) (*NodeStatus, error) {
 	st := new(NodeStatus)
 	return st, c.do(ctx, http.MethodPost, "/v1/handover", HandoverRequest{Within: within.String()}, st)
@@ -107,8 +109,9 @@ func (c *Client) Events(ctx context.Context, fn func(Event) error) error {
 	return c.Select(ctx, EventQuery{Routine: true}, fn)
 }
 
-// stream calls fn for each record of an answer that has one per line, of at most so many bytes, until fn returns an error, ctx
-// ends or there are no more. what names a record.
+// stream gets an answer with one JSON record per line, and calls fn for each record. It stops when
+// fn returns an error, ctx ends or the answer ends. most is the limit of a line in bytes, and what
+// names the records in errors.
 func stream[T any](ctx context.Context, c *Client, path string, most int, what string, fn func(T) error) error {
 	resp, err := c.Open(ctx, http.MethodGet, path, nil)
 	if err != nil {
@@ -129,6 +132,8 @@ func stream[T any](ctx context.Context, c *Client, path string, most int, what s
 	return ctx.Err()
 }
 
+// Open sends a request with req as its JSON body, unless req is nil. The caller must close the body
+// of the response. A refusal by the daemon is returned as an error.
 func (c *Client) Open(ctx context.Context, method, path string, req any) (*http.Response, error) {
 	var rd io.Reader
 	if req != nil {
@@ -145,7 +150,7 @@ func (c *Client) Open(ctx context.Context, method, path string, req any) (*http.
 	return c.send(r)
 }
 
-// send makes a request; an answer that refuses is an error.
+// send sends a request. It turns an HTTP status of 400 or above into an error.
 func (c *Client) send(r *http.Request) (*http.Response, error) {
 	for _, name := range strings.Split(r.URL.EscapedPath(), "/")[1:] {
 		// The server would redirect to another route.
@@ -180,7 +185,7 @@ func (c *Client) unreachable(ctx context.Context, err error) error {
 	return fmt.Errorf("%w at %s: %w", ErrUnreachable, c.socket, err)
 }
 
-// refusal is the sentence of an answer that is an error.
+// refusal returns the error that a refusing answer carries, with its code.
 func refusal(resp *http.Response) error {
 	var e Error
 	b, _ := io.ReadAll(io.LimitReader(resp.Body, MaxBody))

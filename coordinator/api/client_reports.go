@@ -10,12 +10,12 @@ import (
 	"colod/internal/divergence/report"
 )
 
-// Reports calls fn with the pair's reports that f admits, oldest first.
+// Reports calls fn with each of the VM's divergence reports that f admits, oldest first.
 func (c *Client) Reports(ctx context.Context, pair string, f report.Filter, fn func(*report.Report) error) error {
 	return c.readReports(ctx, pair, "/reports?", f, fn)
 }
 
-// PrimaryReports is Reports with those of the node that runs the guest.
+// PrimaryReports is like Reports, but reads the reports of the primary's host.
 func (c *Client) PrimaryReports(ctx context.Context, pair string, f report.Filter, fn func(*report.Report) error) error {
 	return c.readReports(ctx, pair, "/reports/primary?", f, fn)
 }
@@ -24,17 +24,17 @@ func (c *Client) readReports(ctx context.Context, pair, route string, f report.F
 	return stream(ctx, c, "/v1/pairs/"+url.PathEscape(pair)+route+f.FormatQuery(), report.MaxRecord+1, "reports", func(r report.Report) error { return fn(&r) })
 }
 
-// ReportStats asks for the counters of a pair's reports and tolerances.
+// ReportStats returns the counters of a VM's reports and tolerances.
 func (c *Client) ReportStats(ctx context.Context, pair string) (*ReportStats, error) {
 	st := new(ReportStats)
 	return st, c.do(ctx, http.MethodGet, "/v1/pairs/"+url.PathEscape(pair)+"/reports/stats", nil, st)
 }
 
-// Record writes a recording of a pair to w; it ends after length, or when ctx does. card is the MAC address of the network card of a
-// guest that has several.
+// Record writes a recording of a VM's traffic to w. The recording ends after length, or when ctx
+// ends. If the VM has several network cards, card is the MAC address of the card to record.
 func (c *Client) Record(ctx context.Context, pair, card string, length time.Duration, w io.Writer) (int64, error) {
 	req := map[string]any{"for": length.String()}
-	if card != "" { // older nodes do not know the key
+	if card != "" { // older hosts do not know the key
 		req["card"] = card
 	}
 	resp, err := c.Open(ctx, http.MethodPost, "/v1/pairs/"+url.PathEscape(pair)+"/record", req)

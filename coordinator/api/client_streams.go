@@ -10,13 +10,13 @@ import (
 	"colod/coordinator/history"
 )
 
-// Select calls fn for each event that q asks for, until ctx ends, fn returns
-// an error, the daemon stops, or, if q does not follow, there are no more.
+// Select calls fn for each event that q selects, until ctx ends, fn returns an error or the daemon
+// stops. With q.NoFollow, it also ends after the last existing event.
 func (c *Client) Select(ctx context.Context, q EventQuery, fn func(Event) error) error {
 	return stream(ctx, c, "/v1/events?"+q.values().Encode(), 2*history.MaxLine, "events", fn)
 }
 
-// values are the query's parameters; parseEventQuery reads them.
+// values returns the query as URL parameters, which the server's parseEventQuery reads.
 func (q EventQuery) values() url.Values {
 	v := url.Values{"follow": {strconv.FormatBool(!q.NoFollow)}, "routine": {strconv.FormatBool(q.Routine)}}
 	switch {
@@ -31,14 +31,15 @@ func (q EventQuery) values() url.Values {
 	return v
 }
 
-// Series asks what a pair did lately: the points whose ID is above after.
+// Series returns a VM's recent measurements: the points whose ID is above after.
 func (c *Client) Series(ctx context.Context, pair string, after uint64) (*SeriesAnswer, error) {
 	a := new(SeriesAnswer)
 	return a, c.do(ctx, http.MethodGet, "/v1/pairs/"+url.PathEscape(pair)+"/series?after="+strconv.FormatUint(after, 10), nil, a)
 }
 
-// Checkpoints calls fn for each of a pair's checkpoints, oldest first: those in memory (the last 1024) with an empty since, else
-// those that are kept since a duration ago, a time, or all.
+// Checkpoints calls fn for each of a VM's checkpoints, oldest first. An empty since selects those
+// in memory (the last 1024). Otherwise since selects among the stored checkpoints, and is a
+// duration, a time, or "all".
 func (c *Client) Checkpoints(ctx context.Context, pair, since string, fn func(CheckpointRecord) error) error {
 	path := "/v1/pairs/" + url.PathEscape(pair) + "/checkpoints"
 	if since != "" {
@@ -47,13 +48,14 @@ func (c *Client) Checkpoints(ctx context.Context, pair, since string, fn func(Ch
 	return stream(ctx, c, path, history.MaxLine, "checkpoints", fn)
 }
 
-// Adopt asks for the adoption of a running VM, or whether it fits.
+// Adopt asks colod to manage a running QEMU, or only to check whether that QEMU fits the VM's
+// configuration.
 func (c *Client) Adopt(ctx context.Context, pair string, req AdoptRequest) (*AdoptAnswer, error) {
 	a := new(AdoptAnswer)
 	return a, c.do(ctx, http.MethodPost, "/v1/pairs/"+url.PathEscape(pair)+"/adopt", req, a)
 }
 
-// Release asks colod to let a guest's VM go.
+// Release asks colod to stop managing a VM, and to leave its QEMU running.
 func (c *Client) Release(ctx context.Context, pair string, req ReleaseRequest) (*PairStatus, error) {
 	st := new(PairStatus)
 	return st, c.do(ctx, http.MethodPost, "/v1/pairs/"+url.PathEscape(pair)+"/release", req, st)

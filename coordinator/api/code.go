@@ -5,7 +5,7 @@ import "errors"
 // Codes of errors on which a client acts. Most errors have none.
 const (
 	CodeTemporary = "temporary" // the same request may succeed later
-	CodeNoDisks   = "no_disks"  // the guest has no disks that colod replicates
+	CodeNoDisks   = "no_disks"  // the VM has no disks that colod replicates
 )
 
 type codedError struct {

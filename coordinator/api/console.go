@@ -11,21 +11,21 @@ import (
 	"strings"
 )
 
-// ConsoleProtocol is what a connection is upgraded to (RFC 9110, 7.8) that carries a guest's serial console: its bytes, both
-// ways.
+// ConsoleProtocol is the protocol to which an HTTP connection is upgraded (RFC 9110, 7.8) to carry
+// the bytes of a VM's serial console, in both directions.
 const ConsoleProtocol = "colod-console"
 
 // Headers of the answer that opens a console.
 const (
-	HeaderConsolePlace  = "Colod-Console-Place"  // of the first byte that follows
-	HeaderConsoleRecent = "Colod-Console-Recent" // how many bytes follow that were printed before
+	HeaderConsolePlace  = "Colod-Console-Place"  // the ConsolePlace of the first byte
+	HeaderConsoleRecent = "Colod-Console-Recent" // how many bytes are earlier output
 )
 
-// ConsolePlace is a place in what a guest printed.
+// ConsolePlace is a position in the output of a VM's serial console.
 type ConsolePlace struct {
-	Node string
-	PID  int // of the VM there
-	At   int64
+	Node string // the host
+	PID  int    // of QEMU on that host
+	At   int64  // offset in bytes
 }
 
 func (p ConsolePlace) String() string { return fmt.Sprintf("%s/%d/%d", p.Node, p.PID, p.At) }
@@ -45,35 +45,37 @@ func ParseConsolePlace(s string) (p ConsolePlace, err error) {
 	return p, nil
 }
 
-// ErrNotNow says that a guest's primary cannot be reached at present, as during a takeover: ask again.
+// ErrNotNow says that a VM's primary cannot be reached at present, as during a takeover. The caller
+// should retry.
 var ErrNotNow = errors.New("not now")
 
-// ErrShutDown says that the guest was shut down on purpose.
+// ErrShutDown says that the VM was shut down on purpose.
 var ErrShutDown = errors.New("the VM is shut down")
 
 // Console is an open serial console.
 type Console struct {
 	io.ReadWriteCloser
-	Recent int64 // how many of the first bytes were printed before
+	Recent int64 // how many of the first bytes were printed before the console was opened
 
 	place ConsolePlace
 }
 
-// Node is where the guest's primary runs.
+// Node returns the host on which the VM's primary runs.
 func (c *Console) Node() string { return c.place.Node }
 
-// Read reads what the guest prints.
+// Read reads what the VM prints.
 func (c *Console) Read(b []byte) (int, error) {
 	n, err := c.ReadWriteCloser.Read(b)
 	c.place.At += int64(n)
 	return n, err
 }
 
-// Place is that of the next byte. It must not be called beside Read.
+// Place returns the position of the next byte. It must not be called concurrently with Read.
 func (c *Console) Place() ConsolePlace { return c.place }
 
-// Console opens a guest's serial console wherever its primary runs. It begins with at most so many bytes of what was printed
-// last, or, if after is not zero, goes on there: after a takeover, with what was printed since. [ErrNotNow] if there is no
+// Console opens a VM's serial console, wherever its primary runs. The output begins with at most
+// recent bytes of earlier output. If after is not zero, the output continues at that position
+// instead: after a takeover, with what was printed since. The error is [ErrNotNow] if there is no
 // primary at present.
 func (c *Client) Console(ctx context.Context, pair string, recent int, after ConsolePlace) (*Console, error) {
 	q := url.Values{}
@@ -98,16 +100,18 @@ func (c *Client) Console(ctx context.Context, pair string, recent int, after Con
 	return con, nil
 }
 
-// ScreenProtocol is what a connection is upgraded to that carries a guest's screen and keyboard: VNC's protocol (RFC 6143).
+// ScreenProtocol is the protocol to which an HTTP connection is upgraded to carry a VM's screen and
+// keyboard. It is VNC's protocol (RFC 6143).
 const ScreenProtocol = "colod-screen"
 
-// Screen connects with a guest's screen and keyboard wherever its primary runs. [ErrNotNow] if there is no primary at present.
+// Screen connects to a VM's screen and keyboard, wherever its primary runs. The error is
+// [ErrNotNow] if there is no primary at present.
 func (c *Client) Screen(ctx context.Context, pair string) (io.ReadWriteCloser, error) {
 	conn, _, err := c.upgrade(ctx, "/v1/pairs/"+url.PathEscape(pair)+"/screen", ScreenProtocol)
 	return conn, err
 }
 
-// ConsoleLog writes to w what is kept of what the guest printed.
+// ConsoleLog writes the stored output of the VM's console to w.
 func (c *Client) ConsoleLog(ctx context.Context, pair string, w io.Writer) error {
 	resp, err := c.Open(ctx, http.MethodGet, "/v1/pairs/"+url.PathEscape(pair)+"/console", nil)
 	if err != nil {
@@ -120,7 +124,8 @@ func (c *Client) ConsoleLog(ctx context.Context, pair string, w io.Writer) error
 	return nil
 }
 
-// upgrade makes a request whose connection carries another protocol afterwards. The end of ctx ends the request only.
+// upgrade sends a request whose connection carries another protocol afterwards. The end of ctx
+// cancels the request, but does not close the upgraded connection.
 func (c *Client) upgrade(ctx context.Context, path, protocol string) (io.ReadWriteCloser, http.Header, error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://colod"+path, nil)
 	if err != nil {
@@ -139,7 +144,7 @@ func (c *Client) upgrade(ctx context.Context, path, protocol string) (io.ReadWri
 	return nil, nil, &marked{refusal(resp), map[int]error{http.StatusServiceUnavailable: ErrNotNow, http.StatusGone: ErrShutDown}[resp.StatusCode]}
 }
 
-// marked is a sentence of the daemon that callers can tell from others.
+// marked is an error of the daemon that keeps its text, and that errors.Is also matches with as.
 type marked struct {
 	error
 	as error // may be nil

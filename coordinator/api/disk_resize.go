@@ -13,7 +13,8 @@ type DiskResized struct {
 	To   int64 `json:"to"`
 }
 
-// ResizeDisks gives the disks of a running, unprotected guest their configured sizes, and returns those that grew.
+// ResizeDisks gives the disks of a running, unprotected VM their configured sizes, and returns the
+// disks that grew.
 func (c *Client) ResizeDisks(ctx context.Context, pair string) ([]DiskResized, error) {
 	var all []DiskResized
 	return all, c.do(ctx, http.MethodPost, "/v1/pairs/"+url.PathEscape(pair)+"/disks/resize", nil, &all)

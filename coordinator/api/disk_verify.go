@@ -45,7 +45,8 @@ type VerifyAnswer struct {
 	Error    string         `json:"error,omitempty"`
 }
 
-// VerifyDisks compares the disks of a protected guest on both nodes. progress is called from time to time. It ends with ctx.
+// VerifyDisks compares the disks of a protected VM on both hosts. progress is called from time to
+// time. The comparison is canceled when ctx ends.
 func (c *Client) VerifyDisks(ctx context.Context, pair string, req VerifyRequest, progress func(DiskCopy)) (*DisksVerified, error) {
 	parts := func(a VerifyAnswer) (*DiskCopy, *DisksVerified, string) { return a.Progress, a.Result, a.Error }
 	return long(ctx, c, "/v1/pairs/"+url.PathEscape(pair)+"/disks/verify", req, errVerifyCut, parts, progress)
@@ -53,7 +54,8 @@ func (c *Client) VerifyDisks(ctx context.Context, pair string, req VerifyRequest
 
 var errVerifyCut = errors.New("colod has ended the comparison of the disks: the host that ran the VM has failed, or the VM has moved; start it again when the VM is protected")
 
-// RepairDisks copies the disks of a guest to its secondary's node again, and returns when the guest is protected.
+// RepairDisks copies the disks of a VM to the secondary's host again, and returns when the VM is
+// protected.
 func (c *Client) RepairDisks(ctx context.Context, pair string) error {
 	return c.do(ctx, http.MethodPost, "/v1/pairs/"+url.PathEscape(pair)+"/disks/repair", nil, nil)
 }

@@ -6,9 +6,9 @@ import (
 
 // EventQuery selects events.
 type EventQuery struct {
-	Since    time.Time // zero: the recent ones that are in memory
-	All      bool      // all that are kept, however old
-	Pair     string    // "": all pairs
-	NoFollow bool      // end after those that there are
-	Routine  bool      // begins and ends of checkpoints too
+	Since    time.Time // zero: the recent events that are in memory
+	All      bool      // all stored events, however old
+	Pair     string    // the VM's name; "" for all VMs
+	NoFollow bool      // end after the existing events
+	Routine  bool      // include the begin and end of each checkpoint
 }

@@ -9,8 +9,10 @@ import (
 	"colod/internal/util/jsonl"
 )
 
-// long sends a request whose answer comes in lines A. parts takes a line apart: how far it is, and at the end the result or why there is
-// none. cut is the error of an answer without an end. progress is called from time to time.
+// long sends a request that takes long, and whose answer is a stream of JSON lines of type A. parts
+// splits a line into progress (P), the result (R) and an error text. progress is called for each
+// line of progress. cut is the error to return if the stream ends without a result or an error
+// text.
 func long[A, P, R any](ctx context.Context, c *Client, path string, req any, cut error, parts func(A) (*P, *R, string), progress func(P)) (*R, error) {
 	resp, err := c.Open(ctx, http.MethodPost, path, req)
 	if err != nil {
@@ -19,7 +21,7 @@ func long[A, P, R any](ctx context.Context, c *Client, path string, req any, cut
 	return readLong(ctx, resp, cut, parts, progress)
 }
 
-// readLong reads and closes such an answer.
+// readLong reads and closes the answer to a request as [long] describes it.
 func readLong[A, P, R any](ctx context.Context, resp *http.Response, cut error, parts func(A) (*P, *R, string), progress func(P)) (*R, error) {
 	defer resp.Body.Close()
 	for a, err := range jsonl.Read[A](resp.Body, MaxBody) {

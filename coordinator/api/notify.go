@@ -17,7 +17,7 @@ type NotifyTry struct {
 	Answer string `json:"answer"` // of the receiver, or why there is none
 }
 
-// TestNotify sends a test message to those who get messages about the guests.
+// TestNotify sends a test message to everyone who gets messages about the VMs.
 func (c *Client) TestNotify(ctx context.Context) (*NotifyAnswer, error) {
 	a := new(NotifyAnswer)
 	return a, c.do(ctx, http.MethodPost, "/v1/notify/test", nil, a)

@@ -29,7 +29,7 @@ const (
 	ConfigAdded   = "added"
 	ConfigChanged = "changed"
 	ConfigRemoved = "removed"
-	// ConfigPending counts as applied: the guest gets it at its next start.
+	// ConfigPending counts as applied: the VM gets the change at its next start.
 	ConfigPending = "pending"
 	// ConfigConflict is an edit of a key for which the site has another setting. The setting is used.
 	ConfigConflict = "conflict"

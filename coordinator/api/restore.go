@@ -18,7 +18,7 @@ type BackupMachine struct {
 	NoImages bool `json:"no_images,omitempty"`
 }
 
-// MaxVariables bounds the UEFI variables of a guest, in bytes. Those of OVMF have 528 KiB.
+// MaxVariables bounds the UEFI variables of a VM, in bytes. Those of OVMF have 528 KiB.
 const MaxVariables = 8 << 20
 
 // RestoreRequest describes the backup that a guest is to be restored from.
@@ -51,22 +51,24 @@ func (c *Client) BackupMachine(ctx context.Context, s *BackupSnapshot) (*BackupM
 	return m, c.do(ctx, http.MethodPost, pairPath(s.Pair)+"/backup/"+url.PathEscape(s.ID)+"/machine", nil, m)
 }
 
-// ReportBackup tells this node how a regular backup has ended. A failure is reported to people.
+// ReportBackup reports to this host how a regular backup has ended. A failure causes a message to
+// people.
 func (c *Client) ReportBackup(ctx context.Context, pair string, o BackupOutcome) error {
 	return c.do(ctx, http.MethodPost, pairPath(pair)+"/backup/outcome", o, nil)
 }
 
-// CheckRestore fails if the guest cannot be restored from such a backup now, and changes nothing.
-// The result is the guest's present description. A request without disks asks only for that.
+// CheckRestore fails if the VM cannot be restored now from the backup that req describes. It
+// changes nothing. The result is the VM's present description. A request without disks asks only
+// for that description.
 func (c *Client) CheckRestore(ctx context.Context, pair string, req RestoreRequest) (*BackupMachine, error) {
 	m := new(BackupMachine)
 	req.Variables = nil
 	return m, c.do(ctx, http.MethodPost, pairPath(pair)+"/restore/check", req, m)
 }
 
-// Restore gives a guest the disks of a backup. send writes their content, one after the other, in
-// the form of package sparse. If it fails, nothing changes. The result is the snapshot of the disks
-// that were replaced.
+// Restore gives a VM the disks of a backup. send writes their content, one disk after the other, in
+// the format of package sparse. If send fails, nothing changes. The result is the snapshot of the
+// disks that were replaced.
 func (c *Client) Restore(ctx context.Context, pair string, req RestoreRequest, send func(io.Writer) error,
 	progress func(SnapshotProgress),
 ) (*Snapshot, error) {

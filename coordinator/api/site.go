@@ -133,7 +133,7 @@ func (c *Client) ChangeSite(ctx context.Context, change SiteChange) (*SiteAnswer
 	return a, c.do(ctx, http.MethodPost, "/v1/site", change, a)
 }
 
-// Restart shuts a guest down and starts it again on the same host, with its pending settings.
+// Restart shuts a VM down and starts it again on the same host, with its pending settings.
 func (c *Client) Restart(ctx context.Context, pair string) (*PairStatus, error) {
 	st := new(PairStatus)
 	return st, c.do(ctx, http.MethodPost, "/v1/pairs/"+url.PathEscape(pair)+"/restart", struct{}{}, st)

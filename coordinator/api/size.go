@@ -17,7 +17,8 @@ type GuestSize struct {
 	NextSMP      int   `json:"next_smp"`
 }
 
-// Differences says in a sentence each what the guest on a node has that the node's configuration does not say.
+// Differences returns one sentence for each size of the VM (memory, processors) that differs from
+// the configuration of the host called node.
 func (s *GuestSize) Differences(node string) []string {
 	if s == nil {
 		return nil

@@ -77,25 +77,26 @@ func snapshotsPath(pair string) string { return "/v1/pairs/" + url.PathEscape(pa
 
 func snapshotPath(pair, name string) string { return snapshotsPath(pair) + "/" + url.PathEscape(name) }
 
-// Snapshots lists the snapshots of a guest, the oldest first.
+// Snapshots lists the snapshots of a VM, the oldest first.
 func (c *Client) Snapshots(ctx context.Context, pair string) (all []Snapshot, err error) {
 	err = c.do(ctx, http.MethodGet, snapshotsPath(pair), nil, &all)
 	return all, err
 }
 
-// TakeSnapshot returns when the snapshot is complete. progress is called from time to time. It ends with ctx, and then nothing is left of
-// it.
+// TakeSnapshot returns when the snapshot is complete. progress is called from time to time. If ctx
+// ends before, the snapshot is canceled and nothing of it is left.
 func (c *Client) TakeSnapshot(ctx context.Context, pair string, req SnapshotRequest, progress func(SnapshotProgress)) (*Snapshot, error) {
 	return c.longSnapshot(ctx, snapshotsPath(pair), req, progress)
 }
 
-// DeleteSnapshot removes a snapshot from all nodes.
+// DeleteSnapshot removes a snapshot from all hosts.
 func (c *Client) DeleteSnapshot(ctx context.Context, pair, name string) error {
 	return c.do(ctx, http.MethodDelete, snapshotPath(pair, name), nil, nil)
 }
 
-// Rollback gives a guest the disks of a snapshot, and returns when it runs with them, and is protected if it was. The result is the
-// snapshot of the disks that were replaced.
+// Rollback gives a VM the disks of a snapshot. It returns when the VM runs with them, and is
+// protected again if it was protected before. The result is the snapshot of the disks that were
+// replaced.
 func (c *Client) Rollback(ctx context.Context, pair, name string, req RollbackRequest, progress func(SnapshotProgress)) (*Snapshot, error) {
 	return c.longSnapshot(ctx, snapshotPath(pair, name)+"/rollback", req, progress)
 }
@@ -110,7 +111,8 @@ func (c *Client) ReadSnapshot(ctx context.Context, pair, name string, d Snapshot
 	return sparse.Receive(resp.Body, f, MostImage(d.Size))
 }
 
-// MostImage is the longest file of an image with so much content: a qcow2 image has tables besides the data.
+// MostImage returns the largest file size of an image with size bytes of content. A qcow2 image has
+// tables besides the data.
 func MostImage(size int64) int64 { return size + size>>3 + 64<<20 }
 
 var errSnapshotCut = errors.New("colod no longer answers: colod snapshot list shows the snapshots, and colod status shows the VM's state")

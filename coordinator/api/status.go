@@ -1,6 +1,12 @@
 // Package api is what programs exchange with a colod: the JSON types, and a client for its socket.
 //
-// The types are a stable interface: operators' scripts, the lab and the demo read them.
+// The types are a stable interface: operators' scripts, the lab and the demo read them. So their
+// names keep older words than the manual's: a pair or guest is a VM, a node is a host, the speaker
+// is the primary, the standby is the secondary's host, and the arbiter is the witness. VMStatus
+// describes the QEMU process of one copy.
+//
+// The comments of the JSON types and their fields are the descriptions in
+// docs/reference/openapi.yaml.
 package api
 
 import (
@@ -233,7 +239,8 @@ type VMStatus struct {
 	ConfinedWhy string `json:"confined_why,omitempty"` // why not wholly
 }
 
-// LateTimers is for people: what is wrong with a VM whose guest runs its timers by the processor's time stamp counter, and what to do.
+// LateTimers is a text for people. It says what is wrong with a VM whose operating system runs its
+// timers by the processor's time stamp counter, and what to do.
 const LateTimers = "after a takeover, the VM's timers may be late by as much as the hosts' clocks have drifted apart since the VM was copied: " +
 	"its QEMU was not started by this release of colod. Shut the VM down and start it again; a reboot inside the VM is not enough"
 
@@ -272,7 +279,8 @@ type Event struct {
 	Routine    bool      `json:"routine,omitempty"` // begin or end of a checkpoint; not kept
 }
 
-// Protected reports whether a secondary can take over. Of a pair that does not answer nobody knows.
+// Protected reports whether a secondary can take over. It is false if the status has a Problem,
+// because the state may then be outdated.
 func (st *PairStatus) Protected() bool {
 	return st.Problem == "" && (st.State == pair.Protected.String() || st.State == pair.Checkpointing.String())
 }

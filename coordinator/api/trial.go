@@ -102,7 +102,7 @@ func (c *Client) BeginTrial(ctx context.Context, req TrialRequest, kernel, initr
 	return t, json.NewDecoder(resp.Body).Decode(t)
 }
 
-// LookAtTrial asks how the guest of the trial is.
+// LookAtTrial returns the state of the trial's VM.
 func (c *Client) LookAtTrial(ctx context.Context, req TrialLook) (*Trial, error) {
 	t := new(Trial)
 	return t, c.do(ctx, http.MethodPost, "/v1/trial/look", req, t)
@@ -113,7 +113,7 @@ func (c *Client) KillTrial(ctx context.Context) error {
 	return c.do(ctx, http.MethodPost, "/v1/trial/kill", nil, nil)
 }
 
-// EndTrial removes the guest of the trial from both nodes; none is no error.
+// EndTrial removes the trial's VM from both hosts. It is no error if there is no trial.
 func (c *Client) EndTrial(ctx context.Context) error {
 	return c.do(ctx, http.MethodDelete, "/v1/trial", nil, nil)
 }

@@ -21,7 +21,8 @@ type WitnessAnswer struct {
 	Missing  []string `json:"missing"`  // nodes that could not be asked
 }
 
-// AcceptWitness makes all nodes use a new, empty etcd, with the ownership records that they know.
+// AcceptWitness makes all hosts use a new, empty etcd as their witness, and fills it with the
+// ownership records that they know.
 func (c *Client) AcceptWitness(ctx context.Context, req WitnessRequest) (*WitnessAnswer, error) {
 	a := new(WitnessAnswer)
 	return a, c.do(ctx, http.MethodPost, "/v1/witness/accept", req, a)

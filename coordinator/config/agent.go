@@ -9,9 +9,9 @@ import (
 	"colod/qmp/agent"
 )
 
-// OwnAgent reports whether colod makes the port of the guest's agent.
+// OwnAgent reports whether colod makes the port of the guest agent.
 func (vm *VM) OwnAgent() bool {
-	on, _ := usertext.ParseBool(vm.Agent) // a path is not on
+	on, _ := usertext.ParseBool(vm.Agent) // a path counts as false
 	return on
 }
 
@@ -20,7 +20,8 @@ func (vm *VM) noAgent() bool {
 	return vm.Agent == "" || err == nil && !on
 }
 
-// AgentSocket is the socket of an agent whose port is made by vm.args; empty: there is none.
+// AgentSocket returns the socket of a guest agent whose port is made by vm.args, or "" if there is
+// none.
 func (vm *VM) AgentSocket() string {
 	if vm.OwnAgent() || vm.noAgent() {
 		return ""
@@ -28,7 +29,7 @@ func (vm *VM) AgentSocket() string {
 	return vm.Agent
 }
 
-// completeAgent gives each meaning the one value that other nodes know.
+// completeAgent reduces the spellings of true and false to the one form that other hosts know.
 func (vm *VM) completeAgent() {
 	switch {
 	case vm.OwnAgent():
@@ -52,7 +53,7 @@ func (ck checker) agent(vm *VM, key string) {
 	}
 }
 
-// agentSchema is what an editor knows of the key.
+// agentSchema returns the JSON schema of vm.agent, for editors.
 func agentSchema() map[string]any {
 	return map[string]any{"anyOf": []any{map[string]any{"type": "boolean"}, map[string]any{"type": "string", "pattern": "^(|/.*)$"}}}
 }

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 )
 
-// API configures the ways to the daemon for people and programs.
+// API configures how people and programs reach the daemon.
 type API struct {
 	Socket   string `yaml:"socket" default:"" doc:"Path of the unix socket of the HTTP API; empty means api.sock in run_dir. Everyone who can open it may do everything."`
 	Listen   string `yaml:"listen" default:"" doc:"Address and port for API, web page and metrics over TLS; empty means off. Clients need a certificate or a token."`
@@ -35,7 +35,7 @@ func (ck checker) api(a *API) {
 	}
 }
 
-// complete fills in what follows from other keys; those of c.TLS are complete.
+// complete fills in the values that follow from other keys. c.TLS must be complete already.
 func (a *API) complete(c *Config) {
 	if a.Socket == "" {
 		a.Socket = filepath.Join(c.RunDir, "api.sock")

@@ -6,10 +6,10 @@ import (
 	"slices"
 )
 
-// MaxCards is how many network cards a guest may have.
+// MaxCards is how many network cards a VM may have.
 const MaxCards = 8
 
-// Cards are the guest's network cards. The first one is Network too.
+// Cards returns the VM's network cards. The first card is also in p.Network.
 func (p *Pair) Cards() []Network {
 	if len(p.Networks) > 0 {
 		return p.Networks
@@ -17,7 +17,7 @@ func (p *Pair) Cards() []Network {
 	return []Network{p.Network}
 }
 
-// Bridges are the bridges that the guest is on, each once.
+// Bridges returns the bridges that the VM is on, each once.
 func (p *Pair) Bridges() []string {
 	var names []string
 	for _, n := range p.Cards() {
@@ -28,14 +28,16 @@ func (p *Pair) Bridges() []string {
 	return names
 }
 
-// Card is the pair as if its guest had no other network card than number i, for whoever works on one.
+// Card returns a copy of the VM's configuration that has only network card i, for code that works
+// on one card.
 func (p *Pair) Card(i int) *Pair {
 	c := *p
 	c.Network, c.Networks = p.Cards()[i], nil
 	return &c
 }
 
-// completeCards fills in what follows from other keys. A list of one is the same as network.
+// completeCards fills in the values that follow from other keys. A list with one card becomes the
+// same as the key network.
 func (p *Pair) completeCards() {
 	if len(p.Networks) == 0 {
 		p.Network.complete(0)
@@ -55,7 +57,7 @@ func (n *Network) complete(number int) {
 	n.Uplink = cmp.Or(n.Uplink, n.Tap+"up")
 }
 
-// CardKey is the path of a network card's keys in its pair.
+// CardKey returns the path of a network card's keys within the VM's entry.
 func (p *Pair) CardKey(i int) string {
 	if len(p.Networks) > 0 {
 		return fmt.Sprintf("networks[%d]", i)

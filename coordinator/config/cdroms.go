@@ -9,7 +9,7 @@ import (
 	"colod/qmp"
 )
 
-// cdroms checks the CDs of a pair. images are those of disks, with whose they are.
+// cdroms checks the CDs of a VM. images has the owner of each disk image, by path.
 func (ck checker) cdroms(p *Pair, key string, images map[string]imageOwner) {
 	if n := len(p.CDROMs); n > qmp.MaxCDROMs {
 		ck.bad(key, fmt.Sprintf("%d CD images are listed", n), fmt.Sprintf("list at most %d", qmp.MaxCDROMs))
@@ -28,7 +28,7 @@ func (ck checker) cdroms(p *Pair, key string, images map[string]imageOwner) {
 	}
 }
 
-// hostCDROMs: the images are on this host.
+// hostCDROMs warns of CD images that this host cannot use.
 func (ck checker) hostCDROMs(c *Config, image func(path string) (what, cure string)) {
 	for i := range c.Pairs {
 		for j, path := range c.Pairs[i].CDROMs {

@@ -20,7 +20,8 @@ import (
 	"colod/internal/hardware"
 )
 
-// Config is one node's configuration.
+// Config is one host's configuration. The keys and the Go names keep older words than the manual's:
+// a node is a host, a pair is a VM, and the arbiter is the witness.
 //
 // The tags are the reference: doc is the sentence shown in the example, the
 // schema and the manual, default is the value of an absent key.
@@ -46,12 +47,12 @@ type Config struct {
 
 	// File is the path the configuration was read from.
 	File string `yaml:"-"`
-	// Warnings are mistakes that Check refuses, and with which a daemon runs all the same: an upgrade must not stop
-	// a service that has run with them until now.
+	// Warnings are mistakes that Check refuses, but with which the daemon still runs: an upgrade
+	// must not stop a service that has run with them until now.
 	Warnings Problems `yaml:"-"`
 }
 
-// TLS names the files of the node's identity.
+// TLS names the files of the host's certificate, key and authority.
 type TLS struct {
 	CA   string `yaml:"ca" required:"true" example:"ca.pem" doc:"Certificate of the authority that signed both hosts' certificates."`
 	Cert string `yaml:"cert" required:"true" example:"a.pem" doc:"Certificate of this host; its DNS name is the host's name."`
@@ -64,19 +65,20 @@ type Log struct {
 	Format string `yaml:"format" default:"auto" enum:"auto,console,json" doc:"auto means console on a terminal, and json otherwise."`
 }
 
-// Heartbeat configures the detection of a lost node.
+// Heartbeat configures the detection of a lost host.
 type Heartbeat struct {
 	Interval Duration `yaml:"interval" default:"50ms" doc:"Time between two heartbeats, at least 5ms."`
 	Timeout  Duration `yaml:"timeout" default:"250ms" doc:"Silence after which the other host counts as lost. A value that is too short costs needless takeovers, but no data."`
 }
 
-// Arbiter says where the pairs' records are. Exactly one kind is given.
+// Arbiter configures the witness, which keeps the VMs' ownership records. Exactly one kind is
+// given.
 type Arbiter struct {
 	Etcd *EtcdArbiter `yaml:"etcd" doc:"An etcd cluster, for a site with several hosts. One member on a third machine is enough. Three members also survive the loss of one of them; at least one must run on neither host of the VM."`
 	File *FileArbiter `yaml:"file" other:"true" doc:"Instead of etcd: a directory, for the lab and for development on one host."`
 }
 
-// Limit is how long one question to the arbiter may take.
+// Limit returns how long one request to the witness may take.
 func (a *Arbiter) Limit() time.Duration {
 	if a.Etcd != nil {
 		return a.Etcd.Timeout.D()
@@ -84,7 +86,7 @@ func (a *Arbiter) Limit() time.Duration {
 	return 3 * time.Second
 }
 
-// EtcdArbiter keeps records in an etcd cluster.
+// EtcdArbiter is a witness that keeps the ownership records in an etcd cluster.
 type EtcdArbiter struct {
 	Endpoints  []string `yaml:"endpoints" required:"true" example:"['https://198.51.100.11:2379', 'https://198.51.100.12:2379', 'https://198.51.100.13:2379']" doc:"Client URLs of the members of one cluster, in quotes."`
 	CA         string   `yaml:"ca" default:"" doc:"Certificate of the authority that signed the members' certificates; empty means tls.ca."`
@@ -95,16 +97,16 @@ type EtcdArbiter struct {
 	Timeout    Duration `yaml:"timeout" default:"3s" doc:"How long colod waits for an answer. If a change is not answered in time, colod first finds out whether it happened."`
 }
 
-// Spare makes a node available to pairs that do not list it.
+// Spare makes a host available to VMs that do not list it.
 type Spare struct {
 	Bridge string `yaml:"bridge" default:"" doc:"Bridge for those VMs; empty means that this host is not a spare."`
 	Tap    string `yaml:"tap" default:"colod" doc:"Prefix of the names of their tap devices, followed by a number; at most 6 characters."`
-	// What other nodes write in etcd decides neither which program runs here nor how.
+	// What other hosts write in etcd decides neither which program runs here nor how it runs.
 	QEMU string            `yaml:"qemu" default:"" doc:"QEMU binary for those VMs; empty means vm.qemu of this host's first VM, or qemu-system-x86_64."`
 	Env  map[string]string `yaml:"env" doc:"Environment variables for their QEMU; without the key, vm.env of this host's first VM. A VM whose vm.env has other variables is refused."`
 }
 
-// Fencing configures the command that makes sure that a lost node is off.
+// Fencing configures the command that makes sure that a lost host is off.
 type Fencing struct {
 	Command  []string `yaml:"command" list:"verbatim" doc:"Program and arguments. {node} stands for the lost host and {pair} for the VM. Exit status 0 means that the host is off. Logs name the program only, but while it runs every user of the host can see its arguments: keep a password in a file that the program reads."`
 	Timeout  Duration `yaml:"timeout" default:"30s" doc:"A command that takes longer has failed."`
@@ -114,13 +116,13 @@ type Fencing struct {
 // Used reports whether there is a command.
 func (f *Fencing) Used() bool { return len(f.Command) > 0 }
 
-// FileArbiter keeps records in files of one directory.
+// FileArbiter is a witness that keeps the ownership records in the files of one directory.
 type FileArbiter struct {
 	Path   string `yaml:"path" required:"true" example:"/var/lib/colod/arbiter" doc:"Directory of the records. colod creates it if it does not exist."`
 	Shared bool   `yaml:"shared" default:"false" doc:"Write true only if this path is the same directory on all hosts, for example over NFS, and file locks work there. If each host has a directory of its own, both hosts could become primary."`
 }
 
-// Pair is one protected guest.
+// Pair is the configuration of one protected VM.
 type Pair struct {
 	Name        string      `yaml:"name" required:"true" example:"guest1" doc:"Name of the VM: letters, digits, dot, dash and underscore, at most 48."`
 	Nodes       []PairNode  `yaml:"nodes" required:"true" doc:"The hosts that may run the VM, two or more, in order of preference. The first starts a new VM. Two hosts run it at any time, and the others wait."`
@@ -142,14 +144,14 @@ type Pair struct {
 	Fencing     Fencing     `yaml:"fencing" doc:"Fencing for this VM. Without a command, the general one applies."`
 }
 
-// PairNode is one node of a pair.
+// PairNode is one host of a VM.
 type PairNode struct {
 	Name    string   `yaml:"name" required:"true" example:"a" doc:"Name of the host."`
 	Address string   `yaml:"address" required:"true" example:"198.51.100.1:7420" doc:"Address and port at which the other hosts reach it."`
 	Paths   []string `yaml:"paths" doc:"Its addresses with port on further networks. colod sends heartbeats over all of them, and moves connections to the next one when a network fails."`
 }
 
-// Network describes a network card of the guest and its way to the network.
+// Network describes a network card of the VM, and its connection to the host's network.
 type Network struct {
 	Bridge   string `yaml:"bridge" required:"true" example:"br0" doc:"Existing bridge that the VM joins."`
 	Tap      string `yaml:"tap" required:"true" example:"vm0" doc:"Name of the tap device that colod makes for the VM."`
@@ -161,11 +163,13 @@ type Network struct {
 	VLAN     VLANs  `yaml:"vlan" example:"100" doc:"VLAN of the VM on a VLAN-aware bridge. A VM that tags its frames itself gets a list, such as [10, 20-29, 5 untagged]. Its frames without a tag belong to the VLAN named untagged. Without the key the bridge decides (vlan_default_pvid)."`
 	Isolated bool   `yaml:"isolated" default:"false" encode:"set" doc:"Isolate the VM's port. The bridge carries nothing between two isolated ports."`
 
-	// Number of the card among the guest's, from 0 on; no key.
+	// Number is the card's index among the VM's cards, from 0. It is not a key.
 	Number int `yaml:"-"`
 }
 
-// VM describes the virtual machine.
+// VM describes the VM's virtual hardware, and the QEMU that runs it.
+//
+// The fields from Variables on are not keys of the file. colod sets them before it starts QEMU.
 type VM struct {
 	QEMU      string            `yaml:"qemu" default:"qemu-system-x86_64" doc:"QEMU binary; a bare name is searched in PATH."`
 	Accel     string            `yaml:"accel" default:"auto" enum:"auto,kvm,tcg" doc:"Accelerator; auto takes KVM where it works."`
@@ -190,19 +194,22 @@ type VM struct {
 	OnCrash   string            `yaml:"on_crash" default:"stay" enum:"reboot,stay" encode:"set" doc:"What happens if the VM's operating system crashes or hangs. With reboot, the VM has a panic device (pvpanic) and a watchdog device (i6300esb), and colod reboots a VM that has crashed, up to 3 times within an hour. With stay, it has neither, and waits for a person. The devices are part of the VM's hardware: a change takes effect at its next start (colod set --restart)."`
 	Grace     Duration          `yaml:"grace" default:"3m" doc:"How long the VM may take to shut itself down before colod kills it."`
 
-	// Variables is no key: it is the size of the primary's UEFI variables in bytes, for the copy of a guest that has them.
+	// Variables is the size of the primary's UEFI variables in bytes. It is set for the secondary
+	// of a VM that has them.
 	Variables int64 `yaml:"-"`
-	// RunsOn is no key: it is the accelerator of the primary's VM, kvm or tcg, for the copy of its guest; "": not known.
+	// RunsOn is the accelerator of the primary's QEMU: kvm, tcg, or "" if it is not known. It is
+	// set for the secondary.
 	RunsOn string `yaml:"-"`
-	// Tunnels is no key: it belongs to the copy of a guest whose NIC offers segmentation of tunnels; see qmp.VMConfig.
+	// Tunnels is set for the secondary of a VM whose network card offers segmentation of tunnels.
+	// See qmp.VMConfig.
 	Tunnels bool `yaml:"-"`
-	// Traits is no key: they are chosen when the guest boots, and its copies follow.
+	// Traits are chosen when the VM boots, and its secondaries get the same.
 	Traits hardware.Traits `yaml:"-"`
-	// State is no key: it is the file with the memory that the guest goes on with; "": it boots.
+	// State is the file with the saved memory from which the VM resumes. If it is "", the VM boots.
 	State string `yaml:"-"`
 }
 
-// Disk is one disk of the guest.
+// Disk is one disk of the VM.
 type Disk struct {
 	Path   string `yaml:"path" required:"true" example:"/var/lib/colod-images/guest1.qcow2" doc:"Image file or block device on this host. Of a replicated disk each host has its own: the one that starts the VM for the first time must have it, and colod makes the others."`
 	Format string `yaml:"format" default:"qcow2" enum:"raw,qcow2" doc:"Format of the image."`
@@ -213,7 +220,7 @@ type Disk struct {
 	Zeros  string `yaml:"zeros" default:"keep" enum:"keep,free" encode:"set" doc:"free gives the space of blocks that the VM fills with zeros back to the host, in the images of both hosts."`
 }
 
-// Hold bounds the wait for agreement.
+// Hold has the limits of the comparison timeout.
 type Hold struct {
 	Min Duration `yaml:"min" default:"5ms" doc:"Shortest comparison timeout."`
 	Max Duration `yaml:"max" default:"200ms" doc:"Longest comparison timeout."`
@@ -242,22 +249,23 @@ type Start struct {
 	Delay Duration `yaml:"delay" default:"0s" doc:"How long later VMs wait after this one has started."`
 }
 
-// Verify configures the comparison of the disks of both nodes.
+// Verify configures the regular comparison of the disks of both hosts.
 type Verify struct {
 	Every Duration `yaml:"every" default:"0s" encode:"set" doc:"Time between two comparisons of the disks of both hosts, such as 7d for once a week. They run while the VM is protected. 0s means that there is no regular comparison."`
 	Rate  Size     `yaml:"rate" unit:"/s" default:"32M" encode:"set" doc:"How much of its disks each host reads per second for a comparison. One in the background reads an eighth of that while the VM waits for processors."`
 }
 
-// State configures the state stream.
+// State configures the stream that carries the VM's memory and devices between the hosts.
 type State struct {
 	Encryption string `yaml:"encryption" default:"tls" enum:"tls,plain" doc:"plain sends the VM's memory unencrypted. It is for a dedicated network between the hosts. A change needs a new secondary."`
 	Transport  string `yaml:"transport" default:"auto" enum:"auto,copy" doc:"How this host moves the state between QEMU and the network. auto lets the kernel move it where possible (encryption plain). copy always copies."`
-	// Differences is left out for older nodes when colod chooses: it is the sending node's matter.
+	// With the value auto, EncodePair leaves Differences out, because older hosts refuse the key.
+	// Only the sending host needs the value.
 	Differences Room `yaml:"differences" default:"auto" encode:"set" doc:"Memory that each host uses per VM to remember its pages as they were sent, so that a checkpoint sends only what has changed in them, where that is faster. It shortens the pause at 1 Gbit/s. auto is a sixteenth of the VM's memory, but at least 64M and at most 256M. 0M sends whole pages."`
 }
 
-// Load reads, checks and completes the file for a daemon. The error is a
-// Problems when the file could be read.
+// Load reads, checks and completes the file for a daemon. If the file could be read, the error is
+// of type [Problems].
 func Load(path string) (*Config, error) {
 	data, err := read(path)
 	if err != nil {
@@ -266,7 +274,7 @@ func Load(path string) (*Config, error) {
 	return Parse(path, data)
 }
 
-// LoadToExtend reads a file as Load does, also one that waits for its first pair.
+// LoadToExtend is like Load, but also accepts a file that lists no VM yet.
 func LoadToExtend(path string) (*Config, error) {
 	data, err := read(path)
 	if err != nil {
@@ -280,16 +288,17 @@ func LoadToExtend(path string) (*Config, error) {
 	return c, nil
 }
 
-// Host says what is wrong with a part of this host, and the cure; both are "" if nothing is.
+// Host has the checks that need to look at this host. Each returns what is wrong and how to fix it,
+// or "" for both if nothing is wrong.
 type Host struct {
-	Bridge func(n Network) (key, what, cure string) // key of n
+	Bridge func(n Network) (key, what, cure string) // key is below network
 	CDROM  func(path string) (what, cure string)
-	Guest  func(vm *VM) (key, what, cure string) // key of vm
+	// Guest checks whether this host's QEMU can run the VM. key is below vm.
+	Guest func(vm *VM) (key, what, cure string)
 }
 
-// Check reads a file as Load does, for a person who is about to use it:
-// warnings are problems too. host is asked if the file is for this host, and
-// may be nil.
+// Check reads a file as Load does, for a person who is about to use it, so warnings count as
+// problems too. The checks of host run only if the file is for this host. host may be nil.
 func Check(path string, host *Host) (*Config, error) {
 	data, err := read(path)
 	if err != nil {
@@ -298,13 +307,13 @@ func Check(path string, host *Host) (*Config, error) {
 	return CheckText(path, data, host)
 }
 
-// CheckText is Check for what is to become the content of a file.
+// CheckText is like Check, for a text that is to become the content of the file at path.
 func CheckText(path string, data []byte, host *Host) (*Config, error) {
 	c, d := parse(path, data)
 	if host != nil && isHere(c.Listen) {
 		checker{d}.hostBridges(c, host.Bridge)
 		checker{d}.hostCDROMs(c, host.CDROM)
-		checker{d}.hostGuests(c, host.Guest)
+		checker{d}.checkVMsOnHost(c, host.Guest)
 	}
 	if all := append(d.problems, d.warnings...); len(all) > 0 {
 		return nil, sorted(all)
@@ -315,7 +324,7 @@ func CheckText(path string, data []byte, host *Host) (*Config, error) {
 func read(path string) ([]byte, error) {
 	data, err := os.ReadFile(path)
 	switch {
-	case errors.Is(err, fs.ErrPermission): // root's colod config check finds nothing wrong
+	case errors.Is(err, fs.ErrPermission): // colod config check, run as root, would not show this
 		return nil, fmt.Errorf("read configuration: %w; run this as root, or let the service's user read it: chown root:colod %s; chmod 640 %[2]s", err, path)
 	case err != nil:
 		return nil, fmt.Errorf("read configuration: %w", err)
@@ -323,8 +332,8 @@ func read(path string) ([]byte, error) {
 	return data, nil
 }
 
-// Parse checks data as the content of the file path. The error is a
-// Problems with every problem found.
+// Parse checks data as the content of the file at path. The error is of type [Problems], and has
+// every problem found.
 func Parse(path string, data []byte) (*Config, error) {
 	c, d := parse(path, data)
 	if len(d.problems) > 0 {
@@ -347,7 +356,7 @@ func parse(path string, data []byte) (*Config, *decoder) {
 	return c, d
 }
 
-// complete fills in what follows from other keys.
+// complete fills in the values that follow from other keys.
 func (c *Config) complete() {
 	dir := filepath.Dir(c.File)
 	files := []*string{&c.TLS.CA, &c.TLS.Cert, &c.TLS.Key}
@@ -371,7 +380,7 @@ func (c *Config) complete() {
 	}
 }
 
-// absolute makes relative paths those below dir; an empty one stays.
+// absolute resolves relative paths against dir. An empty path stays empty.
 func absolute(dir string, paths ...*string) {
 	for _, p := range paths {
 		if *p != "" && !filepath.IsAbs(*p) {
@@ -380,8 +389,7 @@ func absolute(dir string, paths ...*string) {
 	}
 }
 
-// Peers are the names of the other nodes of the pair as seen from node, in
-// the order of the list.
+// Peers returns the names of the VM's hosts other than node, in the order of the list.
 func (p *Pair) Peers(node string) []string {
 	var names []string
 	for _, n := range p.Nodes {
@@ -392,7 +400,7 @@ func (p *Pair) Peers(node string) []string {
 	return names
 }
 
-// NodeOf is the entry of the named node; its Name is "" if it is not listed.
+// NodeOf returns the entry of the named host. Its Name is "" if the VM does not list that host.
 func (p *Pair) NodeOf(name string) PairNode {
 	for _, n := range p.Nodes {
 		if n.Name == name {
@@ -402,8 +410,7 @@ func (p *Pair) NodeOf(name string) PairNode {
 	return PairNode{}
 }
 
-// Addresses are the TCP addresses at which the node can be reached, the first
-// one preferred.
+// Addresses returns the TCP addresses at which the host can be reached, the preferred one first.
 func (n PairNode) Addresses() []string {
 	if n.Address == "" {
 		return nil
@@ -411,16 +418,17 @@ func (n PairNode) Addresses() []string {
 	return append([]string{n.Address}, n.Paths...)
 }
 
-// First reports whether node is the speaker of a new pair.
+// First reports whether node is the host that becomes the primary of a new VM.
 func (p *Pair) First(node string) bool { return len(p.Nodes) > 0 && p.Nodes[0].Name == node }
 
-// HardwareAddr is the guest's MAC address; the configuration has been checked.
+// HardwareAddr returns the card's MAC address. The configuration must have been checked.
 func (n *Network) HardwareAddr() net.HardwareAddr {
 	a, _ := net.ParseMAC(n.MAC)
 	return a
 }
 
-// KeptCertificate is the file in which colod keeps the last certificate of a purpose that could be used, with its key.
+// KeptCertificate returns the file in which colod keeps the last usable certificate for a purpose,
+// with its key.
 func (c *Config) KeptCertificate(purpose string) string {
 	return filepath.Join(c.StateDir, "certificates", purpose)
 }

@@ -190,7 +190,7 @@ func TestEtcd(t *testing.T) {
 	}
 }
 
-// TestSeveralNodes: a pair may list more than two nodes, with several paths.
+// TestSeveralNodes: a VM may list more than two hosts, with several paths.
 func TestSeveralNodes(t *testing.T) {
 	three := strings.Replace(good, `{name: a, address: "198.51.100.1:7420"}`, `{name: a, address: "198.51.100.1:7420", paths: ["203.0.113.1:7421"]}, {name: c, address: "198.51.100.3:7420"}`, 1)
 	c, err := Parse("x.yaml", []byte(three))
@@ -284,7 +284,7 @@ func unreadable(t *testing.T) string {
 	return <-said
 }
 
-// TestLoadToExtend: colod import reads a file that waits for its first pair. Other mistakes in it are found.
+// TestLoadToExtend: colod import reads a file that waits for its first VM. Other mistakes in it are found.
 func TestLoadToExtend(t *testing.T) {
 	head, _, _ := strings.Cut(good, "pairs:")
 	path := filepath.Join(t.TempDir(), "colod.yaml")
@@ -384,7 +384,7 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-// FuzzPair: a description that stands in etcd gives a pair that can be written again, or problems.
+// FuzzPair: a description that stands in etcd gives a VM that can be written again, or problems.
 func FuzzPair(f *testing.F) {
 	c, err := Parse("x.yaml", []byte(good))
 	must.OK(f, err)
@@ -408,8 +408,8 @@ func FuzzPair(f *testing.F) {
 	})
 }
 
-// TestEncodePair: what another node reads is the same pair, with its own
-// devices; what is not a pair is refused.
+// TestEncodePair: what another host reads is the same VM, with its own
+// devices; what is not a VM is refused.
 func TestEncodePair(t *testing.T) {
 	c, err := Parse("x.yaml", []byte(good))
 	must.OK(t, err)

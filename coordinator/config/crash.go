@@ -5,10 +5,10 @@ import (
 	"strings"
 )
 
-// RebootCrashed reports whether colod reboots a guest that has crashed.
+// RebootCrashed reports whether colod reboots a VM that has crashed.
 func (vm *VM) RebootCrashed() bool { return vm.OnCrash == "reboot" }
 
-// crash looks for what stands against a reboot by colod.
+// crash refuses keys and QEMU arguments that conflict with on_crash: reboot.
 func (ck checker) crash(vm *VM, key string) {
 	if !vm.RebootCrashed() {
 		return

@@ -20,14 +20,14 @@ import (
 // maxFile bounds the configuration file.
 const maxFile = 1 << 20
 
-// decoder walks a YAML tree beside the configuration's types. It is used
-// instead of the library's own decoding because that stops at the first
-// error and has no position for values that a type's own method refuses.
+// decoder walks a YAML tree and the configuration's types together. It replaces the library's own
+// decoding, which stops at the first error, and has no position for values that a type's own method
+// refuses.
 type decoder struct {
 	file     string
 	problems Problems
 	warnings Problems         // see Config.Warnings
-	pos      map[string]place // key path -> where it stands, for checks that follow
+	pos      map[string]place // position of each key path, for the later checks
 	broken   bool             // the tree could not be read at all
 }
 
@@ -52,8 +52,7 @@ func decode(file string, data []byte, out any) *decoder {
 	return d
 }
 
-// parse reads the text into a tree. The library is kept at arm's length: a
-// panic in it becomes a problem of the file.
+// parse reads the text into a tree. A panic in the YAML library becomes a problem of the file.
 func (d *decoder) parse(data []byte) (body ast.Node) {
 	d.broken = true
 	defer func() {
@@ -75,7 +74,8 @@ func (d *decoder) parse(data []byte) (body ast.Node) {
 			d.problems = append(d.problems, p)
 			return nil
 		}
-		d.warnings = append(d.warnings, p) // in a comment it does no harm, and a daemon has run with it
+		// Only a warning: the bad bytes are in a comment, and a daemon has run with them.
+		d.warnings = append(d.warnings, p)
 	}
 	f, err := parser.ParseBytes(data, 0, parser.AllowDuplicateMapKey())
 	if err != nil {
@@ -113,7 +113,8 @@ func (d *decoder) parse(data []byte) (body ast.Node) {
 	return nil
 }
 
-// pastedSpace finds a space that YAML does not take for one, in the line of a mistake or beside it.
+// pastedSpace finds a Unicode space that YAML does not accept as a space, in the given line or next
+// to it.
 func pastedSpace(text []byte, line int) (place, bool) {
 	for i, l := range strings.Split(string(text), "\n") {
 		if at := strings.IndexAny(l, "\u00a0\u2007\u202f\u3000"); at >= 0 && i+1 >= line-1 && i+1 <= line+1 {
@@ -159,7 +160,7 @@ func (d *decoder) problem(p place, key, what, cure string) Problem {
 	return Problem{File: d.file, Line: p.line, Column: p.column, Key: key, What: what, Cure: cure}
 }
 
-// value reads node into v, whose key path is key and whose description is sf.
+// value reads the YAML node n into v, whose key path is key and whose struct field is sf.
 func (d *decoder) value(n ast.Node, v reflect.Value, key string, sf reflect.StructField) {
 	if _, seen := d.pos[key]; !seen {
 		d.pos[key] = at(n)
@@ -198,8 +199,8 @@ func (d *decoder) value(n ast.Node, v reflect.Value, key string, sf reflect.Stru
 	}
 }
 
-// addWrongKind reports a node that is not what the key takes. Below notify it leaves out the value,
-// which may hold a token.
+// addWrongKind reports a YAML node of the wrong kind for its key. Below notify it leaves out the
+// value, which may hold a token.
 func (d *decoder) addWrongKind(n ast.Node, key, want, cure string) {
 	what := want + " is expected here"
 	if _, isValue := scalarText(n); !isValue || !isBelowNotify(key) {
@@ -208,7 +209,8 @@ func (d *decoder) addWrongKind(n ast.Node, key, want, cure string) {
 	d.add(at(n), key, what, cure)
 }
 
-// entries are the key-value nodes of a mapping, or nil and a problem.
+// entries returns the key-value nodes of a mapping. If n is no mapping, it adds a problem and
+// returns false.
 func (d *decoder) entries(n ast.Node, key, want string) ([]*ast.MappingValueNode, bool) {
 	switch m := n.(type) {
 	case *ast.MappingNode:
@@ -275,7 +277,7 @@ func (d *decoder) mapping(n ast.Node, v reflect.Value, key string) {
 	}
 }
 
-// key is the name of an entry.
+// key returns the name and the position of an entry of a mapping.
 func (d *decoder) key(e *ast.MappingValueNode, parent string) (string, place, bool) {
 	p := at(e.Key)
 	switch k := e.Key.(type) {
@@ -289,8 +291,9 @@ func (d *decoder) key(e *ast.MappingValueNode, parent string) (string, place, bo
 	return "", p, false
 }
 
-// splitItems reads a list of texts that is written with commas. The tag list is "paths" for one of
-// files, and "verbatim" for one whose items have commas of their own.
+// splitItems reads a list of strings that is written as one scalar with commas. The struct tag list
+// is "paths" for a list of files, and "verbatim" for a list that is never split, because its items
+// have commas of their own.
 func splitItems(n ast.Node, sf reflect.StructField) (items []string) {
 	text, ok := scalarText(n)
 	switch form := sf.Tag.Get("list"); {
@@ -366,7 +369,8 @@ func (d *decoder) scalar(n ast.Node, v reflect.Value, key string, sf reflect.Str
 		d.add(at(n), key, what, cure)
 		return
 	}
-	if word, why, ok := strings.Cut(sf.Tag.Get("refused"), "="); ok && strings.EqualFold(text, word) { // known, and not offered
+	// The tag refused names a value that colod knows and does not offer, with the reason.
+	if word, why, ok := strings.Cut(sf.Tag.Get("refused"), "="); ok && strings.EqualFold(text, word) {
 		what, cure, _ := strings.Cut(why, "; ")
 		d.add(at(n), key, what, cure)
 		return
@@ -528,7 +532,7 @@ func setDefaults(v reflect.Value) {
 	}
 }
 
-// nearest is the name at most two edits away from s, or "".
+// nearest returns the name that is closest to s and at most two edits away, or "".
 func nearest(s string, names []string) string {
 	best, bestD := "", 3
 	for _, n := range names {

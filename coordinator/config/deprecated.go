@@ -1,8 +1,8 @@
 package config
 
-// Peer returns the first node of the pair that is not node, or the zero value.
+// Peer returns the VM's first host that is not node, or the zero value.
 //
-// Deprecated: Use Pair.Nodes, because a pair can have more than two nodes.
+// Deprecated: Use Pair.Nodes, because a VM can have more than two hosts.
 func (p *Pair) Peer(node string) PairNode {
 	for _, other := range p.Nodes {
 		if other.Name != node {

@@ -14,13 +14,13 @@ var (
 	worldWideName = lazyre.New(`^0x[0-9a-fA-F]{16}$`)
 )
 
-// imageOwner is the part of a pair that uses an image file.
+// imageOwner is the part of a VM that uses an image file.
 type imageOwner struct {
 	name   string // for messages
 	shared bool   // other shared disks may use the file too
 }
 
-// disks checks the disks of a pair. images remembers whose an image is.
+// disks checks the disks of a VM. It adds the owner of each image to images, by path.
 func (ck checker) disks(p *Pair, key string, images map[string]imageOwner) {
 	if n := len(p.Disks); n > disk.MaxDisks {
 		ck.bad(key, fmt.Sprintf("%d disks are listed", n), fmt.Sprintf("list at most %d", disk.MaxDisks))

@@ -10,10 +10,15 @@ import (
 	"colod/internal/util/usertext"
 )
 
-// errByHand is for files that are written in a way that the functions below do not understand.
+// This file edits the list of VMs (the key pairs) in the text of a configuration file. It works on
+// lines, so that comments and layout stay. It then decodes the result, and refuses the edit if
+// anything else has changed.
+
+// errByHand is for files whose layout the functions below do not understand.
 var errByHand = errors.New("the pairs section is written in a form that colod does not change: change it yourself")
 
-// AddPair puts an entry, as colod import prints it, at the end of the list pairs in the text of the file path. All other text stays.
+// AddPair appends a VM's entry, as colod import prints it, to the list pairs in the text of the
+// file at path. All other text stays.
 func AddPair(path string, text []byte, entry string) ([]byte, error) {
 	l, err := listIn(path, text)
 	if err != nil {
@@ -33,7 +38,8 @@ func AddPair(path string, text []byte, entry string) ([]byte, error) {
 	text, err = l.changed(path, slices.Insert(l.lines, l.end, lines...), func(was []Pair, is []Pair) bool {
 		return len(is) == len(was)+1 && samePairs(is[:len(was)], was)
 	})
-	if err != nil { // not asked first, because an entry may use anchors of the file
+	// The entry is checked by itself only now, because it may use anchors of the file.
+	if err != nil {
 		if d := decode("the entry", []byte(strings.Join(item, "\n")), &Pair{}); d.broken {
 			return nil, d.sorted()
 		}
@@ -41,7 +47,8 @@ func AddPair(path string, text []byte, entry string) ([]byte, error) {
 	return text, err
 }
 
-// YAML that is cut off after a whole line is still YAML, so these comments show that an entry is whole.
+// YAML that is cut off after a whole line is still valid, so these comments show that an entry is
+// complete.
 const (
 	endFollows = "# colod config add expects the last line of this entry: " + endOfEntry
 	endOfEntry = "# end of entry"
@@ -92,7 +99,7 @@ func readEntry(entry string) ([]string, error) {
 	return lines, nil
 }
 
-// RemovePair takes the named pair out of the text of the file path. All other text stays.
+// RemovePair removes the named VM from the text of the file at path. All other text stays.
 func RemovePair(path string, text []byte, name string) ([]byte, error) {
 	l, err := listIn(path, text)
 	if err != nil {
@@ -117,16 +124,16 @@ func RemovePair(path string, text []byte, name string) ([]byte, error) {
 	})
 }
 
-// list is where the list pairs stands in a text.
+// list is the position of the list pairs in a text.
 type list struct {
-	was    *Config
+	was    *Config // the text before the edit, decoded
 	lines  []string
 	crlf   bool
 	head   int    // line of the key
-	title  string // this line without the value []
-	items  []int  // first lines
+	title  string // that line without the value []
+	items  []int  // first line of each item
 	indent int    // of the items
-	end    int    // line behind the last item
+	end    int    // line after the last item
 }
 
 func listIn(path string, text []byte) (*list, error) {
@@ -171,7 +178,8 @@ func listIn(path string, text []byte) (*list, error) {
 	return l, nil
 }
 
-// back is the first of the blank lines and comments before a line. Comments that are indented deeper than what stands there belong to what is above them.
+// back returns the first of the blank lines and comments that precede a line. It stops at a comment
+// that is indented deeper than indent, because that comment belongs to the lines above it.
 func (l *list) back(line, indent int) int {
 	for line > l.head+1 {
 		plain := strings.TrimLeft(l.lines[line-1], " \t")
@@ -183,7 +191,8 @@ func (l *list) back(line, indent int) int {
 	return line
 }
 
-// changed is the new text, if it says the same as the old one but for the pairs.
+// changed joins the lines into the new text. It fails unless right accepts the new list of VMs, and
+// all other keys have kept their values.
 func (l *list) changed(path string, lines []string, right func(was, is []Pair) bool) ([]byte, error) {
 	sep := "\n"
 	if l.crlf {
@@ -206,7 +215,7 @@ func samePairs(a, b []Pair) bool {
 	return slices.EqualFunc(a, b, func(a, b Pair) bool { return reflect.DeepEqual(a, b) })
 }
 
-// hasIn is whether a problem is in a key that begins so.
+// hasIn reports whether there is a problem in a key with the given prefix.
 func (d *decoder) hasIn(key string) bool {
 	return slices.ContainsFunc(d.problems, func(p Problem) bool { return strings.HasPrefix(p.Key, key) })
 }

@@ -11,10 +11,9 @@ import (
 	"colod/internal/hardware"
 )
 
-// EncodePair writes the description of a pair as JSON with the keys of the
-// file, so that another node can read it with DecodePair. It holds no fencing
-// command, because each node has its own, and of the environment only the
-// names: both may hold passwords, and other nodes use neither.
+// EncodePair writes the description of a VM as JSON with the keys of the file, so that another host
+// can read it with DecodePair. It omits the fencing command, because each host has its own, and the
+// values of the environment. Both may hold passwords, and other hosts use neither.
 func EncodePair(p *Pair) ([]byte, error) {
 	told := *p
 	told.VM.Env = maps.Clone(p.VM.Env)
@@ -24,8 +23,8 @@ func EncodePair(p *Pair) ([]byte, error) {
 	out := plain(reflect.ValueOf(told))
 	if keys, ok := out.(map[string]any); ok {
 		delete(keys, "fencing")
-		delete(keys, "start")               // 0011e8a6 refuses it
-		delete(keys, "keep_slow_secondary") // bbf56c3f does
+		delete(keys, "start")               // release 0011e8a6 refuses this key
+		delete(keys, "keep_slow_secondary") // release bbf56c3f refuses this key
 		delete(keys["vm"].(map[string]any), "boot_cd")
 		if len(p.Networks) > 0 {
 			delete(keys, "network") // it is the first of networks
@@ -55,7 +54,9 @@ func plain(v reflect.Value) any {
 				continue
 			}
 			value := plain(fv)
-			if f.sf.Tag.Get("encode") == "set" && (fv.IsZero() || fmt.Sprint(value) == f.sf.Tag.Get("default")) { // older nodes refuse the key, and are as it says
+			// A key with the tag encode:"set" is left out while it has its default. Older hosts
+			// refuse the key, and behave as the default says.
+			if f.sf.Tag.Get("encode") == "set" && (fv.IsZero() || fmt.Sprint(value) == f.sf.Tag.Get("default")) {
 				continue
 			}
 			if keys, ok := value.(map[string]any); ok && len(keys) == 0 && f.sf.Tag.Get("encode") == "set" {
@@ -80,10 +81,10 @@ func plain(v reflect.Value) any {
 	return v.Interface()
 }
 
-// DecodePair reads what EncodePair wrote on another node, and checks it as
-// strictly as a file, for use on a node that need not be in its list. name is
-// shown in problems in the place of a file's. The devices that belong to the
-// other node are replaced by bridge and tap. A VM on the bridge colod-test stays on it.
+// DecodePair reads what EncodePair wrote on another host, and checks it as strictly as a file. This
+// host need not be in the VM's list of hosts. Problems show name in place of a file name. bridge
+// and tap replace the network devices of the other host, but a VM on the bridge colod-test stays on
+// that bridge.
 func DecodePair(name string, data []byte, bridge, tap string) (*Pair, error) {
 	return decodePair(name, data, func(p *Pair) error {
 		if n := len(p.Networks); n > 1 {
@@ -97,7 +98,8 @@ func DecodePair(name string, data []byte, bridge, tap string) (*Pair, error) {
 	})
 }
 
-// CheckPair reads an entry of the list pairs, and checks it as strictly as a file. name is shown in problems in the place of a file's.
+// CheckPair reads one VM's entry of the list pairs, and checks it as strictly as a file. Problems
+// show name in place of a file name.
 func CheckPair(name string, data []byte) (*Pair, error) {
 	return decodePair(name, data, func(*Pair) error { return nil })
 }
@@ -110,7 +112,7 @@ func decodePair(name string, data []byte, place func(*Pair) error) (*Pair, error
 			return nil, err
 		}
 		c := &Config{Pairs: []Pair{*p}}
-		ck := checker{shifted(d)}
+		ck := checker{wrapAsFirstEntry(d)}
 		ck.pairs(c)
 		d.problems = ck.d.problems
 	}
@@ -124,8 +126,9 @@ func decodePair(name string, data []byte, place func(*Pair) error) (*Pair, error
 	return p, nil
 }
 
-// shifted is the decoder of one pair in the place of a list of one.
-func shifted(d *decoder) *decoder {
+// wrapAsFirstEntry takes the decoder of a single VM's entry, and returns one in which that entry is
+// pairs[0], as the checks expect.
+func wrapAsFirstEntry(d *decoder) *decoder {
 	s := &decoder{file: d.file, problems: d.problems, pos: map[string]place{"pairs": {}}}
 	for key, at := range d.pos {
 		if key == "" {

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// FormatEntry writes a pair as an item of the list pairs, for [AddPair]. Keys that have their
-// default are left out.
+// FormatEntry writes a VM as an item of the list pairs, for [AddPair]. Keys that have their default
+// are left out.
 func FormatEntry(p *Pair) string {
 	one := *p
 	if len(one.Networks) > 0 {

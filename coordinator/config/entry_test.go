@@ -7,7 +7,7 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestFormatEntry: a description that has gone through a backup is the same pair in another file.
+// TestFormatEntry: a description that has gone through a backup is the same VM in another file.
 func TestFormatEntry(t *testing.T) {
 	const head = `node: a
 listen: 198.51.100.1:7420

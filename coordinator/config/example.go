@@ -8,9 +8,10 @@ import (
 	"strings"
 )
 
-// Example is a complete configuration file: every key with its sentence,
-// required keys with an example value, the others commented out with their
-// defaults.
+// This file makes the example configuration and the JSON schema from the struct tags of Config.
+
+// Example returns a complete configuration file, with every key and its description. Required keys
+// have an example value, and the others are commented out with their defaults.
 func Example() string {
 	var b strings.Builder
 	b.WriteString("# Configuration of colod. Keys behind a # show their defaults, keys behind ## another choice.\n")
@@ -18,8 +19,8 @@ func Example() string {
 	return b.String()
 }
 
-// writeExample writes the keys of a type. off stands before keys that may be
-// left out; it is empty within a block that is commented out as a whole.
+// writeExample writes the keys of a type. off is the prefix of optional keys. It is empty within a
+// block that is commented out as a whole.
 func writeExample(b *strings.Builder, t reflect.Type, depth int, item bool, off string) {
 	for i, f := range fieldsOf(t) {
 		pad := strings.Repeat("  ", depth)
@@ -45,7 +46,8 @@ func writeExample(b *strings.Builder, t reflect.Type, depth int, item bool, off 
 		case ft == vlansType:
 			fmt.Fprintf(b, "%s## %s: %s\n", lead, f.name, f.sf.Tag.Get("example"))
 		case f.sf.Tag.Get("other") == "true":
-			// The other of two: with two signs, so that taking one kind of sign off leaves a file that can be used.
+			// An alternative to another key gets ##, so that removing every single # leaves a valid
+			// file.
 			fmt.Fprintf(b, "%s## %s:\n", lead, f.name)
 			var in strings.Builder
 			if ft.Kind() == reflect.Slice {

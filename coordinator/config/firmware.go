@@ -6,10 +6,11 @@ import (
 	"strings"
 )
 
-// UEFI reports whether the guest boots by UEFI.
+// UEFI reports whether the VM boots by UEFI.
 func (vm *VM) UEFI() bool { return vm.Firmware == "uefi" }
 
-// firmware checks where the UEFI variables of a pair are. images are those of disks, with whose they are.
+// firmware checks the path of a VM's UEFI variables. images has the owner of each image file, by
+// path.
 func (ck checker) firmware(p *Pair, key string, images map[string]imageOwner) {
 	k, path := key+".nvram", p.VM.NVRAM
 	if path == "" {

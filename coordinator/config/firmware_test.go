@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestFirmware: a guest boots by BIOS unless the file says otherwise, and other nodes are told of nothing then.
+// TestFirmware: a VM boots by BIOS unless the file says otherwise, and its description for other hosts then lacks the key.
 func TestFirmware(t *testing.T) {
 	with := func(vm string) string { return change(t, good, "[-rtc, base=utc]", "[-rtc, base=utc]"+vm) }
 	for _, c := range []struct {

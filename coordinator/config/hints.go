@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// usualNames are the keys that the words of qm, virsh and QEMU mean. By spelling, cpus would lead to cpu.
+// usualNames maps words of qm, virsh and QEMU to the keys that mean the same. A suggestion by
+// spelling alone would lead from cpus to cpu.
 var usualNames = map[string]string{
 	"cpus": "smp", "vcpu": "smp", "vcpus": "smp", "cores": "smp", "sockets": "smp", "threads": "smp", "processors": "smp", "maxvcpus": "smp",
 	"ram": "memory", "mem": "memory", "maxmem": "memory", "maxmemory": "memory", "currentmemory": "memory",
@@ -21,7 +22,7 @@ var usualNames = map[string]string{
 	"email": "to", "mailto": "to", "smtp": "server", "maxfiles": "keep", "retention": "keep",
 }
 
-// Answers to such words where colod has no key for them.
+// Hints for words of those programs for which colod has no key.
 const (
 	hintStart = "none is needed, because a VM that was running starts again with its hosts"
 	hintDisk  = "colod disk add gives a VM a disk, and colod disk resize enlarges one"
@@ -39,7 +40,8 @@ func isKeyOfVM(name string) bool {
 	return slices.ContainsFunc(fieldsOf(reflect.TypeFor[VM]()), func(f field) bool { return f.name == name })
 }
 
-// suggestKey returns what to write in place of an unknown key, or "". names are the keys at its place.
+// suggestKey returns what to write in place of an unknown key, or "". names are the valid keys at
+// that place.
 func suggestKey(word string, names []string) string {
 	word = strings.ReplaceAll(strings.ToLower(word), "-", "_")
 	stem := strings.TrimRight(word[strings.LastIndex(word, ".")+1:], "0123456789") // net0, vm.cores

@@ -18,7 +18,7 @@ import (
 // is always network, and the others are networks[1] and so on. A value is text: a scalar as it is,
 // without quotes, and a list in YAML's flow style.
 
-// ListValues returns the value of each key of a pair.
+// ListValues returns the value of each key of a VM.
 func (p *Pair) ListValues() map[string]string {
 	rest := *p
 	rest.Network, rest.Networks = p.Cards()[0], nil
@@ -30,7 +30,7 @@ func (p *Pair) ListValues() map[string]string {
 	return values
 }
 
-// ListValues returns the value of each key of the node, without the pairs.
+// ListValues returns the value of each key of the host, without the VMs.
 func (c *Config) ListValues() map[string]string {
 	values := map[string]string{}
 	listValues(reflect.ValueOf(*c), "", values)
@@ -38,7 +38,7 @@ func (c *Config) ListValues() map[string]string {
 	return values
 }
 
-// ListDefaults returns the default of each key of a pair with one disk and one network card.
+// ListDefaults returns the default of each key of a VM with one disk and one network card.
 func ListDefaults() map[string]string {
 	p := Pair{Disks: make([]Disk, 1)}
 	setDefaults(reflect.ValueOf(&p).Elem())
@@ -87,9 +87,9 @@ func formatValue(v reflect.Value) string {
 	return strings.TrimSpace(text.String())
 }
 
-// SetValue changes one key of a pair. A key of the disk behind the last one adds that disk, and so
-// does the tap of a network card. Copies of the pair are not affected.
-// The result is not checked: see [Pair.FindProblems].
+// SetValue changes one key of a VM. Setting a key of the disk after the last one adds that disk,
+// and setting the tap of the network card after the last one adds that card. Other copies of *p are
+// not affected. The result is not checked: see [Pair.FindProblems].
 func (p *Pair) SetValue(key, text string) error {
 	p.Disks, p.Networks = slices.Clone(p.Disks), slices.Clone(p.Networks)
 	if n := len(p.Cards()); key == fmt.Sprintf("networks[%d].tap", n) && n < MaxCards {
@@ -108,7 +108,7 @@ func (p *Pair) SetValue(key, text string) error {
 	return nil
 }
 
-// SetValue changes one key of the node. The result is not checked: see [Config.FindProblems].
+// SetValue changes one key of the host. The result is not checked: see [Config.FindProblems].
 func (c *Config) SetValue(key, text string) error {
 	if err := setValue(reflect.ValueOf(c).Elem(), key, text); err != nil {
 		return fmt.Errorf("%s: %w", key, err)
@@ -146,8 +146,8 @@ func setValue(v reflect.Value, key, text string) error {
 	return readValue(v, sf, text)
 }
 
-// readValue replaces v. A list of texts or of mappings may be given as its only item, and most lists
-// of texts with commas.
+// readValue replaces v with the value that text describes. A list with one item may be written as
+// just that item, and most lists of strings may be written with commas.
 func readValue(v reflect.Value, sf reflect.StructField, text string) error {
 	quoted, _ := json.Marshal(text) // never fails
 	source := string(quoted)
@@ -178,7 +178,8 @@ func readValue(v reflect.Value, sf reflect.StructField, text string) error {
 	return nil
 }
 
-// FindProblems checks a pair as [Check] does. Each problem is a line that begins with its key.
+// FindProblems checks a VM's configuration as [Check] does. Each problem is a line that begins with
+// its key.
 func (p *Pair) FindProblems() []string {
 	text, err := EncodePair(p)
 	if err != nil {
@@ -187,13 +188,13 @@ func (p *Pair) FindProblems() []string {
 	read := &Pair{}
 	d := decode("", text, read)
 	if !d.broken {
-		d = shifted(d)
+		d = wrapAsFirstEntry(d)
 		checker{d}.pairs(&Config{Pairs: []Pair{*read}})
 	}
 	return formatProblems(d, func(key string) string { return strings.TrimPrefix(key, "pairs[0].") })
 }
 
-// FindProblems checks the node's keys below the given ones as [Check] does. Each problem is a line
+// FindProblems checks the host's keys below the given keys as [Check] does. Each problem is a line
 // that begins with its key.
 func (c *Config) FindProblems(below ...string) []string {
 	node := *c

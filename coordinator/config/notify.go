@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// Notify says who is to know when a guest is in danger.
+// Notify configures who gets a message when a VM is in danger.
 type Notify struct {
 	After   Duration `yaml:"after" default:"5m" doc:"How long a VM may be unprotected before a message is sent, and how long a fault such as an unreachable witness may last. Takeovers and interruptions of the service are reported within 30s."`
 	Mail    Mail     `yaml:"mail" doc:"Mail to people."`
@@ -21,7 +21,7 @@ type Notify struct {
 	CA      string   `yaml:"ca" default:"" doc:"Certificate of an authority that signed the certificates of your own mail or web server."`
 }
 
-// Mail is the way by mail.
+// Mail configures messages by mail.
 type Mail struct {
 	To            []string `yaml:"to" required:"true" example:"[admin@example.org]" doc:"Addresses of the recipients."`
 	From          string   `yaml:"from" default:"" doc:"Address of the sender; empty means the user, if that is an address, and otherwise colod at this host's name."`
@@ -35,14 +35,14 @@ type Mail struct {
 	OAuthScope    string   `yaml:"oauth_scope" default:"https://outlook.office365.com/.default" doc:"Scope of the token. The default is that of Microsoft 365."`
 }
 
-// Webhook is the way to a web address.
+// Webhook configures messages to a web address.
 type Webhook struct {
 	URL        string `yaml:"url" required:"true" example:"https://hooks.example.org/colod" doc:"The address. Logs and colod status show its host only."`
 	HeaderFile string `yaml:"header_file" default:"" doc:"File with HTTP headers, one per line, such as 'Authorization: Bearer TOKEN'. The user colod must be able to read it."`
 	Service    string `yaml:"service" default:"auto" enum:"auto,json,slack,discord,teams,ntfy,gotify" doc:"Form of the request. auto knows the public services by their address, and hosts called ntfy or gotify. Others get json, which is colod's own form."`
 }
 
-// Used reports whether there is a way to anybody.
+// Used reports whether any recipient is configured.
 func (n *Notify) Used() bool { return n.Mail.Used() || n.Webhook.Used() || len(n.Command) > 0 }
 
 // Used reports whether mail is to be sent.
@@ -51,12 +51,12 @@ func (m *Mail) Used() bool { return len(m.To) > 0 }
 // Used reports whether there is an address.
 func (w *Webhook) Used() bool { return w.URL != "" }
 
-// Sender is the address that mail comes from.
+// Sender returns the address from which the host called node sends mail.
 func (m *Mail) Sender(node string) string {
 	switch {
 	case m.From != "":
 		return m.From
-	case strings.Contains(m.User, "@"): // many servers accept no other one
+	case strings.Contains(m.User, "@"): // many servers accept no other sender
 		return m.User
 	case strings.Contains(node, "."):
 		return "colod@" + node
@@ -120,7 +120,8 @@ func (ck checker) notify(n *Notify) {
 	if ck.has("notify.webhook.url") {
 		u, err := url.Parse(n.Webhook.URL)
 		if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" {
-			ck.bad("notify.webhook.url", "this is not a web address", "write for example https://hooks.example.org/colod") // it may hold a token
+			// The message omits the URL, which may hold a token.
+			ck.bad("notify.webhook.url", "this is not a web address", "write for example https://hooks.example.org/colod")
 		}
 	}
 	if len(n.Command) > 0 && n.Command[0] == "" {
@@ -137,8 +138,8 @@ func (ck checker) notify(n *Notify) {
 	}
 }
 
-// ignorableAlerts have messages of their own. Package alerts depends on this one, so a test there
-// compares this list with its table.
+// ignorableAlerts are the alerts that send messages of their own. Package alerts imports this
+// package, so the list cannot come from its table. A test there compares the two.
 var ignorableAlerts = []string{
 	"ColodArbiterNotReady", "ColodBackupFailed", "ColodBackupOverdue", "ColodCertificateEnds", "ColodClientsNetworkLost", "ColodDisksParted", "ColodEtcdCertificateEnds",
 	"ColodFramesLost", "ColodGuestClockBehind", "ColodHeartbeatsRestart", "ColodHistoryLost", "ColodMaintenanceForgotten",
@@ -148,7 +149,8 @@ var ignorableAlerts = []string{
 
 func isBelowNotify(key string) bool { return key == "notify" || strings.HasPrefix(key, "notify.") }
 
-// forgive turns mistakes below notify into warnings, and switches off what they concern: no guest has to wait for a mail address.
+// forgive turns mistakes below notify into warnings, and switches off the affected kind of message.
+// A wrong mail address must not keep a VM from starting.
 func (d *decoder) forgive(n *Notify) {
 	var left Problems
 	for _, p := range d.problems {

@@ -2,8 +2,9 @@ package config
 
 import "fmt"
 
-// hostGuests warns of guests that this host's QEMU cannot make. fault names the key of vm, "" if nothing is wrong.
-func (ck checker) hostGuests(c *Config, fault func(vm *VM) (key, what, cure string)) {
+// checkVMsOnHost warns of VMs that this host's QEMU cannot run. fault returns the key below vm that is
+// wrong, or "" if none is.
+func (ck checker) checkVMsOnHost(c *Config, fault func(vm *VM) (key, what, cure string)) {
 	for i := range c.Pairs {
 		if c.Pairs[i].NodeOf(c.Node).Name == "" {
 			continue

@@ -6,12 +6,13 @@ import (
 	"colod/qmp"
 )
 
-// RandomNumberCosts lists the guests whose processor makes the two copies draw different random numbers.
+// RandomNumberCosts lists the VMs whose processor makes the two copies draw different random
+// numbers.
 func (c *Config) RandomNumberCosts() []Problem {
 	var all []Problem
 	for i := range c.Pairs {
 		p := &c.Pairs[i]
-		if p.Mode == "epoch" || !qmp.HasRDRAND(p.VM.CPU) { // epochs compare nothing
+		if p.Mode == "epoch" || !qmp.HasRDRAND(p.VM.CPU) { // the mode epoch compares nothing
 			continue
 		}
 		cure := fmt.Sprintf("shut the VM down, and write %q on all hosts", p.VM.CPU+qmp.NoRDRAND)

@@ -70,16 +70,17 @@ Durations are written like 250ms, 10s or 7d, and sizes like 256M or 1.5G. See [a
 
 // Section has the keys below one key of the file.
 type Section struct {
-	Name string // with the keys above it, and [] behind a list; "" for the keys that have none above them
+	// Name is the section's key path, with [] after a list. It is "" for the keys at the top level.
+	Name string
 	Doc  string
-	Keys []Key // none if the section before has the same ones
+	Keys []Key // none if the previous section has the same keys
 }
 
-// Key holds a value.
+// Key describes a key that holds a value, and not further keys.
 type Key struct {
 	Name, Default, Doc, Example string
 	Required                    bool
-	Enum                        []string // all values, if they can be counted
+	Enum                        []string // all valid values, if there is a fixed set
 }
 
 // Sections are all keys of the file.

@@ -20,7 +20,7 @@ func TestReleasedKeys(t *testing.T) {
 	released.Keep(t, append(released.Lines(doc), formerGrace))
 }
 
-// TestReleasedNodesReadPairs: a spare node of a release refuses a pair with a key that it does not know. Of a file that the release could
+// TestReleasedNodesReadPairs: a spare host of a release refuses a VM with a key that it does not know. Of a file that the release could
 // have, it is sent no others.
 func TestReleasedNodesReadPairs(t *testing.T) {
 	known, err := os.ReadFile("testdata/released.txt")
@@ -39,7 +39,7 @@ func TestReleasedNodesReadPairs(t *testing.T) {
 				key := at + "/properties/" + k
 				if !strings.Contains(string(known), "\n"+key+"/") {
 					t.Errorf("sent, and not known: %s", key)
-				} else if k != "env" { // its keys are the guest's
+				} else if k != "env" { // its keys are the VM's
 					read(key, below)
 				}
 			}

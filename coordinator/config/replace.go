@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// ReplacePair puts an entry in the place of the named pair's, in the text of the file path. All other text stays.
+// ReplacePair replaces the named VM's entry in the text of the file at path. All other text stays.
 func ReplacePair(path string, text []byte, name, entry string) ([]byte, error) {
 	l, err := listIn(path, text)
 	if err != nil {
@@ -36,7 +36,8 @@ func ReplacePair(path string, text []byte, name, entry string) ([]byte, error) {
 	})
 }
 
-// ReplaceNotify puts n in the place of the key notify, or at the end of the text. All other text stays.
+// ReplaceNotify writes n in place of the key notify, or at the end of the text if that key is
+// missing. All other text stays.
 func ReplaceNotify(text []byte, n *Notify) []byte {
 	sep := "\n"
 	if strings.Contains(string(text), "\r\n") {
@@ -58,7 +59,8 @@ func ReplaceNotify(text []byte, n *Notify) []byte {
 	return []byte(strings.Join(slices.Replace(l.lines, l.head, l.end, keys...), sep) + sep)
 }
 
-// OmitDerived returns a pair of c without the values that follow from other keys, as a person would write it.
+// OmitDerived returns a VM of c without the values that follow from other keys, as a person would
+// write it.
 func (c *Config) OmitDerived(p Pair) *Pair {
 	if reflect.DeepEqual(p.Fencing, c.Fencing) {
 		p.Fencing = Fencing{}

@@ -18,7 +18,8 @@ type Reports struct {
 	Rate         int      `yaml:"rate" default:"20" min:"1" max:"1000" doc:"Most reports per second, with bursts of ten times as many. Further divergences are only counted."`
 }
 
-// Tolerance declares a difference between the guests harmless. Exactly one of header, pattern and uncompared is given.
+// Tolerance declares a difference between the output of the two copies harmless. Exactly one of
+// header, pattern and uncompared is given.
 type Tolerance struct {
 	Name       string `yaml:"name" required:"true" example:"date" doc:"Name of the rule, in counters and reports."`
 	Protocol   string `yaml:"protocol" default:"tcp" enum:"tcp,udp" doc:"Transport."`
@@ -29,7 +30,8 @@ type Tolerance struct {
 	Uncompared bool   `yaml:"uncompared" default:"false" doc:"If true, datagrams of this port are released without any comparison; for udp only."`
 }
 
-// compile makes the rule of the comparison, or says what is wrong with it.
+// compile makes the rule for package compare. The string says what is wrong with the rule, or is
+// "".
 func (t *Tolerance) compile() (compare.Tolerance, string) {
 	c := compare.Tolerance{Name: t.Name, Kind: frame.KindTCP, Port: uint16(t.Port), PeerPort: uint16(t.PeerPort), Header: t.Header, Uncompared: t.Uncompared}
 	if t.Protocol == "udp" {
@@ -48,13 +50,14 @@ func (t *Tolerance) compile() (compare.Tolerance, string) {
 	return c, c.Check()
 }
 
-// maxPattern bounds a pattern, and maxTolerances the rules of a pair.
+// maxPattern bounds the length of a pattern, and maxTolerances the number of a VM's rules.
 const (
 	maxPattern    = 512
 	maxTolerances = 64
 )
 
-// Compared are the pair's tolerances for the comparison; the configuration has been checked.
+// Compared returns the VM's tolerances for package compare. The configuration must have been
+// checked.
 func (p *Pair) Compared() []compare.Tolerance { return compileAll(p.Tolerances) }
 
 func compileAll(all []Tolerance) []compare.Tolerance {

@@ -18,7 +18,7 @@ func (c *Config) Restrictions() []Problem {
 			Cure: "set it to full if you need recordings",
 		})
 	}
-	if c.Arbiter.Etcd == nil { // spare nodes get their pairs from etcd
+	if c.Arbiter.Etcd == nil { // without etcd there are no spare hosts
 		return all
 	}
 	for i := range c.Pairs {

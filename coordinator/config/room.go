@@ -5,14 +5,15 @@ import (
 	"strings"
 )
 
-// Room is memory that makes colod faster: a size, or "auto" for what colod chooses by the guest.
-type Room int64 // in bytes; 0 is auto, and below is none
+// Room is an amount of memory that makes colod faster: a size, or "auto" for an amount that follows
+// from the VM's memory.
+type Room int64 // in bytes; 0 is auto, and a negative value is none
 
 const (
 	autoRoom = "auto"
 	noRoom   = Room(-1)
 
-	// Without a size, colod uses this part of the guest's memory, within these bounds.
+	// With auto, colod uses 1/roomPart of the VM's memory, within the bounds below.
 	roomPart  = 16
 	leastRoom = Size(64 << 20)
 	mostRoom  = Size(256 << 20)
@@ -33,7 +34,7 @@ func ParseRoom(s string) (Room, error) {
 	return Room(n), nil
 }
 
-// For is how much it is for a guest with so much memory.
+// For returns the amount for a VM with the given memory.
 func (r Room) For(memory Size) Size {
 	switch {
 	case r < 0:

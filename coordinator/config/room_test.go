@@ -10,7 +10,7 @@ import (
 func TestRoom(t *testing.T) {
 	for _, c := range []struct {
 		text        string
-		small, huge Size // of a guest with 256 MiB and one with 1 TiB
+		small, huge Size // of a VM with 256 MiB and one with 1 TiB
 		again       string
 	}{
 		{"auto", 64 << 20, 256 << 20, "auto"},
@@ -35,7 +35,7 @@ func TestRoom(t *testing.T) {
 	}
 }
 
-// TestRoomOfAnotherNode: what is passed on to a node is the same there. Older ones do not know the key, and get it only if it was set.
+// TestRoomOfAnotherNode: what is passed on to a host is the same there. Older ones do not know the key, and get it only if it was set.
 func TestRoomOfAnotherNode(t *testing.T) {
 	for _, text := range []string{"auto", "0M", "64M"} {
 		r, err := ParseRoom(text)

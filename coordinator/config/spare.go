@@ -11,7 +11,10 @@ import (
 	"colod/internal/site/policy"
 )
 
-// OwnQEMU is the program with which this node runs guests that it has no description of.
+// This file decides what a host accepts of a VM's description that comes from elsewhere: from
+// another host, as on a spare host, or from a backup.
+
+// OwnQEMU returns the QEMU binary for VMs that this host's own file does not describe.
 func (c *Config) OwnQEMU() string {
 	switch {
 	case c.Spare.QEMU != "":
@@ -30,7 +33,7 @@ func (c *Config) OwnEnv() map[string]string {
 	return c.Spare.Env
 }
 
-// accept lets a host take more from elsewhere than package guard lists.
+// accept lets a host take more from other hosts, backups and imports than package policy allows.
 type accept struct {
 	Files  []string `yaml:"files" list:"paths" doc:"Directories whose files VMs may get as CDs, kernels, firmware and disks, besides /var/lib/colod-images."`
 	Values []string `yaml:"values" list:"verbatim" doc:"Values that this host would refuse, written as the refusal quotes them. An item of vm.args is the option, a space and its value, such as '-device usb-host,hostbus=1'."`
@@ -44,8 +47,8 @@ func (ck checker) accept(a accept) {
 	}
 }
 
-// ForeignFile is the first file or value of QEMU's arguments that a spare node refuses unless its key
-// accept has it; "" if there is none.
+// ForeignFile returns the first file or value in QEMU's arguments that a spare host refuses unless
+// its key accept has it, or "" if there is none.
 func (p *Pair) ForeignFile() string {
 	args := &Pair{VM: VM{Machine: p.VM.Machine, CPU: p.VM.CPU, Args: p.VM.Args}}
 	for _, r := range new(Config).listRefusals(args, nil) {
@@ -54,7 +57,7 @@ func (p *Pair) ForeignFile() string {
 	return ""
 }
 
-// listRefusals returns what this node does not take of a description, apart from the keys that
+// listRefusals returns what this host refuses in a VM's description, apart from the keys that
 // MakeOwn replaces.
 func (c *Config) listRefusals(p *Pair, others []*Pair) policy.Refusals {
 	given, unset := *p, &Pair{}
@@ -65,9 +68,10 @@ func (c *Config) listRefusals(p *Pair, others []*Pair) policy.Refusals {
 	return policy.Check(c, policy.Description, &given, own, others)
 }
 
-// MakeOwn makes a description by another node, or from a backup, one of this node: with its own
-// program, environment and fencing. The error says why a guest that needs something else cannot run
-// here, or one that needs a file of the others, which are the pairs of this node.
+// MakeOwn adapts a VM's description from another host, or from a backup, to this host: the VM gets
+// this host's QEMU binary, environment and fencing. The error says why the VM cannot run here,
+// because it needs something that this host refuses, or a file of another VM. The other VMs are
+// those of c, and others.
 func (c *Config) MakeOwn(p *Pair, others ...*Pair) error {
 	own := c.OwnEnv()
 	for _, name := range slices.Sorted(maps.Keys(p.VM.Env)) {
@@ -75,7 +79,7 @@ func (c *Config) MakeOwn(p *Pair, others ...*Pair) error {
 			return fmt.Errorf("vm.env has %s, and a spare host uses no environment of other hosts: set it in spare.env there, or add the host to the VM's list of hosts", name)
 		}
 	}
-	// Also with an error: a guest that an earlier release has taken goes on.
+	// Set these even if an error follows: a VM that an earlier release has accepted keeps running.
 	p.VM.QEMU, p.VM.Env, p.Fencing = c.OwnQEMU(), own, c.Fencing
 	others = slices.Clone(others)
 	for i := range c.Pairs {

@@ -7,21 +7,25 @@ import (
 	"strings"
 )
 
-// storage is what a QEMU argument puts behind a device of the guest.
+// This file finds writable disks in a VM's QEMU arguments, and warns of them. colod replicates only
+// the disks of the key disks.
+
+// storage is an image or device that a QEMU argument attaches to the VM.
 type storage struct {
-	arg      int    // in vm.args; -1: in vm.machine
+	arg      int    // index in vm.args; -1: in vm.machine
 	opt      string // the argument's name
 	file     string
 	format   string // "" if the argument does not say it
-	below    string // node that file is read from, if another argument describes it
+	below    string // QEMU's block node that has the file, if another argument describes it
 	readOnly bool
-	flash    bool // firmware's, not a disk
+	flash    bool // the firmware's flash, not a disk
 }
 
-// written is all storage that QEMU's arguments let the guest write. colod replicates none of it (qemu-system(1), "Block device options").
+// written returns all storage that QEMU's arguments let the VM write (qemu-system(1), "Block device
+// options"). colod replicates none of it.
 func written(machine string, args []string) []storage {
 	var found []storage
-	nodes := map[string]storage{} // what a device names
+	nodes := map[string]storage{} // block nodes, by the name that a device uses
 	type use struct {
 		name  string
 		flash bool
@@ -65,7 +69,7 @@ func written(machine string, args []string) []storage {
 			case strings.HasPrefix(kind, "vhost-user-blk"), strings.HasPrefix(kind, "vhost-user-scsi"), strings.HasPrefix(kind, "vhost-scsi"):
 				s.file = kind
 				found = append(found, s)
-			case kind == "ide-cd", kind == "scsi-cd": // a guest cannot write to them
+			case kind == "ide-cd", kind == "scsi-cd": // a VM cannot write to CDs
 			default:
 				used = append(used, use{o["drive"], strings.HasPrefix(kind, "cfi.pflash")})
 			}
@@ -81,14 +85,14 @@ func written(machine string, args []string) []storage {
 	}
 	delete(nodes, "")
 	for _, u := range used {
-		if s, ok := nodes[u.name]; ok { // others are disks of colod's
+		if s, ok := nodes[u.name]; ok { // other names are colod's own disks
 			s.flash = s.flash || u.flash
 			found = append(found, s)
 		}
 	}
 	for i := range found {
 		s := &found[i]
-		for range len(nodes) { // a format on a file on ...
+		for range len(nodes) { // follow the chain of block nodes down to the file
 			if b, ok := nodes[s.below]; ok && s.file == "" {
 				s.file, s.below = b.file, b.below
 			}
@@ -99,7 +103,7 @@ func written(machine string, args []string) []storage {
 	return slices.DeleteFunc(found, storage.harmless)
 }
 
-// harmless reports whether the guest can write nothing there that it could read again.
+// harmless reports whether the VM can write nothing to this storage that it could read again.
 func (s storage) harmless() bool {
 	switch {
 	case s.readOnly, s.file == "" && s.opt == "-drive": // an empty drive
@@ -112,8 +116,9 @@ func (s storage) harmless() bool {
 	return false
 }
 
-// options reads an argument in QEMU's form KEY=VALUE,... or in JSON, whose keys are joined by dots. A first value without a
-// key belongs to the key first. A comma in a value is written twice.
+// options parses an argument in QEMU's form KEY=VALUE,... or in JSON, whose nested keys are joined
+// by dots. A first value without a key gets the key that first names. A comma in a value is written
+// twice.
 func options(text, first string) map[string]string {
 	out := map[string]string{}
 	if strings.HasPrefix(strings.TrimSpace(text), "{") {
@@ -150,7 +155,8 @@ func flatten(out map[string]string, prefix string, tree map[string]any) {
 
 func isOn(v string) bool { return slices.Contains([]string{"on", "yes", "true", "y"}, v) }
 
-// storage warns of disks in vm.args that the guest writes: the other node's copy would not have what is written.
+// storage warns of disks in vm.args that the VM writes, because the other host would not get those
+// writes.
 func (ck checker) storage(vm *VM, key string) {
 	for _, s := range written(vm.Machine, vm.Args) {
 		what := fmt.Sprintf("%s lets the VM write to %s, which is not replicated: after a takeover the VM would read other data", s.opt, s.file)
@@ -158,7 +164,7 @@ func (ck checker) storage(vm *VM, key string) {
 	}
 }
 
-// cure is what to write instead.
+// cure returns the advice on what to write instead.
 func (s storage) cure() string {
 	readOnly := "add readonly=on"
 	switch s.opt {

@@ -8,9 +8,10 @@ import (
 	"time"
 )
 
-// together checks keys against each other. Files of today may break these rules, so they are warnings.
+// together checks keys against each other. Existing files may break these rules, so the findings
+// are only warnings.
 func (ck checker) together(c *Config) {
-	ck.oneArbiter(c)
+	ck.checkOneWitness(c)
 	ck.beat(c.Heartbeat)
 	ck.ownAddresses(c)
 	ck.reachable(c)
@@ -27,7 +28,7 @@ func (ck checker) beat(h Heartbeat) {
 	}
 }
 
-// ownAddresses: an address leads to one node. With the same one twice a node would only ever reach itself.
+// ownAddresses warns if two hosts have the same address. A host would then only ever reach itself.
 func (ck checker) ownAddresses(c *Config) {
 	type first struct{ key, node string }
 	seen := map[string]first{}
@@ -56,7 +57,8 @@ func (ck checker) ownAddresses(c *Config) {
 	}
 }
 
-// reachable: the nodes of a pair are told where the others are, so each address has to mean the same host everywhere.
+// reachable warns of addresses that do not mean the same host everywhere. The hosts of a VM reach
+// each other by these addresses.
 func (ck checker) reachable(c *Config) {
 	for i := range c.Pairs {
 		nodes := c.Pairs[i].Nodes
@@ -72,15 +74,16 @@ func (ck checker) reachable(c *Config) {
 				ck.warn(key, fmt.Sprintf("%q stands for every address of a host, and leads other hosts nowhere", n.Address), cure)
 			case ip.IsMulticast() || ip.Equal(net.IPv4bcast):
 				ck.warn(key, fmt.Sprintf("%q is the address of a group, not of a host", n.Address), cure)
-			case hostOf(n.Address) == localhost && elsewhere(nodes):
+			case hostOf(n.Address) == localhost && hasRemoteHost(nodes):
 				ck.warn(key, fmt.Sprintf("%q leads every host to itself", n.Address), cure)
 			}
 		}
 	}
 }
 
-// elsewhere reports whether one of the nodes is on another host than this one.
-func elsewhere(nodes []PairNode) bool {
+// hasRemoteHost reports whether one of the hosts has an address that is neither loopback nor
+// unspecified, and so may be another machine.
+func hasRemoteHost(nodes []PairNode) bool {
 	return slices.ContainsFunc(nodes, func(n PairNode) bool {
 		h := hostOf(n.Address)
 		ip := net.ParseIP(h)
@@ -88,12 +91,12 @@ func elsewhere(nodes []PairNode) bool {
 	})
 }
 
-// SeveralHosts reports whether the nodes of a pair are on other hosts than this one.
+// SeveralHosts reports whether any VM lists a host that may be another machine than this one.
 func (c *Config) SeveralHosts() bool {
-	return slices.ContainsFunc(c.Pairs, func(p Pair) bool { return elsewhere(p.Nodes) })
+	return slices.ContainsFunc(c.Pairs, func(p Pair) bool { return hasRemoteHost(p.Nodes) })
 }
 
-// listens: this node has to listen where the others are told to reach it.
+// listens warns if this host does not listen on the address at which the other hosts expect it.
 func (ck checker) listens(c *Config) {
 	host, port, err := net.SplitHostPort(c.Listen)
 	if err != nil {
@@ -103,7 +106,7 @@ func (ck checker) listens(c *Config) {
 	for i := range c.Pairs {
 		n := c.Pairs[i].NodeOf(c.Node)
 		others := slices.DeleteFunc(slices.Clone(c.Pairs[i].Nodes), func(o PairNode) bool { return o.Name == c.Node })
-		if hostOf(c.Listen) == localhost && elsewhere(others) {
+		if hostOf(c.Listen) == localhost && hasRemoteHost(others) {
 			ck.warn("listen", fmt.Sprintf("other hosts cannot reach %q", c.Listen), "write this host's IP address on the network between the hosts")
 			return
 		}
@@ -112,7 +115,9 @@ func (ck checker) listens(c *Config) {
 			continue
 		}
 		told, all := net.ParseIP(toldHost), host == "" || ip.IsUnspecified()
-		if port != toldPort || !all && ip != nil && told != nil && !ip.Equal(told) && !told.IsUnspecified() && !told.IsLoopback() {
+		listensOnOtherIP := !all && ip != nil && told != nil && !ip.Equal(told) &&
+			!told.IsUnspecified() && !told.IsLoopback()
+		if port != toldPort || listensOnOtherIP {
 			ck.warn("listen", fmt.Sprintf("%q is not the address at which other hosts reach this one: %q (pairs[%d])", c.Listen, n.Address, i),
 				"write the same address in both places")
 			return
@@ -120,7 +125,8 @@ func (ck checker) listens(c *Config) {
 	}
 }
 
-// bridges: a device that colod makes cannot be a bridge that exists.
+// bridges warns of a tap that has the name of a bridge. colod makes the tap, but the bridge exists
+// already.
 func (ck checker) bridges(c *Config) {
 	at := map[string]string{}
 	for i := range c.Pairs {
@@ -139,7 +145,7 @@ func (ck checker) bridges(c *Config) {
 	}
 }
 
-// hostBridges: a guest is on a bridge that can carry it.
+// hostBridges warns of bridges on this host that cannot carry their VM.
 func (ck checker) hostBridges(c *Config, bridge func(n Network) (key, what, cure string)) {
 	for i := range c.Pairs {
 		for j, n := range c.Pairs[i].Cards() {
@@ -154,7 +160,8 @@ func (ck checker) hostBridges(c *Config, bridge func(n Network) (key, what, cure
 	}
 }
 
-// isHere reports whether an address to listen on is one of this host's. A file is often checked elsewhere.
+// isHere reports whether a listen address is one of this host's. A file is often checked on another
+// machine.
 func isHere(listen string) bool {
 	host, _, err := net.SplitHostPort(listen)
 	ip := net.ParseIP(host)
@@ -168,8 +175,9 @@ func isHere(listen string) bool {
 	})
 }
 
-// oneArbiter: nodes on several hosts need one record. With a directory on each host both could win theirs.
-func (ck checker) oneArbiter(c *Config) {
+// checkOneWitness warns of a witness of the kind file if a VM's hosts are different machines. They need
+// one common ownership record. With a directory on each host, both could become primary.
+func (ck checker) checkOneWitness(c *Config) {
 	f := c.Arbiter.File
 	if f == nil || f.Shared || c.Arbiter.Etcd != nil {
 		return
@@ -192,8 +200,8 @@ func (ck checker) oneArbiter(c *Config) {
 	}
 }
 
-// hostOf is the host of an address with port, so that equal hosts are equal strings; "" if it is none.
-// All loopback addresses are one host.
+// hostOf returns the host part of an address with a port, in a form in which equal hosts are equal
+// strings. It returns "" for an invalid address. All loopback addresses count as one host.
 func hostOf(addr string) string {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {

@@ -114,7 +114,7 @@ func TestKeysTogether(t *testing.T) {
 	}
 }
 
-// TestTooLargeMTU: a daemon runs with an MTU that no tap device has: one guest's mistake must not cost the others their protection.
+// TestTooLargeMTU: a daemon runs with an MTU that no tap device has: one VM's mistake must not cost the others their protection.
 func TestTooLargeMTU(t *testing.T) {
 	const says = "pairs[0].network.mtu: 65535 is more than a tap device has: 65521 is used"
 	if said := warned(t, change(t, good, "mac: 52:54:00:12:34:56", "mac: 52:54:00:12:34:56, mtu: 65535")); !strings.Contains(said, says) {

@@ -19,8 +19,8 @@ import (
 
 // Bounds of what one colod serves.
 const (
-	maxNodes = 16 // of a pair
-	maxPaths = 7  // of a node, beside its address
+	maxNodes = 16 // hosts of a VM
+	maxPaths = 7  // paths of a host, besides its address
 )
 
 var (
@@ -28,9 +28,8 @@ var (
 	ifName   = lazyre.New(`^[A-Za-z0-9_.-]+$`)
 )
 
-// maxVMDir is the longest directory of a VM, run_dir/vm/PAIR, in which the
-// paths of sockets still fit in the 107 bytes of sockaddr_un (unix(7)); as in
-// package qmp.
+// maxVMDir is the greatest length of a VM's directory, run_dir/vm/NAME, with which the paths of its
+// sockets still fit in the 107 bytes of sockaddr_un (unix(7)). Package qmp has the same limit.
 const maxVMDir = 90
 
 // checker adds problems at the place of a key.
@@ -42,13 +41,13 @@ func (c checker) bad(key, what, cure string) {
 	c.d.add(c.place(key), key, what, cure)
 }
 
-// warn adds what Check refuses and a daemon only reports (see Config.Warnings). Every rule that files of today may
-// break is one of these.
+// warn adds a finding that Check refuses and a daemon only reports (see Config.Warnings). Every
+// rule that existing files may break must use warn, and not bad.
 func (c checker) warn(key, what, cure string) {
 	c.d.warnings = append(c.d.warnings, c.d.problem(c.place(key), key, what, cure))
 }
 
-// place is where the key stands, or the nearest one above it.
+// place returns the position of a key, or of its nearest parent if the file lacks the key.
 func (c checker) place(key string) place {
 	p, ok := c.d.pos[key]
 	for k := key; !ok && k != ""; {
@@ -63,7 +62,7 @@ func (c checker) place(key string) place {
 	return p
 }
 
-// has reports whether the key stands in the file without a problem of its own.
+// has reports whether the file has the key, and the key has no problem yet.
 func (c checker) has(key string) bool {
 	if _, ok := c.d.pos[key]; !ok {
 		return false
@@ -109,7 +108,7 @@ func validate(c *Config, d *decoder) {
 	ck.together(c)
 }
 
-// ValidNodeName reports whether a node can have this name.
+// ValidNodeName reports whether a host can have this name.
 func ValidNodeName(name string) bool { return certs.ValidName(name) }
 
 func (ck checker) node(key, name string) {
@@ -117,7 +116,7 @@ func (ck checker) node(key, name string) {
 	case !ck.has(key):
 	case !ValidNodeName(name):
 		ck.bad(key, fmt.Sprintf("%q is not a host name", name), "use a DNS name such as a or host1.example.org: it stands in the host's certificate")
-	case net.ParseIP(name) != nil: // certificates of another authority may be good for it
+	case net.ParseIP(name) != nil: // only a warning: another authority may certify addresses
 		ck.warn(key, fmt.Sprintf("%q is an address, and colod cert host makes certificates for names only", name), "use a name such as a or host1.example.org")
 	}
 }
@@ -273,7 +272,7 @@ func (ck checker) pairs(c *Config) {
 	ck.sameNodes(c)
 }
 
-// sameNodes: a node has the same addresses wherever it is listed.
+// sameNodes checks that a host has the same addresses wherever it is listed.
 func (ck checker) sameNodes(c *Config) {
 	type first struct {
 		key  string
@@ -302,7 +301,8 @@ func (ck checker) pairNodes(c *Config, p *Pair, key string) {
 	if !ck.has(nk) {
 		return
 	}
-	isLastHost := len(p.Nodes) == 1 && c.Node == "" // of a backup or another host, after colod host remove
+	// A description from a backup or another host may list only one host, after colod host remove.
+	isLastHost := len(p.Nodes) == 1 && c.Node == ""
 	if len(p.Nodes) < 2 && !isLastHost || len(p.Nodes) > maxNodes {
 		ck.bad(nk, fmt.Sprintf("%d hosts are listed", len(p.Nodes)), fmt.Sprintf("list the hosts of the VM, 2 to %d", maxNodes))
 	}
@@ -333,7 +333,8 @@ func (ck checker) pairNodes(c *Config, p *Pair, key string) {
 
 var pciForm = lazyre.New(`^(?:([0-9a-f]{2}):)?([01][0-9a-f])\.[0-7]$`)
 
-// pciPlace reads a place on a PCI bus. Behind a port of bus 0 a device has place 00; colod makes up to maxPCIBus such ports.
+// pciPlace parses a place on a PCI bus. Each further bus is behind a port of bus 0, and has only
+// the device 00. colod makes up to maxPCIBus such ports.
 func pciPlace(s string) (bus int, ok bool) {
 	m := pciForm().FindStringSubmatch(s)
 	if m == nil {
@@ -345,10 +346,10 @@ func pciPlace(s string) (bus int, ok bool) {
 
 const maxPCIBus = 8
 
-// MaxMTU is the most that a tap device has.
+// MaxMTU is the largest MTU of a tap device.
 const MaxMTU = 65521
 
-// minMTU is the least that every host of an IPv4 network takes (RFC 791).
+// minMTU is the smallest MTU that every host of an IPv4 network accepts (RFC 791).
 const minMTU = 576
 
 func (ck checker) network(p *Pair, n *Network, k string, devices, macs map[string]string) {

@@ -12,15 +12,14 @@ import (
 	"colod/internal/util/usertext"
 )
 
-// VLANs are those of a guest's port on a VLAN-aware bridge. In the file they
-// are a number, which is the one VLAN of a guest that knows of none, or a list
-// for a guest that tags its frames itself.
+// VLANs are the VLANs of a VM's port on a VLAN-aware bridge. In the file they are a number, for a
+// VM that sends no tags, or a list, for a VM that tags its frames itself.
 type VLANs []VLANRange
 
 // VLANRange is one VLAN or several in a row.
 type VLANRange struct {
 	First, Last int
-	Untagged    bool // the guest's frames without a tag are of this VLAN; First is Last
+	Untagged    bool // the VM's frames without a tag belong to this VLAN; First equals Last
 }
 
 var vlansType = reflect.TypeFor[VLANs]()
@@ -83,7 +82,7 @@ func (v VLANs) String() string {
 // Equal reports whether two lists name the same VLANs.
 func (v VLANs) Equal(o VLANs) bool { return maps.Equal(v.each(), o.each()) }
 
-// each is whether a VLAN is the untagged one, by its number.
+// each returns all VLANs by number. The value is true for the untagged VLAN.
 func (v VLANs) each() map[int]bool {
 	all := map[int]bool{}
 	for _, r := range v {
@@ -143,7 +142,7 @@ func (d *decoder) vlans(n ast.Node, v reflect.Value, key string) {
 	v.Set(reflect.ValueOf(out))
 }
 
-// vlansSchema is what an editor knows of them.
+// vlansSchema returns the JSON schema of the key vlan, for editors.
 func vlansSchema() map[string]any {
 	number := map[string]any{"type": "integer", "minimum": 1, "maximum": maxVLAN}
 	item := map[string]any{"type": "string", "pattern": `^[0-9]+( *- *[0-9]+| untagged)?$`}

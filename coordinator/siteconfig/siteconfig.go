@@ -1,4 +1,5 @@
-// Package siteconfig lays the site's settings over a host's configuration file, for programs beside the daemon.
+// Package siteconfig gives programs other than the daemon the configuration that the daemon runs
+// with: the host's configuration file, overridden by the site's settings (colod set).
 package siteconfig
 
 import (
@@ -17,8 +18,9 @@ import (
 	"colod/internal/site/witnessaddr"
 )
 
-// Load returns what the daemon of this host runs with the file, also one that waits for its first pair.
-// Only root and the daemon's user may read the settings. Other users get the file alone.
+// Load returns the configuration that this host's daemon runs with, given its file. The file may
+// still be without a VM. Only root and the daemon's user may read the site's settings, so other
+// users get the file alone.
 func Load(path string) (*config.Config, error) {
 	file, err := config.LoadToExtend(path)
 	if err != nil {
@@ -36,7 +38,8 @@ func LayOver(file *config.Config) (*config.Config, error) {
 	return v.Config, nil
 }
 
-// ListRemoved returns the file's pairs that are left over from guests which were removed from the site.
+// ListRemoved returns the names of the VMs that the file still lists, although they were removed
+// from the site.
 func ListRemoved(file *config.Config) (names []string) {
 	v, _ := settings.Load(file) // without a description nothing was removed
 	for _, p := range file.Pairs {
@@ -47,8 +50,8 @@ func ListRemoved(file *config.Config) (names []string) {
 	return names
 }
 
-// ReadContent reads the file that a value names, if the site holds its content in place of its name.
-// key may be the short form.
+// ReadContent returns the content of the file that value names, if the site stores a file's content
+// for this key. Otherwise it returns value. key may be the short form.
 func ReadContent(key, value string) (string, error) {
 	full, err := config.FindKey(key, slices.Collect(maps.Keys(new(config.Config).ListValues())))
 	if err != nil || value == "" || !settings.TakesContent(full) {
@@ -57,9 +60,10 @@ func ReadContent(key, value string) (string, error) {
 	return settings.ReadContent(value)
 }
 
-// FormatFile returns the text of a configuration file with the settings of the guests and of notify
-// written into it, and what has changed. Pending settings are left out, because no guest has them yet.
-// What has a conflict stays as it is. The error names it, and comes with the text that has the rest.
+// FormatFile returns the text of a configuration file with the site's settings for the VMs and for
+// notify written into it, and the names of what has changed. Pending settings are left out, because
+// no VM has them yet. An entry with a conflict stays as it is. The error then names that entry, and
+// the text has all other changes.
 func FormatFile(path string) (text []byte, changed []string, err error) {
 	if text, err = os.ReadFile(path); err != nil {
 		return nil, nil, fmt.Errorf("read configuration: %w", err)
@@ -77,10 +81,12 @@ func FormatFile(path string) (text []byte, changed []string, err error) {
 	}
 	for _, p := range v.Config.Pairs {
 		at := slices.IndexFunc(file.Pairs, func(o config.Pair) bool { return o.Name == p.Name })
-		if p.Start, p.KeepSlow, p.VM.BootCD = (config.Start{}), false, false; at >= 0 { // an earlier release would refuse the file
+		// An earlier release would refuse a file with these keys, so they keep the file's values.
+		if p.Start, p.KeepSlow, p.VM.BootCD = (config.Start{}), false, false; at >= 0 {
 			p.Start, p.KeepSlow, p.VM.BootCD = file.Pairs[at].Start, file.Pairs[at].KeepSlow, file.Pairs[at].VM.BootCD
 		}
-		if len(p.Nodes) < 2 { // a file lists two hosts, and a removed one has no effect there
+		// A file must list two hosts. A removed host has no effect in that list.
+		if len(p.Nodes) < 2 {
 			p.Nodes = v.Listed[p.Name]
 		}
 		if v.Problems[p.Name] != nil || at >= 0 && reflect.DeepEqual(p, file.Pairs[at]) {
@@ -97,7 +103,7 @@ func FormatFile(path string) (text []byte, changed []string, err error) {
 	}
 	for _, name := range ListRemoved(file) {
 		if len(v.Config.Pairs) == 0 && file.Spare.Bridge == "" {
-			break // such a file needs a pair
+			break // a file without spare needs at least one VM
 		}
 		if slices.Contains(changed, name) {
 			continue // the new VM of this name has its place
