@@ -12,7 +12,10 @@ import (
 	"colod/proxy"
 )
 
-// show puts an event or action into the story; what comes all the time is left out.
+// This file models the driver: it carries out the actions of the pair machine on the simulated QEMU
+// and the real data path, with random delays and failures.
+
+// show logs an event or action in the story, except those that come all the time.
 func (n *node) show(dir string, x any) {
 	if !n.w.opt.Trace {
 		return
@@ -76,13 +79,14 @@ func (n *node) act(a pair.Action) {
 		n.swap(a)
 
 	case pair.FindVM:
-		n.onVM(ms, 10*ms, func() pair.Event {
-			v := n.vm
+		n.onQEMU(ms, 10*ms, func() pair.Event {
+			v := n.qemu
 			if v == nil || !v.alive || v.loose {
 				return pair.VMFound{Op: a.Op, Outside: v != nil && v.alive}
 			}
 			v.id = a.Op
-			if v.noted || v.g.crashed && (v.peer == nil || v.primary) { // which colod has kept
+			// colod has kept a note of the crash
+			if v.noted || v.g.crashed && (v.peer == nil || v.primary) {
 				defer v.event(0, func(id uint64, _ time.Time) pair.Event { return pair.GuestCrashed{VM: id, Kind: pair.CrashPanic} })
 			}
 			return pair.VMFound{Op: a.Op, Found: true, Paused: v.paused}
@@ -91,8 +95,8 @@ func (n *node) act(a pair.Action) {
 		n.waived = n.waived && !a.Incoming
 		n.launch(a)
 	case pair.EndVM:
-		n.onVM(ms, 30*ms, func() pair.Event {
-			switch v := n.vm; {
+		n.onQEMU(ms, 30*ms, func() pair.Event {
+			switch v := n.qemu; {
 			case v == nil || !v.alive || v.loose:
 			case a.LetGo:
 				return v.letGo(a)
@@ -102,25 +106,25 @@ func (n *node) act(a pair.Action) {
 			return pair.VMGone{Op: a.Op}
 		})
 	case pair.PowerDown:
-		n.onVM(ms, 500*ms, func() pair.Event { n.powerOff(); return nil })
+		n.onQEMU(ms, 500*ms, func() pair.Event { n.powerOff(); return nil })
 	case pair.PauseVM:
-		n.onMonitor(func(v *vm) { v.halt(); v.paused = true }, func(err string) pair.Event { return pair.VMPaused{Op: a.Op, Err: err} })
+		n.onMonitor(func(v *qemu) { v.halt(); v.paused = true }, func(err string) pair.Event { return pair.VMPaused{Op: a.Op, Err: err} })
 	case pair.ContVM:
-		n.onMonitor(func(v *vm) {
+		n.onMonitor(func(v *qemu) {
 			if v.ckpt == nil {
 				v.resume()
 			}
 		}, func(err string) pair.Event { return pair.VMContinued{Op: a.Op, Err: err} })
 	case pair.ResetVM:
-		n.onMonitor((*vm).reset, func(err string) pair.Event { return pair.VMReset{Op: a.Op, Err: err} })
+		n.onMonitor((*qemu).reset, func(err string) pair.Event { return pair.VMReset{Op: a.Op, Err: err} })
 	case pair.Forget:
 		n.forgot = true
 		if !w.arb.rec.Ended {
 			w.fail("machine", "%s forgets a guest that was not ended", n.name)
 		}
 	case pair.CheckVM:
-		n.onVM(100*us, ms, func() pair.Event {
-			return pair.VMChecked{Op: a.Op, Err: errIf(n.vm == nil || !n.vm.alive || n.vm.frozen)}
+		n.onQEMU(100*us, ms, func() pair.Event {
+			return pair.VMChecked{Op: a.Op, Err: errIf(n.qemu == nil || !n.qemu.alive || n.qemu.frozen)}
 		})
 	case pair.FreeVM:
 		n.free(a)
@@ -129,7 +133,7 @@ func (n *node) act(a pair.Action) {
 			n.endSession(n.sess)
 		}
 	case pair.Copy:
-		n.copyGuest(a)
+		n.copyVM(a)
 	case pair.Trigger:
 		n.trigger(a)
 
@@ -139,8 +143,9 @@ func (n *node) act(a pair.Action) {
 				reply(errSim)
 				return
 			}
-			if v := n.vm; v != nil && v.alive && (v.loose || a.LetGo) {
-				n.colod(w.between(0, 20*ms), func() { n.handOver(reply) }) // the VM's end must not overtake it
+			if v := n.qemu; v != nil && v.alive && (v.loose || a.LetGo) {
+				// QEMU's end must not overtake the handover
+				n.colod(w.between(0, 20*ms), func() { n.handOver(reply) })
 				return
 			}
 			if w.opt.Mutation == DeafMute && w.rnd(2) == 0 {
@@ -167,7 +172,7 @@ func (n *node) act(a pair.Action) {
 		if w.opt.Mutation == CoverEarly {
 			n.px.Do(nil, func(ctx context.Context, p *proxy.Proxy) error { return p.EndCheckpoint(ctx, a.N, a.At) })
 		}
-		if v := n.vm; w.opt.Deaf && v != nil {
+		if v := n.qemu; w.opt.Deaf && v != nil {
 			n.px.Deaf(time.Unix(0, v.stopsAt), a.At)
 		}
 		n.px.Do(nil, func(_ context.Context, p *proxy.Proxy) error { p.Stopped(a.N, a.At); return nil })
@@ -201,8 +206,8 @@ func (n *node) act(a pair.Action) {
 		n.px.SecondaryStopped(a.At)
 		n.turnSoon()
 	case pair.SecondaryResumed:
-		if n.sess != nil && n.vm != nil {
-			n.sess.told = min(n.sess.told+1, n.vm.loads) // the next one may be loaded already
+		if n.sess != nil && n.qemu != nil {
+			n.sess.told = min(n.sess.told+1, n.qemu.loads) // the next one may be loaded already
 		}
 		n.px.SecondaryResumed(a.At)
 		n.turnSoon()
@@ -237,9 +242,10 @@ func errIf(bad bool) string {
 	return ""
 }
 
-// onVM carries out a job on the VM's lane.
-func (n *node) onVM(lo, hi int64, fn func() pair.Event) {
-	n.vmLane.do(func(done func()) {
+// onQEMU runs fn on QEMU's lane, after a delay between lo and hi ns. The machine gets the event that
+// fn returns.
+func (n *node) onQEMU(lo, hi int64, fn func() pair.Event) {
+	n.qemuLane.do(func(done func()) {
 		n.colod(n.w.between(lo, hi), func() {
 			ev := fn()
 			done()
@@ -250,10 +256,11 @@ func (n *node) onVM(lo, hi int64, fn func() pair.Event) {
 	})
 }
 
-// onMonitor has the VM here do something. Now and then it is done, and nobody hears of that.
-func (n *node) onMonitor(do func(*vm), ev func(err string) pair.Event) {
-	n.onVM(100*us, 2*ms, func() pair.Event {
-		v := n.vm
+// onMonitor runs a command on QEMU's monitor. Now and then the command takes effect, but colod gets
+// an error.
+func (n *node) onMonitor(do func(*qemu), ev func(err string) pair.Event) {
+	n.onQEMU(100*us, 2*ms, func() pair.Event {
+		v := n.qemu
 		if v == nil || !v.alive || v.frozen {
 			return ev("no VM that answers")
 		}
@@ -286,16 +293,16 @@ func (n *node) onPath(job func(reply func(error)), ev func(err string) pair.Even
 	})
 }
 
-// launch makes a VM: a new guest, or a place for the state of another one.
+// launch starts a QEMU, which either boots the VM or waits for the state of the primary.
 func (n *node) launch(a pair.LaunchVM) {
 	w := n.w
 	s := n.sess
-	n.onVM(30*ms, 200*ms, func() pair.Event {
+	n.onQEMU(30*ms, 200*ms, func() pair.Event {
 		switch l := w.loose(); {
 		case l == n && (a.Incoming || w.chance(5)):
 			return pair.VMLaunched{Op: a.Op, Err: "the guest runs here without colod", Outside: true}
 		case l == n:
-			l.vm.loose, l.vm.id = false, a.Op
+			l.qemu.loose, l.qemu.id = false, a.Op
 			w.stats.Adopted++
 			return pair.VMLaunched{Op: a.Op, Outside: true}
 		case l != nil && !a.Incoming:
@@ -306,17 +313,18 @@ func (n *node) launch(a pair.LaunchVM) {
 			return pair.VMLaunched{Op: a.Op, Err: "no room"}
 		case a.Incoming && (n.role() == "solo" || n.role() == "primary"):
 			w.fail("model", "%s launches a secondary, and its path is %s", n.name, n.role())
-		case !a.Incoming && !a.Chosen && (n.image.behind || n.image.unfinished): // disk.Layout.Recover refuses them
+		// disk.Layout.Recover refuses such disks
+		case !a.Incoming && !a.Chosen && (n.image.behind || n.image.unfinished):
 			return pair.VMLaunched{Op: a.Op, Err: "the disks here are older than those of another node"}
-		case n.vm != nil && n.vm.alive:
+		case n.qemu != nil && n.qemu.alive:
 			w.fail("twice", "%s launches a second VM", n.name)
 		}
 		n.tapq = n.tapq[:0]
-		v := &vm{n: n, id: a.Op, alive: true, lag: w.between(10*us, w.plan.lag)}
-		n.vm = v
+		v := &qemu{n: n, id: a.Op, alive: true, lag: w.between(10*us, w.plan.lag)}
+		n.qemu = v
 		n.freed = true
 		if !a.Incoming {
-			if n.px.RoleName() == "secondary" { // of the copy that was here
+			if n.px.RoleName() == "secondary" { // left over from the previous copy on this host
 				n.px.Do(nil, func(ctx context.Context, p *proxy.Proxy) error { return p.Mute(ctx) })
 			}
 			w.begun(n, a.Chosen)
@@ -332,13 +340,13 @@ func (n *node) launch(a pair.LaunchVM) {
 	})
 }
 
-// boot lets a new guest run.
-func (v *vm) boot() {
+// boot boots a new guest operating system.
+func (v *qemu) boot() {
 	w := v.n.w
 	v.noted = false
 	v.g = guest{incarnation: w.incarnation, tsBase: uint32(w.rng.Uint64()), tsAt: w.now, written: v.g.written}
 	v.loaded = true
-	for d := 200 * ms; d < 4*sec; d *= 2 { // it makes itself known, as guests do
+	for d := 200 * ms; d < 4*sec; d *= 2 { // the VM announces its address, as real ones do
 		v.n.kernel(d, func() {
 			if v.running() {
 				v.n.fromGuest(w.mem.copy(hello))
@@ -349,8 +357,9 @@ func (v *vm) boot() {
 
 var hello = frame.GratuitousARP([]byte("\x52\x54\x00\x00\x00\x0a"), [4]byte{192, 0, 2, guestHost})
 
-// reset restarts the guest within its VM: its connections are gone once the other guest follows.
-func (v *vm) reset() {
+// reset reboots the guest within the same QEMU. Its connections are gone once the other copy
+// follows.
+func (v *qemu) reset() {
 	w := v.n.w
 	w.incarnation++
 	w.guestLost()
@@ -362,7 +371,8 @@ func (v *vm) reset() {
 	})
 }
 
-// free ends COLO here. A secondary may find that the last checkpoint arrived as a whole: its data path is told.
+// free ends COLO on this host. A secondary may find that the last checkpoint has arrived
+// completely, and then reports that to its data path.
 func (n *node) free(a pair.FreeVM) {
 	w := n.w
 	s := n.sess
@@ -371,9 +381,9 @@ func (n *node) free(a pair.FreeVM) {
 	if n.mustAwaitLoad() {
 		w.stats.AwaitedLoads++
 	}
-	n.vmLane.do(n.awaitLoad)
-	n.onVM(3*ms, 40*ms, func() pair.Event {
-		v := n.vm
+	n.qemuLane.do(n.awaitLoad)
+	n.onQEMU(3*ms, 40*ms, func() pair.Event {
+		v := n.qemu
 		if n.unsynced && v != nil && w.rnd(4) != 0 { // QEMU aborts when it cannot open its overlays
 			v.kill(true)
 		}
@@ -398,13 +408,14 @@ func (n *node) free(a pair.FreeVM) {
 	})
 }
 
-// quietCOLO says that no checkpoint is under way that this secondary could still take.
+// quietCOLO reports whether no checkpoint is under way that this secondary could still load.
 func (n *node) quietCOLO(s *session) bool {
-	v := n.vm
+	v := n.qemu
 	return v != nil && v.ckpt == nil && v.loads == s.told
 }
 
-// speak lets the guest's output out alone, in the way that the data path is ready for.
+// speak releases the VM's output without comparison, by whichever method fits the data path's
+// present role.
 func (n *node) speak(a pair.Speak) {
 	w := n.w
 	s := n.sess
@@ -416,14 +427,16 @@ func (n *node) speak(a pair.Speak) {
 				reply(errors.New("QEMU on this host has not left COLO"))
 				return
 			}
-			if w.chance(30) || a.How == pair.TakeOver && s != nil && !n.freed && n.vm != nil && !n.quietCOLO(s) {
+			if w.chance(30) || a.How == pair.TakeOver && s != nil && !n.freed && n.qemu != nil && !n.quietCOLO(s) {
 				reply(errSim)
 				return
 			}
 			n.mend()
 			n.emitting = n.px.RoleName() == "secondary"
 			n.speaking = true
-			if n.emitting && !w.forced { // its guest has all that was agreed on, and QEMU writes that into the image
+			// The secondary has all that both copies agreed on, and QEMU writes that into the
+			// image.
+			if n.emitting && !w.forced {
 				n.image.has, n.image.behind, n.image.unfinished, n.image.unnamed = n.lastAgreed(), false, false, false
 			}
 			goSolo, promote := n.now((*proxy.Proxy).GoSolo), n.now((*proxy.Proxy).Promote)
@@ -452,7 +465,7 @@ func (n *node) speak(a pair.Speak) {
 	}, func(err string) pair.Event { return pair.Speaking{Op: a.Op, Err: err, IsUntouched: isUntouched} })
 }
 
-// now is a method of the data path that answers before it returns.
+// now turns a method of the data path into a function that returns the method's result directly.
 func (n *node) now(f func(*proxy.Proxy, context.Context) error) func() error {
 	return func() (err error) {
 		n.px.Do(func(e error) { err = e }, func(ctx context.Context, p *proxy.Proxy) error { return f(p, ctx) })
@@ -460,9 +473,10 @@ func (n *node) now(f func(*proxy.Proxy, context.Context) error) func() error {
 	}
 }
 
-// solo is Solo of the data path, with the connections that an earlier run of colod has kept for this VM.
+// solo calls the data path's Solo. Before, it restores the rewritten connections that an earlier
+// run of colod has saved for this QEMU.
 func (n *node) solo() error {
-	if v := n.vm; v != nil && v.adjusted != nil && n.role() == "idle" {
+	if v := n.qemu; v != nil && v.adjusted != nil && n.role() == "idle" {
 		err := n.now(func(p *proxy.Proxy, ctx context.Context) error {
 			if err := p.RestoreAdjusted(ctx, v.adjusted); err != nil {
 				n.w.fail("model", "%s: restore connections: %v", n.name, err)
@@ -476,7 +490,7 @@ func (n *node) solo() error {
 	return n.now((*proxy.Proxy).Solo)()
 }
 
-// connectPath joins the data paths of both nodes.
+// connectPath joins the data paths of both hosts.
 func (n *node) connectPath(a pair.Link) {
 	w := n.w
 	s := n.sess
@@ -495,7 +509,7 @@ func (n *node) connectPath(a pair.Link) {
 			n.linkSess, n.pipe = a.Session, p.end[0]
 			os := o.sess
 			o.onPath(func(reply func(error)) {
-				if o.vm == nil || !o.vm.alive || os.cut || o.sess != os {
+				if o.qemu == nil || !o.qemu.alive || os.cut || o.sess != os {
 					p.end[1].link.Close()
 					reply(errSim)
 					return
@@ -540,25 +554,25 @@ func (n *node) hold(a pair.Hold) {
 	}, func(err string) pair.Event { return pair.Held{N: a.N, Err: err} })
 }
 
-// copyGuest makes the other node's VM a copy of this one, which runs on.
-func (n *node) copyGuest(a pair.Copy) {
+// copyVM makes the first copy of the VM into the other host's QEMU. The primary keeps running.
+func (n *node) copyVM(a pair.Copy) {
 	w := n.w
 	s := n.sess
-	n.vmLane.do(func(done func()) {
+	n.qemuLane.do(func(done func()) {
 		finish := func(err string) {
 			done()
 			n.step(pair.Copied{Session: a.Session, Err: err})
 		}
-		ready := func() *vm {
+		ready := func() *qemu {
 			if s == nil || s.cut || s.name != a.Session || s.with == nil {
 				return nil
 			}
 			o := s.with
-			if !n.reachable(o) || o.sess == nil || o.sess.name != s.name || o.sess.cut || o.vm == nil || !o.vm.alive || o.vm.loaded || o.vm.frozen ||
-				n.vm == nil || !n.vm.alive || n.vm.frozen || w.chance(20) {
+			if !n.reachable(o) || o.sess == nil || o.sess.name != s.name || o.sess.cut || o.qemu == nil || !o.qemu.alive || o.qemu.loaded || o.qemu.frozen ||
+				n.qemu == nil || !n.qemu.alive || n.qemu.frozen || w.chance(20) {
 				return nil
 			}
-			return o.vm
+			return o.qemu
 		}
 		n.colod(w.between(100*ms, 800*ms), func() {
 			sec := ready()
@@ -567,13 +581,13 @@ func (n *node) copyGuest(a pair.Copy) {
 				return
 			}
 			n.copying(sec.n, s.name)
-			v := n.vm
+			v := n.qemu
 			was := v.halted
 			v.halt()
 			v.copies = true
 			n.colod(w.between(ms, 30*ms), func() {
 				v.copies = false
-				if ready() != sec || n.vm != v {
+				if ready() != sec || n.qemu != v {
 					if !was && v.alive {
 						v.resume()
 					}
@@ -588,7 +602,7 @@ func (n *node) copyGuest(a pair.Copy) {
 				sec.event(0, vmResumed)
 				sec.wake()
 				v.resume()
-				n.colod(w.between(ms, 2*ms), func() { finish("") }) // behind the VM's RESUME
+				n.colod(w.between(ms, 2*ms), func() { finish("") }) // after QEMU's RESUME event
 			})
 		})
 	})
@@ -597,8 +611,8 @@ func (n *node) copyGuest(a pair.Copy) {
 // trigger asks QEMU for a checkpoint.
 func (n *node) trigger(a pair.Trigger) {
 	w := n.w
-	n.onVM(100*us, ms, func() pair.Event {
-		v := n.vm
+	n.onQEMU(100*us, ms, func() pair.Event {
+		v := n.qemu
 		switch {
 		case v == nil || !v.alive:
 			return pair.Triggered{N: a.N, Err: "no VM"}
@@ -614,7 +628,7 @@ func (n *node) trigger(a pair.Trigger) {
 	})
 }
 
-// choose takes the first node that is ready; those that failed lately come last.
+// choose picks the first ready host for the secondary. Hosts that failed lately come last.
 func (n *node) choose(a pair.Choose) {
 	w := n.w
 	n.colod(w.between(us, 5*ms), func() {
@@ -632,7 +646,7 @@ func (n *node) choose(a pair.Choose) {
 	})
 }
 
-// fence switches a node off.
+// fence switches a host off.
 func (n *node) fence(a pair.Fence) {
 	w := n.w
 	n.colod(w.between(10*ms, sec), func() {
@@ -651,11 +665,11 @@ func (n *node) fence(a pair.Fence) {
 	})
 }
 
-// exit ends colod in order: a lone speaker leaves its traffic to the kernel, unless connections are left that lived through
-// a takeover; their table is on disk then.
+// exit ends colod in order. An unprotected primary leaves its traffic to the kernel, unless
+// connections remain that survived a takeover. Their table is on the disk then.
 func (n *node) exit() {
 	n.exited = true
-	if v := n.vm; v != nil && v.unsaved {
+	if v := n.qemu; v != nil && v.unsaved {
 		v.adjusted, v.unsaved = v.saving, false
 	}
 	if n.m.State() == pair.Solo {
@@ -673,9 +687,9 @@ func (n *node) exit() {
 	})
 }
 
-// powerOff is the guest's own end. QEMU says so before it ends.
+// powerOff lets the guest shut itself down. QEMU reports that before it exits.
 func (n *node) powerOff() {
-	v := n.vm
+	v := n.qemu
 	if v == nil || !v.running() {
 		return
 	}
@@ -686,7 +700,8 @@ func (n *node) powerOff() {
 	n.colod(n.w.between(us, ms), func() { n.step(pair.VMDied{VM: id, Reason: "exit 0"}) })
 }
 
-// guestLost lets clients give their connections up: the guest they knew is no more, and nobody has a copy.
+// guestLost lets clients give up their connections, because the VM state that they knew is gone,
+// and no host has a copy.
 func (w *world) guestLost() {
 	for _, f := range w.flows {
 		f.lost = true

@@ -8,21 +8,27 @@ import (
 	"colod/proxy"
 )
 
+// This file models checkpoints of which the primary runs ahead: its QEMU resumes before the
+// secondary has loaded the state. The relay, through which colod passes QEMU's state stream,
+// answers in the secondary's place. Until the secondary's true answer, a gate holds the primary's
+// disk writes back.
+
 // relayPlan is how the primary's relay handles the next checkpoint.
 type relayPlan struct {
-	early bool   // it gives QEMU the reply itself
+	early bool   // the relay answers QEMU's request for a checkpoint itself
 	await uint64 // the checkpoint whose beginning the secondary's relay waits for; 0: none
-	ahead bool   // it gives QEMU RECEIVED and LOADED too
+	ahead bool   // the relay also answers RECEIVED and LOADED itself
 }
 
-// transfer is what the primary's colod knows of a checkpoint of which its VM runs ahead.
+// transfer is what the primary's colod knows of a checkpoint of which its QEMU runs ahead.
 type transfer struct {
 	received, loaded bool   // the secondary's true answers
 	broken           bool   // the relay has ended before LOADED
 	wake             func() // called after each change
 }
 
-// planCheckpoint makes the driver's choices. Its belief that the epoch is buffered may be wrong.
+// planCheckpoint chooses as the driver does. Now and then it is wrong about whether the epoch is
+// buffered, as the driver may be.
 func (n *node) planCheckpoint(a pair.Hold) relayPlan {
 	w := n.w
 	if w.plan.oldRelay {
@@ -38,9 +44,9 @@ func (n *node) planCheckpoint(a pair.Hold) relayPlan {
 	return p
 }
 
-// runAhead is QEMU's VMSTATE_SEND: the relay shuts the gate, and QEMU resumes when its state is in
-// the buffer.
-func (v *vm) runAhead(c *ckpt) {
+// runAhead models QEMU's VMSTATE_SEND: the relay shuts the gate for disk writes, and QEMU resumes
+// when its state is in the relay's buffer.
+func (v *qemu) runAhead(c *ckpt) {
 	w := v.n.w
 	w.stats.Ahead++
 	c.transfer = &transfer{wake: func() {}}
@@ -61,7 +67,7 @@ func (v *vm) runAhead(c *ckpt) {
 }
 
 // answerRelay brings the secondary's RECEIVED, or its LOADED, to the relay of the primary v.
-func (v *vm) answerRelay(c *ckpt, loaded bool, d int64) {
+func (v *qemu) answerRelay(c *ckpt, loaded bool, d int64) {
 	v.n.colod(d, func() {
 		switch t := c.transfer; {
 		case v.sending != c || v.broken:
@@ -81,7 +87,7 @@ func (v *vm) answerRelay(c *ckpt, loaded bool, d int64) {
 }
 
 // breakRelay ends the streams on this side. Writes at the gate are never sent.
-func (v *vm) breakRelay() {
+func (v *qemu) breakRelay() {
 	c := v.sending
 	if c != nil && v.n.w.opt.Mutation == GateOpensAtCut {
 		v.openGate()
@@ -96,7 +102,8 @@ func (v *vm) breakRelay() {
 	}
 }
 
-// coverAhead releases the covered output at the true RECEIVED, and tells the machine at LOADED.
+// coverAhead releases the covered output at the secondary's true RECEIVED, and reports to the
+// machine at LOADED.
 func (n *node) coverAhead(a pair.Cover, s *session) {
 	w, t := n.w, s.transfer
 	var asked, covered bool
@@ -125,27 +132,28 @@ func (n *node) coverAhead(a pair.Cover, s *session) {
 }
 
 // isLoading reports whether v is a secondary between RECEIVED and LOADED.
-func (v *vm) isLoading() bool {
+func (v *qemu) isLoading() bool {
 	return v != nil && v.alive && !v.primary && v.ckpt != nil && v.ckpt.received && !v.ckpt.done
 }
 
 // mustAwaitLoad reports whether it is too early for a takeover to touch the overlays.
 func (n *node) mustAwaitLoad() bool {
 	m := n.w.opt.Mutation
-	return n.vm.isLoading() && m != OldOverlays && m != OldState
+	return n.qemu.isLoading() && m != OldOverlays && m != OldState
 }
 
-// awaitLoad is the first step of FreeVM. It gives up on a QEMU that hangs, and FreeVM fails then.
+// awaitLoad is the first step of FreeVM: it waits until the received checkpoint is loaded. It gives
+// up on a QEMU that hangs, and FreeVM fails then.
 func (n *node) awaitLoad(done func()) {
-	if n.mustAwaitLoad() && !n.vm.frozen {
+	if n.mustAwaitLoad() && !n.qemu.frozen {
 		n.colod(2*ms, func() { n.awaitLoad(done) })
 		return
 	}
 	done()
 }
 
-// findSuccessor returns the guest from which a takeover by this secondary would continue.
-func (v *vm) findSuccessor() *guest {
+// findSuccessor returns the guest's state from which a takeover by this secondary would continue.
+func (v *qemu) findSuccessor() *guest {
 	if v.isLoading() {
 		return &v.ckpt.state
 	}

@@ -20,13 +20,13 @@ func strikeWhileAhead(w *world, kind string) {
 	w.run(w.now+calm.pause, nil)
 	w.plan.load = 600 * ms
 	received := w.rnd(3) != 0
-	isAhead := func() bool { c := sp.vm.sending; return c != nil && !c.done && c.received == received }
+	isAhead := func() bool { c := sp.qemu.sending; return c != nil && !c.done && c.received == received }
 	for end := w.now + 60*sec; !w.run(w.now+200*ms, isAhead); sp.step(pair.Diverged{Reason: "payload"}) {
 		if w.now > end {
 			w.fail("progress", "the primary does not run ahead: %s", w.states())
 		}
 	}
-	sp.vm.sending.corrupt = kind == "load fails" || kind == "load fails in a takeover"
+	sp.qemu.sending.corrupt = kind == "load fails" || kind == "load fails in a takeover"
 	w.run(w.now+w.between(0, 30*ms), nil)
 	w.plan = calm
 	switch kind {
@@ -45,8 +45,8 @@ func strikeWhileAhead(w *world, kind string) {
 	w.lives(kind)
 }
 
-// TestOneFaultWhileAhead: no single fault loses a guest that runs ahead. If both copies are lost,
-// the guest starts from a disk with all that clients were told.
+// TestOneFaultWhileAhead: no single fault loses a VM that runs ahead. If both copies are lost,
+// the VM starts from a disk with all that clients saw confirmed.
 func TestOneFaultWhileAhead(t *testing.T) {
 	var sum Stats
 	eachKind(t, whileAhead, func(w *world, kind string) {

@@ -6,26 +6,26 @@ import (
 	"colod/coordinator/pair"
 )
 
-// arbiterModel is the arbiter: one record, changed by compare-and-swap, somewhere behind a network.
+// arbiterModel is the witness: one ownership record behind a network, changed by compare-and-swap.
 type arbiterModel struct {
 	rec   arbiter.Record
-	stray arbiter.Record // of another arbiter, which a node asks by mistake
-	down  int64          // away until then, for everybody
-	cut   [maxNodes]bool // for one node
+	stray arbiter.Record // the record of a second witness, which a host uses by mistake
+	down  int64          // unreachable for all hosts until this time
+	cut   [maxNodes]bool // unreachable for one host
 
-	signs   [maxNodes][maxNodes]rollcall.Sign // from one node to another
+	signs   [maxNodes][maxNodes]rollcall.Sign // from one host to another
 	isExact bool                              // no write is lost or late by chance
 }
 
 const arbiterTimeout = 3 * sec
 
-// The identities of two arbiters. Where all nodes ask one it has none.
+// The identities of two witnesses. If all hosts use the same witness, it has no identity.
 const (
 	rightArbiter = "right"
 	wrongArbiter = "wrong"
 )
 
-// record is the one that the node's arbiter keeps.
+// record returns the ownership record of the witness that this host uses.
 func (n *node) record() *arbiter.Record {
 	if n.arbiter == wrongArbiter {
 		return &n.w.arb.stray
@@ -56,7 +56,8 @@ func (n *node) readRecord(a pair.ReadRecord) {
 	})
 }
 
-// swap is a write: it may be applied at once, late or never, and its answer may be lost; but it is applied at most once.
+// swap writes the ownership record. The write may be applied at once, late or never, and its answer
+// may be lost. But it is applied at most once.
 func (n *node) swap(a pair.Swap) {
 	w := n.w
 	if a.Next.Generation <= a.Prev.Generation || a.Next.Generation > a.Prev.Generation+1 && !w.opt.SetBack {
@@ -65,7 +66,7 @@ func (n *node) swap(a pair.Swap) {
 	if err := a.Next.Check("g"); err != nil {
 		w.fail("model", "%s asks for a swap to a bad record: %v", n.name, err)
 	}
-	if a.Next.Standby != "" { // it waits for the notes
+	if a.Next.Standby != "" { // a record with a secondary waits until the notes are saved
 		n.naming = n.m.Record()
 		n.arbLane.do(func(done func()) { n.colod(max(n.image.noting-w.now, 0)+us, done) })
 	}
@@ -101,7 +102,8 @@ func (n *node) swap(a pair.Swap) {
 			switch {
 			case !w.arbiterReaches(n):
 				if w.rnd(3) == 0 {
-					// On its way while the arbiter is away: it arrives, or it does not.
+					// The write is on its way while the witness is unreachable. It may arrive, or
+					// not.
 					w.after(w.between(ms, 6*sec), func() {
 						if w.rnd(2) == 0 {
 							apply()
@@ -115,7 +117,7 @@ func (n *node) swap(a pair.Swap) {
 				switch w.rnd(3) {
 				case 0: // the answer is lost
 					apply()
-				case 1: // it is late
+				case 1: // the write is late
 					w.after(w.between(ms, 2*arbiterTimeout), func() { apply() })
 				}
 				answer(w.between(100*ms, arbiterTimeout), unknown)

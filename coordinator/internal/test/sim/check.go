@@ -7,7 +7,10 @@ import (
 	"colod/proxy"
 )
 
-// released is a frame that leaves a node for the clients: by the data path, or by the kernel alone.
+// This file checks the invariants about the VM's output, which doc.go lists.
+
+// released checks a frame that leaves a host, and delivers it to its client. byKernel says that the
+// frame has bypassed the data path.
 func (w *world) released(n *node, b []byte, byKernel bool) {
 	if !n.powered {
 		return
@@ -48,7 +51,8 @@ func (w *world) released(n *node, b []byte, byKernel bool) {
 	w.after(w.plan.lan+w.rng.Int64N(w.plan.lan+1), func() { c.receive(b) })
 }
 
-// tellsNew reports whether clients learn something from a frame of the guest. A repetition tells of nothing that was saved since.
+// tellsNew reports whether clients learn something new from a frame of the VM. A retransmission
+// confirms nothing that was saved since.
 func (w *world) tellsNew(b []byte, p *frame.Parsed) bool {
 	if p.Kind != frame.KindTCP {
 		return p.Kind != frame.KindARP
@@ -60,30 +64,33 @@ func (w *world) tellsNew(b []byte, p *frame.Parsed) bool {
 	return !f.issSet || int(uint32(p.Seq)-f.iss-1)+len(pay) > len(f.hist)
 }
 
-// checkAuthority: who speaks alone is named by the record, and nobody else is, but for a secondary that has ended and said so.
+// checkAuthority checks a host that releases output without comparison. The ownership record must
+// name it as primary. The record must name no secondary, unless that secondary has ended its copy
+// and sent its waiver.
 func (w *world) checkAuthority(n *node) {
 	r := n.record()
 	s := w.byName(r.Standby)
-	waived := s != nil && s.waived && (s.vm == nil || !s.vm.alive)
+	waived := s != nil && s.waived && (s.qemu == nil || !s.qemu.alive)
 	if r.Speaker != n.name || r.Standby != "" && !waived || r.Ended && !w.letsGo(n) {
 		if w.forced || w.past.doubtful {
-			return // an operator took that upon himself
+			return // an operator has taken that risk
 		}
 		w.fail("authority", "%s lets output out alone, but the record says: %v", n.name, *r)
 	}
 }
 
-// meeting is how long nodes with two arbiters may take to find each other out, ns.
+// meeting is how long hosts with different witnesses may take to notice each other, in ns.
 const meeting = 400 * ms
 
-// checkAlone is checkAuthority for all nodes whose guest could be heard alone now, whether it says something or not.
+// checkAlone runs checkAuthority for all hosts that could release output without comparison now,
+// whether or not their VM sends anything.
 func (w *world) checkAlone() {
 	if w.opt.SetBack {
 		w.checkOnePrimary()
 	}
 	alone := 0
 	for _, n := range w.nodes {
-		if v := n.vm; v != nil && v.alive && (n.mode == proxy.Pass || n.role() == "solo" || n.role() == "primary" && !n.px.Armed()) {
+		if v := n.qemu; v != nil && v.alive && (n.mode == proxy.Pass || n.role() == "solo" || n.role() == "primary" && !n.px.Armed()) {
 			w.checkAuthority(n)
 			alone++
 		}
@@ -98,17 +105,17 @@ func (w *world) checkAlone() {
 	}
 }
 
-// standby is the node whose guest may take over from n, if it has one that follows.
+// standby returns the host whose secondary may take over from n, or nil.
 func (w *world) standby(n *node) *node {
 	r := &w.arb.rec
 	if r.Speaker != n.name || r.Standby == "" {
 		return nil
 	}
 	s := w.byName(r.Standby)
-	if s == nil || s.vm == nil || !s.vm.alive || !s.vm.loaded || s.vm.peer == nil && s.vm.broken {
+	if s == nil || s.qemu == nil || !s.qemu.alive || !s.qemu.loaded || s.qemu.peer == nil && s.qemu.broken {
 		return nil
 	}
-	if n.vm == nil || s.vm.findSuccessor().incarnation != n.vm.g.incarnation {
+	if n.qemu == nil || s.qemu.findSuccessor().incarnation != n.qemu.g.incarnation {
 		return nil
 	}
 	return s
@@ -116,11 +123,12 @@ func (w *world) standby(n *node) *node {
 
 func (w *world) checkSegment(n *node, b []byte, p *frame.Parsed, alone bool) {
 	f := w.flows[p.DstPort]
-	if f == nil || f.lost || w.forced || w.past.doubtful { // what is forced may be an old copy: the operator was told
+	// A forced start may use an old copy, of which the operator was warned.
+	if f == nil || f.lost || w.forced || w.past.doubtful {
 		return
 	}
 	if p.Flags&frame.RST != 0 {
-		return // the client tells whether it minds
+		return // the client checks whether the reset is a fault
 	}
 	if p.Flags&frame.SYN != 0 {
 		if f.issSet && f.iss != uint32(p.Seq) {
@@ -155,9 +163,9 @@ func (w *world) checkSegment(n *node, b []byte, p *frame.Parsed, alone bool) {
 	if s == nil || alone {
 		return
 	}
-	c := s.vm.findSuccessor().find(f.c.i, f.port)
+	c := s.qemu.findSuccessor().find(f.c.i, f.port)
 	if c == nil && f.c.flow != f {
-		return // it is over, and the guest there has forgotten it
+		return // the connection is over, and the secondary has forgotten it
 	}
 	if len(pay) > 0 && int32(off+uint32(len(pay))-f.t.rcv) > 0 {
 		var own [2048]byte
@@ -190,7 +198,7 @@ func (w *world) checkSegment(n *node, b []byte, p *frame.Parsed, alone bool) {
 	}
 }
 
-// checkBytes: a byte at a place of a stream is decided once.
+// checkBytes checks that each position of a stream is always released with the same byte.
 func (w *world) checkBytes(n *node, f *flow, off uint32, pay []byte) {
 	if end := int(off) + len(pay); end > len(f.hist) {
 		f.hist = append(f.hist, make([]byte, end-len(f.hist))...)
@@ -207,7 +215,7 @@ func (w *world) checkBytes(n *node, f *flow, off uint32, pay []byte) {
 	}
 }
 
-// checkDatagram: what a node was told of it does not send again.
+// checkDatagram checks that a host does not send a datagram again whose release was reported to it.
 func (w *world) checkDatagram(n *node, b []byte, p *frame.Parsed) {
 	if len(b) < headLen+12 {
 		return
@@ -216,7 +224,8 @@ func (w *world) checkDatagram(n *node, b []byte, p *frame.Parsed) {
 	if id == 0 || int(id) >= len(n.told) {
 		return
 	}
-	// A clock that is set may let a guest be asked twice; no worse than a network that repeats.
+	// After a clock was set, the VM may get a request twice. That is no worse than a network that
+	// duplicates.
 	if n.emitting && n.told[id] && w.grams[id] == 1 && !w.clockSet {
 		w.fail("datagram", "%s sends datagram %d again, of whose release it was told", n.name, id)
 	}
@@ -247,5 +256,5 @@ func (n *node) role() string {
 	return n.px.RoleName()
 }
 
-// armed says that the data path lets out only what both guests say.
+// armed reports whether the data path releases only output that both copies have sent.
 func (n *node) armed() bool { return n.mode != proxy.Pass && n.role() == "primary" && n.px.Armed() }

@@ -7,12 +7,13 @@ import (
 	"colod/internal/frame"
 )
 
-// client is a host in the clients' network: it holds one TCP connection at a time, and sends datagrams and echoes.
+// client is a machine in the clients' network. It holds one TCP connection at a time, and sends
+// datagrams and echo requests.
 type client struct {
 	w    *world
 	i    int
 	flow *flow
-	at   int64 // when the newest frame to the guest arrives, where the network keeps order
+	at   int64 // when the newest frame to the VM arrives, to keep frames in order
 
 	timerAt int64
 	served  int // answers in all
@@ -30,17 +31,19 @@ type flow struct {
 	answered int
 	answerAt uint32   // where the answer that is read begins
 	askAt    int64    // when the next request is written
-	lost     bool     // given up: its guest is no more
+	lost     bool     // given up, because the VM state that it knew is gone
 	thrown   []uint32 // where segments begin that QEMU threw away
 
-	// What was released so far, decided once: bytes, the beginning and the end of the stream.
+	// What was released so far, and must never change: the bytes, the beginning and the end of the
+	// stream.
 	hist   []byte
 	known  []bool
 	issSet bool
 	iss    uint32
 	fin    int64 // place, -1: none yet
 
-	got [maxNodes][]span // client bytes that reached a node by the net link, in this session
+	// client bytes that reached each host over the data paths' link, in this session
+	got [maxNodes][]span
 }
 
 const synTries = 200 * ms
@@ -198,7 +201,7 @@ func (c *client) send(p *packet) {
 	}
 }
 
-// carry brings a frame to the port where the switch believes the guest to be.
+// carry brings a frame to the port where the switch believes the VM to be.
 func (c *client) carry(b []byte) {
 	w := c.w
 	if w.plan.lossy && w.rnd(60) == 0 {
@@ -222,7 +225,8 @@ func (c *client) carry(b []byte) {
 	})
 }
 
-// whoHas asks all nodes for the guest's address again, as hosts do that get no answer for a while.
+// whoHas sends an ARP request for the VM's address to all hosts, as clients do that get no answer
+// for a while.
 func (c *client) whoHas() {
 	w := c.w
 	for _, n := range w.nodes {
@@ -231,7 +235,7 @@ func (c *client) whoHas() {
 	}
 }
 
-// port is where a frame reaches a node.
+// port delivers a client's frame to a host.
 func (n *node) port(b []byte) {
 	if n.unplugged {
 		return
@@ -297,7 +301,7 @@ func (c *client) receive(b []byte) {
 	c.arm()
 }
 
-// over says that nothing more is to come but repetitions.
+// over reports whether only retransmissions can still come.
 func (f *flow) over() bool { return f.t.done() }
 
 // read takes whole answers.
@@ -322,7 +326,7 @@ func (f *flow) read() {
 	}
 }
 
-// reset is what a client sees of a reset connection.
+// reset handles a reset of the connection. It is a fault if the connection should have survived.
 func (f *flow) reset() {
 	w := f.c.w
 	if !f.lost && !f.t.closed && !w.forced && !w.past.doubtful {
@@ -342,7 +346,7 @@ func (c *client) finish() {
 	})
 }
 
-// arrived notes client bytes [seq, seq+n) that node i has got.
+// arrived notes that host i has got the client bytes [seq, seq+n).
 func (f *flow) arrived(i int, seq, n uint32) {
 	if n == 0 {
 		return
@@ -357,7 +361,8 @@ func (f *flow) arrived(i int, seq, n uint32) {
 	f.got[i] = append(g, span{seq, seq + n})
 }
 
-// reach is how far without a gap node i has client bytes, if its guest has those before from.
+// reach returns how far host i has the client's bytes without a gap, given that its copy of the VM
+// has those before from.
 func (f *flow) reach(i int, from uint32) uint32 {
 	for again := true; again; {
 		again = false

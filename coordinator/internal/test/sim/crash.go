@@ -6,20 +6,22 @@ import (
 	"colod/coordinator/pair"
 )
 
-// crashGuest lets the operating system of both copies of the guest crash, one a little later than the other, or that of one copy.
+// crashGuest crashes the guest operating system, either in one copy of the VM, or in both at
+// slightly different times.
 func (w *world) crashGuest() {
 	kind := []pair.CrashKind{pair.CrashPanic, pair.CrashHang}[w.rnd(2)]
 	only := w.rnd(2 * len(w.nodes)) // or none
 	w.crashedAt = w.now
 	for i, n := range w.nodes {
-		if v := n.vm; v != nil && (only >= len(w.nodes) || only == i) {
+		if v := n.qemu; v != nil && (only >= len(w.nodes) || only == i) {
 			w.after(w.between(0, 300*ms), func() { v.crash(kind) })
 		}
 	}
 }
 
-func (v *vm) crash(kind pair.CrashKind) {
-	if n := v.n; !v.running() || v.loose || !n.up || n.exited || n.asleep { // without colod nobody hears of it
+func (v *qemu) crash(kind pair.CrashKind) {
+	// without colod, nobody notices the crash
+	if n := v.n; !v.running() || v.loose || !n.up || n.exited || n.asleep {
 		return
 	}
 	v.n.w.logf("the guest of %s crashes", v.n.name)

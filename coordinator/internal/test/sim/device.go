@@ -6,6 +6,8 @@ import (
 	"colod/proxy/afpacket"
 )
 
+// This file models the tap, the uplink and their packet sockets, on which the real data path runs.
+
 // capture is a frame in a packet socket.
 type capture struct {
 	buf      []byte
@@ -55,7 +57,7 @@ func (d *devices) Settle()                                 {}
 func (d *devices) Monotonic() int64                        { return d.n.mono() + 3600*sec }
 func (d *devices) Realtime() int64                         { return d.n.wall() }
 
-// SetMode is the kernel's path.
+// SetMode sets what the kernel does with the VM's frames.
 func (d *devices) SetMode(m proxy.Mode) error {
 	n := d.n
 	if n.mode != m {
@@ -101,7 +103,8 @@ func (seam) First() int64 { return 0 }
 func (seam) Last() int64  { return 0 }
 func (seam) Close() error { return nil }
 
-// fromGuest is a frame that the guest here sends: the packet socket sees it, and then the kernel passes it on or drops it.
+// fromGuest takes a frame that the VM sends on this host. The packet socket sees it, and then the
+// kernel passes it on or drops it.
 func (n *node) fromGuest(b []byte) {
 	w := n.w
 	n.wallLast = max(n.wall(), 1)
@@ -124,7 +127,7 @@ func (n *node) fromGuest(b []byte) {
 	}
 }
 
-// fromLAN is a client's frame that reaches this node's port.
+// fromLAN takes a client's frame that reaches this host's port.
 func (n *node) fromLAN(b []byte) {
 	if !n.powered {
 		return
@@ -134,12 +137,12 @@ func (n *node) fromLAN(b []byte) {
 		n.turnSoon()
 	}
 	if n.mode == proxy.Pass || n.mode == proxy.Steal {
-		n.toGuest(w2(n, b))
+		n.toGuest(copyFrame(n, b))
 	}
 }
 
-// w2 is a copy of b: the guest's device and the socket may each change theirs.
-func w2(n *node, b []byte) []byte { return n.w.mem.copy(b) }
+// copyFrame returns a copy of b, because the VM's device and the socket may each change their frame.
+func copyFrame(n *node, b []byte) []byte { return n.w.mem.copy(b) }
 
 // toGuest puts a frame into the tap.
 func (n *node) toGuest(b []byte) {
@@ -148,7 +151,7 @@ func (n *node) toGuest(b []byte) {
 		n.dev.tap.q = append(n.dev.tap.q, capture{w.mem.copy(b), n.wall(), true})
 		n.turnSoon()
 	}
-	v := n.vm
+	v := n.qemu
 	if v == nil || !v.alive {
 		return
 	}
@@ -163,7 +166,7 @@ func (n *node) toGuest(b []byte) {
 	v.expectRead()
 }
 
-// turnSoon lets the data path look at what there is.
+// turnSoon schedules a turn of the data path, in which it handles what has arrived.
 func (n *node) turnSoon() {
 	if n.turning || !n.up {
 		return
@@ -186,7 +189,7 @@ func (n *node) turn() {
 	n.armPath()
 }
 
-// armPath sets the event for what the data path does by itself.
+// armPath schedules a turn for the data path's next timer.
 func (n *node) armPath() {
 	next := n.px.Next()
 	if next == 0 {

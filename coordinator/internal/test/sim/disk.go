@@ -13,26 +13,26 @@ func (b blocks) overlay(top blocks) blocks {
 	return b
 }
 
-// disk is QEMU's block replication, for the life of one VM. What outlives the VM is in [image].
+// disk models QEMU's block replication, for the life of one QEMU. What outlives QEMU is in [image].
 type disk struct {
 	base   blocks
 	hidden blocks // secondary: what the primary has overwritten since the last checkpoint
 	active blocks // secondary: what its guest has written since then
 	unsent blocks // primary: writes that wait for the wire or at the gate
-	gated  bool   // primary: the gate is shut
+	gated  bool   // primary: the gate that holds back its writes is shut
 }
 
 func (d *disk) readBlocks() blocks { return d.base.overlay(d.hidden).overlay(d.active) }
 
 // checkDisk fails unless the guest reads what it remembers having written.
-func (v *vm) checkDisk() {
+func (v *qemu) checkDisk() {
 	if got := v.disk.readBlocks(); got != v.g.written {
 		v.n.w.fail("disk", "%s: the guest reads %v, and has written %v", v.n.name, got, v.g.written)
 	}
 }
 
 // writeBlock is a write of the guest. No two writes are equal, so each misplaced one shows.
-func (v *vm) writeBlock(i int) {
+func (v *qemu) writeBlock(i int) {
 	v.checkDisk()
 	v.n.w.stats.Writes++
 	x := v.n.w.stats.Writes
@@ -50,9 +50,9 @@ func (v *vm) writeBlock(i int) {
 
 // sendWrites passes the primary's writes on, if they can reach the secondary. They take no time,
 // which is the worst case for a checkpoint under way.
-func (v *vm) sendWrites() {
+func (v *qemu) sendWrites() {
 	s := v.peer
-	if s == nil || v.disk.gated || v.broken || !v.reaches(s) {
+	if s == nil || v.disk.gated || v.broken || !v.reachesSecondary(s) {
 		return
 	}
 	for i, x := range v.disk.unsent {
@@ -63,13 +63,13 @@ func (v *vm) sendWrites() {
 	s.disk.base, v.disk.unsent = s.disk.base.overlay(v.disk.unsent), blocks{}
 }
 
-func (v *vm) openGate() {
+func (v *qemu) openGate() {
 	v.disk.gated = false
 	v.sendWrites()
 }
 
 // formatDisk writes every block, so that a hidden overlay never has to keep an unwritten one.
-func (v *vm) formatDisk() {
+func (v *qemu) formatDisk() {
 	for i := range v.g.written {
 		v.writeBlock(i)
 	}

@@ -40,7 +40,8 @@ func (w *world) anyMoment() {
 	}
 }
 
-// strike makes something happen at n, and mends it later. A kind that is not here is what an operator asks n for.
+// strike causes a fault at n, and repairs it after later ns. Any kind without a case of its own is
+// an operation that an operator asks of n.
 func (w *world) strike(kind string, n *node, later int64) {
 	o := w.nodes[(n.i+1+w.rnd(w.plan.nodes-1))%w.plan.nodes]
 	w.stats.Faults++
@@ -50,8 +51,8 @@ func (w *world) strike(kind string, n *node, later int64) {
 	switch kind {
 	case "none":
 	case "kill vm":
-		if n.vm != nil {
-			n.vm.kill(n.up)
+		if n.qemu != nil {
+			n.qemu.kill(n.up)
 		}
 	case "kill colod":
 		n.die()
@@ -91,7 +92,7 @@ func (w *world) strike(kind string, n *node, later int64) {
 	case "freeze":
 		n.freeze(later, w.rnd(2) == 0)
 	case "hang":
-		if v := n.vm; v != nil && v.alive && v.loaded && n.awake() {
+		if v := n.qemu; v != nil && v.alive && v.loaded && n.awake() {
 			n.step(pair.VMHung{VM: v.id, Reason: "simulated", Slow: w.rnd(2) == 0, Disk: w.rnd(4) == 0})
 		}
 	case "net link":
@@ -99,7 +100,7 @@ func (w *world) strike(kind string, n *node, later int64) {
 			e.p.cut()
 		}
 	case "state stream":
-		if v := n.vm; v != nil {
+		if v := n.qemu; v != nil {
 			v.breakColo()
 		}
 	case "ctl link":
@@ -112,7 +113,7 @@ func (w *world) strike(kind string, n *node, later int64) {
 		case w.rnd(2) == 0:
 			n.offset += d
 		default:
-			n.setClock = d // right after its VM goes on the next time
+			n.setClock = d // right after its QEMU resumes the next time
 		}
 	case "false alarm":
 		if n.peers[o.i].up && n.awake() {
@@ -157,7 +158,7 @@ func (w *world) strike(kind string, n *node, later int64) {
 		w.arb.down = w.now + later
 		o.crash()
 		w.after(later, o.boot)
-		if w.rnd(2) == 0 { // somebody who sees that it has no power lets the other one speak
+		if w.rnd(2) == 0 { // an operator sees that o has no power, and forces n to take over
 			w.after(later/2, func() {
 				if !o.powered && n.awake() && w.off(n) && n.m.State() == pair.Claiming {
 					w.forced = true
@@ -192,9 +193,10 @@ func (n *node) quit(later int64) {
 	})
 }
 
-// freeze has the VM here do nothing for a while. told says that colod hears of that from its supervision, every two seconds.
+// freeze makes QEMU hang for d ns. If told is set, colod's supervision reports that every two
+// seconds.
 func (n *node) freeze(d int64, told bool) {
-	v := n.vm
+	v := n.qemu
 	if v == nil || !v.alive {
 		return
 	}
@@ -206,7 +208,7 @@ func (n *node) freeze(d int64, told bool) {
 	})
 	var tell func()
 	tell = func() {
-		if n.vm == v && v.alive && v.frozen {
+		if n.qemu == v && v.alive && v.frozen {
 			n.step(pair.VMHung{VM: v.id, Reason: "simulated", Slow: true})
 			n.colod(2*sec, tell)
 		}
@@ -216,7 +218,7 @@ func (n *node) freeze(d int64, told bool) {
 	}
 }
 
-// pull takes a node's cable to the clients out for d ns.
+// pull unplugs a host's cable to the clients for d ns.
 func (w *world) pull(n *node, d int64) {
 	n.unplug(true)
 	w.mendedAt = max(w.mendedAt, w.now+d)
@@ -231,7 +233,7 @@ func (n *node) unplug(out bool) {
 	n.tellNetwork()
 }
 
-// tellNetwork tells colod what it sees of the cable.
+// tellNetwork reports the state of the cable to the machine.
 func (n *node) tellNetwork() {
 	ev := pair.Network{}
 	if n.unplugged {
@@ -240,7 +242,7 @@ func (n *node) tellNetwork() {
 	n.post(ev)
 }
 
-// off says that no node but n has power.
+// off reports whether no host but n has power.
 func (w *world) off(n *node) bool {
 	for _, o := range w.nodes {
 		if o != n && o.powered {
@@ -250,14 +252,14 @@ func (w *world) off(n *node) bool {
 	return true
 }
 
-// migration is one that somebody else starts over QMP, and that fails.
+// migration simulates a migration that another program starts over QMP, and that fails after d ns.
 func (w *world) migration(n *node, d int64) {
-	v := n.vm
+	v := n.qemu
 	if v == nil || !v.alive {
 		return
 	}
 	tell := func(status string) {
-		if n.vm == v && v.alive {
+		if n.qemu == v && v.alive {
 			n.step(pair.VMMigration{VM: v.id, Status: status})
 		}
 	}
@@ -265,7 +267,7 @@ func (w *world) migration(n *node, d int64) {
 	n.colod(d, func() { tell("failed") })
 }
 
-// saveMemory has a guest run alone while its memory is saved for a snapshot.
+// saveMemory lets the VM run unprotected while its memory is saved for a snapshot.
 func (w *world) saveMemory(n *node, d int64) {
 	n.colod(0, func() {
 		n.step(pair.Saving{On: true})
@@ -274,7 +276,7 @@ func (w *world) saveMemory(n *node, d int64) {
 	n.colod(d, func() { n.step(pair.Saving{}) })
 }
 
-// ask is an operator's wish.
+// ask gives an operator's request to a host.
 func (w *world) ask(n *node, a pair.Ask) {
 	w.overruled = w.overruled || a.Op == pair.OpForce || a.Op == pair.OpStart && a.Force
 	w.logf("OPERATOR asks %s to %s %s", n.name, a.Op, a.Target)
@@ -283,7 +285,7 @@ func (w *world) ask(n *node, a pair.Ask) {
 	}
 }
 
-// part cuts one or both directions between two nodes for d ns.
+// part cuts one or both directions between two hosts for d ns.
 func (w *world) part(n, o *node, there, back bool, d int64) {
 	w.cut[n.i][o.i] = w.cut[n.i][o.i] || there
 	w.cut[o.i][n.i] = w.cut[o.i][n.i] || back
@@ -295,7 +297,7 @@ func (w *world) part(n, o *node, there, back bool, d int64) {
 	})
 }
 
-// pause stops the whole node for d ns: it goes on where it stopped.
+// pause stops the whole host for d ns. Afterwards it continues where it stopped.
 func (n *node) pause(d int64) {
 	if !n.powered || n.paused {
 		return
@@ -325,7 +327,7 @@ func (n *node) wakeColod() {
 	n.w.links()
 }
 
-// states are all nodes' states as a sentence.
+// states describes the ownership record and the state of all hosts, for a failure's message.
 func (w *world) states() string {
 	s := fmt.Sprintf("record: %v", w.arb.rec)
 	for _, n := range w.nodes {
@@ -337,7 +339,7 @@ func (w *world) states() string {
 			s += "no colod"
 		default:
 			s += fmt.Sprintf("%v %v (%s), path %s %v", n.m.State(), n.m.Role(), n.m.Reason(), n.role(), n.mode)
-			if v := n.vm; v != nil && v.alive {
+			if v := n.qemu; v != nil && v.alive {
 				s += fmt.Sprintf(", VM halted %t frozen %t", v.halted, v.frozen)
 			}
 		}
@@ -345,7 +347,7 @@ func (w *world) states() string {
 	return s
 }
 
-// say tells where a client stands.
+// say describes the client's state, for a failure's message.
 func (c *client) say() string {
 	f := c.flow
 	if f == nil {

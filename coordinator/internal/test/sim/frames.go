@@ -6,7 +6,7 @@ import (
 	"colod/internal/frame"
 )
 
-// Addresses of the simulated network: the guest is 192.0.2.10, client i is 192.0.2.(100+i).
+// Addresses of the simulated network: the VM is 192.0.2.10, client i is 192.0.2.(100+i).
 const (
 	guestHost  = 10
 	clientHost = 100
@@ -17,7 +17,7 @@ const (
 	mss     = 1448
 )
 
-// packet is what one frame says. It is made into bytes by build.
+// packet has the fields of one frame. build makes the bytes from it.
 type packet struct {
 	fromGuest bool
 	client    int
@@ -122,7 +122,7 @@ func (p *packet) build(b []byte) {
 	binary.BigEndian.PutUint16(l4[at:], s)
 }
 
-// arp is a client's question for the guest's address, or the guest's answer.
+// arp returns a client's ARP request for the VM's address, or the VM's reply.
 func arp(w *world, client int, reply bool) []byte {
 	b := w.mem.get(frame.VnetLen + 60)
 	clear(b)
@@ -164,7 +164,7 @@ func fold(s uint64) uint16 {
 	return uint16(s)
 }
 
-// noise is what streams are made of.
+// noise is the pseudo-random content of all streams.
 var noise = func() (t [2 << 16]byte) {
 	x := uint32(2463534242)
 	for i := range 1 << 16 {
@@ -184,7 +184,8 @@ func mix(a, b uint32) uint32 {
 	return x ^ x>>13
 }
 
-// request is n bytes of what a client says on a port from offset off on; n is at most 1 << 16.
+// request returns n bytes of what a client sends on a port, from offset off on. n is at most 1 <<
+// 16.
 func request(port uint16, off uint32, n int) []byte {
 	at := (mix(uint32(port), 1) + off) & 0xffff
 	return noise[at : int(at)+n]

@@ -12,9 +12,10 @@ const (
 	maxClients = 4
 )
 
-// guest is the state of a guest: what a checkpoint copies. It has no pointers.
+// guest is the state of the operating system inside the VM, which a checkpoint copies. It has no
+// pointers.
 type guest struct {
-	incarnation int // which guest: a cold start or a reset makes a new one
+	incarnation int // a cold start or a reset begins a new incarnation
 	crashed     bool
 	written     blocks // what it expects on its disk
 	conns       [maxConns]conn
@@ -52,8 +53,8 @@ type chunk struct {
 	at       uint16
 }
 
-// The application: request k of a connection has reqLen(port, k) bytes; it is answered by a number of bytes that the
-// answer begins with (two bytes).
+// reqLen returns the length of request k of a connection. The answer has respLen bytes, and begins
+// with its own length in two bytes.
 func reqLen(port uint16, k int) uint32 {
 	h := mix(uint32(port), uint32(k)+7)
 	if h&15 == 0 {
@@ -71,12 +72,12 @@ func respLen(port uint16, k int) uint32 {
 }
 
 // clock is the guest's TCP clock, ms.
-func (v *vm) clock() uint32 {
+func (v *qemu) clock() uint32 {
 	return v.g.tsBase + uint32(v.n.local(v.n.w.now-v.g.tsAt)/ms)
 }
 
 // guestRead gives the guest the next frame that waits in its device.
-func (v *vm) guestRead() {
+func (v *qemu) guestRead() {
 	n := v.n
 	if !v.running() || len(n.tapq) == 0 {
 		return
@@ -110,7 +111,7 @@ func (v *vm) guestRead() {
 }
 
 // answerDatagram repeats the question, with a count behind it unless it is an echo.
-func (v *vm) answerDatagram(proto uint8, client int, port uint16, q []byte, count uint32) {
+func (v *qemu) answerDatagram(proto uint8, client int, port uint16, q []byte, count uint32) {
 	w := v.n.w
 	pay := w.mem.get(len(q) + 2)
 	copy(pay, q)
@@ -118,7 +119,7 @@ func (v *vm) answerDatagram(proto uint8, client int, port uint16, q []byte, coun
 	if count == 0 {
 		pay = pay[:len(q)]
 	} else if w.plan.volatile && w.rnd(8) == 0 {
-		pay[len(q)] ^= byte(w.rnd(256)) // the guests differ here
+		pay[len(q)] ^= byte(w.rnd(256)) // the two copies differ here
 	}
 	v.say(&packet{fromGuest: true, client: client, port: port, proto: proto, payload: pay})
 }
@@ -135,7 +136,7 @@ func (g *guest) find(client int, port uint16) *conn {
 	return nil
 }
 
-func (v *vm) segment(client int, buf []byte, p *frame.Parsed) {
+func (v *qemu) segment(client int, buf []byte, p *frame.Parsed) {
 	w := v.n.w
 	c := v.g.find(client, p.SrcPort)
 	syn := p.Flags&(frame.SYN|frame.ACK) == frame.SYN
@@ -192,7 +193,7 @@ func (v *vm) segment(client int, buf []byte, p *frame.Parsed) {
 }
 
 // slot is room for a new connection.
-func (v *vm) slot() *conn {
+func (v *qemu) slot() *conn {
 	best := &v.g.conns[0]
 	for i := range v.g.conns {
 		c := &v.g.conns[i]
@@ -223,7 +224,7 @@ func (c *conn) forget() {
 }
 
 // application reads requests and answers them.
-func (v *vm) application(c *conn) {
+func (v *qemu) application(c *conn) {
 	w := v.n.w
 	t := &c.t
 	got := t.rcv
@@ -259,7 +260,8 @@ func (v *vm) application(c *conn) {
 	}
 }
 
-// content writes what the guest says at [off, off+len(b)); false where it has nothing to say.
+// content fills b with the guest's output from offset off on. It returns false if the guest has not
+// written all of that.
 func (c *conn) content(b []byte, off uint32) bool {
 	for len(b) > 0 {
 		ok := false
@@ -283,8 +285,8 @@ func (c *conn) content(b []byte, off uint32) bool {
 	return true
 }
 
-// output sends what may go.
-func (v *vm) output(c *conn) {
+// output sends the segments that the window allows.
+func (v *qemu) output(c *conn) {
 	w := v.n.w
 	if c.state != connOpen {
 		return
@@ -315,14 +317,14 @@ func (v *vm) output(c *conn) {
 	}
 }
 
-func (v *vm) ack(c *conn) {
+func (v *qemu) ack(c *conn) {
 	p := packet{fromGuest: true, client: int(c.peer), port: c.port, seq: c.t.iss + 1 + c.t.nxt}
 	c.t.header(&p, v.clock())
 	c.t.told()
 	v.say(&p)
 }
 
-func (v *vm) synAck(c *conn) {
+func (v *qemu) synAck(c *conn) {
 	t := &c.t
 	p := packet{fromGuest: true, client: int(c.peer), port: c.port, seq: t.iss, flags: frame.SYN}
 	t.header(&p, v.clock())
@@ -332,7 +334,7 @@ func (v *vm) synAck(c *conn) {
 }
 
 // arm sets the event of the guest's next timer.
-func (v *vm) arm() {
+func (v *qemu) arm() {
 	var at int64
 	for i := range v.g.conns {
 		c := &v.g.conns[i]
@@ -363,7 +365,7 @@ func (v *vm) arm() {
 }
 
 // timers runs what is due.
-func (v *vm) timers() {
+func (v *qemu) timers() {
 	w := v.n.w
 	for i := range v.g.conns {
 		c := &v.g.conns[i]
@@ -396,7 +398,7 @@ func (v *vm) timers() {
 }
 
 // think is how long the guest's application takes.
-func (v *vm) think() int64 {
+func (v *qemu) think() int64 {
 	w := v.n.w
 	d := w.rng.Int64N(v.lag + 1)
 	if w.rnd(64) == 0 {
@@ -406,7 +408,7 @@ func (v *vm) think() int64 {
 }
 
 // say sends a frame out of the guest's device.
-func (v *vm) say(p *packet) {
+func (v *qemu) say(p *packet) {
 	w := v.n.w
 	p.partial = w.plan.partial
 	b := w.mem.get(p.size())

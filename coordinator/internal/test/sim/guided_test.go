@@ -11,7 +11,7 @@ import (
 	"colod/internal/test/need"
 )
 
-// The stories here begin with a protected pair, to which one thing happens, or a fault in the middle of an operation. Where a guest is
+// The stories here begin with a protected VM, to which one thing happens, or a fault in the middle of an operation. Where a VM is
 // lost, or a person is needed, the story says so.
 
 // eachKind tells stories of each kind, or with -seed those of one seed. COLOD_SIM_FIRST and COLOD_SIM_KIND set with which seed they begin,
@@ -36,7 +36,7 @@ func eachKind(t *testing.T, kinds []string, story func(w *world, kind string)) {
 	}
 }
 
-// protect makes a fresh pair, and waits until it is protected, and a random while.
+// protect makes a fresh VM, and waits until it is protected, and a random while.
 func (w *world) protect() {
 	w.plan.pause, w.rest = 2*sec, 6*sec
 	w.begin()
@@ -47,14 +47,14 @@ func (w *world) protect() {
 	w.run(w.now+w.between(0, 3*sec), nil)
 }
 
-// protected waits until the pair is protected without a person's help.
+// protected waits until the VM is protected without a person's help.
 func (w *world) protected(after string, d int64) {
-	if !w.run(w.now+d, w.whole) {
+	if !w.run(w.now+d, w.isProtected) {
 		w.fail("progress", "%s: not protected in time: %s", after, w.states())
 	}
 }
 
-// lives waits until the pair is protected again, and clients are served. The guest has to be the one that it was.
+// lives waits until the VM is protected again, and clients are served. The VM has to be the one that it was.
 func (w *world) lives(kind string, mayDie ...string) {
 	w.run(w.now+10*sec, nil)
 	w.protected(kind, 120*sec)
@@ -66,7 +66,7 @@ func (w *world) lives(kind string, mayDie ...string) {
 
 func (w *world) anyNode() *node { return w.nodes[w.rnd(len(w.nodes))] }
 
-// pair are the nodes of a protected pair: the speaker and the secondary.
+// pair returns the hosts of a protected VM: the primary and the secondary.
 func (w *world) pair() (speaker, secondary *node) {
 	for _, n := range w.nodes {
 		switch n.m.Role() {
@@ -79,7 +79,7 @@ func (w *world) pair() (speaker, secondary *node) {
 	return speaker, secondary
 }
 
-// either is one node of a protected pair, and the other one.
+// either is one host of a protected VM, and the other one.
 func (w *world) either() (n, o *node) {
 	n, o = w.pair()
 	if w.rnd(2) == 0 {
@@ -88,7 +88,7 @@ func (w *world) either() (n, o *node) {
 	return n, o
 }
 
-// TestOneFault: no single fault loses a protected guest, and no person is needed.
+// TestOneFault: no single fault loses a protected VM, and no person is needed.
 func TestOneFault(t *testing.T) {
 	ends := []string{"power off", "stop", "delete", "maintenance", "pause"}
 	kinds := slices.DeleteFunc(slices.Compact(slices.Clone(faults)), func(k string) bool { return slices.Contains(ends, k) })
@@ -101,7 +101,7 @@ func TestOneFault(t *testing.T) {
 	})
 }
 
-// TestSlowIsNotLost: the last copy of the guest answers late, ten times as late as any limit allows for, and with it the arbiter
+// TestSlowIsNotLost: the last copy of the VM answers late, ten times as late as any limit allows for, and with it the witness
 // at times. It is never ended for that, whatever has become of the other copy.
 func TestSlowIsNotLost(t *testing.T) {
 	kinds := []string{"kill vm", "kill node", "node returns", "both slow", "kill colod", "alone", "alone, colod returns", "in a copy"}
@@ -123,7 +123,7 @@ func TestSlowIsNotLost(t *testing.T) {
 		}
 		switch kind {
 		case "kill vm":
-			n.vm.kill(true)
+			n.qemu.kill(true)
 		case "kill colod":
 			w.strike(kind, n, w.between(0, 3*sec))
 		case "node returns":
@@ -131,7 +131,7 @@ func TestSlowIsNotLost(t *testing.T) {
 		case "both slow":
 			n.freeze(w.between(0, 100*sec), true)
 		case "in a copy":
-			n.vm.kill(true)
+			n.qemu.kill(true)
 			w.run(w.now+w.between(0, 3*sec), nil)
 			o.freeze(slow, true)
 		default:
@@ -155,8 +155,8 @@ func TestSlowIsNotLost(t *testing.T) {
 
 var inTheMiddle = []string{"none", "kill vm", "kill node", "kill colod", "partition", "standstill", "arbiter away", "net link", "state stream", "quit"}
 
-// TestOneFaultInSwitchover: a single fault in the middle of a switchover never leaves the guest standing still, and none but the death of
-// the VM or the node that is about to speak can lose it.
+// TestOneFaultInSwitchover: a single fault in the middle of a switchover never leaves the VM paused, and none but the death of
+// the QEMU or the host that is about to become primary can lose it.
 func TestOneFaultInSwitchover(t *testing.T) {
 	eachKind(t, inTheMiddle, func(w *world, kind string) {
 		w.protect()
@@ -173,7 +173,7 @@ func TestOneFaultInSwitchover(t *testing.T) {
 	})
 }
 
-// TestTargetLost: a node that has won the record in a switchover is lost before, or right after, its guest is heard. The guest is started from
+// TestTargetLost: a host that has won the record in a switchover is lost before, or right after, its output is released. The VM is started from
 // disks only if clients have heard it there; see begun.
 func TestTargetLost(t *testing.T) {
 	var sum Stats
@@ -193,17 +193,17 @@ func TestTargetLost(t *testing.T) {
 	}
 }
 
-// ended says that nothing of the guest is under colod's care any more, and that all know it.
+// ended says that nothing of the VM is under colod's care any more, and that all know it.
 func (w *world) ended() bool {
 	for _, n := range w.nodes {
-		if n.m.State() != pair.Stopped || n.vm != nil && n.vm.alive && !n.vm.loose {
+		if n.m.State() != pair.Stopped || n.qemu != nil && n.qemu.alive && !n.qemu.loose {
 			return false
 		}
 	}
 	return w.arb.rec.Ended
 }
 
-// TestOneFaultInRelease: a single fault in the middle of a release leaves the guest running once, with colod or without it, as the record
+// TestOneFaultInRelease: a single fault in the middle of a release leaves the VM running once, with colod or without it, as the record
 // says. Taken back, it is protected again.
 func TestOneFaultInRelease(t *testing.T) {
 	outcomes := map[string]int{}
@@ -219,12 +219,12 @@ func TestOneFaultInRelease(t *testing.T) {
 		}
 		w.strike(kind, n, w.between(0, 3*sec))
 		w.run(w.now+15*sec, nil)
-		if !w.run(w.now+120*sec, func() bool { return w.whole() || w.ended() }) {
+		if !w.run(w.now+120*sec, func() bool { return w.isProtected() || w.ended() }) {
 			w.fail("progress", "neither protected nor released after %s: %s", kind, w.states())
 		}
 		lost := kind == "kill vm" || kind == "kill node" || kind == "stop"
 		switch free := sp == w.loose(); {
-		case w.whole():
+		case w.isProtected():
 			outcomes["protected"]++
 		case free && strings.HasPrefix(w.arb.rec.Reason, pair.ReleasedOn(sp.name)):
 			outcomes["released"]++
@@ -244,7 +244,7 @@ func TestOneFaultInRelease(t *testing.T) {
 	}
 }
 
-// TestOneFaultInAdoption: a VM that runs without colod is taken, with a single fault in the middle of it. It is never started a second time.
+// TestOneFaultInAdoption: a QEMU that runs without colod is taken, with a single fault in the middle of it. It is never started a second time.
 func TestOneFaultInAdoption(t *testing.T) {
 	eachKind(t, append(inTheMiddle, "release", "start"), func(w *world, kind string) {
 		w.protect()
@@ -268,7 +268,7 @@ func TestOneFaultInAdoption(t *testing.T) {
 	})
 }
 
-// TestPlannedEnd: a guest that is ended on purpose stays ended on all nodes, and the record says so.
+// TestPlannedEnd: a VM that is ended on purpose stays ended on all hosts, and the record says so.
 func TestPlannedEnd(t *testing.T) {
 	eachKind(t, []string{"power off", "stop", "stop on any node", "delete on any node"}, func(w *world, kind string) {
 		w.protect()
@@ -278,8 +278,8 @@ func TestPlannedEnd(t *testing.T) {
 		if elsewhere {
 			n = w.anyNode()
 		}
-		w.run(w.now+sec, func() bool { return n.vm == nil || n.vm.running() }) // only then it can power itself off
-		w.strike(op, n, 1000*sec)                                              // it is started by the operator of the peace
+		w.run(w.now+sec, func() bool { return n.qemu == nil || n.qemu.running() }) // only then it can power itself off
+		w.strike(op, n, 1000*sec)                                                  // it is started by the operator of the peace
 		if !w.run(w.now+30*sec, w.ended) {
 			w.fail("progress", "the guest is not ended: %s", w.states())
 		}
@@ -297,8 +297,8 @@ func TestPlannedEnd(t *testing.T) {
 	})
 }
 
-// TestHostEndKeepsTheGuest: a protected guest survives the end of either host if that is announced, whatever else happens at the time.
-// Given time, the node leaves nothing of it on the host.
+// TestHostEndKeepsTheGuest: a protected VM survives the end of either host if that is announced, whatever else happens at the time.
+// Given time, colod leaves nothing of the VM on that host.
 func TestHostEndKeepsTheGuest(t *testing.T) {
 	eachKind(t, []string{"none", "arbiter away", "no time", "pause", "maintenance", "not protected", "net link"}, func(w *world, kind string) {
 		w.protect()
@@ -308,7 +308,7 @@ func TestHostEndKeepsTheGuest(t *testing.T) {
 		switch kind {
 		case "no time":
 			within = w.between(0, 200*ms)
-		case "not protected": // both nodes are there, and the guest is copied again
+		case "not protected": // both hosts are there, and the VM is copied again
 			w.strike("deaf secondary", n, 0)
 			w.strike("deaf secondary", o, 0)
 			w.run(w.now+w.between(0, 2*sec), nil)
@@ -321,7 +321,7 @@ func TestHostEndKeepsTheGuest(t *testing.T) {
 		if why, ok := n.answers[3]; kind != "no time" && (!ok || why != "") {
 			w.fail("progress", "%s did not hand over in time (%v): %s; %s", n.name, ok, why, w.states())
 		}
-		if v := n.vm; kind != "no time" && v != nil && v.alive && n.m.Role() == pair.Speaker {
+		if v := n.qemu; kind != "no time" && v != nil && v.alive && n.m.Role() == pair.Speaker {
 			w.fail("progress", "the guest is left on the host")
 		}
 		n.endHost()
@@ -335,7 +335,7 @@ func TestHostEndKeepsTheGuest(t *testing.T) {
 	})
 }
 
-// TestBothHostsEnd: hosts that are shut down at about the same time leave no guest to be killed, and it is started again when they are back.
+// TestBothHostsEnd: hosts that are shut down at about the same time leave no VM to be killed, and it is started again when they are back.
 func TestBothHostsEnd(t *testing.T) {
 	eachKind(t, []string{"none"}, func(w *world, _ string) {
 		w.protect()
@@ -349,7 +349,7 @@ func TestBothHostsEnd(t *testing.T) {
 			for _, n := range w.nodes {
 				if _, ok := n.answers[1]; ok {
 					delete(n.answers, 1)
-					if v := n.vm; v != nil && v.alive && n.m.Role() == pair.Speaker {
+					if v := n.qemu; v != nil && v.alive && n.m.Role() == pair.Speaker {
 						w.fail("progress", "the guest is left on %s", n.name)
 					}
 					n.endHost()
@@ -369,13 +369,13 @@ func TestBothHostsEnd(t *testing.T) {
 	})
 }
 
-// TestTwoArbiters: b asks another arbiter than a, whose record may name it. It never runs the guest beside a for longer than it takes
+// TestTwoArbiters: b asks another witness than a, whose record may name it. It never runs the VM beside a for longer than it takes
 // to hear of a, whatever single fault comes, and they do not protect it together. Once both ask the same one they do.
 func TestTwoArbiters(t *testing.T) {
 	kinds := []string{"none", "kill vm", "kill colod", "restart b", "partition", "standstill", "arbiter away", "freeze", "start b", "switchover", "failover", "protect", "quit"}
 	records := []arbiter.Record{{}, {Speaker: "b"}, {Speaker: "a"}, {Speaker: "a", Standby: "b"}, {Speaker: "b", Standby: "a"}}
 	eachKind(t, kinds, func(w *world, kind string) {
-		w.plan.nodes, w.plan.clients, w.plan.fencing, w.rest = 2, 0, 0, 6*sec // clients would talk to two guests
+		w.plan.nodes, w.plan.clients, w.plan.fencing, w.rest = 2, 0, 0, 6*sec // clients would reach two copies
 		w.begin()
 		a, b := w.nodes[0], w.nodes[1]
 		a.arbiter, b.arbiter, b.image = rightArbiter, wrongArbiter, a.image
@@ -387,7 +387,7 @@ func TestTwoArbiters(t *testing.T) {
 		if !w.run(60*sec, func() bool { return a.m.State() == pair.Solo }) {
 			w.fail("progress", "the guest is not started")
 		}
-		guest := a.vm
+		guest := a.qemu
 		b.start()
 		w.run(w.now+w.between(0, 10*sec), nil)
 		switch kind {
@@ -411,11 +411,11 @@ func TestTwoArbiters(t *testing.T) {
 		b.arbiter = rightArbiter
 		b.start()
 		w.run(w.now+10*sec, nil)
-		if w.stats.Lost > 0 { // the guest may have run on b for a moment, whose disk is then kept
+		if w.stats.Lost > 0 { // the VM may have run on b for a moment, whose disk is then kept
 			w.chooseRunning()
 		}
 		w.protected("one arbiter", 120*sec)
-		if kind != "kill vm" && a.vm != guest {
+		if kind != "kill vm" && a.qemu != guest {
 			w.fail("guest lost", "the guest was lost")
 		}
 	})

@@ -7,7 +7,8 @@ import (
 	"colod/internal/site/identity"
 )
 
-// newestNote is the note about the record that a starting colod finds.
+// newestNote returns the saved note about the newest ownership record, as a starting colod finds
+// it.
 func (n *node) newestNote() pair.Newest {
 	switch {
 	case n.restored != nil:
@@ -54,7 +55,7 @@ func (n *node) saveHistory() {
 	})
 }
 
-// checkNotParted: no order of failures and power cuts makes histories part.
+// checkNotParted checks that failures and power cuts alone never make histories part.
 func (n *node) checkNotParted() {
 	w := n.w
 	if w.overruled || w.opt.SetBack || w.opt.Mutation != None || w.arb.stray.Exists() {
@@ -65,8 +66,8 @@ func (n *node) checkNotParted() {
 	}
 }
 
-// chooseRunning is an operator's choice for the disk on which the guest runs, after something that
-// was forced has made histories part.
+// chooseRunning lets an operator choose the disk on which the VM runs, after a forced operation has
+// made histories part.
 func (w *world) chooseRunning() {
 	for _, n := range w.nodes {
 		if n.awake() && n.m.State() == pair.Solo && n.identity.NeedsChoice() {

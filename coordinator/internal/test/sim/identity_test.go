@@ -8,7 +8,7 @@ import (
 	"colod/internal/site/identity"
 )
 
-// guideSetBack begins a story in which the answers are a tree, with a protected pair.
+// guideSetBack begins a story in which the answers are a tree, with a protected VM.
 func (w *world) guideSetBack(nodes int) (primary, secondary *node) {
 	w.opt.SetBack, w.plan.nodes, w.plan.fencing = true, nodes, 0
 	w.protect()
@@ -39,7 +39,7 @@ func (w *world) carryOut(n *node, a pair.Ask) {
 	}
 }
 
-// TestRestoredWitness: the host that ran the guest alone returns after the other one has started it
+// TestRestoredWitness: the host that ran the VM alone returns after the other one has started it
 // from older disks, by a record from a backup. Both disks stay until one command chooses.
 func TestRestoredWitness(t *testing.T) {
 	kinds := []string{"old disks", "new disks", "old disks, third host", "new disks, third host", "old disks, no restart", "new disks, no restart"}
@@ -99,7 +99,7 @@ func TestRestoredWitness(t *testing.T) {
 }
 
 // TestNamesake: a second machine with the primary's name starts nothing, or is soon put right. The
-// guest that runs is never ended for it.
+// VM that runs is never ended for it.
 func TestNamesake(t *testing.T) {
 	eachKind(t, []string{"replaced", "replaced, and alone", "older copy", "copy"}, func(w *world, kind string) {
 		a, b := w.guideSetBack(2)
@@ -120,11 +120,11 @@ func TestNamesake(t *testing.T) {
 			w.run(w.now+sec, nil)
 			old = b.takeBackup()
 		}
-		vm, starts := b.vm, w.incarnation
+		qemu, starts := b.qemu, w.incarnation
 		w.switchNamesakeOn(b, old)
 		twin := w.nodes[2]
 		w.run(w.now+90*sec, nil)
-		if b.vm != vm || !vm.alive || twin.m.HasVM() || kind != "copy" && w.incarnation != starts {
+		if b.qemu != qemu || !qemu.alive || twin.m.HasVM() || kind != "copy" && w.incarnation != starts {
 			w.fail("namesake", "the other machine has disturbed the guest: %s", w.states())
 		}
 		if strings.HasPrefix(kind, "replaced") {
@@ -140,7 +140,7 @@ func TestNamesake(t *testing.T) {
 }
 
 // TestPrimarySetBack: the primary's host is restored from a backup. The secondary has the newer
-// disks, and starts the guest.
+// disks, and starts the VM.
 func TestPrimarySetBack(t *testing.T) {
 	eachKind(t, []string{"stopped"}, func(w *world, kind string) {
 		a, b := w.guideSetBack(2)
@@ -163,7 +163,7 @@ func TestPrimarySetBack(t *testing.T) {
 	})
 }
 
-// TestStoppedAndReplaced: a guest that was shut down starts without force on the host that is left,
+// TestStoppedAndReplaced: a VM that was shut down starts without force on the host that is left,
 // whichever host is asked, also after a reboot of that host.
 func TestStoppedAndReplaced(t *testing.T) {
 	eachKind(t, []string{"ask the new host", "ask the old host"}, func(w *world, kind string) {
@@ -189,7 +189,7 @@ func TestStoppedAndReplaced(t *testing.T) {
 }
 
 // TestHostAndWitnessSetBack: a host and the witness are restored to a time when that host ran the
-// guest alone. Only the other host knows better, so it is asked before the start.
+// VM alone. Only the other host knows better, so it is asked before the start.
 func TestHostAndWitnessSetBack(t *testing.T) {
 	eachKind(t, []string{"other host runs", "other host is off"}, func(w *world, kind string) {
 		a, b := w.guideSetBack(2)
@@ -201,7 +201,7 @@ func TestHostAndWitnessSetBack(t *testing.T) {
 		a.restore(old)
 		w.await("the takeover", func() bool { return b.m.State() == pair.Solo })
 		w.serves(b)
-		vm := b.vm
+		qemu := b.qemu
 		w.arb.rec, w.past.doubtful = record, true
 		if kind == "other host is off" {
 			b.crash()
@@ -213,7 +213,7 @@ func TestHostAndWitnessSetBack(t *testing.T) {
 		}
 		a.boot()
 		w.run(w.now+30*sec, nil)
-		if b.vm != vm || !vm.alive || w.incarnation != 1 {
+		if b.qemu != qemu || !qemu.alive || w.incarnation != 1 {
 			w.fail("twice", "the restored host has started the guest: %s", w.states())
 		}
 	})

@@ -5,21 +5,25 @@ import (
 	"colod/internal/site/identity"
 )
 
-// image is a node's copy of the guest's disk, with what the node has noted on its own disk. All of it outlives the host.
+// image is a host's copy of the VM's disk, with the notes that colod keeps about it. All of it
+// survives a power cut.
 //
-// What the guest has saved is a number, which grows with each answer that clients get: they take for saved what an answer says.
+// The content is modeled as one number, which grows with each answer that clients get. Clients
+// assume that the data of an answer is saved.
 type image struct {
-	has        uint64 // newest answer whose data it holds
-	over       uint64 // the same with the overlays of a copy that was freed from its peer: the next start here writes them into the image
-	strange    bool   // it is new
-	wiped      bool   // ... and so is what colod had noted
-	unfinished bool   // copy
-	behind     bool   // the node has noted that the guest goes on without it
-	session    string // whose copy it is
+	has uint64 // newest answer whose data it holds
+	// over is like has, but includes the overlays of a secondary that was freed from its primary.
+	// The next start on this host writes them into the image.
+	over       uint64
+	strange    bool   // the disk is new and empty
+	wiped      bool   // colod's notes are lost too
+	unfinished bool   // a copy into it has begun, and is not complete
+	behind     bool   // the host has noted that the VM continues without it
+	session    string // the session that copied it
 
-	agreed  uint64 // newest answer on which the guest here has agreed as a secondary
-	unnamed bool   // it is a copy, and this node has not learned that the record names it
-	torn    bool   // it is from a backup that was taken while a VM had it
+	agreed  uint64 // newest answer that this host's secondary has sent too
+	unnamed bool   // it is a copy, and this host has not learned that the record names it
+	torn    bool   // it is from a backup that was taken while QEMU had it open
 
 	notes
 }
@@ -33,21 +37,25 @@ type notes struct {
 	noting       int64  // when the last note will be on the disk
 }
 
-// newest is the last answer whose data a guest finds that is started from it.
+// newest returns the last answer whose data a VM finds if it starts from this image.
 func (i *image) newest() uint64 { return max(i.has, i.over) }
 
-// whole reports whether it holds all up to that answer.
-func (i *image) whole(answer uint64) bool {
+// holdsAllUpTo reports whether the image has all data up to the given answer.
+func (i *image) holdsAllUpTo(answer uint64) bool {
 	return i.newest() == answer && !i.strange && !i.unfinished
 }
 
-// replicaLag is the most that is between a write of the primary's guest and the answer that tells of it, ns.
+// replicaLag is the longest time between a write of the primary and the answer that confirms it, in
+// ns.
 const replicaLag = 100 * ms
 
-// saved: an answer leaves n, so clients take for saved what came before it. If the other guest agreed, both images have that: the write was
-// complete only then, unless the connection of the disks had been cut by that time.
+// saved registers that an answer leaves n, so that clients assume that all earlier writes are
+// saved. If the secondary sent the same answer, both images have those writes, because a write
+// completes only when both have it. The exception is a connection of the disks that had been cut by
+// then.
 func (w *world) saved(n *node, alone bool) {
-	if w.forced || !alone && w.arb.rec.Speaker != n.name { // what a former speaker says late, both guests had said: clients have it
+	// What a former primary releases late, both copies had sent, so clients have it already.
+	if w.forced || !alone && w.arb.rec.Speaker != n.name {
 		return
 	}
 	w.answer++
@@ -63,19 +71,21 @@ func (w *world) saved(n *node, alone bool) {
 		case !n.cutLong(s.name, alone) && !o.cutLong(s.name, alone):
 			o.image.has = w.answer
 		case !alone && o.m.State() != pair.Fenced:
-			o.image.over = w.answer // the guest there has agreed, so it had written the same
+			o.image.over = w.answer // the secondary has agreed, so it had written the same
 		}
 	}
 }
 
-// cutLong reports whether the node has cut the session's connections, so long ago that what leaves now was written later.
+// cutLong reports whether the host cut the session's connections so long ago that output which
+// leaves now confirms later writes.
 func (n *node) cutLong(session string, alone bool) bool {
 	return n.cutSession == session && (alone || n.w.now-n.cutAt > replicaLag)
 }
 
-// tellImage is what the driver says of the disk before each record that is read.
+// tellImage reports the image's state to the machine, as the driver does before each ownership
+// record that it has read.
 func (n *node) tellImage() {
-	if v := n.vm; v != nil && v.alive {
+	if v := n.qemu; v != nil && v.alive {
 		return
 	}
 	var ev pair.Images
@@ -90,7 +100,8 @@ func (n *node) tellImage() {
 	n.step(ev)
 }
 
-// inherit keeps a note, which takes a while to be safe. One that fails may be on the disk all the same.
+// inherit saves the heir's note, which takes a while. A write that reports a failure may still have
+// reached the disk.
 func (n *node) inherit(a pair.Inherit) {
 	w := n.w
 	n.image.noting = max(n.image.noting, w.now) + w.rng.Int64N(20*ms)
@@ -103,7 +114,8 @@ func (n *node) inherit(a pair.Inherit) {
 	})
 }
 
-// begun: a guest is started from the image here.
+// begun checks and registers that the VM boots from the image of n. chosen says that a person has
+// chosen that image.
 func (w *world) begun(n *node, chosen bool) {
 	i := &n.image
 	if w.opt.SetBack {
@@ -120,13 +132,13 @@ func (w *world) begun(n *node, chosen bool) {
 	case w.forced:
 	case chosen:
 		w.answer = i.newest()
-	case !i.whole(w.answer):
+	case !i.holdsAllUpTo(w.answer):
 		w.fail("data lost", "%s starts the guest from a disk with %d of %d answers, by itself: %+v", n.name, i.newest(), w.answer, *i)
 	}
 	*i = image{has: w.answer, notes: i.notes}
 }
 
-// copying and copied are the beginning and the end of a copy of the disk here to another node's.
+// copying and copied are the beginning and the end of a copy from this host's disk to that of o.
 func (n *node) copying(o *node, session string) {
 	n.w.checkOverwrite(o)
 	o.image.unnamed, o.image.torn = true, false
@@ -139,9 +151,9 @@ func (n *node) copied(o *node) {
 	o.image.agreed = n.image.has
 }
 
-// leftBehind notes that the record names other nodes.
+// leftBehind marks the image as behind if the ownership record names only other hosts.
 func (n *node) leftBehind(to pair.State) {
-	if to == pair.Fenced { // its VM ends, with what only that had written
+	if to == pair.Fenced { // its QEMU ends, and what only that QEMU had written is lost
 		n.image.over = 0
 	}
 	switch to {
@@ -152,7 +164,8 @@ func (n *node) leftBehind(to pair.State) {
 	}
 }
 
-// exchange puts a new disk into a host that is off, in place of the guest's, or of all.
+// exchange puts a new disk into a host that is off. It replaces the VM's disk, and with all also
+// the disk that has colod's notes.
 func (n *node) exchange(all bool) {
 	n.image = image{strange: true, wiped: all, notes: n.image.notes}
 	if all {
@@ -160,8 +173,8 @@ func (n *node) exchange(all bool) {
 	}
 }
 
-// powerCut takes the power of all hosts, within some time, and gives it back to them in any order, and perhaps not to all before peace. Some
-// have a new disk then.
+// powerCut cuts the power of all hosts within a short time, and restores it in any order. Some
+// hosts may stay off until peace, and some get a new disk.
 func (w *world) powerCut() {
 	w.stats.Faults++
 	w.logf("FAULT: all hosts lose power")
@@ -173,17 +186,17 @@ func (w *world) powerCut() {
 		w.after(w.between(0, gap), n.crash)
 	}
 	w.run(w.now+gap+ms, nil)
-	left := 0 // disks with all that clients were told
+	left := 0 // disks with all writes that clients saw confirmed
 	for _, n := range w.nodes {
-		if n.powered { // the fence of another node has switched it on again
+		if n.powered { // another host's fencing has switched it on again
 			n.crash()
 		}
-		if n.image.whole(w.answer) {
+		if n.image.holdsAllUpTo(w.answer) {
 			left++
 		}
 	}
 	for _, n := range w.nodes {
-		last := n.image.whole(w.answer)
+		last := n.image.holdsAllUpTo(w.answer)
 		if w.rnd(3) == 0 && (!last || left > 1) {
 			if last {
 				left--
@@ -198,7 +211,8 @@ func (w *world) powerCut() {
 	w.run(w.now+w.between(0, 40*sec), nil)
 }
 
-// decide is an operator's decision to start the guest although nobody is sure to have its last state: on the node that has the newest.
+// decide lets an operator force a start when no host is sure to have the VM's last state. The
+// operator chooses the host with the newest image.
 func (w *world) decide() {
 	var best *node
 	if w.loose() != nil {

@@ -4,31 +4,34 @@ import (
 	"colod/coordinator/pair"
 )
 
+// This file models the control connections between hosts, and how a host notices that another one
+// is lost or back.
+
 // ctl is the connection of two colods that carries their messages: TCP, so it delivers in order or breaks.
 type ctl struct {
-	dir [2]stream // from the node with the lower number, and to it
+	dir [2]stream // from the host with the lower number, and to it
 	ok  bool
 }
 
-// peerView is what a node holds of another one.
+// peerView is what a host knows of its connection to another host.
 type peerView struct {
-	up      bool // PeerUp was given, and PeerDown not
-	conn    *ctl // the connection over which
+	up      bool // the machine got PeerUp, and no PeerDown since
+	conn    *ctl // the connection for which it got PeerUp
 	silent  int64
 	waiting bool // a change is being looked at
 
 	isCalling bool // a roll call is open
 }
 
-// hears says that what node o sends reaches n now.
+// hears reports whether what host o sends reaches n now.
 func (n *node) hears(o *node) bool {
 	return n.powered && o.powered && !n.namesake && !o.namesake && !n.paused && !o.paused && !n.w.cut[o.i][n.i]
 }
 
-// hearsWire is the same for a connection that stands already: it waits for a node that stands still.
+// hearsWire is like hears, for an established connection, which waits for a paused host.
 func (n *node) hearsWire(o *node) bool { return n.powered && !n.w.cut[o.i][n.i] && !n.w.cut[n.i][o.i] }
 
-// beats says that n gets heartbeats of o: colod answers there.
+// beats reports whether n gets heartbeats from o, which needs a running colod on both.
 func (n *node) beats(o *node) bool {
 	w := n.w
 	if !n.up || !o.up || n.asleep || o.asleep || !n.hears(o) {
@@ -42,7 +45,7 @@ func (n *node) reachable(o *node) bool {
 	return n.up && o.up && !n.asleep && !o.asleep && n.hears(o) && o.hears(n)
 }
 
-// links looks at all pairs of nodes after something has changed.
+// links calls look for every two hosts, after something has changed.
 func (w *world) links() {
 	for _, n := range w.nodes {
 		for _, o := range w.nodes {
@@ -72,7 +75,7 @@ func (n *node) look(o *node) {
 		v.waiting = true
 		limit := w.between(230*ms, 330*ms)
 		if heard {
-			limit = 2 * sec // only the connection is gone: it is made anew
+			limit = 2 * sec // only the connection is gone, and is made again
 		}
 		if v.silent == 0 {
 			v.silent = w.now
@@ -135,7 +138,7 @@ func (n *node) connect(o *node) {
 	})
 }
 
-// lose gives the other node up.
+// lose declares the host o lost.
 func (n *node) lose(o *node) {
 	v := &n.peers[o.i]
 	v.up, v.silent = false, 0
@@ -146,7 +149,7 @@ func (n *node) lose(o *node) {
 	n.step(pair.PeerDown{Peer: o.name, Reason: "silent"})
 }
 
-// ctlBreak ends the connection between two nodes; who can notices.
+// ctlBreak ends the connection between two hosts. Each host whose colod runs notices that.
 func (w *world) ctlBreak(i, j int) {
 	i, j = min(i, j), max(i, j)
 	if c := w.conns[i][j]; c != nil && c.ok {
@@ -161,7 +164,7 @@ func (w *world) ctlBreak(i, j int) {
 	}
 }
 
-// send gives a message to the other node, if they are connected.
+// send sends a message to another host, if the two are connected.
 func (n *node) send(to string, msg pair.Message) {
 	w := n.w
 	o := w.byName(to)

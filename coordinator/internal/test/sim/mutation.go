@@ -6,25 +6,26 @@ type Mutation uint8
 // The mutations.
 const (
 	None Mutation = iota
-	// AckBeforeLog: the speaker acknowledges client bytes before the secondary's node has them.
+	// AckBeforeLog: the primary acknowledges client bytes before the secondary's host has them.
 	AckBeforeLog
-	// PromoteUnrecorded: a node takes a swap that it did not win for won.
+	// PromoteUnrecorded: a host treats a swap of the ownership record as won, although it was not.
 	PromoteUnrecorded
-	// WatermarkIgnored: the secondary's node forgets which datagrams were released.
+	// WatermarkIgnored: the secondary's host forgets which datagrams were released.
 	WatermarkIgnored
-	// OutputUnchecked: the speaker's output leaves without the secondary's word.
+	// OutputUnchecked: the primary's output leaves without comparison.
 	OutputUnchecked
-	// NoCompare: the arbiter writes without looking at what is there.
+	// NoCompare: the witness writes the record without comparing it with the previous one.
 	NoCompare
-	// DeafMute: a node that was to be silent speaks on.
+	// DeafMute: a host that should block its VM's output keeps releasing it.
 	DeafMute
 	// CoverEarly: output is released as covered before the checkpoint has been taken.
 	CoverEarly
-	// CoverLate: output of after the checkpoint is released as covered by it.
+	// CoverLate: output from after the checkpoint is released as covered by that checkpoint.
 	CoverLate
-	// LoadUntold: a secondary that goes on from a checkpoint whose end its data path does not know speaks all the same.
+	// LoadUntold: a secondary takes over from a checkpoint whose end was not reported to its data
+	// path.
 	LoadUntold
-	// InputDropped: the secondary's guest is not given some of its input. That alone must be harmless.
+	// InputDropped: the secondary does not get some of its input. That alone must be harmless.
 	InputDropped
 	// RequestUnguarded: the request of an early checkpoint reaches the secondary's QEMU before its data path knows of it.
 	RequestUnguarded
@@ -32,13 +33,13 @@ const (
 	NamesOnly
 	// NoGate: the disk writes of a primary that runs ahead reach the secondary at once.
 	NoGate
-	// GateOpensEarly: they wait only for RECEIVED.
+	// GateOpensEarly: those disk writes wait only for RECEIVED.
 	GateOpensEarly
-	// GateOpensAtCut: they are sent when the session is cut.
+	// GateOpensAtCut: those disk writes are sent when the session is cut.
 	GateOpensAtCut
 	// CoverAtResume: a primary that runs ahead releases covered output before RECEIVED.
 	CoverAtResume
-	// CoverUntilReceived: its output between RESUME and RECEIVED counts as covered.
+	// CoverUntilReceived: such a primary's output between RESUME and RECEIVED counts as covered.
 	CoverUntilReceived
 	// OldOverlays: a takeover commits the overlays before the received checkpoint is loaded.
 	OldOverlays

@@ -22,14 +22,14 @@ type pipeEnd struct {
 	other  *pipeEnd
 	link   *proxy.Link
 	closed bool
-	broken bool // told that the other side has gone
+	broken bool // this end has learned that the other one is gone
 	out    stream
 	sent   []uint32 // datagrams that were released by this side's data path
 }
 
 var errEOF = errors.New("EOF")
 
-// newPipe connects the data paths of a (the speaker) and b.
+// newPipe connects the data paths of the primary's host a and the secondary's host b.
 func newPipe(a, b *node, session string) *pipe {
 	p := &pipe{w: a.w, session: session}
 	for i, n := range []*node{a, b} {
@@ -56,7 +56,8 @@ func (e *pipeEnd) send(b []byte) {
 	e.pass(b, told)
 }
 
-// pass lets a batch travel. told is how many of the released datagrams it tells of.
+// pass sends a batch of messages to the other end. told is how many of the released datagrams the
+// batch reports.
 func (e *pipeEnd) pass(b []byte, told int) {
 	o := e.other
 	e.out.put(e.delay(), func() {
@@ -90,7 +91,7 @@ func (e *pipeEnd) close() {
 	e.hangUp()
 }
 
-// hangUp tells the other side that this one has gone, behind all that is on its way.
+// hangUp reports to the other end that this end is gone, after all data that is on its way.
 func (e *pipeEnd) hangUp() {
 	o := e.other
 	e.out.put(e.delay(), func() {
@@ -124,8 +125,9 @@ func messages(b []byte, f func(kind byte, body, whole []byte)) {
 	}
 }
 
-// toldBy counts which released datagrams the batch tells the other node of: a flow's watermark follows its release in
-// the same turn, so a batch with one tells of all before.
+// toldBy returns how many released datagrams the batch reports to the other host. A flow's
+// watermark follows its release in the same turn, so a batch with a watermark reports all earlier
+// releases.
 func (e *pipeEnd) toldBy(b []byte) int {
 	told := 0
 	if len(e.sent) == 0 {
@@ -150,7 +152,7 @@ func withoutWatermarks(w *world, b []byte) []byte {
 	return out
 }
 
-// reached notes the client bytes that the node has got by a batch.
+// reached notes the client bytes that a batch has brought to a host.
 func (w *world) reached(n *node, b []byte) {
 	if n.role() != "secondary" {
 		return

@@ -11,34 +11,35 @@ import (
 	"colod/proxy"
 )
 
-// node is a host: its clocks, its kernel, the VM on it, and one run of colod after the other.
+// node is a host: its clocks, its kernel, its QEMU, and one run of colod after the other.
 type node struct {
 	w    *world
 	i    int
 	name string
 
 	powered   bool
-	unplugged bool       // its cable to the clients is
-	paused    bool       // the whole host stands still
-	late      []deferred // what came meanwhile
+	unplugged bool       // its cable to the clients is unplugged
+	paused    bool       // the whole host is paused
+	late      []deferred // what came while the host or colod was paused
 	rate      int64      // of its clock, in 1/1024
 	bootAt    int64
 	offset    int64 // of its wall clock
-	setClock  int64 // it is set by that much right after the VM goes on
+	setClock  int64 // the wall clock is set by this much right after QEMU resumes
 
-	// Its kernel and the VM.
+	// The host's kernel and QEMU.
 	mode     proxy.Mode
 	tapq     [][]byte // frames that the guest has not read
-	vm       *vm
+	qemu     *qemu
 	wallLast int64
 
 	// colod.
-	up      bool
-	exited  bool // it has ended in order
-	waived  bool // it has said that it will not take over, and has not begun to run a secondary since
-	run     int  // number of its run: what belongs to an earlier one is dropped
+	up     bool
+	exited bool // it has ended in order
+	// it has confirmed that it will not take over, and has not started a secondary since
+	waived  bool
+	run     int // number of its run: what belongs to an earlier one is dropped
 	boots   uint64
-	asleep  bool // the process stands still, the rest of the host does not
+	asleep  bool // the process is paused, but the rest of the host runs
 	m       *pair.Machine
 	started int64 // mono
 	tickAt  time.Duration
@@ -54,38 +55,39 @@ type node struct {
 	turning      bool
 	pathAt       int64
 	adjustedTurn int
-	vmLane       lane
+	qemuLane     lane
 	pathLane     lane
 	arbLane      lane
 	sess         *session
-	cutSession   string // the last session that this node has ended, and when
+	cutSession   string // the last session that this host has ended; cutAt is when
 	cutAt        int64
 	image        image
 	identity     *identity.Tracker
 	queued       *identity.Report // the last one that is being saved
 	restored     *pair.Newest     // the note that the next run of colod finds, if not that of the last run
-	naming       arbiter.Record   // the last one that was to be replaced by one with a standby
-	namesake     bool             // another machine has its place: it reaches only the arbiter and clients
-	isCopy       bool             // it is a namesake, and a system backup of the machine that has its place
-	bootEpoch    identity.Epoch   // the newest one of a namesake when it was switched on
-	found        arbiter.Record   // the first one that a namesake has replaced
-	linkSess     string
-	pipe         *pipeEnd
-	speaking     bool              // Speak is being carried out: the record was won
-	emitting     bool              // Promote is sending what was not released
-	own          bool              // the guest has its network without colod
-	forgot       bool              // pair.Forget has come
-	isStartDue   bool              // by the stored wish
-	answers      map[uint64]string // to what operators have asked this run of colod for
-	arbiter      string            // identity of the one that it asks, where there are two
-	asked        string            // the one that the present, or the last, run of colod asks
-	freed        bool              // the VM has left COLO, as far as it was asked to
-	freeing      bool              // it is being asked to
-	unsynced     bool              // its overlays could not be written then
-	onFreed      []func()
+	naming       arbiter.Record   // the last record that was to be replaced by one with a secondary
+	// another machine has its place, so it reaches only the witness and clients
+	namesake   bool
+	isCopy     bool           // it is a namesake, and a system backup of the machine that has its place
+	bootEpoch  identity.Epoch // the head of a namesake's history when it was switched on
+	found      arbiter.Record // the first record that a namesake has replaced
+	linkSess   string
+	pipe       *pipeEnd
+	speaking   bool              // Speak is being carried out: the record was won
+	emitting   bool              // Promote is sending what was not released
+	own        bool              // the VM has its network without colod
+	forgot     bool              // pair.Forget has come
+	isStartDue bool              // by the stored wish
+	answers    map[uint64]string // to the requests that operators have made of this run of colod
+	arbiter    string            // identity of the witness that the host uses, if there are two
+	asked      string            // the witness of the present, or the last, run of colod
+	freed      bool              // QEMU has left COLO, as far as it was asked to
+	freeing    bool              // QEMU is being asked to leave COLO
+	unsynced   bool              // QEMU's overlays could not be written then
+	onFreed    []func()
 
 	peers [maxNodes]peerView
-	told  []bool // datagrams of whose release this node was told
+	told  []bool // datagrams whose release was reported to this host
 }
 
 type deferred struct {
@@ -98,23 +100,24 @@ type session struct {
 	name     string
 	with     *node
 	cut      bool
-	told     uint64 // checkpoints of whose end the data path was told
+	told     uint64 // checkpoints whose end was reported to the data path
 	relay    relayPlan
 	transfer *transfer // of the newest checkpoint, if the primary runs ahead of it
 	onCut    []func()
 }
 
-// mono is the node's monotonic clock, local brings a duration of the world into it and global one of it into the world.
+// mono returns the host's monotonic clock. local converts a duration of the world to that clock,
+// and global converts back.
 func (n *node) mono() int64          { return n.local(n.w.now - n.bootAt) }
 func (n *node) local(d int64) int64  { return d / 1024 * n.rate }
 func (n *node) global(d int64) int64 { return d/n.rate*1024 + 1024 }
 
-// wall is the node's wall clock, ns.
+// wall returns the host's wall clock, in ns.
 func (n *node) wall() int64 { return 1_800_000_000*sec + n.mono() + n.offset }
 
 func (n *node) wallTime() time.Time { return time.Unix(0, n.wall()) }
 
-// kernel does fn d ns from now, unless the node loses power; a paused node does it later.
+// kernel runs fn d ns from now, unless the host has no power then. A paused host runs it later.
 func (n *node) kernel(d int64, fn func()) {
 	n.w.after(d, func() {
 		switch {
@@ -131,10 +134,11 @@ func (n *node) kernel(d int64, fn func()) {
 func (n *node) colod(d int64, fn func()) { n.colodRun(n.run, d, fn) }
 
 func (n *node) colodRun(run int, d int64, fn func()) {
-	n.w.after(d, func() { n.gate(run, fn) })
+	n.w.after(d, func() { n.runInColod(run, fn) })
 }
 
-func (n *node) gate(run int, fn func()) {
+// runInColod runs fn if the given run of colod is alive, and defers it while colod or the host is paused.
+func (n *node) runInColod(run int, fn func()) {
 	switch {
 	case n.run != run || !n.up || !n.powered:
 	case n.paused || n.asleep:
@@ -144,7 +148,7 @@ func (n *node) gate(run int, fn func()) {
 	}
 }
 
-// catchUp does what came while the node, or colod, stood still.
+// catchUp runs what was deferred while the host, or colod, was paused.
 func (n *node) catchUp() {
 	late := n.late
 	n.late = nil
@@ -155,7 +159,7 @@ func (n *node) catchUp() {
 			n.colodRun(d.run, 50*us, d.fn)
 		}
 	}
-	if v := n.vm; v != nil {
+	if v := n.qemu; v != nil {
 		v.wake()
 	}
 }
@@ -200,7 +204,7 @@ func (n *node) start() {
 	n.boots++
 	n.run++
 	n.up, n.exited, n.asleep = true, false, false
-	n.vmLane, n.pathLane, n.arbLane = lane{}, lane{}, lane{}
+	n.qemuLane, n.pathLane, n.arbLane = lane{}, lane{}, lane{}
 	n.sess, n.linkSess, n.pipe = nil, "", nil
 	n.speaking, n.emitting, n.own, n.freed, n.freeing, n.onFreed = false, false, false, true, false, nil
 	n.turning, n.pathAt, n.tickAt = false, 0, 0
@@ -240,7 +244,7 @@ func (n *node) start() {
 	w.links()
 }
 
-// die ends colod at once; what the kernel does for the guest stays.
+// die ends colod at once. What the kernel does with the VM's frames stays as it is.
 func (n *node) die() {
 	if !n.up {
 		return
@@ -248,13 +252,13 @@ func (n *node) die() {
 	w := n.w
 	w.logf("%s: colod dies", n.name)
 	n.tear()
-	if v := n.vm; v != nil && v.copies {
-		v.copies = false // QEMU gives a migration up that loses its stream, and lets the guest go on
+	if v := n.qemu; v != nil && v.copies {
+		v.copies = false // QEMU gives up a migration that loses its stream, and resumes the VM
 		n.kernel(n.w.between(ms, 10*ms), v.resume)
 	}
 	n.up = false
 	n.run++
-	if v := n.vm; v != nil {
+	if v := n.qemu; v != nil {
 		v.breakColo()
 	}
 	n.leave()
@@ -269,9 +273,9 @@ func (n *node) toggle() {
 	})
 }
 
-// saveAdjusted keeps the connections that are rewritten, a little later: the disk takes its time.
+// saveAdjusted saves the table of rewritten connections, after a delay for the disk.
 func (n *node) saveAdjusted(b []byte) {
-	v := n.vm
+	v := n.qemu
 	if v == nil {
 		return
 	}
@@ -287,21 +291,22 @@ func (n *node) saveAdjusted(b []byte) {
 
 // tear notes that connections which were to be rewritten after a takeover end with this run of colod.
 func (n *node) tear() {
-	if v := n.vm; v != nil && v.alive && (n.role() == "secondary" || v.unsaved) {
+	if v := n.qemu; v != nil && v.alive && (n.role() == "secondary" || v.unsaved) {
 		v.torn = true
 	}
 }
 
-// mend lets clients give up what was torn, when the guest is to be heard.
+// mend lets clients give up the connections that tear has marked. It is called when the VM's output
+// is about to be released.
 func (n *node) mend() {
-	if v := n.vm; v != nil && v.torn {
+	if v := n.qemu; v != nil && v.torn {
 		v.torn = false
 		n.w.stats.Torn++
 		n.w.guestLost()
 	}
 }
 
-// leave ends what the process held.
+// leave closes the connections that colod's process had.
 func (n *node) leave() {
 	if e := n.pipe; e != nil && !e.closed {
 		e.closed = true
@@ -317,21 +322,21 @@ func (n *node) leave() {
 	n.w.links()
 }
 
-// crash takes the whole node away.
+// crash cuts the host's power.
 func (n *node) crash() {
 	n.w.logf("%s: the node dies", n.name)
 	n.powered = false
-	if v := n.vm; v != nil {
+	if v := n.qemu; v != nil {
 		v.kill(false)
 	}
 	n.up = false
 	n.run++
 	n.leave()
-	n.vm, n.tapq, n.late = nil, nil, nil
+	n.qemu, n.tapq, n.late = nil, nil, nil
 	n.mode, n.paused, n.asleep = 0, false, false
 }
 
-// boot brings it back.
+// boot switches the host on, and starts colod.
 func (n *node) boot() {
 	if n.powered {
 		return
@@ -341,10 +346,10 @@ func (n *node) boot() {
 	n.start()
 }
 
-// awake says that colod does something here.
+// awake reports whether colod runs on this host and is not paused.
 func (n *node) awake() bool { return n.up && !n.exited && !n.paused && !n.asleep }
 
-// endHost ends the node as systemd does: first colod, then what is left.
+// endHost shuts the host down as systemd does: first colod, then what is left.
 func (n *node) endHost() {
 	if n.awake() {
 		n.step(pair.Quit{})
@@ -402,7 +407,7 @@ func (n *node) begin(name string, with *node) {
 	n.sess = &session{name: name, with: with}
 }
 
-// endSession cuts its relay and ends whatever waits for the peer.
+// endSession cuts the session's relay, and ends whatever waits for the other host.
 func (n *node) endSession(s *session) {
 	if s == nil || s.cut {
 		return
@@ -413,12 +418,12 @@ func (n *node) endSession(s *session) {
 		fn()
 	}
 	s.onCut = nil
-	if v := n.vm; v != nil {
+	if v := n.qemu; v != nil {
 		v.breakColo()
 	}
 }
 
-// partnerNode is the other node of the present session.
+// partnerNode returns the other host of the present session.
 func (n *node) partnerNode() *node {
 	if n.sess == nil {
 		return nil
@@ -426,7 +431,8 @@ func (n *node) partnerNode() *node {
 	return n.sess.with
 }
 
-// message gives what the other node says, now and then over the wire's own form.
+// message gives another host's message to the machine. Now and then it encodes and decodes the
+// message first, as the wire would.
 func (n *node) message(from *node, msg pair.Message) {
 	if n.w.rnd(64) == 0 {
 		b, err := json.Marshal(msg)

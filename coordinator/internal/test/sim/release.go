@@ -8,7 +8,8 @@ import (
 	"colod/proxy"
 )
 
-// release is an operator's: the guest's VM is let go, and adopted some time later. colod may die in the middle of both.
+// release lets an operator release the VM from colod, and adopt it again some time later. colod may
+// die in the middle of either.
 func (w *world) release(later int64) {
 	for _, n := range w.nodes {
 		if !n.up || n.exited || n.m.Role() != pair.Speaker {
@@ -31,7 +32,7 @@ func (w *world) release(later int64) {
 	}
 }
 
-// bring is an operator's wish to have the guest run on n with colod.
+// bring lets an operator ask that the VM runs on n under colod, by a start or an adoption.
 func (n *node) bring(a pair.Ask) {
 	if a.Op = pair.OpStart; n.w.loose() == n {
 		a.Op = pair.OpAdopt
@@ -39,7 +40,7 @@ func (n *node) bring(a pair.Ask) {
 	n.w.ask(n, a)
 }
 
-// unbind waits until the kernel alone can carry the guest's connections.
+// unbind waits until the kernel alone can carry the VM's connections.
 func (n *node) unbind(a pair.Unbind, until int64, fails bool) {
 	n.colod(n.w.between(ms, 50*ms), func() {
 		switch {
@@ -53,15 +54,15 @@ func (n *node) unbind(a pair.Unbind, until int64, fails bool) {
 	})
 }
 
-// handOver gives the guest its network without colod.
+// handOver gives the VM its network without colod.
 func (n *node) handOver(reply func(error)) {
 	n.px.Do(nil, func(ctx context.Context, p *proxy.Proxy) error { return p.Mute(ctx) })
 	n.own = true
 	reply(n.dev.SetMode(proxy.Pass))
 }
 
-// letGo leaves the VM to itself.
-func (v *vm) letGo(a pair.EndVM) pair.Event {
+// letGo leaves QEMU running without colod.
+func (v *qemu) letGo(a pair.EndVM) pair.Event {
 	w := v.n.w
 	switch {
 	case w.chance(5):
@@ -74,17 +75,17 @@ func (v *vm) letGo(a pair.EndVM) pair.Event {
 	return pair.VMGone{Op: a.Op}
 }
 
-// loose is the node on which the guest runs without colod.
+// loose returns the host on which the VM runs without colod, or nil.
 func (w *world) loose() *node {
 	for _, n := range w.nodes {
-		if v := n.vm; v != nil && v.alive && v.loose {
+		if v := n.qemu; v != nil && v.alive && v.loose {
 			return n
 		}
 	}
 	return nil
 }
 
-// letsGo reports whether the record leaves the guest to itself on n.
+// letsGo reports whether the ownership record says that the VM runs on n without colod.
 func (w *world) letsGo(n *node) bool {
 	return w.arb.rec.Ended && strings.Contains(w.arb.rec.Reason, pair.ReleasedOn(n.name)) // also if it was deleted there since
 }

@@ -9,7 +9,8 @@ import (
 
 const heartbeatTimeout = 250 * ms
 
-// callRoll follows a silence of o until it is heard again, or given up.
+// callRoll models the roll call, in which n asks through the witness whether the silent host o is
+// alive. It ends when the heartbeats of o return, or o is given up.
 func (n *node) callRoll(o *node) {
 	w, v := n.w, &n.peers[o.i]
 	conn, silence := v.conn, w.between(0, 50*ms) // since the last heartbeat

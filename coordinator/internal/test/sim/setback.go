@@ -9,21 +9,26 @@ import (
 	"colod/internal/site/identity"
 )
 
-// past is what the stories of Options.SetBack keep. Their answers form a tree, because a guest can
-// start from an older disk.
+// This file has the stories of Options.SetBack, in which an administrator restores hosts and the
+// witness from backups, and replaces hosts.
+
+// past is the extra state of the stories of Options.SetBack. Their answers form a tree, because the
+// VM can start from an older disk.
 type past struct {
 	parent  []uint64 // of each answer, from the first
 	records []arbiter.Record
 	backups [maxNodes][]backup
 	retired [maxNodes]*backup // the last machine that was replaced
-	kept    []uint64          // what the images hold that were kept because of a doubt
-	torn    []identity.Epoch  // in which a backup was taken that a guest was started from
+	kept    []uint64          // the newest answer of each image that was kept because of a doubt
+	// epochs of backups, taken while QEMU ran, from which the VM was started
+	torn []identity.Epoch
 
-	// doubtful is set once the witness was set back, or a copy of a host was switched on beside it. A
-	// host may then serve clients against the record. Only checkOnePrimary says whether two may.
+	// doubtful is set once the witness was restored, or a copy of a host was switched on beside
+	// that host. A host may then serve clients against the ownership record. Only checkOnePrimary
+	// decides whether two hosts may do so at once.
 	doubtful bool
 	before   map[arbiter.Record]arbiter.Record // the record that each one has replaced
-	twice    map[[2]*vm]int64                  // since when each two VMs are both primaries
+	twice    map[[2]*qemu]int64                // since when two QEMUs are both primaries
 	decided  bool                              // a person has chosen, or forced
 	peaceAt  int64
 }
@@ -36,7 +41,7 @@ type backup struct {
 
 func (p *past) noteWrite(parent uint64) { p.parent = append(p.parent, parent) }
 
-// descends reports whether a disk that has the answer has also holds the answer old.
+// descends reports whether a disk whose newest answer is has also holds the answer old.
 func (p *past) descends(has, old uint64) bool {
 	for has > old {
 		has = p.parent[has-1]
@@ -44,8 +49,9 @@ func (p *past) descends(has, old uint64) bool {
 	return has == old
 }
 
-// noteStart models package storage: within one epoch the histories are equal, and its doubt about
-// an image that is not as a VM has left it makes the other hosts keep theirs.
+// noteStart models package storage. Within one epoch of a history, two hosts' histories are equal.
+// But a host doubts an image that is not as QEMU left it, and that doubt makes the other hosts keep
+// their images.
 func (p *past) noteStart(n *node) {
 	if n.image.torn {
 		p.torn = append(p.torn, n.image.history.Epochs...)
@@ -60,11 +66,13 @@ func (n *node) lastAgreed() uint64 {
 	return n.w.answer
 }
 
-// checkOverwrite: all that clients were told of o's disk is on another disk too.
+// checkOverwrite checks, before a copy overwrites the disk of o, that another disk has all of its
+// writes that clients saw confirmed.
 func (w *world) checkOverwrite(o *node) {
 	p, i := &w.past, &o.image
-	// An unnamed copy was promised to nobody. Of an unsaved epoch no host remembers.
-	if !w.opt.SetBack || p.decided || i.strange || i.unfinished || i.unnamed || i.unsaved {
+	// An unnamed copy was promised to nobody, and no host remembers an unsaved epoch.
+	isExpendable := i.strange || i.unfinished || i.unnamed || i.unsaved
+	if !w.opt.SetBack || p.decided || isExpendable {
 		return
 	}
 	others := slices.Clone(p.kept)
@@ -85,7 +93,7 @@ func (w *world) checkOverwrite(o *node) {
 
 func (n *node) takeBackup() backup {
 	b := backup{n.image, n.newestNote()}
-	b.image.torn = b.image.torn || n.vm != nil && n.vm.alive
+	b.image.torn = b.image.torn || n.qemu != nil && n.qemu.alive
 	return b
 }
 
@@ -94,7 +102,8 @@ func (n *node) restore(b backup) {
 	n.image, n.restored = b.image, &b.newest
 }
 
-// tellSetBack is a story of an administrator's second day.
+// tellSetBack runs a story in which an administrator backs up, restores and replaces hosts and the
+// witness.
 func (w *world) tellSetBack() {
 	w.plan.fencing = 0
 	w.run(w.between(2*sec, 4*sec), nil)
@@ -106,7 +115,7 @@ func (w *world) tellSetBack() {
 	w.run(w.now+w.between(0, 40*sec), nil)
 	if w.nodes[len(w.nodes)-1].namesake {
 		w.switchNamesakeOff()
-		w.run(w.now+noticeTime/2, nil) // its last write is found by the next look at the record
+		w.run(w.now+noticeTime/2, nil) // the next read of the record finds its last write
 	}
 	w.past.peaceAt = w.now
 	w.peace()
@@ -200,7 +209,8 @@ func (w *world) switchNamesakeOff() {
 	}
 }
 
-// sortOut is an operator who follows the messages, once colod has had time to do all that it would.
+// sortOut is an operator who follows the advice of colod's messages, once colod has had time to
+// recover automatically.
 func (w *world) sortOut() {
 	if w.now < w.past.peaceAt+20*sec {
 		return

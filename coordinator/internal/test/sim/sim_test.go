@@ -61,7 +61,7 @@ func stories(t *testing.T, name string, seeds uint64, opt Options) Stats {
 // TestSeeds runs some thousand stories with faults of all kinds.
 func TestSeeds(t *testing.T) { stories(t, "COLOD_SIM_SEEDS", 2000, Options{}) }
 
-// TestPowerCuts: whatever the order in which all hosts lose power and come back, some with a new disk, the guest goes on from the last
+// TestPowerCuts: whatever the order in which all hosts lose power and come back, some with a new disk, the VM goes on from the last
 // state that a client has seen, and from no other one.
 func TestPowerCuts(t *testing.T) {
 	sum := stories(t, "COLOD_SIM_POWER", 1000, Options{Power: true})
@@ -73,8 +73,8 @@ func TestPowerCuts(t *testing.T) {
 // TestClocks: wall clocks that are set in the worst of all moments change nothing.
 func TestClocks(t *testing.T) { stories(t, "COLOD_SIM_CLOCKS", 200, Options{Busy: true, Clocks: true}) }
 
-// TestDeafWhileStopping: what QEMU throws away while it stops the primary's guest is given to both guests, and clients need not
-// send it again. Some do all the same: the faults of their stories hold the guests up.
+// TestDeafWhileStopping: what QEMU throws away while it stops the primary is given to both copies, and clients need not
+// send it again. Some do all the same: the faults of their stories delay the copies.
 func TestDeafWhileStopping(t *testing.T) {
 	sum := stories(t, "COLOD_SIM_DEAF", 200, Options{Busy: true, Deaf: true})
 	if sum.Thrown < 50 || sum.Missed > sum.Thrown/4 {
@@ -82,10 +82,10 @@ func TestDeafWhileStopping(t *testing.T) {
 	}
 }
 
-// TestCables: a guest whose node loses its cable to the clients goes to a node that has one, and no connection breaks by that.
+// TestCables: a VM whose host loses its cable to the clients goes to a host that has one, and no connection breaks by that.
 func TestCables(t *testing.T) { stories(t, "COLOD_SIM_CABLES", 400, Options{Cables: true}) }
 
-// TestCrashes: a guest that crashes on both nodes is rebooted, and one that crashes on one node goes on, without a person, unless it
+// TestCrashes: a VM that crashes on both hosts is rebooted, and one that crashes on one host goes on, without a person, unless it
 // crashes again and again.
 func TestCrashes(t *testing.T) {
 	if sum := stories(t, "COLOD_SIM_CRASHES", 400, Options{Crashes: true}); sum.Rebooted > 0 {
@@ -100,7 +100,7 @@ func TestCrashedSecondaryIsAdopted(t *testing.T) {
 	}
 }
 
-// TestLostInput: a secondary's guest that misses some of its input costs checkpoints, and no client anything.
+// TestLostInput: a secondary that misses some of its input costs checkpoints, and no client anything.
 func TestLostInput(t *testing.T) { stories(t, "COLOD_SIM_INPUT", 200, Options{Mutation: InputDropped}) }
 
 func number(t *testing.T, name string, def uint64) uint64 {
@@ -144,7 +144,7 @@ func TestReleases(t *testing.T) {
 	stories(t, "COLOD_SIM_RELEASES", 300, Options{Power: true, Releases: true})
 }
 
-// TestYields: a winner that cannot run the guest gives way, and no write that a client has seen is lost by that.
+// TestYields: a winner that cannot run the VM gives way, and no write that a client has seen is lost by that.
 func TestYields(t *testing.T) {
 	need.Time(t)
 	for _, opt := range []Options{{BadDisks: true}, {BadDisks: true, Power: true}} {

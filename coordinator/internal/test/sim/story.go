@@ -12,16 +12,16 @@ import (
 type plan struct {
 	nodes      int
 	clients    int
-	volatile   bool // the guests' answers differ now and then
-	cuts       bool // they cut their segments differently
+	volatile   bool // the two copies' answers differ now and then
+	cuts       bool // the two copies cut their segments differently
 	timestamps bool
-	partial    bool // checksums are left to devices
-	lossy      bool // the clients' network loses, repeats and reorders
-	grams      bool
+	partial    bool  // checksums are left to devices
+	lossy      bool  // the clients' network loses, repeats and reorders
+	grams      bool  // clients also send datagrams
 	pingPong   bool  // a heartbeat counts only if its answer comes
-	cutsPipe   bool  // a lost peer's net connection is cut
+	cutsPipe   bool  // the data paths' link to a lost host is cut
 	fencing    int   // none, wanted, required
-	buffered   bool  // epochs in which only checkpoints release come and go
+	buffered   bool  // buffered epochs, in which only checkpoints release output, come and go
 	steps      bool  // wall clocks are set now and then
 	oldRelay   bool  // a relay is of an earlier release, so the primary never runs ahead
 	load       int64 // longest time that a secondary takes to load a checkpoint
@@ -61,10 +61,10 @@ func makePlan(r *rand.Rand, busy bool) plan {
 	return p
 }
 
-// think is how long a client waits before it says something.
+// think returns how long a client waits before its next request.
 func (p *plan) think(w *world) int64 { return ms + w.rng.Int64N(p.pause) }
 
-// begin makes the world of the plan, in which nodes and clients start.
+// begin makes the hosts and clients of the plan.
 func (w *world) begin() {
 	if w.opt.Deaf {
 		w.plan.idle = 10 * ms // nothing is thrown away but at checkpoints
@@ -83,7 +83,8 @@ func (w *world) begin() {
 	}
 }
 
-// tell is a whole story: the nodes start, clients talk, faults come; then peace, in which all has to become whole.
+// tell runs a whole story: the hosts start, clients send requests, and faults come. Then follows
+// peace, in which the VM must become protected again.
 func (w *world) tell() {
 	w.begin()
 	for _, n := range w.nodes {
@@ -111,7 +112,7 @@ func (w *world) tell() {
 		}
 		gap := 2500 * ms
 		if w.rnd(3) == 0 {
-			gap = 60 * ms // in the middle of what the fault has begun
+			gap = 60 * ms // in the middle of the reaction to the fault
 		}
 		w.run(w.now+w.between(0, gap), nil)
 	}
@@ -122,11 +123,12 @@ func (w *world) tell() {
 	w.peace()
 }
 
-// whole says that exactly one node is a protected speaker and another one its secondary.
-func (w *world) whole() bool {
+// isProtected reports whether exactly one host is a protected primary, another one is its
+// secondary, and any third host is ready.
+func (w *world) isProtected() bool {
 	sp, se := 0, 0
 	for _, n := range w.nodes {
-		if !n.up || n.exited || n.m.Paused() || n.vm != nil && n.vm.alive && n.vm.g.crashed {
+		if !n.up || n.exited || n.m.Paused() || n.qemu != nil && n.qemu.alive && n.qemu.g.crashed {
 			return false
 		}
 		switch {
@@ -143,7 +145,8 @@ func (w *world) whole() bool {
 	return sp == 1 && se == 1
 }
 
-// peace ends all faults. What they have ended is started again, and within bounded time all is well.
+// peace ends all faults, and starts again what they have ended. Within bounded time, the VM must be
+// protected and every client served.
 func (w *world) peace() {
 	w.faults = false
 	w.run(max(w.now, w.mendedAt)+100*ms, nil)
@@ -153,7 +156,7 @@ func (w *world) peace() {
 	}
 	w.arb.down, w.arb.cut = 0, [maxNodes]bool{}
 	for _, n := range w.nodes {
-		if v := n.vm; v != nil && v.frozen {
+		if v := n.qemu; v != nil && v.frozen {
 			v.frozen = false
 			v.wake()
 		}
@@ -166,7 +169,7 @@ func (w *world) peace() {
 		n.start()
 	}
 	w.links()
-	// An operator starts what was ended on purpose, and lets go on what was stopped.
+	// An operator starts what was ended on purpose, and resumes what was paused.
 	end := w.now + 180*sec
 	next := w.now + 2*sec
 	if !w.run(end, func() bool {
@@ -177,7 +180,7 @@ func (w *world) peace() {
 				w.after(0, w.decide)
 			}
 		}
-		return w.whole()
+		return w.isProtected()
 	}) {
 		w.fail("progress", "not protected again three minutes after the last fault: %s", w.states())
 	}
@@ -212,7 +215,9 @@ func (w *world) peace() {
 	}
 }
 
-// continueKept is an operator's decision about a guest that was handed over to a node which was lost. Clients say whether they heard it there.
+// continueKept is an operator's decision about a VM that was handed over to a host which was then
+// lost. If clients got output from that host, the VM starts there. Otherwise the old primary
+// continues.
 func (w *world) continueKept() {
 	for _, n := range w.nodes {
 		if !n.keeps() {
@@ -227,8 +232,9 @@ func (w *world) continueKept() {
 	}
 }
 
-// keeps reports whether the VM here was handed over to a node that is not known to run the guest. Any other VM that the newest record does not
-// name is older than what clients have heard.
+// keeps reports whether this host still has the QEMU of a VM that it handed over to a host which is
+// not known to run the VM. Any other QEMU that the newest record does not name is older than what
+// clients have seen.
 func (n *node) keeps() bool {
 	if !n.up || n.m.State() != pair.Idle || !n.m.HasVM() {
 		return false
@@ -237,7 +243,7 @@ func (n *node) keeps() bool {
 	return r.Speaker != n.name && strings.HasPrefix(r.Reason, n.name+" hands over: ")
 }
 
-// operator does by hand what nothing does by itself.
+// operator does by hand what colod does not do automatically.
 func (w *world) operator() {
 	if w.opt.SetBack {
 		w.sortOut()
@@ -254,7 +260,7 @@ func (w *world) operator() {
 		if on, _ := n.m.Maintenance(); on {
 			n.step(pair.Ask{ID: 98, Op: pair.OpMaintenance})
 		}
-		if v := n.vm; v != nil && v.alive && v.g.crashed && n.m.Role() == pair.Speaker && w.now > w.crashedAt+20*sec {
+		if v := n.qemu; v != nil && v.alive && v.g.crashed && n.m.Role() == pair.Speaker && w.now > w.crashedAt+20*sec {
 			if n.m.Halted() == "" && !v.unseen { // else it has crashed too often
 				w.stats.Rebooted++
 			}
@@ -266,7 +272,7 @@ func (w *world) operator() {
 		if l := w.loose(); l != nil && l != n {
 			continue
 		}
-		if i := &n.image; n.m.State() == pair.Stopped && (i.whole(w.answer) || w.forced && !i.unfinished) {
+		if i := &n.image; n.m.State() == pair.Stopped && (i.holdsAllUpTo(w.answer) || w.forced && !i.unfinished) {
 			n.bring(pair.Ask{ID: 99, On: true, Force: i.behind})
 			return
 		}

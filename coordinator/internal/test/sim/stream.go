@@ -6,7 +6,8 @@ type stream struct {
 	q      []parcel
 	last   int64
 	active bool
-	// passes says whether anything gets through now; a stream that is over lets all through, to nobody.
+	// passes reports whether data gets through now. A stream that has ended lets all data through,
+	// and nobody receives it.
 	passes func() bool
 }
 

@@ -2,8 +2,9 @@ package sim
 
 import "colod/internal/frame"
 
-// tcp is one end of a connection: small but real. It has no pointers, so that a checkpoint copies it. Numbers are
-// offsets in the two streams; the SYN is before offset 0 and a FIN counts as one.
+// tcp is one end of a connection, with a small but real TCP. It has no pointers, so that a
+// checkpoint copies it. Numbers are offsets in the two streams. The SYN is before offset 0, and a
+// FIN counts as one byte.
 type tcp struct {
 	iss, irs uint32
 	una      uint32 // acknowledged by the peer
@@ -45,7 +46,7 @@ func (t *tcp) end() uint32 {
 // done says that all was sent and acknowledged, and that the peer has closed.
 func (t *tcp) done() bool { return t.closed && t.una == t.wr+1 && t.finSeen && t.rcv > t.finAt }
 
-// acked takes an acknowledgement. It says whether it was news.
+// acked takes an acknowledgement, and reports whether it acknowledges new bytes.
 func (t *tcp) acked(now int64, ack uint32) bool {
 	if int32(ack-t.una) <= 0 || int32(ack-t.top) > 0 {
 		return false
@@ -137,7 +138,7 @@ func (t *tcp) timeout(now int64) {
 	t.rtoAt = now + t.rto
 }
 
-// told notes that an acknowledgement has gone.
+// told notes that an acknowledgement was sent.
 func (t *tcp) told() { t.pending, t.ackAt = 0, 0 }
 
 // header fills what every segment has.

@@ -14,7 +14,7 @@ import (
 // The stories of Options.SetBack may have two primaries only in the cases that
 // docs/dev/arbitration.md lists as impossible to tell.
 
-// noticeTime is how long two primaries may take to find each other out by the record.
+// noticeTime is how long two primaries may take to notice each other through the ownership record.
 const noticeTime = 25 * sec
 
 // noteRecord remembers that the witness has replaced one record by another.
@@ -41,20 +41,20 @@ func (w *world) noteCopy() {
 	}
 }
 
-// fitsRecord reports whether the record by which a namesake has started the guest lists the epoch of
-// its disks. Otherwise it could read there that they are outdated.
+// fitsRecord reports whether the record by which a namesake has started the VM lists the epoch of
+// the namesake's disks. Otherwise the namesake could have read there that its disks are outdated.
 func (n *node) fitsRecord() bool {
 	var listed identity.History
 	_, mark, _ := strings.Cut(n.found.Reason, " #identity")
 	return json.Unmarshal([]byte(mark), &listed) == nil && slices.Contains(listed.Epochs, n.bootEpoch)
 }
 
-// checkOnePrimary judges each two hosts whose VMs can answer clients.
+// checkOnePrimary judges every two hosts whose copies can both answer clients.
 func (w *world) checkOnePrimary() {
 	w.noteCopy()
 	var serving []*node
 	for _, n := range w.nodes {
-		if v := n.vm; v != nil && v.alive && (n.mode == proxy.Pass || n.role() == "solo" || n.role() == "primary" && n.m.State() != pair.Claiming) {
+		if v := n.qemu; v != nil && v.alive && (n.mode == proxy.Pass || n.role() == "solo" || n.role() == "primary" && n.m.State() != pair.Claiming) {
 			serving = append(serving, n)
 		}
 	}
@@ -62,10 +62,10 @@ func (w *world) checkOnePrimary() {
 	p.twice = nil
 	for i, x := range serving {
 		for _, y := range serving[i+1:] {
-			if x.vm.g.incarnation == y.vm.g.incarnation && (x.armed() || y.armed()) {
+			if x.qemu.g.incarnation == y.qemu.g.incarnation && (x.armed() || y.armed()) {
 				continue // a takeover: the old primary can release nothing new
 			}
-			vms := [2]*vm{x.vm, y.vm}
+			vms := [2]*qemu{x.qemu, y.qemu}
 			began, known := since[vms]
 			if !known {
 				began = w.now
@@ -75,7 +75,7 @@ func (w *world) checkOnePrimary() {
 				w.fail("twice", "two primaries do not find each other out: %s", w.states())
 			}
 			if p.twice == nil {
-				p.twice = map[[2]*vm]int64{}
+				p.twice = map[[2]*qemu]int64{}
 			}
 			p.twice[vms] = began
 		}

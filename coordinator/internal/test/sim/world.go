@@ -24,23 +24,25 @@ type Options struct {
 	Mutation Mutation
 	// Busy lets clients ask all the time.
 	Busy bool
-	// Clocks sets a node's wall clock each time right after its VM goes on after a checkpoint.
+	// Clocks sets a host's wall clock each time right after its QEMU resumes from a checkpoint.
 	Clocks bool
-	// Deaf lets QEMU throw away what it has not given to the primary's guest when it stops it for a checkpoint.
+	// Deaf lets the primary's QEMU drop the frames that it has not delivered to the guest when it
+	// pauses for a checkpoint.
 	Deaf bool
-	// Power lets all hosts lose power, which come back in any order, some with a new disk.
+	// Power lets all hosts lose power. They come back in any order, some with a new disk.
 	Power bool
-	// Cables pulls nodes' cables to the clients now and then.
+	// Cables unplugs the hosts' cables to the clients now and then.
 	Cables bool
-	// Crashes lets the guest's system crash now and then: both copies of it, or one.
+	// Crashes lets the guest operating system crash now and then, in one copy or in both.
 	Crashes bool
 	// SetBack restores hosts and the witness from backups, replaces hosts, and switches replaced ones on.
 	SetBack bool
-	// Releases has each run of colod be of this release, or of one without identities, by chance.
+	// Releases decides by chance whether each run of colod is of this release, or of one without
+	// identities.
 	Releases bool
-	// BadDisks lets the QEMU of a takeover die of its disks, and most starts fail.
+	// BadDisks lets the QEMU of a takeover die of disk errors, and most starts fail.
 	BadDisks bool
-	// Trace keeps the story; Verbose, beside it, the frames too.
+	// Trace keeps a log of the story. Verbose adds the frames to that log.
 	Trace, Verbose bool
 	// Skip leaves out the faults whose bit is set (the first fault is bit 0): for finding those that matter.
 	Skip uint64
@@ -61,30 +63,33 @@ type Stats struct {
 	Steps, Events, Frames, Answers, Flows, Divergences, Checkpoints, Takeovers, Torn, PAWS, Faults uint64
 	// Early are the checkpoints that began early.
 	Early uint64
-	// Ahead are those of which the primary ran ahead.
+	// Ahead are the checkpoints of which the primary ran ahead.
 	Ahead uint64
 	// Writes are the guests' disk writes, and Gated those that found the gate shut.
 	Writes, Gated uint64
 	// AwaitedLoads is how often FreeVM had to wait for a load, and FailedLoads how often a load failed.
 	AwaitedLoads, FailedLoads uint64
-	// Lost is how often the guest was started from nothing, but for the first time.
+	// Lost is how often the VM booted from its disks, not counting the first start.
 	Lost uint64
-	// Released is how often a VM was let go, and Adopted how often one was taken back.
+	// Released is how often the VM was released from colod, and Adopted how often it was taken
+	// back.
 	Released, Adopted uint64
-	// Decided is how often an operator had to say from which disk the guest is to be started.
+	// Decided is how often an operator had to choose the disk from which the VM starts.
 	Decided uint64
-	// Yielded is how often a host got the guest back from a winner that could not run it.
+	// Yielded is how often a host got the VM back from a winner that could not run it.
 	Yielded uint64
-	// Continued is how often an operator continued a guest that was handed over to a node which was lost.
+	// Continued is how often an operator continued a VM that was handed over to a host which was
+	// then lost.
 	Continued uint64
-	// Rebooted is how often an operator had to reboot a guest of whose crash colod did not know.
+	// Rebooted is how often an operator had to reboot a VM whose crash colod had not noticed.
 	Rebooted uint64
 	// Parted is how often an operator had to choose between histories, and Kept how often a host kept
 	// its disk because of a doubt. Namesakes is how often a second machine of one name was switched on.
 	Parted, Kept, Namesakes uint64
 	// How often two primaries ran for a while: beside a system backup, and after the witness was restored.
 	TwiceByCopy, TwiceByWitness uint64
-	// Thrown are segments that a deaf QEMU threw away; Missed are those of them that a client had to send again.
+	// Thrown are the segments that QEMU dropped (see Options.Deaf), and Missed those of them that a
+	// client had to send again.
 	Thrown, Missed uint64
 }
 
@@ -116,7 +121,7 @@ type world struct {
 	flows       map[uint16]*flow
 	port        uint16
 	grams       []uint8 // how often each datagram was asked
-	lanAt       *node   // where the switch saw the guest last
+	lanAt       *node   // where the switch saw the VM last
 	incarnation int     // of the guest that is served
 	answer      uint64  // number of the newest answer that clients have; see image
 
@@ -124,15 +129,15 @@ type world struct {
 
 	trace           []string
 	stats           Stats
-	mendedAt        int64 // when the last fault mends itself
+	mendedAt        int64 // when the last fault ends
 	clockSet        bool  // a wall clock was set
-	forced          bool  // somebody let a node speak without the record
+	forced          bool  // an operator forced a takeover without the ownership record
 	overruled       bool  // somebody has forced something, so histories may have parted
-	crashedAt       int64 // the guest crashed last
-	pausedOnPurpose bool  // somebody stopped the guest
-	rest            int64 // how long a colod that is to end may take; 0: no matter
-	alone           *node // that last let output of its guest out alone
-	both            int64 // since when two nodes may speak alone, by two arbiters; 0: they do not
+	crashedAt       int64 // when the guest crashed last
+	pausedOnPurpose bool  // an operator paused the VM
+	rest            int64 // how long colod may take to quit; 0: no limit
+	alone           *node // the host that last released output without comparison
+	both            int64 // since when two hosts release output, by two witnesses; 0: they do not
 }
 
 // failure ends a story.
@@ -195,7 +200,7 @@ func NewRunner() *Runner {
 	return r
 }
 
-// Run tells the story of a seed.
+// Run runs the story of a seed.
 func (r *Runner) Run(seed uint64, opt Options) Result { return r.play(seed, opt, (*world).tell) }
 
 // play lets story happen in the world of a seed.

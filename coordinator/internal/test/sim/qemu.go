@@ -7,19 +7,19 @@ import (
 	"colod/internal/frame"
 )
 
-// vm is a QEMU process with its guest.
-type vm struct {
+// qemu is the QEMU process of one copy of the VM, with its guest.
+type qemu struct {
 	n      *node
-	id     uint64 // what colod calls it: the number of the action that launched or found it
+	id     uint64 // colod's ID for it: the number of the action that launched or found it
 	alive  bool
-	halted bool // is paused: for a checkpoint, or since somebody stopped it
-	paused bool // somebody stopped it
+	halted bool // paused, for a checkpoint or by an operator
+	paused bool // paused by an operator
 	copies bool // the end of the first copy is under way
 	loose  bool // runs without colod
 	noted  bool // its guest has crashed as a secondary, and colod has seen no STOP since
 	unseen bool // its guest had crashed when colod let it go: the next colod cannot know
 	frozen bool // hangs: neither guest nor monitor does anything
-	loaded bool // has a guest, not only a place for one
+	loaded bool // has a guest, and does not merely wait for one
 	g      guest
 	disk   disk
 
@@ -29,36 +29,36 @@ type vm struct {
 
 	toldAt int64 // when colod gets the newest event of QEMU
 
-	peer     *vm // of the COLO pair
+	peer     *qemu // the other copy's QEMU
 	primary  bool
 	broken   bool // its COLO stream is cut
 	ckpt     *ckpt
-	sending  *ckpt  // of which it runs ahead, until its relay has the true LOADED
+	sending  *ckpt  // the checkpoint of which it runs ahead, until its relay has the true LOADED
 	stopsAt  int64  // when (wall clock, ns) its QEMU last began to stop the primary's guest
 	came     int    // frames for the guest since then
 	loads    uint64 // checkpoints that it has taken
-	adjusted []byte // the connections that are rewritten, as its node keeps them on disk
-	unsaved  bool   // what is kept is not the newest, which is saving
+	adjusted []byte // the rewritten connections, as its host keeps them on disk
+	unsaved  bool   // adjusted is outdated; saving has the newest table
 	saving   []byte
-	torn     bool // what joined its connections to the clients died with a run of colod
+	torn     bool // the table of its rewritten connections was lost with a run of colod
 }
 
-// ckpt is a checkpoint under way between two VMs.
+// ckpt is a checkpoint under way between two QEMUs.
 type ckpt struct {
 	state    guest
-	stopped  bool // the primary stands still; state is set
+	stopped  bool // the primary is paused, and state is set
 	received bool // the secondary has all of it
 	done     bool
 	corrupt  bool      // the secondary cannot load it
 	transfer *transfer // nil unless the primary runs ahead
 }
 
-func (v *vm) running() bool {
+func (v *qemu) running() bool {
 	return v.alive && v.loaded && !v.halted && !v.frozen && !v.g.crashed && v.n.powered && !v.n.paused
 }
 
-// wake lets the guest go on with what waits for it.
-func (v *vm) wake() {
+// wake lets the guest continue with the frames and timers that wait for it.
+func (v *qemu) wake() {
 	if !v.running() {
 		return
 	}
@@ -70,7 +70,7 @@ func (v *vm) wake() {
 }
 
 // expectRead lets the guest read a frame after a while, in the order of arrival.
-func (v *vm) expectRead() {
+func (v *qemu) expectRead() {
 	w := v.n.w
 	at := w.now + 5*us + w.rng.Int64N(v.lag+1)
 	if w.rnd(200) == 0 {
@@ -81,7 +81,7 @@ func (v *vm) expectRead() {
 }
 
 // kill ends the process; tell says that colod is to notice.
-func (v *vm) kill(tell bool) {
+func (v *qemu) kill(tell bool) {
 	if !v.alive {
 		return
 	}
@@ -96,9 +96,9 @@ func (v *vm) kill(tell bool) {
 	}
 }
 
-// breakColo cuts the state stream of the VM. Each side's QEMU notices if its
-// own relay closes; the other node's relay closes when it hears of it.
-func (v *vm) breakColo() {
+// breakColo cuts QEMU's state stream. Each QEMU notices when its own relay closes. The other host's
+// relay closes once the cut reaches it.
+func (v *qemu) breakColo() {
 	s := v.peer
 	if s == nil || v.broken {
 		return
@@ -111,20 +111,21 @@ func (v *vm) breakColo() {
 	})
 }
 
-// coloError is what QEMU does when its stream breaks: it says so, and stays as it is until it is freed.
-func (v *vm) coloError() {
+// coloError is what QEMU does when its stream breaks: it reports the error, and stays as it is
+// until it is freed.
+func (v *qemu) coloError() {
 	if v.alive && !v.frozen {
 		v.event(v.n.w.between(0, ms), func(id uint64, _ time.Time) pair.Event { return pair.COLOExit{VM: id, Reason: "error"} })
 	}
 }
 
-// event gives colod an event of QEMU with its time, behind the last one.
-func (v *vm) event(d int64, make func(id uint64, at time.Time) pair.Event) {
+// event gives colod an event of QEMU with its time, after all earlier events.
+func (v *qemu) event(d int64, make func(id uint64, at time.Time) pair.Event) {
 	n := v.n
 	at := n.wallTime()
 	v.toldAt = max(v.toldAt, n.w.now+d)
 	n.colod(v.toldAt-n.w.now, func() {
-		if n.vm == v && v.alive {
+		if n.qemu == v && v.alive {
 			n.step(make(v.id, at))
 		}
 	})
@@ -133,14 +134,14 @@ func (v *vm) event(d int64, make func(id uint64, at time.Time) pair.Event) {
 func vmStopped(id uint64, at time.Time) pair.Event { return pair.VMStopped{VM: id, At: at} }
 func vmResumed(id uint64, at time.Time) pair.Event { return pair.VMResumed{VM: id, At: at} }
 
-func (v *vm) halt() {
+func (v *qemu) halt() {
 	if !v.halted {
 		v.halted, v.noted = true, v.noted && (!v.n.up || v.n.exited)
 		v.event(v.n.w.between(0, ms), vmStopped)
 	}
 }
 
-func (v *vm) resume() {
+func (v *qemu) resume() {
 	if v.halted {
 		v.halted, v.paused = false, false
 		v.event(v.n.w.between(0, ms), vmResumed)
@@ -156,7 +157,7 @@ func (v *vm) resume() {
 }
 
 // take makes the guest of v a copy of g.
-func (v *vm) take(g *guest) {
+func (v *qemu) take(g *guest) {
 	v.g = *g
 	v.g.tsBase += uint32((v.n.w.now - g.tsAt) / ms)
 	v.g.tsAt = v.n.w.now
@@ -164,8 +165,8 @@ func (v *vm) take(g *guest) {
 	v.timerAt = 0
 }
 
-// join makes primary and secondary of two VMs: the end of the first copy.
-func join(p, s *vm) {
+// join makes p the primary and s the secondary, at the end of the first copy.
+func join(p, s *qemu) {
 	s.take(&p.g)
 	p.peer, s.peer = s, p
 	p.primary, s.primary = true, false
@@ -176,9 +177,10 @@ func join(p, s *vm) {
 	s.disk = p.disk
 }
 
-// checkpoint is QEMU's COLO checkpoint, once it was asked for. The secondary stops first; when it has received all
-// it takes the state and runs on; only then the primary does.
-func (v *vm) checkpoint() {
+// checkpoint models QEMU's COLO checkpoint, once it was asked for. The secondary pauses first. When
+// it has received the whole state, it loads that state and resumes. Only then does the primary
+// resume.
+func (v *qemu) checkpoint() {
 	w, s := v.n.w, v.peer
 	c, after := v.beginCheckpoint()
 	if c == nil {
@@ -196,7 +198,7 @@ func (v *vm) checkpoint() {
 
 // checkpointEarly is a checkpoint to whose request the primary's relay replies. The primary stops
 // first. The secondary's relay keeps the request until its data path has begun the checkpoint.
-func (v *vm) checkpointEarly(plan relayPlan) {
+func (v *qemu) checkpointEarly(plan relayPlan) {
 	w, s := v.n.w, v.peer
 	c, after := v.beginCheckpoint()
 	if c == nil {
@@ -233,9 +235,9 @@ func (v *vm) checkpointEarly(plan relayPlan) {
 	})
 }
 
-// beginCheckpoint returns nil if one is under way: QEMU swallows the request then. after takes the
-// next step after so many ns, once the stream moves.
-func (v *vm) beginCheckpoint() (c *ckpt, after func(d int64, next func())) {
+// beginCheckpoint returns nil if a checkpoint is under way, because QEMU ignores the request then.
+// after runs the checkpoint's next step d ns later, or once the stream moves again.
+func (v *qemu) beginCheckpoint() (c *ckpt, after func(d int64, next func())) {
 	if v.ckpt != nil {
 		return nil, nil
 	}
@@ -245,16 +247,16 @@ func (v *vm) beginCheckpoint() (c *ckpt, after func(d int64, next func())) {
 	s, c := v.peer, &ckpt{corrupt: v.n.w.chance(300)}
 	v.ckpt, s.ckpt = c, c
 	valid := func() bool { return (v.ckpt == c && v.alive || v.sending == c) && !v.broken && v.peer == s }
-	reach := func() bool { return s.ckpt == c && v.reaches(s) }
+	reach := func() bool { return s.ckpt == c && v.reachesSecondary(s) }
 	return c, func(d int64, next func()) { v.n.w.after(d, func() { v.step(s, valid, reach, next) }) }
 }
 
-// reaches reports whether the streams of v get through to its secondary s now.
-func (v *vm) reaches(s *vm) bool {
+// reachesSecondary reports whether the streams of v get through to its secondary s now.
+func (v *qemu) reachesSecondary(s *qemu) bool {
 	return s.alive && !s.broken && s.peer == v && v.n.hears(s.n) && s.n.hears(v.n)
 }
 
-func (v *vm) stopPrimary(c *ckpt) {
+func (v *qemu) stopPrimary(c *ckpt) {
 	v.halt()
 	v.sendWrites()
 	if v.n.w.opt.Deaf {
@@ -264,7 +266,7 @@ func (v *vm) stopPrimary(c *ckpt) {
 }
 
 // receive gives the secondary the whole checkpoint of its primary p.
-func (v *vm) receive(p *vm, c *ckpt) {
+func (v *qemu) receive(p *qemu, c *ckpt) {
 	w := v.n.w
 	c.received = true
 	if c.transfer != nil {
@@ -274,7 +276,7 @@ func (v *vm) receive(p *vm, c *ckpt) {
 }
 
 // throwAway is what QEMU does with frames that it reads from the tap while it stops the guest.
-func (v *vm) throwAway() {
+func (v *qemu) throwAway() {
 	w, q := v.n.w, v.n.tapq
 	keep := len(q) - min(len(q), v.came)
 	v.n.tapq = q[:keep]
@@ -288,13 +290,13 @@ func (v *vm) throwAway() {
 	}
 }
 
-// step goes on with a checkpoint if both sides still can; a frozen or paused one lets it wait.
-func (v *vm) step(s *vm, valid, reach func() bool, next func()) {
+// step continues a checkpoint if both sides still can. It waits while one side hangs or is paused.
+func (v *qemu) step(s *qemu, valid, reach func() bool, next func()) {
 	w := v.n.w
 	switch {
 	case !valid():
 	case v.frozen && v.ckpt != nil || v.n.paused || s.frozen || s.n.paused || !s.alive || !s.n.powered || !reach():
-		// The stream stands still until it is cut, or what hinders it is over.
+		// The stream is stalled until it is cut, or the obstacle is gone.
 		w.after(20*ms, func() { v.step(s, valid, reach, next) })
 	default:
 		next()
@@ -302,7 +304,7 @@ func (v *vm) step(s *vm, valid, reach func() bool, next func()) {
 }
 
 // load is the secondary's last step: it takes what it has received, whatever became of the primary.
-func (v *vm) load(p *vm, c *ckpt) {
+func (v *qemu) load(p *qemu, c *ckpt) {
 	if !v.alive || v.ckpt != c || c.done {
 		return
 	}
@@ -329,7 +331,7 @@ func (v *vm) load(p *vm, c *ckpt) {
 }
 
 // applyCheckpoint replaces the secondary's memory and empties its overlays.
-func (v *vm) applyCheckpoint(c *ckpt) {
+func (v *qemu) applyCheckpoint(c *ckpt) {
 	c.done = true
 	v.take(&c.state)
 	v.loads++
@@ -337,8 +339,8 @@ func (v *vm) applyCheckpoint(c *ckpt) {
 	v.checkDisk()
 }
 
-// peerLoaded lets the primary go on when it hears that the secondary has loaded.
-func (v *vm) peerLoaded(s *vm, c *ckpt) {
+// peerLoaded resumes the primary when it learns that the secondary has loaded the state.
+func (v *qemu) peerLoaded(s *qemu, c *ckpt) {
 	if !v.alive || v.ckpt != c || v.broken {
 		return
 	}
@@ -351,7 +353,7 @@ func (v *vm) peerLoaded(s *vm, c *ckpt) {
 }
 
 // free ends COLO on this side, and commits the overlays.
-func (v *vm) free() {
+func (v *qemu) free() {
 	v.disk = disk{base: v.disk.readBlocks()}
 	if v.isLoading() && v.n.w.opt.Mutation == OldOverlays {
 		v.applyCheckpoint(v.ckpt)
