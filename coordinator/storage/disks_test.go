@@ -247,7 +247,12 @@ func TestFailedWriteMovesTheVM(t *testing.T) {
 	k.fault(p.machine, p.vm, disk.Fault{Where: disk.Guest, Write: true, Text: "Input/output error"})
 	p.machine.Step(pair.VMStopped{VM: p.vm.ID})
 	for _, ev := range p.posted {
-		p.machine.Step(ev)
+		for _, action := range p.machine.Step(ev) {
+			send, _ := action.(pair.Send)
+			if offer, isOffer := send.Msg.(pair.HandOver); isOffer && offer.Check { // host b reaches the witness
+				p.machine.Step(pair.Received{From: "b", Msg: pair.Prepared{Session: offer.Session}})
+			}
+		}
 	}
 	if p.machine.State() != pair.Switching || !strings.Contains(p.machine.Reason(), "the disks of host a have failed") {
 		t.Errorf("%s: %s", p.machine.State(), p.machine.Reason())
