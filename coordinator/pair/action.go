@@ -6,22 +6,24 @@ import (
 	"colod/coordinator/arbiter"
 )
 
-// Action is something the driver has to do.
+// Action is something that the driver has to do. The driver (package driver) runs the machine, and
+// does all I/O for it.
 //
-// The driver takes the actions of one Step in their order. Those on the VM
-// (FindVM, LaunchVM, EndVM, PowerDown, PauseVM, ContVM, ResetVM, KeepCrash, CheckVM,
-// FreeVM, Copy, Trigger, Forget) are
-// carried out one after the other; so are those on the data path (Mute,
-// Speak, Link, Hold, HoldAll, MarkStopped, Cover, SecondaryStopped,
-// SecondaryResumed), and those on the arbiter. CutSession takes effect at
-// once, before whatever is still under way: it is what frees a VM operation
-// that waits for a dead peer. Every action whose comment names a result is
-// answered by exactly one event, whatever happens.
+// The driver takes the actions of one Step in their order. The actions on QEMU (FindVM, LaunchVM,
+// EndVM, PowerDown, PauseVM, ContVM, ResetVM, KeepCrash, CheckVM, FreeVM, Copy, Trigger, Forget)
+// are carried out one after the other. So are the actions on the data path (Mute, Speak, Link,
+// Hold, HoldAll, MarkStopped, Cover, SecondaryStopped, SecondaryResumed), and the actions on the
+// witness. CutSession takes effect at once, before whatever is still under way, because it frees an
+// operation of QEMU that waits for a dead peer.
+//
+// Every action whose comment names a result is answered by exactly one event, whatever happens.
+// That event repeats the action's Op, N or Session. In the names of actions and events, "VM" mostly
+// means the QEMU process on this host.
 type Action interface{ isAction() }
 
 // Actions.
 type (
-	// Moved tells of a change of state, for log, API and history.
+	// Moved reports a change of state, for the log, the API and the history.
 	Moved struct {
 		From, To State
 		Role     Role
@@ -31,158 +33,158 @@ type (
 	Warn struct{ Text string }
 	// Note is an event for log, API and history that goes with no change of state.
 	Note struct{ Text string }
-	// Fault is a mistake in this machine: an illegal move that was made.
+	// Fault reports a bug in this machine: it has made a transition that Transitions does not list.
 	Fault struct{ Text string }
 
-	// ReadRecord reads the record; result RecordRead.
+	// ReadRecord reads the ownership record from the witness; result RecordRead.
 	ReadRecord struct{ Op uint64 }
-	// Swap swaps the record; result Swapped.
+	// Swap replaces the ownership record by Next, if it still is Prev; result Swapped.
 	Swap struct {
 		Op         uint64
 		Prev, Next arbiter.Record
 	}
 
-	// FindVM looks for a running VM of the pair and adopts it; result VMFound.
+	// FindVM looks for a running QEMU of this VM and adopts it; result VMFound.
 	FindVM struct{ Op uint64 }
-	// LaunchVM launches a VM; result VMLaunched. With Incoming it waits for
-	// the state of Session, whose net and state connections are expected
-	// from then on. With Chosen an operator has decided for the images here,
-	// whatever speaks against them. A VM that runs the guest here without colod
-	// is taken instead.
+	// LaunchVM launches QEMU; result VMLaunched. With Incoming, QEMU becomes a secondary and waits
+	// for the VM's state. The net and state connections of Session are expected from then on. With
+	// Chosen, an operator has decided to use the images on this host despite any objection. If a
+	// QEMU already runs the VM here without colod, that QEMU is adopted instead.
 	LaunchVM struct {
 		Op       uint64
 		Incoming bool
 		Session  string
 		Chosen   bool
 	}
-	// EndVM ends the VM at once, if there is one; result VMGone. With LetGo
-	// the VM runs on, and colod has it no more.
+	// EndVM ends QEMU at once, if it runs; result VMGone. With LetGo, QEMU keeps running, and colod
+	// no longer manages it.
 	EndVM struct {
 		Op    uint64
 		LetGo bool
 	}
-	// PowerDown asks the guest to shut itself down; no result.
+	// PowerDown asks the guest operating system to shut down; no result.
 	PowerDown struct{}
-	// PauseVM lets the guest stand still, as QMP's stop does; result VMPaused.
+	// PauseVM pauses the VM, as QMP's stop does; result VMPaused.
 	PauseVM struct{ Op uint64 }
-	// ContVM lets it go on, as QMP's cont does; result VMContinued.
+	// ContVM resumes the VM, as QMP's cont does; result VMContinued.
 	ContVM struct{ Op uint64 }
-	// ResetVM resets the guest, as QMP's system_reset does; result VMReset.
+	// ResetVM resets the VM, as QMP's system_reset does; result VMReset.
 	ResetVM struct{ Op uint64 }
-	// KeepCrash keeps the last moment of the guest here, which has crashed. It is done before a ResetVM or EndVM that follows. No result.
+	// KeepCrash saves the evidence of the last moment of a VM that has crashed on this host. It is
+	// done before a ResetVM or EndVM that follows. No result.
 	KeepCrash struct{ Kind CrashKind }
-	// StopSaving has the saving of the guest's memory given up, which Saving has told of; Saving follows. No result.
+	// StopSaving cancels the saving of the VM's memory that the event Saving has announced. Another
+	// Saving event follows. No result.
 	StopSaving struct{}
-	// Forget removes what is kept of a guest that was deleted: the VM's
-	// files and the registry's entries. No result.
+	// Forget removes what is kept of a deleted VM: QEMU's files and the registry's entries. No
+	// result.
 	Forget struct{}
-	// CheckVM asks the VM's monitor for a sign of life; result VMChecked. With
-	// Now it does not wait for what is under way, such as Copy.
+	// CheckVM asks QEMU's monitor for a sign of life; result VMChecked. With Now it does not wait
+	// for actions that are under way, such as Copy.
 	CheckVM struct {
 		Op  uint64
 		Now bool
 	}
-	// FreeVM ends COLO on this side, so that the VM runs alone; result VMFreed.
-	// Again says that the last attempt with this VM did not succeed.
+	// FreeVM ends COLO on this host, so that QEMU runs without its peer; result VMFreed. Again says
+	// that the last attempt with this QEMU did not succeed.
 	FreeVM struct {
 		Op    uint64
 		Again bool
 	}
-	// CutSession closes the state relay of Session hard and stops waiting
-	// for its connections; no result.
+	// CutSession abruptly closes the relay that carries the VM's state in Session, and stops
+	// waiting for the session's connections; no result.
 	CutSession struct{ Session string }
-	// Copy starts COLO on the speaker: relay, migration, until both VMs run;
-	// result Copied, which comes behind the VM's events that the copy causes: the
-	// next ones are those of the arming checkpoint.
+	// Copy starts COLO on the primary: it opens the relay and migrates the VM, until both copies
+	// run. The result Copied comes after the QEMU events that the copy causes, so the next QEMU
+	// events belong to the arming checkpoint.
 	Copy struct{ Session string }
 	// Trigger asks QEMU for a checkpoint; result Triggered, and then
 	// VMStopped and VMResumed.
 	Trigger struct{ N uint64 }
 
-	// Mute lets nothing of the guest out; result Muted. With LetGo the guest
-	// gets its network instead, without colod: from then on there is nothing of
-	// it that colod could let out.
+	// Mute blocks all output of the VM; result Muted. With LetGo the VM is connected directly to
+	// its network instead. From then on its output does not pass colod.
 	Mute struct {
 		Op    uint64
 		LetGo bool
 	}
-	// Unbind makes the guest's network, which has to speak alone, ready for a
-	// Mute with LetGo; result Unbound. It may take over a minute, in which
-	// nothing changes for the guest. Force ends connections that need colod.
+	// Unbind prepares the network of an unprotected VM for a Mute with LetGo; result Unbound. It
+	// may take over a minute, in which nothing changes for the VM. Force ends connections that need
+	// colod.
 	Unbind struct {
 		Op    uint64
 		Force bool
 	}
-	// Speak lets the guest's output out alone; result Speaking.
+	// Speak lets the VM's output reach clients without comparison; result Speaking.
 	Speak struct {
 		Op  uint64
 		How How
 	}
-	// Link connects the data paths of both nodes; result Linked.
+	// Link connects the data paths of both hosts; result Linked.
 	Link struct{ Session string }
-	// FindMoment asks for the next moment at which no client waits for an answer of the guest. Moment tells of it, unless none comes.
+	// FindMoment asks for the next moment at which no client waits for an answer of the VM. The
+	// event Moment reports that moment, if one comes.
 	FindMoment struct{}
-	// Hold makes both data paths hold everything; result Held.
+	// Hold makes the data paths of both hosts hold all output for checkpoint N; result Held.
 	Hold struct {
 		N       uint64
 		Reasons []string
 	}
-	// HoldAll makes this node's data path hold everything until Speak or Mute; no result.
+	// HoldAll makes this host's data path hold all output until Speak or Mute; no result.
 	HoldAll struct{}
-	// MarkStopped tells both data paths when the primary's VM stopped; no result.
+	// MarkStopped tells both data paths when the primary's QEMU paused for checkpoint N; no result.
 	MarkStopped struct {
 		N  uint64
 		At time.Time
 	}
-	// Cover releases what the checkpoint covers and goes on comparing;
-	// result Covered.
+	// Cover releases the output that checkpoint N covers, and resumes comparing; result Covered.
 	Cover struct {
 		N  uint64
 		At time.Time
 	}
-	// SecondaryStopped and SecondaryResumed tell the secondary's data path
-	// of its VM's events; no result.
+	// SecondaryStopped and SecondaryResumed tell the secondary's data path that its QEMU has paused
+	// or resumed; no result.
 	SecondaryStopped struct{ At time.Time }
 	SecondaryResumed struct{ At time.Time }
 
-	// Choose asks which node is to run the secondary; result Chosen. Ready
-	// are the nodes that said they are ready, in the order of the pair's
-	// list. Last are those with which protection failed lately, the latest
-	// failure last: they are to be tried after all others, in this order.
-	// Unreached are those on which clients would not reach the guest: others are
-	// preferred. Only says that no node outside of Ready may be taken.
+	// Choose asks which host is to run the secondary; result Chosen. Ready are the hosts that have
+	// reported that they are ready, in the order of the VM's list of hosts. Last are the hosts with
+	// which protection failed lately, the latest failure last. They are to be tried after all
+	// others, in this order. Unreached are the hosts on which clients would not reach the VM, so
+	// other hosts are preferred. Only says that no host outside of Ready may be taken.
 	Choose struct {
 		Op          uint64
 		Ready, Last []string
 		Unreached   []string
 		Only        bool
 	}
-	// Fence makes sure that a node cannot be heard any more, by the
-	// configured command; result FencedNode. It may take long.
+	// Fence runs the configured command that makes sure that a host can send no more output; result
+	// FencedNode. It may take long.
 	Fence struct {
 		Op   uint64
 		Node string
 	}
-	// Maintained says what is to be kept over a restart of colod: after the
-	// next Start it is given back as Ask with OpMaintenance. No result.
+	// Maintained asks the driver to store the state of maintenance over a restart of colod. After
+	// the next Start, the driver gives it back as an Ask with OpMaintenance. No result.
 	Maintained struct {
 		On  bool
 		Why string
 		Rev uint64
 	}
 
-	// Inherit keeps, over an end of colod and of the host, for which
-	// generation of the record this node may start the guest anew although it
-	// is the standby; 0 = for none. The next Start brings it back. Result
-	// Noted, when it is safe.
+	// Inherit stores the note that this host's disks are current for one generation of the
+	// ownership record; 0 withdraws the note. With the note, this host may boot the VM although the
+	// record names it as the secondary (see package coldstart). The note survives the end of colod
+	// and of the host, and the next Start brings it back. The result Noted comes when the note is
+	// safely stored.
 	Inherit struct{ Op, Generation uint64 }
 
-	// Send sends a message to another node, if it is connected; no result.
+	// Send sends a message to another host, if it is connected; no result.
 	Send struct {
 		To  string
 		Msg Message
 	}
-	// Answer answers an Ask. Err is "" when the wish is fulfilled.
+	// Answer answers an Ask. Err is "" when the request is fulfilled.
 	Answer struct {
 		ID  uint64
 		Err string
@@ -193,14 +195,15 @@ type (
 	Exit struct{}
 )
 
-// How a node begins to speak alone.
+// How is the way in which a host becomes the unprotected primary. It decides what the data path
+// does with the output that it holds.
 type How uint8
 
-// The ways.
+// The ways to become the unprotected primary.
 const (
-	Alone    How = iota + 1 // no peer before: first start, adoption
-	Released                // was the primary: everything held is released
-	TakeOver                // was the secondary: what was not released is emitted
+	Alone    How = iota + 1 // there was no other copy: first start, adoption
+	Released                // this host was the primary: all held output is released
+	TakeOver                // this host was the secondary: output not yet released is sent
 )
 
 func (h How) String() string {

@@ -6,8 +6,13 @@ import (
 	"colod/internal/wiretext"
 )
 
-// admit takes an operator's wish. A wish that only the speaker can fulfil is
-// passed on to it. It reports whether the state is to see the event: never.
+// This file accepts or refuses operators' requests (Ask). ops.go lists the handler of each
+// operation. A handler named ask... returns why the request is refused, or "" if it has answered
+// the request or queued it for a later answer.
+
+// admit hands an operator's request to the handler of its operation, and replies if the handler
+// refuses. A request that only the primary can fulfil is passed on to the primary's host. The
+// result says whether the present state is to see the event too, and is always false.
 func (m *Machine) admit(a Ask) bool {
 	m.wish.override(a)
 	a.Force = a.Force || a.Op == OpStart && a.Wished && m.wish.isChosen()
@@ -16,7 +21,8 @@ func (m *Machine) admit(a Ask) bool {
 		refusal = o.ask(m, a)
 	}
 	if refusal != "" {
-		if a.Op == OpStop && a.Wished { // only this host knows that no shutdown has begun for a choice
+		// Only this host knows that no shutdown has begun for a choice.
+		if a.Op == OpStop && a.Wished {
 			m.wish.finish()
 		}
 		m.requests.reply(a, refusal)
@@ -24,6 +30,7 @@ func (m *Machine) admit(a Ask) bool {
 	return false
 }
 
+// askProtect handles a request to give the VM a secondary.
 func (m *Machine) askProtect(a Ask) string {
 	switch {
 	case m.state == Protected || m.state == Checkpointing:
@@ -46,6 +53,7 @@ func (m *Machine) askProtect(a Ask) string {
 	return ""
 }
 
+// askCheckpoint handles a request for a checkpoint.
 func (m *Machine) askCheckpoint(a Ask) string {
 	switch {
 	case m.state != Protected && m.state != Checkpointing:
@@ -63,6 +71,7 @@ func (m *Machine) askCheckpoint(a Ask) string {
 	return ""
 }
 
+// askFailover handles a request that the secondary take over.
 func (m *Machine) askFailover(a Ask) string {
 	switch {
 	case m.state != Protected && m.state != Checkpointing:
@@ -87,12 +96,13 @@ func (m *Machine) askFailover(a Ask) string {
 	return ""
 }
 
-// askStart handles a request to start the guest, or to adopt it.
+// askStart handles a request to start the VM, or to adopt it.
 //
-// An adoption takes a VM that runs the guest here without colod. It goes the way of a start, and
-// LaunchVM takes that VM instead of launching a second one. The driver notes the VM before it asks,
-// so the next colod knows of an interrupted adoption (VMFound.Outside). It continues the adoption
-// if the record names this node by then, and leaves the guest alone otherwise.
+// An adoption takes a QEMU that runs the VM here without colod. It follows the steps of a start,
+// and LaunchVM takes that QEMU instead of launching a second one. The driver notes the QEMU before
+// it sends the request, so the next colod knows of an interrupted adoption (VMFound.Outside). That
+// colod continues the adoption if the ownership record names this host by then, and leaves the VM
+// alone otherwise.
 func (m *Machine) askStart(a Ask) string {
 	if m.handover.on {
 		return hostEnds
@@ -138,7 +148,8 @@ func (m *Machine) askStart(a Ask) string {
 	case Stopped:
 		m.requests.add(a)
 		if m.owner.Record.Exists() && m.owner.Record.Speaker != m.cfg.Self {
-			// The guest ran elsewhere last. What the disks here are worth is told with the record.
+			// The VM last ran on another host. The driver reports the state of the local images
+			// with the next read of the record.
 			m.stopped.asked = &a
 			m.rereadRecord()
 			return ""
@@ -157,7 +168,7 @@ func (m *Machine) askStart(a Ask) string {
 		m.requests.add(a)
 		if m.promoting.launching && m.vm.launching == 0 && m.vm.ending == 0 && m.clock.isSet(timerRetry) {
 			m.clock.clear(timerRetry)
-			m.promoting.launchVM() // it waits to be tried again
+			m.promoting.launchVM() // do not wait for the retry of a failed launch
 		}
 	default:
 		return m.busy()
@@ -165,7 +176,8 @@ func (m *Machine) askStart(a Ask) string {
 	return ""
 }
 
-// askAlone gives the secondary up in the way in which one is given up that no longer follows.
+// askAlone handles a request to run the VM unprotected. The secondary is given up in the same way
+// as a secondary that no longer follows the primary.
 func (m *Machine) askAlone(a Ask) string {
 	switch {
 	case m.role != Speaker:
@@ -177,7 +189,7 @@ func (m *Machine) askAlone(a Ask) string {
 		if a.Why == "" {
 			a.Why = "an operator releases the VM"
 		}
-		if !m.saving { // else that host is to have the VM again
+		if !m.saving { // after a snapshot, the same host is to run the secondary again
 			m.choice.demote(m.with)
 		}
 		m.remedy.dropSecondary(a.Why)
@@ -189,6 +201,7 @@ func (m *Machine) askAlone(a Ask) string {
 	return ""
 }
 
+// busy returns the refusal of a request that the present state does not allow.
 func (m *Machine) busy() string {
 	return "not possible now; " + m.state.Describe(m.reason)
 }

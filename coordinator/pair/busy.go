@@ -5,6 +5,9 @@ import (
 	"time"
 )
 
+// This file tells callers whether the VM is in the middle of a change that ends automatically, so
+// that they can wait for it.
+
 // After a move or a new setting, the other host needs a moment until it takes a secondary, and the
 // first attempts may fail.
 const (
@@ -12,7 +15,8 @@ const (
 	copyExpectedTill = 3 // failures in a row
 )
 
-// FindWork reports what is under way on this host, and ends by itself.
+// FindWork reports what is under way on this host and will end automatically: a change of roles, or
+// a copy of the VM to a secondary.
 func (m *Machine) FindWork() (changesRoles, copies bool) {
 	return m.planner.changesRoles(), m.syncing.isExpected()
 }

@@ -2,23 +2,25 @@ package pair
 
 import "time"
 
-// cadence is when checkpoints come that nobody asks for. In epochs a guest that talks needs them more often than a quiet one.
+// cadence times the periodic checkpoints, which no divergence and no operator asks for. In epoch
+// mode, a VM with network traffic needs them more often than a quiet VM.
 type cadence struct {
-	talking time.Duration // the longest time between two while the guest talks; 0: as for a quiet one
-	covered time.Duration // when the last one ended
-	talk    Talks         // what was heard of the guest since it began
-	late    bool          // the next one is due, and waits for a good moment
+	talking time.Duration // longest interval while the VM has traffic; 0 = as for a quiet VM
+	covered time.Duration // when the last checkpoint ended
+	talk    Talks         // the VM's traffic since the last checkpoint began
+	late    bool          // the next checkpoint is due, and waits for a good moment
 }
 
-// A checkpoint that is due waits for a moment at which no client waits for the guest: at most for one of so many parts of the time between two,
-// and for longestLate.
+// A checkpoint that is due waits for a moment at which no client waits for the VM. It waits at most
+// for the interval between checkpoints divided by latePart, and at most for longestLate.
 const (
 	latePart    = 10
 	longestLate = time.Second
 )
 
-// SetIntervals changes Config.IdleInterval, and says how far apart checkpoints are at most when the guest talks; 0: no less far.
-// Both count from the end of the next checkpoint on, or from the next event.
+// SetIntervals sets Config.IdleInterval to idle. talking is the longest time between checkpoints
+// while the VM has network traffic; with 0, traffic does not shorten the interval. Both count from
+// the end of the next checkpoint on, or from the next event.
 func (m *Machine) SetIntervals(idle, talking time.Duration) {
 	m.cfg.IdleInterval, m.ckpt.cadence.talking = idle, talking
 }
@@ -33,7 +35,7 @@ func (c *checkpointer) scheduleNext() {
 }
 
 // noteTraffic brings the next checkpoint forward, because output waits for it or the secondary
-// lacks the guest's input.
+// lacks the VM's input.
 func (c *checkpointer) noteTraffic(ev Talks) {
 	cad := &c.cadence
 	cad.talk.Sent, cad.talk.Heard = cad.talk.Sent || ev.Sent, cad.talk.Heard || ev.Heard
@@ -50,9 +52,9 @@ func (c *checkpointer) noteTraffic(ev Talks) {
 	}
 }
 
-// postponeOnce lets a checkpoint that is due wait for a moment at which no client waits for the
-// guest. It returns false if the checkpoint has waited already, and in epochs, where output waits
-// for it.
+// postponeOnce lets a checkpoint that is due wait for a moment at which no client waits for the VM.
+// It returns false if the checkpoint has waited already. It also returns false in epoch mode, where
+// output waits for the checkpoint.
 func (c *checkpointer) postponeOnce() bool {
 	if c.cadence.late || c.cadence.talking != 0 {
 		return false

@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// TestTalksBringCheckpointsForward: in epochs, a checkpoint follows the guest's output at once if the last one is an interval ago, and
-// its input within an interval. A quiet guest is left alone for longer.
+// TestTalksBringCheckpointsForward: in epoch mode, a checkpoint follows the VM's output at once if
+// the last checkpoint is an interval ago. It follows the VM's input within an interval. A quiet VM
+// is left alone for longer.
 func TestTalksBringCheckpointsForward(t *testing.T) {
 	const ms = time.Millisecond
 	for _, c := range []struct {
@@ -30,7 +31,7 @@ func TestTalksBringCheckpointsForward(t *testing.T) {
 		if got := m.clock.deadlines[timerIdle] - time.Hour; got != c.want {
 			t.Errorf("%s: the next checkpoint comes after %v, want %v", c.name, got, c.want)
 		}
-		// Lock-step has no such interval.
+		// Lockstep has no such interval.
 		m.SetIntervals(1000*ms, 0)
 		m.ckpt.scheduleNext()
 		at := m.clock.deadlines[timerIdle]
@@ -39,7 +40,7 @@ func TestTalksBringCheckpointsForward(t *testing.T) {
 			t.Errorf("%s: moved in lock-step", c.name)
 		}
 	}
-	// What was heard while a checkpoint was under way counts after it.
+	// Traffic during a checkpoint counts after that checkpoint.
 	m := New(Config{Pair: "g", Self: "a"})
 	m.clock.now = time.Hour
 	m.SetIntervals(1000*ms, 25*ms)
@@ -50,8 +51,8 @@ func TestTalksBringCheckpointsForward(t *testing.T) {
 	}
 }
 
-// TestDueCheckpointsWaitForAMoment: in lockstep, a checkpoint that nobody asks for waits until no client waits for the guest, for a
-// while. No other one waits.
+// TestDueCheckpointsWaitForAMoment: in lockstep, a checkpoint that nobody asks for waits until no
+// client waits for the VM, for a while. No other one waits.
 func TestDueCheckpointsWaitForAMoment(t *testing.T) {
 	const ms = time.Millisecond
 	for _, c := range []struct {

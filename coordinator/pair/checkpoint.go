@@ -5,10 +5,15 @@ import (
 	"strings"
 )
 
+// This file leads the primary through one checkpoint. Both data paths hold their output (Hold),
+// QEMU is asked for the checkpoint (Trigger), QEMU pauses and resumes, and the output that the
+// checkpoint covers is released (Cover). checkpointer.go has the data of a checkpoint, and
+// cadence.go times the periodic ones.
+
 // reasons are the different causes of one checkpoint, in their order.
 type reasons struct{ list []string }
 
-// maxReasons bounds what one checkpoint remembers; the kinds are few.
+// maxReasons limits how many reasons one checkpoint remembers. There are only a few kinds.
 const maxReasons = 16
 
 func reasonsOf(r string) reasons { return reasons{[]string{r}} }
@@ -28,13 +33,15 @@ func (r reasons) empty() bool { return len(r.list) == 0 }
 
 func (r reasons) String() string { return strings.Join(r.list, ", ") }
 
-// Reasons of checkpoints that begin here; those of divergences are the data path's.
+// Reasons of the checkpoints that the machine itself asks for. The data path names the reasons of
+// divergences.
 const (
 	reasonTimer  = "timer"
 	reasonManual = "manual"
 )
 
-// Planned says whether a reason of a checkpoint is other than divergence.
+// Planned reports whether the reason of a checkpoint is the timer or an operator's request, as
+// opposed to a divergence.
 func Planned(reason string) bool { return reason == reasonTimer || reason == reasonManual }
 
 // request asks for a checkpoint: now, or after the one under way.
@@ -43,13 +50,13 @@ func (m *Machine) request(reason string) {
 	m.checkpointNow()
 }
 
-// checkpointNow begins a checkpoint if one is wanted and nothing stands
-// against it. A VM that somebody stopped is left alone: a checkpoint would
-// make it run again. So is one that is being resumed, whose STOP and RESUME
-// would be taken for the checkpoint's.
+// checkpointNow begins a checkpoint if one is wanted and nothing prevents it.
 func (m *Machine) checkpointNow() {
+	// A checkpoint would resume a VM that somebody has paused. And the STOP and RESUME of a VM that
+	// is being resumed would be taken for those of the checkpoint.
+	isPausedOrResuming := m.vm.paused || m.vm.pausing != 0 || m.vm.resuming != 0 || m.planner.step == planPause
 	if m.state != Protected || m.role != Speaker || m.unusable != "" || m.ckpt.pending.empty() ||
-		m.vm.paused || m.vm.pausing != 0 || m.vm.resuming != 0 || m.planner.step == planPause || m.crash.judging {
+		isPausedOrResuming || m.crash.judging {
 		return
 	}
 	rs := m.ckpt.pending
@@ -79,7 +86,7 @@ func (m *Machine) checkpointEvent(ev Event) {
 		if m.ckpt.phase == ckptTriggered {
 			m.ckpt.phase = ckptStopped
 			m.clock.clear(timerRetrigger)
-			m.crashCopied()
+			m.noteCrashCopied()
 			m.out.emit(MarkStopped{N: m.ckpt.n, At: ev.At})
 		} else {
 			m.trackPause(ev)
@@ -87,7 +94,7 @@ func (m *Machine) checkpointEvent(ev Event) {
 	case VMResumed:
 		switch {
 		case m.ckpt.phase == ckptStopped, m.ckpt.phase == ckptTriggered && m.vm.paused:
-			// A VM that stood still before the checkpoint makes no STOP.
+			// QEMU sends no STOP if the VM was paused before the checkpoint.
 			m.vm.paused = false
 			m.ckpt.phase = ckptCovering
 			m.out.emit(Cover{N: m.ckpt.n, At: ev.At})
@@ -116,8 +123,8 @@ func (m *Machine) checkpointEvent(ev Event) {
 				m.checkpointFailed(fmt.Sprintf("checkpoint %d was not done in %s (%s)", m.ckpt.n, m.ckpt.limit, m.ckpt.phase))
 			}
 		case timerRetrigger:
-			// A trigger that QEMU swallowed has no other sign. A second one
-			// before STOP is harmless: it sets the same flag.
+			// A missing STOP is the only sign that QEMU has lost a trigger. A second trigger before
+			// the STOP is harmless, because it sets the same flag.
 			if m.ckpt.phase == ckptTriggered {
 				m.out.warn(fmt.Sprintf("checkpoint %d has not begun after %s: QEMU is asked again", m.ckpt.n, m.cfg.Retrigger))
 				m.ckpt.trigger()
@@ -126,19 +133,20 @@ func (m *Machine) checkpointEvent(ev Event) {
 	}
 }
 
-// trackPause remembers that somebody stopped the VM, and lets a checkpoint
-// put both guests together again afterwards.
+// trackPause handles a STOP or RESUME that belongs to no checkpoint. It remembers that somebody
+// paused the VM, and lets a checkpoint make both copies equal again afterwards.
 func (m *Machine) trackPause(ev Event) {
 	switch ev.(type) {
 	case VMStopped:
 		m.vm.paused = true
-		m.stoppedAlone()
+		m.handleUnexplainedStop()
 	case VMResumed:
 		m.resumed()
 	}
 }
 
-// checkpointDone goes on after the checkpoint.
+// checkpointDone continues after a successful checkpoint. After the first checkpoint of a new
+// secondary, that secondary is written into the ownership record.
 func (m *Machine) checkpointDone(rs reasons) {
 	if m.state == Syncing {
 		m.syncing.recordSecondary()
@@ -152,6 +160,8 @@ func (m *Machine) checkpointDone(rs reasons) {
 	m.checkpointNow()
 }
 
+// checkpointFailed aborts the synchronisation, or begins to give up the secondary of a protected
+// VM.
 func (m *Machine) checkpointFailed(reason string) {
 	if m.state == Syncing {
 		m.syncing.abort(reason)

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// TestArmingTakesItsTime: the first checkpoint may take longer the more memory the guest has, since the other node may have to copy all of
-// it. Later ones may not.
+// TestArmingTakesItsTime: the first checkpoint may take longer the more memory the VM has, since
+// the other host may have to copy all of that memory. Later checkpoints get no extra time.
 func TestArmingTakesItsTime(t *testing.T) {
 	const gib = 1 << 30
 	for memory, want := range map[int64]time.Duration{0: 10 * time.Second, gib: 12 * time.Second, 64 * gib: 138 * time.Second} {

@@ -10,7 +10,7 @@ type checkpointer struct {
 
 	checkpoint
 	n       uint64  // number of the last checkpoint
-	pending reasons // for the next one
+	pending reasons // for the next checkpoint
 	cadence cadence
 }
 
@@ -23,11 +23,11 @@ type ckptPhase uint8
 const (
 	ckptHolding   ckptPhase = iota + 1 // both data paths begin to hold
 	ckptTriggered                      // QEMU was asked
-	ckptStopped                        // the primary's VM stands still
-	ckptCovering                       // it runs again; what was held is being released
+	ckptStopped                        // the primary's QEMU is paused
+	ckptCovering                       // QEMU runs again; the held output is being released
 )
 
-// checkpoint is the one under way, if phase is not 0.
+// checkpoint is the checkpoint under way, if phase is not 0.
 type checkpoint struct {
 	phase   ckptPhase
 	limit   time.Duration
@@ -48,20 +48,22 @@ func (p ckptPhase) String() string {
 	return "none"
 }
 
-// armingRate is how many bytes of guest memory per second the slowest supported host copies.
+// armingRate is how many bytes of VM memory per second the slowest supported host copies.
 const armingRate = 512 << 20
 
 // begin starts a checkpoint, which fails if it is not done within limit.
 func (c *checkpointer) begin(limit time.Duration, rs reasons) {
 	c.n++
 	c.checkpoint = checkpoint{phase: ckptHolding, limit: limit, reasons: rs}
-	c.cadence.talk, c.cadence.late = Talks{}, false // this one does the work of a checkpoint that was due
+	// This checkpoint replaces a periodic one that was due.
+	c.cadence.talk, c.cadence.late = Talks{}, false
 	c.out.emit(Hold{N: c.n, Reasons: rs.list})
 	c.clock.set(timerPhase, limit)
 }
 
-// beginArming starts the first checkpoint after a copy. If the other node runs an earlier release
-// of colod, its QEMU copies the guest's whole memory within the host for it.
+// beginArming starts the first checkpoint after a copy, with a time limit that grows with the VM's
+// memory. If the other host runs an earlier release of colod, its QEMU copies the VM's whole memory
+// within that host during this checkpoint.
 func (c *checkpointer) beginArming(memory int64) {
 	c.begin(c.cfg.CheckpointTimeout+time.Duration(memory/armingRate)*time.Second, reasonsOf("arming"))
 }

@@ -7,7 +7,12 @@ import (
 	"colod/internal/wiretext"
 )
 
-// chosen begins the synchronisation with the node that was chosen.
+// This file handles the driver's choice of a host for the secondary (Choose and Chosen). The
+// machine checks the chosen host again, because the facts may have changed meanwhile. chooser.go
+// keeps the failures and the waits between attempts.
+
+// chosen begins the synchronisation with the host that the driver has chosen, unless something now
+// prevents that.
 func (m *Machine) chosen(ev Chosen) {
 	reason := "host " + ev.Peer + " is ready to run a secondary"
 	if ev.Reason != "" {
@@ -20,7 +25,8 @@ func (m *Machine) chosen(ev Chosen) {
 		m.notChosen(m.peers.explainNoneReady())
 	case ev.Err != "":
 		m.notChosen("no host can run a secondary: " + ev.Err)
-	case !m.choice.asked && !m.autoProtects(): // it has changed while the copy waited
+	case !m.choice.asked && !m.autoProtects():
+		// Automatic protection has ceased to apply while the copy waited.
 	case m.cannotProtect() != "":
 		m.notChosen(m.cannotProtect())
 	case !m.peers.isUp(ev.Peer) || ev.Peer == m.cfg.Self:
@@ -42,13 +48,13 @@ func (m *Machine) chosen(ev Chosen) {
 // AwaitsChoice reports whether the answer to a Choose still counts.
 func (m *Machine) AwaitsChoice(op uint64) bool { return op != 0 && m.choice.op == op }
 
-// RenewChoice returns the awaited Choose with the nodes as they are now.
+// RenewChoice returns the awaited Choose with the hosts as they are now.
 func (m *Machine) RenewChoice() Choose { return m.choice.describe() }
 
 // ExpectsCopy reports whether a secondary is being made here, or a request for one waits.
 func (m *Machine) ExpectsCopy() bool { return m.state == Syncing || m.standby.offer.from != "" }
 
-// notChosen tries again later.
+// notChosen reports why the VM gets no secondary now, and schedules the next attempt.
 func (m *Machine) notChosen(why string) {
 	m.choice.failures++
 	m.choice.none = true
@@ -58,8 +64,8 @@ func (m *Machine) notChosen(why string) {
 	m.clock.set(timerRetry, m.choice.backoff(m.promoting.how))
 }
 
-// nowReady: the node has become ready. After a failure it need not wait for
-// the next attempt, unless it was the one that failed.
+// nowReady handles a host that has become ready to run a secondary. If the last attempt has failed,
+// the wait for the next attempt ends, unless protection has failed with this very host.
 func (m *Machine) nowReady(node string) {
 	if m.state == Solo && m.choice.none && m.choice.op == 0 && !slices.Contains(m.choice.failed, node) {
 		m.choice.none = false
@@ -67,11 +73,13 @@ func (m *Machine) nowReady(node string) {
 	}
 }
 
-// repairTime is how long after a failure a new start of the failed node's colod is not a part of that failure, but a repair.
+// repairTime is how long the VM must have been unprotected for a restart of the failed host's colod
+// to count as a repair. An earlier restart counts as part of the failure.
 const repairTime = 10 * time.Second
 
-// startedAnew: colod on a node was started again, as after an operator has repaired what kept the secondary from running there. It need
-// not wait for the next attempt.
+// startedAnew handles a restart of colod on another host, as after an operator has repaired what
+// kept the secondary from running there. That host's failure is forgotten, so it need not wait for
+// the next attempt.
 func (m *Machine) startedAnew(node string) {
 	if m.state == Solo && m.clock.now-m.soloAt >= repairTime {
 		m.choice.forgive(node)

@@ -13,29 +13,31 @@ type chooser struct {
 	peers *peerSet
 
 	op      uint64 // the awaited Choose; 0 = none
-	asked   bool   // an operator asked for it
+	asked   bool   // an operator asked for a secondary
 	restore bool   // protect even without AutoProtect, because colod itself gave protection up
 
-	none         bool          // the last attempt failed, so a node that becomes ready prompts another
-	failed       []string      // nodes with which protection failed lately, the latest last
+	// the last attempt failed, so a host that becomes ready prompts another
+	none         bool
+	failed       []string      // hosts with which protection failed lately, the latest last
 	failures     int           // attempts that failed in a row
 	permanentErr string        // why protection is not retried automatically
 	broken       brokenStream  // the last attempt or session that has failed
 	silent       int           // secondaries that were given up lately because they sent nothing
-	silentAt     time.Duration // when the last of them was
-	slow         int           // secondaries that were given up lately because they held the guest back
-	restsUntil   time.Duration // when the last of them may be tried again
-	staysUntil   time.Duration // when the guest may next leave this host for its sickness
-	sickPart     sickPart      // of the secondary's host
-	starved      string        // why a copy would harm the guest, until starvedUntil
+	silentAt     time.Duration // when the last silent secondary was given up
+	// secondaries that were given up lately because they held the VM back
+	slow         int
+	restsUntil   time.Duration // when the last slow secondary may be tried again
+	staysUntil   time.Duration // when the VM may next leave this host because the host is sick
+	sickPart     sickPart      // the slow part of the secondary's host
+	starved      string        // why a copy would harm the VM, until starvedUntil
 	starvedUntil time.Duration
 }
 
 // longestRest is the bound of restSlowSecondary, in units of RetryMax.
 const longestRest = 16
 
-// restSlowSecondary returns how long a slow secondary is left out. That begins where other waits end,
-// because each attempt slows the guest again.
+// restSlowSecondary counts a slow secondary, and returns how long it is left out. That time begins
+// at RetryMax, where other waits end, because each attempt slows the VM again.
 func (c *chooser) restSlowSecondary() time.Duration {
 	rest := doubled(c.cfg.RetryMax, longestRest*c.cfg.RetryMax, c.slow)
 	if c.clock.now-c.restsUntil > restartMemory {
@@ -45,7 +47,8 @@ func (c *chooser) restSlowSecondary() time.Duration {
 	return rest
 }
 
-// countSilentSecondary lengthens the backoff, because a secondary's guest or disk has stopped answering.
+// countSilentSecondary lengthens the backoff, because a secondary's copy of the VM or its disk has
+// stopped answering.
 func (c *chooser) countSilentSecondary() {
 	if c.clock.now-c.silentAt > restartMemory {
 		c.silent = 0
@@ -63,23 +66,24 @@ func (c *chooser) begin(asked bool) {
 	c.out.emit(c.describe())
 }
 
+// describe returns the awaited Choose, with the present state of the hosts.
 func (c *chooser) describe() Choose {
 	return Choose{Op: c.op, Ready: c.peers.listReady(), Last: append([]string(nil), c.failed...), Unreached: c.peers.listUnreachable()}
 }
 
-// demote remembers that protection failed with the node, so that it is tried after all others.
+// demote remembers that protection failed with the host, so that it is tried after all others.
 func (c *chooser) demote(node string) {
 	c.forgive(node)
 	c.failed = append(c.failed, node)
 }
 
-// forgive forgets that protection failed with the node.
+// forgive forgets that protection failed with the host.
 func (c *chooser) forgive(node string) {
 	c.failed = slices.DeleteFunc(c.failed, func(n string) bool { return n == node })
 }
 
-// backoff returns the wait before the next attempt to protect the guest, which doubles with each
-// failure. how is the way in which this node became the only primary.
+// backoff returns the wait before the next attempt to protect the VM, which doubles with each
+// failure. how is the way in which this host became the only primary.
 func (c *chooser) backoff(how How) time.Duration {
 	isUntried := func(node string) bool { return !slices.Contains(c.failed, node) }
 	if rest := c.restsUntil - c.clock.now; rest > 0 && !slices.ContainsFunc(c.peers.listReady(), isUntried) {

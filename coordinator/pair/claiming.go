@@ -7,41 +7,57 @@ import (
 	"colod/coordinator/pair/internal/ownership"
 )
 
+// This file handles the state Claiming, which decides a takeover. A host that has lost the other
+// copy of the VM tries to write itself into the ownership record as the primary without a
+// secondary. The witness lets only one host succeed. The winner fences the other host if that is
+// configured, and goes on to Promoting. The loser goes to Fenced, and ends its QEMU. A primary may
+// also continue before it has won, if its secondary has promised not to take over (see waived.go).
+
 // claimingState handles Claiming.
 type claimingState struct {
 	m *Machine
 	claim
 }
 
-// claim is one attempt to win the record.
+// claim is one attempt to win the ownership record.
 type claim struct {
-	how    How    // how to speak once the record is won
+	how    How    // how to open the data path once the record is won
 	reason string // goes into the record
 
-	node     string // the other one; "" = none
-	session  string // the one that was under way; "" = none
-	isWaived bool   // the other one has said that it cannot take over any more
-	asked    bool   // the other one was asked for its waiver
-	gaveUp   bool   // it is known to say nothing more
-	planned  bool   // it has handed over, and keeps its VM until this one is heard
-	waits    bool   // the record is claimed when the VM here has left COLO: until then the other one can go on
-	defers   bool   // clients reach the other one better, which may have cut the streams to take over
-	still    bool   // the VM here stands still, and does so until the record is won
-	missing  bool   // it does not answer, and may hold the guest
-	against  uint64 // generation of a record that an operator overrules; 0 = none
-	won      bool   // the record names this node alone
-	fencing  uint64 // of the Fence under way; 0 = none
-	failed   int    // fencings in a row that failed
-	tries    int    // swaps and reads that did not help
-	rival    rival
+	node     string // the other host; "" = none
+	session  string // the session that was under way; "" = none
+	isWaived bool   // the other host has promised not to take over
+	asked    bool   // the other host was asked for its waiver
+	gaveUp   bool   // the other host is known to send no more output
+	// the other host has handed over, and keeps its QEMU until this host serves clients
+	planned bool
+	// the record is claimed only after the local QEMU has left COLO; until then the other host can
+	// continue with the VM
+	waits bool
+	// the claim is delayed, because clients reach the other host better, and that host may have cut
+	// the streams to take over
+	defers  bool
+	still   bool   // the local QEMU is paused, and stays so until the record is won
+	missing bool   // the other host does not answer, and may have the VM
+	against uint64 // generation of a record that an operator overrules; 0 = none
+	won     bool   // the record names this host alone
+	fencing uint64 // operation of the Fence under way; 0 = none
+	failed  int    // fencings in a row that failed
+	tries   int    // swaps and reads that did not help
+	rival   rival
 }
 
-// toClaiming swaps the record to speak alone. The VM is freed from its peer
-// meanwhile: that alone lets nothing out, and if the record is lost the VM is
-// ended anyway. Until it is won the other node may speak, and what this one
-// still let out would lead clients' frames here.
+// toClaiming enters Claiming, and tries to write this host into the ownership record as the
+// unprotected primary. Meanwhile the local QEMU leaves COLO. That step releases no output, and if
+// the record is lost, QEMU is ended anyway.
+//
+// A primary holds all output until the record is won. The other host may be serving clients by
+// then, and any frame from this host would make the network send clients' frames here.
 func (m *Machine) toClaiming(c claim, reason string) {
-	if r := m.owner.Record; r.Exists() && (r.Ended || r.Speaker != m.cfg.Self && r.Standby != m.cfg.Self && r.Generation != c.against) {
+	r := m.owner.Record
+	// The record names only other hosts, and no operator has overruled it.
+	belongsToOthers := r.Speaker != m.cfg.Self && r.Standby != m.cfg.Self && r.Generation != c.against
+	if r.Exists() && (r.Ended || belongsToOthers) {
 		m.recordLost() // there is nothing to be claimed
 		return
 	}
@@ -49,7 +65,8 @@ func (m *Machine) toClaiming(c claim, reason string) {
 	if role == NoRole {
 		role = Speaker
 	}
-	reason, c.asked = cmp.Or(m.remedy.dropWhy, reason), m.remedy.hasAsked // what breaks then is an effect
+	// If the secondary is being given up, a broken stream is only the effect of that.
+	reason, c.asked = cmp.Or(m.remedy.dropWhy, reason), m.remedy.hasAsked
 	c.reason, c.node, c.session = reason, m.Partner(), m.session
 	m.claiming.claim = c
 	m.claiming.rival = m.claiming.findRival()
@@ -66,7 +83,7 @@ func (m *Machine) toClaiming(c claim, reason string) {
 	}
 	if role == Speaker && c.session != "" {
 		m.claiming.isWaived = m.claiming.hasWaiver()
-		wait := m.cfg.RecordPoll // the record is better, if it comes soon
+		wait := m.cfg.RecordPoll // winning the record is better than a waiver, if it happens soon
 		if c.asked {
 			wait = 0
 		}
@@ -83,7 +100,7 @@ func (m *Machine) toClaiming(c claim, reason string) {
 	m.claiming.writeClaim()
 }
 
-// stopWaiting claims the record without waiting any longer for the local VM to leave COLO.
+// stopWaiting claims the record without waiting any longer for the local QEMU to leave COLO.
 func (st *claimingState) stopWaiting() {
 	if st.waits {
 		st.waits = false
@@ -91,9 +108,9 @@ func (st *claimingState) stopWaiting() {
 	}
 }
 
-// handleVMLoss handles a local VM that is gone or must be ended. A node that hands over continues
-// with the guest if it learns of this in time.
-func (st *claimingState) handleVMLoss(why string) {
+// handleQEMULoss handles a local QEMU that is gone or must be ended. A host that is handing the VM
+// over to this host continues with the VM if it learns of the loss in time.
+func (st *claimingState) handleQEMULoss(why string) {
 	m := st.m
 	switch {
 	case st.waits:
@@ -104,7 +121,7 @@ func (st *claimingState) handleVMLoss(why string) {
 	}
 }
 
-// stage is what is left to be done with the VM here when the record is won.
+// stage returns what is left to be done with the local QEMU when the record is won.
 func (c *claim) stage() promoteStage {
 	if c.still {
 		return promoteFree
@@ -112,7 +129,7 @@ func (c *claim) stage() promoteStage {
 	return promoteSpeak
 }
 
-// writeClaim writes this node alone into the record.
+// writeClaim writes this host alone into the record.
 func (st *claimingState) writeClaim() {
 	m := st.m
 	if m.peers.knowsNewerRecord() && !m.forced && st.against == 0 && !m.owner.IsUsurped() {
@@ -160,7 +177,9 @@ func (st *claimingState) handleEvent(ev Event) {
 				st.finish()
 			default:
 				if m.vm.id != 0 {
-					m.cfg.Identity.Cut() // a secondary's copy has become more than a shadow of the VM
+					// A secondary's copy has by now run on its own, and no longer just mirrors the
+					// primary.
+					m.cfg.Identity.Cut()
 				}
 				m.rereadRecord()
 			}
@@ -180,13 +199,13 @@ func (st *claimingState) handleEvent(ev Event) {
 	case VMFreed:
 		if ev.Err != "" {
 			m.out.warn("the copy on this host is lost: " + ev.Err)
-			st.handleVMLoss(ev.Err)
+			st.handleQEMULoss(ev.Err)
 			return
 		}
 		st.stopWaiting()
 	case VMDied:
 		m.vm.freeing = 0
-		st.handleVMLoss(ev.Reason)
+		st.handleQEMULoss(ev.Reason)
 	case VMShutdown:
 		m.speakerShutdown(ev)
 	case Received:
@@ -204,7 +223,7 @@ func (st *claimingState) handleEvent(ev Event) {
 				}
 			}
 			if st.won && ev.From == st.node && msg.Generation >= m.owner.Record.Generation {
-				st.gaveUp = true // it knows that it has lost the record
+				st.gaveUp = true // the other host knows that it has lost the record
 				if !m.owner.MayChange() {
 					st.finish()
 				}
@@ -218,7 +237,7 @@ func (st *claimingState) evaluateRecord() {
 	m := st.m
 	switch {
 	case m.owner.IsReleasedHere() && m.vm.id == 0 && m.vm.ending == 0 && !m.vm.unmanaged:
-		st.writeClaim() // the VM died while its release was being recorded
+		st.writeClaim() // QEMU died while the VM's release was being recorded
 	case m.owner.Record.Ended:
 		m.toStopped(m.owner.Record.Reason, stopEnd)
 	case m.owner.OwnsAlone():
@@ -233,7 +252,7 @@ func (st *claimingState) evaluateRecord() {
 	}
 }
 
-// finish continues once the record names this node alone. If fencing is configured, a node that may
+// finish continues once the record names this host alone. If fencing is configured, a host that may
 // still send output is fenced first.
 func (st *claimingState) finish() {
 	m := st.m
@@ -264,19 +283,20 @@ func (st *claimingState) finish() {
 	}
 }
 
-// canGiveBack reports whether the other node still has the guest that it handed over.
+// canGiveBack reports whether the other host still has the VM that it handed over, while this host
+// has lost its QEMU.
 func (st *claimingState) canGiveBack() bool {
 	s := st.m.peers.lastStatus(st.node)
 	return st.planned && s != nil && (s.State == Switching || s.State == Idle) && s.HasVM && st.m.vm.id == 0
 }
 
-// giveBack writes the node that handed over back into the record. No output has left this node.
+// giveBack writes the host that handed over back into the record. No output has left this host.
 func (st *claimingState) giveBack(why string) {
 	st.m.swapRecord(arbiter.Record{Speaker: st.node}, ownership.FormatResume(why))
 }
 
-// mustFence reports whether the other node may still send output: it does not answer, and is not
-// known to have given up.
+// mustFence reports whether fencing is configured and the other host may still send output: that
+// host does not answer, and is not known to have given up.
 func (st *claimingState) mustFence() bool {
 	return st.m.cfg.Fencing && !st.gaveUp && st.node != "" && (st.how != Alone || st.missing) && !st.m.peers.isUp(st.node)
 }
@@ -312,10 +332,11 @@ func (st *claimingState) hasWaiver() bool {
 	return st.m.role == Speaker && s != nil && s.Waived != "" && s.Waived == st.session
 }
 
-// needsWaiver reports whether a waiver would let the VM serve sooner.
+// needsWaiver reports whether a waiver would let the VM serve clients sooner.
 func (st *claimingState) needsWaiver() bool { return !st.won && st.m.vm.isActive() }
 
-// seekWaiver is called for as long as the record is not won.
+// seekWaiver continues on the secondary's waiver, or asks for one. timerWaiver repeats the call for
+// as long as the record is not won.
 func (st *claimingState) seekWaiver() {
 	m := st.m
 	switch {
@@ -330,9 +351,9 @@ func (st *claimingState) seekWaiver() {
 	m.clock.set(timerWaiver, m.cfg.RecordPoll)
 }
 
-// continueOnWaiver lets the guest continue before the record is won, because the secondary has
+// continueOnWaiver lets the VM continue before the record is won, because the secondary has
 // promised not to take over.
 func (st *claimingState) continueOnWaiver() {
 	st.m.out.warn("the witness does not answer, but host " + st.node + " has ended its copy of the VM and cannot take over. The VM continues unprotected, and the ownership record will be written later")
-	st.m.ahead(st.stage(), st.how, st.reason)
+	st.m.promoteBeforeRecord(st.stage(), st.how, st.reason)
 }

@@ -1,11 +1,15 @@
 package pair
 
-// MissesSpeaker reports whether the present reason is that the speaker does not answer, and how the
-// guest can be started here.
+// This file connects the machine to package coldstart, which decides whether this host may boot the
+// VM from its own disks when no running copy is left. It saves and withdraws the note that those
+// disks are current, and handles an operator's start from them.
+
+// MissesSpeaker reports whether the present reason is that the primary does not answer, and how the
+// VM can be started here.
 func (m *Machine) MissesSpeaker() bool { return m.state == Standby && m.disks.OffersStart(m.clock.now) }
 
-// Loses says what is lost if the guest is started from the disks here; "" while a VM or another
-// node has it.
+// Loses says what is lost if the VM is started from the disks here. It returns "" while the VM has
+// a QEMU or a role on this host, or runs on another host.
 func (m *Machine) Loses() string {
 	if m.vm.id != 0 || m.role != NoRole || m.peers.explainRunningGuest() != "" {
 		return ""
@@ -35,10 +39,11 @@ func (m *Machine) handleNoteSaved(ev Noted) {
 	case ev.Err == "":
 		m.secondary.waived.isNoteKept = false
 		if m.secondary.dismissal != "" && m.disks.Generation == 0 {
-			m.secondary.waived.session = m.session // with the note gone, it needs that disk no more
+			// With the note gone, the waiver needs no further write to that disk.
+			m.secondary.waived.session = m.session
 			m.toFenced(m.secondary.dismissal)
 		} else if m.secondary.waived.session != "" {
-			m.sendStatus() // it may be told now
+			m.sendStatus() // the waiver may be sent now
 		}
 	case m.disks.Generation == 0:
 		if !m.secondary.waived.isNoteKept {
@@ -62,14 +67,17 @@ func (m *Machine) checkLocalImages(a Ask) string {
 	return m.forceStartHint()
 }
 
-// forceStartHint tells an operator how to start the guest from images that may be outdated, and at
+// forceStartHint tells an operator how to start the VM from images that may be outdated, and at
 // what loss.
 func (m *Machine) forceStartHint() string { return m.disks.FormatForceHint(m.Loses()) }
 
-// startFromLocalDisks handles an operator's start on a node without a VM, while the record names
-// another node too. It returns why it cannot, or "".
+// startFromLocalDisks handles an operator's start on a host without a QEMU, while the ownership
+// record names another host too. It returns why the VM cannot be started, or "".
 func (m *Machine) startFromLocalDisks(a Ask) string {
+	// The start is sure to lose nothing if the images are in order, and this host is the primary, or
+	// is a secondary with current disks whose primary does not answer.
 	sure := m.disks.Judge().Lost == "" && (m.owner.Record.Speaker == m.cfg.Self || m.disks.AreCurrent() && !m.peers.isUp(m.owner.Record.Speaker))
+	// Another host has handed the VM over to this host, and may still keep its paused QEMU.
 	handed := m.owner.Record.Speaker == m.cfg.Self && m.owner.HandedOverBy() != ""
 	switch {
 	case m.peers.explainRunningGuest() != "" && !handed:
@@ -81,7 +89,7 @@ func (m *Machine) startFromLocalDisks(a Ask) string {
 		return m.disks.Judge().Lost
 	case sure, a.Force, a.Op == OpForce:
 	case m.state == Standby && m.peers.isUp(m.owner.Record.Speaker) && m.peers.lastStatus(m.owner.Record.Speaker) != nil && m.peers.lastStatus(m.owner.Record.Speaker).Images == "":
-		return m.busy() // it starts the guest, or says why not
+		return m.busy() // the primary's host starts the VM, or reports why not
 	default:
 		return m.forceStartHint()
 	}

@@ -6,45 +6,61 @@ import (
 	"colod/internal/site/identity"
 )
 
-// Config configures a Machine. Durations of zero take the defaults.
+// Config configures a Machine. Durations of zero take the defaults. Pair is the name of the VM, and
+// Self is the name of this host.
 type Config struct {
 	Pair, Self  string
-	Peers       []string // the other nodes, in the order of the pair's list
-	First       bool     // this node is the speaker of a new pair
-	Outside     bool     // Choose may find a node that is not in the list
-	Guest       string   // fingerprint of what the guest sees; must be equal on both nodes
-	Cards       int      // network cards of the guest
+	Peers       []string // the other hosts, in the order of the VM's list
+	First       bool     // this host is the primary of a new VM
+	Outside     bool     // Choose may find a host that is not in the list
+	Guest       string   // fingerprint of the VM's hardware; must be equal on both hosts
+	Cards       int      // network cards of the VM
 	AutoProtect bool     // protect again without being asked
-	// Fencing: a node that is not known to have given up is fenced by Fence
-	// before this one speaks in its stead. With FencingRequired nothing is
-	// said here before that has worked.
+	// Fencing makes this host fence another host (the action Fence) before it takes that host's
+	// place, unless that host is known to have given up. With FencingRequired, the VM's output
+	// stays blocked until fencing has succeeded.
 	Fencing, FencingRequired bool
 
 	IdleInterval      time.Duration // longest time between checkpoints; 0 = no limit
-	CheckpointTimeout time.Duration // default 10 s
-	Retrigger         time.Duration // default 1 s
-	SyncTimeout       time.Duration // of a copy that comes no further, default 10 min
+	CheckpointTimeout time.Duration // time limit of a checkpoint, default 10 s
+	Retrigger         time.Duration // wait before QEMU is asked again for a checkpoint, default 1 s
+	SyncTimeout       time.Duration // limit for a copy that makes no progress, default 10 min
 	StepTimeout       time.Duration // limit of each other step of a synchronisation, default 60 s
-	RetryMin          time.Duration // first wait before protecting again after a failure, default 1 s
-	RetryMax          time.Duration // longest such wait, default 60 s
-	RecordPoll        time.Duration // how often a waiting node reads the record, default 500 ms
-	TakeoverWait      time.Duration // how long a speaker without VM waits for the standby to take over, default 30 s
-	AdoptWait         time.Duration // how long a secondary found at start waits for the speaker, and the start of a guest for the other nodes, default 2 s
-	SettleWait        time.Duration // how long after a takeover the next synchronisation waits, so that clients are served first; default 500 ms
-	SuspectWait       time.Duration // how long a secondary that is no longer fed waits for the speaker's word, default 500 ms
-	SwitchWait        time.Duration // how long the steps of a planned change of roles may take each, default 5 s
-	QuitWait          time.Duration // how long a colod that is to end waits for an arbiter that does not answer, default 3 s
-	NetworkLoss       time.Duration // how long clients must not have reached the guest for it to go to the other node, default 1 s
-	NetworkBack       time.Duration // how long a network must have worked again to count, default 10 s
-	MaxRestarts       int           // launches in a row after deaths without a copy, default 3
+	// first wait before protecting again after a failure, default 1 s
+	RetryMin   time.Duration
+	RetryMax   time.Duration // longest such wait, default 60 s
+	RecordPoll time.Duration // how often a waiting host reads the record, default 500 ms
+	// how long a primary's host without QEMU waits for the secondary to take over, default 30 s
+	TakeoverWait time.Duration
+	// how long a secondary that was found at colod's start waits for the primary, and how long the
+	// start of a VM waits for the other hosts; default 2 s
+	AdoptWait time.Duration
+	// how long after a takeover the next synchronisation waits, so that clients are served first;
+	// default 500 ms
+	SettleWait time.Duration
+	// how long a secondary that no longer receives the VM's state waits for a message from the
+	// primary, default 500 ms
+	SuspectWait time.Duration
+	// how long the steps of a planned change of roles may take each, default 5 s
+	SwitchWait time.Duration
+	// how long a stopping colod waits for a witness that does not answer, default 3 s
+	QuitWait time.Duration
+	// how long clients must have been unable to reach the VM before it moves to the other host,
+	// default 1 s
+	NetworkLoss time.Duration
+	// how long a network must have worked again to count, default 10 s
+	NetworkBack time.Duration
+	// how often in a row an unprotected VM is started again after its QEMU died, default 3
+	MaxRestarts int
 
-	RebootCrashed bool // reset a guest that has crashed
+	RebootCrashed bool // reset a VM that has crashed
 
-	// Identity tracks this host's installation and the history of its disks. The machine feeds it,
-	// and the caller saves its reports. With nil the machine knows only names.
+	// Identity tracks this host's installation and the history of its disks. The machine feeds the
+	// tracker, and the caller saves the tracker's reports. With nil the machine knows hosts only by
+	// their names.
 	Identity *identity.Tracker
 
-	// Strict makes an illegal move panic; for tests.
+	// Strict makes an illegal transition panic; for tests.
 	Strict bool
 }
 
@@ -77,7 +93,7 @@ func (c *Config) defaults() {
 	}
 }
 
-// firstNode returns the primary of a new pair.
+// firstNode returns the host that is the primary of a new VM.
 func (c *Config) firstNode() string {
 	if c.First || len(c.Peers) == 0 {
 		return c.Self

@@ -6,19 +6,22 @@ import (
 	"time"
 )
 
-// The guest's operating system crashes, or hangs and no longer feeds its watchdog device. QEMU reports that, and the VM goes on, so
-// that checkpoints remain possible. Both copies do the same most of the time: then the guest is reset, and the next checkpoint puts
-// them together. If only the primary's copy has crashed, the other one takes over. If only the secondary's has, a checkpoint makes it
-// a copy again.
+// This file handles a guest operating system that crashes, or hangs and no longer resets its
+// watchdog device. QEMU reports that and keeps running, so that checkpoints remain possible.
+//
+// Most of the time both copies crash. Then the VM is reset, and the next checkpoint makes the
+// copies equal again. If only the primary has crashed, the secondary takes over. If only the
+// secondary has crashed, a checkpoint overwrites it with the primary's state.
 
-// CrashKind is how a guest has crashed.
+// CrashKind is how a guest operating system has crashed.
 type CrashKind string
 
 // The kinds.
 const (
-	CrashPanic CrashKind = "panic" // its operating system says so
-	CrashDump  CrashKind = "dump"  // ... and saves a dump of its memory, then restarts itself
-	CrashHang  CrashKind = "hang"  // it no longer feeds its watchdog device
+	CrashPanic CrashKind = "panic" // the guest reports a panic
+	// the guest panics, saves a dump of its memory, and restarts itself
+	CrashDump CrashKind = "dump"
+	CrashHang CrashKind = "hang" // the guest no longer resets its watchdog device
 )
 
 var crashWords = map[CrashKind]string{
@@ -31,35 +34,38 @@ func (k CrashKind) String() string {
 	if w := crashWords[k]; w != "" {
 		return w
 	}
-	return "the VM has crashed" // as a later release says
+	return "the VM has crashed" // a kind that only a later release knows
 }
 
 // Limits of what is done about a crash.
 const (
-	crashWait   = 2 * time.Second // in which the other copy crashes as well, if it does
-	dumpWait    = time.Hour       // for a dump: then the guest is reset all the same
+	crashWait   = 2 * time.Second // how long to wait for the other copy to crash too
+	dumpWait    = time.Hour       // how long a dump may take; then the VM is reset anyway
 	crashMemory = time.Hour
-	maxReboots  = 3 // within crashMemory; after that something is wrong that no reboot cures
+	maxReboots  = 3 // within crashMemory; more crashes mean a fault that no reboot fixes
 )
 
 const reasonCrash = "the secondary has crashed"
 
-// crash is what is known of the guest here.
+// crash is what is known about a crash of the copy on this host.
 type crash struct {
-	kind     CrashKind // since it was last reset; "" = it is well
-	at       time.Duration
-	judging  bool // who goes on is not decided: a checkpoint would make the other copy one that has crashed
-	copied   bool // (speaker) a checkpoint has
-	stays    bool // it has crashed too often
+	kind CrashKind // the crash since the last reset; "" = none
+	at   time.Duration
+	// it is not decided yet which copy continues, and a checkpoint would copy the crash to the
+	// secondary
+	judging  bool
+	copied   bool // (primary) a checkpoint has copied the crash to the secondary
+	stays    bool // the VM has crashed too often, and is not reset again
 	mustStay bool // the secondary has not crashed, but its host cannot take over
 
 	reboots []time.Duration // resets because of crashes
 }
 
-// crashed: QEMU reports a crash of the guest here.
+// crashed handles QEMU's report that the copy on this host has crashed.
 func (m *Machine) crashed(ev GuestCrashed) {
 	c := &m.crash
-	dumpFailed := c.kind == CrashDump && ev.Kind == CrashPanic // and nobody feeds the watchdog device meanwhile
+	// during a dump only a panic counts, because nothing resets the watchdog device meanwhile
+	dumpFailed := c.kind == CrashDump && ev.Kind == CrashPanic
 	if !m.cfg.RebootCrashed || c.kind != "" && !dumpFailed {
 		return
 	}
@@ -73,7 +79,8 @@ func (m *Machine) crashed(ev GuestCrashed) {
 	m.sendStatus()
 }
 
-// judgeSoon gives the other copy time to crash as well.
+// judgeSoon schedules judgeCrash. If the VM is protected, the other copy gets time to crash as
+// well.
 func (m *Machine) judgeSoon() {
 	wait := time.Duration(0)
 	if m.state == Protected || m.state == Checkpointing {
@@ -82,7 +89,8 @@ func (m *Machine) judgeSoon() {
 	m.clock.set(timerCrash, wait)
 }
 
-// judgeCrash decides what is done about a crash.
+// judgeCrash decides on the primary what is done about a crash of either copy: a checkpoint, a
+// takeover, a reset, or a further wait.
 func (m *Machine) judgeCrash() {
 	c := &m.crash
 	protected := m.state == Protected
@@ -90,7 +98,7 @@ func (m *Machine) judgeCrash() {
 	case m.role != Speaker || !m.vm.isActive() || m.clock.isSet(timerGrace):
 		return
 	case c.kind == "":
-		if m.copyCrashed() && (protected || m.state == Checkpointing) {
+		if m.hasSecondaryCrashed() && (protected || m.state == Checkpointing) {
 			m.request(reasonCrash)
 		}
 		return
@@ -102,10 +110,10 @@ func (m *Machine) judgeCrash() {
 		return
 	case m.maint.on:
 		m.clock.set(timerCrash, haltAgain)
-	case protected && !c.copied && !m.copyCrashed() && m.clock.now < c.at+crashWait:
+	case protected && !c.copied && !m.hasSecondaryCrashed() && m.clock.now < c.at+crashWait:
 		m.clock.set(timerCrash, c.at+crashWait-m.clock.now)
 		return
-	case protected && !c.copied && !m.copyCrashed() && !c.mustStay && m.canOfferTakeover() && m.unusable == "":
+	case protected && !c.copied && !m.hasSecondaryCrashed() && !c.mustStay && m.canOfferTakeover() && m.unusable == "":
 		why := c.kind.String() + " on host " + m.cfg.Self + ", and not on host " + m.with
 		m.remedy.offerTakeover(takeoverOffer{crashedOS, why, why})
 		m.clock.set(timerCrash, haltAgain) // another remedy may replace the offer
@@ -119,7 +127,8 @@ func (m *Machine) judgeCrash() {
 	m.checkpointNow()
 }
 
-// rebootCrashed resets the guest, unless it has crashed too often. Until then no checkpoint begins.
+// rebootCrashed resets the VM unless it has crashed too often, and reports whether it does. No
+// checkpoint begins until the reset is done.
 func (m *Machine) rebootCrashed() bool {
 	c := &m.crash
 	c.reboots = slices.DeleteFunc(c.reboots, func(at time.Duration) bool { return m.clock.now-at > crashMemory })
@@ -136,7 +145,8 @@ func (m *Machine) rebootCrashed() bool {
 	return true
 }
 
-// notRebooted: the reset has failed.
+// notRebooted handles a failed reset of a crashed VM. The attempt is not counted, and is repeated
+// later.
 func (m *Machine) notRebooted(why string) {
 	if c := &m.crash; c.kind != "" && len(c.reboots) > 0 {
 		m.out.warn("the crashed VM cannot be reset: " + why)
@@ -145,7 +155,9 @@ func (m *Machine) notRebooted(why string) {
 	}
 }
 
-// notCrashed: the guest here has been started or reset, or has become a copy of a guest that crashed as kind says, "" if it has not.
+// notCrashed forgets the crash of the copy on this host, which has been started, reset or
+// overwritten with the primary's state. In the last case, kind is the crash that came with that
+// state. It is "" if there is none.
 func (m *Machine) notCrashed(kind CrashKind) {
 	was := m.crash.kind
 	m.crash = crash{kind: kind, at: m.clock.now, reboots: m.crash.reboots}
@@ -155,15 +167,16 @@ func (m *Machine) notCrashed(kind CrashKind) {
 	}
 }
 
-// crashCopied: a checkpoint copies the guest as it is.
-func (m *Machine) crashCopied() {
+// noteCrashCopied notes that a checkpoint copies the primary's crash, if there is one, to the
+// secondary.
+func (m *Machine) noteCrashCopied() {
 	if c := &m.crash; c.kind != "" && !c.copied {
 		c.copied = true
 		m.sendStatus()
 	}
 }
 
-// crashThere is how the secondary's guest has crashed, as this node knows it.
+// crashThere returns how the secondary has crashed, as far as this host knows from its own copy.
 func (m *Machine) crashThere() CrashKind {
 	if m.role == Secondary || m.role == Speaker && m.crash.copied {
 		return m.crash.kind
@@ -171,10 +184,12 @@ func (m *Machine) crashThere() CrashKind {
 	return ""
 }
 
-// copyCrashed reports whether the other node says that the secondary's guest has crashed.
-func (m *Machine) copyCrashed() bool { return m.peers.reportedCrash(m.with) != "" }
+// hasSecondaryCrashed reports whether the other host's status says that the secondary has crashed.
+func (m *Machine) hasSecondaryCrashed() bool { return m.peers.reportedCrash(m.with) != "" }
 
-// heardOfCrash: the other node says how the secondary's guest has crashed, and the primary's how often the guest was rebooted.
+// heardOfCrash handles the part of another host's status that is about crashes. kind is how the
+// secondary has crashed. reboots is how often the VM was rebooted lately, which a secondary takes
+// over from its primary.
 func (m *Machine) heardOfCrash(from string, kind CrashKind, reboots int) {
 	if m.role == Secondary && from == m.with {
 		m.crash.reboots = slices.Repeat([]time.Duration{m.clock.now}, reboots)
@@ -188,7 +203,7 @@ func (m *Machine) heardOfCrash(from string, kind CrashKind, reboots int) {
 	}
 }
 
-// why is what a person is told of a crashed guest.
+// why describes the crash for an operator.
 func (c *crash) why() string {
 	if c.stays {
 		return fmt.Sprintf("%s, and was rebooted %d times within an hour before; colod reset restarts it", c.kind, len(c.reboots))

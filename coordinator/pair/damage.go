@@ -1,7 +1,8 @@
 package pair
 
-// damaged is why the guest should not go to a node as planned: its disks are damaged, and the guest's would be no better there. If the guest is
-// lost here, that node takes over all the same. "" if nothing is known against it.
+// damaged returns why the VM should not be moved to a host on request: that host's disks are
+// damaged. It returns "" if no damage is known. If the primary is lost, that host takes over
+// anyway.
 func (m *Machine) damaged(node string) string {
 	if m.damage.Node != node || node == "" {
 		return ""
@@ -9,7 +10,8 @@ func (m *Machine) damaged(node string) string {
 	return "the disks of host " + node + " may be damaged: " + m.damage.How + "; colod disk repair " + m.cfg.Pair + " copies them again"
 }
 
-// damageThere is what the secondary is to know of its disks.
+// damageThere returns how the secondary's disks are damaged, or "". The primary sends this in its
+// status.
 func (m *Machine) damageThere() string {
 	if m.role != Speaker || m.damage.Node != m.with || m.with == "" {
 		return ""

@@ -5,5 +5,5 @@ import (
 	"colod/coordinator/pair/internal/ownership"
 )
 
-// IsDeleted reports whether a record says that its guest was ended for good.
+// IsDeleted reports whether an ownership record says that its VM was deleted.
 func IsDeleted(r arbiter.Record) bool { return r.Ended && ownership.ParseReason(r.Reason).Deleted }

@@ -1,14 +1,14 @@
 package pair
 
-// draining is what a host does that is emptied for maintenance.
+// draining handles a host that is drained, which means that it is emptied of VMs for maintenance.
 type draining struct {
 	m  *Machine
 	on bool
 }
 
-// change makes this host refuse new secondaries and planned moves (a.On), or take them again. A
+// change makes this host refuse new secondaries and planned moves (a.On), or accept them again. A
 // takeover after a fault and the restart of a VM that belongs here stay possible. With a.Force, the
-// secondary here ends.
+// secondary here ends. It returns why the request is refused, or "".
 func (d *draining) change(a Ask) string {
 	m := d.m
 	if a.from != "" {

@@ -6,11 +6,11 @@ import (
 	"colod/internal/wiretext"
 )
 
-// This file is the border to the releases up to 2edf0223, which send no Cause. It is the only place
-// that finds a cause in the words of a message or a status, and does so only if the cause is missing.
+// This file handles the releases up to 2edf0223, which send no Cause. It is the only place that
+// finds a cause in the words of a message or a status, and does so only if the cause is missing.
 //
-// Those releases read the messages of this one in the same way. So the sentences that are sent keep
-// the words of package wiretext, although this release does not need them.
+// Those releases read this release's messages by their words too. So the sentences that are sent
+// keep the words of package wiretext, although this release does not need them.
 
 // FindCause returns the cause of a refusal, also of one that an earlier release has sent. from is
 // the host that has sent it.

@@ -8,11 +8,13 @@ import (
 	"colod/coordinator/arbiter"
 )
 
-// Event is something that happened. Results of actions carry the action's Op
-// number; a result whose number is not the awaited one is old and ignored.
+// Event is something that has happened, and that the driver reports to the machine. The result of
+// an action carries the action's Op number. A result whose number is not the awaited one is old,
+// and is ignored.
 type Event interface{ isEvent() }
 
-// Why is an error as events carry it: on one line, as errors that were joined have one each. It is "" for none.
+// Why returns the text of an error as events carry it, or "" for nil. The text is put on one line,
+// because joined errors have one line each.
 func Why(err error) string {
 	if err == nil {
 		return ""
@@ -20,89 +22,90 @@ func Why(err error) string {
 	return strings.ReplaceAll(err.Error(), "\n", "; ")
 }
 
-// Newest is the newest record that a node knows.
+// Newest is the newest ownership record that a host knows.
 type Newest struct {
 	Record  arbiter.Record `json:"record"`
-	Arbiter string         `json:"arbiter"`         // identity of the one that holds it
-	Named   bool           `json:"named,omitempty"` // a standby was about to be written into it, and may have taken over
+	Arbiter string         `json:"arbiter"` // identity of the witness that holds the record
+	// a secondary was about to be written into the record, and may have taken over
+	Named bool `json:"named,omitempty"`
 }
 
-// Events of the node itself.
+// Events of this host's colod.
 type (
 	// Start is the first event. Boot is a random number that tells this run
 	// of colod from others.
 	Start struct {
 		Boot uint64
 		Heir uint64 // Generation of the last Inherit that was carried out; 0 = none
-		Last Newest // as far as a former run of colod has kept it
+		Last Newest // as a former run of colod has saved it
 	}
-	// ArbiterMoved says that the node uses another arbiter from now on, which inherits the record.
+	// ArbiterMoved says that the host uses another witness from now on, which inherits the record.
 	ArbiterMoved struct{ Arbiter string }
 	// Tick carries the time since an arbitrary start, from a monotonic
 	// clock. It comes at the time Deadline names, and before other events.
 	Tick struct{ Now time.Duration }
-	// Quit asks for an orderly end of colod; the guest stays.
+	// Quit asks for an orderly end of colod. The VM keeps running.
 	Quit struct {
 		Reconfigured bool // only this machine ends, because another with new settings follows
 	}
-	// Ask is an operator's wish. It is answered by an Answer with its ID
-	// once it is fulfilled or refused.
+	// Ask is an operator's request. It is answered by an Answer with its ID once it is fulfilled or
+	// refused.
 	Ask struct {
 		ID uint64
 		Op Op
-		// Grace is for OpStop, OpDelete and OpHandover: how long the guest may take to
-		// shut itself down.
+		// Grace is for OpStop, OpDelete and OpHandover: how long the VM may take to shut itself
+		// down.
 		Grace time.Duration
-		// Target is for OpMigrate: the node that is to get a role.
+		// Target is for OpMigrate: the host that is to get a role.
 		Target string
-		// Role is for OpMigrate: the role that Target is to get. NoRole means
-		// speaker if it is the secondary already, and secondary otherwise.
+		// Role is for OpMigrate: the role that Target is to get. NoRole means primary if Target
+		// runs the secondary already, and secondary otherwise.
 		Role Role
-		// On is for OpMaintenance: on or off. For OpStart: make a guest
-		// that was deleted anew.
+		// On is for OpMaintenance: on or off. For OpStart: create a deleted VM again.
 		On bool
 		// Within is for OpHandover: how much time there is.
 		Within time.Duration
-		// Force is for OpStart: start a guest that was released on another
-		// node, where it may still run. For OpSwitchover and OpMigrate: also to
-		// a node on which clients do not reach it, or whose disks are damaged. For
-		// OpRelease: although connections end by that.
+		// Force is for OpStart: start a VM that was released on another host, where it may still
+		// run. For OpSwitchover and OpMigrate: move the VM even to a host on which clients do not
+		// reach it, or whose disks are damaged. For OpRelease: release the VM even if that ends
+		// connections.
 		Force bool
 		// Why is for OpMaintenance: the operator's sentence. For OpStop
 		// and OpAlone: the reason, if it is not the usual one.
 		Why string
-		// Rev is for OpMaintenance: 0 for an operator's wish, and the one of
-		// Maintained when the driver gives back what it kept over a restart.
+		// Rev is for OpMaintenance. It is 0 for an operator's request. It is Maintained.Rev when
+		// the driver gives back what it has stored over a restart.
 		Rev uint64
-		// Wished is for OpStop and OpStart: it is a step of a restart, and no operator's word.
+		// Wished is for OpStop and OpStart: the request is a step of a stored restart, and does not
+		// come from an operator.
 		Wished bool
 
-		from string // node whose operator asks; "" = this one's
-		to   string // node that it was passed on to; "" = none
-		step bool   // it is a step of a selection, which gets the answer
+		from string // host whose operator asks; "" = this host
+		to   string // host that the request was passed on to; "" = none
+		step bool   // the request is a step of a selection (selection.go), which gets the answer
 	}
 )
 
-// Events of the arbiter.
+// Events of the witness.
 type (
 	// RecordRead is the result of ReadRecord.
 	RecordRead struct {
 		Op      uint64
 		Record  arbiter.Record
 		Err     string
-		Arbiter string // identity of the arbiter, where it is known; also with an error
+		Arbiter string // identity of the witness, where it is known; also with an error
 	}
 	// Swapped is the result of Swap.
 	Swapped struct {
 		Op      uint64
 		Outcome Outcome
-		Record  arbiter.Record // the current one, for SwapWon and SwapLost
+		Record  arbiter.Record // the current record, for SwapWon and SwapLost
 		Err     string
 		Arbiter string // as in RecordRead
 	}
 )
 
-// SwapResult is the event that follows from what an arbiter's Swap returned.
+// SwapResult is the event that follows from what a witness's Swap returned.
 func SwapResult(op uint64, r arbiter.Record, err error) Swapped {
 	ev := Swapped{Op: op, Record: r}
 	switch {
@@ -118,16 +121,20 @@ func SwapResult(op uint64, r arbiter.Record, err error) Swapped {
 	return ev
 }
 
-// Events of the disks. Images comes before a record that was read, if it has changed. It counts while no VM runs here.
+// Events of the disks.
 type (
+	// Images reports the state of the VM's images on this host. If that state has changed, the
+	// event comes before the RecordRead. It counts while no QEMU runs here.
 	Images struct {
-		// Lost is why the images here are not those with which the guest ran last; "" = nothing speaks against them.
+		// Lost is why the images here are not those with which the VM ran last; "" = there is no
+		// reason to doubt them.
 		Lost string
-		// Restored says that they hold something that a person has put there, and Useless that nothing can be started from them.
+		// Restored says that the images hold something that a person has put there. Useless says
+		// that nothing can be started from them.
 		Restored, Useless bool
 	}
-	// Damaged says that the images of a node are not equal to those of the other one, although both take every write, and How they differ.
-	// Node is "" if nothing is known of that.
+	// Damaged says that the images of the host Node differ from those of the other host, although
+	// both hosts take every write. How describes the difference. Node is "" if no damage is known.
 	Damaged struct{ Node, How string }
 	// Noted is the result of Inherit.
 	Noted struct {
@@ -136,14 +143,14 @@ type (
 	}
 )
 
-// Outcome of a swap.
+// Outcome is the result of a compare-and-swap of the ownership record.
 type Outcome uint8
 
 // The outcomes.
 const (
 	SwapWon     Outcome = iota + 1
 	SwapLost            // another record is there
-	SwapUnknown         // nobody can tell: read it
+	SwapUnknown         // the write may have been applied: read the record
 	SwapFailed          // nothing was changed: try again
 )
 
@@ -161,41 +168,40 @@ func (o Outcome) String() string {
 	return "invalid"
 }
 
-// Events of the VM. VM is the Op number of the action that launched or found
-// it, so that late events of an earlier one are known as such.
+// Events of QEMU. The field VM identifies the QEMU process: it is the Op number of the action that
+// launched or found the process. So late events of an earlier QEMU can be recognised.
 type (
 	// VMFound is the result of FindVM.
 	VMFound struct {
 		Op    uint64
 		Found bool
-		// Paused says that it stands still because somebody stopped it.
+		// Paused says that somebody has paused the VM.
 		Paused bool
-		// Copy says that it runs, or ran, as a secondary.
+		// Copy says that this QEMU runs, or ran, as a secondary.
 		Copy bool
-		// Left says that its guest has been migrated away by somebody else
-		// (QEMU's status postmigrate).
+		// Left says that another program has migrated the VM away from this QEMU (QEMU's status
+		// postmigrate).
 		Left bool
-		// Outside says that none was found, and that one runs the guest here
-		// without colod: it was released, or was to be adopted.
+		// Outside says that no QEMU of colod's was found, but that a QEMU runs the VM here without
+		// colod. The VM was released, or was about to be adopted.
 		Outside bool
 	}
-	// VMLaunched is the result of LaunchVM. Outside says that the guest ran
-	// here without colod; with Err it still does.
+	// VMLaunched is the result of LaunchVM. Outside says that the VM ran here without colod. If Err
+	// is set, it still does.
 	VMLaunched struct {
 		Op      uint64
 		Err     string
 		Outside bool
 		Cause   Cause // of Err; "" counts as CauseOther
 	}
-	// VMDied says that the process ended, or its monitor is gone for good.
+	// VMDied says that the QEMU process has ended, or that its monitor is gone for good.
 	VMDied struct {
 		VM     uint64
 		Reason string
 	}
-	// VMShutdown is QEMU's SHUTDOWN event. Planned tells the guest's or an
-	// operator's wish from everything else.
-	// Stays says that the VM is there afterwards, paused (QEMU's
-	// -no-shutdown): whoever started it may reset it, which makes a reboot.
+	// VMShutdown is QEMU's SHUTDOWN event. Planned says that the guest operating system or an
+	// operator asked for the shutdown. Stays says that QEMU remains afterwards, paused (QEMU's
+	// -no-shutdown). Whoever started that QEMU may then reset it, which reboots the VM.
 	VMShutdown struct {
 		VM      uint64
 		Planned bool
@@ -212,33 +218,33 @@ type (
 		VM uint64
 		At time.Time
 	}
-	// VMSuspended is QEMU's SUSPEND, and VMWoken its WAKEUP: the guest has
-	// suspended itself to RAM, and runs again. No STOP or RESUME comes with them.
+	// VMSuspended is QEMU's SUSPEND, and VMWoken its WAKEUP: the VM has suspended itself to RAM,
+	// and runs again. No STOP or RESUME comes with them.
 	VMSuspended struct{ VM uint64 }
 	VMWoken     struct{ VM uint64 }
-	// GuestReset is QEMU's RESET: the guest, or somebody, has restarted it
-	// within its VM.
+	// GuestReset is QEMU's RESET: the guest operating system or somebody else has restarted the VM
+	// within the same QEMU.
 	GuestReset struct {
 		VM     uint64
 		Reason string
 	}
-	// GuestCrashed says that the guest's operating system has crashed, or hangs. Its VM runs on.
+	// GuestCrashed says that the guest operating system has crashed, or hangs. QEMU keeps running.
 	GuestCrashed struct {
 		VM   uint64
 		Kind CrashKind
 	}
-	// VMHung says that the VM here is of less use than the other copy although
-	// nobody stopped it: it hangs, its guest stands still at a disk error, or
-	// its image has failed a write. Reason says which, in full. Slow says that it only
-	// does not answer, and may do so again. Disk says that it only waits for
-	// the other node's disk: that node's copy is the one of no use.
+	// VMHung says that the copy on this host is of less use than the other copy, although nobody
+	// paused it: QEMU hangs, the VM is paused at a disk error, or its image has failed a write.
+	// Reason says which, in a full sentence. Slow says that QEMU only does not answer, and may
+	// answer again. Disk says that QEMU only waits for the other host's disk, so the useless copy
+	// is the one on that host.
 	VMHung struct {
 		VM     uint64
 		Reason string
 		Slow   bool
 		Disk   bool
 	}
-	// HeldBack says that a part of a host makes the VM wait far longer than a healthy one would.
+	// HeldBack says that a part of a host makes the VM wait far longer than a healthy part would.
 	HeldBack struct {
 		VM     uint64
 		By     Culprit
@@ -248,18 +254,18 @@ type (
 		// IsOvertaken says that the secondary answers clients before the primary on this host does.
 		IsOvertaken bool
 	}
-	// VMMigration is QEMU's MIGRATION of a migration that colod did not
-	// start; the copying of the guest for its protection is not told. Status
-	// is QEMU's, such as setup, active, completed, failed, cancelled.
+	// VMMigration is QEMU's MIGRATION event for a migration that colod did not start. The copy that
+	// protects the VM is not reported. Status is QEMU's, such as setup, active, completed, failed,
+	// cancelled.
 	VMMigration struct {
 		VM     uint64
 		Status string
 	}
-	// Saving says that the guest's memory is about to be saved for a snapshot, or no longer. QEMU does not copy it to another node at the
-	// same time.
+	// Saving says that the VM's memory is about to be saved for a snapshot (On), or that the saving
+	// is over. QEMU cannot copy the memory to another host at the same time.
 	Saving struct{ On bool }
-	// CopyMoved says that the copy of the guest to the other node, or a large checkpoint, has come further since the last one of
-	// these. The time allowed for it begins again.
+	// CopyMoved says that the copy of the VM to the other host, or a large checkpoint, has made
+	// progress since the last CopyMoved. Its time limit begins again.
 	CopyMoved struct{ Session string }
 	// COLOExit is QEMU's COLO_EXIT.
 	COLOExit struct {
@@ -272,9 +278,9 @@ type (
 		Err   string
 		State string // QEMU's run state, such as running or paused
 	}
-	// VMFreed is the result of FreeVM. Lost says that the guest is known to
-	// be gone, so that another attempt is of no use. Without it an error may
-	// only mean that the VM, or what it waits for, is slow.
+	// VMFreed is the result of FreeVM. Lost says that this copy of the VM is known to be gone, so
+	// that another attempt is of no use. Without Lost, an error may only mean that QEMU, or
+	// something that it waits for, is slow.
 	VMFreed struct {
 		Op   uint64
 		Err  string
@@ -300,9 +306,9 @@ type (
 		Op  uint64
 		Err string
 	}
-	// Copied is the result of Copy: both VMs run in lock-step. Permanent
-	// says that trying again is of no use, such as with a broken QEMU. Memory
-	// is the guest's, in bytes; 0: not known.
+	// Copied is the result of Copy: both copies run in lockstep. Permanent says that trying again
+	// after Err is of no use, such as with a broken QEMU. Memory is the size of the VM's memory in
+	// bytes; 0 = not known.
 	Copied struct {
 		Session   string
 		Memory    int64
@@ -331,8 +337,8 @@ type (
 		// output has left. After any other error, some output may have left.
 		IsUntouched bool
 	}
-	// Linked is the result of Link on the speaker, and comes by itself on
-	// the secondary when the speaker has connected.
+	// Linked is the result of Link on the primary. On the secondary it comes without an action,
+	// when the primary has connected.
 	Linked struct {
 		Session string
 		Err     string
@@ -349,52 +355,54 @@ type (
 	}
 	// Diverged asks for a checkpoint.
 	Diverged struct{ Reason string }
-	// Talks says that in an epoch, whose output waits for the next checkpoint, the guest has Sent something, or Heard something.
+	// Talks reports the VM's network traffic in epoch mode, where output waits for the next
+	// checkpoint. Sent says that the VM has sent something, and Heard that it has received
+	// something.
 	Talks struct{ Sent, Heard bool }
-	// Moment follows FindMoment: no client waits for an answer of the guest. With IsDiskSlow
-	// that moment is still to come: a checkpoint would pause the VM until a slow disk has answered.
+	// Moment follows FindMoment: no client waits for an answer of the VM. With IsDiskSlow that
+	// moment is still to come: a checkpoint would pause the VM until a slow disk has answered.
 	Moment struct{ IsDiskSlow bool }
-	// MemoryChanged says that the guest has changed as much memory as one checkpoint should carry.
+	// MemoryChanged says that the VM has changed as much memory as one checkpoint should carry.
 	MemoryChanged struct{}
-	// Held is the result of Hold: both data paths hold everything.
+	// Held is the result of Hold: both data paths hold all output.
 	Held struct {
 		N   uint64
 		Err string
 	}
-	// Covered is the result of Cover: what was held before the checkpoint is
-	// released and comparing goes on.
+	// Covered is the result of Cover: the output that was held before the checkpoint is released,
+	// and comparing continues.
 	Covered struct {
 		N   uint64
 		Err string
 	}
 )
 
-// Events of the other nodes. Peer and From are their names.
+// Events of the other hosts. Peer and From are their names.
 type (
-	// PeerUp says that the node answers, over a fresh connection.
+	// PeerUp says that the host answers, over a fresh connection.
 	PeerUp struct{ Peer string }
-	// PeerDown says that the node is considered lost.
+	// PeerDown says that the host is considered lost.
 	PeerDown struct{ Peer, Reason string }
-	// Received is a message of another node.
+	// Received is a message of another host.
 	Received struct {
 		From string
 		Msg  Message
 	}
-	// SecondaryDeaf says, on the speaker, that the secondary's guest says
-	// nothing any more although checkpoints complete.
+	// SecondaryDeaf says, on the primary, that the secondary sends no output any more although
+	// checkpoints complete.
 	SecondaryDeaf struct{ Reason string }
-	// Network says how many of the guest's network cards no client reaches on this node, and why. It comes at the start and at
-	// every change.
+	// Network says how many of the VM's network cards no client reaches on this host, and why. It
+	// comes at the start and at every change.
 	Network struct {
 		Lost int
 		Why  string
 	}
-	// Chosen is the result of Choose. Peer is connected. With Err no node
-	// can be taken; the sentence says for each why not.
+	// Chosen is the result of Choose. Peer is connected. With Err no host can be taken, and Err
+	// gives the reason for each host.
 	Chosen struct {
 		Op     uint64
 		Peer   string
-		Reason string // why this one
+		Reason string // why this host was chosen
 		Err    string
 		// HadNoHost says that there was no host to choose from, so that Err names none.
 		HadNoHost bool
@@ -411,12 +419,12 @@ type Culprit uint8
 
 // The parts that can hold a VM back.
 const (
-	ThisHost  Culprit = iota // it gives QEMU too little time
+	ThisHost  Culprit = iota // this host gives QEMU too little time
 	OtherDisk                // the other host's disk, or the link to it
 	OtherQEMU                // the secondary is late with checkpoints or output
 )
 
-// expired is a timer that ran out; made by Step from a Tick.
+// expired is the event of a timer that has run out. Step makes it from a Tick.
 type expired struct{ t timer }
 
 func (Start) isEvent()         {}

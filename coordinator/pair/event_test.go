@@ -9,7 +9,7 @@ import (
 	"colod/coordinator/arbiter"
 )
 
-// TestSwapResult: only what an arbiter is sure of is won, lost or failed.
+// TestSwapResult: only what a witness is sure of is won, lost or failed.
 func TestSwapResult(t *testing.T) {
 	r := arbiter.Record{Pair: "g", Generation: 3, Speaker: "a"}
 	for _, c := range []struct {

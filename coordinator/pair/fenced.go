@@ -1,11 +1,16 @@
 package pair
 
-// fencing belongs to Fenced.
+// This file handles the state Fenced: a QEMU on this host must not continue, usually because the
+// ownership record names another host. This host blocks the VM's output, ends its own QEMU, and
+// then goes to Standby or Stopped. The command that fences another host is a different thing (see
+// claiming.go).
+
+// fencing is the data of the state Fenced. gone is true once QEMU has ended.
 type fencing struct {
 	gone bool
 }
 
-// toFenced: a VM runs here that must not. It is muted and ended.
+// toFenced enters Fenced: it blocks the VM's output and ends the local QEMU.
 func (m *Machine) toFenced(reason string) {
 	m.waive()
 	m.cut()
@@ -20,6 +25,8 @@ func (m *Machine) toFenced(reason string) {
 	m.endVM()
 }
 
+// stepFenced handles the events of Fenced. It retries both steps until the output is blocked and
+// QEMU is gone.
 func (m *Machine) stepFenced(ev Event) {
 	switch ev := ev.(type) {
 	case Muted:

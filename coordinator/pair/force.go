@@ -2,12 +2,15 @@ package pair
 
 import "colod/coordinator/arbiter"
 
-// An operator may make a node speak that cannot win the record because the
-// arbiter does not answer. It is the one exception from the rule that the
-// record decides, and the operator answers for the other node being silent.
-// The record is written as soon as that can be done; if another node has it,
-// the guest here is ended.
+// This file handles colod failover --force. An operator may make a host the primary although it
+// cannot win the ownership record, because the witness does not answer. This is the one exception
+// to the rule that the record decides, and the operator is responsible for making sure that the
+// other host sends no output. The record is written as soon as possible. If another host has won it
+// by then, the local QEMU is ended.
 
+// askForce handles an operator's forced failover. What is forced depends on the state: skipping the
+// fencing, continuing without the record, starting from the local disks, or overwriting a stale
+// record. It returns why the request is refused, or "".
 func (m *Machine) askForce(a Ask) string {
 	switch {
 	case m.forced && (m.state == Promoting || m.state == Solo):
@@ -35,7 +38,12 @@ func (m *Machine) askForce(a Ask) string {
 		return m.continueKept(a)
 	case m.state == Idle && m.vm.isActive() && m.vm.finding == 0:
 		for _, name := range m.peers.order {
-			if s := m.peers.lastStatus(name); m.peers.isUp(name) && (!m.owner.IsStale() && !m.ranUnderFormerArbiter() || s == nil || s.Role == Speaker && s.State != Claiming) {
+			// A host that answers prevents the force, unless the record cannot decide and that host
+			// is known not to act as the primary.
+			s := m.peers.lastStatus(name)
+			canRecordDecide := !m.owner.IsStale() && !m.ranUnderFormerArbiter()
+			mayBePrimary := s == nil || s.Role == Speaker && s.State != Claiming
+			if m.peers.isUp(name) && (canRecordDecide || mayBePrimary) {
 				return "host " + name + " answers: stop it there first, or let it take over"
 			}
 		}
@@ -58,20 +66,24 @@ func (m *Machine) askForce(a Ask) string {
 	return "this host has no copy that can become the primary; " + m.state.Describe(m.reason)
 }
 
+// force makes this host the primary without the witness's consent, and warns of the risk.
 func (m *Machine) force(stage promoteStage, how How, reason string) {
 	m.out.warn("this host is the primary without the witness's consent (" + m.owner.Record.String() + "): if another host is primary too, clients get answers from both")
-	m.ahead(stage, how, reason)
+	m.promoteBeforeRecord(stage, how, reason)
 }
 
-// ahead speaks before the record is won, and goes on trying to win it.
-func (m *Machine) ahead(stage promoteStage, how How, reason string) {
+// promoteBeforeRecord makes this host the unprotected primary before the record is won, and keeps trying to win
+// the record.
+func (m *Machine) promoteBeforeRecord(stage promoteStage, how How, reason string) {
 	m.forced = true
 	m.owner.AbandonSwap()
 	m.clock.set(timerForce, m.cfg.RecordPoll)
 	m.toPromoting(stage, how, reason)
 }
 
-// forcedRecord brings the record up to what was forced.
+// forcedRecord handles the result of a read or swap while this host is the primary without having
+// won the record. It writes this host into the record, or ends the local QEMU if the record forbids
+// that.
 func (m *Machine) forcedRecord(ev Event) {
 	switch ev := ev.(type) {
 	case RecordRead:
@@ -100,7 +112,7 @@ func (m *Machine) forcedRecord(ev Event) {
 	}
 }
 
-// forceAgain tries again to write what was forced.
+// forceAgain reads the record again, as the next attempt to win it for a forced primary.
 func (m *Machine) forceAgain() {
 	if m.forced {
 		m.rereadRecord()
@@ -108,11 +120,13 @@ func (m *Machine) forceAgain() {
 	}
 }
 
+// answerForce answers the requests for a forced failover once the VM runs here.
 func (m *Machine) answerForce() {
 	if m.state == Solo {
 		m.requests.answer(OpForce, "")
 	}
 }
 
-// Forced reports whether this node speaks without having won the record.
+// Forced reports whether this host acts as the unprotected primary without having won the ownership
+// record.
 func (m *Machine) Forced() bool { return m.forced }

@@ -2,26 +2,29 @@ package pair
 
 import "fmt"
 
-// An operator can replace the arbiter by an empty one while colod is stopped. The nodes then still
-// have their notes of the old record. Without them the first node would take the pair for a new
-// one, and start a guest that was shut down or deleted on purpose.
+// This file restores the ownership record at a new witness. An operator can replace the witness by
+// an empty one while colod is stopped. The hosts then still have their notes of the old record.
+// Without those notes, the first host would take the VM for a new one, and start it even if it was
+// shut down or deleted on purpose.
 
-// restoreFormerRecord handles a missing record while no node is known to have a VM. The node with
-// the newest note writes that back. It waits for all other nodes first: one of them may have started
-// the guest since, and an older record would end its VM.
+// restoreFormerRecord handles a missing record while no host is known to have a QEMU for the VM.
+// The host with the newest note writes that record back. It waits for all other hosts first,
+// because one of them may have started the VM since, and an older record would end that host's
+// QEMU.
 func (st *idleState) restoreFormerRecord() {
 	m := st.m
 	former := m.owner.FormerRecord()
 	st.wait = waitFormer
 	st.schedulePoll()
 	names := m.peers.order
-	if !former.Ended { // a guest that ended long ago may name a host that is gone
+	if !former.Ended { // the record of a VM that ended long ago may name a host that is gone
 		names = append([]string{former.Speaker, former.Standby}, names...)
 	}
 	for _, name := range names {
 		switch s := m.peers.lastStatus(name); {
 		case name == "" || name == m.cfg.Self:
-		case s == nil || s.Waives && s.Arbiter != m.owner.Arbiter: // the first releases name no arbiter
+		case s == nil || s.Waives && s.Arbiter != m.owner.Arbiter:
+			// The first releases name no witness.
 			m.reportWait(fmt.Sprintf("the new witness has no ownership record; waiting for host %[1]s, which may know a newer one. "+
 				"If host %[1]s is lost, start the VM from the disks here: colod start %[2]s --force", name, m.cfg.Pair), true)
 			return
@@ -40,7 +43,8 @@ func (st *idleState) restoreFormerRecord() {
 	m.out.emit(a)
 }
 
-// knowsFormerRecord reports whether this node or a connected one has a record of a replaced arbiter.
+// knowsFormerRecord reports whether this host or a connected one has a record of a replaced
+// witness.
 func (ps *peerSet) knowsFormerRecord() bool {
 	for _, p := range ps.by {
 		if p.status != nil && p.status.Former != 0 {
@@ -50,8 +54,8 @@ func (ps *peerSet) knowsFormerRecord() bool {
 	return ps.owner.FormerRecord().Exists()
 }
 
-// findUnplacedRecord returns a connected node that has saved a record and does not know its arbiter
-// yet, or "". That record may be of a replaced arbiter.
+// findUnplacedRecord returns a connected host that has saved a record and does not know its witness
+// yet, or "". That record may be of a replaced witness.
 func (ps *peerSet) findUnplacedRecord() string {
 	for _, name := range ps.order {
 		if s := ps.lastStatus(name); s != nil && s.Generation != 0 && s.Waives && s.Arbiter == "" && ps.owner.Arbiter != "" {
@@ -61,7 +65,7 @@ func (ps *peerSet) findUnplacedRecord() string {
 	return ""
 }
 
-// anyOwesStatus reports whether a connected node has not sent its status yet.
+// anyOwesStatus reports whether a connected host has not sent its status yet.
 func (ps *peerSet) anyOwesStatus() bool {
 	for _, p := range ps.by {
 		if p.up && p.status == nil {

@@ -2,39 +2,41 @@ package pair
 
 import "time"
 
-// A VM can stop by itself: QEMU reports that with the same STOP as an
-// operator's pause. Only its run state tells the two apart.
+// This file finds out why a VM is paused. QEMU can pause a VM without being asked, as after a KVM
+// error or a crash of the guest. It reports that with the same STOP event as an operator's pause.
+// Only QEMU's run state tells the two apart.
 
 const (
-	haltWait  = 50 * time.Millisecond // for the RESUME that usually follows a STOP
-	haltAgain = 2 * time.Second       // until a question without use is repeated
+	haltWait  = 50 * time.Millisecond // wait for the RESUME that usually follows a STOP
+	haltAgain = 2 * time.Second       // wait before a check that led nowhere is repeated
 )
 
 // Run states of QEMU.
 const (
-	statePaused        = "paused"         // by an operator; the others are those of a VM that has stopped by itself
-	stateInternalError = "internal-error" // KVM cannot run it any more
+	// paused by an operator; in the other states QEMU has paused the VM without being asked
+	statePaused        = "paused"
+	stateInternalError = "internal-error" // KVM cannot run the VM any more
 	statePanicked      = "guest-panicked"
 	stateWatchdog      = "watchdog"
 )
 
-// halting is what is known of a VM that may have stopped by itself.
+// halting is what is known of a VM that QEMU may have paused without being asked.
 type halting struct {
-	asking uint64 // number of the question for the run state; 0 = none
-	why    string // what stopped it; "" = an operator, or it is not known
-	paused bool   // an operator's pause, by QEMU's word
+	asking uint64 // operation of the CheckVM that asks for the run state; 0 = none
+	why    string // what paused the VM; "" = an operator, or it is not known
+	paused bool   // QEMU's run state shows an operator's pause
 }
 
-// stoppedAlone: no checkpoint explains a STOP. An operator's pause sets
-// keepPaused or has a number.
-func (m *Machine) stoppedAlone() {
+// handleUnexplainedStop handles a STOP that no checkpoint explains, and schedules askRunState. That is not
+// needed for a pause through colod, which sets keepPaused or has an operation under way.
+func (m *Machine) handleUnexplainedStop() {
 	m.vm.halt = halting{}
 	if m.vm.pausing == 0 && m.planner.pausing == 0 && !m.vm.keepPaused {
 		m.clock.set(timerHalt, haltWait)
 	}
 }
 
-// askRunState asks QEMU why the VM is stopped, if it still is.
+// askRunState asks the primary's QEMU why the VM is paused, if it still is.
 func (m *Machine) askRunState() {
 	if !m.vm.isActive() || m.role != Speaker || m.ckpt.phase == ckptStopped {
 		return
@@ -43,17 +45,18 @@ func (m *Machine) askRunState() {
 	m.out.emit(CheckVM{Op: m.vm.halt.asking, Now: true})
 }
 
-// ranState is the answer.
+// ranState handles QEMU's answer to askRunState.
 func (m *Machine) ranState(ev VMChecked) {
 	switch {
 	case m.vm.ending != 0 || m.role != Speaker:
 	case ev.Err != "":
-		m.clock.set(timerHalt, haltAgain) // whether it hangs, others find out
+		m.clock.set(timerHalt, haltAgain) // other checks find out whether QEMU hangs
 	case ev.State == stateInternalError:
-		m.vm.paused = true // a checkpoint must not start it
+		m.vm.paused = true // a checkpoint must not resume the VM
 		m.vm.halt.why = "KVM cannot run the VM any more: QEMU is in the state " + ev.State
-		m.clock.set(timerHalt, haltAgain) // something may stand against what is done now
-		m.vmLost(m.vm.halt.why)
+		// Check again, because something may prevent the repair now.
+		m.clock.set(timerHalt, haltAgain)
+		m.endUselessQEMU(m.vm.halt.why)
 	case ev.State == statePanicked:
 		m.halted("the VM's operating system has crashed and QEMU has paused it (" + ev.State + "); colod reset restarts the VM")
 	case ev.State == stateWatchdog:
@@ -63,8 +66,8 @@ func (m *Machine) ranState(ev VMChecked) {
 	}
 }
 
-// halted: the guest needs an operator. The other copy would do the same, so
-// there is nothing to take over.
+// halted notes that the VM is paused until an operator acts. A takeover would not help, because the
+// other copy would halt in the same way.
 func (m *Machine) halted(why string) {
 	m.vm.paused = true
 	m.vm.halt.why = why
@@ -72,7 +75,7 @@ func (m *Machine) halted(why string) {
 	m.sendStatus()
 }
 
-// Halted is why the guest here does nothing although nobody has paused it, or "".
+// Halted returns why the VM on this host does nothing although nobody has paused it, or "".
 func (m *Machine) Halted() string {
 	switch {
 	case m.vm.id == 0:
@@ -85,7 +88,7 @@ func (m *Machine) Halted() string {
 	return m.vm.halt.why
 }
 
-// whyPaused says why the guest is stopped, for a request that is refused.
+// whyPaused says why the VM is paused, for a request that is refused.
 func (m *Machine) whyPaused() string {
 	if why := m.Halted(); why != "" {
 		return why

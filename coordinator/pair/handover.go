@@ -2,32 +2,35 @@ package pair
 
 import "time"
 
-// handover is what a node does before its host ends. Another node takes the
-// guest over. If none can, the guest shuts itself down, and the record goes on
-// naming this node: the next colod here starts the guest again.
+// handover moves the VM away before this host shuts down. Another host takes the VM over. If none
+// can, the VM is shut down, and the ownership record keeps naming this host, so that the next colod
+// here starts the VM again.
 type handover struct {
 	m *Machine
 
-	on     bool
-	began  time.Duration
-	until  time.Duration // how long a copy of the guest is waited for
-	grace  time.Duration // how long the guest may take to shut itself down
-	next   time.Duration // when to try again what was refused
-	stuck  time.Duration // since when only the other node or the arbiter keeps the guest here; 0 = they do not
-	copies int           // attempts to protect the guest
-	down   bool          // the guest is shutting itself down
+	on    bool
+	began time.Duration
+	until time.Duration // until when a copy of the VM to another host is waited for
+	grace time.Duration // how long the VM may take to shut itself down
+	next  time.Duration // when to try again what was refused
+	// since when only the other host or the witness keeps the VM here; 0 = neither does
+	stuck  time.Duration
+	copies int  // attempts to protect the VM
+	down   bool // the VM is shutting itself down
 }
 
-// HostEndWait is how long an announced end of the host counts. systemd ends a
-// host by force after this time (JobTimeoutSec= of reboot.target and its like).
+// HostEndWait is how long an announced shutdown of the host counts. systemd ends a host by force
+// after this time (JobTimeoutSec= of reboot.target and similar targets).
 const HostEndWait = 30 * time.Minute
 
-// How the end of the host is told here, and to the other nodes.
+// The reasons that name the host's shutdown, on this host and for the other hosts.
 const (
 	hostEnds    = "this host is being shut down"
 	itsHostEnds = "its host is being shut down"
 )
 
+// askHandover begins the handover. Of the time a.Within, at most three quarters are reserved for
+// the VM's own shutdown, and the last tenth stays free.
 func (m *Machine) askHandover(a Ask) string {
 	if a.from != "" {
 		return "a host hands its VMs over when it shuts down, not when another host asks for it"
@@ -89,7 +92,7 @@ func (h *handover) takeNextStep() bool {
 	switch m.state {
 	case Protected, Checkpointing:
 		if m.role == Speaker {
-			h.moveGuest(long || m.clock.now >= h.until+h.grace/2)
+			h.moveVM(long || m.clock.now >= h.until+h.grace/2)
 		}
 	case Syncing:
 		if m.role == Speaker && late && m.syncing.step != syncRecording {
@@ -103,7 +106,7 @@ func (h *handover) takeNextStep() bool {
 		if !here {
 			m.toHeld("the VM does not run")
 		}
-	case Idle, Claiming: // they need the arbiter
+	case Idle, Claiming: // these states need the witness
 		if m.vm.isActive() && !m.clock.isSet(timerGrace) && (long || late) {
 			h.shutDownGuest()
 		}
@@ -111,18 +114,18 @@ func (h *handover) takeNextStep() bool {
 	return !here || m.role == Secondary && m.state != Claiming // a secondary ends with colod
 }
 
-// moveGuest exchanges roles with the secondary. If that has failed for long, the local VM is ended
-// anyway, and the secondary takes over as soon as it reaches the arbiter.
-func (h *handover) moveGuest(long bool) {
+// moveVM exchanges roles with the secondary. If that has failed for a long time (long), the
+// local QEMU is ended anyway, and the secondary takes over as soon as it reaches the witness.
+func (h *handover) moveVM(long bool) {
 	m := h.m
 	s := m.peers.lastStatus(m.with)
 	switch {
 	case m.remedy.isDropping():
-		if long { // the VM is then shut down, as in any claim that lasts
+		if long { // the VM is then shut down, as in any claim that lasts too long
 			m.toClaiming(claim{how: Released}, m.remedy.dropWhy)
 		}
 	case m.planner.step != planNone, m.unusable != "", m.clock.isSet(timerGrace), m.saving && !long:
-		// That has an end of its own.
+		// Wait, because each of these operations ends without the handover's help.
 	case s != nil && s.HostEnds:
 		m.remedy.dropSecondary("host " + m.with + " is being shut down as well")
 	case m.damaged(m.with) != "":
@@ -132,13 +135,12 @@ func (h *handover) moveGuest(long bool) {
 	case m.clock.now >= h.next:
 		h.next = m.clock.now + m.cfg.SwitchWait
 		if m.planner.beginSwitchover(Ask{Op: OpSwitchover, Force: true}, m.with) != "" {
-			m.planner.beginFailover(Ask{Op: OpFailover}) // also possible while the guest is paused
+			m.planner.beginFailover(Ask{Op: OpFailover}) // also possible while the VM is paused
 		}
 	}
 }
 
-// awaitProtection tries a few times to protect the guest. It reports whether that may still
-// succeed.
+// awaitProtection tries a few times to protect the VM. It reports whether that may still succeed.
 func (h *handover) awaitProtection() bool {
 	m := h.m
 	switch {
@@ -154,11 +156,11 @@ func (h *handover) awaitProtection() bool {
 		h.next = m.clock.now + m.cfg.RetryMin
 		return true
 	}
-	// A node that has just started will be ready soon.
+	// A host that has just started will be ready soon.
 	return m.peers.anyStaysUp() && m.clock.now-h.began < m.cfg.SwitchWait
 }
 
-// shutDownGuest asks the guest to shut down.
+// shutDownGuest asks the guest operating system to shut down.
 func (h *handover) shutDownGuest() {
 	m := h.m
 	const reason = hostEnds + ", and no other host can take over: the VM is shut down"
@@ -172,7 +174,8 @@ func (h *handover) shutDownGuest() {
 	m.shutdown.advance()
 }
 
-// finishShutdown ends the VM once the guest has shut down, or its time for that is over.
+// finishShutdown ends QEMU once the guest operating system has shut down, or its time for that is
+// over.
 func (h *handover) finishShutdown() {
 	m := h.m
 	h.down = false
@@ -183,5 +186,5 @@ func (h *handover) finishShutdown() {
 	m.toHeld("the VM was shut down")
 }
 
-// HostEnds reports whether this node hands over because its host ends.
+// HostEnds reports whether this host is handing the VM over because the host is being shut down.
 func (m *Machine) HostEnds() bool { return m.handover.on }

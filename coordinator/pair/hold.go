@@ -1,15 +1,16 @@
 package pair
 
-// startHold is what the rest of colod has against a start of the guest from its disks. The driver
-// renews it before each result of a read of the record. A takeover by a running copy ignores it.
+// startHold holds the objections of the rest of colod to a start of the VM from its disks. The
+// driver renews them before each result of a read of the ownership record. A takeover by a running
+// copy ignores them.
 type startHold struct {
-	settings  string // why the guest's settings may be wrong; only --force overrules it
+	settings  string // why the VM's settings may be wrong; only --force overrules it
 	overruled bool
-	order     string // for which VM it waits after a power cut
-	isPast    bool   // its turn no longer matters: a VM has been here, or an operator starts it
+	order     string // for which other VM this VM waits after a power cut
+	isPast    bool   // order no longer matters: a QEMU has run here, or an operator starts the VM
 }
 
-// explain returns why the guest is not started now, or "".
+// explain returns why the VM is not started now, or "".
 func (h *startHold) explain() string {
 	switch {
 	case h.settings != "" && !h.overruled:
@@ -26,14 +27,17 @@ func (h *startHold) admit(a Ask) string {
 	if h.settings == "" || h.overruled || a.Op == OpAdopt {
 		return ""
 	}
-	if !a.Force || a.Wished || a.step { // the force of a stored wish or a choice is for the images
+	// The Force of a stored restart or of a selection applies only to the images.
+	if !a.Force || a.Wished || a.step {
 		return "the VM is not started: " + h.settings
 	}
 	h.overruled = true
 	return ""
 }
 
-// changeHold stores a new hold. A guest that is held already gets its reason anew.
+// changeHold stores a new objection, a.Why. It is about the order of starts if a.On is set, and
+// about the settings otherwise. If the start is already held and the objection has changed, Idle
+// decides again.
 func (st *idleState) changeHold(a Ask) {
 	m := st.m
 	was := m.hold.explain()

@@ -1,6 +1,11 @@
 package pair
 
-// vmHung: the VM here is of no use any more although nobody stopped it.
+// This file handles a copy of the VM that has become useless although its QEMU still exists: QEMU
+// does not answer, a disk has failed, KVM cannot run the VM, or the secondary sends no output. The
+// remedy depends on the role, and on whether another copy can continue.
+
+// vmHung handles the driver's report that the local QEMU is of no use any more, although nobody
+// paused it.
 func (m *Machine) vmHung(ev VMHung) {
 	switch {
 	case ev.Disk:
@@ -9,15 +14,16 @@ func (m *Machine) vmHung(ev VMHung) {
 		m.leaveFailedDisk(ev.Reason)
 	case m.vm.paused:
 	case ev.Slow:
-		m.vmSlow(ev.Reason)
+		m.handleSlowQEMU(ev.Reason)
 	default:
-		m.vmLost(ev.Reason)
+		m.endUselessQEMU(ev.Reason)
 	}
 }
 
-// leaveFailedDisk ends the session of a primary whose image has failed a write, also where no takeover
-// is allowed. QEMU pauses the guest in that request, and would abort at a checkpoint.
+// leaveFailedDisk ends the session of a primary whose image has failed a write, even if no takeover
+// is allowed. QEMU pauses the VM in that write request, and would abort at a checkpoint.
 func (m *Machine) leaveFailedDisk(reason string) {
+	// mustStay is true if the secondary may not or cannot take over.
 	mustStay := m.maint.on || m.vm.keepPaused || m.clock.isSet(timerGrace) || !m.peers.isUp(m.with) || m.damaged(m.with) != "" ||
 		m.remedy.isDropping()
 	switch {
@@ -33,16 +39,16 @@ func (m *Machine) leaveFailedDisk(reason string) {
 	}
 }
 
-// vmSlow: the VM here does not answer. The other
-// copy is the better one then, but this one is not known to be lost: it is kept
-// until the other node runs the guest alone.
-func (m *Machine) vmSlow(reason string) {
+// handleSlowQEMU handles a local QEMU that does not answer. The other copy is then the better one. But the
+// local copy is not known to be lost, so it is kept until the other host runs the VM unprotected.
+func (m *Machine) handleSlowQEMU(reason string) {
 	switch {
 	case m.vm.ending != 0, m.clock.isSet(timerGrace):
-	case m.maint.on && m.role == Speaker: // a secondary that hangs would hold the VM back
+	case m.maint.on && m.role == Speaker:
+		// Maintenance spares only a primary, because a secondary that hangs would hold the VM back.
 		m.vm.warnSlow(reason + "; maintenance prevents the repair")
 	case m.role == Secondary && (m.state == Protected || m.state == Checkpointing || m.state == Syncing):
-		// The primary gives it up, and the record then no longer names it.
+		// The primary gives this secondary up, and the record then no longer names this host.
 		m.peers.send(m.with, COLOBroken{Session: m.session, Reason: clip(reason), Hung: true, Cause: CauseOther})
 	case m.role != Speaker:
 	case m.state == Protected || m.state == Checkpointing:
@@ -59,13 +65,15 @@ func (m *Machine) vmSlow(reason string) {
 // canOfferTakeover reports whether a protected primary has a secondary to leave the VM to.
 func (m *Machine) canOfferTakeover() bool { return m.peers.isUp(m.with) && !m.remedy.isDropping() }
 
-// vmLost ends a secondary that is of no use any more, or a primary that KVM cannot run any more: the other node takes over, or
-// the guest is launched again.
-func (m *Machine) vmLost(reason string) {
+// endUselessQEMU ends the QEMU of a secondary that is of no use any more, or of a primary that KVM cannot
+// run any more. The other host continues with the VM, or the VM is started again.
+func (m *Machine) endUselessQEMU(reason string) {
 	switch {
 	case m.vm.ending != 0, m.clock.isSet(timerGrace):
 		return
-	case m.maint.on && m.role != Secondary: // a secondary at a disk error would abort at the next checkpoint
+	case m.maint.on && m.role != Secondary:
+		// A secondary is ended even in maintenance, because after a disk error it would abort at
+		// the next checkpoint.
 		m.out.warn(reason + "; maintenance prevents the repair")
 		return
 	}
@@ -96,7 +104,7 @@ func (m *Machine) vmLost(reason string) {
 		m.cut()
 		m.guestLost(reason)
 	case Solo:
-		// Launched again only once the hung one is gone for certain.
+		// A new QEMU is launched only once the hung QEMU is gone for certain.
 		m.endVM()
 		m.guestLost(reason)
 	case Switching:
@@ -104,8 +112,8 @@ func (m *Machine) vmLost(reason string) {
 	}
 }
 
-// secondaryDeaf: the secondary's guest says nothing any more. It would not
-// be a guest that can take over, so it is made anew.
+// secondaryDeaf handles a secondary that sends no output any more. Such a copy could not take over,
+// so it is given up, and a new secondary is made.
 func (m *Machine) secondaryDeaf(reason string) {
 	switch {
 	case m.role != Speaker || m.state != Protected && m.state != Checkpointing || m.unusable != "" || m.vm.paused:

@@ -7,32 +7,40 @@ import (
 	"colod/coordinator/pair/internal/ownership"
 )
 
+// This file handles the state Idle, in which this host has no role yet. Every run of colod begins
+// here, and a primary's host returns here when it has lost its QEMU. Idle reads the ownership
+// record and looks for a running QEMU. chooseState then decides from both facts whether this host
+// starts the VM, adopts it, claims it, waits, or leaves it to another host.
+
 // waiting says what Idle waits for.
 type waiting uint8
 
 const (
-	waitFacts    waiting = iota // the record, and whether a VM runs here
+	waitFacts    waiting = iota // the ownership record, and whether a QEMU runs here
 	waitCreate                  // the swap that makes the first record
-	waitTakeover                // the other node is to take over from the VM that died here
-	waitSpeaker                 // the speaker's word about the secondary that was found here
-	waitHeld                    // maintenance holds the start of the guest
-	waitFormer                  // the other nodes' word about the record of a replaced arbiter
-	waitStatus                  // the first status of connected nodes, before the pair is taken for a new one
-	waitServed                  // the node that has won the record is to be heard: the VM here was handed over to it
-	waitLinks                   // the first status of the other hosts, before the guest is started
+	waitTakeover                // the other host's takeover, after QEMU has died here
+	waitSpeaker                 // the primary's status, after a secondary was found here
+	waitHeld                    // the end of whatever holds the start back (see startHeld)
+	waitFormer                  // the other hosts' notes of the record of a replaced witness
+	// the first status of connected hosts, before the VM is taken for a new one
+	waitStatus
+	// the report that the host to which the VM was handed over serves clients
+	waitServed
+	waitLinks // the first status of the other hosts, before the VM is started
 )
 
 // idleState handles Idle.
 type idleState struct {
-	m            *Machine
-	wait         waiting
-	givenSession string        // the session whose secondary an operator's failover asked to take over
-	startedAt    time.Duration // of this run of colod
+	m    *Machine
+	wait waiting
+	// the session whose secondary an operator's failover asked to take over
+	givenSession string
+	startedAt    time.Duration // when this run of colod began
 	statusMissed bool          // waitStatus has timed out
 }
 
-// handleEvent collects what is needed to leave Idle: when colod starts, and after the primary's VM
-// died.
+// handleEvent collects the facts that are needed to leave Idle, when colod starts and after the
+// primary's QEMU has died.
 func (st *idleState) handleEvent(ev Event) {
 	m := st.m
 	switch ev := ev.(type) {
@@ -88,27 +96,30 @@ func (st *idleState) handleEvent(ev Event) {
 	st.chooseState()
 }
 
-// remindSecondary tells the secondary again that the guest is no longer here. It may have missed
-// the first message.
+// remindSecondary tells the secondary again that the VM is no longer here, because the secondary
+// may have missed the first message.
 func (st *idleState) remindSecondary(session string) {
 	m := st.m
 	switch to := m.owner.Record.Standby; {
 	case st.wait != waitTakeover || m.vm.isActive() || session == "":
-	case session == st.givenSession: // by an operator's wish, which maintenance does not hold
+	case session == st.givenSession:
+		// An operator asked for this takeover, so maintenance does not hold it back.
 		m.peers.send(to, HandOver{Session: session, Generation: m.owner.Record.Generation, Reason: clip(m.reason)})
 	default:
 		m.peers.send(to, PeerVMDied{Session: session, Generation: m.owner.Record.Generation, Reason: clip(m.reason)})
 	}
 }
 
-// remindIfSecondary calls remindSecondary if the record's secondary reports that it still is one.
+// remindIfSecondary calls remindSecondary if the host that the record names as secondary reports
+// that it still runs a secondary.
 func (st *idleState) remindIfSecondary() {
 	if s := st.m.peers.lastStatus(st.m.owner.Record.Standby); s != nil && s.HasVM && s.Role == Secondary {
 		st.remindSecondary(s.Session)
 	}
 }
 
-// chooseState moves to the state that follows from the record and the local VM.
+// chooseState moves to the state that follows from the ownership record and the local QEMU. It does
+// nothing while one of the two is unknown or about to change.
 func (st *idleState) chooseState() {
 	m := st.m
 	if !m.owner.Known || m.owner.MustReread || m.vm.finding != 0 || m.owner.SwapOp != 0 || m.vm.ending != 0 || m.quit {
@@ -132,7 +143,8 @@ func (st *idleState) chooseState() {
 		}
 		st.schedulePoll()
 	case !m.owner.Record.Exists() && !have && m.peers.findVMHolder() != "":
-		// The record is gone, as when etcd was replaced: it is for the node that has the guest to write a new one.
+		// The record is gone, as when etcd was replaced. The host that has the VM must write a new
+		// one.
 		m.reason = "the VM has no ownership record; waiting for host " + m.peers.findVMHolder() + ", which has a running copy"
 		st.schedulePoll()
 	case !m.owner.Record.Exists() && !have && m.peers.knowsFormerRecord():
@@ -141,7 +153,8 @@ func (st *idleState) chooseState() {
 		m.setReason("the VM has no ownership record; waiting for " + m.peers.findUnplacedRecord() + ", which has run it before")
 		st.schedulePoll()
 	case !m.owner.Record.Exists() && !have && m.cfg.First && !st.statusMissed && m.peers.anyOwesStatus():
-		if st.wait != waitStatus { // not for ever: a node that does not have the pair sends none
+		// The wait is limited, because a host that does not know the VM sends no status.
+		if st.wait != waitStatus {
 			st.wait = waitStatus
 			m.clock.set(timerPhase, m.cfg.RecordPoll)
 		}
@@ -180,7 +193,8 @@ func (st *idleState) schedulePoll() {
 	}
 }
 
-// chooseAsPrimary is chooseState for a node that the record names as primary.
+// chooseAsPrimary is chooseState for a host that the record names as primary. have is true if a
+// QEMU runs here.
 func (st *idleState) chooseAsPrimary(have bool) {
 	m := st.m
 	if !have && m.wish.isChoiceRecorded(m.wish.dropVoid(m.wish.Wish)) && m.cfg.Identity.ObjectToStart() == "" {
@@ -201,15 +215,15 @@ func (st *idleState) chooseAsPrimary(have bool) {
 			m.toHeld("the VM does not run")
 		}
 		st.schedulePoll()
-	case m.owner.OtherCopy() == "" && st.mayLearnBetter():
+	case m.owner.OtherCopy() == "" && st.shouldAwaitStatuses():
 		st.wait = waitLinks
 		m.setReason("the VM starts when the other hosts have reported, or in " + m.cfg.AdoptWait.String())
 		st.schedulePoll()
 	case m.owner.OtherCopy() == "":
 		m.toPromoting(promoteLaunch, Alone, "the VM is started")
 	case have:
-		// colod died here in the middle of protection: the session is gone. If
-		// the VM stands still, that may have been for a switchover.
+		// colod died here while the VM was protected, so the session is gone. If the VM is paused,
+		// colod may have paused it for a switchover.
 		m.vm.keepPaused, m.vm.resumeWhenFreed = false, m.vm.paused
 		m.toClaiming(claim{how: Alone}, "the VM already runs here; its protection ended when colod stopped")
 	case m.disks.BlockStart(), m.hold.explain() != "" && m.peers.hasNoVM(m.owner.OtherCopy()):
@@ -220,7 +234,7 @@ func (st *idleState) chooseAsPrimary(have bool) {
 	case m.peers.hasNoVM(m.owner.OtherCopy()) && m.startHeld() == "":
 		m.toClaiming(claim{how: Alone}, "no host has a running copy any more, so the VM is started again")
 	default:
-		// The other node may hold the only copy: let it take over.
+		// The other host may hold the only copy: let it take over.
 		if st.wait != waitTakeover {
 			st.wait = waitTakeover
 			m.reason, _ = st.explainWait()
@@ -234,15 +248,16 @@ func (st *idleState) chooseAsPrimary(have bool) {
 	}
 }
 
-// mayLearnBetter reports whether a colod that has just started is to wait for its links. If this host
-// and the witness were both set back, only another host knows that the guest has run since.
-func (st *idleState) mayLearnBetter() bool {
+// shouldAwaitStatuses reports whether a colod that has just started is to wait for the other hosts'
+// statuses. If this host and the witness were both set back to an older state, only another host
+// knows that the VM has run since.
+func (st *idleState) shouldAwaitStatuses() bool {
 	m := st.m
 	return m.cfg.Identity.IsOfAnotherRun() && m.clock.now < st.startedAt+m.cfg.AdoptWait && !m.peers.haveAllReported()
 }
 
-// chooseAsSecondary is chooseState for a secondary VM that the previous colod left behind. A live
-// primary will start a new session. If the primary does not answer, this VM becomes the guest.
+// chooseAsSecondary is chooseState for a secondary's QEMU that the previous colod left behind. A
+// live primary will start a new session. If the primary does not answer, this QEMU takes over.
 func (st *idleState) chooseAsSecondary() {
 	m := st.m
 	if p := m.peers.lastStatus(m.owner.Record.Speaker); p != nil {
@@ -266,7 +281,7 @@ func (st *idleState) chooseAsSecondary() {
 	st.schedulePoll()
 }
 
-// handleTimeout claims the guest if the other node has not acted in time.
+// handleTimeout claims the VM if the other host has not acted in time.
 func (st *idleState) handleTimeout() {
 	m := st.m
 	if m.maint.on && (st.wait == waitTakeover || st.wait == waitSpeaker) {
@@ -281,7 +296,8 @@ func (st *idleState) handleTimeout() {
 		st.chooseState()
 	case waitTakeover:
 		if s := m.peers.lastStatus(m.owner.OtherCopy()); s != nil && s.HasVM {
-			// It has the only copy. Whatever is slow there, or on its way to the arbiter, is no reason to start the guest anew.
+			// The other host has the only copy. A slow host, or a slow path from it to the witness,
+			// is no reason to boot the VM again.
 			st.remindIfSecondary()
 			m.clock.set(timerPhase, m.cfg.TakeoverWait)
 			return
@@ -297,8 +313,8 @@ func (st *idleState) handleTimeout() {
 	}
 }
 
-// toWaiting is what the speaker does whose VM is gone while the other node
-// can take over.
+// toWaiting enters Idle on a primary's host whose QEMU is gone, and waits for the other host to
+// take over.
 func (m *Machine) toWaiting(reason string) {
 	m.become(Idle, NoRole, reason)
 	m.idle.wait = waitTakeover
@@ -306,7 +322,8 @@ func (m *Machine) toWaiting(reason string) {
 	m.clock.set(timerPoll, m.cfg.RecordPoll)
 }
 
-// orphaned: see toWaiting; whoever calls it has said PeerVMDied.
+// orphaned ends the session, blocks the VM's output and calls toWaiting. The caller has already
+// sent PeerVMDied or HandOver.
 func (m *Machine) orphaned(reason string) {
 	m.cut()
 	m.mute()
@@ -323,8 +340,8 @@ func (st *idleState) retryStart() {
 	}
 }
 
-// awaitNewPrimary leaves the local VM alone until the primary that a new arbiter names is known to
-// run the guest, or an operator decides.
+// awaitNewPrimary leaves the local QEMU alone until the primary that a new witness names is known
+// to run the VM, or an operator decides.
 func (st *idleState) awaitNewPrimary() {
 	m := st.m
 	if s := m.peers.lastStatus(m.owner.Record.Speaker); s != nil && s.HasVM && m.peers.isServing(*s) {

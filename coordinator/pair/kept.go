@@ -2,16 +2,18 @@ package pair
 
 import "colod/coordinator/arbiter"
 
-// In a planned change of roles there is a moment in which the record names the new speaker alone, and the old one has not heard it. If the new
-// speaker is lost then, nobody can tell whether it has told clients anything. So the VM that was handed over stays where it is, and stands
-// still, until the new speaker is heard or the record changes. If neither comes, an operator decides.
+// This file handles the old primary's host at the end of a switchover. For a moment, the ownership
+// record names only the new primary, and the old primary does not know yet whether the new one
+// serves clients. If the new primary is lost in that moment, nobody can tell whether it has sent
+// clients anything. So the old primary's QEMU is kept, paused, until the new primary reports that
+// it serves clients, or the record changes. If neither happens, an operator decides.
 
-// keeps reports whether the VM here is one that was handed over.
+// keeps reports whether the local QEMU holds a VM that this host has handed over.
 func (m *Machine) keeps() bool {
 	return m.vm.isActive() && m.owner.HandedOverBy() == m.cfg.Self
 }
 
-// keep waits for the node that has won the record.
+// keep enters Idle with the paused QEMU, and waits for the host that has won the record.
 func (m *Machine) keep() {
 	if m.session != "" {
 		m.out.emit(HoldAll{})
@@ -23,7 +25,7 @@ func (m *Machine) keep() {
 	m.idle.chooseState()
 }
 
-// awaitHandover keeps the VM that was handed over until the new primary serves clients.
+// awaitHandover keeps the QEMU of a VM that was handed over until the new primary serves clients.
 func (st *idleState) awaitHandover() {
 	m := st.m
 	if s := m.peers.lastStatus(m.owner.Record.Speaker); s != nil && m.peers.isServing(*s) {
@@ -51,7 +53,8 @@ func (st *idleState) explainKeptVM() (why string, needsOperator bool) {
 	return "host " + to + " has won and is about to take over", false
 }
 
-// continueKept is an operator's decision for the VM that was handed over.
+// continueKept handles an operator's decision to resume here the VM that was handed over. It
+// returns why that is refused, or "".
 func (m *Machine) continueKept(a Ask) string {
 	if why := m.peers.explainRunningGuest(); why != "" {
 		return why
@@ -66,15 +69,17 @@ func (m *Machine) continueKept(a Ask) string {
 	return ""
 }
 
-// confirm writes that the guest is heard here, if the node that has handed it over cannot be told.
+// confirm runs on the new primary. If the host that handed the VM over is unreachable, confirm
+// writes the record again without the mark of the handover. That host then learns from the record
+// that the VM runs here.
 func (m *Machine) confirm() {
 	if from := m.owner.HandedOverBy(); from != "" && !m.peers.isUp(from) && !m.forced && m.owner.SwapOp == 0 {
 		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, "the VM runs on host "+m.cfg.Self)
 	}
 }
 
-// explainWait returns why a primary without a VM does not start the guest, and whether an operator
-// has to decide.
+// explainWait returns why a primary's host without a QEMU does not start the VM, and whether an
+// operator has to decide.
 func (st *idleState) explainWait() (why string, needsOperator bool) {
 	m := st.m
 	other := m.owner.OtherCopy()

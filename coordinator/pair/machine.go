@@ -1,11 +1,17 @@
-// Package pair is the state machine of one protected guest on one node.
+// Package pair is the state machine of one protected VM on one host. It decides when the VM is
+// started, copied and checkpointed, and which host continues after a failure.
 //
-// The machine is pure: events go in, actions come out, and it has no clock,
-// no goroutine and no randomness. Two of them, one on each node, together
-// with the arbiter's record keep the invariant of this package: a node lets
-// the guest's output out alone only while the record names it as speaker and
-// nobody as standby. Everything else, heartbeats and messages included, only
-// decides how soon something happens.
+// The machine is pure: events go in (event.go), actions come out (action.go), and it has no clock,
+// no goroutine and no randomness. Package driver feeds it and carries out its actions. The machines
+// of a VM's hosts exchange messages (message.go). state.go lists the states and their transitions.
+//
+// The machines and the witness's ownership record together keep the invariant of this package: a
+// host releases the VM's output without a secondary only while the record names that host as
+// primary and no host as secondary. Everything else, heartbeats and messages included, only decides
+// how soon something happens.
+//
+// Released names use older words: Speaker is the primary, Standby the secondary's host or a host
+// that is ready to become it, Solo is unprotected, Node a host, and Arbiter the witness.
 package pair
 
 import (
@@ -19,8 +25,8 @@ import (
 	"colod/internal/wiretext"
 )
 
-// restartMemory is how long a guest has to run alone for earlier deaths to
-// be forgotten.
+// restartMemory is how long a VM has to run unprotected for earlier deaths of its QEMU to be
+// forgotten.
 const restartMemory = 10 * time.Minute
 
 // Machine is the state machine. New makes one. It must not be copied, and is not safe for
@@ -73,15 +79,16 @@ type Machine struct {
 
 	// A session is one synchronisation and the protection that follows from it.
 	session  string
-	with     string // the other node of the session
-	sessions uint32 // how many this run of colod has begun
-	unusable string // (speaker) why the other side is given up, while our own VM is being checked
+	with     string // the other host of the session
+	sessions uint32 // how many sessions this run of colod has begun
+	// (primary) why the secondary is given up, while the local QEMU is being checked
+	unusable string
 
 	fence          fencing
-	forced         bool          // this node runs the guest alone without having won the record
-	startRequested bool          // an operator wants the guest started, even in maintenance
-	saving         bool          // the guest's memory is being saved, or about to be
-	restarts       int           // deaths without a copy in a row
+	forced         bool          // this host runs the VM unprotected without having won the record
+	startRequested bool          // an operator wants the VM started, even in maintenance
+	saving         bool          // the VM's memory is being saved, or about to be
+	restarts       int           // how often in a row QEMU has died without a secondary
 	soloAt         time.Duration // when Solo was last entered
 
 	quit, exited bool
@@ -140,16 +147,16 @@ func (m *Machine) Reason() string {
 	return m.reason
 }
 
-// Record is the arbiter's record as last seen.
+// Record is the ownership record as last seen.
 func (m *Machine) Record() arbiter.Record { return m.owner.Record }
 
-// Arbiter is the identity of the one that Record is of; "" until it is known.
+// Arbiter is the identity of the witness that Record comes from; "" until it is known.
 func (m *Machine) Arbiter() string { return m.owner.Arbiter }
 
 // Session is the present session, or "".
 func (m *Machine) Session() string { return m.session }
 
-// HasVM reports whether a VM of the pair runs here.
+// HasVM reports whether a QEMU of this VM runs on this host.
 func (m *Machine) HasVM() bool { return m.vm.id != 0 }
 
 // Deadline is the time of the next Tick that matters; 0 = none.
@@ -220,8 +227,9 @@ func (m *Machine) dispatch(ev Event) {
 	}
 }
 
-// settle is done after every event: it goes on with a handover, and ends a quitting machine that has come to rest, or that
-// only waits for an arbiter which does not answer.
+// settle runs after every event. It advances the operations that span several states, such as a
+// handover. After Quit, it also ends the machine once nothing is under way, or once the machine
+// only waits for a witness that does not answer.
 func (m *Machine) settle() {
 	m.hold.isPast = m.hold.isPast || m.vm.id != 0
 	m.giveWay()
@@ -238,7 +246,7 @@ func (m *Machine) settle() {
 	switch m.state {
 	case Standby:
 		if m.disks.SaveOp != 0 {
-			return // the speaker may wait for the word that follows: see findWaiver
+			return // the primary may wait for the waiver that follows: see findWaiver
 		}
 	case Solo, Idle:
 	case Promoting:
@@ -257,7 +265,8 @@ func (m *Machine) settle() {
 		if m.role != Speaker && m.state != Claiming || !away {
 			return
 		}
-		// Whoever reaches the arbiter first goes on with the guest: the other node, or the next colod here.
+		// Whoever reaches the witness first continues with the VM: the other host, or the next
+		// colod here.
 		m.out.warn("colod is stopping, the witness does not answer, and the ownership record still says " + m.owner.Record.String() + ". The VM's output is blocked until colod on either host reaches the witness")
 	default:
 		return
@@ -267,7 +276,7 @@ func (m *Machine) settle() {
 	m.out.emit(Exit{})
 }
 
-// become moves to a state. It resets what belongs to the old one.
+// become moves to a state, and resets the data and timers that belong to the old state.
 func (m *Machine) become(s State, r Role, reason string) {
 	if !legal[[2]State{m.state, s}] {
 		text := fmt.Sprintf("illegal move from %s to %s: %s", m.state, s, reason)
@@ -278,7 +287,8 @@ func (m *Machine) become(s State, r Role, reason string) {
 	}
 	from := m.state
 	routine := routine(from, s)
-	reason = ownership.FormatRestart("", identity.StripMark(reason)) // it may be that of a record
+	// the reason may come from a record, with that record's marks
+	reason = ownership.FormatRestart("", identity.StripMark(reason))
 	m.state, m.role, m.reason = s, r, reason
 	m.syncing.isImageRefused = false
 	if r == Secondary && routine {
@@ -313,13 +323,15 @@ func (m *Machine) become(s State, r Role, reason string) {
 	m.requests.answerTransition(s, m.reason, m.promoting.how)
 }
 
-// routine reports whether a move is the beginning or the end of a checkpoint of a protected pair. With hundreds of them a second
-// nobody is told of it.
+// routine reports whether a transition is the beginning or the end of a checkpoint of a protected
+// VM. There can be hundreds of them per second, so no status is sent for them.
 func routine(from, to State) bool {
 	protected := func(s State) bool { return s == Protected || s == Checkpointing }
 	return protected(from) && protected(to)
 }
 
+// launch launches QEMU. With incoming, QEMU waits for the primary's state. Otherwise it boots the
+// VM.
 func (m *Machine) launch(incoming bool) {
 	m.vm.launching = m.out.newOp()
 	m.path.muted = false // the data path will have a role
@@ -335,17 +347,20 @@ func (m *Machine) launch(incoming bool) {
 	m.out.emit(a)
 }
 
+// endVM ends the local QEMU, or lets it go if the VM is being released from colod.
 func (m *Machine) endVM() {
 	m.vm.clearSlowness()
 	m.vm.ending = m.out.newOp()
 	m.out.emit(EndVM{Op: m.vm.ending, LetGo: m.stopped.isReleasingVM()})
 }
 
+// mute blocks the VM's output, or connects the VM directly to its network if it is being released
+// from colod.
 func (m *Machine) mute() {
 	m.path.block(m.stopped.isReleasingVM())
 }
 
-// cut ends the session's relays; the session's name is forgotten.
+// cut closes the session's relays, and forgets the session and its checkpoint.
 func (m *Machine) cut() {
 	if m.session != "" {
 		m.out.emit(CutSession{Session: m.session})

@@ -1,16 +1,16 @@
 package pair
 
-// maintenance holds what happens by itself: a takeover by the secondary, the
-// launch of a guest whose VM died, and protection. What a speaker needs in
-// order to be heard it still does. All nodes of a pair know of it by their
-// statuses; the higher revision counts.
+// maintenance is the state in which colod holds back its automatic actions for a VM: a takeover by
+// the secondary, a new start after QEMU has died, and protection. A primary still does whatever it
+// needs to keep serving clients. All hosts of the VM learn of maintenance from each other's
+// statuses, and the higher revision counts.
 type maintenance struct {
 	on  bool
 	why string
 	rev uint64
 }
 
-// Maintenance reports whether what happens by itself is held, and why.
+// Maintenance reports whether the VM is in maintenance, and why.
 func (m *Machine) Maintenance() (on bool, why string) { return m.maint.on, m.maint.why }
 
 // Held says what maintenance holds back at the moment, or "".
@@ -30,6 +30,7 @@ func (m *Machine) Held() string {
 	return ""
 }
 
+// askMaintenance handles a request to turn maintenance on or off.
 func (m *Machine) askMaintenance(a Ask) string {
 	if a.Rev == 0 {
 		a.Rev = m.maint.rev + 1
@@ -39,8 +40,8 @@ func (m *Machine) askMaintenance(a Ask) string {
 	return ""
 }
 
-// maintain takes in what is newer than what is known. Of two of the same
-// revision the one that holds counts.
+// maintain adopts n if it is newer than the known state of maintenance. At the same revision, on
+// wins over off. When maintenance ends, the action that it held back is carried out.
 func (m *Machine) maintain(n maintenance) {
 	old := m.maint
 	if n.rev < old.rev || n.rev == old.rev && (old.on || !n.on) {
@@ -62,12 +63,12 @@ func (m *Machine) maintain(n maintenance) {
 	}
 }
 
-// startHeld is why a guest is not started here, or "".
+// startHeld returns why the VM is not started on this host now, or "".
 func (m *Machine) startHeld() string {
 	switch {
 	case m.handover.on:
 		return hostEnds
-	case m.vm.unmanaged: // it runs
+	case m.vm.unmanaged: // the VM already runs here, without colod
 		return m.peers.explainRival()
 	case m.maint.on && !m.startRequested:
 		return "maintenance holds its start back"
@@ -81,7 +82,7 @@ func (m *Machine) startHeld() string {
 	return m.peers.explainRival()
 }
 
-// toHeld: the guest would be started here, and startHeld says why it is not.
+// toHeld waits in Idle instead of starting the VM, and reports the reason that startHeld gives.
 func (m *Machine) toHeld(reason string) {
 	m.cut()
 	if m.state != Idle {

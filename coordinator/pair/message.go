@@ -15,9 +15,9 @@ import (
 	"colod/internal/site/identity"
 )
 
-// Message is what the machines of the two nodes say to each other. A
-// message that is lost is repeated or made needless by the record; none of
-// them gives anybody the right to speak.
+// Message is what the machines of a VM's hosts send to each other. A lost message is repeated, or
+// the ownership record makes it unnecessary. No message makes a host the primary: only the record
+// does.
 type Message interface {
 	// Kind is the message's name on the wire.
 	Kind() string
@@ -26,75 +26,90 @@ type Message interface {
 
 // Messages.
 type (
-	// Status tells where the sender stands. Sent at every change and at
-	// every connection.
+	// Status reports the sender's state. It is sent at every change and on every new connection.
 	Status struct {
-		Boot       uint64 `json:"boot"` // run of colod
+		Boot       uint64 `json:"boot"` // identifies the run of colod
 		State      State  `json:"state"`
 		Role       Role   `json:"role"`
 		Generation uint64 `json:"generation"` // of the record the sender knows
 		HasVM      bool   `json:"has_vm"`
 		Ready      bool   `json:"ready"`            // would prepare a secondary
-		Paused     bool   `json:"paused,omitempty"` // the guest stands still by its operator's wish
+		Paused     bool   `json:"paused,omitempty"` // an operator has paused the VM
 		Session    string `json:"session,omitempty"`
 		Reason     string `json:"reason,omitempty"`
-		Cause      Cause  `json:"cause,omitempty"`     // of Reason; read it with findCause
-		HostEnds   bool   `json:"host_ends,omitempty"` // the sender hands over and takes nothing new
-		// Waived is the session whose secondary the sender was: its copy has ended, and it has not claimed the record and
-		// will not by that session.
+		Cause      Cause  `json:"cause,omitempty"` // of Reason; read it with findCause
+		// the sender's host is shutting down: it hands its VMs over and accepts no new copy
+		HostEnds bool `json:"host_ends,omitempty"`
+		// Waived is a session in which the sender ran the secondary. Its copy has ended, it has not
+		// claimed the record, and it will not claim the record for that session.
 		Waived string `json:"waived,omitempty"`
-		// Waives: asked to by Abort, the sender ends its copy of the guest and says so in Waived. Older releases do not.
+		// Waives says that the sender, when Abort asks for it, ends its copy of the VM and reports
+		// that in Waived. Older releases do not.
 		Waives bool `json:"waives,omitempty"`
-		// Arbiter is the identity of the one that the sender asks; "" while that is not known.
+		// Arbiter is the identity of the witness that the sender uses; "" while that is not known.
 		Arbiter string `json:"arbiter,omitempty"`
-		// Former is the generation of the sender's record of a replaced arbiter, while the present one has none.
+		// Former is the generation of the sender's record of a replaced witness, while the present
+		// witness has no record.
 		Former uint64 `json:"former,omitempty"`
-		// FormerArbiter is the identity of that arbiter. Only generations of the same one can be compared.
+		// FormerArbiter is the identity of the replaced witness. Only generations of the same
+		// witness can be compared.
 		FormerArbiter string `json:"former_arbiter,omitempty"`
-		// AgeMS is for how many milliseconds the guest has run on the sender's node; 0: it does not, or as a secondary.
-		AgeMS     int64 `json:"age_ms,omitempty"`
-		ManyCards bool  `json:"many_cards,omitempty"` // the sender's colod protects guests with several network cards
-		// Memory (bytes) and SMP are what the guest has that runs on the sender's node; set by its driver. Older releases do not say.
+		// AgeMS is for how many milliseconds the VM has run on the sender's host. It is 0 if the VM
+		// does not run there, or runs as a secondary.
+		AgeMS int64 `json:"age_ms,omitempty"`
+		// the sender's colod protects VMs with several network cards
+		ManyCards bool `json:"many_cards,omitempty"`
+		// Memory (bytes) and SMP are the memory and the processors of the VM that runs on the
+		// sender's host. The sender's driver sets them. Older releases do not send them.
 		Memory int64 `json:"memory,omitempty"`
 		SMP    int   `json:"smp,omitempty"`
-		// NetworkLost is how many of the guest's network cards no client reaches on the sender's node, and NetworkWhy says why.
-		// NetworkKnown says that it was looked at; older releases do not.
+		// NetworkLost is how many of the VM's network cards no client reaches on the sender's host,
+		// and NetworkWhy says why. NetworkKnown says that the sender has checked this; older
+		// releases do not check.
 		NetworkKnown bool   `json:"network_known,omitempty"`
 		NetworkLost  int    `json:"network_lost,omitempty"`
 		NetworkWhy   string `json:"network_why,omitempty"`
-		// Maintenance as the sender knows it; the one with the higher
-		// revision counts. 0: never heard of.
+		// The state of maintenance as the sender knows it. The state with the higher revision
+		// counts. Revision 0 means that the sender knows of none.
 		MaintenanceRev uint64 `json:"maintenance_rev,omitempty"`
 		Maintenance    bool   `json:"maintenance,omitempty"`
 		MaintenanceWhy string `json:"maintenance_why,omitempty"`
-		// Damage is how the disks of the sender's secondary are damaged; "" if nothing is known of that. Older releases do not say.
+		// Damage is how the disks of the sender's secondary are damaged; "" if no damage is known.
+		// Older releases do not send it.
 		Damage string `json:"damage,omitempty"`
-		// CopyCrashed is the CrashKind of the secondary's guest as the sender knows it; "" if it is well. Older releases do not say.
+		// CopyCrashed is the CrashKind of the secondary as the sender knows it; "" if the secondary
+		// has not crashed. Older releases do not send it.
 		CopyCrashed string `json:"copy_crashed,omitempty"`
-		// Reboots is how often the guest was rebooted lately because it had crashed.
+		// Reboots is how often the VM was rebooted lately because it had crashed.
 		Reboots int `json:"reboots,omitempty"`
-		// Images is why the sender will not start the guest from its disks; see the event Images. Older releases do not say.
+		// Images is why the sender will not start the VM from its disks; see the event Images.
+		// Older releases do not send it.
 		Images string `json:"images,omitempty"`
-		// Identity is the sender's installation, and the history of its disks. Older releases do not say.
+		// Identity is the sender's installation, and the history of its disks. Older releases do
+		// not send it.
 		Identity *identity.Report `json:"identity,omitempty"`
-		// Wish is the restart that is under way, and Restarts says that the sender is about to start the guest for it. Older releases do not say.
+		// Wish is the restart that is under way, and Restarts says that the sender is about to
+		// start the VM for it. Older releases send neither.
 		Wish     *restart.Wish `json:"wish,omitempty"`
 		Restarts bool          `json:"restarts,omitempty"`
 	}
-	// Prepare asks a standby for a secondary. Guest is a fingerprint of what
-	// the guest sees; Secret is the session's, made by the speaker's driver,
-	// as are NoTunnels, the guest's NIC offers no segmentation of tunnels,
-	// Machine, the versioned machine type that the guest runs on, CDROMs, the
-	// sizes of its CDs' images in bytes, 0 for unknown ones, and Variables,
-	// that of its UEFI variables, 0 for a guest without. Disks are the sizes
-	// that its disks have now; where these are not those of the configuration,
-	// GuestNow is the fingerprint with them. CPU is the model with the flags that
-	// the VM was launched with, and Accel is kvm or tcg; earlier releases do not say.
-	// Doubtful says that an operator had the guest started from disks that may not
-	// be the newest, or that those of the standby are damaged: they are kept until the
-	// copy is whole. KeepFormer says that the speaker's disks are the damaged ones: those
-	// of the standby are kept for good. Overwrite is an operator's word that they are overwritten
-	// if they cannot be kept.
+	// Prepare asks a ready host to start a secondary.
+	//
+	// Guest is a fingerprint of the hardware that the VM sees. Secret is the session's secret. The
+	// primary's driver fills in Secret and the description of the running VM, which follows.
+	//
+	// NoTunnels says that the VM's network card offers no segmentation of tunnels. Machine is the
+	// versioned machine type that the VM runs on. CDROMs are the sizes of its CD images in bytes, 0
+	// for unknown sizes. Variables is the size of its UEFI variables, 0 for a VM without them.
+	// Disks are the present sizes of its disks. If these differ from the configuration, GuestNow is
+	// the fingerprint with the present sizes. CPU is the model with the flags that QEMU was
+	// launched with, and Accel is kvm or tcg; earlier releases send neither.
+	//
+	// Doubtful says that an operator had the VM started from disks that may not be the newest, or
+	// that the receiver's disks are damaged. The receiver then keeps its old images until the copy
+	// is complete. KeepFormer says that the primary's disks are the damaged ones, so the receiver
+	// keeps its old images for good. Overwrite is an operator's permission to overwrite those
+	// images if they cannot be kept.
 	Prepare struct {
 		Session    string  `json:"session"`
 		Generation uint64  `json:"generation"`
@@ -115,12 +130,13 @@ type (
 		CPU        string  `json:"cpu,omitempty"`
 		Accel      string  `json:"accel,omitempty"`
 
-		Vendor   string           `json:"vendor,omitempty"`   // of the primary's processor
-		MTUs     []int            `json:"mtus,omitempty"`     // that its cards need
-		Traits   hardware.Traits  `json:"traits,omitzero"`    // of the primary's machine
-		Identity *identity.Report `json:"identity,omitempty"` // as in Status, which a spare has not got yet
+		Vendor string          `json:"vendor,omitempty"` // of the primary's processor
+		MTUs   []int           `json:"mtus,omitempty"`   // that the VM's network cards need
+		Traits hardware.Traits `json:"traits,omitzero"`  // of the primary's machine
+		// as in Status, which a spare has not received yet
+		Identity *identity.Report `json:"identity,omitempty"`
 	}
-	// Prepared says that the secondary waits for the state.
+	// Prepared says that the secondary's QEMU waits for the VM's state.
 	Prepared struct {
 		Session string `json:"session"`
 	}
@@ -129,10 +145,11 @@ type (
 		Session string `json:"session"`
 		Reason  string `json:"reason"`
 		Cause   Cause  `json:"cause,omitempty"` // of Reason; read it with FindCause
-		// Fetches says that the sender only lacks a CD image, which it is fetching. Earlier releases do not say.
+		// Fetches says that the sender only lacks a CD image, which it is fetching. Earlier
+		// releases do not send it.
 		Fetches bool `json:"fetches,omitempty"`
 	}
-	// Armed says that the record names the receiver as standby.
+	// Armed says that the ownership record names the receiver as secondary.
 	Armed struct {
 		Session string         `json:"session"`
 		Record  arbiter.Record `json:"record"`
@@ -142,17 +159,17 @@ type (
 		Session string `json:"session"`
 		Reason  string `json:"reason"`
 	}
-	// PeerVMDied says that the sender's VM is no more, not on purpose.
+	// PeerVMDied says that the sender's QEMU is gone, although nobody asked for a shutdown.
 	PeerVMDied struct {
 		Session    string `json:"session"`
 		Generation uint64 `json:"generation"`
 		Reason     string `json:"reason"`
 	}
-	// HandOver asks the secondary to take over, as planned: the sender's
-	// guest stands still, or is ended, and says nothing more. With Check it
-	// only asks whether the secondary could: it answers Prepared or Refused. Such a
-	// question has a Reason only after a fault.
-	// Paused says that the sender's guest is paused, so that both nodes' disks are equal.
+	// HandOver asks the secondary for a planned takeover. The sender's copy of the VM is paused or
+	// ended, and sends no more output. With Check, the message only asks whether the secondary
+	// could take over, and the answer is Prepared or Refused. Such a question has a Reason only
+	// after a fault. Paused says that the sender's copy is paused, so that the disks of both hosts
+	// are equal.
 	HandOver struct {
 		Check      bool   `json:"check,omitempty"`
 		Paused     bool   `json:"paused,omitempty"`
@@ -160,13 +177,14 @@ type (
 		Generation uint64 `json:"generation"`
 		Reason     string `json:"reason"`
 	}
-	// PeerEnded says that the guest was ended on purpose.
+	// PeerEnded says that the VM was ended on purpose.
 	PeerEnded struct {
 		Generation uint64 `json:"generation"`
 		Reason     string `json:"reason"`
 	}
-	// COLOBroken says that the secondary is no longer fed, although its node is well. Hung says that its VM does not respond, so that it
-	// could not take over either.
+	// COLOBroken says that the secondary no longer receives the primary's state, although its host
+	// is healthy. Hung says that the secondary's QEMU does not respond, so that it could not take
+	// over either.
 	COLOBroken struct {
 		Session string `json:"session"`
 		Reason  string `json:"reason"`
@@ -179,7 +197,7 @@ type (
 		Err   string `json:"err,omitempty"`
 		Cause Cause  `json:"cause,omitempty"` // of Err; read it with findCause
 	}
-	// Request passes an operator's wish on to the speaker.
+	// Request passes an operator's request on to the primary's host.
 	Request struct {
 		Op Op `json:"op"`
 		// GraceMS is for OpStop and OpDelete, in milliseconds.
@@ -206,7 +224,7 @@ func (COLOBroken) Kind() string { return "colo-broken" }
 func (Reply) Kind() string      { return "reply" }
 func (Request) Kind() string    { return "request" }
 
-// Bounds of what a peer may say.
+// Limits on the fields of a message from another host.
 const (
 	maxSession = 64
 	maxReason  = 1024
@@ -221,7 +239,8 @@ const (
 	maxCards   = 255
 )
 
-// checkSize checks the memory and the processors of a guest, 0 if they are not told.
+// checkSize checks the memory and the processors of a VM. Both are 0 if the sender has left them
+// out.
 func checkSize(memory int64, smp int) error {
 	if memory < 0 || memory > maxMemory || smp < 0 || smp > maxSMP || (memory == 0) != (smp == 0) {
 		return fmt.Errorf("a VM with %d bytes of memory and %d processors is out of range", memory, smp)
@@ -296,7 +315,7 @@ func (m Prepare) check() error {
 	if len(m.Disks) > maxDisks {
 		return fmt.Errorf("%d disks, at most %d allowed", len(m.Disks), maxDisks)
 	}
-	if m.Variables < 0 || m.Variables > 8<<20 { // as QEMU has it at most
+	if m.Variables < 0 || m.Variables > 8<<20 { // QEMU's own limit
 		return fmt.Errorf("UEFI variables of %d bytes are out of range", m.Variables)
 	}
 	if m.Generation == 0 {

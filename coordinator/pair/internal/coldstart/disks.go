@@ -1,14 +1,15 @@
-// Package coldstart decides whether a node may start a guest from its own disks when no VM is left.
+// Package coldstart decides whether a host may start a VM from its own disks when no running copy
+// is left.
 //
-// Both hosts of a protected guest can lose power. While the ownership record names two nodes,
-// neither has continued alone, so the disks of both hold every write that clients saw confirmed.
-// The primary starts the guest again. If it does not return, or returns without its disks, the
-// secondary does.
+// Both hosts of a protected VM can lose power. While the ownership record names two hosts, neither
+// has continued unprotected, so the disks of both hold every write that clients saw confirmed. The
+// primary's host starts the VM again. If that host does not return, or returns without its disks,
+// the secondary's host starts the VM.
 //
-// A secondary can promise not to take over. The record then still names it although the primary
-// continued alone. So the secondary saves a note that its disks are current for one generation of
-// the record, and withdraws the note before it makes that promise. docs/dev/arbitration.md has the
-// argument, and docs/dev/model checks it.
+// A secondary can promise not to take over. The record then still names it although the primary has
+// continued unprotected. So the secondary saves a note that its disks are current for one
+// generation of the record, and withdraws the note before it makes that promise.
+// docs/dev/arbitration.md has the argument, and docs/dev/model checks it.
 package coldstart
 
 import (
@@ -18,14 +19,14 @@ import (
 	"colod/coordinator/pair/internal/ownership"
 )
 
-// Images is the state of the guest's disk images on this node.
+// Images is the state of the VM's disk images on this host.
 type Images struct {
-	Lost     string // why the guest did not last run on these images; "" = it did, as far as is known
-	Restored bool   // they are other files, but no host is known to have better ones
+	Lost     string // why the VM did not last run on these images; "" = it did, as far as is known
+	Restored bool   // the images are other files, but no host is known to have better ones
 	Useless  bool   // nothing can be started from them
 }
 
-// Disks holds what this node knows about its copy of the guest's disks.
+// Disks holds what this host knows about its copy of the VM's disks.
 type Disks struct {
 	Files      Images // as the host sees them; Judge adds what their history says
 	Forced     bool   // an operator chose these images although they may be outdated
@@ -38,7 +39,8 @@ type Disks struct {
 	owner        *ownership.Tracker
 }
 
-// New returns the disks of the node self, which waits so long for a missing primary.
+// New returns the disks of the VM pair on the host self. wait is how long that host waits for a
+// missing primary.
 func New(pair, self string, wait time.Duration, owner *ownership.Tracker) Disks {
 	return Disks{pair: pair, self: self, wait: wait, owner: owner}
 }
@@ -63,7 +65,7 @@ func (d *Disks) BeginSave(op, generation uint64) {
 	d.Generation, d.SaveOp, d.missingSince = generation, op, 0
 }
 
-// AreCurrent reports whether this node is the secondary, and its disks hold the guest's last state.
+// AreCurrent reports whether this host is the secondary, and its disks hold the VM's last state.
 func (d *Disks) AreCurrent() bool {
 	r := &d.owner.Record
 	return d.Generation != 0 && d.owner.Known && d.Generation == r.Generation && r.Standby == d.self && d.Judge().Lost == ""
@@ -87,7 +89,7 @@ func (d *Disks) AcceptImages(force bool) bool {
 	return false
 }
 
-// DescribeLoss returns what is lost if the guest is started from these disks, or "".
+// DescribeLoss returns what is lost if the VM is started from these disks, or "".
 func (d *Disks) DescribeLoss() string {
 	r := &d.owner.Record
 	switch {
@@ -103,7 +105,7 @@ func (d *Disks) DescribeLoss() string {
 	return "What the VM has saved on host " + r.Speaker + " since it last used the disks here would be lost"
 }
 
-// FormatForceHint tells an operator how to start the guest from these disks, and at what loss.
+// FormatForceHint tells an operator how to start the VM from these disks, and at what loss.
 func (d *Disks) FormatForceHint(loss string) string {
 	if d.Judge().Useless {
 		return "The VM cannot be started here: " + d.Judge().Lost

@@ -11,7 +11,7 @@ import (
 
 const wait = 30 * time.Second
 
-// newDisks returns the disks of node b under generation 5 of a record whose primary is a.
+// newDisks returns the disks of host b under generation 5 of a record whose primary is a.
 func newDisks(secondary string, noted uint64, images Images) *Disks {
 	owner := ownership.New("g", "b", identity.New(identity.Options{}))
 	owner.Learn(arbiter.Record{Pair: "g", Generation: 5, Speaker: "a", Standby: secondary})

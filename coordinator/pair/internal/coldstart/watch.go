@@ -2,21 +2,21 @@ package coldstart
 
 import "time"
 
-// Verdict is what a node without a VM does about the primary.
+// Verdict is what a host without a running copy of the VM does about the primary's host.
 type Verdict uint8
 
 // The verdicts.
 const (
 	NoChange        Verdict = iota
-	PrimaryReturned         // it was missing, and will start the guest itself
-	StartScheduled          // it has just gone missing; the guest starts here after the wait
-	StartNow                // it has lost its disks, and those here are current
-	StartOverdue            // it did not return in time, and the disks here are current
-	NeedsOperator           // it will not start the guest, and the disks here may be outdated
+	PrimaryReturned         // the primary was missing, and will start the VM itself
+	StartScheduled          // the primary has just gone missing; the VM starts here after the wait
+	StartNow                // the primary has lost its disks, and the disks here are current
+	StartOverdue            // the primary did not return in time, and the disks here are current
+	NeedsOperator           // the primary will not start the VM, and the disks here may be outdated
 )
 
-// WatchPrimary decides who starts the guest. up is true if the primary's node is connected, and
-// diskless if it reports that it has neither a VM nor usable disks.
+// WatchPrimary decides which host starts the VM. up is true if the primary's host is connected.
+// diskless is true if that host reports that it has neither a QEMU nor usable disks.
 func (d *Disks) WatchPrimary(now time.Duration, up, diskless bool) Verdict {
 	switch {
 	case up && !diskless:
@@ -40,7 +40,7 @@ func (d *Disks) WatchPrimary(now time.Duration, up, diskless bool) Verdict {
 	return NoChange
 }
 
-// OffersStart reports whether the primary is missing, and the guest can be started here instead.
+// OffersStart reports whether the primary is missing, and the VM can be started here instead.
 func (d *Disks) OffersStart(now time.Duration) bool {
 	return d.missingSince != 0 && (d.AreCurrent() || !d.Judge().Useless && now-d.missingSince >= d.wait)
 }

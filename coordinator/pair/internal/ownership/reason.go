@@ -6,23 +6,23 @@ import (
 	"colod/internal/site/identity"
 )
 
-// STORED FORMAT: never reword these texts. They are part of the reason in the arbiter's record, and
+// STORED FORMAT: never reword these texts. They are part of the reason in the witness's record, and
 // every release of colod decides by them. Only this file reads and writes them.
 const (
 	resumePrefix   = "the guest is to go on: "
 	releasedPrefix = "released on "
 	deletedPrefix  = "deleted"
 	restartPrefix  = "to start again after " // why, "; " and the cause of the end follow
-	handoverInfix  = " hands over: "         // follows the name of a node
+	handoverInfix  = " hands over: "         // follows the name of a host
 )
 
 // Reason is the decoded reason of a record.
 type Reason struct {
-	// Resume is true if colod may have paused the primary's VM. If that colod ends before it has
-	// resumed the VM, the next one resumes it.
+	// Resume is true if colod may have paused the primary's QEMU. If that colod ends before it has
+	// resumed the VM, the next colod resumes it.
 	Resume       bool
-	Released     bool   // the guest's VM may keep running without colod
-	Deleted      bool   // the guest was ended for good
+	Released     bool   // the VM's QEMU may keep running without colod
+	Deleted      bool   // the VM was ended for good
 	HandedOverBy string // the former primary of a planned change of roles, or ""
 	Text         string // the reason for people, without the mark for Resume
 }
@@ -53,10 +53,11 @@ func IsReleasedOn(stored, host string) bool { return strings.HasPrefix(stored, F
 // FormatDeleted returns a reason that decodes with Deleted set.
 func FormatDeleted(text string) string { return deletedPrefix + " by an operator: " + text }
 
-// FormatHandover returns a reason that decodes with HandedOverBy set to node.
+// FormatHandover returns a reason that decodes with HandedOverBy set to host.
 func FormatHandover(node, text string) string { return node + handoverInfix + text }
 
-// FormatRestart returns the reason of an end that a start is to follow; with why "", that none is.
+// FormatRestart returns text as the reason of a shutdown after which the VM is to start again,
+// because of why. If why is "", it returns text without the mark of such a restart.
 func FormatRestart(why, text string) string {
 	if strings.HasPrefix(text, restartPrefix) {
 		_, text, _ = strings.Cut(text, "; ")
@@ -67,7 +68,7 @@ func FormatRestart(why, text string) string {
 	return restartPrefix + why + "; " + text
 }
 
-// RestartsAfter returns why the guest, which has ended, is to be started again, or "".
+// RestartsAfter returns why the VM, which has ended, is to be started again, or "".
 func (t *Tracker) RestartsAfter() string {
 	rest, marked := strings.CutPrefix(t.Record.Reason, restartPrefix)
 	if why, _, _ := strings.Cut(rest, "; "); marked && t.Record.Ended {

@@ -1,7 +1,8 @@
-// Package ownership tracks what one node knows about the ownership record of a pair.
+// Package ownership tracks what one host knows about the ownership record of a VM. That record is
+// the witness's entry that names the VM's primary and secondary.
 //
-// It does no I/O and does not know the state machine. The machine reports each read and swap of the
-// record, and asks a Tracker what the record allows.
+// The package does no I/O and does not know the state machine. The machine reports each read and
+// swap of the record, and asks a Tracker what the record allows.
 package ownership
 
 import (
@@ -13,9 +14,9 @@ import (
 
 // Tracker holds the newest known record, and the reads and swaps that are in flight.
 type Tracker struct {
-	Record  arbiter.Record // the newest one known, possibly saved by the previous run of colod
+	Record  arbiter.Record // the newest known record, possibly saved by the previous run of colod
 	Known   bool           // Record was learned in this run of colod
-	Arbiter string         // identity of the arbiter that this node uses; "" = not known yet
+	Arbiter string         // identity of the witness that this host uses; "" = not known yet
 
 	Identity *identity.Tracker // is told of each record that is learned
 
@@ -24,7 +25,7 @@ type Tracker struct {
 	Proposed       arbiter.Record // what the last swap was to write
 
 	MustReread       bool // the last swap failed or has an unknown outcome
-	ArbiterDown      bool // the arbiter did not answer the last request
+	ArbiterDown      bool // the witness did not answer the last request
 	RewriteRequested bool // an operator wants Record written over a stale one
 
 	pair, self  string
@@ -33,12 +34,12 @@ type Tracker struct {
 	stale       staleRecord
 }
 
-// New returns the tracker of the node self for a pair.
+// New returns the tracker of the host self for the VM pair.
 func New(pair, self string, id *identity.Tracker) Tracker {
 	return Tracker{pair: pair, self: self, Identity: id}
 }
 
-// Restore loads the record that the previous run of colod saved, and the identity of its arbiter.
+// Restore loads the record that the previous run of colod saved, and the identity of its witness.
 // namedSecondary is true if that run was about to write a secondary into the record.
 func (t *Tracker) Restore(r arbiter.Record, arbiterID string, namedSecondary bool) {
 	t.Record, t.stale.savedArbiter, t.unconfirmed.namesSecondary = r, arbiterID, namedSecondary
@@ -53,7 +54,7 @@ func (t *Tracker) Learn(r arbiter.Record) {
 	t.Identity.Observe(identity.Record(r))
 }
 
-// BeginRead registers a read. newest is the highest generation that any connected node knows.
+// BeginRead registers a read. newest is the highest generation that any connected host knows.
 func (t *Tracker) BeginRead(op, newest uint64, now time.Duration) {
 	t.ReadOp, t.stale.newestAtRead, t.ReadAt = op, newest, now
 }
@@ -61,14 +62,14 @@ func (t *Tracker) BeginRead(op, newest uint64, now time.Duration) {
 // FinishRead stores the result of a successful read.
 func (t *Tracker) FinishRead(r arbiter.Record) { t.acceptAnswer(r, false) }
 
-// BeginSwap registers a swap to next. It returns the record to compare against, and next with its
-// pair and generation. The result of an earlier swap is no longer awaited.
+// BeginSwap registers a swap to next. It returns the record to compare against, and next with the
+// VM's name and the new generation. The result of an earlier swap is no longer awaited.
 func (t *Tracker) BeginSwap(op uint64, next arbiter.Record) (prev, proposed arbiter.Record) {
 	return t.registerSwap(op, t.Record, t.Record.Generation, next)
 }
 
-// BeginRewrite is BeginSwap for an arbiter that holds a stale record. The new generation is above
-// newest, the highest one that any connected node knows.
+// BeginRewrite is BeginSwap for a witness that holds a stale record. The new generation is above
+// newest, the highest one that any connected host knows.
 func (t *Tracker) BeginRewrite(op, newest uint64, next arbiter.Record) (prev, proposed arbiter.Record) {
 	return t.registerSwap(op, t.stale.record, max(newest, t.stale.record.Generation), next)
 }
@@ -95,7 +96,7 @@ func (t *Tracker) AbandonSwap() {
 	}
 }
 
-// FinishSwap stores the record that the arbiter holds after a swap that was won or lost.
+// FinishSwap stores the record that the witness holds after a swap that was won or lost.
 func (t *Tracker) FinishSwap(r arbiter.Record, won bool) { t.acceptAnswer(r, won) }
 
 // FailSwap registers a swap that was neither won nor lost. mayApply is false if it is certain that
@@ -113,30 +114,31 @@ func (t *Tracker) acceptAnswer(r arbiter.Record, won bool) {
 	t.Learn(r)
 }
 
-// HasUnconfirmedWrite reports whether a write of this node may still reach the arbiter.
+// HasUnconfirmedWrite reports whether a write of this host may still reach the witness.
 func (t *Tracker) HasUnconfirmedWrite() bool { return t.unconfirmed.possible }
 
-// MayChange reports whether a write of this node is in flight or unconfirmed.
+// MayChange reports whether a write of this host is in flight or unconfirmed.
 func (t *Tracker) MayChange() bool { return t.SwapOp != 0 || t.unconfirmed.possible }
 
-// OwnsAlone reports whether the arbiter's record names this node and no secondary, and no
-// unconfirmed write can change that. A record of another run of colod may be that of a namesake.
+// OwnsAlone reports whether the witness's record names this host and no secondary, and no
+// unconfirmed write can change that. A record that another run of colod wrote does not count,
+// because it may come from another machine with this host's name.
 func (t *Tracker) OwnsAlone() bool {
 	r := &t.Record
 	return r.Speaker == t.self && r.Standby == "" && !r.Ended && !t.unconfirmed.possible && !t.stale.found && !t.Identity.IsOfAnotherRun()
 }
 
-// MayRunAlone reports whether this node may release the guest's output without a secondary: it
-// owns the guest alone, and is not recording the guest's end.
+// MayRunAlone reports whether this host may release the VM's output without a secondary: it owns
+// the VM alone, and is not recording the VM's end.
 func (t *Tracker) MayRunAlone() bool { return t.OwnsAlone() && (t.SwapOp == 0 || !t.Proposed.Ended) }
 
-// IsClaimable reports whether there is no record, or it names this node in either role.
+// IsClaimable reports whether there is no record, or it names this host in either role.
 func (t *Tracker) IsClaimable() bool {
 	return !t.Record.Exists() || t.Record.Speaker == t.self || t.Record.Standby == t.self
 }
 
-// HandedOverBy returns the node that handed the guest over to the record's primary, and may not
-// know yet that it runs there. It returns "" if there is none.
+// HandedOverBy returns the host that handed the VM over to the record's primary, and may not know
+// yet that it runs there. It returns "" if there is none.
 func (t *Tracker) HandedOverBy() string {
 	node := ParseReason(t.Record.Reason).HandedOverBy
 	if t.Record.Standby != "" || t.Record.Ended || node == t.Record.Speaker {
@@ -145,8 +147,8 @@ func (t *Tracker) HandedOverBy() string {
 	return node
 }
 
-// OtherCopy returns the node that may hold the guest besides the record's primary: the secondary,
-// or the node that handed the guest over. It returns "" if there is none.
+// OtherCopy returns the host that may hold the VM besides the record's primary: the secondary, or
+// the host that handed the VM over. It returns "" if there is none.
 func (t *Tracker) OtherCopy() string {
 	if t.Record.Standby != "" {
 		return t.Record.Standby
@@ -154,8 +156,8 @@ func (t *Tracker) OtherCopy() string {
 	return t.HandedOverBy()
 }
 
-// ReleasedBy returns the node that released the guest's VM, or "". Only that node can tell whether
-// the VM still runs.
+// ReleasedBy returns the host that released the VM from colod, or "". Only that host can tell
+// whether the VM's QEMU still runs.
 func (t *Tracker) ReleasedBy() string {
 	if t.Record.Ended && ParseReason(t.Record.Reason).Released {
 		return t.Record.Speaker
@@ -163,8 +165,8 @@ func (t *Tracker) ReleasedBy() string {
 	return ""
 }
 
-// IsReleasedHere reports whether this node released the guest's VM.
+// IsReleasedHere reports whether this host released the VM from colod.
 func (t *Tracker) IsReleasedHere() bool { return t.ReleasedBy() == t.self }
 
-// IsDeleted reports whether the guest was deleted.
+// IsDeleted reports whether the VM was deleted.
 func (t *Tracker) IsDeleted() bool { return t.Record.Ended && ParseReason(t.Record.Reason).Deleted }

@@ -11,7 +11,7 @@ func record(gen uint64, primary, secondary string) arbiter.Record {
 	return arbiter.Record{Pair: "g", Generation: gen, Speaker: primary, Standby: secondary}
 }
 
-// newOwner returns the tracker of node a, which has just won generation 5 for itself alone.
+// newOwner returns the tracker of host a, which has just won generation 5 for itself alone.
 func newOwner() *Tracker {
 	t := New("g", "a", identity.New(identity.Options{}))
 	t.FinishSwap(record(5, "a", ""), true)
@@ -58,7 +58,7 @@ func TestStaleRecord(t *testing.T) {
 	for _, c := range []struct {
 		name              string
 		known, answer     arbiter.Record
-		newest            uint64 // among the connected nodes
+		newest            uint64 // among the connected hosts
 		stale, mayRewrite bool
 	}{
 		{"the same", record(5, "a", "b"), record(5, "a", "b"), 5, false, false},

@@ -2,12 +2,12 @@ package ownership
 
 import "colod/coordinator/arbiter"
 
-// unconfirmedWrite tracks whether a write may still reach the arbiter: one with an unknown outcome,
+// unconfirmedWrite tracks whether a write may still reach the witness: one with an unknown outcome,
 // or one by the previous run of colod.
 //
 // Such a write can only be applied to the generation that it was made for. While the record has
-// that generation, a read does not prove that this node may run the guest alone. Only a swap that
-// this node wins does, because no late write can follow it.
+// that generation, a read does not prove that this host may run the VM alone. Only a swap that this
+// host wins does, because no late write can follow it.
 type unconfirmedWrite struct {
 	possible       bool
 	namesSecondary bool   // one such write names a secondary
@@ -20,7 +20,7 @@ func (u *unconfirmedWrite) add(gen uint64, r arbiter.Record) {
 	u.possible, u.namesSecondary, u.gen = true, u.namesSecondary || r.Standby != "", gen
 }
 
-// observe registers the generation at the arbiter. won is true if this node's swap wrote it.
+// observe registers the generation at the witness. won is true if this host's swap wrote it.
 func (u *unconfirmedWrite) observe(gen uint64, won bool) {
 	switch {
 	case won:
