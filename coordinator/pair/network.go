@@ -2,21 +2,24 @@ package pair
 
 import "time"
 
-// network is whether clients reach the guest on this node. A loss counts after a moment, and the way back after a longer time: a
-// link that flaps does not move the guest to and fro.
+// network tracks whether clients can reach the VM on this host. If they reach it better on the
+// secondary's host, the primary begins a switchover. A loss counts after Config.NetworkLoss, and a
+// recovery only after the longer Config.NetworkBack, so that a flapping link does not move the VM
+// back and forth.
 type network struct {
-	known bool
-	lost  int    // network cards that no client reaches here, as told to the other nodes
-	why   string // "" if all are reached
+	known bool   // the driver has reported at least once
+	lost  int    // network cards that no client reaches here, as reported to the other hosts
+	why   string // why they are not reached; "" if all are reached
 
-	now    int // as the driver said last
+	now    int // like lost, but from the driver's last report, which may not count yet
 	nowWhy string
 
-	refused int // times in a row that the guest could not be given to the node that clients reach
+	refused int // switchovers to the better host that were tried since lost was last set
 }
 
-// networkSaid takes in what the driver has found out.
-func (m *Machine) networkSaid(ev Network) {
+// handleNetworkReport stores the driver's report. The first report counts at once. A later change
+// counts only if it lasts until timerNetwork expires.
+func (m *Machine) handleNetworkReport(ev Network) {
 	n := &m.net
 	was := n.now
 	n.now, n.nowWhy = ev.Lost, clip(ev.Why)
@@ -27,7 +30,7 @@ func (m *Machine) networkSaid(ev Network) {
 	case n.now == n.lost:
 		n.why = n.nowWhy
 		m.clock.clear(timerNetwork)
-	case n.now == was && m.clock.isSet(timerNetwork): // it goes on to count
+	case n.now == was && m.clock.isSet(timerNetwork): // the timer keeps running
 	case n.now > n.lost:
 		m.clock.set(timerNetwork, m.cfg.NetworkLoss)
 	default:
@@ -38,7 +41,7 @@ func (m *Machine) networkSaid(ev Network) {
 	}
 }
 
-// networkSettled: what the driver said last has lasted.
+// networkSettled makes the driver's last report count, and sends it to the other hosts.
 func (m *Machine) networkSettled() {
 	n := &m.net
 	was := n.lost
@@ -53,27 +56,31 @@ func (m *Machine) networkSettled() {
 	m.sendStatus()
 }
 
-// Unreachable says why clients cannot reach the guest on this node, or "".
+// Unreachable says why clients cannot reach the VM on this host, or "".
 func (m *Machine) Unreachable() string { return m.net.why }
 
-// networkNext is done after every event: a guest that clients do not reach here goes to its secondary's node if they reach it there.
+// networkNext runs after every event. It moves a VM that clients cannot reach here to the
+// secondary's host, if fewer network cards are lost there.
 func (m *Machine) networkNext() {
 	s := m.peers.lastStatus(m.with)
 	switch {
 	case m.net.lost == 0 || m.net.now < m.net.lost, m.role != Speaker, m.state != Protected && m.state != Checkpointing:
-	case s == nil || !s.NetworkKnown || s.NetworkLost >= m.net.lost || s.HostEnds: // an older release says nothing of it
+	case s == nil || !s.NetworkKnown || s.NetworkLost >= m.net.lost || s.HostEnds:
+		// An earlier release does not report its network.
 	case m.handover.on, m.maint.on, m.clock.isSet(timerNetTry), m.planner.explainObstacle() != "":
 	default:
 		m.net.refused++
 		m.clock.set(timerNetTry, doubled(m.cfg.SwitchWait, m.cfg.RetryMax, m.net.refused))
 		m.planner.beginSwitchover(Ask{Op: OpSwitchover, Force: true}, m.with)
 		m.planner.why = "clients cannot reach the VM on host " + m.cfg.Self + ": " + m.net.why
-		m.planner.read = true // the arbiter may be on that network, too: the other node has to reach it
+		// The witness may be on the lost network, so only the other host must reach it.
+		m.planner.read = true
 	}
 }
 
-// unreached says why the guest should not go to a node: clients do not reach it there, and do here. "" if nothing is known against it.
-// override is what an operator types to move the guest anyway.
+// unreached returns why the VM should not move to a host: more network cards are lost there than
+// here. It returns "" if nothing is known against the move. override is what an operator types to
+// move the VM anyway.
 func (m *Machine) unreached(node, override string) string {
 	s := m.peers.lastStatus(node)
 	if s == nil || !s.NetworkKnown || s.NetworkLost <= m.net.now {
@@ -82,7 +89,7 @@ func (m *Machine) unreached(node, override string) string {
 	return "clients could not reach the VM on host " + node + ": " + s.NetworkWhy + "; repair its network and wait 10 s, or use " + override
 }
 
-// Defaults of Config.
+// The defaults of Config.NetworkLoss and Config.NetworkBack.
 const (
 	networkLoss = time.Second
 	networkBack = 10 * time.Second

@@ -6,13 +6,13 @@ import (
 	"colod/internal/wiretext"
 )
 
-// observe applies the rules that hold in every state. It updates what the machine knows, and drops
-// events that belong to an earlier operation, VM or session. It reports whether the handler of the
-// present state is to see the event.
+// observe applies the rules that hold in every state. Machine.dispatch calls it before the handler
+// of the present state. It updates what the machine knows, and drops events that belong to an
+// earlier operation, QEMU or session. It reports whether the state's handler is to see the event.
 func (m *Machine) observe(ev Event) bool {
 	m.standby.dropWithdrawnOffer(ev)
-	if id, ok := findVMID(ev); ok {
-		return id != 0 && id == m.vm.id && m.observeVMEvent(ev)
+	if id, ok := findQEMUID(ev); ok {
+		return id != 0 && id == m.vm.id && m.observeQEMUEvent(ev)
 	}
 	switch ev := ev.(type) {
 	case Start:
@@ -23,7 +23,8 @@ func (m *Machine) observe(ev Event) bool {
 		ev.applyTo(&m.cfg)
 		m.relistPeers(ev)
 		if m.role == Speaker && (m.state == Syncing || m.state == Protected || m.state == Checkpointing) {
-			m.request(reasonManual) // the data path changes its mode and tolerances only between two epochs
+			// The data path changes its mode and tolerances only between two epochs.
+			m.request(reasonManual)
 		} else if m.state == Solo && !m.clock.isSet(timerRetry) {
 			m.protectAgain()
 		}
@@ -50,7 +51,7 @@ func (m *Machine) observe(ev Event) bool {
 	case Swapped:
 		return m.observeSwap(ev) && !m.namesakes.yield()
 	case VMFound, VMLaunched, VMChecked, VMFreed, VMGone:
-		return m.observeVMResult(ev)
+		return m.observeQEMUResult(ev)
 	case VMPaused, VMContinued, VMReset:
 		m.observeControlResult(ev)
 		return false
@@ -65,17 +66,17 @@ func (m *Machine) observe(ev Event) bool {
 		m.secondaryDeaf(ev.Reason)
 		return false
 	case Network:
-		m.networkSaid(ev)
+		m.handleNetworkReport(ev)
 		return false
 	case Wished:
-		m.wish.told.Phase = restart.Unknown // the driver waits for a view
+		m.wish.told.Phase = restart.Unknown // forces a new view, for which the driver waits
 		m.wish.learn(&ev.View.Wish)
 		if ev.View.HasFailed {
 			m.wish.failures++
 		}
 		return false
 	case Saving:
-		m.savesMemory(ev.On)
+		m.setSaving(ev.On)
 		return false
 	case Unbound:
 		if takeResult(&m.planner.unbinding, ev.Op) {
@@ -121,17 +122,17 @@ func (m *Machine) observeTimer(t timer) bool {
 	case timerFree:
 		m.vm.free()
 	case timerOff:
-		m.switchedOff()
+		m.finishPowerOff()
 	case timerNetwork:
 		m.networkSettled()
-	case timerQuit, timerNetTry, timerPress, timerHeld, timerWish: // settle checks them after every event
+	case timerQuit, timerNetTry, timerPress, timerHeld, timerWish: // Machine.settle checks them
 	default:
 		return true
 	}
 	return false
 }
 
-// observeDisks stores news about the guest's disks.
+// observeDisks stores news about the VM's disks.
 func (m *Machine) observeDisks(ev Event) {
 	switch ev := ev.(type) {
 	case Images:
@@ -150,8 +151,8 @@ func (m *Machine) observeDisks(ev Event) {
 	}
 }
 
-// observeConnection tracks which nodes are connected. During a session, the state sees only the
-// events of the session's other node.
+// observeConnection tracks which hosts are connected, and reports whether the state's handler is to
+// see the event. During a session, the handler sees only the events of the session's other host.
 func (m *Machine) observeConnection(ev Event) bool {
 	var node string
 	switch ev := ev.(type) {

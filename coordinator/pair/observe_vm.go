@@ -2,8 +2,12 @@ package pair
 
 import "colod/coordinator/pair/internal/coldstart"
 
-// findVMID returns the VM that an event comes from, if it is one of a VM's own events.
-func findVMID(ev Event) (id uint64, ok bool) {
+// This file is the part of Machine.observe that handles the local QEMU: its own events, and the
+// results of actions on it. In the names of these events, VM means the QEMU process.
+
+// findQEMUID returns the ID of the QEMU that an event comes from. ok is false for all other events,
+// including the results of actions.
+func findQEMUID(ev Event) (id uint64, ok bool) {
 	switch ev := ev.(type) {
 	case VMDied:
 		return ev.VM, true
@@ -33,8 +37,9 @@ func findVMID(ev Event) (id uint64, ok bool) {
 	return 0, false
 }
 
-// observeVMEvent handles an event of the present VM, and reports whether the state is to see it.
-func (m *Machine) observeVMEvent(ev Event) bool {
+// observeQEMUEvent handles an event of the present QEMU, and reports whether the state's handler is
+// to see the event.
+func (m *Machine) observeQEMUEvent(ev Event) bool {
 	switch ev := ev.(type) {
 	case VMStopped, COLOExit:
 		return true
@@ -42,24 +47,24 @@ func (m *Machine) observeVMEvent(ev Event) bool {
 		m.vm.clearHalt()
 		return true
 	case VMShutdown:
-		return !m.maybeReboot(ev)
+		return !m.awaitReset(ev)
 	case VMDied:
 		m.vm.id = 0
 		m.vm.clearSlowness()
 		if m.vm.poweredOff.VM == ev.VM {
-			m.switchedOff() // the state sees the death as well
+			m.finishPowerOff() // the state's handler gets VMDied as well
 		}
 		if !m.clock.isSet(timerGrace) || m.role != Speaker {
 			return true
 		}
-		// The guest was asked to shut down, so this is its planned end, whatever QEMU reported.
-		m.endGuest("ended by an operator; QEMU ended: " + ev.Reason)
+		// The VM was asked to shut down, so this is its planned end, whatever QEMU reported.
+		m.stopVM("ended by an operator; QEMU ended: " + ev.Reason)
 	case VMHung:
 		m.vmHung(ev)
 	case HeldBack:
 		m.handleHeldBack(ev)
 	case VMMigration:
-		m.migrating(ev)
+		m.followMigration(ev)
 	case VMSuspended:
 		if m.role == Speaker {
 			m.halted(suspendedToRAM)
@@ -71,16 +76,16 @@ func (m *Machine) observeVMEvent(ev Event) bool {
 		m.vm.poweredOff = VMShutdown{}
 		m.clock.clear(timerOff)
 		m.notCrashed("")
-		m.wasReset()
+		m.checkpointAfterReset()
 	case GuestCrashed:
 		m.crashed(ev)
 	}
 	return false
 }
 
-// observeVMResult handles the result of finding, launching, checking, freeing or ending the VM. It
-// reports whether the state is to see it.
-func (m *Machine) observeVMResult(ev Event) bool {
+// observeQEMUResult handles the result of finding, launching, checking or ending QEMU, or of
+// freeing it from COLO. It reports whether the state's handler is to see the result.
+func (m *Machine) observeQEMUResult(ev Event) bool {
 	switch ev := ev.(type) {
 	case VMFound:
 		if !takeResult(&m.vm.finding, ev.Op) {
@@ -96,7 +101,7 @@ func (m *Machine) observeVMResult(ev Event) bool {
 				m.cfg.Identity.Cut() // replication has ended with the earlier colod
 			}
 		}
-		m.sendStatus() // until now this node reported that it may have a VM
+		m.sendStatus() // until now this host reported that it may have a QEMU
 	case VMLaunched:
 		if !takeResult(&m.vm.launching, ev.Op) {
 			return false
@@ -122,14 +127,14 @@ func (m *Machine) observeVMResult(ev Event) bool {
 			return false
 		}
 		if ev.Err != "" && (!ev.Lost || m.vm.poweredOff.VM == m.vm.id && m.vm.id != 0) {
-			m.notFreed(ev.Err)
+			m.retryFree(ev.Err)
 			return false
 		}
 		m.vm.slow = slowness{}
 		if ev.Err == "" {
-			m.vm.paused = false // the end of COLO resumes the guest, whoever paused it
+			m.vm.paused = false // the end of COLO resumes the VM, whoever paused it
 			if m.vm.resumeWhenFreed {
-				m.vm.resume() // in case it did not
+				m.vm.resume() // in case the end of COLO did not resume the VM
 			}
 		}
 	case VMGone:
@@ -143,18 +148,18 @@ func (m *Machine) observeVMResult(ev Event) bool {
 	return true
 }
 
-// observeControlResult handles the result of pausing, resuming or resetting the guest.
+// observeControlResult handles the result of pausing, resuming or resetting the VM.
 func (m *Machine) observeControlResult(ev Event) {
 	switch ev := ev.(type) {
 	case VMPaused:
 		if takeResult(&m.planner.pausing, ev.Op) {
 			m.planner.handlePause(ev)
 		} else if takeResult(&m.vm.pausing, ev.Op) {
-			m.paused(ev)
+			m.handlePauseResult(ev)
 		}
 	case VMContinued:
 		if takeResult(&m.vm.resuming, ev.Op) {
-			m.continued(ev)
+			m.handleResumeResult(ev)
 			m.checkpointNow()
 		}
 	case VMReset:
@@ -166,9 +171,10 @@ func (m *Machine) observeControlResult(ev Event) {
 		case ev.Err != "":
 			m.notRebooted(ev.Err)
 		case m.vm.paused && m.vm.halt.why != "" && !m.vm.keepPaused:
-			m.vm.resume() // QEMU does not resume a stopped VM when it resets it
+			m.vm.resume() // QEMU does not resume a paused VM at a reset
 		}
 	}
 }
 
+// suspendedToRAM is the reason that is shown while the VM is suspended.
 const suspendedToRAM = "the VM has suspended itself to RAM; no checkpoint is taken until it wakes up, because QEMU would lose its state"

@@ -5,10 +5,10 @@ import (
 	"colod/internal/wiretext"
 )
 
-// Op is an operator's wish.
+// Op is an operation on a VM that an operator can request. An Ask carries it to the machine.
 type Op string
 
-// The wishes.
+// The operations.
 const (
 	OpProtect    Op = "protect"
 	OpCheckpoint Op = "checkpoint"
@@ -16,39 +16,48 @@ const (
 	OpStop       Op = "stop"
 	OpStart      Op = "start"
 
-	OpReboot      Op = "reboot"      // reset the guest
-	OpPause       Op = "pause"       // let it stand still
-	OpCont        Op = "cont"        // let it go on
-	OpDelete      Op = "delete"      // end it for good
-	OpMigrate     Op = "migrate"     // give a node a role
-	OpSwitchover  Op = "switchover"  // exchange the roles, planned
-	OpMaintenance Op = "maintenance" // hold what happens by itself, or no longer
-	OpForce       Op = "force"       // speak without having won the record
-	OpHandover    Op = "handover"    // give the guest to another node, as this host ends
-	OpAlone       Op = "alone"       // give the secondary up
-	OpRelease     Op = "release"     // let the guest's VM go, which runs on without colod
-	OpAdopt       Op = "adopt"       // take the VM that runs the guest here without colod
+	OpReboot      Op = "reboot"      // reset the VM
+	OpPause       Op = "pause"       // pause the VM
+	OpCont        Op = "cont"        // resume the VM
+	OpDelete      Op = "delete"      // shut the VM down for good
+	OpMigrate     Op = "migrate"     // make a host the primary or the secondary
+	OpSwitchover  Op = "switchover"  // exchange primary and secondary in a planned way
+	OpMaintenance Op = "maintenance" // begin or end maintenance
+	OpForce       Op = "force"       // become the primary without winning the ownership record
+	OpHandover    Op = "handover"    // move the VM away, because this host shuts down
+	OpAlone       Op = "alone"       // give the secondary up, and run unprotected
+	OpRelease     Op = "release"     // let the VM's QEMU keep running without colod
+	OpAdopt       Op = "adopt"       // take control of a QEMU that runs the VM without colod
 )
 
-// Ops are all wishes.
+// Ops lists all operations.
 var Ops []Op
 
-// operation is all that the rest of the machine has to know of a wish. A new one is its name above, its row below, and a file of its own.
+// operation is all that the rest of the machine has to know of an Op. A new operation needs a
+// constant above, a row in the table below, and a file of its own.
 type operation struct {
 	op          Op
-	text, fault string // for the operators' document: what happens, and what follows if something fails in the middle
-	api         string // for the API's: what POST /v1/pairs/{name}/OP does; "" for a wish without this route
+	text, fault string // for the manual: what happens, and what follows if a step fails
+	// api says what POST /v1/pairs/{name}/OP does, for the API's reference; "" if there is no such
+	// route.
+	api string
 
-	ask        func(*Machine, Ask) string // takes it in, or says why not
-	done, lost []State                    // a move to one of them fulfils a wish that waits, or defeats it
-	settles    bool                       // it is answered when Stopped is settled; all others Stopped defeats
-	// step sees the events first while the plan is the wish's, and reports whether that was all. nil: the states know of it.
+	ask func(*Machine, Ask) string // accepts the request, or returns why not
+	// Entering a state in done fulfils a pending request, and entering a state in lost fails it.
+	done, lost []State
+	// settles says that a pending request is answered when Stopped has settled. Without it,
+	// entering Stopped fails the request.
+	settles bool
+	// step gets each event before the state's handler, while the planner carries this operation
+	// out. It reports whether it has consumed the event. If step is nil, the states' handlers know
+	// the operation themselves.
 	step func(*planner, Event) bool
 }
 
 var operations []operation
 
-// init makes the table: the methods in it look into it, which a variable's own value must not.
+// init fills the table. An initializer of the variable would be an initialization cycle, because
+// the methods in the table read the table.
 func init() {
 	operations = []operation{
 		{op: OpProtect, ask: (*Machine).askProtect, done: []State{Protected}, lost: []State{Solo, Standby, Fenced, Idle},
@@ -128,7 +137,8 @@ func init() {
 	}
 }
 
-// API describes the wish's route, POST /v1/pairs/{name}/OP; "": it has none.
+// API describes the operation's route, POST /v1/pairs/{name}/OP. It returns "" if there is no
+// route.
 func (op Op) API() string {
 	if o := operationOf(op); o != nil {
 		return o.api
@@ -136,7 +146,7 @@ func (op Op) API() string {
 	return ""
 }
 
-// operationOf is the row of a wish; nil if there is none of that name.
+// operationOf returns the table's row for op, or nil if op is unknown.
 func operationOf(op Op) *operation {
 	for i := range operations {
 		if operations[i].op == op {

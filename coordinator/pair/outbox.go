@@ -1,6 +1,7 @@
 package pair
 
-// outbox collects the actions of one Step, and numbers the operations that have a result.
+// outbox collects the actions of one Step. It also numbers the actions that have a result. The
+// result repeats that operation number, so that a late result of an earlier action can be ignored.
 type outbox struct {
 	actions []Action
 	lastOp  uint64

@@ -2,15 +2,18 @@ package pair
 
 import "time"
 
-// The guest is stopped and continued here by its operator's wish, and reset.
+// This file handles an operator's requests to pause, resume and reset the VM. It also follows what
+// others do to the VM: a migration by another program, and a power-off that may be part of a
+// reboot.
 
+// askPause handles a request to pause the VM. It returns why it cannot, or "".
 func (m *Machine) askPause(a Ask) string {
 	switch {
 	case m.role == Speaker && (m.state == Solo || m.state == Protected || m.state == Checkpointing || m.state == Syncing):
 		switch {
 		case m.clock.isSet(timerGrace):
 			return beingShutDown
-		case m.vm.paused && !m.syncing.controlsVM():
+		case m.vm.paused && !m.syncing.mayPauseVM():
 			m.vm.keepPaused = true
 			m.requests.reply(a, "")
 			m.sendStatus()
@@ -31,8 +34,8 @@ func (m *Machine) askPause(a Ask) string {
 	return ""
 }
 
-// pauseNow stops the guest if that is wished for, in a state in which nothing
-// else would make it run again.
+// pauseNow pauses the VM if an operator wants it paused. It does so only in a state in which
+// nothing else would resume the VM.
 func (m *Machine) pauseNow() {
 	if m.vm.keepPaused && !m.vm.paused && m.vm.pausing == 0 && m.role == Speaker && m.unusable == "" &&
 		(m.state == Solo || m.state == Protected && m.planner.step == planNone) {
@@ -41,8 +44,8 @@ func (m *Machine) pauseNow() {
 	}
 }
 
-// paused is the result of pauseNow.
-func (m *Machine) paused(ev VMPaused) {
+// handlePauseResult handles the result of pauseNow.
+func (m *Machine) handlePauseResult(ev VMPaused) {
 	if ev.Err != "" {
 		m.vm.keepPaused = false
 		m.out.warn("the VM cannot be paused: " + ev.Err)
@@ -55,6 +58,7 @@ func (m *Machine) paused(ev VMPaused) {
 	m.sendStatus()
 }
 
+// askCont handles a request to resume the VM. It returns why it cannot, or "".
 func (m *Machine) askCont(a Ask) string {
 	switch {
 	case m.role == Speaker && (m.state == Solo || m.state == Protected || m.state == Checkpointing || m.state == Syncing):
@@ -77,8 +81,8 @@ func (m *Machine) askCont(a Ask) string {
 	return ""
 }
 
-// continued is the result of cont; RESUME may have come before.
-func (m *Machine) continued(ev VMContinued) {
+// handleResumeResult handles the result of ContVM. QEMU's event RESUME may have arrived before.
+func (m *Machine) handleResumeResult(ev VMContinued) {
 	if ev.Err != "" {
 		m.out.warn("the VM cannot be resumed: " + ev.Err)
 		m.requests.answer(OpCont, "the VM cannot be resumed: "+ev.Err)
@@ -89,14 +93,14 @@ func (m *Machine) continued(ev VMContinued) {
 	m.sendStatus()
 }
 
-// resumed: a guest that somebody had stopped runs again. A checkpoint puts
-// both guests together.
+// resumed notes that a paused VM runs again. A protected primary then takes a checkpoint, which
+// makes both copies equal.
 func (m *Machine) resumed() {
 	if !m.vm.paused {
 		return
 	}
 	m.vm.paused = false
-	m.vm.keepPaused = m.vm.keepPaused && m.syncing.controlsVM()
+	m.vm.keepPaused = m.vm.keepPaused && m.syncing.mayPauseVM()
 	switch {
 	case m.role != Speaker:
 	case m.state == Protected || m.state == Checkpointing:
@@ -106,20 +110,22 @@ func (m *Machine) resumed() {
 	}
 }
 
-// Paused reports whether the guest here stands still because somebody stopped it. QEMU itself does so at the end of the first copy.
+// Paused reports whether somebody has paused the VM here. The pause of a switchover does not count,
+// nor does the pause that QEMU itself makes at the end of the first copy.
 func (m *Machine) Paused() bool {
 	byQEMU := m.state == Syncing && !m.vm.keepPaused && !m.vm.halt.paused
 	return m.vm.id != 0 && m.vm.paused && m.state != Switching && !byQEMU
 }
 
-// HeldStill reports whether an operator wants the guest to stand still, whoever runs it.
+// HeldStill reports whether an operator wants the VM paused, on whichever host it runs.
 func (m *Machine) HeldStill() bool { return m.vm.keepPaused }
 
+// askReboot handles a request to reset the VM. It returns why it cannot, or "".
 func (m *Machine) askReboot(a Ask) string {
 	switch {
 	case m.role == Speaker && m.vm.id != 0 && (m.state == Solo || m.state == Protected || m.state == Checkpointing || m.state == Syncing):
 		m.requests.add(a)
-		m.crash.reboots = nil // somebody looks after it
+		m.crash.reboots = nil // an operator has stepped in, so earlier reboots no longer count
 		if m.vm.resetting == 0 {
 			m.vm.resetting = m.out.newOp()
 			m.out.emit(ResetVM{Op: m.vm.resetting})
@@ -132,9 +138,9 @@ func (m *Machine) askReboot(a Ask) string {
 	return ""
 }
 
-// wasReset: the guest restarts within its VM; the secondary's does not, until
-// it is made a copy again.
-func (m *Machine) wasReset() {
+// checkpointAfterReset asks for a checkpoint after the VM was reset within its QEMU. The secondary
+// is not reset with the primary, and follows only through that checkpoint.
+func (m *Machine) checkpointAfterReset() {
 	switch {
 	case m.role != Speaker:
 	case m.state == Protected || m.state == Checkpointing:
@@ -147,8 +153,8 @@ func (m *Machine) wasReset() {
 // reasonReset is the reason of the checkpoint after a reset.
 const reasonReset = "reset"
 
-// migrating follows a migration that somebody else has started.
-func (m *Machine) migrating(ev VMMigration) {
+// followMigration follows a migration that another program has started.
+func (m *Machine) followMigration(ev VMMigration) {
 	const away = "another program is migrating the VM"
 	switch ev.Status {
 	case "completed":
@@ -177,7 +183,8 @@ func (m *Machine) migrating(ev VMMigration) {
 	}
 }
 
-// guestLeft: the guest runs elsewhere, out of colod's hands.
+// guestLeft enters Stopped, because another program has migrated the VM to where colod does not
+// control it.
 func (m *Machine) guestLeft() {
 	m.vm.migratedAway = false
 	m.wish.cancel()
@@ -191,13 +198,15 @@ func (m *Machine) guestLeft() {
 	}
 }
 
-// offWait is how long a guest that has switched itself off may be reset by whoever started its VM. libvirt does so for a reboot,
-// as soon as it hears of the end.
+// offWait is how long colod waits, after the VM has switched itself off, for the program that
+// started QEMU to reset the VM. libvirt does so for a reboot, as soon as it learns of the
+// power-off.
 const offWait = 10 * time.Second
 
-// maybeReboot reports whether the guest's end is not to be believed as yet. libvirt has a guest reboot by its power button, and resets
-// the VM, which stays, when the guest has switched itself off.
-func (m *Machine) maybeReboot(ev VMShutdown) bool {
+// awaitReset reports whether the VM's power-off may be part of a reboot, and if so starts to wait
+// for the reset. libvirt reboots a VM by pressing its power button. When the VM has switched itself
+// off, QEMU keeps running, and libvirt resets the VM.
+func (m *Machine) awaitReset(ev VMShutdown) bool {
 	if !ev.Stays || !ev.Planned || m.role != Speaker || m.clock.isSet(timerGrace) || m.vm.poweredOff.VM == ev.VM {
 		return false
 	}
@@ -206,8 +215,8 @@ func (m *Machine) maybeReboot(ev VMShutdown) bool {
 	return true
 }
 
-// switchedOff: the guest has switched itself off, and is not reset.
-func (m *Machine) switchedOff() {
+// finishPowerOff treats the VM's power-off as a shutdown, because no reset has followed.
+func (m *Machine) finishPowerOff() {
 	ev := m.vm.poweredOff
 	m.vm.poweredOff = VMShutdown{}
 	m.clock.clear(timerOff)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestPauseDuringCopy: QEMU stops and resumes the guest at the end of a copy. That neither fulfils
+// TestPauseDuringCopy: QEMU stops and resumes the VM at the end of a copy. That neither fulfils
 // an operator's pause nor ends it.
 func TestPauseDuringCopy(t *testing.T) {
 	const ask, stop, resume = "event a Ask ID=9 Op=pause; settle;", "event a VMStopped;", "event a VMResumed;"

@@ -2,8 +2,12 @@ package pair
 
 import "time"
 
-// Partner is the other node of the present session, or else of the record
-// (its speaker if that is not this node, else its standby), or "".
+// This file has the machine's exported view of the other hosts, and the part of Machine.observe
+// that handles their messages. peerset.go stores what is known about each host.
+
+// Partner returns the other host of the present session. Without a session it returns the primary
+// of the ownership record, or the record's secondary if this host is the primary. It returns "" if
+// there is no such host.
 func (m *Machine) Partner() string {
 	switch {
 	case m.session != "":
@@ -16,11 +20,11 @@ func (m *Machine) Partner() string {
 	return m.owner.Record.Standby
 }
 
-// PeerUp reports whether the node answers.
+// PeerUp reports whether the named host is connected.
 func (m *Machine) PeerUp(name string) bool { return m.peers.isUp(name) }
 
-// PeerStatus is what the node said last of itself over the present
-// connection, or nil.
+// PeerStatus returns the last status that the named host has sent over the present connection, or
+// nil.
 func (m *Machine) PeerStatus(name string) *Status {
 	s := m.peers.lastStatus(name)
 	if s == nil {
@@ -30,17 +34,19 @@ func (m *Machine) PeerStatus(name string) *Status {
 	return &c
 }
 
-// Peers are the names of all nodes known here, those of the pair's list first.
+// Peers returns the names of all other hosts that are known here, those of the VM's list first.
 func (m *Machine) Peers() []string { return append([]string(nil), m.peers.order...) }
 
-// observeMessage handles what a message means in every state, and reports whether the state is to
-// see it. Messages of a session count only from its other node.
+// observeMessage handles what a message means in every state, and reports whether the state's
+// handler is to see the message. Messages of a session count only if they come from the session's
+// other host.
 func (m *Machine) observeMessage(ev Received) bool {
 	switch msg := ev.Msg.(type) {
 	case Status:
 		m.observeStatus(ev.From, msg)
 	case Request:
-		// Another node's operator: as if asked here, with nobody to answer.
+		// An operator has asked on another host. The request is handled like a local one, but the
+		// answer goes to that host.
 		m.dispatch(Ask{
 			from: ev.From, Op: msg.Op, Grace: time.Duration(msg.GraceMS) * time.Millisecond,
 			Target: msg.Target, Role: msg.Role, On: msg.On, Force: msg.Force, Wished: msg.Wished,
@@ -54,7 +60,7 @@ func (m *Machine) observeMessage(ev Received) bool {
 			return true
 		}
 		if m.claiming.planned && ev.From == m.claiming.node && (m.state == Claiming || m.state == Promoting || m.state == Solo) {
-			return false // that is what is being done
+			return false // this host is already carrying that takeover out
 		}
 		m.peers.refuse(ev.From, msg.Session, "host "+m.cfg.Self+" is "+m.state.Word()+": "+m.reason)
 		return false
@@ -74,13 +80,13 @@ func (m *Machine) observeMessage(ev Received) bool {
 	return true
 }
 
-// restarted says that the node's colod is a new process: what it held for
-// the session is gone.
+// restarted is the internal event that another host's colod is a new process, which has lost all
+// state of the session.
 type restarted struct{ peer string }
 
 func (restarted) isEvent() {}
 
-// observeStatus stores another node's status, and acts on what has changed.
+// observeStatus stores another host's status, and acts on what has changed.
 func (m *Machine) observeStatus(from string, msg Status) {
 	change := m.peers.storeStatus(from, &msg)
 	if from == m.with && m.role == Secondary && (m.state == Protected || m.state == Checkpointing) {

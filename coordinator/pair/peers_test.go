@@ -7,7 +7,7 @@ import (
 	"colod/coordinator/arbiter"
 )
 
-// standby makes a machine that is a standby of a, and ready.
+// standby makes a machine that is ready to run a secondary for host a.
 func standby(t *testing.T) *Machine {
 	t.Helper()
 	m := New(Config{Pair: "g", Self: "b", Peers: []string{"a", "c"}, Strict: true})
@@ -36,8 +36,8 @@ func sent[M Message](acts []Action) map[string]M {
 	return got
 }
 
-// TestPrepareOfAnotherThanTheSpeaker: who is not the record's speaker gets no
-// secondary, however new it says the record is.
+// TestPrepareOfAnotherThanTheSpeaker: a host that the record does not name as the primary gets no
+// secondary, however new a record it reports.
 func TestPrepareOfAnotherThanTheSpeaker(t *testing.T) {
 	m := standby(t)
 	acts := m.Step(Received{From: "c", Msg: Prepare{Session: "c-1", Generation: 3}})
@@ -56,7 +56,7 @@ func TestPrepareOfAnotherThanTheSpeaker(t *testing.T) {
 	if m.State() != Syncing || m.Partner() != "a" {
 		t.Fatalf("the speaker is refused: %v", acts)
 	}
-	// Another one's messages do not count in the session, nor does its loss.
+	// Neither the messages nor the loss of a third host count in the session.
 	m.Step(VMLaunched{Op: m.vm.launching})
 	if acts := m.Step(Received{From: "a", Msg: Prepare{Session: "a-1", Generation: 4}}); len(sent[Prepared](acts)) != 1 {
 		t.Fatalf("the same request again: %v", acts)
@@ -72,7 +72,7 @@ func TestPrepareOfAnotherThanTheSpeaker(t *testing.T) {
 	}
 }
 
-// TestPrepareWithoutArbiter: a node that cannot read the record could not
+// TestPrepareWithoutArbiter: a host that cannot read the record could not
 // take over, so it does not become a secondary.
 func TestPrepareWithoutArbiter(t *testing.T) {
 	m := standby(t)
@@ -83,7 +83,7 @@ func TestPrepareWithoutArbiter(t *testing.T) {
 	}
 }
 
-// TestWishOfAnotherNode: the speaker answers the node that passed it on.
+// TestWishOfAnotherNode: the primary answers the host that has forwarded a request.
 func TestWishOfAnotherNode(t *testing.T) {
 	m := standby(t)
 	acts := m.Step(Ask{ID: 7, Op: OpMigrate, Target: "c", Role: Speaker})
@@ -102,7 +102,8 @@ func TestWishOfAnotherNode(t *testing.T) {
 	}
 }
 
-// TestNodeOfOneCard: a node whose colod protects one network card takes the guest for another one; the reason that people see is the true one.
+// TestNodeOfOneCard: a colod that protects only one network card refuses the VM as configured
+// differently. People are shown the true reason.
 func TestNodeOfOneCard(t *testing.T) {
 	m := standby(t)
 	m.cfg.Cards, m.with = 2, "a"

@@ -11,39 +11,40 @@ import (
 	"colod/internal/wiretext"
 )
 
-// peerSet tracks the other nodes: those of the pair's list, and others that the record or a choice
-// has named. It is in this package because it reads Status, whose declaration is released here.
+// peerSet tracks the other hosts: those of the VM's list, and others that the ownership record or
+// the choice of a secondary has named. It is in this package because it reads Status, whose
+// declaration is released here.
 type peerSet struct {
 	cfg   *Config
 	out   *outbox
 	clock *clock
 	owner *ownership.Tracker
 
-	order []string // the pair's list first, then the others as they were learned
-	by    map[string]*peerNode
+	order []string // the VM's list first, then the other hosts as they became known
+	by    map[string]*peerHost
 
-	// What the last status has said of the disks here.
+	// What this host's last status has reported about its own disks.
 	toldLost       string
 	toldGeneration uint64
 	toldIdentity   *identity.Report
 }
 
-// peerNode is what is known about one other node.
-type peerNode struct {
+// peerHost is what is known about one other host.
+type peerHost struct {
 	up     bool
-	status *Status       // the last one on the present connection; nil before the first
+	status *Status       // the last status on the present connection; nil before the first
 	at     time.Duration // when the status arrived
 	boot   uint64        // identifies the run of its colod; kept between connections
-	rival  bool          // it was a rival when it was lost or restarted; see isRival
+	rival  bool          // the host was a rival when it was lost or restarted; see isRival
 }
 
-// ensure returns the node of that name, and adds it if it is new.
-func (ps *peerSet) ensure(name string) *peerNode {
+// ensure returns the host of that name, and adds it if it is new.
+func (ps *peerSet) ensure(name string) *peerHost {
 	n := ps.by[name]
 	if n == nil {
-		n = &peerNode{}
+		n = &peerHost{}
 		if ps.by == nil {
-			ps.by = map[string]*peerNode{}
+			ps.by = map[string]*peerHost{}
 		}
 		ps.by[name] = n
 		ps.order = append(ps.order, name)
@@ -51,14 +52,14 @@ func (ps *peerSet) ensure(name string) *peerNode {
 	return n
 }
 
-// statusChange is what a node's status shows in comparison with its previous one.
+// statusChange is what a host's status shows in comparison with its previous one.
 type statusChange struct {
 	restarted        bool // its colod is a new process
-	restartedWhileUp bool // ... and the node was not seen as lost in between
+	restartedWhileUp bool // ... and the host was not seen as lost in between
 	becameReady      bool // it would run a secondary now, and did not report that before
 }
 
-// storeStatus stores a node's status, and warns once if the node uses another arbiter.
+// storeStatus stores a host's status, and warns once if the host uses another witness.
 func (ps *peerSet) storeStatus(name string, s *Status) statusChange {
 	p := ps.ensure(name)
 	change := statusChange{
@@ -70,7 +71,8 @@ func (ps *peerSet) storeStatus(name string, s *Status) statusChange {
 	wasStranger, wasRival := ps.isStranger(name), p.rival || ps.isRival(name)
 	p.boot, p.status, p.at = s.Boot, s, ps.clock.now
 	ps.cfg.Identity.Hear(name, s.Identity)
-	// A colod that is starting does not know its arbiter, record or VM yet, so it stays a rival.
+	// A colod that is starting does not know its witness, ownership record or QEMU yet, so its host
+	// stays a rival.
 	starting := s.Arbiter == "" || s.State == Idle && s.Generation == 0 && !s.HasVM
 	p.rival = wasRival && starting && s.Waives && s.Arbiter != ps.owner.Arbiter
 	if !wasStranger && ps.isStranger(name) {
@@ -79,7 +81,7 @@ func (ps *peerSet) storeStatus(name string, s *Status) statusChange {
 	return change
 }
 
-// anyStaysUp reports whether a node is connected whose host is not known to be shutting down.
+// anyStaysUp reports whether any connected host is not known to be shutting down.
 func (ps *peerSet) anyStaysUp() bool {
 	for _, p := range ps.by {
 		if p.up && (p.status == nil || !p.status.HostEnds) {
@@ -89,14 +91,15 @@ func (ps *peerSet) anyStaysUp() bool {
 	return false
 }
 
-// markDown forgets the status of a node that is lost, but not that it was a rival.
+// markDown forgets the status of a host that is lost, but not that it was a rival.
 func (ps *peerSet) markDown(name string) {
 	p := ps.ensure(name)
 	p.rival = p.rival || ps.isRival(name)
 	p.up, p.status = false, nil
 }
 
-// anyReportsHigherGeneration is like knowsNewerRecord, but also counts nodes of another arbiter.
+// anyReportsHigherGeneration is like knowsNewerRecord, but also counts hosts that use another
+// witness.
 func (ps *peerSet) anyReportsHigherGeneration() bool {
 	for _, p := range ps.by {
 		if p.status != nil && p.status.Generation > ps.owner.Record.Generation {
@@ -106,13 +109,13 @@ func (ps *peerSet) anyReportsHigherGeneration() bool {
 	return false
 }
 
-// isUp reports whether the node is connected.
+// isUp reports whether the host is connected.
 func (ps *peerSet) isUp(name string) bool {
 	n := ps.by[name]
 	return n != nil && n.up
 }
 
-// lastStatus returns the node's last status on the present connection, or nil.
+// lastStatus returns the host's last status on the present connection, or nil.
 func (ps *peerSet) lastStatus(name string) *Status {
 	if n := ps.by[name]; n != nil {
 		return n.status
@@ -120,14 +123,14 @@ func (ps *peerSet) lastStatus(name string) *Status {
 	return nil
 }
 
-// send sends a message if the node is connected.
+// send sends a message if the host is connected.
 func (ps *peerSet) send(to string, msg Message) {
 	if ps.isUp(to) {
 		ps.out.emit(Send{To: to, Msg: msg})
 	}
 }
 
-// refuse refuses the node's request for a session.
+// refuse refuses the host's request for a session.
 func (ps *peerSet) refuse(to, session, why string) {
 	ps.send(to, Refused{Session: session, Reason: clip(why), Cause: CauseOther})
 }
@@ -137,13 +140,13 @@ func (ps *peerSet) refuseAsDrained(to, session string) {
 	ps.send(to, Refused{Session: session, Reason: wiretext.ExplainDrained(ps.cfg.Self), Cause: CauseDrained})
 }
 
-// listNodes returns the names of all known nodes, this one first.
-func (ps *peerSet) listNodes() string {
+// listHosts returns the names of all known hosts as text, this host first.
+func (ps *peerSet) listHosts() string {
 	return strings.Join(append([]string{ps.cfg.Self}, ps.order...), ", ")
 }
 
-// newestGeneration returns the highest generation of the record that this node or a connected one
-// knows.
+// newestGeneration returns the highest generation of the ownership record that this host knows, or
+// a connected host with the same witness.
 func (ps *peerSet) newestGeneration() uint64 {
 	gen := ps.owner.Record.Generation
 	for _, name := range ps.order {
@@ -154,7 +157,8 @@ func (ps *peerSet) newestGeneration() uint64 {
 	return gen
 }
 
-// knowsNewerRecord reports whether a connected node knows a newer record than this one.
+// knowsNewerRecord reports whether a connected host knows a newer ownership record than this host
+// does.
 func (ps *peerSet) knowsNewerRecord() bool { return ps.newestGeneration() > ps.owner.Record.Generation }
 
 // isServing reports whether a status is that of a primary whose output reaches clients.
@@ -162,19 +166,20 @@ func (ps *peerSet) isServing(s Status) bool {
 	return s.Role == Speaker && s.State != Promoting && s.State != Claiming && s.Generation >= ps.owner.Record.Generation
 }
 
-// servesBy reports whether the primary of r is connected, runs the guest by that generation, and
-// keeps a history of its disks.
-func (ps *peerSet) servesBy(r arbiter.Record) bool {
+// isPrimaryServing reports whether the primary that r names is connected, serves clients under the
+// generation of r, and keeps a history of its disks.
+func (ps *peerSet) isPrimaryServing(r arbiter.Record) bool {
 	s := ps.lastStatus(r.Speaker)
 	return s != nil && s.HasVM && s.Identity != nil && s.Arbiter == ps.owner.Arbiter && s.Generation == r.Generation && !r.Ended && ps.isServing(*s)
 }
 
-// haveAllReported reports whether each node of the pair's list has said which record it knows.
+// haveAllReported reports whether each host of the VM's list has sent a status, and so has reported
+// which ownership record it knows.
 func (ps *peerSet) haveAllReported() bool {
 	return !slices.ContainsFunc(ps.cfg.Peers, func(name string) bool { return ps.lastStatus(name) == nil })
 }
 
-// findNewerPrimary returns a connected node that runs the guest by a newer record, or "".
+// findNewerPrimary returns a connected host that runs the VM by a newer record, or "".
 func (ps *peerSet) findNewerPrimary() string {
 	for _, name := range ps.order {
 		if s := ps.lastStatus(name); s != nil && s.HasVM && s.Generation > ps.owner.Record.Generation && s.Arbiter == ps.owner.Arbiter && ps.isServing(*s) {
@@ -184,7 +189,7 @@ func (ps *peerSet) findNewerPrimary() string {
 	return ""
 }
 
-// findVMHolder returns a connected node that has a VM of the guest, or "".
+// findVMHolder returns a connected host that has a QEMU for the VM, or "".
 func (ps *peerSet) findVMHolder() string {
 	for _, name := range ps.order {
 		if s := ps.lastStatus(name); s != nil && s.HasVM {
@@ -194,7 +199,7 @@ func (ps *peerSet) findVMHolder() string {
 	return ""
 }
 
-// findPrimary returns a connected node that runs the guest as the primary, or "".
+// findPrimary returns a connected host that runs the VM as the primary, or "".
 func (ps *peerSet) findPrimary() string {
 	for _, name := range ps.order {
 		if s := ps.lastStatus(name); s != nil && s.HasVM && s.Role == Speaker {
@@ -204,13 +209,13 @@ func (ps *peerSet) findPrimary() string {
 	return ""
 }
 
-// hasNoVM reports whether the node has no VM and is not about to start one.
+// hasNoVM reports whether the host has reported that it has no QEMU and is not about to start one.
 func (ps *peerSet) hasNoVM(name string) bool {
 	p := ps.lastStatus(name)
 	return p != nil && !p.HasVM && (p.State == Standby || p.State == Idle || p.State == Stopped)
 }
 
-// explainRunningGuest names a connected node that has the guest or is starting it. It returns "" if
+// explainRunningGuest names a connected host that has the VM or is starting it. It returns "" if
 // there is none.
 func (ps *peerSet) explainRunningGuest() string {
 	for _, name := range ps.order {
@@ -221,7 +226,7 @@ func (ps *peerSet) explainRunningGuest() string {
 	return ""
 }
 
-// listReady returns the nodes that would run a secondary, in the order of the pair's list.
+// listReady returns the hosts that would run a secondary, in the order of the VM's list.
 func (ps *peerSet) listReady() []string {
 	var names []string
 	for _, name := range ps.order {
@@ -232,7 +237,7 @@ func (ps *peerSet) listReady() []string {
 	return names
 }
 
-// explainNoneReady returns for each node why it cannot run a secondary.
+// explainNoneReady returns for each host why it cannot run a secondary.
 func (ps *peerSet) explainNoneReady() string {
 	var why []string
 	for _, name := range ps.order {
@@ -244,7 +249,7 @@ func (ps *peerSet) explainNoneReady() string {
 	return strings.Join(why, "; ")
 }
 
-// explainNotReady returns why the node cannot run a secondary.
+// explainNotReady returns why the host cannot run a secondary.
 func (ps *peerSet) explainNotReady(name string) string {
 	switch p := ps.ensure(name); {
 	case !p.up:
@@ -264,7 +269,7 @@ func (ps *peerSet) explainNotReady(name string) string {
 	}
 }
 
-// listUnreachable returns the nodes on which clients would not reach the guest.
+// listUnreachable returns the hosts on which clients would not reach the VM.
 func (ps *peerSet) listUnreachable() (names []string) {
 	for _, name := range ps.order {
 		if s := ps.lastStatus(name); s != nil && s.NetworkLost > 0 {
@@ -274,7 +279,8 @@ func (ps *peerSet) listUnreachable() (names []string) {
 	return names
 }
 
-// reportedCrash returns how the secondary's guest has crashed according to the node, or "".
+// reportedCrash returns how the operating system of the secondary has crashed according to the
+// host's status, or "".
 func (ps *peerSet) reportedCrash(node string) CrashKind {
 	if s := ps.lastStatus(node); s != nil {
 		return CrashKind(s.CopyCrashed)

@@ -9,7 +9,7 @@ import (
 	"colod/internal/site/identity"
 )
 
-// newPeerSet returns the peers of node a, which knows generation 5 of arbiter x. Node b is connected.
+// newPeerSet returns the peers of host a, which knows generation 5 of witness x. Host b is connected.
 func newPeerSet() *peerSet {
 	owner := ownership.New("g", "a", identity.New(identity.Options{}))
 	owner.Arbiter = "x"
@@ -67,7 +67,7 @@ func TestPeerSetReportsChanges(t *testing.T) {
 	}
 }
 
-// TestLostRivalStillCounts: it may still run the guest, until it reports that it does not.
+// TestLostRivalStillCounts: a lost rival may still run the VM, until it reports that it does not.
 func TestLostRivalStillCounts(t *testing.T) {
 	ps := newPeerSet()
 	ps.storeStatus("b", &Status{Arbiter: "y", State: Solo, HasVM: true, Generation: 1, Waives: true})

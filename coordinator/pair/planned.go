@@ -6,22 +6,30 @@ import (
 	"colod/coordinator/arbiter"
 )
 
-// planStep is how far a planned change of roles is, on the speaker.
+// This file has the planned changes of roles, which the primary's host drives. Each runs through
+// some of the steps below.
+//
+// A switchover takes planCheck, planCover, planPause and planGive, and switching.go completes it. A
+// failover takes only planCheck, and then ends the primary's QEMU. A move to a third host takes
+// planChoose, planReach, planLetGo, planFree and planSync, and a switchover follows if that host is
+// to be the primary. release.go describes the steps of a release.
+
+// planStep is the step that a planned change of roles has reached on the primary.
 type planStep uint8
 
 const (
 	planNone   planStep = iota
-	planChoose          // whether the target can run the secondary is being asked
-	planReach           // whether this node reaches the arbiter is being looked at
-	planLetGo           // the record is being written without the present secondary
-	planFree            // the VM is being freed from the present secondary
-	planSync            // the target is becoming the secondary
-	planCheck           // whether both nodes reach the arbiter is being looked at
-	planCover           // the checkpoint right before the exchange
-	planPause           // the VM is being stopped
+	planChoose          // checking that the target can run the secondary
+	planReach           // checking that this host reaches the witness
+	planLetGo           // writing the ownership record without the present secondary
+	planFree            // freeing QEMU from COLO with the present secondary
+	planSync            // copying the VM to the target
+	planCheck           // checking that both hosts reach the witness
+	planCover           // taking the last checkpoint before the switchover
+	planPause           // pausing the VM
 	planGive            // the secondary has been asked to take over
-	planUnbind          // (release) the guest's network is being made ready to do without colod
-	planRecord          // (release) the record is being written
+	planUnbind          // (release) preparing the VM's network to work without colod
+	planRecord          // (release) writing the ownership record
 )
 
 // planner carries out switchovers, failovers, migrations and releases on the primary, one at a time.
@@ -33,20 +41,22 @@ type planner struct {
 // plan is the planned change of roles under way.
 type plan struct {
 	step      planStep
-	op        Op     // the wish that it fulfils
-	target    string // the node that gets a role
-	role      Role   // the role that it gets
-	why       string // what has begun it, if nobody has asked for it
-	pausing   uint64 // of the PauseVM awaited
-	unbinding uint64 // of the Unbind awaited
-	force     bool   // (release) connections may end
-	read      bool   // (planCheck) this node has read the record
-	agreed    bool   // (planCheck) so has the other one
+	op        Op     // the operation that the plan carries out
+	target    string // the host that gets a role
+	role      Role   // the role that the target gets
+	why       string // why colod began the plan itself; "" if an operator asked
+	pausing   uint64 // operation number of the awaited PauseVM
+	unbinding uint64 // operation number of the awaited Unbind
+	force     bool   // (release) clients' connections may break
+	read      bool   // (planCheck) this host has read the record
+	agreed    bool   // (planCheck) the other host has read the record
 }
 
 // reasonSwitch is the reason of the checkpoint before an exchange of roles.
 const reasonSwitch = "switchover"
 
+// askSwitchover handles a request to exchange primary and secondary. It returns why it cannot, or
+// "".
 func (m *Machine) askSwitchover(a Ask) string {
 	switch {
 	case m.role == Speaker && (m.state == Protected || m.state == Checkpointing):
@@ -72,12 +82,12 @@ func (p *planner) beginSwitchover(a Ask, target string) string {
 	}
 	m.requests.add(a)
 	p.plan = plan{op: a.Op, target: target, role: Speaker}
-	p.checkBothNodes()
+	p.checkBothHosts()
 	return ""
 }
 
-// beginFailover asks the secondary's node whether it can take over. The local VM is ended only
-// after it has agreed, because until then it may be the only usable copy.
+// beginFailover asks the secondary's host whether it can take over. The local QEMU is ended only
+// after that host has agreed, because until then it may be the only usable copy.
 func (p *planner) beginFailover(a Ask) string {
 	m := p.m
 	switch {
@@ -97,16 +107,16 @@ func (p *planner) beginFailover(a Ask) string {
 	}
 	m.requests.add(a)
 	p.plan = plan{op: OpFailover, target: m.with, role: Speaker}
-	p.checkBothNodes()
+	p.checkBothHosts()
 	return ""
 }
 
-// failover ends the VM here and lets the secondary take over.
+// failover ends the QEMU here and lets the secondary take over.
 func (m *Machine) failover() {
 	m.planner.plan = plan{}
 	m.clock.clear(timerSwitch)
 	m.endVM()
-	m.peers.send(m.with, HandOver{Session: m.session, Generation: m.owner.Record.Generation, Reason: m.planner.whyGiven("failover")})
+	m.peers.send(m.with, HandOver{Session: m.session, Generation: m.owner.Record.Generation, Reason: m.planner.explainHandover("failover")})
 	m.idle.givenSession = m.session
 	reason := "failover to host " + m.with + " asked for by an operator"
 	if m.handover.on {
@@ -115,8 +125,9 @@ func (m *Machine) failover() {
 	m.orphaned(reason)
 }
 
-// whyGiven tells the other node why it is to take over.
-func (p *planner) whyGiven(how string) string {
+// explainHandover returns the reason for the takeover that is sent to the other host. how names the
+// operation, in case an operator has asked for it.
+func (p *planner) explainHandover(how string) string {
 	m := p.m
 	switch {
 	case m.handover.on:
@@ -127,9 +138,9 @@ func (p *planner) whyGiven(how string) string {
 	return how + " asked for by an operator"
 }
 
-// checkBothNodes checks that both nodes reach the arbiter before the guest is paused or ended.
-// Without the arbiter neither could serve clients afterwards.
-func (p *planner) checkBothNodes() {
+// checkBothHosts checks that both hosts reach the witness before the VM is paused or its QEMU is
+// ended. Without the witness neither host could serve clients afterwards.
+func (p *planner) checkBothHosts() {
 	m := p.m
 	p.step, p.read, p.agreed = planCheck, false, false
 	m.rereadRecord()
@@ -137,7 +148,7 @@ func (p *planner) checkBothNodes() {
 	m.clock.set(timerSwitch, m.cfg.SwitchWait)
 }
 
-// continueIfChecked continues once both nodes have read the record.
+// continueIfChecked continues once both hosts have read the record.
 func (p *planner) continueIfChecked() {
 	m := p.m
 	if p.step == planCheck && p.read && p.agreed {
@@ -192,18 +203,20 @@ func (p *planner) explainObstacle() string {
 	return ""
 }
 
+// askMigrate handles a request to give the host a.Target a role. That needs nothing, a switchover,
+// or a move to a third host. It returns why it cannot, or "".
 func (m *Machine) askMigrate(a Ask) string {
-	speaks := m.role == Speaker && (m.state == Protected || m.state == Checkpointing || m.state == Solo)
+	isServing := m.role == Speaker && (m.state == Protected || m.state == Checkpointing || m.state == Solo)
 	switch {
 	case a.Target == "":
 		return "the host to migrate to is missing"
-	case !speaks && m.role != Speaker && m.requests.forward(a):
+	case !isServing && m.role != Speaker && m.requests.forward(a):
 		m.requests.addForwarded(a)
 		return ""
-	case !speaks:
+	case !isServing:
 		return m.busy()
 	case a.Target == m.cfg.Self && a.Role != Secondary:
-		m.requests.reply(a, "") // it is there
+		m.requests.reply(a, "") // the VM already runs here
 		return ""
 	case a.Target == m.cfg.Self && m.state == Solo:
 		return "there is no secondary that could take over; " + m.state.Describe(m.reason)
@@ -218,7 +231,7 @@ func (m *Machine) askMigrate(a Ask) string {
 	return m.planner.beginMove(a)
 }
 
-// beginMove starts to make another node the secondary. It returns why it cannot, or "".
+// beginMove starts to make another host the secondary. It returns why it cannot, or "".
 func (p *planner) beginMove(a Ask) string {
 	m := p.m
 	if why := p.explainObstacle(); why != "" {
@@ -230,7 +243,7 @@ func (p *planner) beginMove(a Ask) string {
 	known := m.peers.by[a.Target]
 	switch {
 	case known == nil && !m.cfg.Outside:
-		return "host " + a.Target + " is not a host of this VM; its hosts are " + m.peers.listNodes()
+		return "host " + a.Target + " is not a host of this VM; its hosts are " + m.peers.listHosts()
 	case known != nil && !slices.Contains(m.peers.listReady(), a.Target) && !m.cfg.Outside:
 		return m.peers.explainNotReady(a.Target)
 	}
@@ -259,26 +272,26 @@ func (p *planner) handleChoice(ev Chosen) {
 	case p.m.state == Solo:
 		p.syncTarget()
 	default:
-		p.checkArbiter()
+		p.checkWitness()
 	}
 }
 
-// checkArbiter reads the record before any write, because without the arbiter the outcome of a
+// checkWitness reads the record before any write, because without the witness the outcome of a
 // write would be unknown.
-func (p *planner) checkArbiter() {
+func (p *planner) checkWitness() {
 	m := p.m
 	p.step = planReach
 	m.rereadRecord()
 	m.clock.set(timerSwitch, m.cfg.SwitchWait)
 }
 
-// handleRead continues after checkArbiter.
+// handleRead continues after checkWitness.
 func (p *planner) handleRead(ev RecordRead) {
 	if ev.Err != "" {
 		p.abort("the VM stays where it is: the witness cannot be read: " + ev.Err)
 		return
 	}
-	p.m.protectedRecord()
+	p.m.checkRecordProtected()
 	if p.step == planReach {
 		p.m.clock.clear(timerSwitch)
 		p.step = planLetGo
@@ -286,7 +299,7 @@ func (p *planner) handleRead(ev RecordRead) {
 	}
 }
 
-// dropSecondary removes the present secondary from the record. The guest stays protected until that
+// dropSecondary removes the present secondary from the record. The VM stays protected until that
 // is written.
 func (p *planner) dropSecondary() {
 	m := p.m
@@ -303,18 +316,19 @@ func (p *planner) explainDrop() string {
 	return "host " + p.m.with + " is dropped: host " + p.target + " becomes the secondary"
 }
 
-// continueUnprotected continues once the guest runs without the dropped secondary.
+// continueUnprotected continues once the VM runs without the dropped secondary.
 func (p *planner) continueUnprotected() {
 	if p.op == OpRelease {
-		p.m.choice.restore = true // should it not be released after all
+		p.m.choice.restore = true // protect the VM again if the release fails
 		p.unbindNetwork()
 		return
 	}
 	p.syncTarget()
 }
 
-// handleSwap handles the outcome of dropSecondary. While it is unknown, both nodes continue as they
-// are, which is safe under either record. Another swap settles it.
+// handleSwap handles the outcome of dropSecondary. While the outcome is unknown, both hosts
+// continue as they are, which is safe under the old and the new record. Another swap settles the
+// outcome.
 func (p *planner) handleSwap(ev Swapped) {
 	m := p.m
 	alone := m.owner.Record.Speaker == m.cfg.Self && m.owner.Record.Standby == "" && !m.owner.Record.Ended && !m.owner.HasUnconfirmedWrite()
@@ -331,7 +345,7 @@ func (p *planner) handleSwap(ev Swapped) {
 		p.abort("the VM stays where it is: the ownership record cannot be written: " + ev.Err)
 	default:
 		p.abort("the VM stays where it is: the ownership record was changed meanwhile: " + m.owner.Record.String())
-		m.protectedRecord()
+		m.checkRecordProtected()
 	}
 }
 
@@ -356,13 +370,13 @@ func (p *planner) continueProtected() {
 	switch {
 	case p.step != planSync:
 	case p.role == Speaker:
-		p.checkBothNodes()
+		p.checkBothHosts()
 	default:
 		p.finish()
 	}
 }
 
-// pauseAfterCheckpoint pauses the guest if the checkpoint that has just ended was the switchover's.
+// pauseAfterCheckpoint pauses the VM if the checkpoint that has just ended was the switchover's.
 func (p *planner) pauseAfterCheckpoint(rs reasons) {
 	m := p.m
 	if p.step != planCover || !slices.Contains(rs.list, reasonSwitch) {
@@ -374,7 +388,7 @@ func (p *planner) pauseAfterCheckpoint(rs reasons) {
 	m.clock.set(timerSwitch, m.cfg.SwitchWait)
 }
 
-// handlePause asks the secondary to take over. The paused guest makes no new output, and its
+// handlePause asks the secondary to take over. The paused VM makes no new output, and its
 // earlier output is released as the secondary agrees.
 func (p *planner) handlePause(ev VMPaused) {
 	m := p.m
@@ -389,7 +403,7 @@ func (p *planner) handlePause(ev VMPaused) {
 	m.clock.set(timerPoll, m.cfg.RecordPoll)
 }
 
-// abortAndResume gives the switchover up while the pair is intact, and resumes the guest.
+// abortAndResume gives the switchover up while the VM is still protected, and resumes the VM.
 func (p *planner) abortAndResume(why string) {
 	p.abort(why)
 	p.m.vm.resume()
@@ -410,10 +424,11 @@ func (p *planner) abort(why string) {
 		return
 	}
 	op := p.op
-	// It was protected, or was to be: so it is to be again.
+	// A VM that was protected, or was about to be, is to be protected again.
 	m.choice.restore = m.choice.restore || p.step == planFree || p.step == planSync
 	if p.step == planChoose {
-		if m.choice.op = 0; m.state == Solo && !m.clock.isSet(timerRetry) { // the plan may have replaced a choice that waited in the queue
+		// The plan may have replaced a choice that waited in the queue.
+		if m.choice.op = 0; m.state == Solo && !m.clock.isSet(timerRetry) {
 			m.clock.set(timerRetry, m.choice.backoff(m.promoting.how))
 		}
 	}
@@ -423,7 +438,8 @@ func (p *planner) abort(why string) {
 	m.requests.answer(op, why)
 }
 
-// followTransition ends a plan that the move to state s has fulfilled or defeated.
+// followTransition finishes or aborts the plan if the new state s is not among those in which the
+// present step takes place.
 func (p *planner) followTransition(s State) {
 	m := p.m
 	var within []State
@@ -441,7 +457,7 @@ func (p *planner) followTransition(s State) {
 		within = []State{Syncing, Protected}
 	case planUnbind, planRecord:
 		within = []State{Solo}
-		if s == Stopped && m.stopped.letGo { // it is answered once that is done
+		if s == Stopped && m.stopped.letGo { // the request is answered when QEMU is released
 			p.plan = plan{}
 			m.clock.clear(timerSwitch)
 			return
@@ -457,7 +473,7 @@ func (p *planner) followTransition(s State) {
 		return
 	}
 	if p.step == planPause && p.pausing != 0 {
-		m.vm.resumeWhenFreed = true // the VM may stand still, or will
+		m.vm.resumeWhenFreed = true // the VM may be paused already, or will be
 	}
 	p.abort(s.Describe(m.reason))
 }

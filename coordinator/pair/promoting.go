@@ -2,13 +2,16 @@ package pair
 
 import "colod/internal/wiretext"
 
-// promoteStage is what Promoting begins with.
+// This file handles Promoting, in which a host that may run the VM alone makes it serve clients.
+// The host launches QEMU or frees the running QEMU from COLO, opens the data path, and enters Solo.
+
+// promoteStage is the step with which Promoting begins.
 type promoteStage uint8
 
 const (
-	promoteLaunch promoteStage = iota + 1 // launch a VM, then speak
-	promoteFree                           // a VM runs: free it from COLO, and speak
-	promoteSpeak                          // the VM is free, or being freed
+	promoteLaunch promoteStage = iota + 1 // launch QEMU, then open the data path
+	promoteFree                           // free the running QEMU from COLO, and open the data path
+	promoteSpeak                          // only open the data path: QEMU is free, or being freed
 )
 
 // promotingState handles Promoting.
@@ -19,22 +22,23 @@ type promotingState struct {
 
 // promotion is the progress of one stay in Promoting.
 type promotion struct {
-	how       How
-	why       string // it speaks alone; the state's reason may be a failed launch meanwhile
-	launching bool   // the VM is being launched, or will be once the former one is gone
-	spoken    bool   // the data path is open
-	failed    int    // launches in a row that failed
-	failure   Cause  // of the last of them; "" if none has failed
-	rival     rival  // to which it may still yield
+	how How
+	// why is why the VM runs unprotected. The state's reason may name a failed launch meanwhile.
+	why       string
+	launching bool  // QEMU is being launched, or will be once the former QEMU is gone
+	isOpen    bool  // the data path is open
+	failed    int   // launches in a row that failed
+	failure   Cause // cause of the last failed launch; "" if none has failed
+	rival     rival // the host to which this host may still yield; see yield.go
 }
 
-// toPromoting: the record names this node and no standby. A VM that runs is
-// heard at once, while it is still being freed from COLO: what it said and
-// what clients say to it need not wait for that.
+// toPromoting enters Promoting once the ownership record names this host and no secondary. If QEMU
+// runs already, the data path opens at once, while QEMU is still being freed from COLO. Neither the
+// VM's held output nor the clients' input has to wait for that.
 //
-// This is the only way to speak alone, so the record is looked at once more
-// here: if it names a standby after all, or may come to by a write that is
-// late, it has to be won first.
+// This is the only way to release output without a secondary, so the record is checked once more
+// here. If it names a secondary after all, or a late write may still make it do so, this host has
+// to win the record first.
 func (m *Machine) toPromoting(stage promoteStage, how How, reason string) {
 	if !m.forced && !m.owner.MayRunAlone() {
 		m.toClaiming(claim{how: how}, reason)
@@ -57,7 +61,7 @@ func (m *Machine) toPromoting(stage promoteStage, how How, reason string) {
 	}
 }
 
-// launchVM launches the guest's VM, or has it launched once the previous one is gone.
+// launchVM launches QEMU, or has it launched once the previous QEMU is gone.
 func (st *promotingState) launchVM() {
 	st.launching = true
 	if st.m.vm.ending == 0 {
@@ -65,16 +69,16 @@ func (st *promotingState) launchVM() {
 	}
 }
 
-// openDataPath lets the guest's output out, unless a VM has to be launched first.
+// openDataPath lets the VM's output reach clients, unless QEMU has to be launched first.
 func (st *promotingState) openDataPath() {
-	if !st.launching && !st.spoken && st.m.path.opening == 0 {
+	if !st.launching && !st.isOpen && st.m.path.opening == 0 {
 		st.m.path.open(st.how)
 	}
 }
 
-// finishIfReady moves to Solo once the guest runs and its output reaches clients.
+// finishIfReady moves to Solo once the VM runs and its output reaches clients.
 func (st *promotingState) finishIfReady() {
-	if st.spoken && !st.launching && !st.m.vm.isBeingFreed() {
+	if st.isOpen && !st.launching && !st.m.vm.isBeingFreed() {
 		st.m.toSolo(st.why)
 	}
 }
@@ -116,7 +120,7 @@ func (st *promotingState) handleEvent(ev Event) {
 	case VMDied:
 		m.vm.freeing = 0
 		if m.vm.ending != 0 && st.launching {
-			return // it was being ended anyway
+			return // that QEMU was being ended anyway
 		}
 		if m.startHeld() != "" {
 			m.toHeld("QEMU died: " + ev.Reason)
@@ -138,16 +142,16 @@ func (st *promotingState) handleEvent(ev Event) {
 		if ev.Err != "" {
 			m.path.linked = st.how != Alone
 			if m.vm.isBeingFreed() {
-				return // the VM's answer is awaited
+				return // VMFreed causes the next attempt
 			}
 			m.out.warn("the data path cannot be opened: " + ev.Err)
 			m.clock.set(timerRetry, m.cfg.RetryMin)
 			return
 		}
-		st.spoken = true
+		st.isOpen = true
 		st.finishIfReady()
 	case RecordRead:
-		m.soloRecord(ev)
+		m.checkRecordUnprotected(ev)
 	case expired:
 		switch ev.t {
 		case timerRetry:
@@ -181,13 +185,15 @@ func (st *promotingState) retryLaunch(ev VMLaunched) {
 	m.sendStatus()
 }
 
-// awaitsRetry reports whether the VM has failed to launch, and nothing is under way until the next attempt.
+// awaitsRetry reports whether QEMU has failed to launch, and nothing is under way until the next
+// attempt.
 func (st *promotingState) awaitsRetry() bool {
 	return st.failed > 0 && st.launching && st.m.vm.isGone() && st.m.owner.SwapOp == 0
 }
 
-// soloRecord: a node that speaks alone saw the record.
-func (m *Machine) soloRecord(ev RecordRead) {
+// checkRecordUnprotected handles a read of the ownership record on a primary without a secondary.
+// The host gives the VM up if the VM was shut down, or if another host is the primary.
+func (m *Machine) checkRecordUnprotected(ev RecordRead) {
 	if ev.Err != "" {
 		if by := m.peers.findNewerPrimary(); by != "" && m.owner.IsStale() {
 			m.toFenced("the VM runs on host " + by + " under a newer record than the witness has")
@@ -202,8 +208,8 @@ func (m *Machine) soloRecord(ev RecordRead) {
 	}
 }
 
-// abandonAdoption records that the guest keeps running without colod, so that no node starts a
-// second one.
+// abandonAdoption records that the VM keeps running without colod, so that no host starts it a
+// second time.
 func (st *promotingState) abandonAdoption(why string) {
 	m := st.m
 	m.requests.answerStart(wiretext.CannotStart + ": " + why)

@@ -1,23 +1,29 @@
 package pair
 
-// toProtectedSpeaker: the record names the standby.
-func (m *Machine) toProtectedSpeaker() {
+// This file handles Protected and Checkpointing on the primary: it asks for checkpoints, and
+// decides what follows when the secondary or the local QEMU fails. secondary.go has the secondary's
+// side.
+
+// toProtectedPrimary enters Protected as the primary, once the ownership record names the
+// secondary.
+func (m *Machine) toProtectedPrimary() {
 	m.choice.failures, m.choice.permanentErr, m.restarts, m.choice.restore = 0, "", 0, false
 	m.choice.forgive(m.with)
 	m.choice.none, m.choice.restsUntil = false, min(m.choice.restsUntil, m.clock.now)
 	m.become(Protected, Speaker, "protected by host "+m.with)
 	m.peers.send(m.with, Armed{Session: m.session, Record: m.owner.Record})
-	m.planner.continueProtected() // its question is for a secondary that knows that it is one
+	// This comes after Armed, because only a protected secondary accepts the planner's HandOver.
+	m.planner.continueProtected()
 	m.ckpt.scheduleNext()
 	m.clock.set(timerOwner, soloPoll)
 	if m.quit {
-		m.quitSpeaker()
+		m.quitAsPrimary()
 	}
 	m.pauseNow()
 	m.checkpointNow()
 }
 
-// stepProtectedSpeaker serves Protected and Checkpointing.
+// stepProtectedSpeaker handles the primary's events in Protected and Checkpointing.
 func (m *Machine) stepProtectedSpeaker(ev Event) {
 	switch ev := ev.(type) {
 	case PeerUp:
@@ -61,7 +67,8 @@ func (m *Machine) stepProtectedSpeaker(ev Event) {
 			case msg.Session != m.session:
 			case msg.findCause() == CauseSlowPart:
 				m.noteSickPart(msg)
-			case msg.Hung: // whatever the VM here does: it may be waiting for that one, or for its disk
+			case msg.Hung:
+				// The local QEMU is not checked, because it may be waiting for the hung QEMU or its disk.
 				m.choice.demote(m.with)
 				m.remedy.dropSecondary("host " + m.with + " cannot take over: " + msg.Reason)
 			default:
@@ -69,7 +76,7 @@ func (m *Machine) stepProtectedSpeaker(ev Event) {
 			}
 		}
 	case VMChecked:
-		m.vmChecked(ev)
+		m.handleQEMUCheck(ev)
 	case VMDied:
 		m.handOver("QEMU on this host died: "+ev.Reason, "its QEMU died: "+ev.Reason)
 	case VMShutdown:
@@ -83,23 +90,23 @@ func (m *Machine) stepProtectedSpeaker(ev Event) {
 		case m.remedy.isDropping():
 			m.remedy.handleSwap(ev)
 		default:
-			m.protectedRecord()
+			m.checkRecordProtected()
 		}
 	case RecordRead:
 		switch {
 		case (m.remedy.isDropping() || m.planner.step == planLetGo) && m.owner.Record.Speaker == m.cfg.Self:
-			// What it says may be of before or after the swap under way.
+			// The read may show the record from before or after the swap that is under way.
 		case m.planner.step == planReach:
 			m.planner.handleRead(ev)
 		case ev.Err == "":
-			m.protectedRecord()
+			m.checkRecordProtected()
 			m.planner.read = true
 			m.planner.continueIfChecked()
 		case m.planner.step == planCheck && m.planner.why == "":
 			m.planner.abort("the witness cannot be read, and without it no host can take over: " + ev.Err)
 		}
 	case Quit:
-		m.quitSpeaker()
+		m.quitAsPrimary()
 	case Diverged:
 		m.request(ev.Reason)
 	case Talks:
@@ -107,13 +114,13 @@ func (m *Machine) stepProtectedSpeaker(ev Event) {
 	case Moment:
 		switch {
 		case !m.ckpt.cadence.late:
-		case ev.IsDiskSlow: // the driver repeats that for as long as it holds
+		case ev.IsDiskSlow: // the driver repeats the event while the disk is slow
 			m.clock.set(timerIdle, longestLate)
-		default: // it was postponed until now
+		default: // the checkpoint was postponed until now
 			m.request(reasonTimer)
 		}
 	case MemoryChanged:
-		if m.state == Protected { // a checkpoint that is under way carries it
+		if m.state == Protected { // a checkpoint under way copies the change anyway
 			m.request(reasonTimer)
 		}
 	case expired:
@@ -140,10 +147,10 @@ func (m *Machine) stepProtectedSpeaker(ev Event) {
 	}
 }
 
-// quitSpeaker: colod is to end, so the guest goes on alone. Until the record
-// says so it stays protected, for as long as this colod is left alive. If the
-// host ends too, the secondary is to have the guest.
-func (m *Machine) quitSpeaker() {
+// quitAsPrimary prepares the end of colod by giving the secondary up, so that the VM continues
+// unprotected. Until the ownership record says so, the VM stays protected for as long as this colod
+// runs. If the host shuts down too, the secondary takes over instead.
+func (m *Machine) quitAsPrimary() {
 	if m.handover.on && !m.remedy.isDropping() {
 		m.planner.abort(m.quitWhy)
 		m.failover()
@@ -152,16 +159,17 @@ func (m *Machine) quitSpeaker() {
 	m.remedy.dropSecondary(m.quitWhy + ": the VM continues unprotected")
 }
 
-// protectedRecord: the record has to be what a protected speaker knows.
-func (m *Machine) protectedRecord() {
+// checkRecordProtected calls recordLost unless the ownership record still names this host as the
+// primary and the session's other host as the secondary, and the VM has not ended.
+func (m *Machine) checkRecordProtected() {
 	if m.owner.Record.Speaker != m.cfg.Self || m.owner.Record.Standby != m.with || m.owner.Record.Ended {
 		m.recordLost()
 	}
 }
 
-// peerUnusable: the other side no longer follows although its node may be
-// well. Before it is given up, our own VM has to give a sign of life: it may
-// be the one that is gone, and then the other side is the guest.
+// peerUnusable handles a secondary that no longer follows, although its host may be healthy. The
+// local QEMU has to answer a check before the secondary is given up. The local QEMU may be the one
+// that has failed, and then the secondary is the VM's only copy.
 func (m *Machine) peerUnusable(reason string) {
 	switch {
 	case m.remedy.isDropping():
@@ -176,11 +184,13 @@ func (m *Machine) peerUnusable(reason string) {
 // breakSession cuts the secondary off before it is decided which copy continues.
 func (m *Machine) breakSession(reason string) {
 	m.unusable, m.vm.checking = reason, 0
-	m.out.emit(HoldAll{}) // the cut drops disk writes, and both guests may still agree that they are saved
+	m.out.emit(HoldAll{}) // the cut drops disk writes that both copies may still confirm to clients
 	m.out.emit(CutSession{Session: m.session})
 }
 
-func (m *Machine) vmChecked(ev VMChecked) {
+// handleQEMUCheck decides which copy continues after peerUnusable, by the result of the check of
+// the local QEMU.
+func (m *Machine) handleQEMUCheck(ev VMChecked) {
 	if m.unusable == "" {
 		return
 	}
@@ -198,15 +208,16 @@ func (m *Machine) vmChecked(ev VMChecked) {
 	m.toClaiming(claim{how: Released, defers: s != nil && s.NetworkLost < m.net.now}, m.unusable)
 }
 
-// handOver tells the other node why to take over; the VM here is gone or
-// being ended.
+// handOver asks the other host to take over, because the QEMU here is gone or being ended. reason
+// is for this host's status, and tell is sent to the other host.
 func (m *Machine) handOver(reason, tell string) {
 	m.peers.send(m.with, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: clip(tell)})
 	m.orphaned(reason)
 }
 
-// speakerShutdown: QEMU says why its VM ends. Only what somebody wished for
-// is the end of the guest; the process's death follows for the rest.
+// speakerShutdown handles the event SHUTDOWN of the primary's QEMU. Only a shutdown that the
+// operating system or an operator wanted stops the VM. Any other is handled as a failure when
+// VMDied follows.
 func (m *Machine) speakerShutdown(ev VMShutdown) {
 	if !ev.Planned {
 		return
@@ -219,8 +230,8 @@ func (m *Machine) speakerShutdown(ev VMShutdown) {
 	m.toStopped("the VM was stopped: "+ev.Reason, stopRecord)
 }
 
-// toProtectedSecondary: the speaker says that the record names this node as
-// standby, and the record was taken in.
+// toProtectedSecondary enters Protected as the secondary, once this host has learned an ownership
+// record that names it as the secondary.
 func (m *Machine) toProtectedSecondary() {
 	m.become(Protected, Secondary, "secondary of host "+m.with)
 	m.cfg.Identity.Follow()

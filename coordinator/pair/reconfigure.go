@@ -7,9 +7,9 @@ import (
 	"colod/internal/wiretext"
 )
 
-// Reconfigured carries changed settings. The machine takes AutoProtect, the two of fencing,
-// CheckpointTimeout, Retrigger and SyncTimeout from it. If Self is given, it takes Peers and First
-// too. Timers that run keep their time.
+// Reconfigured carries changed settings. The machine takes AutoProtect, Fencing, FencingRequired,
+// CheckpointTimeout, Retrigger and SyncTimeout from it. If Self is given, the machine takes Peers
+// and First too. Running timers keep their deadlines.
 type Reconfigured Config
 
 func (Reconfigured) isEvent() {}

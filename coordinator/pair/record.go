@@ -7,7 +7,11 @@ import (
 	"colod/internal/site/identity"
 )
 
-// swapRecord asks the arbiter to replace the record with next.
+// This file reads and writes the ownership record for all states. A swap is a compare-and-swap at
+// the witness. A stale record is one that went back, as after the witness was restored from a
+// backup, or that a namesake has written over this host's record. Package ownership keeps the data.
+
+// swapRecord asks the witness to replace the ownership record with next.
 func (m *Machine) swapRecord(next arbiter.Record, reason string) {
 	next.Reason = clip(identity.StripMark(reason))
 	a := Swap{Op: m.out.newOp()}
@@ -21,13 +25,13 @@ func (m *Machine) swapRecord(next arbiter.Record, reason string) {
 	m.out.emit(a)
 }
 
-// rejectStaleRecord turns an answer with a stale record into an error. If this node may overwrite
-// the stale record, a read returns the newest known one instead.
+// rejectStaleRecord turns an answer with a stale record into an error. If this host may overwrite
+// the stale record, a read returns the newest known record instead.
 func (m *Machine) rejectStaleRecord(ev Event) Event {
 	switch ev := ev.(type) {
 	case RecordRead:
 		m.owner.DetectNewArbiter(ev.Arbiter)
-		if ev.Op == m.owner.ReadOp && ev.Err == "" && m.vm.id == 0 && ev.Record.Generation == m.owner.Record.Generation && m.peers.servesBy(ev.Record) {
+		if ev.Op == m.owner.ReadOp && ev.Err == "" && m.vm.id == 0 && ev.Record.Generation == m.owner.Record.Generation && m.peers.isPrimaryServing(ev.Record) {
 			// A restored witness has given this generation out twice. The primary cannot see that, so
 			// this host gives way. The histories decide whether its disks may be overwritten.
 			m.owner.Learn(ev.Record)
@@ -51,7 +55,7 @@ func (m *Machine) rejectStaleRecord(ev Event) Event {
 	return ev
 }
 
-// observeRead stores the result of a read, and reports whether the state is to see it.
+// observeRead stores the result of a read, and reports whether the state's handler is to see it.
 func (m *Machine) observeRead(ev RecordRead) bool {
 	m.setArbiter(ev.Arbiter)
 	if !takeResult(&m.owner.ReadOp, ev.Op) {
@@ -75,7 +79,7 @@ func (m *Machine) observeRead(ev RecordRead) bool {
 	return true
 }
 
-// observeSwap stores the result of a swap, and reports whether the state is to see it.
+// observeSwap stores the result of a swap, and reports whether the state's handler is to see it.
 func (m *Machine) observeSwap(ev Swapped) bool {
 	m.setArbiter(ev.Arbiter)
 	if !takeResult(&m.owner.SwapOp, ev.Op) {
@@ -85,7 +89,8 @@ func (m *Machine) observeSwap(ev Swapped) bool {
 	case SwapWon, SwapLost:
 		m.owner.FinishSwap(ev.Record, ev.Outcome == SwapWon)
 		if m.state == Protected || m.state == Checkpointing {
-			m.sendStatus() // so that the secondary renews its note, if the record was written again
+			// If the record was written again, the secondary renews its note that its disks are current.
+			m.sendStatus()
 		}
 	default:
 		if !m.owner.ArbiterDown {
@@ -115,7 +120,7 @@ func (m *Machine) rereadRecord() {
 	m.readRecord()
 }
 
-// catchUpRecord reads the record for as long as another node knows a newer one.
+// catchUpRecord reads the record for as long as another host knows a newer one.
 func (m *Machine) catchUpRecord() {
 	if m.peers.anyReportsHigherGeneration() {
 		m.readRecord()
@@ -123,18 +128,24 @@ func (m *Machine) catchUpRecord() {
 	}
 }
 
-// mayRewriteRecord reports whether this node may overwrite a stale record, by the newest record or
-// by an operator's decision.
+// mayRewriteRecord reports whether this host may overwrite a stale record. Either the newest known
+// record or an operator's decision has to allow that.
 func (m *Machine) mayRewriteRecord() bool {
 	mine := m.owner.MayRewrite(m.peers.newestGeneration())
-	// A guest that was shut down here has not continued on a secondary that is back without it.
-	mine = mine || m.state == Stopped && m.stopped.record && m.owner.Record.Speaker == m.cfg.Self &&
-		m.peers.hasNoVM(m.owner.Record.Standby) && !m.peers.knowsNewerRecord()
+	mine = mine || m.stopped.hasEndedLastCopy()
 	return mine || m.forced || m.owner.RewriteRequested || m.state == Claiming && m.claiming.against != 0 || m.state == Stopped && m.stopped.starting
 }
 
-// reportStaleRecord returns what is wrong with the arbiter's record and what an operator can do. A
-// node that waits for the record also shows this as its reason.
+// hasEndedLastCopy reports whether the VM was shut down here, which is still to be recorded, and has
+// not continued on the secondary's host. That host is connected, and has no QEMU.
+func (st *stoppedState) hasEndedLastCopy() bool {
+	m := st.m
+	return m.state == Stopped && st.record && m.owner.Record.Speaker == m.cfg.Self &&
+		m.peers.hasNoVM(m.owner.Record.Standby) && !m.peers.knowsNewerRecord()
+}
+
+// reportStaleRecord returns what is wrong with the witness's record and what an operator can do. A
+// host that waits for the record also shows this as its reason.
 func (m *Machine) reportStaleRecord() string {
 	if m.owner.IsUsurped() {
 		return explainNamesake(m.cfg.Self, m.cfg.Pair)
@@ -147,7 +158,7 @@ func (m *Machine) reportStaleRecord() string {
 		m.peers.newestGeneration(), m.owner.StaleRecord(), where, m.cfg.Pair)
 	if m.state == Idle || m.state == Standby || m.state == Claiming {
 		m.reportWait(why, true)
-		m.standby.runsOn = "" // the reason is told anew once the record is good again
+		m.standby.runsOn = "" // the reason is set again once the record is no longer stale
 	}
 	if m.state == Idle {
 		m.idle.wait = waitFacts
@@ -155,14 +166,14 @@ func (m *Machine) reportStaleRecord() string {
 	return why
 }
 
-// ranUnderFormerArbiter reports whether the VM found here was the primary by the record of a
-// replaced arbiter. The new arbiter may have been made from an old backup.
+// ranUnderFormerArbiter reports whether the QEMU found here was the primary by the record of a
+// replaced witness. The new witness may have been made from an old backup.
 func (m *Machine) ranUnderFormerArbiter() bool {
 	return m.vm.id != 0 && m.owner.WasPrimaryAtFormerArbiter()
 }
 
-// rewriteStaleRecord writes the newest record again if this node is the primary and the arbiter
-// holds a stale one.
+// rewriteStaleRecord writes the newest record again if this host is the primary and the witness
+// holds a stale record.
 func (m *Machine) rewriteStaleRecord() {
 	serves := m.role == Speaker && (m.state == Solo || m.state == Protected || m.state == Checkpointing)
 	switch {
@@ -185,7 +196,8 @@ func (m *Machine) answerRewrite(err string) {
 	}
 }
 
-// setArbiter stores the identity of this node's arbiter, and warns of nodes that use another one.
+// setArbiter stores the identity of this host's witness, and warns of hosts that use another
+// witness.
 func (m *Machine) setArbiter(id string) {
 	if id == "" || id == m.owner.Arbiter {
 		return

@@ -5,15 +5,20 @@ import (
 	"colod/coordinator/pair/internal/ownership"
 )
 
-// A release lets the guest's VM go, which runs on without colod. It gives the secondary up as a migration to a third node does, and
-// then takes these steps. colod may die in each:
+// A release lets the VM's QEMU keep running without colod. It gives the secondary up, as a move to
+// a third host does, and then takes these steps. colod may die in any of them:
 //
-//   - planUnbind: the guest's network is made ready to do without colod. The next colod finds the guest, and protects it again.
-//   - planRecord: the record comes to say that this node has released the guest. It alone decides what the next colod does.
-//   - Stopped, with stopping.letGo: the guest gets its network, and then colod forgets the VM. The next colod does both again.
+//   - planUnbind: the VM's network is prepared to work without colod. The next colod finds QEMU,
+//     and protects the VM again.
+//   - planRecord: the ownership record is changed to say that this host has released the VM. Only
+//     the record decides what the next colod does.
+//   - Stopped, with stopping.letGo: the VM gets its network back, and then colod forgets QEMU. The
+//     next colod repeats both.
 //
-// So a VM is never ended under such a record, and no node starts the guest beside it: only its own can tell whether it still runs.
+// So QEMU is never ended under such a record. No host starts the VM a second time either, because
+// only the releasing host can tell whether that QEMU still runs.
 
+// askRelease handles a request to release the VM. It returns why it cannot, or "".
 func (m *Machine) askRelease(a Ask) string {
 	if m.role != Speaker {
 		node := m.owner.Record.Speaker
@@ -50,11 +55,11 @@ func (m *Machine) askRelease(a Ask) string {
 		m.planner.unbindNetwork()
 		return ""
 	}
-	m.planner.checkArbiter()
+	m.planner.checkWitness()
 	return ""
 }
 
-// unbindNetwork prepares the guest's network to work without colod.
+// unbindNetwork prepares the VM's network to work without colod.
 func (p *planner) unbindNetwork() {
 	p.step, p.unbinding = planUnbind, p.m.out.newOp()
 	p.m.out.emit(Unbind{Op: p.unbinding, Force: p.force})
@@ -82,7 +87,7 @@ func (p *planner) recordRelease() {
 }
 
 // handleReleaseEvent handles the events of the step planRecord, and reports whether ev was one.
-// While the outcome of a write is unknown, the guest continues here, which is safe under either
+// While the outcome of a write is unknown, the VM continues here, which is safe under either
 // record. Another write settles it.
 func (p *planner) handleReleaseEvent(ev Event) bool {
 	m := p.m
@@ -101,7 +106,7 @@ func (p *planner) handleReleaseEvent(ev Event) bool {
 		case m.owner.Record.Speaker == m.cfg.Self && m.owner.Record.Standby == "" && !m.owner.Record.Ended:
 			p.recordRelease()
 		default:
-			m.soloRecord(RecordRead{})
+			m.checkRecordUnprotected(RecordRead{})
 			p.abortRelease("the ownership record was changed meanwhile: " + m.owner.Record.String())
 		}
 		return true
@@ -114,7 +119,7 @@ func (p *planner) handleReleaseEvent(ev Event) bool {
 	return false
 }
 
-// abortRelease gives the release up. The guest continues here, and is protected again if it was
+// abortRelease gives the release up. The VM continues here, and is protected again if it was
 // before.
 func (p *planner) abortRelease(why string) {
 	m := p.m
@@ -124,8 +129,8 @@ func (p *planner) abortRelease(why string) {
 	p.abort(why)
 }
 
-// ReleasedOn is how the record's reason begins when the guest's VM was let go
-// on a node: it may run on there without colod.
+// ReleasedOn returns how the reason in the ownership record begins when the VM was released on a
+// host. The VM may still run there without colod.
 func ReleasedOn(node string) string { return ownership.FormatReleased(node) }
 
 // IsReleased reports whether the ownership record says that the VM was released on its primary's

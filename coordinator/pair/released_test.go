@@ -7,8 +7,8 @@ import (
 	"colod/coordinator/arbiter"
 )
 
-// A guest that was released may run on where that was done: only that node
-// starts it without being told that it does not.
+// A released VM may still run on the host that has released it. Any other host starts it only with
+// --force.
 func TestStartOfReleased(t *testing.T) {
 	for _, c := range []struct {
 		name    string
@@ -25,7 +25,7 @@ func TestStartOfReleased(t *testing.T) {
 		m := New(Config{Pair: "g", Self: "b", Peers: []string{"a"}})
 		m.state, m.stopped.settled = Stopped, true
 		m.owner.Record = arbiter.Record{Pair: "g", Generation: 4, Speaker: c.speaker, Ended: true, Reason: c.reason}
-		why := m.stopped.startGuest(Ask{ID: 1, Op: OpStart, Force: c.force})
+		why := m.stopped.startVM(Ask{ID: 1, Op: OpStart, Force: c.force})
 		if c.refused != strings.Contains(why, "--force") || !c.refused && why != "" {
 			t.Errorf("released %s: %q", c.name, why)
 		}

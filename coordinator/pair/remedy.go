@@ -6,10 +6,10 @@ import (
 	"colod/coordinator/arbiter"
 )
 
-// remedy takes the two steps that a protected primary chooses because a part is sick: it gives its
-// secondary up, or it leaves the VM to that secondary. It takes each only when it knows that the VM
-// can serve afterwards, because a slow VM is better than a silent one. docs/dev/arbitration.md
-// lists these steps.
+// remedy takes the two steps that a protected primary chooses because a part of a host is faulty or
+// slow: it gives its secondary up, or it lets that secondary take over. It takes each step only
+// when it knows that the VM can serve clients afterwards, because a slow VM is better than an
+// unreachable one. docs/dev/arbitration.md lists these steps.
 type remedy struct {
 	m *Machine
 	remedyState
@@ -21,10 +21,11 @@ type remedyState struct {
 	hasAsked bool   // the secondary was asked for its waiver
 	offer    takeoverOffer
 	nextDrop string        // the reason of a drop that waits for the end of the offer
-	offerEnd time.Duration // until when it is repeated
+	offerEnd time.Duration // until when the offer is repeated
 }
 
-// takeoverOffer is a takeover that waits until the secondary's host has reached the witness.
+// takeoverOffer is a takeover that the primary offers to the secondary. It waits until the
+// secondary's host has reached the witness.
 type takeoverOffer struct {
 	fault  localFault
 	reason string // for this host's status
@@ -36,9 +37,9 @@ type localFault uint8
 
 const (
 	noFault     localFault = iota
-	hungQEMU               // it may answer again
-	failedWrite            // QEMU waits in that request, and the session is cut
-	crashedOS              // only this copy has crashed
+	hungQEMU               // QEMU does not answer, but may do so again
+	failedWrite            // a disk write failed: QEMU waits in it, and the session is cut
+	crashedOS              // the operating system has crashed in this copy only
 )
 
 // isDropping reports whether the secondary is being given up.
@@ -51,7 +52,8 @@ func (r *remedy) dropSecondary(why string) {
 	if r.isDropping() {
 		return
 	}
-	if r.offer.fault == failedWrite || r.offer.fault == crashedOS { // the secondary is the only healthy copy
+	// The secondary is the only healthy copy.
+	if r.offer.fault == failedWrite || r.offer.fault == crashedOS {
 		r.nextDrop = why
 		return
 	}
@@ -81,7 +83,7 @@ func (r *remedy) handleSwap(ev Swapped) {
 		m.cut()
 		m.toPromoting(promoteFree, Released, r.dropWhy)
 	default:
-		m.protectedRecord()
+		m.checkRecordProtected()
 	}
 }
 
@@ -113,6 +115,7 @@ func (r *remedy) offerTakeover(offer takeoverOffer) {
 	r.sendOffer()
 }
 
+// sendOffer sends the offer, and waits for the answer until the offer ends.
 func (r *remedy) sendOffer() {
 	m := r.m
 	m.peers.send(m.with, HandOver{Session: m.session, Generation: m.owner.Record.Generation, Reason: clip(r.offer.tell), Check: true})
@@ -124,10 +127,11 @@ func (r *remedy) handleRefusal(msg Refused) {
 	m := r.m
 	switch {
 	case r.offer.fault == noFault:
-	case msg.FindCause(m.with) == CauseDrained: // an earlier release, which takes over after a fault all the same
+	case msg.FindCause(m.with) == CauseDrained:
+		// An earlier release refuses, but still takes over after a fault.
 		r.leave()
 	case r.offer.fault != hungQEMU && m.clock.now+2*m.cfg.RecordPoll < r.offerEnd:
-		// To stay costs the healthy copy, and etcd may only be electing a leader.
+		// Ask again: staying here loses the healthy copy, and etcd may only be electing a leader.
 		m.clock.set(timerRemedy, m.cfg.RecordPoll)
 	default:
 		r.stay(msg.Reason)
@@ -138,7 +142,7 @@ func (r *remedy) handleRefusal(msg Refused) {
 // serves clients, and the VM continues here if the other host has no copy after all.
 func (r *remedy) leave() {
 	m, offer := r.m, r.offer
-	m.out.emit(HoldAll{}) // this copy may run all the same, beside the other one
+	m.out.emit(HoldAll{}) // this copy may still run while the other host takes over
 	m.out.emit(CutSession{Session: m.session})
 	m.become(Switching, Speaker, offer.reason+"; host "+m.with+" is to take over")
 	m.switching.fault = clip(offer.tell)
@@ -146,7 +150,8 @@ func (r *remedy) leave() {
 	m.clock.set(timerPoll, m.cfg.RecordPoll)
 }
 
-// stay keeps the VM here, where it is as well off as an unprotected one.
+// stay withdraws the offer and keeps the VM on this host, where it is no worse off than an
+// unprotected VM. obstacle is why the other host does not take over.
 func (r *remedy) stay(obstacle string) {
 	m, offer := r.m, r.offer
 	r.offer = takeoverOffer{}

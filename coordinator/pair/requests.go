@@ -16,7 +16,8 @@ type requestQueue struct {
 	peers *peerSet
 
 	pending []Ask
-	// stepAnswer is the answer to the last step of a selection; nil until it has come.
+	// stepAnswer is the answer to the last request that selection.go has made as one of its steps;
+	// nil until the answer has come.
 	stepAnswer *string
 }
 
@@ -35,13 +36,13 @@ func (q *requestQueue) forward(a Ask) bool {
 	return true
 }
 
-// passOn has another node carry a request out, and keeps it until that node replies.
+// passOn has another host carry a request out, and keeps it until that host replies.
 func (q *requestQueue) passOn(to string, a Ask) {
 	q.send(to, a)
 	if !slices.ContainsFunc(q.pending, func(p Ask) bool { return p.Op == a.Op && p.ID == a.ID }) {
 		q.add(a)
 	}
-	for i, p := range q.pending { // the reply also answers those that wait for the same
+	for i, p := range q.pending { // the reply also answers equal pending requests
 		if p.Op == a.Op && p.Target == a.Target && p.Force == a.Force && p.from == a.from && p.to == "" {
 			q.pending[i].to = to
 		}
@@ -58,7 +59,7 @@ func (q *requestQueue) addForwarded(a Ask) {
 	q.add(a)
 }
 
-// reply answers one request, to the operator here or to the node that forwarded it.
+// reply answers one request, to the operator here or to the host that forwarded it.
 func (q *requestQueue) reply(a Ask, err string) { q.replyWithCause(a, err, CauseOther) }
 
 // replyWithCause is reply for an error whose cause may matter to whoever has asked.
@@ -73,7 +74,7 @@ func (q *requestQueue) replyWithCause(a Ask, err string, cause Cause) {
 	}
 }
 
-// refuse answers a request that may be pending already, and those that wait for the same.
+// refuse answers a request that may be pending already, and all equal pending requests.
 func (q *requestQueue) refuse(a Ask, why string) {
 	if !slices.ContainsFunc(q.pending, func(p Ask) bool { return p.Op == a.Op && p.ID == a.ID }) {
 		q.add(a)
@@ -90,6 +91,7 @@ func (q *requestQueue) answerMatching(matches func(Ask) bool, err string) {
 	q.answerWithCause(matches, err, CauseOther)
 }
 
+// answerWithCause answers the pending requests that match, and removes them from the queue.
 func (q *requestQueue) answerWithCause(matches func(Ask) bool, err string, cause Cause) {
 	kept := q.pending[:0]
 	for _, a := range q.pending {
@@ -102,7 +104,7 @@ func (q *requestQueue) answerWithCause(matches func(Ask) bool, err string, cause
 	q.pending = kept
 }
 
-// answerStart answers all pending requests to start or adopt the guest.
+// answerStart answers all pending requests to start or adopt the VM.
 func (q *requestQueue) answerStart(err string) {
 	q.answer(OpStart, err)
 	q.answer(OpAdopt, err)
@@ -116,13 +118,13 @@ func (q *requestQueue) refuseAll(why string) {
 	q.pending = nil
 }
 
-// relayReply answers the requests that were forwarded to a node with that node's reply.
+// relayReply answers the requests that were forwarded to a host with that host's reply.
 func (q *requestQueue) relayReply(from string, r Reply) {
 	q.answerWithCause(func(a Ask) bool { return a.to == from && a.Op == r.Op }, r.Err, r.findCause())
 }
 
-// answerTransition answers the requests that the move to state s fulfils or defeats. A plan answers
-// its own requests, and the primary answers forwarded ones unless it is lost.
+// answerTransition answers the requests that succeed or fail by the move to state s. The planner
+// answers its own requests. The primary answers forwarded requests, unless it is lost.
 func (q *requestQueue) answerTransition(s State, reason string, how How) {
 	if len(q.pending) == 0 {
 		return
@@ -131,7 +133,7 @@ func (q *requestQueue) answerTransition(s State, reason string, how How) {
 	for _, o := range operations {
 		switch {
 		case o.op == OpStart && s == Standby && slices.ContainsFunc(q.pending, func(a Ask) bool { return a.Op == OpStart && a.to != "" }):
-			// The node that it was passed on to has started the guest, and will reply.
+			// The host to which the request was passed on has started the VM, and will reply.
 		case slices.Contains(o.done, s):
 			q.answer(o.op, "")
 		case slices.Contains(o.lost, s), s == Stopped && !o.settles:
@@ -149,7 +151,7 @@ func (q *requestQueue) answerTransition(s State, reason string, how How) {
 	}
 }
 
-// failForwarded answers the requests that were forwarded to a node that is lost. A secondary keeps
+// failForwarded answers the requests that were forwarded to a host that is lost. A secondary keeps
 // those for a failover or switchover, because its takeover fulfils them.
 func (q *requestQueue) failForwarded(node string, role Role) {
 	kept := q.pending[:0]
@@ -163,8 +165,8 @@ func (q *requestQueue) failForwarded(node string, role Role) {
 	q.pending = kept
 }
 
-// refuseStops refuses the requests to end the guest here, if it has moved to another node. It
-// reports whether there were any.
+// refuseStops refuses the requests to shut the VM down here, if the VM has moved to another host.
+// It reports whether there were any.
 func (q *requestQueue) refuseStops() (refused bool) {
 	if !q.owner.Known || q.owner.Record.Ended || q.owner.Record.Speaker == q.cfg.Self {
 		return false

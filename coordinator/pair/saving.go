@@ -1,12 +1,17 @@
 package pair
 
-// A snapshot with the guest's memory needs QEMU's migration, which protection uses as well. So whoever saves the memory first says so, then has the secondary
-// given up (OpAlone), and says when it is done. Until then the guest runs unprotected, and only its end is not held up. If its host is to end, the saving is given up.
+// A snapshot with the VM's memory needs QEMU's migration, which protection uses as well. So the
+// code that saves the memory first sends Saving{On: true}, then has the secondary given up
+// (OpAlone), and sends Saving{On: false} when it is done. Until then the VM runs unprotected, and
+// is not moved or paused. A shutdown of the VM or of its host does not wait: the saving is given
+// up.
 
-// savingMemory is why the guest is neither protected, moved nor paused meanwhile.
+// savingMemory is why the VM is neither protected, moved nor paused meanwhile.
 const savingMemory = "the VM's memory is being saved for a snapshot; wait until that is done"
 
-func (m *Machine) savesMemory(on bool) {
+// setSaving notes that the saving begins or ends. A VM that was protected is protected again
+// afterwards.
+func (m *Machine) setSaving(on bool) {
 	m.saving = on
 	switch {
 	case on && m.role == Speaker && (m.state == Protected || m.state == Checkpointing):
@@ -17,7 +22,8 @@ func (m *Machine) savesMemory(on bool) {
 	m.stopSaving()
 }
 
-// stopSaving has the saving given up if the guest has to be copied to another node, or to shut down.
+// stopSaving has the saving given up if the VM has to be copied to another host, or has to shut
+// down.
 func (m *Machine) stopSaving() {
 	if m.saving && (m.handover.on || m.clock.isSet(timerGrace)) {
 		m.out.emit(StopSaving{})

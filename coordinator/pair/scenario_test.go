@@ -15,7 +15,7 @@ import (
 	"colod/coordinator/arbiter"
 )
 
-// The scenarios in testdata/scenarios are stories of two nodes. The commands:
+// The scenarios in testdata/scenarios are stories of two hosts. The commands:
 //
 //	nodes N               there are N nodes, a, b, c ...; two if this is not said
 //	config NODE k=v       sets a field of the node's Config, for its next start
@@ -42,7 +42,7 @@ import (
 //	held                  show what maintenance holds back
 //	state                 show both nodes
 //
-// Shown are the actions (->) and what comes from the other node (<-).
+// Shown are the actions (->) and what comes from the other host (<-).
 // Checkpoint numbers and sessions are the machine's; reads of the record by
 // poll are not shown, nor are questions for the run state.
 type storyNode struct {
@@ -56,10 +56,10 @@ type storyNode struct {
 	hold         map[string]bool
 	fail         map[string]string
 	vm           uint64
-	runState     string // of that VM; "" is running
-	loose        bool   // a VM runs the guest there without colod
+	runState     string // of that QEMU; "" is running
+	loose        bool   // a QEMU runs the VM there without colod
 	outside      bool   // it is in no list
-	away         bool   // the arbiter cannot be reached from it
+	away         bool   // the witness cannot be reached from it
 	arbiter      string // that it asks; "" is one without an identity
 	maint        *Maintained
 	heir         uint64 // kept by Inherit
@@ -73,7 +73,7 @@ type story struct {
 	t     *testing.T
 	names []string
 	nodes map[string]*storyNode
-	recs  map[string]arbiter.Record // by arbiter
+	recs  map[string]arbiter.Record // by witness
 	saved map[string]arbiter.Record // by "backup"
 	cut   bool
 	now   time.Duration
@@ -109,7 +109,7 @@ func (s *story) setNodes(count int) {
 	}
 }
 
-// end ends colod on the node.
+// end ends colod on the host.
 func (n *storyNode) end() {
 	if n.m != nil {
 		n.last = Newest{Record: n.m.Record(), Arbiter: n.m.owner.Arbiter}
@@ -117,7 +117,7 @@ func (n *storyNode) end() {
 	n.m, n.todo = nil, nil
 }
 
-// mate is the other node of the session.
+// mate is the other host of the session.
 func (s *story) mate(n *storyNode) *storyNode {
 	return s.nodes[n.m.with]
 }
@@ -496,8 +496,8 @@ func (s *story) line(text string) {
 	}
 }
 
-// parseEvent makes an event from its name and its fields. VM events are of
-// the node's VM unless they say otherwise.
+// parseEvent makes an event from its name and its fields. QEMU's events come from the host's
+// present QEMU unless their fields say otherwise.
 func (s *story) parseEvent(n *storyNode, name string, args []string) Event {
 	for _, proto := range []Event{
 		VMDied{VM: n.vm}, VMShutdown{VM: n.vm}, VMStopped{VM: n.vm}, VMResumed{VM: n.vm}, COLOExit{VM: n.vm},
@@ -517,7 +517,7 @@ func (s *story) parseEvent(n *storyNode, name string, args []string) Event {
 	return nil
 }
 
-// configure sets fields of a node's configuration.
+// configure sets fields of a host's configuration.
 func (s *story) configure(n *storyNode, args []string) {
 	s.fields(reflect.ValueOf(&n.cfg).Elem(), args)
 }

@@ -5,9 +5,9 @@ import "colod/coordinator/pair/internal/ownership"
 // secondaryState handles Protected and Checkpointing on the secondary.
 type secondaryState struct {
 	m            *Machine
-	mustConfirm  bool   // the primary waits to learn whether this node reaches the arbiter
+	mustConfirm  bool   // the primary waits to learn whether this host reaches the witness
 	heldTakeover string // the reason of a takeover that maintenance holds back
-	suspicion    string // why the guest's state seems to arrive no longer
+	suspicion    string // why the VM's state no longer seems to arrive
 	dismissal    string // why the primary has asked this copy to end
 	waived       waiver // outlasts the session
 }
@@ -54,7 +54,8 @@ func (st *secondaryState) handleEvent(ev Event) {
 				st.mustConfirm = true
 				m.rereadRecord()
 			default:
-				m.withdrawDisksCurrent() // the speaker's guest may continue, and what it writes then is not here
+				// The primary may continue, and its later writes would be missing here.
+				m.withdrawDisksCurrent()
 				m.toClaiming(claim{how: TakeOver, gaveUp: true, planned: true}, ownership.FormatHandover(m.with, msg.Reason))
 			}
 		case Status:
@@ -82,7 +83,8 @@ func (st *secondaryState) handleEvent(ev Event) {
 		case st.mustConfirm:
 			st.mustConfirm = false
 			m.peers.send(m.with, Prepared{Session: m.session})
-		case m.disks.Generation != 0 && m.disks.Generation != m.owner.Record.Generation: // it was written again
+		case m.disks.Generation != 0 && m.disks.Generation != m.owner.Record.Generation:
+			// The record was written again.
 			m.saveDisksCurrent(m.owner.Record.Generation)
 		}
 	case VMDied:
@@ -105,16 +107,17 @@ func (st *secondaryState) handleEvent(ev Event) {
 	}
 }
 
-// dismiss ends this copy once the heir's note is deleted. Without that this host cannot waive, and
-// a primary without the witness still needs its secondary.
+// dismiss ends this copy once the heir's note is deleted, which says that the disks here are
+// current. While that note exists this host cannot give a waiver (see waived.go), and a primary
+// without the witness still needs its secondary.
 func (st *secondaryState) dismiss(why string) {
 	if st.dismissal = why; st.m.disks.SaveOp == 0 {
 		st.m.saveDisksCurrent(0)
 	}
 }
 
-// followCheckpoint moves between Protected and Checkpointing. A takeover that maintenance holds
-// back remains the reason.
+// followCheckpoint moves between Protected and Checkpointing. If maintenance holds a takeover back,
+// the state's reason keeps saying so.
 func (st *secondaryState) followCheckpoint(s State, reason string) {
 	if st.heldTakeover != "" {
 		reason = st.m.reason
@@ -122,8 +125,8 @@ func (st *secondaryState) followCheckpoint(s State, reason string) {
 	st.m.become(s, Secondary, reason)
 }
 
-// suspectBreak notes that the guest's state no longer arrives. A primary whose VM ended reports
-// that at once, so the secondary waits briefly before it asks.
+// suspectBreak notes that the VM's state no longer arrives. A primary whose QEMU has ended reports
+// that at once, so the secondary waits briefly before it sends COLOBroken.
 func (st *secondaryState) suspectBreak(reason string) {
 	m := st.m
 	if st.suspicion == "" {
@@ -133,7 +136,7 @@ func (st *secondaryState) suspectBreak(reason string) {
 	}
 }
 
-// takeOver claims the guest from a lost primary, unless maintenance holds that back.
+// takeOver claims the VM from a lost primary, unless maintenance holds that back.
 func (st *secondaryState) takeOver(c claim, reason string) {
 	m := st.m
 	if !m.maint.on {

@@ -8,30 +8,34 @@ import (
 	"colod/internal/site/identity"
 )
 
-// selection decides on which host's disks the VM continues: as a person says after their histories
-// have parted, or for a stopped VM whose disks are not on the host that is asked to start it.
+// selection decides on which host's disks the VM continues. There are two cases. After the
+// histories of the hosts' disks have parted, an operator chooses a host (identity.OpChoose). That
+// host has the VM shut down where it runs, and starts it from its own disks. And if a stopped VM is
+// to start on a host that lacks its present disks, forwardStart passes the request on.
 type selection struct {
 	m        *Machine
 	step     selectStep
-	deadline time.Duration // for the end of the VM to show in the record
+	deadline time.Duration // until when the VM's shutdown must show in the ownership record
 }
 
+// selectStep is the step that an operator's choice has reached on the chosen host.
 type selectStep uint8
 
 const (
 	selectNone     selectStep = iota
 	selectStopping            // the other host shuts the VM down
-	selectStopped             // the record is to show that
+	selectStopped             // waiting for the ownership record to show the shutdown
 	selectStarting            // the VM is started from the disks here
 )
 
-// begin takes a person's choice, or passes it on to the chosen host. It returns why it cannot, or "".
+// begin accepts an operator's choice, or passes it on to the chosen host. It returns why it cannot,
+// or "".
 func (s *selection) begin(a Ask) string {
 	m := s.m
 	switch there := m.peers.lastStatus(a.Target); {
 	case a.Target == m.cfg.Self:
 	case m.peers.by[a.Target] == nil:
-		return "name the host whose disks are to be kept: one of " + m.peers.listNodes()
+		return "name the host whose disks are to be kept: one of " + m.peers.listHosts()
 	case there == nil || !m.peers.isUp(a.Target) || a.from != "":
 		return "host " + a.Target + " does not answer, so its disks cannot be used"
 	case there.Identity == nil:
@@ -52,7 +56,7 @@ func (s *selection) begin(a Ask) string {
 		return m.busy()
 	case m.vm.id != 0:
 		return "host " + m.cfg.Self + " has the same disks as host " + m.owner.Record.Speaker + ", which runs the VM: choose that host"
-	case m.disks.Judge().Useless: // before the VM is shut down for them
+	case m.disks.Judge().Useless: // refuse before the VM is shut down for unusable disks
 		return "the VM cannot be started on host " + m.cfg.Self + ": " + m.disks.Judge().Lost
 	case m.hold.settings != "" && !m.hold.overruled:
 		return "the VM cannot be started on host " + m.cfg.Self + ": " + m.hold.settings
@@ -60,9 +64,10 @@ func (s *selection) begin(a Ask) string {
 		return "the witness does not answer, so the VM cannot be started on host " + m.cfg.Self
 	case m.peers.findPrimary() != "":
 		s.step, m.requests.stepAnswer = selectStopping, nil
-		// The wish outlives this request. If this host cannot complete it, the VM runs again where it ran.
+		// The stored restart (see wish.go) outlives this request. If this host cannot complete the
+		// choice, the VM runs again where it ran.
 		m.wish.learn(&restart.Wish{Rev: m.wish.Rev + 1, Stage: restart.Await, Generation: m.owner.Record.Generation, Why: restart.Choice, Host: m.cfg.Self, Grace: a.Grace})
-		m.wish.tell()
+		m.wish.publishView()
 		m.requests.passOn(m.peers.findPrimary(), Ask{Op: OpStop, Grace: a.Grace, Wished: true, step: true})
 	default:
 		s.startHere()
@@ -71,19 +76,33 @@ func (s *selection) begin(a Ask) string {
 	return ""
 }
 
-// startHere starts the VM from the disks here, also against a record that went back.
+// startHere forces a start of the VM from the disks here, even against a stale ownership record.
 func (s *selection) startHere() {
 	m := s.m
 	a := Ask{Op: OpStart, Force: true, step: true}
 	s.step, m.requests.stepAnswer = selectStarting, nil
-	if m.state != Idle || !m.owner.IsStale() || m.vm.id != 0 || m.vm.finding != 0 || m.vm.ending != 0 {
+	if !s.isBlockedByStaleRecord() {
 		m.admit(a)
 	} else if why := m.startFromLocalDisks(a); why != "" {
 		m.requests.reply(a, why)
 	}
 }
 
-// advance goes on after each event.
+// isBlockedByStaleRecord reports whether this host waits in Idle without a QEMU, while the witness
+// has a stale ownership record. An ordinary start is refused in most waits of Idle, so startHere then
+// bypasses askStart.
+func (s *selection) isBlockedByStaleRecord() bool {
+	return s.m.state == Idle && s.m.owner.IsStale() && s.isKnownToHaveNoQEMU()
+}
+
+// isKnownToHaveNoQEMU reports whether this host has no QEMU, is not still looking for one that an
+// earlier colod has left, and is not still ending one.
+func (s *selection) isKnownToHaveNoQEMU() bool {
+	m := s.m
+	return m.vm.id == 0 && m.vm.finding == 0 && m.vm.ending == 0
+}
+
+// advance runs after every event, and takes the next step once the last one has been answered.
 func (s *selection) advance() {
 	m := s.m
 	answer := m.requests.stepAnswer
@@ -122,7 +141,8 @@ func (s *selection) finish(err string) {
 	}
 	m.cfg.Identity.Prevail()
 	m.out.emit(Note{Text: "an operator has chosen the disks of host " + m.cfg.Self + "; those of the other hosts will be overwritten"})
-	if m.owner.IsStale() && m.owner.SwapOp == 0 { // another host knows a higher generation, which no longer counts
+	// Another host knows a higher generation, which no longer counts.
+	if m.owner.IsStale() && m.owner.SwapOp == 0 {
 		m.owner.RewriteRequested = true
 		m.rereadRecord()
 	}
@@ -132,15 +152,17 @@ func (s *selection) finish(err string) {
 	}
 }
 
-// forwardStart passes the start of a stopped VM on to a host that has its present disks, if this one
-// lacks them or is drained. It reports whether it did, or has asked which disks are meant.
+// forwardStart passes the start of a stopped VM on to a host that has the VM's present disks, if
+// this host lacks them or is drained. If an image here was edited, it refuses instead, and asks the
+// operator which disks are meant. It reports whether it did either.
 func (s *selection) forwardStart(a Ask) bool {
 	m := s.m
-	if a.Op != OpStart || a.Force || a.from != "" || m.state != Stopped || m.owner.ReleasedBy() != "" || m.owner.IsDeleted() {
+	if !isPlainLocalStart(a) || !s.isPlainlyStopped() {
 		return false
 	}
 	images, hosts := m.disks.Judge(), m.peers.listOtherCopies()
-	if (images.Lost == "" || images.Restored) && !m.drain.on || m.cfg.Identity.Report() == nil || len(hosts) == 0 {
+	mayStartHere := (images.Lost == "" || images.Restored) && !m.drain.on
+	if mayStartHere || m.cfg.Identity.Report() == nil || len(hosts) == 0 {
 		return false
 	}
 	// A host's status may come before its connection counts as up, and a request to it would be dropped.
@@ -155,4 +177,13 @@ func (s *selection) forwardStart(a Ask) bool {
 	}
 	m.requests.passOn(hosts[0], a)
 	return true
+}
+
+// isPlainLocalStart reports whether a is a start that is neither forced nor passed on by another host.
+func isPlainLocalStart(a Ask) bool { return a.Op == OpStart && !a.Force && a.from == "" }
+
+// isPlainlyStopped reports whether the VM is stopped, and was neither released nor deleted.
+func (s *selection) isPlainlyStopped() bool {
+	m := s.m
+	return m.state == Stopped && m.owner.ReleasedBy() == "" && !m.owner.IsDeleted()
 }

@@ -7,27 +7,27 @@ import (
 	"colod/internal/wiretext"
 )
 
-// shutdown ends the guest by its power button, from whatever state the pair is in. It first brings
-// the VM to where it can react: it gives up a copy or a switchover, waits for a takeover, and
-// resumes a paused guest. timerGrace runs meanwhile, and the VM is killed when that expires.
+// shutdown shuts the VM down by its power button, from whatever state the machine is in. It first
+// makes the VM able to react: it gives up a copy or a switchover, waits for a takeover, and resumes
+// a paused VM. timerGrace runs meanwhile, and QEMU is killed when that timer expires.
 type shutdown struct {
 	m *Machine
 
-	grace  time.Duration // of the shutdown under way
+	grace  time.Duration // the grace period of the shutdown under way
 	repeat time.Duration // the wait before the next press; 0 = the button was not pressed yet
 
-	held      []Ask // requests that wait until it is decided which node has the guest
+	held      []Ask // requests that wait until it is decided which host has the VM
 	heldUntil time.Duration
 }
 
-// The power button is pressed again and again, because a guest that is still booting does not
-// notice it. One that is shutting down already ignores it.
+// The power button is pressed repeatedly, because an operating system that is still booting does
+// not notice it. One that is already shutting down ignores it.
 const (
 	firstPressRepeat = 2 * time.Second
 	lastPressRepeat  = 15 * time.Second
 )
 
-// askStop handles a request to shut the guest down, or to delete it.
+// askStop handles a request to shut the VM down, or to delete it.
 func (m *Machine) askStop(a Ask) string {
 	s := &m.shutdown
 	switch {
@@ -37,7 +37,7 @@ func (m *Machine) askStop(a Ask) string {
 	case s.isPrimary():
 		m.requests.add(a)
 		m.stopped.deleting = m.stopped.deleting || a.Op == OpDelete
-		m.handover.down = false // the guest is not to start again with its host
+		m.handover.down = false // the VM is not to start again with its host
 		s.end(a.Grace, cmp.Or(a.Why, endedByOperator))
 	case s.areRolesChanging():
 		if len(s.held) == 0 {
@@ -54,17 +54,18 @@ func (m *Machine) askStop(a Ask) string {
 
 const endedByOperator = "ended by an operator"
 
-// end shuts the guest down, or ends it at once for that reason if it has no grace period or no VM.
+// end shuts the VM down. If there is no grace period or no QEMU, it ends the VM at once with the
+// given reason.
 func (s *shutdown) end(grace time.Duration, reason string) {
 	if m := s.m; grace > 0 && (m.vm.isActive() || m.vm.launching != 0) {
 		s.begin(grace)
 	} else {
-		m.endGuest(reason)
+		m.stopVM(reason)
 	}
 }
 
-// isPrimary reports whether this node may end the guest. A secondary that claims the record may
-// not: the guest may still run on the other node.
+// isPrimary reports whether this host may end the VM. A secondary that claims the record may
+// not: the VM may still run on the other host.
 func (s *shutdown) isPrimary() bool {
 	m := s.m
 	switch m.state {
@@ -76,7 +77,7 @@ func (s *shutdown) isPrimary() bool {
 	return false
 }
 
-// areRolesChanging reports whether it will be known soon which node has the guest.
+// areRolesChanging reports whether it will be known soon which host has the VM.
 func (s *shutdown) areRolesChanging() bool {
 	m := s.m
 	switch m.state {
@@ -90,7 +91,7 @@ func (s *shutdown) areRolesChanging() bool {
 	return false
 }
 
-// begin starts the guest's grace period. advance does the rest.
+// begin starts the VM's grace period. advance does the rest.
 func (s *shutdown) begin(grace time.Duration) {
 	s.grace, s.repeat = grace, 0
 	s.m.clock.clear(timerPress)
@@ -107,7 +108,7 @@ func (s *shutdown) advance() {
 		return
 	}
 	if m.role != Speaker && !m.handover.down {
-		// The guest has gone to another node. If it comes back, this timer must not kill it.
+		// The VM has moved to another host. If the VM comes back, this timer must not kill it.
 		m.clock.clear(timerGrace)
 		m.clock.clear(timerPress)
 		return
@@ -119,16 +120,16 @@ func (s *shutdown) advance() {
 		m.planner.abortAndResume(beingShutDown)
 	}
 	if m.state == Syncing && m.syncing.step != syncRecording {
-		// The guest would be slowed by the copy, and paused at its end.
+		// The VM would be slowed by the copy, and paused at its end.
 		m.syncing.giveUp(beingShutDown)
 	}
 	switch {
 	case m.state == Promoting && m.promoting.launching && m.vm.launching == 0:
-		m.endGuest(endedByOperator) // there is no VM, and none is about to run
+		m.stopVM(endedByOperator) // there is no QEMU, and none is about to run
 	case m.state == Syncing, m.state == Switching, !m.vm.isActive(), m.vm.launching != 0:
 	case m.vm.isBeingFreed(), m.vm.pausing != 0, m.vm.resetting != 0, m.saving:
 	case s.hasCrashed():
-		m.endGuest(endedByOperator + "; " + wiretext.KilledCrashed)
+		m.stopVM(endedByOperator + "; " + wiretext.KilledCrashed)
 	case !m.clock.isSet(timerPress):
 		s.pressButton()
 	}
@@ -136,19 +137,21 @@ func (s *shutdown) advance() {
 
 const beingShutDown = "the VM is being shut down"
 
-// hasCrashed reports whether the guest is known to be unable to react to its power button.
+// hasCrashed reports whether the VM is known to be unable to react to its power button.
 func (s *shutdown) hasCrashed() bool {
 	m := s.m
 	return m.crash.kind == CrashPanic || m.vm.paused && m.vm.halt.why != "" && m.vm.halt.why != suspendedToRAM
 }
 
-// pressButton resumes a paused guest, and presses its power button.
+// pressButton resumes a paused VM, and presses its power button.
 func (s *shutdown) pressButton() {
 	m := s.m
 	m.vm.keepPaused = false
 	m.requests.answer(OpPause, beingShutDown)
-	// The press wakes a suspended guest. One that another program migrates may run elsewhere by now.
-	if m.vm.paused && m.vm.halt.why == "" && m.vm.resuming == 0 && !m.vm.migrating {
+	// A suspended VM needs no resume, because the press wakes it. A VM that another program
+	// migrates must not be resumed, because it may run elsewhere by now.
+	needsResume := m.vm.paused && m.vm.halt.why == "" && m.vm.resuming == 0 && !m.vm.migrating
+	if needsResume {
 		m.vm.resume()
 	}
 	m.out.emit(PowerDown{})
@@ -179,10 +182,10 @@ func (s *shutdown) retryHeld() {
 	}
 }
 
-// graceOver kills a guest that has had its time to shut itself down.
+// graceOver kills a VM that has not shut itself down within its grace period.
 func (m *Machine) graceOver() {
 	if m.handover.down {
 		m.out.emit(Note{Text: "the VM is killed, because " + wiretext.KilledLate})
 	}
-	m.endGuest(endedByOperator + "; " + wiretext.KilledLate)
+	m.stopVM(endedByOperator + "; " + wiretext.KilledLate)
 }

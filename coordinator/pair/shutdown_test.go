@@ -7,14 +7,14 @@ import (
 	"colod/internal/wiretext"
 )
 
-// shutdownCase brings a pair into a state. The lines are those of the scenarios, separated by ";".
+// shutdownCase brings a VM into a state. The lines are those of the scenarios, separated by ";".
 type shutdownCase struct {
 	name    string
 	prepare string
-	at      string // the node that is asked
-	state   State  // of that node
-	release string // lets the pair move on, after the request
-	pressed string // the node whose guest must get its power button; "" if there is no guest
+	at      string // the host that is asked
+	state   State  // of that host
+	release string // lines that let the hosts continue after the request
+	pressed string // the host whose QEMU must get the power button; "" if no QEMU runs
 }
 
 const (
@@ -64,7 +64,7 @@ func (s *story) tell(lines string) string {
 	return s.out.String()
 }
 
-// TestShutdownInEveryState: the guest runs and gets its power button. It is killed only after its
+// TestShutdownInEveryState: the VM runs and gets its power button. It is killed only after its
 // grace period, and the record then says so.
 func TestShutdownInEveryState(t *testing.T) {
 	covered := map[State]bool{}

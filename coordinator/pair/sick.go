@@ -6,13 +6,16 @@ import (
 	"time"
 )
 
-// A sick host lives, but one of its parts holds the VM back.
+// A sick host still runs, but its disk or processor is so slow that it holds the VM back. The
+// driver detects that, and sends its verdict as the event HeldBack. This file chooses the response:
+// give a sick secondary up, move the VM away from a sick primary, or postpone a copy.
 
-// sickMoveRest is the least time between two attempts to leave this host for its sickness. So the
-// VM does not move to and fro between hosts whose weakness shows only on a primary.
+// sickMoveRest is the least time between two attempts to move the VM away because this host is
+// sick. It keeps the VM from moving back and forth between hosts that are slow only as the primary.
 const sickMoveRest = 30 * time.Minute
 
-// starvedRest is how long a verdict on a host's own parts counts. The judge repeats it sooner.
+// starvedRest is how long a verdict on a host's own parts stays valid. The driver repeats the
+// verdict sooner if it still holds.
 const starvedRest = 20 * time.Second
 
 // sickPart is what a secondary's host has found out about itself.
@@ -21,14 +24,15 @@ type sickPart struct {
 	at            time.Duration
 }
 
-// handleHeldBack acts on a verdict of the judge.
+// handleHeldBack acts on the driver's verdict that a part of a host holds the VM back.
 func (m *Machine) handleHeldBack(ev HeldBack) {
 	isProtected := m.state == Protected || m.state == Checkpointing
 	switch {
 	case ev.By != ThisHost:
 		m.dropSickSecondary(ev)
 	case m.role == Secondary && (isProtected || m.state == Syncing):
-		// The primary decides by the VM's wait, and uses this only to name the part.
+		// The primary decides by how long the VM waits. It uses this message only to name the slow
+		// part.
 		m.peers.send(m.with, COLOBroken{Session: m.session, Reason: markSlow(ev.Reason), Hung: true, Cause: CauseSlowPart})
 	case m.role == Speaker && !isProtected:
 		m.postponeCopy(ev.Reason)
@@ -48,9 +52,9 @@ func (m *Machine) leaveSickHost(how string) {
 	}
 }
 
-// postponeCopy leaves a starved QEMU to its VM. A copy runs in that process, and would take most of
-// what it gets. A copy for an operator or for the host's shutdown continues, because it is the VM's
-// way to another host.
+// postponeCopy ends and postpones the copy to a secondary while the local QEMU is starved. The copy
+// runs in that process, and would take most of the time that is left for the VM. A copy for an
+// operator or for the host's shutdown continues, because the VM needs it to move to another host.
 func (m *Machine) postponeCopy(how string) {
 	m.choice.starvedUntil = m.clock.now + starvedRest
 	m.choice.starved = "host " + m.cfg.Self + " holds the VM back: " + how + "; a copy would slow it further. To copy it anyway, run colod protect VM"
@@ -72,8 +76,8 @@ func (m *Machine) findSickPart() string {
 	return ""
 }
 
-// dropSickSecondary frees the VM from a part of the other host. It does so in maintenance too,
-// because the VM waits for that part.
+// dropSickSecondary gives up a secondary, or the copy to it, because a part of its host holds the
+// VM back. It does so in maintenance too, because the VM waits for that part.
 func (m *Machine) dropSickSecondary(ev HeldBack) {
 	isProtected := m.state == Protected || m.state == Checkpointing
 	if m.role != Speaker || m.remedy.isDropping() || !isProtected && !m.syncing.mayAbort() {
@@ -102,7 +106,8 @@ func (m *Machine) dropSickSecondary(ev HeldBack) {
 // brokenStream is a session that has failed, with the symptom that the primary has seen.
 type brokenStream struct{ session, symptom string }
 
-// nameLateCause puts the cause from the secondary in the place of that symptom, which may have come first.
+// nameLateCause replaces the symptom of a broken session, in this host's reasons, with the cause
+// that the secondary's host reports. That report may arrive after the primary has seen the symptom.
 func (m *Machine) nameLateCause(from string, msg PeerVMDied) {
 	if m.session != "" || msg.Session == "" || msg.Session != m.choice.broken.session {
 		return

@@ -2,20 +2,20 @@ package pair
 
 import "time"
 
-// slowness is that of a VM here that has to be freed from its peer, and does not answer.
+// slowness describes a local QEMU that has to be freed from COLO, and does not answer.
 type slowness struct {
-	why   string // for people; "" = it answers
+	why   string // the explanation for people; "" if QEMU answers
 	tries int
 }
 
-// freeAgain is the longest wait before such a VM is asked again.
+// freeAgain is the longest wait before such a QEMU is asked again.
 const freeAgain = 5 * time.Second
 
-// notFreed: the VM here did not leave COLO. It may be the last copy of the
-// guest, and nothing says that it is lost: a host that swaps, a disk or a
-// monitor that is busy look the same. So it is asked again, for as long as it
-// takes. Only its death ends that, or an operator.
-func (m *Machine) notFreed(why string) {
+// retryFree schedules another attempt after the local QEMU has failed to leave COLO. That QEMU may
+// be the last copy of the VM, and the failure does not prove that it is lost: a host that swaps, a
+// busy disk and a busy monitor look the same. So the attempts continue until one succeeds, QEMU
+// dies, or an operator ends it.
+func (m *Machine) retryFree(why string) {
 	if !m.vm.isActive() {
 		return
 	}

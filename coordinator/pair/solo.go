@@ -6,16 +6,19 @@ import (
 	"colod/internal/wiretext"
 )
 
-// toSolo: the guest runs here alone.
+// This file handles Solo, in which the VM runs unprotected on this host. The host polls the
+// ownership record, tries to protect the VM again, and restarts a QEMU that dies.
+
+// toSolo enters Solo: the VM runs here unprotected.
 func (m *Machine) toSolo(reason string) {
 	m.soloAt = m.clock.now
 	m.become(Solo, Speaker, reason)
 	m.clock.set(timerRetry, m.choice.backoff(m.promoting.how))
-	m.pollAlone()
+	m.scheduleRecordPoll()
 	m.answerForce()
 	m.confirm()
 	m.pauseNow()
-	m.clock.set(timerHalt, haltWait) // a STOP on the way here was not looked at
+	m.clock.set(timerHalt, haltWait) // QEMU may have sent a STOP that the earlier states ignored
 	if m.crash.kind != "" {
 		m.judgeSoon()
 	}
@@ -24,11 +27,12 @@ func (m *Machine) toSolo(reason string) {
 	}
 }
 
-// soloPoll is how often a guest that runs alone looks whether the arbiter still has its record.
+// soloPoll is how often a primary checks that the witness still has its ownership record.
 const soloPoll = 10 * time.Second
 
-// pollAlone sets the time of the next look at the record. An attempt to protect the guest, which ends here again, does not put it off.
-func (m *Machine) pollAlone() {
+// scheduleRecordPoll sets the time of the next read of the ownership record. The time counts from
+// the last read, so a failed attempt to protect the VM does not postpone the next read.
+func (m *Machine) scheduleRecordPoll() {
 	wait := m.owner.ReadAt + soloPoll - m.clock.now
 	if m.owner.MustReread {
 		wait = 0
@@ -36,7 +40,7 @@ func (m *Machine) pollAlone() {
 	m.clock.set(timerPoll, max(0, wait))
 }
 
-// doubled is d doubled n times, at most limit.
+// doubled returns d doubled n times, but at most limit.
 func doubled(d, limit time.Duration, n int) time.Duration {
 	for range n {
 		if d *= 2; d >= limit {
@@ -46,6 +50,7 @@ func doubled(d, limit time.Duration, n int) time.Duration {
 	return d
 }
 
+// stepSolo handles the events in Solo.
 func (m *Machine) stepSolo(ev Event) {
 	switch ev := ev.(type) {
 	case Received, PeerUp:
@@ -75,7 +80,7 @@ func (m *Machine) stepSolo(ev Event) {
 	case VMShutdown:
 		m.speakerShutdown(ev)
 	case RecordRead:
-		m.soloRecord(ev)
+		m.checkRecordUnprotected(ev)
 	case VMStopped, VMResumed:
 		m.trackPause(ev)
 	}
@@ -94,12 +99,12 @@ func (m *Machine) protectAgain() {
 	}
 }
 
-// autoProtects reports whether the guest is to be protected without being asked.
+// autoProtects reports whether the VM is to be protected without being asked.
 func (m *Machine) autoProtects() bool {
 	return (m.cfg.AutoProtect || m.choice.restore) && m.choice.permanentErr == "" && !m.maint.on
 }
 
-// cannotProtect is why a synchronisation cannot begin, or "".
+// cannotProtect returns why a synchronisation cannot begin, or "".
 func (m *Machine) cannotProtect() string {
 	switch {
 	case m.quit:
@@ -122,12 +127,12 @@ func (m *Machine) cannotProtect() string {
 	return m.peers.explainNoneReady()
 }
 
-// guestLost: the VM died and nobody holds a copy. It is started again, but
-// not for ever.
+// guestLost handles the death of QEMU while no other host has a copy. The VM is started again, at
+// most Config.MaxRestarts times in a row.
 func (m *Machine) guestLost(reason string) {
 	switch {
 	case m.vm.migrating:
-		// It may run elsewhere now: nobody here can tell.
+		// The VM may run elsewhere now, and this host cannot find out.
 		m.toStopped("QEMU died while another program migrated the VM: "+reason, stopRecord)
 		return
 	case m.startHeld() != "":

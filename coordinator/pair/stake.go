@@ -2,7 +2,8 @@ package pair
 
 import "colod/coordinator/internal/rollcall"
 
-// Stake is what the guest has on this node, for the hosts' roll call.
+// Stake returns what this host has of the VM: its role, its copy and the state of its network
+// cards. The hosts' roll call (package rollcall) uses that.
 func (m *Machine) Stake() rollcall.Stake {
 	s := rollcall.Stake{VM: m.cfg.Pair, IsSecondary: m.role == Secondary, Cards: m.cfg.Cards, LostCards: m.net.now}
 	switch m.state {

@@ -2,14 +2,16 @@ package pair
 
 import "colod/coordinator/pair/internal/coldstart"
 
-// standbyState handles Standby, and requests for a secondary in any state.
+// standbyState handles Standby, in which this host has no copy of the VM and is ready to run a
+// secondary. It also handles a primary's requests for a secondary in any state.
 type standbyState struct {
 	m      *Machine
 	offer  offer
 	runsOn string // the primary that the state's reason names
 }
 
-// toStandby: no VM here, mute, ready for the speaker.
+// toStandby enters Standby: no QEMU runs here, output is blocked, and the host waits for the
+// primary to ask for a secondary.
 func (m *Machine) toStandby(reason string) {
 	m.waive()
 	m.cut()
@@ -65,20 +67,19 @@ func (st *standbyState) followRecord() {
 		m.idle.chooseState()
 	case m.owner.Record.Ended:
 		m.toStopped(m.owner.Record.Reason, stopKeep)
-	case m.owner.Record.Speaker != st.runsOn: // the reason is of the time before
+	case m.owner.Record.Speaker != st.runsOn: // the state's reason names an earlier primary
 		st.runsOn = m.owner.Record.Speaker
 		m.replaceReason("the VM runs on host " + st.runsOn)
 	}
 }
 
-// offer is a speaker's request for a secondary that waits until this node can
-// answer it.
+// offer is a primary's request for a secondary. It waits until this host can answer it.
 type offer struct {
-	from string // "" = none
+	from string // the primary's host; "" if no request waits
 	msg  Prepare
 }
 
-// receiveOffer handles a request for a secondary. The request waits while this node gets ready, or
+// receiveOffer handles a request for a secondary. The request waits while this host gets ready, or
 // knows an older record than the sender. The sender repeats it on each new connection.
 func (st *standbyState) receiveOffer(from string, p Prepare) {
 	m := st.m
@@ -150,7 +151,7 @@ func (st *standbyState) answerOffer() {
 	case p.Guest != m.cfg.Guest:
 		refuse("the VM is configured differently on host " + m.cfg.Self + ": compare vm, disks, cdroms, and mac, mtu and pci of each network card in both hosts' files")
 	case m.state == Idle || !m.path.muted:
-		// Wait: for the record, a VM to be ended, or the devices to be muted.
+		// Wait until the record is read, an earlier QEMU has ended, and output is blocked.
 	case p.Generation > m.owner.Record.Generation:
 		m.readRecord()
 	case p.Generation < m.owner.Record.Generation:
@@ -170,7 +171,7 @@ func (st *standbyState) answerOffer() {
 	}
 }
 
-// watchPrimary starts the guest here if the primary will not, and the local disks allow it.
+// watchPrimary starts the VM here if the primary will not, and the local disks allow it.
 func (st *standbyState) watchPrimary() {
 	m := st.m
 	if m.quit || !m.owner.Record.Exists() || m.vm.id != 0 || m.startHeld() != "" && m.startHeld() != m.hold.explain() && m.disks.Judge().Lost == "" {

@@ -6,8 +6,9 @@ import (
 	"colod/coordinator/arbiter"
 )
 
-// TestWithdrawnRequestLaunchesNothing: a request for a secondary waits while the node gets ready. If the primary
-// gives the session up meanwhile, a VM for it would keep the node from the next request until its copy times out.
+// TestWithdrawnRequestLaunchesNothing: a request for a secondary waits while the host gets ready.
+// If the primary gives the session up meanwhile, a QEMU for that session would block the next
+// request until its copy times out.
 func TestWithdrawnRequestLaunchesNothing(t *testing.T) {
 	for _, c := range []struct {
 		name      string

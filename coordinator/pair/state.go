@@ -1,41 +1,41 @@
 package pair
 
-// State is where a node stands with respect to one pair.
+// State is the state of one VM on one host.
 type State uint8
 
-// The states. Each says when one is in it and what ends it.
+// The states. Transitions lists the moves between them.
 const (
-	// Idle: nothing has been decided yet. At start the record and a running
-	// VM are looked for; after the speaker's VM died while a standby was
-	// named, it waits for the other node to take over.
+	// Idle: nothing has been decided yet. At its start, colod reads the ownership record and looks
+	// for a running QEMU. A primary whose QEMU died while the record named a secondary also waits
+	// here, for the other host to take over.
 	Idle State = iota + 1
-	// Standby: the other node speaks, or is to; no VM here, output muted.
-	// Ends when the speaker asks for a secondary.
+	// Standby is the manual's "ready": another host is the primary, or is about to be. No QEMU runs
+	// here, and output is blocked. The state ends when the primary asks for a secondary.
 	Standby
-	// Syncing: the guest is being copied to the secondary. The speaker still
-	// has solo authority until the record names the standby.
+	// Syncing: the VM is being copied to the secondary. The primary still owns the VM alone, until
+	// the ownership record names the secondary.
 	Syncing
-	// Protected: both guests run in lock-step; the record names the standby.
+	// Protected: both copies run, and the ownership record names the secondary.
 	Protected
-	// Checkpointing: the secondary is being made a copy of the primary again.
+	// Checkpointing: a checkpoint makes the secondary equal to the primary again.
 	Checkpointing
-	// Claiming: the other side is lost and the record is being swapped. Mute
-	// except for what both had agreed on.
+	// Claiming: the other copy is lost, and this host tries to win the ownership record. Output is
+	// blocked, except for what both copies had agreed on.
 	Claiming
-	// Promoting: the record names this node and no standby; its VM is being
-	// launched, adopted or freed from COLO, and the data path opened.
+	// Promoting: the ownership record names this host and no secondary. QEMU is being launched,
+	// adopted or freed from COLO, and the data path is being opened.
 	Promoting
-	// Solo: the guest runs here alone, by the record's authority.
+	// Solo is the manual's "unprotected": the VM runs on this host only, as the ownership record
+	// allows.
 	Solo
-	// Stopped: the guest was ended on purpose, or cannot be run. Never a
-	// failover. Ends by an operator's start, or when the other node speaks.
+	// Stopped: the VM was shut down on purpose, or cannot be run. No host takes over. The state
+	// ends when an operator starts the VM, or when another host becomes the primary.
 	Stopped
-	// Fenced: the record names the other node although a VM runs here. It is
-	// muted and ended, then this node is a standby.
+	// Fenced: the ownership record names the other host although a QEMU runs here. Its output is
+	// blocked and it is ended. Then this host enters Standby.
 	Fenced
-	// Switching: an exchange of roles. The VM here stands still, or does not
-	// answer, and the other node has been asked to take over; if it cannot,
-	// the guest goes on here.
+	// Switching: primary and secondary exchange their roles. The QEMU here is paused or faulty, and
+	// the other host has been asked to take over. If that host cannot, the VM continues here.
 	Switching
 )
 
@@ -52,14 +52,14 @@ func (s State) String() string {
 	return "invalid"
 }
 
-// Role is what this node's VM is in the pair.
+// Role is the role of this host's copy of the VM.
 type Role uint8
 
 // The roles.
 const (
-	NoRole    Role = iota // no VM, or none that counts
-	Speaker               // the VM whose output reaches clients
-	Secondary             // the VM that follows
+	NoRole    Role = iota // no QEMU, or none that has a role
+	Speaker               // the primary, whose output reaches clients
+	Secondary             // the copy that follows the primary
 )
 
 func (r Role) String() string {
@@ -78,8 +78,8 @@ type Transition struct {
 	When     string
 }
 
-// Transitions are all legal moves; become refuses any other. The table in
-// docs/reference/states.md is made of it.
+// Transitions lists all legal moves; Machine.become reports any other as a fault. The table in
+// docs/reference/states.md is generated from this list.
 var Transitions = []Transition{
 	{Idle, Standby, "the record names the other host as primary, or there is none and this host is not the VM's first host"},
 	{Idle, Promoting, "the record names this host and no secondary: colod adopts the QEMU that runs here, or starts one"},

@@ -1,5 +1,8 @@
 package pair
 
+// This file builds the Status that this host sends to the other hosts, and sends it when it
+// changes. The reason is the sentence that explains the present state to people.
+
 // clip shortens a reason to the length that a message may carry.
 func clip(s string) string {
 	if len(s) > maxReason {
@@ -8,7 +11,7 @@ func clip(s string) string {
 	return s
 }
 
-// buildStatus returns the status that is sent to the other nodes.
+// buildStatus returns the status that is sent to the other hosts.
 func (m *Machine) buildStatus() Status {
 	return Status{
 		Boot: m.boot, State: m.state, Role: m.role, Generation: m.owner.Record.Generation,
@@ -25,7 +28,7 @@ func (m *Machine) buildStatus() Status {
 	}
 }
 
-// sendStatus sends the status to all connected nodes.
+// sendStatus sends the status to all connected hosts.
 func (m *Machine) sendStatus() {
 	m.peers.toldLost, m.peers.toldIdentity = m.explainLostImages(), m.cfg.Identity.Report()
 	m.peers.toldGeneration = m.owner.Record.Generation
@@ -34,12 +37,12 @@ func (m *Machine) sendStatus() {
 	}
 }
 
-// isReady reports whether this node would accept a request for a secondary.
+// isReady reports whether this host would accept a request for a secondary.
 func (m *Machine) isReady() bool {
 	return m.state == Standby && m.vm.id == 0 && m.path.muted && !m.quit && !m.handover.on && !m.drain.on && !m.cfg.Identity.IsReplaced()
 }
 
-// setReason changes the reason of the present state, and sends it to the other nodes.
+// setReason changes the reason of the present state, and sends it to the other hosts.
 func (m *Machine) setReason(reason string) {
 	if m.reason != reason {
 		m.replaceReason(reason)
@@ -47,7 +50,8 @@ func (m *Machine) setReason(reason string) {
 	}
 }
 
-// reportWait sets the reason. A new reason that needs an operator's decision is also an event.
+// reportWait sets the reason for which this host waits. If the reason is new and needs an
+// operator's decision, it is also emitted as a Note.
 func (m *Machine) reportWait(why string, needsOperator bool) {
 	if m.reason != why && needsOperator {
 		m.out.emit(Note{Text: why})
@@ -63,7 +67,8 @@ func (m *Machine) explainLostImages() string {
 	return m.disks.Judge().Lost
 }
 
-// announceIdentity sends the status if what it says of the disks here has changed.
+// announceIdentity runs after every event. It sends the status again if its report on the local
+// disks has changed. It also forgets the disks' history once the VM is deleted.
 func (m *Machine) announceIdentity() {
 	if m.stopped.forgot && m.owner.IsDeleted() {
 		m.cfg.Identity.Forget()

@@ -5,13 +5,17 @@ import (
 	"colod/coordinator/pair/internal/ownership"
 )
 
+// This file handles Stopped. The host blocks the VM's output, ends or releases QEMU, and writes the
+// VM's end into the ownership record. It then polls the record, and carries out an operator's
+// start.
+
 // stopMode is what has to be done on the way to Stopped.
 type stopMode uint8
 
 const (
-	stopKeep   stopMode = iota // nothing: the record says so already, or is left as it is
-	stopEnd                    // the VM here is ended
-	stopRecord                 // the VM here is ended and the record says that the guest is
+	stopKeep   stopMode = iota // nothing: the record has the VM's end, or is left as it is
+	stopEnd                    // end the QEMU here
+	stopRecord                 // end the QEMU here, and write the VM's end into the record
 )
 
 // stoppedState handles Stopped.
@@ -20,30 +24,32 @@ type stoppedState struct {
 	stopping
 
 	deleting bool // the end that is under way is a deletion
-	forgot   bool // Forget was emitted for it
+	forgot   bool // Forget was emitted for the deletion
 }
 
 // stopping is the progress of one stay in Stopped.
 type stopping struct {
 	record   bool   // the record has still to be written
-	await    bool   // the other node is to write into the record that the guest was ended
+	await    bool   // the other host is to write into the record that the VM was ended
 	starting bool   // an operator's start is being recorded
 	settled  bool   // nothing is under way
-	asked    *Ask   // an operator's start that waits for a look at the record
-	letGo    bool   // the VM here is not ended: it gets its network, and then runs on without colod
-	restart  string // why a start is to follow this end; "" = none does
+	asked    *Ask   // an operator's start that waits for a read of the record
+	letGo    bool   // QEMU is not ended: it gets its network back, and keeps running without colod
+	restart  string // why a start is to follow this end; "" if none is to follow
 	wished   bool   // the start that is being recorded is for a restart
-	gen      uint64 // of the record when the guest was ended, or that said so last
+	// gen is the generation of the record when the VM was ended here, or of the last record that
+	// had the VM's end.
+	gen uint64
 }
 
-// isReleasingVM reports whether the local VM is to keep running without colod.
+// isReleasingVM reports whether the local QEMU is to keep running without colod.
 func (st *stoppedState) isReleasingVM() bool {
 	return st.m.state == Stopped && st.letGo && st.m.vm.id != 0
 }
 
-// toStopped: the guest is not to run here, or not by colod.
+// toStopped enters Stopped: the VM is not to run here, or not under colod's control.
 func (m *Machine) toStopped(reason string, mode stopMode) {
-	restart := m.wish.look().Why
+	restart := m.wish.buildView().Why
 	m.clock.clear(timerGrace)
 	if mode == stopRecord && m.vm.id != 0 {
 		if m.state == Claiming {
@@ -52,7 +58,7 @@ func (m *Machine) toStopped(reason string, mode stopMode) {
 		m.cfg.Identity.End()
 	}
 	if m.role == Speaker && m.session != "" && m.vm.id != 0 {
-		m.out.emit(HoldAll{}) // after the cut, the guest confirms writes that the other host lacks
+		m.out.emit(HoldAll{}) // after the cut, the VM confirms writes that the other host lacks
 	}
 	m.cut()
 	if m.stopped.deleting {
@@ -67,27 +73,33 @@ func (m *Machine) toStopped(reason string, mode stopMode) {
 		m.mute()
 	}
 	if (m.vm.id != 0 || m.vm.launching != 0) && m.vm.ending == 0 && !m.stopped.isReleasingVM() {
-		m.endVM() // one that is being launched too: this comes after it
+		m.endVM() // also a QEMU that is being launched: EndVM follows its LaunchVM
 	}
 	m.stopped.recordEnd()
 	m.clock.set(timerPoll, m.cfg.RecordPoll)
 	m.stopped.answerIfSettled()
 }
 
-// recordEnd writes the guest's end into the record, which allows the other node to start it. It
-// waits until no output can leave this node. A VM that is being adopted has its own network until
-// it is ended.
+// recordEnd writes the VM's end into the ownership record, which allows the other host to start the
+// VM. It waits until no output can leave this host.
 func (st *stoppedState) recordEnd() {
 	m := st.m
 	if r := m.owner.Record; r.Exists() && !r.Ended && r.Speaker != m.cfg.Self && r.Standby != m.cfg.Self {
-		return // the guest went to another node meanwhile, and is not ended there: see reconcileRecord
+		return // the VM has moved to another host, and still runs there: see reconcileRecord
 	}
-	if st.record && m.owner.SwapOp == 0 && !m.owner.MustReread && (m.path.muted && m.vm.launching == 0 || m.vm.isGone()) {
+	if st.record && m.owner.SwapOp == 0 && !m.owner.MustReread && st.isOutputBlocked() {
 		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self, Ended: true}, m.wish.markEnd(m.reason))
 	}
 }
 
-// handleEvent completes the guest's end, and polls the record.
+// isOutputBlocked reports whether no output of the VM can leave this host. A blocked data path is not
+// enough during a launch, because a QEMU that is being adopted has its own network until it is ended.
+func (st *stoppedState) isOutputBlocked() bool {
+	m := st.m
+	return m.path.muted && m.vm.launching == 0 || m.vm.isGone()
+}
+
+// handleEvent completes the VM's end, and polls the record.
 func (st *stoppedState) handleEvent(ev Event) {
 	m := st.m
 	switch ev := ev.(type) {
@@ -117,7 +129,9 @@ func (st *stoppedState) handleEvent(ev Event) {
 			m.clock.set(timerRetry, m.cfg.RetryMin)
 			return
 		}
-		if st.isReleasingVM() && m.vm.ending == 0 { // only now: the next colod finds the VM, and with it the network that it may have to give away
+		// QEMU is forgotten only after it has its network back. If colod dies before, the next
+		// colod still finds QEMU, and can give the network back.
+		if st.isReleasingVM() && m.vm.ending == 0 {
 			m.endVM()
 		}
 		st.recordEnd()
@@ -128,7 +142,7 @@ func (st *stoppedState) handleEvent(ev Event) {
 		if a := st.asked; a != nil && m.state == Stopped {
 			st.asked = nil
 			st.answerIfSettled()
-			if !m.selection.forwardStart(*a) { // the images here are judged with the record
+			if !m.selection.forwardStart(*a) { // the images here are judged by the new record
 				st.startOrRefuse(*a)
 			}
 		}
@@ -147,7 +161,7 @@ func (st *stoppedState) handleEvent(ev Event) {
 }
 
 // handleSwap handles the outcome of a swap: for the end, for a start, or one that was in flight
-// when the guest was ended.
+// when the VM was ended.
 func (st *stoppedState) handleSwap(ev Swapped) {
 	m := st.m
 	switch {
@@ -160,7 +174,8 @@ func (st *stoppedState) handleSwap(ev Swapped) {
 		m.requests.answerStart("the ownership record has changed meanwhile")
 		st.reconcileRecord()
 	case m.owner.Record.Ended:
-		// The end was recorded meanwhile, by the other node: it is what is to be undone.
+		// The other host has recorded the VM's end meanwhile. The start is meant to undo that end,
+		// so the swap is repeated.
 		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, "started by an operator")
 	case m.owner.Record.Speaker == m.cfg.Self:
 		st.starting = false
@@ -189,15 +204,16 @@ func (st *stoppedState) handleRead(ev RecordRead) {
 	st.reconcileRecord()
 }
 
-// reconcileRecord records the end if that is still to do, or leaves Stopped if the guest has run on
-// another node.
+// reconcileRecord records the end if that is still to do, or leaves Stopped if the VM has run on
+// another host.
 func (st *stoppedState) reconcileRecord() {
 	m := st.m
 	switch {
 	case m.owner.Record.Ended && st.deleting && !m.owner.IsDeleted():
 		st.recordEnd()
 	case m.owner.Record.Ended && m.owner.Record.Generation > st.gen+1 && m.owner.Record.Speaker != m.cfg.Self && m.vm.id == 0 && m.vm.ending == 0:
-		m.toStandby("the VM has run on host " + m.owner.Record.Speaker + " since it was stopped here") // the disks here are older: a move has that noted
+		// The disks here are older now. The change of state causes that to be noted.
+		m.toStandby("the VM has run on host " + m.owner.Record.Speaker + " since it was stopped here")
 	case m.owner.Record.Ended:
 		st.record, st.deleting, st.gen, st.restart = false, false, m.owner.Record.Generation, ""
 	case m.owner.Record.Speaker != m.cfg.Self && m.owner.Record.Exists():
@@ -207,13 +223,14 @@ func (st *stoppedState) reconcileRecord() {
 		}
 	default:
 		if st.await && m.owner.Record.Speaker == m.cfg.Self {
-			st.await, st.record = false, true // the other node cannot: it is for us
+			// The other host cannot record the end, so this host does.
+			st.await, st.record = false, true
 		}
 		st.recordEnd()
 	}
 }
 
-// answerIfSettled answers the requests to end the guest once nothing is in flight.
+// answerIfSettled answers the requests to end the VM once nothing is in flight.
 func (st *stoppedState) answerIfSettled() {
 	m := st.m
 	if m.owner.Record.Ended {
@@ -236,13 +253,13 @@ func (st *stoppedState) answerIfSettled() {
 
 // startOrRefuse carries out an operator's start, or answers why it cannot.
 func (st *stoppedState) startOrRefuse(a Ask) {
-	if why := st.startGuest(a); why != "" {
+	if why := st.startVM(a); why != "" {
 		st.m.requests.answerStart(why)
 	}
 }
 
-// startGuest carries out an operator's start. It returns why it cannot, or "".
-func (st *stoppedState) startGuest(a Ask) string {
+// startVM carries out an operator's start. It returns why it cannot, or "".
+func (st *stoppedState) startVM(a Ask) string {
 	m := st.m
 	switch {
 	case m.owner.IsDeleted() && !a.On:
@@ -270,10 +287,10 @@ func (st *stoppedState) startGuest(a Ask) string {
 	return ""
 }
 
-// Deleted reports whether the record says that the guest was ended for good.
+// Deleted reports whether the record says that the VM was ended for good.
 func (m *Machine) Deleted() bool { return m.owner.IsDeleted() }
 
-// askDelete ends the guest for good.
+// askDelete ends the VM for good.
 func (m *Machine) askDelete(a Ask) string {
 	if m.state != Stopped {
 		return m.askStop(a)
@@ -292,8 +309,8 @@ func (m *Machine) askDelete(a Ask) string {
 	return ""
 }
 
-// endGuest ends the guest on both nodes on purpose.
-func (m *Machine) endGuest(reason string) {
+// stopVM ends the VM on both hosts on purpose, without waiting for its operating system.
+func (m *Machine) stopVM(reason string) {
 	if m.handover.down {
 		m.handover.finishShutdown()
 		return

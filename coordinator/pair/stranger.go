@@ -2,19 +2,21 @@ package pair
 
 import "time"
 
-// Nodes that ask two arbiters have no common rule: each could win a record of its own. So nodes tell each other which arbiter
-// they use, and those that use different ones do not work together. A guest that runs goes on; nothing is begun beside it.
+// Hosts that use different witnesses could each win an ownership record of their own, and both
+// become the primary. So hosts report to each other which witness they use. A host with another
+// witness is a stranger, and this host does not work with it. A VM that already runs continues, but
+// is not started a second time.
 
-// isStranger reports whether the node is known to use another arbiter than this one.
+// isStranger reports whether the named host is known to use another witness than this host.
 func (ps *peerSet) isStranger(name string) bool {
 	s := ps.lastStatus(name)
 	return s != nil && s.Arbiter != "" && ps.owner.Arbiter != "" && s.Arbiter != ps.owner.Arbiter
 }
 
-// Strangers are the connected nodes that ask another arbiter.
+// Strangers returns the connected hosts that use another witness.
 func (m *Machine) Strangers() []string { return m.peers.listStrangers() }
 
-// listStrangers returns the connected nodes that use another arbiter.
+// listStrangers returns the connected hosts that use another witness.
 func (ps *peerSet) listStrangers() []string {
 	var names []string
 	for _, name := range ps.order {
@@ -25,13 +27,13 @@ func (ps *peerSet) listStrangers() []string {
 	return names
 }
 
-// explainStranger tells an operator that the node uses another arbiter, and what to do.
+// explainStranger tells an operator that the host uses another witness, and what to do.
 func (ps *peerSet) explainStranger(name string) string {
 	return "host " + name + " uses a different witness than host " + ps.cfg.Self + ": write the same arbiter section into colod.yaml on all hosts"
 }
 
-// explainRival returns why a rival prevents a start of the guest here, or "". A rival that is lost
-// still counts, because it may still run the guest.
+// explainRival returns why a rival prevents a start of the VM here, or "". A rival that is lost
+// still counts, because it may still run the VM.
 func (ps *peerSet) explainRival() string {
 	for _, name := range ps.order {
 		if p := ps.by[name]; p.rival || ps.isRival(name) {
@@ -41,8 +43,8 @@ func (ps *peerSet) explainRival() string {
 	return ""
 }
 
-// isRival reports whether the node uses another arbiter, and runs the guest, may start it, or has
-// the only record of it.
+// isRival reports whether the named host is a stranger that runs the VM, may start it, or has the
+// only ownership record of it.
 func (ps *peerSet) isRival(name string) bool {
 	if !ps.isStranger(name) {
 		return false
@@ -50,15 +52,20 @@ func (ps *peerSet) isRival(name string) bool {
 	s := ps.lastStatus(name)
 	switch s.State {
 	case Standby, Stopped, Fenced:
-		return s.HasVM || s.Generation != 0 && !ps.owner.Record.Exists() // the pair is not new
+		// The second term: the VM is not new, and only the stranger has a record of it.
+		return s.HasVM || s.Generation != 0 && !ps.owner.Record.Exists()
 	}
-	return s.HasVM || s.Generation != 0 || !ps.owner.Record.Exists() // without a record it holds back for this node, which has one
+	// A stranger without a record defers to this host, if this host has one.
+	return s.HasVM || s.Generation != 0 || !ps.owner.Record.Exists()
 }
 
-// giveWay ends a guest that was started here a moment ago, before another node could be reached where it runs for longer. Of two
-// that were started at the same time the one on the node with the later name ends; in between both do, rather than none.
+// giveWay ends a QEMU that was started here a moment ago, before this host could reach a stranger
+// on which the VM has run for longer. If both hosts started the VM at about the same time, the host
+// with the later name ends its QEMU. The two limits overlap, so that in a borderline case both
+// hosts end their QEMU, rather than neither.
 func (m *Machine) giveWay() {
-	if m.vm.coldStartAt == 0 || m.clock.now-m.vm.coldStartAt > m.cfg.TakeoverWait || m.vm.id == 0 || m.state != Promoting && m.state != Solo {
+	wasJustStarted := m.vm.coldStartAt != 0 && m.clock.now-m.vm.coldStartAt <= m.cfg.TakeoverWait
+	if !wasJustStarted || m.vm.id == 0 || m.state != Promoting && m.state != Solo {
 		return
 	}
 	for _, name := range m.peers.order {

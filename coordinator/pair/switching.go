@@ -2,15 +2,16 @@ package pair
 
 import "colod/coordinator/pair/internal/ownership"
 
-// switchingState handles Switching.
+// switchingState handles Switching on the primary, which has asked the secondary to take over: in a
+// switchover (planned.go), or because the local copy is faulty (remedy.go).
 type switchingState struct {
 	m     *Machine
-	fault string // what is wrong with the local VM; "" if the change of roles is planned
+	fault string // what is wrong with the local copy; "" if the change of roles is planned
 }
 
-// handleEvent waits for the other node to win the record, and takes the guest back if it does not.
-// The local VM is kept until that node serves clients, because it gives the record back if its VM
-// dies before.
+// handleEvent waits for the other host to win the ownership record, and takes the VM back if that
+// host does not. The local QEMU is kept until the other host serves clients, because that host
+// gives the record back if its own QEMU dies before.
 func (st *switchingState) handleEvent(ev Event) {
 	m := st.m
 	switch ev := ev.(type) {
@@ -64,19 +65,19 @@ func (st *switchingState) handleEvent(ev Event) {
 	}
 }
 
-// requestTakeover asks the other node to take over. It may be repeated.
+// requestTakeover asks the other host to take over. It may be repeated.
 func (st *switchingState) requestTakeover() {
 	m := st.m
 	why := st.fault
 	if why == "" {
-		why = m.planner.whyGiven("switchover")
+		why = m.planner.explainHandover("switchover")
 	}
 	m.peers.send(m.with, HandOver{Session: m.session, Generation: m.owner.Record.Generation, Reason: why, Paused: st.fault == ""})
 	m.clock.set(timerPhase, m.cfg.SwitchWait)
 }
 
-// prefersOtherCopy reports whether the guest is not to be taken back yet, because the local VM is
-// faulty and the other node has a copy.
+// prefersOtherCopy reports whether the VM is not to be taken back yet, because the local copy is
+// faulty and the other host has a copy.
 func (st *switchingState) prefersOtherCopy() bool {
 	s := st.m.peers.lastStatus(st.m.with)
 	return st.fault != "" && s != nil && s.HasVM
@@ -99,7 +100,8 @@ func (st *switchingState) followRecord() {
 	case !m.peers.isUp(m.with):
 		m.keep()
 	default:
-		if said := m.peers.lastStatus(m.with); said != nil && m.peers.isServing(*said) { // it said so before the record was read
+		// The other host's status may have come before the record was read.
+		if said := m.peers.lastStatus(m.with); said != nil && m.peers.isServing(*said) {
 			m.toFenced("the VM runs on host " + m.with)
 			return
 		}
@@ -107,8 +109,8 @@ func (st *switchingState) followRecord() {
 	}
 }
 
-// takeBack claims the record for this node, and resumes its paused VM. If the other node has won
-// the record meanwhile, the VM is kept until that node serves clients.
+// takeBack claims the ownership record for this host, and resumes the paused VM. If the other host
+// has won the record meanwhile, the local QEMU is kept until that host serves clients.
 func (st *switchingState) takeBack(reason string) {
 	m := st.m
 	if m.keeps() {

@@ -10,19 +10,24 @@ import (
 	"colod/internal/wiretext"
 )
 
-// syncStep is how far a synchronisation is.
+// This file handles Syncing on both hosts. A synchronisation makes an unprotected VM protected: the
+// other host launches a QEMU, the primary copies the VM into it, and a first checkpoint follows.
+// Only then does the primary write the secondary into the ownership record, which allows a
+// takeover.
+
+// syncStep is the step that a synchronisation has reached.
 type syncStep uint8
 
 const (
-	// On the speaker.
-	syncPreparing syncStep = iota + 1 // the other node launches its VM
+	// On the primary.
+	syncPreparing syncStep = iota + 1 // the other host launches its QEMU
 	syncLinking                       // the data paths are being connected
-	syncCopying                       // QEMU copies the guest
-	syncArming                        // the first checkpoint with the data path in lock-step
-	syncRecording                     // the record is to name the standby
+	syncCopying                       // QEMU copies the VM
+	syncArming                        // the first checkpoint, from which on output is compared
+	syncRecording                     // the secondary is being written into the record
 	// On the secondary.
-	syncLaunching // the VM is being launched
-	syncWaiting   // for the state, and for the record
+	syncLaunching // QEMU is being launched
+	syncWaiting   // waiting for the VM's state, and for the record to name this host
 )
 
 // syncingState handles Syncing.
@@ -36,12 +41,12 @@ type syncingState struct {
 
 // syncStage is the progress of one synchronisation.
 type syncStage struct {
-	step   syncStep
-	why    string // (speaker) why this node was chosen
-	armed  bool   // (secondary) asked to look at the record because the speaker is lost
-	reread bool   // (speaker) the swap's outcome is unknown; the record is being read
-	// refusal is the reason of the state before, if it names an image that cannot be kept. It holds until the
-	// secondary is launched.
+	step          syncStep
+	why           string // (primary) why the other host was chosen
+	isPrimaryLost bool   // (secondary) the primary is lost, and the record is being read
+	reread        bool   // (primary) the swap's outcome is unknown; the record is being read
+	// refusal is the reason of the previous state, if that names an image that cannot be kept. It
+	// is shown until the secondary is launched.
 	refusal string
 	// beforeCD is the primary's reason from before the other host began to fetch a CD image; "" if
 	// it fetches none.
@@ -56,12 +61,13 @@ func (st *syncingState) beginStage(step syncStep) {
 	}
 }
 
-// repeatsRefused reports whether the attempt may still end as the one before.
+// repeatsRefused reports whether the previous attempt was refused because of an image, and the
+// present attempt may still be refused in the same way.
 func (st *syncingState) repeatsRefused() bool {
 	return st.m.state == Syncing && st.refusal != "" && (st.step == syncPreparing || st.step == syncLaunching)
 }
 
-// toSyncing begins a synchronisation with a node as speaker.
+// toSyncing makes this host, as the primary, begin a synchronisation with the named host.
 func (m *Machine) toSyncing(node, reason string) {
 	m.sessions++
 	m.session, m.with = fmt.Sprintf("%x-%d", m.boot, m.sessions), node
@@ -72,14 +78,15 @@ func (m *Machine) toSyncing(node, reason string) {
 	m.clock.set(timerPhase, m.cfg.StepTimeout)
 }
 
-// requestSecondary asks the other node for a secondary. It is repeated on a new connection, because
+// requestSecondary asks the other host for a secondary. It is repeated on a new connection, because
 // the request or its answer may have been lost.
 func (st *syncingState) requestSecondary() {
 	m := st.m
 	m.peers.send(m.with, Prepare{Session: m.session, Generation: m.owner.Record.Generation, Guest: m.cfg.Guest, Identity: m.cfg.Identity.Report()})
 }
 
-// cdPoll is how often the primary asks a host that fetches a CD image for the secondary again.
+// cdPoll is how often the primary repeats its request for a secondary while the other host fetches
+// a CD image.
 const cdPoll = 500 * time.Millisecond
 
 // waitForCD keeps the synchronisation open while the other host fetches a CD image. That is a part of
@@ -97,6 +104,7 @@ func (st *syncingState) waitForCD() {
 	m.clock.set(timerRetry, cdPoll)
 }
 
+// endWaitForCD restores the reason that waitForCD has replaced.
 func (st *syncingState) endWaitForCD() {
 	if m := st.m; st.beforeCD != "" {
 		m.reason, st.beforeCD = st.beforeCD, ""
@@ -111,18 +119,19 @@ func (st *syncingState) advance(s syncStep, limit time.Duration) {
 	st.m.clock.set(timerPhase, limit)
 }
 
-// controlsVM reports whether QEMU may stop and resume the primary's VM for the copy. An operator's
+// mayPauseVM reports whether QEMU may pause and resume the primary for the copy. An operator's
 // pause has to wait until that is over.
-func (st *syncingState) controlsVM() bool {
+func (st *syncingState) mayPauseVM() bool {
 	return st.m.state == Syncing && (st.step == syncCopying || st.step == syncArming)
 }
 
-// mayAbort reports whether a synchronisation is under way that is worth ending for a fault. In its
-// last step the record is written soon, and names who can take over.
+// mayAbort reports whether a synchronisation is under way that is worth ending for a fault. The
+// last step is not worth ending, because the record is about to name a secondary that can take
+// over.
 func (st *syncingState) mayAbort() bool { return st.m.state == Syncing && st.step != syncRecording }
 
-// explainRefusal returns why the other node runs no secondary. An earlier release does not know of
-// several network cards, and only reports a different guest.
+// explainRefusal returns why the other host runs no secondary. An earlier release does not know of
+// several network cards, and only reports that the VM is configured differently.
 func (st *syncingState) explainRefusal(r Refused) string {
 	m := st.m
 	if s := m.peers.lastStatus(m.with); m.cfg.Cards > 1 && s != nil && !s.ManyCards {
@@ -184,7 +193,7 @@ func (st *syncingState) handleAsPrimary(ev Event) {
 	case CopyMoved:
 		if st.step == syncCopying && ev.Session == m.session {
 			m.clock.set(timerPhase, m.cfg.SyncTimeout)
-			m.peers.send(m.with, m.buildStatus()) // it waits as long
+			m.peers.send(m.with, m.buildStatus()) // makes the secondary extend its deadline too
 		}
 	case Copied:
 		if st.step != syncCopying {
@@ -220,7 +229,7 @@ func (st *syncingState) handleAsPrimary(ev Event) {
 		}
 	case VMDied:
 		if st.step == syncRecording {
-			// The record may name the standby already, which holds a copy.
+			// The record may already name the secondary, which has a complete copy.
 			m.handOver("QEMU on this host died: "+ev.Reason, "its QEMU died: "+ev.Reason)
 			return
 		}
@@ -253,6 +262,7 @@ func (st *syncingState) handleAsPrimary(ev Event) {
 	}
 }
 
+// name describes the present step for people.
 func (s syncStage) name() string {
 	switch s.step {
 	case syncPreparing:
@@ -296,7 +306,7 @@ func (st *syncingState) handleSwap(ev Swapped) {
 	}
 	switch ev.Outcome {
 	case SwapWon:
-		m.toProtectedSpeaker()
+		m.toProtectedPrimary()
 	case SwapLost:
 		m.recordLost()
 	default:
@@ -317,29 +327,31 @@ func (st *syncingState) handleRead(ev RecordRead) {
 	case ev.Err != "":
 		st.abort("the ownership record cannot be written: " + ev.Err)
 	case m.owner.Record == m.owner.Proposed:
-		m.toProtectedSpeaker()
+		m.toProtectedPrimary()
 	default:
 		st.reread = false
 		st.recordSecondary()
 	}
 }
 
-// mayAwaitWitness reports whether a finished copy can wait some more for its record, as while etcd
-// elects a leader. No checkpoint is taken in this step, so output that differs would wait too.
+// mayAwaitWitness reports whether a finished copy can wait longer for the record to be written, as
+// while etcd elects a leader. No checkpoint is taken in this step, so output that differs would
+// wait too.
 func (st *syncingState) mayAwaitWitness() bool {
 	m := st.m
 	began := m.clock.deadlines[timerPhase] - m.cfg.StepTimeout
 	return m.ckpt.pending.empty() && m.clock.now-began < m.cfg.SwitchWait
 }
 
-// recordLost: somebody else changed the record under a speaker.
+// recordLost handles an ownership record that somebody else has changed while this host is the
+// primary.
 func (m *Machine) recordLost() {
 	if m.owner.Record.Ended {
 		m.toStopped(m.owner.Record.Reason, stopEnd)
 		return
 	}
 	if m.owner.Record.Speaker == m.cfg.Self {
-		// Our own former colod: take the record as it is now.
+		// An earlier colod on this host has written the record. Claim it as it is now.
 		m.toClaiming(claim{how: Released}, "the ownership record was changed: "+m.owner.Record.String())
 		return
 	}
@@ -356,14 +368,15 @@ func (st *syncingState) abort(reason string) {
 	st.giveUp(reason)
 }
 
-// giveUp ends the synchronisation. The guest continues unprotected.
+// giveUp ends the synchronisation. The VM continues unprotected.
 func (st *syncingState) giveUp(reason string) {
 	m := st.m
 	m.peers.send(m.with, Abort{Session: m.session, Reason: clip(reason)})
 	step := st.step
 	switch {
 	case step == syncRecording:
-		// The record may name the standby already: only the record can tell.
+		// The record may already name the secondary, so this host has to win it before it continues
+		// alone.
 		m.toClaiming(claim{how: Released}, reason)
 	case step == syncPreparing:
 		m.cut()
@@ -422,11 +435,12 @@ func (st *syncingState) handleAsSecondary(ev Event) {
 			}
 		}
 	case RecordRead:
-		if st.armed && ev.Err != "" && !m.owner.IsStale() { // a restored witness will never name this VM
+		// A restored witness will never name this copy.
+		if st.isPrimaryLost && ev.Err != "" && !m.owner.IsStale() {
 			m.clock.set(timerRetry, m.cfg.RecordPoll)
 			return
 		}
-		if st.armed {
+		if st.isPrimaryLost {
 			st.takeOverOrEnd()
 		}
 	case PeerDown:
@@ -458,8 +472,8 @@ func (st *syncingState) extendDeadline() {
 	m.clock.set(timerPhase, m.cfg.SyncTimeout+2*m.cfg.StepTimeout)
 }
 
-// handlePrimaryLoss reads the record, because only the record can tell whether this VM may already
-// take over.
+// handlePrimaryLoss reads the ownership record, because only the record shows whether this copy may
+// already take over.
 func (st *syncingState) handlePrimaryLoss(reason string) {
 	m := st.m
 	m.reason = reason
@@ -467,11 +481,12 @@ func (st *syncingState) handlePrimaryLoss(reason string) {
 		m.toFenced(reason)
 		return
 	}
-	st.armed = true
+	st.isPrimaryLost = true
 	m.rereadRecord()
 }
 
-// takeOverOrEnd takes over if the record names this node as secondary, and ends the VM otherwise.
+// takeOverOrEnd takes over if the record names this host as the secondary, and ends the local QEMU
+// otherwise.
 func (st *syncingState) takeOverOrEnd() {
 	m := st.m
 	switch {

@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// timer names what a Tick may bring about. Each is set within a state and
-// forgotten when the state is left, but for those in lasting.
+// timer names one of the machine's deadlines. The machine has no clock of its own, so a timer
+// expires when a Tick brings a time at or after its deadline. A change of state stops all timers
+// but those in lasting.
 type timer uint8
 
 const (
@@ -15,25 +16,25 @@ const (
 	timerRetry                  // try something again
 	timerIdle                   // next checkpoint without another reason
 	timerRetrigger              // QEMU has not stopped for a checkpoint
-	timerSuspect                // say that the secondary is no longer fed
-	timerGrace                  // the guest has had its time to shut down
+	timerSuspect                // report that the secondary no longer receives the VM's state
+	timerGrace                  // the VM's grace period for a shutdown is over
 	timerSwitch                 // limit of a step of a planned change of roles
-	timerForce                  // write what was forced into the record
-	timerBehind                 // the other node knows a newer record than this one
-	timerQuit                   // the arbiter has had its time to take in that colod ends
+	timerForce                  // write a forced takeover or start into the record
+	timerBehind                 // read the record again, because another host knows a newer one
+	timerQuit                   // limit for recording at the witness that colod ends
 	timerHalt                   // ask QEMU why the VM is stopped
-	timerHandover               // the next look at a handover; set anew after every event
-	timerOff                    // the guest has switched itself off, and nobody has reset it
-	timerFree                   // ask a VM again to leave COLO that did not answer
-	timerNetwork                // the present state of the clients' network counts
-	timerCrash                  // decide about a crashed guest
-	timerNetTry                 // try again to give the guest to the node that clients reach
+	timerHandover               // check the handover; set again after every event
+	timerOff                    // the VM has switched itself off, and nobody has reset it
+	timerFree                   // ask a QEMU that did not answer to leave COLO again
+	timerNetwork                // a change of the clients' network has lasted long enough to count
+	timerCrash                  // decide about a crashed operating system
+	timerNetTry                 // try again to give the VM to the host that clients reach
 	timerPress                  // press the power button again
 	timerHeld                   // refuse a shutdown that has waited for a change of roles
-	timerOwner                  // a protected primary looks whether the record is still its own
-	timerWish                   // the next step of an orderly restart; set anew after every event
-	timerRemedy                 // the witness or the secondary has had its time to answer a remedy
-	timerWaiver                 // the witness has had its time to answer a claim
+	timerOwner                  // a protected primary checks that the record is still its own
+	timerWish                   // next step of an orderly restart; set again after every event
+	timerRemedy                 // limit for the witness or the secondary to answer a remedy
+	timerWaiver                 // limit for the witness to answer a claim; see waived.go
 	numTimers
 )
 

@@ -1,13 +1,16 @@
 package pair
 
-// A primary that is without its secondary has to win the record before it sends alone, because the
-// secondary may win it too. A secondary that only leaves can do better: once its QEMU has ended, it
-// says that it has not claimed the record, and will not. Only the primary can then change a record
-// that names both, so it continues although the witness does not answer. docs/dev/arbitration.md
-// has the whole argument.
+// A primary that has lost its secondary has to win the ownership record before it releases output
+// alone, because the secondary may win the record too. A waiver avoids that wait. Once the
+// secondary's QEMU has ended, its host promises that it has not claimed the record, and will not.
+// Only the primary can then change a record that names both hosts, so the primary continues
+// although the witness does not answer. docs/dev/arbitration.md has the whole argument.
 //
-// A waiver holds for one session. The next one begins only after the record has been won, because a
-// host that runs a secondary may claim a record that names it.
+// A waiver holds for one session. The next session begins only after the record has been won,
+// because a host that runs a secondary may claim a record that names it.
+//
+// The heir's note is the secondary's stored note that its disks are current. It would allow that
+// host to start the VM from its disks, so it is deleted before the waiver is given.
 
 // waiver is the last session that has ended here as a secondary, without a claim.
 type waiver struct {
@@ -23,8 +26,8 @@ func (m *Machine) waive() {
 	}
 }
 
-// findWaiver returns the session that is over here for good, or "". A QEMU that has died counts as
-// ended, although a disk that hangs may keep one of its threads.
+// findWaiver returns the session for which this host gives its waiver, or "". A QEMU that has died
+// counts as ended, although a disk that hangs may keep one of its threads alive.
 func (m *Machine) findWaiver() string {
 	hasEnded := (m.state == Standby || m.state == Fenced) && m.vm.id == 0 && m.vm.launching == 0
 	if !hasEnded || m.disks.SaveOp != 0 || m.secondary.waived.isNoteKept {
@@ -36,7 +39,8 @@ func (m *Machine) findWaiver() string {
 // askForWaiver asks the secondary of a session to end its copy, and reports whether it has ever
 // been asked. The request is repeated, because a connection that breaks may lose it.
 func (m *Machine) askForWaiver(host, session, why string, wasAsked bool) bool {
-	// The other host is to have the VM if clients reach it better, or when this host is off.
+	// The secondary is kept if clients reach its host better, or if this host is shutting down. The
+	// other host should run the VM then.
 	if s := m.peers.lastStatus(host); s == nil || !s.Waives || s.NetworkLost < m.net.now || m.handover.on {
 		return wasAsked
 	}

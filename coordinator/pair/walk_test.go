@@ -61,7 +61,7 @@ func (w *walker) next() {
 	w.answer(n, a)
 }
 
-// hear is what another node does with a message.
+// hear is what another host does with a message.
 func (w *walker) hear(a Send) {
 	switch msg := a.Msg.(type) {
 	case Prepare:
@@ -76,12 +76,12 @@ func (w *walker) hear(a Send) {
 	}
 }
 
-// record is written by another node.
+// record is written by another host.
 func (w *walker) record(speaker, standby string) {
 	w.recs[""] = arbiter.Record{Pair: "g", Generation: w.recs[""].Generation + 1, Speaker: speaker, Standby: standby}
 }
 
-// other is what somebody else does: the other nodes, the world, operators.
+// other is what somebody else does: the other hosts, the world, operators.
 func (w *walker) other() {
 	r, m, rec := w.rnd, w.n.m, w.recs[""]
 	peer := []string{"b", "c"}[r.IntN(2)]
@@ -101,7 +101,7 @@ func (w *walker) other() {
 			w.happens(Received{From: rec.Speaker, Msg: Armed{Session: s, Record: w.recs[""]}})
 		}
 	case 6:
-		if r.IntN(4) == 0 && m.State() == Idle && rec.Standby != "" && rec.Standby != "a" { // the standby takes over
+		if r.IntN(4) == 0 && m.State() == Idle && rec.Standby != "" && rec.Standby != "a" { // the secondary takes over
 			w.record(rec.Standby, "")
 		}
 	case 7:
@@ -126,8 +126,8 @@ func (w *walker) other() {
 	}
 }
 
-// TestRandomWalk: no illegal move, and nobody is told that it may speak alone
-// unless the record says so when the swap or the read that allowed it was answered.
+// TestRandomWalk: no move is illegal, and the data path opens without a secondary only if the
+// record said so when the swap or the read that allowed it was answered.
 func TestRandomWalk(t *testing.T) {
 	moves := map[Transition]int{}
 	for seed := uint64(1); seed <= 500; seed++ {

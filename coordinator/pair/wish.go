@@ -9,45 +9,48 @@ import (
 	"colod/internal/site/identity"
 )
 
-// Wished is an event and an action. As an event, it brings a wish that an operator has made, or
-// that the driver has kept or aged. As an action, it says that the view has changed: the driver
-// stores the wish, and asks for the start when that is due.
+// Wished carries a wish, which is a stored request to restart the VM (see package restart). It is
+// both an event and an action. As an event, it brings a wish that an operator has made, or that the
+// driver has stored or aged. As an action, it reports that the view has changed: the driver stores
+// the wish, and asks for the start when that is due.
 type Wished struct{ View restart.View }
 
 func (Wished) isEvent()  {}
 func (Wished) isAction() {}
 
-// wishing completes a restart on whichever host lives. The hosts share the wish by their statuses.
-// The primary's host shuts the guest down, and records the end with a mark. From then on only the
-// record counts: a host with the best images starts the guest, and a shutdown removes the mark.
+// wishing completes a restart on whichever host survives. The hosts share the wish in their
+// statuses. The primary's host shuts the VM down, and writes the end into the ownership record with
+// a mark that a start is to follow. From then on only the record counts: a host with the best
+// images starts the VM, and an operator's shutdown removes the mark.
 type wishing struct {
 	m *Machine
 	restart.Wish
 
-	told   restart.View // to the driver
-	claims bool         // this host is the one to start the guest; told to the others
+	told   restart.View // the view that the driver got last
+	claims bool         // this host is the one to start the VM; sent in its status
 
 	begun         uint64        // revision of the wish for which this host has begun the shutdown
 	until         time.Duration // end of the grace period of an orderly shutdown
 	press, repeat time.Duration // when the power button is pressed next, and the wait before that
-	unclaimed     time.Duration // since when no host is about to start the guest
-	failures      int           // of this host's attempts to start it
+	unclaimed     time.Duration // since when no host is about to start the VM
+	failures      int           // failed attempts of this host to start the VM
 }
 
-// The conditions that the rules below are made of. The glossary has their words.
+// The rules further down are made of these conditions. docs/reference/glossary.md explains their
+// words.
 
 func (w *wishing) isCancelled() bool { return w.Stage == restart.Cancelled }
 
 // isStoredShutdown reports whether the wish stands for a shutdown that the witness has not recorded.
 func (w *wishing) isStoredShutdown() bool { return w.isCancelled() && w.Why == restart.Shutdown }
 
-// isEnding reports whether the guest still has to be shut down for the wish.
+// isEnding reports whether the VM still has to be shut down for the wish.
 func (w *wishing) isEnding() bool { return w.isActive() && w.Stage == restart.ShutDown }
 
-// isNamed reports whether the record has this host as the one that runs the guest, or ran it last.
+// isNamed reports whether the record has this host as the one that runs the VM, or ran it last.
 func (w *wishing) isNamed() bool { return w.m.owner.Record.Speaker == w.m.cfg.Self }
 
-// isAtRest reports whether the guest is off here, and no change of the record is under way.
+// isAtRest reports whether the VM is off here, and no change of the record is under way.
 func (w *wishing) isAtRest() bool { return w.m.state == Stopped && w.m.stopped.settled }
 
 // isLeaving reports whether colod or its host is about to end.
@@ -58,7 +61,7 @@ func (w *wishing) isOwnChoice(x restart.Wish) bool {
 	return x.IsOpen() && x.Why == restart.Choice && x.Host == w.m.cfg.Self
 }
 
-// isEndUnrecorded reports whether the guest is off here, and the record says that it runs.
+// isEndUnrecorded reports whether the VM is off here, and the record says that it runs.
 func (w *wishing) isEndUnrecorded() bool { return w.m.state == Stopped && !w.m.owner.Record.Ended }
 
 // report returns the wish for a status.
@@ -69,7 +72,9 @@ func (w *wishing) report() *restart.Wish {
 	return new(w.Wish)
 }
 
-// dropVoid returns no wish for one that belongs to another run of the guest.
+// dropVoid returns x, or the zero wish if x belongs to another run of the VM. An end and a start
+// take two generations of the record, so a wish is void after two. A choice whose start is recorded
+// stays valid until the VM boots.
 func (w *wishing) dropVoid(x restart.Wish) restart.Wish {
 	if w.isChoiceRecorded(x) && x.Generation+2 == w.m.owner.Record.Generation {
 		return x
@@ -80,7 +85,8 @@ func (w *wishing) dropVoid(x restart.Wish) restart.Wish {
 	return x
 }
 
-// learn takes in a wish of the driver or of another host. A shutdown that is under way overrides it.
+// learn merges a wish from the driver or from another host. A shutdown that is under way overrides
+// the wish.
 func (w *wishing) learn(x *restart.Wish) {
 	if x == nil {
 		return
@@ -91,15 +97,16 @@ func (w *wishing) learn(x *restart.Wish) {
 	}
 }
 
-// override cancels the restart if an operator asks to end the guest, even if that is then refused.
+// override cancels the restart if an operator asks to end the VM, even if that is then refused.
 func (w *wishing) override(a Ask) {
 	if !a.Wished && (a.Op == OpStop || a.Op == OpDelete || a.Op == OpRelease) {
 		w.cancel()
 	}
 }
 
+// cancel cancels the restart, also one that this host knows only from the record.
 func (w *wishing) cancel() {
-	if w.IsOpen() || w.look().Why != "" {
+	if w.IsOpen() || w.buildView().Why != "" {
 		w.Stage, w.Generation = restart.Cancelled, max(w.Generation, w.m.owner.Record.Generation)
 	}
 }
@@ -111,8 +118,9 @@ func (w *wishing) finish() {
 	}
 }
 
-// noteBoot ends a wish that a boot for any other reason fulfils too. It also ends a stored shutdown,
-// because a start without the witness does not make that void by its generation.
+// noteBoot ends a wish that is fulfilled by any boot, whatever its reason. It also ends a stored
+// shutdown. A start without the witness leaves the generation as it is, so the stored shutdown
+// would not become void.
 func (w *wishing) noteBoot() {
 	if w.isStoredShutdown() {
 		w.Rev, w.Stage = w.Rev+1, restart.Over
@@ -122,18 +130,18 @@ func (w *wishing) noteBoot() {
 	}
 }
 
-// isActive reports whether the wish is open, and no end of the guest has been recorded since it.
+// isActive reports whether the wish is open, and no end of the VM has been recorded since it.
 func (w *wishing) isActive() bool {
 	r := &w.m.owner.Record
 	return w.IsOpen() && (!r.Ended || r.Generation <= w.Generation)
 }
 
-// isOwn reports whether this host has taken the request, and has to bring the end about.
+// isOwn reports whether this host has accepted the request, and has to shut the VM down for it.
 func (w *wishing) isOwn() bool {
 	return w.isEnding() && w.Host == w.m.cfg.Self && w.isNamed()
 }
 
-// markEnd returns the reason with which the guest's end is recorded.
+// markEnd returns the reason with which the VM's end is recorded.
 func (w *wishing) markEnd(reason string) string {
 	if r := ownership.ParseReason(reason); w.isCancelled() || r.Deleted || r.Released {
 		return reason
@@ -141,12 +149,13 @@ func (w *wishing) markEnd(reason string) string {
 	return ownership.FormatRestart(w.m.stopped.restart, reason)
 }
 
-// findStart returns why the guest, which is off, is to be started, or "".
+// findStart returns why the VM, which is off, is to be started, or "".
 func (w *wishing) findStart() string {
 	m := w.m
 	isGone := m.owner.IsDeleted() || m.owner.ReleasedBy() != ""
 	awaitsRollback := m.state == Idle && m.idle.wait == waitHeld && m.vm.isGone() && restart.IsRollback(w.Why)
-	isOff := m.owner.Record.Ended || w.isAtRest() || awaitsRollback // at rest without a record, it has kept dying
+	// A VM that is at rest without a recorded end is off because its QEMU has kept dying.
+	isOff := m.owner.Record.Ended || w.isAtRest() || awaitsRollback
 	switch {
 	case w.isCancelled(), !m.owner.Known, isGone:
 	case w.isOwn() && isOff:
@@ -160,21 +169,23 @@ func (w *wishing) findStart() string {
 // hasImages reports whether a start from the images here loses nothing.
 func (w *wishing) hasImages() bool { return w.m.disks.Judge().Lost == "" }
 
-// isChosen reports whether the guest was shut down because a person has chosen the images here. A
-// start for that wish gives up no other images: only the request itself does, so they are kept.
+// isChosen reports whether the VM was shut down because a person has chosen the images here. A
+// start for that wish keeps the other hosts' images. Only the person's request itself gives them up
+// (see selection.finish).
 func (w *wishing) isChosen() bool {
 	return w.isOwnChoice(w.Wish) && w.findStart() == restart.Choice
 }
 
-// isChoiceRecorded reports whether the record has the start for a choice of the images here, and the
-// guest has not booted yet. Until then only the wish overrules the note that they are outdated.
+// isChoiceRecorded reports whether the record has the start for a choice of the images here, and
+// the VM has not booted yet. Until the boot, only the wish overrules the note that those images are
+// outdated.
 func (w *wishing) isChoiceRecorded(x restart.Wish) bool {
 	r := &w.m.owner.Record
 	return w.isOwnChoice(x) && w.isNamed() && r.Standby == "" && !r.Ended
 }
 
-// refuseStart returns why a start for the wish may not go ahead any more, or "". Only a rollback and
-// a choice come with force, because a person has named its images.
+// refuseStart returns why a start for the wish may no longer go ahead, or "". Only the starts for a
+// rollback and for a choice are forced, because a person has named their images.
 func (w *wishing) refuseStart(a Ask) string {
 	switch {
 	case !a.Wished, w.isChosen():
@@ -186,14 +197,15 @@ func (w *wishing) refuseStart(a Ask) string {
 	return ""
 }
 
-// isUndecided reports whether another host may still start the guest against a shutdown.
+// isUndecided reports whether another host may still start the VM although the restart was
+// cancelled.
 func (w *wishing) isUndecided() bool {
 	m := w.m
 	return w.isCancelled() && !m.owner.ArbiterDown && (m.owner.RestartsAfter() != "" || m.stopped.await)
 }
 
-// isOff reports whether the guest was shut down under the present record, which does not say so yet.
-// This host's claim of the record may have arrived since.
+// isOff reports whether the VM was shut down under the present record, which does not say so yet.
+// This host's own claim may have raised the record's generation by one since the shutdown.
 func (w *wishing) isOff() bool {
 	r := &w.m.owner.Record
 	isOwnClaim := w.Host == w.m.cfg.Self && w.isNamed() && r.Generation == w.Generation+1
@@ -202,7 +214,8 @@ func (w *wishing) isOff() bool {
 
 const unrecordedEnd = "the VM was shut down while the witness did not answer"
 
-// advance runs after every event.
+// advance runs after every event. It stores a shutdown that the witness cannot record, drops a wish
+// that is void or fulfilled, and takes the next step of an open wish.
 func (w *wishing) advance() {
 	m, r := w.m, &w.m.owner.Record
 	cannotRecord := m.stopped.record && m.owner.ArbiterDown
@@ -225,16 +238,16 @@ func (w *wishing) advance() {
 		w.finish() // a start that needed no new record
 	}
 	w.amendRecord()
-	w.tell()
+	w.publishView()
 	if w.isEnding() && m.shutdown.isPrimary() && !w.isLeaving() && !m.clock.isSet(timerGrace) {
-		w.endGuest()
-		w.tell()
+		w.advanceShutdown()
+		w.publishView()
 	}
 }
 
-// endGuest takes the next step of the shutdown. A host that takes over begins it again, because its
-// copy may be from before the press of the button.
-func (w *wishing) endGuest() {
+// advanceShutdown takes the next step of the shutdown. A host that takes over begins the shutdown
+// again, because its copy may be from before the press of the power button.
+func (w *wishing) advanceShutdown() {
 	m, now := w.m, w.m.clock.now
 	if w.begun != w.Rev {
 		w.begun, w.until, w.press, w.repeat = w.Rev, now+w.Grace, now, 0
@@ -244,8 +257,8 @@ func (w *wishing) endGuest() {
 		w.Stage = restart.Await
 		m.out.emit(Note{Text: "the VM has left host " + w.Host + " during " + w.Why + ", and keeps its present disks"})
 		return
-	case !w.Orderly && m.vm.id == 0: // as after a power cut: it need not boot only to shut down
-		m.endGuest("ended for " + w.Why)
+	case !w.Orderly && m.vm.id == 0: // as after a power cut: the VM need not boot only to shut down
+		m.stopVM("ended for " + w.Why)
 		return
 	case !w.Orderly:
 		m.shutdown.end(w.Grace, "ended for "+w.Why)
@@ -266,7 +279,7 @@ func (w *wishing) endGuest() {
 	}
 }
 
-// amendRecord adds or removes the mark of an end that is recorded already.
+// amendRecord adds or removes the restart mark in a record that has the VM's end already.
 func (w *wishing) amendRecord() {
 	m, r := w.m, w.m.owner.Record
 	if !w.isAtRest() || !r.Ended || m.owner.ArbiterDown || m.owner.MustReread {
@@ -281,8 +294,9 @@ func (w *wishing) amendRecord() {
 	}
 }
 
-// look returns the view, with Off in place of Due.
-func (w *wishing) look() restart.View {
+// buildView returns where the restart stands on this host. It returns the phase Off in place of
+// Due, which publishView decides.
+func (w *wishing) buildView() restart.View {
 	m, why := w.m, w.findStart()
 	v := restart.View{Wish: w.Wish, Why: w.Why}
 	switch {
@@ -304,9 +318,9 @@ func (w *wishing) look() restart.View {
 	return v
 }
 
-// tell reports what has changed to the driver and to the other hosts.
-func (w *wishing) tell() {
-	m, v := w.m, w.look()
+// publishView reports what has changed to the driver and to the other hosts.
+func (w *wishing) publishView() {
+	m, v := w.m, w.buildView()
 	claims, due := w.chooseHost()
 	if due {
 		v.Phase = restart.Due
@@ -321,9 +335,9 @@ func (w *wishing) tell() {
 	}
 }
 
-// chooseHost reports whether this host is the first to start the guest, and whether it is to do so
-// now. The first is the one that ran it last. Any other waits until no host has claimed the start
-// for a while. The swap of the record decides between two that try.
+// chooseHost reports whether this host claims the start of the VM, and whether it is to start the
+// VM now. The host that ran the VM last comes first. Any other host waits until no host has claimed
+// the start for a while. If two hosts try, the swap of the record decides between them.
 func (w *wishing) chooseHost() (claims, due bool) {
 	m, now, why := w.m, w.m.clock.now, w.findStart()
 	if why == "" || m.selection.step != selectNone {
@@ -344,11 +358,13 @@ func (w *wishing) chooseHost() (claims, due bool) {
 		at = 0
 	case claims: // another host may know of a shutdown, or have better images
 		at = m.idle.startedAt + m.cfg.AdoptWait
-	case restart.IsRollback(why): // a start here undoes it, so a restart of colod there is waited for
+	case restart.IsRollback(why):
+		// A start here undoes the rollback, so wait longer for the other host's colod.
 		at = w.unclaimed + m.cfg.TakeoverWait
 	case m.drain.on:
 		at += m.cfg.SwitchWait
 	}
-	// The polls of the record bring the time. A host that keeps failing no longer holds the others back.
+	// No timer is set, because the polls of the record advance the clock. A host that keeps failing
+	// withdraws its claim, so that the other hosts can try.
 	return claims && w.failures < yieldAfter, able && now >= at && (w.isAtRest() || !m.owner.Record.Ended)
 }

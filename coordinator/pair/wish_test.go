@@ -9,7 +9,7 @@ import (
 	"colod/coordinator/internal/restart"
 )
 
-// wishHost is the machine of host a, with a witness and a VM that do what they are asked.
+// wishHost is the machine of host a, with a witness and a QEMU that do what they are asked.
 type wishHost struct {
 	*Machine
 	record   arbiter.Record
@@ -32,7 +32,7 @@ func newWishHost(record arbiter.Record, first ...Event) *wishHost {
 	return h
 }
 
-// newRunningHost runs the guest alone by generation 5.
+// newRunningHost runs the VM alone by generation 5.
 func newRunningHost() *wishHost { return newWishHost(arbiter.Record{Generation: 5, Speaker: "a"}) }
 
 func newMarkedHost(speaker string, first ...Event) *wishHost {

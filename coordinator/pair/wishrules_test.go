@@ -8,7 +8,7 @@ import (
 	"colod/coordinator/internal/restart"
 )
 
-// wishFacts change a host that runs the guest alone by generation 5, and has just taken a reboot.
+// wishFacts change a host that runs the VM alone by generation 5, and has just taken a reboot.
 var wishFacts = map[string]func(*Machine){
 	"no-wish":    func(m *Machine) { m.wish.Wish = restart.Wish{} },
 	"awaited":    func(m *Machine) { m.wish.Stage = restart.Await },
@@ -104,7 +104,11 @@ func TestWishRules(t *testing.T) {
 			true: "next, next b-named a-standby", false: "next unread"}},
 		"is fulfilled": {func(w *wishing) any { w.advance(); return w.Stage == restart.Over }, answers{
 			true: "was-due", false: "was-due renewed, was-due stopped settled, was-due ended next"}},
-		"tells the others": {func(w *wishing) any { w.m.peers.toldGeneration = 0; w.tell(); return w.m.peers.toldGeneration != 0 }, answers{
+		"tells the others": {func(w *wishing) any {
+			w.m.peers.toldGeneration = 0
+			w.publishView()
+			return w.m.peers.toldGeneration != 0
+		}, answers{
 			true: "", false: "advanced"}},
 		"tells its end": {func(w *wishing) any { w.advance(); return w.told.Phase }, answers{restart.None: "was-due no-wish"}},
 		"presses the button": {func(w *wishing) any { was := w.press; w.advance(); return w.press > was }, answers{
@@ -114,7 +118,7 @@ func TestWishRules(t *testing.T) {
 			firstPressRepeat: "", time.Minute: "freeing"}},
 		"amends the record": {func(w *wishing) any { w.amendRecord(); return w.m.owner.SwapOp != 0 }, answers{
 			true: "stopped settled ended", false: "stopped settled, stopped settled ended away, stopped settled ended reread"}},
-		"phase": {func(w *wishing) any { return w.look().Phase }, answers{
+		"phase": {func(w *wishing) any { return w.buildView().Phase }, answers{
 			restart.Unknown: "unread", restart.Off: "stopped restarting", restart.Late: "awaited grace",
 			restart.Ending: ", stopped, restarting, awaited begun grace", restart.None: "no-wish grace, cancelled stopped restarting"}},
 		"claims the start": {func(w *wishing) any { claims, _ := w.chooseHost(); return claims }, answers{

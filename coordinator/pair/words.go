@@ -1,13 +1,14 @@
 package pair
 
-// words are the names that people read. Programs keep reading those of before: JSON, metrics and the protocol between nodes.
+// words maps names of states and roles to the manual's words, which people read. JSON, metrics and
+// the protocol between hosts keep the older names.
 var words = map[string]string{
 	Solo.String():    "unprotected",
 	Standby.String(): "ready",
 	Speaker.String(): "primary",
 }
 
-// Word is the name of a state or a role for people.
+// Word returns the manual's word for the name of a state or a role.
 func Word(name string) string {
 	if w, ok := words[name]; ok {
 		return w
@@ -15,5 +16,5 @@ func Word(name string) string {
 	return name
 }
 
-// Word is the state's name for people.
+// Word returns the manual's word for the state.
 func (s State) Word() string { return Word(s.String()) }

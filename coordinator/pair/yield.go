@@ -5,22 +5,23 @@ import (
 	"colod/internal/site/identity"
 )
 
-// While the record names two nodes, the disks of both hold every write that clients saw confirmed.
-// That stays true after one of them has won the record, until output leaves it. So a winner that
-// cannot launch the guest, and has released nothing, writes the other node into the record.
+// While the ownership record names two hosts, the disks of both hold every write that clients saw
+// confirmed. That stays true after one host has won the record, until output leaves that host. So a
+// winner that cannot launch QEMU, and has released no output, yields: it writes the other host into
+// the record as the primary.
 
-// yieldAfter is the number of failed launches in a row after which the winner gives way. Between the
-// first two, the roster may undo the settings that were the cause.
+// yieldAfter is the number of failed launches in a row after which the winner yields. It is more
+// than one, because the roster may undo the settings that made the first launch fail.
 const yieldAfter = 2
 
-// rival is the other node of the record that a claim replaces. Its zero value allows no yield.
+// rival is the other host of the record that a claim replaces. Its zero value allows no yield.
 type rival struct {
 	node       string
 	generation uint64 // of that record
-	wasStandby bool
+	wasStandby bool   // that record named the rival as the secondary
 }
 
-// findRival returns the node to which a claim that begins now could yield.
+// findRival returns the host to which a claim that begins now could yield.
 func (st *claimingState) findRival() rival {
 	m := st.m
 	r := m.owner.Record
@@ -33,12 +34,24 @@ func (st *claimingState) findRival() rival {
 	return rival{node: r.Standby, generation: r.Generation, wasStandby: true}
 }
 
-// yield gives the guest to the rival if that is safe, and reports whether it did. why is the cause
+// hasFailedToLaunch reports whether enough launches have failed, the data path is not being opened,
+// and no QEMU is left.
+func (st *promotingState) hasFailedToLaunch() bool {
+	return st.failed >= yieldAfter && st.m.path.opening == 0 && st.m.vm.isGone()
+}
+
+// holdsWonRecord reports whether the ownership record is still the one that this host has won from
+// the rival, and no write of this host can change it.
+func (st *promotingState) holdsWonRecord() bool {
+	m := st.m
+	return m.owner.Record.Generation == st.rival.generation+1 && m.owner.MayRunAlone() && !m.owner.MayChange()
+}
+
+// yield gives the VM to the rival if that is safe, and reports whether it did. why is the cause
 // of the last failed launch.
 func (st *promotingState) yield(why string) bool {
 	m, to := st.m, st.rival
-	if to.node == "" || st.failed < yieldAfter || m.path.opening != 0 || !m.vm.isGone() || m.forced || m.maint.on ||
-		m.owner.Record.Generation != to.generation+1 || !m.owner.MayRunAlone() || m.owner.MayChange() {
+	if to.node == "" || !st.hasFailedToLaunch() || m.forced || m.maint.on || !st.holdsWonRecord() {
 		return false
 	}
 	if s := m.peers.lastStatus(to.node); s == nil || !s.Ready {
