@@ -11,23 +11,23 @@ import (
 	"colod/qmp"
 )
 
-// leftVM is a QEMU that an earlier colod has left. It stays in the last of its run states; "" is no answer.
-type leftVM struct {
+// leftQEMU is a QEMU that an earlier colod has left. It stays in the last of its run states; "" is no answer.
+type leftQEMU struct {
 	platform.VM
 	mode     string
 	states   []string
 	isKilled bool
 }
 
-func (v *leftVM) PID() int                   { return 1 }
-func (v *leftVM) Remove() error              { return nil }
-func (v *leftVM) Kill(context.Context) error { v.isKilled = true; return nil }
+func (v *leftQEMU) PID() int                   { return 1 }
+func (v *leftQEMU) Remove() error              { return nil }
+func (v *leftQEMU) Kill(context.Context) error { v.isKilled = true; return nil }
 
-func (v *leftVM) QueryColo(context.Context) (qmp.ColoStatus, error) {
+func (v *leftQEMU) QueryColo(context.Context) (qmp.ColoStatus, error) {
 	return qmp.ColoStatus{Mode: v.mode}, nil
 }
 
-func (v *leftVM) QueryStatus(context.Context) (st qmp.Status, err error) {
+func (v *leftQEMU) QueryStatus(context.Context) (st qmp.Status, err error) {
 	if st.Status, v.states = v.states[0], v.states[min(1, len(v.states)-1):]; st.Status == "" {
 		err = qmp.ErrNoReply
 	}
@@ -43,21 +43,21 @@ func (p leftPlatform) AdoptVM(context.Context, string) (platform.VM, error) { re
 
 func TestHalfLoadedCopyIsNotAdopted(t *testing.T) {
 	for name, c := range map[string]struct {
-		vm              leftVM
+		vm              leftQEMU
 		isNoted, isLost bool
 	}{
-		"its load has failed":      {leftVM{mode: "secondary", states: []string{"colo"}}, false, true},
-		"its load never began":     {leftVM{mode: "secondary", states: []string{"colo"}}, true, false},
-		"its load ends":            {leftVM{mode: "secondary", states: []string{"colo", "prelaunch", "running"}}, false, false},
-		"it does not answer":       {leftVM{mode: "secondary", states: []string{""}}, false, false},
-		"a primary that is paused": {leftVM{mode: "primary", states: []string{"colo"}}, false, false},
+		"its load has failed":      {leftQEMU{mode: "secondary", states: []string{"colo"}}, false, true},
+		"its load never began":     {leftQEMU{mode: "secondary", states: []string{"colo"}}, true, false},
+		"its load ends":            {leftQEMU{mode: "secondary", states: []string{"colo", "prelaunch", "running"}}, false, false},
+		"it does not answer":       {leftQEMU{mode: "secondary", states: []string{""}}, false, false},
+		"a primary that is paused": {leftQEMU{mode: "primary", states: []string{"colo"}}, false, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			d := &Driver{platform: leftPlatform{vm: &c.vm}, dir: t.TempDir()}
 			if c.isNoted {
 				statedir.NoteUnloaded(d.dir)
 			}
-			if _, err := d.adoptWholeVM(t.Context()); errors.Is(err, qmp.ErrNoVM) != c.isLost || c.vm.isKilled != c.isLost {
+			if _, err := d.adoptIntactQEMU(t.Context()); errors.Is(err, qmp.ErrNoVM) != c.isLost || c.vm.isKilled != c.isLost {
 				t.Errorf("%s: %v, killed: %t", name, err, c.vm.isKilled)
 			}
 		})
@@ -66,10 +66,10 @@ func TestHalfLoadedCopyIsNotAdopted(t *testing.T) {
 
 func TestSilentCopyIsCheckedBeforeItTakesOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := &Driver{platform: leftPlatform{vm: &leftVM{mode: "secondary", states: []string{"", "colo"}}}, dir: t.TempDir()}
-		vm, _ := d.adoptWholeVM(t.Context())
-		d.vm.Store(&vmHandle{VM: vm})
-		if err := d.freeVM(nil, true, func() {}); !errors.Is(err, qmp.ErrGuestEnded) {
+		d := &Driver{platform: leftPlatform{vm: &leftQEMU{mode: "secondary", states: []string{"", "colo"}}}, dir: t.TempDir()}
+		vm, _ := d.adoptIntactQEMU(t.Context())
+		d.qemu.Store(&qemuHandle{VM: vm})
+		if err := d.freeQEMU(nil, true, func() {}); !errors.Is(err, qmp.ErrGuestEnded) {
 			t.Errorf("the takeover: %v", err)
 		}
 	})

@@ -2,8 +2,9 @@ package driver
 
 import "colod/qmp/agent"
 
-// standsStill says why the guest does not run, and its agent with it; "" if it runs. A checkpoint's pause does not count.
-func (d *Driver) standsStill() string {
+// explainPause returns why the VM, and so its guest agent, does not run, or "" if it runs. The
+// pause of a checkpoint does not count.
+func (d *Driver) explainPause() string {
 	switch v, _ := d.views.pair.ask(); {
 	case v.halted != "":
 		return v.halted
@@ -13,9 +14,10 @@ func (d *Driver) standsStill() string {
 	return ""
 }
 
-// Agent is the way to the agent of the guest that clients reach; nil if that guest does not run here or has none.
+// Agent returns the client of the primary's guest agent. It returns nil if the primary does not run
+// on this host, or if the VM has no guest agent.
 func (d *Driver) Agent() *agent.Client {
-	if h := d.vm.Load(); h != nil && d.speaking.Load() {
+	if h := d.qemu.Load(); h != nil && d.speaking.Load() {
 		return h.agent
 	}
 	return nil

@@ -16,7 +16,8 @@ import (
 	"colod/qmp/agent/agenttest"
 )
 
-// TestPausedClock: of a guest that is paused on purpose nobody says that its agent is missing, or that its clock is right.
+// TestPausedClock: for a VM that is paused on purpose, the status says neither that its agent is
+// missing nor that its clock is right.
 func TestPausedClock(t *testing.T) {
 	p := newTestPair(t)
 	p.change = func(c *config.Pair) { c.VM.Agent = "true" }
@@ -46,8 +47,8 @@ func TestPausedClock(t *testing.T) {
 	a.await("a known clock again", known)
 }
 
-// TestBrokenDevice: a secondary whose QEMU has given up a device that the primary's has not is replaced. A copy of a guest with a
-// broken device is kept.
+// TestBrokenDevice: a secondary is replaced if its QEMU has given up a device that still works in
+// the primary. It is kept if the device is broken in both copies.
 func TestBrokenDevice(t *testing.T) {
 	p := newTestPair(t)
 	a, _ := p.protected()
@@ -57,7 +58,8 @@ func TestBrokenDevice(t *testing.T) {
 	a.await("another secondary", func(st api.PairStatus) bool { return st.State == "protected" && p.VM("b") != old && p.VM("b").Lives() })
 }
 
-// TestShutdownOfWindows: a Windows that ignores its power button is shut down by its agent, long before its VM would be ended.
+// TestShutdownOfWindows: a Windows that ignores its power button is shut down by its agent, long
+// before its QEMU would be killed.
 func TestShutdownOfWindows(t *testing.T) {
 	p := newTestPair(t)
 	p.change = func(c *config.Pair) { c.VM.Agent = "true" }

@@ -11,21 +11,27 @@ import (
 	"colod/coordinator/pair"
 )
 
-// ListSavedRecords returns the newest record that was saved of each pair, with a driver or without.
+// This file carries out the pair machine's requests to the witness, which the code calls arbiter:
+// it reads and changes the VM's ownership record.
+
+// ListSavedRecords returns, for each VM, the newest ownership record that this host has saved. It
+// includes VMs that have no driver.
 func ListSavedRecords(stateDir string) ([]pair.Newest, error) {
 	return notes.ListNewest(filepath.Join(stateDir, "pairs"))
 }
 
-// AnnounceArbiter tells the pair that the node has moved to another arbiter. A protected pair
-// would not notice, because it does not read its record.
+// AnnounceArbiter tells the pair machine that this host has moved to another witness. A protected
+// VM would not notice, because its ownership record is not being read.
 func (d *Driver) AnnounceArbiter() {
-	// On the worker, so that it comes after every result that still names the former arbiter.
+	// Post on the worker, so that the event follows every result that still names the former
+	// witness.
 	d.workers.arbiter.do(func() { d.post(pair.ArbiterMoved{Arbiter: arbiter.IDOf(d.arbiter)}) })
 }
 
-// The functions below are called on the loop; their work is done on the
-// arbiter's worker.
+// The functions below are called on the loop. Their work is done on the witness's worker.
 
+// readRecord reads the ownership record, and posts pair.RecordRead. Before that event, the pair
+// machine learns the state of the images here, and whether the VM may be started.
 func (d *Driver) readRecord(a pair.ReadRecord) {
 	d.history.NoteVM(d.identifyVM())
 	d.workers.arbiter.do(func() {
@@ -40,6 +46,8 @@ func (d *Driver) readRecord(a pair.ReadRecord) {
 	})
 }
 
+// swapRecord changes the ownership record by compare-and-swap, and posts the result. It first waits
+// until the notes that must precede the new record are in the state directory.
 func (d *Driver) swapRecord(a pair.Swap) {
 	kept := d.notes.Named(d.loop.machine.Record(), a.Next)
 	d.workers.arbiter.do(func() {

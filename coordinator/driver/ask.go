@@ -9,15 +9,18 @@ import (
 	"colod/internal/wiretext"
 )
 
-// requests are those of operators that the machine has not answered yet. Only the loop uses them.
+// This file passes requests, such as start, stop and switchover, to the pair machine, and returns
+// the machine's answer to the caller.
+
+// requests holds the requests that the pair machine has not answered yet. Only the loop uses it.
 type requests struct {
 	open map[uint64]chan error
-	last uint64 // ID given last
+	last uint64 // the ID of the newest request
 }
 
 func newRequests() requests { return requests{open: map[uint64]chan error{}} }
 
-// add makes a request; its outcome comes to answer, nil or an error.
+// add registers a new request. Its outcome, nil or an error, arrives on answer.
 func (r *requests) add() (id uint64, answer <-chan error) {
 	ch := make(chan error, 1)
 	r.last++
@@ -25,6 +28,7 @@ func (r *requests) add() (id uint64, answer <-chan error) {
 	return r.last, ch
 }
 
+// waits reports whether the request is still unanswered.
 func (r *requests) waits(id uint64) bool { return r.open[id] != nil }
 
 func (r *requests) answer(a pair.Answer) {
@@ -37,7 +41,7 @@ func (r *requests) answer(a pair.Answer) {
 // drop forgets a request that nobody waits for any more.
 func (r *requests) drop(id uint64) { delete(r.open, id) }
 
-// Ask passes on an operator's wish and waits for its outcome.
+// Ask passes a request to the pair machine, and waits for its outcome.
 func (d *Driver) Ask(ctx context.Context, a pair.Ask) error {
 	return d.askIf(ctx, a, func() error {
 		if a.Op == wiretext.OpDrain && a.Force && d.loop.machine.Role() == pair.Secondary && d.doubtsPartner() {
@@ -47,17 +51,19 @@ func (d *Driver) Ask(ctx context.Context, a pair.Ask) error {
 	})
 }
 
-// askIf is Ask, if may allows it; that is called on the loop, right before.
+// askIf is Ask with a condition. may is called on the loop, right before the pair machine gets the
+// request. If may returns an error, the request is refused with that error.
 func (d *Driver) askIf(ctx context.Context, a pair.Ask, may func() error) error {
 	launches := a.Op == pair.OpStart || a.Op == pair.OpForce
 	if launches || a.Op == pair.OpAdopt {
-		// A start that wins the record with outdated images keeps the VM from the host with the right
-		// ones. So what the last move has queued comes first. The launch reports a worker that hangs.
-		if d.hasDeadVM() {
-			_ = d.workers.vm.queue(func() {}).await(d.arbiterLimit)
+		// A start that wins the ownership record with outdated images keeps the VM from the host
+		// that has the current images. So the jobs that the last change of state has queued must
+		// finish first. If a worker hangs, the launch reports that.
+		if d.hasDeadQEMU() {
+			_ = d.workers.qemu.queue(func() {}).await(d.arbiterLimit)
 		}
 		_ = d.workers.disk.queue(func() {}).await(d.arbiterLimit)
-		d.tellWorth(d.LastRecord()) // somebody may have replaced them a moment ago
+		d.tellWorth(d.LastRecord()) // the images may have just been replaced
 	}
 	if launches {
 		if err := d.Custody.Free(); err != nil {

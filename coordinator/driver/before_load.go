@@ -8,17 +8,20 @@ import (
 	"colod/coordinator/platform"
 )
 
-// beforeLoad returns what the secondary's VM needs in each checkpoint; nil for nothing. It is called
-// on the goroutine of the state connection.
+// This file keeps the devices of a secondary usable. It prepares them for the load of each
+// checkpoint, and reacts when QEMU has given one up.
+
+// beforeLoad returns the function that prepares the secondary's QEMU for the load of each
+// checkpoint, or nil if there is no QEMU. It is called on the goroutine of the state connection.
 func (d *Driver) beforeLoad(ctx context.Context) (func(context.Context) error, error) {
-	h := d.vm.Load()
+	h := d.qemu.Load()
 	if h == nil {
 		return nil, nil
 	}
 	var prepare func(context.Context) error
-	if vm, ok := h.VM.(platform.LoadPreparer); ok {
+	if qemu, ok := h.VM.(platform.LoadPreparer); ok {
 		var err error
-		if prepare, err = vm.BeforeLoad(ctx); err != nil {
+		if prepare, err = qemu.BeforeLoad(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -30,8 +33,9 @@ func (d *Driver) beforeLoad(ctx context.Context) (func(context.Context) error, e
 	}, nil
 }
 
-// watchDevices repairs a secondary whose QEMU has given up a device, or has it replaced.
-func (d *Driver) watchDevices(ctx context.Context, h *vmHandle) {
+// watchDevices watches for a secondary whose QEMU has given up a device. It asks for a checkpoint
+// that repairs the device, or has the pair machine replace the secondary.
+func (d *Driver) watchDevices(ctx context.Context, h *qemuHandle) {
 	w := qemucheck.DeviceWatch{
 		VM: h, Resetter: &h.resetter,
 		Copied: func() bool { return !d.speaking.Load() && h.ran.Load() != 0 },
@@ -39,7 +43,8 @@ func (d *Driver) watchDevices(ctx context.Context, h *vmHandle) {
 			d.log.Info().Msg(reason + "; the next checkpoint repairs it")
 			ask, cancel := context.WithTimeout(ctx, platform.AskTimeout)
 			defer cancel()
-			_ = d.Ask(ask, pair.Ask{Op: pair.OpCheckpoint}) // without a checkpoint the secondary is replaced
+			// If the checkpoint fails, the secondary is replaced.
+			_ = d.Ask(ask, pair.Ask{Op: pair.OpCheckpoint})
 		},
 		Broken: func(reason string) { d.post(pair.VMHung{VM: h.id, Reason: reason}) },
 	}

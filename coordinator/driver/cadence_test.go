@@ -33,7 +33,7 @@ func TestCoveredDifferenceOrdersNoCheckpoint(t *testing.T) {
 	})
 }
 
-// TestIdleCheckpoints: a guest that nobody speaks to is given checkpoints by itself.
+// TestIdleCheckpoints: a VM without any traffic still gets checkpoints.
 func TestIdleCheckpoints(t *testing.T) {
 	p := newTestPair(t)
 	p.PairYAML = "    checkpoint: {idle_interval: 100ms}\n"

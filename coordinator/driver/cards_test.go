@@ -14,8 +14,8 @@ import (
 
 const twoCards = `networks: [{bridge: br0, tap: vm0, mac: "52:54:00:12:34:56"}, {bridge: br1, tap: vm1, mac: "52:54:00:12:34:57"}]`
 
-// TestSeveralCards: the network cards of a guest are protected together. A difference on any of them causes the pair's checkpoint, its
-// report names the card, and in a takeover all of them change their role.
+// TestSeveralCards: the network cards of a VM are protected together. A difference on any of them
+// causes a checkpoint, the report names the card, and in a takeover all cards change their role.
 func TestSeveralCards(t *testing.T) {
 	p := newTestPair(t)
 	p.NetworkYAML = twoCards
@@ -59,7 +59,8 @@ func TestSeveralCards(t *testing.T) {
 	})
 }
 
-// TestLinkOfOneCard: the link of any card is the pair's: without it the session ends, and protection is made again with links for all.
+// TestLinkOfOneCard: the loss of any card's link ends the session. The VM is then protected again,
+// with links for all cards.
 func TestLinkOfOneCard(t *testing.T) {
 	p := newTestPair(t)
 	p.NetworkYAML = twoCards
@@ -74,7 +75,7 @@ func TestLinkOfOneCard(t *testing.T) {
 	}
 }
 
-// TestCardsDiffer: a node that knows of one card only, such as one of an earlier release, is told what to compare.
+// TestCardsDiffer: a host that knows of one card only, such as one of an earlier release, is told what to compare.
 func TestCardsDiffer(t *testing.T) {
 	p := newTestPair(t)
 	p.NetworkYAML = twoCards

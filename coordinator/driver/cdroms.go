@@ -9,9 +9,9 @@ import (
 	"colod/coordinator/peer"
 )
 
-// checkCDs returns why the CD images here are not those of the primary's host, or "". It begins to
-// fetch those that are missing, so a later request for a secondary succeeds. fetches says that
-// this is under way.
+// checkCDs returns why the CD images here differ from those of the primary's host, or "" if they do
+// not. It begins to fetch missing images, so that a later request for a secondary succeeds. fetches
+// reports that such a fetch is under way.
 func (d *Driver) checkCDs(from string, sizes []int64) (why string, fetches bool) {
 	why = guest.OtherCDROM(d.cfg, sizes, d.node, from)
 	if why == "" {

@@ -9,19 +9,46 @@ import (
 	"colod/proxy"
 )
 
-// beginEarly saves the checkpoint two round trips, if the state relay can. It is called before the data
-// paths hold. Without a lead, the primary would be paused until the secondary has stopped. That is
-// short only if the secondary has just answered.
+// The files checkpoint_*.go hold the driver's part of a checkpoint. The pair machine orders the
+// steps (coordinator/pair/checkpoint.go), and these files decide the timing. In the order in which
+// a checkpoint meets them:
+//
+//   - checkpoint_request.go asks the pair machine for a checkpoint when output waits for one.
+//   - checkpoint_gather.go delays that request briefly, so that one checkpoint serves many clients.
+//   - checkpoint_slow_disk.go postpones a background checkpoint while a disk is slow.
+//   - checkpoint_early.go, this file, begins the checkpoint without waiting for the other host.
+//   - checkpoint_turns.go keeps other work on QEMU out of the checkpoint.
+//   - checkpoint_lead.go lets the primary resume before the secondary has loaded the state.
+//   - checkpoint_level.go releases the output, and chooses whether both copies resume together.
+//   - checkpoint_long_pauses.go handles checkpoints that take longer than their limits.
+//
+// The steps themselves are holdOutput (path.go), trigger (qemu.go), and then cover and
+// finishCheckpoint (path.go). docs/decisions/0019-early-checkpoints.md gives the reasons.
+//
+// Without the code below, a checkpoint would begin with two round trips. In the first, the data paths of
+// the two hosts exchange the marks "begin" and "ready". In the second, the primary's QEMU asks the
+// secondary's QEMU to stop. If the state relay on the primary's host replies in place of the
+// secondary, the mark, the request and the state travel together.
+
+// beginEarly lets the state relay reply in place of the secondary, if the relay can. That saves the
+// checkpoint two round trips. It is called before the data paths hold the output.
+//
+// In a session without a Lead, the primary stays paused until the secondary has stopped. That wait
+// is short only if the secondary has just answered. So in such a session, a checkpoint begins early
+// only if a difference has caused it.
 func (d *Driver) beginEarly(s *protection, a pair.Hold, runsAhead, isBuffered bool) {
 	lead := s.findLead()
-	// What a guest does after the checkpoint of a switchover is discarded.
+	// The primary does not run ahead in a switchover, because whatever it does after that
+	// checkpoint is discarded.
 	lead.Allow(runsAhead && !slices.Contains(a.Reasons, "switchover"))
 	r, ok := s.Relay().(platform.EarlyRelay)
 	switch {
 	case !ok, lead == nil && !slices.ContainsFunc(a.Reasons, proxy.IsDifference):
-	case lead != nil && slices.Contains(a.Reasons, "reset"): // it must not overtake the notice of the reboot
+	// The checkpoint must not overtake the notice of the reboot.
+	case lead != nil && slices.Contains(a.Reasons, "reset"):
 	case lead != nil && isBuffered:
-		// The data paths exchange no marks, or complete that before QEMU is asked.
+		// In a buffered epoch the data paths exchange no marks, or they complete the exchange
+		// before QEMU is asked.
 		r.ReplyEarly(0)
 	case r.ReplyEarly(a.N):
 		for _, card := range d.cards.Each() {

@@ -5,34 +5,41 @@ import (
 	"time"
 )
 
-// This file lets a checkpoint wait for the answers to other clients, as a database's group commit
-// does. A checkpoint holds a guest's disk writes back, so each writer would otherwise need its own.
+// This file lets a checkpoint wait until the VM has answered other clients too, as a database's
+// group commit does. A checkpoint holds the VM's disk writes back, so each client that writes would
+// otherwise need its own checkpoint.
 //
-// It is pure. Times come in, since any fixed moment.
+// The code here reads no clock and does no I/O. Its caller, in checkpoint_request.go, passes the
+// time as a duration since any fixed moment. checkpoint_early.go lists the related files.
 
 // gatherPoll is the time between two calls of Continues.
 const gatherPoll = time.Millisecond
 
 const (
-	mostCheckpoints = 4                      // the wait lasts as long as so many at most
-	leastPatience   = 5 * time.Millisecond   // for a guest that shows no work
-	usualMaxPause   = 100 * time.Millisecond // counts if checkpoint.max_pause sets no limit
+	// The wait lasts at most as long as this many checkpoints.
+	mostCheckpoints = 4
+	// The least time for which the checkpoint waits although the VM shows no work.
+	leastPatience = 5 * time.Millisecond
+	// The limit on the pause that is assumed if checkpoint.max_pause sets none.
+	usualMaxPause = 100 * time.Millisecond
 )
 
-// vmWork is what can be seen of a guest's work.
+// vmWork is what the driver can see of the VM's work at one moment.
 type vmWork struct {
-	Open      int    // requests of clients that it has not answered
-	Written   uint64 // bytes for the other host's disks, so far
-	IsWriting bool   // one of its disk requests is unanswered
+	Open      int    // requests of clients that the VM has not answered
+	Written   uint64 // bytes sent to the other host's disks so far
+	IsWriting bool   // one of the VM's disk requests is unanswered
 }
 
-// gatherWait is that of one checkpoint.
+// gatherWait is the wait of one checkpoint. It ends when no client's request is open, at the time
+// until, or when the VM has shown no work for the duration patience.
 type gatherWait struct {
 	until, patience, workedAt time.Duration
 	last                      vmWork
 }
 
-// beginGatherWait starts a wait. cost is how long a checkpoint usually takes. Twice that is left of maxPause.
+// beginGatherWait starts a wait. cost is how long a checkpoint usually takes. The wait leaves room
+// for two checkpoints within maxPause.
 func beginGatherWait(now time.Duration, w vmWork, cost, maxPause time.Duration) *gatherWait {
 	limit := min(mostCheckpoints*cost, cmp.Or(maxPause, usualMaxPause)-2*cost)
 	return &gatherWait{until: now + limit, patience: max(cost/2, leastPatience), workedAt: now, last: w}

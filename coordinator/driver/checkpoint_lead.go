@@ -11,7 +11,13 @@ import (
 	"colod/qmp/relay"
 )
 
-// openLead lets the session's primary run ahead of its checkpoints. memory is the VM's, in bytes.
+// This file lets the primary run ahead: it resumes before the secondary has received and loaded the
+// checkpoint. A runahead.Lead tracks how far the secondary really is. The functions here make the
+// disk writes, a repeated trigger and a takeover safe in that time. checkpoint_early.go lists the
+// related files.
+
+// openLead lets the session's primary run ahead of its checkpoints. memory is the size of the VM's
+// memory, in bytes.
 func (p *protection) openLead(memory int64) {
 	p.Lead.Store(&runahead.Lead{
 		Buffer:        runahead.SizeBuffer(memory),
@@ -24,7 +30,8 @@ func (p *protection) openLead(memory int64) {
 	})
 }
 
-// findLead returns nil if there is no session, or its primary does not run ahead.
+// findLead returns the session's Lead. It returns nil if there is no session, or if the session's
+// primary does not run ahead.
 func (p *protection) findLead() *runahead.Lead {
 	if p == nil {
 		return nil
@@ -32,9 +39,10 @@ func (p *protection) findLead() *runahead.Lead {
 	return p.Lead.Load()
 }
 
-// admitTrigger reports whether QEMU is to be asked for checkpoint n. QEMU ignores a repeated trigger only
-// until it has the secondary's receipt. After that it takes a second checkpoint, of which the data paths
-// know nothing. So no trigger is repeated if the receipt may come at once.
+// admitTrigger reports whether QEMU is to be asked for checkpoint n. QEMU ignores a repeated
+// trigger only until it has the secondary's receipt. After that it takes a second checkpoint, of
+// which the data paths know nothing. So the trigger is not repeated if the receipt may come at
+// once.
 func (p *protection) admitTrigger(n uint64) bool {
 	if p.triggered != n {
 		p.triggered = n
@@ -44,22 +52,24 @@ func (p *protection) admitTrigger(n uint64) bool {
 	return !p.Checkpointing()
 }
 
-// loadPoll is the time between two looks at a secondary that loads. As a rule the first look is the
-// last, because QEMU's monitor answers only after the load.
+// loadPoll is the time between two queries of a secondary that is loading a checkpoint. Usually one
+// query is enough, because QEMU's monitor answers only after the load.
 const loadPoll = time.Millisecond
 
-// awaitLoad returns when the secondary of a session that was cut has loaded the checkpoint that it has
-// received, if there is one. Clients may have its output already. QEMU confirms the receipt before it
-// takes its main lock, and a takeover in between would commit the overlays of the replaced guest.
+// awaitLoad is called before a takeover, when the session has been cut. It returns when the
+// secondary has loaded the checkpoint that it has received, if there is one. Clients may already
+// have the output that this checkpoint covers. QEMU confirms the receipt before it takes its main
+// lock, and a takeover in between would commit the overlays of the state that is being replaced.
 //
-// If the load has failed, the VM's memory no longer fits its devices or its overlays, so it is lost.
-// The images have all that the primary has written.
-func (p *protection) awaitLoad(ctx context.Context, h *vmHandle) error {
+// If the load has failed, the secondary's memory no longer fits its devices or its overlays, so
+// this copy is lost. The images have all that the primary has written.
+func (p *protection) awaitLoad(ctx context.Context, h *qemuHandle) error {
 	if r := p.Relay(); r == nil || r.Stats().Phase != relay.Loading {
 		return nil
 	}
-	for !p.hasLoaded { // once it has, the takeover itself may have stopped the VM
-		hasLeft := h.hasLeftCOLO.Load() // before the question, so that the answer is final
+	// After the load, QEMU is not asked again, because the takeover itself may have stopped it.
+	for !p.hasLoaded {
+		hasLeft := h.hasLeftCOLO.Load() // read before the query, so that QEMU's answer is final
 		st, err := h.QueryStatus(ctx)
 		switch {
 		case err != nil:

@@ -41,9 +41,9 @@ func runAhead(t *testing.T, a *testSide) (*runahead.Lead, *countedPath) {
 	if lead.Allow(true); !lead.Begin() { // as the relay would: these VMs send no state
 		t.Fatal("the primary does not run ahead")
 	}
-	ran := a.vm.Load().ran.Load()
+	ran := a.qemu.Load().ran.Load()
 	a.post(pair.MemoryChanged{})
-	a.await("the RESUME", func(api.PairStatus) bool { return a.vm.Load().ran.Load() != ran })
+	a.await("the RESUME", func(api.PairStatus) bool { return a.qemu.Load().ran.Load() != ran })
 	return lead, path
 }
 
@@ -56,13 +56,14 @@ func settle(a *testSide) (state pair.State) {
 	return state
 }
 
-// TestOutputWaitsForTheSecondary: it leaves at the receipt. Turns and the next checkpoint wait for the load.
+// TestOutputWaitsForTheSecondary: output leaves when the secondary has received the checkpoint.
+// Turns and the next checkpoint wait for the load.
 func TestOutputWaitsForTheSecondary(t *testing.T) {
 	a, _ := newTestPair(t).protected()
 	lead, path := runAhead(t, a)
 	check := func(when string, covers int32, want pair.State) {
 		t.Helper()
-		state, postpones := settle(a), a.checkpoint.postpone(func() {})
+		state, postpones := settle(a), a.barrier.postpone(func() {})
 		if state != want || path.covers.Load() != covers || postpones != (want == pair.Checkpointing) {
 			t.Fatalf("%s: %s, %d releases, turns wait: %t", when, state, path.covers.Load(), postpones)
 		}
@@ -100,7 +101,7 @@ func TestBrokenTransferCoversNothing(t *testing.T) {
 	settle(a)
 	hold := make(chan struct{})
 	defer close(hold)
-	a.workers.vm.do(func() { <-hold }) // so that no new session begins
+	a.workers.qemu.do(func() { <-hold }) // so that no new session begins
 	lead.End(io.ErrUnexpectedEOF)
 	if settle(a); s.Ctx.Err() == nil || path.covers.Load() != 0 {
 		t.Errorf("session: %v, %d releases", s.Ctx.Err(), path.covers.Load())
@@ -130,7 +131,8 @@ func TestLeadHoldsTheDisks(t *testing.T) {
 	}
 }
 
-// loadingVM answers with one run state after the other, and notes those that were left at the takeover.
+// loadingVM is a QEMU that answers with one run state after the other, and notes those that were
+// left at the takeover.
 type loadingVM struct {
 	platform.VM
 	states []string
@@ -168,10 +170,10 @@ func TestTakeoverWaitsForTheLoad(t *testing.T) {
 		must.OK(t, err)
 		made.SetRelay(&platformtest.Relay{Now: relay.Stats{Phase: c.phase}})
 		d, s, vm := &Driver{}, protect(made), &loadingVM{states: c.states}
-		d.vm.Store(&vmHandle{VM: vm})
-		d.vm.Load().hasLeftCOLO.Store(c.hasLeft)
+		d.qemu.Store(&qemuHandle{VM: vm})
+		d.qemu.Load().hasLeftCOLO.Store(c.hasLeft)
 		for range 2 { // the machine tries again, when the first takeover may have stopped the VM
-			if err := d.freeVM(s, true, func() {}); !errors.Is(err, c.want) || len(vm.left) > 0 {
+			if err := d.freeQEMU(s, true, func() {}); !errors.Is(err, c.want) || len(vm.left) > 0 {
 				t.Errorf("%s: %v, and COLO was left before %v", name, err, vm.left)
 			}
 		}

@@ -11,14 +11,22 @@ import (
 	"colod/proxy"
 )
 
-// release is that of one checkpoint's output. In a level checkpoint it begins before the primary resumes.
+// This file releases the output that a checkpoint covers, and chooses which checkpoints are level.
+// In a level checkpoint, both copies resume together, so their clocks stay equal. If the primary
+// runs ahead instead, its pause is shorter, but the secondary's clock is behind for the whole
+// epoch, and output that contains a time differs. checkpoint_early.go lists the related files.
+
+// release tracks the release of one checkpoint's output. In a level checkpoint, the release begins
+// before the primary resumes.
 type release struct {
+	// n is the number of the checkpoint.
 	n          uint64
-	isStopped  bool      // the machine knows that the primary is paused for it
+	isStopped  bool      // the pair machine knows that the primary is paused for the checkpoint
 	receivedAt time.Time // in a level checkpoint, when the secondary had the state
 	hasBegun   bool
 
-	mu     sync.Mutex // the data path answers on its own thread
+	// mu guards the fields below, because the data path answers on its own thread.
+	mu     sync.Mutex
 	isDone bool
 	err    string
 	told   func(err string)
@@ -27,16 +35,19 @@ type release struct {
 // clocks decides for a session whether both copies resume with the same clock.
 type clocks struct {
 	runahead.Chooser
-	isLevel, wasLevel bool          // the newest checkpoint, and the one before it
-	agreed            uint64        // equal frames with data, until the end of the last checkpoint
-	endedAt, cost     time.Duration // of that checkpoint, and of a usual one
+	isLevel, wasLevel bool          // whether the newest checkpoint is level, and the one before it
+	agreed            uint64        // equal frames with data, up to the end of the last checkpoint
+	endedAt, cost     time.Duration // when that checkpoint ended, and how long a usual one takes
 }
 
-// A level checkpoint pauses the guest for all of its time. So it must be a short one: after an epoch
-// of at most levelEpoch, and within levelPause or half of checkpoint.max_pause.
+// A level checkpoint pauses the VM for its whole duration, so it must be short. It must follow an
+// epoch of at most levelEpoch. A usual checkpoint must take at most half of checkpoint.max_pause,
+// or levelPause if that key sets no limit.
 const levelEpoch, levelPause = time.Second, 50 * time.Millisecond
 
-// planRelease begins the release of a checkpoint, on the loop. For a level one it returns the argument of Lead.Level.
+// planRelease prepares the release of a new checkpoint's output, and decides whether the checkpoint
+// is level. If so, it returns the argument for Lead.Level, and otherwise nil. It is called on the
+// loop.
 func (d *Driver) planRelease(s *protection, a pair.Hold, mayBeLevel bool) (level func(at time.Time)) {
 	r, c := &release{n: a.N}, &s.clocks
 	s.release, s.gathering.wait = r, nil
@@ -53,7 +64,7 @@ func (d *Driver) planRelease(s *protection, a pair.Hold, mayBeLevel bool) (level
 	}
 }
 
-// noteStopped is called on the loop.
+// noteStopped notes that the primary is paused for checkpoint n. It is called on the loop.
 func (d *Driver) noteStopped(n uint64) {
 	if s := d.Sessions.present; s != nil && s.release != nil && s.release.n == n {
 		s.release.isStopped = true
@@ -61,15 +72,17 @@ func (d *Driver) noteStopped(n uint64) {
 	}
 }
 
-// releaseLevel waits for both of its events, which come from different goroutines.
+// releaseLevel begins the release of a level checkpoint once the primary is paused and the
+// secondary has the state. These two events come from different goroutines, in either order.
 func (d *Driver) releaseLevel(s *protection, r *release) {
 	if r.isStopped && !r.receivedAt.IsZero() {
 		d.beginRelease(s, r, r.receivedAt)
 	}
 }
 
-// releaseOutput lets out what the guest has sent before a time, unless that has begun. told gets the
-// outcome in either case. It is called on the loop, when the secondary has received checkpoint n.
+// releaseOutput releases what the VM has sent before the time at, unless that release has begun
+// already. In either case, told gets the outcome: "" or an error's text. It is called on the loop,
+// when the secondary has received checkpoint n.
 func (d *Driver) releaseOutput(s *protection, n uint64, at time.Time, told func(err string)) {
 	if s == nil || s.release == nil || s.release.n != n {
 		told("the session is over")
@@ -85,12 +98,13 @@ func (d *Driver) beginRelease(s *protection, r *release, at time.Time) {
 		return
 	}
 	r.hasBegun = true
-	s.during(d.workers.path, func(done func(error)) { d.data.Cover(r.n, at, done) }, func(err string) {
+	s.askDataPath(d.workers.path, func(done func(error)) { d.data.Cover(r.n, at, done) }, func(err string) {
 		r.update(func() { r.isDone, r.err = true, err })
 	})
 }
 
-// update tells the outcome once both it and its receiver are there.
+// update applies change under the lock. It calls r.told once, as soon as the release is done and
+// r.told is set.
 func (r *release) update(change func()) {
 	r.mu.Lock()
 	change()
@@ -104,7 +118,8 @@ func (r *release) update(change func()) {
 	}
 }
 
-// observeEpoch takes the epoch that a checkpoint has just ended, on the loop.
+// observeEpoch measures the epoch that a checkpoint has just ended. If a difference has ended the
+// epoch, the chooser learns how many frames were equal in it. It is called on the loop.
 func (d *Driver) observeEpoch(s *protection, cost time.Duration) {
 	c, agreed := &s.clocks, uint64(0)
 	for _, card := range d.cards.Each() {

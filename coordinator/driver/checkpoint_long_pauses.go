@@ -11,9 +11,14 @@ import (
 	"colod/qmp/relay"
 )
 
+// This file handles checkpoints that take long. It keeps a large checkpoint from timing out while
+// it makes progress, and shows pauses beyond checkpoint.max_pause in the status.
+// checkpoint_early.go lists the related files.
+
 const (
-	// leastTransferRate, in bytes of memory per second, is what a network of 100 Mbit/s carries with
-	// some to spare. At less, the VM is better off without its secondary than paused for it.
+	// leastTransferRate, in bytes of memory per second, is a little less than a network of 100
+	// Mbit/s carries. At a lower rate, it is better to give up the secondary than to keep the VM
+	// paused.
 	leastTransferRate = 8 << 20
 	// missesShown is for how long the status shows a pause beyond checkpoint.max_pause.
 	missesShown = time.Minute
@@ -28,8 +33,8 @@ func (d *Driver) watchTransfers(s *protection, stats func() relay.Stats) {
 	})
 }
 
-// reportProgress looks at a relay at an interval, and calls moved if a checkpoint is under way and
-// has come further at a useful rate.
+// reportProgress reads a relay's counters at the interval every. It calls moved if a checkpoint is
+// under way and has advanced by at least leastTransferRate.
 func reportProgress(ctx context.Context, every time.Duration, stats func() relay.Stats, moved func()) {
 	const pageSize = 4096
 	tick := time.NewTicker(every)
@@ -49,8 +54,9 @@ func reportProgress(ctx context.Context, every time.Duration, stats func() relay
 	}
 }
 
-// isPauseLongAnyway reports whether the VM's memory keeps its pauses beyond checkpoint.max_pause. Early
-// checkpoints for its disks would then only send that memory again.
+// isPauseLongAnyway reports whether the VM changes so much memory that its pauses exceed
+// checkpoint.max_pause in any case. Extra checkpoints for the sake of its disks would then only
+// send that memory again.
 func (d *Driver) isPauseLongAnyway() bool {
 	last := d.stats.LastRecord()
 	return d.cadence.Relaxed.Load() && last.StopMS+last.AheadMS > tally.MS(d.Config().Checkpoint.MaxPause.D())

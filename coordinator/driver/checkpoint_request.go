@@ -9,17 +9,22 @@ import (
 	"colod/coordinator/pair"
 )
 
-// gathering is a session's wait for the answers to other clients.
+// This file decides when the driver asks the pair machine for a checkpoint, once output waits for
+// one. That happens after a difference, and in epoch mode when the VM sends. The request is made at
+// once, or after the wait of checkpoint_gather.go. checkpoint_early.go lists the related files.
+
+// gathering is the state of a session's wait for the VM's answers to other clients.
 type gathering struct {
-	wait    *gatherWait // nil if there is none. Any checkpoint ends it
-	reason  string      // of the first output that waits
-	written uint64      // gather.Work.Written at the end of the last checkpoint
+	wait    *gatherWait // nil if there is no wait; any checkpoint ends it
+	reason  string      // why the first output that waits needs a checkpoint
+	written uint64      // vmWork.Written at the end of the last checkpoint
 }
 
-// requestCover asks for a checkpoint for output that waits, unless a running checkpoint has yet
-// to release its output. That one covers it, because the data path's next epoch begins only with the
-// release. Lost frames always get their own, because they may be newer than the state. It is called on
-// the loop.
+// requestCover asks for a checkpoint that covers waiting output, so that the output can be
+// released. It asks for none if a running checkpoint has yet to release its output. That checkpoint
+// covers the waiting output too, because the data path's next epoch begins only with the release.
+// Lost frames always get their own checkpoint, because they may be newer than the state that is
+// being sent. It is called on the loop.
 func (d *Driver) requestCover(reason string) {
 	switch s := d.Sessions.present; {
 	case s == nil || s.release == nil || reason == compare.ReasonLost.String():
@@ -27,7 +32,8 @@ func (d *Driver) requestCover(reason string) {
 	case !s.release.hasBegun, s.gathering.wait != nil:
 	default:
 		work := d.measureWork(s)
-		if work.Written == s.gathering.written && !work.IsWriting { // a checkpoint hardly holds up a guest that does not write
+		// A checkpoint hardly delays a VM that does not write, so a wait would gain nothing.
+		if work.Written == s.gathering.written && !work.IsWriting {
 			d.requestCheckpoint(reason)
 			return
 		}
@@ -37,6 +43,8 @@ func (d *Driver) requestCover(reason string) {
 	}
 }
 
+// continueGathering polls the wait, and asks for the checkpoint when the wait is over. It does
+// nothing if another checkpoint or a new session has ended the wait meanwhile.
 func (d *Driver) continueGathering(s *protection, wait *gatherWait) {
 	g := &s.gathering
 	switch {
@@ -66,8 +74,8 @@ func (d *Driver) measureWork(s *protection) vmWork {
 	return w
 }
 
-// endsEpochsAtOutput reports whether nobody has chosen the epochs' length. Output then asks for a
-// checkpoint as a difference does.
+// endsEpochsAtOutput reports whether the configuration leaves the length of epochs at its defaults.
+// In a buffered epoch, any output then asks for a checkpoint, as a difference does in lockstep.
 func endsEpochsAtOutput(p *config.Pair) bool {
 	return p.Epoch.Interval.D() == mode.DefaultInterval && p.Epoch.LatencyBound == 0
 }

@@ -10,8 +10,8 @@ import (
 )
 
 // QEMU flushes the disks of both hosts when it pauses the VM. So a checkpoint makes all clients
-// wait for a slow disk, also those that need none. This file keeps checkpoints that nobody needs
-// now out of such waits.
+// wait for a slow disk, even clients whose requests need no disk. This file postpones checkpoints
+// that are not urgent while a disk is slow. checkpoint_early.go lists the related files.
 
 const (
 	// mostExcused is how long the primary's disk may complete nothing and still count as only slow.
@@ -19,21 +19,24 @@ const (
 	mostExcused = 10 * time.Second
 	// mostPostponed is how long a checkpoint that is due waits for disks that are never idle.
 	mostPostponed = time.Minute
-	// diskPoll is the time between two looks at the disks. Those that answer between each two of
-	// quickPolls looks are not slow.
+	// diskPoll is the time between two checks of the disks. Disks that complete a request in each
+	// of quickPolls successive intervals do not count as slow.
 	diskPoll, quickPolls = 40 * time.Millisecond, 5
 )
 
 // diskStall is a time in which the primary's own disk has completed no write.
 type diskStall struct {
 	mu          sync.Mutex
-	since, seen time.Time // the first and the last look
-	answers     uint64    // of the other host, which gets each request after the disk here
+	since, seen time.Time // the first and the last check that found QEMU waiting
+	// answers counts the answers of the other host. That host gets each request after the disk here
+	// has completed it, so a new answer shows that the disk here makes progress.
+	answers uint64
 
-	excused atomic.Uint64 // those answers at the last call of excuseSilence
+	excused atomic.Uint64 // the count of answers at the last call of excuseSilence
 }
 
-// isOverdue takes a look that has found QEMU waiting for this host's disk.
+// isOverdue notes a check that has found QEMU waiting for this host's disk. It reports whether the
+// disk has completed nothing for longer than mostExcused.
 func (s *diskStall) isOverdue(now time.Time, answers uint64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -48,7 +51,7 @@ func (s *diskStall) isOverdue(now time.Time, answers uint64) bool {
 // isWaitingForDisk reports whether the primary has a disk request open on either host. It may be
 // called on any goroutine.
 func (d *Driver) isWaitingForDisk() bool {
-	h, s := d.vm.Load(), d.Sessions.shared.Load()
+	h, s := d.qemu.Load(), d.Sessions.shared.Load()
 	if h == nil || s == nil || !s.disks.Replicates() {
 		return false
 	}
@@ -72,15 +75,16 @@ func (d *Driver) excuseSilence() bool {
 	return answers > before && answers <= before+few || d.isWaitingForDisk()
 }
 
-// isWitnessOff reports whether no host could take over now. It is then of no use to find a disk
-// that hangs.
+// isWitnessOff reports whether the witness is not ready, so that no host could take over now. It is
+// then of no use to detect a disk that hangs.
 func (d *Driver) isWitnessOff() bool {
 	witness := d.supervisor.Sample().Arbiter
 	return witness != nil && !witness.Ready
 }
 
-// findMoment tells the machine when a checkpoint that is due holds up the fewest clients. It is
-// called on the loop.
+// findMoment posts pair.Moment when a checkpoint that is due would delay the fewest clients. It
+// first waits until the disks are idle or quick, normally for at most mostPostponed. Then the data
+// path finds a moment at which no client waits. It is called on the loop.
 func (d *Driver) findMoment() {
 	askDataPath := func() { d.data.Moment(func() { d.post(pair.Moment{}) }) }
 	s := d.Sessions.present
@@ -97,7 +101,7 @@ func (d *Driver) findMoment() {
 			}
 			if idle++; d.isWaitingForDisk() {
 				idle = 0
-			} else if idle == 2 { // one look may fall between a write and its flush
+			} else if idle == 2 { // one check may fall between a write and its flush
 				break
 			}
 			before := answers

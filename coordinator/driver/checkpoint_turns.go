@@ -8,82 +8,88 @@ import (
 	"colod/coordinator/platform"
 )
 
-// No turn at the primary's VM may overlap a checkpoint. A command that reopens or deletes a block
-// node flushes the other node's disk, and QEMU waits for that with its main lock held. The
+// This file gives other parts of colod, such as backups, their turns at QEMU (platform.Turn)
+// between checkpoints. checkpoint_early.go lists the related files.
+//
+// No turn at the primary's QEMU may overlap a checkpoint. A command that reopens or deletes a block
+// node flushes the other host's disk, and QEMU waits for that with its main lock held. The
 // secondary answers only when it has loaded the state, and the primary may need the lock to send
-// it (run_on_cpu in tcg_log_global_after_sync). Both VMs would then wait for each other.
+// the state (run_on_cpu in tcg_log_global_after_sync). The two QEMUs would then wait for each
+// other.
 
-// checkpointGate postpones jobs from the trigger of a checkpoint until its end.
-type checkpointGate struct {
+// turnBarrier postpones jobs from the trigger of a checkpoint until its end.
+type turnBarrier struct {
 	mu        sync.Mutex
 	session   context.Context // of the checkpoint under way; nil if there is none
 	postponed []func()
-	unwatch   func() bool // the session; set while something is postponed
+	unwatch   func() bool // stops watching for the session's end; set while jobs are postponed
 }
 
-// close is called before QEMU gets the trigger. The gate also opens when the session ends.
-func (g *checkpointGate) close(session context.Context) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.session = session
+// close is called before QEMU gets the trigger. The barrier stays closed until open is called, or
+// until the session ends.
+func (b *turnBarrier) close(session context.Context) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.session = session
 }
 
 // open is called when the checkpoint is over, or was refused.
-func (g *checkpointGate) open() {
-	g.mu.Lock()
-	g.session = nil
-	g.mu.Unlock()
-	g.release()
+func (b *turnBarrier) open() {
+	b.mu.Lock()
+	b.session = nil
+	b.mu.Unlock()
+	b.release()
 }
 
 // isClosed reports whether QEMU was asked for a checkpoint that is not over.
-func (g *checkpointGate) isClosed() bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.session != nil && g.session.Err() == nil
+func (b *turnBarrier) isClosed() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.session != nil && b.session.Err() == nil
 }
 
-// postpone reports whether the gate is closed. If so, retry is called once, when it may be open.
-// retry must not block.
-func (g *checkpointGate) postpone(retry func()) bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.session == nil || g.session.Err() != nil {
+// postpone reports whether the barrier is closed. If so, retry is called once, when the barrier may
+// be open again. retry must not block.
+func (b *turnBarrier) postpone(retry func()) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.session == nil || b.session.Err() != nil {
 		return false
 	}
-	if len(g.postponed) == 0 {
-		g.unwatch = context.AfterFunc(g.session, g.release)
+	if len(b.postponed) == 0 {
+		b.unwatch = context.AfterFunc(b.session, b.release)
 	}
-	g.postponed = append(g.postponed, retry)
+	b.postponed = append(b.postponed, retry)
 	return true
 }
 
-func (g *checkpointGate) release() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if len(g.postponed) == 0 {
+func (b *turnBarrier) release() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(b.postponed) == 0 {
 		return
 	}
-	g.unwatch()
-	for _, retry := range g.postponed {
+	b.unwatch()
+	for _, retry := range b.postponed {
 		retry()
 	}
-	g.postponed = nil
+	b.postponed = nil
 }
 
-// giveTurn is the pair's platform.Turns. The wait for a checkpoint does not count against within,
-// because a checkpoint has its own limit. It does not occupy the worker either, which may have to
-// repeat the trigger or to end the checkpoint. A postponed job comes before the next checkpoint.
+// giveTurn implements platform.Turns: it runs job on QEMU's worker, between two checkpoints. The
+// wait for a checkpoint does not count against within, because a checkpoint has its own limit. The
+// wait does not occupy the worker either, which may have to repeat the trigger or to end the
+// checkpoint. A postponed job runs before the next checkpoint.
 func (d *Driver) giveTurn(within time.Duration, job func(platform.Turn)) error {
-	next := make(chan *ticket, 1) // of the next attempt; nil once the job is done
+	next := make(chan *ticket, 1) // the ticket of the next attempt; nil once the job is done
 	var attempt func()
 	attempt = func() {
-		if !d.checkpoint.postpone(func() { next <- d.workers.vm.queue(attempt) }) {
+		if !d.barrier.postpone(func() { next <- d.workers.qemu.queue(attempt) }) {
 			job(d.turn())
 			next <- nil
 		}
 	}
-	for t := d.workers.vm.queue(attempt); t != nil; t = <-next {
+	for t := d.workers.qemu.queue(attempt); t != nil; t = <-next {
 		if err := t.await(within); err != nil {
 			return err
 		}

@@ -41,7 +41,7 @@ func (v *triggeredVM) TriggerCheckpoint(context.Context) error {
 func TestTurnAwaitsCheckpoint(t *testing.T) {
 	for name, end := range map[string]func(d *Driver, vm *triggeredVM, endSession func()){
 		"the guest resumes": func(d *Driver, _ *triggeredVM, _ func()) {
-			d.checkpoint.open()
+			d.barrier.open()
 			d.trigger(pair.Trigger{N: 2}) // must not overtake the turn
 		},
 		"the session ends": func(_ *Driver, _ *triggeredVM, endSession func()) { endSession() },
@@ -57,10 +57,10 @@ func TestTurnAwaitsCheckpoint(t *testing.T) {
 					defer endSession()
 					vm := &triggeredVM{primed: primed}
 					d := &Driver{loop: newLoop(), cfg: &config.Pair{}}
-					d.workers.vm = newWorker()
-					defer d.workers.vm.close()
+					d.workers.qemu = newWorker()
+					defer d.workers.qemu.close()
 					d.Sessions.present = &protection{Session: &session.Session{Ctx: ctx}}
-					d.vm.Store(&vmHandle{VM: vm})
+					d.qemu.Store(&qemuHandle{VM: vm})
 
 					d.trigger(pair.Trigger{N: 1})
 					var turns atomic.Int32
@@ -84,7 +84,7 @@ func TestTurnAwaitsCheckpoint(t *testing.T) {
 	}
 }
 
-// TestNoTurnInCheckpoint: on a protected pair, turns and checkpoints alternate.
+// TestNoTurnInCheckpoint: in a protected VM, turns and checkpoints alternate.
 func TestNoTurnInCheckpoint(t *testing.T) {
 	a, _ := newTestPair(t).protected()
 	var checkpoints sync.WaitGroup

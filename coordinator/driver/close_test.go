@@ -9,14 +9,15 @@ import (
 	"colod/qmp/relay"
 )
 
-// TestCloseDuringTakeover: a takeover that is decided while colod ends does not keep it from ending, although nobody frees the VM any more.
+// TestCloseDuringTakeover: a takeover that is decided while colod ends does not keep colod from
+// ending, although no worker frees QEMU any more.
 func TestCloseDuringTakeover(t *testing.T) {
 	_, d := newTestPair(t).protected()
 	s := d.Sessions.shared.Load()
 	defer s.Relay().Cut()
 	s.SetRelay(&platformtest.Relay{Now: relay.Stats{Phase: relay.Transferring}})
 	d.broken = true
-	d.workers.vm.close() // as the driver's close does while its loop still runs
+	d.workers.qemu.close() // as the driver's close does while its loop still runs
 	d.loop.call(func() {
 		d.act(pair.FreeVM{Op: 1000})
 		d.act(pair.Speak{Op: 1001, How: pair.TakeOver})

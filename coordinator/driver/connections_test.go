@@ -25,7 +25,8 @@ import (
 	"colod/qmp/relay"
 )
 
-// silentNode is a network whose other node takes connections at addr; who does so says nothing by itself.
+// silentNode is a network whose other host accepts connections at addr, and sends nothing by
+// itself.
 type silentNode struct {
 	Network
 	addr string
@@ -35,7 +36,7 @@ func (f silentNode) Dial(ctx context.Context, _ string, _ peer.Class, _ bool) (n
 	return (&net.Dialer{}).DialContext(ctx, "tcp", f.addr)
 }
 
-// TestCutWhileGreeting: a session is cut at once although the other node, which froze, has not answered the greeting of a
+// TestCutWhileGreeting: a session is cut at once although the other host, which froze, has not answered the greeting of a
 // connection for state or disks. The driver's loop waits for that.
 func TestCutWhileGreeting(t *testing.T) {
 	l := listenLocal(t)

@@ -2,12 +2,13 @@ package driver
 
 import "sync"
 
-// crew counts goroutines. Unlike a sync.WaitGroup it takes new ones while somebody waits: the loop and operators' requests start some while
-// the driver is being closed.
+// crew counts the driver's goroutines, so that Close can wait for them. Unlike a sync.WaitGroup, it
+// accepts new goroutines during Wait. That is needed because the loop and operators' requests may
+// start some while the driver is being closed.
 type crew struct {
 	mu      sync.Mutex
 	running int
-	idle    chan struct{} // closed when the last of those that run has ended
+	idle    chan struct{} // closed when the last running goroutine has ended
 }
 
 // Go runs work on a goroutine of its own.
@@ -31,7 +32,7 @@ func (c *crew) done() {
 	}
 }
 
-// Wait returns after a moment in which none ran.
+// Wait returns once there has been a moment at which none of the goroutines ran.
 func (c *crew) Wait() {
 	c.mu.Lock()
 	idle := c.idle

@@ -14,6 +14,9 @@ import (
 	"colod/proxy"
 )
 
+// This file keeps the names that earlier releases exported, so that programs which use them still
+// compile.
+
 // Console is the former name of [console.Console].
 //
 // Deprecated: Use [console.Console].
@@ -44,7 +47,7 @@ var ErrNoScreen = console.ErrNoScreen
 // Deprecated: Use [session.OffersDifferences].
 const OffersDifferences = session.OffersDifferences
 
-// ArbiterLimit returns the timeout of one request to the arbiter.
+// ArbiterLimit returns the timeout of one request to the witness.
 //
 // Deprecated: Use [config.Arbiter.Limit].
 func ArbiterLimit(cfg *config.Config) time.Duration { return cfg.Arbiter.Limit() }
@@ -70,14 +73,14 @@ func ReadGreeting(r io.Reader) (*Greeting, error) { return session.ReadGreeting(
 // Deprecated: Use [session.Refuse].
 func Refuse(conn io.Writer, reason error) error { return session.Refuse(conn, reason) }
 
-// AcceptState joins a state connection of another node with the local VM.
+// AcceptState joins a state connection of another host with the QEMU on this host.
 //
 // Deprecated: Use [Sessions.AcceptState].
 func (d *Driver) AcceptState(ctx context.Context, conn, raw net.Conn, from string, g *Greeting, plain bool) error {
 	return d.Sessions.AcceptState(ctx, &session.Stream{Conn: conn, Raw: raw, From: from, Plain: plain, Greeting: g})
 }
 
-// AcceptDisk serves a disk connection of another node.
+// AcceptDisk serves a disk connection of another host.
 //
 // Deprecated: Use [Sessions.AcceptDisk].
 func (d *Driver) AcceptDisk(ctx context.Context, conn, raw net.Conn, from string, g *Greeting, plain bool) error {
@@ -89,14 +92,14 @@ func (d *Driver) AcceptDisk(ctx context.Context, conn, raw net.Conn, from string
 // Deprecated: Use [Sessions.ExpectLink].
 func (d *Driver) ExpectLink(h proxy.Hello) error { return d.Sessions.ExpectLink(h) }
 
-// LeavePath closes the session's connections to a node that use a failed network path.
+// LeavePath closes the session's connections to a host that use a failed network path.
 //
 // Deprecated: Use [Sessions.Leave].
 func (d *Driver) LeavePath(name string, over func(local, remote net.Addr) bool) {
 	d.Sessions.Leave(name, over)
 }
 
-// Meet adds a node to the pair's peers.
+// Meet adds a host to the VM's peers.
 //
 // Deprecated: Use [Peers.Meet].
 func (d *Driver) Meet(name string) { d.Peers.Meet(name) }
@@ -111,19 +114,19 @@ func (d *Driver) PeerUp(name string) { d.Peers.Up(name) }
 // Deprecated: Use [Peers.Down].
 func (d *Driver) PeerDown(name, reason string) { d.Peers.Down(name, reason) }
 
-// TellUp reports a node to the pair if the node is connected.
+// TellUp reports a host to the pair machine if the host is connected.
 //
 // Deprecated: Use [Peers.Tell].
 func (d *Driver) TellUp(name string) { d.Peers.Tell(name) }
 
-// Adopt takes over a running VM that another program started.
+// Adopt takes over a running QEMU that another program started.
 //
 // Deprecated: Use Adopt of Driver.Custody.
 func (d *Driver) Adopt(ctx context.Context, req api.AdoptRequest) (*api.AdoptAnswer, error) {
 	return d.Custody.Adopt(ctx, req)
 }
 
-// Release stops protecting the guest and leaves its VM running.
+// Release stops protecting the VM and leaves its QEMU running.
 //
 // Deprecated: Use Release of Driver.Custody.
 func (d *Driver) Release(ctx context.Context, req api.ReleaseRequest) error {
@@ -151,7 +154,7 @@ func (d *Driver) BackupReader(id string) (func(io.ReadWriteCloser) error, error)
 	return d.Backups().Reader(id)
 }
 
-// ResizeDisks enlarges the disks of an unprotected guest to their configured sizes.
+// ResizeDisks enlarges the disks of an unprotected VM to their configured sizes.
 //
 // Deprecated: Use Resize of [Driver.Disks].
 func (d *Driver) ResizeDisks(ctx context.Context) ([]api.DiskResized, error) {
@@ -175,7 +178,7 @@ func (d *Driver) ReportStats() api.ReportStats { return d.Reports.Stats() }
 // Deprecated: Use Dir of Driver.Console.
 func (d *Driver) Dir() string { return d.Console.Dir }
 
-// Screen connects to the guest's screen.
+// Screen connects to the VM's screen.
 //
 // Deprecated: Use [console.Guest.OpenScreen].
 func (d *Driver) Screen(ctx context.Context) (*Screen, error) { return d.Console.OpenScreen(ctx) }
@@ -185,36 +188,37 @@ func (d *Driver) Screen(ctx context.Context) (*Screen, error) { return d.Console
 // Deprecated: Use [console.Guest.Typed].
 func (d *Driver) Typed() { d.Console.Typed() }
 
-// WaitForVM waits until the local VM has ended or was released, or until ctx ends.
+// WaitForVM waits until the QEMU on this host has ended or was released, or until ctx ends.
 //
 // Deprecated: Use [console.Guest.Wait].
 func (d *Driver) WaitForVM(ctx context.Context) { d.Console.Wait(ctx) }
 
-// HasVM reports whether a VM of the pair runs on this node.
+// HasVM reports whether a QEMU of the VM runs on this host.
 //
 // Deprecated: Use [Driver.VM].
 func (d *Driver) HasVM() bool { return d.VM() != nil }
 
-// Kill ends the local VM as a failure would.
+// Kill ends the QEMU on this host as a failure would.
 //
 // Deprecated: Use Kill of [Driver.VM].
 func (d *Driver) Kill(ctx context.Context) error {
-	vm := d.VM()
-	if vm == nil {
+	qemu := d.VM()
+	if qemu == nil {
 		return fmt.Errorf("VM %s does not run on host %s", d.Name(), d.node)
 	}
-	return vm.Kill(ctx)
+	return qemu.Kill(ctx)
 }
 
-// KVM reports whether the local VM runs with KVM. known is false if there is no VM that answers.
+// KVM reports whether the QEMU on this host runs with KVM. known is false if there is no QEMU that
+// answers.
 //
 // Deprecated: Use Accel of [Driver.VM].
 func (d *Driver) KVM(ctx context.Context) (enabled, known bool) {
-	vm := d.VM()
-	if vm == nil {
+	qemu := d.VM()
+	if qemu == nil {
 		return false, false
 	}
-	monitor, err := vm.QMP()
+	monitor, err := qemu.QMP()
 	if err != nil {
 		return false, false
 	}

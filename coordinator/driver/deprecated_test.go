@@ -13,7 +13,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestDeprecatedKill: the former methods of the driver reach the VM, and killing it causes a takeover.
+// TestDeprecatedKill: the former methods of the driver reach QEMU, and killing QEMU causes a
+// takeover.
 func TestDeprecatedKill(t *testing.T) {
 	a, b := newTestPair(t).protected()
 	if !a.HasVM() || !strings.HasSuffix(a.Dir(), a.Name()) {

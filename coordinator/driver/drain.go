@@ -6,7 +6,8 @@ import (
 	"colod/internal/wiretext"
 )
 
-// restoreDrain tells a new machine that its host is drained, before any other host can ask it for a secondary.
+// restoreDrain tells a new pair machine if its host is drained, which means that the host accepts
+// no copy of a VM. That happens before any other host can ask this one for a secondary.
 func restoreDrain(d *Driver) {
 	state, err := statedir.ReadDrain(d.stateDir)
 	if err != nil {

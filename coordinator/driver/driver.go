@@ -1,4 +1,25 @@
-// Package driver carries out what the state machine of one pair decides: on its VM, its data path, its disks and the arbiter.
+// Package driver carries out what the pair machine of one VM decides. The pair machine (package
+// pair) does no I/O: it takes events and returns actions. The [Driver] performs these actions on
+// QEMU, the data path, the disks and the witness, and reports the results as new events. Each host
+// has one driver per VM.
+//
+// One goroutine, the loop (loop.go), owns the pair machine. Whatever may block runs on a worker
+// (worker.go), and its result returns through the loop's mailbox. "Loop only" marks what no other
+// goroutine may use. A session is the time in which one primary and one secondary belong together
+// (sessions.go).
+//
+// Begin with step and act in driver.go. From there:
+//
+//   - qemu.go launches, adopts and ends QEMU, and handle.go watches the running process.
+//   - path.go steers the data path, which holds and releases the VM's output.
+//   - arbiter.go reads and changes the ownership record at the witness.
+//   - checkpoint_*.go time the checkpoints. checkpoint_early.go says how these files relate.
+//   - nodes.go chooses the host of a new secondary.
+//   - ask.go takes requests, view.go reports the status, and rest.go ends the driver.
+//
+// Released names keep older words: a pair or guest is a VM, a node is a host, the speaker is the
+// primary, and the arbiter is the witness. In platform.VM, [Driver.VM] and actions such as
+// pair.LaunchVM, "VM" means the QEMU process of one copy.
 package driver
 
 import (
@@ -46,18 +67,19 @@ import (
 	"colod/qmp"
 )
 
-// Driver carries out what one pair's machine decides. One goroutine, loop,
-// owns the machine; long operations run on three workers, each one after the
-// other: on the VM, on the data path and on the arbiter. Everything that
-// happens comes to the loop through the mailbox.
+// Driver carries out what one VM's pair machine decides. One goroutine, the loop, owns the pair
+// machine. Long operations run on four workers: for QEMU, the data path, the witness and the host's
+// disk. Each worker runs one job at a time. All events reach the loop through its mailbox.
 type Driver struct {
-	cfg      *config.Pair // as the driver was made; Config has the keys that change while it runs
+	// cfg is the VM's entry at the time when the driver was made. Config returns the present entry,
+	// with the keys that change while the driver runs.
+	cfg      *config.Pair
 	entry    settings.LiveEntry
 	node     string
-	domain   string // of the node
-	dir      string // of the VM
-	state    string // directory of what must survive a reboot
-	stateDir string // that of the node
+	domain   string // the host's failure domain
+	dir      string // the VM's directory for files of its running QEMU
+	state    string // the VM's directory for files that must survive a reboot
+	stateDir string // the host's state directory
 	platform platform.Platform
 	network  Network
 	log      zerolog.Logger
@@ -65,14 +87,14 @@ type Driver struct {
 	audit    *audit.Log
 
 	arbiter      arbiter.Arbiter
-	arbiterLimit time.Duration // of one question to it
+	arbiterLimit time.Duration // the timeout of one request to the witness
 
 	ctx      context.Context // ends with the driver
 	cancel   context.CancelFunc
-	watchers crew // of VMs, and whoever else works for the pair on a goroutine of its own
+	watchers crew // goroutines that watch QEMU, or do other work for the VM
 	workers  workers
 
-	checkpoint checkpointGate // keeps turns at the VM out of checkpoints
+	barrier turnBarrier // keeps turns at QEMU out of checkpoints
 
 	loop     loop
 	requests requests
@@ -82,20 +104,24 @@ type Driver struct {
 	vmIdentity func() *vmid.VMIdentity // see Options.VMIdentity
 	isNightly  func() bool             // see Options.IsNightly
 
-	vm          atomic.Pointer[vmHandle]
-	unadopted   uint64 // the machine's number of a VM that runs and has not answered since colod started; 0: there is none. For the VM's worker only
-	isUnchecked bool   // the adopted VM has not answered checkWhole yet; for the same worker
+	qemu atomic.Pointer[qemuHandle]
+	// unadopted is the pair machine's number for a QEMU that runs but has not answered since colod
+	// started, or 0 if there is none. For QEMU's worker only.
+	unadopted uint64
+	// isUnchecked is set while the adopted QEMU has not answered checkIntact yet. For QEMU's worker
+	// only.
+	isUnchecked bool
 	clock       clock.Guest
 	clients     guestnet.Watch
 
-	speaking atomic.Bool   // this node has the primary
+	speaking atomic.Bool   // this host has the primary
 	revived  atomic.Uint64 // crashed secondaries that a checkpoint has overwritten
 
 	disks  storage.Requests
 	memory session.Memory
 	sizes  *guest.Sizes
 	cards  *guestnet.Cards
-	data   platform.GuestPath // of all cards
+	data   platform.GuestPath // the data paths of all network cards, as one
 
 	backups  backup.Backups
 	notes    *notes.Notes
@@ -106,7 +132,7 @@ type Driver struct {
 
 	stats       tally.Tally
 	views       views
-	fallbacks   *fallback.Set // in the contexts of the driver and of its sessions
+	fallbacks   *fallback.Set // attached to the contexts of the driver and of its sessions
 	supervision *supervise.Pair
 	supervisor  *supervise.Supervisor // of the host; may be nil
 	waits       waits
@@ -116,7 +142,7 @@ type Driver struct {
 	teller      teller
 	wisher      wisher
 
-	// Parts that the node uses as well. They are set before New returns.
+	// Parts that the host's daemon uses as well. They are set before New returns.
 	Peers    Peers
 	Sessions Sessions
 	Custody  *custody.Custody
@@ -131,13 +157,14 @@ const (
 	killTimeout    = 10 * time.Second
 	triggerTimeout = 2 * time.Second // QEMU answers at once, unless it hangs
 	freeTimeout    = 10 * time.Second
-	toldTimeout    = 10 * time.Second // for an event that was read already
-	launchTimeout  = 90 * time.Second // with the test of KVM, the first time
+	toldTimeout    = 10 * time.Second // for an event of QEMU that was read already to be posted
+	launchTimeout  = 90 * time.Second // the first launch includes the test of KVM
+	// machineTimeout limits the questions to a new QEMU about its emulated machine.
 	dialTimeout    = 5 * time.Second
 	machineTimeout = 5 * time.Second
 )
 
-// Options are what a driver is made of.
+// Options are the arguments of New.
 type Options struct {
 	Pair     *config.Pair
 	Node     *config.Config
@@ -149,20 +176,22 @@ type Options struct {
 	Log      zerolog.Logger
 	Publish  func(e api.Event, routine bool)
 	Audit    *audit.Log
-	// Supervision watches the pair; nil: nobody does.
+	// Supervision watches the VM and its driver. If it is nil, nothing does.
 	Supervision *supervise.Supervisor
-	// Outside says that nodes that are not in the pair's list can be found.
+	// Outside says that hosts which the VM's entry does not list, such as spares, can be found.
 	Outside bool
-	// VMIdentity returns that of the VM, or nil while it is not known. It never waits, and may be nil.
+	// VMIdentity returns the VM's identity, or nil while that is not known. It never waits. The
+	// function itself may be nil.
 	VMIdentity func() *vmid.VMIdentity
-	// IsNightly reports whether the site makes nightly backups now; nil: it never does.
+	// IsNightly reports whether the site makes nightly backups now. If it is nil, the site never
+	// does.
 	IsNightly func() bool
-	// StartVM starts the VM after a restart, with its pending settings; nil: the driver starts it as it is.
+	// StartVM starts the VM after a restart, with its pending settings. If it is nil, the driver
+	// starts the VM with its present settings.
 	StartVM func(context.Context) error
 }
 
-// New opens the guest's devices and starts the driver; the machine
-// gets its first event.
+// New opens the VM's network devices and starts the driver. The pair machine gets its first event.
 func New(o Options) (*Driver, error) {
 	cfg, self, plat := o.Pair, o.Node, o.Platform
 	d := &Driver{
@@ -197,7 +226,7 @@ func New(o Options) (*Driver, error) {
 		RebootCrashed: cfg.VM.RebootCrashed(), IdleInterval: cfg.Checkpoint.IdleInterval.D(),
 	}, cfg))
 	d.workers = newWorkers()
-	d.clients = guestnet.Watch{Cards: d.cards, HasVM: func() bool { return d.VM() != nil }, Alone: d.workers.vm.do, Tell: func(now pair.Network) { d.post(now) }, Log: d.log}
+	d.clients = guestnet.Watch{Cards: d.cards, HasVM: func() bool { return d.VM() != nil }, Alone: d.workers.qemu.do, Tell: func(now pair.Network) { d.post(now) }, Log: d.log}
 	d.clients.Check = func(card int) error { return checkMTU(d, card) }
 	d.cadence = cadence.New(cfg, d.data, d.log)
 	d.stats.IsRelaxed = d.cadence.Relaxed.Load
@@ -215,21 +244,22 @@ func New(o Options) (*Driver, error) {
 	d.watchers.Go(d.wisher.run) // after Start, which finds an unfinished rollback
 	d.watchers.Go(func() { d.backups.Age.Run(d.ctx) })
 	if cfg.VM.OwnAgent() {
-		d.watchers.Go(func() { d.clock.Keep(d.ctx, d.Agent, func() bool { return d.standsStill() != "" }) })
+		d.watchers.Go(func() { d.clock.Keep(d.ctx, d.Agent, func() bool { return d.explainPause() != "" }) })
 	}
 	return d, nil
 }
 
-// Name is that of the pair.
+// Name returns the VM's name.
 func (d *Driver) Name() string { return d.cfg.Name }
 
-// Config is the pair's present configuration. Callers do not change it.
+// Config returns the VM's present configuration. Callers must not change it.
 func (d *Driver) Config() *config.Pair { return d.entry.Load(d.cfg) }
 
-// post gives the machine an event.
+// post queues an event for the pair machine. Any goroutine may call it, and it never blocks.
 func (d *Driver) post(ev pair.Event) { d.loop.box.post(ev) }
 
-// step has the machine take an event and carries out what it decides, on the loop.
+// step gives the pair machine an event, and carries out the actions that it returns. The driver's
+// own parts see the other host's messages first. It is called on the loop.
 func (d *Driver) step(ev pair.Event) {
 	if r, ok := ev.(pair.Received); ok {
 		switch msg := r.Msg.(type) {
@@ -271,8 +301,8 @@ func (d *Driver) step(ev pair.Event) {
 	d.notes.Keep(d.loop.machine.Record(), d.loop.machine.Arbiter())
 }
 
-// act carries out one action. Nothing here waits for QEMU, the network or the other node: CutSession closes descriptors, and
-// waits only for the goroutines that this ends.
+// act carries out one action, on the loop. Nothing here waits for QEMU, the network or the other
+// host. CutSession closes descriptors, and waits only for the goroutines that end because of that.
 func (d *Driver) act(a pair.Action) {
 	switch a := a.(type) {
 	case pair.Moved:
@@ -290,30 +320,30 @@ func (d *Driver) act(a pair.Action) {
 		d.swapRecord(a)
 
 	case pair.FindVM:
-		d.workers.vm.do(func() { d.findVM(a) })
+		d.workers.qemu.do(func() { d.findQEMU(a) })
 	case pair.LaunchVM:
 		d.launch(a)
 	case pair.EndVM:
-		d.workers.vm.do(func() { d.endVM(a) })
+		d.workers.qemu.do(func() { d.endQEMU(a) })
 	case pair.PowerDown:
-		d.workers.vm.do(d.powerDown)
+		d.workers.qemu.do(d.powerDown)
 	case pair.PauseVM:
 		isProtected := d.loop.machine.State() == pair.Protected
-		d.workers.vm.do(func() {
-			d.post(pair.VMPaused{Op: a.Op, Err: d.vm.Load().pauseGuest(d.ctx, d.disks.Disks, isProtected)})
+		d.workers.qemu.do(func() {
+			d.post(pair.VMPaused{Op: a.Op, Err: d.qemu.Load().pauseVM(d.ctx, d.disks.Disks, isProtected)})
 		})
 	case pair.ContVM:
-		d.workers.vm.do(func() {
-			d.post(pair.VMContinued{Op: a.Op, Err: d.vm.Load().resumeGuest(d.ctx)})
+		d.workers.qemu.do(func() {
+			d.post(pair.VMContinued{Op: a.Op, Err: d.qemu.Load().resumeVM(d.ctx)})
 		})
 	case pair.ResetVM:
-		d.workers.vm.do(func() {
-			d.post(pair.VMReset{Op: a.Op, Err: d.vm.Load().tell(d.ctx, "reset the VM", platform.VM.SystemReset)})
+		d.workers.qemu.do(func() {
+			d.post(pair.VMReset{Op: a.Op, Err: d.qemu.Load().runCommand(d.ctx, "reset the VM", platform.VM.SystemReset)})
 		})
 	case pair.KeepCrash:
-		d.workers.vm.do(func() {
+		d.workers.qemu.do(func() {
 			var screen platform.Screen
-			if h := d.vm.Load(); h != nil {
+			if h := d.qemu.Load(); h != nil {
 				screen = h
 			}
 			d.Crashes.Keep(d.ctx, a.Kind, screen)
@@ -333,18 +363,18 @@ func (d *Driver) act(a pair.Action) {
 	case pair.Inherit:
 		d.notes.Inherit(a)
 	case pair.CheckVM:
-		look := func() { d.post(d.vm.Load().check(a)) }
+		look := func() { d.post(d.qemu.Load().check(a)) }
 		if a.Now {
 			d.watchers.Go(look)
 		} else {
-			d.workers.vm.do(look)
+			d.workers.qemu.do(look)
 		}
 	case pair.FreeVM:
 		d.free(a)
 	case pair.CutSession:
 		d.Sessions.cut(a.Session)
 	case pair.Copy:
-		d.copyGuest(a)
+		d.copyVM(a)
 	case pair.Trigger:
 		d.trigger(a)
 
@@ -353,20 +383,24 @@ func (d *Driver) act(a pair.Action) {
 	case pair.Speak:
 		s, freed := d.Sessions.present, d.loop.freed
 		d.workers.path.do(func() {
-			// Only when the VM is freed it is known which state the guest goes on from. The next colod finds one that never was.
-			waits := a.How == pair.TakeOver && s != nil && freed != nil && !s.Quiet()
-			if !waits && a.How == pair.TakeOver && freed != nil && d.disks.Replicates() {
+			isFreedForTakeover := a.How == pair.TakeOver && freed != nil
+			// If a checkpoint was under way, the state from which the VM continues is known only
+			// when QEMU has left COLO, so the output waits for that. If QEMU never leaves COLO, the
+			// next run of colod finds it so.
+			waits := isFreedForTakeover && s != nil && !s.Quiet()
+			if !waits && isFreedForTakeover && d.disks.Replicates() {
 				// The output may confirm writes that are only in the overlays.
-				if !d.workers.vm.await(freed.saved) {
+				if !d.workers.qemu.await(freed.saved) {
 					return
 				}
 				waits = !freed.isSaved
 			}
 			if waits {
-				if !d.workers.vm.await(freed.done) {
+				if !d.workers.qemu.await(freed.done) {
 					return
 				}
-				if h := d.vm.Load(); freed.err != nil && (h == nil || h.id == freed.id) { // another one was launched since, if not
+				// A QEMU with another number was launched since, and the error does not concern it.
+				if h := d.qemu.Load(); freed.err != nil && (h == nil || h.id == freed.id) {
 					d.post(pair.Speaking{Op: a.Op, Err: "QEMU on this host has not left COLO: " + pair.Why(freed.err), IsUntouched: true})
 					return
 				}
@@ -385,7 +419,7 @@ func (d *Driver) act(a pair.Action) {
 	case pair.Hold:
 		d.holdOutput(a)
 	case pair.HoldAll:
-		d.data.Hold(0, func(error) {}) // a path that is no primary's has nothing to hold
+		d.data.Hold(0, func(error) {}) // only a primary's data path has output to hold
 	case pair.MarkStopped:
 		d.stats.Stopped(a.At)
 		if d.Sessions.present != nil {
@@ -409,7 +443,7 @@ func (d *Driver) act(a pair.Action) {
 	case pair.Send:
 		d.send(a)
 	case pair.Answer:
-		// A launch that failed is tried again by the machine, and must be allowed to.
+		// The pair machine retries a launch that has failed, and Custody must still allow that.
 		d.Custody.Answered(a.ID, a.Err != "" && d.loop.machine.State() != pair.Promoting)
 		d.requests.answer(a)
 	case pair.Exit:
@@ -417,6 +451,8 @@ func (d *Driver) act(a pair.Action) {
 	}
 }
 
+// moved logs and publishes a change of the pair machine's state, and passes it on to the driver's
+// parts. The changes into and out of a checkpoint are routine, and are logged only for debugging.
 func (d *Driver) moved(a pair.Moved) {
 	d.Reports.Generation.Store(d.loop.machine.Record().Generation)
 	d.speaking.Store(a.Role == pair.Speaker)
@@ -434,11 +470,13 @@ func (d *Driver) moved(a pair.Moved) {
 	if s := d.Sessions.present; s != nil && s.disks.Given.Load() && a.From == pair.Switching && a.To == pair.Fenced {
 		d.disks.Gave(s.disks)
 	}
-	if !d.history.HasLastState() { // else the disks here are not outdated, although the record does not name this node
+	// If this host has the VM's last state, its disks are not outdated, although the ownership
+	// record does not name this host.
+	if !d.history.HasLastState() {
 		d.disks.Moved(d.loop.machine, a.To)
 	}
 	if a.To == pair.Stopped && !d.loop.machine.HasVM() {
-		d.workers.vm.do(d.clearDeadVM)
+		d.workers.qemu.do(d.clearDeadQEMU)
 	}
 	d.reserved.moved(a)
 	if a.From == pair.Syncing && a.To == pair.Protected {
@@ -451,11 +489,11 @@ func (d *Driver) moved(a pair.Moved) {
 	}, routine)
 }
 
-// send sends a message; the speaker's session begins with its request for a
-// secondary.
+// send sends a message to another host, after adding what only the driver knows. On the primary's
+// host, a session begins here, with the request for a secondary (pair.Prepare).
 func (d *Driver) send(a pair.Send) {
 	msg := a.Msg
-	h := d.vm.Load()
+	h := d.qemu.Load()
 	if st, ok := msg.(pair.Status); ok && h != nil && st.Role == pair.Speaker {
 		st.Memory, st.SMP = h.size().Memory, h.size().SMP
 		msg = st
@@ -471,7 +509,7 @@ func (d *Driver) send(a pair.Send) {
 		now.disks.Dial = func(ctx context.Context) (net.Conn, error) { return d.Sessions.streams.Dial(ctx, s, peer.ClassDisk) }
 		d.Sessions.set(now)
 		p.Secret = s.Secret()
-		if d.disks.Replicates() { // the other host judges by the newest records
+		if d.disks.Replicates() { // the other host judges its images by the newest records
 			d.history.NoteImages(d.disks.Book.Report())
 			p.Identity = d.history.Report()
 		}
@@ -488,10 +526,11 @@ func (d *Driver) send(a pair.Send) {
 	d.network.Send(a.To, d.cfg.Name, msg.Kind(), msg)
 }
 
-// offer keeps the secret of a session that a speaker asks for. It becomes the
-// present one when the machine launches a VM for it. A secondary that this
-// node has no room for, or not the CD images, is refused here, and the machine
-// does not see it. disks are the sizes of its disks, if they are not those configured.
+// offer handles a primary's request for a secondary, and reports whether the pair machine is to see
+// the request. It keeps the offered session with its secret. That session becomes the present one
+// when the pair machine launches a QEMU for it. If this host has no room for the secondary, or
+// lacks the CD images, the request is refused here. disks are the sizes of the VM's disks, if they
+// differ from the configured sizes.
 func (d *Driver) offer(from string, p pair.Prepare, disks []int64) bool {
 	made, err := session.Of(p.Session, from, p.Secret)
 	if err != nil {
@@ -504,7 +543,7 @@ func (d *Driver) offer(from string, p pair.Prepare, disks []int64) bool {
 	}
 	size := guest.SizeOf(d.sizes.Asked(&p))
 	d.reserved.guest = uint64(size.Memory)
-	if d.vm.Load() == nil {
+	if d.qemu.Load() == nil {
 		needs := needs(d.Config(), d.domain, nil, size)
 		needs.Machine, needs.Accel = cmp.Or(p.Machine, needs.Machine), cmp.Or(p.Accel, needs.Accel)
 		why, fetches := d.checkCDs(from, p.CDROMs)
@@ -536,7 +575,7 @@ func (d *Driver) offer(from string, p pair.Prepare, disks []int64) bool {
 	return true
 }
 
-// Message takes a message of another node.
+// Message takes a message from another host.
 func (d *Driver) Message(from, kind string, body []byte) {
 	if kind == qemucheck.NoticeKind {
 		if err := d.takeNotice(from, body); err != nil {
@@ -549,12 +588,13 @@ func (d *Driver) Message(from, kind string, body []byte) {
 		d.log.Warn().Err(err).Str("peer", from).Msg("a message from the other host was refused")
 		return
 	}
-	d.post(pair.Received{From: from, Msg: plain(msg)})
+	d.post(pair.Received{From: from, Msg: sanitizeMessage(msg)})
 }
 
-// plain is a message of another node whose sentences are harmless: they end in logs, events and on terminals, often with words of QEMU or
-// of a guest in them.
-func plain(msg pair.Message) pair.Message {
+// sanitizeMessage returns a copy of another host's message whose strings are safe to print. These
+// strings end up in logs, in events and on terminals, and often contain text from QEMU or from the
+// guest.
+func sanitizeMessage(msg pair.Message) pair.Message {
 	m := reflect.New(reflect.TypeOf(msg)).Elem()
 	m.Set(reflect.ValueOf(msg))
 	for i := range m.NumField() {
@@ -565,12 +605,14 @@ func plain(msg pair.Message) pair.Message {
 	return m.Interface().(pair.Message)
 }
 
-// onProxy takes an event of a network card's data path, on its thread.
+// onProxy takes an event of a network card's data path. It is called on that data path's thread.
 func (d *Driver) onProxy(card int, ev proxy.Event) {
 	switch ev := ev.(type) {
 	case proxy.Diverged:
 		d.Reports.TakeDivergence(ev, d.cards.Name(card))
-		ev.Divergence = d.Reports.Payload.Divergence(ev.Divergence) // whatever follows is told to others
+		// The code below passes the divergence on to others, so the setting for payloads applies
+		// from here on.
+		ev.Divergence = d.Reports.Payload.Divergence(ev.Divergence)
 		if d.stats.Diverged(ev.Divergence) {
 			d.Reports.Tolerances.Blamed(ev.Rule)
 			d.waits.takeDivergence(&ev.Divergence)
@@ -607,8 +649,8 @@ func (d *Driver) onProxy(card int, ev proxy.Event) {
 	}
 }
 
-// planned tells the end that somebody wished for from every other one.
-func planned(e qmp.Event) (reason string, ok bool) {
+// readShutdown returns the reason of a SHUTDOWN event, and whether somebody asked for that end.
+func readShutdown(e qmp.Event) (reason string, ok bool) {
 	reason, _ = e.ShutdownReason()
 	return reason, e.PlannedEnd()
 }

@@ -13,8 +13,11 @@ import (
 	"colod/qmp"
 )
 
-// reportVMFallbacks reports what a VM's QEMU lacks, until the returned function is called.
-func (d *Driver) reportVMFallbacks(h *vmHandle) (end func()) {
+// This file reports fallbacks: the slower or weaker ways in which a VM runs because its QEMU or the
+// other host lacks something. docs/reference/fallbacks.md lists them.
+
+// reportQEMUFallbacks reports the fallbacks of a QEMU. They are shown until end is called.
+func (d *Driver) reportQEMUFallbacks(h *qemuHandle) (end func()) {
 	ctx, end := context.WithCancel(d.ctx)
 	if h.Accel() == "tcg" {
 		cause := "KVM did not work when it was started"
@@ -46,13 +49,14 @@ func (d *Driver) reportVMFallbacks(h *vmHandle) (end func()) {
 	return end
 }
 
-// lacksJemalloc reports whether a process is known to run without that library.
+// lacksJemalloc reports whether a process is known to run without the allocator jemalloc.
 func lacksJemalloc(pid int) bool {
 	maps, err := os.ReadFile(fmt.Sprintf("/proc/%d/maps", pid))
 	return err == nil && len(maps) > 0 && !bytes.Contains(maps, []byte("/libjemalloc."))
 }
 
-// reportOlderHost reports if the relay of the session's other host lacks one of this relay's ways.
+// reportOlderHost reports a fallback if the session's other host lacks one of the state relay's
+// features.
 func (d *Driver) reportOlderHost(s *protection) {
 	for _, feature := range []string{session.OffersDifferences, session.OffersEqualPages, session.OffersEarly, runahead.Offer} {
 		if !d.network.Offers(s.With, feature) {

@@ -14,8 +14,8 @@ func hasFallback(all []fallback.Fallback, k *fallback.Kind) bool {
 	return slices.ContainsFunc(all, func(f fallback.Fallback) bool { return f.Name == k.Name })
 }
 
-// TestFallbacksFollowVMAndSession: the status has each for as long as what it concerns. The memory of
-// a fake VM cannot be read.
+// TestFallbacksFollowVMAndSession: the status shows each fallback for as long as its QEMU or its
+// session exists. The memory of a fake QEMU cannot be read.
 func TestFallbacksFollowVMAndSession(t *testing.T) {
 	p := newTestPair(t)
 	a := p.start("a")

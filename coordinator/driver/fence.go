@@ -17,29 +17,31 @@ import (
 	"colod/internal/util/bounded"
 )
 
-// fenceOutput bounds what is kept of what the fencing command says.
+// fenceOutput is how many bytes from the end of the fencing command's output are kept.
 const fenceOutput = 1 << 10
 
-// fencingGate is a Network that decides for all VMs whether a host may be fenced.
-type fencingGate interface {
+// fencingJudge is a Network that decides for all VMs whether a host may be fenced.
+type fencingJudge interface {
 	PassFencing(host string, command []string, run func() error) error
 }
 
-// fence runs the pair's fencing command for a lost node, which may take long. The result is "" or why it did not work.
+// fence runs the VM's fencing command, which makes sure that a lost host is off. That may take
+// long. It returns why the command has failed, or "".
 func (d *Driver) fence(node string) (failed string) {
 	cfg, began := d.Config(), time.Now()
 	args := make([]string, len(cfg.Fencing.Command))
 	for i, arg := range cfg.Fencing.Command {
 		args[i] = strings.NewReplacer("{node}", node, "{pair}", cfg.Name).Replace(arg)
 	}
-	program := args[:1] // the arguments may hold a password, and neither log nor records of it are to
+	// Only the program's name is logged and audited, because the arguments may hold a password.
+	program := args[:1]
 	run := func() error {
 		d.log.Warn().Str("node", node).Strs("command", program).Msg("the lost host is being fenced")
 		return runFencing(d.ctx, cfg, node, args)
 	}
 	var err error
-	if gate, is := d.network.(fencingGate); is {
-		err = gate.PassFencing(node, args, run)
+	if judge, is := d.network.(fencingJudge); is {
+		err = judge.PassFencing(node, args, run)
 	} else {
 		err = run()
 	}
@@ -64,7 +66,7 @@ func runFencing(ctx context.Context, cfg *config.Pair, node string, args []strin
 	ctx, cancel := context.WithTimeout(ctx, limit.D())
 	defer cancel()
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
-	cmd.WaitDelay = time.Second // whoever keeps its output open does not keep us
+	cmd.WaitDelay = time.Second // a child that keeps the output open must not block colod
 	// A program on a mount that hangs cannot be killed.
 	late, giveUp := context.WithTimeout(context.Background(), limit.D()+2*cmd.WaitDelay)
 	defer giveUp()

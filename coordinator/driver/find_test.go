@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// TestBackupBeforeCrash: what a backup needed is removed although its VM has ended with the host.
+// TestBackupBeforeCrash: what a backup needed is removed, although its QEMU has ended with the
+// host.
 func TestBackupBeforeCrash(t *testing.T) {
 	a, _ := rollable(t)
 	kept := filepath.Join(a.disks.Layout().Dir, "disk0-kept.qcow2")

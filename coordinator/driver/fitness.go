@@ -13,9 +13,12 @@ import (
 	"colod/qmp"
 )
 
-// This file decides whether a host can really carry a VM.
+// This file checks that a host can really run a VM's secondary: its processor must have the VM's
+// features, and its bridges the VM's MTU. It also makes a secondary the first process to be killed
+// if its host runs out of memory.
 
-// describeCPU returns the model for a copy: without the features that the VM has not got.
+// describeCPU returns the processor model for a secondary: that of the primary, without the
+// features that the primary lacks.
 func describeCPU(p qmp.Processor) string {
 	if p.CPU == "" || p.Lacks == "" {
 		return p.CPU
@@ -23,8 +26,10 @@ func describeCPU(p qmp.Processor) string {
 	return p.CPU + ",-" + strings.ReplaceAll(p.Lacks, ", ", ",-")
 }
 
-// checkProcessor says why a new secondary cannot continue its primary; "" if it can. QEMU itself only
-// warns, and leaves the features out. The model from an earlier release may name what both hosts lack.
+// checkProcessor returns why a new secondary's processor could not continue the primary's work, or
+// "" if it could. QEMU itself only warns of missing features, and leaves them out. If the primary's
+// host has an earlier release, the features are not checked, because its model may name some that
+// both hosts lack.
 func checkProcessor(own qmp.Processor, s *protection, network Network) string {
 	if own.Lacks != "" && s.asked.CPU != "" && network.Offers(s.With, hardware.Offer) {
 		return hardware.LacksFeatures + own.Lacks + ", which the VM uses; give vm.cpu a model that all hosts have"
@@ -35,7 +40,7 @@ func checkProcessor(own qmp.Processor, s *protection, network Network) string {
 	return ""
 }
 
-// listMTUs returns what each card of a primary needs of another host's bridge.
+// listMTUs returns, for each network card of a primary, the MTU that another host's bridge needs.
 func listMTUs(cfg *config.Pair, t hardware.Traits) (all []int) {
 	for _, card := range cfg.Cards() {
 		all = append(all, cmp.Or(int(t.MTUs[card.HardwareAddr().String()]), min(guest.FindMTU(card), hardware.UsualMTU)))
@@ -43,10 +48,11 @@ func listMTUs(cfg *config.Pair, t hardware.Traits) (all []int) {
 	return all
 }
 
-// checkMTU says why the bridge of card i would drop large frames of the VM here. A primary that was
-// told no MTU may have been given the right one by hand.
+// checkMTU returns an error if this host's bridge for card i would drop large frames of the VM. A
+// secondary needs the MTU that the primary's host has sent. Even a guest that was told no MTU may
+// have been given the right one by hand.
 func checkMTU(d *Driver, i int) error {
-	card, h := d.cfg.Cards()[i], d.vm.Load()
+	card, h := d.cfg.Cards()[i], d.qemu.Load()
 	need := int(readTraits(h).MTUs[card.HardwareAddr().String()])
 	if s := d.Sessions.shared.Load(); h != nil && s != nil && !d.speaking.Load() && i < len(s.asked.MTUs) {
 		need = s.asked.MTUs[i]
@@ -57,16 +63,17 @@ func checkMTU(d *Driver, i int) error {
 	return nil
 }
 
-// offerToOOMKiller lets a host without memory end this secondary before a VM that has no other copy.
-// That ends with the session, because the secondary may then be the only copy itself.
-func offerToOOMKiller(d *Driver, h *vmHandle, s *protection) {
+// offerToOOMKiller makes a host without memory kill this secondary before a VM that has no other
+// copy. The preference ends with the session, because the secondary may then be the only copy
+// itself.
+func offerToOOMKiller(d *Driver, h *qemuHandle, s *protection) {
 	markExpendable(s.Ctx, h, true)
 	context.AfterFunc(s.Ctx, func() { markExpendable(d.ctx, h, false) })
 }
 
-func markExpendable(ctx context.Context, h *vmHandle, on bool) {
-	if vm, ok := h.VM.(interface{ MarkExpendable(bool) error }); ok {
-		if err := vm.MarkExpendable(on); err != nil {
+func markExpendable(ctx context.Context, h *qemuHandle, on bool) {
+	if qemu, ok := h.VM.(interface{ MarkExpendable(bool) error }); ok {
+		if err := qemu.MarkExpendable(on); err != nil {
 			fallback.OOMScore.Report(ctx, err.Error())
 		}
 	}

@@ -39,7 +39,7 @@ func TestCheckProcessor(t *testing.T) {
 
 func TestSecondaryNeedsThePrimarysMTU(t *testing.T) {
 	d, s := &Driver{cfg: &config.Pair{Network: config.Network{MTU: 1500}}}, &protection{}
-	d.vm.Store(&vmHandle{})
+	d.qemu.Store(&qemuHandle{})
 	d.Sessions.shared.Store(s)
 	for need, fits := range map[int]bool{1400: true, 1500: true, 1501: false} {
 		s.asked.MTUs = []int{need}

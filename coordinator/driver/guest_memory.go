@@ -15,8 +15,12 @@ import (
 	"colod/qmp/relay"
 )
 
-// watchChanges asks for a checkpoint whenever the primary's guest has changed as much memory as one
-// should carry. It returns at the session's end.
+// This file opens the VM's memory in the QEMU process for a session. On the primary's host, a
+// sampler reads it to see how much has changed. On both hosts, the state relay uses it to avoid
+// sending pages that the secondary already has, which it finds by their digests.
+
+// watchChanges asks for a checkpoint whenever the primary has changed as much memory as one
+// checkpoint should carry. It returns at the session's end.
 func (d *Driver) watchChanges(s *protection, ram *qmp.RAM) {
 	ctx, cancel := d.untilEndOf(s)
 	defer cancel()
@@ -31,10 +35,11 @@ func (d *Driver) watchChanges(s *protection, ram *qmp.RAM) {
 	d.entry.Rerun(ctx, func(ctx context.Context) { d.cadence.WatchMemory(ctx, ram, due) })
 }
 
-// openPrimaryMemory starts the sampler, and returns the primary's memory for the session's relay; nil
-// if QEMU does not say where it is. Digests need only its name, so it is returned even if it cannot be read.
-func (d *Driver) openPrimaryMemory(ctx context.Context, vm platform.VM, s *protection) relay.Memory {
-	ram, err := vm.RAM(ctx)
+// openPrimaryMemory starts the sampler, and returns the primary's memory for the session's relay.
+// It returns nil if QEMU does not report where the memory is. Digests need only the memory's name,
+// so the memory is returned even if colod cannot read it.
+func (d *Driver) openPrimaryMemory(ctx context.Context, qemu platform.VM, s *protection) relay.Memory {
+	ram, err := qemu.RAM(ctx)
 	if err != nil {
 		fallback.PrimaryMemory.Report(s.Ctx, err.Error())
 		return nil
@@ -47,7 +52,7 @@ func (d *Driver) openPrimaryMemory(ctx context.Context, vm platform.VM, s *prote
 	return &primaryMemory{Memory: ram, ctx: s.Ctx, mode: d.cadence.Mode}
 }
 
-// probeMemory reads one byte, to see whether colod may.
+// probeMemory reads one byte, to see whether colod is allowed to read the memory.
 func probeMemory(ram *qmp.RAM) error {
 	_, err := ram.ReadAt(make([]byte, 1), 0)
 	return err
@@ -56,9 +61,10 @@ func probeMemory(ram *qmp.RAM) error {
 const (
 	// Digests are judged in windows of so many offered pages: 32 MiB.
 	digestWindow = 8192
-	// They find nothing if less than one in missPart pages is found. Even for a database it is a tenth.
+	// Digests count as useless if the secondary has less than one in missPart of the offered pages.
+	// Even with a database it has a tenth.
 	missPart = 20
-	// missShown is how long the status shows that, unless a later window finds more.
+	// missShown is how long the status shows that fallback, unless a later window finds more pages.
 	missShown = 10 * time.Minute
 )
 
@@ -90,8 +96,8 @@ func (m *primaryMemory) ObserveRound(offered, found int) {
 
 // openCopyMemory lets the session's relay use the memory of a new secondary, and keeps its checkpoint
 // cache quick to free. Without that, protection works but is slower.
-func (d *Driver) openCopyMemory(ctx context.Context, vm platform.VM, s *protection) {
-	ram, err := vm.RAM(ctx)
+func (d *Driver) openCopyMemory(ctx context.Context, qemu platform.VM, s *protection) {
+	ram, err := qemu.RAM(ctx)
 	if err != nil {
 		fallback.SecondaryMemory.Report(s.Ctx, err.Error())
 		return

@@ -19,39 +19,49 @@ import (
 	"colod/qmp/agent"
 )
 
-// vmHandle is the VM that the driver has, with the goroutine that watches it.
-type vmHandle struct {
+// This file has the driver's handle of one QEMU process, with the commands and queries on it.
+// qemu.go launches and ends the process.
+
+// qemuHandle is the QEMU that the driver has, together with the state of the goroutine that watches
+// it (the watcher).
+type qemuHandle struct {
 	platform.VM
-	id   uint64 // the machine's number for it
+	id uint64 // the pair machine's number for this QEMU
+	// quit is closed to end the watcher, which then closes done.
 	quit chan struct{}
 	done chan struct{}
 
-	ran     atomic.Int64               // time of the newest RESUME that the machine was told of, ns since 1970
-	ended   sync.Once                  // what its end leaves is noted
-	unwatch func()                     // ends the supervision
-	agent   *agent.Client              // of the guest; nil for one without
-	stopped time.Time                  // of the newest STOP that no RESUME followed; for the watcher only
-	colo    atomic.Bool                // the guest is being copied by colod, or was
-	leaving bool                       // somebody else's migration is under way; for the watcher only
-	machine string                     // its type; "" if QEMU did not say
-	sized   atomic.Pointer[guest.Size] // how large the guest is
-	// processor is what the VM's guest has for one; empty if QEMU did not say.
+	// ran is the time of the newest RESUME that the watcher has handled, in ns since 1970.
+	ran     atomic.Int64
+	ended   sync.Once     // notes once that QEMU has left its images
+	unwatch func()        // ends the supervision
+	agent   *agent.Client // nil if the VM has no guest agent
+	// stopped is the time of the newest STOP that no RESUME has followed. For the watcher only.
+	stopped time.Time
+	colo    atomic.Bool // colod is copying the VM, or has copied it
+	// leaving is set while a migration that another program began is under way. For the watcher
+	// only.
+	leaving bool
+	machine string                     // QEMU's machine type; "" if QEMU did not report it
+	sized   atomic.Pointer[guest.Size] // the VM's memory and number of processors
+	// processor is the VM's virtual processor. It is empty if QEMU did not report it.
 	processor qmp.Processor
-	paused    pause                    // now
-	aside     aside                    // of colod's own
-	resetter  qemucheck.DeviceResetter // of a secondary
-	run       *platform.Running        // it, for those who do not know the driver
+	paused    pause                    // the present pause, if there is one
+	aside     aside                    // a pause for colod's own work
+	resetter  qemucheck.DeviceResetter // resets the devices of a secondary
+	run       *platform.Running        // this QEMU, for packages that do not know the driver
 
 	hasLeftCOLO atomic.Bool // QEMU has sent COLO_EXIT
-	hasCrashed  atomic.Bool // the next colod may find a note of a crash
+	hasCrashed  atomic.Bool // the next run of colod may find a note of a crash
 
 	confined, confinedWhy string // see api.VMStatus
 }
 
-// foreign reports whether a MIGRATION event is of a migration that somebody
-// else has begun. The first event of each is setup; that of colod's own comes
-// while the guest is being copied, and what follows from its end may come later.
-func (h *vmHandle) foreign(status string) bool {
+// isForeignMigration takes the status of a MIGRATION event, and reports whether another program
+// began that migration. The first event of each migration is "setup", so that event decides. For
+// colod's own migration it arrives while h.colo is set, but the later events may arrive after
+// h.colo was cleared.
+func (h *qemuHandle) isForeignMigration(status string) bool {
 	if status == "setup" && !h.colo.Load() {
 		h.leaving = true
 	}
@@ -63,42 +73,45 @@ func (h *vmHandle) foreign(status string) bool {
 	return was
 }
 
-// running is the VM as others know it; nil if there is none.
-func (h *vmHandle) running() *platform.Running {
+// running returns this QEMU as other packages know it, or nil if h is nil.
+func (h *qemuHandle) running() *platform.Running {
 	if h == nil {
 		return nil
 	}
 	return h.run
 }
 
-// version is that of the VM's QEMU; zero if there is no VM.
-func (h *vmHandle) version() qmp.Version {
+// version returns QEMU's version, or zero if h is nil.
+func (h *qemuHandle) version() qmp.Version {
 	if h == nil {
 		return qmp.Version{}
 	}
 	return h.Version()
 }
 
-// Gone is closed when the VM is no longer this node's.
-func (h *vmHandle) Gone() <-chan struct{} { return h.done }
+// Gone returns a channel that is closed when the driver no longer has this QEMU.
+func (h *qemuHandle) Gone() <-chan struct{} { return h.done }
 
-// AwaitRun returns when no checkpoint pauses the guest.
-func (h *vmHandle) AwaitRun() { h.paused.await(longestPause) }
+// AwaitRun returns when no checkpoint pauses the VM.
+func (h *qemuHandle) AwaitRun() { h.paused.await(longestPause) }
 
-// size is how large the guest of the VM is.
-func (h *vmHandle) size() guest.Size { return *h.sized.Load() }
+// size returns the VM's memory and number of processors.
+func (h *qemuHandle) size() guest.Size { return *h.sized.Load() }
 
-// sizeOr is the size of the guest of the VM, else that which it gets when it is started here.
-func (h *vmHandle) sizeOr(next *guest.Sizes) guest.Size {
+// sizeOr returns the VM's size. If h is nil, it returns the size that the VM gets at its next start
+// on this host.
+func (h *qemuHandle) sizeOr(next *guest.Sizes) guest.Size {
 	if h == nil {
 		return next.Next()
 	}
 	return h.size()
 }
 
-// resized notices processors that somebody has given to the running guest, or taken away, as with virsh setvcpus. QEMU reports that only if the
-// guest's system does. A copy needs the same. At the next start the configuration counts.
-func (h *vmHandle) resized(ctx context.Context) bool {
+// resized asks QEMU for the VM's size, stores it, and reports whether it has changed. Somebody may
+// have added or removed processors, as with virsh setvcpus. QEMU sends an event for that only if
+// the guest reports the change. A secondary needs the same size. At the next start, the
+// configuration counts again.
+func (h *qemuHandle) resized(ctx context.Context) bool {
 	memory, cpus, err := h.Size(ctx)
 	now := guest.Size{Memory: memory, SMP: cpus}
 	if err != nil || now == h.size() {
@@ -108,8 +121,8 @@ func (h *vmHandle) resized(ctx context.Context) bool {
 	return true
 }
 
-// letGo ends the watching and the connections; the VM runs on.
-func (h *vmHandle) letGo() {
+// letGo ends the watcher and closes the connections. QEMU keeps running.
+func (h *qemuHandle) letGo() {
 	h.unwatch()
 	close(h.quit)
 	<-h.done
@@ -119,9 +132,10 @@ func (h *vmHandle) letGo() {
 	_ = h.Close() // connections only
 }
 
-// watch passes the VM's events on, until the driver lets go of the VM; on reports whether one was a SHUTDOWN. It has no delay of its own: the
-// death of the primary's VM is the start of a takeover.
-func (h *vmHandle) watch(events <-chan qmp.Event, on func(qmp.Event) bool, died func()) {
+// watch passes QEMU's events to on, until the driver lets go of QEMU. on reports whether the event
+// was a SHUTDOWN. died is called when QEMU has died. watch adds no delay of its own, because the
+// death of the primary's QEMU starts a takeover.
+func (h *qemuHandle) watch(events <-chan qmp.Event, on func(qmp.Event) bool, died func()) {
 	ended := false
 	for {
 		select {
@@ -133,7 +147,7 @@ func (h *vmHandle) watch(events <-chan qmp.Event, on func(qmp.Event) bool, died 
 			ended = on(e) || ended
 		case <-h.Died():
 			if !ended {
-				h.lastWords(events, on)
+				h.awaitShutdownEvent(events, on)
 			}
 			died()
 			<-h.quit
@@ -144,8 +158,9 @@ func (h *vmHandle) watch(events <-chan qmp.Event, on func(qmp.Event) bool, died 
 	}
 }
 
-// afterLastWrite calls left once the process is gone: a VM that has died may write its images until then.
-func (h *vmHandle) afterLastWrite(left func()) {
+// afterLastWrite calls left once the process is gone. A QEMU that has died may still write its
+// images until then.
+func (h *qemuHandle) afterLastWrite(left func()) {
 	select {
 	case <-h.Exited():
 		h.ended.Do(left)
@@ -153,16 +168,16 @@ func (h *vmHandle) afterLastWrite(left func()) {
 	}
 }
 
-// lastWordsTimeout bounds the wait for the end of the monitor's connection of
-// a VM that ends by itself. On a loaded host the kernel takes seconds to free
-// a guest's memory, and closes the process's connections only after that.
-const lastWordsTimeout = 5 * time.Second
+// shutdownEventTimeout limits the wait until the monitor connection of a QEMU that ends by itself
+// is closed. On a loaded host the kernel takes seconds to free a VM's memory, and closes the
+// process's connections only after that.
+const shutdownEventTimeout = 5 * time.Second
 
-// lastWords looks for a SHUTDOWN that QEMU sent before it ended: a planned
-// end must never look like a death. A process that a signal killed cannot
-// have ended on purpose, and the kernel tells that at once.
-func (h *vmHandle) lastWords(events <-chan qmp.Event, on func(qmp.Event) bool) {
-	limit := time.NewTimer(lastWordsTimeout)
+// awaitShutdownEvent looks for a SHUTDOWN that QEMU sent before it ended, because a planned end
+// must never look like a failure. If a signal has killed the process, the end was not planned, and
+// the kernel shows that at once. Then only the events that have already arrived are read.
+func (h *qemuHandle) awaitShutdownEvent(events <-chan qmp.Event, on func(qmp.Event) bool) {
+	limit := time.NewTimer(shutdownEventTimeout)
 	defer limit.Stop()
 	stat, err := procstat.Process(h.PID())
 	killed := err == nil && stat.Killed()
@@ -191,8 +206,8 @@ func (h *vmHandle) lastWords(events <-chan qmp.Event, on func(qmp.Event) bool) {
 	}
 }
 
-// check asks the VM for its state.
-func (h *vmHandle) check(a pair.CheckVM) pair.VMChecked {
+// check asks QEMU for its run state. h may be nil.
+func (h *qemuHandle) check(a pair.CheckVM) pair.VMChecked {
 	switch {
 	case h == nil:
 		return pair.VMChecked{Op: a.Op, Err: "there is none"}
@@ -205,8 +220,8 @@ func (h *vmHandle) check(a pair.CheckVM) pair.VMChecked {
 	return pair.VMChecked{Op: a.Op, State: st.Status, Err: pair.Why(err)}
 }
 
-// tell carries out one command on the VM. The result is "" or why it did not work.
-func (h *vmHandle) tell(ctx context.Context, what string, fn func(platform.VM, context.Context) error) string {
+// runCommand runs one command on QEMU. It returns why the command has failed, or "". h may be nil.
+func (h *qemuHandle) runCommand(ctx context.Context, what string, fn func(platform.VM, context.Context) error) string {
 	if h == nil {
 		return what + ": there is no QEMU"
 	}
@@ -218,8 +233,9 @@ func (h *vmHandle) tell(ctx context.Context, what string, fn func(platform.VM, c
 	return ""
 }
 
-// forgetCOLO lets a VM that goes on alone be migrated by others as any VM is.
-func (h *vmHandle) forgetCOLO(log zerolog.Logger) {
+// forgetCOLO switches COLO off in the QEMU of an unprotected VM, so that other programs can migrate
+// the VM like any other.
+func (h *qemuHandle) forgetCOLO(log zerolog.Logger) {
 	if h == nil || h.colo.Load() {
 		return
 	}
@@ -230,8 +246,8 @@ func (h *vmHandle) forgetCOLO(log zerolog.Logger) {
 	}
 }
 
-// told waits until the machine was told of the RESUME of that time.
-func (h *vmHandle) told(ctx context.Context, resumed time.Time) error {
+// awaitResumePosted waits until the watcher has posted QEMU's RESUME event of the time resumed.
+func (h *qemuHandle) awaitResumePosted(ctx context.Context, resumed time.Time) error {
 	ctx, cancel := context.WithTimeout(ctx, toldTimeout)
 	defer cancel()
 	tick := time.NewTicker(time.Millisecond)
@@ -248,9 +264,9 @@ func (h *vmHandle) told(ctx context.Context, resumed time.Time) error {
 	return nil
 }
 
-// readSize asks a VM for its guest's size, which is taken to be want if it does not say.
-func readSize(ctx context.Context, vm platform.Machine, want guest.Size, log zerolog.Logger) guest.Size {
-	memory, cpus, err := vm.Size(ctx)
+// readSize asks QEMU for the VM's size. It returns want if QEMU does not report the size.
+func readSize(ctx context.Context, qemu platform.Machine, want guest.Size, log zerolog.Logger) guest.Size {
+	memory, cpus, err := qemu.Size(ctx)
 	if err != nil {
 		log.Warn().Err(err).Msg("QEMU does not report the VM's memory size and number of processors")
 		return want
@@ -258,18 +274,18 @@ func readSize(ctx context.Context, vm platform.Machine, want guest.Size, log zer
 	return guest.Size{Memory: memory, SMP: cpus}
 }
 
-// machineType asks a VM for its machine's type with its version.
-func machineType(ctx context.Context, vm platform.Machine, log zerolog.Logger) string {
-	kind, err := vm.MachineType(ctx)
+// machineType asks QEMU for its machine type, including the type's version.
+func machineType(ctx context.Context, qemu platform.Machine, log zerolog.Logger) string {
+	kind, err := qemu.MachineType(ctx)
 	if err != nil {
 		log.Warn().Err(err).Msg("QEMU does not report the VM's machine type, so only a host with the same QEMU can protect it")
 	}
 	return kind
 }
 
-// readProcessor asks a VM for its processor, which the copy of its guest gets as well.
-func readProcessor(ctx context.Context, vm platform.Machine, log zerolog.Logger) qmp.Processor {
-	p, err := vm.Processor(ctx)
+// readProcessor asks QEMU for the VM's processor, which the secondary must get as well.
+func readProcessor(ctx context.Context, qemu platform.Machine, log zerolog.Logger) qmp.Processor {
+	p, err := qemu.Processor(ctx)
 	if err != nil {
 		log.Warn().Err(err).Msg("QEMU does not report the VM's processor model, so a secondary gets the configured one")
 	}

@@ -8,13 +8,15 @@ import (
 	"colod/internal/wiretext"
 )
 
-// startJudge is a Network that knows what speaks against a start of a VM.
+// startJudge is a Network that knows the reasons for which a VM must not start yet: this host may
+// not know the VM's present settings, or other VMs have to start first.
 type startJudge interface {
-	ExplainUnknownSettings(ctx context.Context, p *config.Pair, hasVM bool) string
+	ExplainUnknownSettings(ctx context.Context, p *config.Pair, hasQEMU bool) string
 	ExplainStartOrder(p *config.Pair) string
 }
 
-// renewHold tells the machine whether the VM may be started. It runs on the arbiter's worker.
+// renewHold tells the pair machine whether the VM's start must be held back, and why. It runs on
+// the witness's worker.
 func renewHold(ctx context.Context, d *Driver) {
 	judge, is := d.network.(startJudge)
 	if !is {

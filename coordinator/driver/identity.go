@@ -21,18 +21,22 @@ import (
 	"colod/internal/site/identity"
 )
 
+// This file loads and saves the history of the VM's disks: which host wrote them in which period.
+// From the histories, the hosts decide whose images are current (package identity, and
+// docs/dev/identity.md).
+
 const (
 	historyKind = "colod-history-1"
 	// historyRetry is the time between two attempts to save the history.
 	historyRetry = 5 * time.Second
 )
 
-// history is the tracker that the pair's machine feeds, and what was saved of it. For the loop only.
+// history is the tracker that the pair machine updates, and what has been saved of it. Loop only.
 type history struct {
 	*identity.Tracker
-	queued  *identity.Report // the last one that was given to the disk's worker
+	queued  *identity.Report // the last report that was given to the disk's worker
 	yielded uint64           // see takeYield
-	isAhead bool             // of the records of the images
+	isAhead bool             // the history is newer than the saved records of the images
 }
 
 func (d *Driver) historyPath() string { return filepath.Join(d.state, "history") }
@@ -46,13 +50,14 @@ func readHistory(path string, log zerolog.Logger) (saved identity.History) {
 	return saved
 }
 
-// openHistory loads this host's identity.
+// openHistory loads this host's installation ID, and returns the tracker that continues the saved
+// history.
 func (d *Driver) openHistory(saved identity.History) *identity.Tracker {
 	id, err := statedir.LoadInstallation(d.stateDir)
 	if err != nil {
 		d.log.Error().Err(err).Msg("until colod is restarted, it may not tell this host from another machine of its name")
 	}
-	if id == "" { // without one, the host would keep no history
+	if id == "" { // without an ID, the host would keep no history
 		id = cmp.Or(saved.FindInstallation(d.node), strconv.FormatUint(rand.Uint64(), 36))
 	}
 	t := identity.New(identity.Options{
@@ -67,13 +72,13 @@ func (d *Driver) openHistory(saved identity.History) *identity.Tracker {
 	return t
 }
 
-// saveHistory saves the history if it has changed. It comes before the actions of a step, so the
-// note that the disks here are current is never on the disk without it.
+// saveHistory saves the history if it has changed. It is called before the actions of a step, so
+// the note that the disks here are current never reaches the disk without the history.
 func (d *Driver) saveHistory() {
 	h := &d.history
 	r := h.Report()
 	defer func() {
-		// Not during a takeover, which waits for the same disk.
+		// The records of the images are not saved during a takeover, which waits for the same disk.
 		if state := d.loop.machine.State(); h.isAhead && state != pair.Claiming && state != pair.Promoting {
 			h.isAhead = false
 			d.workers.disk.do(d.disks.Book.Save)
@@ -102,13 +107,15 @@ func (d *Driver) saveHistory() {
 	})
 }
 
-// writeHistory reports whether r is on the disk.
+// writeHistory writes r to the history's file, and reports whether that has worked.
 func (d *Driver) writeHistory(r *identity.Report) bool {
 	if r == nil {
 		return true
 	}
 	var err error
-	if r.Head() == "" { // the floor counts only with an epoch, and the next record raises it again
+	// A history without a period needs no file. Its floor counts only together with a period, and
+	// the next ownership record raises the floor again.
+	if r.Head() == "" {
 		err = statefile.Remove(d.historyPath())
 	} else {
 		err = statefile.Write(d.historyPath(), historyKind, r.History)
@@ -120,7 +127,8 @@ func (d *Driver) writeHistory(r *identity.Report) bool {
 	return true
 }
 
-// explainOneCopy warns if only one host has the disks of a stopped VM. It is called on the loop.
+// explainOneCopy returns a warning if only one host has the disks of a stopped VM, and otherwise
+// "". It is called on the loop.
 func (d *Driver) explainOneCopy() string {
 	m := d.loop.machine
 	r := m.Record()
@@ -135,7 +143,7 @@ func (d *Driver) explainOneCopy() string {
 	for _, name := range m.Peers() {
 		switch s := m.PeerStatus(name); {
 		case s == nil && slices.Contains(d.Config().Peers(d.node), name), s != nil && s.HasVM:
-			return "" // what it has is not known
+			return "" // which disks that host has is not known
 		case s != nil && s.Images == "":
 			holders = append(holders, name)
 		}
@@ -156,8 +164,8 @@ func (v *view) withHistory(st *api.DiskStatus) *api.DiskStatus {
 	return st
 }
 
-// copyDisks copies the disks to the session's other host. That ends a doubt about them only for this
-// host, so the history remembers it for the others.
+// copyDisks copies the disks to the session's other host. If the images here were in doubt, the
+// copy ends that doubt only for this host, so the history remembers the doubt for the other hosts.
 func (d *Driver) copyDisks(ctx context.Context, s *protection) error {
 	doubted := d.disks.Replicates() && d.disks.Layout().Unchecked()
 	err := d.disks.Copy(ctx, d.turn(), s.disks)
@@ -167,8 +175,8 @@ func (d *Driver) copyDisks(ctx context.Context, s *protection) error {
 	return err
 }
 
-// checkImages returns why the images here are not those of the stopped VM. Files that look right
-// may be those of a machine that was replaced or set back.
+// checkImages returns an error if the images here are not those with which the stopped VM last ran.
+// Files that look right may belong to a host that was replaced or set back.
 func (d *Driver) checkImages() error {
 	if worth := d.disks.Worth(true); worth.Lost != "" && !worth.Restored {
 		return errors.New(worth.Lost)

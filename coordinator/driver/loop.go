@@ -10,15 +10,20 @@ import (
 	"colod/coordinator/pair"
 )
 
-// loop is the goroutine that owns the pair's machine, and what it alone touches, but for the mailbox and the channels.
+// This file has the driver's loop: the one goroutine that runs the pair machine. Other goroutines
+// post events and functions to the loop's mailbox, and the loop handles them in order. So the pair
+// machine needs no lock, and code on the loop must never block.
+
+// loop holds the state of the goroutine that owns the pair machine. Other goroutines may use only
+// the mailbox and the channels.
 type loop struct {
 	box     *mailbox
 	machine *pair.Machine
-	start   time.Time // from which on the machine's time counts
-	since   time.Time // when the pair came into its present state
-	freed   *freeing  // the last FreeVM
+	start   time.Time // the zero of the pair machine's clock
+	since   time.Time // when the VM entered its present state
+	freed   *freeing  // the newest attempt to make QEMU leave COLO (pair.FreeVM)
 
-	exited chan struct{} // closed when the machine has come to rest after Quit
+	exited chan struct{} // closed when the pair machine has finished its work after pair.Quit
 	stop   chan struct{} // closed to end the loop
 	ended  chan struct{} // closed when the loop has ended
 }
@@ -28,10 +33,12 @@ func newLoop() loop {
 	return loop{box: newMailbox(), start: now, since: now, exited: make(chan struct{}), stop: make(chan struct{}), ended: make(chan struct{})}
 }
 
-// now is the machine's time.
+// now returns the pair machine's time, which counts from the start of the driver.
 func (l *loop) now() time.Duration { return time.Since(l.start) }
 
-// run takes what comes to the mailbox until the loop is stopped; step has the machine take an event.
+// run handles the items of the mailbox until stop is closed. It calls each function, and gives each
+// event to step. A pair.Tick with the present time precedes each event. A tick is also sent when
+// the pair machine's deadline has come.
 func (l *loop) run(step func(pair.Event)) {
 	defer close(l.ended)
 	timer := time.NewTimer(time.Hour)
@@ -67,8 +74,8 @@ func (l *loop) run(step func(pair.Event)) {
 	}
 }
 
-// call runs fn on the loop and waits for it. It reports false when the
-// loop has ended.
+// call runs fn on the loop, and waits until fn has returned. It returns false if the loop has
+// ended.
 func (l *loop) call(fn func()) bool {
 	done := make(chan struct{})
 	l.box.post(func() { fn(); close(done) })
@@ -80,14 +87,17 @@ func (l *loop) call(fn func()) bool {
 	}
 }
 
-// callLimit is how long an operator's request waits for the pair's loop to begin with it.
+// callLimit is how long callIn waits for the loop.
 const callLimit = 5 * time.Second
 
-// callIn is call for a request that somebody waits for. What the loop has not begun in time is left out.
+// callIn is like call, but gives up when ctx ends or after callLimit. If the loop has not begun fn
+// by then, fn never runs. The error says whether the loop had begun fn.
 func (l *loop) callIn(ctx context.Context, fn func()) error {
 	ctx, cancel := context.WithTimeout(ctx, callLimit)
 	defer cancel()
-	var taken atomic.Bool // by the loop, or back
+	// taken is set by the loop when it begins fn, or by the caller when it gives up. Whichever sets
+	// it first decides whether fn runs.
+	var taken atomic.Bool
 	done := make(chan struct{})
 	l.box.post(func() {
 		if taken.CompareAndSwap(false, true) {
@@ -113,7 +123,7 @@ func (l *loop) callIn(ctx context.Context, fn func()) error {
 	return fmt.Errorf("the VM's control loop has begun the request and does not answer; see colod status: %w", ctx.Err())
 }
 
-// hasEnded reports whether the loop has.
+// hasEnded reports whether the loop has ended.
 func (l *loop) hasEnded() bool {
 	select {
 	case <-l.ended:

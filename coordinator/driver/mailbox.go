@@ -2,8 +2,8 @@ package driver
 
 import "sync"
 
-// mailbox holds what the driver's loop has to look at. Posting never blocks,
-// as some posters must not wait for the driver.
+// mailbox queues the events and functions that the driver's loop has to handle. Posting never
+// blocks, because some senders must not wait for the driver.
 type mailbox struct {
 	mu    sync.Mutex
 	items []any
@@ -22,7 +22,8 @@ func (b *mailbox) post(item any) {
 	}
 }
 
-// take returns all items; spare becomes the new, empty store.
+// take removes all items, and returns them. The mailbox reuses the array of spare for the next
+// items.
 func (b *mailbox) take(spare []any) []any {
 	b.mu.Lock()
 	defer b.mu.Unlock()

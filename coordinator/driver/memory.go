@@ -15,16 +15,18 @@ import (
 	"colod/internal/site/preflight"
 )
 
-// A VM that is to go on with a guest's memory must be like the one that the memory is of, as a secondary must be. So it is described in the same way.
+// This file describes a running VM, so that another QEMU can be launched to continue from its
+// memory. That QEMU must emulate the same machine. A secondary needs such a description, and so
+// does a VM that resumes from the memory of a snapshot. Both use pair.Prepare for it.
 
-// savedGuest is what a snapshot says of the VM whose memory it has.
+// savedGuest is a snapshot's description of the VM whose memory the snapshot holds.
 type savedGuest struct {
 	pair.Prepare
 	Needs placement.Needs `json:"needs"`
 }
 
-// describe says what the copy of a running guest has to be like.
-func (d *Driver) describe(p *pair.Prepare, h *vmHandle) {
+// describe writes into p what a QEMU needs in order to continue from the running VM's memory.
+func (d *Driver) describe(p *pair.Prepare, h *qemuHandle) {
 	if h != nil {
 		p.NoTunnels, p.Traits = !h.Tunnels(), readTraits(h)
 		p.Machine, p.CPU, p.Accel = h.machine, describeCPU(h.processor), h.processor.Accel
@@ -35,13 +37,13 @@ func (d *Driver) describe(p *pair.Prepare, h *vmHandle) {
 	d.sizes.Propose(p, h.sizeOr(d.sizes))
 }
 
-// guestNow describes the VM for whoever saves its memory.
-func (d *Driver) guestNow() (json.RawMessage, error) {
-	h := d.vm.Load()
+// describeForSnapshot returns the description that a snapshot stores together with the VM's memory.
+func (d *Driver) describeForSnapshot() (json.RawMessage, error) {
+	h := d.qemu.Load()
 	if h == nil {
 		return nil, errors.New("the VM does not run here")
 	}
-	if why := mayCopy(h.VM, d.cfg); why != "" {
+	if why := explainNoCopy(h.VM, d.cfg); why != "" {
 		return nil, errors.New(why)
 	}
 	s := savedGuest{Prepare: pair.Prepare{Guest: d.sizes.Fingerprint()}, Needs: needs(d.Config(), d.domain, h, h.size())}
@@ -49,15 +51,15 @@ func (d *Driver) guestNow() (json.RawMessage, error) {
 	return json.Marshal(s)
 }
 
-// model is a VM that a new one has to be like.
+// model describes the machine that a new QEMU has to emulate.
 type model struct {
-	asked pair.Prepare // what its node says of it
+	asked pair.Prepare // the description from the primary's host, or from the snapshot
 	size  guest.Size
-	sizes []int64 // of the guest's disks, in bytes, if they are not those configured here
-	state string  // file with the memory that the guest goes on with; "": it comes from the other node
+	sizes []int64 // of the VM's disks, in bytes, if they are not those configured here
+	state string  // the file with the VM's memory; "" if the memory comes from the other host
 }
 
-// pair is the pair's configuration with the model's machine.
+// pair returns a copy of the VM's configuration that has the model's machine.
 func (m *model) pair(cfg *config.Pair) *config.Pair {
 	p := guest.WithSize(cfg, m.size)
 	p.VM.Tunnels, p.VM.Traits = !m.asked.NoTunnels, m.asked.Traits
@@ -73,12 +75,13 @@ func (m *model) pair(cfg *config.Pair) *config.Pair {
 	return p
 }
 
-// fits says why this node cannot run a VM that goes on with the memory of such a guest.
-func (d *Driver) fits(raw json.RawMessage) error {
+// checkSavedVM returns an error if this host cannot resume the VM that a snapshot describes.
+func (d *Driver) checkSavedVM(raw json.RawMessage) error {
 	_, err := d.readModel(raw)
 	return err
 }
 
+// readModel decodes a snapshot's description of the VM, and checks that this host can run it.
 func (d *Driver) readModel(raw json.RawMessage) (*model, error) {
 	var s savedGuest
 	if err := json.Unmarshal(raw, &s); err != nil {
@@ -93,7 +96,8 @@ func (d *Driver) readModel(raw json.RawMessage) (*model, error) {
 		return nil, errors.New(why)
 	}
 	own := d.network.Own()
-	own.Maintenance, own.MemFree = "", placement.SecondaryMemory(0) // the guest has run here until now
+	// The VM has run here until now, so maintenance and free memory do not count.
+	own.Maintenance, own.MemFree = "", placement.SecondaryMemory(0)
 	n := s.Needs
 	n.Memory, n.SMP, n.Listed, n.Env, n.File = 0, 0, nil, nil, ""
 	if no := placement.Check(n, own); len(no) > 0 {
@@ -102,8 +106,9 @@ func (d *Driver) readModel(raw json.RawMessage) (*model, error) {
 	return m, nil
 }
 
-// goesOn is the VM whose memory the guest goes on with when it is launched now; nil: it boots.
-func (d *Driver) goesOn() *model {
+// findSavedModel returns the model of the snapshot from whose memory the VM resumes if it is
+// launched now. It returns nil if the VM boots.
+func (d *Driver) findSavedModel() *model {
 	raw, file := d.disks.GoesOn()
 	if raw == nil {
 		return nil
@@ -117,5 +122,6 @@ func (d *Driver) goesOn() *model {
 	return m
 }
 
-// readTime is what a VM gets to read its guest's memory from a slow disk.
+// readTime is how long QEMU may take to read so many bytes of saved memory. It allows for a slow
+// disk, of 20 MiB/s.
 func readTime(bytes int64) time.Duration { return time.Duration(bytes>>20) * time.Second / 20 }

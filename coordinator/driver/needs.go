@@ -18,8 +18,12 @@ import (
 	"colod/internal/sys/procstat"
 )
 
-// needs are what a pair's guest, which has this size, asks of the node of its secondary. h is the VM here; nil: none.
-func needs(cfg *config.Pair, domain string, h *vmHandle, size guest.Size) placement.Needs {
+// This file works out what a VM needs of the host of its secondary. On that host, it reserves
+// memory and disk space while the secondary is being made.
+
+// needs returns what a VM of the given size needs of its secondary's host. h is the QEMU on this
+// host, or nil if there is none.
+func needs(cfg *config.Pair, domain string, h *qemuHandle, size guest.Size) placement.Needs {
 	vm := &cfg.VM
 	n := placement.Needs{
 		Pair: cfg.Name, Memory: uint64(size.Memory), SMP: size.SMP, Machine: vm.Machine, CPU: vm.CPU,
@@ -41,19 +45,21 @@ func needs(cfg *config.Pair, domain string, h *vmHandle, size guest.Size) placem
 	return n
 }
 
-// ReadNeeds returns what the VM would ask of the host of a new secondary. It does not wait for the pair's loop.
+// ReadNeeds returns what the VM would need of the host of a new secondary. It does not wait for the
+// loop.
 func ReadNeeds(d *Driver) placement.Needs {
-	h := d.vm.Load()
+	h := d.qemu.Load()
 	return needs(d.Config(), d.domain, h, h.sizeOr(d.sizes))
 }
 
-// reservation is the memory (bytes) that a node keeps for a secondary that is being made. The host's free memory shows
-// the secondary only as the guest's state arrives; until then every other pair that asks would be given it, too, and
-// after the loss of a node many ask at once.
+// reservation is the memory, in bytes, that a host keeps for a secondary that is being made. The
+// host's free memory shrinks only as the VM's state arrives. Without a reservation, every other VM
+// that asks meanwhile would be promised the same memory, and after the loss of a host many VMs ask
+// at once.
 type reservation struct {
 	bytes atomic.Uint64
-	guest uint64      // memory of the one that was asked for last; loop only
-	copy  atomic.Bool // the node has the secondary
+	guest uint64      // the VM's memory in the newest request for a secondary; loop only
+	copy  atomic.Bool // this host has the secondary
 }
 
 func (r *reservation) make() { r.bytes.Store(placement.SecondaryMemory(r.guest)) }
@@ -63,10 +69,11 @@ func (r *reservation) drop() {
 	hostRoom.Release(r)
 }
 
-// renewRoom follows the images' preparation, because one that was set aside gives the copy none of its room.
+// renewRoom reserves the disk space again, after the images have been prepared. An image that was
+// set aside keeps its space, so the copy cannot use that space.
 func (r *reservation) renewRoom(p *config.Pair, data []int64) error {
 	err := hostRoom.Reserve(r, p, data)
-	if r.bytes.Load() == 0 { // it was dropped meanwhile
+	if r.bytes.Load() == 0 { // the reservation was dropped meanwhile
 		hostRoom.Release(r)
 	}
 	return err
@@ -78,19 +85,21 @@ var (
 	hostMemory sync.Mutex // held from the check to the reservation
 )
 
-// reserveMemory returns why this host cannot run a secondary. Otherwise its memory is reserved.
+// reserveMemory returns the reasons why this host cannot run a secondary. If there are none, it
+// reserves the secondary's memory.
 func (d *Driver) reserveMemory(needs placement.Needs) (refusals []string) {
 	hostMemory.Lock()
 	defer hostMemory.Unlock()
 	own := d.network.Own()
-	own.MemFree += d.reserved.bytes.Load() // to this pair, by an earlier request
+	own.MemFree += d.reserved.bytes.Load() // an earlier request has reserved this for the same VM
 	if refusals = placement.Check(needs, own); len(refusals) == 0 {
 		d.reserved.make()
 	}
 	return refusals
 }
 
-// moved keeps the reservation while the secondary is being made. Then it is kept for what the secondary has not taken yet.
+// moved follows the pair machine's state. The full reservation holds while the secondary is being
+// made. After that, kept counts only the memory that the secondary has not taken yet.
 func (r *reservation) moved(a pair.Moved) {
 	r.copy.Store(a.To == pair.Protected && a.Role == pair.Secondary)
 	switch {
@@ -101,25 +110,25 @@ func (r *reservation) moved(a pair.Moved) {
 	}
 }
 
-// kept is the memory (bytes) that is free and belongs to the pair's secondary. One that is there takes the memory that its guest has not
-// used before as the guest uses it.
-func (r *reservation) kept(h *vmHandle) uint64 {
+// kept returns how many bytes of the host's free memory belong to the VM's secondary. A running
+// secondary still grows, because QEMU takes each page only when the guest first uses it.
+func (r *reservation) kept(h *qemuHandle) uint64 {
 	if n := r.bytes.Load(); n > 0 || h == nil || !r.copy.Load() {
 		return n
 	}
 	has, err := procstat.Memory(h.PID())
 	if err != nil {
-		return 0 // it has ended
+		return 0 // QEMU has ended
 	}
 	need := placement.SecondaryMemory(uint64(h.size().Memory))
 	return need - min(need, has)
 }
 
-// Unreserved is what is left of a node's free memory (bytes) without what secondaries of these pairs will still take, and
-// without the buffers for their primaries' checkpoints.
+// Unreserved returns what is left of a host's free memory, in bytes. It subtracts what the
+// secondaries of these VMs will still take, and the buffers for the checkpoints of their primaries.
 func Unreserved(free uint64, pairs []*Driver) uint64 {
 	for _, d := range pairs {
-		free -= min(free, d.reserved.kept(d.vm.Load()))
+		free -= min(free, d.reserved.kept(d.qemu.Load()))
 		if s := d.Sessions.shared.Load(); s.findLead() != nil && s.Ctx.Err() == nil {
 			free -= min(free, uint64(s.findLead().Buffer))
 		}
@@ -127,7 +136,8 @@ func Unreserved(free uint64, pairs []*Driver) uint64 {
 	return free
 }
 
-// noteWorking keeps the entry with which QEMU has started, for the undo of a later change.
+// noteWorking saves the entry with which QEMU has started, so that a later change that does not
+// work can be undone.
 func (d *Driver) noteWorking(note func(stateDir string, p *config.Pair) error) {
 	if err := note(d.stateDir, d.cfg); err != nil {
 		d.log.Warn().Err(err).Msg("the VM cannot go back to its present settings if it does not start with new ones")

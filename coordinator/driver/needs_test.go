@@ -40,7 +40,8 @@ func TestReservation(t *testing.T) {
 	expect(0)
 }
 
-// TestReservationOfReplacement: the memory of a secondary that takes the place of a former VM is reserved once that VM is given up.
+// TestReservationOfReplacement: the memory of a secondary that replaces a former QEMU is reserved
+// once that QEMU is given up.
 func TestReservationOfReplacement(t *testing.T) {
 	const memory = 1 << 30
 	s, err := session.New("s", "a")
@@ -49,7 +50,7 @@ func TestReservationOfReplacement(t *testing.T) {
 	}
 	cfg := &config.Pair{Name: "g"}
 	d := &Driver{cfg: cfg, sizes: &guest.Sizes{SizesOptions: guest.SizesOptions{Pair: cfg}}}
-	d.vm.Store(&vmHandle{})
+	d.qemu.Store(&qemuHandle{})
 	if !d.offer("a", pair.Prepare{Session: "s", Secret: s.Secret(), Memory: memory, SMP: 1}, nil) {
 		t.Fatal("the request was refused")
 	}
@@ -64,7 +65,7 @@ func TestMemoryOfSecondary(t *testing.T) {
 	const free = 64 << 30
 	p := newTestPair(t)
 	_, b := p.protected()
-	need := placement.SecondaryMemory(uint64(b.vm.Load().size().Memory))
+	need := placement.SecondaryMemory(uint64(b.qemu.Load().size().Memory))
 	if left := Unreserved(free, []*Driver{b.Driver}); left >= free || left < free-need {
 		t.Errorf("%d bytes are kept for a secondary that needs %d and has a part of them", free-left, need)
 	}

@@ -15,15 +15,22 @@ import (
 	"colod/coordinator/statefile"
 )
 
-// factsWait is how long a node that has just started may take to find out what it can run. Until then nothing speaks against it, although the
-// guest might not work there. After this time the guest is copied there anyway, which is better than no protection.
+// This file has the driver's dealings with the site's other hosts, which the code calls nodes: the
+// choice of a host for a new secondary, and the Network interface. It also cleans up after a
+// deleted VM.
+
+// factsWait is how long a host that has just started may take to find out what it can run. Until
+// then there is no known reason against that host, although the VM might not work there. After this
+// time the VM is copied there anyway, which is better than no protection.
 const factsWait = 5 * time.Second
 
-// choose is called on the loop. It answers by the time latest.
+// choose picks the host for a new secondary, and posts pair.Chosen. Until the time latest, it may
+// wait for the previous partner, or for a host that is starting. The choice may also have to wait
+// in the host's queue of copies (queue.go). It is called on the loop.
 func (d *Driver) choose(a pair.Choose, latest time.Duration) {
-	h := d.vm.Load()
+	h := d.qemu.Load()
 	if h != nil {
-		if why := mayCopy(h.VM, d.cfg); why != "" {
+		if why := explainNoCopy(h.VM, d.cfg); why != "" {
 			d.post(pair.Chosen{Op: a.Op, Err: why})
 			return
 		}
@@ -67,11 +74,10 @@ func (d *Driver) choose(a pair.Choose, latest time.Duration) {
 	d.post(ev)
 }
 
-// forget removes what is kept of a guest that was deleted. It is called on the
-// loop.
+// forget removes what is stored of a VM that was deleted. It is called on the loop.
 func (d *Driver) forget() {
-	d.workers.vm.do(func() {
-		if h := d.vm.Load(); h != nil {
+	d.workers.qemu.do(func() {
+		if h := d.qemu.Load(); h != nil {
 			d.log.Error().Int("pid", h.PID()).Msg("QEMU still runs, so the VM's files are not removed")
 			return
 		}
@@ -88,32 +94,38 @@ func (d *Driver) forget() {
 	})
 }
 
-// Network is the node as a pair's driver sees it: what connects it with the other nodes.
+// Network is this host's daemon as a driver sees it. It connects the driver with the other hosts.
 type Network interface {
 	// Send queues a message; without a connection it is dropped.
 	Send(to, pair, kind string, body any)
-	// Dial makes a connection to a node over the path that is in the best
-	// health; TLS is up to the caller.
+	// Dial connects to a host over the healthiest network path. TLS is up to the caller.
 	Dial(ctx context.Context, to string, class peer.Class, plain bool) (net.Conn, error)
-	// Candidates are the facts of the nodes that are ready, and of spare nodes
-	// that are connected unless only is set.
+	// Candidates returns the facts of the hosts in ready. Unless only is set, it adds those of the
+	// connected spares.
 	Candidates(ready []string, only bool) []placement.Facts
-	// IfUp calls fn if a node is connected. That it is lost is not told before fn has returned.
+	// IfUp calls fn if a host is connected. The loss of that host is not reported before fn has
+	// returned.
 	IfUp(name string, fn func())
-	// Offers reports whether a connected node has said that it knows something that earlier releases did not.
+	// Offers reports whether a connected host has announced a feature that earlier releases lack.
 	Offers(node, what string) bool
-	// MemoryIsShort reports whether a connected node has said that its host is short of memory.
+	// MemoryIsShort reports whether a connected host has announced that it is short of memory.
 	MemoryIsShort(node string) bool
-	// Own are the facts of this node.
+	// Own returns the facts of this host.
 	Own() placement.Facts
-	// ForgetPair removes what is kept of a deleted pair outside of this node.
+	// ForgetPair removes what is stored of a deleted VM outside this host.
 	ForgetPair(name string)
 }
 
-// Needless reports whether the driver could go: no VM, and a record that does
-// not name this node.
+// Needless reports whether the driver can be removed, because it has no QEMU and the ownership
+// record does not name this host.
 func (d *Driver) Needless() bool {
 	v, silent := d.views.pair.ask()
-	return silent.IsZero() && !d.loop.hasEnded() && (v.state == pair.Standby || v.state == pair.Stopped) && !v.hasVM && v.record.Exists() &&
-		v.record.Speaker != d.node && v.record.Standby != d.node && d.vm.Load() == nil
+	return silent.IsZero() && !d.loop.hasEnded() && v.hasNoPart(d.node) && d.qemu.Load() == nil
+}
+
+// hasNoPart reports whether this host, whose name is self, runs no copy of the VM, and the ownership
+// record exists and does not name it.
+func (v *view) hasNoPart(self string) bool {
+	return (v.state == pair.Standby || v.state == pair.Stopped) && !v.hasQEMU && v.record.Exists() &&
+		v.record.Speaker != self && v.record.Standby != self
 }

@@ -9,8 +9,12 @@ import (
 	"colod/coordinator/placement"
 )
 
-// sendNotice tells the other host of the session, if there is one and it reads notices. It is called
-// on any goroutine.
+// This file sends and takes notices. These are messages between the two drivers that the pair
+// machines do not see: QEMU's version, a reboot of the VM, and the cause of a loss. It also keeps a
+// VM away from hosts whose QEMU version has failed to work with the primary's.
+
+// sendNotice sends a notice to the session's other host, if there is a session and that host reads
+// notices. Any goroutine may call it.
 func (d *Driver) sendNotice(s *protection, n qemucheck.Notice) {
 	if s != nil && s.Ctx.Err() == nil && d.network.Offers(s.With, qemucheck.NoticeOffer) {
 		n.Session = s.Name
@@ -18,14 +22,15 @@ func (d *Driver) sendNotice(s *protection, n qemucheck.Notice) {
 	}
 }
 
-// takeNotice is called on the connection's goroutine, so that a reboot is known before its checkpoint.
+// takeNotice handles a notice from another host. It is called on the connection's goroutine, so
+// that a reboot is known before its checkpoint arrives.
 func (d *Driver) takeNotice(from string, body []byte) error {
 	n, err := qemucheck.DecodeNotice(body)
 	if err == nil && n.Cause != "" { // the session may have ended here already
 		now := time.Now()
 		d.loop.box.post(func() { d.teller.narrator.TakeCause(now, from, n.Session, n.Cause) })
 	}
-	s, h := d.Sessions.shared.Load(), d.vm.Load()
+	s, h := d.Sessions.shared.Load(), d.qemu.Load()
 	if err != nil || s == nil || h == nil || s.With != from || s.Name != n.Session {
 		return err
 	}
@@ -38,8 +43,9 @@ func (d *Driver) takeNotice(from string, body []byte) error {
 	return nil
 }
 
-// judgeVersions counts the copies that one of the two QEMUs ends. It sees each event before the
-// machine does, which leaves Syncing at the first sign of a failure.
+// judgeVersions counts the attempts to copy the VM that one of the two QEMUs has ended. It must see
+// each event before the pair machine does, because the machine leaves Syncing at the first sign of
+// a failure.
 func (d *Driver) judgeVersions(ev pair.Event) {
 	s := d.Sessions.present
 	var session, cause string
@@ -64,17 +70,18 @@ func (d *Driver) judgeVersions(ev pair.Event) {
 	if cause == "" || s == nil || s.Name != session || !s.copying.Load() || d.loop.machine.State() != pair.Syncing {
 		return
 	}
-	c := qemucheck.Copy{Session: session, Host: s.With, Primary: d.vm.Load().version().String()}
+	c := qemucheck.Copy{Session: session, Host: s.With, Primary: d.qemu.Load().version().String()}
 	if v := s.secondaryQEMU.Load(); v != nil {
 		c.Secondary = *v
 	} else if known := d.network.Candidates([]string{s.With}, true); len(known) > 0 {
-		c.Secondary = known[0].QEMU // an earlier release only says what it found at its start
+		// An earlier release reports only the version that it found at its start.
+		c.Secondary = known[0].QEMU
 	}
 	d.versions.CountFailure(c, cause)
 }
 
-// dropOtherVersions returns the hosts whose QEMU may form a pair with the primary's, and the reasons
-// against the others.
+// dropOtherVersions returns the hosts whose QEMU version may work with the primary's, and the
+// reason against each of the other hosts.
 func (d *Driver) dropOtherVersions(primary string, all []placement.Facts) ([]placement.Facts, map[string]string) {
 	refused := map[string]string{}
 	return slices.DeleteFunc(all, func(f placement.Facts) bool {

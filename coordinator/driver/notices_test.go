@@ -76,7 +76,7 @@ func TestVersionsThatCannotPair(t *testing.T) {
 	})
 }
 
-// TestRebootResetsTheSecondary: after a reboot of the primary's guest, the secondary's devices are reset
+// TestRebootResetsTheSecondary: after a reboot of the primary, the secondary's devices are reset
 // before it loads a checkpoint. That is no reboot of its own.
 func TestRebootResetsTheSecondary(t *testing.T) {
 	p := newTestPair(t)

@@ -32,8 +32,8 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // patience bounds every wait for a condition.
 const patience = 30 * time.Second
 
-// testPair is drivers of one pair without their nodes: messages go straight from one to the other, and connections over the
-// loopback device.
+// testPair is the drivers of one VM, without their hosts' daemons. Messages go straight from one
+// driver to the other, and connections use the loopback device.
 type testPair struct {
 	*platformtest.Site
 	arbiter arbiter.Arbiter
@@ -71,7 +71,7 @@ func newTestPair(t *testing.T) *testPair {
 	return p
 }
 
-// start makes the driver of a node, which meets those that are there.
+// start makes the driver of a host, which meets those that are there.
 func (p *testPair) start(name string) *testSide {
 	p.T.Helper()
 	cfg := p.Config(name)
@@ -110,7 +110,7 @@ func (p *testPair) start(name string) *testSide {
 	return s
 }
 
-// restart ends the driver and makes the next one of its node. A VM runs on.
+// restart ends the driver, and makes the next driver of its host. QEMU keeps running.
 func (s *testSide) restart() *testSide {
 	s.pair.T.Helper()
 	s.end(s.pair.T)
@@ -139,7 +139,7 @@ func (s *testSide) end(t testing.TB) {
 	s.work.Wait()
 }
 
-// await waits until the pair's status fulfils the condition.
+// await waits until the VM's status fulfils the condition.
 func (s *testSide) await(what string, cond func(api.PairStatus) bool) api.PairStatus {
 	s.pair.T.Helper()
 	deadline := time.Now().Add(patience)
@@ -160,7 +160,7 @@ func (s *testSide) awaitState(state, role string) api.PairStatus {
 	return s.await(state+" as "+role, func(st api.PairStatus) bool { return st.State == state && st.Role == role })
 }
 
-// protected starts a and b, and waits until b protects the guest of a.
+// protected starts a and b, and waits until b protects the VM of a.
 func (p *testPair) protected() (a, b *testSide) {
 	p.T.Helper()
 	a, b = p.start("a"), p.start("b")
@@ -212,7 +212,7 @@ func (s *testSide) Dial(ctx context.Context, to string, class peer.Class, plain 
 	return conn, nil
 }
 
-// accept does with a connection of another side what a node does with it.
+// accept handles a connection from another side as a host's daemon does.
 func (s *testSide) accept(raw net.Conn, from string, class peer.Class, plain bool) error {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()

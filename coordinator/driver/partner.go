@@ -7,19 +7,22 @@ import (
 	"colod/coordinator/statefile"
 )
 
-// The host that last had the VM's other copy gets the next one too. A person may have chosen it, and
-// its images need the shortest copy. The note outlives the driver, which a restart of the VM may replace.
+// The partner is the host that last had the VM's other copy. It is preferred for the next
+// secondary, because a person may have chosen it, and because its images need the least copying.
+// Its name is kept in a file of the kind partnerKind, because a restart of the VM may replace the
+// driver.
 const partnerKind = "colod-partner-1"
 
 func (d *Driver) partnerPath() string { return filepath.Join(d.state, "partner") }
 
-// readPartner returns "" without a note. The order of the VM's hosts decides then.
+// readPartner returns the saved name of the partner, or "" if there is none. The order of the VM's
+// hosts decides then.
 func (d *Driver) readPartner() (name string) {
 	_ = statefile.Read(d.partnerPath(), partnerKind, &name)
 	return name
 }
 
-// notePartner is called on the loop, when the VM has become protected.
+// notePartner saves the partner's name. It is called on the loop, when the VM has become protected.
 func (d *Driver) notePartner() {
 	name := d.loop.machine.Partner()
 	if name == d.partner {
@@ -33,7 +36,8 @@ func (d *Driver) notePartner() {
 	})
 }
 
-// awaitsPartner reports whether that host is connected, and has not yet noticed that the VM runs again.
+// awaitsPartner reports whether the partner is connected, but has not yet noticed that the VM runs
+// again.
 func (d *Driver) awaitsPartner() bool {
 	s := d.loop.machine.PeerStatus(d.partner)
 	return s != nil && !s.Ready && s.Generation < d.loop.machine.Record().Generation && (s.State == pair.Stopped || s.State == pair.Idle)

@@ -18,7 +18,12 @@ import (
 	"colod/qmp"
 )
 
-// openParts gives those who work for the pair and do not know its driver what they need of it. The result is the machine's first event.
+// This file connects the driver with the parts that work for a VM but live in other packages, such
+// as its console and its supervision. These parts do not import the driver, so they get functions
+// from it.
+
+// openParts creates the parts, and gives each one what it needs of the driver. It returns the pair
+// machine's first event.
 func (d *Driver) openParts(o Options) pair.Start {
 	save := func(job func()) { d.workers.disk.do(job) }
 	d.sizes = guest.OpenSizes(guest.SizesOptions{
@@ -30,7 +35,7 @@ func (d *Driver) openParts(o Options) pair.Start {
 		VM: d.VM, Size: d.sizes.Next, Disks: d.disks.Layout, Record: d.LastRecord, Primary: d.speaking.Load, Ask: d.Ask,
 	})
 	attachable := func() console.VM {
-		if h := d.vm.Load(); h != nil {
+		if h := d.qemu.Load(); h != nil {
 			return h
 		}
 		return nil
@@ -42,7 +47,7 @@ func (d *Driver) openParts(o Options) pair.Start {
 	d.supervisor = o.Supervision
 	d.supervision = o.Supervision.OfPair(supervise.PairOptions{
 		Pair: d.cfg.Name, Loop: func() { d.loop.call(func() {}) }, Data: func() { d.data.Stats() },
-		Looks: d.guestLooks, Network: func() error { return d.cards.Look() },
+		Looks: d.checkGuest, Network: func() error { return d.cards.Look() },
 		Outputs: d.outputs, Deaf: func(reason string) { d.post(pair.SecondaryDeaf{Reason: reason}) }, HeldBack: d.reportHeldBack,
 	})
 	for _, card := range d.cards.Each() {
@@ -56,7 +61,7 @@ func (d *Driver) openParts(o Options) pair.Start {
 	d.Sessions.storage, d.Sessions.cards = d.disks.Disks, len(d.cfg.Cards())
 	d.Sessions.streams = session.Streams{
 		Pair: d.cfg, Dir: d.dir, Platform: d.platform, Identity: o.Identity, Network: bulkNetwork{o.Network, &d.place}, Relayed: d.stats.Relayed, Log: d.log,
-		BeforeLoad: d.beforeLoad, BeforeRequest: d.awaitBegin, QEMU: func() qmp.Version { return d.vm.Load().version() },
+		BeforeLoad: d.beforeLoad, BeforeRequest: d.awaitBegin, QEMU: func() qmp.Version { return d.qemu.Load().version() },
 	}
 	var start pair.Start
 	d.notes, start = notes.Open(notes.Options{
@@ -65,7 +70,8 @@ func (d *Driver) openParts(o Options) pair.Start {
 	return start
 }
 
-// outputs are what the guests say on each network card.
+// outputs returns, for each network card, the counters of the two copies' output. From them, the
+// supervision detects a secondary that has stopped sending.
 func (d *Driver) outputs() []supervise.CardOutputs {
 	cards := d.cards.Each()
 	all := make([]supervise.CardOutputs, len(cards))
@@ -90,10 +96,12 @@ func (d *Driver) outputs() []supervise.CardOutputs {
 	return all
 }
 
-// guestLooks looks at the guest that is heard by clients; the other copy is left
-// alone, as a question to it would be input that this one does not get.
-func (d *Driver) guestLooks(ctx context.Context) error {
-	if h := d.vm.Load(); h != nil && d.speaking.Load() && h.resized(ctx) {
+// checkGuest is the supervision's check of the guest. It returns an error if the guest's watchdog
+// has expired, if a backup has left the guest frozen, or if the guest agent does not answer. Only
+// the primary's agent is asked, because a question to the secondary would be input that the primary
+// does not get.
+func (d *Driver) checkGuest(ctx context.Context) error {
+	if h := d.qemu.Load(); h != nil && d.speaking.Load() && h.resized(ctx) {
 		d.sizes.Found(h.size())
 	}
 	if err := d.supervision.Guest.Look(); err != nil {
@@ -106,7 +114,7 @@ func (d *Driver) guestLooks(ctx context.Context) error {
 		return a.Ping(ctx)
 	}
 	path := d.cfg.VM.AgentSocket()
-	if path == "" || d.vm.Load() == nil {
+	if path == "" || d.qemu.Load() == nil {
 		return nil
 	}
 	if role := d.data.Stats().Role; role != "primary" && role != "solo" {

@@ -6,14 +6,16 @@ import (
 	"time"
 )
 
-// longestPause is more than a checkpoint's. A guest that is paused for longer was paused on purpose, or hangs.
+// longestPause is longer than the pause of a checkpoint. A VM that is paused for longer was paused
+// on purpose, or hangs.
 const longestPause = time.Second
 
-// pause is that of a guest, for those who wait for its end.
+// pause tracks whether the VM is paused, so that others can wait until it resumes. The console does
+// so, because QEMU drops keys during a pause.
 type pause struct {
 	mu    sync.Mutex
 	since time.Time
-	over  chan struct{} // nil while the guest runs
+	over  chan struct{} // closed at the end of the pause; nil while the VM runs
 }
 
 func (p *pause) begin(at time.Time) {
@@ -33,15 +35,16 @@ func (p *pause) end() {
 	}
 }
 
-// now reports whether the guest is paused, or about to be.
+// now reports whether the VM is paused, or is about to be.
 func (p *pause) now() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.over != nil
 }
 
-// aside is a short pause in which colod works on the VM. The pair's machine is not told of it: it would take it for an
-// operator's, and its end for the end of one that an operator wants.
+// aside tracks a short pause in which colod itself works on QEMU. The pair machine does not get the
+// STOP and RESUME of such a pause. It would take the STOP for an operator's pause, and the RESUME
+// for the end of a pause that an operator wants.
 type aside struct{ stage atomic.Int32 }
 
 const (
@@ -50,12 +53,13 @@ const (
 	asideStopped
 )
 
-// begin is called before the VM is stopped; what follows, with QEMU's events.
+// begin is called before colod pauses the VM. stopped and resumed are called at QEMU's STOP and
+// RESUME, and report whether the event belongs to this pause.
 func (a *aside) begin()        { a.stage.Store(asideBegins) }
 func (a *aside) stopped() bool { return a.stage.CompareAndSwap(asideBegins, asideStopped) }
 func (a *aside) resumed() bool { return a.stage.Swap(asideNone) == asideStopped }
 
-// await returns when the guest runs, or has been paused for longer than limit.
+// await returns when the VM runs, or has been paused for longer than limit.
 func (p *pause) await(limit time.Duration) {
 	p.mu.Lock()
 	over, left := p.over, limit-time.Since(p.since)

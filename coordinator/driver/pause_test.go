@@ -10,17 +10,17 @@ import (
 	"colod/coordinator/session"
 )
 
-// TestPause: who waits for a guest that runs is not held up by a pause on purpose.
+// TestPause: a caller that waits until the VM runs is not held up by a deliberate pause.
 func TestPause(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		since  time.Duration
-		passes bool // while the guest is paused
+		passes bool // while the VM is paused
 	}{
 		{"in a checkpoint", 0, false},
 		{"of a guest that was paused on purpose", time.Minute, true},
 	} {
-		h := &vmHandle{}
+		h := &qemuHandle{}
 		h.paused.begin(time.Now().Add(-c.since))
 		h.paused.begin(time.Now()) // QEMU may say it twice
 		over := make(chan struct{})
@@ -40,7 +40,7 @@ func TestPause(t *testing.T) {
 	}
 }
 
-// asked is a VM that was asked for a checkpoint and has not paused yet.
+// asked is a QEMU that was asked for a checkpoint and has not paused yet.
 type asked struct {
 	platform.VM
 	refuse func(error)
@@ -51,16 +51,16 @@ func (a *asked) FireCheckpoint(done func(error)) bool {
 	return true
 }
 
-// TestKeysWaitFromTheRequest: QEMU drops keys before it tells that the guest is paused. So they wait from the request for a checkpoint
+// TestKeysWaitFromTheRequest: QEMU drops keys before it tells that the VM is paused. So they wait from the request for a checkpoint
 // on, unless QEMU refuses it.
 func TestKeysWaitFromTheRequest(t *testing.T) {
 	vm := &asked{}
-	h := &vmHandle{VM: vm}
+	h := &qemuHandle{VM: vm}
 	d := &Driver{loop: newLoop()}
-	d.workers.vm = newWorker()
-	defer d.workers.vm.close()
+	d.workers.qemu = newWorker()
+	defer d.workers.qemu.close()
 	d.Sessions.present = &protection{Session: &session.Session{Ctx: t.Context()}}
-	d.vm.Store(h)
+	d.qemu.Store(h)
 	d.trigger(pair.Trigger{N: 1})
 	if h.paused.over == nil {
 		t.Error("a key would come to QEMU, which drops it")
@@ -71,7 +71,7 @@ func TestKeysWaitFromTheRequest(t *testing.T) {
 	}
 }
 
-// TestPauseAside: the pair's machine is not told of colod's own pause, and of every other one.
+// TestPauseAside: the pair machine is told of every pause except colod's own.
 func TestPauseAside(t *testing.T) {
 	var a aside
 	for _, c := range []struct {

@@ -8,20 +8,21 @@ import (
 	"colod/coordinator/pair"
 )
 
-// Peers are the nodes that have to do with a pair. Safe for use by many goroutines.
+// Peers are the other hosts that have a part in a VM. Peers tells the pair machine when one of them
+// connects or is lost. It is safe for concurrent use.
 type Peers struct {
 	post     func(pair.Event)
 	ifUp     func(name string, fn func())
-	announce func() // the guest's address
+	announce func() // announces the VM's address on its network
 
 	mu    sync.Mutex
 	names []string
 	stake rollcall.Stake
 
-	lost sync.Map // the names of which Down was the last word
+	lost sync.Map // the names of the hosts whose last report was Down
 }
 
-// Stake is what the VM had on this host after its last event.
+// Stake returns what the VM had on this host after the pair machine's last event.
 func (p *Peers) Stake() rollcall.Stake {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -45,22 +46,24 @@ func (p *Peers) has(name string) bool {
 	return slices.Contains(p.names, name)
 }
 
-// Up tells the pair that a node is connected, if the node has to do with the pair.
+// Up tells the pair machine that a host is connected, if that host is one of the peers.
 func (p *Peers) Up(name string) {
 	if p.has(name) {
 		p.postUp(name)
-		go p.announce() // it may have drawn the guest's address to itself with its last word
+		// The last frames that the host sent before it was lost may have drawn the VM's address to
+		// it.
+		go p.announce()
 	}
 }
 
-// Down tells the pair once that a node is lost, if the node has to do with the pair.
+// Down tells the pair machine once that a host is lost, if that host is one of the peers.
 func (p *Peers) Down(name, reason string) {
 	if _, isTold := p.lost.LoadOrStore(name, true); !isTold && p.has(name) {
 		p.post(pair.PeerDown{Peer: name, Reason: reason})
 	}
 }
 
-// Meet lets the pair know a node that has to do with it, also without being in its list.
+// Meet adds a host to the peers, even if the VM's entry does not list it.
 func (p *Peers) Meet(name string) {
 	p.mu.Lock()
 	known := slices.Contains(p.names, name)
@@ -73,7 +76,7 @@ func (p *Peers) Meet(name string) {
 	}
 }
 
-// Tell tells the pair that a node is up, if it is.
+// Tell tells the pair machine that a host is connected, if it is.
 func (p *Peers) Tell(name string) {
 	p.ifUp(name, func() { p.postUp(name) })
 }

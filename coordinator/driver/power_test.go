@@ -15,7 +15,7 @@ import (
 func TestTakeoverWaitsForDisks(t *testing.T) {
 	d, _ := rollable(t)
 	release, spoken := make(chan struct{}), make(chan struct{})
-	d.workers.vm.do(func() { <-release })
+	d.workers.qemu.do(func() { <-release })
 	d.loop.call(func() {
 		d.act(pair.FreeVM{Op: 1000})
 		d.act(pair.Speak{Op: 1001, How: pair.TakeOver})
@@ -30,7 +30,7 @@ func TestTakeoverWaitsForDisks(t *testing.T) {
 	<-spoken
 }
 
-// TestRepairEndsDoubt: an operator can do without the other node's former images. A rollback does not ask for them.
+// TestRepairEndsDoubt: an operator can do without the other host's former images. A rollback does not ask for them.
 func TestRepairEndsDoubt(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	d, _ := rollable(t)
@@ -41,7 +41,7 @@ func TestRepairEndsDoubt(t *testing.T) {
 	}
 	must.OK(t, d.Disks().Layout().NoteUnchecked())
 	ctx, cancel := context.WithCancel(t.Context())
-	cancel() // there is no other node to wait for
+	cancel() // there is no other host to wait for
 	_ = d.Disks().Repair(ctx)
 	if former, _ := d.Disks().Keeps("b"); former {
 		t.Error("the other node still has to keep its images")

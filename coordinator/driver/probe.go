@@ -5,19 +5,21 @@ import (
 	"time"
 )
 
-// probe asks a part of a pair that may stand still, such as its loop, for what it is at present. Whoever asks waits for a
-// bounded time and gets what was known last if there is no answer. While the part stands still it gets no more questions.
+// probe reads the present state of a part of the driver that may hang, such as the loop. The caller
+// waits for a limited time, and gets the last known state if there is no answer. While the part
+// hangs, it gets no further questions.
 type probe[T any] struct {
 	limit time.Duration
 	put   func(answer func(T)) // asks the part; it must not block
-	gone  <-chan struct{}      // closed when the part has ended: nobody answers then
+	gone  <-chan struct{}      // closed when the part has ended, and so never answers
 
 	mu     sync.Mutex
 	last   T
-	silent time.Time // since then a question is open that nobody waits for any more; zero: none is
+	silent time.Time // when the question was asked that has timed out; zero if there is none
 }
 
-// ask returns what the part says, or else what it said last and since when it has been silent.
+// ask returns the part's answer. If there is none in time, it returns the last answer, and the time
+// since which the part has not answered.
 func (p *probe[T]) ask() (v T, silent time.Time) {
 	p.mu.Lock()
 	if !p.silent.IsZero() {
@@ -46,7 +48,7 @@ func (p *probe[T]) ask() (v T, silent time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	select {
-	case v = <-answer: // right now
+	case v = <-answer: // the answer has just arrived
 		return v, time.Time{}
 	default:
 	}

@@ -6,8 +6,8 @@ import (
 	"colod/qmp"
 )
 
-// TestCopyOfProcessor: the copy's processor is that of the VM that runs, not the one that this colod would launch or that the
-// configuration has by now.
+// TestCopyOfProcessor: the secondary gets the processor of the running primary, and not the one
+// that this colod would choose or that the configuration now has.
 func TestCopyOfProcessor(t *testing.T) {
 	const old = "host,-rdrand"
 	p := newTestPair(t)

@@ -13,7 +13,11 @@ import (
 	"colod/internal/sys/procstat"
 )
 
-// linkOwner is a Network that orders the copies of all its VMs, and keeps them behind other traffic.
+// This file keeps the VM's place in its host's queue of copies (package copies). When several VMs
+// need a new secondary, their copies take turns on the network, and yield to other traffic.
+
+// linkOwner is a Network that orders the copies of all its VMs, and gives them a lower priority
+// than other traffic.
 type linkOwner interface {
 	JoinCopies(copies.Request) *copies.Ticket
 	AdmitBulk(net.Conn) (release func())
@@ -22,11 +26,12 @@ type linkOwner interface {
 // queuedCopy is the VM's place in the host's queue, from the choice of a host until the copy pauses the VM.
 type queuedCopy struct {
 	ticket *copies.Ticket
-	choice uint64 // the Choose that it is for
+	choice uint64 // the Op of the pair.Choose that this place is for
 	ctx    context.Context
 	leave  context.CancelFunc
 
-	disks     context.Context // ends when they are copied: their stream then carries only the VM's writes
+	// disks ends when the disks are copied. Their stream then carries only the VM's writes.
+	disks     context.Context
 	haveDisks context.CancelFunc
 }
 
@@ -39,7 +44,8 @@ func (p *copyPlace) leave() {
 	}
 }
 
-// joinQueue reports whether the choice has to wait. It is then made again, because the hosts may have changed.
+// joinQueue reports whether the choice of a host has to wait in the queue. When its turn comes, the
+// choice is made again, because the hosts may have changed.
 func joinQueue(d *Driver, a pair.Choose) bool {
 	m := d.loop.machine
 	if c := d.place.Load(); a.Only || !m.AwaitsChoice(a.Op) || c != nil && c.choice == a.Op {
@@ -52,10 +58,11 @@ func joinQueue(d *Driver, a pair.Choose) bool {
 	}) != nil
 }
 
-// takePlace returns nil if there is no queue. admitted runs on the loop.
+// takePlace enters the queue, and returns the new place. It returns nil if there is no queue or no
+// QEMU. admitted runs on the loop.
 func takePlace(d *Driver, choice uint64, order int, admitted func()) *queuedCopy {
 	owner, has := d.network.(linkOwner)
-	h := d.vm.Load()
+	h := d.qemu.Load()
 	if !has || h == nil {
 		return nil
 	}
@@ -73,7 +80,8 @@ func takePlace(d *Driver, choice uint64, order int, admitted func()) *queuedCopy
 	return c
 }
 
-// measureCopy knows of a disk only while it is being copied.
+// measureCopy returns how many bytes of the copy are done, and how many are left. The disks count
+// only while they are being copied.
 func measureCopy(d *Driver, memory int64) (done, left int64) {
 	if m := d.memory.Status(); m != nil && m.Copying != nil {
 		return m.Copying.Done, min(memory, m.Copying.Total-m.Copying.Done)
@@ -88,7 +96,8 @@ func measureCopy(d *Driver, memory int64) (done, left int64) {
 	return p.Done, memory + p.Total - p.Done
 }
 
-// tendPlace follows each event, and leaves the queue when there is no copy to wait for any more.
+// tendPlace is called after each event. It leaves the queue when there is no copy any more, or when
+// the copy has reached its final pause.
 func tendPlace(d *Driver, ev pair.Event) {
 	c, m := d.place.Load(), d.loop.machine
 	if c == nil {
@@ -100,7 +109,8 @@ func tendPlace(d *Driver, ev pair.Event) {
 	}
 }
 
-// awaitLink calls start when it is the copy's turn. The VM's worker stays free meanwhile.
+// awaitLink calls start when it is the copy's turn on the network. QEMU's worker stays free
+// meanwhile.
 func awaitLink(d *Driver, s *protection, start func()) {
 	c := d.place.Load()
 	if c == nil { // an operator's move to a certain host goes first
@@ -124,13 +134,14 @@ func awaitLink(d *Driver, s *protection, start func()) {
 			case <-c.ctx.Done():
 				return
 			case <-time.After(d.Config().Checkpoint.SyncTimeout.D() / 4):
-				d.post(pair.CopyMoved{Session: s.Name}) // waiting is no fault of this copy
+				d.post(pair.CopyMoved{Session: s.Name}) // the wait must not count as a stalled copy
 			}
 		}
 	})
 }
 
-// bulkNetwork makes a session's streams of disks and state bulk for as long as they carry the copy.
+// bulkNetwork marks a session's disk and state connections as bulk traffic, for as long as they
+// carry the first copy.
 type bulkNetwork struct {
 	Network
 	place *copyPlace
@@ -146,7 +157,8 @@ func (n bulkNetwork) Dial(ctx context.Context, to string, class peer.Class, plai
 	return conn, err
 }
 
-// describe returns nil unless the copy waits for others.
+// describe returns the place in the queue for the status. It returns nil unless the copy waits for
+// other copies.
 func (p *copyPlace) describe() *api.QueuePlace {
 	if c := p.Load(); c != nil {
 		if place, left := c.ticket.Locate(); place > 0 {

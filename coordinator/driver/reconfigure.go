@@ -13,8 +13,8 @@ import (
 // Reconfigure makes p the VM's entry, and keeps the VM's protection. It refuses an entry that
 // differs in a key which needs a new driver. After any other error, call it again.
 //
-// The hosts need not do this at the same time: only the primary's host compares output and starts
-// checkpoints, and it tells the other one in each checkpoint whether output is buffered.
+// The hosts need not do this at the same time. Only the primary's host compares output and starts
+// checkpoints, and in each checkpoint it tells the other host whether output is buffered.
 func Reconfigure(ctx context.Context, d *Driver, p *config.Pair) error {
 	if why := settings.ExplainNewSecondary(d.cfg, p); why != "" {
 		return errors.New("the VM needs a new secondary: " + why)
@@ -26,7 +26,7 @@ func Reconfigure(ctx context.Context, d *Driver, p *config.Pair) error {
 			d.Reports.Tolerances.Init(p.Tolerances)
 		}
 		d.loop.machine.SetIntervals(d.cadence.Reconfigure(p, d.loop.now()))
-		d.entry.Store(p) // after the cadence, whose sampler this starts again
+		d.entry.Store(p) // after the cadence, because this restarts the cadence's sampler
 		d.step(pair.Tick{Now: d.loop.now()})
 		d.step(pair.Reconfigured(fillSettings(pair.Config{Self: d.node, Peers: p.Peers(d.node), First: p.First(d.node)}, p)))
 	})
@@ -38,7 +38,7 @@ func Reconfigure(ctx context.Context, d *Driver, p *config.Pair) error {
 	return err
 }
 
-// fillSettings returns c with those keys of an entry that can change while the machine runs.
+// fillSettings returns c with those keys of an entry that can change while the pair machine runs.
 func fillSettings(c pair.Config, p *config.Pair) pair.Config {
 	c.AutoProtect, c.Fencing, c.FencingRequired = p.AutoProtect, p.Fencing.Used(), p.Fencing.Required
 	c.CheckpointTimeout, c.Retrigger, c.SyncTimeout = p.Checkpoint.Timeout.D(), p.Checkpoint.Retrigger.D(), p.Checkpoint.SyncTimeout.D()

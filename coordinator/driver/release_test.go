@@ -13,8 +13,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// A guest that is released keeps its VM, and gets its network. No other VM is launched beside it, and the next colod leaves it alone as well.
-// When it is adopted it is protected again.
+// A VM that is released keeps its QEMU, and gets its network directly. No second QEMU is launched,
+// and the next run of colod leaves the VM alone too. When the VM is adopted, it is protected again.
 func TestReleaseAndAdopt(t *testing.T) {
 	p := newTestPair(t)
 	a, b := p.protected()
@@ -31,8 +31,8 @@ func TestReleaseAndAdopt(t *testing.T) {
 	left := func() {
 		t.Helper()
 		a.awaitState("stopped", "none")
-		if a.vm.Load() != nil || !vm.Lives() {
-			t.Errorf("after the release colod has VM %v, and the guest's lives: %v", a.vm.Load(), vm.Lives())
+		if a.qemu.Load() != nil || !vm.Lives() {
+			t.Errorf("after the release colod has VM %v, and the guest's lives: %v", a.qemu.Load(), vm.Lives())
 		}
 		if err := a.Ask(t.Context(), pair.Ask{Op: pair.OpStart}); err == nil || !strings.Contains(err.Error(), "still runs the VM") {
 			t.Errorf("a start beside the running guest was answered with: %v", err)
@@ -50,7 +50,7 @@ func TestReleaseAndAdopt(t *testing.T) {
 	if err := a.Ask(t.Context(), pair.Ask{Op: pair.OpAdopt}); err != nil {
 		t.Fatal(err)
 	}
-	if h := a.vm.Load(); h == nil || h.VM != vm {
+	if h := a.qemu.Load(); h == nil || h.VM != vm {
 		t.Errorf("adopted was %+v", h)
 	}
 	a.awaitState("protected", "speaker")
@@ -59,8 +59,8 @@ func TestReleaseAndAdopt(t *testing.T) {
 	}
 }
 
-// A note that cannot be read may name a VM that has the guest's tap. The next colod leaves the network alone, until the operator
-// has removed the note and starts the guest.
+// A note that cannot be read may name a QEMU that has the VM's tap. The next run of colod leaves
+// the network alone, until the operator has removed the note and starts the VM.
 func TestUnreadableNoteLeavesTheNetwork(t *testing.T) {
 	p := newTestPair(t)
 	a, _ := p.protected()
@@ -83,7 +83,8 @@ func TestUnreadableNoteLeavesTheNetwork(t *testing.T) {
 	a.awaitState("protected", "speaker")
 }
 
-// colod died in an adoption when the record named its node already, and the VM was not taken: the next one takes it.
+// colod died during an adoption, after the ownership record named its host and before it took QEMU.
+// The next run of colod takes that QEMU.
 func TestAdoptionContinues(t *testing.T) {
 	p := newTestPair(t)
 	a, _ := p.protected()
@@ -101,7 +102,7 @@ func TestAdoptionContinues(t *testing.T) {
 	}
 	a = a.restart()
 	a.awaitState("protected", "speaker")
-	if h := a.vm.Load(); h == nil || h.VM != vm {
+	if h := a.qemu.Load(); h == nil || h.VM != vm {
 		t.Errorf("the guest runs in %+v", h)
 	}
 }

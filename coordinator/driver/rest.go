@@ -12,25 +12,31 @@ import (
 	"colod/qmp"
 )
 
-// restTimeout is how long a pair may take to come to rest. What does not is left mute, and is taken up at the next start.
+// This file ends a driver, in two steps. Rest or RestIf lets the pair machine end its work in an
+// orderly way, which is called coming to rest. Close then stops the goroutines, and leaves the VM's
+// network in a safe state.
+
+// restTimeout is how long the pair machine may take to come to rest. A VM that takes longer is left
+// with its output blocked, and the next run of colod takes it up.
 const restTimeout = 15 * time.Second
 
-// errSpeaksElsewhere keeps a guest from being ended that another node of its pair runs.
-var errSpeaksElsewhere = errors.New("the VM does not run here")
+// errPrimaryElsewhere keeps Rest from shutting down a VM whose primary is not on this host.
+var errPrimaryElsewhere = errors.New("the VM does not run here")
 
-// Rest brings the pair to rest, within restTimeout and the guest's grace. withGuest ends the guest if it speaks here; one that
-// speaks on another node goes on there, and only its secondary here ends, as it does without.
+// Rest brings the pair machine to rest, within restTimeout and the VM's grace time. With withGuest,
+// it first shuts the VM down if the primary is on this host. A primary on another host keeps
+// running in either case, and only its secondary here ends.
 func (d *Driver) Rest(withGuest bool) {
 	if withGuest {
 		grace := d.Config().VM.Grace.D()
 		ctx, cancel := context.WithTimeout(context.Background(), grace+restTimeout/3)
 		err := d.askIf(ctx, pair.Ask{Op: pair.OpStop, Grace: grace}, func() error {
 			if d.loop.machine.Role() != pair.Speaker {
-				return errSpeaksElsewhere
+				return errPrimaryElsewhere
 			}
 			return nil
 		})
-		if err != nil && !errors.Is(err, errSpeaksElsewhere) {
+		if err != nil && !errors.Is(err, errPrimaryElsewhere) {
 			d.log.Warn().Err(err).Msg("the VM was not stopped")
 		}
 		cancel()
@@ -39,20 +45,22 @@ func (d *Driver) Rest(withGuest bool) {
 	d.awaitRest()
 }
 
-// ErrUnsettled says that a pair is between two roles, or that its secondary may be the guest's last copy.
+// ErrUnsettled means that this host is between two roles, or that its secondary may be the VM's
+// last copy.
 var ErrUnsettled = errors.New("the VM is busy")
 
-// RestIf is Rest for a pair that is settled, if allow agrees with its role. NoRole means that no VM runs here.
-// The decision and the request to quit are one step of the loop, so no takeover begins between them.
+// RestIf is Rest for a VM that is settled, if allow accepts this host's role. NoRole means that no
+// QEMU runs here. The decision and the request to quit are one step of the loop, so no takeover
+// begins between them.
 func (d *Driver) RestIf(ctx context.Context, allow func(pair.Role) error) error {
-	_, alive := qmp.RegisteredTaps(d.dir) // also a VM that has not answered yet
+	_, alive := qmp.RegisteredTaps(d.dir) // this also finds a QEMU that has not answered yet
 	refusal := make(chan error, 1)
 	if err := d.loop.callIn(ctx, func() {
 		d.step(pair.Tick{Now: d.loop.now()})
 		err := d.checkSettled(alive)
 		if err == nil {
 			role := d.loop.machine.Role()
-			if d.loop.machine.State() == pair.Promoting { // its VM does not start
+			if d.loop.machine.State() == pair.Promoting { // its QEMU fails to start
 				role = pair.NoRole
 			}
 			err = allow(role)
@@ -71,7 +79,8 @@ func (d *Driver) RestIf(ctx context.Context, allow func(pair.Role) error) error 
 	return nil
 }
 
-// checkSettled runs on the loop. alive says that a QEMU of the pair runs here.
+// checkSettled returns ErrUnsettled unless the driver can end without a risk to the VM. alive says
+// that a QEMU of the VM runs here. It is called on the loop.
 func (d *Driver) checkSettled(alive bool) error {
 	m := d.loop.machine
 	settled := false
@@ -79,9 +88,10 @@ func (d *Driver) checkSettled(alive bool) error {
 	case pair.Idle, pair.Standby, pair.Stopped:
 		settled = m.Role() == pair.NoRole && !alive && d.VM() == nil
 	case pair.Promoting:
-		// Between two failed launches, because a new entry may be the cure. No launch is under way
-		// while the VM's worker is idle.
-		settled = m.Cause().IsStartFailure() && d.workers.vm.doIfIdle(func() {}) && !alive && d.VM() == nil
+		// The time between two failed launches counts as settled, because a new entry may fix the
+		// failure. No launch is under way while QEMU's worker is idle.
+		isBetweenLaunches := m.Cause().IsStartFailure() && d.workers.qemu.doIfIdle(func() {})
+		settled = isBetweenLaunches && !alive && d.VM() == nil
 	case pair.Solo, pair.Syncing, pair.Protected, pair.Checkpointing:
 		primary := m.PeerStatus(m.Partner())
 		if d.doubtsPartner() {
@@ -106,23 +116,25 @@ func (d *Driver) awaitRest() {
 	}
 }
 
-// Close ends the driver. The VM, if one runs, is left as it is, and so is
-// its path to the network. A guest that runs alone stays reachable through the kernel, unless connections are left that lived
-// through a takeover: then it is mute until colod runs again, which goes on with them, as after a crash. With open it is
-// reachable all the same, and such connections stand still.
+// Close ends the driver. If a QEMU runs, it keeps running, and its path to the network stays.
+//
+// An unprotected VM stays reachable through the kernel, unless it has connections that survived a
+// takeover, and so need colod's rewriting. Then its output is blocked until colod runs again and
+// continues these connections, as after a crash. With open, the VM stays reachable even then, and
+// only these connections pause.
 func (d *Driver) Close(open bool) error { return d.close(open, func() error { return nil }) }
 
-// close ends the driver. before is called once no VM can be launched any more.
+// close ends the driver. before is called once no QEMU can be launched any more.
 func (d *Driver) close(open bool, before func() error) error {
 	d.supervision.Close()
 	defer d.Reports.Close()
 	d.loop.call(d.Sessions.end)
 	d.cancel()
-	d.workers.vm.close()
+	d.workers.qemu.close()
 	d.workers.arbiter.close()
 	d.workers.disk.close()
 	ended := before()
-	h := d.vm.Load()
+	h := d.qemu.Load()
 	if h != nil {
 		d.disks.Close(d.turn())
 		h.letGo()
@@ -134,9 +146,9 @@ func (d *Driver) close(open bool, before func() error) error {
 	d.watchers.Wait() // those that the loop has started meanwhile
 	d.notes.Close()
 	if d.wisher.kept.Wish.Stage != 0 {
-		d.wisher.write(d.wisher.kept) // the worker may have dropped it
+		d.wisher.write(d.wisher.kept) // the closed worker may have dropped this write
 	}
-	d.writeHistory(d.history.Report()) // the worker may have dropped it
+	d.writeHistory(d.history.Report()) // the closed worker may have dropped this write
 	if h == nil {
 		return errors.Join(ended, d.data.Close(), d.cards.Remove())
 	}
@@ -158,8 +170,8 @@ func (d *Driver) close(open bool, before func() error) error {
 	return errors.Join(append(errs, d.cards.Detach())...)
 }
 
-// Discard ends the driver and its guest here, and removes all that is kept of both. It is for a guest that nobody misses: its
-// other node is not asked, and may go on with it.
+// Discard ends the driver and its QEMU, and removes all that this host stores of the VM. It is for
+// a VM that nobody needs any more. The VM's other host is not asked, and may keep running the VM.
 func (d *Driver) Discard() error {
 	d.Rest(false)
 	err := d.close(false, func() error {
@@ -173,7 +185,8 @@ func (d *Driver) Discard() error {
 	return err
 }
 
-// doubtsPartner reports whether the VM's other host may be dead, although the machine has not been told so. It runs on the loop.
+// doubtsPartner reports whether the VM's other host may be dead, although the pair machine has not
+// been told so. It is called on the loop.
 func (d *Driver) doubtsPartner() bool {
 	n, is := d.network.(interface{ IsInDoubt(host string) bool })
 	return is && n.IsInDoubt(d.loop.machine.Partner())

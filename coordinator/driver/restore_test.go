@@ -99,13 +99,13 @@ func TestDamagedSnapshotDescription(t *testing.T) {
 	}
 }
 
-// TestRestoreOfLostImage: the host returns without the image, or with an emptied one. The guest then
+// TestRestoreOfLostImage: the host returns without the image, or with an emptied one. The VM then
 // neither starts nor can be shut down, and a restore is the way out.
 func TestRestoreOfLostImage(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	for name, lose := range map[string]func(string) error{"deleted": os.Remove, "emptied": func(path string) error { return os.Truncate(path, 0) }} {
 		a, has := rollable(t)
-		must.OK(t, a.Ask(t.Context(), pair.Ask{Op: pair.OpStop})) // a new guest may begin with any image
+		must.OK(t, a.Ask(t.Context(), pair.Ask{Op: pair.OpStop})) // a new VM may begin with any image
 		must.OK(t, a.Ask(t.Context(), pair.Ask{Op: pair.OpStart}))
 		a.awaitState("solo", "speaker")
 		a.end(t)
@@ -132,7 +132,7 @@ func TestRestoreOfLostImage(t *testing.T) {
 func TestFailedRestoreOfLostImageEnds(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	a, _ := rollable(t)
-	for _, op := range []pair.Op{pair.OpStop, pair.OpStart, pair.OpStop} { // a new guest may begin with any image
+	for _, op := range []pair.Op{pair.OpStop, pair.OpStart, pair.OpStop} { // a new VM may begin with any image
 		must.OK(t, a.Ask(t.Context(), pair.Ask{Op: op}))
 	}
 	l := a.Disks().Layout()

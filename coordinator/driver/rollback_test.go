@@ -25,7 +25,7 @@ import (
 	"colod/qmp/disk"
 )
 
-// rollable is a guest that runs unprotected on node a, with a snapshot "old" of its disk.
+// rollable is a VM that runs unprotected on host a, with a snapshot "old" of its disk.
 func rollable(t *testing.T) (a *testSide, has func() string) {
 	t.Helper()
 	image := filepath.Join(t.TempDir(), "image")
@@ -66,7 +66,7 @@ func rollable(t *testing.T) (a *testSide, has func() string) {
 	}
 }
 
-// TestRollback: the guest is ended and started with the disks of the snapshot, and back again, also if it was shut down.
+// TestRollback: the VM is ended and started with the disks of the snapshot, and back again, also if it was shut down.
 func TestRollback(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	a, has := rollable(t)
@@ -102,8 +102,8 @@ func TestRollback(t *testing.T) {
 	}
 }
 
-// TestRollbackToMemory: the guest goes on with the memory of the snapshot, once, also if the host loses power before. If the memory is damaged, or
-// it is to boot, it boots.
+// TestRollbackToMemory: the VM resumes from the snapshot's memory once, even if the host loses
+// power first. It boots if that memory is damaged, or if the request says so.
 func TestRollbackToMemory(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	for _, c := range []struct {
@@ -128,7 +128,7 @@ func TestRollbackToMemory(t *testing.T) {
 			s.Memory.Size = 1
 		}
 		if err == nil {
-			s.Memory.Guest, err = a.guestNow()
+			s.Memory.Guest, err = a.describeForSnapshot()
 		}
 		if err == nil {
 			err = errors.Join(os.Rename(l.Disks[0].Path+".snapshots/old.memory.part", l.Disks[0].Path+".snapshots/old.memory"), l.Describe(s))
@@ -168,7 +168,7 @@ func TestRollbackToMemory(t *testing.T) {
 	}
 }
 
-// TestRollbackAfterRestart: the host loses power in the middle of a rollback of an earlier release. If the guest was ended for it, it is started
+// TestRollbackAfterRestart: the host loses power in the middle of a rollback of an earlier release. If the VM was ended for it, it is started
 // with the disks of the snapshot. If not, it keeps its own. Nothing is left of the rollback.
 func TestRollbackAfterRestart(t *testing.T) {
 	need.Programs(t, "qemu-img")
@@ -214,7 +214,7 @@ func TestRollbackAfterRestart(t *testing.T) {
 	}
 }
 
-// awayArbiter can be made one that does not answer.
+// awayArbiter is a witness that can be made unreachable.
 type awayArbiter struct {
 	arbiter.Arbiter
 	away atomic.Bool
@@ -243,7 +243,7 @@ func (a *awayArbiter) Ready(ctx context.Context, pairs ...string) error {
 	return a.Arbiter.Ready(ctx, pairs...)
 }
 
-// TestRollbackTooLate: while the snapshot is copied the guest moves to another node, or the arbiter fails, without which it could not be
+// TestRollbackTooLate: while the snapshot is copied the VM moves to another host, or the witness fails, without which it could not be
 // started again. It is not ended, and keeps its disks.
 func TestRollbackTooLate(t *testing.T) {
 	need.Programs(t, "qemu-img")
@@ -281,7 +281,7 @@ func TestRollbackTooLate(t *testing.T) {
 	b.awaitState("solo", "speaker")
 }
 
-// TestRollbackOfReleased: nothing is done with the disks of a guest that runs on without colod.
+// TestRollbackOfReleased: nothing is done with the disks of a VM that runs on without colod.
 func TestRollbackOfReleased(t *testing.T) {
 	a, has := rollable(t)
 	if err := a.Ask(t.Context(), pair.Ask{Op: pair.OpStop}); err != nil {
@@ -316,7 +316,7 @@ func (b slowBackups) Backup(ctx context.Context, _ api.BackupRequest, _ platform
 	return ctx.Err()
 }
 
-// TestHostEndsWhileMemoryIsSaved: the guest has to be copied to another node then, which it cannot be at the same time.
+// TestHostEndsWhileMemoryIsSaved: the VM has to be copied to another host then, which it cannot be at the same time.
 func TestHostEndsWhileMemoryIsSaved(t *testing.T) {
 	a, _ := rollable(t)
 	slow := slowBackups{began: make(chan struct{})}

@@ -5,11 +5,11 @@ import (
 	"colod/coordinator/metrics"
 )
 
-// Sample adds to a status what the status does not tell.
+// Sample returns the VM's metrics: its status st, and the counters that the status lacks.
 func (d *Driver) Sample(st *api.PairStatus) metrics.Pair {
 	p, _ := d.views.traffic.ask()
 	s := metrics.Pair{Status: st, Traffic: p.Stats, Took: d.stats.Hists(), Reports: d.Reports.Stats(), Faults: d.teller.faults.Load()}
-	if d.cfg.VM.RebootCrashed() { // else it has no devices that tell of crashes
+	if d.cfg.VM.RebootCrashed() { // otherwise the VM has no devices that report crashes
 		s.Crashes = d.Crashes.Count()
 	}
 	for i := range p.cards {

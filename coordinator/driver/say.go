@@ -11,6 +11,9 @@ import (
 	"colod/internal/site/health/timeline"
 )
 
+// This file writes what happens to the VM into the host's timeline, in sentences for people. It
+// also publishes the events that are not changes of state.
+
 // timelineKeeper is a Network that keeps a timeline.
 type timelineKeeper interface {
 	Record(time.Time, timeline.Fact)
@@ -19,29 +22,38 @@ type timelineKeeper interface {
 	FindLastHeartbeat(host string) time.Time
 }
 
-// teller is the part of a driver that writes events which are no changes of state. It runs on the loop.
+// teller is the part of a driver that writes the timeline, and the events that are not changes of
+// state. It runs on the loop.
 type teller struct {
 	d        *Driver
 	keeper   timelineKeeper // may be nil
 	narrator events.Narrator
-	faults   atomic.Uint64 // the narrator's facts that nobody asked for; read by any goroutine
+	// faults counts the narrator's facts that report a fault. Any goroutine may read it.
+	faults atomic.Uint64
 }
 
-// record keeps a fact of the narrator.
+// record writes a fact of the narrator into the timeline, and counts it if it reports a fault.
 func (t *teller) record(at time.Time, f timeline.Fact) {
-	// Blocked is a part of another fault, and a reboot changes no role. Stopped follows a request, also if the VM was killed for it.
-	if timeline.Describe(f).Level == timeline.Warning && f.Kind != timeline.Blocked && f.Kind != timeline.Rebooted && f.Kind != timeline.Stopped {
+	if isFault(f) {
 		t.faults.Add(1)
 	}
 	t.keeper.Record(at, f)
 }
 
-// say makes an event of something that is no change of the pair's state, on the loop.
+// isFault reports whether a fact counts as a fault. All warnings do, except three. Blocked is a part
+// of another fault. A reboot changes no role. Stopped follows a request, even if the VM had to be
+// killed for it.
+func isFault(f timeline.Fact) bool {
+	return timeline.Describe(f).Level == timeline.Warning &&
+		f.Kind != timeline.Blocked && f.Kind != timeline.Rebooted && f.Kind != timeline.Stopped
+}
+
+// say logs and publishes a note that is not a change of the VM's state. It is called on the loop.
 func (d *Driver) say(text string) {
 	d.teller.tell(timeline.Fact{Kind: timeline.Note, Detail: text}, text)
 }
 
-// tell is say for something that has a sentence of its own in the timeline.
+// tell is like say, for a fact that has a sentence of its own in the timeline.
 func (t *teller) tell(f timeline.Fact, reason string) {
 	d := t.d
 	d.log.Info().Msg(reason)
@@ -65,8 +77,8 @@ func (t *teller) open(d *Driver) {
 	}
 }
 
-// narrate writes the sentences for a step of the machine. It runs before the step's actions, so that
-// the other host has the cause of a loss before it learns of the loss.
+// narrate writes the sentences for a step of the pair machine. It runs before the step's actions,
+// so that the other host has the cause of a loss before it learns of the loss.
 func (t *teller) narrate(ev pair.Event, actions []pair.Action) {
 	d := t.d
 	if t.keeper == nil {

@@ -13,29 +13,37 @@ import (
 	"colod/proxy"
 )
 
-// protection is a session with all that belongs to it here.
+// This file keeps track of the VM's sessions. A session is the time in which one primary and one
+// secondary belong together, from the request for the secondary until either copy leaves. It has a
+// name, a secret, and connections for the state, the disks and each network card.
+
+// protection is a session, together with all that the driver keeps for it.
 type protection struct {
 	*session.Session
 	disks *storage.Session
 
-	model // (secondary) the primary's VM
+	model // (secondary) the machine that the primary's QEMU emulates
 
-	secondaryQEMU atomic.Pointer[string] // (primary) the version that the other host has launched; nil if it has not said
-	copying       atomic.Bool            // (primary) QEMU has been asked to copy the memory
+	// (primary) secondaryQEMU is the version that the other host has launched, or nil if that host
+	// has not reported it.
+	secondaryQEMU atomic.Pointer[string]
+	copying       atomic.Bool // (primary) QEMU has been asked to copy the memory
 
-	linked    int       // network cards of the secondary that have their link; for the data path's worker only
+	// linked counts the secondary's cards that have their link. For the data path's worker only.
+	linked int
+
 	triggered uint64    // the newest checkpoint that QEMU was asked for; loop only
 	release   *release  // of the newest checkpoint; loop only
 	gathering gathering // loop only
 	clocks    clocks    // loop only
-	hasLoaded bool      // see awaitLoad; for the VM's worker only
+	hasLoaded bool      // see awaitLoad; for QEMU's worker only
 }
 
 func protect(s *session.Session) *protection {
 	return &protection{Session: s, disks: &storage.Session{Name: s.Name, With: s.With, Ctx: s.Ctx, Key: s.Derive}}
 }
 
-// of is its session; nil: there is none.
+// of returns p's session, or nil if p is nil.
 func (p *protection) of() *session.Session {
 	if p == nil {
 		return nil
@@ -45,24 +53,25 @@ func (p *protection) of() *session.Session {
 
 func (p *protection) end() { p.End(p.disks.Cut) }
 
-// Sessions are the present session of the pair, and those that may become it. The loop sets them.
+// Sessions holds the VM's present session, and the offered sessions that may replace it. Only the
+// loop changes the present session.
 type Sessions struct {
 	streams session.Streams
 	storage *storage.Disks
-	cards   int // network cards of the guest
+	cards   int // the number of the VM's network cards
 
 	present *protection   // loop only
-	offers  []*protection // asked for by a speaker, not launched for yet; loop only
+	offers  []*protection // requested by a primary, and still without a QEMU; loop only
 
-	shared atomic.Pointer[protection] // the present one, for other goroutines
-	linked atomic.Pointer[protection] // whose link the data path has; set by the path's worker
+	shared atomic.Pointer[protection] // the present session, for other goroutines
+	// linked is the session whose link the data path has. The data path's worker sets it.
+	linked atomic.Pointer[protection]
 }
 
-// maxOffers is how many requests for a secondary are kept: one a node, and
-// some to spare.
+// maxOffers is how many requests for a secondary are kept: one per host, and some to spare.
 const maxOffers = 8
 
-// offer keeps a session that a speaker asks for.
+// offer keeps a session that a primary has requested.
 func (s *Sessions) offer(o *protection) {
 	if len(s.offers) == maxOffers {
 		s.offers = s.offers[1:]
@@ -70,7 +79,8 @@ func (s *Sessions) offer(o *protection) {
 	s.offers = append(s.offers, o)
 }
 
-// accept makes the session that was asked for the present one.
+// accept makes the offered session of this name the present one, and returns it. It returns nil if
+// neither an offer nor the present session has the name.
 func (s *Sessions) accept(name string) *protection {
 	for i, o := range s.offers {
 		if o.Name == name {
@@ -96,7 +106,8 @@ func (s *Sessions) end() {
 	}
 }
 
-// disks is the disks' side of the present session; nil: there is none. It is called on any goroutine.
+// disks returns the disks' part of the present session, or nil if there is no session. Any
+// goroutine may call it.
 func (s *Sessions) disks() *storage.Session {
 	if now := s.shared.Load(); now != nil {
 		return now.disks
@@ -104,7 +115,7 @@ func (s *Sessions) disks() *storage.Session {
 	return nil
 }
 
-// named is the present session if it has this name.
+// named returns the present session if it has this name, and otherwise nil.
 func (s *Sessions) named(name string) *protection {
 	if s.present != nil && s.present.Name == name {
 		return s.present
@@ -119,14 +130,16 @@ func (s *Sessions) cut(name string) {
 	}
 }
 
-// Leave breaks the session's connections with a node that go over a dead path.
+// Leave closes those of the session's connections to a host that use a failed network path. over
+// reports whether a connection uses that path.
 func (s *Sessions) Leave(node string, over func(local, remote net.Addr) bool) {
 	if now := s.shared.Load(); now != nil && now.With == node {
 		now.Leave(over)
 	}
 }
 
-// ExpectLink decides on the greeting of a net connection, on its goroutine.
+// ExpectLink returns an error unless the greeting of a data path's link belongs to the present
+// session. It is called on the connection's goroutine.
 func (s *Sessions) ExpectLink(h proxy.Hello) error {
 	now := s.shared.Load()
 	if now == nil || now.CardOf(h.Session, s.cards) < 0 || now.Ctx.Err() != nil {
@@ -135,12 +148,13 @@ func (s *Sessions) ExpectLink(h proxy.Hello) error {
 	return nil
 }
 
-// AcceptState joins a state connection of another node with the VM here, on the connection's goroutine.
+// AcceptState joins a state connection of another host with the QEMU here. It is called on the
+// connection's goroutine.
 func (s *Sessions) AcceptState(ctx context.Context, in *session.Stream) error {
 	return s.streams.AcceptState(ctx, s.shared.Load().of(), in)
 }
 
-// AcceptDisk serves a disk connection of another node on its goroutine.
+// AcceptDisk serves a disk connection of another host. It is called on the connection's goroutine.
 func (s *Sessions) AcceptDisk(ctx context.Context, in *session.Stream) error {
 	now := s.shared.Load()
 	if now != nil && !s.storage.Replicates() {

@@ -11,8 +11,8 @@ import (
 	"colod/coordinator/pair"
 )
 
-// TestSizeFollows: an administrator changes the guest's memory and processors on one node only. The guest gets them at its next start, and
-// keeps them on the other node, also when that node starts it.
+// TestSizeFollows: an administrator changes the VM's memory and processors on one host only. The VM gets them at its next start, and
+// keeps them on the other host, also when that host starts it.
 func TestSizeFollows(t *testing.T) {
 	const m = 1 << 20
 	p := newTestPair(t)
@@ -78,7 +78,7 @@ func TestSizeFollows(t *testing.T) {
 	has("b has started the guest with its own size", other, "a", "b")
 }
 
-// TestPluggedProcessors: the copy of a guest that somebody has given more processors has as many.
+// TestPluggedProcessors: the copy of a VM that somebody has given more processors has as many.
 func TestPluggedProcessors(t *testing.T) {
 	p := newTestPair(t)
 	a := p.start("a")
@@ -96,7 +96,8 @@ func TestPluggedProcessors(t *testing.T) {
 	}
 }
 
-// TestSizeReachesEveryNode: of three nodes also that which has no copy of the guest remembers its size.
+// TestSizeReachesEveryNode: of three hosts, the one without a copy of the VM also remembers its
+// size.
 func TestSizeReachesEveryNode(t *testing.T) {
 	p := newTestPair(t)
 	p.Nodes = []string{"a", "b", "c"}

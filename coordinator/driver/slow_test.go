@@ -9,13 +9,13 @@ import (
 	"colod/qmp/relay"
 )
 
-// TestTakeoverOfSlowCopy: a copy that does not answer while it is to take over is asked until it does. If it dies, the guest is
-// started again, and is heard.
+// TestTakeoverOfSlowCopy: a secondary that does not answer during its takeover is asked until it
+// does. If it dies, the VM is started again, and its output reaches clients.
 func TestTakeoverOfSlowCopy(t *testing.T) {
 	for _, dies := range []bool{false, true} {
 		p := newTestPair(t)
 		a, b := p.protected()
-		copied := b.vm.Load()
+		copied := b.qemu.Load()
 		vm := copied.VM.(*platformtest.VM)
 		s := b.Sessions.shared.Load()
 		defer s.Relay().Cut()
@@ -29,7 +29,7 @@ func TestTakeoverOfSlowCopy(t *testing.T) {
 			vm.Wake()
 		}
 		b.awaitState("solo", "speaker")
-		if now := b.vm.Load(); (now == copied) == dies {
+		if now := b.qemu.Load(); (now == copied) == dies {
 			t.Errorf("the copy died: %t; it was replaced: %t", dies, now != copied)
 		}
 		a.broken, b.broken = true, true // their links are

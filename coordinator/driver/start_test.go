@@ -14,7 +14,7 @@ import (
 	"colod/internal/test/must"
 )
 
-// A request to start the guest that launches nothing does not let colod launch the VM later.
+// A request to start the VM that launches nothing does not let colod launch QEMU later.
 func TestStartThatLaunchesNothingChangesNothing(t *testing.T) {
 	a := newTestPair(t).start("a")
 	a.awaitState("solo", "speaker")
@@ -26,7 +26,7 @@ func TestStartThatLaunchesNothingChangesNothing(t *testing.T) {
 	}
 }
 
-// The same holds for a start that is refused later, as the record names another node by then.
+// The same holds for a start that is refused later, as the record names another host by then.
 func TestStartThatLosesTheRecordChangesNothing(t *testing.T) {
 	p := newTestPair(t)
 	a := p.start("a")
@@ -50,8 +50,8 @@ func TestStartThatLosesTheRecordChangesNothing(t *testing.T) {
 	}
 }
 
-// A secondary's VM can die just before the guest is shut down. The driver must not keep it, because
-// it would not look at its images before the next start.
+// A secondary's QEMU can die just before the VM is shut down. The driver must not keep that QEMU,
+// because it would then not check the images before the next start.
 func TestDeadSecondaryIsForgotten(t *testing.T) {
 	a, b := newTestPair(t).protected()
 	must.OK(t, a.Ask(t.Context(), pair.Ask{Op: pair.OpMaintenance, On: true})) // no new secondary
@@ -61,7 +61,7 @@ func TestDeadSecondaryIsForgotten(t *testing.T) {
 	b.await("the end of the dead VM", func(st api.PairStatus) bool { return st.State == "stopped" && b.VM() == nil })
 }
 
-// A start on a node whose images are outdated because the guest runs on the other one is refused for that, and not with what to
+// A start on a host whose images are outdated because the VM runs on the other one is refused for that, and not with what to
 // remove so that the outdated images are used.
 func TestStartBesideTheRunningGuest(t *testing.T) {
 	p := newTestPair(t)
@@ -80,7 +80,7 @@ func TestStartBesideTheRunningGuest(t *testing.T) {
 	}
 }
 
-// A node that cannot run the secondary for several reasons has all of them on one line.
+// A host that cannot run the secondary for several reasons has all of them on one line.
 func TestReasonsOnOneLine(t *testing.T) {
 	p := newTestPair(t)
 	p.start("b").plat.FailLaunches(errors.Join(errors.New("no room for the image"), errors.New("no room for overlays")))

@@ -69,7 +69,7 @@ func (vm *committingVM) Stop(context.Context) error {
 
 func TestPauseAwaitsTheCommit(t *testing.T) {
 	d, _ := rollable(t)
-	former := d.vm.Load()
+	former := d.qemu.Load()
 	vm := &committingVM{VM: former.VM}
 	var err error
 	vm.monitor, err = qmp.Dial(t.Context(), qmptest.Serve(t, qmptest.Greeting, func(c *qmptest.Conn, cmd qmptest.Command) {
@@ -81,9 +81,9 @@ func TestPauseAwaitsTheCommit(t *testing.T) {
 	}), nil)
 	must.OK(t, err)
 	defer vm.monitor.Close()
-	h := &vmHandle{VM: vm, id: former.id, run: &platform.Running{VM: vm, ID: former.id}}
+	h := &qemuHandle{VM: vm, id: former.id, run: &platform.Running{VM: vm, ID: former.id}}
 	h.sized.Store(former.sized.Load())
-	d.vm.Store(h)
-	defer d.vm.Store(former)
+	d.qemu.Store(h)
+	defer d.qemu.Store(former)
 	must.OK(t, d.Ask(t.Context(), pair.Ask{Op: pair.OpPause}))
 }

@@ -14,7 +14,8 @@ import (
 	"colod/internal/vmid"
 )
 
-// openDisks gives those who keep the guest's disks what they need of the pair.
+// openDisks creates the parts that manage the VM's disks and backups, and gives them what they need
+// of the driver.
 func (d *Driver) openDisks(history identity.History) {
 	d.disks.Disks = storage.New(storage.Options{
 		Pair: d.cfg, Node: d.node, StateDir: d.stateDir, VMDir: d.dir, Log: d.log,
@@ -27,7 +28,7 @@ func (d *Driver) openDisks(history identity.History) {
 	})
 	d.disks.RequestOptions = storage.RequestOptions{
 		Where: d.where, Record: d.LastRecord, Released: func() error { return d.Custody.Free() }, Ask: d.Ask, Backups: &d.backups,
-		Guest: d.guestNow, Fits: d.fits,
+		Guest: d.describeForSnapshot, Fits: d.checkSavedVM,
 		Arbiter: func(ctx context.Context) error {
 			ctx, cancel := context.WithTimeout(ctx, d.arbiterLimit)
 			defer cancel()
@@ -48,7 +49,7 @@ func (d *Driver) openDisks(history identity.History) {
 	age.Load()
 	d.backups.Options = backup.Options{
 		Pair: d.cfg.Name, Node: d.node, VMDir: d.dir, Layout: d.disks.Layout(), Log: d.log,
-		Ctx: d.ctx, Go: d.watchers.Go, VM: d.VM, Turns: d.giveTurn, Where: d.where, Agent: d.Agent, Stands: d.standsStill,
+		Ctx: d.ctx, Go: d.watchers.Go, VM: d.VM, Turns: d.giveTurn, Where: d.where, Agent: d.Agent, Stands: d.explainPause,
 		Config: d.cfg, OutcomePath: filepath.Join(d.stateDir, "backups", d.cfg.Name), Age: age,
 		Identity: d.identifyVM, Record: d.LastRecord, CheckImages: d.checkImages,
 	}
@@ -63,16 +64,18 @@ func (d *Driver) identifyVM() *vmid.VMIdentity {
 	return d.vmIdentity()
 }
 
-// Disks are what operators ask of the guest's disks.
+// Disks returns the part that serves operators' requests about the VM's disks.
 func (d *Driver) Disks() *storage.Requests { return &d.disks }
 
-// Backups are those of the guest.
+// Backups returns the part that makes the VM's backups.
 func (d *Driver) Backups() *backup.Backups { return &d.backups }
 
-// tellWorth gives the machine what the images here are worth, unless a VM has them. It is called on any goroutine.
+// tellWorth tells the pair machine whether the images here are those with which the VM ran last. It
+// does nothing while a QEMU has the images. Any goroutine may call it.
 func (d *Driver) tellWorth(r arbiter.Record) {
 	if d.VM() == nil {
-		replaced := statedir.ListReplaced(d.stateDir) // the record of another VM may have named them
+		// The ownership record of another VM may have named these replaced hosts.
+		replaced := statedir.ListReplaced(d.stateDir)
 		d.loop.box.post(func() { d.history.NoteReplaced(replaced...) })
 		if r.Ended && d.disks.Replicates() {
 			d.disks.Book.NoteShutdown()

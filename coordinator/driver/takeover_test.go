@@ -28,7 +28,7 @@ func (vm promptVM) Monitor() *qmp.Monitor { return vm.monitor }
 
 func (promptVM) LostHeartbeat(ctx context.Context) (time.Time, error) { return time.Now(), ctx.Err() }
 
-// TestSlowOverlaysAreNoSilentQEMU: their sync may take longer than QEMU has for an answer.
+// TestSlowOverlaysAreNoSilentQEMU: saving the overlays may take longer than QEMU has for an answer.
 func TestSlowOverlaysAreNoSilentQEMU(t *testing.T) {
 	t.Parallel()
 	q, err := qmp.Dial(t.Context(), qmptest.Serve(t, qmptest.Greeting, func(c *qmptest.Conn, cmd qmptest.Command) {
@@ -37,7 +37,7 @@ func TestSlowOverlaysAreNoSilentQEMU(t *testing.T) {
 	must.OK(t, err)
 	defer q.Close()
 	d, vm := &Driver{}, promptVM{monitor: q}
-	d.vm.Store(&vmHandle{VM: vm, run: &platform.Running{VM: vm}})
+	d.qemu.Store(&qemuHandle{VM: vm, run: &platform.Running{VM: vm}})
 	image := config.Disk{Path: filepath.Join(t.TempDir(), "image"), Format: "raw", Size: 1 << 20, Kind: "replicated"}
 	d.disks.Disks = storage.New(storage.Options{Pair: &config.Pair{Name: "g", Disks: []config.Disk{image}}, StateDir: t.TempDir(), Log: zerolog.Nop(), Ctx: t.Context()})
 	dir := d.disks.Layout().Dir
@@ -50,5 +50,5 @@ func TestSlowOverlaysAreNoSilentQEMU(t *testing.T) {
 			f.Close()
 		}
 	})
-	must.OK(t, d.freeVM(nil, true, func() {}))
+	must.OK(t, d.freeQEMU(nil, true, func() {}))
 }

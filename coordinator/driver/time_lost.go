@@ -2,7 +2,8 @@ package driver
 
 import "time"
 
-// TimeLost is how far pauses have set the guest's clock back, if the primary is here.
+// TimeLost returns how far pauses have set the guest's clock back. primary is false, and lost is 0,
+// unless the primary is on this host.
 func (d *Driver) TimeLost() (lost time.Duration, primary bool) {
 	if !d.speaking.Load() {
 		return 0, false
@@ -10,7 +11,8 @@ func (d *Driver) TimeLost() (lost time.Duration, primary bool) {
 	return d.clock.Loss.Total(), true
 }
 
-// InheritTimeLost takes the figure of the primary's node, to continue it after a takeover.
+// InheritTimeLost stores the TimeLost of the primary's host, so that this host can continue the sum
+// after a takeover.
 func (d *Driver) InheritTimeLost(lost time.Duration) {
 	if !d.speaking.Load() {
 		d.clock.Loss.Set(lost)

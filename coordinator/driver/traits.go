@@ -13,18 +13,22 @@ import (
 	"colod/internal/hardware"
 )
 
-// readTraits returns those of a running VM; h may be nil.
-func readTraits(h *vmHandle) hardware.Traits {
+// This file handles the traits of a VM's machine (hardware.Traits): details that earlier releases
+// of colod did not set, such as a network card's MTU. They are chosen when the VM boots, and its
+// secondary must have the same.
+
+// readTraits returns the traits of a running QEMU. h may be nil.
+func readTraits(h *qemuHandle) hardware.Traits {
 	if h != nil {
-		if vm, ok := h.VM.(interface{ Traits() hardware.Traits }); ok {
-			return vm.Traits()
+		if qemu, ok := h.VM.(interface{ Traits() hardware.Traits }); ok {
+			return qemu.Traits()
 		}
 	}
 	return hardware.Traits{}
 }
 
-// chooseTraits returns those of a VM that boots now. Beside a host of an earlier release, it gets
-// the machine that this host can copy.
+// chooseTraits returns the traits for a VM that boots now. If one of its hosts has an earlier
+// release, the VM gets no traits, so that this host can run its secondary.
 func chooseTraits(cfg *config.Pair, network Network) hardware.Traits {
 	for _, n := range cfg.Nodes {
 		// A host that has not described itself yet offers nothing.
@@ -35,8 +39,9 @@ func chooseTraits(cfg *config.Pair, network Network) hardware.Traits {
 	return guest.ChooseTraits(cfg)
 }
 
-// dropOlderHosts moves those hosts into refused whose secondary could not load the VM's state. One
-// with kvmvapic loads a state without it, but a card must have the features that the guest uses.
+// dropOlderHosts moves those hosts from all into refused whose secondary could not load the VM's
+// state. Only the MTU matters. A QEMU with the device kvmvapic loads a state that lacks the device,
+// but a network card must have the features that the guest uses.
 func dropOlderHosts(t hardware.Traits, all []placement.Facts, network Network, refused map[string]string) []placement.Facts {
 	return slices.DeleteFunc(all, func(f placement.Facts) bool {
 		if len(t.MTUs) == 0 || f.Starting || network.Offers(f.Name, hardware.Offer) {
@@ -47,12 +52,12 @@ func dropOlderHosts(t hardware.Traits, all []placement.Facts, network Network, r
 	})
 }
 
-// reportTraits reports what a running VM's machine lacks.
-func reportTraits(ctx context.Context, cfg *config.Pair, h *vmHandle) {
+// reportTraits reports the fallbacks that follow from the traits of a running QEMU.
+func reportTraits(ctx context.Context, cfg *config.Pair, h *qemuHandle) {
 	traits := readTraits(h)
 	switch {
 	case h.processor.Accel != "kvm":
-	case !traits.NoVAPIC && !cfg.VM.UEFI(): // only a BIOS runs its ROM
+	case !traits.NoVAPIC && !cfg.VM.UEFI(): // only a BIOS runs kvmvapic's ROM
 		fallback.DroppedMappings.Report(ctx, "it has the device kvmvapic")
 	case cfg.VM.Screen && !h.Version().Less(11, 0, 0):
 		fallback.DroppedMappings.Report(ctx, "QEMU 11 resets its screen before each load")

@@ -2,8 +2,9 @@ package driver
 
 import "testing"
 
-// TestTunnels: a VM's NIC offers no segmentation of tunnels, unless it is the copy of one that does: its guest may use that, and
-// its state would not fit.
+// TestTunnels: a VM's network card offers no segmentation of tunnels, except in the secondary of a
+// primary that offers it. The guest may use that feature, and the primary's state would not fit
+// otherwise.
 func TestTunnels(t *testing.T) {
 	for _, offers := range []bool{false, true} {
 		p := newTestPair(t)

@@ -6,9 +6,10 @@ import (
 	"colod/coordinator/pair"
 )
 
-// unheard is the reason of a node without a copy whose primary does not answer it; "" if it does. Such a node can do nothing, and the
-// machine's reason is of the time when it last heard of the guest.
-func (v *view) unheard() string {
+// explainLostPrimary returns the reason for the status of a host that has no copy of the VM, and
+// cannot reach the primary's host. In any other case it returns "". Such a host can do nothing, and
+// the pair machine's own reason dates from its last contact with the primary.
+func (v *view) explainLostPrimary() string {
 	rec := &v.record
 	if v.state != pair.Standby || !rec.Exists() || rec.Ended || !v.down(rec.Speaker) {
 		return ""
@@ -23,7 +24,7 @@ func (v *view) unheard() string {
 	return fmt.Sprintf("host %s runs the VM and does not answer this host; host %s has the copy", rec.Speaker, rec.Standby)
 }
 
-// down reports whether a node is another one of the pair, and not connected.
+// down reports whether a host is one of the VM's other hosts, and is not connected.
 func (v *view) down(node string) bool {
 	for i := range v.peers {
 		if v.peers[i].Node == node {

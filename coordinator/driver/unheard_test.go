@@ -9,7 +9,7 @@ import (
 	"colod/coordinator/pair"
 )
 
-// TestUnheard: a spare node does not say that the guest runs when nobody who could run it answers.
+// TestUnheard: a spare host does not say that the VM runs when nobody who could run it answers.
 func TestUnheard(t *testing.T) {
 	for _, c := range []struct {
 		standby    string
@@ -24,7 +24,7 @@ func TestUnheard(t *testing.T) {
 		{"b", false, false, pair.Protected, "", ""},
 	} {
 		v := view{state: c.state, record: arbiter.Record{Pair: "g", Generation: 3, Speaker: "a", Standby: c.standby}, peers: []api.Peer{{Node: "a", Up: c.aUp}, {Node: "b", Up: c.bUp}}}
-		got := v.unheard()
+		got := v.explainLostPrimary()
 		if c.want == "" && got != "" || !strings.Contains(got, c.want) || !strings.Contains(got, c.wish) {
 			t.Errorf("%+v: %q", c, got)
 		}

@@ -19,7 +19,10 @@ import (
 	"colod/proxy"
 )
 
-// view is what the pair's loop knows of the pair. It is not changed once it was made.
+// This file answers questions about the VM, above all for its status. The answers come from a view,
+// which is a copy of the loop's state. So the status is available even if the loop hangs.
+
+// view is a copy of what the loop knows of the VM. It is not changed once it has been made.
 type view struct {
 	state  pair.State
 	role   pair.Role
@@ -27,35 +30,38 @@ type view struct {
 	cause  pair.Cause // of reason
 	since  time.Time
 	record arbiter.Record
-	peer   api.Peer   // the other node of the session or the record, else the first
-	peers  []api.Peer // all of them
+	peer   api.Peer   // the other host of the session or the record, or else the first peer
+	peers  []api.Peer // all other hosts of the VM
 	paused bool
+	// halted is why the VM does nothing although nobody has paused it, or "".
 	halted string
-	killed string
-	hasVM  bool
-	loses  string
+	// killed is why colod had to kill the stopped VM, or "".
+	killed  string
+	hasQEMU bool
+	// loses is what would be lost if the VM were started from the disks here, or "".
+	loses string
 
 	parted, oneCopy string // see api.DiskStatus
 
 	changes, copies bool // see FindWork
 
-	strangers []string // connected nodes that use another arbiter
+	strangers []string // connected hosts that use another witness
 }
 
-// viewLimit is how long somebody who only looks at a pair waits for it.
+// viewLimit is how long a reader of the VM's status waits for the loop or the data paths.
 const viewLimit = 2 * time.Second
 
-// views answer whoever looks at the pair, also while a part of it stands still.
+// views holds the probes that answer readers of the status, even while a part of the driver hangs.
 type views struct {
 	pair    probe[view]    // the loop
 	traffic probe[traffic] // the data paths
 	settled time.Time      // when a view last found no change of roles; loop only
 }
 
-// traffic is what the data paths of the guest's network cards have counted.
+// traffic is what the data paths of the VM's network cards have counted.
 type traffic struct {
 	proxy.Stats               // of all cards
-	cards       []proxy.Stats // of each; nil with one only
+	cards       []proxy.Stats // of each card; nil if there is only one
 }
 
 func countTraffic(of *guestnet.Cards) traffic {
@@ -80,12 +86,12 @@ func (d *Driver) openViews() {
 	}}
 }
 
-// look makes a view, on the loop.
+// look makes a view. It is called on the loop.
 func (d *Driver) look() view {
 	m := d.loop.machine
 	v := view{
 		state: m.State(), role: m.Role(), reason: m.Reason(), cause: m.Cause(), since: d.loop.since, record: m.Record(),
-		paused: m.Paused() && m.Halted() == "", halted: m.Halted(), hasVM: m.HasVM(),
+		paused: m.Paused() && m.Halted() == "", halted: m.Halted(), hasQEMU: m.HasVM(),
 		strangers: m.Strangers(), loses: m.Loses(), killed: findKill(m),
 		parted: d.history.ExplainParted(), oneCopy: d.explainOneCopy(),
 	}
@@ -108,24 +114,29 @@ func (d *Driver) look() view {
 	if v.peer.Node == "" {
 		v.peer.Node = partner
 	}
-	if why := v.unheard(); why != "" && !m.MissesSpeaker() { // else it says what can be done
+	// If the pair machine misses the primary, its own reason stays, because it says how to start
+	// the VM here.
+	if why := v.explainLostPrimary(); why != "" && !m.MissesSpeaker() {
 		v.reason, v.cause = why, pair.CauseOther
 	}
-	if d.history.IsReplaced() && !v.hasVM {
+	if d.history.IsReplaced() && !v.hasQEMU {
 		v.reason, v.cause = d.history.ExplainReplaced(), pair.CauseOther
 	}
 	return v
 }
 
-// findKill returns why colod had to kill the stopped VM, or "". The primary's status arrives before
-// its answer to a forwarded request, and the record may be read only after that.
+// findKill returns why colod had to kill the stopped VM, or "". It also consults the status of the
+// primary's host. That status arrives before the host's answer to a forwarded request, whereas the
+// ownership record may be read only later.
 func findKill(m *pair.Machine) string {
 	record := m.Record()
 	primary := m.PeerStatus(record.Speaker)
 	switch {
 	case record.Ended:
 		return wiretext.FindKill(record.Reason)
-	case m.State() == pair.Stopped && primary == nil: // another host may read the record before its writer has the answer
+	// Another host may read the ownership record before the host that wrote it has the witness's
+	// answer.
+	case m.State() == pair.Stopped && primary == nil:
 		return wiretext.FindKill(m.Reason())
 	case primary != nil && primary.State == pair.Stopped:
 		return wiretext.FindKill(primary.Reason)
@@ -133,13 +144,13 @@ func findKill(m *pair.Machine) string {
 	return ""
 }
 
-// VM is that which the driver has here; nil: none. It does not wait for the pair's loop.
-func (d *Driver) VM() *platform.Running { return d.vm.Load().running() }
+// VM returns the VM's QEMU on this host, or nil if there is none. It does not wait for the loop.
+func (d *Driver) VM() *platform.Running { return d.qemu.Load().running() }
 
-// Maintained reports whether the pair is in maintenance. It does not wait for the pair's loop.
+// Maintained reports whether the VM is in maintenance. It does not wait for the loop.
 func (d *Driver) Maintained() bool { return d.notes.Maintenance() != nil }
 
-// LastRecord is the arbiter's record as the pair knows it.
+// LastRecord returns the ownership record as the pair machine last saw it.
 func (d *Driver) LastRecord() arbiter.Record {
 	v, _ := d.views.pair.ask()
 	return v.record
@@ -148,37 +159,41 @@ func (d *Driver) LastRecord() arbiter.Record {
 // changeLimit is the time after which a change of roles counts as stuck.
 const changeLimit = 30 * time.Second
 
-// FindWork reports what ends by itself on this host: a change of roles, or a copy of the VM.
+// FindWork reports whether work is under way on this host that will end by itself: a change of
+// roles, or a copy of the VM.
 func FindWork(d *Driver) (changes, copies bool) {
 	v, silent := d.views.pair.ask()
 	return silent.IsZero() && v.changes, silent.IsZero() && v.copies
 }
 
-// HasPart reports whether another node has a part in the pair: it is in the list, or has the guest or its copy, or gets that.
+// HasPart reports whether another host has a part in the VM. That is so if the VM's entry lists the
+// host, or if the host has a copy of the VM or is getting one.
 func (d *Driver) HasPart(node string) bool {
 	v, _ := d.views.pair.ask()
 	return node == v.record.Speaker || node == v.record.Standby || node == v.peer.Node ||
 		slices.ContainsFunc(d.Config().Nodes, func(n config.PairNode) bool { return n.Name == node })
 }
 
-// Strangers are the connected nodes of the pair that use another arbiter than this one.
+// Strangers returns the VM's connected hosts that use another witness than this host does.
 func (d *Driver) Strangers() []string {
 	v, _ := d.views.pair.ask()
 	return v.strangers
 }
 
-// Checkpoints are the records of the pair's newest checkpoints from number after on, and the number of the next one.
+// Checkpoints returns the records of the VM's newest checkpoints from number after on, and the
+// number of the next checkpoint.
 func (d *Driver) Checkpoints(after int) (list []api.CheckpointRecord, next int) {
 	return d.stats.CheckpointsAfter(after)
 }
 
-// where is the pair's present state here.
+// where returns the VM's present state and role on this host, and the reason for them.
 func (d *Driver) where() (pair.State, pair.Role, string) {
 	v, _ := d.views.pair.ask()
 	return v.state, v.role, v.reason
 }
 
-// Role is the present role of this node; NoRole after the driver's end, and while the loop does not answer.
+// Role returns this host's present role. It returns NoRole after the driver has ended, and while
+// the loop does not answer.
 func (d *Driver) Role() pair.Role {
 	v, silent := d.views.pair.ask()
 	if !silent.IsZero() || d.loop.hasEnded() {
@@ -187,10 +202,12 @@ func (d *Driver) Role() pair.Role {
 	return v.role
 }
 
-// recentCheckpoints is how many of the newest checkpoints say why the VM is paused at present.
+// recentCheckpoints is how many of the newest checkpoints decide whether the status shows the VM as
+// slowed.
 const recentCheckpoints = 8
 
-// Status is the present status of the pair, or what was known last of a part that does not answer.
+// Status returns the VM's present status. For a part that does not answer, it has the last known
+// values. The second result is false if the driver has ended.
 func (d *Driver) Status() (api.PairStatus, bool) {
 	v, silent := d.views.pair.ask()
 	if d.loop.hasEnded() {
@@ -211,7 +228,7 @@ func (d *Driver) Status() (api.PairStatus, bool) {
 	if m := d.notes.Maintenance(); m != nil {
 		st.Maintenance = &api.MaintenanceInfo{Why: m.Why, Since: api.Moment(m.Since)}
 	}
-	if h := d.vm.Load(); h != nil {
+	if h := d.qemu.Load(); h != nil {
 		st.VM = &api.VMStatus{
 			PID: h.PID(), QEMU: h.Version().String(), Accel: h.Accel(), Memory: uint64(h.size().Memory), SMP: h.size().SMP,
 			LateTimers: h.processor.Counter, Confined: h.confined, ConfinedWhy: h.confinedWhy,
@@ -227,8 +244,9 @@ func (d *Driver) Status() (api.PairStatus, bool) {
 	st.Backup, st.LastBackup = d.backups.Status(), d.backups.Outcome()
 	progress := ReadWish(d)
 	switch r, w := v.record, progress.Wish; {
-	case !r.Ended && w.Stage == restart.Cancelled && w.Why == restart.Shutdown && w.Generation == r.Generation && !v.hasVM:
-		st.Ended = verdict.Stopped // the wish stands in for the record while the witness is away
+	case !r.Ended && isStoredShutdown(w, r) && !v.hasQEMU:
+		// The stored shutdown stands in for the ownership record while the witness is unreachable.
+		st.Ended = verdict.Stopped
 	case !r.Ended:
 	case pair.IsDeleted(r):
 		st.Ended = verdict.Deleted
@@ -273,6 +291,11 @@ func (d *Driver) Status() (api.PairStatus, bool) {
 	return st, true
 }
 
+// isStoredShutdown reports whether w says that the VM was shut down under the ownership record r.
+func isStoredShutdown(w restart.Wish, r arbiter.Record) bool {
+	return w.Stage == restart.Cancelled && w.Why == restart.Shutdown && w.Generation == r.Generation
+}
+
 func released(p *proxy.Stats) api.Released {
 	return api.Released{Frames: p.ReleasedFrames, Bytes: p.ReleasedBytes, Agreed: p.Agreed, Covered: p.Covered, Alone: p.Alone}
 }
@@ -284,7 +307,7 @@ func pathInfo(p *proxy.Stats) api.PathInfo {
 	}
 }
 
-// unanswered says that a part of the pair stands still.
+// unanswered returns the status's text for a part of the driver that hangs.
 func unanswered(part string, since time.Time) string {
 	return fmt.Sprintf("the VM's %s has not answered for %s; the values shown are older", part, time.Since(since).Round(time.Second))
 }

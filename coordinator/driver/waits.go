@@ -12,14 +12,17 @@ import (
 	"colod/qmp/relay"
 )
 
-// waits holds what the driver knows of the VM's waits for a host, between the judge's looks.
+// This file measures how long the VM waits for the other host. The supervision's judge (package
+// pace) decides from these figures whether a slow host holds the VM back.
+
+// waits collects the VM's waits for a host, between two checks by the judge.
 type waits struct {
 	mu      sync.Mutex
 	outputs pace.Session // the counters of the data paths
 
-	isLate          bool          // the secondary's lateness has asked for the next checkpoint
-	lateCheckpoints uint64        // how often that was so
-	lateWait        time.Duration // of output before those checkpoints
+	isLate          bool          // the next checkpoint is needed because the secondary was late
+	lateCheckpoints uint64        // the number of such checkpoints
+	lateWait        time.Duration // how long output waited before those checkpoints
 }
 
 // takeOutputs stores the counters of the data paths, one for each network card.
@@ -34,24 +37,25 @@ func (w *waits) takeOutputs(cards []proxy.Stats) {
 	w.outputs = sum
 }
 
-// weighLateWait returns what counts of a wait that a checkpoint has ended. The first part covers the
-// round trip to a distant host. A longer comparison timeout than the default is the primary's own
-// choice, so that part must count neither for nor against the secondary. Half of it does that,
-// because the judge takes the other half for time in which the VM works.
+// weighLateWait returns how much of a wait that a checkpoint has ended counts against the
+// secondary. The first 50 ms do not count, because they cover the round trip to a distant host. A
+// longer comparison timeout than the default is the primary's own choice, so that part must count
+// neither for nor against the secondary. Counting half of it achieves that, because the judge takes
+// the other half for time in which the VM works.
 func weighLateWait(waited time.Duration) time.Duration {
 	const roundTrip, defaultTimeout = 50 * time.Millisecond, 200 * time.Millisecond
 	return max(min(waited, defaultTimeout)-roundTrip, 0) + max(waited-defaultTimeout, 0)/2
 }
 
-// takeDivergence notes a secondary that has sent nothing in time. One that has sent something else
-// only differs.
+// takeDivergence notes if the divergence means that the secondary has sent nothing in time. A
+// secondary that has sent different output does not count as late.
 func (w *waits) takeDivergence(d *compare.Divergence) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.isLate = w.isLate || d.Reason == compare.ReasonSilenceSecondary && !d.Passed
 }
 
-// takeCheckpoint takes how long output had waited when a checkpoint began.
+// takeCheckpoint notes how long output had waited when a checkpoint began.
 func (w *waits) takeCheckpoint(waited time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -71,7 +75,7 @@ func (w *waits) readCounters() pace.Session {
 }
 
 // readWaits tells the supervision what the VM waits for now.
-func (d *Driver) readWaits(h *vmHandle) (onState bool, a supervise.Awaits) {
+func (d *Driver) readWaits(h *qemuHandle) (onState bool, a supervise.Awaits) {
 	a.KeepSlow = d.Config().KeepSlow
 	s := d.Sessions.shared.Load()
 	if s == nil {
@@ -89,17 +93,17 @@ func (d *Driver) readWaits(h *vmHandle) (onState bool, a supervise.Awaits) {
 		switch {
 		case st.Phase == relay.Loading, st.Phase == relay.Transferring && (st.Unread || !a.Pause && s.findLead().IsAhead()):
 			a.Session.Turn = pace.OtherTurn
-		case st.Phase == relay.Transferring, st.Phase == relay.Idle && d.checkpoint.isClosed():
+		case st.Phase == relay.Transferring, st.Phase == relay.Idle && d.barrier.isClosed():
 			a.Session.Turn = pace.EitherTurn
 		}
 	}
 	return s.Waits(), a
 }
 
-// reportHeldBack gives the machine a verdict of the judge. A primary's slow disk is only a warning:
-// nothing shows that the other host's disk would be faster.
+// reportHeldBack gives the pair machine a verdict of the judge. It leaves out a primary's slow
+// disk, which is only a warning, because nothing shows that the other host's disk would be faster.
 func (d *Driver) reportHeldBack(v pace.Verdict) {
-	h := d.vm.Load()
+	h := d.qemu.Load()
 	if h == nil || v.Part == pace.OwnDisk && d.speaking.Load() {
 		return
 	}

@@ -14,18 +14,24 @@ import (
 	"colod/coordinator/storage"
 )
 
+// This file stores a wish, and carries it out. A wish is a request to restart the VM. All hosts of
+// the VM store it, so that a surviving host completes the restart if another host fails meanwhile
+// (package restart).
+
 const wishKind = "colod-wish-1"
 
-// startRetry is the wait after a start for a wish that has failed.
+// startRetry is the wait before the next attempt, after the start for a wish has failed.
 const startRetry = 2 * time.Second
 
-// keptWish is the content of the file. The time is this host's, so the hosts' clocks may differ.
+// keptWish is the content of the wish's file. Since is by this host's clock, so the hosts' clocks
+// may differ.
 type keptWish struct {
 	Wish  restart.Wish `json:"wish"`
 	Since time.Time    `json:"since"`
 }
 
-// wisher stores the machine's wish, ages it, and starts the VM when the machine says so.
+// wisher stores the pair machine's wish, updates it as time passes, and starts the VM when the pair
+// machine says that the start is due.
 type wisher struct {
 	d       *Driver
 	startVM func(context.Context) error // see Options.StartVM
@@ -36,8 +42,9 @@ type wisher struct {
 	progress restart.Progress
 }
 
-// open gives the machine the wish of the previous colod, before the loop begins. Without a usable
-// file, the other hosts and the ownership record still know of a restart.
+// open gives the pair machine the wish that the previous run of colod has stored. It is called
+// before the loop begins. Without a usable file, the other hosts and the ownership record still
+// know of a restart.
 func (w *wisher) open(d *Driver, startVM func(context.Context) error) {
 	w.d, w.startVM, w.wake, w.progress.Phase = d, startVM, make(chan struct{}, 1), restart.Unknown
 	err := statefile.Read(filepath.Join(d.state, "wish"), wishKind, &w.kept)
@@ -77,11 +84,13 @@ func (w *wisher) update(change func(*restart.Progress)) {
 	change(&w.progress)
 }
 
-// StoreWish stores a wish and then hands it to the machine, if may allows it. may runs on the loop.
+// StoreWish stores a wish, and then gives it to the pair machine unless may returns an error. may
+// runs on the loop.
 func StoreWish(ctx context.Context, d *Driver, x restart.Wish, may func(*pair.Machine) error) (refused error) {
 	w, now := &d.wisher, time.Now()
 	x.Rev, x.Host, x.Generation = max(ReadWish(d).Wish.Rev+1, uint64(now.UnixMilli())), d.node, d.LastRecord().Generation
-	_ = d.workers.disk.queue(func() { w.write(keptWish{x, now}) }).await(d.arbiterLimit) // a disk that hangs prevents no restart
+	// The error is ignored, because a disk that hangs must not prevent a restart.
+	_ = d.workers.disk.queue(func() { w.write(keptWish{x, now}) }).await(d.arbiterLimit)
 	var err error
 	defer d.loop.box.post(func() { // the file must not keep a wish that was refused
 		k := w.kept
@@ -100,14 +109,15 @@ func StoreWish(ctx context.Context, d *Driver, x restart.Wish, may func(*pair.Ma
 	return err
 }
 
-// age runs on the loop before each tick.
+// age tells the pair machine if the time that has passed changes the wish. It is called on the
+// loop, before each tick.
 func (w *wisher) age() {
 	if x := w.kept.Wish; x.IsOpen() && x.Age(time.Since(w.kept.Since)) != x {
 		w.d.step(pair.Wished{View: restart.View{Wish: x.Age(time.Since(w.kept.Since))}})
 	}
 }
 
-// follow carries out pair.Wished.
+// follow carries out pair.Wished: it saves a changed wish, and wakes run.
 func (w *wisher) follow(v restart.View) {
 	if v.Wish != w.kept.Wish {
 		if v.Wish.Rev != w.kept.Wish.Rev {
@@ -154,7 +164,8 @@ func (w *wisher) run() {
 	}
 }
 
-// start makes one attempt. After a rollback the VM keeps its settings, which a saved memory needs.
+// start makes one attempt to start the VM. After a rollback, pending settings are not applied,
+// because a snapshot's memory needs the present ones.
 func (w *wisher) start(why string) error {
 	if w.startVM != nil && !restart.IsRollback(why) {
 		return w.startVM(w.d.ctx)

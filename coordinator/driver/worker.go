@@ -39,10 +39,12 @@ func (w *worker) do(job func()) {
 	}
 }
 
-// idle reports that nothing is under way or queued. Only who gives the worker its jobs can build on that.
+// idle reports whether no job is running or queued. Only the goroutine that gives the worker its
+// jobs can rely on the answer.
 func (w *worker) idle() bool { return w.doIfIdle(func() {}) }
 
-// doIfIdle calls first before any job can begin, and reports whether the worker was idle for that.
+// doIfIdle calls first if the worker is idle, and reports whether it was. No job can begin until
+// first has returned.
 func (w *worker) doIfIdle(first func()) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -53,7 +55,7 @@ func (w *worker) doIfIdle(first func()) bool {
 	return true
 }
 
-// close drops the jobs that have not begun, and waits for the one that has.
+// close drops the jobs that have not begun, and waits for the running job.
 func (w *worker) close() {
 	w.mu.Lock()
 	if !w.closed {
@@ -73,21 +75,23 @@ func (w *worker) await(closed <-chan struct{}) bool {
 	case <-w.done:
 	}
 	select {
-	case <-closed: // by the last job
+	case <-closed: // the last job has closed it
 		return true
 	default:
 		return false
 	}
 }
 
-// ticket is a queued job that can be taken back.
+// ticket is a queued job that can be withdrawn until it begins.
 type ticket struct {
 	worker *worker
-	taken  atomic.Bool // by the worker, or back
-	done   chan struct{}
+	// taken is set by the worker when it begins the job, or by await when it gives up. Whichever
+	// sets it first decides whether the job runs.
+	taken atomic.Bool
+	done  chan struct{}
 }
 
-// queue is do for a caller that waits for the job.
+// queue is like do, but returns a ticket with which the caller waits for the job.
 func (w *worker) queue(job func()) *ticket {
 	t := &ticket{worker: w, done: make(chan struct{})}
 	w.do(func() {
@@ -99,7 +103,8 @@ func (w *worker) queue(job func()) *ticket {
 	return t
 }
 
-// await waits for the job. It returns platform.ErrVMBusy if the job has not begun within that time and never will; 0 is without a limit.
+// await waits until the job is done. If the job has not begun within the given time, await returns
+// platform.ErrVMBusy, and the job never runs. A time of 0 means no limit.
 func (t *ticket) await(within time.Duration) error {
 	if within > 0 {
 		limit := time.NewTimer(within)
@@ -137,12 +142,13 @@ func (w *worker) run() {
 	}
 }
 
-// workers carry out the pair's long operations, each those on one thing.
+// workers carry out the driver's long operations. There is one worker each for QEMU, the data path,
+// the witness and the host's disk, so that a slow one does not delay the others.
 type workers struct {
-	vm, path, arbiter *worker
-	disk              *worker // what is written to the host's disk
+	qemu, path, arbiter *worker
+	disk                *worker // writes the files in the state directory
 }
 
 func newWorkers() workers {
-	return workers{vm: newWorker(), path: newWorker(), arbiter: newWorker(), disk: newWorker()}
+	return workers{qemu: newWorker(), path: newWorker(), arbiter: newWorker(), disk: newWorker()}
 }

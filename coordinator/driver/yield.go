@@ -1,8 +1,11 @@
 package driver
 
-// areOverlaysSaved reports whether a takeover's overlays are on the disk. If they are not, QEMU is
-// likely to die when it commits them. Output then waits for that commit to begin, so that the other
-// host can still have the VM back.
+// This file supports a yield. If a takeover fails before any client has seen the new primary's
+// output, that host gives the VM back to the former primary's host.
+
+// areOverlaysSaved reports whether a takeover's overlays have reached the disk. If they have not,
+// QEMU is likely to die when it commits them. Output then waits for that commit to begin, so that
+// the other host can still have the VM back.
 func areOverlaysSaved(d *Driver) bool {
 	if !d.disks.Replicates() {
 		return true
@@ -11,8 +14,9 @@ func areOverlaysSaved(d *Driver) bool {
 	return err == nil && (!g.Promoted || g.Synced)
 }
 
-// takeYield withdraws the ledger's note that the VM has continued on another host, once that host has
-// given way. It is called on the loop, and the disk's worker has written that note before.
+// takeYield withdraws the ledger's note that the VM has continued on another host, once that host
+// has given the VM back. It is called on the loop. The job runs on the disk's worker, and so after
+// the job that wrote the note.
 func takeYield(d *Driver) {
 	generation := d.loop.machine.Record().Generation
 	if !d.history.TakesYield() || d.history.yielded == generation {

@@ -26,28 +26,34 @@ import (
 	"colod/qmp/relay"
 )
 
-// The functions here run on the VM's worker unless they say otherwise.
+// This file carries out the pair machine's actions on QEMU. It adopts, launches and ends QEMU,
+// translates QEMU's events, starts the first copy to a secondary, triggers checkpoints, and makes
+// QEMU leave COLO when the other copy is gone. In the names of packages pair and platform, "VM"
+// means this QEMU process.
+//
+// The functions here run on QEMU's worker unless they say otherwise.
 
-// turn is what the VM's worker gives to those who work on the VM. It is called there alone.
-func (d *Driver) turn() platform.Turn { return platform.Turn{VM: d.vm.Load().running()} }
+// turn returns the right to work on QEMU. Only QEMU's worker may call it.
+func (d *Driver) turn() platform.Turn { return platform.Turn{VM: d.qemu.Load().running()} }
 
-// take makes a VM the driver's and watches it. want is the size of its guest if QEMU does not say it.
-func (d *Driver) take(vm platform.VM, id uint64, want guest.Size) *vmHandle {
-	h := &vmHandle{VM: vm, id: id, quit: make(chan struct{}), done: make(chan struct{})}
-	h.run = &platform.Running{VM: vm, ID: id, Quit: h.quit, Aside: h.aside.begin}
+// take makes a QEMU the driver's, and starts to watch it. id is the pair machine's number for it.
+// want is the VM's size, in case QEMU does not report it.
+func (d *Driver) take(qemu platform.VM, id uint64, want guest.Size) *qemuHandle {
+	h := &qemuHandle{VM: qemu, id: id, quit: make(chan struct{}), done: make(chan struct{})}
+	h.run = &platform.Running{VM: qemu, ID: id, Quit: h.quit, Aside: h.aside.begin}
 	ctx, cancel := context.WithTimeout(context.Background(), machineTimeout)
 	defer cancel()
-	size := readSize(ctx, vm, want, d.log)
+	size := readSize(ctx, qemu, want, d.log)
 	h.sized.Store(&size)
-	h.machine, h.processor = machineType(ctx, vm, d.log), readProcessor(ctx, vm, d.log)
-	h.confined, h.confinedWhy = vm.Confined()
-	events, stop := vm.Events()
-	h.unwatch = d.superviseVM(h)
+	h.machine, h.processor = machineType(ctx, qemu, d.log), readProcessor(ctx, qemu, d.log)
+	h.confined, h.confinedWhy = qemu.Confined()
+	events, stop := qemu.Events()
+	h.unwatch = d.superviseQEMU(h)
 	if d.cfg.VM.OwnAgent() {
-		h.agent = clock.OpenAgent(vm, d.log)
+		h.agent = clock.OpenAgent(qemu, d.log)
 	}
-	endFallbacks := d.reportVMFallbacks(h)
-	d.vm.Store(h)
+	endFallbacks := d.reportQEMUFallbacks(h)
+	d.qemu.Store(h)
 	d.disks.Look(d.turn())
 	if path := guest.Variables(d.cfg, d.stateDir); path != "" {
 		d.watchers.Go(func() { guest.SyncVariables(path, h.quit) })
@@ -56,7 +62,7 @@ func (d *Driver) take(vm platform.VM, id uint64, want guest.Size) *vmHandle {
 		defer close(h.done)
 		defer endFallbacks()
 		defer stop()
-		h.watch(events, func(e qmp.Event) bool { return d.onVM(h, e) }, func() {
+		h.watch(events, func(e qmp.Event) bool { return d.onQEMUEvent(h, e) }, func() {
 			d.post(pair.VMDied{VM: h.id, Reason: h.DeathReport()})
 			h.afterLastWrite(d.disks.Left)
 		})
@@ -64,8 +70,8 @@ func (d *Driver) take(vm platform.VM, id uint64, want guest.Size) *vmHandle {
 	return h
 }
 
-// superviseVM has the VM watched until the returned function is called.
-func (d *Driver) superviseVM(h *vmHandle) (end func()) {
+// superviseQEMU has QEMU watched for broken devices, upgrades and hangs, until end is called.
+func (d *Driver) superviseQEMU(h *qemuHandle) (end func()) {
 	ctx, cancel := context.WithCancel(d.ctx)
 	d.watchers.Go(func() { d.watchDevices(ctx, h) })
 	installed := qemucheck.UpgradeWatch{VM: h, Machine: h.machine, Binary: d.cfg.VM.QEMU, Facts: d.platform.Facts}
@@ -75,13 +81,16 @@ func (d *Driver) superviseVM(h *vmHandle) (end func()) {
 	return func() { cancel(); unwatch() }
 }
 
-// onVM translates an event; it reports whether it was a SHUTDOWN.
-func (d *Driver) onVM(h *vmHandle, e qmp.Event) bool {
+// onQEMUEvent translates an event of QEMU for the pair machine, and reports whether it was a
+// SHUTDOWN. It is called on the watcher's goroutine.
+func (d *Driver) onQEMUEvent(h *qemuHandle, e qmp.Event) bool {
 	switch e.Name {
 	case qmp.EventStop:
 		h.stopped = e.Time
 		h.paused.begin(e.Time)
-		if !d.speaking.Load() && h.hasCrashed.Swap(false) { // before the load, so that no healthy guest is rebooted
+		// A checkpoint is about to overwrite a crashed secondary. The crash is forgotten before the
+		// load, so that no healthy guest is rebooted.
+		if !d.speaking.Load() && h.hasCrashed.Swap(false) {
 			d.revived.Add(1)
 			d.Crashes.Over()
 		}
@@ -96,13 +105,14 @@ func (d *Driver) onVM(h *vmHandle, e qmp.Event) bool {
 				d.clock.Loss.Add(stood)
 			}
 			d.clock.Lost(stood)
-		} else if h.stopped.IsZero() && d.speaking.Load() { // it was paused before this colod knew it
+		} else if h.stopped.IsZero() && d.speaking.Load() {
+			// The VM was paused before this run of colod adopted it.
 			d.clock.Resume()
 		}
 		h.stopped = time.Time{}
 		h.paused.end()
 		if !h.aside.resumed() {
-			d.Sessions.shared.Load().findLead().After(runahead.Loaded, func(error) { d.checkpoint.open() })
+			d.Sessions.shared.Load().findLead().After(runahead.Loaded, func(error) { d.barrier.open() })
 			d.post(pair.VMResumed{VM: h.id, At: e.Time})
 		}
 		h.ran.Store(e.Time.UnixNano())
@@ -122,23 +132,25 @@ func (d *Driver) onVM(h *vmHandle, e qmp.Event) bool {
 		if h.resetter.ClaimResetEvent() {
 			return false
 		}
-		// Also by QEMU itself, when it loads a checkpoint.
+		// QEMU also resets the VM itself when it loads a checkpoint. That reset has another reason.
 		if reason := e.ResetReason(); strings.HasPrefix(reason, "guest-") || strings.HasPrefix(reason, "host-") {
-			if s := d.Sessions.shared.Load(); d.speaking.Load() { // it is for the next checkpoint, not for one from before the reset
+			// The notice is meant for the next checkpoint, so it waits until an earlier one is
+			// loaded.
+			if s := d.Sessions.shared.Load(); d.speaking.Load() {
 				s.findLead().After(runahead.Loaded, func(error) { d.sendNotice(s, qemucheck.Notice{Rebooted: true}) })
 			}
 			d.supervision.Guest.Boots.Add(1)
 			d.clock.Forget()
-			d.clock.Loss.Set(0) // it boots, and reads the host's clock
+			d.clock.Loss.Set(0) // the guest boots, and reads the host's clock
 			d.Crashes.Over()
 			d.post(pair.GuestReset{VM: h.id, Reason: reason})
 		}
 	case qmp.EventMigration:
-		if status := e.MigrationStatus(); h.foreign(status) {
+		if status := e.MigrationStatus(); h.isForeignMigration(status) {
 			d.post(pair.VMMigration{VM: h.id, Status: status})
 		}
 	case qmp.EventWatchdog:
-		if !d.cfg.VM.RebootCrashed() { // else it is up to the pair's machine
+		if !d.cfg.VM.RebootCrashed() { // otherwise the pair machine handles the crash
 			d.log.Warn().Str("action", d.supervision.Guest.Bite(e)).Msg("the VM has not reset its watchdog device")
 		}
 		d.guestCrashed(h, pair.CrashHang)
@@ -147,7 +159,7 @@ func (d *Driver) onVM(h *vmHandle, e qmp.Event) bool {
 	case qmp.EventCrashloaded:
 		d.guestCrashed(h, pair.CrashDump)
 	case qmp.EventShutdown:
-		reason, ok := planned(e)
+		reason, ok := readShutdown(e)
 		d.disks.Quitting()
 		d.post(pair.VMShutdown{VM: h.id, Planned: ok, Reason: reason, Stays: h.Stays()})
 		return true
@@ -157,24 +169,27 @@ func (d *Driver) onVM(h *vmHandle, e qmp.Event) bool {
 	return false
 }
 
-// guestCrashed takes QEMU's report of a crash, in the order of its events.
-func (d *Driver) guestCrashed(h *vmHandle, kind pair.CrashKind) {
+// guestCrashed passes QEMU's report of a crash on to the pair machine, in the order of QEMU's
+// events.
+func (d *Driver) guestCrashed(h *qemuHandle, kind pair.CrashKind) {
 	h.hasCrashed.Store(true)
 	d.Crashes.Reported()
 	d.post(pair.GuestCrashed{VM: h.id, Kind: kind})
 }
 
-func (d *Driver) findVM(a pair.FindVM) {
+// findQEMU looks for a QEMU that an earlier run of colod has left, adopts it, and posts
+// pair.VMFound.
+func (d *Driver) findQEMU(a pair.FindVM) {
 	ctx, cancel := context.WithTimeout(context.Background(), killTimeout)
 	defer cancel()
-	vm, err := d.adoptWholeVM(ctx)
+	qemu, err := d.adoptIntactQEMU(ctx)
 	if err == nil {
-		d.adopted(ctx, vm, a.Op, func(ev pair.VMFound) { d.post(ev) })
+		d.adopted(ctx, qemu, a.Op, func(ev pair.VMFound) { d.post(ev) })
 		return
 	}
 	ev := pair.VMFound{Op: a.Op}
 	if _, gone := qmp.Identity(d.dir); !errors.Is(err, qmp.ErrNoVM) && !errors.Is(gone, qmp.ErrNoVM) {
-		// It may be the only copy of the guest. FreeVM comes back to it.
+		// This QEMU may be the only copy of the VM. freeQEMU tries again to adopt it.
 		d.log.Warn().Err(err).Msg("QEMU runs here and does not answer; colod tries to adopt it until it does")
 		d.unadopted, ev.Found = a.Op, true
 	} else if !errors.Is(err, qmp.ErrNoVM) {
@@ -190,27 +205,28 @@ func (d *Driver) findVM(a pair.FindVM) {
 	d.post(ev)
 }
 
-// adopted takes a VM that was found running. tell is given what the machine has to know.
-func (d *Driver) adopted(ctx context.Context, vm platform.VM, id uint64, tell func(pair.VMFound)) {
-	d.log.Info().Int("pid", vm.PID()).Stringer("qemu", vm.Version()).Msg("a running QEMU was found and is adopted")
-	settled := d.disks.Settle(ctx, vm)
+// adopted takes a QEMU that was found running. tell gets the event for the pair machine.
+func (d *Driver) adopted(ctx context.Context, qemu platform.VM, id uint64, tell func(pair.VMFound)) {
+	d.log.Info().Int("pid", qemu.PID()).Stringer("qemu", qemu.Version()).Msg("a running QEMU was found and is adopted")
+	settled := d.disks.Settle(ctx, qemu)
 	ev := pair.VMFound{Op: id, Found: true}
-	if c, err := vm.QueryColo(ctx); err == nil {
+	if c, err := qemu.QueryColo(ctx); err == nil {
 		ev.Copy = c.Mode == "secondary"
 	}
-	st, err := vm.QueryStatus(ctx)
+	st, err := qemu.QueryStatus(ctx)
 	switch {
 	case err != nil:
 		d.log.Warn().Err(err).Msg("the QEMU that was found does not report its state")
 	case st.Status == "paused":
-		ev.Paused = !ev.Copy // earlier releases pause a secondary in epochs, by no operator's wish
+		// Earlier releases pause a secondary in epoch mode, although no operator has asked for it.
+		ev.Paused = !ev.Copy
 	case st.Status == "postmigrate":
 		ev.Left = true
 	}
 	d.Console.Begins()
 	d.disks.Adopted()
 	d.noteWorking(statedir.NoteFirstWorking)
-	h := d.take(vm, id, d.sizes.Had())
+	h := d.take(qemu, id, d.sizes.Had())
 	markExpendable(d.ctx, h, false) // its session has ended with the earlier colod
 	d.sizes.Found(h.size())
 	if !settled {
@@ -221,28 +237,28 @@ func (d *Driver) adopted(ctx context.Context, vm platform.VM, id uint64, tell fu
 		d.guestCrashed(h, kind)
 	}
 	d.disks.Found(h.run, st.Status)
-	d.backups.Drop(d.turn()) // of a backup that ended with an earlier colod
+	d.backups.Drop(d.turn()) // a backup may have ended with the earlier colod
 	d.backups.Release(h.agent)
 }
 
-// adoptLate adopts the VM that did not answer when colod started.
+// adoptLate adopts the QEMU that did not answer when colod started.
 func (d *Driver) adoptLate(ctx context.Context) error {
-	vm, err := d.adoptWholeVM(ctx)
+	qemu, err := d.adoptIntactQEMU(ctx)
 	if err != nil {
 		return err
 	}
 	id := d.unadopted
 	d.unadopted = 0
-	d.adopted(ctx, vm, id, func(pair.VMFound) {})
+	d.adopted(ctx, qemu, id, func(pair.VMFound) {})
 	return nil
 }
 
-// launch is called on the loop.
+// launch has the worker launch a QEMU, and posts pair.VMLaunched. It is called on the loop.
 func (d *Driver) launch(a pair.LaunchVM) {
 	s := d.Sessions.accept(a.Session)
-	d.workers.vm.do(func() {
+	d.workers.qemu.do(func() {
 		ev := pair.VMLaunched{Op: a.Op, Outside: d.Custody.Outside()}
-		if err := d.launchVM(a, s); err != nil {
+		if err := d.launchQEMU(a, s); err != nil {
 			ev.Err, ev.Outside = pair.Why(err), d.Custody.Outside()
 			ev.Cause = findLaunchCause(err, a.Incoming)
 		}
@@ -250,7 +266,10 @@ func (d *Driver) launch(a pair.LaunchVM) {
 	})
 }
 
-func (d *Driver) launchVM(a pair.LaunchVM, s *protection) error {
+// launchQEMU ends any former QEMU, and launches a new one. With a.Incoming, the new QEMU is the
+// secondary of session s, and waits for the primary's state. Otherwise the VM boots, or resumes
+// from a snapshot's memory. If that memory cannot be loaded, the VM boots instead.
+func (d *Driver) launchQEMU(a pair.LaunchVM, s *protection) error {
 	parent := context.Background()
 	if a.Incoming {
 		if s == nil {
@@ -264,7 +283,8 @@ func (d *Driver) launchVM(a pair.LaunchVM, s *protection) error {
 		return err
 	}
 	if !a.Incoming && d.data.Stats().Role == "secondary" {
-		// The data path of the copy that was here still holds the tap, which the new VM has to open.
+		// The data path of the former secondary still holds the tap, which the new QEMU has to
+		// open.
 		if err := d.data.Mute(ctx); err != nil {
 			return fmt.Errorf("take the tap back from the former QEMU: %w", err)
 		}
@@ -277,7 +297,7 @@ func (d *Driver) launchVM(a pair.LaunchVM, s *protection) error {
 			d.disks.Smaller(s.sizes)
 		}
 	} else {
-		like = d.goesOn()
+		like = d.findSavedModel()
 	}
 	if like != nil {
 		cfg = like.pair(d.cfg)
@@ -303,13 +323,13 @@ func (d *Driver) launchVM(a pair.LaunchVM, s *protection) error {
 		ctx, cancel = context.WithTimeout(parent, launchTimeout+readTime(like.size.Memory))
 		defer cancel()
 	}
-	vm, err := d.startVM(ctx, cfg, a.Incoming)
+	qemu, err := d.startQEMU(ctx, cfg, a.Incoming)
 	if err != nil {
 		d.disks.NotOpened()
 	}
 	if err != nil && loads {
 		d.disks.Boots(err)
-		return d.launchVM(a, s)
+		return d.launchQEMU(a, s)
 	}
 	if err != nil {
 		return err
@@ -318,7 +338,7 @@ func (d *Driver) launchVM(a pair.LaunchVM, s *protection) error {
 	if !loads {
 		d.noteWorking(statedir.NoteWorking)
 	}
-	h := d.take(vm, a.Op, guest.SizeOf(cfg))
+	h := d.take(qemu, a.Op, guest.SizeOf(cfg))
 	if !a.Incoming {
 		d.clock.Loss.Set(0)
 	}
@@ -332,27 +352,28 @@ func (d *Driver) launchVM(a pair.LaunchVM, s *protection) error {
 		d.sizes.Started(h.size())
 	}
 	if a.Incoming {
-		// The primary may be of an earlier release, which does not ask mayCopy.
-		if why := cmp.Or(mayCopy(vm, cfg), checkProcessor(h.processor, s, d.network)); why != "" {
+		// The primary's host may have an earlier release, which does not check for KVM itself.
+		if why := cmp.Or(explainNoCopy(qemu, cfg), checkProcessor(h.processor, s, d.network)); why != "" {
 			kctx, kcancel := context.WithTimeout(context.Background(), killTimeout)
 			defer kcancel()
 			return errors.Join(errors.New(why), d.clear(kctx))
 		}
 		offerToOOMKiller(d, h, s)
 	}
-	d.log.Info().Int("pid", vm.PID()).Stringer("qemu", vm.Version()).Bool("incoming", a.Incoming).
-		Dur("took_ms", time.Since(began)).Msg("VM launched") // scripts of earlier releases look for this text
+	// Scripts of earlier releases look for the text of this message.
+	d.log.Info().Int("pid", qemu.PID()).Stringer("qemu", qemu.Version()).Bool("incoming", a.Incoming).
+		Dur("took_ms", time.Since(began)).Msg("VM launched")
 	if !a.Incoming {
 		if !loads {
 			d.supervision.Guest.Boots.Add(1)
 		}
 	} else {
-		d.vm.Load().colo.Store(true)
-		d.sendNotice(s, qemucheck.Notice{QEMU: vm.Version().String()})
+		d.qemu.Load().colo.Store(true)
+		d.sendNotice(s, qemucheck.Notice{QEMU: qemu.Version().String()})
 		err := d.disks.Offer(ctx, d.turn(), s.disks)
 		if err == nil {
-			d.openCopyMemory(ctx, vm, s)
-			err = vm.PrepareSecondary(ctx, s.Sock(d.dir))
+			d.openCopyMemory(ctx, qemu, s)
+			err = qemu.PrepareSecondary(ctx, s.Sock(d.dir))
 		}
 		if err != nil {
 			kctx, kcancel := context.WithTimeout(context.Background(), killTimeout)
@@ -363,11 +384,12 @@ func (d *Driver) launchVM(a pair.LaunchVM, s *protection) error {
 	return nil
 }
 
-// startVM launches the VM, or takes the one that runs the guest here already.
-func (d *Driver) startVM(ctx context.Context, cfg *config.Pair, incoming bool) (platform.VM, error) {
+// startQEMU launches QEMU. If a QEMU already runs the VM here without colod, a start adopts that
+// QEMU instead.
+func (d *Driver) startQEMU(ctx context.Context, cfg *config.Pair, incoming bool) (platform.VM, error) {
 	if !incoming {
-		if vm, err := d.Custody.Take(ctx); vm != nil || err != nil {
-			return vm, err
+		if qemu, err := d.Custody.Take(ctx); qemu != nil || err != nil {
+			return qemu, err
 		}
 	}
 	if err := d.Custody.Free(); err != nil {
@@ -379,9 +401,9 @@ func (d *Driver) startVM(ctx context.Context, cfg *config.Pair, incoming bool) (
 	return d.platform.LaunchVM(ctx, cfg, d.dir, incoming)
 }
 
-// clear ends the VM that the driver has, if any, and forgets it.
+// clear ends the driver's QEMU, if there is one, and forgets it.
 func (d *Driver) clear(ctx context.Context) error {
-	h := d.vm.Load()
+	h := d.qemu.Load()
 	if h == nil && d.unadopted != 0 {
 		if err := d.platform.EndStale(ctx, d.dir); err != nil {
 			return fmt.Errorf("end the QEMU that does not answer: %w", err)
@@ -395,7 +417,7 @@ func (d *Driver) clear(ctx context.Context) error {
 		return fmt.Errorf("end QEMU (process %d): %w", h.PID(), err)
 	}
 	h.ended.Do(d.disks.Left)
-	d.vm.Store(nil)
+	d.qemu.Store(nil)
 	err := h.Remove()
 	h.letGo()
 	if err != nil {
@@ -404,9 +426,9 @@ func (d *Driver) clear(ctx context.Context) error {
 	return nil
 }
 
-// hasDeadVM reports whether the driver still holds a VM that has died.
-func (d *Driver) hasDeadVM() bool {
-	h := d.vm.Load()
+// hasDeadQEMU reports whether the driver still holds a QEMU that has died.
+func (d *Driver) hasDeadQEMU() bool {
+	h := d.qemu.Load()
 	if h == nil {
 		return false
 	}
@@ -418,10 +440,10 @@ func (d *Driver) hasDeadVM() bool {
 	}
 }
 
-// clearDeadVM forgets a VM that has died, which the machine does not end. While the driver holds it,
-// its images count as in use: nobody judges them before a start.
-func (d *Driver) clearDeadVM() {
-	if !d.hasDeadVM() {
+// clearDeadQEMU forgets a QEMU that has died, because the pair machine does not end such a QEMU.
+// While the driver holds it, its images count as in use, and are not checked before a start.
+func (d *Driver) clearDeadQEMU() {
+	if !d.hasDeadQEMU() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), killTimeout)
@@ -431,14 +453,15 @@ func (d *Driver) clearDeadVM() {
 	}
 }
 
-func (d *Driver) endVM(a pair.EndVM) {
+// endQEMU ends QEMU, or with a.LetGo leaves it running without colod. It posts pair.VMGone.
+func (d *Driver) endQEMU(a pair.EndVM) {
 	ctx, cancel := context.WithTimeout(context.Background(), killTimeout)
 	defer cancel()
 	if a.LetGo {
-		d.post(pair.VMGone{Op: a.Op, Err: pair.Why(d.letVMGo(ctx))})
+		d.post(pair.VMGone{Op: a.Op, Err: pair.Why(d.letQEMUGo(ctx))})
 		return
 	}
-	had := d.vm.Load()
+	had := d.qemu.Load()
 	if had != nil {
 		d.watchers.Go(func() { d.reportStuckDeath(ctx, had) })
 	}
@@ -449,12 +472,12 @@ func (d *Driver) endVM(a pair.EndVM) {
 	d.post(pair.VMGone{Op: a.Op, Err: pair.Why(err)})
 }
 
-// stuckDeathPoll is the time between two looks at a QEMU that was killed and is still there.
+// stuckDeathPoll is the time between two checks of a QEMU that was killed and still exists.
 const stuckDeathPoll = 200 * time.Millisecond
 
 // reportStuckDeath reports the death of a killed QEMU as soon as its main thread has ended. A
 // thread that waits for a hung disk keeps the process from ending, but no colod adopts it any more.
-func (d *Driver) reportStuckDeath(ctx context.Context, h *vmHandle) {
+func (d *Driver) reportStuckDeath(ctx context.Context, h *qemuHandle) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -468,14 +491,15 @@ func (d *Driver) reportStuckDeath(ctx context.Context, h *vmHandle) {
 	}
 }
 
-// letVMGo forgets the VM, which runs on.
-func (d *Driver) letVMGo(ctx context.Context) error {
-	if d.unadopted != 0 { // it runs, and without a note the next launch would end it
+// letQEMUGo releases QEMU, which keeps running without colod.
+func (d *Driver) letQEMUGo(ctx context.Context) error {
+	// That QEMU runs, and without a note of its release the next launch would end it.
+	if d.unadopted != 0 {
 		if err := d.adoptLate(ctx); err != nil && !errors.Is(err, qmp.ErrNoVM) {
 			return err
 		}
 	}
-	h := d.vm.Load()
+	h := d.qemu.Load()
 	if h == nil {
 		return nil
 	}
@@ -486,13 +510,14 @@ func (d *Driver) letVMGo(ctx context.Context) error {
 	if d.disks.Replicates() {
 		d.disks.Book.NoteReleased()
 	}
-	d.vm.Store(nil)
+	d.qemu.Store(nil)
 	h.letGo()
 	return nil
 }
 
+// powerDown asks the guest to shut down, by the power button and, where needed, by its agent.
 func (d *Driver) powerDown() {
-	h := d.vm.Load()
+	h := d.qemu.Load()
 	if h == nil {
 		return
 	}
@@ -504,16 +529,19 @@ func (d *Driver) powerDown() {
 	if a := d.Agent(); a != nil {
 		d.watchers.Go(func() {
 			if p := ReadWish(d); p.Phase == restart.Ending && p.Wish.Orderly {
-				_ = a.Shutdown(d.ctx, "powerdown") // only the VM's state shows whether this or the button has worked
-			} else if err := a.ShutDownWindows(d.ctx); err != nil { // the button may have been enough
+				// Only the VM's state shows whether the agent or the button has worked.
+				_ = a.Shutdown(d.ctx, "powerdown")
+			} else if err := a.ShutDownWindows(d.ctx); err != nil {
+				// The button may have been enough.
 				d.log.Debug().Err(err).Msg("the guest agent does not shut the VM down")
 			}
 		})
 	}
 }
 
-// pauseGuest returns "" or why it did not work. A protected VM has no commit left to wait for.
-func (h *vmHandle) pauseGuest(ctx context.Context, disks *storage.Disks, isProtected bool) string {
+// pauseVM pauses the VM, and returns why that has failed, or "". It first waits until the overlays
+// of a takeover are committed. A protected VM has no such commit left.
+func (h *qemuHandle) pauseVM(ctx context.Context, disks *storage.Disks, isProtected bool) string {
 	if q, err := h.running().QMP(); err == nil && !isProtected && disks.Replicates() {
 		ctx, cancel := context.WithTimeout(ctx, freeTimeout)
 		defer cancel()
@@ -521,50 +549,53 @@ func (h *vmHandle) pauseGuest(ctx context.Context, disks *storage.Disks, isProte
 			return fmt.Sprintf("%v; try again later", err)
 		}
 	}
-	return h.tell(ctx, "pause the VM", platform.VM.Stop)
+	return h.runCommand(ctx, "pause the VM", platform.VM.Stop)
 }
 
-// resumeGuest returns "" or why it did not work. A guest that is paused at a disk error repeats its
-// request first, which may fail again.
-func (h *vmHandle) resumeGuest(ctx context.Context) string {
-	return h.tell(ctx, "resume the VM", func(vm platform.VM, ctx context.Context) error {
+// resumeVM resumes the VM, and returns why that has failed, or "". A VM that was paused by a disk
+// error first repeats its request, which may fail again.
+func (h *qemuHandle) resumeVM(ctx context.Context) string {
+	return h.runCommand(ctx, "resume the VM", func(qemu platform.VM, ctx context.Context) error {
 		const atDiskError, repeatWait = "io-error", 500 * time.Millisecond
-		before, _ := vm.QueryStatus(ctx) // Cont reports a QEMU that does not answer
-		if err := vm.Cont(ctx); err != nil || before.Status != atDiskError {
+		before, _ := qemu.QueryStatus(ctx) // Cont reports a QEMU that does not answer
+		if err := qemu.Cont(ctx); err != nil || before.Status != atDiskError {
 			return err
 		}
 		time.Sleep(repeatWait)
-		if now, _ := vm.QueryStatus(ctx); now.Status == atDiskError {
+		if now, _ := qemu.QueryStatus(ctx); now.Status == atDiskError {
 			return errors.New("its disk has failed again; colod status says what is needed")
 		}
 		return nil
 	})
 }
 
-// freeing is one attempt to have the VM leave COLO.
+// freeing is one attempt to free QEMU: to make it leave COLO, so that it no longer waits for the
+// other host.
 type freeing struct {
-	id        uint64 // of the VM
+	id        uint64 // the pair machine's number for the QEMU
 	session   *protection
-	secondary bool          // it was the secondary's VM
-	done      chan struct{} // closed at its end, before the machine is told
-	err       error         // of it
-	saved     chan struct{} // closed when the disks survive a power cut, or at its end
-	isSaved   bool          // the former
+	secondary bool          // the QEMU was the secondary
+	done      chan struct{} // closed when the attempt ends, before the pair machine is told
+	err       error         // the result of the attempt
+	saved     chan struct{} // closed when the disks would survive a power cut, or with done
+	isSaved   bool          // saved was closed because the disks would survive a power cut
 }
 
-// free is called on the loop.
+// free has the worker make QEMU leave COLO, and posts pair.VMFreed. It is called on the loop.
 func (d *Driver) free(a pair.FreeVM) {
 	f := &freeing{session: d.Sessions.present, secondary: d.loop.machine.Role() == pair.Secondary}
 	f.done, f.saved = make(chan struct{}), make(chan struct{})
-	if h := d.vm.Load(); h != nil {
+	if h := d.qemu.Load(); h != nil {
 		f.id = h.id
 	}
-	if was := d.loop.freed; a.Again && was != nil && was.id == f.id { // this node may have become the primary meanwhile
+	// A repeated attempt keeps the session and role of the first, because this host may have become
+	// the primary meanwhile.
+	if was := d.loop.freed; a.Again && was != nil && was.id == f.id {
 		f.session, f.secondary = was.session, was.secondary
 	}
 	d.loop.freed = f
-	d.workers.vm.do(func() {
-		f.err = d.freeVM(f.session, f.secondary, func() { f.isSaved = true; close(f.saved) })
+	d.workers.qemu.do(func() {
+		f.err = d.freeQEMU(f.session, f.secondary, func() { f.isSaved = true; close(f.saved) })
 		if !f.isSaved {
 			close(f.saved)
 		}
@@ -572,16 +603,19 @@ func (d *Driver) free(a pair.FreeVM) {
 		lost := errors.Is(f.err, qmp.ErrNoVM) || errors.Is(f.err, qmp.ErrGuestEnded)
 		d.post(pair.VMFreed{Op: a.Op, Err: pair.Why(f.err), Lost: lost})
 	})
-	d.workers.vm.do(func() { // behind it: nobody waits for that
-		d.vm.Load().forgetCOLO(d.log)
+	// The cleanup is a job of its own, so that the result does not wait for it.
+	d.workers.qemu.do(func() {
+		d.qemu.Load().forgetCOLO(d.log)
 		d.disks.AfterFree(d.turn())
-		if h := d.vm.Load(); h != nil && f.secondary {
+		if h := d.qemu.Load(); h != nil && f.secondary {
 			d.backups.Release(h.agent)
 		}
 	})
 }
 
-func (d *Driver) freeVM(s *protection, secondary bool, saved func()) error {
+// freeQEMU makes QEMU leave COLO. For a secondary, that is the takeover. It calls saved as soon as
+// the disks would survive a power cut.
+func (d *Driver) freeQEMU(s *protection, secondary bool, saved func()) error {
 	ctx, cancel := context.WithTimeout(context.Background(), freeTimeout)
 	defer cancel()
 	if d.unadopted != 0 {
@@ -589,12 +623,12 @@ func (d *Driver) freeVM(s *protection, secondary bool, saved func()) error {
 			return err
 		}
 	}
-	h := d.vm.Load()
+	h := d.qemu.Load()
 	if h == nil {
 		return qmp.ErrNoVM
 	}
 	if d.isUnchecked && s == nil {
-		if err := d.checkWhole(ctx, h); err != nil {
+		if err := d.checkIntact(ctx, h); err != nil {
 			return err
 		}
 	}
@@ -608,7 +642,8 @@ func (d *Driver) freeVM(s *protection, secondary bool, saved func()) error {
 			return err
 		}
 	}
-	// The overlays take as long as the disk needs, and that time is not held against QEMU.
+	// Saving the overlays takes as long as the disk needs, so QEMU's timeout starts again
+	// afterwards.
 	if err := d.disks.BeforeFree(context.Background(), d.turn(), disks); err != nil {
 		return err
 	}
@@ -632,11 +667,11 @@ func (d *Driver) freeVM(s *protection, secondary bool, saved func()) error {
 	if n == 0 {
 		return nil
 	}
-	// The last checkpoint arrived as a whole: this guest is what the primary
-	// was then. Its data path has to know before it speaks.
+	// The last checkpoint arrived completely, so this copy has the state that the primary had then.
+	// The data path has to know that before it releases output.
 	at := resumed
 	if n == 1 && ran.After(toldAt) {
-		at = ran // it ran already when it was freed
+		at = ran // the VM had resumed before QEMU was freed
 	}
 	d.log.Info().Msg("the last checkpoint arrived completely: the VM continues from it")
 	d.data.SecondaryStopped(at)
@@ -644,61 +679,67 @@ func (d *Driver) freeVM(s *protection, secondary bool, saved func()) error {
 	return nil
 }
 
-// trigger is called on the loop.
+// trigger asks QEMU for a checkpoint. It posts pair.Triggered only if that fails. If QEMU's worker
+// is idle and the trigger was primed, the trigger is sent without the worker. It is called on the
+// loop.
 func (d *Driver) trigger(a pair.Trigger) {
 	s := d.Sessions.present
 	if s != nil && !s.admitTrigger(a.N) {
 		return
 	}
-	h := d.vm.Load()
+	h := d.qemu.Load()
 	done := func(err error) {
 		if err != nil {
 			if h != nil {
 				h.paused.end()
 			}
-			d.checkpoint.open()
+			d.barrier.open()
 			d.post(pair.Triggered{N: a.N, Err: pair.Why(err)})
 		}
 	}
 	if h != nil {
-		h.paused.begin(time.Now()) // QEMU drops keys from its decision to pause on, and tells of it later
+		// QEMU drops keys as soon as it decides to pause, and reports the pause only later.
+		h.paused.begin(time.Now())
 	}
-	if h != nil && s != nil && d.workers.vm.doIfIdle(func() { d.checkpoint.close(s.Ctx) }) && h.FireCheckpoint(done) {
+	if h != nil && s != nil && d.workers.qemu.doIfIdle(func() { d.barrier.close(s.Ctx) }) && h.FireCheckpoint(done) {
 		return
 	}
-	d.workers.vm.do(func() {
-		h := d.vm.Load()
+	d.workers.qemu.do(func() {
+		h := d.qemu.Load()
 		if h == nil || s == nil {
 			done(errors.New("there is no QEMU"))
 			return
 		}
 		ctx, cancel := context.WithTimeout(s.Ctx, min(triggerTimeout, d.Config().Checkpoint.Timeout.D()))
 		defer cancel()
-		d.checkpoint.close(s.Ctx)
+		d.barrier.close(s.Ctx)
 		done(h.TriggerCheckpoint(ctx))
 	})
 }
 
-// copyGuest is called on the loop.
-func (d *Driver) copyGuest(a pair.Copy) {
+// copyVM copies the VM to a new secondary when it is the copy's turn, and posts pair.Copied. It is
+// called on the loop.
+func (d *Driver) copyVM(a pair.Copy) {
 	s := d.Sessions.named(a.Session)
 	job := func() {
 		ev := pair.Copied{Session: a.Session}
-		if h := d.vm.Load(); h != nil {
+		if h := d.qemu.Load(); h != nil {
 			ev.Memory = h.size().Memory
 		}
 		err := d.startColo(s)
 		ev.Err, ev.Permanent = pair.Why(err), errors.Is(err, qmp.ErrColoBroken)
 		d.post(ev)
 	}
-	awaitLink(d, s, func() { d.workers.vm.do(job) })
+	awaitLink(d, s, func() { d.workers.qemu.do(job) })
 }
 
-// copyLimit is longer than any copy takes. The pair's machine ends one that comes no further.
+// copyLimit is longer than any copy takes. The pair machine ends a copy that makes no progress.
 const copyLimit = 30 * 24 * time.Hour
 
+// startColo copies the disks and then the memory to the secondary. When it returns without an
+// error, both copies run.
 func (d *Driver) startColo(s *protection) error {
-	h := d.vm.Load()
+	h := d.qemu.Load()
 	if s == nil || h == nil {
 		return errors.New("the session is over")
 	}
@@ -724,13 +765,14 @@ func (d *Driver) startColo(s *protection) error {
 	began := time.Now()
 	h.colo.Store(true)
 	s.copying.Store(true)
-	if vm, ok := h.VM.(platform.PauseBounder); ok {
-		vm.SetMaxPause(d.Config().Checkpoint.MaxPause.D())
+	if qemu, ok := h.VM.(platform.PauseBounder); ok {
+		qemu.SetMaxPause(d.Config().Checkpoint.MaxPause.D())
 	}
 	resumed, err := d.memory.Copy(ctx, h.run, s.Sock(d.dir), d.log)
 	if err == nil {
-		// The machine takes the next RESUME for that of the arming checkpoint, so this one has to be there before.
-		err = h.told(ctx, resumed)
+		// The pair machine takes the next RESUME for that of the arming checkpoint, so the copy's
+		// own RESUME has to reach it first.
+		err = h.awaitResumePosted(ctx, resumed)
 	}
 	if err != nil {
 		h.colo.Store(false)

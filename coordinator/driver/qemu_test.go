@@ -7,17 +7,18 @@ import (
 	"colod/coordinator/platform"
 )
 
-// endingVM is a VM that has died, and whose process is gone when exited is closed.
-type endingVM struct {
+// endingQEMU is a QEMU that has died, and whose process is gone when exited is closed.
+type endingQEMU struct {
 	platform.VM
 	exited chan struct{}
 }
 
-func (v *endingVM) Exited() <-chan struct{} { return v.exited }
+func (v *endingQEMU) Exited() <-chan struct{} { return v.exited }
 
-// TestLastWriteOfAnEndingVM: what QEMU writes after its VM has died is no change by somebody else.
+// TestLastWriteOfAnEndingVM: what QEMU writes between its death and the end of its process does not
+// count as a change by another program.
 func TestLastWriteOfAnEndingVM(t *testing.T) {
-	h := &vmHandle{VM: &endingVM{exited: make(chan struct{})}, quit: make(chan struct{})}
+	h := &qemuHandle{VM: &endingQEMU{exited: make(chan struct{})}, quit: make(chan struct{})}
 	left := make(chan struct{})
 	go h.afterLastWrite(func() { close(left) })
 	select {
@@ -25,7 +26,7 @@ func TestLastWriteOfAnEndingVM(t *testing.T) {
 		t.Error("the images are noted while QEMU may write them")
 	case <-time.After(50 * time.Millisecond):
 	}
-	close(h.VM.(*endingVM).exited)
+	close(h.VM.(*endingQEMU).exited)
 	select {
 	case <-left:
 	case <-time.After(10 * time.Second):
