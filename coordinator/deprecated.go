@@ -11,6 +11,8 @@ import (
 	"colod/coordinator/platform"
 )
 
+// This file keeps released names compiling whose definitions have moved to other packages.
+
 // AdoptAnswer is the former name of [api.AdoptAnswer].
 //
 // Deprecated: Use [api.AdoptAnswer].
@@ -216,7 +218,7 @@ type Host = host.Host
 // Deprecated: Use [api.ErrUnreachable].
 var ErrUnreachable = api.ErrUnreachable
 
-// NewHost returns the platform of the node with this configuration.
+// NewHost returns the platform of the host with this configuration.
 //
 // Deprecated: Use [host.NewHost].
 func NewHost(cfg *config.Config) *Host { return host.NewHost(cfg) }
@@ -236,33 +238,33 @@ type Client struct{ *api.Client }
 // Deprecated: Use [api.NewClient].
 func NewClient(socket string) *Client { return &Client{api.NewClient(socket)} }
 
-// Record writes a recording of a guest with one network card to w.
+// Record writes a recording of a VM with one network card to w.
 //
 // Deprecated: Use [api.Client.Record].
 func (c *Client) Record(ctx context.Context, pair string, length time.Duration, w io.Writer) (int64, error) {
 	return c.Client.Record(ctx, pair, "", length, w)
 }
 
-// BeginTrial creates the guest of a trial on this node and another one.
+// BeginTrial creates the VM of a trial on this host and on a second host.
 //
 // Deprecated: Use Begin of [Node.Trial].
 func (n *Node) BeginTrial(ctx context.Context, req api.TrialRequest, files io.Reader) (*api.Trial, error) {
 	return n.Trial().Begin(ctx, req, files)
 }
 
-// LookAtTrial returns the state of the trial's guest and renews its lease.
+// LookAtTrial returns the state of the trial's VM and renews its lease.
 //
 // Deprecated: Use Look of [Node.Trial].
 func (n *Node) LookAtTrial(ctx context.Context, req api.TrialLook) (*api.Trial, error) {
 	return n.Trial().Look(ctx, req)
 }
 
-// KillTrial kills the primary of the trial's guest.
+// KillTrial kills the primary of the trial's VM.
 //
 // Deprecated: Use Kill of [Node.Trial].
 func (n *Node) KillTrial(ctx context.Context) error { return n.Trial().Kill(ctx) }
 
-// EndTrial removes the trial's guest from both nodes.
+// EndTrial removes the trial's VM from both hosts.
 //
 // Deprecated: Use End of [Node.Trial].
 func (n *Node) EndTrial(ctx context.Context) error { return n.Trial().End(ctx) }

@@ -38,48 +38,56 @@ import (
 	"colod/internal/vmid"
 )
 
-// Options of a node.
+// This file has the daemon's start, its end and its status. A Node owns what a host has once: the
+// listener, the links to the other hosts, the client of the witness and the API server. Each VM has
+// a driver of its own, which the roster keeps. The files node_*.go have the Node's other jobs.
+
+// Options configure a [Node].
 type Options struct {
 	Config   *config.Config
 	Version  string
 	Log      zerolog.Logger
-	Platform platform.Platform // nil: the host's
-	Arbiter  arbiter.Arbiter   // nil: the one that the configuration names
-	// WithGuests ends the guests too when the node is stopped.
+	Platform platform.Platform // nil: the real host
+	Arbiter  arbiter.Arbiter   // nil: the witness that the configuration names
+	// WithGuests also shuts the VMs down when the daemon is stopped.
 	WithGuests bool
 	// Heartbeats is the command of a process that exchanges the heartbeats (see
 	// heartbeat.ProcessMain); empty: a thread of this process does.
 	Heartbeats []string
-	// Program is colod's own file, with which the node runs commands for the page and for other hosts; "": it runs none.
+	// Program is the path of colod's executable. The daemon uses it to run commands for the web
+	// page and for other hosts. If it is empty, the daemon runs no commands.
 	Program string
-	// HostEnds is asked when the node is stopped by a signal: does the host end with it? nil: never.
+	// HostEnds reports whether the host is shutting down. It is called when a signal stops the
+	// daemon. If it is nil, the host never counts as shutting down.
 	HostEnds func(context.Context) bool
-	// Notify is told of the service's state in systemd's words; may be nil.
+	// Notify receives the service's state in the format of sd_notify(3). It may be nil.
 	Notify func(state string)
 }
 
-// Node is one colod.
+// Node is the daemon of one host.
 type Node struct {
-	opt   Options
-	cfg   *config.Config // as colod was started with, with the site's settings; see roster.Applied
+	opt Options
+	// cfg is the configuration with which colod was started, including the site's settings.
+	// roster.Applied returns the current configuration.
+	cfg   *config.Config
 	log   zerolog.Logger
 	start time.Time
 	boot  uint64
 
-	roster *roster.Roster // which pairs run here, and with which settings
+	roster *roster.Roster // which VMs this host serves, and with which settings
 
 	id       *certs.Identity
 	badFiles atomic.Pointer[error] // why the files of id cannot be used; nil if they can
 	arb      arbiter.Arbiter
 	listener *peer.Listener
-	server   *server.Server // what people and programs look at
+	server   *server.Server // the API and the web page
 
-	ctx    context.Context // ends with the node
+	ctx    context.Context // ends with the daemon
 	cancel context.CancelFunc
-	work   sync.WaitGroup // goroutines of the node itself
+	work   sync.WaitGroup // the daemon's goroutines that belong to no VM
 
 	sup   *supervise.Supervisor
-	hb    *heartbeat.Service // nil: only the ctl connections tell who is there
+	hb    *heartbeat.Service // nil: only the ctl connections show which hosts are alive
 	facts atomic.Pointer[platform.HostFacts]
 	audit *audit.Log
 
@@ -87,36 +95,38 @@ type Node struct {
 	fencing  fencing.Gate
 	link     sharedLink
 
-	fallbacks *fallback.Set // of the host; in ctx
+	fallbacks *fallback.Set // the host's fallbacks; ctx carries the set too
 
-	mu      sync.RWMutex
-	others  map[string]*other    // the other nodes, by name
-	beating map[string]bool      // those whose heartbeats come
-	told    map[string]time.Time // refusals, when they were told
-	started bool                 // links are started as they are made
-	closed  bool                 // nothing new is taken
+	mu        sync.RWMutex
+	others    map[string]*otherHost // the other hosts, by name
+	beating   map[string]bool       // the hosts whose heartbeats arrive
+	refusedAt map[string]time.Time  // when each refusal was last logged
+	started   bool                  // a new link is started at once
+	closed    bool                  // no new link is made
 
 	trial    *trial.Node
-	notifier atomic.Pointer[notify.Notifier] // nil: nobody gets messages
-	unwatch  []func()                        // end the supervision of the notifier's ways
+	notifier atomic.Pointer[notify.Notifier] // nil: no messages are sent
+	unwatch  []func()                        // end the checks of the notifier's channels
 
-	changed  chan struct{} // a pair's state did
-	strange  chan struct{} // somebody unknown has knocked
-	met      chan struct{} // another node is up
-	forgot   chan struct{} // a link has ended for good
-	quit     chan bool     // asks Run to end, with the guests or without
-	quitOnce sync.Once
+	changed     chan struct{} // a VM's state has changed
+	unknownHost chan struct{} // a connection was refused, perhaps of a new host
+	met         chan struct{} // another host has connected
+	forgot      chan struct{} // the link to a removed host has ended
+	quit        chan bool     // asks Run to end; true also shuts the VMs down
+	quitOnce    sync.Once
 
-	hostEnds  atomic.Pointer[time.Time] // when it was announced
-	reachable atomic.Bool               // guests are to be reachable without colod, whatever that costs
+	hostEnds atomic.Pointer[time.Time] // when the host's shutdown was announced
+	// reachable says that the VMs must stay reachable without colod, even if that stalls the
+	// connections that have survived a takeover (see driver.Driver.Close).
+	reachable atomic.Bool
 }
 
-// NewNode prepares a node; Run runs it.
+// NewNode prepares the daemon. [Node.Run] runs it.
 func NewNode(opt Options) (*Node, error) {
 	n := &Node{
 		opt: opt, cfg: opt.Config, log: opt.Log, start: time.Now(),
-		others: map[string]*other{}, beating: map[string]bool{},
-		changed: make(chan struct{}, 1), strange: make(chan struct{}, 1), met: make(chan struct{}, 1), quit: make(chan bool, 1),
+		others: map[string]*otherHost{}, beating: map[string]bool{},
+		changed: make(chan struct{}, 1), unknownHost: make(chan struct{}, 1), met: make(chan struct{}, 1), quit: make(chan bool, 1),
 		forgot: make(chan struct{}, 1),
 	}
 	n.fencing.ListVMs, n.fencing.ReadRecord = n.listVMsOf, n.readRecord
@@ -136,14 +146,14 @@ func NewNode(opt Options) (*Node, error) {
 	return n, nil
 }
 
-// Stop asks Run to end.
+// Stop asks Run to end. withGuests also shuts down the VMs whose primary is on this host.
 func (n *Node) Stop(withGuests bool) {
 	n.quitOnce.Do(func() { n.quit <- withGuests })
 }
 
-// Run runs the node until ctx ends or Stop is called. A guest that runs
-// alone here, or as the speaker, keeps running afterwards, unless the host
-// ends: then it is handed over first.
+// Run runs the daemon until ctx ends or Stop is called. A VM whose primary is on this host keeps
+// running afterwards, whether it was protected or not. If the host is shutting down, such a VM is
+// handed over first.
 func (n *Node) Run(ctx context.Context) error {
 	start := beginStart(n.cfg.RunDir)
 	if !n.awaitStart(ctx, start) {
@@ -168,22 +178,23 @@ func (n *Node) Run(ctx context.Context) error {
 		}
 	case w := <-n.quit:
 		withGuests = withGuests || w
-		n.reachable.Store(true) // somebody means it: this is not systemd's restart
+		n.reachable.Store(true) // a deliberate stop, and not a restart by systemd
 	}
 	n.opt.Notify("STOPPING=1")
-	if withGuests { // their grace periods limit the wait, and may be longer than TimeoutStopSec=
+	// The VMs' grace periods limit the wait, and may be longer than TimeoutStopSec=.
+	if withGuests {
 		n.opt.Notify(fmt.Sprint("EXTEND_TIMEOUT_USEC=", (time.Hour + time.Minute).Microseconds()))
 	}
 	n.log.Info().Bool("with_guests", withGuests).Msg("colod is being stopped")
 	began := time.Now()
-	n.rest(withGuests)
+	n.restDrivers(withGuests)
 	stopWatch()
 	err := n.close()
 	n.log.Info().Dur("took_ms", time.Since(began)).Msg("colod has ended")
 	return err
 }
 
-// open starts everything; what was started is ended by close, also after an error.
+// open starts all parts of the daemon. close ends the parts that were started, also after an error.
 func (n *Node) open() error {
 	var err error
 	if n.id, err = certs.LoadKept(n.cfg.TLS.CA, n.cfg.TLS.Cert, n.cfg.TLS.Key, n.cfg.KeptCertificate("node"), n.cfg.Node); err != nil {
@@ -227,7 +238,7 @@ func (n *Node) open() error {
 	n.openHeartbeats()
 	for i := range n.cfg.Pairs {
 		for _, p := range n.cfg.Pairs[i].Nodes {
-			n.know(p)
+			n.addHost(p)
 		}
 	}
 	n.roster.OpenPairs(n.opt.Platform, n.arb, n.sup)
@@ -238,7 +249,7 @@ func (n *Node) open() error {
 	n.listener.Serve()
 	n.server.Serve()
 	n.roster.Start()
-	go n.timeline.keepAlive() // not waited for: it may hang with the disk
+	go n.timeline.keepAlive() // close does not wait for it, because it may hang with the disk
 	for _, job := range []func(){n.tellFacts, n.timeline.catchUp, n.keepRegistry, n.watchCertificates, func() { n.trial.Keep(n.ctx) }} {
 		n.work.Go(job)
 	}
@@ -264,6 +275,8 @@ func (n *Node) startLinks() {
 	}
 }
 
+// publish passes a VM's event to the API. Unless the event is routine, it also updates the registry
+// and the status that systemd shows.
 func (n *Node) publish(e api.Event, routine bool) {
 	n.server.Publish(e, routine)
 	if routine {
@@ -273,7 +286,7 @@ func (n *Node) publish(e api.Event, routine bool) {
 	n.opt.Notify(fmt.Sprintf("STATUS=VM %s is %s: %s", e.Pair, e.State, e.Reason))
 }
 
-// wakeRegistry has the registry written soon.
+// wakeRegistry makes keepRegistry write the registry soon.
 func (n *Node) wakeRegistry() {
 	select {
 	case n.changed <- struct{}{}:
@@ -281,10 +294,13 @@ func (n *Node) wakeRegistry() {
 	}
 }
 
-// rest brings all pairs to rest. withGuests ends the guests that speak here, too.
-func (n *Node) rest(withGuests bool) {
+// restDrivers prepares all drivers for the end of the daemon. withGuests also shuts down the VMs
+// whose primary is on this host.
+func (n *Node) restDrivers(withGuests bool) {
 	for _, host := range n.peers() {
-		n.loseUnlessAlive(host) // a secondary would end what may be the last copy
+		// If the other host is dead, its loss must be reported first. Otherwise a secondary on this
+		// host would end what may be the VM's last copy.
+		n.loseUnlessAlive(host)
 	}
 	n.timeline.recordStop()
 	n.roster.EndChanges()
@@ -346,19 +362,20 @@ func (n *Node) close() error {
 	return errors.Join(errs...)
 }
 
-// Status is the node's status.
+// Status returns the status of this host and of its VMs.
 func (n *Node) Status() api.NodeStatus {
 	st := api.NodeStatus{Node: n.cfg.Node, Version: n.opt.Version, Since: api.Moment(n.start), Pairs: []api.PairStatus{}, Warnings: slices.Concat(n.roster.Applied().Warnings, n.roster.ListWarnings())}
 	st.Fallbacks = n.fallbacks.List()
 	if n.sup != nil {
 		st.Supervision = n.sup.Status()
 	}
-	st.Pairs = append(append(st.Pairs, statuses(n.Drivers(), n.statusOf)...), n.roster.ListIdleStatuses()...)
+	st.Pairs = append(append(st.Pairs, collectStatuses(n.Drivers(), n.statusOf)...), n.roster.ListIdleStatuses()...)
 	return st
 }
 
-// statuses asks all pairs at the same time, as one that stands still takes as long as it may.
-func statuses(ds []*driver.Driver, of func(*driver.Driver) (api.PairStatus, bool)) []api.PairStatus {
+// collectStatuses queries all drivers at the same time, because each driver that hangs takes its
+// whole timeout. It leaves out a status for which the function of returns false.
+func collectStatuses(ds []*driver.Driver, of func(*driver.Driver) (api.PairStatus, bool)) []api.PairStatus {
 	all, known := make([]api.PairStatus, len(ds)), make([]bool, len(ds))
 	var wg sync.WaitGroup
 	for i, d := range ds {
@@ -374,6 +391,7 @@ func statuses(ds []*driver.Driver, of func(*driver.Driver) (api.PairStatus, bool
 	return kept
 }
 
+// PairStatus returns the status of a VM, and whether this host knows the VM.
 func (n *Node) PairStatus(name string) (api.PairStatus, bool) {
 	d := n.Driver(name)
 	if d != nil {
@@ -387,6 +405,8 @@ func (n *Node) PairStatus(name string) (api.PairStatus, bool) {
 	return api.PairStatus{}, false
 }
 
+// statusOf returns a driver's status, completed with what only the daemon knows: settings, backups,
+// and the links to the other hosts.
 func (n *Node) statusOf(d *driver.Driver) (api.PairStatus, bool) {
 	st, ok := d.Status()
 	st.Identity, st.NewestBackup = n.roster.VMIdentity(st.Pair), n.timeline.findNewestBackup(&st)

@@ -16,11 +16,16 @@ import (
 	"colod/proxy"
 )
 
-// handshakeTimeout bounds TLS and greeting of an incoming connection.
+// This file accepts the connections of other hosts. Package peer sorts them by class, and calls one
+// of the handle functions here. These authenticate the other host, and pass the connection on to
+// the host's link, a VM's driver or the API server.
+
+// handshakeTimeout limits the TLS handshake and the greeting of a connection.
 const handshakeTimeout = 10 * time.Second
 
-// secure makes TLS of an accepted connection and returns the peer's name.
-func (n *Node) secure(ctx context.Context, raw net.Conn) (*tls.Conn, string, error) {
+// acceptTLS runs the TLS handshake on an accepted connection, and returns the name of the host that
+// has connected. It closes the connection after an error.
+func (n *Node) acceptTLS(ctx context.Context, raw net.Conn) (*tls.Conn, string, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	conn := tls.Server(raw, n.id.Server(n.peers()))
@@ -37,25 +42,26 @@ func (n *Node) secure(ctx context.Context, raw net.Conn) (*tls.Conn, string, err
 	return conn, name, nil
 }
 
-// refusedAgain is how long the same refusal is not told again.
+// refusedAgain is the time after which the same refusal is logged again.
 const refusedAgain = 30 * time.Second
 
-func (n *Node) refused(class peer.Class, raw net.Conn, err error) {
-	// A node that is not known yet may be in the registry.
+// noteRefusal logs a refused connection, unless the same refusal was logged recently.
+func (n *Node) noteRefusal(class peer.Class, raw net.Conn, err error) {
+	// The connection may come from a new host, which the registry already lists.
 	select {
-	case n.strange <- struct{}{}:
+	case n.unknownHost <- struct{}{}:
 	default:
 	}
 	host, _, _ := net.SplitHostPort(raw.RemoteAddr().String())
 	key := fmt.Sprint(class, host, err)
 	n.mu.Lock()
-	last := n.told[key]
-	if n.told == nil || len(n.told) > 1000 {
-		n.told = map[string]time.Time{}
+	last := n.refusedAt[key]
+	if n.refusedAt == nil || len(n.refusedAt) > 1000 {
+		n.refusedAt = map[string]time.Time{}
 	}
 	fresh := time.Since(last) > refusedAgain
 	if fresh {
-		n.told[key] = time.Now()
+		n.refusedAt[key] = time.Now()
 	}
 	n.mu.Unlock()
 	if !fresh {
@@ -64,7 +70,7 @@ func (n *Node) refused(class peer.Class, raw net.Conn, err error) {
 	n.log.Warn().Err(err).Stringer("class", class).Stringer("from", raw.RemoteAddr()).Msg("connection refused")
 }
 
-// isNode reports whether one of the other nodes has this IP address.
+// isNode reports whether one of the other hosts has this IP address.
 func (n *Node) isNode(addr net.Addr) bool {
 	host, _, _ := net.SplitHostPort(addr.String())
 	n.mu.RLock()
@@ -77,12 +83,12 @@ func (n *Node) isNode(addr net.Addr) bool {
 	return false
 }
 
-// nodeAt is the node that has this IP address, or nil if none or several have it.
-func (n *Node) nodeAt(addr net.Addr) *other {
+// nodeAt returns the host that has this IP address, or nil if none or several have it.
+func (n *Node) nodeAt(addr net.Addr) *otherHost {
 	host, _, _ := net.SplitHostPort(addr.String())
 	n.mu.RLock()
 	defer n.mu.RUnlock()
-	var found *other
+	var found *otherHost
 	for _, o := range n.others {
 		if !slices.ContainsFunc(o.node.Addresses(), func(a string) bool { h, _, _ := net.SplitHostPort(a); return h == host }) {
 			continue
@@ -95,23 +101,25 @@ func (n *Node) nodeAt(addr net.Addr) *other {
 	return found
 }
 
+// handleCtl accepts a control connection, which carries the messages between two hosts.
 func (n *Node) handleCtl(ctx context.Context, raw net.Conn, _ bool) {
-	conn, name, err := n.secure(ctx, raw)
+	conn, name, err := n.acceptTLS(ctx, raw)
 	if err != nil {
-		n.refused(peer.ClassCtl, raw, err)
+		n.noteRefusal(peer.ClassCtl, raw, err)
 		if o := n.nodeAt(raw.RemoteAddr()); o != nil {
 			o.link.Refused(err)
 		}
 		return
 	}
 	o := n.otherNode(name)
-	if o == nil { // forgotten between the handshake and here
+	if o == nil { // the host was removed since the handshake
 		raw.Close()
 		return
 	}
 	o.link.Accept(conn)
 }
 
+// handleNet accepts the connection between the two data paths of a VM.
 func (n *Node) handleNet(ctx context.Context, raw net.Conn, _ bool) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
@@ -125,27 +133,29 @@ func (n *Node) handleNet(ctx context.Context, raw net.Conn, _ bool) {
 		return d.Sessions.ExpectLink(h)
 	})
 	if err != nil {
-		n.refused(peer.ClassNet, raw, certs.Explain(err))
+		n.noteRefusal(peer.ClassNet, raw, certs.Explain(err))
 		return
 	}
 	if err := d.AcceptLink(link, raw, number); err != nil {
 		link.Close()
-		n.refused(peer.ClassNet, raw, err)
+		n.noteRefusal(peer.ClassNet, raw, err)
 	}
 }
 
+// handleState accepts the connection that carries a VM's state to its secondary.
 func (n *Node) handleState(ctx context.Context, raw net.Conn, plain bool) {
 	if err := n.takeState(ctx, raw, plain); err != nil {
-		n.refused(peer.ClassState, raw, err)
+		n.noteRefusal(peer.ClassState, raw, err)
 		raw.Close()
 	}
 }
 
-// receiveStream secures a connection of class state or disk, unless it is plain, and reads its greeting.
+// receiveStream reads the greeting of a connection of class state or disk. Unless the connection is
+// plain, it runs the TLS handshake first.
 func (n *Node) receiveStream(ctx context.Context, raw net.Conn, plain bool) (in *session.Stream, err error) {
 	in = &session.Stream{Conn: raw, Raw: raw, Plain: plain}
 	if !plain {
-		if in.Conn, in.From, err = n.secure(ctx, netconn.Gather(raw)); err != nil {
+		if in.Conn, in.From, err = n.acceptTLS(ctx, netconn.Gather(raw)); err != nil {
 			return nil, err
 		}
 	}
@@ -171,9 +181,10 @@ func (n *Node) takeState(ctx context.Context, raw net.Conn, plain bool) error {
 	return d.Sessions.AcceptState(ctx, in)
 }
 
+// handleDisk accepts the connection that carries a VM's disk writes to its secondary.
 func (n *Node) handleDisk(ctx context.Context, raw net.Conn, plain bool) {
 	if err := n.takeDisk(ctx, raw, plain); err != nil {
-		n.refused(peer.ClassDisk, raw, err)
+		n.noteRefusal(peer.ClassDisk, raw, err)
 		raw.Close()
 	}
 }
@@ -190,17 +201,19 @@ func (n *Node) takeDisk(ctx context.Context, raw net.Conn, plain bool) error {
 	return d.Sessions.AcceptDisk(ctx, in)
 }
 
+// handleAPI accepts a connection on which another host sends requests to this host's API.
 func (n *Node) handleAPI(ctx context.Context, raw net.Conn, _ bool) {
-	conn, name, err := n.secure(ctx, raw)
+	conn, name, err := n.acceptTLS(ctx, raw)
 	if err != nil {
-		n.refused(peer.ClassAPI, raw, err)
+		n.noteRefusal(peer.ClassAPI, raw, err)
 		return
 	}
-	n.link.bulk.Admit(raw) // backups and CD images; short answers stay below its limits
+	// Pace backups and CD images. Short answers stay below the pacer's limits.
+	n.link.bulk.Admit(raw)
 	n.server.AnswerNode(conn, name)
 }
 
-// DialAPI makes a connection to another node on which it answers requests of the API.
+// DialAPI connects to another host, which answers requests of the API on that connection.
 func (n *Node) DialAPI(ctx context.Context, node string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()

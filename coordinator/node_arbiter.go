@@ -23,12 +23,16 @@ import (
 	"colod/internal/site/witnessaddr"
 )
 
-// keptArbiter is the file of state_dir with the identity of the arbiter. A directory of records may be there too, under the name arbiter.
+// This file opens the client of the witness, and checks regularly that the witness would accept a
+// takeover. Go names and the configuration call the witness "arbiter".
+
+// keptArbiter is the file in state_dir that holds the witness's identity. It is not called
+// "arbiter", because state_dir may have a directory of ownership records with that name.
 const keptArbiter = "arbiter.id"
 
-// openArbiter opens the arbiter of the configuration. An etcd that is away is
-// no error: guests that run here are adopted meanwhile, and who may speak is
-// read as soon as it is back.
+// openArbiter opens the witness that the configuration names. An unreachable etcd is no error. The
+// daemon adopts the VMs that run on this host meanwhile, and reads their ownership records as soon
+// as etcd is back.
 func openArbiter(ctx context.Context, cfg *config.Config, log zerolog.Logger, doubt func(error)) (arbiter.Arbiter, error) {
 	kept := repairKept(cfg, log)
 	if f := cfg.Arbiter.File; f != nil {
@@ -47,9 +51,10 @@ func openArbiter(ctx context.Context, cfg *config.Config, log zerolog.Logger, do
 	return nil, errors.New("the configuration names no witness (arbiter section)")
 }
 
-// repairKept returns the file with the arbiter's identity. The saved ownership records name their
-// arbiter too, so they replace a file that is damaged, or from before colod witness accept. A missing
-// file stays so, because removing it is the way to another arbiter.
+// repairKept returns the file with the witness's identity, and repairs it if necessary. The saved
+// ownership records name their witness too. That identity replaces a damaged file, or a file from
+// before colod witness accept. A missing file is not restored, because an administrator removes the
+// file to change to another witness.
 func repairKept(cfg *config.Config, log zerolog.Logger) arbiter.Kept {
 	path := filepath.Join(cfg.StateDir, keptArbiter)
 	kept := arbiter.Kept(path)
@@ -62,7 +67,8 @@ func repairKept(cfg *config.Config, log zerolog.Logger) arbiter.Kept {
 		was = ""
 	}
 	id := was
-	notes, _ := driver.ListSavedRecords(cfg.StateDir) // without any, the hosts still compare their arbiters
+	// Without saved records, the hosts still compare their witnesses with each other.
+	notes, _ := driver.ListSavedRecords(cfg.StateDir)
 	for _, note := range notes {
 		isHeir := witness.IsSameLineage(id, note.Arbiter) && witness.RankInLineage(note.Arbiter) > witness.RankInLineage(id)
 		if isHeir || id == "" && slices.ContainsFunc(cfg.Pairs, func(p config.Pair) bool { return p.Name == note.Record.Pair }) {
@@ -93,13 +99,15 @@ func (n guardedNode) CheckWitness(ctx context.Context) error {
 	if err := n.arb.Ready(ctx, n.PairNames()...); err != nil {
 		return err
 	}
-	return n.strangers()
+	return n.checkSameWitness()
 }
 
-// doubtArbiter lets any request that has failed count for the witness's verdict, until a check succeeds.
+// doubtArbiter makes any failed request to the witness count for the witness's verdict, until a
+// check succeeds.
 func (n *Node) doubtArbiter(err error) { n.sup.Recheck(supervise.PartArbiter, err) }
 
-// superviseArbiter watches whether a takeover would find the arbiter ready, and those of its parts that can fail unseen.
+// superviseArbiter checks regularly that the witness is ready for a takeover. It also checks those
+// parts of the witness that could fail unnoticed.
 func (n *Node) superviseArbiter() {
 	limit := n.cfg.Arbiter.Limit()
 	var firstFailure time.Time // of the checks that have failed in a row
@@ -131,8 +139,9 @@ func (n *Node) superviseArbiter() {
 	}
 }
 
-// strangers says which other nodes use another arbiter: with them no guest can be protected.
-func (n *Node) strangers() error {
+// checkSameWitness returns an error that names the hosts that use another witness. No VM can be
+// protected together with such a host.
+func (n *Node) checkSameWitness() error {
 	var names []string
 	for _, d := range n.Drivers() {
 		names = append(names, d.Strangers()...)

@@ -16,20 +16,20 @@ import (
 	"colod/internal/certs"
 )
 
-// certificatesEvery is how often the files of the node's identity are read;
-// SIGHUP makes it at once.
+// This file reloads the host's certificates while the daemon runs, and warns before they expire.
+
+// certificatesEvery is how often the host's certificate files are read. After SIGHUP they are read
+// at once.
 const certificatesEvery = 10 * time.Second
 
-// soonExpired is how long before the end of the certificate it is told, and
-// how often.
+// A warning is logged from soonExpired before a certificate expires, and repeated every tellExpiry.
 const (
 	soonExpired = 30 * 24 * time.Hour
 	tellExpiry  = 24 * time.Hour
 )
 
-// watchCertificates reads the node's identity again when its files have
-// changed. Connections that exist go on; new ones are made and accepted with
-// what the files hold.
+// watchCertificates reloads the host's certificates when their files have changed. Existing
+// connections continue, and new connections use the new certificates.
 func (n *Node) watchCertificates() {
 	var requests sync.WaitGroup
 	defer requests.Wait()
@@ -92,8 +92,9 @@ func (n *Node) watchCertificates() {
 // renewalTrigger is the file of run_dir that colod-cert-renew.path waits for.
 const renewalTrigger = "renew-certificates"
 
-// relayRenewalRequests has systemd start the renewal when colod cert renew on another host asks for
-// it. The daemon can read neither the authorities' keys nor write its certificates.
+// relayRenewalRequests makes systemd start the renewal when colod cert renew on another host asks
+// for it. The daemon cannot renew by itself, because it may neither read the authorities' keys nor
+// write its certificates.
 func (n *Node) relayRenewalRequests() {
 	a, ok := n.arb.(*etcd.Arbiter)
 	if !ok {
@@ -102,7 +103,8 @@ func (n *Node) relayRenewalRequests() {
 	var relayed int64
 	for n.pause(certificatesEvery) {
 		request, err := a.ReadRenewalRequest(n.ctx, n.cfg.Node)
-		if err != nil || request == 0 || request == relayed { // the supervision reports an etcd that is away
+		// The supervision reports an unreachable etcd.
+		if err != nil || request == 0 || request == relayed {
 			continue
 		}
 		relayed = request
@@ -112,7 +114,8 @@ func (n *Node) relayRenewalRequests() {
 	}
 }
 
-// ArbiterCertificates are the ends of the certificates that the arbiter's members show, by their addresses.
+// ArbiterCertificates returns when the certificates of the witness's members expire, by the
+// members' addresses.
 func (n *Node) ArbiterCertificates() map[string]time.Time {
 	if a, ok := n.arb.(arbiter.Certified); ok {
 		return a.CertificateEnds()
@@ -120,8 +123,8 @@ func (n *Node) ArbiterCertificates() map[string]time.Time {
 	return nil
 }
 
-// checkCertificate says what will keep this node from the others: files that cannot be used, or a certificate that
-// ends soon.
+// checkCertificate returns what will keep this host from connecting to the others: a certificate
+// that is not valid yet or expires soon, or files that cannot be used.
 func (n *Node) checkCertificate(context.Context) error {
 	leaf := n.id.Now().Cert.Leaf
 	if why := certs.NotYet(leaf); why != "" {
@@ -141,12 +144,12 @@ func (n *Node) checkCertificate(context.Context) error {
 // files are replaced one after the other, so a reading in between finds a
 // certificate without its key. Only SIGHUP says that they are complete.
 type certErrors struct {
-	last   string // of the last reading
-	logged string // since the last reading without an error
+	last   string // the error of the last reading
+	logged string // the last error that was logged since a successful reading
 }
 
-// report is called after each reading. An error is logged at once if the
-// reading was asked for, otherwise once, when a second reading confirms it.
+// report is called after each reading, and reports whether to log err. If the reading was asked
+// for, an error is logged at once. Otherwise it is logged once, when a second reading confirms it.
 func (c *certErrors) report(err error, asked bool) bool {
 	if err == nil {
 		*c = certErrors{}

@@ -24,7 +24,10 @@ import (
 	"colod/qmp/relay"
 )
 
-// learnFacts keeps what the host can run.
+// This file describes the host: its QEMU, processors, memory and features. The description goes to
+// the registry and to the other hosts, which use it to choose a host for a secondary.
+
+// learnFacts finds out what the host's QEMU and processors can run, and stores the result.
 func (n *Node) learnFacts() {
 	f := n.opt.Platform.Facts(n.ctx, n.roster.Applied().OwnQEMU())
 	if n.ctx.Err() == nil {
@@ -32,7 +35,8 @@ func (n *Node) learnFacts() {
 	}
 }
 
-// entry is what this node says of itself.
+// entry returns this host's description of itself. Its field Answers lists the features that
+// earlier releases may lack.
 func (n *Node) entry() registry.Node {
 	f := n.facts.Load()
 	if f == nil {
@@ -53,7 +57,7 @@ func (n *Node) entry() registry.Node {
 	}
 	self := n.roster.Self()
 	e.Address, e.Paths = self.Address, self.Paths
-	e.MemTotal, e.MemFree, _ = procstat.HostMemory() // unknown is none
+	e.MemTotal, e.MemFree, _ = procstat.HostMemory() // unknown memory counts as no memory
 	e.MemShort = relay.MemoryIsShort()
 	e.MemFree = driver.Unreserved(e.MemFree, n.Drivers())
 	held := 0
@@ -72,7 +76,7 @@ func (n *Node) entry() registry.Node {
 	return e
 }
 
-// factsOf is what the choice of a node looks at.
+// factsOf returns the part of a host's description that package placement needs.
 func factsOf(e *registry.Node) placement.Facts {
 	return placement.Facts{
 		Name: e.Name, Domain: e.Domain, QEMU: e.QEMU, Machines: e.Machines, CPUs: e.Models, Guests: e.Guests, Accel: e.Accel,
@@ -81,8 +85,8 @@ func factsOf(e *registry.Node) placement.Facts {
 	}
 }
 
-// unknownFacts are those of a node that has said nothing of itself: nothing
-// speaks against it.
+// unknownFacts returns the facts of a host that has not described itself. They do not rule the host
+// out.
 func unknownFacts(name string) placement.Facts {
 	return placement.Facts{Name: name, MemTotal: math.MaxUint64, MemFree: math.MaxUint64}
 }

@@ -11,7 +11,10 @@ import (
 	"colod/internal/sys/priority"
 )
 
-// reportHostFallbacks reports which rights this process lacks that it can do without.
+// This file reports the host's fallbacks, and shares each VM's fallbacks with the other hosts. A
+// fallback is a slower or weaker way in which colod works because a host lacks something.
+
+// reportHostFallbacks reports the optional privileges that this process lacks.
 func reportHostFallbacks(ctx context.Context) {
 	if err := priority.Refusal(); err != nil {
 		fallback.OrdinaryPriority.Report(ctx, err.Error())
@@ -21,18 +24,20 @@ func reportHostFallbacks(ctx context.Context) {
 	}
 }
 
-// pairFallbacks are those of one VM on one host. Both hosts of a VM show them, because people look
-// at only one. The generation keeps those of an earlier secondary out of the status.
+// pairFallbacks are the fallbacks of one VM on one host. Both hosts of a VM show them, because
+// people look at only one host. The generation keeps the fallbacks of an earlier secondary out of
+// the status.
 type pairFallbacks struct {
 	Generation uint64              `json:"generation"`
 	List       []fallback.Fallback `json:"list"`
 }
 
-// mostFallbackBytes keeps the fallbacks of many VMs from making the host's facts larger than a frame.
+// mostFallbackBytes keeps the fallbacks of many VMs from making the facts message larger than a
+// frame of the control connection.
 const mostFallbackBytes = peer.MaxFrame / 8
 
-// collectFallbacks returns what this host sends to the others, by pair. Those that do not fit are
-// shown only here.
+// collectFallbacks returns the fallbacks that this host sends to the others, by VM. Fallbacks that
+// do not fit into the message are shown only on this host.
 func collectFallbacks(pairs []api.PairStatus) map[string]pairFallbacks {
 	all := map[string]pairFallbacks{}
 	room := mostFallbackBytes
@@ -50,7 +55,8 @@ func collectFallbacks(pairs []api.PairStatus) map[string]pairFallbacks {
 	return all
 }
 
-// listRemoteFallbacks returns what another host has last sent of the pair.
+// listRemoteFallbacks returns the VM's fallbacks that another host has sent last, if they belong to
+// the present generation.
 func (n *Node) listRemoteFallbacks(node string, st *api.PairStatus) []fallback.Fallback {
 	n.mu.RLock()
 	defer n.mu.RUnlock()

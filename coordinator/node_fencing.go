@@ -7,16 +7,21 @@ import (
 	"colod/coordinator/arbiter"
 )
 
+// This file connects the drivers to package fencing. A fencing command switches a whole host off,
+// so the decision to run it is made for all VMs together.
+
 // PassFencing runs a VM's fencing command if the site allows that.
 func (n driverNetwork) PassFencing(host string, command []string, run func() error) error {
-	n.loseUnlessAlive(host) // no VM is to keep the others waiting
+	// If the host is dead, report that to all VMs now, so that no VM keeps the others waiting.
+	n.loseUnlessAlive(host)
 	return n.fencing.Pass(n.ctx, host, command, run)
 }
 
-// listVMsOf returns the VMs of this host, and those that another one has named last.
+// listVMsOf returns the VMs of this host, and the VMs in the given host's last description of
+// itself.
 func (n *Node) listVMsOf(host string) []string {
 	all := n.PairNames()
-	for _, p := range n.roster.Applied().Pairs { // some have no driver here
+	for _, p := range n.roster.Applied().Pairs { // some of these VMs have no driver here
 		all = append(all, p.Name)
 	}
 	n.mu.RLock()

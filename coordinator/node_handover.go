@@ -10,20 +10,20 @@ import (
 	"colod/coordinator/pair"
 )
 
-// stopHandover is how long a colod hands over that is stopped together with its
-// host. Usually colod-handover.service has done it before, and had more time.
+// stopHandover limits the handover of a daemon that is stopped because its host shuts down. Usually
+// colod-handover.service has done the handover before, with more time.
 const stopHandover = 20 * time.Second
 
-// HandOver prepares for the end of this host, within the time given: guests that
-// speak here are given to other nodes, or shut down. From then on the node takes
-// no guest.
+// HandOver prepares for the shutdown of this host, within the given time. VMs whose primary is on
+// this host are moved to other hosts, or shut down. From then on this host accepts no VM.
 func (n *Node) HandOver(ctx context.Context, within time.Duration) error {
 	n.log.Warn().Dur("within_ms", within).Msg("this host is being shut down: VMs are handed over to other hosts, or shut down if none can take them")
 	now := time.Now()
 	n.hostEnds.Store(&now)
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
-	ds := n.roster.AwaitDrivers() // a reload ends with the pair that it has begun
+	// A running reload stops after the VM that it is working on.
+	ds := n.roster.AwaitDrivers()
 	errs := make([]error, len(ds))
 	var wg sync.WaitGroup
 	for i, d := range ds {
@@ -37,7 +37,7 @@ func (n *Node) HandOver(ctx context.Context, within time.Duration) error {
 	return errors.Join(errs...)
 }
 
-// departs reports whether this host is about to end.
+// departs reports whether this host is about to shut down.
 func (n *Node) departs() bool {
 	since := n.hostEnds.Load()
 	return since != nil && time.Since(*since) < pair.HostEndWait

@@ -15,11 +15,15 @@ import (
 	"colod/internal/fallback"
 )
 
+// This file connects the daemon to package heartbeat, which exchanges UDP heartbeats with each
+// other host over every network path. It gives the heartbeats their keys, reacts when a host or a
+// path falls silent, and steers connections to the paths that work.
+
 // minBeat is the shortest interval that package heartbeat serves.
 const minBeat = 5 * time.Millisecond
 
-// openHeartbeats starts the heartbeats over all paths. Without them the nodes
-// still see each other by their ctl connections, which is reported as a fallback.
+// openHeartbeats starts the heartbeats over all paths. If that fails, the hosts still watch each
+// other through their ctl connections, which is reported as a fallback.
 func (n *Node) openHeartbeats() {
 	interval := max(n.cfg.Heartbeat.Interval.D(), minBeat)
 	opt := heartbeat.Options{
@@ -48,8 +52,8 @@ func (n *Node) openHeartbeats() {
 	n.hb = hb
 }
 
-// listenAddrs are the addresses on which other nodes reach this one. A
-// wildcard serves all.
+// listenAddrs returns the addresses on which this host listens for other hosts. A wildcard address
+// covers all paths with the same port.
 func (n *Node) listenAddrs() []string {
 	addrs := []string{n.cfg.Listen}
 	host, port, err := net.SplitHostPort(n.cfg.Listen)
@@ -62,8 +66,9 @@ func (n *Node) listenAddrs() []string {
 	return addrs
 }
 
-// secured takes keys for the heartbeats from a new ctl connection.
-func (n *Node) secured(name string, cs *tls.ConnectionState) error {
+// expectHeartbeatKeys derives keys for the heartbeats from a new ctl connection, and accepts
+// heartbeats with these keys from now on.
+func (n *Node) expectHeartbeatKeys(name string, cs *tls.ConnectionState) error {
 	if n.hb == nil {
 		return nil
 	}
@@ -83,8 +88,9 @@ func (n *Node) secured(name string, cs *tls.ConnectionState) error {
 	return nil
 }
 
-// greeted uses the keys, as the other side expects them by now.
-func (n *Node) greeted(name string, cs *tls.ConnectionState) {
+// useHeartbeatKeys sends heartbeats with the keys of a new ctl connection. It is called after the
+// greeting, when the other host already expects these keys.
+func (n *Node) useHeartbeatKeys(name string, cs *tls.ConnectionState) {
 	if n.hb == nil {
 		return
 	}
@@ -97,14 +103,14 @@ func (n *Node) greeted(name string, cs *tls.ConnectionState) {
 	}
 }
 
-// steady reports whether heartbeats of the node come.
-func (n *Node) steady(name string) bool {
+// isBeating reports whether the host's heartbeats arrive.
+func (n *Node) isBeating(name string) bool {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	return n.beating[name]
 }
 
-// onHeartbeat takes what the heartbeats say.
+// onHeartbeat handles an event of package heartbeat.
 func (n *Node) onHeartbeat(e heartbeat.Event) {
 	switch e := e.(type) {
 	case heartbeat.PeerUp:
@@ -149,11 +155,12 @@ func (n *Node) setBeating(name string, on bool) {
 	n.beating[name] = on
 }
 
-// leavePath ends the connections over a path that stays dead while another one lives: they are made
-// anew over that. Sessions wait as in a roll call, because their end costs a copy.
+// leavePath ends the connections over a path that stays dead while another path works, so that they
+// are made again over the working path. The ctl connection ends at once. The VMs' sessions wait as
+// long as in a roll call, because a VM whose session ends must be copied again.
 func (n *Node) leavePath(name string, path int) {
 	o, began := n.otherNode(name), time.Now()
-	over := func(local, remote net.Addr) bool { return n.pathOf(o.node, local, remote, path) }
+	over := func(local, remote net.Addr) bool { return n.usesPath(o.node, local, remote, path) }
 	for ; o != nil && n.Connected(name); time.Sleep(max(n.cfg.Heartbeat.Interval.D(), minBeat)) {
 		all := n.hb.Paths(name)
 		if path >= len(all) || all[path].Up {
@@ -174,9 +181,9 @@ func (n *Node) leavePath(name string, path int) {
 	}
 }
 
-// pathOf reports whether a connection with a node goes over a path. The side
-// that dialled knows it by the far end, the other one by the near end.
-func (n *Node) pathOf(p config.PairNode, local, remote net.Addr, path int) bool {
+// usesPath reports whether a connection with host p goes over the given path. The host that dialled
+// recognises the path by the remote address, and the host that accepted by the local address.
+func (n *Node) usesPath(p config.PairNode, local, remote net.Addr, path int) bool {
 	end := func(addrs []string, a net.Addr) bool {
 		want, err := net.ResolveTCPAddr("tcp", addrs[min(path, len(addrs)-1)])
 		have, ok := a.(*net.TCPAddr)
@@ -185,9 +192,8 @@ func (n *Node) pathOf(p config.PairNode, local, remote net.Addr, path int) bool 
 	return end(p.Addresses(), remote) || end(n.roster.Self().Addresses(), local)
 }
 
-// healthy are a node's addresses, those in front over whose path heartbeats
-// come.
-func (n *Node) healthy(p config.PairNode) []string {
+// sortAddresses returns a host's addresses. Those over whose path heartbeats arrive come first.
+func (n *Node) sortAddresses(p config.PairNode) []string {
 	addrs := p.Addresses()
 	if n.hb == nil || len(addrs) < 2 {
 		return addrs
@@ -210,7 +216,7 @@ func (n *Node) healthy(p config.PairNode) []string {
 	return addrs
 }
 
-// paths are the paths to a node as the heartbeats see them; nil without.
+// paths returns the state of each path to a host, or nil if this host runs no heartbeats.
 func (n *Node) paths(name string) []api.PeerPath {
 	if n.hb == nil {
 		return nil

@@ -9,7 +9,8 @@ import (
 	"colod/internal/sys/netconn"
 )
 
-// checkListen says that no other node can reach this one, because the host does not have the address on which colod listens.
+// checkListen returns an error if other hosts cannot connect to this host: colod cannot listen on
+// its address, or the host does not have that address.
 func (n *Node) checkListen(context.Context) error {
 	if err := n.listener.Err(); err != nil {
 		return supervise.Certain(fmt.Errorf("other hosts cannot connect to this one: %w: end the program that has the address (ss -ltnp shows it), or correct listen in colod.yaml", err))

@@ -14,7 +14,10 @@ import (
 	"colod/internal/site/health/timeline"
 )
 
-// openNotify begins to send messages about the guests, if somebody is to get them.
+// This file connects the daemon to package notify, which sends mail and other messages to
+// administrators. It gives that package the condition of each VM.
+
+// openNotify starts sending messages about the VMs, if the configuration names a recipient.
 func (n *Node) openNotify() {
 	var board noticeBoard
 	notifier := notify.Start(notify.Options{
@@ -27,7 +30,7 @@ func (n *Node) openNotify() {
 	}
 }
 
-// closeNotify ends the sending. Messages that wait are kept for the next openNotify.
+// closeNotify stops sending messages. Unsent messages are kept for the next openNotify.
 func (n *Node) closeNotify() {
 	for _, end := range n.unwatch {
 		end()
@@ -41,18 +44,18 @@ func (n *Node) TestNotify(ctx context.Context) ([]api.NotifyTry, error) {
 	return n.notifier.Load().Test(ctx)
 }
 
-// noticeBoard is what the registry and the timeline said last.
+// noticeBoard caches what lookAtGuests has last read from the registry and the timeline.
 type noticeBoard struct {
 	asked  time.Time
 	pairs  []registry.Pair
 	digest string
-	events map[string][]timeline.Entry // that this node has written, by VM
+	events map[string][]timeline.Entry // that this host has written, by VM
 }
 
-// aliveFor is how long a node counts as alive after its last entry.
+// aliveFor is how long a host counts as alive after its last entry in the registry.
 const aliveFor = 3 * registryEvery
 
-// lookAtGuests is what this node sees of its guests, for messages to people.
+// lookAtGuests returns the condition of each VM as this host sees it, for package notify.
 func (n *Node) lookAtGuests(board *noticeBoard) []notify.Guest {
 	var all []notify.Guest
 	if book := n.timeline.book; book.Digest() != board.digest {
@@ -71,10 +74,11 @@ func (n *Node) lookAtGuests(board *noticeBoard) []notify.Guest {
 		}
 		g := health.DescribeGuest(time.Now(), &st, status.Supervision, n.seenByOthers(st.Pair))
 		if r := n.Registry(); g.Ours && g.Condition == notify.NotServed && r != nil {
-			// A node that has no connection to this one may serve the guest.
+			// The VM may run on a host that has no connection to this host, so ask the registry.
 			if time.Since(board.asked) > registryEvery {
 				ctx, cancel := context.WithTimeout(n.ctx, n.cfg.Arbiter.Limit())
-				board.pairs, _ = r.Pairs(ctx) // without an answer, this node knows of nobody
+				// Without an answer, this host knows of no other host that runs the VM.
+				board.pairs, _ = r.Pairs(ctx)
 				board.asked = time.Now()
 				cancel()
 			}
@@ -94,8 +98,9 @@ func (n *Node) lookAtGuests(board *noticeBoard) []notify.Guest {
 	return all
 }
 
-// pausedByDisk says why a disk has paused the guest, or "". The pair's machine takes that for an
-// operator's pause. A secondary's node may still have the fault of a VM that has ended.
+// pausedByDisk returns why a disk has paused the VM, or "". The pair machine cannot tell such a
+// pause from an operator's. Only the primary counts, because a secondary's host may still show the
+// fault of a QEMU that has ended.
 func pausedByDisk(st *api.PairStatus) string {
 	if d := st.Disks; d != nil && d.Fault != nil && d.Fault.Stopped != "" && st.VM != nil && st.Role == pair.Speaker.String() {
 		return d.Fault.Text + "; " + d.Fault.Stopped
@@ -103,7 +108,7 @@ func pausedByDisk(st *api.PairStatus) string {
 	return ""
 }
 
-// seenByOthers is what the connected nodes have said of a pair.
+// seenByOthers returns what the connected hosts have reported about a VM.
 func (n *Node) seenByOthers(name string) (views []registry.View) {
 	n.mu.RLock()
 	defer n.mu.RUnlock()

@@ -23,67 +23,74 @@ import (
 	"colod/coordinator/trial"
 )
 
-// other is another node as this one knows it. Its fields are guarded by
-// Node.mu, except for the call, and the node and the link, which do not change.
-type other struct {
-	node      config.PairNode
-	link      *peer.Link
-	call      atomic.Pointer[rollCall] // while its heartbeats are late
-	stalledAt time.Time                // when the last hold began; for the heartbeats' goroutine only
+// This file keeps one link to each other host. It reports a host's arrival and loss to the drivers,
+// passes each received message to its VM's driver, and exchanges the facts message, in which each
+// host describes itself.
+
+// otherHost is what this host knows of another host. Node.mu guards its fields, except for call and
+// stalledAt, and for node and link, which do not change.
+type otherHost struct {
+	node config.PairNode
+	link *peer.Link
+	call atomic.Pointer[rollCall] // set while the host's heartbeats are late
+	// stalledAt is when the last hold (see rollcall.Hold) began. Only the heartbeats' goroutine
+	// uses it.
+	stalledAt time.Time
 	up        bool
-	entry     *registry.Node // what it said of itself last
-	tries     bool           // it takes part in trials
+	entry     *registry.Node // the host's last description of itself
+	tries     bool           // the host's release supports trials
 	views     []registry.View
 	fallbacks map[string]pairFallbacks
 	site      string // digest of its description of the site
-	// said is its newest status of each pair on the present connection. A status comes only with the connection or
-	// a change, so a driver that is made later needs it from here.
-	said map[string][]byte
+	// statuses has the host's newest status of each VM on the present connection. A host sends a
+	// status only when it connects or when the status changes. So a driver that is made later gets
+	// the status from here.
+	statuses map[string][]byte
 }
 
-// maxSaid bounds the pairs of which another node's status is kept.
-const maxSaid = 4096
+// maxStatuses limits the number of VMs for which another host's status is kept.
+const maxStatuses = 4096
 
-// factsKind is the kind of the message in which a node says what it is.
+// factsKind is the kind of the message in which a host describes itself.
 const factsKind = "facts"
 
-// facts is that message.
+// facts is the message in which a host describes itself and its VMs.
 type facts struct {
 	Node  registry.Node   `json:"node"`
-	Views []registry.View `json:"views"` // null: not said this time
+	Views []registry.View `json:"views"` // null: not included in this message
 	Tries bool            `json:"tries,omitempty"`
-	// Told is what people were told of the guests.
+	// Told is what administrators were notified of, by VM.
 	Told map[string]notify.Told `json:"told,omitempty"`
-	// TimeLost is what the clocks of the guests whose primary is there have lost, by pair.
+	// TimeLost is the time that each VM's clock has lost, for the VMs whose primary is on the
+	// sender.
 	TimeLost map[string]time.Duration `json:"time_lost,omitempty"`
-	// Site is the digest of the node's description of the site.
+	// Site is the digest of the sender's description of the site.
 	Site string `json:"site,omitempty"`
-	// Timeline is the digest of the node's timeline.
+	// Timeline is the digest of the sender's timeline.
 	Timeline string `json:"timeline,omitempty"`
-	// Fallbacks are those of the VMs there, by pair.
+	// Fallbacks are the fallbacks of the VMs on the sender, by VM.
 	Fallbacks map[string]pairFallbacks `json:"fallbacks,omitempty"`
 }
 
-// factsEvery is how often it is sent.
+// factsEvery is how often the facts message is sent.
 const factsEvery = 10 * time.Second
 
-// otherNode is what is known of a node, or nil.
-func (n *Node) otherNode(name string) *other {
+// otherNode returns what is known of another host, or nil.
+func (n *Node) otherNode(name string) *otherHost {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	return n.others[name]
 }
 
-// peers are the names of the nodes that may connect.
+// peers returns the names of the hosts that may connect.
 func (n *Node) peers() []string {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	return slices.Sorted(maps.Keys(n.others))
 }
 
-// know makes the link to a node, if there is none yet. It reports whether the
-// node is new.
-func (n *Node) know(p config.PairNode) bool {
+// addHost makes the link to a host, if there is none yet. It reports whether it has made a link.
+func (n *Node) addHost(p config.PairNode) bool {
 	if p.Name == n.cfg.Node || p.Address == "" || n.IsCutOff(p.Name) {
 		return false
 	}
@@ -92,7 +99,7 @@ func (n *Node) know(p config.PairNode) bool {
 	if o := n.others[p.Name]; o != nil || n.closed {
 		return false
 	}
-	o := &other{node: p, said: map[string][]byte{}}
+	o := &otherHost{node: p, statuses: map[string][]byte{}}
 	o.link = n.newLink(p)
 	n.others[p.Name] = o
 	if n.started {
@@ -101,7 +108,7 @@ func (n *Node) know(p config.PairNode) bool {
 	return true
 }
 
-// IsCutOff reports whether this host or the other one was removed from the site.
+// IsCutOff reports whether this host or the named host was removed from the site.
 func (n *Node) IsCutOff(name string) bool {
 	return n.roster.IsRemoved(name) || n.roster.IsRemoved(n.cfg.Node)
 }
@@ -123,7 +130,7 @@ func (n *Node) forget(name string) {
 	default:
 	}
 	if n.hb != nil {
-		_ = n.hb.RemovePeer(name) // it has none of a host that never connected
+		_ = n.hb.RemovePeer(name) // fails for a host that never connected
 	}
 	for _, d := range n.Drivers() {
 		d.Peers.Down(name, "it was removed from the site")
@@ -134,16 +141,16 @@ func (n *Node) forget(name string) {
 func (n *Node) newLink(p config.PairNode) *peer.Link {
 	self := statedir.OpenInstallation(n.cfg.StateDir, n.cfg.Node)
 	return peer.NewLink(peer.LinkOptions{
-		Self: n.cfg.Node, Peer: p.Name, Addrs: func() []string { return n.healthy(p) }, Boot: n.boot, Version: n.opt.Version, Identity: n.id,
+		Self: n.cfg.Node, Peer: p.Name, Addrs: func() []string { return n.sortAddresses(p) }, Boot: n.boot, Version: n.opt.Version, Identity: n.id,
 		Interval: n.cfg.Heartbeat.Interval.D(), Timeout: n.cfg.Heartbeat.Timeout.D(), Log: n.log,
 		Installation: self.Installation, Admit: func(id string) error { return self.Admit(p.Name, id) },
-		Steady:    func() bool { return n.steady(p.Name) },
+		Steady:    func() bool { return n.isBeating(p.Name) },
 		IsExcused: func() bool { return n.findCall(p.Name) != nil },
-		Secured:   func(cs *tls.ConnectionState) error { return n.secured(p.Name, cs) },
-		Greeted:   func(cs *tls.ConnectionState) { n.greeted(p.Name, cs) },
+		Secured:   func(cs *tls.ConnectionState) error { return n.expectHeartbeatKeys(p.Name, cs) },
+		Greeted:   func(cs *tls.ConnectionState) { n.useHeartbeatKeys(p.Name, cs) },
 		Up:        func() { n.peerUp(p.Name) },
 		Down:      func(reason string) { n.peerDown(p.Name, reason) },
-		Message:   func(pair, kind string, body []byte) { n.message(p.Name, pair, kind, body) },
+		Message:   func(pair, kind string, body []byte) { n.handleMessage(p.Name, pair, kind, body) },
 	})
 }
 
@@ -152,7 +159,9 @@ func (n *Node) peerUp(name string) {
 	n.endCall(name)
 	n.setUp(name, true)
 	go n.timeline.recordReturn(name, time.Now())
-	// The views come a moment later: they wait for the pairs' loops, and the word that this node is lost must not wait for those.
+	// These facts lack the views of the VMs, which tellFacts sends a moment later. Collecting the
+	// views waits for the drivers' loops, and a report that the host is lost again must not wait
+	// for those loops.
 	n.Send(name, peer.NodeItself, factsKind, facts{Node: n.entry(), Tries: true, Site: n.roster.Digest(), Timeline: n.timeline.book.Digest()})
 	select {
 	case n.met <- struct{}{}:
@@ -180,12 +189,12 @@ func (n *Node) setUp(name string, up bool) {
 	defer n.mu.Unlock()
 	if o := n.others[name]; o != nil {
 		if o.up = up; !up {
-			clear(o.said)
+			clear(o.statuses)
 		}
 	}
 }
 
-// Connected reports whether the node answers.
+// Connected reports whether the link to the named host is up.
 func (n *Node) Connected(name string) bool {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
@@ -193,7 +202,8 @@ func (n *Node) Connected(name string) bool {
 	return o != nil && o.up
 }
 
-// Peer is what a connected node has said of itself; nil if it is not connected, or has said nothing yet.
+// Peer returns a connected host's description of itself. It returns nil if the host is not
+// connected, or has sent no description yet.
 func (n *Node) Peer(name string) *registry.Node {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
@@ -203,22 +213,23 @@ func (n *Node) Peer(name string) *registry.Node {
 	return nil
 }
 
-// Offers reports whether a connected node has said that it knows what.
+// Offers reports whether a connected host has announced a feature, such as rollcall.Offer.
 func (n *Node) Offers(node, what string) bool {
 	e := n.Peer(node)
 	return e != nil && slices.Contains(e.Answers, what)
 }
 
-// MemoryIsShort reports whether a connected node has said so of its host.
+// MemoryIsShort reports whether a connected host has announced that it is short of memory.
 func (n *Node) MemoryIsShort(node string) bool {
 	e := n.Peer(node)
 	return e != nil && e.MemShort
 }
 
-// message takes a message of another node.
-func (n *Node) message(from, name, kind string, body []byte) {
+// handleMessage passes on a message of another host. name is the VM that the message is about, or
+// peer.NodeItself.
+func (n *Node) handleMessage(from, name, kind string, body []byte) {
 	if name == peer.NodeItself {
-		n.nodeMessage(from, kind, body)
+		n.handleHostMessage(from, kind, body)
 		return
 	}
 	if kind == (pair.Status{}).Kind() {
@@ -229,7 +240,7 @@ func (n *Node) message(from, name, kind string, body []byte) {
 		if n.roster.RefuseIdle(from, name, kind, body) {
 			return
 		}
-		d = n.Driver(name) // made just now
+		d = n.Driver(name) // the driver may have been made just now
 	}
 	if d == nil {
 		n.roster.HandleUnknown(from, name, kind, body)
@@ -239,17 +250,18 @@ func (n *Node) message(from, name, kind string, body []byte) {
 	d.Message(from, kind, body)
 }
 
-// keepStatus copies another node's status of a pair. body belongs to the link.
+// keepStatus stores another host's status of a VM. It copies body, which belongs to the link.
 func (n *Node) keepStatus(from, name string, body []byte) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if o := n.others[from]; o != nil && (o.said[name] != nil || len(o.said) < maxSaid) {
-		o.said[name] = append(o.said[name][:0], body...)
+	if o := n.others[from]; o != nil && (o.statuses[name] != nil || len(o.statuses) < maxStatuses) {
+		o.statuses[name] = append(o.statuses[name][:0], body...)
 	}
 }
 
-// IfUp calls fn, with which a pair that has just learned of a node is told that it is up, if it is. That it is lost cannot be said
-// in between: it is noted here before any pair gets to know it.
+// IfUp calls fn if the named host is connected. With fn, a driver that has just learned of the host
+// notes that the host is up. The host's loss cannot be reported in between, because peerDown needs
+// the lock that IfUp holds before it informs any driver.
 func (n *Node) IfUp(name string, fn func()) {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
@@ -258,9 +270,9 @@ func (n *Node) IfUp(name string, fn func()) {
 	}
 }
 
-// nodeMessage takes a message that is about the node itself. Kinds that are
-// not known are of a newer colod.
-func (n *Node) nodeMessage(from, kind string, body []byte) {
+// handleHostMessage handles a message that is about the sending host, and not about a VM. It
+// ignores unknown kinds, which come from a newer release.
+func (n *Node) handleHostMessage(from, kind string, body []byte) {
 	if kind == events.MessageKind {
 		n.timeline.takeEntry(from, body)
 	}
@@ -279,7 +291,7 @@ func (n *Node) nodeMessage(from, kind string, body []byte) {
 			d.InheritTimeLost(lost)
 		}
 	}
-	f.Node.Updated = time.Now() // by our clock: it says how old it is
+	f.Node.Updated = time.Now() // by this host's clock, so that it gives the entry's age
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if o := n.others[from]; o != nil {
@@ -293,7 +305,7 @@ func (n *Node) nodeMessage(from, kind string, body []byte) {
 }
 
 func (n *Node) sendFacts(to string) {
-	pairs := statuses(n.Drivers(), (*driver.Driver).Status)
+	pairs := collectStatuses(n.Drivers(), (*driver.Driver).Status)
 	f := facts{Node: n.entry(), Views: makeViews(pairs), Fallbacks: collectFallbacks(pairs), Tries: true, Told: n.notifier.Load().Told(), TimeLost: map[string]time.Duration{}, Site: n.roster.Digest()}
 	for _, d := range n.Drivers() {
 		if lost, primary := d.TimeLost(); primary {
@@ -304,7 +316,8 @@ func (n *Node) sendFacts(to string) {
 	n.Send(to, peer.NodeItself, factsKind, f)
 }
 
-// tellFacts says to all nodes what this one is, again and again.
+// tellFacts sends this host's facts to all connected hosts: regularly, and whenever a host
+// connects.
 func (n *Node) tellFacts() {
 	t := time.NewTicker(factsEvery)
 	defer t.Stop()
@@ -324,24 +337,29 @@ func (n *Node) tellFacts() {
 	}
 }
 
+// Send queues a message about the VM name for another host. Without a connection, the message is
+// dropped. So are the messages of a trial's VM while the trial simulates a silent host.
 func (n *Node) Send(to, name, kind string, body any) {
 	if o := n.otherNode(to); o != nil && !(trial.Is(name) && n.trial.IsSilent()) {
 		o.link.Send(name, kind, body)
 	}
 }
 
+// Dial connects to another host, and prefers the paths that work. TLS is up to the caller.
 func (n *Node) Dial(ctx context.Context, to string, class peer.Class, plain bool) (net.Conn, error) {
 	o := n.otherNode(to)
 	if o == nil {
 		return nil, fmt.Errorf("connect for %s: host %q is not known here", class, to)
 	}
-	conn, err := peer.DialAny(ctx, n.healthy(o.node), class, plain)
+	conn, err := peer.DialAny(ctx, n.sortAddresses(o.node), class, plain)
 	if err != nil {
 		return nil, fmt.Errorf("reach host %s: %w", to, err)
 	}
 	return conn, nil
 }
 
+// Candidates returns the facts of the hosts that could run a VM's secondary: the hosts in ready
+// and, unless only is set, the connected spares.
 func (n *Node) Candidates(ready []string, only bool) []placement.Facts {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
@@ -349,7 +367,8 @@ func (n *Node) Candidates(ready []string, only bool) []placement.Facts {
 	for _, name := range slices.DeleteFunc(slices.Clone(ready), n.IsCutOff) {
 		if o := n.others[name]; o != nil && o.entry != nil {
 			f := factsOf(o.entry)
-			f.Maintenance = "" // that of the pair is known to its machine, and newer
+			// The pair machine has newer knowledge of the VM's maintenance.
+			f.Maintenance = ""
 			all = append(all, f)
 		} else {
 			all = append(all, unknownFacts(name))
@@ -366,9 +385,10 @@ func (n *Node) Candidates(ready []string, only bool) []placement.Facts {
 	return all
 }
 
+// Own returns the facts of this host.
 func (n *Node) Own() placement.Facts {
 	e := n.entry()
 	f := factsOf(&e)
-	f.Maintenance = "" // as in candidates
+	f.Maintenance = "" // as in Candidates
 	return f
 }

@@ -8,18 +8,21 @@ import (
 	"colod/internal/site/health/timeline"
 )
 
-// A host that dies writes no last entry, and the other one may die with it. So the daemon keeps a
-// file whose time says when it lived last, and removes it when it ends in order.
+// This file writes into the timeline when a host or the witness is lost, and when it returns.
+
+// aliveEvery is how often the daemon renews the time of its alive file. A host that dies writes no
+// last entry, and the other host may die with it. So the file's time shows when the daemon was last
+// alive. The daemon removes the file when it ends in order.
 const aliveEvery = 500 * time.Millisecond
 
-// returnWait is how long a host that has connected gets to tell of its return itself.
+// returnWait is how long a host that has connected gets to record its own return.
 const returnWait = 3 * time.Second
 
 func (t *sharedTimeline) findAliveFile() string {
 	return filepath.Join(t.node.cfg.StateDir, "events", "alive")
 }
 
-// findPresence returns the newest entry in which a host has gone or returned.
+// findPresence returns the newest entry that records a host's loss, stop or return.
 func (t *sharedTimeline) findPresence(host string) timeline.Entry {
 	return t.book.FindLast(func(e *timeline.Entry) bool { return e.About == host && e.VM == "" })
 }
@@ -34,7 +37,8 @@ func (t *sharedTimeline) recordHost(at time.Time, kind timeline.Kind, host strin
 	t.book.Record(at, timeline.Fact{Kind: kind, Host: host, About: host})
 }
 
-// recordStart tells how the previous colod of this host has ended, and that the host is back.
+// recordStart records the loss of this host if the previous daemon has not ended in order, and then
+// that the host is back.
 func (t *sharedTimeline) recordStart() {
 	self := t.node.cfg.Node
 	if st, err := os.Stat(t.findAliveFile()); err == nil && !t.isAway(self) {
@@ -46,7 +50,7 @@ func (t *sharedTimeline) recordStart() {
 	_ = os.WriteFile(t.findAliveFile(), nil, 0o600) // the supervision reports a state_dir that takes no writes
 }
 
-// keepAlive renews the file's time until the node ends.
+// keepAlive renews the time of the alive file until the daemon ends.
 func (t *sharedTimeline) keepAlive() {
 	tick := time.NewTicker(aliveEvery)
 	defer tick.Stop()
@@ -60,7 +64,8 @@ func (t *sharedTimeline) keepAlive() {
 	}
 }
 
-// recordStop must be called while the other hosts are connected, so that they take the end for no fault.
+// recordStop records that this daemon is being stopped. It must be called while the other hosts are
+// still connected, so that they do not take the stop for a fault.
 func (t *sharedTimeline) recordStop() {
 	self := t.node.cfg.Node
 	f := timeline.Fact{Kind: timeline.HostStopped, Host: self, About: self, Cause: timeline.Request}
@@ -71,7 +76,8 @@ func (t *sharedTimeline) recordStop() {
 	_ = os.Remove(t.findAliveFile())
 }
 
-// recordLoss tells that another host has stopped answering. It may wait for the heartbeat process.
+// recordLoss records that another host has stopped answering. It may wait for the heartbeat
+// process.
 func (t *sharedTimeline) recordLoss(host string, at time.Time) {
 	if t.node.ctx.Err() != nil || t.isAway(host) || t.node.IsCutOff(host) {
 		return
@@ -82,7 +88,8 @@ func (t *sharedTimeline) recordLoss(host string, at time.Time) {
 	t.recordHost(at, timeline.HostDown, host)
 }
 
-// recordReturn is for a host that does not know that it was missed: it was only cut off, or has lost its events.
+// recordReturn records the return of another host that does not record it itself. Such a host does
+// not know that it was missed, because it was only cut off, or has lost its events.
 func (t *sharedTimeline) recordReturn(host string, at time.Time) {
 	select {
 	case <-t.node.ctx.Done():
@@ -94,7 +101,8 @@ func (t *sharedTimeline) recordReturn(host string, at time.Time) {
 	}
 }
 
-// recordWitness tells whether this host can use the witness, if that has changed.
+// recordWitness records whether this host can use the witness, if that has changed. problem is
+// empty if it can.
 func (t *sharedTimeline) recordWitness(at time.Time, problem string) {
 	f := timeline.Fact{Kind: timeline.WitnessBack, Host: t.node.cfg.Node, About: timeline.Witness}
 	last := t.book.FindLast(func(e *timeline.Entry) bool { return e.About == f.About && e.Host == f.Host })

@@ -17,27 +17,32 @@ import (
 	"colod/internal/site/identity"
 )
 
-// registryEvery is how often a node tells the registry that it is alive, writes
-// what has changed, and reads which other nodes there are.
+// This file writes this host's entries to the registry, and reads those of the other hosts. The
+// registry is the part of the witness in which hosts publish information about themselves and their
+// VMs. It shows the whole site to administrators, and lets spares and other hosts find each other.
+
+// registryEvery is how often a host gives the registry a sign of life, writes what has changed, and
+// reads which other hosts there are.
 const registryEvery = 10 * time.Second
 
-// registryStrange is how long after a connection of an unknown node was refused
-// the registry is read: whoever connects again and again costs little.
-const registryStrange = time.Second
+// registryAfterRefusal is the delay between a refused connection, which may be that of a new host,
+// and the next reading of the registry. With the delay, a client that keeps connecting causes
+// little load.
+const registryAfterRefusal = time.Second
 
-// registrySoon is how long after a change of a pair's state the registry is
-// written: several changes in a row are one.
+// registrySoon is the delay between a change of a VM's state and the writing of the registry.
+// Several changes in a row then cause one write.
 const registrySoon = 300 * time.Millisecond
 
-// Registry is the cluster's notice board, nil with an arbiter that has none.
+// Registry returns the witness's registry, or nil if this kind of witness has none.
 func (n *Node) Registry() registry.Registry {
 	r, _ := n.arb.(registry.Registry)
 	return r
 }
 
-// views are what this node sees of its pairs.
+// views returns the state of each VM as this host sees it.
 func (n *Node) views() []registry.View {
-	return makeViews(statuses(n.Drivers(), (*driver.Driver).Status))
+	return makeViews(collectStatuses(n.Drivers(), (*driver.Driver).Status))
 }
 
 func makeViews(pairs []api.PairStatus) []registry.View {
@@ -55,9 +60,9 @@ func makeViews(pairs []api.PairStatus) []registry.View {
 	return views
 }
 
-// keepRegistry writes to the registry and learns other nodes from it, until
-// the node ends. Nobody's right to speak depends on it, so failures are told
-// once and it is tried again.
+// keepRegistry writes to the registry and learns of other hosts from it, until the daemon ends. No
+// host's right to be the primary depends on the registry, so a failure is only logged once, and
+// retried.
 func (n *Node) keepRegistry() {
 	r := n.Registry()
 	if r == nil {
@@ -89,13 +94,13 @@ func (n *Node) keepRegistry() {
 			if !n.pause(registrySoon) {
 				return
 			}
-		case <-n.strange:
-			if !n.pause(registryStrange) {
+		case <-n.unknownHost:
+			if !n.pause(registryAfterRefusal) {
 				return
 			}
 		}
-		// What has come meanwhile is dealt with by the next round, too.
-		for _, ch := range []chan struct{}{n.changed, n.strange} {
+		// The next round also covers the wake-ups that have arrived meanwhile.
+		for _, ch := range []chan struct{}{n.changed, n.unknownHost} {
 			select {
 			case <-ch:
 			default:
@@ -104,7 +109,7 @@ func (n *Node) keepRegistry() {
 	}
 }
 
-// pause waits; it reports false when the node ends meanwhile.
+// pause waits for d. It returns false if the daemon ends meanwhile.
 func (n *Node) pause(d time.Duration) bool {
 	select {
 	case <-n.ctx.Done():
@@ -114,7 +119,8 @@ func (n *Node) pause(d time.Duration) bool {
 	}
 }
 
-// writtenSpecs are the descriptions that an arbiter has from this node.
+// writtenSpecs are the VMs' descriptions that this host has written to a witness. They are written
+// again only if they change, or if the witness is replaced.
 type writtenSpecs struct {
 	arbiterID string
 	byPair    map[string]string
@@ -122,7 +128,7 @@ type writtenSpecs struct {
 
 func (n *Node) writeRegistry(r registry.Registry, written *writtenSpecs) error {
 	if err := statedir.OpenInstallation(n.cfg.StateDir, n.cfg.Node).CheckReplaced(); err != nil {
-		return err // the entries of this name are those of the other machine
+		return err // the entries under this name belong to the machine that replaced this one
 	}
 	if n.roster.IsRemoved(n.cfg.Node) {
 		return nil
@@ -130,14 +136,15 @@ func (n *Node) writeRegistry(r registry.Registry, written *writtenSpecs) error {
 	if err := r.RegisterNode(n.ctx, n.entry()); err != nil {
 		return err
 	}
-	// Only after a first answer: until then the arbiter has no identity, and would later count as a new one.
+	// Read the witness's identity only after a first answer. Until then the witness has no
+	// identity, and it would later count as a new witness.
 	if id := arbiter.IDOf(n.arb); written.byPair == nil || id != written.arbiterID {
 		*written = writtenSpecs{arbiterID: id, byPair: map[string]string{}}
 	}
 	if err := r.Publish(n.ctx, n.views()...); err != nil {
 		return err
 	}
-	// The speaker's description of a pair is the one that counts.
+	// Only the primary's host writes a VM's description.
 	for _, d := range n.Drivers() {
 		if d.Role() != pair.Speaker {
 			continue
@@ -157,8 +164,8 @@ func (n *Node) writeRegistry(r registry.Registry, written *writtenSpecs) error {
 	return nil
 }
 
-// learnNodes makes links to nodes that the configuration does not name: a
-// spare node has them with all others, and all others with it.
+// learnNodes makes links to hosts that the configuration does not name. A spare has links to all
+// other hosts, and every host has links to all spares.
 func (n *Node) learnNodes(r registry.Registry) error {
 	nodes, err := r.Nodes(n.ctx)
 	if err != nil {
@@ -166,7 +173,7 @@ func (n *Node) learnNodes(r registry.Registry) error {
 	}
 	for _, e := range nodes {
 		if e.Spare || n.cfg.Spare.Bridge != "" {
-			if n.know(config.PairNode{Name: e.Name, Address: e.Address, Paths: e.Paths}) {
+			if n.addHost(config.PairNode{Name: e.Name, Address: e.Address, Paths: e.Paths}) {
 				n.log.Info().Str("peer", e.Name).Str("address", e.Address).Bool("spare", e.Spare).Msg("host learned from the registry")
 			}
 		}
@@ -174,8 +181,7 @@ func (n *Node) learnNodes(r registry.Registry) error {
 	return nil
 }
 
-// ForgetPair removes what the registry has of a deleted pair, and this node's
-// own driver if the pair does not list it.
+// ForgetPair removes a deleted VM from the registry.
 func (n *Node) ForgetPair(name string) {
 	if r := n.Registry(); r != nil {
 		ctx, cancel := context.WithTimeout(n.ctx, n.cfg.Arbiter.Limit())
@@ -186,7 +192,8 @@ func (n *Node) ForgetPair(name string) {
 	}
 }
 
-// Cluster asks the registry, or else puts together what is known here.
+// Cluster returns all hosts and VMs of the site. It reads them from the registry. Without a
+// registry that answers, it uses what this host knows from its links.
 func (n *Node) Cluster(ctx context.Context) api.Cluster {
 	c := api.Cluster{Node: n.cfg.Node, Source: "links"}
 	if r := n.Registry(); r != nil {
@@ -199,14 +206,14 @@ func (n *Node) Cluster(ctx context.Context) api.Cluster {
 		if err == nil {
 			c.Source = "registry"
 			for _, e := range nodes {
-				c.Nodes = append(c.Nodes, api.ClusterNode{Node: n.newest(e)})
+				c.Nodes = append(c.Nodes, api.ClusterNode{Node: n.findNewestEntry(e)})
 			}
 		} else {
 			c.Problem = err.Error()
 		}
 	}
 	if c.Source == "links" {
-		c.Nodes, c.Pairs = n.fromLinks()
+		c.Nodes, c.Pairs = n.collectFromLinks()
 	}
 	// A removed host may have registered again before it learned of its removal.
 	isGone := func(name string) bool { return name != n.cfg.Node && n.IsCutOff(name) }
@@ -232,9 +239,9 @@ func (n *Node) Cluster(ctx context.Context) api.Cluster {
 	return c
 }
 
-// newest is what a node says of itself now, if it is connected; else its entry in the registry, in which numbers that change
-// all the time are older.
-func (n *Node) newest(e registry.Node) registry.Node {
+// findNewestEntry returns a host's current description of itself, if it is this host or connected.
+// Otherwise it returns e, the host's entry in the registry, whose fast-changing numbers are older.
+func (n *Node) findNewestEntry(e registry.Node) registry.Node {
 	if e.Name == n.cfg.Node {
 		return n.entry()
 	}
@@ -246,8 +253,9 @@ func (n *Node) newest(e registry.Node) registry.Node {
 	return e
 }
 
-// fromLinks is what this node and those connected with it say.
-func (n *Node) fromLinks() ([]api.ClusterNode, []registry.Pair) {
+// collectFromLinks returns the hosts and VMs that this host knows of without the registry: its own,
+// and those that other hosts have reported over their links.
+func (n *Node) collectFromLinks() ([]api.ClusterNode, []registry.Pair) {
 	nodes := []api.ClusterNode{{Node: n.entry()}}
 	pairs := map[string]*registry.Pair{}
 	add := func(views []registry.View) {

@@ -11,27 +11,35 @@ import (
 	"colod/coordinator/peer"
 )
 
-// callLook is how often an open call is looked at without an event.
+// This file runs the roll calls of package rollcall. When a host's heartbeats are late, both hosts
+// write signs of life to the witness, and so learn whether the other host is dead or only cut off.
+// Package rollcall decides when each VM gives the host up. This file gives it the clock and the
+// witness, and passes its decisions to the drivers.
+
+// callLook is how often an open roll call is evaluated when no event arrives.
 const callLook = 4 * time.Millisecond
 
-// rollCall carries out one rollcall.Call. It delays each VM's word that the host is lost.
+// rollCall carries out one rollcall.Call. It delays the report to each VM's driver that the host is
+// lost.
 type rollCall struct {
 	node  *Node
-	other *other
+	other *otherHost
 	board rollcall.Board
 	began time.Time
 	ctx   context.Context // ends with the call
 	stop  context.CancelFunc
 
-	mu         sync.Mutex // held while VMs are told, so that none is told after the call's end
+	// mu is held while drivers are informed, so that none is informed after the call's end.
+	mu         sync.Mutex
 	core       *rollcall.Call
 	reason     string // of the heartbeats' timeout; "" before it
-	hasGivenUp bool   // some VM has
-	isLost     bool   // all have
+	hasGivenUp bool   // at least one VM has given the host up
+	isLost     bool   // all VMs have given the host up
 }
 
-// noteLateness opens a call when a host's heartbeats are late, and ends it when they are back.
-// Beside an earlier release there is none, and every VM claims at the timeout.
+// noteLateness opens a roll call when a host's heartbeats are late, and ends it when they are back.
+// There is no roll call with a host of an earlier release. Each VM then claims its ownership record
+// as soon as the heartbeats time out.
 func (n *Node) noteLateness(host string, isLate bool) {
 	n.endCall(host)
 	board, hasBoard := n.arb.(rollcall.Board)
@@ -53,7 +61,8 @@ func (n *Node) findCall(host string) *rollCall {
 	return nil
 }
 
-// endCall is for a host that is heard again.
+// endCall ends the roll call for a host, if one is open. It logs a stall that has cost no VM its
+// protection.
 func (n *Node) endCall(host string) {
 	if c := n.findCall(host); c != nil && c.end() {
 		n.log.Warn().Str("peer", host).Dur("took_ms", time.Since(c.began)+n.cfg.Heartbeat.Timeout.D()/2).
@@ -61,7 +70,8 @@ func (n *Node) endCall(host string) {
 	}
 }
 
-// loseUnlessAlive ends the wait for a host that has timed out, and shows no sign.
+// loseUnlessAlive reports a host as lost without further waiting, if its heartbeats have timed out
+// and it gives the witness no sign of life.
 func (n *Node) loseUnlessAlive(host string) {
 	c := n.findCall(host)
 	if c == nil {
@@ -76,10 +86,12 @@ func (n *Node) loseUnlessAlive(host string) {
 	}
 }
 
-// IsInDoubt reports whether a host may be dead, although the VMs have not been told so.
+// IsInDoubt reports whether a host may be dead, although its loss has not been reported to the
+// drivers.
 func (n driverNetwork) IsInDoubt(host string) bool { return n.findCall(host) != nil }
 
-// end reports whether the call has bridged a timeout.
+// end ends the roll call. It reports whether the call has bridged a timeout of the heartbeats,
+// without any VM giving the host up.
 func (c *rollCall) end() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -87,11 +99,14 @@ func (c *rollCall) end() bool {
 	return c.other.call.CompareAndSwap(c, nil) && c.reason != "" && !c.hasGivenUp && !c.isLost
 }
 
+// run evaluates the roll call regularly until it ends. If package heartbeat reports neither a
+// timeout nor a recovery, run declares the timeout itself.
 func (c *rollCall) run() {
 	defer c.end()
 	tick := time.NewTicker(callLook)
 	defer tick.Stop()
-	// Looks are counted, so that a pause of colod itself is not held against the heartbeats.
+	// Count ticks instead of reading the clock, so that a pause of colod itself does not count as
+	// silence of the other host.
 	for waited := time.Duration(0); c.ctx.Err() == nil; waited += callLook {
 		c.step(func(now time.Duration) {
 			if c.reason == "" && waited > c.node.cfg.Heartbeat.Timeout.D()+peer.SteadyTimeout {
@@ -103,7 +118,8 @@ func (c *rollCall) run() {
 	}
 }
 
-// takeTimeout continues the last hold if only heartbeats have come since, and no data.
+// takeTimeout passes a timeout of the heartbeats to the core. If only heartbeats and no data have
+// arrived since the last hold began, that hold continues and no new hold begins.
 func (c *rollCall) takeTimeout(reason string) {
 	o := c.other
 	if !o.stalledAt.After(o.link.HeardAt()) {
@@ -126,7 +142,9 @@ func (c *rollCall) step(event func(now time.Duration)) {
 	}
 	if c.ctx.Err() == nil {
 		c.isLost = c.isLost || c.tellVMs(now, reason)
-		if c.isLost && (!c.core.IsAlive() || c.core.IsOver(now)) { // a living host still waits by these signs
+		// A host that is alive still needs this host's signs of life to time its own wait, so the
+		// call then continues until it is over.
+		if c.isLost && (!c.core.IsAlive() || c.core.IsOver(now)) {
 			c.stop()
 		} else if c.core.BeginExchange(now) {
 			go c.exchangeSigns()
@@ -134,12 +152,13 @@ func (c *rollCall) step(event func(now time.Duration)) {
 	}
 	isNews := c.isLost && !wasLost
 	c.mu.Unlock()
-	if isNews { // the link calls endCall with its own lock held
+	if isNews { // outside c.mu, because the link calls endCall with its own lock held
 		c.other.link.Lost(reason)
 	}
 }
 
-// tellVMs tells those whose time has come that the host is lost. It reports whether that is all of them.
+// tellVMs reports the host's loss to each driver whose wait is over. It returns whether that is
+// true of all drivers.
 func (c *rollCall) tellVMs(now time.Duration, reason string) bool {
 	areAllDue := c.core.ShouldGiveUp(now, rollcall.Stake{})
 	for _, d := range c.node.Drivers() {
@@ -147,7 +166,8 @@ func (c *rollCall) tellVMs(now time.Duration, reason string) bool {
 			areAllDue = false
 			continue
 		}
-		if !c.hasGivenUp { // a VM learns of the host's return only from a new connection
+		// A driver learns of the host's return only from a new connection, so cut the present one.
+		if !c.hasGivenUp {
 			c.hasGivenUp = true
 			c.other.link.Cut(reason)
 		}
@@ -156,6 +176,8 @@ func (c *rollCall) tellVMs(now time.Duration, reason string) bool {
 	return areAllDue
 }
 
+// exchangeSigns writes this host's sign of life to the witness, and gives the other host's sign to
+// the core.
 func (c *rollCall) exchangeSigns() {
 	own := rollcall.Sign{Stamp: rand.Text(), Copies: map[string]int{}}
 	for _, d := range c.node.Drivers() {
@@ -163,7 +185,7 @@ func (c *rollCall) exchangeSigns() {
 			own.Copies[s.VM] = s.LostCards
 		}
 	}
-	text, _ := json.Marshal(own) // texts and numbers
+	text, _ := json.Marshal(own) // cannot fail for strings and numbers
 	text, err := c.board.ExchangeSigns(c.ctx, c.node.cfg.Node, c.other.node.Name, text)
 	var theirs rollcall.Sign
 	if err == nil && len(text) > 0 {

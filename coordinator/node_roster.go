@@ -12,14 +12,17 @@ import (
 	"colod/coordinator/trial"
 )
 
-// Drivers are the drivers, in the order of the configuration; those of pairs that do not list this
-// node come last.
+// This file connects the daemon to the roster, which keeps the VMs' drivers and applies changes of
+// the settings. Most methods here only pass a call on, in one direction or the other.
+
+// Drivers returns the VMs' drivers, in the order of the configuration. The drivers of VMs that do
+// not list this host come last.
 func (n *Node) Drivers() []*driver.Driver { return n.roster.Drivers() }
 
-// Driver is the pair's driver, or nil.
+// Driver returns the driver of the named VM, or nil.
 func (n *Node) Driver(name string) *driver.Driver { return n.roster.Driver(name) }
 
-// PairNames are the names of the pairs here.
+// PairNames returns the names of this host's VMs.
 func (n *Node) PairNames() []string { return n.roster.PairNames() }
 
 // Reload reads the configuration file and applies what has changed. Edits of keys that the hosts have in
@@ -30,14 +33,16 @@ func (n *Node) Reload(by string) (api.ReloadAnswer, error) {
 	return a, err
 }
 
-// Site returns the newest description that this node can get.
+// Site returns the newest description of the site that this host can get.
 func (n *Node) Site(ctx context.Context) api.Site { return n.roster.Site(ctx) }
 
-// ChangeSite has the connected hosts check a change, orders it through the arbiter, and has it applied.
+// ChangeSite changes the site's settings. The connected hosts check the change, the witness orders
+// it among other changes, and then the hosts apply it.
 func (n *Node) ChangeSite(ctx context.Context, q *api.SiteChange, by string, atSocket bool) (*api.SiteAnswer, error) {
 	a, err := n.roster.ChangeSite(ctx, q, by, atSocket)
 	if err == nil {
-		if q.RemoveDisk != nil && len(a.Changed) == 0 { // it was still pending, so no setting is left of it
+		// A disk whose addition was still pending leaves no setting that could be listed.
+		if q.RemoveDisk != nil && len(a.Changed) == 0 {
 			a.Changed = []api.Setting{{Pair: q.Pair, Key: fmt.Sprintf("disks[%d]", *q.RemoveDisk), Value: "(removed)"}}
 		}
 		if q.RemoveCard != nil && len(a.Changed) == 0 {
@@ -48,17 +53,19 @@ func (n *Node) ChangeSite(ctx context.Context, q *api.SiteChange, by string, atS
 	return a, err
 }
 
-// ExchangeSite answers another node that sends its description of the site.
+// ExchangeSite answers another host that sends its description of the site.
 func (n *Node) ExchangeSite(q settings.Exchange) (settings.Exchanged, error) {
 	return n.roster.ExchangeSite(q)
 }
 
-// PrepareStart gives a guest that does not run its pending settings, which may replace its driver.
+// PrepareStart applies the pending settings of a VM that is not running. That may replace the VM's
+// driver.
 func (n *Node) PrepareStart(ctx context.Context, name, by string) error {
 	return n.roster.PrepareStart(ctx, name, by)
 }
 
-// guardedNode is the node as its server sees it.
+// guardedNode is the Node as the API server sees it. It has the methods that the server needs, but
+// that must not be among the exported methods of Node.
 type guardedNode struct{ *Node }
 
 func (n guardedNode) CheckRestart(ctx context.Context, name string) error {
@@ -73,7 +80,8 @@ func (n guardedNode) RecoverStart(ctx context.Context, d *driver.Driver) *driver
 	return n.roster.RecoverStart(ctx, d)
 }
 
-// rosterDaemon is the node as a roster.Daemon. It keeps these methods out of the exported ones of Node.
+// rosterDaemon is the Node as a roster.Daemon. It keeps these methods out of the exported methods
+// of Node.
 type rosterDaemon struct{ *Node }
 
 func (n rosterDaemon) Boot() uint64             { return n.boot }
@@ -81,7 +89,7 @@ func (n rosterDaemon) Departs() bool            { return n.departs() }
 func (n rosterDaemon) WakeRegistry()            { n.wakeRegistry() }
 func (n rosterDaemon) SetListen(address string) { n.server.SetListen(address) }
 func (n rosterDaemon) ListPeers() []string      { return n.peers() }
-func (n rosterDaemon) Know(p config.PairNode)   { n.know(p) }
+func (n rosterDaemon) Know(p config.PairNode)   { n.addHost(p) }
 func (n rosterDaemon) Forget(name string)       { n.forget(name) }
 
 func (n rosterDaemon) NewDriver(p *config.Pair, boot uint64) (*driver.Driver, error) {
@@ -105,7 +113,7 @@ func (n rosterDaemon) WithStatuses(pair string, use func(map[string][]byte)) {
 	defer n.mu.RUnlock()
 	statuses := map[string][]byte{}
 	for from, o := range n.others {
-		if body := o.said[pair]; body != nil && o.up {
+		if body := o.statuses[pair]; body != nil && o.up {
 			statuses[from] = body
 		}
 	}
@@ -132,7 +140,7 @@ func (n rosterDaemon) FetchSpec(ctx context.Context, host, pair string) (registr
 }
 
 func (n driverNetwork) ExplainUnknownSettings(ctx context.Context, p *config.Pair, hasVM bool) string {
-	if trial.Is(p.Name) { // it has no settings
+	if trial.Is(p.Name) { // a trial's VM has no settings
 		return ""
 	}
 	return n.roster.ExplainUnknownSettings(ctx, p, hasVM)

@@ -10,31 +10,33 @@ import (
 	"time"
 )
 
-// systemd starts colod again at once after its end, because guests are unprotected meanwhile, and never gives up, because a mistake may be
-// repaired at any time. So that a start that fails again and again costs little, colod itself waits from some failures on. (systemd can do
-// that from version 254 on, with RestartSteps.)
+// systemd restarts colod at once, because the VMs are unprotected meanwhile. It never gives up,
+// because a mistake may be repaired at any time. To keep a start that fails again and again cheap,
+// colod itself waits after more than quickStarts failures. (systemd can do that from version 254
+// on, with RestartSteps.)
 const (
 	quickStarts  = 5
 	longestWait  = 10 * time.Second
-	startedAfter = 10 * time.Second // of service a start counts as a success
+	startedAfter = 10 * time.Second // a daemon that has run this long has started successfully
 )
 
 // starts counts the runs of colod that have ended without having been stopped, in a file of run_dir.
 type starts struct {
 	file   string
-	failed int // before this one
+	failed int // the failed starts before this start
 }
 
+// beginStart counts this start as failed, until succeeded is called.
 func beginStart(runDir string) *starts {
 	s := &starts{file: filepath.Join(runDir, "failed-starts")}
 	if text, err := os.ReadFile(s.file); err == nil {
-		s.failed, _ = strconv.Atoi(strings.TrimSpace(string(text))) // a torn one is none
+		s.failed, _ = strconv.Atoi(strings.TrimSpace(string(text))) // a damaged file counts as 0
 	}
 	err := os.MkdirAll(runDir, 0o755)
 	if err == nil {
 		err = os.WriteFile(s.file, []byte(strconv.Itoa(s.failed+1)), 0o600)
 	}
-	if err != nil { // this start will fail for it, and cannot be counted
+	if err != nil { // this start will fail for the same reason, and cannot be counted
 		s.failed = max(s.failed, quickStarts+1)
 	}
 	return s
@@ -48,7 +50,7 @@ func (s *starts) delay() time.Duration {
 	return min(time.Second<<min(s.failed-quickStarts-1, 10), longestWait)
 }
 
-// succeeded says that the next start need not wait.
+// succeeded resets the count, so that the next start does not wait.
 func (s *starts) succeeded() { _ = os.Remove(s.file) }
 
 // awaitStart waits if many starts have failed. It reports false if colod is stopped meanwhile.

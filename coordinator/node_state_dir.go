@@ -14,12 +14,13 @@ import (
 	"colod/internal/disk/diskspace"
 )
 
-// checkStateDir says why nothing can be kept in state_dir. Guests run on without it, so nobody would notice before it is needed.
+// checkStateDir returns an error if state_dir cannot be written. The VMs keep running without it,
+// so nobody would otherwise notice the fault before the directory is needed.
 func (n *Node) checkStateDir(context.Context) error {
 	return checkWritable(n.cfg.StateDir, "save events, maintenance and the state of disks")
 }
 
-// checkWritable says why dir cannot be written, and what colod cannot do then.
+// checkWritable returns an error if dir cannot be written. loss names what colod cannot do then.
 func checkWritable(dir, loss string) error {
 	err := tryWriting(filepath.Join(dir, ".writable"))
 	if err == nil {
@@ -46,8 +47,8 @@ func tryWriting(path string) error {
 	return err
 }
 
-// checkStorage warns while there is still room. Both hosts have the same images, so they tend to
-// fill up at the same moment, and a takeover does not help then.
+// checkStorage warns before the file systems of the images are full. Both hosts have the same
+// images, so they tend to fill up at the same moment, and a takeover does not help then.
 func (n *Node) checkStorage(context.Context) error {
 	var pairs []*config.Pair
 	for _, d := range n.Drivers() {

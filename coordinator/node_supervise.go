@@ -11,10 +11,13 @@ import (
 	"colod/coordinator/supervise"
 )
 
-// lookEvery is the time between two looks at what seldom changes. Tests have less.
+// This file registers the host's regular checks with package supervise, whose results appear in the
+// status. It also feeds systemd's watchdog.
+
+// lookEvery is the interval of the checks whose result seldom changes. Tests shorten it.
 var lookEvery = 10 * time.Second
 
-// superviseNode watches what all pairs share.
+// superviseNode starts the checks of what all VMs of this host share.
 func (n *Node) superviseNode() {
 	if n.hb != nil {
 		n.sup.Check("heartbeats", time.Second, 5*time.Second, 3, func(context.Context) error { return n.hb.Check(4 * time.Second) })
@@ -33,7 +36,8 @@ func (n *Node) superviseNode() {
 	n.work.Go(n.superviseNodes)
 }
 
-// superviseNodes watches the other nodes and the paths to them, which come and go.
+// superviseNodes keeps one check for each other host and for each path to it, while hosts are added
+// and removed.
 func (n *Node) superviseNodes() {
 	type watched struct {
 		paths int
@@ -70,7 +74,7 @@ func (n *Node) superviseNodes() {
 			if n.hb == nil {
 				continue
 			}
-			// Paths are there once keys have been exchanged with the node.
+			// A host's paths are known only after keys have been exchanged with it.
 			for paths := len(n.hb.Paths(name)); w.paths < paths; w.paths++ {
 				path := w.paths
 				w.ends = append(w.ends, n.sup.Check(fmt.Sprintf("node/%s/path/%d", name, path), time.Second, 5*time.Second, 3, func(context.Context) error {
@@ -87,7 +91,7 @@ func (n *Node) superviseNodes() {
 	}
 }
 
-// pathTrouble says why a path is of no use, nil if it is.
+// pathTrouble returns why a path does not work, or nil if it works.
 func pathTrouble(paths []heartbeat.PathStatus, path int) error {
 	if path >= len(paths) || paths[path].Up {
 		return nil
@@ -102,8 +106,8 @@ func pathTrouble(paths []heartbeat.PathStatus, path int) error {
 	return fmt.Errorf("from %s to %s: nothing arrived for %s", p.Local, p.Addr, p.LastHeard.Round(100*time.Millisecond))
 }
 
-// feedSystemd tells systemd that colod lives while every pair's loop and data path
-// answers. The returned function ends it.
+// feedSystemd feeds systemd's watchdog as long as every VM's driver loop and data path answer. The
+// returned function stops the feeding.
 func (n *Node) feedSystemd() func() {
 	every := watchdogInterval()
 	if every == 0 {

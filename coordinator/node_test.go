@@ -155,7 +155,7 @@ func (p *testPair) launch(n *testNode) {
 			err := node.open()
 			<-ctx.Done()
 			if !n.crashed.Load() {
-				node.rest(false)
+				node.restDrivers(false)
 			}
 			n.done <- errors.Join(err, node.close())
 		}()

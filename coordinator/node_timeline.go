@@ -15,8 +15,9 @@ import (
 	"colod/internal/site/health/timeline"
 )
 
-// sharedTimeline keeps the timeline equal on all hosts. A new entry is sent to the connected hosts at
-// once. A host that has missed some sees another digest in a peer's facts, and fetches the peer's list.
+// sharedTimeline keeps the timeline, the site's list of notable events, equal on all hosts. A new
+// entry is sent to the connected hosts at once. A host that has missed entries finds a different
+// digest in another host's facts, and fetches that host's list.
 type sharedTimeline struct {
 	node    *Node
 	book    *events.Book
@@ -37,7 +38,7 @@ func openTimeline(n *Node) *sharedTimeline {
 	return t
 }
 
-// takeEntry takes a new entry of another host.
+// takeEntry adds a new entry that another host has sent.
 func (t *sharedTimeline) takeEntry(from string, body []byte) {
 	e, err := events.DecodeEntry(body)
 	if err != nil {
@@ -47,17 +48,18 @@ func (t *sharedTimeline) takeEntry(from string, body []byte) {
 	t.book.Merge(e)
 }
 
-// compareDigest has the other host's list fetched if it differs. Earlier releases send no digest.
+// compareDigest makes catchUp fetch another host's list if its digest differs. Earlier releases
+// send no digest.
 func (t *sharedTimeline) compareDigest(from, digest string) {
 	if digest != "" && digest != t.book.Digest() {
 		select {
 		case t.differs <- from:
-		default: // its next facts have the digest again
+		default: // the host's next facts have the digest again
 		}
 	}
 }
 
-// catchUp fetches the lists that differ, until the node ends.
+// catchUp fetches the lists that differ, until the daemon ends.
 func (t *sharedTimeline) catchUp() {
 	for {
 		select {
@@ -73,7 +75,8 @@ func (t *sharedTimeline) catchUp() {
 	}
 }
 
-// recordChange tells of settings that were changed on this host. Their values have no secrets.
+// recordChange records the settings that were changed through this host. Their values contain no
+// secrets.
 func (t *sharedTimeline) recordChange(vm string, changed []api.Setting) {
 	var all []string
 	for _, s := range changed {
@@ -88,7 +91,7 @@ func (t *sharedTimeline) recordChange(vm string, changed []api.Setting) {
 	}
 }
 
-// recordReload tells of the edits of this host's file that were applied.
+// recordReload records the edits of this host's configuration file that were applied.
 func (t *sharedTimeline) recordReload(changes []api.ConfigChange) {
 	for _, c := range changes {
 		if c.Applied && c.Kind == api.ConfigChanged && len(c.Keys) > 0 {
@@ -98,7 +101,8 @@ func (t *sharedTimeline) recordReload(changes []api.ConfigChange) {
 	}
 }
 
-// findNewestBackup also knows the regular backups that an earlier release has made.
+// findNewestBackup returns a VM's newest successful backup, or nil. Besides the timeline it uses
+// the VM's status, which has the regular backups of an earlier release.
 func (t *sharedTimeline) findNewestBackup(st *api.PairStatus) *api.BackupOutcome {
 	e := t.book.FindLast(func(e *timeline.Entry) bool {
 		return e.VM == st.Pair && (e.Kind == timeline.BackedUp || e.Kind == timeline.Deleted)
@@ -112,18 +116,21 @@ func (t *sharedTimeline) findNewestBackup(st *api.PairStatus) *api.BackupOutcome
 	return &api.BackupOutcome{Time: e.Time, Node: e.Host, Path: e.Path}
 }
 
-// Timeline is for the server.
+// Timeline gives the API server the timeline.
 func (n guardedNode) Timeline() *events.Book { return n.timeline.book }
 
-// driverNetwork is the node as a driver sees it. It keeps these methods out of the exported ones of Node.
+// driverNetwork is the Node as a driver sees it. It keeps these methods out of the exported methods
+// of Node.
 type driverNetwork struct{ *Node }
 
 func (n driverNetwork) Record(now time.Time, f timeline.Fact) { n.timeline.book.Record(now, f) }
 
+// HasLeft reports whether the timeline says that the host's daemon was stopped in order.
 func (n driverNetwork) HasLeft(host string) bool {
 	return n.timeline.findPresence(host).Kind == timeline.HostStopped
 }
 
+// IsSilent reports whether a connected host runs an earlier release, which writes no timeline.
 func (n driverNetwork) IsSilent(host string) bool {
 	e := n.Peer(host)
 	return e != nil && !slices.Contains(e.Answers, events.Offer)
@@ -138,7 +145,8 @@ func (n driverNetwork) FindLastHeartbeat(host string) (last time.Time) {
 	paths := n.hb.Paths(host)
 	now := time.Now()
 	for _, p := range paths {
-		if p.LastHeard >= 0 && p.LastHeard < n.cfg.Heartbeat.Timeout.D()/2 { // only its connection is lost
+		// Heartbeats still arrive, so only the host's connection is lost.
+		if p.LastHeard >= 0 && p.LastHeard < n.cfg.Heartbeat.Timeout.D()/2 {
 			return time.Time{}
 		}
 		if at := now.Add(-p.LastHeard); p.LastHeard >= 0 && at.After(last) {

@@ -20,18 +20,21 @@ import (
 	"colod/internal/sys/netconn"
 )
 
-// newTrial gives a trial what it needs of this node.
+// This file connects the daemon to package trial. A trial runs a small temporary VM on two hosts,
+// to show that they can protect a VM.
+
+// newTrial gives package trial what it needs of this host.
 func (n *Node) newTrial() *trial.Node {
 	return trial.New(trial.Options{
 		Config: n.cfg, Version: n.opt.Version, Log: n.log, Identity: n.id, Arbiter: n.arb,
 		Pairs: func() []config.Pair { return n.roster.Applied().Pairs },
-		// Those without a pair find each other in the registry, some time after their start.
+		// Hosts that share no VM find each other in the registry, some time after their start.
 		Self: n.roster.Self, Partner: n.trialPartner, Wait: 2*registryEvery + 5*time.Second,
 		Dial: func(ctx context.Context, to string) (net.Conn, error) { return n.Dial(ctx, to, peer.ClassTrial, false) },
 		Accept: func(ctx context.Context, raw net.Conn) (*tls.Conn, string, error) {
-			conn, name, err := n.secure(ctx, netconn.Gather(raw))
+			conn, name, err := n.acceptTLS(ctx, netconn.Gather(raw))
 			if err != nil {
-				n.refused(peer.ClassTrial, raw, err)
+				n.noteRefusal(peer.ClassTrial, raw, err)
 			}
 			return conn, name, err
 		},
@@ -53,7 +56,8 @@ func (n *Node) newTrial() *trial.Node {
 			return fmt.Errorf("host %s no longer has the trial's VM", n.cfg.Node)
 		},
 		Processors: func(with string) int {
-			if e := n.Peer(with); e != nil && n.Offers(with, hardware.Offer) { // of the same release
+			// The other host has the same release.
+			if e := n.Peer(with); e != nil && n.Offers(with, hardware.Offer) {
 				return min(e.CPUs, runtime.NumCPU())
 			}
 			return 0
@@ -67,10 +71,11 @@ func (n *Node) newTrial() *trial.Node {
 	})
 }
 
-// Trial is this node's part in a trial.
+// Trial returns this host's part in a trial.
 func (n *Node) Trial() *trial.Node { return n.trial }
 
-// trialPartner is the other node of a trial: the named one, or the only one that is connected.
+// trialPartner returns the other host of a trial: the named host, or else the only host that is
+// connected.
 func (n *Node) trialPartner(name string) (config.PairNode, error) {
 	if name == "" {
 		var up []string
@@ -94,7 +99,7 @@ func (n *Node) trialPartner(name string) (config.PairNode, error) {
 	}
 	n.mu.RLock()
 	defer n.mu.RUnlock()
-	if o.entry == nil { // its facts follow the connection
+	if o.entry == nil { // the host's facts arrive shortly after it connects
 		return config.PairNode{}, fmt.Errorf("host %s %w", n.cfg.Node, trial.ErrAlone)
 	}
 	if !o.tries {
@@ -103,7 +108,8 @@ func (n *Node) trialPartner(name string) (config.PairNode, error) {
 	return o.node, nil
 }
 
-// trialHere says how this node and its part of the trial's pair are.
+// trialHere returns the state of this host and of its copy of the trial's VM. with is the other
+// host of the trial.
 func (n *Node) trialHere(pair, with string) *api.TrialNode {
 	e := n.entry()
 	t := &api.TrialNode{Node: n.cfg.Node, Colod: n.opt.Version, QEMU: e.QEMU, CPU: e.CPU, CPUs: e.CPUs, MemFree: e.MemFree, Paths: n.paths(with)}

@@ -17,9 +17,13 @@ import (
 	"colod/internal/site/witnessaddr"
 )
 
+// This file has the daemon's side of colod witness accept, with which the hosts change to a new
+// witness, or to a new address of their witness. Package witness has the procedure.
+
 var errNoEtcd = errors.New("the witness of this host is not etcd")
 
-// AcceptWitness makes all nodes of the site use the etcd that answers at the endpoints now.
+// AcceptWitness makes all hosts of the site use the etcd that now answers at the configured
+// endpoints.
 func (n *Node) AcceptWitness(ctx context.Context, site witness.Site, force bool) (api.WitnessAnswer, error) {
 	a, ok := n.arb.(*etcd.Arbiter)
 	if !ok {
@@ -34,7 +38,8 @@ func (n *Node) AcceptWitness(ctx context.Context, site witness.Site, force bool)
 	return witness.Accept(ctx, site, n.cfg.Node, c, force)
 }
 
-// AnswerWitness returns what this node knows of its arbiter. With a move, it carries that out first.
+// AnswerWitness returns what this host knows of its witness. If move is not nil, the host first
+// changes to the witness or the address that move names.
 func (n *Node) AnswerWitness(ctx context.Context, move *witness.Move) (witness.Report, error) {
 	a, ok := n.arb.(*etcd.Arbiter)
 	if !ok {
@@ -75,8 +80,9 @@ func (n *Node) AnswerWitness(ctx context.Context, move *witness.Move) (witness.R
 	return n.reportRecords(a)
 }
 
-// reportRecords collects the newest records: of this run of colod, and of pairs that have had no
-// driver or no answer in it.
+// reportRecords collects the newest ownership record that this host knows of each VM. It uses the
+// records that this run of colod has seen, and the saved records. Those cover the VMs that have had
+// no driver, or no answer from the witness, in this run.
 func (n *Node) reportRecords(a *etcd.Arbiter) (witness.Report, error) {
 	report := witness.Report{Arbiter: a.ID(), Peers: n.peers()}
 	if e := witnessaddr.Follow(n.cfg).Arbiter.Etcd; e != nil {
@@ -88,7 +94,7 @@ func (n *Node) reportRecords(a *etcd.Arbiter) (witness.Report, error) {
 	}
 	newest := map[string]arbiter.Record{}
 	add := func(r arbiter.Record) {
-		over := trial.Is(r.Pair) && n.Driver(r.Pair) == nil // its record was removed
+		over := trial.Is(r.Pair) && n.Driver(r.Pair) == nil // a finished trial's record was removed
 		if r.Generation > newest[r.Pair].Generation && !over {
 			newest[r.Pair] = r
 		}
@@ -103,7 +109,7 @@ func (n *Node) reportRecords(a *etcd.Arbiter) (witness.Report, error) {
 		}
 	}
 	report.Records = slices.Collect(maps.Values(newest))
-	for _, st := range statuses(n.Drivers(), (*driver.Driver).Status) {
+	for _, st := range collectStatuses(n.Drivers(), (*driver.Driver).Status) {
 		if st.State == pair.Solo.String() {
 			report.Alone = append(report.Alone, st.Pair)
 		}

@@ -419,7 +419,7 @@ func TestFacts(t *testing.T) {
 // TestOtherHostShortOfMemory: pages are remembered on both hosts, so it counts when either is short of memory.
 func TestOtherHostShortOfMemory(t *testing.T) {
 	t.Parallel()
-	n := &Node{others: map[string]*other{
+	n := &Node{others: map[string]*otherHost{
 		"short": {up: true, entry: &registry.Node{MemShort: true}}, "enough": {up: true, entry: &registry.Node{}}, "new": {up: true},
 		"lost": {entry: &registry.Node{MemShort: true}},
 	}}
@@ -453,7 +453,7 @@ func TestPeerUpDoesNotWaitForPairs(t *testing.T) {
 // that comes later.
 func TestLostWhileLearned(t *testing.T) {
 	t.Parallel()
-	n := &Node{others: map[string]*other{"b": {up: true}}}
+	n := &Node{others: map[string]*otherHost{"b": {up: true}}}
 	telling, end := make(chan struct{}), make(chan struct{})
 	told := 0
 	var work sync.WaitGroup

@@ -13,19 +13,24 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// How long a word to systemd may wait for room in its socket. Pairs tell their states while they are at work, and these words are for
-// people alone; the others decide whether systemd ends colod.
+// This file has the daemon's communication with systemd: notifications, the watchdog's interval,
+// and questions about a shutdown.
+
+// How long a notification may wait for room in systemd's socket. STATUS= lines wait only briefly,
+// because drivers send them in the middle of their work, and only people read them. The other
+// notifications decide whether systemd ends colod.
 const (
 	notifyTimeout = time.Second
 	statusTimeout = 10 * time.Millisecond
 )
 
-// SystemdNotify passes a state on to systemd, where colod runs under it.
+// SystemdNotify passes a state on to systemd, if systemd runs colod.
 func SystemdNotify(state string) {
 	_ = sdNotify(state) // not being run by systemd is no error
 }
 
-// sdNotify is sd_notify(3) with a limit: a manager that does not read, such as a frozen one, holds nobody up.
+// sdNotify is sd_notify(3) with a timeout, so that a service manager that does not read, such as a
+// frozen one, cannot block the caller.
 func sdNotify(state string) error {
 	addr := os.Getenv("NOTIFY_SOCKET")
 	if addr == "" {
@@ -47,7 +52,8 @@ func sdNotify(state string) error {
 	return err
 }
 
-// watchdogInterval is how often systemd gets a sign of life: six times in its limit, so that a few may be left out; 0 when it wants none.
+// watchdogInterval returns how often to feed systemd's watchdog, or 0 if the watchdog is off. It is
+// a sixth of the watchdog's limit, so that a few feedings may be left out.
 func watchdogInterval() time.Duration {
 	d, err := daemon.SdWatchdogEnabled(false)
 	if err != nil || d <= 0 {
@@ -59,25 +65,28 @@ func watchdogInterval() time.Duration {
 // systemctlTimeout bounds a question to systemd.
 const systemctlTimeout = 5 * time.Second
 
-// HostEnds reports whether systemd ends the host, or takes it into rescue mode: what is stopped now is not stopped for its own
-// restart. Root needs no D-Bus for the question.
+// HostEnds reports whether systemd is shutting the host down, or taking it into rescue mode. A
+// service that is stopped then is not merely being restarted. Root needs no D-Bus for this
+// question.
 func HostEnds(ctx context.Context) bool {
-	// After the services' end, or at once with reboot --force, systemd gives way to a program that ends all processes and does not
-	// listen to services.
+	// After the services have ended, or at once with reboot --force, systemd replaces itself by a
+	// program that ends all processes. That program does not listen for notifications.
 	if err := sdNotify(daemon.SdNotifyStopping); errors.Is(err, unix.ECONNREFUSED) {
 		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, systemctlTimeout)
 	defer cancel()
-	state, _ := exec.CommandContext(ctx, "systemctl", "is-system-running").Output() // its exit status is 0 for "running" alone
+	// The error is ignored, because the exit status is 0 only for the state "running".
+	state, _ := exec.CommandContext(ctx, "systemctl", "is-system-running").Output()
 	return hostEndsIn(strings.TrimSpace(string(state)))
 }
 
-// hostEndsIn interprets the manager's state as systemctl(1) has it. A start of shutdown.target or rescue.target that is queued
-// counts already, so it is known before the first service is stopped.
+// hostEndsIn interprets the output of systemctl is-system-running (systemctl(1)). The state changes
+// as soon as shutdown.target or rescue.target is queued, so it is known before the first service is
+// stopped.
 func hostEndsIn(state string) bool { return state == "stopping" || state == "maintenance" }
 
-// StopTime is how long systemd gives the service for its end.
+// StopTime returns how long systemd waits for a unit to stop.
 func StopTime(ctx context.Context, unit string) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, systemctlTimeout)
 	defer cancel()
@@ -88,7 +97,7 @@ func StopTime(ctx context.Context, unit string) (time.Duration, error) {
 	return timeSpan(strings.TrimSpace(string(out)))
 }
 
-// timeSpan reads a time of at most some hours as systemd writes it: 1min 30s.
+// timeSpan parses a duration of at most some hours in systemd's format, such as "1min 30s".
 func timeSpan(s string) (time.Duration, error) {
 	if s == "infinity" {
 		return time.Hour, nil

@@ -22,10 +22,11 @@ var AnswerTimeout = 10 * time.Second
 // Socket is the path of the daemon's API socket.
 type Socket string
 
-// NewClient returns a client with connections of its own, so none is from before a restart.
+// NewClient returns a client with new connections, so that none of them dates from before a restart
+// of the daemon.
 func (s Socket) NewClient() *api.Client { return api.NewClient(string(s)) }
 
-// FetchStatus returns the status of the node and all its pairs.
+// FetchStatus returns the status of the host and of all its VMs.
 func (s Socket) FetchStatus(ctx context.Context) (*api.NodeStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, AnswerTimeout)
 	defer cancel()
@@ -36,7 +37,7 @@ func (s Socket) FetchStatus(ctx context.Context) (*api.NodeStatus, error) {
 	return st, nil
 }
 
-// FetchPairStatus returns the status of the node with only the named pair, which must exist.
+// FetchPairStatus returns the status of the host with only the named VM, which the host must have.
 func (s Socket) FetchPairStatus(ctx context.Context, name string) (*api.NodeStatus, error) {
 	st, err := s.FetchStatus(ctx)
 	if err != nil {
@@ -49,8 +50,8 @@ func (s Socket) FetchPairStatus(ctx context.Context, name string) (*api.NodeStat
 	return st, nil
 }
 
-// FindPairStatus is FetchPairStatus for any VM of the site. If this host does not have the VM, its
-// status is that of another host, which its field Node names.
+// FindPairStatus is FetchPairStatus for any VM of the site. If this host does not have the VM, the
+// VM's status comes from another host, which its field Node names.
 func (s Socket) FindPairStatus(ctx context.Context, name string) (*api.NodeStatus, error) {
 	st, err := s.FetchStatus(ctx)
 	if err != nil {
@@ -66,7 +67,7 @@ func (s Socket) FindPairStatus(ctx context.Context, name string) (*api.NodeStatu
 	switch at := slices.IndexFunc(site.Guests, func(g api.OverviewGuest) bool { return g.Status.Pair == name }); {
 	case at < 0:
 		return nil, fmt.Errorf("host %s has no VM %q", st.Node, name)
-	case site.Guests[at].Machine == nil: // only the witness knows of it
+	case site.Guests[at].Machine == nil: // only the witness knows of the VM
 		return nil, fmt.Errorf("host %s reaches no host of VM %s; see colod status", st.Node, name)
 	default:
 		st.Pairs = append(st.Pairs, site.Guests[at].Status)
@@ -74,8 +75,9 @@ func (s Socket) FindPairStatus(ctx context.Context, name string) (*api.NodeStatu
 	}
 }
 
-// FetchOverview returns all VMs and hosts and the witness, each with its verdict. An older daemon
-// gives no verdicts, or no overview, so they are then made here of what it does give.
+// FetchOverview returns all VMs, all hosts and the witness, each with its verdict. An older daemon
+// gives no verdicts, or no overview at all. The missing parts are then derived from what that
+// daemon does give.
 func (s Socket) FetchOverview(ctx context.Context) (*api.Overview, error) {
 	var o api.Overview
 	switch err := s.fetch(ctx, "/v1/overview", &o); {
@@ -99,7 +101,8 @@ func (s Socket) FetchDetails(ctx context.Context, vm, host string) (*api.GuestDe
 	return d, s.fetch(ctx, "/v1/overview/"+url.PathEscape(vm)+"/details?node="+url.QueryEscape(host), d)
 }
 
-// FetchSeries returns the points of a VM on a host that follow the one with the ID after.
+// FetchSeries returns the measured points of a VM on a host, beginning behind the point whose ID is
+// after.
 func (s Socket) FetchSeries(ctx context.Context, vm, host string, after uint64) (*api.SeriesAnswer, error) {
 	a := new(api.SeriesAnswer)
 	return a, s.fetch(ctx, fmt.Sprintf("/v1/overview/%s/series?node=%s&after=%d", url.PathEscape(vm), url.QueryEscape(host), after), a)
@@ -116,7 +119,7 @@ func (s Socket) fetch(ctx context.Context, path string, answer any) error {
 	return ExplainTimeout(err)
 }
 
-// FetchCluster returns the nodes and pairs of the whole cluster.
+// FetchCluster returns the hosts and VMs of the whole site.
 func (s Socket) FetchCluster(ctx context.Context) (*api.Cluster, error) {
 	ctx, cancel := context.WithTimeout(ctx, AnswerTimeout)
 	defer cancel()
@@ -148,8 +151,8 @@ func MarkUnreachable(err error) error {
 	return err
 }
 
-// ExplainTimeout is [MarkUnreachable] for a request that a healthy daemon answers at once. There a
-// timeout means that the daemon hangs.
+// ExplainTimeout is [MarkUnreachable] for a request that a healthy daemon answers at once. A
+// timeout of such a request means that the daemon hangs.
 func ExplainTimeout(err error) error {
 	if errors.Is(err, context.DeadlineExceeded) {
 		err = errors.New("colod accepts connections, but does not answer: see systemctl status colod")

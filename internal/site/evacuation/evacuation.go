@@ -1,5 +1,7 @@
-// Package evacuation empties a host for maintenance, and brings its VMs back afterwards. Each move is
-// an ordinary switchover or migration, so a failure leaves the VM running where it was.
+// Package evacuation empties a host for maintenance (colod host drain), brings its VMs back
+// afterwards (colod host resume), and removes a host from the site. It works through the daemon's
+// API. Each move is an ordinary switchover or migration, so a failure leaves the VM running where
+// it was.
 package evacuation
 
 import (
@@ -31,7 +33,7 @@ type Result struct {
 	Moved       []string `json:"moved"`
 	Unprotected []string `json:"unprotected"`
 	Off         []string `json:"off"`               // VMs that are shut down
-	Unsaved     string   `json:"unsaved,omitempty"` // see drain.State
+	Unsaved     string   `json:"unsaved,omitempty"` // see hostapi.DrainState
 }
 
 // Job is one drain or one resume of the daemon's own host.
@@ -47,7 +49,8 @@ func NewJob(d daemon.Socket, host string, show func(step string)) *Job {
 	return &Job{daemon: d, show: show, Result: Result{Host: host, Moved: []string{}, Unprotected: []string{}, Off: []string{}}}
 }
 
-// Drain moves the VMs away and ends the secondaries. If it fails, the host takes VMs as it did before.
+// Drain moves the primaries to other hosts, and ends the secondaries on this host. If it fails, the
+// host accepts VMs as it did before.
 func (j *Job) Drain(ctx context.Context) error {
 	end, err := j.begin(ctx)
 	if err != nil {
@@ -71,7 +74,8 @@ func (j *Job) Drain(ctx context.Context) error {
 	return fmt.Errorf("%w; this host is not drained, and colod host resume brings back any VM that has moved", err)
 }
 
-// prepare notes what runs here, and makes sure that all of it can leave. It returns the VMs to move.
+// prepare notes which primaries and secondaries run on this host, and makes sure that each primary
+// has a secondary to move to. It returns the VMs to move.
 func (j *Job) prepare(ctx context.Context) (primaries []string, err error) {
 	st, err := j.awaitVMs(ctx, false)
 	if err != nil {
@@ -99,6 +103,8 @@ func (j *Job) prepare(ctx context.Context) (primaries []string, err error) {
 	return primaries, nil
 }
 
+// empty marks the host as drained, switches the primaries over, and waits until no copy of a VM is
+// left on the host.
 func (j *Job) empty(ctx context.Context, primaries []string) error {
 	j.state.Drained = true
 	if err := j.store(ctx); err != nil {
@@ -122,7 +128,8 @@ func (j *Job) empty(ctx context.Context, primaries []string) error {
 			}
 		}
 		for _, p := range st.Pairs {
-			if p.Role != pair.NoRole.String() || p.VM != nil || p.Speaker == j.Host && p.State != pair.Stopped.String() {
+			hasCopyHere := p.Role != pair.NoRole.String() || p.VM != nil
+			if hasCopyHere || p.Speaker == j.Host && p.State != pair.Stopped.String() {
 				return fmt.Errorf("%s is still on this host: %s", p.Pair, p.Reason)
 			}
 		}
@@ -130,8 +137,8 @@ func (j *Job) empty(ctx context.Context, primaries []string) error {
 	})
 }
 
-// Resume lets the host take VMs again, moves its VMs back, and waits for their protection. The host
-// remembers each VM until that is done, so a second run continues the first.
+// Resume lets the host accept VMs again, moves its VMs back, and waits until they are protected.
+// The host remembers each VM until that VM is done, so a second run continues the first.
 func (j *Job) Resume(ctx context.Context) error {
 	end, err := j.begin(ctx)
 	if err != nil {
@@ -166,7 +173,7 @@ func (j *Job) Resume(ctx context.Context) error {
 func (j *Job) moveBack(ctx context.Context, name string) error {
 	isBack := func(p *api.PairStatus) bool { return p.Node == j.Host && p.Role == pair.Speaker.String() }
 	asked := false
-	err := j.reach(ctx, name, Patience, isBack, func() error {
+	err := j.requestUntil(ctx, name, Patience, isBack, func() error {
 		if !asked {
 			j.show("moving " + name + " back")
 		}
@@ -181,15 +188,16 @@ func (j *Job) moveBack(ctx context.Context, name string) error {
 }
 
 func (j *Job) protect(ctx context.Context, name string, patience time.Duration) error {
-	return j.reach(ctx, name, patience, isProtected, func() error {
+	return j.requestUntil(ctx, name, patience, isProtected, func() error {
 		_, err := j.daemon.NewClient().Do(ctx, name, pair.OpProtect, api.OpRequest{})
 		return err
 	})
 }
 
-// reach repeats a request until the VM's status is as wanted, or the VM is off or gone. It waits for
-// as long as the VM is being copied or about to be, and otherwise gives up after patience.
-func (j *Job) reach(ctx context.Context, name string, patience time.Duration, wanted func(*api.PairStatus) bool, request func() error) error {
+// requestUntil repeats a request until the VM's status is as wanted, or the VM is off or deleted.
+// It waits for as long as the VM is being copied, or is about to be copied. Otherwise it gives up
+// after patience.
+func (j *Job) requestUntil(ctx context.Context, name string, patience time.Duration, wanted func(*api.PairStatus) bool, request func() error) error {
 	var copyShown time.Time
 	return retry(ctx, patience, func() error {
 		for {
@@ -211,7 +219,7 @@ func (j *Job) reach(ctx context.Context, name string, patience time.Duration, wa
 			switch busy := j.explainBusy(ctx, name, hostapi.Copy); {
 			case !p.Peer.Up || !isCopied && busy == "":
 				return request()
-			case !isCopied && busy != hostapi.Copying: // only a copy has all the time that it needs
+			case !isCopied && busy != hostapi.Copying: // only a copy is waited for without a limit
 				return errors.New(busy)
 			}
 			if time.Since(copyShown) > 30*time.Second {
@@ -225,11 +233,13 @@ func (j *Job) reach(ctx context.Context, name string, patience time.Duration, wa
 	})
 }
 
-// isProtected also holds for a VM whose primary and secondary are both on other hosts.
+// isProtected reports whether a VM is protected, also if its primary and its secondary are both on
+// other hosts.
 func isProtected(p *api.PairStatus) bool {
 	return p.Protected() || p.State == pair.Standby.String() && p.Standby != "" && p.Standby != p.Node
 }
 
+// summarize lists in the Result which VMs are off, and which are unprotected.
 func (j *Job) summarize(ctx context.Context) error {
 	st, err := j.awaitVMs(ctx, !j.Drained)
 	if err != nil {
@@ -256,6 +266,7 @@ func (j *Job) begin(ctx context.Context) (end func(), err error) {
 	return end, err
 }
 
+// store sends the drain state to the daemon, which saves and applies it.
 func (j *Job) store(ctx context.Context) error {
 	var answer hostapi.DrainState
 	err := j.daemon.Call(ctx, http.MethodPost, hostapi.DrainRoute, j.state, &answer)
@@ -272,7 +283,7 @@ func retry(ctx context.Context, patience time.Duration, step func() error) error
 	return err
 }
 
-// explainEnd replaces the errors of steps that ctx has cut short.
+// explainEnd returns a message for people in place of err, if ctx was cancelled or has timed out.
 func explainEnd(ctx context.Context, err error) error {
 	switch ctx.Err() {
 	case context.Canceled:

@@ -15,7 +15,8 @@ import (
 // SnapshotPatience is how long a removal waits until a VM's snapshots are copied. Tests change it.
 var SnapshotPatience = 30 * time.Minute
 
-// lapse is how long a removal waits for the end of a host's sign of life, which lasts 30 s.
+// lapse is how long a removal waits for a host's sign of life in the witness to expire. A sign of
+// life lasts 30 s.
 const lapse = 40 * time.Second
 
 // ErrUnknownHost says that there is nothing to remove.
@@ -24,7 +25,7 @@ var ErrUnknownHost = errors.New("the site has no such host")
 // Removal takes a host out of the site. Unlike a drain, it works from any host.
 type Removal struct {
 	*Job
-	// Drain empties the host, which answers.
+	// Drain empties the host that is being removed. It is called only if that host answers.
 	Drain func(context.Context) error
 	// Force also removes a lost host on which VMs depend.
 	Force bool
@@ -96,7 +97,9 @@ func (r *Removal) run(ctx context.Context) ([]api.SiteHost, error) {
 	if err != nil {
 		return nil, err
 	}
-	if r.Drained = false; r.Force { // the status names it for as long as a VM's record does
+	// The status shows a lost host as long as an ownership record names it, so a forced removal
+	// does not wait for the host to disappear.
+	if r.Drained = false; r.Force {
 		return answer.Hosts, nil
 	}
 	return answer.Hosts, retry(ctx, Patience, func() error { // a link stays while a VM uses it
@@ -108,8 +111,8 @@ func (r *Removal) run(ctx context.Context) ([]api.SiteHost, error) {
 	})
 }
 
-// checkLost refuses a host that still reports to the witness. It may run a primary and confirm writes,
-// which no host could fetch after the removal.
+// checkLost returns an error if the host still reports to the witness. Such a host may run a
+// primary and confirm writes, which no host could fetch after the removal.
 func (r *Removal) checkLost(ctx context.Context) error {
 	var last time.Time
 	r.show("checking that host " + r.Host + " no longer reports to the witness")
@@ -131,7 +134,9 @@ func (r *Removal) checkLost(ctx context.Context) error {
 	})
 }
 
-// noteOwnData looks for data that only this host has, besides the present disks.
+// noteOwnData looks for data that only the host being removed has, besides the VMs' present disks.
+// It lists the host's kept images. Unless Force is set, it refuses if the hosts of one of that
+// host's VMs have disks with writes that the others lack.
 func (r *Removal) noteOwnData(vms []api.OverviewGuest) error {
 	r.Kept = nil
 	for _, vm := range vms {
@@ -141,13 +146,15 @@ func (r *Removal) noteOwnData(vms []api.OverviewGuest) error {
 		for _, image := range vm.Kept {
 			if image.Host == r.Host {
 				r.Kept = append(r.Kept, image)
-				r.show("host " + r.Host + " has the kept image " + image.Path) // a repeated command may not see it
+				// Show it now, because a repeated command may no longer see the image.
+				r.show("host " + r.Host + " has the kept image " + image.Path)
 			}
 		}
 	}
 	return nil
 }
 
+// ask requests the removal from the daemon. With isCheck, the daemon only lists the obstacles.
 func (r *Removal) ask(ctx context.Context, isCheck bool) (*api.SiteAnswer, error) {
 	answer, err := r.daemon.NewClient().ChangeSite(ctx, api.SiteChange{RemoveHost: r.Host, Check: isCheck, Force: r.Force})
 	if err != nil {
@@ -159,7 +166,8 @@ func (r *Removal) ask(ctx context.Context, isCheck bool) (*api.SiteAnswer, error
 	return answer, nil
 }
 
-// explainObstacles returns nil if there is none of these kinds.
+// explainObstacles returns an error that lists the open changes of the given kinds, or nil if there
+// are none.
 func explainObstacles(open []api.ConfigChange, kinds ...string) error {
 	var lines []string
 	for _, c := range open {
@@ -173,8 +181,8 @@ func explainObstacles(open []api.ConfigChange, kinds ...string) error {
 	return errors.New(strings.Join(lines, ". "))
 }
 
-// replaceInVMs makes the spares hosts of every VM, if a VM would be left with one host. It returns
-// the VMs as they are then.
+// replaceInVMs adds a spare to the hosts of every VM, if the removal would leave a VM with one
+// host. It returns the VMs as they are afterwards.
 func (r *Removal) replaceInVMs(ctx context.Context, spares []string) ([]api.OverviewGuest, error) {
 	site, err := r.daemon.FetchOverview(ctx)
 	if err != nil {
@@ -190,7 +198,7 @@ func (r *Removal) replaceInVMs(ctx context.Context, spares []string) ([]api.Over
 			}
 			r.show("host " + spare + " becomes a host of every VM")
 			if _, err := r.daemon.NewClient().ChangeSite(ctx, api.SiteChange{AddHost: spare}); err != nil {
-				r.show(err.Error()) // it may still take the copies as a spare
+				r.show(err.Error()) // the host may still take the copies as a spare
 				continue
 			}
 			if site, err = r.daemon.FetchOverview(ctx); err != nil {
@@ -203,7 +211,7 @@ func (r *Removal) replaceInVMs(ctx context.Context, spares []string) ([]api.Over
 }
 
 // moveCopies drains the host, and waits until its VMs are protected without it. It begins only if
-// each of them has two other hosts.
+// each of these VMs has two other hosts that answer.
 func (r *Removal) moveCopies(ctx context.Context, vms []api.OverviewGuest, up []string) error {
 	vms = slices.DeleteFunc(vms, func(vm api.OverviewGuest) bool {
 		return vm.Machine == nil || vm.Status.Speaker == "" || vm.Status.Speaker != r.Host && vm.Status.Standby != r.Host
@@ -242,10 +250,10 @@ func (r *Removal) moveCopies(ctx context.Context, vms []api.OverviewGuest, up []
 func (r *Removal) awaitCopies(ctx context.Context, vm *api.OverviewGuest, wanted func(*api.PairStatus) bool) error {
 	name, client := vm.Status.Pair, r.daemon.NewClient()
 	var now api.PairStatus
-	err := r.reach(ctx, name, Patience, func(p *api.PairStatus) bool { now = *p; return wanted(p) }, func() error {
+	err := r.requestUntil(ctx, name, Patience, func(p *api.PairStatus) bool { now = *p; return wanted(p) }, func() error {
 		_, err := client.Do(ctx, name, pair.OpProtect, api.OpRequest{})
 		if err == nil {
-			err = errors.New("its copies have not settled") // reach looks again
+			err = errors.New("its copies have not settled") // requestUntil looks again
 		}
 		return err
 	})
@@ -253,7 +261,9 @@ func (r *Removal) awaitCopies(ctx context.Context, vm *api.OverviewGuest, wanted
 		return fmt.Errorf("protect %s: %w", name, err)
 	}
 	hasImages := slices.ContainsFunc(vm.Machine.Disks, func(d api.MachineDisk) bool { return d.Kind != "shared" })
-	if !hasImages || !wanted(&now) { // it was shut down meanwhile, and the daemon judges that
+	// Shared disks need no wait. A VM that is not as wanted was shut down meanwhile, and the daemon
+	// decides whether that prevents the removal.
+	if !hasImages || !wanted(&now) {
 		return nil
 	}
 	isShown := false

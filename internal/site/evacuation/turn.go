@@ -13,11 +13,16 @@ import (
 	"colod/internal/util/bounded"
 )
 
-// awaitTurn waits until no other drain or resume of this host runs, and keeps them waiting until end.
+// This file has what a drain or a resume waits for: other drains and resumes of the host, and
+// operations on its VMs.
+
+// awaitTurn waits until no other drain or resume of this host runs. Later ones wait until the
+// caller calls end.
 //
-// It locks the daemon's lock file, which needs no write, outlasts a restart of colod, and ends with
-// this process. The daemon holds that file by flock, which Linux keeps apart from these locks.
-// A host that has no such lock is drained without it.
+// It takes an open file description lock on the daemon's lock file. That lock needs no write to the
+// disk, outlasts a restart of colod, and ends with this process. The daemon holds the same file
+// with flock, which Linux keeps apart from this kind of lock. If the file cannot be locked at all,
+// the host is drained without the lock.
 func (j *Job) awaitTurn(ctx context.Context) (end func(), err error) {
 	f, err := os.OpenFile(string(j.daemon)+".lock", os.O_RDWR, 0)
 	if err != nil {
@@ -38,9 +43,10 @@ func (j *Job) awaitTurn(ctx context.Context) (end func(), err error) {
 	}
 }
 
-// awaitVMs returns the status once no VM is about to come here, or has a copy or an operation under way
-// from here. toHere waits for the other copies too.
-// A backup holds no drain back: a host must be able to get rid of its VMs.
+// awaitVMs waits until no VM is about to move to this host or has an operation under way, and no VM
+// is being copied from this host. With toHere, it also waits for the copies from other hosts. It
+// returns the host's status. It does not wait for backups, because a host must be able to get rid
+// of its VMs.
 func (j *Job) awaitVMs(ctx context.Context, toHere bool) (*api.NodeStatus, error) {
 	for shown := ""; ; {
 		st, err := j.daemon.FetchStatus(ctx)
@@ -68,7 +74,8 @@ func (j *Job) awaitVMs(ctx context.Context, toHere bool) (*api.NodeStatus, error
 	}
 }
 
-// explainBusy returns what the VM is busy with, or "". A daemon that cannot say is no obstacle.
+// explainBusy returns what the VM is busy with, or "". If the daemon does not answer the question,
+// the VM counts as not busy.
 func (j *Job) explainBusy(ctx context.Context, vm string, obstacles ...string) string {
 	var a hostapi.WaitAnswer
 	_ = j.daemon.Call(ctx, http.MethodPost, "/v1/pairs/"+vm+"/wait", hostapi.WaitRequest{For: obstacles, Done: true}, &a)

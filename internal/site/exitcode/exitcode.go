@@ -10,8 +10,8 @@ const (
 	Usage       = 2 // wrong command line or configuration
 	Unreachable = 3 // the daemon does not answer
 	// Config is the code of colod run with a wrong configuration (EX_CONFIG, sysexits.h). It is the
-	// service's RestartPreventExitStatus, because a restart does not help. It must not be 2, with
-	// which Go ends a program that systemd's watchdog has aborted.
+	// service's RestartPreventExitStatus, because a restart does not help. It must not be 2,
+	// because a Go program also exits with 2 when systemd's watchdog aborts it.
 	Config = 78
 )
 

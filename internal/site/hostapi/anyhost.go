@@ -5,13 +5,15 @@ import "net/url"
 // This file has what the daemon and the commands share so that each command works on any host,
 // and at any time.
 
-// Offer is announced by a host that answers the routes below Route, and a WaitRequest.
+// Offer is announced by a host that answers the routes that begin with [Route], and a
+// [WaitRequest].
 const Offer = "any-host"
 
-// Route returns the beginning of the routes that the named host answers, whichever host is asked.
+// Route returns the prefix of the routes that the named host answers. Any host passes such a
+// request on to the named host.
 func Route(host string) string { return "/v1/hosts/" + url.PathEscape(host) }
 
-// What a command may have to wait for, beside a change of roles.
+// The activities of a VM that a command may have to wait for, besides a change of roles.
 const (
 	Operation = "operation" // a restart, a snapshot, a rollback or a change of settings
 	Copy      = "copy"
@@ -19,7 +21,7 @@ const (
 	Verify    = "verify"
 )
 
-// Copying is the answer while a copy is in the way.
+// Copying is the value of WaitAnswer.Busy while the command has to wait for a copy.
 const Copying = "it is being copied to the other host"
 
 // WaitRequest asks whether a command can begin now.
@@ -47,8 +49,8 @@ type JobStep struct {
 	What string `json:"what"`
 }
 
-// BackupWanted and a VM's name make an empty file in run_dir, for which systemd starts a backup. The
-// daemon has no right to write one.
+// BackupWanted, followed by a VM's name, is the name of an empty file in run_dir. systemd starts a
+// backup when the file appears. The daemon itself lacks the rights to write a backup.
 const BackupWanted = "backup-wanted."
 
 // OfferRemoval is announced by a host that no longer asks for a host that was removed from the site.

@@ -2,7 +2,7 @@ package hostapi
 
 // This file has what the daemon and the commands share about a host that is emptied for maintenance.
 
-// DrainRoute is the route of the API that reads and replaces the State.
+// DrainRoute is the route of the API that reads and replaces the [DrainState].
 const DrainRoute = "/v1/drain"
 
 // DrainState is what a host keeps from colod host drain until colod host resume has finished.

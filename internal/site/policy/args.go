@@ -10,6 +10,10 @@ import (
 	"colod/internal/util/lazyre"
 )
 
+// This file checks vm.args and vm.machine, which go into QEMU's command line. It lists the options
+// and properties that are allowed, and parses them as QEMU does. Each path in them goes through the
+// checks of files.go.
+
 // flags are the allowed options of QEMU that take no value.
 var flags = strings.Fields("-no-hpet -no-acpi -no-reboot -no-fd-bootchk -usb -nodefaults -no-user-config -mem-prealloc")
 
@@ -25,7 +29,8 @@ type option struct {
 	more func(c *check, all, remaining []property) *Refusal
 }
 
-// deviceKinds have nothing of the host behind them but what another checked option defines.
+// deviceKinds are the allowed devices. They reach the host only through a backend that another
+// checked option defines.
 const deviceKinds = `virtio-rng virtio-rng-pci virtio-rng-pci-transitional virtio-rng-pci-non-transitional
 	virtio-balloon virtio-balloon-pci virtio-tablet-pci virtio-mouse-pci virtio-keyboard-pci
 	virtio-serial virtio-serial-pci virtserialport virtconsole isa-serial pci-serial
@@ -35,7 +40,8 @@ const deviceKinds = `virtio-rng virtio-rng-pci virtio-rng-pci-transitional virti
 	pci-bridge pcie-root-port pcie-pci-bridge i82801b11-bridge ahci ich9-ahci virtio-scsi-pci lsi53c895a
 	ide-cd scsi-cd scsi-hd virtio-blk-pci vmgenid vmcoreinfo pvpanic pvpanic-pci i6300esb ib700`
 
-// deviceWords name no file in any device, unlike romfile and pcap.
+// deviceWords are the allowed properties of devices. Unlike romfile and pcap, none of them names a
+// file in any device.
 const deviceWords = `id bus addr multifunction port nr name chardev rng drive audiodev index unit channel scsi-id lun bootindex
 	chassis chassis_nr slot hotplug vectors rombar disable-legacy disable-modern ioeventfd event_idx max_ports max-bytes period
 	deflate-on-oom free-page-reporting vgamem_mb vram_size ram_size xres yres edid max_outputs p2 p3 masterbus firstport
@@ -71,11 +77,13 @@ var options = map[string]option{
 		location sock_pfx part max-speed current-speed processor-id processor-family value loc_pfx bank speed`},
 }
 
-// machine is the value of vm.machine. Its properties kernel, firmware, dumpdtb and others name files.
+// machine describes the value of vm.machine. It leaves out kernel, firmware, dumpdtb and the other
+// properties that name files.
 var machine = option{first: "type", words: `accel kernel-irqchip kernel_irqchip vmport smm hpet acpi usb sata smbus pit pic i8042 graphics
 	mem-merge dump-guest-core max-ram-below-4g smbios-entry-point-type memory-backend pflash0 pflash1`}
 
-// splitArgs returns the options of vm.args, each with its value behind a space.
+// splitArgs splits vm.args into items. An item is an option, followed by a space and its value if
+// it has one.
 func splitArgs(value string) (items []string) {
 	args := splitList(value)
 	for i := 0; i < len(args); i++ {
@@ -83,7 +91,9 @@ func splitArgs(value string) (items []string) {
 		name, _ := cutOption(item)
 		_, takesValue := options[name]
 		switch {
-		case strings.ContainsAny(item, " \t\n"): // no option, and it must not look like one with a value
+		// An argument with white space is no option. Quote it, so that it does not look like an
+		// option with a value.
+		case strings.ContainsAny(item, " \t\n"):
 			item = fmt.Sprintf("%q", item)
 		case i+1 == len(args), !strings.HasPrefix(item, "-"), slices.Contains(flags, name):
 		case takesValue || !strings.HasPrefix(args[i+1], "-"):
@@ -95,7 +105,8 @@ func splitArgs(value string) (items []string) {
 	return items
 }
 
-// cutOption splits an item of splitArgs. QEMU takes two dashes for one.
+// cutOption splits an item of splitArgs into name and value. Like QEMU, it treats two leading
+// dashes as one.
 func cutOption(item string) (name, value string) {
 	name, value, _ = strings.Cut(item, " ")
 	if strings.HasPrefix(name, "--") {
@@ -155,7 +166,8 @@ func refuseRemaining(remaining []property) *Refusal {
 	return &Refusal{Why: fmt.Sprintf("has a property or a value that is not allowed (%.40q)", remaining[0].name)}
 }
 
-// checkGlobal reads DRIVER.PROPERTY=VALUE, and the long form driver=,property=,value=.
+// checkGlobal checks the value of -global: DRIVER.PROPERTY=VALUE, or the long form
+// driver=,property=,value=.
 func checkGlobal(_ *check, all, _ []property) *Refusal {
 	return refuseRemaining(slices.DeleteFunc(all, func(p property) bool {
 		_, name, short := strings.Cut(p.name, ".")
@@ -192,7 +204,8 @@ func checkDrive(c *check, all, remaining []property) *Refusal {
 	return nil
 }
 
-// checkSocket allows a socket on which QEMU listens. QEMU removes what has its path.
+// checkSocket allows only a socket on which QEMU listens. Its path is checked like a file that QEMU
+// writes, because QEMU removes any file at that path.
 func checkSocket(c *check, all, remaining []property) *Refusal {
 	for _, p := range remaining {
 		if p.name != "path" || !isOn(all, "server") || !isOnly(all, "backend", "socket") {
@@ -207,8 +220,9 @@ func checkSocket(c *check, all, remaining []property) *Refusal {
 
 type property struct{ name, value string }
 
-// parseProperties reads NAME=VALUE,... as QEMU's util/qemu-option.c does, or a JSON object. A name
-// that is given twice is returned twice, because options differ in which value they take.
+// parseProperties reads NAME=VALUE,... as QEMU's util/qemu-option.c does, or a JSON object. first
+// is the name of a leading value that has no name. A name that is given twice is returned twice,
+// because QEMU's options differ in which of the values they use.
 func parseProperties(text, first string) (all []property) {
 	var object map[string]any
 	if strings.HasPrefix(text, "{") && (first == "driver" || first == "qom-type") && json.Unmarshal([]byte(text), &object) == nil {
@@ -269,7 +283,8 @@ var word = lazyre.New(`^\w[\w.:+ -]*$|^-1$`)
 
 func isWord(value string) bool { return word().MatchString(value) }
 
-// isText refuses what package qmp would take for a path, and let the confined QEMU open.
+// isText reports whether a value is plain text. It is not if package qmp would take it for a path,
+// and would let the confined QEMU open that path.
 func isText(value string) bool {
 	before, after, hasSlash := strings.Cut(value, "/")
 	isAddress := strings.HasPrefix(after, "/") && before != "file:"

@@ -1,6 +1,6 @@
 package policy
 
-// When says from when on a changed key is in force. The values are part of the API.
+// When says when a changed key takes effect. The values are part of the API.
 type When string
 
 // Only a change of the kind NewSecondary costs a VM its protection.
@@ -21,7 +21,7 @@ type Effect struct {
 	Why  string // why it cannot be in force at once
 }
 
-// The effects that the table rules (keys.go) gives to the keys.
+// These are the effects that the table rules (keys.go) gives to the keys.
 var (
 	atOnce         = Effect{When: AtOnce}
 	nextCopy       = Effect{NextCopy, "the stream between the two QEMUs keeps the form with which it began"}

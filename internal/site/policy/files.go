@@ -13,13 +13,17 @@ import (
 	"colod/internal/util/realpath"
 )
 
+// This file checks the paths in a VM's settings. A path must not lead to the host's private files,
+// or to a file of another VM if either VM writes it. It must be in a directory for images, or look
+// like the kind of file that its key names.
+
 var (
 	// imageDirs are for the files of VMs, whatever their names.
 	imageDirs = []string{"/var/lib/colod-images", "/var/lib/colod/images"}
 	// packageDirs have firmware and drivers, which every user may read.
 	packageDirs     = []string{"/usr/share", "/usr/lib"}
 	harmlessDevices = []string{"/dev/null", "/dev/zero", "/dev/random", "/dev/urandom", "/dev/hwrng"}
-	// systemDirs are where root, who makes the backups, must not be sent.
+	// systemDirs must not receive backups, which are written with the rights of root.
 	systemDirs = strings.Fields("/bin /boot /dev /etc /lib /lib64 /proc /root /sbin /sys /usr /run/systemd /var/spool /var/lib/dpkg")
 
 	// isoDir matches where libvirt, Proxmox VE and people keep ISO images.
@@ -29,10 +33,10 @@ var (
 	kernelName = lazyre.New(`^(vmlinu[xz]|bzImage|initrd|initramfs)[^/]*$`)
 )
 
-// host is what a host's file says about files. Its directories have their links resolved.
+// host is what a host's colod.yaml says about files. The links in its directories are resolved.
 type host struct {
 	images         []string // directories of VMs' files
-	stateImages    string   // the one of them that is in a private directory
+	stateImages    string   // state_dir/images, which is allowed although state_dir is private
 	private        []string
 	acceptedValues []string
 }
@@ -64,10 +68,10 @@ func (h *host) isPrivate(real string) bool {
 	return isWithinAny(real, h.private) && !realpath.IsWithin(real, h.stateImages)
 }
 
-// checkFile allows a file in the directories of images, and elsewhere if isOfKind knows it. Both
-// look at where the path leads. written says that QEMU writes the file.
+// checkFile allows a file in the directories of images, and a file elsewhere if isOfKind accepts
+// it. Both checks use the path with its links resolved. written says that QEMU writes the file.
 func (c *check) checkFile(path string, written bool, isOfKind func(real string) bool) *Refusal {
-	// QEMU cuts some values at a colon, and takes what is before one for a protocol.
+	// QEMU cuts some values at a colon, and takes the text before a colon for a protocol.
 	if !filepath.IsAbs(path) || strings.Contains(path, ":/") {
 		return &Refusal{Why: "has a file without a plain absolute path"}
 	}
@@ -95,8 +99,8 @@ func (c *check) checkKernel(_, path string) *Refusal {
 	return c.checkRead(path, func(real string) bool { return kernelName().MatchString(filepath.Base(real)) })
 }
 
-// checkCD also allows an ISO image in a usual directory of such images, or beside a CD or disk that
-// the host's VMs have.
+// checkCD allows what checkRead allows. It also allows an ISO image in a usual directory of such
+// images, or beside a CD or disk that the host's VMs have.
 func (c *check) checkCD(_, path string) *Refusal {
 	return c.checkRead(path, func(real string) bool {
 		if !strings.EqualFold(filepath.Ext(real), ".iso") {
@@ -112,8 +116,9 @@ func (c *check) checkCD(_, path string) *Refusal {
 	})
 }
 
-// checkDisk also allows an image or a block device anywhere: its content is replaced, and never read.
-// The caller makes sure that it is empty.
+// checkDisk checks the path of a disk. Unless the disk is shared, it allows an image or a block
+// device outside the directories of images too, because its content is replaced and never read. The
+// caller makes sure that the image or device is empty.
 func (c *check) checkDisk(key, path string) *Refusal {
 	if isShared(c.given, key) {
 		return c.checkRead(path, nil)
@@ -143,16 +148,19 @@ func (c *check) checkSocketPath(path string) *Refusal {
 	return c.checkFile(path, true, func(string) bool { return false })
 }
 
-// checkBackupDir accepts by the name alone. The daemon checks all settings at each start, and must not
-// wait for a NAS that hangs. Whoever writes there calls [CheckBackupLinks].
+// checkBackupDir accepts a directory by its name alone, without following links. The daemon checks
+// all settings at each start, and must not wait for a NAS that hangs. Code that writes to the
+// directory must call [CheckBackupLinks].
 func checkBackupDir(_ *check, _, dir string) *Refusal {
 	if refuseSystemDir(dir, filepath.Clean(dir)) == nil {
 		return nil
 	}
-	return refuseSystemDir(dir, realpath.Resolve(dir)) // a link may lead out of the system
+	// A link may lead out of the system's directories.
+	return refuseSystemDir(dir, realpath.Resolve(dir))
 }
 
-// CheckBackupLinks refuses a backup.to from the site's settings whose links lead into the system.
+// CheckBackupLinks refuses a backup.to from the site's settings whose links lead into the system's
+// directories.
 func CheckBackupLinks(dir string) error {
 	if r := refuseSystemDir(dir, realpath.Resolve(dir)); r != nil {
 		return fmt.Errorf("%s %s", dir, r.Why)
@@ -167,13 +175,15 @@ func refuseSystemDir(dir, real string) *Refusal {
 	return nil
 }
 
-// findOwner returns another VM that has this file, if either VM writes it. A directory has all files
-// in it, and a disk has those that colod names after it, such as its snapshots.
+// findOwner returns the name of another VM that uses this file, if either VM writes it. A directory
+// stands for all files in it. A disk includes the files that colod names after it, such as its
+// snapshots.
 func (c *check) findOwner(real string, written bool) string {
 	for _, other := range c.otherVMs() {
 		for theirs, theyWrite := range listFiles(other) {
 			isTheirs := realpath.IsWithin(theirs, real) || strings.HasPrefix(real, theirs+".") && !written
-			if theirs == real && written || theyWrite && isTheirs || theyWrite && realpath.IsWithin(real, theirs+".snapshots") {
+			overwritesTheirs := theirs == real && written
+			if overwritesTheirs || theyWrite && (isTheirs || realpath.IsWithin(real, theirs+".snapshots")) {
 				return other["name"]
 			}
 		}
@@ -181,14 +191,15 @@ func (c *check) findOwner(real string, written bool) string {
 	return ""
 }
 
-// ListFiles returns the paths that a VM's entry names, as it has them, and whether the VM writes them.
+// ListFiles returns the absolute paths in a VM's entry, without resolving links. The value says
+// whether the VM writes the file.
 func ListFiles(entry Entry) map[string]bool {
 	v := entry.ListValues()
 	all := map[string]bool{}
 	read := slices.Concat([]string{v["vm.kernel"], v["vm.initrd"], v["vm.agent"]}, splitList(v["cdroms"]), splitList(v["vm.reach"]))
 	for _, arg := range append(splitList(v["vm.args"]), v["vm.machine"]) {
 		read = append(append(read, arg), listPaths(arg)...)
-		for _, p := range parseProperties(arg, "file") { // with spaces and commas
+		for _, p := range parseProperties(arg, "file") { // finds paths with spaces and commas
 			read = append(read, p.value)
 		}
 	}
@@ -220,16 +231,18 @@ func listPaths(arg string) []string {
 	return slices.DeleteFunc(words, func(word string) bool { return !filepath.IsAbs(word) })
 }
 
-// CheckSource refuses a file that an import would copy to a VM because a foreign description names
-// it. The file must be an image by its name, a block device, or whole sectors long.
+// CheckSource checks a file that an import would copy to a VM because a foreign description names
+// it. The file must be an image by its name, a block device, or a whole number of sectors long.
+// file is the host's colod.yaml.
 func CheckSource(file Entry, path string) error {
 	h, real := newHost(file.ListValues()), realpath.Resolve(path)
 	st, err := os.Stat(real)
 	switch {
-	case h.isPrivate(real) && !(realpath.IsWithin(real, "/etc") && sourceName().MatchString(real)): // some keep UEFI variables there
+	// Some hosts keep UEFI variables in /etc, so images are allowed there.
+	case h.isPrivate(real) && !(realpath.IsWithin(real, "/etc") && sourceName().MatchString(real)):
 		return &Refusal{Key: "image", Value: path, Why: "is a file of this host, and not for VMs", Final: true}
 	case err != nil, isWithinAny(real, h.images), sourceName().MatchString(real), st.Mode().Type() == fs.ModeDevice:
-		return nil // who reads a missing file reports that
+		return nil // a missing file is reported when it is read
 	case !st.Mode().IsRegular() || st.Size()%512 != 0:
 		return &Refusal{Key: "image", Value: path, Why: "is no image by its name or its size: name it yourself with --disk or --cdrom", Final: true}
 	}

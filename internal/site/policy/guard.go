@@ -1,9 +1,13 @@
-// Package policy decides what a host takes from a backup, an import, another host or a client of its API.
+// Package policy decides which settings a host accepts from a backup, an import, another host or a
+// client of its API.
 //
-// Whoever can write one of these must not choose which program the host runs, nor which files QEMU
-// reads and writes there. So the package lists what is allowed, and refuses everything else: keys
-// (keys.go), QEMU's arguments (args.go) and files (files.go). It works on values as package config
-// lists them, because that package calls it.
+// Anyone who controls one of these sources must not be able to choose which program the host runs,
+// or which files QEMU reads and writes there. So the package lists what is allowed, and refuses
+// everything else: keys (keys.go), QEMU's arguments (args.go) and files (files.go). The table of
+// keys also says when a change takes effect (effects.go).
+//
+// The package works on keys and values as text, as package config lists them. It cannot use the
+// types of package config, because that package imports this one.
 package policy
 
 import (
@@ -26,7 +30,7 @@ const (
 	Operator
 )
 
-// Entry is a VM's entry or a host's file.
+// Entry is a VM's entry, or a host's colod.yaml.
 type Entry interface{ ListValues() map[string]string }
 
 // Values is an Entry of single values, by key.
@@ -35,14 +39,14 @@ type Values map[string]string
 // ListValues returns v.
 func (v Values) ListValues() map[string]string { return v }
 
-// Refusal is a value that a host does not take.
+// Refusal is a value that a host does not accept, with the reason.
 type Refusal struct {
 	Key   string
 	Value string // the value or the item of a list, as accept.values would have it
-	File  string // that is the cause; "" if none is
-	Why   string // goes on from "KEY: VALUE"
-	// Final says that accept.values is no advice: the key cannot come this way, or the file is the
-	// host's or another VM's.
+	File  string // the file that causes the refusal, or ""
+	Why   string // continues the sentence "KEY: VALUE"
+	// Final says that accept.values cannot allow the value: the key must not come this way, or the
+	// file belongs to the host or to another VM.
 	Final bool
 }
 
@@ -76,8 +80,9 @@ func (all Refusals) Err() error {
 	return all
 }
 
-// Check returns the values of given that the host with this file refuses. own has values that the
-// host's administrator has chosen, which need no check. others are the host's VMs.
+// Check returns the values in given that a host refuses when they come by this way. file is the
+// host's colod.yaml. own has the values that the host's administrator has chosen, which need no
+// check. others are the host's VMs.
 func Check[E Entry](file Entry, way Way, given, own Entry, others []E) Refusals {
 	c := &check{host: newHost(file.ListValues()), given: given.ListValues(), own: own.ListValues()}
 	c.listOthers = func() (all []Values) {
@@ -121,7 +126,8 @@ func (c *check) otherVMs() []Values {
 	return c.others
 }
 
-// checkItems checks a list item by item, so that an addition to it is not refused for what it had.
+// checkItems checks a list item by item. It skips the items that the host's own value has too, so
+// that they do not cause an addition to the list to be refused.
 func (c *check) checkItems(key string, r rule) {
 	split := r.split
 	if split == nil {
@@ -140,7 +146,8 @@ func (c *check) checkItems(key string, r rule) {
 	}
 }
 
-// splitList returns the items of a list. What is no list is one item, which no check knows.
+// splitList returns the items of a JSON list. Any other value is returned as one item, which no
+// check accepts.
 func splitList(value string) (items []string) {
 	if value != "" && json.Unmarshal([]byte(value), &items) != nil {
 		return []string{value}
@@ -148,8 +155,9 @@ func splitList(value string) (items []string) {
 	return items
 }
 
-// WasTaken reports whether the releases up to 14457e66 took the value, so that a site may have it.
-// They refused only the host's private files, and other files than images in QEMU's arguments.
+// WasTaken reports whether the releases up to 14457e66 accepted the value, so that a site may
+// already have it. They refused only the host's private files and, in QEMU's arguments, files other
+// than images.
 func (r *Refusal) WasTaken() bool {
 	if r.Final || !slices.Contains([]string{"vm.args", "vm.machine", "vm.cpu", "vm.reach"}, r.Key) {
 		return !r.Final

@@ -188,6 +188,7 @@ func IsOfSite(key string) bool {
 
 var deviceNumber = lazyre.New(`^(?:(disks)|(network)s)\[\d{1,2}\]\.`)
 
+// normalizeKey returns the name of a key's row in rules, such as disks.path for disks[1].path.
 func normalizeKey(key string) string {
 	if strings.HasPrefix(key, strings.TrimSuffix(tokenKeys, "*")) {
 		return tokenKeys
@@ -224,7 +225,8 @@ func checkCPU(_ *check, _, value string) *Refusal {
 	return &Refusal{Why: "is no CPU model with features"}
 }
 
-// checkAgent keeps colod from talking to another socket than one on which the VM's QEMU listens.
+// checkAgent allows only a socket on which the VM's own QEMU listens, so that colod cannot be made
+// to connect to any other socket as the guest agent's.
 func (c *check) checkAgent(_, value string) *Refusal {
 	if value == "true" {
 		return nil

@@ -15,6 +15,9 @@ import (
 	"colod/qmp"
 )
 
+// This file checks that a file is a complete CD image. If it is something else, such as a disk
+// image or a web page, the checks say what it is.
+
 const cdSector = 2048
 
 // CheckCD returns why the file at path is no CD image for a VM, and how to fix that.
@@ -47,8 +50,8 @@ func checkCDContentAt(path string) (what, cure string) {
 	return CheckCDContent(path, f, size)
 }
 
-// checkNewCDs judges the content of the CDs that next has and was lacks. QEMU starts with any
-// content, so a VM that only comes to this host gets a warning.
+// checkNewCDs checks the content of the CDs that next has and was lacks. QEMU starts with any
+// content, so an existing VM that is only new to this host (was is nil) gets a warning.
 func checkNewCDs(was, next *config.Pair) (all []Problem) {
 	for i, path := range next.CDROMs {
 		if was != nil && slices.Contains(was.CDROMs, path) {
@@ -125,7 +128,8 @@ func findEndOfUDF(head []byte, r io.ReaderAt) (end uint64) {
 	return end
 }
 
-// findEndOfFAT returns the size of a FAT volume, or 0. Some tools write seeds for cloud-init so.
+// findEndOfFAT returns the size of a FAT volume, or 0. Some tools write the seed for cloud-init in
+// that format.
 func findEndOfFAT(head []byte) uint64 {
 	if !hasBootSector(head) || string(head[54:57]) != "FAT" && string(head[82:85]) != "FAT" {
 		return 0

@@ -44,7 +44,8 @@ func CheckCopy(p *config.Pair, stateDir string, cds, data []int64) []Problem {
 	return all
 }
 
-// checkCDCopy accepts a missing image if this host can fetch it.
+// checkCDCopy checks that this host has a CD image with the same size as on the primary's host. It
+// accepts a missing image if this host can fetch it.
 func checkCDCopy(path string, index int, sizes []int64) (what, cure string) {
 	const copyIt = "copy it from the primary's host, and let the user colod read it"
 	var want int64

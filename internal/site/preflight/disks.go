@@ -20,11 +20,14 @@ import (
 	"colod/qmp/disk"
 )
 
+// This file checks a VM's images on this host: whether they can be created, and whether they can
+// have their configured sizes.
+
 // image is what this host has of a disk. It is read without qemu-img, which the locks of a running
 // VM would refuse.
 type image struct {
 	size   int64 // as the VM sees it; 0 if there is no image, or it cannot be read
-	used   int64 // bytes of the file system
+	used   int64 // bytes that the image occupies in its file system
 	device bool
 }
 
@@ -60,9 +63,10 @@ func checkLimit(d config.Disk, im image) (what, cure string) {
 	return "", ""
 }
 
-// KeepSizes returns p with the present size of each image that cannot have its configured one, and
-// the reasons. A size that is only a wish then costs the VM no start. An image that is too large
-// counts only if the VM has run here, because it may be another VM's.
+// KeepSizes returns p with the present size of each image that cannot have its configured size, and
+// the reasons. So a size that cannot be applied does not keep the VM from starting. An image that
+// is too large counts only if the VM has run on this host, because the image may otherwise be
+// another VM's.
 func KeepSizes(p *config.Pair, hasRun bool) (*config.Pair, []Problem) {
 	var all []Problem
 	out := *p
@@ -74,7 +78,8 @@ func KeepSizes(p *config.Pair, hasRun bool) (*config.Pair, []Problem) {
 		} else if hasRun && im.size > int64(d.Size) {
 			what, cure = d.Path+" is larger than configured", "give the disk that size"
 		}
-		if what != "" && d.Kind == string(disk.Replicated) && im.size >= 1<<20 && im.size%512 == 0 {
+		hasUsableSize := im.size >= 1<<20 && im.size%512 == 0
+		if what != "" && d.Kind == string(disk.Replicated) && hasUsableSize {
 			out.Disks = slices.Clone(out.Disks)
 			out.Disks[i].Size = config.Size(im.size)
 			all = append(all, Problem{
@@ -137,7 +142,8 @@ func CheckNew(p *config.Pair) []Problem {
 	return all
 }
 
-// checkImageDir accepts a directory that colod can write, or make.
+// checkImageDir returns an error unless colod can write to the directory of the image at path, or
+// can create that directory.
 func checkImageDir(path string) error {
 	dir := filepath.Dir(path)
 	err := unix.Access(dir, unix.W_OK)
@@ -158,7 +164,8 @@ func MeasureData(p *config.Pair, stateDir string) []int64 {
 		if im.device || im.size == 0 {
 			im.used = int64(d.Size)
 		} else if d.Format == disk.QCOW2 {
-			below, _ := qmp.BackingList(filepath.Join(stateDir, "backing")).Allowed(d.Path, nil) // the VM runs, so they are allowed
+			// The VM is running, so its backing files are allowed.
+			below, _ := qmp.BackingList(filepath.Join(stateDir, "backing")).Allowed(d.Path, nil)
 			for _, path := range below {
 				if base := readImage(config.Disk{Path: path, Format: disk.Raw}); base.device {
 					im.used += base.size

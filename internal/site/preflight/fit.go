@@ -1,7 +1,7 @@
-// Package preflight tells whether this host can carry a VM: its QEMU, memory, bridges and storage. It is the
-// one set of checks behind config check, reload, set, disk, protect and restore.
+// Package preflight checks whether this host can run a VM: its QEMU, memory, bridges and storage.
+// It is the one set of checks behind config check, reload, set, disk, protect and restore.
 //
-// It harms no VM that runs, so it can be asked before a change is stored.
+// The checks do not disturb a running VM, so they can run before a change is stored.
 package preflight
 
 import (
@@ -28,7 +28,7 @@ import (
 	"colod/qmp"
 )
 
-// Problem is one reason why this host cannot carry a VM, or a warning.
+// Problem is one reason why this host cannot run a VM, or a warning.
 type Problem struct {
 	Key        string // of the VM's entry, or of the host
 	What, Cure string
@@ -55,27 +55,28 @@ type Host struct {
 	TrialDir string
 	// KVM says that accel: auto means KVM here.
 	KVM bool
-	// Available is the memory in bytes that the VM can get, with what it has now. 0 means unknown.
+	// Available is the memory in bytes that the VM can get, including what it uses now. 0 means
+	// unknown.
 	Available uint64
 	// Thin allows a disk to be enlarged beyond the free space.
 	Thin bool
 }
 
-// NewHost returns the host as a program beside the daemon sees it.
+// NewHost returns the Host for a program other than the daemon, such as a command.
 func NewHost(stateDir string) Host {
 	return Host{StateDir: stateDir, KVM: kvmprobe.Check() == nil}
 }
 
-// Check returns the problems of an entry. was is the entry that it replaces, or nil. Only what
-// differs from was is checked, and a fault that was has too is a warning: it must not block a
-// correction.
+// Check returns the problems of the entry next. was is the entry that next replaces, or nil. Only
+// what differs from was is checked. A fault that was has too is only a warning, because it must not
+// block a correction.
 func (h Host) Check(ctx context.Context, was, next *config.Pair) (all []Problem) {
 	if was == nil || !hasSameMachine(was, next) {
 		all = h.CheckMachine(ctx, next)
 		if was != nil && FindFault(all) != nil {
 			old := h.CheckMachine(ctx, was)
 			for i, p := range all {
-				// QEMU names only its first objection, so the cure of one may uncover another.
+				// QEMU names only its first objection, so fixing one may uncover another.
 				all[i].Warning = p.Warning || slices.ContainsFunc(old, func(o Problem) bool { return o == p || o.ByQEMU && p.ByQEMU })
 			}
 		}
@@ -95,9 +96,9 @@ func hasSameMachine(a, b *config.Pair) bool {
 // CheckMachine returns why QEMU would not start with an entry, apart from its images and bridges.
 func (h Host) CheckMachine(ctx context.Context, p *config.Pair) (all []Problem) {
 	if p.VM.Adopt {
-		return nil // another program starts it
+		return nil // another program starts the VM's QEMU
 	}
-	// The trial goes on without the files that are missing, so that all mistakes are named at once.
+	// QEMU is tried without the missing files, so that all mistakes are reported at once.
 	rest, all := CheckFiles(p)
 	firmware, err := guest.FindFirmware(p, h.StateDir)
 	if err != nil {
@@ -122,8 +123,8 @@ func describeFirmwareError(err error) Problem {
 	return Problem{Key: "vm.firmware", What: e.What, Cure: e.Cure}
 }
 
-// CheckFiles looks for the CD images, kernel and initrd of an entry. rest is the entry without those
-// that are missing.
+// CheckFiles looks for the CD images, kernel and initrd of an entry. rest is the entry without the
+// files that are missing.
 func CheckFiles(p *config.Pair) (rest config.Pair, all []Problem) {
 	rest = *p
 	rest.CDROMs = nil
@@ -158,7 +159,7 @@ func checkReadable(path string) error {
 var CheckBridge = netfilter.CheckBridge
 
 // CheckCard returns why a network card cannot be on its bridge, or in its VLANs, with the key of n
-// that is wrong. A bridge that does not exist may be made later.
+// that is wrong. A missing bridge is no problem here, because it may be made later.
 func CheckCard(n config.Network) (key, what, cure string) {
 	key, err := "bridge", CheckBridge(n.Bridge)
 	if err == nil {
@@ -175,7 +176,8 @@ func CheckCard(n config.Network) (key, what, cure string) {
 	return key, fmt.Sprintf("%s: %v", n.Bridge, e.Err), e.Cure
 }
 
-// checkNewCards also refuses a missing bridge, because the VM has one that works.
+// checkNewCards checks the cards whose bridge or VLANs are new. Unlike CheckCard it refuses a
+// missing bridge, because the VM would give up a bridge that works.
 func checkNewCards(was, next *config.Pair) (all []Problem) {
 	for _, card := range next.Cards() {
 		if slices.ContainsFunc(was.Cards(), func(c config.Network) bool { return c.Bridge == card.Bridge && slices.Equal(c.VLAN, card.VLAN) }) {
@@ -190,7 +192,8 @@ func checkNewCards(was, next *config.Pair) (all []Problem) {
 	return all
 }
 
-// checkMemory asks each host for a secondary's memory, because the roles change.
+// checkMemory checks that the host has enough memory for the VM's secondary. Every host needs that
+// much, because the roles change.
 func (h Host) checkMemory(was, next *config.Pair) []Problem {
 	total, _, err := procstat.HostMemory()
 	if err != nil || was != nil && was.VM.Memory == next.VM.Memory {
@@ -232,7 +235,8 @@ func CheckSite(was, next *config.Config) []Problem {
 	}
 }
 
-// mountPatience is for a network mount, whose server may be gone.
+// mountPatience limits the check of the backup directory, which may be a network mount whose server
+// is gone.
 const mountPatience = 3 * time.Second
 
 func checkBackupDir(dir string, isSetting bool) []Problem {
@@ -247,7 +251,8 @@ func checkBackupDir(dir string, isSetting bool) []Problem {
 	return nil
 }
 
-// isHiddenFromService reports whether colod.service has a directory of its own at this place.
+// isHiddenFromService reports whether systemd's sandbox hides dir from colod.service, behind a
+// private or inaccessible mount. The daemon then cannot check the real directory.
 func isHiddenFromService(dir string) bool {
 	mounts, _ := os.ReadFile("/proc/self/mountinfo") // without it nothing is hidden
 	for line := range strings.Lines(string(mounts)) {

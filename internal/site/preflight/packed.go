@@ -47,7 +47,8 @@ func DescribePacked(path string, head []byte, wanted string) (what, cure string)
 	return "", ""
 }
 
-// IsTar goes by the checksum of the first header, because the v7 format has no magic number.
+// IsTar reports whether head is the beginning of a tar archive. It uses the checksum of the first
+// header, because the v7 format has no magic number.
 func IsTar(head []byte) bool {
 	if len(head) < PackedHeadSize || head[510] == 0x55 && head[511] == 0xaa {
 		return false

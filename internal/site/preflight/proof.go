@@ -14,6 +14,9 @@ import (
 	"colod/qmp/disk"
 )
 
+// This file proves that a QEMU binary supports COLO, by running a copy, checkpoints and a takeover
+// with two small QEMUs.
+
 const (
 	// proofTimeout is for a host under load. The proof takes less than a second on an idle one.
 	proofTimeout = time.Minute
@@ -21,18 +24,18 @@ const (
 	proofBlocks  = 16
 )
 
-// proofVM is one of the two QEMUs of the proof.
-type proofVM struct {
+// proofQEMU is one of the two QEMUs of the proof.
+type proofQEMU struct {
 	*qmp.VM
 	role   string
 	dir    string
 	layout *disk.Layout
-	drive  string // the block node that a guest's device would be on
+	drive  string // the block node that a VM's disk device would use
 }
 
-// Run is the VM's monitor for package disk, which moves the guest's device between block nodes. This
-// machine has no bus for a device, so the node is only noted.
-func (v *proofVM) Run(ctx context.Context, command string, args, result any) error {
+// Run is QEMU's monitor for package disk, which moves the VM's disk device between block nodes.
+// This machine has no bus for a device, so Run only notes the node.
+func (v *proofQEMU) Run(ctx context.Context, command string, args, result any) error {
 	var qom struct{ Property, Value string }
 	if text, err := json.Marshal(args); err == nil && json.Unmarshal(text, &qom) == nil && qom.Property == "drive" {
 		if node, ok := result.(*string); ok {
@@ -45,10 +48,10 @@ func (v *proofVM) Run(ctx context.Context, command string, args, result any) err
 	return v.Monitor().Run(ctx, command, args, result)
 }
 
-// ProveCOLO takes two QEMUs through the life of a pair, with the daemon's procedures: the first
-// copy, checkpoints, the loss of the primary and the takeover.
+// ProveCOLO takes two QEMUs through the life of a protected VM, with the daemon's procedures: the
+// first copy, checkpoints, the loss of the primary and the takeover.
 //
-// They have no processors. So the result does not depend on KVM, and they do not meet the
+// The QEMUs have no processors. So the result does not depend on KVM, and they do not meet the
 // deadlock that QEMU has in checkpoints of emulated processors.
 func ProveCOLO(ctx context.Context, binary string, withDisk bool) error {
 	ctx, cancel := context.WithTimeout(ctx, proofTimeout)
@@ -58,9 +61,9 @@ func ProveCOLO(ctx context.Context, binary string, withDisk bool) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	primary := &proofVM{role: "primary", dir: filepath.Join(dir, "a")}
-	secondary := &proofVM{role: "secondary", dir: filepath.Join(dir, "b")}
-	for _, v := range []*proofVM{secondary, primary} {
+	primary := &proofQEMU{role: "primary", dir: filepath.Join(dir, "a")}
+	secondary := &proofQEMU{role: "secondary", dir: filepath.Join(dir, "b")}
+	for _, v := range []*proofQEMU{secondary, primary} {
 		stop, err := v.launch(ctx, binary, secondary.dir, withDisk, v == secondary)
 		if err != nil {
 			return fmt.Errorf("start the %s: %w", v.role, err)
@@ -68,12 +71,12 @@ func ProveCOLO(ctx context.Context, binary string, withDisk bool) error {
 		defer stop()
 	}
 	if err := protect(ctx, primary, secondary); err != nil {
-		return blame(blame(err, primary), secondary)
+		return addLogTail(addLogTail(err, primary), secondary)
 	}
-	return blame(takeOver(ctx, primary, secondary), secondary)
+	return addLogTail(takeOver(ctx, primary, secondary), secondary)
 }
 
-func (v *proofVM) launch(ctx context.Context, binary, sockets string, withDisk, incoming bool) (stop func(), err error) {
+func (v *proofQEMU) launch(ctx context.Context, binary, sockets string, withDisk, incoming bool) (stop func(), err error) {
 	v.layout, v.drive = &disk.Layout{Dir: v.dir}, disk.Name(0)
 	if err := os.Mkdir(v.dir, 0o700); err != nil {
 		return nil, err
@@ -109,8 +112,9 @@ const (
 	bySecondary                 // after the last checkpoint: the takeover has to keep it
 )
 
-// protect makes a pair of the two, and leaves each of them with a write that the other one lacks.
-func protect(ctx context.Context, primary, secondary *proofVM) error {
+// protect copies the primary to the secondary, and takes checkpoints. It leaves each QEMU with a
+// write that the other QEMU lacks.
+func protect(ctx context.Context, primary, secondary *proofQEMU) error {
 	nbd, state := filepath.Join(secondary.dir, "nbd"), filepath.Join(secondary.dir, "state")
 	if err := primary.write(ctx, beforeCopy); err != nil {
 		return err
@@ -126,7 +130,7 @@ func protect(ctx context.Context, primary, secondary *proofVM) error {
 	}
 	if _, err := primary.StartColo(ctx, state); err != nil {
 		if broken := new(qmp.ColoBrokenError); errors.As(err, &broken) {
-			return errors.New(broken.Seen) // its own text speaks of a guest
+			return errors.New(broken.Seen) // the error's own text mentions a VM, and there is none
 		}
 		return err
 	}
@@ -141,8 +145,8 @@ func protect(ctx context.Context, primary, secondary *proofVM) error {
 	return secondary.write(ctx, bySecondary)
 }
 
-// takeOver kills the primary, and looks at the disk with which the secondary goes on.
-func takeOver(ctx context.Context, primary, secondary *proofVM) error {
+// takeOver kills the primary, and checks the disk with which the secondary continues.
+func takeOver(ctx context.Context, primary, secondary *proofQEMU) error {
 	if err := primary.Kill(ctx); err != nil {
 		return err
 	}
@@ -173,8 +177,8 @@ func takeOver(ctx context.Context, primary, secondary *proofVM) error {
 	return nil
 }
 
-// write fills a block, through the node that a guest's device would be on.
-func (v *proofVM) write(ctx context.Context, block int) error {
+// write fills a block of the disk, through the block node that a VM's disk device would use.
+func (v *proofQEMU) write(ctx context.Context, block int) error {
 	if v.layout.Empty() {
 		return nil
 	}
@@ -189,8 +193,9 @@ func (v *proofVM) write(ctx context.Context, block int) error {
 	return nil
 }
 
-// blame adds a QEMU's last words to an error. The other QEMU only sees a closed connection.
-func blame(err error, v *proofVM) error {
+// addLogTail adds the end of a QEMU's log to an error. When one QEMU fails, the other QEMU only
+// reports a closed connection.
+func addLogTail(err error, v *proofQEMU) error {
 	if err == nil {
 		return nil
 	}

@@ -18,6 +18,9 @@ import (
 	"colod/qmp/disk"
 )
 
+// This file tries a VM's settings on a real QEMU, which is started paused and ended at once. The VM
+// may be running meanwhile, so this trial must open nothing that the VM's own QEMU has open.
+
 // trialTimeout bounds one trial. A QEMU needs about a tenth of a second.
 const trialTimeout = 15 * time.Second
 
@@ -33,13 +36,15 @@ func (h Host) tryQEMU(ctx context.Context, p *config.Pair, accel qmp.Accel, firm
 	}
 	_, said, spoke := strings.Cut(err.Error(), "QEMU reported: ")
 	said, _, _ = strings.Cut(said, " (command line in ")
-	if !spoke || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, qmp.ErrNoReply) && !errors.Is(err, qmp.ErrVMDied) {
+	isInconclusive := !spoke || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, qmp.ErrNoReply) && !errors.Is(err, qmp.ErrVMDied)
+	if isInconclusive {
 		return []Problem{{Key: "vm.qemu", What: "the machine could not be tried: " + termsafe.Foreign(err.Error()), Warning: true}}
 	}
 	return []Problem{explainRefusal(&p.VM, said)}
 }
 
-// launchPaused returns what QEMU names as obstacles to a migration.
+// launchPaused starts a paused QEMU for the VM, and ends it again. It returns what QEMU names as
+// obstacles to a migration.
 func (h Host) launchPaused(ctx context.Context, p *config.Pair, accel qmp.Accel, firmware *qmp.Firmware) (blockers []string, err error) {
 	dir := h.TrialDir
 	if dir == "" {
@@ -161,7 +166,7 @@ func omitHostResources(args []string) []string {
 	return slices.Concat(groups...)
 }
 
-// explainRefusal finds the key that QEMU's words are about.
+// explainRefusal finds the key that QEMU's error message is about.
 func explainRefusal(vm *config.VM, said string) Problem {
 	var lines []string
 	for line := range strings.SplitSeq(said, "; ") {

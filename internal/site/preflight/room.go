@@ -14,7 +14,8 @@ import (
 	"colod/qmp/disk"
 )
 
-// Room is the space that a host has promised to copies under way. The zero value has promised none.
+// Room is the disk space that a host has reserved for copies under way. The zero value has no
+// reservations.
 type Room struct {
 	mu       sync.Mutex
 	promised map[any][]growth // by owner
@@ -26,15 +27,18 @@ type growth struct {
 	fileSystem  uint64
 	bytes, free int64
 	image       config.Disk
-	used        int64 // by the image before
+	used        int64 // by the image before the copy
 }
 
-// Reserve refuses a secondary whose copy would fill a file system, because that would pause the other
-// VMs there. Otherwise the space is the owner's until Release, in place of what it had. data is the
-// primary's MeasureData. An earlier release sends none, and its disks count as full.
+// Reserve refuses a secondary whose copy would fill a file system, because that would pause the
+// other VMs there. Otherwise it reserves the space for owner until Release, in place of owner's
+// earlier reservation. data is the result of MeasureData on the primary's host. An earlier release
+// sends no data, and its disks count as full.
 func (r *Room) Reserve(owner any, p *config.Pair, data []int64) error {
-	written := r.measureWritten(measureGrowth(p, data)) // storage that hangs must not keep the lock
-	all := measureGrowth(p, data)                       // afterwards, so that the free space lacks all that was written
+	// Measure before locking, so that storage that hangs does not keep the lock.
+	written := r.measureWritten(measureGrowth(p, data))
+	// Measure again, so that the free space accounts for everything in written.
+	all := measureGrowth(p, data)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	needs := map[uint64]int64{}
@@ -64,7 +68,8 @@ func (r *Room) Reserve(owner any, p *config.Pair, data []int64) error {
 	return nil
 }
 
-// measureWritten returns by path how much of their room the copies in the same file systems have filled.
+// measureWritten returns, by the image's path, how much of its reservation each copy has filled. It
+// looks only at the file systems that occur in beside.
 func (r *Room) measureWritten(beside []growth) map[string]int64 {
 	r.mu.Lock()
 	all := slices.Concat(slices.Collect(maps.Values(r.promised))...)
@@ -85,6 +90,7 @@ func (r *Room) Release(owner any) {
 	delete(r.promised, owner)
 }
 
+// measureGrowth returns how much a copy would add to each replicated image file of the VM.
 func measureGrowth(p *config.Pair, data []int64) (all []growth) {
 	for i, d := range p.Disks {
 		im, need := readImage(d), int64(d.Size)
@@ -94,7 +100,7 @@ func measureGrowth(p *config.Pair, data []int64) (all []growth) {
 		var dir unix.Stat_t
 		free, err := diskspace.Free(d.Path)
 		if d.Kind != string(disk.Replicated) || im.device || err != nil || unix.Stat(d.Path, &dir) != nil && unix.Stat(filepath.Dir(d.Path), &dir) != nil {
-			continue // the launch names what is missing
+			continue // the start of QEMU reports what is missing
 		}
 		all = append(all, growth{i, dir.Dev, max(need-im.used, 0), free, d, im.used})
 	}

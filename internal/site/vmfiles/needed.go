@@ -1,5 +1,5 @@
-// Package vmfiles knows which files the VMs of a host depend on, directly or through links and backing
-// files. Whatever deletes or replaces an image asks it first.
+// Package vmfiles knows which files the VMs of a host depend on, directly or through links and
+// backing files. Code that deletes or replaces an image asks this package first.
 package vmfiles
 
 import (
@@ -23,7 +23,8 @@ import (
 	"colod/qmp"
 )
 
-// VM is what one entry of a VM names. Links and headers may change, so they are read for each question.
+// VM lists the files that a VM's entry names. Their links and image headers may change, so [Find]
+// reads those each time.
 type VM struct {
 	Name  string `json:"name"`
 	Files []File `json:"files"`
@@ -33,7 +34,8 @@ type VM struct {
 type File struct {
 	Path    string `json:"path"`
 	Written bool   `json:"written,omitempty"`
-	Raw     bool   `json:"raw,omitempty"` // the VM decides its first bytes, so they are no header
+	// Raw says that the VM can write the file's first bytes, so they must not be read as a header.
+	Raw bool `json:"raw,omitempty"`
 }
 
 // Describe returns the files of a VM's entry.
@@ -52,10 +54,10 @@ func Describe(entry policy.Entry) VM {
 	return vm
 }
 
-// FileName is that of the list in a host's state_dir.
+// FileName is the name of the saved list of VMs in a host's state_dir.
 const FileName = "needed"
 
-// Save keeps the list for the parts of colod that know only one VM, and for commands.
+// Save writes the list to state_dir, for commands and for the parts of colod that know only one VM.
 func Save(stateDir string, vms []VM) error {
 	text, err := json.Marshal(vms)
 	if old, _ := os.ReadFile(filepath.Join(stateDir, FileName)); err != nil || bytes.Equal(old, text) {
@@ -64,8 +66,9 @@ func Save(stateDir string, vms []VM) error {
 	return atomicfile.Replace(filepath.Join(stateDir, FileName), text)
 }
 
-// Load is [Find] for the list that the daemon has saved. Nothing is needed on a machine where no daemon has
-// run, and so has left no description of the site.
+// Load is [Find] for the list that the daemon has saved. A missing list is an error, except on a
+// machine where no daemon has run. Such a machine has no description of the site, and needs no
+// files.
 func Load(stateDir, except string) (Files, error) {
 	var vms []VM
 	text, err := os.ReadFile(filepath.Join(stateDir, FileName))
@@ -78,11 +81,13 @@ func Load(stateDir, except string) (Files, error) {
 	return Find(stateDir, vms, except), nil
 }
 
-// Files has the reason why each file is needed, by its path without links before the last name.
+// Files maps each needed file to the reason why it is needed. Links in a path's directory are
+// resolved, but the last element may be a link.
 type Files map[string]string
 
-// Find returns what these VMs need now. except is the name of a VM whose own images do not count,
-// or "". What that VM only reads, and what its images are based on, counts.
+// Find returns the files that these VMs need now. except is the name of a VM whose own images are
+// left out, or "". The files that this VM only reads, and the backing files of its images, are
+// still included.
 func Find(stateDir string, vms []VM, except string) Files {
 	all, listed := Files{}, readBackingLists(stateDir)
 	for _, vm := range vms {
@@ -164,7 +169,7 @@ func ListTree(path string) (all []string) {
 	return all
 }
 
-// Explain says why a file or a link must stay as it is; "" if nothing needs it.
+// Explain returns why a file or a link must stay as it is, or "" if no VM needs it.
 func (f Files) Explain(path string) string {
 	if why := f[filepath.Join(realpath.Resolve(filepath.Dir(path)), filepath.Base(path))]; why != "" {
 		return why

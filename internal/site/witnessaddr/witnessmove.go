@@ -1,5 +1,6 @@
-// Package witnessaddr keeps the address that a witness has got since a host's colod.yaml was written.
-// It is no setting of the site, because those need the witness.
+// Package witnessaddr stores the new address of a witness that has moved since a host's colod.yaml
+// was written. The address cannot be a setting of the site, because the site's settings need the
+// witness.
 package witnessaddr
 
 import (
@@ -22,7 +23,8 @@ type move struct {
 	Present string   `json:"present"`
 }
 
-// readMove returns no move if the file is missing or damaged. The status then names the address that does not answer.
+// readMove returns an empty move if the file is missing or damaged. The host then uses the
+// configured address, and its status reports that this address does not answer.
 func readMove(stateDir string) (m move) {
 	if statefile.Read(filepath.Join(stateDir, fileName), fileKind, &m) != nil {
 		return move{}
