@@ -12,7 +12,7 @@ import (
 )
 
 // TestBothHostsShowFallbacks: those of a VM's other host, for as long as it has the copy, and no host
-// shows those of the other host itself. The memory of a fake VM cannot be read.
+// shows those of the other host itself. The memory of a fake QEMU cannot be read.
 func TestBothHostsShowFallbacks(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)

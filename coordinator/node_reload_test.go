@@ -76,8 +76,8 @@ func (p *testPair) awaitProtection(name string, after uint64) api.PairStatus {
 	return p.awaitPair("a", name, "protection", isProtected)
 }
 
-// TestReloadTouchesOnlyWhatItNames follows a second guest from its first entry to its removal. The first
-// guest keeps its generation and both of its VMs.
+// TestReloadTouchesOnlyWhatItNames follows a second VM from its first entry to its removal. The first
+// VM keeps its generation and both of its QEMUs.
 func TestReloadTouchesOnlyWhatItNames(t *testing.T) {
 	t.Parallel()
 	for _, order := range [][]string{{"a", "b"}, {"b", "a"}} {
@@ -120,8 +120,8 @@ func TestReloadTouchesOnlyWhatItNames(t *testing.T) {
 	}
 }
 
-// TestReloadKeepsTheGuest: an entry that needs a new secondary costs the guest neither its VM nor a later takeover, also if
-// both nodes reload at once.
+// TestReloadKeepsTheGuest: an entry that needs a new secondary costs the VM neither its primary's QEMU nor a later takeover, also if
+// both hosts reload at once.
 func TestReloadKeepsTheGuest(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)

@@ -46,8 +46,8 @@ func (p *testPair) awaitValue(node, name, key, want string) {
 	})
 }
 
-// TestSetTouchesOnlyWhatItNames changes a second guest from both nodes, and removes it. The first
-// guest keeps its generation, and the second its VM until it is restarted.
+// TestSetTouchesOnlyWhatItNames changes a second VM from both hosts, and removes it. The first
+// VM keeps its generation, and the second VM keeps its QEMU until it is restarted.
 func TestSetTouchesOnlyWhatItNames(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)

@@ -172,7 +172,7 @@ func (n *testNode) stop(t testing.TB) {
 	n.done <- nil
 }
 
-// crash ends a node as its host's loss would: without a word, its VM with it.
+// crash ends a daemon as the loss of its host would: without a message, and together with its QEMU.
 func (p *testPair) crash(name string) {
 	p.T.Helper()
 	n := p.nodes[name]
@@ -223,7 +223,7 @@ func (p *testPair) protected(speaker, secondary string) {
 	p.awaitState(secondary, "protected", "secondary")
 }
 
-// awaitEnd waits until the node's VM has ended: a state in which none is to run comes first.
+// awaitEnd waits until the host's QEMU has ended. The state changes before that.
 func (p *testPair) awaitEnd(node string) {
 	p.T.Helper()
 	for v, start := p.VM(node), time.Now(); v.Lives(); time.Sleep(5 * time.Millisecond) {

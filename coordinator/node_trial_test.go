@@ -68,7 +68,7 @@ func (p *testPair) noTrial() {
 	}
 }
 
-// TestTrial: the guest of a trial is protected, lives through the loss of either VM, and leaves nothing; the other pair does not notice.
+// TestTrial: the VM of a trial is protected, survives the loss of either QEMU, and leaves nothing behind. The other VM does not notice.
 func TestTrial(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)

@@ -363,7 +363,7 @@ func TestPlannedOperations(t *testing.T) {
 	p.protected("a", "b")
 }
 
-// TestSwitchover: the speaker's VM lives until the other node speaks.
+// TestSwitchover: the old primary's QEMU lives until the other host is the primary.
 func TestSwitchover(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)

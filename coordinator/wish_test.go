@@ -70,7 +70,7 @@ type restarting struct {
 
 const imageSize = 1 << 20
 
-// The kinds of VMs. A fake VM with a disk can be neither copied nor adopted.
+// The kinds of VMs. A fake QEMU with a disk can be neither copied nor adopted.
 const (
 	protectedVM   = ""
 	unprotectedVM = "    auto_protect: false\n"
