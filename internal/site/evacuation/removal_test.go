@@ -7,7 +7,7 @@ import (
 )
 
 func TestRemovalSeesDataThatOnlyTheHostHas(t *testing.T) {
-	r := Removal{Job: NewJob("", "a", nil)}
+	r := Removal{Job: NewJob("", "a", func(string) {})}
 	vm := api.OverviewGuest{Machine: &api.GuestMachine{Nodes: []string{"a", "b"}}, Kept: []api.KeptImage{{Host: "b"}, {Host: "a", Path: "/kept"}}}
 	if err := r.noteOwnData([]api.OverviewGuest{vm}); err != nil || len(r.Kept) != 1 || r.Kept[0].Path != "/kept" {
 		t.Errorf("kept images: %+v, %v", r.Kept, err)
