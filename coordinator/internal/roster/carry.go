@@ -15,14 +15,20 @@ import (
 	"colod/coordinator/trial"
 )
 
-// Times between two checks of what this host could carry, unless the site changes meanwhile. A
-// person who has removed an obstacle is waiting for the status, so that time is shorter.
+// This file checks in the background whether this host could run a secondary of the VMs of which it
+// has no copy. The status can then show an obstacle before a secondary is needed. To "carry" a VM
+// is to run a copy of it.
+
+// The times between two checks, unless the site changes meanwhile. recheckWithout applies if the
+// last check has found no obstacle. recheckObstacle is shorter, because a person who has removed an
+// obstacle is waiting for the status to change.
 const (
 	recheckWithout  = time.Minute
 	recheckObstacle = 5 * time.Second
 )
 
-// ListUncarried returns why this host could not run a copy, for each VM of which it may be asked for one.
+// ListUncarried returns, by VM, why this host could not run a copy. It covers the VMs for which
+// this host may be asked to run a secondary.
 func (r *Roster) ListUncarried() map[string]string {
 	if all := r.uncarried.Load(); all != nil {
 		return *all
@@ -48,7 +54,8 @@ func (r *Roster) watchCarrying() {
 		}
 		r.uncarried.Store(&uncarried)
 		wait := recheckWithout
-		if len(uncarried) > 0 || site != checked { // the other hosts may not have applied a change yet
+		// Check again soon after a change too, because the other hosts may not have applied it yet.
+		if len(uncarried) > 0 || site != checked {
 			wait = recheckObstacle
 		}
 		checked, due = site, time.Now().Add(wait)
@@ -56,7 +63,8 @@ func (r *Roster) watchCarrying() {
 }
 
 // listCandidateVMs returns the VMs of which this host has no copy and may get one, each with its
-// connected hosts. If the site has no third host, the VM's own status says why it is unprotected.
+// connected hosts. In a site of two hosts, VMs with a driver are left out, because the VM's own
+// status says why it is unprotected.
 func (r *Roster) listCandidateVMs() map[string][]string {
 	peers, hosts := r.daemon.ListPeers(), map[string][]string{}
 	isCandidate := func(name string) bool {
@@ -77,8 +85,8 @@ func (r *Roster) listCandidateVMs() map[string][]string {
 	return hosts
 }
 
-// explainUncarried makes the checks that a request for a secondary would meet here. It returns ""
-// if they pass, or if none of the VM's hosts says what it needs.
+// explainUncarried says why this host would refuse a request for a secondary of the VM. It returns
+// "" if the host would accept, or if none of the VM's hosts reports what the VM needs.
 func (r *Roster) explainUncarried(name string, hosts []string) string {
 	demand := r.fetchDemand(name, hosts)
 	if demand == nil || demand.IsDeleted {
@@ -94,7 +102,8 @@ func (r *Roster) explainUncarried(name string, hosts []string) string {
 	return strings.Join(demand.ListObstacles(p, r.daemon.Own(), r.cfg.StateDir), ". ")
 }
 
-// fetchDemand prefers the answer of the primary's host. It returns nil if no host answers.
+// fetchDemand asks the VM's hosts what a copy of the VM needs, and prefers the answer of the
+// primary's host. It returns nil if no host answers.
 func (r *Roster) fetchDemand(name string, hosts []string) (found *carry.Demand) {
 	for _, host := range hosts {
 		ctx, cancel := context.WithTimeout(r.ctx, r.cfg.Arbiter.Limit())

@@ -13,6 +13,9 @@ import (
 	"colod/coordinator/internal/carry"
 )
 
+// A setting may give a VM a CD image that only one of its hosts has. This file has the other hosts
+// fetch that image before the VM's next start, and refuses a CD image that no host has.
+
 // IsNextCD reports whether a VM gets this CD image at its next start.
 func (r *Roster) IsNextCD(name, path string) bool {
 	h, own := r.site.Look()
@@ -21,7 +24,7 @@ func (r *Roster) IsNextCD(name, path string) bool {
 }
 
 // fetchCDs gets the pending CD images that this host lacks from the other hosts, in the background.
-// It returns how far it is, and what has failed.
+// It returns a text on the progress, and the copies that have failed.
 func (r *Roster) fetchCDs() (progress string, open []api.ConfigChange) {
 	for name, p := range r.site.outcome.Load().next {
 		var dials []carry.Dial
@@ -49,8 +52,9 @@ func (r *Roster) listHostsOf(p *config.Pair) []string {
 	return append(p.Peers(r.cfg.Node), spares...)
 }
 
-// removeFetchedCDs deletes a spare's copies of the own CDs of a VM that lives on without it. No later
-// deletion of that VM reaches this host, and a new VM of its name would boot with the old keys.
+// removeFetchedCDs deletes the CD images that a spare has fetched and that belong to one VM alone,
+// when that VM continues without the spare. A later deletion of the VM would not reach this host,
+// and a new VM with the same name would boot with the keys on the old CD.
 func (r *Roster) removeFetchedCDs(g *takenPair) (err error) {
 	if g == nil || len(g.OwnCDs) == 0 {
 		return nil
@@ -68,12 +72,14 @@ func (r *Roster) removeFetchedCDs(g *takenPair) (err error) {
 	return err
 }
 
-// listLackingCDs returns those that this host would fetch. Package guard has accepted their paths.
+// listLackingCDs returns the CD images of p that this host lacks, and so would fetch. Package
+// policy has accepted their paths.
 func listLackingCDs(p *config.Pair) []string {
 	return slices.DeleteFunc(slices.Clone(p.CDROMs), exists)
 }
 
-// omitLackingCDs returns next without the new CD images that this host would fetch, and notes which it has.
+// omitLackingCDs returns next without the new CD images that this host would fetch. For each new CD
+// image, it notes in host.Files whether this host has the file.
 func omitLackingCDs(was, next *config.Pair, host *api.SiteHost) *config.Pair {
 	rest, lacking := *next, listLackingCDs(next)
 	host.Files = map[string]bool{}

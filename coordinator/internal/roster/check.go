@@ -19,8 +19,12 @@ import (
 	"colod/internal/sys/procstat"
 )
 
-// trySite says why this host could not run a pair, or the site's keys for "", by a description that
-// is not confirmed yet. A slip is refused while the VM still runs.
+// This file tries a change on this host before it is made, so that a mistake is refused while the
+// VM still runs. Package preflight has the checks themselves, which include the start of a trial
+// QEMU. See "The trial" in docs/dev/site.md.
+
+// trySite returns why this host could not run the VM q.Pair with the unconfirmed description q.Try.
+// If q.Pair is "", it checks the keys of the whole site. It puts its warnings into host.
 func (r *Roster) trySite(ctx context.Context, q settings.Exchange, host *api.SiteHost) (err error) {
 	h, own := r.site.Look()
 	if q.Pair == "" {
@@ -53,8 +57,8 @@ func (r *Roster) trySite(ctx context.Context, q settings.Exchange, host *api.Sit
 	return err
 }
 
-// tryFile is trySite for this host's own file. A new entry is not refused, because it harms no VM,
-// and what it lacks may come later.
+// tryFile is trySite for a reload of this host's own file. The problems of a new entry are only
+// warnings, because that entry harms no running VM, and what it lacks may be supplied later.
 func (r *Roster) tryFile(ctx context.Context, before, after *settings.View) (warnings []string, err error) {
 	if warnings, err = splitProblems(preflight.CheckSite(before.Config, after.Config)); err != nil {
 		return nil, err
@@ -72,7 +76,8 @@ func (r *Roster) tryFile(ctx context.Context, before, after *settings.View) (war
 	return warnings, nil
 }
 
-// CheckRestart refuses to shut a VM down that would not start again, or not with its pending settings.
+// CheckRestart returns an error if a running VM must not be shut down for a restart, because it
+// would not start again, or would start without its pending settings.
 func (r *Roster) CheckRestart(ctx context.Context, name string) error {
 	d := r.Driver(name)
 	if d == nil || d.VM() == nil || d.Role() != pair.Speaker {
@@ -95,6 +100,7 @@ func (r *Roster) CheckRestart(ctx context.Context, name string) error {
 	if err == nil && next != nil {
 		err = preflight.FindFault(r.checkMachine(ctx, next))
 	}
+	// The running QEMU may still use an image that was deleted. Its data would end with that QEMU.
 	for _, disk := range d.Config().Disks {
 		if _, gone := os.Stat(disk.Path); err == nil && next != nil && slices.ContainsFunc(next.Disks, func(o config.Disk) bool { return o.Path == disk.Path }) {
 			err = gone
@@ -106,6 +112,8 @@ func (r *Roster) CheckRestart(ctx context.Context, name string) error {
 	return nil
 }
 
+// checkEntry returns this host's problems with a change of a VM's entry from was to next. was is
+// nil for a new VM. thin allows a disk to be enlarged beyond the free space.
 func (r *Roster) checkEntry(ctx context.Context, was, next *config.Pair, thin bool) []preflight.Problem {
 	r.trying.Lock()
 	defer r.trying.Unlock()
@@ -114,23 +122,26 @@ func (r *Roster) checkEntry(ctx context.Context, was, next *config.Pair, thin bo
 	return host.Check(ctx, was, next)
 }
 
+// checkMachine tries whether this host could start a QEMU with the entry p.
 func (r *Roster) checkMachine(ctx context.Context, p *config.Pair) []preflight.Problem {
 	r.trying.Lock()
 	defer r.trying.Unlock()
 	return r.describeHost(p.Name).CheckMachine(ctx, p)
 }
 
-// describeHost returns what this host has to give a VM.
+// describeHost returns the resources that this host can give a VM. The memory that the VM has here
+// already counts as available.
 func (r *Roster) describeHost(name string) preflight.Host {
 	own, host := r.daemon.Own(), preflight.NewHost(r.cfg.StateDir)
 	host.TrialDir, host.Available = r.trialDir(), max(own.MemFree, 1)
 	host.KVM = host.KVM && (own.Starting || slices.Contains(own.Accel, "kvm"))
 	if d := r.Driver(name); d != nil {
 		var has uint64
-		if vm := d.VM(); vm != nil {
-			has, _ = procstat.Memory(vm.PID()) // none if it has ended
+		if qemu := d.VM(); qemu != nil {
+			has, _ = procstat.Memory(qemu.PID()) // 0 if QEMU has ended
 		}
-		if d.Role() == pair.Secondary { // what it has not taken yet is reserved for it
+		// The memory that a secondary has not used yet is reserved for it.
+		if d.Role() == pair.Secondary {
 			has = max(has, placement.SecondaryMemory(d.Config().VM.Memory.Bytes()))
 		}
 		host.Available += has
@@ -140,6 +151,8 @@ func (r *Roster) describeHost(name string) preflight.Host {
 
 func (r *Roster) trialDir() string { return filepath.Join(r.cfg.RunDir, "try") }
 
+// splitProblems returns the texts of the warnings, and an error if any problem is more than a
+// warning.
 func splitProblems(problems []preflight.Problem) (warnings []string, fault error) {
 	for _, p := range problems {
 		if p.Warning {
@@ -149,7 +162,9 @@ func splitProblems(problems []preflight.Problem) (warnings []string, fault error
 	return warnings, preflight.FindFault(problems)
 }
 
-// resolvePair returns the entries with which this host would run a VM, and start it; nil if it has no part in it.
+// resolvePair returns the entry with which this host would run a VM now, and the entry for the VM's
+// next start. Both are nil if this host does not serve the VM. err says which settings do not fit
+// this host.
 func (r *Roster) resolvePair(h *settings.Host, d settings.Description, name string) (now, next *config.Pair, err error) {
 	v, _ := r.resolve(h, d)
 	p := findPair(v.Config.Pairs, name)

@@ -20,7 +20,12 @@ import (
 	"colod/qmp/disk"
 )
 
-// cleanRemoved deletes the images of the guests that were removed with them. The caller holds r.changing.
+// This file deletes this host's images of VMs that were deleted with their disks. It also keeps the
+// list of the files that VMs need, because a deletion must leave the files of other VMs alone.
+
+// cleanRemoved carries out the removals that the description has for this host. It deletes a VM's
+// images if the removal asks for that, and otherwise only notes which images stay. It returns the
+// removals that have failed. The caller holds r.changing.
 func (r *Roster) cleanRemoved(h *settings.Host, d settings.Description, v *settings.View) (open []api.ConfigChange) {
 	vms := r.listNeeds(h, d, v)
 	r.site.needs.Store(&vms)
@@ -30,7 +35,9 @@ func (r *Roster) cleanRemoved(h *settings.Host, d settings.Description, v *setti
 	removals := d.ListRemovals(r.cfg.Node)
 	for _, name := range slices.Sorted(maps.Keys(removals)) {
 		removal, p := removals[name], v.Removed[name]
-		if taken, _ := r.findTaken(name); taken != nil && (p == nil || removal.Images) { // p may be of an earlier VM with that name
+		// A spare uses the entry of its driver, because p may belong to an earlier VM with that
+		// name.
+		if taken, _ := r.findTaken(name); taken != nil && (p == nil || removal.Images) {
 			if d := r.Driver(name); d.VM() == nil {
 				r.retireLocked(d)
 				p = taken
@@ -64,8 +71,8 @@ func (r *Roster) cleanRemoved(h *settings.Host, d settings.Description, v *setti
 	return open
 }
 
-// confirmRemoval fails unless the witness's description has this removal too. In an old copy of the
-// description, it may be that of an earlier VM with the same name.
+// confirmRemoval fails unless the witness's description has this removal too. An old copy of the
+// description may still have the removal of an earlier VM with the same name.
 func (r *Roster) confirmRemoval(name string, removal settings.Removal) error {
 	if err := r.catchUp(r.ctx); err != nil {
 		return fmt.Errorf("images are deleted only while the witness answers: %w", err)
@@ -76,8 +83,8 @@ func (r *Roster) confirmRemoval(name string, removal settings.Removal) error {
 	return nil
 }
 
-// saveNeeds writes the list of needed files if the disk has another one. Without the site's settings
-// it would lack the added disks.
+// saveNeeds writes the list of the files that VMs need, if the stored list differs. It writes
+// nothing while the site's settings are lost, because the list would lack the added disks.
 func (r *Roster) saveNeeds() error {
 	if vms := r.site.needs.Load(); vms != nil && !r.site.IsLost() {
 		return vmfiles.Save(r.cfg.StateDir, *vms)
@@ -101,7 +108,7 @@ func (r *Roster) listNeeds(h *settings.Host, d settings.Description, v *settings
 		}
 	}
 	for name, p := range v.Removed {
-		// Only as long as its images are there, and it may be started again.
+		// A removed VM counts only while its images exist, because it may then be started again.
 		p = h.AddDisks(p, d.ListRemovals(r.cfg.Node)[name])
 		if slices.ContainsFunc(p.Disks, func(d config.Disk) bool { return d.Kind != string(disk.Shared) && exists(d.Path) }) {
 			pairs = append(pairs, p)
@@ -125,10 +132,10 @@ func exists(path string) bool {
 // cleaning is what a host has done with the files of a removed VM.
 type cleaning struct {
 	deleted []string
-	kept    map[string]string // why, by path
+	kept    map[string]string // by path, why a file was not deleted
 }
 
-// listImages returns the images of a VM that was removed without them.
+// listImages reports the images of a VM as kept, for a VM that was deleted without its disks.
 func listImages(p *config.Pair) cleaning {
 	c := cleaning{kept: map[string]string{}}
 	for _, d := range p.Disks {
@@ -139,8 +146,9 @@ func listImages(p *config.Pair) cleaning {
 	return c
 }
 
-// deleteImages deletes what this host has of a guest's disks, if the record says that the guest is
-// deleted. If the name belongs to a living guest again, they stay for good.
+// deleteImages deletes this host's files of a VM's disks, if the ownership record says that the VM
+// is deleted. If the name belongs to an existing VM again, the files stay for good. Files that
+// another of vms needs stay too.
 func (r *Roster) deleteImages(p *config.Pair, vms []vmfiles.VM) (c cleaning, err error) {
 	record, err := r.readRecord(r.ctx, p.Name)
 	if err != nil {
@@ -161,7 +169,9 @@ func (r *Roster) deleteImages(p *config.Pair, vms []vmfiles.VM) (c cleaning, err
 	for _, path := range own {
 		if why := others.Explain(path); why != "" {
 			c.kept[path] = why
-		} else if vmfiles.IsLocked(path) { // the VM's own QEMU has ended, and waiting would delete it when that program ends
+		} else if vmfiles.IsLocked(path) {
+			// The VM's own QEMU has ended, so another program has the file open. Keep the file
+			// for good, because a retry would delete it as soon as that program ends.
 			c.kept[path] = "another program has it open (see fuser -v)"
 		}
 	}
@@ -180,7 +190,8 @@ func (r *Roster) deleteImages(p *config.Pair, vms []vmfiles.VM) (c cleaning, err
 	return c, err
 }
 
-// listOwnFiles returns the files that exist of a VM's disks and UEFI variables.
+// listOwnFiles returns the existing files of a VM's replicated disks, own CD images and UEFI
+// variables.
 func listOwnFiles(l *disk.Layout) (all []string) {
 	for _, d := range l.Disks {
 		if d.Kind == disk.Replicated {
@@ -191,7 +202,8 @@ func listOwnFiles(l *disk.Layout) (all []string) {
 	return slices.DeleteFunc(all, func(path string) bool { return !exists(path) })
 }
 
-// listOwnCDs returns where colod create puts the CD images that it makes for a VM. They may be ejected by now.
+// listOwnCDs returns the paths at which colod create puts the CD images that it makes for a VM. The
+// VM's entry may no longer list them, because they may have been ejected.
 func listOwnCDs(l *disk.Layout) (all []string) {
 	for i := 0; i < qmp.MaxCDROMs && len(l.Disks) > 0; i++ {
 		all = append(all, vmfiles.NameOwnCD(l.Disks[0].Path, i))
@@ -199,7 +211,8 @@ func listOwnCDs(l *disk.Layout) (all []string) {
 	return all
 }
 
-// explainRest names the files of a VM that colod never deletes.
+// explainRest adds to c.kept the remaining files of a VM, which colod never deletes, each with the
+// reason.
 func (c *cleaning) explainRest(p *config.Pair, l *disk.Layout, own []string) {
 	keep := func(path, why string) {
 		if exists(path) {

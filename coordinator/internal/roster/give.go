@@ -15,8 +15,13 @@ import (
 	"colod/internal/site/preflight"
 )
 
-// giveEntry has the other hosts of a new VM try its entry, and then serve it. This host gets it with
-// a second request, when it has the VM's images.
+// This file adds a new VM to the site. The host on which the command runs "gives" the other hosts
+// their entries, by writing those into the description. It writes its own entry last, when it has
+// the VM's images. See "A new VM" in docs/dev/site.md.
+
+// giveEntry has the other hosts of a new VM try its entry, and then serve the VM. With q.Check they
+// only try it. This host gets its own entry by a second request, with q.Here, when it has the VM's
+// images.
 func (r *Roster) giveEntry(ctx context.Context, q *api.SiteChange, by string) (*api.SiteAnswer, error) {
 	p, err := config.CheckPair("the entry", []byte(q.Entry))
 	if err != nil {
@@ -51,7 +56,7 @@ func (r *Roster) giveEntry(ctx context.Context, q *api.SiteChange, by string) (*
 	others := p.Peers(r.cfg.Node)
 	tried := r.askHosts(ctx, others, settings.Exchange{Pair: p.Name, New: string(text), NewImages: h.OwnImages(), Proves: q.Check})
 	for i := range tried {
-		r.judgeOlder(p, &tried[i])
+		r.answerForOlderHost(p, &tried[i])
 	}
 	if err := checkName(r.site.Description()); err != nil || q.Check {
 		return &api.SiteAnswer{Changed: []api.Setting{}, Hosts: tried}, err
@@ -78,12 +83,13 @@ func (r *Roster) giveEntry(ctx context.Context, q *api.SiteChange, by string) (*
 	}
 	applied := r.askHosts(r.ctx, others, settings.Exchange{Pair: p.Name, Apply: true})
 	for i := range applied {
-		r.judgeOlder(p, &applied[i])
+		r.answerForOlderHost(p, &applied[i])
 	}
 	return &api.SiteAnswer{Revision: r.site.Description().Revision(), Changed: []api.Setting{}, Hosts: applied}, nil
 }
 
-// serveEntry writes this host's entry of a new VM, which then starts.
+// serveEntry writes this host's own entry of a new VM into the description, and applies it. The VM
+// then starts.
 func (r *Roster) serveEntry(ctx context.Context, p *config.Pair, by string) (*api.SiteAnswer, error) {
 	err := r.commitSite(ctx, settings.Edit{By: by, Do: func(h *settings.Host, c *settings.Change) error {
 		if c.HasOtherVM(r.cfg.Node, p) {
@@ -102,13 +108,15 @@ func (r *Roster) serveEntry(ctx context.Context, p *config.Pair, by string) (*ap
 	return &api.SiteAnswer{Revision: own.Revision, Changed: []api.Setting{}, Hosts: []api.SiteHost{own}}, nil
 }
 
-// listOthers returns the entries of this host's VMs, apart from one.
+// listOthers returns the entries of this host's VMs, except for the VM with this name.
 func (r *Roster) listOthers(name string) []*config.Pair {
 	return slices.DeleteFunc(append(r.listServed(), r.listIdleConfigs()...), func(o *config.Pair) bool { return o.Name == name })
 }
 
-// judgeOlder answers for a host of an earlier release. That gets no entry, and takes the VM as a spare.
-func (r *Roster) judgeOlder(p *config.Pair, host *api.SiteHost) {
+// answerForOlderHost replaces the answer of a host that runs an earlier release. Such a host gets no entry,
+// and can take the VM only as a spare. The new answer is a refusal if the host is no spare, or if
+// the VM has several network cards or a CD.
+func (r *Roster) answerForOlderHost(p *config.Pair, host *api.SiteHost) {
 	peer := r.daemon.Peer(host.Node)
 	if peer == nil || slices.Contains(peer.Answers, settings.OfferEntries) {
 		return
@@ -118,15 +126,15 @@ func (r *Roster) judgeOlder(p *config.Pair, host *api.SiteHost) {
 	}
 }
 
-// isAbandoned reports whether this host has given a VM to others, and has then failed to add it. No
-// other host has ever had a right to it.
+// isAbandoned reports whether this host has given a VM's entry to other hosts, and has then failed
+// to add the VM itself. The ownership record must give no other host the right to run the VM.
 func (r *Roster) isAbandoned(d settings.Description, record arbiter.Record, name string) bool {
 	isNobodys := !record.Exists() || pair.IsDeleted(record) || record.Speaker == r.cfg.Node && record.Standby == ""
 	return isNobodys && r.Driver(name) == nil && d.IsOnlyGiven(r.cfg.Node, name)
 }
 
-// failsToStart reports whether a command on this host has added a VM that does not start, and to which
-// no other host has had a right.
+// failsToStart reports whether a command on this host has added a VM that does not start, and that
+// no other host has had the right to run. The command may then take the VM's entries back.
 func (r *Roster) failsToStart(d settings.Description, record arbiter.Record, name string) bool {
 	driver := r.Driver(name)
 	switch {
@@ -141,7 +149,8 @@ func (r *Roster) failsToStart(d settings.Description, record arbiter.Record, nam
 	return findStartFailure(driver) != "" || st.State == pair.Stopped.String() || st.State == pair.Idle.String() && st.Loses != ""
 }
 
-// findOccupied refuses a host that was not reached, or whose files the VM's first copy would replace.
+// findOccupied returns an error if a host was not reached, or has a file that the first copy of the
+// VM's disks would overwrite.
 func findOccupied(p *config.Pair, hosts []api.SiteHost) error {
 	for _, host := range hosts {
 		if host.Unreached != "" {
@@ -156,7 +165,8 @@ func findOccupied(p *config.Pair, hosts []api.SiteHost) error {
 	return nil
 }
 
-// tryEntry answers whether this host could run a new VM.
+// tryEntry returns why this host could not run the new VM of q.New. It fills host with the entry
+// that this host would use, with the files that exist here already, and with the free space.
 func (r *Roster) tryEntry(ctx context.Context, q settings.Exchange, host *api.SiteHost) error {
 	p, err := config.CheckPair("the entry", []byte(q.New))
 	if err != nil {
@@ -179,7 +189,7 @@ func (r *Roster) tryEntry(ctx context.Context, q settings.Exchange, host *api.Si
 	}
 	text, err := config.EncodePair(p)
 	host.Entry = string(text)
-	p.CDROMs = nil // they come with the first copy
+	p.CDROMs = nil // this host fetches the CD images with its first copy of the VM
 	var fault error
 	host.Warnings, fault = splitProblems(append(preflight.CheckNew(p), r.checkEntry(ctx, nil, p, false)...))
 	if err = cmp.Or(err, r.checkOthers(p), fault); err != nil || !q.Proves {

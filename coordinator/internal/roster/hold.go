@@ -10,7 +10,11 @@ import (
 	"colod/coordinator/internal/settings"
 )
 
-// catchUp takes in the witness's description. It writes nothing to the witness.
+// This file holds a VM's start back until this host knows the VM's present settings, because the
+// host's copy of the description may be lost or old. See "A copy that is lost or old" in
+// docs/dev/site.md.
+
+// catchUp merges the witness's description into this host's copy. It writes nothing to the witness.
 func (r *Roster) catchUp(ctx context.Context) error {
 	keeper, ok := r.arb.(arbiter.SiteKeeper)
 	if !ok {
@@ -21,20 +25,22 @@ func (r *Roster) catchUp(ctx context.Context) error {
 	return r.site.CatchUp(ctx, keeper)
 }
 
-// recoverSite gives the VMs their settings before their drivers are made, if this host's copy was
-// lost. A driver that has adopted a running VM cannot take other disks or network cards.
+// recoverSite gets the VMs' settings from the witness if this host's copy of the description was
+// lost. It must run before the drivers are made, because a driver that has adopted a running QEMU
+// cannot take other disks or network cards.
 func (r *Roster) recoverSite() {
 	if r.site.WasUnread() && r.catchUp(r.ctx) == nil {
 		r.cfg.Pairs = r.resolveAtStart().Pairs
 	}
 }
 
-// ExplainUnknownSettings says why a VM must not start with the entry of its driver, or returns "".
-// This host's copy of the description may be lost or old, so the first start after that of colod
-// needs the witness's. With hasVM it never waits.
-func (r *Roster) ExplainUnknownSettings(ctx context.Context, p *config.Pair, hasVM bool) string {
+// ExplainUnknownSettings says why a VM must not start with p, the entry of its driver, or returns
+// "". This host's copy of the description may be lost or old, so a VM's first start after colod's
+// own start needs the witness's description. hasQEMU says that the VM's QEMU runs here already. The
+// call then never waits for the witness.
+func (r *Roster) ExplainUnknownSettings(ctx context.Context, p *config.Pair, hasQEMU bool) string {
 	_, confirmed := r.confirmed.Load(p.Name)
-	checks := !confirmed && !hasVM
+	checks := !confirmed && !hasQEMU
 	if checks {
 		if err := r.catchUp(ctx); errors.Is(err, errNoSite) {
 			return ""
@@ -43,7 +49,7 @@ func (r *Roster) ExplainUnknownSettings(ctx context.Context, p *config.Pair, has
 		}
 	}
 	if r.IsRemoved(r.cfg.Node) {
-		r.Wake() // the driver is to end
+		r.Wake() // so that keepSite ends the driver
 		return r.explainOwnRemoval()
 	}
 	anyway := fmt.Sprintf("To start it anyway, perhaps without one of its disks: colod start %s --force", p.Name)
@@ -64,7 +70,8 @@ func (r *Roster) ExplainUnknownSettings(ctx context.Context, p *config.Pair, has
 	return ""
 }
 
-// awaitsApply reports whether the description needs another driver than that of p.
+// awaitsApply reports whether the description has a change that is not applied yet, and for which
+// the driver with the entry p must be replaced.
 func (r *Roster) awaitsApply(p *config.Pair) bool {
 	if o := r.site.outcome.Load(); o.digest == r.site.Digest() && len(o.open) == 0 {
 		return false

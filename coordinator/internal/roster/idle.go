@@ -13,21 +13,26 @@ import (
 	"colod/internal/util/termsafe"
 )
 
-// idlePair is one that colod cannot serve here for now, such as for want of its bridge. The others run.
+// This file keeps the configured VMs that have no driver on this host. It retries them, reports why
+// they are not served, and refuses requests for their secondaries.
+
+// idlePair is a configured VM without a driver. Either its driver is being replaced, or colod
+// cannot make one for now, for example because a bridge is missing. The other VMs keep running.
 type idlePair struct {
 	cfg   *config.Pair
 	since time.Time
 	why   string
-	end   func() // of its supervision; nil before its first failure
+	end   func() // ends the check that reports the failure; nil before the first failure
 }
 
-// beingReloaded is why a pair is idle before its first failure.
+// beingReloaded is the reason of an idle VM for which no attempt to make a driver has failed yet.
 const beingReloaded = "its configuration is being reloaded"
 
-// retryPairs is how often such a pair is tried again.
+// retryPairs is the time between two attempts to make the driver of an idle VM.
 const retryPairs = 5 * time.Second
 
-// openConfigured makes the drivers of the configured pairs. A pair that has none costs no other one anything.
+// openConfigured makes the drivers of the configured VMs. A VM whose driver cannot be made becomes
+// idle, and does not affect the other VMs.
 func (r *Roster) openConfigured() {
 	for i := range r.cfg.Pairs {
 		p := &r.cfg.Pairs[i]
@@ -40,14 +45,14 @@ func (r *Roster) openConfigured() {
 	}
 }
 
-// park adds a pair without a driver. The caller holds r.mu.
+// park adds a VM to the idle VMs. The caller holds r.mu.
 func (r *Roster) park(p *config.Pair) *idlePair {
 	idle := &idlePair{cfg: p, since: time.Now(), why: beingReloaded}
 	r.idle = append(r.idle, idle)
 	return idle
 }
 
-// unpark forgets an idle pair.
+// unpark removes a VM from the idle VMs, and stops reporting its failure.
 func (r *Roster) unpark(p *idlePair) {
 	r.mu.Lock()
 	r.idle = slices.DeleteFunc(r.idle, func(o *idlePair) bool { return o == p })
@@ -57,7 +62,7 @@ func (r *Roster) unpark(p *idlePair) {
 	}
 }
 
-// findIdle returns the idle pair of that name, or nil. The caller holds r.mu.
+// findIdle returns the idle VM with this name, or nil. The caller holds r.mu.
 func (r *Roster) findIdle(name string) *idlePair {
 	for _, p := range r.idle {
 		if p.cfg.Name == name {
@@ -82,7 +87,8 @@ func (r *Roster) setIdleConfig(p *idlePair, cfg *config.Pair) {
 	p.cfg = cfg
 }
 
-// reportIdle logs why a pair gets no driver if the cause is new, and shows it as a failed part.
+// reportIdle logs why a VM gets no driver, if the cause is new. It also has the supervisor show the
+// VM's setup as a failed part of colod.
 func (r *Roster) reportIdle(p *idlePair, err error) {
 	name, why := p.cfg.Name, termsafe.Foreign(err.Error())
 	r.mu.Lock()
@@ -94,7 +100,7 @@ func (r *Roster) reportIdle(p *idlePair, err error) {
 	}
 	if p.end == nil {
 		p.end = r.sup.Check(supervise.PairPart(name, "setup"), time.Second, time.Second, 1, func(context.Context) error {
-			if why := r.idleWhy(name); why != "" {
+			if why := r.explainIdle(name); why != "" {
 				return errors.New(why)
 			}
 			return nil
@@ -102,8 +108,8 @@ func (r *Roster) reportIdle(p *idlePair, err error) {
 	}
 }
 
-// idleWhy says why colod does not serve a pair here, or "".
-func (r *Roster) idleWhy(name string) string {
+// explainIdle says why colod does not serve a VM on this host, or returns "" if the VM is not idle.
+func (r *Roster) explainIdle(name string) string {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	if p := r.findIdle(name); p != nil {
@@ -112,7 +118,8 @@ func (r *Roster) idleWhy(name string) string {
 	return ""
 }
 
-// retryIdlePairs tries to give every configured pair a driver: somebody may repair what it lacks.
+// retryIdlePairs keeps trying to give each idle VM a driver, because somebody may supply what the
+// VM lacks. It runs until the daemon ends.
 func (r *Roster) retryIdlePairs() {
 	for r.pause(retryPairs) {
 		r.changing.Lock()
@@ -133,7 +140,8 @@ func (r *Roster) retryIdlePairs() {
 	}
 }
 
-// serve gives an idle pair its driver, which first learns what the other nodes have said of the pair.
+// serve makes the driver of an idle VM. The driver first gets the newest status of the VM from each
+// connected host.
 func (r *Roster) serve(p *idlePair, boot uint64) error {
 	d, err := r.daemon.NewDriver(p.cfg, boot)
 	if err != nil {
@@ -158,12 +166,12 @@ func (r *Roster) serve(p *idlePair, boot uint64) error {
 		d.Peers.Tell(node.Name)
 	}
 	for _, from := range heard {
-		d.Peers.Meet(from) // a spare is in no list
+		d.Peers.Meet(from) // the sender may be a spare, which the entry does not list
 	}
 	return nil
 }
 
-// ListIdleStatuses are the statuses of the pairs without a driver.
+// ListIdleStatuses returns the statuses of the VMs without a driver.
 func (r *Roster) ListIdleStatuses() (all []api.PairStatus) {
 	r.mu.RLock()
 	var idle []idlePair
@@ -187,10 +195,10 @@ func (r *Roster) ListIdleStatuses() (all []api.PairStatus) {
 	return all
 }
 
-// RefuseIdle takes a message about a pair that colod does not serve here: a request for a secondary is refused.
-// It reports whether the pair is one.
+// RefuseIdle reports whether a message is about an idle VM. If it is, and the message requests a
+// secondary, RefuseIdle sends a refusal. Other messages about an idle VM are dropped.
 func (r *Roster) RefuseIdle(from, name, kind string, body []byte) bool {
-	why := r.idleWhy(name)
+	why := r.explainIdle(name)
 	if why == "" {
 		return false
 	}

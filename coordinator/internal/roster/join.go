@@ -16,8 +16,12 @@ import (
 	"colod/internal/site/preflight"
 )
 
+// This file is the daemon's part of colod host add. That command makes a host a member of the site.
+// A member "joins" each VM: it writes its own entry of the VM into the description, and so becomes
+// one of the VM's hosts. See "Members" in docs/dev/site.md.
+
 // addHost makes a connected host a member, and has it join the VMs. The other spares become members
-// too, or the VMs that are made on the new host would lack them.
+// too, because VMs that are made on the new host would otherwise not list them.
 func (r *Roster) addHost(ctx context.Context, name, by string) (*api.SiteAnswer, error) {
 	if peer := r.daemon.Peer(name); name != r.cfg.Node && peer == nil {
 		return nil, fmt.Errorf("host %s is not connected to host %s: see colod host list", name, r.cfg.Node)
@@ -48,18 +52,20 @@ func (r *Roster) addHost(ctx context.Context, name, by string) (*api.SiteAnswer,
 	}
 	r.askAllHosts(ctx, settings.Exchange{Records: true})
 	joined := r.askAllHosts(ctx, settings.Exchange{Joins: true, Apply: true})
-	r.askAllHosts(ctx, settings.Exchange{Apply: true}) // each host lists those that have joined
+	r.askAllHosts(ctx, settings.Exchange{Apply: true}) // each host now lists the new members
 	return &api.SiteAnswer{Revision: r.site.Description().Revision(), Changed: []api.Setting{}, Hosts: joined}, nil
 }
 
-// joinVMs writes a member's entries of the VMs that it lacks, and notes why it cannot carry the others.
+// joinVMs writes this host's entry of each VM that it lacks, if the host is a member. For the VMs
+// that it cannot join, it stores the reasons for listUnjoined.
 func (r *Roster) joinVMs(ctx context.Context) {
 	r.joining.Lock()
 	defer r.joining.Unlock()
 	h, own := r.site.Look()
 	primaries := map[string]string{}
 	for _, name := range h.ListUnjoined(own.Description) {
-		// A VM without a record may be one that a command is still making, and takes back if that fails.
+		// Skip a VM without an ownership record. A command may still be making that VM, and takes
+		// its entries back if it fails.
 		if record, err := r.readRecord(ctx, name); err != nil {
 			return
 		} else if record.Exists() && !pair.IsDeleted(record) && !r.mayBeTakenBack(ctx, own.Description, record) {
@@ -86,7 +92,7 @@ func (r *Roster) joinVMs(ctx context.Context) {
 		return nil
 	}
 	if len(primaries) > 0 && r.commitSite(ctx, settings.Edit{Do: join}) != nil {
-		return // the witness is supervised
+		return // the supervisor reports a witness that fails
 	}
 	var open []api.ConfigChange
 	for _, name := range slices.Sorted(maps.Keys(refused)) {
@@ -95,8 +101,8 @@ func (r *Roster) joinVMs(ctx context.Context) {
 	r.unjoined.Store(&open)
 }
 
-// mayBeTakenBack reports whether the command that has added a VM still waits for its first start. A
-// member's entry would keep that command from undoing its work: see failsToStart.
+// mayBeTakenBack reports whether the command that has added a VM still waits for the VM's first
+// start. A member's entry would keep that command from undoing its work: see failsToStart.
 func (r *Roster) mayBeTakenBack(ctx context.Context, d settings.Description, record arbiter.Record) bool {
 	if record.Ended || record.Standby != "" || !d.IsWrittenBy(record.Speaker, record.Pair) {
 		return false
@@ -104,6 +110,8 @@ func (r *Roster) mayBeTakenBack(ctx context.Context, d settings.Description, rec
 	return r.exchangeWith(ctx, []string{record.Speaker}, settings.Exchange{ListsHeld: true})[0].Held[record.Pair] == 0
 }
 
+// joinVM makes this host's entry of one VM from the primary's entry, checks it, and writes it into
+// c. It returns the entry with the site's settings. others are this host's VMs.
 func (r *Roster) joinVM(h *settings.Host, c *settings.Change, name, primary string, others []*config.Pair) (*config.Pair, error) {
 	others = slices.DeleteFunc(slices.Clone(others), func(o *config.Pair) bool { return o.Name == name })
 	taken, _ := r.findTaken(name)
@@ -120,7 +128,7 @@ func (r *Roster) joinVM(h *settings.Host, c *settings.Change, name, primary stri
 	return resolved, h.Serve(c, entry, others)
 }
 
-// listUnjoined returns the VMs that this member cannot carry, with the reasons.
+// listUnjoined returns the VMs that this member could not join, with the reasons.
 func (r *Roster) listUnjoined() []api.ConfigChange {
 	if open := r.unjoined.Load(); open != nil {
 		return *open

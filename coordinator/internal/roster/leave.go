@@ -14,8 +14,9 @@ import (
 	"colod/internal/site/hostapi"
 )
 
-// The daemon moves nothing for the removal of a host: colod host remove does that first. The daemon
-// removes only a host on which no VM depends, and neither ends a primary nor deletes an image for it.
+// This file is the daemon's part of colod host remove. The command first moves the VMs' copies
+// away. The daemon moves nothing: it only marks the host as removed, if no VM depends on it. It
+// neither ends a primary nor deletes an image for that. See "A removed host" in docs/dev/site.md.
 
 // IsRemoved reports whether a host was removed from the site. It takes no lock.
 func (r *Roster) IsRemoved(host string) bool { return r.site.Description().IsRemoved(host) }
@@ -37,9 +38,10 @@ func (r *Roster) readmitHost(ctx context.Context, q *api.SiteChange, by string) 
 	return answer, nil
 }
 
-// removeHost takes a host out of the site. With obstacles it changes nothing, and answers with them as
-// that host's open changes. Those of the kind pending end when the host is drained. The answer has
-// no hosts if the site does not know the name.
+// removeHost takes a host out of the site. If VMs depend on the host, it changes nothing without
+// q.Force, and returns these obstacles as the host's open changes. A drain of the host ends the
+// obstacles of the kind api.ConfigPending. The answer has no hosts if the site does not know the
+// name.
 func (r *Roster) removeHost(ctx context.Context, q *api.SiteChange, by string) (*api.SiteAnswer, error) {
 	name, answer := q.RemoveHost, &api.SiteAnswer{Changed: []api.Setting{}, Hosts: []api.SiteHost{}}
 	isUp := name == r.cfg.Node || r.daemon.Connected(name)
@@ -70,7 +72,8 @@ func (r *Roster) removeHost(ctx context.Context, q *api.SiteChange, by string) (
 		return answer, nil
 	}
 	done := settings.Exchange{Apply: true, Removed: name}
-	answer.Hosts = r.askHosts(r.ctx, r.daemon.ListPeers(), done) // first, because this host then ends its links
+	// Ask the other hosts first, because this host ends links when it applies the removal.
+	answer.Hosts = r.askHosts(r.ctx, r.daemon.ListPeers(), done)
 	answer.Hosts, answer.Revision = append(answer.Hosts, r.answerAsHost(done)), r.site.Description().Revision()
 	if board := r.daemon.Registry(); board != nil {
 		ctx, cancel := context.WithTimeout(r.ctx, r.cfg.Arbiter.Limit())
@@ -82,8 +85,8 @@ func (r *Roster) removeHost(ctx context.Context, q *api.SiteChange, by string) (
 	return answer, nil
 }
 
-// listHolders returns, by host that has answered, the VMs whose present disks it has. A host of an
-// earlier release has nil.
+// listHolders returns the result of listHeld for each host that has answered, this host included.
+// The value is nil for a host of an earlier release.
 func (r *Roster) listHolders(ctx context.Context) map[string]map[string]uint64 {
 	holders := map[string]map[string]uint64{r.cfg.Node: r.listHeld()}
 	for _, answer := range r.exchangeWith(ctx, r.daemon.ListPeers(), settings.Exchange{ListsHeld: true}) {
@@ -94,8 +97,9 @@ func (r *Roster) listHolders(ctx context.Context) map[string]map[string]uint64 {
 	return holders
 }
 
-// listHeld returns the VMs whose primary runs here, and the stopped ones that would start from this
-// host's disks without a loss. Each has the generation of the record by which that was judged.
+// listHeld returns the VMs whose primary runs here, and the stopped VMs that would start from this
+// host's disks without a loss. Each VM has the generation of the ownership record by which that was
+// judged.
 func (r *Roster) listHeld() map[string]uint64 {
 	held := map[string]uint64{}
 	for _, name := range r.PairNames() {
@@ -125,26 +129,29 @@ func (r *Roster) listObstacles(ctx context.Context, d settings.Description, host
 	return all, nil
 }
 
-// judgeDependence says why a VM needs a host, or returns "".
+// judgeDependence says why a VM depends on a host, or returns "". kind is api.ConfigPending or
+// api.ConfigConflict: see removeHost. holders is the result of listHolders.
 func judgeDependence(d settings.Description, record arbiter.Record, name, host string, holders map[string]map[string]uint64) (kind, why string) {
 	hosts := d.ListHosts(name)
 	isHeldElsewhere := false
 	for other, held := range holders {
 		isHeldElsewhere = isHeldElsewhere || other != host && held[name] == record.Generation
 	}
-	// Older or doubted disks count too: they may be all that is left.
+	// Older disks and disks in doubt count too, because they may be all that is left of the VM.
 	mayHold := holders[host][name] != 0 || slices.Contains(hosts, host) || record.Standby == host
 	ofPrimary, hasAnswered := holders[record.Speaker]
 	isRunning := hasAnswered && (ofPrimary == nil || ofPrimary[name] != 0)
 	switch {
 	case pair.IsDeleted(record):
-	case !record.Exists() && d.IsFirstHost(host, name): // the next one would start it, from disks that it has never got
+	case !record.Exists() && d.IsFirstHost(host, name):
+		// The next host of the list would start the VM, from disks that it has never received.
 		return api.ConfigConflict, fmt.Sprintf("it has never run, and is to start on host %s: start it or delete it first", host)
 	case !record.Ended && record.Speaker == host:
 		return api.ConfigPending, fmt.Sprintf("its primary is on host %s; see colod status %s", host, name)
 	case !record.Ended && record.Standby == host:
 		return api.ConfigPending, fmt.Sprintf("its secondary is on host %s; see colod status %s", host, name)
-	case record.Ended && record.Speaker == host: // backups and snapshots of a stopped VM are made there
+	case record.Ended && record.Speaker == host:
+		// The backups and snapshots of a stopped VM are made on the host where it ran last.
 		return api.ConfigConflict, fmt.Sprintf("it is shut down, and ran last on host %s: run colod start %s first, or delete it", host, name)
 	case record.Ended && mayHold && !isHeldElsewhere:
 		return api.ConfigConflict, fmt.Sprintf("it is shut down, and no host besides %s is known to have its present disks: run colod start %s first, or delete it", host, name)
@@ -156,9 +163,9 @@ func judgeDependence(d settings.Description, record arbiter.Record, name, host s
 	return "", ""
 }
 
-// forgetRemoved ends the links to removed hosts. A link stays while a VM uses it, because a secondary
-// would take its end for the loss of the primary. A removed host ends all links when it has no VM
-// left. The caller holds r.changing.
+// forgetRemoved ends the links to removed hosts. A link stays while a VM uses it, because a
+// secondary would take a closed link for the loss of the primary. If this host is the removed one,
+// it ends all links that no VM uses. The caller holds r.changing.
 func (r *Roster) forgetRemoved() {
 	isOut := r.IsRemoved(r.cfg.Node)
 	for _, host := range r.daemon.ListPeers() {
@@ -169,20 +176,28 @@ func (r *Roster) forgetRemoved() {
 	}
 	for _, d := range r.Drivers() {
 		if r.listsRemoved(d) {
-			_ = driver.Reconfigure(r.ctx, d, d.Config()) // it drops the host, unless the VM's record still names that
+			// The driver drops the removed host, unless the VM's ownership record still names it.
+			_ = driver.Reconfigure(r.ctx, d, d.Config())
 		}
 	}
 	if isOut && len(r.Drivers()) == 0 {
-		if state, _ := statedir.ReadDrain(r.cfg.StateDir); state.Drained { // or it would take no VM if it is added again
+		// End the drain, or this host would take no VM if it is added again.
+		if state, _ := statedir.ReadDrain(r.cfg.StateDir); state.Drained {
 			statedir.SetDrain(r.cfg.StateDir, hostapi.DrainState{})
 		}
 	}
 }
 
-// usesLink reports whether a VM's copies are on this host and on the other one, or are about to be.
+// usesLink reports whether a VM's two copies are on this host and on the given host, or are about
+// to be. It also reports true if the VM's status is not known.
 func (r *Roster) usesLink(d *driver.Driver, host string) bool {
 	st, isKnown := d.Status()
-	return !isKnown || st.Role != pair.NoRole.String() && (st.Speaker == host || st.Standby == host || st.State == pair.Syncing.String() && st.Peer.Node == host)
+	if !isKnown {
+		return true
+	}
+	isSyncingWithHost := st.State == pair.Syncing.String() && st.Peer.Node == host
+	hostHasCopy := st.Speaker == host || st.Standby == host || isSyncingWithHost
+	return st.Role != pair.NoRole.String() && hostHasCopy
 }
 
 // listsRemoved reports whether a VM's status still has a removed host.

@@ -11,15 +11,19 @@ import (
 	"colod/coordinator/pair"
 )
 
-// OrderPatience is how long VMs wait for an earlier one that does not start, beside the delays. A
-// host may have to wait 30 s for the other one first. Tests have less.
+// This file orders the automatic starts of VMs, as after a power cut, by the keys start.order and
+// start.delay.
+
+// OrderPatience is how long VMs wait for an earlier VM that does not start, in addition to the
+// configured delays. It allows for the 30 s that a host may first have to wait for the other host.
+// Tests shorten it.
 var OrderPatience = 2 * time.Minute
 
-// startOrder is what the VMs wait for after a power cut.
+// startOrder records when the VMs were started, so that later VMs can wait for earlier ones.
 type startOrder struct {
 	mu      sync.Mutex
-	began   time.Time            // when the witness answered first, because no VM can start before
-	started map[string]time.Time // by pair
+	began   time.Time            // the witness's first answer; no VM can start before it
+	started map[string]time.Time // by VM
 }
 
 // ExplainStartOrder says for which VM the automatic start of p waits, or returns "".
@@ -42,7 +46,8 @@ func (r *Roster) ExplainStartOrder(p *config.Pair) string {
 		return ""
 	}
 	why := ""
-	for _, o := range earlier { // all of them, so that each start is seen when it happens
+	// Visit all earlier VMs, so that each start is noted when it happens.
+	for _, o := range earlier {
 		if st.started[o.Name].IsZero() {
 			st.started[o.Name] = r.findStart(o.Name)
 		}
@@ -53,8 +58,8 @@ func (r *Roster) ExplainStartOrder(p *config.Pair) string {
 	return why
 }
 
-// findStart returns since when a VM runs on any host, or the zero time. One that was shut down on
-// purpose is not waited for, and counts as started long ago.
+// findStart returns since when a VM runs on any host, or the zero time. A VM that was shut down on
+// purpose counts as started long ago, so that no other VM waits for it.
 func (r *Roster) findStart(name string) (at time.Time) {
 	switch d := r.Driver(name); {
 	case d == nil:
@@ -65,7 +70,8 @@ func (r *Roster) findStart(name string) (at time.Time) {
 	}
 	r.daemon.WithStatuses(name, func(byHost map[string][]byte) {
 		for _, body := range byHost {
-			msg, _ := pair.DecodeMessage(pair.Status{}.Kind(), body) // the driver has logged an error
+			// Ignore an error, because the driver has logged it.
+			msg, _ := pair.DecodeMessage(pair.Status{}.Kind(), body)
 			if s, is := msg.(pair.Status); is && s.Role == pair.Speaker && s.AgeMS > 0 {
 				at = time.Now().Add(-time.Duration(s.AgeMS) * time.Millisecond)
 			}

@@ -8,16 +8,20 @@ import (
 	"colod/coordinator/pair"
 )
 
-// explainLoss says why a VM loses its secondary when this host goes from one entry to another; "" if
-// it does not, or has none. shared says that the other hosts get the change too. It must be called
-// before the change.
+// Some changes of an entry need a new secondary, so the VM is unprotected until it has been copied
+// again. This file finds out whether a change has that effect.
+
+// explainLoss says why a VM loses its secondary when this host goes from the entry old to next. It
+// returns "" if the VM keeps its secondary, or has none. shared says that the other hosts get the
+// change too. explainLoss must be called before the change.
 func (r *Roster) explainLoss(old, next *config.Pair, shared bool) string {
 	if old == nil || next == nil || len(listChangedKeys(old, next)) == 0 {
 		return ""
 	}
 	st, _ := r.daemon.PairStatus(old.Name)
 	hasCopy := st.Protected() || st.State == pair.Syncing.String()
-	if !hasCopy && (!shared || st.Peer.State != pair.Protected.String() && st.Peer.State != pair.Checkpointing.String()) {
+	peerIsProtected := st.Peer.State == pair.Protected.String() || st.Peer.State == pair.Checkpointing.String()
+	if !hasCopy && (!shared || !peerIsProtected) {
 		return ""
 	}
 	if why := settings.ExplainNewSecondary(old, next); why != "" {
@@ -31,8 +35,9 @@ func (r *Roster) explainLoss(old, next *config.Pair, shared bool) string {
 	return ""
 }
 
-// checkLoss is explainLoss for a change of the site. It refuses the change if any host would replace
-// its driver while that disturbs the VM. A host of an earlier release cannot know that as a secondary.
+// checkLoss is explainLoss for a change of the site's settings. It also refuses the change if any
+// host would replace its driver at a moment when that disturbs the VM: see checkUndisturbed. This
+// host must decide that for all, because a secondary's host of an earlier release cannot know it.
 func (r *Roster) checkLoss(old, next *config.Pair) (string, error) {
 	loss := r.explainLoss(old, next, true)
 	if loss == "" && settings.ExplainNewSecondary(old, next) == "" {

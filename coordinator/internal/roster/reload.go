@@ -22,15 +22,18 @@ import (
 	"colod/qmp"
 )
 
-// A node runs its file with the site's settings laid over it. The running driver takes most
-// changes of its entry. For the others, see settings.ExplainNewSecondary, the pair gets a new driver, which
-// takes its VM up as after a restart of colod. The new driver has a boot number of its own, and that
-// tells the other nodes that the old one's session is gone. No other pair is touched.
+// This file makes the drivers follow the configuration, which is the host's file with the site's
+// settings laid over it. Reload reads the file again. Apply adds, changes and removes drivers.
+//
+// A running driver takes most changes of its entry. For the other changes (see
+// settings.ExplainNewSecondary), the VM gets a new driver, which adopts the running QEMU as after a
+// restart of colod. The new driver has a boot number of its own, from which the other hosts learn
+// that the old driver's session has ended. No other VM is affected.
 
-// errStopping refuses a reload that comes too late.
+// errStopping refuses a change while colod or its host is stopping.
 var errStopping = errors.New("colod or its host is stopping; colod reads the file at its next start")
 
-// needsRestart is the reason for keys that only a start of colod reads.
+// needsRestart is the reason given for changed keys that colod reads only at its start.
 const needsRestart = "this needs systemctl restart colod"
 
 // Reload reads the configuration file and applies what has changed. Edits of keys that the hosts have in
@@ -51,10 +54,12 @@ func (r *Roster) Reload(by string) (api.ReloadAnswer, error) {
 		return answer, err
 	}
 	var others sync.WaitGroup
-	defer others.Wait() // without the lock, which an answer of this node to theirs needs
+	// Wait only after r.changing is released. The other hosts may send this host a request
+	// meanwhile, and its answer needs that lock.
+	defer others.Wait()
 	r.changing.Lock()
 	defer r.changing.Unlock()
-	if r.resting || r.daemon.Departs() { // a new driver would take guests again
+	if r.resting || r.daemon.Departs() { // a new driver would accept copies of VMs again
 		return answer, errStopping
 	}
 	h, own := r.site.Look()
@@ -86,8 +91,8 @@ func (r *Roster) Reload(by string) (api.ReloadAnswer, error) {
 	return answer, nil
 }
 
-// tryReload refuses a file that does not fit the site's settings, or with an edit that colod set would
-// refuse. It returns the pairs that the file changes on other hosts too.
+// tryReload refuses a file that does not fit the site's settings, or that has an edit which colod
+// set would refuse. It returns the VMs that the file changes on other hosts too.
 func (r *Roster) tryReload(edit settings.Edit) (touched []string, warnings []string, err error) {
 	h, own := r.site.Look()
 	before, _ := r.resolve(h, own.Description)
@@ -129,8 +134,8 @@ func (r *Roster) loadFile() (*config.Config, error) {
 	return file, err
 }
 
-// Apply makes the node run what its file and the description say. It waits up to patience for each
-// pair that is changing its role.
+// Apply makes this host run what its file and the description say. It waits up to patience for each
+// VM whose role on this host is changing.
 func (r *Roster) Apply(patience time.Duration) {
 	r.changing.Lock()
 	defer r.changing.Unlock()
@@ -139,6 +144,8 @@ func (r *Roster) Apply(patience time.Duration) {
 	}
 }
 
+// applyLocked is Apply for a caller that holds r.changing. It returns all changes, applied or not,
+// and stores the outcome for the status.
 func (r *Roster) applyLocked(patience time.Duration) (changes []api.ConfigChange) {
 	digest := r.site.Digest()
 	h, own := r.site.Look()
@@ -179,12 +186,13 @@ func (r *Roster) applyLocked(patience time.Duration) (changes []api.ConfigChange
 		r.daemon.WakeRegistry()
 	}
 	if slices.ContainsFunc(v.Inherited, func(name string) bool { return h.Sources[name] == "" }) {
-		r.Wake() // the description is to say that this host serves it
+		r.Wake() // so that keepSite records in the description that this host serves the VM
 	}
 	return changes
 }
 
-// reloadNode applies the keys outside pairs, as far as a running daemon can.
+// reloadNode applies the host's own keys, those outside the section pairs, as far as a running
+// daemon can.
 func (r *Roster) reloadNode(v *settings.View) (changes []api.ConfigChange) {
 	file, next := v.Config, *r.applied.Load()
 	live := slices.DeleteFunc(listChangedKeys(&next, file), func(key string) bool {
@@ -216,7 +224,7 @@ func (r *Roster) reloadNode(v *settings.View) (changes []api.ConfigChange) {
 	return changes
 }
 
-// noteOutcome completes a change with what came of it.
+// noteOutcome marks a change as applied, or gives it err as the reason why it is not.
 func noteOutcome(c api.ConfigChange, err error) api.ConfigChange {
 	if c.Applied = err == nil; err != nil {
 		c.Reason = err.Error()
@@ -224,7 +232,8 @@ func noteOutcome(c api.ConfigChange, err error) api.ConfigChange {
 	return c
 }
 
-// reloadPairs removes pairs first, because a new one may use their taps.
+// reloadPairs removes, adds and changes drivers until they match the entries of file. It removes
+// VMs first, because a new VM may use their taps.
 func (r *Roster) reloadPairs(file *config.Config) (changes []api.ConfigChange) {
 	running := r.applied.Load().Pairs
 	for i := range running {
@@ -235,7 +244,7 @@ func (r *Roster) reloadPairs(file *config.Config) (changes []api.ConfigChange) {
 	for i := range file.Pairs {
 		p := &file.Pairs[i]
 		if reflect.DeepEqual(p.Fencing, file.Fencing) {
-			p.Fencing = r.cfg.Fencing // the node's key changes only with a restart
+			p.Fencing = r.cfg.Fencing // the host's own fencing changes only with a restart
 		}
 		if old := findPair(running, p.Name); old == nil {
 			changes = append(changes, noteOutcome(api.ConfigChange{Pair: p.Name, Kind: api.ConfigAdded}, r.addPair(p)))
@@ -251,11 +260,12 @@ func (r *Roster) reloadPairs(file *config.Config) (changes []api.ConfigChange) {
 	return changes
 }
 
-// reloadTaken gives the pairs that this node runs as a spare their settings.
+// reloadTaken applies the site's settings to the VMs that this host serves as a spare.
 func (r *Roster) reloadTaken(h *settings.Host, d settings.Description, v *settings.View) (changes []api.ConfigChange) {
 	for _, name := range r.PairNames() {
 		old, g := r.findTaken(name)
-		if old == nil || len(d.ListHosts(name)) == 0 { // a removed VM has lost its settings, and needs no new driver for that
+		// A removed VM has lost its settings, but needs no new driver for that.
+		if old == nil || len(d.ListHosts(name)) == 0 {
 			continue
 		}
 		entry := *h.ResolveTaken(d, g.Spec.Node, old, r.describeCards(g), v)
@@ -272,13 +282,15 @@ func (r *Roster) reloadTaken(h *settings.Host, d settings.Description, v *settin
 	return changes
 }
 
-// failedEntry is an entry for which no driver could be made. Each attempt costs the guest its
-// protection, so only a reload or another entry makes the next one.
+// failedEntry is an entry for which no driver could be made. Each attempt leaves the VM
+// unprotected, so colod tries again only after a reload, or with a different entry.
 type failedEntry struct {
 	entry *config.Pair
 	err   error
 }
 
+// findFailure returns the error of an earlier attempt with the same entry. It forgets the failure
+// of a different entry. The caller holds r.changing.
 func (r *Roster) findFailure(p *config.Pair) error {
 	if f, ok := r.site.failed[p.Name]; ok && reflect.DeepEqual(f.entry, p) {
 		return f.err
@@ -287,8 +299,9 @@ func (r *Roster) findFailure(p *config.Pair) error {
 	return nil
 }
 
-// addPair also takes over a VM in which this host takes part as a spare. That needs a new driver only
-// if the entries differ in more than a running one can follow.
+// addPair serves a VM that is new in the configuration. If this host already serves the VM as a
+// spare, the driver is replaced only if a running driver cannot follow the differences between the
+// entries.
 func (r *Roster) addPair(p *config.Pair) error {
 	if err := cmp.Or(r.findFailure(p), r.checkFit(p)); err != nil {
 		return err
@@ -336,7 +349,8 @@ func (r *Roster) addPair(p *config.Pair) error {
 	return nil
 }
 
-// refusePrimary returns the rule for closePair that keeps the driver of a primary.
+// refusePrimary returns an allow function for closePair that refuses to close the driver of a
+// primary.
 func refusePrimary(why string) func(pair.Role) error {
 	return func(role pair.Role) error {
 		if role == pair.Speaker {
@@ -346,7 +360,8 @@ func refusePrimary(why string) func(pair.Role) error {
 	}
 }
 
-// changePair goes back to the old entry if the new one cannot be served.
+// changePair gives a VM the entry p, with a new driver if necessary. It goes back to the entry old
+// if no driver can be made with p.
 func (r *Roster) changePair(old, p *config.Pair) error {
 	if err := cmp.Or(r.findFailure(p), r.checkFit(p)); err != nil {
 		return err
@@ -358,7 +373,8 @@ func (r *Roster) changePair(old, p *config.Pair) error {
 		return err
 	}
 	has := *old
-	if r.Driver(p.Name) == nil && len(old.Cards()) == len(p.Cards()) && r.hasWorkingCards(p) { // the VM has never had those of old
+	// If QEMU was started with the network cards of p, the VM has never had the cards of old.
+	if r.Driver(p.Name) == nil && len(old.Cards()) == len(p.Cards()) && r.hasWorkingCards(p) {
 		has.Network, has.Networks = p.Network, p.Networks
 	}
 	idle, err := r.closePair(old, func(role pair.Role) error {
@@ -390,7 +406,8 @@ func (r *Roster) reconfigure(d *driver.Driver, p *config.Pair) error {
 	return driver.Reconfigure(r.ctx, d, p)
 }
 
-// checkUndisturbed refuses a new driver for a guest that it would resume, or whose backup or rollback it would end.
+// checkUndisturbed returns an error if a VM's driver must not be replaced now. A new driver would
+// resume a paused VM, and would end a backup or a rollback.
 func (r *Roster) checkUndisturbed(name string) error {
 	d := r.Driver(name)
 	switch st, _ := r.daemon.PairStatus(name); {
@@ -404,6 +421,8 @@ func (r *Roster) checkUndisturbed(name string) error {
 	return nil
 }
 
+// removePair stops serving a VM that has left the configuration. It refuses if the primary runs
+// here.
 func (r *Roster) removePair(p *config.Pair) error {
 	idle, err := r.closePair(p, refusePrimary("it runs here: end it with colod delete "+p.Name+", or move it to another host"))
 	if err != nil {
@@ -421,11 +440,12 @@ func (r *Roster) removePair(p *config.Pair) error {
 	return nil
 }
 
-// SettleWait is how long a reload waits for a pair that is changing its role. Tests have less.
+// SettleWait is how long a reload waits for a VM whose role on this host is changing. Tests shorten
+// it.
 var SettleWait = 10 * time.Second
 
-// closePair ends a pair's driver as the end of colod does, and leaves the pair idle. A guest whose
-// primary is here keeps running. allow gets this node's role, and may refuse.
+// closePair ends a VM's driver as the end of colod does, and makes the VM idle. The QEMU of a
+// primary keeps running. allow gets this host's role, and may refuse.
 func (r *Roster) closePair(p *config.Pair, allow func(pair.Role) error) (*idlePair, error) {
 	d := r.Driver(p.Name)
 	if d == nil {
@@ -442,7 +462,8 @@ func (r *Roster) closePair(p *config.Pair, allow func(pair.Role) error) (*idlePa
 		return nil, err
 	}
 	r.mu.Lock()
-	r.takeOut(p.Name) // only now: the pair needs the other node's messages to come to rest
+	// Take the driver out only now, because it needs the other host's messages to come to rest.
+	r.takeOut(p.Name)
 	idle := r.park(p)
 	r.mu.Unlock()
 	if err := d.Close(false); err != nil {
@@ -451,12 +472,14 @@ func (r *Roster) closePair(p *config.Pair, allow func(pair.Role) error) (*idlePa
 	return idle, nil
 }
 
-// restPair brings a pair to rest, unless that could cost its guest the service or its last copy.
+// restPair brings a VM's driver to rest (see driver.Driver.RestIf), unless that could interrupt the
+// VM's service or end its last copy. It retries for r.patience while the VM is busy.
 func (r *Roster) restPair(d *driver.Driver, allow func(pair.Role) error) error {
 	_, unread := r.readRecord(r.ctx, d.Name())
 	for end := time.Now().Add(r.patience); !r.daemon.Departs(); time.Sleep(50 * time.Millisecond) {
 		err := d.RestIf(r.ctx, func(role pair.Role) error {
-			if role != pair.NoRole && unread != nil { // a new driver lets no guest speak without the record
+			// A new driver blocks the VM's output until it has read the ownership record.
+			if role != pair.NoRole && unread != nil {
 				return fmt.Errorf("a running VM's entry changes only while the witness answers: %w", unread)
 			}
 			return allow(role)
@@ -468,8 +491,9 @@ func (r *Roster) restPair(d *driver.Driver, allow func(pair.Role) error) error {
 	return errStopping
 }
 
-// checkFit refuses an entry that conflicts with what the daemon runs. The file itself was checked,
-// but changes that were not applied are not in it.
+// checkFit refuses an entry that conflicts with what the daemon runs. The file was checked when it
+// was loaded, but the daemon may run something else, because some changes may not have been
+// applied.
 func (r *Roster) checkFit(p *config.Pair) error {
 	own, now := p.NodeOf(r.cfg.Node), r.Self()
 	if own.Name != "" && (!slices.Equal(own.Paths, now.Paths) || own.Address != now.Address && len(r.applied.Load().Pairs) > 0) {
@@ -483,7 +507,8 @@ func (r *Roster) checkFit(p *config.Pair) error {
 	return r.checkOthers(p)
 }
 
-// checkOthers refuses an entry with a device that another pair has.
+// checkOthers refuses an entry with a tap, a MAC address or an image that another VM of this host
+// uses.
 func (r *Roster) checkOthers(p *config.Pair) error {
 	for _, other := range r.listServed() {
 		if other.Name == p.Name {
@@ -515,7 +540,7 @@ func hasSameDevices(a, b *config.Pair) bool {
 	})
 }
 
-// setApplied records the entry with which a pair runs, or nil for none.
+// setApplied records the entry with which a VM runs. With nil, it removes the VM's entry.
 func (r *Roster) setApplied(name string, p *config.Pair) {
 	next := *r.applied.Load()
 	next.Pairs = slices.Clone(next.Pairs)
@@ -530,7 +555,8 @@ func (r *Roster) setApplied(name string, p *config.Pair) {
 	r.applied.Store(&next)
 }
 
-// sortPairs brings the drivers into the order of the file. Those that it does not list come last.
+// sortPairs brings the drivers into the order of pairs. The drivers of other VMs come last, because
+// their index -1 is the largest uint.
 func (r *Roster) sortPairs(pairs []config.Pair) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -64,7 +64,7 @@ func openHost(t *testing.T) (*Roster, *platformtest.Site) {
 	return r, s
 }
 
-// openPrimary is openHost with a driver that runs a fake VM alone.
+// openPrimary is openHost with a driver that runs a fake QEMU, unprotected.
 func openPrimary(t *testing.T) (*Roster, *driver.Driver) {
 	r, s := openHost(t)
 	_, err := r.arb.Swap(t.Context(), arbiter.Record{}, arbiter.Record{Pair: "g", Generation: 1, Speaker: "a"})

@@ -1,8 +1,12 @@
-// Package roster decides which pairs run on this host, and with which settings: it owns their
-// drivers, the configuration that is applied, and this host's copy of the site's description.
+// Package roster decides which VMs this host serves, and with which settings. It owns their
+// drivers, the configuration that is applied, and this host's copy of the site's description (see
+// package settings). A driver (package driver) runs one VM on this host. An entry (config.Pair) is
+// the configuration of one VM.
 //
-// A pair comes from the host's file, from the site's description, or from a primary that needs a
-// spare. docs/dev/site.md gives the reasons.
+// A VM's entry comes from the host's file (colod.yaml), from the site's description, or from a
+// primary that needs this host as a spare. site.go exchanges and changes the description. reload.go
+// makes the drivers follow it, and spare.go serves the VMs of other hosts. docs/dev/site.md gives
+// the reasons.
 package roster
 
 import (
@@ -35,21 +39,23 @@ type Daemon interface {
 	Peers
 	// Boot is the number of this run of colod.
 	Boot() uint64
+	// NewDriver makes the driver of the VM with the entry p. For boot, see MakeBoot.
 	NewDriver(p *config.Pair, boot uint64) (*driver.Driver, error)
 	PairStatus(name string) (api.PairStatus, bool)
-	// Own is what this host has left for VMs.
+	// Own returns what this host can offer to VMs, such as its free memory.
 	Own() placement.Facts
 	// Departs reports whether this host is being shut down.
 	Departs() bool
-	// Registry is nil with an arbiter that has none.
+	// Registry returns the witness's list of hosts and VMs, or nil if the witness keeps none.
 	Registry() registry.Registry
 	WakeRegistry()
-	// RestartNotify makes the daemon send its messages by the applied configuration.
+	// RestartNotify makes the daemon send its notifications by the applied configuration.
 	RestartNotify()
+	// SetListen gives the daemon the present value of api.listen.
 	SetListen(address string)
 }
 
-// Peers are the other hosts.
+// Peers gives the roster access to the other hosts.
 type Peers interface {
 	ListPeers() []string
 	FindPeer(name string) (config.PairNode, bool)
@@ -60,21 +66,22 @@ type Peers interface {
 	Connected(name string) bool
 	// Peer is a connected host's description of itself, or nil.
 	Peer(name string) *registry.Node
+	// Offers reports whether a host announces a capability, such as settings.Offer.
 	Offers(name, what string) bool
 	Cluster(context.Context) api.Cluster
 	Send(to, pair, kind string, body any)
-	// WithStatuses calls use with each connected host's newest status of a pair. No newer one is
+	// WithStatuses calls use with each connected host's newest status of a VM. No newer status is
 	// delivered until use returns.
 	WithStatuses(pair string, use func(byHost map[string][]byte))
 	// ListDifferingPeers returns the connected hosts whose description of the site has another digest.
 	ListDifferingPeers(digest string) []string
 	Exchange(ctx context.Context, host string, q settings.Exchange) (settings.Exchanged, error)
 	DialAPI(ctx context.Context, host string) (net.Conn, error)
-	// FetchSpec returns the entry with which another host runs a pair.
+	// FetchSpec returns the entry with which another host runs a VM.
 	FetchSpec(ctx context.Context, host, pair string) (registry.Spec, error)
 }
 
-// Roster holds the pairs of one host. It is safe for use by many goroutines.
+// Roster holds the VMs of one host. It is safe for use by many goroutines.
 type Roster struct {
 	daemon Daemon
 	log    zerolog.Logger
@@ -86,17 +93,22 @@ type Roster struct {
 	arb      arbiter.Arbiter
 	sup      *supervise.Supervisor
 
-	cfg     *config.Config                // as colod was started with, with the site's settings
+	cfg     *config.Config                // the file and the site's settings, at colod's start
 	applied atomic.Pointer[config.Config] // cfg, with what was changed since
 	site    siteCopy
 
-	changing sync.Mutex    // held while pairs get or lose their drivers; taken before mu
-	resting  bool          // colod is stopping; guarded by changing
-	patience time.Duration // of the change under way with a pair that is busy; guarded by changing
+	changing sync.Mutex // held while VMs get or lose their drivers; taken before mu
+	resting  bool       // colod is stopping; guarded by changing
+	// patience is how long the present change waits for a busy VM. It is guarded by changing.
+	patience time.Duration
 
-	starting sync.Map   // a mutex by pair, see lockStart; taken before changing
-	prepared sync.Map   // by pair, the generation and the revision of its last start with settings for that one only
-	trying   sync.Mutex // held while QEMU is tried
+	// starting has a mutex for each VM, which is taken before changing. See lockStart.
+	starting sync.Map
+	// prepared has, for each VM, the generation of the ownership record and the revision of the
+	// description at its last start with settings for one start only. See PrepareStart.
+	prepared sync.Map
+	// trying is held while a trial QEMU runs. See check.go.
+	trying sync.Mutex
 
 	joining  sync.Mutex                         // held by joinVMs; taken before changing
 	unjoined atomic.Pointer[[]api.ConfigChange] // see listUnjoined
@@ -104,17 +116,18 @@ type Roster struct {
 	cds        carry.CDSeeker
 	uncarried  atomic.Pointer[map[string]string] // see ListUncarried
 	startOrder startOrder
-	confirmed  sync.Map // the pairs whose entries were compared with the witness's description
+	confirmed  sync.Map // the VMs whose entries were compared with the witness's description
 
 	mu      sync.RWMutex
-	drivers map[string]*driver.Driver // by pair name
-	order   []string                  // of the pairs: the configuration's first
-	idle    []*idlePair               // configured pairs without a driver
-	making  map[string]bool           // pairs that this host is joining or leaving as a spare
-	closed  bool                      // no pair is joined any more
+	drivers map[string]*driver.Driver // by VM name
+	order   []string                  // the names in drivers; configured VMs come first
+	idle    []*idlePair               // configured VMs without a driver
+	making  map[string]bool           // VMs that this host is joining or leaving as a spare
+	closed  bool                      // Close was called, so no VM is joined any more
 }
 
-// Open lays the kept description of the site over the host's file. No pair runs before OpenPairs.
+// Open reads this host's stored description of the site, and lays it over the host's file. No VM
+// gets a driver before OpenPairs.
 func Open(ctx context.Context, file *config.Config, daemon Daemon, log zerolog.Logger) *Roster {
 	r := &Roster{daemon: daemon, log: log, ctx: ctx, drivers: map[string]*driver.Driver{}, making: map[string]bool{}}
 	r.cfg = r.openSite(file)
@@ -122,8 +135,8 @@ func Open(ctx context.Context, file *config.Config, daemon Daemon, log zerolog.L
 	return r
 }
 
-// OpenPairs makes the drivers of the configured pairs, and of those in which this host took part as
-// a spare. It runs before the links to the other hosts are started.
+// OpenPairs makes the drivers of the configured VMs, and of the VMs that this host served as a
+// spare when colod ended. It runs before the links to the other hosts are started.
 func (r *Roster) OpenPairs(host platform.Platform, arb arbiter.Arbiter, sup *supervise.Supervisor) {
 	r.platform, r.arb, r.sup = host, arb, sup
 	if err := preflight.EndTrial(r.ctx, r.trialDir()); err != nil {
@@ -134,7 +147,8 @@ func (r *Roster) OpenPairs(host platform.Platform, arb arbiter.Arbiter, sup *sup
 	r.resumeTaken()
 }
 
-// Start begins to follow the site's description, until the context of Open ends.
+// Start starts the background jobs, which follow the site's description and retry what has failed.
+// They run until the context of Open ends.
 func (r *Roster) Start() {
 	for _, job := range []func(){r.keepSite, r.retryIdlePairs, r.retireTaken, r.watchStarts, r.watchCarrying} {
 		r.work.Go(job)
@@ -166,12 +180,14 @@ func (r *Roster) Digest() string { return r.site.Digest() }
 // ListPending returns the settings that wait for a VM's next start, as KEY=VALUE.
 func (r *Roster) ListPending(name string) []string { return r.site.outcome.Load().pending[name] }
 
-// DescribeUndone says which settings of a VM were taken back because it did not start, or "".
+// DescribeUndone says which settings of a VM were taken back because the VM did not start, or
+// returns "".
 func (r *Roster) DescribeUndone(name string) string { return r.site.outcome.Load().undone[name] }
 
-// Self is this host's own entry in the pairs' lists.
+// Self returns this host's name and addresses, as the VMs' lists of hosts have them.
 func (r *Roster) Self() config.PairNode {
-	for _, pairs := range [][]config.Pair{r.applied.Load().Pairs, r.cfg.Pairs} { // the paths outlast the last pair
+	// r.cfg is searched too, so that the host keeps its network paths after its last VM is removed.
+	for _, pairs := range [][]config.Pair{r.applied.Load().Pairs, r.cfg.Pairs} {
 		for i := range pairs {
 			if own := pairs[i].NodeOf(r.cfg.Node); own.Name != "" {
 				return own
@@ -181,8 +197,8 @@ func (r *Roster) Self() config.PairNode {
 	return config.PairNode{Name: r.cfg.Node, Address: r.cfg.Listen}
 }
 
-// Drivers returns the drivers in the order of the configuration. Those of pairs that do not list
-// this host come last.
+// Drivers returns the drivers in the order of the configuration. The drivers of VMs that do not
+// list this host come last.
 func (r *Roster) Drivers() []*driver.Driver {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -193,29 +209,29 @@ func (r *Roster) Drivers() []*driver.Driver {
 	return ds
 }
 
-// AwaitDrivers is Drivers after the change that is under way.
+// AwaitDrivers waits for the change that is under way, and then returns Drivers.
 func (r *Roster) AwaitDrivers() []*driver.Driver {
 	r.changing.Lock()
 	defer r.changing.Unlock()
 	return r.Drivers()
 }
 
-// Driver returns the pair's driver, or nil.
+// Driver returns the VM's driver, or nil.
 func (r *Roster) Driver(name string) *driver.Driver {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	return r.drivers[name]
 }
 
-// PairNames returns the names of the pairs that have a driver.
+// PairNames returns the names of the VMs that have a driver.
 func (r *Roster) PairNames() []string {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	return slices.Clone(r.order)
 }
 
-// Add makes the driver of a pair, with the boot number of the daemon. It leaves the configuration
-// as it is.
+// Add makes the driver of a VM, with the boot number of the daemon. It leaves the applied
+// configuration as it is.
 func (r *Roster) Add(p *config.Pair) error {
 	d, err := r.daemon.NewDriver(p, r.daemon.Boot())
 	if err != nil {
@@ -227,7 +243,7 @@ func (r *Roster) Add(p *config.Pair) error {
 	return nil
 }
 
-// Discard ends a pair's driver and its VM here, and removes all that is kept of both.
+// Discard ends a VM's driver and its QEMU on this host, and removes all that is stored for both.
 func (r *Roster) Discard(name string) error {
 	r.mu.Lock()
 	d := r.takeOut(name)
@@ -238,13 +254,13 @@ func (r *Roster) Discard(name string) error {
 	return d.Discard()
 }
 
-// insert takes a driver in. The caller holds r.mu.
+// insert adds a driver to the roster. The caller holds r.mu.
 func (r *Roster) insert(d *driver.Driver) {
 	r.drivers[d.Name()] = d
 	r.order = append(r.order, d.Name())
 }
 
-// takeOut removes a pair's driver and returns it, or nil. The caller holds r.mu.
+// takeOut removes a VM's driver from the roster and returns it, or nil. The caller holds r.mu.
 func (r *Roster) takeOut(name string) *driver.Driver {
 	d := r.drivers[name]
 	delete(r.drivers, name)

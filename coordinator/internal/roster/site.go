@@ -19,7 +19,11 @@ import (
 	"colod/internal/site/vmfiles"
 )
 
-// siteCopy is this node's part in the description of the site.
+// This file keeps this host's copy of the site's description equal to those of the witness and the
+// other hosts. It also carries out the commands that change the description: see ChangeSite, and "A
+// change" in docs/dev/site.md.
+
+// siteCopy is this host's copy of the site's description, and the results of applying it.
 type siteCopy struct {
 	*settings.Keeper
 	wake    chan struct{}
@@ -27,23 +31,23 @@ type siteCopy struct {
 	needs   atomic.Pointer[[]vmfiles.VM] // see saveNeeds
 
 	// Guarded by Roster.changing.
-	failed  map[string]failedEntry // by pair
-	deleted map[string]cleaning    // by removed pair
+	failed  map[string]failedEntry // by VM
+	deleted map[string]cleaning    // by removed VM
 }
 
-// siteOutcome is what the node has made of a description.
+// siteOutcome is the result of the last time that this host applied a description.
 type siteOutcome struct {
-	digest  string
-	pending map[string][]string
-	undone  map[string]string
-	next    map[string]*config.Pair
-	open    []api.ConfigChange // not applied
+	digest  string                  // of that description
+	pending map[string][]string     // by VM; see ListPending
+	undone  map[string]string       // by VM; see DescribeUndone
+	next    map[string]*config.Pair // by VM, the entry with its pending settings
+	open    []api.ConfigChange      // the changes that could not be applied
 }
 
-// siteEvery is how often the node catches up, and tries again what it could not apply.
+// siteEvery is how often this host catches up with the site, and retries what it could not apply.
 var siteEvery = 10 * time.Second
 
-// openSite reads the kept description, and returns the configuration with which the node starts.
+// openSite reads the stored description, and returns the configuration with which this host starts.
 func (r *Roster) openSite(file *config.Config) *config.Config {
 	keeper, err := settings.Open(file)
 	if err != nil {
@@ -53,13 +57,15 @@ func (r *Roster) openSite(file *config.Config) *config.Config {
 	return r.resolveAtStart()
 }
 
+// resolveAtStart returns the configuration from which the first drivers are made.
 func (r *Roster) resolveAtStart() *config.Config {
 	h, own := r.site.Look()
 	v, _ := r.resolve(h, own.Description)
 	for i := range v.Config.Pairs {
 		keepSizes(&v.Config.Pairs[i], h.File.StateDir)
 	}
-	// As a spare, the node may run such a guest with other devices. Apply takes care of that.
+	// Leave out the entries from the description that this host has not served yet. It may run such
+	// a VM as a spare, with other devices. Apply adds these entries later.
 	v.Config.Pairs = slices.DeleteFunc(v.Config.Pairs, func(p config.Pair) bool {
 		return slices.Contains(v.Inherited, p.Name) && h.Sources[p.Name] != settings.FromSite
 	})
@@ -67,6 +73,7 @@ func (r *Roster) resolveAtStart() *config.Config {
 	return v.Config
 }
 
+// Wake makes keepSite catch up and apply now. It does not wait.
 func (r *Roster) Wake() {
 	select {
 	case r.site.wake <- struct{}{}:
@@ -74,7 +81,8 @@ func (r *Roster) Wake() {
 	}
 }
 
-// keepSite catches up with the other nodes and the arbiter, until the node ends.
+// keepSite catches up with the other hosts and the witness, and applies what is new, until the
+// daemon ends.
 func (r *Roster) keepSite() {
 	t := time.NewTicker(siteEvery)
 	defer t.Stop()
@@ -84,7 +92,9 @@ func (r *Roster) keepSite() {
 		if r.ctx.Err() != nil {
 			return
 		}
-		if err != nil && err.Error() != last && !errors.As(err, new(*settings.ArbiterError)) && !errors.Is(err, errNoSite) { // the arbiter is supervised
+		// Log each new error once. The supervisor reports a witness that fails.
+		isNew := err != nil && err.Error() != last
+		if isNew && !errors.As(err, new(*settings.ArbiterError)) && !errors.Is(err, errNoSite) {
 			last = err.Error()
 			r.log.Error().Err(err).Msg("the description of the site is not up to date")
 		}
@@ -107,6 +117,8 @@ func (r *Roster) keepSite() {
 
 var errNoSite = errors.New("this witness cannot hold the description of a site")
 
+// commitSite carries out an edit through the witness: see settings.Keeper.Commit. An empty edit
+// only catches up with the witness, and records this host's file.
 func (r *Roster) commitSite(ctx context.Context, e settings.Edit) error {
 	keeper, ok := r.arb.(arbiter.SiteKeeper)
 	if !ok {
@@ -115,11 +127,12 @@ func (r *Roster) commitSite(ctx context.Context, e settings.Edit) error {
 	return r.site.Commit(ctx, keeper, r.cfg.Arbiter.Limit(), e)
 }
 
-// exchangeWait bounds an exchange in which the other node tries or applies a change: a pair may take
-// 25 s to settle and rest.
+// exchangeWait bounds an exchange in which the other host tries or applies a change. A VM's driver
+// may take 25 s to finish a change of role and come to rest.
 const exchangeWait = 40 * time.Second
 
-// askHosts exchanges the description with these nodes, all at once.
+// askHosts sends q and this host's description to the named hosts, all at once, and merges their
+// descriptions into this host's copy. It returns their answers in the order of names.
 func (r *Roster) askHosts(ctx context.Context, names []string, q settings.Exchange) []api.SiteHost {
 	hosts := make([]api.SiteHost, len(names))
 	for i, answer := range r.exchangeWith(ctx, names, q) {
@@ -128,7 +141,7 @@ func (r *Roster) askHosts(ctx context.Context, names []string, q settings.Exchan
 	return hosts
 }
 
-// exchangeWith is askHosts with the whole answers.
+// exchangeWith is askHosts, but returns the complete answers.
 func (r *Roster) exchangeWith(ctx context.Context, names []string, q settings.Exchange) []settings.Exchanged {
 	limit := r.cfg.Arbiter.Limit()
 	if q.Apply || q.Try != nil || q.New != "" {
@@ -163,7 +176,7 @@ func (r *Roster) exchangeWith(ctx context.Context, names []string, q settings.Ex
 	return answers
 }
 
-// ExchangeSite answers askHosts of another node.
+// ExchangeSite answers the request that askHosts of another host has sent.
 func (r *Roster) ExchangeSite(q settings.Exchange) (settings.Exchanged, error) {
 	before := r.site.Digest()
 	r.site.Learn(q.Shared)
@@ -182,7 +195,8 @@ func (r *Roster) ExchangeSite(q settings.Exchange) (settings.Exchanged, error) {
 	return answer, nil
 }
 
-// answerAsHost does what an exchange asks for, and says where this node stands.
+// answerAsHost does what an exchange asks for. It returns the result of a trial, or else this
+// host's revision and the changes that it has not applied.
 func (r *Roster) answerAsHost(q settings.Exchange) api.SiteHost {
 	host := api.SiteHost{Node: r.cfg.Node}
 	if q.Try != nil || q.New != "" {
@@ -196,7 +210,7 @@ func (r *Roster) answerAsHost(q settings.Exchange) api.SiteHost {
 		return host
 	}
 	if q.Records {
-		_ = r.commitSite(r.ctx, settings.Edit{}) // keepSite does it later
+		_ = r.commitSite(r.ctx, settings.Edit{}) // keepSite retries after an error
 	}
 	if q.Joins {
 		r.joinVMs(r.ctx)
@@ -204,7 +218,8 @@ func (r *Roster) answerAsHost(q settings.Exchange) api.SiteHost {
 	if q.Apply {
 		r.Apply(SettleWait)
 		r.changing.Lock()
-		if c := r.site.deleted[q.Pair]; r.Driver(q.Pair) == nil { // else another VM has the name now
+		// If there is a driver, another VM has the removed VM's name by now.
+		if c := r.site.deleted[q.Pair]; r.Driver(q.Pair) == nil {
 			host.Deleted, host.Kept = c.deleted, c.kept
 		}
 		delete(r.site.deleted, q.Pair)
@@ -224,7 +239,7 @@ func (r *Roster) answerAsHost(q settings.Exchange) api.SiteHost {
 	return host
 }
 
-// askAllHosts is askHosts with this node, which comes first.
+// askAllHosts asks this host and all other hosts. This host's answer comes first.
 func (r *Roster) askAllHosts(ctx context.Context, q settings.Exchange) []api.SiteHost {
 	others := make(chan []api.SiteHost, 1)
 	go func() { others <- r.askHosts(ctx, r.daemon.ListPeers(), q) }()
@@ -232,7 +247,7 @@ func (r *Roster) askAllHosts(ctx context.Context, q settings.Exchange) []api.Sit
 	return append([]api.SiteHost{own}, <-others...)
 }
 
-// Site returns the newest description that this node can get.
+// Site returns the newest description that this host can get, as colod site shows it.
 func (r *Roster) Site(ctx context.Context) api.Site {
 	s := api.Site{Node: r.cfg.Node}
 	r.askHosts(ctx, r.daemon.ListPeers(), settings.Exchange{})
@@ -250,7 +265,9 @@ func (r *Roster) Site(ctx context.Context) api.Site {
 	return s
 }
 
-// ChangeSite has the connected hosts check a change, orders it through the arbiter, and has it applied.
+// ChangeSite carries out a request that changes the site. For a change of settings, the connected
+// hosts first try a draft. Then the witness confirms the change, and the hosts apply it. by is the
+// author, and atSocket says that the request has come over this host's unix socket.
 func (r *Roster) ChangeSite(ctx context.Context, q *api.SiteChange, by string, atSocket bool) (*api.SiteAnswer, error) {
 	switch {
 	case r.IsRemoved(r.cfg.Node) && q.RemoveHost != r.cfg.Node:
@@ -310,7 +327,7 @@ func (r *Roster) ChangeSite(ctx context.Context, q *api.SiteChange, by string, a
 	if err := cmp.Or(findRefusal(tried), findMissingCD(tried)); err != nil {
 		return nil, err
 	}
-	for _, host := range tried { // this host may have no part in the VM
+	for _, host := range tried { // ask all, because this host may not serve the VM
 		answer.NewSecondary = cmp.Or(answer.NewSecondary, host.NewSecondary)
 	}
 	if err := r.commitSite(ctx, edit); err != nil {
@@ -331,7 +348,8 @@ func (r *Roster) ChangeSite(ctx context.Context, q *api.SiteChange, by string, a
 	return answer, nil
 }
 
-// listWarnings returns what a host has warned of in its trial of a draft, or that it made none.
+// listWarnings returns a host's warnings from its trial of a draft, or a warning that the host was
+// not reached.
 func listWarnings(host api.SiteHost) []string {
 	if host.Unreached != "" {
 		return []string{"it has not tried the change. If it cannot carry the VM with it, the VM stays unprotected, and colod status says why"}
@@ -339,7 +357,7 @@ func listWarnings(host api.SiteHost) []string {
 	return host.Warnings
 }
 
-// findRefusal returns the first objection to a draft.
+// findRefusal returns the first host's refusal of a draft, or nil.
 func findRefusal(hosts []api.SiteHost) error {
 	for _, host := range hosts {
 		if len(host.Open) > 0 {
@@ -349,8 +367,8 @@ func findRefusal(hosts []api.SiteHost) error {
 	return nil
 }
 
-// keepEntry lifts the removal of a pair on this node. The file is read first, so that the entry of the
-// removed guest is not served meanwhile.
+// keepEntry lifts the removal of a VM on this host, because the file's entry is that of a new VM.
+// The file is read first, so that the removed VM's entry is not served meanwhile.
 func (r *Roster) keepEntry(ctx context.Context, name, by string) (*api.SiteAnswer, error) {
 	file, err := r.loadFile()
 	if err != nil {
@@ -364,7 +382,8 @@ func (r *Roster) keepEntry(ctx context.Context, name, by string) (*api.SiteAnswe
 	return &api.SiteAnswer{Revision: own.Description.Revision(), Changed: []api.Setting{}, Hosts: []api.SiteHost{}}, err
 }
 
-// checkVersions refuses a change that a node of an earlier release would ignore.
+// checkVersions refuses a change that a host of an earlier release would ignore. offer is the
+// capability that the change needs, and name is the VM, or "" for the whole site.
 func (r *Roster) checkVersions(ctx context.Context, name, offer string) error {
 	var concerned []string
 	if d := r.Driver(name); d != nil {
@@ -382,7 +401,8 @@ func (r *Roster) checkVersions(ctx context.Context, name, offer string) error {
 	return nil
 }
 
-// draftRemoval takes a deleted guest from the site.
+// draftRemoval writes the removal of a VM into c. The VM must be deleted. A new VM that could not
+// be added or started may be removed too, but without its images.
 func (r *Roster) draftRemoval(ctx context.Context, c *settings.Change, q *api.SiteChange) error {
 	if len(q.Set)+len(q.Append)+len(q.Unset) > 0 || q.AddDisk != "" || q.RemoveDisk != nil || q.AddCard != nil || q.RemoveCard != nil || q.Pair == "" {
 		return errors.New("remove needs a VM, and goes with no other change")
@@ -405,13 +425,14 @@ func (r *Roster) draftRemoval(ctx context.Context, c *settings.Change, q *api.Si
 	return c.Remove(q.Pair, q.Images, spares)
 }
 
+// readRecord reads a VM's ownership record from the witness.
 func (r *Roster) readRecord(ctx context.Context, name string) (arbiter.Record, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.cfg.Arbiter.Limit())
 	defer cancel()
 	return r.arb.Get(ctx, name)
 }
 
-// ListWarnings returns what is not applied, for the node's status.
+// ListWarnings returns the changes that are not applied, for the host's status.
 func (r *Roster) ListWarnings() (all config.Problems) {
 	if r.IsRemoved(r.cfg.Node) {
 		all = append(all, config.Problem{File: r.cfg.File, Key: "node", What: r.explainOwnRemoval()})

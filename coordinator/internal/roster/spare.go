@@ -24,8 +24,12 @@ import (
 	"colod/qmp/disk"
 )
 
-// takenPair is the file in which a node keeps the description of a pair that does
-// not list it, while it takes part in it.
+// This file lets a spare host run the secondary of a VM that does not list the host. When a primary
+// asks, the spare fetches the VM's entry, stores it, and makes a driver. Such a VM is called
+// "taken". The driver ends when the VM no longer needs this host.
+
+// takenPair is what a spare stores about a taken VM, for as long as it serves the VM. Spec has the
+// entry as another host has described it, and Tap is the tap of the first network card here.
 type takenPair struct {
 	Spec registry.Spec `json:"spec"`
 	Tap  string        `json:"tap"`
@@ -39,8 +43,8 @@ func (r *Roster) takenDir() string { return filepath.Join(r.cfg.StateDir, "guest
 
 func (r *Roster) takenFile(name string) string { return filepath.Join(r.takenDir(), name) }
 
-// takenCopy is a second file with the same content. Without either, nobody here could serve the VM,
-// and no other host may.
+// takenCopy returns the path of a second file with the content of takenFile. If the content were
+// lost, this host could not serve the VM, while no other host may be allowed to.
 func (r *Roster) takenCopy(name string) string {
 	return filepath.Join(r.cfg.StateDir, "pairs", name, "guest")
 }
@@ -53,7 +57,8 @@ func (r *Roster) removeTaken(name string) error {
 	return errors.Join(statefile.Remove(r.takenCopy(name)), statefile.Remove(r.takenFile(name)))
 }
 
-// repairTaken makes both files of each pair equal to the newer one that can be read.
+// repairTaken rewrites both files of a taken VM if one of them cannot be read, or if the second
+// file is the newer one.
 func (r *Roster) repairTaken() {
 	pairs, _ := os.ReadDir(filepath.Join(r.cfg.StateDir, "pairs")) // none on a new host
 	for _, e := range pairs {
@@ -67,18 +72,20 @@ func (r *Roster) repairTaken() {
 	}
 }
 
-// maxTaken is how many such pairs a node takes: their taps' names end in two digits.
+// maxTaken is how many VMs a spare takes at most, because the names of their taps end in two
+// digits.
 const maxTaken = 100
 
-// HandleUnknown takes a message about a pair that this node has no driver for.
-// On a spare node, the request for a secondary makes one.
+// HandleUnknown handles a message about a VM for which this host has no driver. On a spare, a
+// request for a secondary makes the driver. Any other host refuses that request.
 func (r *Roster) HandleUnknown(from, name, kind string, body []byte) {
 	if trial.Is(name) {
-		return // it was removed here, and is about to be there
+		return // the trial VM was removed here, and the sender is about to remove it too
 	}
 	spare := r.cfg.Spare.Bridge != "" && r.daemon.Registry() != nil && !r.IsRemoved(r.cfg.Node)
 	if !spare || kind != (pair.Prepare{}).Kind() {
-		if msg, err := pair.DecodeMessage(kind, body); err == nil && kind == (pair.Prepare{}).Kind() { // it was ready before a reload removed the pair
+		// The primary may have seen this host as ready before a reload removed the VM here.
+		if msg, err := pair.DecodeMessage(kind, body); err == nil && kind == (pair.Prepare{}).Kind() {
 			refusal := pair.Refused{Session: msg.(pair.Prepare).Session, Reason: "the configuration of host " + r.cfg.Node + " has no such VM", Cause: pair.CauseOther}
 			r.daemon.Send(from, name, refusal.Kind(), refusal)
 		}
@@ -97,7 +104,7 @@ func (r *Roster) HandleUnknown(from, name, kind string, body []byte) {
 		r.daemon.Send(from, name, refusal.Kind(), refusal)
 		return
 	}
-	body = bytes.Clone(body) // it is the link's
+	body = bytes.Clone(body) // the link owns the original buffer
 	r.mu.Lock()
 	busy := r.making[name] || r.closed
 	if !busy {
@@ -125,8 +132,8 @@ func (r *Roster) HandleUnknown(from, name, kind string, body []byte) {
 	}()
 }
 
-// joinPair makes the driver of a pair that does not list this node, from its
-// description by the node that asks.
+// joinPair makes the driver of a VM that does not list this host. It fetches the VM's entry from
+// the host that has asked for a secondary.
 func (r *Roster) joinPair(from, name string) (*driver.Driver, error) {
 	ctx, cancel := context.WithTimeout(r.ctx, r.cfg.Arbiter.Limit())
 	defer cancel()
@@ -141,8 +148,8 @@ func (r *Roster) joinPair(from, name string) (*driver.Driver, error) {
 	if err != nil {
 		return nil, err
 	}
-	// On disk before anything is made of it: after a crash the devices and the
-	// VM are found again.
+	// Store the entry before anything is made from it, so that colod finds the devices and the QEMU
+	// again after a crash.
 	if err := r.writeTaken(g); err != nil {
 		return nil, err
 	}
@@ -153,7 +160,8 @@ func (r *Roster) joinPair(from, name string) (*driver.Driver, error) {
 	return r.Driver(name), nil
 }
 
-// admitTaken makes this host's entry of another host's description, if the rules of a spare allow it.
+// admitTaken turns another host's entry of a VM into an entry for this host. It fails if the rules
+// for a spare refuse the entry. It stores nothing.
 func (r *Roster) admitTaken(spec registry.Spec) (*takenPair, *config.Pair, error) {
 	tap, err := r.freeTap()
 	if err != nil {
@@ -172,6 +180,7 @@ func (r *Roster) admitTaken(spec registry.Spec) (*takenPair, *config.Pair, error
 	return g, p, errors.Join(r.applied.Load().MakeOwn(p, r.listServed()...), checkVacant(p, r.cfg.StateDir))
 }
 
+// listServed returns the entries of the VMs that have a driver.
 func (r *Roster) listServed() (all []*config.Pair) {
 	for _, d := range r.Drivers() {
 		all = append(all, d.Config())
@@ -179,11 +188,12 @@ func (r *Roster) listServed() (all []*config.Pair) {
 	return all
 }
 
-// checkVacant refuses a pair whose disks would be copied over images that are here already. Nobody who knows this node has chosen their paths.
+// checkVacant refuses a VM whose disks would be copied over images that exist on this host already.
+// The paths were chosen on another host, so they may name unrelated files here.
 func checkVacant(p *config.Pair, stateDir string) error {
 	l := guest.Disks(p, stateDir)
 	if _, err := os.Stat(l.Dir); !errors.Is(err, fs.ErrNotExist) {
-		return nil // this node has had the guest before
+		return nil // this host has had the VM before, so the images are the VM's
 	}
 	for i := range l.Disks {
 		d := &l.Disks[i]
@@ -211,6 +221,7 @@ func (r *Roster) decodeSpec(spec registry.Spec) (*config.Pair, error) {
 	return p, nil
 }
 
+// decodeTaken returns the stored entry of a taken VM, with this host's taps and bridges.
 func (r *Roster) decodeTaken(g *takenPair) (*config.Pair, error) {
 	p, err := r.decodeSpec(g.Spec)
 	if err != nil {
@@ -223,6 +234,7 @@ func (r *Roster) describeCards(g *takenPair) settings.SpareCards {
 	return settings.SpareCards{Tap: g.Tap, Bridge: r.cfg.Spare.Bridge, TheirBridge: g.Spec.SpareBridge}
 }
 
+// openTaken makes the driver of a taken VM, and the links to the VM's hosts.
 func (r *Roster) openTaken(p *config.Pair) error {
 	for _, node := range p.Nodes {
 		r.daemon.Know(node)
@@ -237,7 +249,7 @@ func (r *Roster) openTaken(p *config.Pair) error {
 	return nil
 }
 
-// freeTap is a name for the tap of one more guest.
+// freeTap returns an unused name for the tap of one more taken VM.
 func (r *Roster) freeTap() (string, error) {
 	used := map[string]bool{}
 	for _, d := range r.Drivers() {
@@ -253,8 +265,8 @@ func (r *Roster) freeTap() (string, error) {
 	return "", fmt.Errorf("this host has taken %d VMs already", maxTaken)
 }
 
-// resumeTaken makes the drivers of the pairs that this node took part in when
-// it was ended. It runs before the links are started.
+// resumeTaken makes the drivers of the VMs that this host served as a spare when colod ended. It
+// runs before the links are started.
 func (r *Roster) resumeTaken() {
 	r.repairTaken()
 	entries, err := os.ReadDir(r.takenDir())
@@ -271,7 +283,7 @@ func (r *Roster) resumeTaken() {
 		g := &takenPair{}
 		err := statefile.Read(r.takenFile(e.Name()), takenKind, g)
 		if err == nil && r.Driver(g.Spec.Pair) != nil {
-			err = r.removeTaken(e.Name()) // the configuration has it meanwhile
+			err = r.removeTaken(e.Name()) // the configuration has the VM by now
 			if err == nil {
 				continue
 			}
@@ -279,7 +291,9 @@ func (r *Roster) resumeTaken() {
 		if err == nil {
 			var p *config.Pair
 			if p, err = r.decodeTaken(g); err == nil {
-				if why := r.cfg.MakeOwn(p); why != nil { // an earlier release took it, and the guest may run here
+				// Only warn, because an earlier release has accepted the entry, and the VM may run
+				// here.
+				if why := r.cfg.MakeOwn(p); why != nil {
 					r.log.Warn().Err(why).Str("pair", e.Name()).Msg("this spare host would not take the VM again")
 				}
 				err = r.openTaken(p)
@@ -291,12 +305,12 @@ func (r *Roster) resumeTaken() {
 	}
 }
 
-// restWait is how long a node that a pair does not list goes on waiting as one
-// of its standbys after it was let go.
+// restWait is how long a host that a VM does not list stays ready for that VM after it is no longer
+// needed.
 const restWait = time.Minute
 
-// retireTaken ends the drivers of pairs that do not list this node, or that the site has
-// removed, once they have nothing to do with it any more.
+// retireTaken ends the drivers of VMs that do not list this host, or that the site has removed,
+// once the VM has not needed this host for restWait. It runs until the daemon ends.
 func (r *Roster) retireTaken() {
 	t := time.NewTicker(restWait / 4)
 	defer t.Stop()
@@ -323,21 +337,21 @@ func (r *Roster) retireTaken() {
 			}
 			if time.Since(idle[name]) >= restWait {
 				delete(idle, name)
-				r.work.Go(func() { r.Retire(d) }) // it may take long, and others wait
+				r.work.Go(func() { r.Retire(d) }) // it may take long, and must not delay other VMs
 			}
 		}
 	}
 }
 
-// Retire ends a driver for good. Until that is done, no new one is made for the pair.
+// Retire ends a driver for good. Until that is done, no new driver is made for the VM.
 func (r *Roster) Retire(d *driver.Driver) {
 	r.changing.Lock()
 	defer r.changing.Unlock()
 	r.retireLocked(d)
 }
 
-// findTaken returns the entry of a pair that this node runs as a spare, and what it has kept of the
-// description; nil for all other pairs.
+// findTaken returns the present entry of a VM that this host serves as a spare, and what the host
+// has stored about it. Both are nil for any other VM.
 func (r *Roster) findTaken(name string) (*config.Pair, *takenPair) {
 	var g takenPair
 	if d := r.Driver(name); d != nil && findPair(r.applied.Load().Pairs, name) == nil && statefile.Read(r.takenFile(name), takenKind, &g) == nil {
@@ -346,7 +360,7 @@ func (r *Roster) findTaken(name string) (*config.Pair, *takenPair) {
 	return nil, nil
 }
 
-// keepTaken writes the entry with which a spare node runs a pair now.
+// keepTaken stores p as the entry with which this spare now serves the VM.
 func (r *Roster) keepTaken(p *config.Pair, was *takenPair) error {
 	text, err := config.EncodePair(p)
 	if err != nil {

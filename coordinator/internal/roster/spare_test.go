@@ -10,7 +10,7 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestVacant: a spare node keeps what is where another node has a guest's disk.
+// TestVacant: a spare does not overwrite its own file at the path of another host's disk.
 func TestVacant(t *testing.T) {
 	dir := t.TempDir()
 	image := filepath.Join(dir, "guest.img")

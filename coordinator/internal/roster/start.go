@@ -16,8 +16,13 @@ import (
 	"colod/internal/util/atomicfile"
 )
 
-// PrepareStart gives a guest that does not run its pending settings. Only the node that is asked to
-// start it does that, so no guest is started with settings that the description has replaced.
+// This file prepares the start of a stopped VM. Settings that change the VM's machine are pending
+// while it runs, because both copies must have the same machine. They take effect here. See
+// "Pending settings" in docs/dev/site.md.
+
+// PrepareStart makes the pending settings of a stopped VM take effect on all connected hosts. Only
+// the host that is asked to start the VM does that, so no VM is started with settings that the
+// description has replaced. by is the author of the change.
 func (r *Roster) PrepareStart(ctx context.Context, name, by string) error {
 	if r.Driver(name) == nil {
 		return nil
@@ -25,16 +30,18 @@ func (r *Roster) PrepareStart(ctx context.Context, name, by string) error {
 	defer r.lockStart(name)()
 	r.askHosts(ctx, r.daemon.ListDifferingPeers(r.site.Digest()), settings.Exchange{})
 	r.awaitDriver(ctx, name)
-	before, _ := r.readRecord(ctx, name) // the commit reports the arbiter
+	before, _ := r.readRecord(ctx, name) // commitSite reports a witness that fails
 	last, _ := r.prepared.Load(name)
-	isRetry := last == [2]uint64{before.Generation, r.site.Description().Revision()} // what is pending by now is for the start after this one
-	depends := false                                                                 // the guest is off, and has settings
-	endsOnce := false                                                                // some of them are for one start
+	// If this start was prepared before, the settings that are pending now belong to the next
+	// start.
+	isRetry := last == [2]uint64{before.Generation, r.site.Description().Revision()}
+	depends := false  // the VM is off, and its start depends on settings
+	endsOnce := false // some settings last for this start only
 	err := r.commitSite(ctx, settings.Edit{By: by, Do: func(h *settings.Host, c *settings.Change) error {
 		r.renewDeleted(ctx, c, name)
 		some, waiting := c.HasSettings(name)
 		noted := c.ListUndone()[name] != ""
-		if !some && !noted || isRetry || !r.isGuestOff(ctx, name) {
+		if !some && !noted || isRetry || !r.isVMOff(ctx, name) {
 			return nil
 		}
 		depends = some
@@ -44,7 +51,7 @@ func (r *Roster) PrepareStart(ctx context.Context, name, by string) error {
 			return fmt.Errorf("the VM is not started without one of its disks: %w", unfit)
 		}
 		if next == nil || unfit != nil || waiting && r.checkVersions(ctx, name, settings.Offer) != nil {
-			return nil // the status shows that they are still pending
+			return nil // the status shows that the settings are still pending
 		}
 		if lacking := listLackingCDs(next); waiting && len(lacking) > 0 && r.cds.IsBusy(lacking[0]) {
 			return fmt.Errorf("the VM is not started while %s is being copied to host %s: try again soon", lacking[0], r.cfg.Node)
@@ -70,7 +77,7 @@ func (r *Roster) PrepareStart(ctx context.Context, name, by string) error {
 		r.prepared.Store(name, [2]uint64{before.Generation, r.site.Description().Revision()})
 	}
 	if errors.Is(err, errNoSite) || errors.As(err, new(*settings.ArbiterError)) && !depends {
-		return nil // the start itself reports the arbiter
+		return nil // the start itself reports a witness that fails
 	}
 	if o := r.site.outcome.Load(); err != nil || o.digest == r.site.Digest() && len(o.open) == 0 {
 		return err
@@ -84,8 +91,8 @@ func (r *Roster) PrepareStart(ctx context.Context, name, by string) error {
 	return nil
 }
 
-// prepareImages makes the images of a VM's added disks, because its start is passed on to this host if
-// that has the best ones of the other disks.
+// prepareImages makes the images of a VM's added disks when another host is about to start the VM.
+// The start is passed on to this host if this host has the best images of the other disks.
 func (r *Roster) prepareImages(name string) {
 	h, own := r.site.Look()
 	d := r.Driver(name)
@@ -96,8 +103,8 @@ func (r *Roster) prepareImages(name string) {
 	}
 }
 
-// undoUnserved undoes the settings of a VM that is off, if no driver can be made with them. It
-// reports whether it has.
+// undoUnserved takes back the settings of a stopped VM if no driver can be made with them. It
+// reports whether it has taken them back.
 func (r *Roster) undoUnserved(ctx context.Context, name, cause string) bool {
 	h, own := r.site.Look()
 	p, _, _ := r.resolvePair(h, own.Description, name)
@@ -107,14 +114,16 @@ func (r *Roster) undoUnserved(ctx context.Context, name, cause string) bool {
 	return p != nil && (failed || r.checkOthers(p) != nil) && r.undo(ctx, p, cause) == nil
 }
 
-// isGuestOff reports whether the record lets no other node run the guest, and this one does not.
-func (r *Roster) isGuestOff(ctx context.Context, name string) bool {
+// isVMOff reports whether the VM has no QEMU on this host, and the ownership record lets no
+// other host run the VM.
+func (r *Roster) isVMOff(ctx context.Context, name string) bool {
 	record, err := r.readRecord(ctx, name)
 	d := r.Driver(name)
 	return err == nil && d != nil && d.VM() == nil && (!record.Exists() || record.Ended || record.Speaker == r.cfg.Node && record.Standby == "")
 }
 
-// awaitDriver gives new drivers of a pair the time to read the record and to hear of each other.
+// awaitDriver waits briefly until a VM's new drivers have read the ownership record, and have
+// received each other's status.
 func (r *Roster) awaitDriver(ctx context.Context, name string) {
 	idle := pair.Idle.String()
 	for began := time.Now(); ctx.Err() == nil; time.Sleep(10 * time.Millisecond) {
@@ -123,14 +132,15 @@ func (r *Roster) awaitDriver(ctx context.Context, name string) {
 		if st.State == idle && st.Generation == 0 { // a start would be refused
 			limit += r.cfg.Arbiter.Limit()
 		}
-		if !ok || st.State != idle && (!st.Peer.Up || st.Peer.State != idle) || time.Since(began) > limit {
+		areReady := st.State != idle && (!st.Peer.Up || st.Peer.State != idle)
+		if !ok || areReady || time.Since(began) > limit {
 			return
 		}
 	}
 }
 
-// makeAddedImages makes the missing images of the disks that colod disk add has given a guest. One
-// that the guest has used before is then refused as empty.
+// makeAddedImages makes the missing images of the disks that colod disk add has given a VM. If the
+// VM has used such a disk before, its start then refuses the new image as empty.
 func (r *Roster) makeAddedImages(ctx context.Context, d settings.Description, p *config.Pair) error {
 	l := guest.Disks(p, r.cfg.StateDir)
 	added, firstPending := settings.ListAddedDisks(d, p)

@@ -56,7 +56,7 @@ func TestVMIsOffOnlyIfNoOtherHostCanRunIt(t *testing.T) {
 		record.Pair, record.Generation = "g", 1
 		r := newRoster(t, record)
 		r.drivers = map[string]*driver.Driver{"g": {}}
-		if r.isGuestOff(t.Context(), "g") != off {
+		if r.isVMOff(t.Context(), "g") != off {
 			t.Errorf("%v: the VM counts as off: %v", record, !off)
 		}
 	}

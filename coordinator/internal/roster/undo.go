@@ -23,17 +23,21 @@ import (
 	"colod/qmp"
 )
 
-// A VM that does not start with new settings goes back to the machine with which it last started on
-// this host. Keys that the hosts have in common go back in the site's description, so that the
-// secondary gets the same machine. Keys of this host's own file are held back here.
+// This file takes back settings with which a VM does not start. The VM gets the machine with which
+// it last started on this host (statedir.WorkingMachine). Keys that the hosts have in common are
+// changed back in the site's description, so that the secondary gets the same machine. A failed
+// value that only this host's file decides is "held back": resolve replaces it by the working
+// value, on this host alone. See "The undo" in docs/dev/site.md.
 
 const (
 	watchEvery = 500 * time.Millisecond
-	// undoAgain is the time after an undo that was not possible: the witness or a file may return.
+	// undoAgain is the time before a failed undo is retried. The witness or a missing file may be
+	// back by then.
 	undoAgain = 10 * time.Second
 )
 
-// watchStarts undoes the settings of VMs whose start nobody waits for, as after a power cut.
+// watchStarts undoes the settings of VMs that fail to start while no command waits for the start,
+// as after a power cut. It runs until the daemon ends.
 func (r *Roster) watchStarts() {
 	tried := map[string]time.Time{}
 	for r.pause(watchEvery) {
@@ -53,12 +57,12 @@ func (r *Roster) watchStarts() {
 	}
 }
 
-// BridgeWait is how long a VM that is off waits for a new bridge, which a host that boots may make late.
-// Tests have less.
+// BridgeWait is how long a stopped VM waits for a new bridge before it goes back to its former
+// bridge. A host that is booting may make the bridge late. Tests shorten it.
 var BridgeWait = 30 * time.Second
 
-// undoBridges holds back the new bridges of a file with which a pair has no driver since colod has
-// started. The other host may run the VM, so no setting changes.
+// undoBridges holds back the new bridges in the file's entry of a VM that has had no driver since
+// colod started. It changes no setting, because the other host may be running the VM.
 func (r *Roster) undoBridges(p *config.Pair) {
 	r.mu.RLock()
 	idle := r.findIdle(p.Name)
@@ -70,7 +74,7 @@ func (r *Roster) undoBridges(p *config.Pair) {
 	}
 	m, values, held := statedir.ReadWorking(r.cfg.StateDir, p.Name), p.ListValues(), false
 	_, own := r.site.Look()
-	m.Failed, m.Why = cloneMap(m.Failed), r.idleWhy(p.Name)
+	m.Failed, m.Why = cloneMap(m.Failed), r.explainIdle(p.Name)
 	for key, old := range m.ListChanged(p) {
 		if strings.HasSuffix(key, ".bridge") && !own.Description.HasSetting(p.Name, key) && preflight.CheckBridge(old) == nil {
 			m.Failed[key], held = values[key], true
@@ -97,7 +101,7 @@ func findStartFailure(d *driver.Driver) string {
 	return why
 }
 
-// readStartFailure is findStartFailure, and also returns the cause.
+// readStartFailure is findStartFailure, and also returns the kind of failure.
 func readStartFailure(d *driver.Driver) (why string, cause pair.Cause) {
 	if d.Role() != pair.Speaker || d.VM() != nil {
 		return "", pair.CauseOther
@@ -109,21 +113,23 @@ func readStartFailure(d *driver.Driver) (why string, cause pair.Cause) {
 	return strings.TrimPrefix(st.Reason, wiretext.CannotStart+": "), cause
 }
 
-// lockStart keeps the start of a VM and the undo of its settings apart.
+// lockStart takes the lock that keeps a VM's start and the undo of its settings from running at
+// once.
 func (r *Roster) lockStart(name string) (unlock func()) {
 	mu, _ := r.starting.LoadOrStore(name, new(sync.Mutex))
 	mu.(*sync.Mutex).Lock()
 	return mu.(*sync.Mutex).Unlock
 }
 
-// RecoverStart gives a VM whose start by d has failed its last working settings. It returns the
-// driver that has taken the place of d, or nil.
+// RecoverStart gives a VM its last working settings after the driver d has failed to start it. It
+// returns the driver that has replaced d, or nil.
 func (r *Roster) RecoverStart(ctx context.Context, d *driver.Driver) *driver.Driver {
 	name := d.Name()
 	defer r.lockStart(name)()
 	switch why, cause := readStartFailure(d); {
 	case why == "" || r.Driver(name) != d:
-	case cause == pair.CauseUnusableImage: // no other machine would help, but the image's own size may
+	case cause == pair.CauseUnusableImage:
+		// Other settings would not help, but Apply may give the disk the size that its image has.
 		r.Apply(SettleWait)
 	default:
 		if err := r.undo(ctx, d.Config(), why); err != nil && !errors.Is(err, errNothingToUndo) {
@@ -139,8 +145,8 @@ func (r *Roster) RecoverStart(ctx context.Context, d *driver.Driver) *driver.Dri
 
 var errNothingToUndo = errors.New("the VM has no other settings that have worked")
 
-// undo replaces the settings of an entry with which a VM does not start. No host runs the VM, and
-// the caller holds the lock of its start.
+// undo replaces the settings of failed, an entry with which the VM does not start, by the last
+// working values. No host runs the VM, and the caller holds lockStart.
 func (r *Roster) undo(ctx context.Context, failed *config.Pair, cause string) error {
 	name, m := failed.Name, statedir.ReadWorking(r.cfg.StateDir, failed.Name)
 	if m.Values == nil || failed.VM.Adopt {
@@ -155,7 +161,8 @@ func (r *Roster) undo(ctx context.Context, failed *config.Pair, cause string) er
 		}
 		words = append(words, formatSetting(key, tried[key]))
 	}
-	// An added disk goes only while it is empty: the VM may have used it on another host.
+	// An added disk is taken back only while it is empty, because the VM may have used it on
+	// another host.
 	added, _ := settings.ListAddedDisks(own.Description, failed)
 	for i := len(failed.Disks) - 1; i >= m.Disks && slices.Contains(added, i); i-- {
 		if blank, _ := guest.Disks(failed, r.cfg.StateDir).Disks[i].Blank(); !blank {
@@ -175,13 +182,13 @@ func (r *Roster) undo(ctx context.Context, failed *config.Pair, cause string) er
 		return errNothingToUndo
 	}
 	if err := preflight.FindFault(r.checkMachine(ctx, &last)); err != nil {
-		return err // the new settings may be the cure
+		return err // the old machine fails too, and the new settings may be meant to fix that
 	}
 	text := describeUndo(words, cause)
 	var ownKeys []string
 	err := r.commitSite(ctx, settings.Edit{By: settings.UndoAuthor, Do: func(h *settings.Host, c *settings.Change) error {
 		if now, _, _ := r.resolvePair(h, c.Description, name); now == nil || !maps.Equal(m.ListChanged(now), changed) || len(now.Disks) != len(failed.Disks) {
-			return errNothingToUndo // a correction is on its way
+			return errNothingToUndo // the settings have changed since the failed start
 		}
 		ownKeys = h.Undo(c, name, changed)
 		for i := len(last.Disks); i < len(failed.Disks); i++ {
@@ -214,7 +221,7 @@ func cloneMap(m map[string]string) map[string]string {
 	return out
 }
 
-// formatSetting leaves out values that may hold a password.
+// formatSetting returns KEY=VALUE for a message. It leaves out values that may hold a password.
 func formatSetting(key, value string) string {
 	if key == "vm.env" || key == "vm.args" || key == "vm.append" {
 		return "the new " + key
@@ -226,8 +233,9 @@ func describeUndo(settings []string, cause string) string {
 	return fmt.Sprintf("the VM did not start with %s, so it has its last working settings again: %s", strings.Join(settings, ", "), cause)
 }
 
-// resolve is Host.Resolve without the values of this host's file with which a VM did not start.
-// It returns these as conflicts.
+// resolve is settings.Host.Resolve, but holds back the values of this host's file with which a VM
+// did not start. The view has the last working values instead, and held reports each one as a
+// conflict.
 func (r *Roster) resolve(h *settings.Host, d settings.Description) (v *settings.View, held []api.ConfigChange) {
 	v = h.Resolve(d)
 	for i := range v.Config.Pairs {
@@ -238,7 +246,7 @@ func (r *Roster) resolve(h *settings.Host, d settings.Description) (v *settings.
 				continue
 			}
 			if next := v.Next[p.Name]; next != nil {
-				_ = next.SetValue(key, m.Values[key]) // p has taken it
+				_ = next.SetValue(key, m.Values[key]) // p has accepted the value
 			}
 			held = append(held, api.ConfigChange{Pair: p.Name, Kind: api.ConfigConflict, Keys: []string{key}, Reason: fmt.Sprintf(
 				"the VM did not start with %s of this file, and keeps the last working value: correct the file, and run colod reload (%s)", formatSetting(key, m.Failed[key]), m.Why)})
@@ -247,7 +255,7 @@ func (r *Roster) resolve(h *settings.Host, d settings.Description) (v *settings.
 	return v, held
 }
 
-// forgetFailures has the values of a file that was read anew tried again.
+// forgetFailures forgets which entries and values have failed, so that a reload tries them again.
 func (r *Roster) forgetFailures(file *config.Config) {
 	clear(r.site.failed)
 	for _, p := range file.Pairs {
@@ -260,7 +268,8 @@ func (r *Roster) forgetFailures(file *config.Config) {
 	}
 }
 
-// keepSizes gives disks that cannot have their configured sizes their present ones, and returns these as conflicts.
+// keepSizes gives each disk of p that cannot have its configured size the size of its image. It
+// returns a conflict for each such disk.
 func keepSizes(p *config.Pair, stateDir string) (held []api.ConfigChange) {
 	kept, problems := preflight.KeepSizes(p, statedir.ReadWorking(stateDir, p.Name).Values != nil)
 	*p = *kept

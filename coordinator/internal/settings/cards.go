@@ -13,14 +13,18 @@ import (
 	"colod/internal/util/lazyre"
 )
 
-// addedTap matches the tap of an added network card. Its random part keeps it from being a device of any host.
+// This file makes the pending settings that add a network card to a VM, or remove one. The
+// parameter hosts has the VM's values on each of its hosts: see listOnHosts.
+
+// addedTap matches the tap of an added network card. The name has a random part, so that it is not
+// the name of an existing device on any host.
 var addedTap = lazyre.New(`^card[a-z2-7]{6}$`)
 
 func isAddedCard(identity, tap string) bool {
 	return strings.HasPrefix(identity, "networks[") && addedTap().MatchString(tap)
 }
 
-// countCommonCards refuses a change while the hosts disagree.
+// countCommonCards returns the number of a VM's network cards, or an error if its hosts disagree.
 func countCommonCards(pair string, hosts []values) (int, error) {
 	count := func(v values) (n int) {
 		for n = 1; v[fmt.Sprintf("networks[%d].tap", n)] != ""; n++ {
@@ -33,7 +37,8 @@ func countCommonCards(pair string, hosts []values) (int, error) {
 	return count(hosts[0]), checkNamed(pair)
 }
 
-// addCard adds a pending network card behind the others. given has keys of network.
+// addCard adds a pending network card after the VM's other cards, and returns the keys that it has
+// set. given has the card's keys that the user has chosen, such as bridge.
 func (c *Change) addCard(pair string, given values, hosts []values) (keys []string, err error) {
 	number, err := countCommonCards(pair, hosts)
 	if err != nil {
@@ -93,7 +98,7 @@ func (c *Change) removeCard(pair string, card *int, hosts []values) ([]string, e
 	identity := fmt.Sprintf("networks[%d].tap", number)
 	c.dropItem(pending, pair, identity)
 	if _, isAdded := c.get(active, pair, identity); !isAdded && !c.isInFile(pair, identity) {
-		return nil, nil // the VM has not had it
+		return nil, nil // the card was only pending, so no removal is needed
 	}
 	c.put(pending, pair, identity, removedItem)
 	return []string{identity}, nil

@@ -1,6 +1,15 @@
-// Package settings is the description that all hosts of a site share: the settings that were changed by
-// command, and what each host's configuration file says. A host runs its file with the settings laid
-// over it.
+// Package settings is the description that all hosts of a site share. The description has the
+// settings that were changed by command, and what each host's file (colod.yaml) says. A host runs
+// its file with the settings laid over it.
+//
+// A Description is a map that two hosts can merge in any order. A Keeper stores this host's copy,
+// and changes it through the witness. Host.Record writes a file into the description, Host.Apply
+// makes the settings of a command, and Host.Resolve returns what a host is to run. Package roster
+// acts on that result.
+//
+// The parameter pair is the name of a VM, and node is the name of a host. The pair "" stands for
+// the keys of the whole site, such as notify and backup. "A VM's entry" is its configuration
+// (config.Pair), while the type Entry is one value of the description.
 //
 // Only keeper.go, lost.go and state.go have I/O. docs/dev/site.md gives the reasons.
 package settings
@@ -22,20 +31,22 @@ type Entry struct {
 	Gone     bool      `json:"gone,omitempty"`
 	Revision uint64    `json:"revision"` // of the change that wrote it
 	Time     time.Time `json:"time"`
-	Node     string    `json:"node"` // that made the change
+	Node     string    `json:"node"` // the host that made the change
 	By       string    `json:"by,omitempty"`
 }
 
-// makeRevision returns the revision of a change that follows the given one. It is also at least the
-// time, in ticks of 100 µs since 2026. Changes that know each other are thus ordered by what they
-// know, whatever the clocks say. Changes of two histories, as after the arbiter was restored, are
-// ordered by their time, and not by how many changes each history has had.
+// makeRevision returns the revision of a change that follows the revision after. The result is also
+// at least the time, in ticks of 100 µs since 2026. So a change wins over all changes that its host
+// knew, whatever the clocks say. Changes of two separate histories, as after the witness was
+// restored, are ordered by their time, and not by how many changes each history has had.
 func makeRevision(after uint64, now time.Time) uint64 {
-	ticks := now.Sub(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)) / (100 * time.Microsecond) // far below maxRevision: a Duration ends at 292 years
+	// The ticks stay far below maxRevision, because a Duration ends at 292 years.
+	ticks := now.Sub(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)) / (100 * time.Microsecond)
 	return max(after+1, uint64(max(ticks, 0)))
 }
 
-// compareEntries orders two writes.
+// compareEntries orders two writes: by revision, then by time, then by host. The greater one is
+// newer.
 func compareEntries(a, b Entry) int {
 	return cmp.Or(cmp.Compare(a.Revision, b.Revision), a.Time.Compare(b.Time), cmp.Compare(a.Node, b.Node))
 }
@@ -43,16 +54,19 @@ func compareEntries(a, b Entry) int {
 // Description holds the entries by their path, KIND/OWNER/NAME. It is not changed once it is shared.
 type Description map[string]Entry
 
-// The kinds of entries. The keys of the whole site belong to the pair "".
+// The kinds of entries, which begin their paths. PAIR is a VM's name, or "" for the keys of the
+// whole site, and NODE is a host's name. Other files of this package add more kinds.
 const (
 	active  = "set"     // set/PAIR/KEY: a setting
-	pending = "next"    // next/PAIR/KEY: a setting from the guest's next start on
+	pending = "next"    // next/PAIR/KEY: a setting from the VM's next start on
 	once    = "once"    // once/PAIR/KEY: the value that becomes pending at that start
 	filed   = "file"    // file/NODE/PAIR: what that host's file says
-	removed = "removed" // removed/NODE/PAIR: that host no longer serves the pair; a Removal
-	undone  = "undone"  // undone/PAIR/: which settings were taken back after a failed start, and why
+	removed = "removed" // removed/NODE/PAIR: that host no longer serves the VM; a Removal
+	undone  = "undone"  // undone/PAIR/: what was taken back after a failed start, and why
 )
 
+// joinPath returns the path of an entry. The settings of newer keys have their own kinds: see
+// newer.go.
 func joinPath(kind, owner, name string) string {
 	if (kind == active || kind == pending) && policy.IsNewer(name) {
 		kind = newer + kind
@@ -60,17 +74,19 @@ func joinPath(kind, owner, name string) string {
 	return kind + "/" + owner + "/" + name
 }
 
+// get returns an entry, and whether it exists and was not dropped.
 func (d Description) get(kind, owner, name string) (Entry, bool) {
 	e, ok := d[joinPath(kind, owner, name)]
 	return e, ok && !e.Gone
 }
 
-// list returns the values of one owner by name.
+// list returns the values of one kind and owner, by name. The owner is a VM or a host.
 func (d Description) list(kind, owner string) map[string]string {
 	values := map[string]string{}
 	if kind == active || kind == pending {
 		values = d.list(newer+kind, owner)
-		maps.DeleteFunc(values, func(key, _ string) bool { return !policy.IsNewer(key) }) // of a later release
+		// Leave out the keys of a later release, which this release does not know.
+		maps.DeleteFunc(values, func(key, _ string) bool { return !policy.IsNewer(key) })
 	}
 	for path, e := range d {
 		if name, ok := strings.CutPrefix(path, joinPath(kind, owner, "")); ok && !e.Gone {
@@ -80,7 +96,8 @@ func (d Description) list(kind, owner string) map[string]string {
 	return values
 }
 
-// listOwners returns the owners of entries of these kinds, in order. With a name, only that counts.
+// listOwners returns the sorted owners of the entries of these kinds. If name is not nil, only
+// entries with that name count.
 func (d Description) listOwners(name *string, kinds ...string) []string {
 	owners := map[string]bool{}
 	for path, e := range d {
@@ -96,8 +113,9 @@ func (d Description) listOwners(name *string, kinds ...string) []string {
 	return slices.Sorted(maps.Keys(owners))
 }
 
-// ListHosts returns the hosts that describe a pair, or the site's keys for "", and have not removed it.
-// A host that was removed from the site describes nothing.
+// ListHosts returns the hosts that have recorded an entry of a VM, and for which the VM was not
+// removed. For "", it returns the hosts that have recorded the site's keys. A host that was removed
+// from the site is never listed.
 func (d Description) ListHosts(pair string) []string {
 	return slices.DeleteFunc(d.listOwners(&pair, filed), func(node string) bool {
 		_, is := d.get(removed, node, pair)
@@ -122,7 +140,7 @@ func Equal(a, b Description) bool {
 	return maps.EqualFunc(a, b, func(x, y Entry) bool { return compareEntries(x, y) == 0 })
 }
 
-// Revision is that of the newest change.
+// Revision returns the revision of the newest change.
 func (d Description) Revision() (newest uint64) {
 	for _, e := range d {
 		newest = max(newest, e.Revision)
@@ -148,7 +166,8 @@ func (c *Change) put(kind, owner, name, value string) {
 
 func (c *Change) drop(kind, owner, name string) { c.write(joinPath(kind, owner, name), "", true) }
 
-// write leaves an entry as it was if the change ends up with the same value.
+// write sets or drops an entry. If the result equals the base's entry, that entry keeps its
+// revision.
 func (c *Change) write(path, value string, gone bool) {
 	switch old, had := c.base[path]; {
 	case had && old.Gone == gone && old.Value == value:
@@ -172,7 +191,8 @@ func (c *Change) isIn(d Description) bool {
 	return false
 }
 
-// ListTouched returns the pairs for which the change makes a setting, and "" for the site's keys.
+// ListTouched returns the VMs for which the change makes a setting, and "" if it sets a key of the
+// site.
 func (c *Change) ListTouched() []string {
 	written := maps.Clone(c.Description)
 	maps.DeleteFunc(written, func(_ string, e Entry) bool { return compareEntries(e, c.stamp) != 0 })

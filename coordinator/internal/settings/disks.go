@@ -12,8 +12,13 @@ import (
 	"colod/internal/util/lazyre"
 )
 
-// removedItem is the setting of disks[N].path or networks[N].tap for a device that the VM is not to have.
-// Only the last ones can have it, because settings, notes, snapshots and backups know a device by its place.
+// This file makes the pending settings that add a disk to a VM, or remove one. It also has what
+// disks and network cards share. An "item" is a device's place in its list, such as disks[1]. The
+// parameter hosts has the VM's values on each of its hosts: see listOnHosts.
+
+// removedItem is the setting of disks[N].path or networks[N].tap for a removed device. Only the
+// last devices of a list can be removed, because settings, notes, snapshots and backups know a
+// device by its place.
 const removedItem = "(removed)"
 
 var deviceItem = lazyre.New(`^(disks|networks)\[\d{1,2}\]$`)
@@ -28,7 +33,7 @@ func (c *Change) dropItem(kind, pair, key string) {
 	}
 }
 
-// unsetItem takes back that a device is added or removed, while that is pending.
+// unsetItem takes back the pending addition or removal of a device.
 func (c *Change) unsetItem(pair, item string) error {
 	identity, _ := findIdentity(item)
 	if _, waits := c.get(pending, pair, identity); !waits && isDiskPath(identity) {
@@ -40,8 +45,8 @@ func (c *Change) unsetItem(pair, item string) error {
 	return nil
 }
 
-// addDisk adds a pending disk behind the others. The random part of its image's name keeps it from
-// being a file that exists on any host.
+// addDisk adds a pending disk after the VM's other disks, and returns the keys that it has set. The
+// image's name has a random part, so that it is not the name of an existing file on any host.
 func (c *Change) addDisk(pair, size string, hosts []values) ([]string, error) {
 	bytes, err := config.ParseSize(size)
 	if err != nil || pair == "" {
@@ -81,7 +86,7 @@ func (c *Change) removeDisk(pair string, number int, hosts []values) ([]string, 
 	c.dropItem(pending, pair, item)
 	name, added := c.get(active, pair, item+".path")
 	if added && name.Value == removedItem || !added && !c.isInFile(pair, item+".path") {
-		return nil, nil // the VM has not had it
+		return nil, nil // the VM does not have this disk now, so no removal is needed
 	}
 	if number == 0 && hosts[0]["vm.kernel"] == "" && !added {
 		return nil, fmt.Errorf("%s boots from disk 0, which is its only one", pair)
@@ -90,11 +95,12 @@ func (c *Change) removeDisk(pair string, number int, hosts []values) ([]string, 
 	return []string{item + ".path"}, nil
 }
 
-// isInFile reports whether a host's file lists the device with this identity.
+// isInFile reports whether any host's file lists a device. identity is the key from findIdentity.
 func (d Description) isInFile(pair, identity string) bool {
 	return slices.ContainsFunc(d.ListHosts(pair), func(node string) bool { return d.readFile(node, pair)[identity] != "" })
 }
 
+// isRemoval reports whether a setting marks a device as removed.
 func isRemoval(key, value string) bool {
 	identity, _ := findIdentity(key)
 	return key == identity && value == removedItem
@@ -138,6 +144,7 @@ func (c *Change) tidyRemoved(pair string) {
 	}
 }
 
+// countCommonDisks returns the number of a VM's disks, or an error if its hosts disagree.
 func countCommonDisks(pair string, hosts []values) (int, error) {
 	count := func(v values) (n int) {
 		for key := range v {
@@ -153,8 +160,8 @@ func countCommonDisks(pair string, hosts []values) (int, error) {
 	return count(hosts[0]), nil
 }
 
-// ListAddedDisks returns the numbers of the disks of p that colod disk add has made, and the first of
-// them that is pending, or -1.
+// ListAddedDisks returns the numbers of the disks of p that colod disk add has made. firstPending
+// is the number of the first such disk that is still pending, or -1.
 func ListAddedDisks(d Description, p *config.Pair) (numbers []int, firstPending int) {
 	targets, firstPending := d.listTargets(p.Name), -1
 	for i, disk := range p.Disks {
@@ -170,7 +177,7 @@ func ListAddedDisks(d Description, p *config.Pair) (numbers []int, firstPending 
 	return numbers, firstPending
 }
 
-// LacksAddedDisk reports whether an entry is without a disk that its guest has got by colod disk add.
+// LacksAddedDisk reports whether an entry lacks a disk that its VM has got by colod disk add.
 func LacksAddedDisk(d Description, p *config.Pair) bool {
 	has := p.ListValues()
 	for key, name := range d.list(active, p.Name) {

@@ -2,7 +2,11 @@ package settings
 
 import "colod/coordinator/api"
 
-// Offer is what a host announces that shares the description of the site.
+// This file has the request and the answer with which two hosts exchange their descriptions.
+// Package roster sends them. The Offer constants are capabilities that a host announces, so that
+// other hosts know what its release understands.
+
+// Offer is announced by a host that shares the description of the site.
 const Offer = "site"
 
 // OfferDiskRemoval is announced by a host that knows the setting of a removed disk.
@@ -15,24 +19,27 @@ const OfferEntries = "entries"
 // OfferHosts is announced by a host that knows the members of the site.
 const OfferHosts = "hosts"
 
-// Exchange is what a host sends to another over their own link.
+// Exchange is the request that a host sends to another host over their own link. It always has the
+// sender's description. The other fields ask the receiver to do something more.
 type Exchange struct {
 	Shared
 	Pair string `json:"pair,omitempty"`
-	// Try asks whether the host could run Pair by this description, which it does not keep.
+	// Try asks whether the receiver could run the VM Pair with this draft of the description. The
+	// receiver does not keep the draft.
 	Try Description `json:"try,omitempty"`
-	// Fetches says that a host may lack CDs of Try, because it can get them from another one.
+	// Fetches says that the receiver may lack CD images of Try, because it can get them from
+	// another host.
 	Fetches bool `json:"fetches,omitempty"`
-	// New asks whether the host could run a new VM with this entry. NewImages is the asker's OwnImages.
+	// New asks whether the host could run a new VM with this entry. NewImages is the sender's OwnImages.
 	New       string `json:"new,omitempty"`
 	NewImages string `json:"new_images,omitempty"`
-	// Proves also asks whether its QEMU can do COLO.
+	// Proves also asks whether the receiver's QEMU can do COLO.
 	Proves bool `json:"proves,omitempty"`
 	// Thin says that Try may enlarge a disk beyond the free space.
 	Thin bool `json:"thin,omitempty"`
 	// Apply asks for an answer only when the host has applied what it can.
 	Apply bool `json:"apply,omitempty"`
-	// Records asks the host to write what it has to tell into the description first.
+	// Records asks the receiver to record its file in the description first: see Host.Record.
 	Records bool `json:"records,omitempty"`
 	// Joins asks a member to join the VMs that it lacks first, and to name those that it cannot carry.
 	Joins bool `json:"joins,omitempty"`
@@ -44,11 +51,11 @@ type Exchange struct {
 	Starts string `json:"starts,omitempty"`
 }
 
-// Exchanged is the answer.
+// Exchanged is the answer to an Exchange. It has the receiver's description.
 type Exchanged struct {
 	Shared
 	Host api.SiteHost `json:"host"`
-	// Held has the VMs whose present disks the host has, each with the generation of its record.
+	// Held has the VMs whose present disks the host has, each with the generation of its ownership record.
 	// It is nil if the host was not asked, or is of an earlier release.
 	Held map[string]uint64 `json:"held"`
 }

@@ -12,20 +12,27 @@ import (
 	"colod/coordinator/config"
 )
 
-// Source says from where a host has a pair.
+// This file records a host's colod.yaml in the description, and finds out what was edited since the
+// last time. It compares three values of each key: what the file said last, what the file says now,
+// and the site's setting. "Files and settings" in docs/dev/site.md has the table of results.
+
+// Source says from where a host has a VM's entry.
 type Source string
 
 // The sources.
 const (
-	FromFile Source = "file" // the description has what this host's file said last
-	FromSite Source = "site" // a command has written the entry, or this host has replaced the one that had it
+	// FromFile: the entry is in this host's file, and the description has what the file said last.
+	FromFile Source = "file"
+	// FromSite: a command has written the entry, or this host has replaced the host that had it.
+	FromSite Source = "site"
 )
 
-// Host is what one host brings to the description.
+// Host is what this package needs to know of one host besides the description: its file, and the
+// facts that Keeper.Look has gathered.
 type Host struct {
 	File     *config.Config
 	Contents map[string]string // of the files that File names, by key; absent if unreadable
-	Sources  map[string]Source // by pair
+	Sources  map[string]Source // by VM
 	Accepted []string          // see listTakenBefore
 	// HasBridge reports whether this host has a bridge.
 	HasBridge func(name string) bool
@@ -38,7 +45,8 @@ type Conflict struct {
 	Text      string // both values, and how to decide
 }
 
-// listNodeValues returns what the file says of the site's keys. last has contents that cannot be read now.
+// listNodeValues returns what the file says of the site's keys. For a key that names a file, the
+// value is that file's content. last supplies the contents that cannot be read now.
 func (h *Host) listNodeValues(last values) values {
 	v := h.File.ListValues()
 	maps.DeleteFunc(v, func(key, _ string) bool { return ruleOf("", key)&local != 0 })
@@ -53,11 +61,13 @@ func (h *Host) listNodeValues(last values) values {
 // edits are the differences between what a host's file said last and what it says now.
 type edits struct {
 	was, now  values
-	plain     []string // keys without a setting
-	followers []string // keys whose setting the file had: the edit is the newer word
+	plain     []string // edited keys that have no setting
+	followers []string // edited keys whose setting follows the edit
 	conflicts []Conflict
 }
 
+// findEdits compares now, the file's present values of a VM, with what the file said last. It sorts
+// the edited keys by what the edit means for the site's settings.
 func (h *Host) findEdits(d Description, pair string, now values) edits {
 	e := edits{now: now}
 	if h.Sources[pair] != FromFile {
@@ -71,13 +81,16 @@ func (h *Host) findEdits(d Description, pair string, now values) edits {
 		current, runs := running[key]
 		identity, _ := findIdentity(key)
 		switch r := ruleOf(pair, key); {
-		case e.was == nil || had && was == now[key]:
-		case set && agrees(key, now[key], target):
+		case e.was == nil || had && was == now[key]: // not edited
+		case set && agrees(key, now[key], target): // the file now has the setting's value
 			if had && r&atStart != 0 && !runs && e.was[identity] == now[identity] {
-				e.followers = append(e.followers, key) // the running guest keeps what the file said
+				e.followers = append(e.followers, key) // the running VM keeps the file's old value
 			}
-		case runs && agrees(key, now[key], current): // colod config save, while another value is pending
+		case runs && agrees(key, now[key], current):
+			// colod config save has written the present setting, while another value is pending.
 		case set && had && (was == target || d.isUndo(pair, key)) && r&(local|perHost) == 0 && e.was[identity] == now[identity]:
+			// The file had the setting's value, or an undo has made the setting. The key is common
+			// to all hosts, and still belongs to the same device.
 			e.followers = append(e.followers, key)
 		case set:
 			e.conflicts = append(e.conflicts, h.explainConflict(d, pair, key, now[key]))
@@ -87,13 +100,17 @@ func (h *Host) findEdits(d Description, pair string, now values) edits {
 	}
 	moved := slices.ContainsFunc(sortKeys(e.was), func(key string) bool { return isDiskPath(key) && e.was[key] != now[key] })
 	for _, key := range sortKeys(targets) {
-		// A setting would reach another device, or an added disk would lose its place or its directory.
+		// Settings know a device by its place in the list. So it is a conflict if the edit gives a
+		// setting to another device, or if an added disk would lose its place or its directory.
 		identity, _ := findIdentity(key)
 		name, added := targets[identity]
 		if name == removedItem {
-			continue // a file may drop the disk, and another one at its place is a conflict above
+			// A file may drop a removed disk. The loop above reports another disk at its place.
+			continue
 		}
-		if (added && now[identity] == "" && moved && isDiskPath(identity) || !added && e.was != nil && e.was[identity] != now[identity]) &&
+		movesAddedDisk := added && now[identity] == "" && moved && isDiskPath(identity)
+		replacesDevice := !added && e.was != nil && e.was[identity] != now[identity]
+		if (movesAddedDisk || replacesDevice) &&
 			!slices.ContainsFunc(e.conflicts, func(c Conflict) bool { return c.Key == identity }) {
 			e.conflicts = append(e.conflicts, Conflict{pair, identity, fmt.Sprintf(
 				"the file has other disks or network cards than before, and the site has the setting %s: undo the edit, run colod config save on all hosts, and edit again", key)})
@@ -102,6 +119,7 @@ func (h *Host) findEdits(d Description, pair string, now values) edits {
 	return e
 }
 
+// explainConflict describes the conflict between a key's value in the file and its setting.
 func (h *Host) explainConflict(d Description, pair, key, file string) Conflict {
 	e, ok := d.get(pending, pair, key)
 	if !ok {
@@ -115,7 +133,7 @@ func (h *Host) explainConflict(d Description, pair, key, file string) Conflict {
 		FormatValue(pair, key, e.Value), e.Node, e.Time.UTC().Format(time.DateTime+" UTC"), strings.ReplaceAll(cure, "  ", " "))}
 }
 
-// undoConflicts returns the file's entry of a pair without the edits that are in conflict.
+// undoConflicts returns the file's entry of a VM without the edits that are in conflict.
 func (h *Host) undoConflicts(d Description, p *config.Pair, conflicts []Conflict) *config.Pair {
 	if len(conflicts) == 0 {
 		return p
@@ -129,15 +147,15 @@ func (h *Host) undoConflicts(d Description, p *config.Pair, conflicts []Conflict
 		case identity != "":
 			out.Network, out.Networks = last.Network, last.Networks
 		default:
-			_ = out.SetValue(c.Key, was[c.Key]) // it was read from such an entry
+			_ = out.SetValue(c.Key, was[c.Key]) // cannot fail: the value comes from a valid entry
 		}
 	}
 	return &out
 }
 
-// Record writes what the host's file says into the description. An edit of a key whose setting the
-// file had changes the setting. With share, other edits of keys that all hosts have in common become
-// settings too.
+// Record writes what the host's file says into the description. If the file agreed with a key's
+// setting, an edit of that key changes the setting. With share, other edits of keys that all hosts
+// have in common become settings too.
 func (h *Host) Record(c *Change, share bool) error {
 	node := h.File.Node
 	if c.IsRemoved(node) {
@@ -157,13 +175,15 @@ func (h *Host) Record(c *Change, share bool) error {
 		if err != nil {
 			return err
 		}
-		c.passOn(node, p.Name, e, share)
+		c.shareEdits(node, p.Name, e, share)
 		if last, _ := c.get(filed, node, p.Name); share && last.Value != string(text) {
 			c.NoteUndone(p.Name, "") // the edit may be the correction
 		}
 		c.put(filed, node, p.Name, string(text))
 		c.fileNewerKeys(node, used)
 	}
+	// Drop what the description has of VMs that have left the file, unless this host still has to
+	// delete their images.
 	for _, pair := range append(sortKeys(c.list(filed, node)), sortKeys(c.list(removed, node))...) {
 		if _, gone := c.get(removed, node, pair); pair != "" && h.findOwn(c.Description, pair) == nil &&
 			(h.findSource(c.Description, pair) == FromFile || gone) && !c.awaitsCleaning(node, pair) {
@@ -183,7 +203,7 @@ func (h *Host) Record(c *Change, share bool) error {
 	h.recordPlaces(c)
 	now := h.listNodeValues(c.readFile(node, ""))
 	e := h.findEdits(c.Description, "", now)
-	c.passOn(node, "", e, share)
+	c.shareEdits(node, "", e, share)
 	for _, conflict := range e.conflicts {
 		now[conflict.Key] = e.was[conflict.Key]
 	}
@@ -192,8 +212,9 @@ func (h *Host) Record(c *Change, share bool) error {
 	return err
 }
 
-// passOn makes settings of a file's edits.
-func (c *Change) passOn(node, pair string, e edits, share bool) {
+// shareEdits turns the edits of a host's file into settings, so that they reach the other hosts. An
+// edit that changes the VM's machine becomes a pending setting.
+func (c *Change) shareEdits(node, pair string, e edits, share bool) {
 	keys := e.followers
 	for _, key := range e.plain {
 		sharedDisk := e.now[strings.TrimSuffix(key, "size")+"kind"] == "shared"
@@ -203,20 +224,22 @@ func (c *Change) passOn(node, pair string, e edits, share bool) {
 	}
 	for _, key := range keys {
 		if ruleOf(pair, key)&atStart != 0 && e.now["vm.adopt"] == "true" {
-			continue // colod does not start this guest
+			continue // another program starts this VM
 		}
 		if ruleOf(pair, key)&atStart == 0 {
 			c.put(active, pair, key, e.now[key])
 			continue
 		}
 		if _, is := c.get(active, pair, key); !is {
-			c.put(active, pair, key, e.was[key]) // no file may have it any more
+			// The running VM keeps the old value, which no file may have any more.
+			c.put(active, pair, key, e.was[key])
 		}
 		c.put(pending, pair, key, e.now[key])
 	}
 }
 
-// isCommon reports whether another host has the value that was edited, and none has a third one.
+// isCommon reports whether another host's file has the key's old value, and no file has a third
+// value besides the old and the new one.
 func (c *Change) isCommon(node, pair, key string, e edits) (common bool) {
 	for _, other := range c.ListHosts(pair) {
 		if other == node {
@@ -224,7 +247,7 @@ func (c *Change) isCommon(node, pair, key string, e edits) (common bool) {
 		}
 		file := c.readFile(other, pair)
 		if pair == "" && !hasSection(file, sectionOf(key)) {
-			continue // it follows this host's file anyway
+			continue // a host without the section follows another host's file anyway
 		}
 		if file[key] != e.was[key] && file[key] != e.now[key] {
 			return false
@@ -234,8 +257,8 @@ func (c *Change) isCommon(node, pair, key string, e edits) (common bool) {
 	return common
 }
 
-// isRemoved reports whether the file's entry is that of a guest which was removed. An entry with
-// another MAC address is a new guest of the same name.
+// isRemoved reports whether p, an entry of the file, belongs to a VM that was removed. An entry
+// with another MAC address is a new VM with the same name.
 func (h *Host) isRemoved(d Description, p *config.Pair) bool {
 	if _, is := d.get(removed, h.File.Node, p.Name); !is {
 		return false
@@ -244,7 +267,8 @@ func (h *Host) isRemoved(d Description, p *config.Pair) bool {
 	return last == nil || last.Network.MAC == p.Network.MAC
 }
 
-// Tidy drops the settings that say nothing: those that all files have, or whose guest no host describes.
+// Tidy drops the needless settings: those whose value all hosts' files have, and those of a VM that
+// no host describes.
 func (c *Change) Tidy() {
 	for pair := range c.ListUndone() {
 		if len(c.ListHosts(pair)) == 0 {
@@ -279,18 +303,21 @@ func (c *Change) Tidy() {
 			}
 		}
 		for key, value := range running {
-			// A new host has no address and no tokens but the site's. An added disk stays until all files have its image.
+			// The api keys always stay, because a new host gets its API address and tokens only
+			// from the site. The settings of an added disk stay until all files list its image.
 			identity, _ := findIdentity(key)
 			name, added := running[identity]
 			_, waits := c.get(pending, pair, key)
-			if !waits && !strings.HasPrefix(key, "api.") && inAllFiles(key, value) && (!added || inAllFiles(identity, name)) && (pair != "" || len(hosts) > 0) {
+			mustStay := waits || strings.HasPrefix(key, "api.")
+			filesHaveIt := !mustStay && inAllFiles(key, value) && (!added || inAllFiles(identity, name))
+			if filesHaveIt && (pair != "" || len(hosts) > 0) {
 				c.drop(active, pair, key)
 			}
 		}
 	}
 }
 
-// hasAllHosts reports whether each host in a pair's list has recorded its entry.
+// hasAllHosts reports whether each host in a VM's list of hosts has recorded its entry.
 func (d Description) hasAllHosts(pair string) bool {
 	hosts := d.ListHosts(pair)
 	p := d.readPair(hosts[0], pair)
@@ -309,7 +336,8 @@ func sectionOf(key string) string {
 	return section
 }
 
-// hasSection reports whether a file uses notify or backup.
+// hasSection reports whether a file uses the section notify or backup. Any other section counts as
+// used.
 func hasSection(file values, section string) bool {
 	switch section {
 	case "notify":

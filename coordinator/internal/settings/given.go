@@ -13,11 +13,15 @@ import (
 	"colod/internal/hardware"
 )
 
-// A host that adds a VM writes the entries of all the VM's hosts into the description. They use
-// those as a new machine uses the entries of the host that it replaces.
+// This file handles the entries of VMs that a host has from the description, and not from its own
+// file. A host that adds a VM "gives" each of the VM's hosts an entry, by writing it into the
+// description. Those hosts use a given entry as a new machine uses the entries of the host that it
+// replaces. Any host can write the description, so each host checks such an entry by the rules for
+// a spare. See "A new VM" in docs/dev/site.md.
 
 // served is the kind served/NODE/PAIR. That host runs the VM by its entry in the description, so
-// images under the entry's paths are the VM's. It tells that to a host that has lost its state_dir.
+// the images at the entry's paths are the VM's. A host that has lost its state_dir learns that from
+// here.
 const served = "served"
 
 // IsServed reports whether a host has run a VM by its entry in the description.
@@ -26,7 +30,8 @@ func (d Description) IsServed(node, pair string) bool {
 	return is
 }
 
-// Serve writes this host's own entry of a VM. others are the host's VMs.
+// Serve writes this host's own entry of a VM into the description, and marks it as served. others
+// are the host's other VMs.
 func (h *Host) Serve(c *Change, p *config.Pair, others []*config.Pair) error {
 	if err := h.CheckOwn(p, others); err != nil {
 		return err
@@ -36,16 +41,15 @@ func (h *Host) Serve(c *Change, p *config.Pair, others []*config.Pair) error {
 	return err
 }
 
-// CheckOwn returns why this host would not take an entry from the description. Any host can write
-// there, so the entry of a command on this host gets no other rules.
+// CheckOwn returns why this host would refuse p if it found p in the description. Any host can
+// write there, so an entry that a command on this host has made must meet the same rules.
 func (h *Host) CheckOwn(p *config.Pair, others []*config.Pair) error {
 	own := *p
 	return h.makeOwn(&own, others)
 }
 
-// recordServed notes which VMs this host runs without an entry in its file. Nobody edits these
-// entries, so it also gives them the VM's present hosts, and takes removed devices out of them. An
-// earlier release would not do that.
+// recordServed notes which VMs this host runs without an entry in its file. Nobody edits the
+// entries of these VMs, so recordServed also updates them: see tidyEntry.
 func (h *Host) recordServed(c *Change) error {
 	node := h.File.Node
 	for pair := range c.list(served, node) {
@@ -65,13 +69,16 @@ func (h *Host) recordServed(c *Change) error {
 	return nil
 }
 
+// tidyEntry writes the VM's present hosts into a host's stored entry, and takes removed devices out
+// of it. An earlier release would not do that when it reads the entry.
 func (c *Change) tidyEntry(node, pair string) error {
 	was := c.readPair(node, pair)
 	if was == nil {
 		return nil
 	}
 	now, _, unfit := cutRemoved(was, c.list(active, pair))
-	if nodes := c.ListNodes(was); len(nodes) > 1 { // an earlier release refuses an entry with one host
+	// An earlier release refuses an entry with one host.
+	if nodes := c.ListNodes(was); len(nodes) > 1 {
 		now.Nodes = nodes
 	}
 	if unfit != nil || maps.Equal(now.ListValues(), was.ListValues()) {
@@ -86,9 +93,11 @@ func (c *Change) tidyEntry(node, pair string) error {
 // a new VM has its name. The value is that entry.
 const leftover = "leftover"
 
-// findOwn returns the file's entry of a VM, or nil if it has none, or only a leftover. A VM from a
-// backup has the leftover's MAC address. Then an edit makes the entry its own, unless that still names
-// the removed VM's images.
+// findOwn returns the file's entry of a VM, or nil if the file has none, or only a leftover.
+//
+// An entry with another MAC address than the leftover's belongs to the new VM. But a VM that was
+// restored from a backup has the leftover's MAC address. In that case the file's entry counts as
+// the new VM's once it has been edited, unless it still names images that only the removed VM had.
 func (h *Host) findOwn(d Description, name string) *config.Pair {
 	p := findPair(h.File, name)
 	e, is := d.get(leftover, h.File.Node, name)
@@ -99,10 +108,12 @@ func (h *Host) findOwn(d Description, name string) *config.Pair {
 	if err != nil || old.Network.MAC != p.Network.MAC {
 		return p
 	}
-	was, _ := config.EncodePair(old) // both were read as entries
+	was, _ := config.EncodePair(old) // cannot fail: old and p are valid entries
 	now, _ := config.EncodePair(p)
-	if given := d.readPair(h.File.Node, name); given != nil && given.Network.MAC == p.Network.MAC && !bytes.Equal(was, now) &&
-		(hasSameImages(p, given) || !hasSameImages(p, old)) {
+	given := d.readPair(h.File.Node, name)
+	isRestored := given != nil && given.Network.MAC == p.Network.MAC
+	isEdited := !bytes.Equal(was, now)
+	if isRestored && isEdited && (hasSameImages(p, given) || !hasSameImages(p, old)) {
 		return p
 	}
 	return nil
@@ -112,7 +123,7 @@ func hasSameImages(a, b *config.Pair) bool {
 	return slices.EqualFunc(a.Disks, b.Disks, func(x, y config.Disk) bool { return x.Path == y.Path })
 }
 
-// findSource does not take a leftover for a source.
+// findSource returns from where this host has a VM's entry, or "" if the source is only a leftover.
 func (h *Host) findSource(d Description, name string) Source {
 	if _, is := d.get(leftover, h.File.Node, name); is && h.Sources[name] == FromFile && h.findOwn(d, name) == nil {
 		return ""
@@ -120,13 +131,13 @@ func (h *Host) findSource(d Description, name string) Source {
 	return h.Sources[name]
 }
 
-// IsGiven reports whether another host has written the entry of this one.
+// IsGiven reports whether another host has written the entry that the host node has of a VM.
 func (d Description) IsGiven(node, pair string) bool {
 	e, is := d.get(filed, node, pair)
 	return is && e.Node != node
 }
 
-// IsOnlyGiven reports whether a host has given a VM to others, and has no entry of it itself.
+// IsOnlyGiven reports whether the host by has written all entries of a VM, but has no entry itself.
 func (d Description) IsOnlyGiven(by, pair string) bool {
 	hosts := d.ListHosts(pair)
 	return len(hosts) > 0 && !slices.ContainsFunc(hosts, func(node string) bool {
@@ -135,7 +146,7 @@ func (d Description) IsOnlyGiven(by, pair string) bool {
 	})
 }
 
-// IsWrittenBy reports whether a command on one host has written all entries of a VM.
+// IsWrittenBy reports whether a command on the host by has written all entries of a VM.
 func (d Description) IsWrittenBy(by, pair string) bool {
 	hosts := d.ListHosts(pair)
 	return len(hosts) > 0 && !slices.ContainsFunc(hosts, func(node string) bool {
@@ -144,8 +155,8 @@ func (d Description) IsWrittenBy(by, pair string) bool {
 	})
 }
 
-// HasOtherVM reports whether the name of a new VM is that of another one. The hosts that were given
-// the new one do not count.
+// HasOtherVM reports whether another VM already has the name of the new VM p. The entries of p that
+// the host by has given to other hosts do not count.
 func (d Description) HasOtherVM(by string, p *config.Pair) bool {
 	hosts := d.ListHosts(p.Name)
 	return len(hosts) > 0 && !d.IsOnlyGiven(by, p.Name) || slices.ContainsFunc(hosts, func(node string) bool {
@@ -154,7 +165,7 @@ func (d Description) HasOtherVM(by string, p *config.Pair) bool {
 	})
 }
 
-// Give writes a host's entry of a VM that is new to it.
+// Give writes a host's entry of a VM that is new to that host.
 func (c *Change) Give(node string, p *config.Pair) error {
 	if c.awaitsCleaning(node, p.Name) {
 		return fmt.Errorf("host %s has not yet deleted the images of an earlier VM %s: see colod site", node, p.Name)
@@ -162,7 +173,8 @@ func (c *Change) Give(node string, p *config.Pair) error {
 	_, isRemoved := c.get(removed, node, p.Name)
 	_, isMarked := c.get(leftover, node, p.Name)
 	if last, is := c.get(filed, node, p.Name); is && isRemoved && !isMarked {
-		c.put(leftover, node, p.Name, last.Value) // that host drops it if its file has no such entry
+		// That host drops the leftover if its file no longer has the removed VM's entry.
+		c.put(leftover, node, p.Name, last.Value)
 	}
 	text, err := config.EncodePair(p)
 	c.put(filed, node, p.Name, string(text))
@@ -172,7 +184,9 @@ func (c *Change) Give(node string, p *config.Pair) error {
 	return err
 }
 
-// checkWelcome returns why this host takes no entry that its file does not have.
+// checkWelcome returns why this host refuses an entry that is not in its file. The entry must have
+// this host's address, and its bridges must exist. Unless this host is a spare, the VMs of its file
+// must already use the entry's hosts and bridges.
 func (h *Host) checkWelcome(p *config.Pair) error {
 	if h.File.Spare.Bridge == "" && !h.isFamiliar(p) {
 		return fmt.Errorf("no VM of its colod.yaml has these hosts and bridges: add the line \"spare: {bridge: %s}\" there, and restart colod", p.Network.Bridge)
@@ -189,7 +203,8 @@ func (h *Host) checkWelcome(p *config.Pair) error {
 	return nil
 }
 
-// isFamiliar reports whether the VMs of the file have all hosts and bridges of an entry.
+// isFamiliar reports whether each host and each bridge of p is also used by a VM of this host's
+// file.
 func (h *Host) isFamiliar(p *config.Pair) bool {
 	var nodes []config.PairNode
 	var bridges []string
@@ -203,13 +218,14 @@ func (h *Host) isFamiliar(p *config.Pair) bool {
 	return !slices.ContainsFunc(p.Nodes, isStranger) && !slices.ContainsFunc(p.Bridges(), isOtherBridge)
 }
 
-// makeOwn holds an entry from the description to the rules for all that comes from other hosts.
+// makeOwn gives an entry from the description this host's QEMU, environment and fencing. It checks
+// the entry by the rules for all that comes from other hosts: see config.Config.MakeOwn.
 func (h *Host) makeOwn(p *config.Pair, others []*config.Pair) error {
 	spare := h.addAccepted()
 	if spare.Spare.Bridge == "" {
 		spare.Spare.QEMU, spare.Spare.Env = spare.OwnQEMU(), spare.OwnEnv()
 	}
-	spare.Pairs = nil // the program must not change with the file's first pair
+	spare.Pairs = nil // the QEMU program must not change with the file's first VM
 	return spare.MakeOwn(p, others...)
 }
 
@@ -221,8 +237,9 @@ func (h *Host) OwnImages() string {
 	return ""
 }
 
-// Place makes a new VM's entry one of this host: with free taps, and with this host's directory for
-// the files in theirImages. others are the host's VMs.
+// Place adapts a new VM's entry to this host, and checks it. The network cards get free taps. Paths
+// in theirImages, the other host's OwnImages, move to this host's directory. others are the host's
+// VMs.
 func (h *Host) Place(p *config.Pair, theirImages string, others []*config.Pair) error {
 	if err := h.checkWelcome(p); err != nil {
 		return err
@@ -249,7 +266,8 @@ func (h *Host) Place(p *config.Pair, theirImages string, others []*config.Pair) 
 	return cmp.Or(err, h.makeOwn(p, others))
 }
 
-// ListFiles returns the places in an entry that name its own disks, its UEFI variables and its CDs.
+// ListFiles returns pointers to the paths of an entry's unshared disks, UEFI variables and CD
+// images.
 func ListFiles(p *config.Pair) (paths []*string) {
 	for i := range p.Disks {
 		if p.Disks[i].Kind != "shared" {

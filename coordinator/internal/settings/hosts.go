@@ -10,8 +10,11 @@ import (
 	"colod/internal/hardware"
 )
 
-// A member is a host that colod host add has asked to carry every VM of the site. It writes its own
-// entry of each VM that it accepts, and all hosts then list it among that VM's hosts.
+// This file has the members of the site. A member is a host that colod host add has asked to serve
+// every VM. It "joins" each VM that it accepts, by writing its own entry of that VM. All hosts then
+// list the member among the VM's hosts. See "Members" in docs/dev/site.md.
+
+// The kinds of entries about hosts.
 const (
 	membership = "host"   // host/NODE/: isAdded, or isRemovedHost
 	ownImages  = "images" // images/NODE/: that host's OwnImages
@@ -26,14 +29,14 @@ const maxHosts = 16
 // AddHost makes a host a member.
 func (c *Change) AddHost(node string) { c.put(membership, node, "", isAdded) }
 
-// IsMember reports whether a host is to carry every VM.
+// IsMember reports whether a host is to serve every VM.
 func (d Description) IsMember(node string) bool {
 	e, _ := d.get(membership, node, "")
 	return e.Value == isAdded
 }
 
-// ListNodes returns the hosts of a VM with this entry: those that it lists and that were not removed,
-// and then the members that have joined it, the earliest first.
+// ListNodes returns the hosts of the VM with the entry p. First come the hosts that p lists and
+// that were not removed. The members that have joined the VM follow, the earliest member first.
 func (d Description) ListNodes(p *config.Pair) []config.PairNode {
 	nodes := slices.DeleteFunc(slices.Clone(p.Nodes), func(n config.PairNode) bool { return d.IsRemoved(n.Name) })
 	joined := slices.DeleteFunc(d.listOwners(nil, membership), func(node string) bool {
@@ -52,7 +55,8 @@ func (d Description) ListNodes(p *config.Pair) []config.PairNode {
 	return nodes
 }
 
-// IsFirstHost reports whether an entry of a VM makes a host the one that starts it for the first time.
+// IsFirstHost reports whether any entry of a VM lists node first, so that node would make the VM's
+// first start. It also reports true if an entry cannot be read.
 func (d Description) IsFirstHost(node, pair string) bool {
 	return slices.ContainsFunc(d.ListHosts(pair), func(host string) bool {
 		p := d.readPair(host, pair)
@@ -60,7 +64,7 @@ func (d Description) IsFirstHost(node, pair string) bool {
 	})
 }
 
-// ListUnjoined returns the VMs that this host is to carry, and has no entry of.
+// ListUnjoined returns the VMs that this host, as a member, still has to join.
 func (h *Host) ListUnjoined(d Description) []string {
 	node := h.File.Node
 	if !d.IsMember(node) {
@@ -71,7 +75,8 @@ func (h *Host) ListUnjoined(d Description) []string {
 		if len(hosts) == 0 || slices.Contains(hosts, node) {
 			return true
 		}
-		// Whoever takes a VM out of the files, one host after the other, does not want it back.
+		// Do not join a VM that was taken out of this host's file. The administrator is probably
+		// removing it from the files, one host after the other.
 		last, theirs := d[joinPath(filed, node, pair)], d.readPair(hosts[0], pair)
 		return last.Gone && last.Node == node && theirs != nil && theirs.NodeOf(node).Name != ""
 	})
@@ -80,13 +85,13 @@ func (h *Host) ListUnjoined(d Description) []string {
 // Joiner is what a member knows besides the description when it joins a VM.
 type Joiner struct {
 	Self    config.PairNode
-	Primary string         // whose entry is the model, if it has one
-	Taken   *config.Pair   // with which this host runs the VM as a spare, or nil
+	Primary string         // the primary's host; its entry is the model, if it has one
+	Taken   *config.Pair   // the entry with which this host runs the VM as a spare, or nil
 	Others  []*config.Pair // this host's other VMs
 }
 
-// Join returns this host's entry of a VM, made from another host's by the rules for a given one. The
-// second result has the VM's settings too.
+// Join makes this host's entry of a VM from another host's entry, by the rules for a given entry
+// (see given.go). resolved is that entry with the VM's settings laid over it.
 func (h *Host) Join(d Description, pair string, j Joiner) (entry, resolved *config.Pair, err error) {
 	hosts := d.ListHosts(pair)
 	model := hosts[max(slices.Index(hosts, j.Primary), 0)]
@@ -116,8 +121,9 @@ func (h *Host) Join(d Description, pair string, j Joiner) (entry, resolved *conf
 	return p, resolved, v.Problems[pair]
 }
 
-// chooseBridges puts the cards on the bridges that they have now. As on a spare, the model's
-// spare.bridge becomes this host's, because the two are one network. No other bridge has a substitute.
+// chooseBridges puts the network cards of p on the bridges that the VM's settings give them now.
+// model is the host whose entry p was. As on a spare, that host's spare.bridge becomes this host's
+// spare.bridge, because the two are one network. Every other bridge keeps its name.
 func (h *Host) chooseBridges(d Description, p *config.Pair, model string) (err error) {
 	settings := d.list(active, p.Name)
 	theirs, _ := d.get(ownBridge, model, "")
@@ -137,7 +143,8 @@ func (h *Host) chooseBridges(d Description, p *config.Pair, model string) (err e
 	return err
 }
 
-// keepPlaces gives an entry the devices and files with which a spare runs the VM, so that its copy stays.
+// keepPlaces gives p the taps, bridges and files of taken, the entry with which this host runs the
+// VM as a spare. The host can then keep its copy of the VM.
 func keepPlaces(p, taken *config.Pair) (err error) {
 	for i := range min(len(p.Disks), len(taken.Disks)) {
 		p.Disks[i].Path = taken.Disks[i].Path
@@ -153,8 +160,8 @@ func keepPlaces(p, taken *config.Pair) (err error) {
 	return err
 }
 
-// recordPlaces tells the members this host's bridge for VMs, and where it has its images, if that is not
-// the usual place.
+// recordPlaces records this host's spare.bridge and OwnImages, which members need when they use
+// this host's entry as their model. It records nothing while the site has no members.
 func (h *Host) recordPlaces(c *Change) {
 	for kind, place := range map[string]string{ownImages: h.OwnImages(), ownBridge: h.File.Spare.Bridge} {
 		if place != "" && len(c.listOwners(nil, membership)) > 0 {

@@ -10,14 +10,18 @@ import (
 	"colod/internal/vmid"
 )
 
-// A VM's identity is a set of entries vm/PAIR/MARK, and not one entry. Hosts that have not met, or
-// whose witness was restored, may each make a mark, and a backup may have either. A merge keeps both.
+// This file stores each VM's identity, which tells the VM from other VMs that have had its name.
+// See "The identity of a VM" in docs/dev/site.md.
+
+// marked is the kind vm/PAIR/MARK, where a mark is a random name. A VM's identity is a set of
+// marks, and not a single entry. Hosts that have not met, or whose witness was restored, may each
+// make a mark, and a backup may have either mark. A merge keeps both.
 const marked = "vm"
 
-// The values of a mark. An ordinary one has none.
+// The values of a mark. An ordinary mark has an empty value.
 const (
 	followsDeleted = "follows"   // the VM replaces a deleted one with its name
-	restoresPrefix = "restores " // and the ID of the VM whose backup it was made from
+	restoresPrefix = "restores " // followed by the ID of the VM whose backup was restored
 )
 
 var idText = lazyre.New(`^[a-z0-9]{8,64}$`)
@@ -32,7 +36,8 @@ func (c *Change) dropMarks(pair string) {
 	}
 }
 
-// settleIdentities gives each VM an identity, and ends that of a VM which has left the site.
+// settleIdentities gives a mark to each VM that has none, and drops the marks of VMs that have left
+// the site.
 func (c *Change) settleIdentities() {
 	pairs := c.ListPairs()
 	known := c.listOwners(nil, marked)
@@ -52,6 +57,7 @@ func (c *Change) settleIdentities() {
 	}
 }
 
+// hadIdentity reports whether a VM of this name has ever had a mark. Dropped marks count too.
 func (d Description) hadIdentity(pair string) bool {
 	for path := range d {
 		if strings.HasPrefix(path, joinPath(marked, pair, "")) {
@@ -67,7 +73,7 @@ func (c *Change) RenewIdentity(pair string) {
 	c.addMark(pair, followsDeleted)
 }
 
-// InheritIdentity gives a VM the ID of the one whose backup it was restored from.
+// InheritIdentity gives a restored VM the ID of the VM from which the backup was made.
 func (c *Change) InheritIdentity(pair, id string) error {
 	switch {
 	case !slices.Contains(c.ListPairs(), pair):
@@ -79,8 +85,8 @@ func (c *Change) InheritIdentity(pair, id string) error {
 	return nil
 }
 
-// listIdentities returns the identities by pair. The oldest mark is the ID, so a host that joins
-// does not change it.
+// listIdentities returns the identities by VM. The oldest mark is the ID, so that a host that joins
+// later does not change the ID. A restored VM has the ID of its backup instead.
 func (d Description) listIdentities() map[string]*vmid.VMIdentity {
 	all := map[string]*vmid.VMIdentity{}
 	for _, pair := range d.listOwners(nil, marked) {
@@ -103,6 +109,6 @@ func (d Description) listIdentities() map[string]*vmid.VMIdentity {
 	return all
 }
 
-// Identity returns that of a VM, which the caller must not change. It is nil until this host has
-// reached the witness or another host that knows it. It never waits.
+// Identity returns the identity of a VM, which the caller must not change. It is nil until this
+// host has reached the witness, or another host that knows the identity. It never waits.
 func (k *Keeper) Identity(pair string) *vmid.VMIdentity { return (*k.identities.Load())[pair] }

@@ -19,10 +19,11 @@ import (
 	"colod/internal/vmid"
 )
 
-// Keeper holds a host's copy of the description, and changes it through the arbiter. It is safe for
-// use by many goroutines.
+// Keeper holds a host's copy of the description, stores it on the disk, and changes it through the
+// witness. The witness orders the changes of all hosts by compare-and-swap: see Commit. A Keeper is
+// safe for use by many goroutines.
 type Keeper struct {
-	committing sync.Mutex // one change at a time; it may wait for the arbiter
+	committing sync.Mutex // one change at a time; it may wait for the witness
 	settled    settled    // guarded by committing
 
 	mu     sync.Mutex
@@ -32,23 +33,24 @@ type Keeper struct {
 
 	unread  bool // see WasUnread
 	unsaved bool // the disk lacks something that was learned; guarded by mu
-	copied  int  // how many keys their second file has; guarded by mu
+	copied  int  // how many keys the second file has (see lost.go); guarded by mu
 
-	identities atomic.Pointer[map[string]*vmid.VMIdentity] // of state, by pair
-	// published is state for those that must not wait for its write, such as the worker of a takeover.
+	identities atomic.Pointer[map[string]*vmid.VMIdentity] // of state, by VM
+	// published is a copy of state for callers that must not wait while the state is written to the
+	// disk, such as the worker of a takeover.
 	published atomic.Pointer[state]
 }
 
-// settled is a moment at which the arbiter, the description and the file agreed. While they are the
-// same, there is nothing to catch up with.
+// settled records the witness's data, the description and the file at a moment when they agreed.
+// While none of them has changed, Commit has nothing to catch up with.
 type settled struct {
 	data, digest string
 	file         *config.Config
 	sources      string
 }
 
-// Open reads the description that this host has kept. After an error the Keeper has an empty one,
-// and catches up like a new host.
+// Open reads the description that this host has stored. After an error the Keeper is still usable:
+// it has an empty description, and catches up like a new host.
 func Open(file *config.Config) (*Keeper, error) {
 	s, err := readState(file)
 	k := &Keeper{file: file, unread: s.recoverKeys(file, err)}
@@ -56,6 +58,7 @@ func Open(file *config.Config) (*Keeper, error) {
 	return k, err
 }
 
+// take makes s the present state. The caller holds k.mu, unless the Keeper is not shared yet.
 func (k *Keeper) take(s state) {
 	text, _ := json.Marshal(s.Shared) // maps are written in order
 	sum := sha256.Sum256(text)
@@ -67,10 +70,10 @@ func (k *Keeper) take(s state) {
 	k.digest.Store(&digest)
 }
 
-// Digest is equal on two hosts that have nothing to give each other.
+// Digest returns a hash that is equal on two hosts with the same description and the same keys.
 func (k *Keeper) Digest() string { return *k.digest.Load() }
 
-// Look returns this host and its description.
+// Look returns the present facts of this host, and its description with the keys that seal it.
 func (k *Keeper) Look() (*Host, Shared) {
 	k.mu.Lock()
 	file, s := k.file, k.state
@@ -78,16 +81,17 @@ func (k *Keeper) Look() (*Host, Shared) {
 	return newHost(file, s.Sources, s.Accepted), s.Shared
 }
 
-// Description is that of Look. It never waits.
+// Description returns the same description as Look, but never waits.
 func (k *Keeper) Description() Description { return k.published.Load().Description }
 
 // update writes the state to the disk if edit changes it, and only then uses it.
 func (k *Keeper) update(edit func(*state)) error { return k.change(edit, true) }
 
-// remember is update for what the arbiter or another host has too. A full disk must not keep a VM
-// from its settings, so it is used anyway, and written when that is possible again.
+// remember is update for data that the witness or another host has too. A full disk must not keep a
+// VM from its settings, so the new state is used even if the write fails. A later call writes it.
 func (k *Keeper) remember(edit func(*state)) { _ = k.change(edit, false) }
 
+// change implements update, with mustSave, and remember, without.
 func (k *Keeper) change(edit func(*state), mustSave bool) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -119,7 +123,7 @@ func cloneMap[V any](m map[string]V) map[string]V {
 	return out
 }
 
-// Learn takes in what another host has.
+// Learn merges another host's description and keys into this host's copy.
 func (k *Keeper) Learn(other Shared) {
 	k.remember(func(s *state) {
 		for name, key := range other.Keys {
@@ -131,8 +135,8 @@ func (k *Keeper) Learn(other Shared) {
 	})
 }
 
-// NoteInherited records that this host serves these pairs without an entry in its file. It then keeps
-// them, also if no other host describes them any more.
+// NoteInherited records that this host serves these VMs without an entry in its file. The host then
+// keeps serving them, even if no other host describes them any more.
 func (k *Keeper) NoteInherited(pairs []string) error {
 	return k.update(func(s *state) {
 		for _, name := range pairs {
@@ -141,8 +145,9 @@ func (k *Keeper) NoteInherited(pairs []string) error {
 	})
 }
 
-// BeginCleaning reports whether the images of a removed pair are still to be deleted here. done records
-// that they were, so that files which get these paths later are safe.
+// BeginCleaning reports whether this host still has to delete the images of a removed VM. done
+// records that they were deleted, so that later files with the same paths are safe from this
+// removal.
 func (k *Keeper) BeginCleaning(pair string, r Removal) (due bool, done func() error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -160,14 +165,15 @@ func (k *Keeper) UseFile(file *config.Config) {
 
 // Edit is one change of the description.
 type Edit struct {
-	By    string
-	File  *config.Config // that the host has read anew; nil if there is none
+	By    string         // the author
+	File  *config.Config // the host's file, if it was read again; else nil
 	Share bool           // the edits of File become settings
 	// Do makes the change, and may be nil. It is called again if another host was faster.
 	Do func(h *Host, c *Change) error
 }
 
-// Draft returns what an edit makes of a description.
+// Draft returns the change that an edit makes of base, and the host as it is afterwards. It stores
+// nothing. The change also records the host's file, and its revision is higher than the given one.
 func (k *Keeper) Draft(e Edit, base Description, revision uint64) (*Host, *Change, error) {
 	h, _ := k.Look()
 	now := time.Now().UTC()
@@ -206,7 +212,7 @@ func (k *Keeper) Draft(e Edit, base Description, revision uint64) (*Host, *Chang
 	return h, c, nil
 }
 
-// ArbiterError says that a change has failed at the arbiter.
+// ArbiterError is the error of a change for which the witness could not be read or written.
 type ArbiterError struct{ Err error }
 
 func (e *ArbiterError) Error() string {
@@ -218,11 +224,13 @@ func (e *ArbiterError) Error() string {
 
 func (e *ArbiterError) Unwrap() error { return e.Err }
 
+// errSwap marks a failed write to the witness, as opposed to a failed read.
 var errSwap = errors.New("write")
 
-// Commit catches up with the arbiter, records the host's file, and carries out the edit. When it
-// returns without an error, the arbiter and this host's disk have the change. An arbiter that lacks
-// something, such as a new one, gets it.
+// Commit catches up with the witness, records the host's file, and carries out the edit. When it
+// returns without an error, the witness and this host's disk have the change. If the witness lacks
+// a part of the description, as a new witness does, Commit writes that too. limit bounds each
+// request to the witness.
 func (k *Keeper) Commit(ctx context.Context, a arbiter.SiteKeeper, limit time.Duration, e Edit) error {
 	k.committing.Lock()
 	defer k.committing.Unlock()
@@ -237,7 +245,7 @@ func (k *Keeper) Commit(ctx context.Context, a arbiter.SiteKeeper, limit time.Du
 		before, own := k.Look()
 		now := settled{string(data), digest, before.File, fmt.Sprint(before.Sources)}
 		if e.Do == nil && e.File == nil && now == k.settled {
-			return k.update(func(*state) {}) // what could not be written may be by now
+			return k.update(func(*state) {}) // retry a write to the disk that has failed
 		}
 		held, rest := k.learnEnvelope(data, own.Keys)
 		h, c, err := k.Draft(e, Merge(own.Description, held), rest.Revision)
@@ -259,7 +267,7 @@ func (k *Keeper) Commit(ctx context.Context, a arbiter.SiteKeeper, limit time.Du
 				return &ArbiterError{fmt.Errorf("%w: %w", errSwap, err)}
 			}
 			if after, _ := openEnvelope(data, own.Keys); !bytes.Equal(data, next) && !c.isIn(after) {
-				continue
+				continue // another host was faster: make the change again on top of its change
 			}
 		}
 		err = k.update(func(s *state) {
@@ -282,7 +290,8 @@ func (k *Keeper) Commit(ctx context.Context, a arbiter.SiteKeeper, limit time.Du
 	}
 }
 
-// saveKeys makes sure that the disk has the first key before anything is sealed with it.
+// saveKeys makes sure that the disk has the first key before anything is sealed with it. A new
+// host's state has no sources yet, so the placeholder source forces a write.
 func (k *Keeper) saveKeys() error {
 	return k.update(func(s *state) {
 		if len(s.Sources) == 0 {

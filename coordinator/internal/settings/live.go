@@ -10,15 +10,16 @@ import (
 	"colod/internal/site/policy"
 )
 
-// This file holds the entry of a VM whose settings change while its driver runs. The driver's
-// parts find it in their contexts.
+// This file lets a VM's settings change while its driver runs. A LiveEntry holds the VM's present
+// entry, and the driver's parts find it in their contexts.
 
-// OfferLive is announced by a host that keeps the protection through such changes.
+// OfferLive is announced by a host that keeps a VM protected while such settings change.
 const OfferLive = "live-settings"
 
 // LiveEntry is the present entry of a VM. It is safe for use by many goroutines, and empty until Store.
 type LiveEntry struct{ now atomic.Pointer[version] }
 
+// version is one stored entry. replaced is closed when the next entry is stored.
 type version struct {
 	pair     *config.Pair
 	replaced chan struct{}
@@ -31,7 +32,7 @@ func (e *LiveEntry) Store(p *config.Pair) {
 	}
 }
 
-// Load returns the present entry, or first if there is none.
+// Load returns the present entry, or first if nothing was stored yet.
 func (e *LiveEntry) Load(first *config.Pair) *config.Pair {
 	if v := e.now.Load(); v != nil {
 		return v.pair
@@ -39,7 +40,8 @@ func (e *LiveEntry) Load(first *config.Pair) *config.Pair {
 	return first
 }
 
-// Rerun runs job, and again after each Store, until ctx ends. The context of a run ends with its entry.
+// Rerun runs job, and runs it again after each Store, until ctx ends. The context of a run ends
+// when the entry is replaced.
 func (e *LiveEntry) Rerun(ctx context.Context, job func(context.Context)) {
 	for ctx.Err() == nil {
 		var replaced chan struct{}
@@ -61,12 +63,13 @@ func (e *LiveEntry) Rerun(ctx context.Context, job func(context.Context)) {
 
 type contextKey struct{}
 
-// Attach returns a context in which Read finds the entry.
+// Attach returns a context in which ReadLive finds the entry.
 func (e *LiveEntry) Attach(ctx context.Context) context.Context {
 	return context.WithValue(ctx, contextKey{}, e)
 }
 
-// ReadLive returns the present entry of a context, or first if it has none.
+// ReadLive returns the present entry of the LiveEntry that is attached to ctx, or first if there is
+// none.
 func ReadLive(ctx context.Context, first *config.Pair) *config.Pair {
 	if ctx != nil {
 		if e, ok := ctx.Value(contextKey{}).(*LiveEntry); ok {
@@ -76,8 +79,8 @@ func ReadLive(ctx context.Context, first *config.Pair) *config.Pair {
 	return first
 }
 
-// ExplainNewSecondary says why a running driver cannot go from one entry to another, or returns ""
-// if it can.
+// ExplainNewSecondary says why a running driver cannot go from the entry old to next, so that the
+// VM needs a new driver and a new secondary. It returns "" if the driver can follow the change.
 func ExplainNewSecondary(old, next *config.Pair) string {
 	was, now := old.ListValues(), next.ListValues()
 	if len(was) != len(now) {

@@ -12,15 +12,17 @@ import (
 	"colod/coordinator/statefile"
 )
 
-// A host whose copy of the description is lost gets it back from the arbiter. The keys that open it
-// there were in the lost file, so a second file has them too.
+// This file lets a host get a lost copy of the description back from the witness. The witness's
+// copy is sealed, and the keys that open it were in the lost file. So a second file has the keys
+// too. See "A copy that is lost or old" in docs/dev/site.md.
 
 const keysKind = "colod-site-keys-1"
 
 func makeKeysPath(c *config.Config) string { return filepath.Join(c.StateDir, "site-keys") }
 
-// recoverKeys adds the keys of the second file to a state that was just read, and makes one if there
-// is none. It reports whether the host has had a description, and could not read it.
+// recoverKeys adds the keys of the second file to a state that was just read, and makes a new key
+// if there is none. unread is the error of that read. recoverKeys reports whether the host has had
+// a description, and could not read it.
 func (s *state) recoverKeys(c *config.Config, unread error) (wasLost bool) {
 	pairs, _ := os.ReadDir(filepath.Join(c.StateDir, "pairs")) // a new host has none
 	wasLost = unread != nil || len(s.Keys) == 0 && len(pairs) > 0
@@ -36,7 +38,7 @@ func (s *state) recoverKeys(c *config.Config, unread error) (wasLost bool) {
 }
 
 // copyKeys writes the second file, unless it is up to date. A key that was made after a loss is not
-// copied: it would pass for the lost one. The caller holds k.mu.
+// copied, because the next start would mistake it for the lost key. The caller holds k.mu.
 func (k *Keeper) copyKeys() {
 	if keys := k.state.Keys; !k.state.Lost && len(k.state.Sources) > 0 && k.copied != len(keys) && statefile.Write(makeKeysPath(k.file), keysKind, keys) == nil {
 		k.copied = len(keys)
@@ -46,10 +48,12 @@ func (k *Keeper) copyKeys() {
 // WasUnread reports whether Open found the host's description missing or damaged.
 func (k *Keeper) WasUnread() bool { return k.unread }
 
-// IsLost reports whether the arbiter may hold settings of this host that it has no key for. It never waits.
+// IsLost reports whether the witness may hold settings of this host for which the host has lost the
+// key. It never waits.
 func (k *Keeper) IsLost() bool { return k.published.Load().Lost }
 
-// CatchUp takes in what the arbiter has. Unlike Commit it waits for no change, and needs no disk.
+// CatchUp merges the witness's description into this host's copy. Unlike Commit, it does not wait
+// for a change that is under way, and it works with a full disk.
 func (k *Keeper) CatchUp(ctx context.Context, a arbiter.SiteKeeper) error {
 	_, own := k.Look()
 	data, err := a.ReadSite(ctx)
@@ -59,8 +63,10 @@ func (k *Keeper) CatchUp(ctx context.Context, a arbiter.SiteKeeper) error {
 	return err
 }
 
-// learnEnvelope is openEnvelope, and takes the result in. What stays sealed is that of another group
-// of hosts, or the lost description. Once another host has given its keys, it is the former.
+// learnEnvelope is openEnvelope, and merges the result into this host's copy. A part that stays
+// sealed belongs to another group of hosts, or is this host's lost description. The loss ends when
+// no part stays sealed, or when another host has given its keys. A sealed part then belongs to
+// another group.
 func (k *Keeper) learnEnvelope(data []byte, keys map[string][]byte) (held Description, rest envelope) {
 	held, rest = openEnvelope(data, keys)
 	k.remember(func(s *state) {

@@ -7,9 +7,10 @@ import (
 	"colod/internal/site/policy"
 )
 
-// Release 0011e8a6 drops all settings of a VM if it does not know one of them, and cannot read an
-// entry with an unknown key. It keeps and merges entries of unknown kinds, so newer keys go there.
-// STORED FORMAT: a key stays in these kinds for good.
+// Newer keys (policy.IsNewer) are stored in kinds of their own, for the sake of release 0011e8a6.
+// That release drops all settings of a VM if it does not know one of them, and cannot read a VM's
+// entry with an unknown key. But it keeps and merges entries of unknown kinds. STORED FORMAT: a key
+// stays in these kinds for good.
 const (
 	newer      = "newer-"     // newer-set/PAIR/KEY is set/PAIR/KEY, and newer-next/ is next/
 	filedNewer = "newer-file" // newer-file/NODE/PAIR has what file/NODE/PAIR leaves out
@@ -23,14 +24,14 @@ func (c *Change) fileNewerKeys(node string, p *config.Pair) {
 			own[key] = value
 		}
 	}
-	if text, _ := json.Marshal(own); len(own) > 0 { // it has only strings
+	if text, _ := json.Marshal(own); len(own) > 0 { // cannot fail for a map of strings
 		c.put(filedNewer, node, p.Name, string(text))
 	} else {
 		c.drop(filedNewer, node, p.Name)
 	}
 }
 
-// addNewerKeys completes an entry that was read from file/.
+// addNewerKeys adds the newer keys to a VM's entry that was read from file/.
 func (d Description) addNewerKeys(node string, p *config.Pair) {
 	var own values
 	if e, is := d.get(filedNewer, node, p.Name); is && json.Unmarshal([]byte(e.Value), &own) == nil {

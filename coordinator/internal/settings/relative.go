@@ -7,8 +7,11 @@ import (
 	"colod/coordinator/config"
 )
 
-// accepts reports whether a key of a VM reads a spelling as a size of 1M.
-func accepts(key, spelling string) bool {
+// This file resolves relative sizes in a setting, such as vm.memory=+1G.
+
+// acceptsSize reports whether a key of a VM reads a spelling as the size 1M. With "1024K" it tells
+// whether the key is a size or a rate, and with "1024K/s" whether the key is a rate.
+func acceptsSize(key, spelling string) bool {
 	p := config.Pair{Disks: make([]config.Disk, 1)}
 	if strings.HasPrefix(key, "disks[") {
 		key = indexed().ReplaceAllString(key, "disks[0].")
@@ -16,15 +19,15 @@ func accepts(key, spelling string) bool {
 	return p.SetValue(key, spelling) == nil && p.ListValues()[key] == "1M"
 }
 
-// resolveRelative returns the size that +10G or -1G stands for, and any other text as it is. hosts
-// have the values that the VM gets at its next start.
+// resolveRelative returns the size that a text such as +10G or -1G stands for. It returns any other
+// text unchanged. hosts has, for each host, the values that the VM gets at its next start.
 func resolveRelative(key, text string, hosts []values) (string, error) {
 	trimmed := strings.TrimSpace(text)
-	if trimmed == "" || trimmed[0] != '+' && trimmed[0] != '-' || !accepts(key, "1024K") {
+	if trimmed == "" || trimmed[0] != '+' && trimmed[0] != '-' || !acceptsSize(key, "1024K") {
 		return text, nil
 	}
 	amount := trimmed[1:]
-	if accepts(key, "1024K/s") {
+	if acceptsSize(key, "1024K/s") {
 		amount = strings.TrimSpace(strings.TrimSuffix(amount, "/s"))
 	}
 	change, err := config.ParseSize(amount)

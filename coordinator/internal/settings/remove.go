@@ -7,15 +7,19 @@ import (
 	"colod/coordinator/config"
 )
 
-// Removal is what a host has to do for a guest that was removed.
+// This file records in the description that a VM was removed. Each host has its own Removal, so a
+// host that was off carries it out later. roster/delete.go deletes the images. For the removal of a
+// host, see retire.go.
+
+// Removal is what a host has to do for a VM that was removed.
 type Removal struct {
-	Images   bool              `json:"images,omitempty"` // are still to be deleted
-	Disks    map[string]string `json:"disks,omitempty"`  // the guest's settings, which name the added ones
+	Images   bool              `json:"images,omitempty"` // the images are still to be deleted
+	Disks    map[string]string `json:"disks,omitempty"`  // the settings that name the added disks
 	Revision uint64            `json:"-"`
 }
 
-// Remove takes a pair from all hosts that describe it or are in its list, and from the spares. With
-// images, each of them deletes its images.
+// Remove takes a VM from the hosts that describe it, from the hosts that its entries list, and from
+// spares. It also drops the VM's settings. With images, each of these hosts deletes its images.
 func (c *Change) Remove(pair string, images bool, spares []string) error {
 	hosts := slices.Concat(c.ListHosts(pair), spares)
 	for _, node := range c.ListHosts(pair) {
@@ -44,15 +48,17 @@ func (c *Change) Remove(pair string, images bool, spares []string) error {
 	return err
 }
 
-// LiftRemoval lets a host serve a pair again. Images that it has not deleted yet stay.
+// LiftRemoval lets a host serve a VM again. Images that the host has not deleted yet stay.
 func (c *Change) LiftRemoval(node, pair string) {
-	if !slices.Contains(c.ListHosts(pair), node) { // or the leftover would take the place of a living VM's entry
+	// If the host has an entry of a new VM, the leftover stays marked, or it would replace that
+	// entry.
+	if !slices.Contains(c.ListHosts(pair), node) {
 		c.drop(leftover, node, pair)
 	}
 	c.drop(removed, node, pair)
 }
 
-// ListRemovals returns what a host has to do, by pair.
+// ListRemovals returns a host's removals, by VM.
 func (d Description) ListRemovals(node string) map[string]Removal {
 	all := map[string]Removal{}
 	for pair := range d.list(removed, node) {
@@ -65,18 +71,18 @@ func (d Description) ListRemovals(node string) map[string]Removal {
 	return all
 }
 
-// awaitsCleaning reports whether a host still has to delete the images of a pair.
+// awaitsCleaning reports whether a host still has to delete the images of a VM.
 func (d Description) awaitsCleaning(node, pair string) bool { return d.ListRemovals(node)[pair].Images }
 
-// MarkCleaned records that a host has dealt with the images of a removed pair.
+// MarkCleaned records that a host has dealt with the images of a removed VM.
 func (c *Change) MarkCleaned(node, pair string, r Removal) {
 	if e, is := c.get(removed, node, pair); is && e.Revision == r.Revision {
 		c.put(removed, node, pair, "{}")
 	}
 }
 
-// AddDisks returns the last entry of a removed pair with the disks that were added to it.
+// AddDisks returns the last entry of a removed VM with the disks that were added to it.
 func (h *Host) AddDisks(p *config.Pair, r Removal) *config.Pair {
-	out, _ := layOver(p, r.Disks, h.imagesDir()) // an image that is not the guest's is left out
+	out, _ := layOver(p, r.Disks, h.imagesDir()) // an image that is not the VM's is left out
 	return out
 }

@@ -6,8 +6,11 @@ import (
 	"strings"
 )
 
+// This file records in the description that a host was removed, and lets a new machine take its
+// name. roster/leave.go decides whether a host may be removed.
+
 // isRemovedHost is the value of host/NODE/ after colod host remove. No VM lists that host then,
-// whatever the entries say, and it serves none.
+// whatever the entries say, and the host serves no VM.
 const isRemovedHost = "removed"
 
 // IsRemoved reports whether a host was removed from the site.
@@ -22,8 +25,8 @@ func (d Description) Knows(node string) bool {
 	return isMarked || len(d.list(filed, node)) > 0 || d.findAddress(node) != ""
 }
 
-// RemoveHost takes a host out of all VMs. Each VM gets its own mark too, because an earlier release on
-// that host knows only those. No image is deleted for them.
+// RemoveHost takes a host out of all VMs. It also writes a Removal of each VM for that host,
+// because an earlier release there knows only these. They delete no image.
 func (c *Change) RemoveHost(node string) {
 	for _, pair := range c.ListPairs() {
 		if _, is := c.get(removed, node, pair); !is {
@@ -34,7 +37,8 @@ func (c *Change) RemoveHost(node string) {
 	c.put(membership, node, "", isRemovedHost)
 }
 
-// Readmit lets a machine with this IP address take the name of a removed host. It begins without VMs.
+// Readmit lets a machine with this IP address take the name of a removed host. The new host is a
+// member, and begins without VMs.
 func (c *Change) Readmit(node, ip string) error {
 	if !c.IsRemoved(node) {
 		return nil

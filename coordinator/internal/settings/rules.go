@@ -9,17 +9,23 @@ import (
 	"colod/internal/util/lazyre"
 )
 
-// rule says how a key takes part in the site.
+// This file says how the description treats each key of the configuration: who may set it, and when
+// it takes effect. The facts come from the table in package policy.
+
+// rule is a set of flags that say how the description treats a key.
 type rule uint8
 
 const (
-	// local keys come from the host's own file only. They name programs, or what is the host's alone.
+	// local keys come from the host's own file only. They name programs, or things that belong to
+	// one host.
 	local rule = 1 << iota
-	// perHost keys can be set for all hosts, but files may differ in them, so an edit of one file stays there.
+	// perHost keys can be set for all hosts. But the files may differ in them, so an edit of one
+	// file does not reach the other hosts.
 	perHost
-	// atStart keys change the guest's machine, and wait for its next start.
+	// atStart keys change the VM's machine, and wait for its next start.
 	atStart
-	// socketOnly keys are not for clients of the API over TLS.
+	// socketOnly keys can be set only over a host's unix socket, and not by clients of the API over
+	// TLS.
 	socketOnly
 	// content keys name a file. The site holds what is in it, and each host writes its own copy.
 	content
@@ -28,10 +34,12 @@ const (
 // tokenPrefix begins the key of a token of the API. Its value is the token's role and hash.
 const tokenPrefix = "api.tokens."
 
+// indexed matches the beginning of a device's key, such as "disks[1].", and captures the list and
+// the index.
 var indexed = lazyre.New(`^(disks|network)s?\[(\d{1,2})\]\.`)
 
-// ruleOf returns the rule of a key of a pair, or of the site for "". It only reads the key's
-// row in the table of package policy.
+// ruleOf returns the rule of a key of a VM, or of the site for "". It only reads the key's row in
+// the table of package policy.
 func ruleOf(pair, key string) rule {
 	if pair == "" && !policy.IsOfSite(key) || !policy.Allows(policy.Setting, key) {
 		return local
@@ -55,7 +63,9 @@ func ruleOf(pair, key string) rule {
 // TakesContent reports whether the value of a key of the site is the content of a file.
 func TakesContent(key string) bool { return ruleOf("", key)&content != 0 }
 
-// findIdentity returns the key that tells one item of a list from another, for a key of such an item.
+// findIdentity returns, for a key of a disk or network card, the key that tells that device from
+// the others: the disk's path, or the card's tap. For example, it returns disks[1].path for
+// disks[1].size. This has nothing to do with the identity of a VM.
 func findIdentity(key string) (identity string, ok bool) {
 	switch item, _, _ := strings.Cut(key, "."); {
 	case strings.HasPrefix(item, "disks["):

@@ -17,13 +17,17 @@ import (
 	"colod/internal/util/termsafe"
 )
 
-// Refusal is an error of the request itself, not of the moment.
+// This file turns a request, such as that of colod set, into settings, and checks the result for
+// each host's entry. It also lists the settings for people.
+
+// Refusal is an error in the request itself, so a retry would fail too.
 type Refusal struct{ error }
 
 func refusef(format string, a ...any) error { return Refusal{fmt.Errorf(format, a...)} }
 
 var errAdopted = refusef("another program starts this VM (vm.adopt): change its machine there, and in colod.yaml on each host")
 
+// tokenLine matches the name, the role and the hash of a token of the API.
 var tokenLine = lazyre.New(`^[A-Za-z0-9._@-]{1,64} (metrics|read|operate) [0-9a-f]{64}$`)
 
 // Apply makes the settings of a request, and returns their keys. atSocket says that the request has
@@ -34,6 +38,8 @@ func (h *Host) Apply(c *Change, q *api.SiteChange, atSocket bool) (keys []string
 		return nil, Refusal{err}
 	}
 	known := slices.Collect(maps.Keys(before[0]))
+	// find returns the key that the user means by word, and adds it to keys, if this request may
+	// set it.
 	find := func(word string) (string, error) {
 		key := word
 		if q.Pair != "" || !strings.HasPrefix(word, tokenPrefix) {
@@ -70,7 +76,9 @@ func (h *Host) Apply(c *Change, q *api.SiteChange, atSocket bool) (keys []string
 		if err != nil {
 			return nil, err
 		}
-		if q.Pair == "" && TakesContent(key) && !atSocket { // the file's password would go to the site's server
+		// Otherwise the password of the host's file would be sent to the server that a setting
+		// names.
+		if q.Pair == "" && TakesContent(key) && !atSocket {
 			return nil, refusef("%s can be unset only on a host itself, with colod set", key)
 		}
 		if err := h.unset(c, q.Pair, key); err != nil {
@@ -85,7 +93,7 @@ func (h *Host) Apply(c *Change, q *api.SiteChange, atSocket bool) (keys []string
 			}
 			value := words[word]
 			_, appends := q.Append[word]
-			if appends && accepts(key, "1024K") { // size+=10G
+			if appends && acceptsSize(key, "1024K") { // size+=10G
 				value, appends = "+"+strings.TrimPrefix(value, "+"), false
 			}
 			if value, err = resolveRelative(key, value, before); err == nil {
@@ -148,15 +156,16 @@ func (h *Host) Apply(c *Change, q *api.SiteChange, atSocket bool) (keys []string
 	return keys, err
 }
 
-// listOnHosts returns the values that each host of a pair will use from the guest's next start on.
-// For "", it returns this host's values of the site's keys.
+// listOnHosts returns the values that each host of a VM will use from the VM's next start on. For
+// "", it returns this host's values of the site's keys.
 func (h *Host) listOnHosts(d Description, pair string) (all []values, err error) {
 	if pair == "" {
 		return []values{h.Resolve(d).Config.ListValues()}, nil
 	}
 	for _, node := range d.ListHosts(pair) {
 		if p := d.readPair(node, pair); p != nil {
-			p, _ = layOver(p, d.listTargets(pair), defaultImages) // what does not fit may be what is being corrected
+			// Ignore settings that do not fit, because the request may be about to correct them.
+			p, _ = layOver(p, d.listTargets(pair), defaultImages)
 			all = append(all, p.ListValues())
 		}
 	}
@@ -166,7 +175,7 @@ func (h *Host) listOnHosts(d Description, pair string) (all []values, err error)
 	return all, nil
 }
 
-// ListPairs returns the names of the site's pairs.
+// ListPairs returns the sorted names of the site's VMs.
 func (d Description) ListPairs() (names []string) {
 	for _, node := range d.listOwners(nil, filed) {
 		for name := range d.list(filed, node) {
@@ -207,13 +216,15 @@ func (h *Host) normalize(d Description, pair, key, text string) (string, error) 
 	return text, nil
 }
 
-// appendItems returns a list with more items at its end.
+// appendItems returns list with the items of more at its end. Both are JSON arrays. With
+// mustBeLast, an item that the list has already moves to the end.
 func (h *Host) appendItems(d Description, pair, key, list, more string, mustBeLast bool) (string, error) {
 	var items, added []json.RawMessage
 	if json.Unmarshal([]byte(cmp.Or(list, "[]")), &items) != nil || json.Unmarshal([]byte(more), &added) != nil || strings.HasSuffix(key, ".vlan") {
 		return "", fmt.Errorf("nothing can be added to %s: write = in place of +=", key)
 	}
-	for _, item := range added { // arguments may repeat, and the same command again adds nothing else
+	// Only QEMU's arguments may repeat. For other lists, a repeated command adds nothing.
+	for _, item := range added {
 		isSame := func(old json.RawMessage) bool { return bytes.Equal(old, item) }
 		if mustBeLast {
 			items = slices.DeleteFunc(items, isSame)
@@ -229,7 +240,7 @@ func (h *Host) appendItems(d Description, pair, key, list, more string, mustBeLa
 	return h.normalize(d, pair, key, string(text))
 }
 
-// set writes a setting, as pending if the running guest cannot have it.
+// set writes a setting. It is pending if a running VM cannot take it, or if its device is pending.
 func (c *Change) set(pair, key, value string) {
 	c.drop(once, pair, key)
 	identity, _ := findIdentity(key)
@@ -240,8 +251,9 @@ func (c *Change) set(pair, key, value string) {
 	c.put(active, pair, key, value)
 }
 
-// unset goes back to the value of this host's file. Other hosts' files may differ from it, and a
-// running guest keeps its machine, so for a pair that is a setting until Tidy finds it needless.
+// unset gives a key the value of this host's file again. For most keys of a VM, it writes that
+// value as a setting, because other hosts' files may differ, and a running VM keeps its machine.
+// Tidy drops that setting when it is needless.
 func (h *Host) unset(c *Change, pair, key string) error {
 	if _, is := c.listTargets(pair)[key]; !is {
 		return refusef("%s has no setting: see colod site", key)
@@ -275,8 +287,8 @@ func checkNamed(pair string) error {
 	return nil
 }
 
-// CheckResult refuses a change with which some host's entry would be wrong, now or at the next start.
-// What depends on a host, such as the size that an image has, is checked there.
+// CheckResult refuses a change with which some host's entry would be invalid, now or at the next
+// start. Each host itself checks what depends on that host, such as the size of an image.
 func (h *Host) CheckResult(c *Change, pair string) error {
 	if pair == "" {
 		if err := h.Resolve(c.Description).Problems[""]; err != nil {
@@ -323,12 +335,13 @@ func checkSecrets(before values, keys []string) error {
 	return nil
 }
 
-// HasSettings reports whether a pair has settings, and whether some are pending.
+// HasSettings reports whether a VM has settings, and whether some are pending.
 func (d Description) HasSettings(pair string) (some, waiting bool) {
 	return len(d.listTargets(pair)) > 0, len(d.list(pending, pair)) > 0
 }
 
-// StartPending makes the pending settings of a pair its settings. Its guest must not run.
+// StartPending makes the pending settings of a VM take effect. Where a setting lasts for one start,
+// the former value becomes pending. The VM must not be running.
 func (c *Change) StartPending(pair string) {
 	for key, value := range c.list(pending, pair) {
 		c.put(active, pair, key, value)
@@ -340,7 +353,8 @@ func (c *Change) StartPending(pair string) {
 	c.tidyRemoved(pair)
 }
 
-// DescribeKeys returns what these keys of a pair are, or will be from the guest's next start on.
+// DescribeKeys returns the values that these keys of a VM have, or will have from its next start
+// on.
 func (h *Host) DescribeKeys(d Description, pair string, keys []string) []api.Setting {
 	all := []api.Setting{}
 	hosts, err := h.listOnHosts(d, pair)
@@ -365,7 +379,7 @@ func (h *Host) DescribeKeys(d Description, pair string, keys []string) []api.Set
 	return all
 }
 
-// ListSettings returns the settings of all pairs, for people.
+// ListSettings returns the settings of all VMs and of the site, for people.
 func (d Description) ListSettings() []api.Setting {
 	all := []api.Setting{}
 	for _, pair := range d.listOwners(nil, active, pending) {

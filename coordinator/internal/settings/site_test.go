@@ -23,7 +23,7 @@ import (
 	"colod/internal/test/need"
 )
 
-// witness is an arbiter in memory.
+// witness is a fake witness in memory.
 type witness struct {
 	data       []byte
 	away       bool
@@ -59,7 +59,7 @@ type testHost struct {
 	t         testing.TB
 	w         *witness
 	name, dir string
-	text      string // of its file, behind the node's own keys
+	text      string // of its file, after the host's own keys
 }
 
 const entry = `pairs:

@@ -10,7 +10,7 @@ import (
 
 // SpareCards says how a spare connects the network cards of a VM that another host has described.
 type SpareCards struct {
-	Tap         string // of the first card; the others add a letter to it
+	Tap         string // the tap of the first card; the other cards add a letter to it
 	Bridge      string // spare.bridge of this host
 	TheirBridge string // spare.bridge of the other host, or ""
 }
@@ -18,8 +18,9 @@ type SpareCards struct {
 // noBridge stands for the spare.bridge of a host that has none. No bridge can have this name.
 const noBridge = "/"
 
-// Settle decides for good which bridge of the other host is this host's spare.bridge, so that a later
-// change of the VM's cards moves no card into another network.
+// Settle decides once, when the spare takes the VM, which bridge of the other host corresponds to
+// this host's spare.bridge. The caller stores the result as TheirBridge, so that a later change of
+// the VM's cards moves no card into another network.
 func (s SpareCards) Settle(entry *config.Pair) (theirBridge string, err error) {
 	cards := entry.Cards()
 	switch {
@@ -31,7 +32,8 @@ func (s SpareCards) Settle(entry *config.Pair) (theirBridge string, err error) {
 	return s.TheirBridge, s.checkCards(cards)
 }
 
-// checkCards refuses a card whose bridge only has the name of this host's spare.bridge.
+// checkCards refuses a card whose bridge has the name of this host's spare.bridge, but is another
+// network on the other host.
 func (s SpareCards) checkCards(cards []config.Network) error {
 	isNamedOtherwise := s.TheirBridge != "" && s.TheirBridge != noBridge && s.TheirBridge != s.Bridge
 	if isNamedOtherwise && slices.ContainsFunc(cards, func(c config.Network) bool { return c.Bridge == s.Bridge }) {

@@ -25,13 +25,18 @@ import (
 	"colod/internal/util/usertext"
 )
 
+// This file has the two stored forms of the description. A host keeps a state in its state_dir. The
+// witness keeps an envelope, which is sealed with AES-GCM, so that the witness can neither read nor
+// forge a setting. The file also reads and writes the files whose content is a setting, such as a
+// password file.
+
 // MaxSize bounds a description as JSON.
 const MaxSize = 32 << 20
 
 // Shared is what two connected hosts give each other.
 type Shared struct {
-	// Keys seal the description in the arbiter. Each name begins with the time at which the key was
-	// made, and the oldest is used, because the most hosts have it.
+	// Keys seal the description in the witness. Each name begins with the time at which the key was
+	// made. The oldest key is used, because the most hosts have it.
 	Keys        map[string][]byte `json:"keys"`
 	Description Description       `json:"description"`
 }
@@ -40,8 +45,10 @@ type Shared struct {
 type state struct {
 	Shared
 	Sources map[string]Source `json:"sources"`
-	Cleaned map[string]uint64 `json:"cleaned"` // revision of the removal for which the images were deleted, by pair
-	// Guarded is false in the state of an earlier release. Accepted is what that release had taken.
+	// Cleaned has, by VM, the revision of the removal for which this host has deleted the images.
+	Cleaned map[string]uint64 `json:"cleaned"`
+	// Guarded is false in a state that an earlier release has written. Accepted has the values that
+	// such a release had accepted, and that package policy would refuse: see listTakenBefore.
 	Guarded  bool     `json:"guarded"`
 	Accepted []string `json:"accepted,omitempty"`
 	Lost     bool     `json:"lost,omitempty"` // see Keeper.IsLost
@@ -52,7 +59,8 @@ const stateKind = "colod-site-1"
 // StateFile is where a host keeps the description.
 func StateFile(c *config.Config) string { return filepath.Join(c.StateDir, "site") }
 
-// readState returns an empty state with the error, and without one if there is no file.
+// readState reads this host's stored state. It returns an empty state if the file is missing or
+// unreadable. A missing file is no error.
 func readState(c *config.Config) (s state, err error) {
 	var packed []byte
 	if err = statefile.Read(StateFile(c), stateKind, &packed); err == nil {
@@ -70,6 +78,7 @@ func readState(c *config.Config) (s state, err error) {
 	return s, err
 }
 
+// pack encodes v as compressed JSON.
 func pack(v any) ([]byte, error) {
 	var b bytes.Buffer
 	z := gzip.NewWriter(&b)
@@ -100,18 +109,20 @@ func ReadContent(path string) (string, error) {
 	return string(data), err
 }
 
-// HasBridge is replaced by tests whose hosts have no bridges.
+// HasBridge reports whether this host has a network interface of that name. Tests whose hosts have
+// no bridges replace it.
 var HasBridge = func(name string) bool {
 	_, err := net.InterfaceByName(name)
 	return err == nil
 }
 
-// newHost looks at the files and bridges of this host.
+// newHost returns the Host of a configuration. It reads the files whose content the site holds.
 func newHost(file *config.Config, sources map[string]Source, accepted []string) *Host {
 	h := &Host{File: file, Sources: sources, Accepted: accepted, Contents: map[string]string{}, HasBridge: HasBridge}
 	for key, path := range file.ListValues() {
 		if path != "" && TakesContent(key) {
-			if text, err := ReadContent(path); err == nil { // the notifier reports what it cannot read
+			// Ignore an error, because the notifier reports a file that it cannot read.
+			if text, err := ReadContent(path); err == nil {
 				h.Contents[key] = text
 			}
 		}
@@ -119,15 +130,16 @@ func newHost(file *config.Config, sources map[string]Source, accepted []string) 
 	return h
 }
 
-// Load returns what this host runs with a file, by the description on its disk.
+// Load returns what this host runs with a file and with the description on its disk. It asks
+// neither the witness nor another host.
 func Load(file *config.Config) (*View, error) {
 	s, err := readState(file)
 	return newHost(file, s.Sources, s.Accepted).Resolve(s.Description), err
 }
 
-// WriteFiles makes FilesDir hold v.Files and nothing else, and returns the names of those that were
-// written. It also makes the directory that this host has chosen for added disks: a secondary makes
-// its image, but no directory, which might be a missing mount.
+// WriteFiles makes FilesDir hold v.Files and nothing else, and returns the names of the files that
+// it has written. It also makes the directory that this host has chosen for added disks. A
+// secondary makes its image but no directory, because a missing directory might be a missing mount.
 func (v *View) WriteFiles() (written []string, err error) {
 	for _, p := range v.Config.Pairs {
 		if slices.ContainsFunc(cmp.Or(v.Next[p.Name], &p).Disks, func(d config.Disk) bool { return filepath.Dir(d.Path) == v.imagesDir }) {
@@ -149,8 +161,8 @@ func (v *View) WriteFiles() (written []string, err error) {
 	return written, err
 }
 
-// envelope is what the arbiter holds. Hosts that have never met have different keys, and each keeps
-// what it cannot open.
+// envelope is what the witness holds. Hosts that have never met have different keys, so the
+// envelope has one part per key. A host writes the parts that it cannot open back unchanged.
 type envelope struct {
 	Revision uint64            `json:"revision"`
 	Sealed   map[string][]byte `json:"sealed"` // by the name of the key
@@ -170,8 +182,9 @@ func newSeal(key []byte) (cipher.AEAD, error) {
 	return cipher.NewGCMWithRandomNonce(block)
 }
 
-// openEnvelope returns what these keys open, and the rest. What is damaged or forged is dropped:
-// the hosts have the whole description, and write it again.
+// openEnvelope returns the description that these keys open, and the parts for which there is no
+// key. Damaged or forged data is dropped, because the hosts have the whole description, and write
+// it again.
 func openEnvelope(data []byte, keys map[string][]byte) (d Description, rest envelope) {
 	if json.Unmarshal(data, &rest) != nil || rest.Revision > maxRevision {
 		return nil, envelope{}
@@ -190,6 +203,7 @@ func openEnvelope(data []byte, keys map[string][]byte) (d Description, rest enve
 	return d, rest
 }
 
+// sealEnvelope returns the witness's new data: d sealed with the oldest key, and the parts of rest.
 func sealEnvelope(d Description, keys map[string][]byte, rest envelope) ([]byte, error) {
 	name := slices.Min(slices.Collect(maps.Keys(keys)))
 	seal, err := newSeal(keys[name])
@@ -211,6 +225,7 @@ func sealEnvelope(d Description, keys map[string][]byte, rest envelope) ([]byte,
 
 const keySize = 32
 
+// makeKey returns one new random key under its name: see Shared.Keys.
 func makeKey(now time.Time) map[string][]byte {
 	key := make([]byte, keySize)
 	_, _ = rand.Read(key) // never fails

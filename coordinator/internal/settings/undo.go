@@ -5,11 +5,15 @@ import (
 	"strings"
 )
 
+// This file changes the description when a VM has not started with new settings, and goes back to
+// its last working ones. roster/undo.go decides when that happens.
+
 // UndoAuthor is the author of the settings with which a VM has gone back to its last working machine.
 const UndoAuthor = "colod (a start had failed)"
 
-// Undo gives keys of a VM that does not run their last working values. It returns the keys that only
-// this host's file decides, which no setting may change for the other hosts.
+// Undo gives the keys in working their last working values, for a VM that does not run. It returns
+// the keys that only this host's file decides. It makes no setting for those, because a setting
+// would change them on the other hosts too.
 func (h *Host) Undo(c *Change, pair string, working map[string]string) (own []string) {
 	var file values
 	if p := findPair(h.File, pair); p != nil {
@@ -30,7 +34,7 @@ func (h *Host) Undo(c *Change, pair string, working map[string]string) (own []st
 	return own
 }
 
-// UndoDisk takes an added disk from a VM that has never had it.
+// UndoDisk drops the settings of an added disk that the VM has never used.
 func (c *Change) UndoDisk(pair string, number int) {
 	c.dropItem(active, pair, fmt.Sprintf("disks[%d]", number))
 	c.dropItem(pending, pair, fmt.Sprintf("disks[%d]", number))
@@ -51,7 +55,7 @@ func (c *Change) NoteUndone(pair, text string) {
 	c.write(joinPath(undone, pair, ""), text, text == "")
 }
 
-// ListUndone returns these notes by pair.
+// ListUndone returns the notes of NoteUndone, by VM.
 func (d Description) ListUndone() map[string]string {
 	all := map[string]string{}
 	for path, e := range d {
@@ -68,8 +72,8 @@ func (d Description) HasSetting(pair, key string) bool {
 	return is
 }
 
-// isUndo reports whether colod itself has made the setting of a key. The correction of the file
-// that had the wrong value is then no conflict.
+// isUndo reports whether a key's setting was made by an undo. An edit that corrects the wrong value
+// in the file is then no conflict.
 func (d Description) isUndo(pair, key string) bool {
 	_, waits := d.get(pending, pair, key)
 	e, is := d.get(active, pair, key)

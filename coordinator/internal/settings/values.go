@@ -14,10 +14,14 @@ import (
 	"colod/internal/site/policy"
 )
 
-// values are those of one pair on one host, or of the site's keys there, by key.
+// This file reads a host's recorded values from the description, and lays settings over a VM's
+// entry (layOver) or over the host's own keys (layOverNode).
+
+// values holds the values of one VM on one host, or of the site's keys there, by key.
 type values map[string]string
 
-// sortKeys returns the keys with the items of a list in their order.
+// sortKeys returns the sorted keys. The devices of a list are in the order of their numbers, so
+// disks[2] comes before disks[10].
 func sortKeys[M ~map[string]string](m M) []string {
 	return slices.SortedFunc(maps.Keys(m), func(a, b string) int {
 		x, y := indexed().FindStringSubmatch(a), indexed().FindStringSubmatch(b)
@@ -28,8 +32,8 @@ func sortKeys[M ~map[string]string](m M) []string {
 	})
 }
 
-// readPair returns a host's entry of a pair, as its file had it last; nil if it has none that this
-// version can read.
+// readPair returns a host's entry of a VM, as the description has recorded it. It returns nil if
+// there is no entry that this release can read.
 func (d Description) readPair(node, pair string) *config.Pair {
 	e, ok := d.get(filed, node, pair)
 	if !ok {
@@ -43,7 +47,8 @@ func (d Description) readPair(node, pair string) *config.Pair {
 	return p
 }
 
-// readFile returns what a host's file said last of a pair, or of the site's keys for ""; nil if nothing.
+// readFile returns what a host's file said last of a VM, or of the site's keys for "". It returns
+// nil if nothing is recorded.
 func (d Description) readFile(node, pair string) values {
 	if pair != "" {
 		if p := d.readPair(node, pair); p != nil {
@@ -58,14 +63,15 @@ func (d Description) readFile(node, pair string) values {
 	return nil
 }
 
-// listShared returns the values of a pair that other hosts may know.
+// listShared returns the values of a VM's entry that other hosts may know.
 func listShared(p *config.Pair) values {
 	v := p.ListValues()
 	maps.DeleteFunc(v, func(key, _ string) bool { return key == "vm.env" || strings.HasPrefix(key, "fencing.") })
 	return v
 }
 
-// listTargets returns the settings of a pair as they will be from the guest's next start on.
+// listTargets returns the settings of a VM as they will be from its next start on: the present
+// settings, with the pending ones laid over them.
 func (d Description) listTargets(pair string) values {
 	v := d.list(active, pair)
 	maps.Copy(v, d.list(pending, pair))
@@ -82,10 +88,11 @@ func agrees(key, file, setting string) bool {
 	return file == setting || isDiskPath(key) && filepath.Base(file) == setting
 }
 
-// defaultImages is where the image of a guest's first disk is added.
+// defaultImages is the usual directory for an added disk of a VM that has no image file yet.
 const defaultImages = "/var/lib/colod-images"
 
-// findImageDir returns the directory for a disk that is added to p: that of its first image file.
+// findImageDir returns the directory for a disk that is added to p: the directory of its first
+// image file, or otherwise if it has none.
 func findImageDir(p *config.Pair, otherwise string) string {
 	for _, d := range p.Disks {
 		if d.Kind != "shared" && filepath.IsAbs(d.Path) && !strings.HasPrefix(d.Path, "/dev/") {
@@ -95,8 +102,9 @@ func findImageDir(p *config.Pair, otherwise string) string {
 	return otherwise
 }
 
-// layOver returns p with these settings. images is the directory for a guest's first image file.
-// Settings that do not fit are left out, and named in the error.
+// layOver returns p with these settings, and does not change p. images is the directory for an
+// added disk if the VM has no image file yet. Settings that do not fit are left out, and named in
+// the error.
 func layOver(p *config.Pair, settings values, images string) (*config.Pair, error) {
 	if len(settings) == 0 {
 		return p, nil
@@ -108,7 +116,8 @@ func layOver(p *config.Pair, settings values, images string) (*config.Pair, erro
 	}
 	for _, key := range sortKeys(settings) {
 		if own[key] == "" && strings.HasSuffix(key, ".tap") && isAddedCard(key, settings[key]) {
-			_ = out.SetValue(key, settings[key]) // before the card's other keys, which fail without it
+			// Set the tap of an added card first, because the card's other keys fail without it.
+			_ = out.SetValue(key, settings[key])
 		}
 	}
 	for _, key := range sortKeys(settings) {
@@ -139,7 +148,8 @@ func layOver(p *config.Pair, settings values, images string) (*config.Pair, erro
 	return &out, errors.Join(errs...)
 }
 
-// isImageName keeps the setting of an added disk from naming a file that is not its own.
+// isImageName reports whether name has the form that addDisk gives an image of this VM. The check
+// keeps a setting from naming any other file.
 func isImageName(pair, name string) bool {
 	return strings.HasPrefix(name, pair+"-disk") && strings.HasSuffix(name, ".qcow2") && name == filepath.Base(name)
 }
@@ -154,7 +164,8 @@ func findNewProblems(was, now []string) error {
 	return nil
 }
 
-// layOverNode returns c with the site's settings. place returns the file for the content of a key.
+// layOverNode returns the host's configuration c with the settings of the site's keys. For a key
+// whose setting is a file's content, place returns the path of a file with that content.
 func layOverNode(c *config.Config, settings values, place func(key, content string) string) (*config.Config, error) {
 	out := *c
 	var errs []error
@@ -176,7 +187,7 @@ func layOverNode(c *config.Config, settings values, place func(key, content stri
 		}
 		errs = append(errs, out.SetValue(key, value))
 	}
-	// Without a receiver a way is off, whatever its other keys say.
+	// An empty receiver turns mail or the webhook off, whatever their other keys say.
 	if to, is := settings["notify.mail.to"]; is && to == "" {
 		out.Notify.Mail = config.Mail{}
 	}

@@ -13,18 +13,21 @@ import (
 	"colod/internal/wiretext"
 )
 
-// View is what one host is to run.
+// This file computes what a host is to run, from its file and the description: see Host.Resolve. It
+// changes nothing. Package roster applies the result.
+
+// View is what one host is to run. Its maps are by VM, except for Files.
 type View struct {
-	Config    *config.Config
-	Next      map[string]*config.Pair      // the pairs with pending settings, as their guests will be started
-	Pending   map[string][]string          // these settings as KEY=VALUE, by pair
-	Files     map[string]string            // content by path, which the host has to write for Config
-	Listed    map[string][]config.PairNode // the hosts in each entry itself, by pair
-	Inherited []string                     // pairs that the file does not have
-	Removed   map[string]*config.Pair      // pairs that are no longer served, with their last entry
-	Leftovers []string                     // entries in the file whose names other VMs have had since
+	Config    *config.Config               // the host's file with the settings laid over it
+	Next      map[string]*config.Pair      // the entry for the next start, if settings are pending
+	Pending   map[string][]string          // the pending settings as KEY=VALUE
+	Files     map[string]string            // by path, the content of files that Config names
+	Listed    map[string][]config.PairNode // the hosts that the entry itself lists
+	Inherited []string                     // VMs whose entry comes from the description
+	Removed   map[string]*config.Pair      // VMs that are no longer served, with their last entry
+	Leftovers []string                     // removed VMs in the file whose names new VMs have
 	Conflicts []Conflict
-	Problems  map[string]error // settings that do not fit this host, by pair
+	Problems  map[string]error // settings that do not fit this host
 
 	imagesDir string
 }
@@ -32,9 +35,9 @@ type View struct {
 // FilesDir is the directory of View.Files.
 func FilesDir(c *config.Config) string { return filepath.Join(c.StateDir, "site-files") }
 
-// imagesDir is where this host adds the first image file of a guest.
+// imagesDir returns this host's directory for an added disk of a VM that has no image file yet.
 func (h *Host) imagesDir() string {
-	if h.File.StateDir != "/var/lib/colod" { // several nodes may share a machine
+	if h.File.StateDir != "/var/lib/colod" { // several hosts may share a machine
 		return filepath.Join(h.File.StateDir, "images")
 	}
 	return defaultImages
@@ -82,8 +85,9 @@ func (h *Host) Resolve(d Description) *View {
 	return v
 }
 
-// inherit returns the entry that a command has given this host, or that a former host of this name
-// had, if this host is to use it.
+// inherit returns the description's entry of a VM that this host's file lacks, or nil if this host
+// is not to use it. A command has given that entry to this host, or a former host of this name had
+// it. inherit notes a removed VM or a problem in v.
 func (h *Host) inherit(d Description, name string, others []*config.Pair, v *View) *config.Pair {
 	if name == "" || h.findOwn(d, name) != nil {
 		return nil
@@ -93,12 +97,14 @@ func (h *Host) inherit(d Description, name string, others []*config.Pair, v *Vie
 		return nil
 	}
 	_, gone := d.get(removed, h.File.Node, name)
-	// Only a spare inherits the VMs of another machine's file. With other bridges or addresses it stays one.
+	// Only a spare inherits the VMs that a former host of its name had in its file. If its bridges
+	// or addresses differ from the entry's, it remains a mere spare.
 	isMeant := d.IsGiven(h.File.Node, name) || d.IsServed(h.File.Node, name)
 	unwelcome := h.checkWelcome(p)
 	fits := unwelcome == nil && (isMeant || h.File.Spare.Bridge != "" && len(d.ListHosts(name)) > 1)
 	if source := h.findSource(d, name); !gone && (source == FromFile || source == "" && !fits) {
-		if source == "" && d.IsServed(h.File.Node, name) { // it has lost its state_dir, and tries again
+		// This host has served the VM, but has lost its state_dir. The problem makes it try again.
+		if source == "" && d.IsServed(h.File.Node, name) {
 			v.Problems[name] = fmt.Errorf("this host cannot use its entry in the site's description: %w", unwelcome)
 		}
 		return nil
@@ -116,15 +122,15 @@ func (h *Host) inherit(d Description, name string, others []*config.Pair, v *Vie
 	return p
 }
 
-// ResolvePair returns an entry with its hosts and settings, and notes in v what is pending and what does not
-// fit. others are the host's pairs.
+// ResolvePair returns an entry with its present hosts and settings. It notes in v which settings
+// are pending, and which do not fit. others are the entries of the host's VMs.
 func (h *Host) ResolvePair(d Description, p *config.Pair, others []*config.Pair, v *View) *config.Pair {
 	listed := *p
 	listed.Nodes, p = d.ListNodes(p), &listed
 	settings := d.list(active, p.Name)
 	now, err := h.applyChecked(p, settings, others)
 	if err != nil {
-		// The guest has its disks, whatever else is wrong.
+		// Keep the settings of the disks, whatever else is wrong, because the VM has these disks.
 		maps.DeleteFunc(settings, func(key, _ string) bool { return !strings.HasPrefix(key, "disks[") })
 		if now, _ = layOver(p, settings, h.imagesDir()); len(now.FindProblems()) > len(p.FindProblems()) {
 			now = p
@@ -144,6 +150,8 @@ func (h *Host) ResolvePair(d Description, p *config.Pair, others []*config.Pair,
 	return now
 }
 
+// applyChecked is layOver, and also fails if the settings make the entry invalid, or if package
+// policy refuses them.
 func (h *Host) applyChecked(p *config.Pair, settings values, others []*config.Pair) (*config.Pair, error) {
 	out, err := layOver(p, settings, h.imagesDir())
 	if err != nil || out == p {
@@ -155,11 +163,13 @@ func (h *Host) applyChecked(p *config.Pair, settings values, others []*config.Pa
 	return out, h.checkSettings(p, out, others)
 }
 
-// checkSettings has the guard look at what settings have changed in an entry.
+// checkSettings has package policy check the values in which now, the entry with its settings,
+// differs from own, the entry without them.
 func (h *Host) checkSettings(own, now *config.Pair, others []*config.Pair) error {
 	chosen := policy.Values(own.ListValues())
 	for key, value := range now.ListValues() {
-		if indexed().MatchString(key) && ruleOf(now.Name, key)&local != 0 { // layOver has chosen them for an added device
+		// layOver has chosen these values for an added device, so they count as the host's own.
+		if indexed().MatchString(key) && ruleOf(now.Name, key)&local != 0 {
 			chosen[key] = value
 		}
 	}
@@ -176,8 +186,9 @@ func (h *Host) addAccepted() *config.Config {
 	return &file
 }
 
-// listTakenBefore returns what an earlier release has taken from this description, and the guard
-// would refuse. A VM must not lose its settings or its entry by an upgrade.
+// listTakenBefore returns the values that an earlier release has accepted from this description,
+// and that package policy would refuse. They stay accepted, because an upgrade must not take a VM's
+// settings or its entry away.
 func listTakenBefore(file *config.Config, d Description) (taken []string) {
 	var refused policy.Refusals
 	for _, name := range d.ListPairs() {
@@ -187,7 +198,8 @@ func listTakenBefore(file *config.Config, d Description) (taken []string) {
 		if findPair(file, name) != nil {
 			continue
 		}
-		for _, node := range d.ListHosts(name) { // the host has inherited the entry, or is a spare for it
+		// This host has inherited one of these entries, or is a spare for the VM.
+		for _, node := range d.ListHosts(name) {
 			if p := d.readPair(node, name); p != nil {
 				refused = append(refused, policy.Check[policy.Entry](file, policy.Description, p, policy.Values{}, nil)...)
 			}
@@ -202,8 +214,9 @@ func listTakenBefore(file *config.Config, d Description) (taken []string) {
 	return slices.Compact(taken)
 }
 
-// resolveNode returns the file with the site's keys. A file without notify or backup follows that of
-// another host, so that a new host sends messages too.
+// resolveNode returns the host's file with the settings of the site's keys. A file without the
+// section notify or backup gets that section from another host's file, so that a new host sends
+// notifications too.
 func (h *Host) resolveNode(d Description, v *View) *config.Config {
 	own := h.listNodeValues(d.readFile(h.File.Node, ""))
 	v.Conflicts = h.findEdits(d, "", own).conflicts
@@ -230,7 +243,9 @@ func (h *Host) resolveNode(d Description, v *View) *config.Config {
 		v.Files[filepath.Join(FilesDir(h.File), "api.tokens")] = tokens.String()
 	}
 	paths := h.File.ListValues()
-	for key, path := range paths { // colod config save has written the path of colod's own copy
+	// colod config save may have written the path of colod's own copy into the file. Keep that
+	// copy.
+	for key, path := range paths {
 		if TakesContent(key) && filepath.Dir(path) == FilesDir(h.File) && own[key] != "" {
 			v.Files[path] = own[key]
 		}
@@ -251,10 +266,12 @@ func (h *Host) resolveNode(d Description, v *View) *config.Config {
 	return out
 }
 
-// findSection returns the newest file of another host that uses a section; nil if there is none.
+// findSection returns the values of the other host's file that uses a section and was recorded
+// last, or nil if there is none.
 func (d Description) findSection(self, section string) (newest values) {
 	var at Entry
-	for _, node := range d.listOwners(new(""), filed) { // also a removed host, or the messages would end with it
+	// A removed host counts too, or the notifications would end with its removal.
+	for _, node := range d.listOwners(new(""), filed) {
 		e, _ := d.get(filed, node, "")
 		if file := d.readFile(node, ""); node != self && hasSection(file, section) && compareEntries(e, at) > 0 {
 			newest, at = file, e
@@ -263,7 +280,9 @@ func (d Description) findSection(self, section string) (newest values) {
 	return newest
 }
 
-// ResolveTaken returns the entry with which a spare node is to run a pair that it has from the node from.
+// ResolveTaken returns the entry with which a spare is to run a VM that the host from has
+// described. running is the spare's present entry, which stays if the other host's entry is missing
+// or refused.
 func (h *Host) ResolveTaken(d Description, from string, running *config.Pair, cards SpareCards, v *View) *config.Pair {
 	p := d.readPair(from, running.Name)
 	if p == nil || h.addAccepted().MakeOwn(p) != nil {
