@@ -36,9 +36,10 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// TestWhoMayReach walks through the table in docs/reference/installation.md. QEMU's row and that of the user colod are tried by a program in QEMU's place,
-// with and without a cell, those of the API's roles and of the guest by requests, and that of etcd's client with a real etcd. A guest has its
-// disks and the network. coordinator.TestNoPart has the row of another node.
+// TestWhoMayReach checks the table in docs/reference/installation.md. A program in QEMU's place
+// tries the rows of QEMU and of the user colod, with and without a cell. Requests try the rows of
+// the API's roles and of the VM, which has only its disks and the network. A real etcd serves for
+// the row of etcd's client. coordinator.TestNoPart has the row of another host.
 func TestWhoMayReach(t *testing.T) {
 	page, err := os.ReadFile("../../docs/reference/installation.md")
 	must.OK(t, err)
@@ -172,8 +173,9 @@ func reachByAPI(may func(method, url string) bool) map[string]bool {
 	}
 }
 
-// reachOfEtcdClient has a certificate of etcd's authority, which is not that of the nodes. It goes to a real etcd, to the API and to the port
-// for other nodes. TestDescribedByTheNode in coordinator shows that it does not choose the disks of guests either.
+// reachOfEtcdClient uses a certificate of etcd's authority, which is not the hosts' authority. It
+// tries a real etcd, the API and the port for other hosts. TestDescribedByTheNode in coordinator
+// shows that such a client cannot choose the disks of VMs either.
 func reachOfEtcdClient(t *testing.T) map[string]bool {
 	need.Programs(t, "etcd")
 	dir := t.TempDir()
@@ -206,7 +208,7 @@ func reachOfEtcdClient(t *testing.T) map[string]bool {
 	must.OK(t, err)
 	changed, refused := client.Swap(ctx, record, arbiter.Record{Pair: "g", Generation: 2, Speaker: "b"})
 
-	// The nodes have another authority, as colod setup and the pages make it.
+	// The hosts have another authority, as colod setup and the pages make it.
 	site := platformtest.NewSite(t)
 	cfg := site.Config("a")
 	api, err := web.Listen(web.Options{

@@ -8,6 +8,8 @@ import (
 	"colod/coordinator/driver"
 )
 
+// adopt answers colod adopt, which puts a running QEMU that colod did not start under colod's
+// control.
 func (s *Server) adopt(w http.ResponseWriter, r *http.Request) {
 	var req api.AdoptRequest
 	s.onPair(w, r, &req, func(ctx context.Context, d *driver.Driver) (any, error) {
@@ -15,7 +17,7 @@ func (s *Server) adopt(w http.ResponseWriter, r *http.Request) {
 			return nil, err
 		}
 		if req.Check || req.Arguments {
-			return d.Custody.Adopt(ctx, req) // only looks
+			return d.Custody.Adopt(ctx, req) // changes nothing, so it is not audited
 		}
 		var a *api.AdoptAnswer
 		e := api.AuditEntry{Pair: d.Name(), What: "adopt", Who: caller(r), Args: map[string]any{"monitor": req.Monitor}}
@@ -39,6 +41,7 @@ func (s *Server) adopt(w http.ResponseWriter, r *http.Request) {
 	})
 }
 
+// release answers colod release, the opposite of adopt: the VM keeps running without colod.
 func (s *Server) release(w http.ResponseWriter, r *http.Request) {
 	var req api.ReleaseRequest
 	s.onPair(w, r, &req, func(ctx context.Context, d *driver.Driver) (any, error) {

@@ -12,8 +12,9 @@ import (
 	"colod/coordinator/driver"
 )
 
-// backupRoutes are the routes of a backup of a guest's disks. The first holds the snapshot as long as it is answered; the others are
-// for whoever reads it.
+// backupRoutes registers the routes of backups and restores. The first route takes a snapshot of
+// the VM's disks, and holds it for as long as its response stays open. The routes with {id} are for
+// the command that reads this snapshot.
 func (s *Server) backupRoutes(register func(pattern string, h func(http.ResponseWriter, *http.Request))) {
 	register("POST /v1/pairs/{name}/backup", s.atPrimary("backup", s.backup))
 	register("POST /v1/pairs/{name}/backup/{id}/read", s.atPrimary("backup", s.backupRead))
@@ -23,7 +24,8 @@ func (s *Server) backupRoutes(register func(pattern string, h func(http.Response
 	register("POST /v1/pairs/{name}/restore", s.inTurn(s.atPrimary("restore", s.restore)))
 }
 
-// backup takes a snapshot and tells of it; the snapshot ends with the answer.
+// backup takes a snapshot, describes it in one line of JSON, and keeps the response open. The
+// snapshot ends with the response.
 func (s *Server) backup(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 	var req api.BackupRequest
 	if err := body(r, &req); err != nil {
@@ -59,7 +61,8 @@ func (s *Server) backup(w http.ResponseWriter, r *http.Request, d *driver.Driver
 	}
 }
 
-// backupRead makes an NBD connection of the request's.
+// backupRead turns the request's connection into an NBD connection, on which the client reads the
+// backup's snapshot.
 func (s *Server) backupRead(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 	if !strings.EqualFold(r.Header.Get("Upgrade"), api.NBDProtocol) {
 		refuse(w, http.StatusBadRequest, "this route answers with NBD: ask for it with the headers Connection: Upgrade and Upgrade: nbd")
@@ -80,8 +83,10 @@ func (s *Server) backupRead(w http.ResponseWriter, r *http.Request, d *driver.Dr
 	}
 }
 
+// phases are the phases that a command may report for its backup.
 var phases = []string{api.BackupCopying, api.BackupChecking, api.BackupComplete, api.BackupFailed}
 
+// backupProgress takes the command's report of how far its backup is.
 func (s *Server) backupProgress(w http.ResponseWriter, r *http.Request, _ *driver.Driver) {
 	var p api.BackupProgress
 	s.onPair(w, r, &p, func(_ context.Context, d *driver.Driver) (any, error) {

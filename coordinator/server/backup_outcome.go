@@ -17,12 +17,13 @@ import (
 	"colod/coordinator/driver"
 )
 
-// shareTimeout is shorter than the time for which a command waits for an answer.
+// shareTimeout limits the request that tells another host of a backup. It is shorter than the time
+// for which the command waits for this host's response.
 const shareTimeout = 2 * time.Second
 
-// backupOutcome notes how a regular backup has ended. The pair's other nodes learn of a success, so
-// that none repeats the nightly backup after the guest has moved there. A failure stays on this
-// node, which sends the message.
+// backupOutcome notes how a regular backup has ended. The VM's other hosts are informed of a
+// success, so that none repeats the nightly backup after the VM has moved there. A failure stays on
+// this host, which sends the notification.
 func (s *Server) backupOutcome(w http.ResponseWriter, r *http.Request) {
 	var o api.BackupOutcome
 	s.onPair(w, r, &o, func(ctx context.Context, d *driver.Driver) (any, error) {
@@ -46,6 +47,7 @@ func (s *Server) backupOutcome(w http.ResponseWriter, r *http.Request) {
 	})
 }
 
+// shareOutcome sends the outcome of a backup to another host, where noteOtherBackup takes it.
 func (s *Server) shareOutcome(ctx context.Context, node, pair string, o api.BackupOutcome) error {
 	ctx, cancel := context.WithTimeout(ctx, shareTimeout)
 	defer cancel()
@@ -68,8 +70,8 @@ func (s *Server) shareOutcome(ctx context.Context, node, pair string, o api.Back
 	return nil
 }
 
-// noteOtherBackup takes another node's success. That does not clear this node's failure to write to
-// another directory.
+// noteOtherBackup notes a successful backup that another host reports. Such a success does not
+// clear this host's failure to write to another directory.
 func (s *Server) noteOtherBackup(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 	from, _ := r.Context().Value(fromNode{}).(string)
 	if !d.HasPart(from) {
@@ -81,11 +83,13 @@ func (s *Server) noteOtherBackup(w http.ResponseWriter, r *http.Request, d *driv
 		refuse(w, http.StatusBadRequest, err.Error())
 		return
 	}
-	if o.Node == "" || !d.HasPart(o.Node) { // it names another host if the sender has relayed it
+	// o.Node differs from the sender if a third host has relayed the outcome to the sender.
+	if o.Node == "" || !d.HasPart(o.Node) {
 		o.Node = from
 	}
 	own := d.Backups().Outcome()
-	if own == nil || own.Error == "" || own.Path == "" || strings.HasPrefix(o.Path, filepath.Join(own.Path, d.Name())+"/") {
+	hasFailedHere := own != nil && own.Error != "" && own.Path != ""
+	if !hasFailedHere || strings.HasPrefix(o.Path, filepath.Join(own.Path, d.Name())+"/") {
 		d.Backups().NoteOutcome(o)
 	}
 	reply(w, http.StatusOK, struct{}{})

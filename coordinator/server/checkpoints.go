@@ -17,22 +17,27 @@ import (
 	"colod/internal/util/usertext"
 )
 
-// ckptLine is what the history of checkpoints holds in a line: those of about a second, so that a pair with many of
-// them a second does not make the disk busy.
+// Each driver keeps the records of its VM's latest checkpoints in memory. This file saves them to
+// disk once a second, and serves the records from both places as one list.
+
+// ckptLine is one line of the history on disk. It holds a VM's checkpoints of about one second, so
+// that a VM with many checkpoints per second does not keep the disk busy.
 type ckptLine struct {
 	Pair string                 `json:"pair"`
 	List []api.CheckpointRecord `json:"list"`
 }
 
-// maxCkptLine keeps a line below history.MaxLine: a record is below 600 bytes, unless it has many reasons.
+// maxCkptLine is the most records in a line. It keeps a line below history.MaxLine, because a
+// record has less than 600 bytes, unless it lists many reasons.
 const maxCkptLine = 64
 
-// ckptHistory keeps the records of all pairs on disk. Its own goroutine takes them from the drivers' rings; what is read joins both.
+// ckptHistory stores the checkpoint records of all VMs on disk. The server's sampling goroutine
+// fills it from the drivers' ring buffers.
 type ckptHistory struct {
 	store *history.Store[ckptLine]
 
 	mu   sync.Mutex
-	next map[*driver.Driver]int // number of the first record that is not on its way to the disk
+	next map[*driver.Driver]int // number of the first record that is not stored yet
 }
 
 func openCkptHistory(stateDir string, log zerolog.Logger) *ckptHistory {
@@ -43,10 +48,10 @@ func openCkptHistory(stateDir string, log zerolog.Logger) *ckptHistory {
 	return &ckptHistory{store: s, next: map[*driver.Driver]int{}}
 }
 
-// keep takes what the drivers have taken since the last time.
+// keep stores the records that the drivers have made since the last call.
 func (h *ckptHistory) keep(drivers []*driver.Driver) {
 	if h == nil {
-		return // it could not be opened
+		return // the server has not opened the history
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -62,8 +67,9 @@ func (h *ckptHistory) keep(drivers []*driver.Driver) {
 	maps.DeleteFunc(h.next, func(d *driver.Driver, _ int) bool { return !slices.Contains(drivers, d) })
 }
 
-// read calls fn for a pair's records from since on, oldest first, until it returns false. inMemory returns the latest ones.
-// They may reach further back than those on disk, whose room all pairs share.
+// read calls fn for a VM's records from since on, oldest first, until fn returns false. inMemory
+// returns the driver's records. These may reach further back than the records on disk, because all
+// VMs share the space there.
 func (h *ckptHistory) read(pair string, inMemory func() []api.CheckpointRecord, since time.Time, fn func(api.CheckpointRecord) bool) error {
 	var newest api.CheckpointRecord // on disk
 	more := true
@@ -95,7 +101,8 @@ func (h *ckptHistory) read(pair string, inMemory func() []api.CheckpointRecord, 
 	return nil
 }
 
-// findRecord returns the index of r, or -1. Times do not give the order: the host's clock may have been set back.
+// findRecord returns the index of r in list, or -1. It cannot search by time alone, because the
+// host's clock may have been set back.
 func findRecord(list []api.CheckpointRecord, r api.CheckpointRecord) int {
 	return slices.IndexFunc(list, func(l api.CheckpointRecord) bool { return l.N == r.N && l.Time.Equal(r.Time) })
 }
@@ -107,7 +114,8 @@ func (h *ckptHistory) close() error {
 	return h.store.Close()
 }
 
-// checkpoints streams a pair's records, one JSON object a line, oldest first.
+// checkpoints streams a VM's checkpoint records, one JSON object per line, oldest first. Without
+// the parameter since, it sends only the records in memory.
 func (s *Server) checkpoints(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 	q := r.URL.Query().Get("since")
 	var from time.Time

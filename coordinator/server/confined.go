@@ -12,15 +12,16 @@ import (
 	"colod/internal/sys/sandbox"
 )
 
-// outsiders is the API's socket without those who sit in a guest's cell. QEMU runs as colod's user, who may open the socket, and Landlock
-// does not keep it from connecting.
-type outsiders struct {
+// unconfinedListener is the listener of the API's socket. It drops connections from processes in a VM's
+// cell, which is the sandbox that confines QEMU (package sandbox). The socket's permissions cannot
+// do that, because QEMU runs as colod's user. Landlock does not keep QEMU from connecting either.
+type unconfinedListener struct {
 	net.Listener
 	log  zerolog.Logger
 	told time.Time // of the last refusal that was logged
 }
 
-func (l *outsiders) Accept() (net.Conn, error) {
+func (l *unconfinedListener) Accept() (net.Conn, error) {
 	for {
 		c, err := l.Listener.Accept()
 		if err != nil {
@@ -38,9 +39,13 @@ func (l *outsiders) Accept() (net.Conn, error) {
 	}
 }
 
-// fromCell reports whether a confined process has made the connection. The kernel remembers who that was, also if the connection is passed
-// on. Of colod's own user one that has ended is refused as well. Others may be out of sight for a service, and so is who is in another
-// container; no guest's QEMU is.
+// fromCell reports whether a connection must be refused because a confined process may have made
+// it. The kernel remembers which process connected, even if the connection was then passed to
+// another process.
+//
+// If the process cannot be examined, as after its end, it is refused if it belongs to colod's own
+// user. Other users' processes are accepted then, because a service may be unable to see them. So
+// are processes in another container, which have no PID here. No VM's QEMU is hidden in these ways.
 func fromCell(c net.Conn) (pid int32, refused bool) {
 	sc, ok := c.(syscall.Conn)
 	if !ok {

@@ -17,10 +17,11 @@ import (
 	"colod/coordinator/driver"
 )
 
-// maxRecent bounds what a console begins with of what was printed before.
+// maxRecent is the most bytes of earlier output that a client may ask for when it opens a console.
 const maxRecent = 64 << 10
 
-// console serves a guest's serial console: its log, or, on an upgraded connection, what is printed and typed.
+// console serves a VM's serial console. A plain request gets the console's log. An upgraded
+// connection gets the output as it is printed, and can type.
 func (s *Server) console(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 	if r.Header.Get("Upgrade") == "" {
 		s.consoleLog(w, r, d)
@@ -46,10 +47,13 @@ func (s *Server) console(w http.ResponseWriter, r *http.Request, d *driver.Drive
 		return
 	}
 	input, err := console.Input(c.Dir)
-	if err != nil { // a VM that has just ended
+	if err != nil { // QEMU has just ended
 		refuse(w, http.StatusServiceUnavailable, err.Error())
 		return
 	}
+	// A client that reconnects names the place up to which it has read. With the same QEMU, it
+	// continues there. With another QEMU, as after a takeover, it gets the output since that QEMU
+	// became the primary.
 	place := api.ConsolePlace{Node: s.cfg.Node, PID: c.PID(), At: console.Size(c.Dir)}
 	switch {
 	case after.Node == place.Node && after.PID == place.PID:
@@ -80,11 +84,12 @@ func (s *Server) console(w http.ResponseWriter, r *http.Request, d *driver.Drive
 	ctx, cancel := context.WithCancel(s.ctx)
 	defer cancel()
 	go func() { c.Wait(ctx); cancel() }()
-	defer s.attended(r, d, "console")()
+	defer s.auditSession(r, d, "console")()
 	console.Join(ctx, conn, tail, input, d.Console.Typed)
 }
 
-// consoleQuery reads with what a console is to begin.
+// consoleQuery reads where a console's output is to begin: with recent bytes of earlier output, or
+// after the place that a reconnecting client has reached.
 func consoleQuery(r *http.Request) (recent int64, after api.ConsolePlace, err error) {
 	q := r.URL.Query()
 	if t := q.Get("recent"); t != "" {
@@ -98,6 +103,8 @@ func consoleQuery(r *http.Request) (recent int64, after api.ConsolePlace, err er
 	return recent, after, err
 }
 
+// consoleLog answers with the log of a VM's console. With follow=true, it then keeps sending new
+// output.
 func (s *Server) consoleLog(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 	follow := r.URL.Query().Get("follow") == "true"
 	var log io.ReadCloser
@@ -128,7 +135,7 @@ func (s *Server) consoleLog(w http.ResponseWriter, r *http.Request, d *driver.Dr
 	_, _ = io.Copy(flushed{w, http.NewResponseController(w)}, log)
 }
 
-// flushed sends each piece at once.
+// flushed is a writer that sends each write to the client at once.
 type flushed struct {
 	io.Writer
 	c *http.ResponseController
@@ -142,8 +149,9 @@ func (f flushed) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// attended writes into the audit log that somebody has a guest's console or screen, and, when the result is called, no longer.
-func (s *Server) attended(r *http.Request, d *driver.Driver, what string) (end func()) {
+// auditSession writes into the audit log that somebody has opened a VM's console or screen. The
+// function that it returns logs the end of that session.
+func (s *Server) auditSession(r *http.Request, d *driver.Driver, what string) (end func()) {
 	e := api.AuditEntry{Pair: d.Name(), What: what, Who: caller(r), Outcome: "begun"}
 	began := time.Now()
 	s.audit.Write(e)
@@ -153,9 +161,9 @@ func (s *Server) attended(r *http.Request, d *driver.Driver, what string) (end f
 	}
 }
 
-// upgraded is a connection that no longer speaks HTTP.
+// upgraded is a connection that has switched from HTTP to another protocol.
 type upgraded struct {
-	io.Reader // has what came right behind the request
+	io.Reader // includes the bytes that net/http has buffered after the request
 	io.WriteCloser
 }
 
@@ -163,13 +171,13 @@ func wantsWebSocket(r *http.Request) bool {
 	return strings.EqualFold(r.Header.Get("Upgrade"), "websocket")
 }
 
-// upgradeConnection takes the connection for a protocol: in a WebSocket for the page, bare for
-// programs. After an error the request has been answered.
+// upgradeConnection switches the request's connection to a protocol. The web page gets the protocol
+// inside a WebSocket, and programs get it directly. After an error, the request has been answered.
 func upgradeConnection(w http.ResponseWriter, r *http.Request, protocol string) (io.ReadWriteCloser, error) {
 	if !wantsWebSocket(r) {
 		return switchProtocol(w, protocol)
 	}
-	// Whether the page is ours was decided before, for every request.
+	// The check of the origin is skipped here, because package web has made it for every request.
 	c, err := websocket.Accept(w, r, &websocket.AcceptOptions{InsecureSkipVerify: true, Subprotocols: []string{"binary"}})
 	if err != nil {
 		return nil, err
@@ -177,7 +185,7 @@ func upgradeConnection(w http.ResponseWriter, r *http.Request, protocol string) 
 	return websocket.NetConn(context.Background(), c, websocket.MessageBinary), nil
 }
 
-// switchProtocol answers that the connection carries another protocol from now on, and takes it.
+// switchProtocol answers with 101 Switching Protocols, and takes the connection over from net/http.
 func switchProtocol(w http.ResponseWriter, protocol string) (io.ReadWriteCloser, error) {
 	h := w.Header()
 	h.Set("Connection", "Upgrade")

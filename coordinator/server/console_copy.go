@@ -15,7 +15,11 @@ import (
 	"colod/coordinator/pair"
 )
 
-// copyLogs copies, for each guest whose secondary is here, the log of the primary's console as it grows.
+// The secondary's host keeps a copy of the primary's console log, so that the log survives the loss
+// of the primary's host.
+
+// copyLogs keeps one copyLog running for each VM whose secondary is on this host, until the server
+// stops.
 func (s *Server) copyLogs() {
 	t := time.NewTicker(time.Second)
 	defer t.Stop()
@@ -23,7 +27,7 @@ func (s *Server) copyLogs() {
 	for {
 		for _, d := range s.node.Drivers() {
 			select {
-			case <-copying[d]: // never of a driver without one
+			case <-copying[d]: // nil, and so never ready, if no copyLog runs
 				delete(copying, d)
 			default:
 			}
@@ -46,7 +50,8 @@ func (s *Server) copyLogs() {
 	}
 }
 
-// copyLog copies until the primary ends, or is elsewhere.
+// copyLog follows the console log on the primary's host, and writes it to this host. It returns
+// when the primary ends or moves, or its host is lost.
 func (s *Server) copyLog(d *driver.Driver) error {
 	from := d.LastRecord().Speaker
 	if peer := s.node.Peer(from); peer == nil || !slices.Contains(peer.Answers, "console") {

@@ -8,7 +8,9 @@ import (
 	"colod/coordinator/driver"
 )
 
-// crashFile answers with the end of a crashed guest's console, or the picture of its screen. Both are the guest's words.
+// crashFile answers with a file that was saved when a VM crashed: the end of its console log, or a
+// picture of its screen. The VM controls the content of both, so a browser must not guess their
+// type.
 func (s *Server) crashFile(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 	f, err := d.Crashes.File(r.PathValue("id"), r.PathValue("file"))
 	if record, isElsewhere := s.findRecordOfOthers(r); err != nil && isElsewhere {

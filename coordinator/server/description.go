@@ -18,13 +18,18 @@ import (
 	"colod/internal/site/preflight"
 )
 
-// description is what a node answers that gives others the description of a pair.
+// A spare has no entry of a VM until it is asked for a copy. This file lets it fetch the VM's
+// description (its entry), and what a copy needs, from a host that has the VM.
+
+// description is announced (see PassedOn) by a host that gives other hosts the descriptions of its
+// VMs.
 const description = "description"
 
-// maxDescription bounds what is read of an answer.
+// maxDescription is the most bytes that are read of another host's description.
 const maxDescription = 1 << 20
 
-// describe gives another node the description of a pair that runs here. It holds no secrets.
+// describe gives another host the description of a VM of this host. The description holds no
+// secrets.
 func (s *Server) describe(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 	spec, err := s.makeSpec(d)
 	if err != nil {
@@ -53,8 +58,9 @@ func (s *Server) serveDemand(w http.ResponseWriter, r *http.Request, d *driver.D
 	})
 }
 
-// Described asks the node whose guest needs a copy for the pair's description: etcd has one too, but others may write there. Only that of
-// a node whose release does not answer is taken from there.
+// Described fetches a VM's description from the host that asks for a secondary. etcd has a
+// description too, but others than the hosts may write there. So etcd's is used only if that host
+// has an earlier release, which does not serve descriptions.
 func (s *Server) Described(ctx context.Context, node, pair string) (spec registry.Spec, err error) {
 	peer := s.node.Peer(node)
 	if peer == nil {

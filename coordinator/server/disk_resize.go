@@ -8,11 +8,13 @@ import (
 	"colod/coordinator/driver"
 )
 
-// resizeDisks gives the disks of an unprotected guest their configured sizes.
+// resizeDisks gives the disks of an unprotected VM their configured sizes.
 func (s *Server) resizeDisks(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 	began := time.Now()
 	all, err := d.Disks().Resize(r.Context())
-	if err == nil || r.URL.Query().Get("poll") != "true" { // a command asks until the new size has reached the VM
+	// With poll=true, a command repeats the request until the new size has reached the VM. Its
+	// failed attempts stay out of the audit log.
+	if err == nil || r.URL.Query().Get("poll") != "true" {
 		s.writeAudit(api.AuditEntry{Pair: d.Name(), What: "disk resize", Who: caller(r), Outcome: "done"}, began, err)
 	}
 	if err != nil {

@@ -8,7 +8,8 @@ import (
 	"colod/coordinator/driver"
 )
 
-// verifyDisks compares the disks of both nodes, and tells how far that is in lines. It ends with the request.
+// verifyDisks compares a VM's disks on its two hosts, and streams the progress as lines of JSON.
+// The comparison ends with the request.
 func (s *Server) verifyDisks(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 	var req api.VerifyRequest
 	if err := body(r, &req); err == nil && req.Rate < 0 {
@@ -21,12 +22,12 @@ func (s *Server) verifyDisks(w http.ResponseWriter, r *http.Request, d *driver.D
 	line := func(p *api.DiskCopy, done *api.DisksVerified, problem string) any {
 		return api.VerifyAnswer{Progress: p, Result: done, Error: problem}
 	}
-	long(s, w, r, api.AuditEntry{Pair: d.Name(), What: "disk verify"}, line, func(ctx context.Context, tell func(api.DiskCopy)) (*api.DisksVerified, error) {
+	streamProgress(s, w, r, api.AuditEntry{Pair: d.Name(), What: "disk verify"}, line, func(ctx context.Context, tell func(api.DiskCopy)) (*api.DisksVerified, error) {
 		return d.Disks().Verify(ctx, req, tell)
 	})
 }
 
-// repairDisks has the damaged disks of the secondary's node copied again.
+// repairDisks has the damaged disks on the secondary's host copied again.
 func (s *Server) repairDisks(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 	err := s.audited(api.AuditEntry{Pair: d.Name(), What: "disk repair", Who: caller(r)}, func(*api.AuditEntry) error { return d.Disks().Repair(r.Context()) })
 	if err != nil {

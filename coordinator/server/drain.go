@@ -18,7 +18,11 @@ import (
 	"colod/internal/wiretext"
 )
 
-// draining keeps the file and the state machines in step when two requests come at once.
+// A drained host is being emptied for maintenance, and takes no copy of a VM. This file reads and
+// sets that state. The command colod host drain moves the VMs.
+
+// draining keeps the stored state and the VMs' pair machines consistent when two requests come at
+// once.
 var draining sync.Mutex
 
 func (s *Server) serveDrain(w http.ResponseWriter, _ *http.Request) {
@@ -29,8 +33,9 @@ func (s *Server) serveDrain(w http.ResponseWriter, _ *http.Request) {
 	reply(w, http.StatusOK, state)
 }
 
-// changeDrain stores the state first, so that a driver that starts later finds it. The secondaries
-// end only once no VM runs here: a drain that fails before that has cost them nothing.
+// changeDrain marks this host as drained, or resumes it. It stores the state before it informs the
+// drivers, so that a driver that starts later finds it. The secondaries here end only once no
+// primary runs here. So a drain that fails before that has not ended them.
 func (s *Server) changeDrain(w http.ResponseWriter, r *http.Request) {
 	var state hostapi.DrainState
 	if err := body(r, &state); err != nil {
@@ -72,8 +77,9 @@ func (s *Server) changeDrain(w http.ResponseWriter, r *http.Request) {
 	reply(w, http.StatusOK, state)
 }
 
-// checkDrain asks the witness now, because each VM here needs it to continue on one host. The other
-// host says what its last request has found.
+// checkDrain refuses a drain if the witness cannot be used, because each VM here needs it to
+// continue on one host. This host asks the witness now. The VMs' other hosts report the result of
+// their last request to it.
 func (s *Server) checkDrain(ctx context.Context) error {
 	const text = "host %s cannot use the witness, which a VM needs to continue on one host: %v"
 	others := map[string]bool{}

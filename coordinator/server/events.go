@@ -13,7 +13,7 @@ import (
 	"colod/internal/util/usertext"
 )
 
-// parseEventQuery reads the parameters of GET /v1/events; now is for durations.
+// parseEventQuery reads the parameters of GET /v1/events. A duration in since counts back from now.
 func parseEventQuery(r *http.Request, now time.Time) (api.EventQuery, error) {
 	v := r.URL.Query()
 	q := api.EventQuery{Pair: v.Get("pair"), Routine: true}
@@ -42,7 +42,8 @@ func parseEventQuery(r *http.Request, now time.Time) (api.EventQuery, error) {
 	return q, nil
 }
 
-// events streams the events asked for and, unless told not to, all that follow.
+// events streams the past events that the query selects, and then the new ones, unless follow is
+// false.
 func (s *Server) events(w http.ResponseWriter, r *http.Request) {
 	q, err := parseEventQuery(r, time.Now())
 	if err != nil {
@@ -53,23 +54,27 @@ func (s *Server) events(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Cache-Control", "no-store")
 	enc := json.NewEncoder(w)
 	var last uint64
-	live := false // what is sent is new, whatever the clock says: it may be set back
+	// Once live is set, events are new. They are then sent whatever their time is, because the
+	// clock may have been set back.
+	live := false
 	flush := func() error {
 		live = true
 		return http.NewResponseController(w).Flush()
 	}
 	send := func(e api.Event) bool {
 		if e.ID <= last {
-			return true // both on disk and in memory
+			return true // sent already: an event may be both on disk and in memory
 		}
 		last = e.ID
-		if q.Pair != "" && e.Pair != q.Pair || e.Routine && !q.Routine || !live && e.Time.Before(q.Since) {
+		isUnwanted := q.Pair != "" && e.Pair != q.Pair || e.Routine && !q.Routine || !live && e.Time.Before(q.Since)
+		if isUnwanted {
 			return true
 		}
 		return enc.Encode(e) == nil
 	}
 	for old := q.All || !q.Since.IsZero(); s.follow(r.Context(), old, q.NoFollow, send, flush); old = true {
-		// It was slower than the events came: it goes on where it was. Routine ones are not kept.
+		// The client has read too slowly, and continues from the stored events. Routine events are
+		// not stored, so a client that wants them is informed of the gap.
 		if q.Routine && enc.Encode(api.Event{ID: last, Time: time.Now(), Pair: q.Pair, Routine: true, Reason: tooSlow}) != nil {
 			return
 		}
@@ -78,8 +83,9 @@ func (s *Server) events(w http.ResponseWriter, r *http.Request) {
 
 const tooSlow = "this reader is slower than the events come: beginnings and ends of checkpoints are missing here"
 
-// follow gives send the events: those on disk if old says so, the recent ones, and unless told not to, all that follow. It reports whether there are
-// more, which came too fast.
+// follow calls send for the events on disk if old is set, then for the recent events in memory, and
+// then for each new one, unless noFollow is set. It returns true if the hub has dropped this
+// listener for being too slow, so that the caller has to begin again.
 func (s *Server) follow(ctx context.Context, old, noFollow bool, send func(api.Event) bool, flush func() error) bool {
 	recent, ch := s.hub.listen()
 	defer s.hub.leave(ch)
@@ -117,24 +123,24 @@ func (s *Server) follow(ctx context.Context, old, noFollow bool, send func(api.E
 	}
 }
 
-// hub keeps the last events and passes new ones to whoever listens.
+// hub numbers the events, keeps the latest ones in memory, and passes new ones to its listeners.
 type hub struct {
 	mu     sync.Mutex
 	recent []api.Event
-	last   uint64          // ID given last
+	last   uint64          // ID of the latest event
 	keep   func(api.Event) // keeps events on disk; may be nil
 	subs   map[chan api.Event]struct{}
 }
 
 const (
-	hubRecent = 256 // events kept for those who come later
+	hubRecent = 256 // events kept in memory for later listeners
 	hubQueue  = 256 // events a slow listener may lag behind before it has to begin again
 )
 
 func newHub() *hub { return &hub{subs: map[chan api.Event]struct{}{}} }
 
-// publish passes an event on. Routine ones, of which there are many, are not
-// kept for those who come later.
+// publish gives an event its ID, and sends it to the listeners. Routine events are not kept for
+// later listeners, because there are many.
 func (h *hub) publish(e api.Event, routine bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

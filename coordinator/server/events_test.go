@@ -41,7 +41,8 @@ func (r *slowReader) text() string {
 	return r.got.String()
 }
 
-// TestSlowReaderOfEvents: who reads the events slowly goes on where he was. Only routine ones may be missing then, and he is told.
+// TestSlowReaderOfEvents: a client that reads the events slowly continues where it was. Only
+// routine events may be missing then, and the client is informed of that.
 func TestSlowReaderOfEvents(t *testing.T) {
 	kept, err := history.Open[api.Event](t.TempDir(), history.Options{})
 	must.OK(t, err)

@@ -21,7 +21,10 @@ import (
 	"colod/internal/sys/priority"
 )
 
-// hostRoutes are answered by the host that they name.
+// This file has the routes that act on a named host, and those that run one of colod's own commands
+// in a child process. The web page drains a host or starts a backup with them.
+
+// hostRoutes registers the routes that are answered by the host that their path names.
 func (s *Server) hostRoutes(register func(pattern string, h func(http.ResponseWriter, *http.Request))) {
 	const host, vm = " /v1/hosts/{host}", " /v1/hosts/{host}/pairs/{name}"
 	register("GET"+host+"/audit", s.atHost(s.auditLog))
@@ -32,8 +35,12 @@ func (s *Server) hostRoutes(register func(pattern string, h func(http.ResponseWr
 	register("POST"+vm+"/backup", s.atHost(s.ofPair(s.startBackup)))
 }
 
-// atHost passes a request on to the host in its path. A host answers only those with which it shares
-// the VM, or all its VMs if the request names none of them: the refusal of a name lists the others.
+// atHost returns a handler that passes a request on to the host in its path, or calls here on that
+// host.
+//
+// A host answers another host only if the two share the request's VM. If the request names none of
+// its VMs, they must share all of them. That also holds for an unknown name, because the refusal of
+// such a name lists the host's VMs.
 func (s *Server) atHost(here http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		host, drivers := r.PathValue("host"), s.node.Drivers()
@@ -63,19 +70,24 @@ func (s *Server) atHost(here http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
+// serveEvacuation returns a handler that runs colod host drain or colod host resume, and streams
+// its progress.
 func (s *Server) serveEvacuation(verb string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if err := body(r, &struct{}{}); err != nil { // and from now on, net/http notices a client that has gone
+		// net/http notices a client that has gone only after the body was read.
+		if err := body(r, &struct{}{}); err != nil {
 			refuse(w, http.StatusBadRequest, err.Error())
 			return
 		}
-		long(s, w, r, api.AuditEntry{What: "host " + verb}, makeJobAnswer, func(ctx context.Context, tell func(hostapi.JobStep)) (*string, error) {
+		streamProgress(s, w, r, api.AuditEntry{What: "host " + verb}, makeJobAnswer, func(ctx context.Context, tell func(hostapi.JobStep)) (*string, error) {
 			return s.runCommand(ctx, tell, "host", verb, fmt.Sprint("--json=", r.URL.Query().Get("json") == "true"))
 		})
 	}
 }
 
-// startBackup requests a backup in backup.to.
+// startBackup requests a backup into the directory backup.to. It leaves a file in run_dir, for
+// which the systemd unit colod-backup-wanted.path watches. A daemon that runs as root runs the
+// backup itself.
 func (s *Server) startBackup(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 	if node, ok := s.node.(interface{ HasBackupDirectory() bool }); !ok || !node.HasBackupDirectory() {
 		refuse(w, http.StatusConflict, "backups have no directory yet: run colod set backup.to=DIRECTORY")
@@ -86,16 +98,17 @@ func (s *Server) startBackup(w http.ResponseWriter, r *http.Request, d *driver.D
 		return
 	}
 	e := api.AuditEntry{Pair: d.Name(), What: "request backup", Who: caller(r)}
-	long(s, w, r, e, makeJobAnswer, func(ctx context.Context, tell func(hostapi.JobStep)) (*string, error) {
+	streamProgress(s, w, r, e, makeJobAnswer, func(ctx context.Context, tell func(hostapi.JobStep)) (*string, error) {
 		err := os.WriteFile(filepath.Join(s.cfg.RunDir, hostapi.BackupWanted+d.Name()), nil, 0o600)
-		if err == nil && os.Geteuid() == 0 { // not under its systemd unit
+		if err == nil && os.Geteuid() == 0 { // colod does not run under its systemd unit
 			return s.runCommand(ctx, tell, "backup", "--nightly", "--wanted", s.cfg.RunDir, "--config", s.cfg.File)
 		}
 		return new("The backup is requested, and the events will show its result."), err
 	})
 }
 
-// exportReport answers with the page of colod report export. Anybody who may read can ask, so one is made at a time.
+// exportReport answers with the HTML page of colod report export. Only one page is made at a time,
+// because even the role read may ask for it.
 func (s *Server) exportReport(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 	s.exporting.Lock()
 	page, err := s.runCommand(r.Context(), func(hostapi.JobStep) {}, "report", "export", d.Name(), "--format=html")
@@ -113,8 +126,9 @@ func makeJobAnswer(step *hostapi.JobStep, result *string, problem string) any {
 	return hostapi.JobAnswer{Progress: step, Result: result, Error: problem}
 }
 
-// runCommand runs a command of colod against this daemon, so that there is one way to do each thing.
-// The end of ctx is its Ctrl-C.
+// runCommand runs a command of colod against this daemon, and returns its standard output. So the
+// API and the command line share one implementation of each task. tell gets the command's lines of
+// progress. When ctx ends, the command is interrupted as by Ctrl-C.
 func (s *Server) runCommand(ctx context.Context, tell func(hostapi.JobStep), args ...string) (*string, error) {
 	if s.program == "" {
 		return nil, errors.New("this daemon runs no commands")
@@ -126,7 +140,8 @@ func (s *Server) runCommand(ctx context.Context, tell func(hostapi.JobStep), arg
 	if err = cmp.Or(err, cmd.Start()); err != nil {
 		return nil, err
 	}
-	_ = priority.Set(cmd.Process.Pid, 0) // it has inherited the daemon's precedence over the VMs
+	// The command has inherited the daemon's scheduling priority, which is above that of the VMs.
+	_ = priority.Set(cmd.Process.Pid, 0)
 	for lines := bufio.NewScanner(steps); lines.Scan(); {
 		if text, isError := strings.CutPrefix(lines.Text(), "colod: "); isError || problem.Len() > 0 {
 			problem.WriteString(text + " ")

@@ -11,6 +11,7 @@ import (
 	"colod/internal/site/health"
 )
 
+// stateNames returns the names of all states of the pair machine.
 func stateNames() []string {
 	var names []string
 	for s := pair.Idle; s.String() != "invalid"; s++ {
@@ -19,7 +20,7 @@ func stateNames() []string {
 	return names
 }
 
-// snapshot looks at all pairs.
+// snapshot collects the metrics of this host, and of each VM in status that has a driver.
 func (s *Server) snapshot(status api.NodeStatus) metrics.Snapshot {
 	snap := metrics.Snapshot{Node: s.cfg.Node, Version: s.version, Since: api.Moment(s.since), CertExpires: s.id.Expires(), EtcdExpires: s.node.ArbiterCertificates(), EventsLost: s.kept.Lost(),
 		Supervision: s.sup.Sample()}
@@ -37,10 +38,11 @@ func (s *Server) snapshot(status api.NodeStatus) metrics.Snapshot {
 	return snap
 }
 
-// LastSnapshot is at most a second old, and must not be changed. It is nil before the first.
+// LastSnapshot returns the latest sample of the metrics, which is at most a second old, or nil
+// before the first sample. The caller must not change it.
 func (s *Server) LastSnapshot() *metrics.Snapshot { return s.latest.Load() }
 
-// points answers with what a pair did in the last 15 minutes, second by second.
+// points answers with a VM's figures of the last 15 minutes, one point per second.
 func (s *Server) points(w http.ResponseWriter, r *http.Request) {
 	var after uint64
 	if q := r.URL.Query().Get("after"); q != "" {

@@ -17,10 +17,15 @@ import (
 	"colod/coordinator/pair"
 )
 
+// This file has the handlers for the status, for the operations of a VM's pair machine (pair.Ops,
+// such as start and failover), and for operations on the whole host. It also has onPair and
+// audited, on which the handlers of other files build.
+
 func (s *Server) status(w http.ResponseWriter, _ *http.Request) {
 	reply(w, http.StatusOK, s.judgeStatus(s.node.Status()))
 }
 
+// pair answers with the status of one VM.
 func (s *Server) pair(w http.ResponseWriter, r *http.Request) {
 	st, ok := s.node.PairStatus(r.PathValue("name"))
 	if !ok {
@@ -31,10 +36,10 @@ func (s *Server) pair(w http.ResponseWriter, r *http.Request) {
 	reply(w, http.StatusOK, s.judgeStatus(one).Pairs[0])
 }
 
-// maxWhy bounds an operator's sentence.
+// maxWhy is the most bytes of the reason that an operator gives for a request.
 const maxWhy = 500
 
-// makeAsk checks a request and makes the machine's event of it.
+// makeAsk checks a request, and converts it into an event for the pair machine.
 func makeAsk(q *api.OpRequest, op pair.Op, cfg *config.Pair, who api.AuditWho) (pair.Ask, error) {
 	a := pair.Ask{Op: op, Grace: cfg.VM.Grace.D(), Target: q.Target, On: q.On, Force: q.Force, Why: q.Why}
 	if q.Grace != "" {
@@ -59,7 +64,7 @@ func makeAsk(q *api.OpRequest, op pair.Op, cfg *config.Pair, who api.AuditWho) (
 	return a, nil
 }
 
-// opArgs are what an audit entry tells of the request.
+// opArgs returns the request's arguments for its entry in the audit log.
 func opArgs(q *api.OpRequest) map[string]any {
 	m := map[string]any{}
 	for k, v := range map[string]string{"grace": q.Grace, "target": q.Target, "role": q.Role, "why": q.Why} {
@@ -73,11 +78,13 @@ func opArgs(q *api.OpRequest) map[string]any {
 	return m
 }
 
-// badRequest is an error of the request itself, not of the moment.
+// badRequest marks an error in the request itself, which a retry would not fix. onPair answers it
+// with 400, and other errors with 409.
 type badRequest struct{ error }
 
-// onPair answers a request about one pair: it reads the body into req and gives do the pair and a context that ends with the
-// request and with the API. What do returns is the answer.
+// onPair answers a request about one VM. It reads the body into req, and calls do with the VM's
+// driver. The context ends with the request, or when the server stops. The result of do is the
+// response.
 func (s *Server) onPair(w http.ResponseWriter, r *http.Request, req any, do func(context.Context, *driver.Driver) (any, error)) {
 	d := s.node.Driver(r.PathValue("name"))
 	if d == nil {
@@ -103,7 +110,8 @@ func (s *Server) onPair(w http.ResponseWriter, r *http.Request, req any, do func
 	}
 }
 
-// audited does what the entry tells and writes into the audit log what came of it. do may add to the entry.
+// audited calls do, and then writes e into the audit log, with the outcome and the duration. do may
+// add to the entry.
 func (s *Server) audited(e api.AuditEntry, do func(*api.AuditEntry) error) error {
 	e.Outcome = "done"
 	began := time.Now()
@@ -120,6 +128,7 @@ func (s *Server) writeAudit(e api.AuditEntry, began time.Time, err error) {
 	s.audit.Write(e)
 }
 
+// ask answers a request for an operation of the pair machine, with the VM's status afterwards.
 func (s *Server) ask(w http.ResponseWriter, r *http.Request, op pair.Op) {
 	if host := s.findHostFor(r, op); host != "" {
 		s.relay(w, r, host)
@@ -137,7 +146,7 @@ func (s *Server) ask(w http.ResponseWriter, r *http.Request, op pair.Op) {
 				return nil, err
 			}
 		}
-		carry := s.carry
+		carry := s.carryOut
 		if op == pair.OpStart {
 			carry = s.startVM
 		}
@@ -145,25 +154,28 @@ func (s *Server) ask(w http.ResponseWriter, r *http.Request, op pair.Op) {
 			return nil, err
 		}
 		if op == pair.OpStart {
-			s.awaitRoles(ctx, d.Name()) // another host may have started it, and this one has yet to read that
+			// Another host may have started the VM, and this host may not have read the new
+			// ownership record yet.
+			s.awaitRoles(ctx, d.Name())
 		}
 		st, _ := s.node.PairStatus(d.Name())
 		return st, nil
 	})
 }
 
-// carry asks the driver and writes what came of it into the audit log.
-func (s *Server) carry(ctx context.Context, d *driver.Driver, a pair.Ask, req *api.OpRequest, who api.AuditWho) error {
+// carryOut has the driver carry out an operation, and writes the outcome into the audit log.
+func (s *Server) carryOut(ctx context.Context, d *driver.Driver, a pair.Ask, req *api.OpRequest, who api.AuditWho) error {
 	e := api.AuditEntry{Pair: d.Name(), What: string(a.Op), Who: who, Args: opArgs(req)}
 	if a.Op == pair.OpForce {
-		begun := e // what is risked must be on record whatever becomes of this colod
+		// A forced operation risks data, so it is logged beforehand, in case colod dies during it.
+		begun := e
 		begun.Outcome = "begun"
 		s.audit.Write(begun)
 	}
 	return s.audited(e, func(*api.AuditEntry) error { return d.Ask(ctx, a) })
 }
 
-// maintenance asks all pairs of the node.
+// maintenance begins or ends the maintenance of all VMs of this host.
 func (s *Server) maintenance(w http.ResponseWriter, r *http.Request) {
 	var req api.OpRequest
 	if err := body(r, &req); err != nil {
@@ -179,11 +191,11 @@ func (s *Server) maintenance(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	failed := make([]string, len(all)) // each pair answers for itself
+	failed := make([]string, len(all)) // one VM's failure does not stop the others
 	var wg sync.WaitGroup
 	for i, d := range all {
 		wg.Go(func() {
-			if err := s.carry(r.Context(), d, asks[i], &req, who); err != nil {
+			if err := s.carryOut(r.Context(), d, asks[i], &req, who); err != nil {
 				failed[i] = fmt.Sprintf("VM %s: %v", d.Name(), err)
 			}
 		})
@@ -200,6 +212,7 @@ func (s *Server) cluster(w http.ResponseWriter, r *http.Request) {
 	reply(w, http.StatusOK, s.node.Cluster(r.Context()))
 }
 
+// forgetNode deletes a host that no longer runs from the witness's registry of hosts.
 func (s *Server) forgetNode(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("name")
 	reg := s.node.Registry()
@@ -221,7 +234,7 @@ func (s *Server) forgetNode(w http.ResponseWriter, r *http.Request) {
 	reply(w, http.StatusOK, s.node.Cluster(r.Context()))
 }
 
-// testNotify answers when all receivers have, or did not in time.
+// testNotify sends a test notification. It answers when each receiver has answered or timed out.
 func (s *Server) testNotify(w http.ResponseWriter, r *http.Request) {
 	var a api.NotifyAnswer
 	err := s.audited(api.AuditEntry{What: "notify test", Who: caller(r)}, func(*api.AuditEntry) (err error) {
@@ -249,7 +262,7 @@ func (s *Server) reload(w http.ResponseWriter, r *http.Request) {
 	reply(w, http.StatusOK, a)
 }
 
-// maxAudit bounds the entries of one answer.
+// maxAudit is the most entries of the audit log in one response.
 const maxAudit = 10000
 
 func (s *Server) auditLog(w http.ResponseWriter, r *http.Request) {
@@ -270,6 +283,7 @@ func (s *Server) auditLog(w http.ResponseWriter, r *http.Request) {
 	reply(w, http.StatusOK, entries)
 }
 
+// stopNode stops this daemon. It answers first, because the API ends with the daemon.
 func (s *Server) stopNode(w http.ResponseWriter, r *http.Request) {
 	var req struct {
 		WithGuests bool `json:"with_guests"`
@@ -283,7 +297,8 @@ func (s *Server) stopNode(w http.ResponseWriter, r *http.Request) {
 	s.node.Stop(req.WithGuests)
 }
 
-// handOver answers when the node has nothing left that would end with its host.
+// handOver prepares this host for its shutdown: its primaries move to other hosts, or their VMs are
+// shut down. It answers when nothing is left that would end with the host.
 func (s *Server) handOver(w http.ResponseWriter, r *http.Request) {
 	var req api.HandoverRequest
 	if err := body(r, &req); err != nil {
@@ -296,7 +311,7 @@ func (s *Server) handOver(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	e := api.AuditEntry{What: "handover", Who: caller(r), Args: map[string]any{"within": req.Within}}
-	// It goes on when the one who asked has gone: the host ends all the same.
+	// The handover continues if the client goes away, because the host shuts down in any case.
 	if err := s.audited(e, func(*api.AuditEntry) error { return s.node.HandOver(s.ctx, within.D()) }); err != nil {
 		refuse(w, http.StatusConflict, err.Error())
 		return

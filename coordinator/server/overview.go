@@ -19,25 +19,32 @@ import (
 	"colod/internal/site/health"
 )
 
-// The overview shows the whole site on any node. Each node is asked for its share, which holds none
-// of a guest's data. So a node also gives it to nodes that have no part in its guests.
+// The overview shows the whole site on any host. Each host makes a share, which is the overview of
+// itself and its own VMs (overview_share.go). The host that is asked fetches the other hosts'
+// shares, and merges them. A share holds none of a VM's data, so a host also gives it to hosts that
+// have no part in its VMs.
 
-// overview is what a node answers that gives others its share.
+// overview is announced (see PassedOn) by a host that gives other hosts its share.
 const overview = "overview"
 
 const (
-	overviewAge   = 5 * time.Second // of what comes from the witness and from file systems
-	overviewWait  = time.Second     // for the first of these
-	overviewLimit = 5 * time.Second // for another node's answer; a pair that hangs takes 4 s
-	maxOverview   = 16 << 20        // bytes of such an answer
+	// overviewAge is how long the answers of the witness and of file systems are cached.
+	overviewAge = 5 * time.Second
+	// overviewWait is how long a request waits for such an answer if the cache has no recent one.
+	overviewWait = time.Second
+	// overviewLimit is the timeout for another host's response. That takes 4 s if a VM's driver
+	// hangs there.
+	overviewLimit = 5 * time.Second
+	// maxOverview is the most bytes that are read of another host's response.
+	maxOverview = 16 << 20
 )
 
 // overviewCache holds the slow parts of the overview.
 type overviewCache struct {
 	cluster cached[api.Cluster]
 	storage cached[[]api.FileSystem]
-	shares  sync.Map // other node's name to *cached[api.Overview], for the verdicts in the status
-	agents  sync.Map // pair's name to *cached[map[string][]netip.Addr]
+	shares  sync.Map // another host's name to its cached share; see recallShare
+	agents  sync.Map // a VM's name to *cached[map[string][]netip.Addr]
 }
 
 func (s *Server) overviewRoutes(register func(pattern string, h func(http.ResponseWriter, *http.Request))) {
@@ -46,9 +53,12 @@ func (s *Server) overviewRoutes(register func(pattern string, h func(http.Respon
 	register("GET /v1/overview/{name}/details", s.atNode(s.serveOptionalDetails))
 }
 
+// isFromNode reports whether another host has sent the request. A relayed request does not count:
+// see serveRelayed.
 func isFromNode(r *http.Request) bool { return r.Context().Value(fromNode{}) != nil }
 
-// atNode has the node answer that the parameter node names.
+// atNode returns a handler that gets the response from the host in the query parameter node.
+// Without that parameter, this host answers.
 func (s *Server) atNode(here http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		node := cmp.Or(r.URL.Query().Get("node"), s.cfg.Node)
@@ -66,7 +76,8 @@ func (s *Server) atNode(here http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-// askNode reads another node's answer to a GET, or with a request to a POST. Its errors are sentences for the page.
+// askNode sends a GET to another host, or a POST if request is not nil, and decodes the response
+// into answer. Its errors are worded for the web page.
 func (s *Server) askNode(ctx context.Context, node, path string, request, answer any) (code int, err error) {
 	peer := s.node.Peer(node)
 	if peer == nil {
@@ -77,7 +88,8 @@ func (s *Server) askNode(ctx context.Context, node, path string, request, answer
 	}
 	ctx, cancel := context.WithTimeout(ctx, overviewLimit)
 	defer cancel()
-	go func() { // the page must not stall in the very seconds of a takeover
+	// Give up as soon as the host is lost, so that the page does not stall during a takeover.
+	go func() {
 		defer cancel()
 		for s.node.Connected(node) && ctx.Err() == nil && s.ctx.Err() == nil {
 			time.Sleep(lookEvery)
@@ -108,6 +120,8 @@ func (s *Server) askNode(ctx context.Context, node, path string, request, answer
 	return 0, fmt.Errorf("host %s does not answer: %w", node, err)
 }
 
+// serveOverview answers a client with the overview of the whole site, and another host with this
+// host's share.
 func (s *Server) serveOverview(w http.ResponseWriter, r *http.Request) {
 	own := s.makeShare()
 	if isFromNode(r) {
@@ -126,7 +140,8 @@ func (s *Server) recallCluster() api.Cluster {
 	return c
 }
 
-// listOtherNodes names the nodes that the witness knows, and those that this node has links to.
+// listOtherNodes returns the names of the other hosts: those that the witness knows, those to which
+// this host has links, and those of its VMs.
 func listOtherNodes(own *api.Overview, cluster *api.Cluster) []string {
 	names := map[string]bool{}
 	for _, n := range cluster.Nodes {
@@ -146,7 +161,8 @@ func listOtherNodes(own *api.Overview, cluster *api.Cluster) []string {
 	return slices.Sorted(maps.Keys(names))
 }
 
-// fetchShare returns a share with exactly one host, which has a problem if the node did not answer.
+// fetchShare asks another host for its share. The result always has exactly one entry in Hosts,
+// whose Problem is set if the host did not answer.
 func (s *Server) fetchShare(ctx context.Context, node string) (share api.Overview) {
 	code, err := s.askNode(ctx, node, "/v1/overview", nil, &share)
 	if err == nil && (code != http.StatusOK || len(share.Hosts) != 1 || share.Hosts[0].Name != node) {

@@ -16,7 +16,10 @@ import (
 	"colod/internal/site/witnessaddr"
 )
 
-// makeShare is the overview of this node alone.
+// This file collects what this host contributes to the overview (overview.go): its share, and the
+// details of one VM for the web page.
+
+// makeShare returns the overview of this host alone.
 func (s *Server) makeShare() api.Overview {
 	st := s.node.Status()
 	o := s.shareStatus(&st)
@@ -41,6 +44,8 @@ func (s *Server) makeShare() api.Overview {
 	return o
 }
 
+// listStorage returns the size and free space of the file systems that hold state_dir and the
+// images.
 func (s *Server) listStorage() (all []api.FileSystem) {
 	var pairs []*config.Pair
 	for _, d := range s.node.Drivers() {
@@ -52,6 +57,8 @@ func (s *Server) listStorage() (all []api.FileSystem) {
 	return all
 }
 
+// describeMachine returns a VM's hosts and virtual hardware. The memory and processors of a running
+// QEMU take precedence over the configured ones.
 func (s *Server) describeMachine(d *driver.Driver, st *api.PairStatus) *api.GuestMachine {
 	cfg := d.Config()
 	m := &api.GuestMachine{Memory: uint64(cfg.VM.Memory), SMP: cfg.VM.SMP}
@@ -64,7 +71,8 @@ func (s *Server) describeMachine(d *driver.Driver, st *api.PairStatus) *api.Gues
 	for _, disk := range cfg.Disks {
 		m.Disks = append(m.Disks, api.MachineDisk{Path: disk.Path, Size: int64(disk.Size), Kind: disk.Kind})
 	}
-	// The proxy learns an address only from ARP or a neighbour advertisement, and only during protection.
+	// The guest agent is asked too, because the proxy learns an address only from ARP or a
+	// neighbour advertisement, and only while the VM is protected.
 	reported := s.listAgentIPs(d)
 	for i, n := range cfg.Cards() {
 		card := api.MachineCard{MAC: n.HardwareAddr().String(), Bridge: n.Bridge}
@@ -78,6 +86,7 @@ func (s *Server) describeMachine(d *driver.Driver, st *api.PairStatus) *api.Gues
 	return m
 }
 
+// listLearnedIPs returns the IP addresses that the proxy has seen on one of a VM's cards.
 func (s *Server) listLearnedIPs(name string, card int) []netip.Addr {
 	snap := s.LastSnapshot()
 	for i := 0; snap != nil && i < len(snap.Pairs); i++ {
@@ -92,10 +101,11 @@ func (s *Server) listLearnedIPs(name string, card int) []netip.Addr {
 	return nil
 }
 
-// agentAge is how long the addresses count that a guest's agent has reported.
+// agentAge is how long the addresses from a guest agent are cached.
 const agentAge = time.Minute
 
-// listAgentIPs returns the guest's IP addresses by MAC address; none without an agent.
+// listAgentIPs returns a VM's IP addresses by MAC address, as its guest agent reports them, or nil
+// without an agent. It never waits for the agent.
 func (s *Server) listAgentIPs(d *driver.Driver) map[string][]netip.Addr {
 	agent := d.Agent()
 	if agent == nil {
@@ -124,10 +134,12 @@ func listSettings(p *config.Pair) map[string]string {
 	return values
 }
 
-// detailReports is how many reports the details have.
+// detailReports is how many of the latest divergence reports a VM's details include.
 const detailReports = 50
 
-// serveOptionalDetails lets the page ask all hosts that a VM has met. A spare may not have the VM.
+// serveOptionalDetails is serveDetails, but with optional=true it answers with empty details if
+// this host does not have the VM. So the page can ask every host that a VM has used, although a
+// spare may have forgotten the VM.
 func (s *Server) serveOptionalDetails(w http.ResponseWriter, q *http.Request) {
 	if _, has := s.node.PairStatus(q.PathValue("name")); !has && q.URL.Query().Get("optional") == "true" {
 		reply(w, http.StatusOK, api.GuestDetails{Node: s.cfg.Node, Causes: map[string]uint64{}})
@@ -136,6 +148,9 @@ func (s *Server) serveOptionalDetails(w http.ResponseWriter, q *http.Request) {
 	s.ofPair(s.serveDetails)(w, q)
 }
 
+// serveDetails answers with a VM's settings, latest divergence reports and snapshots. The reports
+// lack the bytes of the VM's output. A host that has no part in the VM does not get the clients'
+// requests either.
 func (s *Server) serveDetails(w http.ResponseWriter, q *http.Request, d *driver.Driver) {
 	from, passed := q.Context().Value(fromNode{}).(string)
 	isStranger := passed && !d.HasPart(from)

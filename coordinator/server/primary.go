@@ -20,19 +20,25 @@ import (
 	"colod/internal/site/hostapi"
 )
 
-// What only the node of a guest's primary can answer is passed on to it, over a connection of class api between the nodes. The
-// node that was asked has decided who may ask, and says who it is.
+// Some requests can be answered only by the host of a VM's primary, such as those for its console.
+// This file passes them on to that host, over a connection of class api between the hosts. The host
+// that was asked has already authorised the caller, and names the caller in a header.
+//
+// The second half of the file is the receiving side: the HTTP server for requests from other hosts.
 
-// PassedOn are the kinds of requests that this colod answers for other nodes.
+// PassedOn are the kinds of requests that this colod answers for other hosts. Each host announces
+// its list (registry.Node.Answers), so that the others can tell what an earlier release lacks.
 var PassedOn = []string{"console", "screen", "backup", "disks", "verify", "snapshots", "restore", overview, movesWitness, AnswersSite, description, keepsTurns, hostapi.Offer, relays}
 
-// headerCaller names the caller to the other node.
+// headerCaller names the original caller to the other host, for its audit log.
 const headerCaller = "Colod-Caller"
 
-// fromNode is the context's key for the name of the node that passes a request on.
+// fromNode is the context's key for the name of the host that has sent a request. A client's
+// request has no such value.
 type fromNode struct{}
 
-// primaryRoutes are the routes that the primary's node answers.
+// primaryRoutes registers the routes that may be passed on, most of them to the primary's host.
+// They are served both to clients and to other hosts.
 func (s *Server) primaryRoutes(register func(pattern string, h func(http.ResponseWriter, *http.Request))) {
 	register("GET /v1/pairs/{name}/console", s.atPrimary("console", s.console))
 	register("GET /v1/pairs/{name}/screen", s.atPrimary("screen", s.screen))
@@ -49,7 +55,9 @@ func (s *Server) primaryRoutes(register func(pattern string, h func(http.Respons
 	register("POST /v1/pairs/{name}/disks/repair", s.inTurn(s.atPrimary("verify", s.repairDisks)))
 }
 
-// atPrimary answers a request for something of a guest where its primary runs.
+// atPrimary returns a handler that calls here if the VM's primary is on this host, and otherwise
+// passes the request on to the primary's host. what is the kind of request in PassedOn that this
+// needs. A request is passed on only once.
 func (s *Server) atPrimary(what string, here func(http.ResponseWriter, *http.Request, *driver.Driver)) http.HandlerFunc {
 	return s.ofPair(func(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 		rec := d.LastRecord()
@@ -83,7 +91,7 @@ func (s *Server) preferPrimary(here http.HandlerFunc) http.HandlerFunc {
 	})
 }
 
-// toNode carries requests to another node.
+// toNode returns a transport that sends each request to the named host, whatever host its URL has.
 func (s *Server) toNode(name string) http.RoundTripper {
 	return &http.Transport{
 		DisableKeepAlives: true, DisableCompression: true,
@@ -91,7 +99,7 @@ func (s *Server) toNode(name string) http.RoundTripper {
 	}
 }
 
-// whileConnected returns when a node cannot be reached, when isRight says no, or with ctx.
+// whileConnected blocks until the host is no longer connected, isRight returns false, or ctx ends.
 func (s *Server) whileConnected(ctx context.Context, node string, isRight func() bool) {
 	t := time.NewTicker(lookEvery)
 	defer t.Stop()
@@ -104,10 +112,12 @@ func (s *Server) whileConnected(ctx context.Context, node string, isRight func()
 	}
 }
 
-// lookEvery is how often it is checked that a request was passed on to the right node.
+// lookEvery is how often a waiting request checks its condition, such as that the host to which it
+// was passed on still has the primary.
 const lookEvery = 100 * time.Millisecond
 
-// passOn has another node answer, for as long as the guest's primary is there.
+// passOn forwards a request to the primary's host, and ends it if the primary moves. It refuses the
+// request if that host is not connected, or its release lacks this kind of request.
 func (s *Server) passOn(w http.ResponseWriter, r *http.Request, d *driver.Driver, to, what string) {
 	peer := s.node.Peer(to)
 	if peer == nil {
@@ -121,8 +131,10 @@ func (s *Server) passOn(w http.ResponseWriter, r *http.Request, d *driver.Driver
 	end := func() {}
 	defer func() { end() }()
 	s.forward(w, r, to, func() bool { return d.LastRecord().Speaker == to }, func(a *http.Response) error {
-		if a.StatusCode == http.StatusSwitchingProtocols && what != "backup" { // which has one entry, not one for each reader
-			end = s.attended(r, d, what)
+		// A console or a screen is audited on this host too. A backup has one entry in the audit
+		// log, and not one for each reader.
+		if a.StatusCode == http.StatusSwitchingProtocols && what != "backup" {
+			end = s.auditSession(r, d, what)
 		}
 		return nil
 	}, func(err error) string {
@@ -133,7 +145,9 @@ func (s *Server) passOn(w http.ResponseWriter, r *http.Request, d *driver.Driver
 	})
 }
 
-// forward has another node answer, while it is connected and isRight holds. answered may be nil.
+// forward proxies a request to another host, without the caller's credentials. It ends the request
+// when that host is lost, or isRight returns false. answered, which may be nil, sees the response
+// first. explain words the error for the client if forwarding fails.
 func (s *Server) forward(w http.ResponseWriter, r *http.Request, to string, isRight func() bool, answered func(*http.Response) error, explain func(error) string) {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
@@ -160,7 +174,8 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, to string, isRi
 	p.ServeHTTP(bounded{w, ctx}, r.WithContext(ctx))
 }
 
-// bounded ends a connection that was taken from an answer with ctx, also when the caller does not close its end.
+// bounded is a ResponseWriter whose hijacked connection is closed when ctx ends, even if the client
+// keeps its end open.
 type bounded struct {
 	http.ResponseWriter
 	ctx context.Context
@@ -176,7 +191,7 @@ func (b bounded) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	return conn, buf, err
 }
 
-// debugLog takes what net/http complains of.
+// debugLog writes the error messages of net/http into the debug log.
 type debugLog struct{ log zerolog.Logger }
 
 func (l debugLog) Write(b []byte) (int, error) {
@@ -184,20 +199,22 @@ func (l debugLog) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// nodes serves the requests that other nodes pass on.
-type nodes struct {
+// hostServer is the HTTP server for requests from other hosts. It has no port of its own, but gets its
+// connections from AnswerNode.
+type hostServer struct {
 	http  *http.Server
 	conns chan net.Conn
 	ended chan struct{}
 }
 
-// nodeConn is a connection with another node.
+// nodeConn is a connection from another host, with that host's name.
 type nodeConn struct {
 	net.Conn
 	node string
 }
 
-func (s *Server) newNodes() *nodes {
+// newHostServer returns the server for other hosts. They can reach only the routes that are listed here.
+func (s *Server) newHostServer() *hostServer {
 	mux := new(routes)
 	s.primaryRoutes(mux.HandleFunc)
 	mux.HandleFunc("POST /v1/pairs/{name}/backup/outcome", s.ofPair(s.noteOtherBackup))
@@ -215,7 +232,7 @@ func (s *Server) newNodes() *nodes {
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusNotFound, fmt.Sprintf("%s %s is not forwarded between hosts", r.Method, r.URL.Path))
 	})
-	n := &nodes{conns: make(chan net.Conn), ended: make(chan struct{})}
+	n := &hostServer{conns: make(chan net.Conn), ended: make(chan struct{})}
 	n.http = &http.Server{
 		ReadHeaderTimeout: 10 * time.Second, MaxHeaderBytes: 64 << 10, ErrorLog: stdlog.New(debugLog{s.log}, "", 0),
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
@@ -229,7 +246,8 @@ func (s *Server) newNodes() *nodes {
 	return n
 }
 
-// serveCD gives a CD image of a guest to another of its nodes.
+// serveCD sends one of a VM's CD images to another host of that VM. The image may also be one that
+// the VM gets at its next start.
 func (s *Server) serveCD(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 	if from, _ := r.Context().Value(fromNode{}).(string); !d.HasPart(from) {
 		refuse(w, http.StatusForbidden, fmt.Sprintf("host %s is not a host of VM %s", from, d.Name()))
@@ -243,17 +261,19 @@ func (s *Server) serveCD(w http.ResponseWriter, r *http.Request, d *driver.Drive
 	carry.ServeCD(w, r, d.Config())
 }
 
-// AnswerNode takes a connection on which another node passes requests on.
+// AnswerNode takes a connection that another host has opened, and serves that host's requests on
+// it.
 func (s *Server) AnswerNode(conn net.Conn, node string) {
 	select {
-	case s.nodes.conns <- nodeConn{conn, node}:
-	case <-s.nodes.ended:
+	case s.forHosts.conns <- nodeConn{conn, node}:
+	case <-s.forHosts.ended:
 		conn.Close()
 	}
 }
 
-// Accept, Close and Addr make it a net.Listener.
-func (n *nodes) Accept() (net.Conn, error) {
+// Accept returns the next connection from AnswerNode. With Close and Addr, it implements
+// net.Listener.
+func (n *hostServer) Accept() (net.Conn, error) {
 	select {
 	case c := <-n.conns:
 		return c, nil
@@ -262,17 +282,17 @@ func (n *nodes) Accept() (net.Conn, error) {
 	}
 }
 
-func (n *nodes) Close() error   { return nil }
-func (n *nodes) Addr() net.Addr { return &net.UnixAddr{Name: "nodes", Net: "unix"} }
+func (n *hostServer) Close() error   { return nil }
+func (n *hostServer) Addr() net.Addr { return &net.UnixAddr{Name: "nodes", Net: "unix"} }
 
-func (n *nodes) serve() error {
+func (n *hostServer) serve() error {
 	if err := n.http.Serve(n); !errors.Is(err, http.ErrServerClosed) && !errors.Is(err, net.ErrClosed) {
 		return err
 	}
 	return nil
 }
 
-func (n *nodes) close() error {
+func (n *hostServer) close() error {
 	close(n.ended)
 	return n.http.Close()
 }

@@ -16,10 +16,15 @@ import (
 	"colod/internal/wiretext"
 )
 
+// This file answers colod restart and colod reboot. The request is stored as a wish (package
+// restart), so that another host completes the restart if this one fails. The driver shuts the VM
+// down, and calls StartWished when the start is due. The request's handler only waits for that.
+
 // startWait is how long a request waits for the start of a VM that is off.
 const startWait = time.Minute
 
-// restart stores the wish on the primary's node, and then only watches: the VM's hosts complete it.
+// restart runs on the primary's host. It stores the wish, and waits while the VM's hosts complete
+// it. A VM that is off is simply started, unless the request is an orderly one (a reboot).
 func (s *Server) restart(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 	var req api.OpRequest
 	if err := body(r, &req); err != nil {
@@ -71,7 +76,8 @@ func checkShutdown(m *pair.Machine, name string, orderly bool) error {
 	return nil
 }
 
-// restartVM stores a wish, and waits for its outcome. killed says why the VM did not shut itself down.
+// restartVM stores the wish x, and polls until the restart has succeeded, failed or taken too long.
+// If the VM did not shut itself down and was powered off, killed says why.
 func (s *Server) restartVM(ctx context.Context, d *driver.Driver, x restart.Wish, who api.AuditWho) (killed string, err error) {
 	name, o := d.Name(), s.findOperations(d.Name())
 	st, _ := s.node.PairStatus(name)
@@ -88,7 +94,7 @@ func (s *Server) restartVM(ctx context.Context, d *driver.Driver, x restart.Wish
 		switch a, peer := o.attempt.Load(), s.node.Peer(record.Speaker); {
 		case s.ctx.Err() != nil || ctx.Err() != nil:
 			return "", errors.New("the wait has ended, but the restart continues; see colod status")
-		case a != earlier && a.isRunning():
+		case a != earlier && a.isRunning(): // this host is starting the VM: keep waiting
 		case p.Wish.Stage == restart.Cancelled, p.Phase == restart.None && record.Ended && driver.ReadWish(d) == p:
 			return "", errors.New("the VM was shut down on purpose meanwhile, and stays off")
 		case a != earlier && (a.err == nil || record.Speaker == s.cfg.Node):
@@ -98,7 +104,7 @@ func (s *Server) restartVM(ctx context.Context, d *driver.Driver, x restart.Wish
 			return a.killed, a.err
 		case peer != nil && !slices.Contains(peer.Answers, keepsTurns):
 			return "", fmt.Errorf("the VM has moved to host %s meanwhile. If it shuts down there, run colod start %s", record.Speaker, name)
-		case p.Phase == restart.None && !record.Ended: // another host has started it
+		case p.Phase == restart.None && !record.Ended: // another host has started the VM
 			return "", nil
 		case p.Phase == restart.Late:
 			return "", fmt.Errorf("the VM has not shut down within %s, and was not powered off. If it shuts down in the next %.0f minutes, colod starts it again. "+
@@ -113,7 +119,7 @@ func (s *Server) restartVM(ctx context.Context, d *driver.Driver, x restart.Wish
 
 // startAttempt is one start of a VM for a wish.
 type startAttempt struct {
-	killed string
+	killed string // why the VM was powered off before this start, or ""
 	done   chan struct{}
 	err    error // set before done is closed
 }
@@ -130,8 +136,9 @@ func (a *startAttempt) isRunning() bool {
 	}
 }
 
-// StartWished starts a VM with its pending settings, because its driver says that this is due. The
-// settings may replace that driver. So ctx ends only the wait, and the next driver joins the attempt.
+// StartWished starts a VM with its pending settings, when its driver finds that the start for a
+// wish is due. Applying the settings may replace that driver. So the end of ctx ends only the wait,
+// and the next driver's call joins the running attempt.
 func StartWished(ctx context.Context, s *Server, name string) error {
 	o, d := s.findOperations(name), s.node.Driver(name)
 	if d == nil {

@@ -15,11 +15,12 @@ import (
 	"colod/coordinator/registry"
 )
 
-// A host that does not have a VM relays each request about it to a host that does. That host
-// refuses it unless the asker has a part in the VM. Otherwise it answers as if it had been asked
-// itself, so it may still pass the request on to the primary's.
+// A host that does not have a VM relays each request about it to a host that does. The receiving
+// host refuses the request unless the relaying host has a part in the VM (Driver.HasPart): the VM
+// lists it, or it has or is getting a copy. Otherwise the receiver treats the request like a
+// client's, so it may still pass it on to the primary's host (primary.go).
 
-// relays is announced by a host that answers below relayPrefix.
+// relays is announced (see PassedOn) by a host that serves the routes below relayPrefix.
 const relays = "relay"
 
 const (
@@ -36,13 +37,14 @@ func findRelay(r *http.Request) string {
 	return host
 }
 
-// refuseStranger answers a host that has no part in a VM.
+// refuseStranger refuses the request of a host that has no part in a VM.
 func (s *Server) refuseStranger(w http.ResponseWriter, host string, d *driver.Driver) {
 	refuse(w, http.StatusForbidden, fmt.Sprintf("host %s is not a host of VM %s: run the command on host %s, or first run colod host add %[1]s",
 		host, d.Name(), s.cfg.Node))
 }
 
-// addRelay makes the handler of a route about a VM work on a host without that VM.
+// addRelay wraps the handler of a route about a VM, so that the request is relayed if this host
+// does not have that VM. It returns the handlers of other routes unchanged.
 func (s *Server) addRelay(pattern string, here http.HandlerFunc) http.HandlerFunc {
 	if _, path, _ := strings.Cut(pattern, " "); !strings.HasPrefix(path, vmPattern) || pattern == noteRoute {
 		return here
@@ -64,6 +66,7 @@ func (s *Server) addRelay(pattern string, here http.HandlerFunc) http.HandlerFun
 	}
 }
 
+// hasVM reports whether this host has an entry of the VM, with or without a driver.
 func (s *Server) hasVM(name string) bool {
 	if s.node.Driver(name) != nil {
 		return true
@@ -72,15 +75,17 @@ func (s *Server) hasVM(name string) bool {
 	return isIdle
 }
 
-// findHostFor returns the host that can carry out an operation, if this host has the VM's entry but
-// other hosts run it. Otherwise it returns "": the pair machine passes the other operations on.
+// findHostFor returns the host to which a checkpoint or a failover must be relayed, if this host
+// has the VM's entry but only other hosts run it. Otherwise it returns "". The pair machine itself
+// passes the other operations on.
 func (s *Server) findHostFor(r *http.Request, op pair.Op) string {
 	record, isElsewhere := s.findRecordOfOthers(r)
 	switch {
 	case !isElsewhere:
 		return ""
 	case op == pair.OpFailover && record.Standby != "" && !s.node.Connected(record.Speaker):
-		return record.Standby // in maintenance, it waits for this order
+		// In maintenance, the secondary does not take over until it gets this request.
+		return record.Standby
 	case op == pair.OpCheckpoint, op == pair.OpFailover:
 		return record.Speaker
 	}
@@ -95,9 +100,11 @@ func (s *Server) findRecordOfOthers(r *http.Request) (arbiter.Record, bool) {
 		return arbiter.Record{}, false
 	}
 	record := d.LastRecord()
-	return record, record.Exists() && !record.Ended && record.Standby != s.cfg.Node && record.Speaker != s.cfg.Node
+	runsElsewhere := record.Exists() && !record.Ended && record.Standby != s.cfg.Node && record.Speaker != s.cfg.Node
+	return record, runsElsewhere
 }
 
+// relay forwards a request to the same path below relayPrefix on another host.
 func (s *Server) relay(w http.ResponseWriter, r *http.Request, host string) {
 	name := r.PathValue("name")
 	if peer := s.node.Peer(host); peer != nil && !slices.Contains(peer.Answers, relays) {
@@ -111,7 +118,9 @@ func (s *Server) relay(w http.ResponseWriter, r *http.Request, host string) {
 	})
 }
 
-// serveRelayed answers a request that another host has relayed.
+// serveRelayed answers a request that another host has relayed, with the routes for clients. It
+// clears fromNode so that the request can still be passed on, and sets relayedBy so that it is not
+// relayed again.
 func (s *Server) serveRelayed(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 	from, _ := r.Context().Value(fromNode{}).(string)
 	if !d.HasPart(from) {
@@ -155,8 +164,9 @@ func collectShares(hosts []string, get func(host string) api.Overview) []api.Ove
 	return shares
 }
 
-// chooseHost prefers the host that runs a VM or ran it last, and then one that the VM lists. A spare
-// may be about to forget it.
+// chooseHost returns a host whose share has the VM, or "". It prefers the host that runs the VM or
+// ran it last, and then a host that the VM lists. A spare comes last, because it may be about to
+// forget the VM.
 func chooseHost(shares []api.Overview, name string) (best string) {
 	bestRank := -1
 	for _, share := range shares {
@@ -179,7 +189,7 @@ func chooseHost(shares []api.Overview, name string) (best string) {
 	return best
 }
 
-// isOnLostHost reports whether the witness knows a VM of a host that is not connected.
+// isOnLostHost reports whether the witness lists the VM on a host that is not connected.
 func (s *Server) isOnLostHost(name string) bool {
 	isLost := func(v registry.View) bool { return v.Node != s.cfg.Node && !s.node.Connected(v.Node) }
 	return slices.ContainsFunc(s.recallCluster().Pairs, func(p registry.Pair) bool {

@@ -18,22 +18,22 @@ import (
 // remoteEvery is the time between two attempts to serve the API over TLS.
 const remoteEvery = 2 * time.Second
 
-// remote is the API over TLS. Guests do without it, so nothing that is wrong with its files or its address keeps colod from running: it is
-// tried again until it works.
+// remote is the API over TLS. VMs do not need it, so a problem with its files or its address does
+// not keep colod from running. serve retries until it works.
 type remote struct {
 	sup   *supervise.Supervisor
 	moved chan struct{} // wakes serve
 
 	mu       sync.Mutex
 	opt      web.Options // without Listen, the API is served on the socket only
-	web      *web.Server // nil: err says why
+	web      *web.Server // nil while it does not listen; err has the reason of a failure
 	err      error
-	left     []*web.Server // at earlier addresses, to be closed
+	left     []*web.Server // servers at earlier addresses, which are yet to be closed
 	endCheck func()        // nil while nothing is supervised
 	closed   bool
 }
 
-// openRemote takes the configured address, if there is one.
+// openRemote returns the API over TLS, and tries to bind the configured address, if there is one.
 func (s *Server) openRemote(handler http.Handler) *remote {
 	a := s.cfg.API
 	r := &remote{sup: s.sup, moved: make(chan struct{}, 1), opt: web.Options{
@@ -45,8 +45,10 @@ func (s *Server) openRemote(handler http.Handler) *remote {
 	return r
 }
 
-// SetListen starts, moves or, with "", ends the API over TLS. It returns at once, so that a request to the old address can ask for it;
-// answers under way there get a second. The supervised part "api" tells whether the new address could be taken.
+// SetListen starts the API over TLS, moves it to another address, or ends it if listen is "". It
+// returns at once, so that a request to the old address can call it. Responses that are under way
+// there get one second to finish. The supervised part "api" shows whether the new address could be
+// bound.
 func (s *Server) SetListen(listen string) {
 	if s.remote != nil {
 		s.remote.move(listen)
@@ -74,6 +76,7 @@ func (r *remote) describeURL(cfg *config.Config) string {
 	return (&url.URL{Scheme: "https", Host: net.JoinHostPort(name, port), Path: "/"}).String()
 }
 
+// move notes the new address, and wakes serve, which closes the old server and starts the new one.
 func (r *remote) move(listen string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -97,11 +100,12 @@ func (r *remote) move(listen string) {
 	}
 }
 
-// listen takes the address, and returns nil if there is none or it cannot be taken.
+// listen binds the address unless that is done already, and returns its server. It returns nil if
+// no address is configured, or if it cannot be bound now.
 func (r *remote) listen() *web.Server {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	// An earlier address comes off first: it may have the same port.
+	// The server at an earlier address must be closed first, because it may have the same port.
 	if r.web == nil && r.opt.Listen != "" && len(r.left) == 0 && !r.closed {
 		first := r.err == nil
 		if r.web, r.err = web.Listen(r.opt); r.err != nil && first {
@@ -129,7 +133,7 @@ func (r *remote) serve(ctx context.Context) {
 	}
 }
 
-// check says why people and programs on other hosts are not answered.
+// check returns why the API over TLS does not work, or nil. The supervisor calls it.
 func (r *remote) check(context.Context) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -143,7 +147,8 @@ func (r *remote) check(context.Context) error {
 	return nil
 }
 
-// closeLeft holds no lock while it waits for answers: one of them may call SetListen.
+// closeLeft closes the servers at earlier addresses. It holds no lock while it waits for their
+// handlers, because one of them may call SetListen.
 func (r *remote) closeLeft() {
 	r.mu.Lock()
 	left := r.left

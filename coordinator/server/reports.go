@@ -15,7 +15,7 @@ import (
 	"colod/internal/util/usertext"
 )
 
-// reports streams a pair's reports, one JSON object a line, oldest first.
+// reports streams a VM's divergence reports, one JSON object per line, oldest first.
 func (s *Server) reports(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 	f, err := reportFilter(r)
 	if err != nil {
@@ -69,7 +69,8 @@ const (
 	maxRecording     = time.Hour
 )
 
-// record streams a recording of what the pair's comparison is told and says.
+// record answers colod record. It streams a recording of the input and the decisions of a VM's
+// output comparison.
 func (s *Server) record(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 	var req struct {
 		For  string `json:"for"`

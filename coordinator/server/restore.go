@@ -16,13 +16,17 @@ import (
 	"colod/qmp/disk"
 )
 
-// backupMachine changes nothing. It is no GET because the role read must not get UEFI variables.
+// backupMachine answers with what a backup contains besides the disks: the VM's description and its
+// UEFI variables. It changes nothing, but its route is a POST, because the role read may use every
+// GET and must not get these variables.
 func (s *Server) backupMachine(w http.ResponseWriter, r *http.Request, _ *driver.Driver) {
 	s.onPair(w, r, &struct{}{}, func(_ context.Context, d *driver.Driver) (any, error) {
 		return d.Backups().Machine(r.PathValue("id"))
 	})
 }
 
+// checkRestore checks whether a backup's disks could be restored into the VM, if the request lists
+// any. It answers with a description of the VM as it is now.
 func (s *Server) checkRestore(w http.ResponseWriter, r *http.Request, _ *driver.Driver) {
 	var req api.RestoreRequest
 	s.onPair(w, r, &req, func(_ context.Context, d *driver.Driver) (any, error) {
@@ -48,21 +52,23 @@ func hasNoImages(d *driver.Driver) bool {
 	})
 }
 
-// restore reads a line of JSON, and behind it the content of the disks.
+// restore replaces the content of a VM's disks with a backup's. The request's body is a line of
+// JSON, followed by that content.
 func (s *Server) restore(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 	req, content, err := readRestore(r.Body)
 	if err != nil {
 		refuse(w, http.StatusBadRequest, err.Error())
 		return
 	}
-	long(s, w, r, api.AuditEntry{Pair: d.Name(), What: "restore", Args: map[string]any{"backup": req.Time}}, snapshotAnswer,
+	streamProgress(s, w, r, api.AuditEntry{Pair: d.Name(), What: "restore", Args: map[string]any{"backup": req.Time}}, snapshotAnswer,
 		func(ctx context.Context, tell func(api.SnapshotProgress)) (*api.Snapshot, error) {
-			// A read of the body does not end with ctx by itself.
+			// The end of ctx does not interrupt a read of the body, but a deadline does.
 			defer context.AfterFunc(ctx, func() { _ = http.NewResponseController(w).SetReadDeadline(time.Now()) })()
 			return d.Disks().RestoreBackup(ctx, req, content, tell)
 		})
 }
 
+// readRestore splits the body of a restore into its line of JSON and the content of the disks.
 func readRestore(body io.Reader) (req api.RestoreRequest, content io.Reader, err error) {
 	dec := json.NewDecoder(io.LimitReader(body, 2*api.MaxVariables))
 	dec.DisallowUnknownFields()

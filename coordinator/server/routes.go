@@ -23,7 +23,8 @@ import (
 	"colod/internal/wiretext"
 )
 
-// Routes are all routes of the API; docs/reference/openapi.yaml describes them.
+// Routes returns the routes that the socket and the API over TLS serve. docs/reference/openapi.yaml
+// describes them. newHostServer has the routes for other hosts.
 func (s *Server) Routes() *routes {
 	mux := &routes{wrap: s.addRelay}
 	for _, op := range pair.Ops {
@@ -75,7 +76,7 @@ func (s *Server) Routes() *routes {
 	return mux
 }
 
-// routes is a mux that knows its patterns, for the check of the API's description.
+// routes is a mux that remembers its patterns, so that a test can compare them with openapi.yaml.
 type routes struct {
 	http.ServeMux
 	Patterns []string
@@ -94,13 +95,15 @@ func (m *routes) HandleFunc(pattern string, h func(http.ResponseWriter, *http.Re
 // refuse answers with an error.
 func refuse(w http.ResponseWriter, code int, text string) { reply(w, code, api.Error{Error: text}) }
 
+// reply answers with v as JSON.
 func reply(w http.ResponseWriter, code int, v any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
 	_ = json.NewEncoder(w).Encode(v) // a client that went away needs no answer
 }
 
-// ofPair answers a request about one pair of this node.
+// ofPair returns a handler that calls here with the driver of the VM in the request's path. It
+// refuses the request if this host has no such driver.
 func (s *Server) ofPair(here func(http.ResponseWriter, *http.Request, *driver.Driver)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if d := s.node.Driver(r.PathValue("name")); d != nil {
@@ -111,15 +114,16 @@ func (s *Server) ofPair(here func(http.ResponseWriter, *http.Request, *driver.Dr
 	}
 }
 
+// noPair refuses a request about a VM for which this host has no driver.
 func (s *Server) noPair(w http.ResponseWriter, r *http.Request) {
-	if st, ok := s.node.PairStatus(r.PathValue("name")); ok { // it has no driver
+	if st, ok := s.node.PairStatus(r.PathValue("name")); ok { // the VM is known, but not served
 		refuse(w, http.StatusConflict, st.Reason)
 		return
 	}
 	refuse(w, http.StatusNotFound, fmt.Sprintf("host %s has no VM %q; it has %s", s.cfg.Node, r.PathValue("name"), termsafe.List(s.node.PairNames())))
 }
 
-// body reads a request's JSON strictly; none at all is as good as {}.
+// body decodes a request's JSON into v, and refuses unknown fields. An empty body counts as {}.
 func body(r *http.Request, v any) error {
 	b, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, api.MaxBody))
 	if err != nil {
@@ -134,9 +138,11 @@ func body(r *http.Request, v any) error {
 	return nil
 }
 
+// callerKey is the context's key for the api.AuditWho of a request from the socket or from another
+// host.
 type callerKey struct{}
 
-// callerContext keeps who is at the other end of the socket.
+// callerContext notes in a connection's context which process is at the other end of the socket.
 func callerContext(ctx context.Context, c net.Conn) context.Context {
 	if sc, ok := c.(syscall.Conn); ok {
 		return context.WithValue(ctx, callerKey{}, audit.AtSocket(sc))
@@ -144,8 +150,8 @@ func callerContext(ctx context.Context, c net.Conn) context.Context {
 	return ctx
 }
 
-// caller is who made the request: the process at the unix socket, or the
-// certificate or token of the API over TLS.
+// caller returns who made the request: the process at the unix socket, the caller that another host
+// has named, or the certificate or token of the API over TLS.
 func caller(r *http.Request) api.AuditWho {
 	if who, ok := r.Context().Value(callerKey{}).(api.AuditWho); ok {
 		return who

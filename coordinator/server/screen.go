@@ -13,8 +13,8 @@ import (
 	"colod/coordinator/rfb"
 )
 
-// screen serves a guest's screen and keyboard on an upgraded connection: VNC's bytes as they are for programs, in a WebSocket
-// for the page.
+// screen serves a VM's screen and keyboard by VNC, on an upgraded connection. Programs get VNC's
+// bytes directly, and the web page gets them inside a WebSocket.
 func (s *Server) screen(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 	protocol := strings.ToLower(r.Header.Get("Upgrade"))
 	if protocol != api.ScreenProtocol && protocol != "websocket" {
@@ -40,11 +40,12 @@ func (s *Server) screen(w http.ResponseWriter, r *http.Request, d *driver.Driver
 	ctx, cancel := context.WithCancel(s.ctx)
 	defer cancel()
 	go func() { screen.Wait(ctx); cancel() }()
-	defer s.attended(r, d, "screen")()
+	defer s.auditSession(r, d, "screen")()
 	join(ctx, viewer, screen, d.Console.Typed)
 }
 
-// join connects a viewer with a screen until one of them ends, or ctx. typed is called when the guest was used.
+// join copies between a viewer and a screen until one of them ends, or ctx does. It calls typed
+// whenever the viewer has sent input to the VM.
 func join(ctx context.Context, viewer, screen io.ReadWriteCloser, typed func()) {
 	hangUp := func() {
 		screen.Close()
@@ -62,7 +63,8 @@ func join(ctx context.Context, viewer, screen io.ReadWriteCloser, typed func()) 
 	<-ended
 }
 
-// watched passes on what a viewer sends, and tells when that uses the guest.
+// watched is a writer that passes a viewer's bytes on to the screen, and calls typed when they
+// contain input for the VM.
 type watched struct {
 	io.Writer
 	viewer rfb.Viewer

@@ -1,4 +1,14 @@
-// Package server shows a node to people and programs: the API on a unix socket and over TLS, events, metrics and the page.
+// Package server is the daemon's HTTP API, with its events, its metrics and the web page. The
+// command line uses it on a unix socket (socket.go), and browsers and remote programs over TLS
+// (remote.go). routes.go lists the routes. Most handlers check the request, call the VM's driver,
+// and write the outcome into the audit log.
+//
+// A request may be made on any host, so hosts also serve each other, with a shorter list of routes
+// (newHostServer). A request gets to another host in one of three ways. If only the primary's host
+// can answer, it is passed on to that host (primary.go). If this host does not have the VM, it is
+// relayed to a host that has (relay.go). If its path names a host, it goes there (hosts.go).
+//
+// In names and routes, a node is a host, a pair or a guest is a VM, and the speaker is the primary.
 package server
 
 import (
@@ -26,7 +36,7 @@ import (
 	"colod/internal/site/health/alerts"
 )
 
-// servedNode is the node that a server shows, and asks for what people want.
+// servedNode is what the server needs from the rest of the daemon. coordinator.Node provides it.
 type servedNode interface {
 	witnessNode
 	siteNode
@@ -41,23 +51,25 @@ type servedNode interface {
 	Connected(node string) bool
 	IsCutOff(node string) bool
 	Registry() registry.Registry
-	// ArbiterCertificates are the ends of the certificates that the arbiter's members show, by their addresses.
+	// ArbiterCertificates returns when the certificate of each member of the witness expires, by
+	// the member's address.
 	ArbiterCertificates() map[string]time.Time
-	// Peer is what a connected node has said of itself; nil if it is not connected, or has said nothing yet.
+	// Peer returns what a connected host has announced about itself. It is nil if the host is not
+	// connected, or has announced nothing yet.
 	Peer(node string) *registry.Node
-	// DialAPI makes a connection to another node on which it answers requests that are passed on.
+	// DialAPI opens a connection to the API that another host serves for hosts.
 	DialAPI(ctx context.Context, node string) (net.Conn, error)
 	TestNotify(context.Context) ([]api.NotifyTry, error)
 	Reload(by string) (api.ReloadAnswer, error)
 	Trial() *trial.Node
 }
 
-// Options are what a server is made of.
+// Options are the parts of the daemon that a server uses.
 type Options struct {
 	Node        servedNode
 	Config      *config.Config
 	Version     string
-	Program     string    // colod's own file; "": the server runs no commands
+	Program     string    // colod's executable; if it is "", the server runs no commands
 	Since       time.Time // start of this colod
 	Identity    *certs.Identity
 	Audit       *audit.Log
@@ -65,8 +77,9 @@ type Options struct {
 	Log         zerolog.Logger
 }
 
-// Server is what people and programs see of a node: the API on a unix socket and, if configured, over TLS; events and
-// records of checkpoints, which it keeps; metrics, rates of the last minutes, and the page.
+// Server serves one host's API on a unix socket and, if configured, over TLS. It also stores the
+// host's events and the records of checkpoints, and samples the metrics for the charts of the last
+// minutes.
 type Server struct {
 	node    servedNode
 	cfg     *config.Config
@@ -79,24 +92,24 @@ type Server struct {
 	log     zerolog.Logger
 
 	hub    *hub
-	kept   *history.Store[api.Event]
+	kept   *history.Store[api.Event] // the events on disk
 	ckpts  *ckptHistory
 	series *metrics.Series
 	latest atomic.Pointer[metrics.Snapshot]
-	trends atomic.Pointer[[]alerts.Finding] // that have lasted until the latest sample
+	trends atomic.Pointer[[]alerts.Finding] // lasting problems, as of the latest sample
 	cache  overviewCache
 
-	operations sync.Map   // of each VM, by its name
+	operations sync.Map   // a VM's name to its *operations
 	exporting  sync.Mutex // held while a report is exported
 
-	routes *routes // nil before Open
-	local  *socket
-	remote *remote // nil before Open
-	nodes  *nodes
+	routes   *routes // nil before Open
+	local    *socket
+	remote   *remote     // nil before Open
+	forHosts *hostServer // the API for other hosts
 
-	ctx     context.Context // ends before the servers do, for endless answers
+	ctx     context.Context // ends before the HTTP servers do, and so ends streaming responses
 	cancel  context.CancelFunc
-	quit    chan struct{} // ends the samples
+	quit    chan struct{} // is closed to end the sampling and copyLogs
 	wg      sync.WaitGroup
 	stopped sync.Once
 }
@@ -104,18 +117,20 @@ type Server struct {
 // sampleEvery is the time between two points of the series.
 const sampleEvery = time.Second
 
+// New returns a server that listens nowhere, and stores nothing on disk. The daemon uses [Open].
 func New(o Options) *Server {
 	s := &Server{
 		node: o.Node, cfg: o.Config, version: o.Version, program: o.Program, since: o.Since, id: o.Identity, audit: o.Audit, sup: o.Supervision, log: o.Log,
 		hub: newHub(), series: metrics.NewSeries(), quit: make(chan struct{}),
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	s.nodes = s.newNodes()
+	s.forHosts = s.newHostServer()
 	return s
 }
 
-// Open takes the API's socket and addresses, and opens what is kept. Nothing is answered before serve. What was opened is
-// closed by stop and close, also after an error.
+// Open returns a server that has bound the API's socket and address, and opened the stored events
+// and checkpoints. It answers no request before Serve. The caller must call Stop and Close, also
+// after an error.
 func Open(o Options) (*Server, error) {
 	s := New(o)
 	var err error
@@ -123,14 +138,14 @@ func Open(o Options) (*Server, error) {
 	if s.local, err = takeSocket(s.cfg.API.Socket, s.log); err != nil {
 		return s, err
 	}
-	// New events go on counting from the last.
+	// The IDs of new events continue after the highest stored one.
 	s.kept, err = history.Open[api.Event](filepath.Join(s.cfg.StateDir, "events"), history.Options{})
 	if err == nil {
 		err = s.kept.Read(func(e api.Event) bool { s.hub.last = max(s.hub.last, e.ID); return true })
 	}
-	if err != nil { // what only looks back keeps no guest from running
+	if err != nil { // a damaged history must not keep VMs from running
 		s.log.Error().Err(err).Msg("older events cannot be read, and new ones may not be kept")
-		s.hub.last = max(s.hub.last, uint64(time.Now().UnixMilli())) // above all that were given
+		s.hub.last = max(s.hub.last, uint64(time.Now().UnixMilli())) // above all earlier IDs
 	}
 	s.hub.keep = s.kept.Add
 	s.ckpts = openCkptHistory(s.cfg.StateDir, s.log)
@@ -140,10 +155,11 @@ func Open(o Options) (*Server, error) {
 	return s, nil
 }
 
-// Publish tells of a change of a pair's state.
+// Publish sends an event about a VM to the readers of events. It also stores the event, unless that
+// is routine, such as the beginning or end of a checkpoint.
 func (s *Server) Publish(e api.Event, routine bool) { s.hub.publish(e, routine) }
 
-// Serve begins to take samples and to answer.
+// Serve starts the goroutines that sample the metrics, copy console logs and answer requests.
 func (s *Server) Serve() {
 	s.wg.Go(func() {
 		t := time.NewTicker(sampleEvery)
@@ -170,7 +186,7 @@ func (s *Server) Serve() {
 	})
 	s.wg.Go(s.copyLogs)
 	s.wg.Go(func() {
-		if err := s.nodes.serve(); err != nil {
+		if err := s.forHosts.serve(); err != nil {
 			s.log.Error().Err(err).Msg("the API between hosts ended")
 		}
 	})
@@ -179,7 +195,8 @@ func (s *Server) Serve() {
 	}
 }
 
-// Stop ends what looks at the drivers; close, after their end, the rest.
+// Stop ends the API and everything else that uses the drivers. Events can still be published. Call
+// Close after the drivers have ended.
 func (s *Server) Stop() error {
 	var err error
 	s.stopped.Do(func() {
@@ -188,7 +205,7 @@ func (s *Server) Stop() error {
 		if s.local != nil {
 			err = s.local.close()
 		}
-		err = errors.Join(err, s.nodes.close())
+		err = errors.Join(err, s.forHosts.close())
 		s.wg.Wait()
 		if s.remote != nil {
 			s.remote.close()
@@ -198,6 +215,7 @@ func (s *Server) Stop() error {
 	return err
 }
 
+// Close closes the files of events and checkpoints.
 func (s *Server) Close() error {
 	return errors.Join(s.kept.Close(), s.ckpts.close())
 }

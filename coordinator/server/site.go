@@ -14,15 +14,19 @@ import (
 	"colod/coordinator/internal/settings"
 )
 
-// AnswersSite is what a node answers that shares the description of the site.
+// The site's description holds the settings that all hosts share (docs/dev/site.md). This file has
+// the routes by which clients read and change it, and both ends of its exchange between hosts.
+// Package roster makes the changes.
+
+// AnswersSite is announced (see PassedOn) by a host that shares the site's description.
 const AnswersSite = settings.Offer
 
-// siteNode is the node's part in the description of the site.
+// siteNode is what the server needs from the daemon for the site's description.
 type siteNode interface {
 	Site(context.Context) api.Site
 	ChangeSite(ctx context.Context, q *api.SiteChange, by string, atSocket bool) (*api.SiteAnswer, error)
 	ExchangeSite(settings.Exchange) (settings.Exchanged, error)
-	// PrepareStart gives a guest that does not run its pending settings, which may replace its driver.
+	// PrepareStart applies the pending settings of a VM that is off. That may replace its driver.
 	PrepareStart(ctx context.Context, pair, by string) error
 }
 
@@ -30,6 +34,7 @@ func (s *Server) site(w http.ResponseWriter, r *http.Request) {
 	reply(w, http.StatusOK, s.node.Site(r.Context()))
 }
 
+// changeSite changes settings, or adds or removes a VM or a host, as the request's fields say.
 func (s *Server) changeSite(w http.ResponseWriter, r *http.Request) {
 	var q api.SiteChange
 	if err := body(r, &q); err != nil {
@@ -40,7 +45,7 @@ func (s *Server) changeSite(w http.ResponseWriter, r *http.Request) {
 	_, atSocket := r.Context().Value(callerKey{}).(api.AuditWho)
 	var answer *api.SiteAnswer
 	err := s.audited(api.AuditEntry{Pair: q.Pair, What: "set", Who: who}, func(e *api.AuditEntry) (err error) {
-		// The request's values may be secrets.
+		// Only the keys are logged, because the request's values may be secrets.
 		e.Args = map[string]any{"keys": slices.Concat(slices.Sorted(maps.Keys(q.Set)), slices.Sorted(maps.Keys(q.Append)), q.Unset)}
 		if q.Remove {
 			e.What, e.Args = "remove", map[string]any{"images": q.Images}
@@ -69,7 +74,7 @@ func (s *Server) changeSite(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// exchangeSite answers another node.
+// exchangeSite answers the ExchangeSite of another host.
 func (s *Server) exchangeSite(w http.ResponseWriter, r *http.Request) {
 	var q settings.Exchange
 	if err := json.NewDecoder(io.LimitReader(r.Body, 2*settings.MaxSize)).Decode(&q); err != nil {
@@ -84,7 +89,7 @@ func (s *Server) exchangeSite(w http.ResponseWriter, r *http.Request) {
 	reply(w, http.StatusOK, answer)
 }
 
-// ExchangeSite gives another node the description of the site, and returns what that node has.
+// ExchangeSite sends the site's description to another host, and returns that host's answer.
 func (s *Server) ExchangeSite(ctx context.Context, node string, q settings.Exchange) (answer settings.Exchanged, err error) {
 	text, err := json.Marshal(q)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"colod/internal/util/sparse"
 )
 
-// snapshotRoutes are the routes of the snapshots of a guest's disks.
+// snapshotRoutes registers the routes for the snapshots of a VM's disks.
 func (s *Server) snapshotRoutes(register func(pattern string, h func(http.ResponseWriter, *http.Request))) {
 	const path = "/v1/pairs/{name}/snapshots"
 	register("GET "+path, s.atPrimary("snapshots", s.snapshots))
@@ -38,7 +38,7 @@ func (s *Server) takeSnapshot(w http.ResponseWriter, r *http.Request, d *driver.
 		refuse(w, http.StatusBadRequest, err.Error())
 		return
 	}
-	long(s, w, r, api.AuditEntry{Pair: d.Name(), What: "snapshot", Args: map[string]any{"name": req.Name}}, snapshotAnswer,
+	streamProgress(s, w, r, api.AuditEntry{Pair: d.Name(), What: "snapshot", Args: map[string]any{"name": req.Name}}, snapshotAnswer,
 		func(ctx context.Context, tell func(api.SnapshotProgress)) (*api.Snapshot, error) {
 			return d.Disks().Take(ctx, req, tell)
 		})
@@ -51,7 +51,7 @@ func (s *Server) rollback(w http.ResponseWriter, r *http.Request, d *driver.Driv
 		return
 	}
 	name := r.PathValue("snapshot")
-	long(s, w, r, api.AuditEntry{Pair: d.Name(), What: "rollback", Args: map[string]any{"snapshot": name}}, snapshotAnswer,
+	streamProgress(s, w, r, api.AuditEntry{Pair: d.Name(), What: "rollback", Args: map[string]any{"snapshot": name}}, snapshotAnswer,
 		func(ctx context.Context, tell func(api.SnapshotProgress)) (*api.Snapshot, error) {
 			return d.Disks().Rollback(ctx, name, req, tell)
 		})
@@ -70,8 +70,8 @@ func (s *Server) deleteSnapshot(w http.ResponseWriter, r *http.Request, d *drive
 	}
 }
 
-// readSnapshot answers with the image of a disk. It changes nothing, but whoever may only look must not read a guest's disks: so it is no
-// GET.
+// readSnapshot answers with a disk's image from a snapshot. It changes nothing, but its route is a
+// POST, because the role read may use every GET and must not read a VM's disks.
 func (s *Server) readSnapshot(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 	name, number := r.PathValue("snapshot"), r.PathValue("disk")
 	index, err := strconv.Atoi(number)
@@ -95,7 +95,7 @@ func (s *Server) readSnapshot(w http.ResponseWriter, r *http.Request, d *driver.
 	switch {
 	case err == nil:
 	case begun:
-		panic(http.ErrAbortHandler) // the client must not take it for the end
+		panic(http.ErrAbortHandler) // or the client might take the partial image as complete
 	case errors.Is(err, storage.ErrNoSnapshot):
 		refuse(w, http.StatusNotFound, err.Error())
 	default:
@@ -103,6 +103,7 @@ func (s *Server) readSnapshot(w http.ResponseWriter, r *http.Request, d *driver.
 	}
 }
 
+// snapshotAnswer makes one line of the response, for streamProgress.
 func snapshotAnswer(p *api.SnapshotProgress, done *api.Snapshot, problem string) any {
 	return api.SnapshotAnswer{Progress: p, Result: done, Error: problem}
 }

@@ -22,7 +22,7 @@ type socket struct {
 	http *http.Server
 }
 
-// takeSocket takes the socket. A second colod with the same one is refused.
+// takeSocket locks the socket's path, and listens there. It fails if another colod holds the lock.
 func takeSocket(path string, log zerolog.Logger) (*socket, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return nil, fmt.Errorf("make directory of the API socket: %w", err)
@@ -35,7 +35,7 @@ func takeSocket(path string, log zerolog.Logger) (*socket, error) {
 		lock.Close()
 		return nil, fmt.Errorf("lock the API socket %s: another colod is running with it; stop that one first", path)
 	}
-	// Ours alone now: what is left there is of a dead process.
+	// This process holds the lock, so a socket that exists already was left by a dead colod.
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		lock.Close()
 		return nil, fmt.Errorf("remove the old API socket: %w", err)
@@ -50,7 +50,7 @@ func takeSocket(path string, log zerolog.Logger) (*socket, error) {
 		lock.Close()
 		return nil, fmt.Errorf("protect the API socket: %w", err)
 	}
-	return &socket{path: path, ln: &outsiders{Listener: ln, log: log}, lock: lock, http: &http.Server{
+	return &socket{path: path, ln: &unconfinedListener{Listener: ln, log: log}, lock: lock, http: &http.Server{
 		ReadHeaderTimeout: 10 * time.Second, MaxHeaderBytes: 64 << 10, ConnContext: callerContext,
 	}}, nil
 }
@@ -63,6 +63,7 @@ func (s *socket) serve() error {
 	return nil
 }
 
+// close gives running requests one second to finish, removes the socket, and releases the lock.
 func (s *socket) close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()

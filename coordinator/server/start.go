@@ -10,8 +10,9 @@ import (
 	"colod/coordinator/pair"
 )
 
-// guardedNode is a node that tries a VM's settings before a restart, and undoes them after a failed
-// start. These are not among the exported methods of a node.
+// guardedNode is the part of the daemon that checks a VM's pending settings before a restart, and
+// undoes them after a failed start. It is apart from servedNode, because these are not among the
+// exported methods of coordinator.Node.
 type guardedNode interface {
 	CheckRestart(ctx context.Context, pair string) error
 	IsNextCD(pair, path string) bool
@@ -19,6 +20,7 @@ type guardedNode interface {
 	RecoverStart(ctx context.Context, d *driver.Driver) *driver.Driver
 }
 
+// checkRestart refuses to shut down a VM that would not start again with its pending settings.
 func (s *Server) checkRestart(ctx context.Context, name string) error {
 	if node, is := s.node.(guardedNode); is {
 		return node.CheckRestart(ctx, name)
@@ -26,18 +28,20 @@ func (s *Server) checkRestart(ctx context.Context, name string) error {
 	return nil
 }
 
-// startVM starts a VM with its pending settings, or else with its last working ones.
+// startVM starts a VM with its pending settings. If that start fails, it tries the last settings
+// that worked.
 func (s *Server) startVM(ctx context.Context, d *driver.Driver, a pair.Ask, req *api.OpRequest, who api.AuditWho) error {
 	start := func() (carried bool, err error) {
 		if err := s.node.PrepareStart(ctx, d.Name(), who.Name); err != nil {
 			return false, err
 		}
 		d = cmp.Or(s.node.Driver(d.Name()), d)
-		return true, s.carry(ctx, d, a, req, who)
+		return true, s.carryOut(ctx, d, a, req, who)
 	}
 	carried, err := start()
 	if errors.Is(err, driver.ErrResultUnknown) {
-		// The settings have also replaced the driver of the host to which the start was passed on.
+		// The start was passed on to another host, and the new settings have replaced the driver
+		// there too. So ask the new driver.
 		carried, err = start()
 	}
 	if !carried {
@@ -45,7 +49,7 @@ func (s *Server) startVM(ctx context.Context, d *driver.Driver, a pair.Ask, req 
 	}
 	if node, is := s.node.(guardedNode); is && err != nil && ctx.Err() == nil {
 		if d = node.RecoverStart(ctx, d); d != nil {
-			return s.carry(ctx, d, a, req, who)
+			return s.carryOut(ctx, d, a, req, who)
 		}
 	}
 	return err

@@ -9,10 +9,14 @@ import (
 	"colod/internal/site/health/timeline"
 )
 
-// timelineNode is a node that keeps a timeline.
+// The timeline tells in plain sentences what has happened to the site's VMs and hosts. This file
+// serves it, and adds the facts that only the API learns of. events.go serves the raw events.
+
+// timelineNode is a daemon that keeps a timeline.
 type timelineNode interface{ Timeline() *events.Book }
 
-// serveTimeline answers with the sentences. Another host gets all entries, to merge them with its own.
+// serveTimeline answers a client with the entries that its query selects. Another host gets all
+// entries, to merge them with its own.
 func (s *Server) serveTimeline(w http.ResponseWriter, r *http.Request) {
 	node, ok := s.node.(timelineNode)
 	if !ok {
@@ -37,12 +41,14 @@ func (s *Server) serveTimeline(w http.ResponseWriter, r *http.Request) {
 		}
 		list.Entries = list.Entries[max(len(list.Entries)-limit, 0):]
 	}
+	// A client that has this list already does not get the entries again.
 	if r.URL.Query().Get("known") == list.Digest {
 		list.Entries = list.Entries[:0]
 	}
 	reply(w, http.StatusOK, list)
 }
 
+// recordFact adds a fact about this host to the timeline.
 func (s *Server) recordFact(f timeline.Fact) {
 	if node, ok := s.node.(timelineNode); ok {
 		f.Host = s.cfg.Node
@@ -50,10 +56,12 @@ func (s *Server) recordFact(f timeline.Fact) {
 	}
 }
 
-// noteRoute is never relayed, because the entry must name the host that has the backup's files.
+// noteRoute is the route of noteBackup. It is never relayed, because the timeline's entry must name
+// the host that has the backup's files.
 const noteRoute = "POST /v1/pairs/{name}/backup/note"
 
-// noteBackup takes the end of any backup. Only its command knows the files.
+// noteBackup adds the success or failure of any backup to the timeline. The command reports that,
+// because only it knows the backup's files.
 func (s *Server) noteBackup(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("name")
 	if err := s.checkAskedHere(r, "the note of a backup"); err != nil {

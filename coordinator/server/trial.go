@@ -10,6 +10,11 @@ import (
 	"colod/coordinator/api"
 )
 
+// This file has the routes of colod trial, which tests a site with a temporary VM. Package trial
+// does the work.
+
+// beginTrial starts a trial. The first line of the body is the request, and package trial reads the
+// rest.
 func (s *Server) beginTrial(w http.ResponseWriter, r *http.Request) {
 	in := bufio.NewReaderSize(r.Body, api.MaxBody)
 	line, err := in.ReadSlice('\n')
@@ -24,7 +29,9 @@ func (s *Server) beginTrial(w http.ResponseWriter, r *http.Request) {
 	s.onTrial(w, r, "trial", func(ctx context.Context) (any, error) {
 		t, err := s.node.Trial().Begin(ctx, req, in)
 		if err != nil {
-			_, _ = io.Copy(io.Discard, in) // who is still sending does not see the answer
+			// Read the rest of the body, because a client that is still sending does not see the
+			// response.
+			_, _ = io.Copy(io.Discard, in)
 		}
 		return t, err
 	})
@@ -44,11 +51,12 @@ func (s *Server) killTrial(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *Server) endTrial(w http.ResponseWriter, r *http.Request) {
-	// It goes on when the one who asked has gone.
+	// The removal of the trial's VM continues if the client goes away.
 	s.onTrial(w, r, "trial end", func(context.Context) (any, error) { return struct{}{}, s.node.Trial().End(s.ctx) })
 }
 
-// onTrial answers with what do returns. What has a name goes into the audit log.
+// onTrial answers with the result of do. It writes an entry named what into the audit log, unless
+// what is "".
 func (s *Server) onTrial(w http.ResponseWriter, r *http.Request, what string, do func(context.Context) (any, error)) {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()

@@ -16,11 +16,14 @@ import (
 	"colod/coordinator/internal/restart"
 )
 
-// Operations that change a VM's disks or settings, or restart it, take turns. The turn is kept on the
-// primary's host, and another host holds it by an open request. A shutdown takes no turn, because it
-// overrides the others. Nor does a move, because a host must be able to get rid of its VMs.
+// Operations that change a VM's disks or settings, or restart it, run one at a time. Each VM has a
+// lock for that, called its turn, on the primary's host. Another host holds the turn by keeping a
+// request to that host open.
+//
+// A shutdown takes no turn, because it overrides the other operations. Nor does a move to another
+// host, because a host must always be able to get rid of its VMs.
 
-// keepsTurns is what a node answers that keeps turns, and completes restarts.
+// keepsTurns is announced (see PassedOn) by a host that keeps turns, and completes restarts.
 const keepsTurns = "turns"
 
 // headerTurn tells the primary's host that the host which passes a request on holds the turn.
@@ -28,29 +31,33 @@ const headerTurn = "Colod-Turn"
 
 // operations is what the server keeps for one VM. It outlasts the VM's drivers.
 type operations struct {
-	turn    chan struct{} // full while an operation is under way
-	asker   atomic.Pointer[api.AuditWho]
-	attempt atomic.Pointer[startAttempt] // the last one
+	turn    chan struct{}                // full while an operation is under way
+	asker   atomic.Pointer[api.AuditWho] // who waits for a restart, for the audit log
+	attempt atomic.Pointer[startAttempt] // the latest start for a restart
 	letGo   atomic.Pointer[time.Time]    // when a waiting command was last told to begin
 }
 
+// findOperations returns a VM's operations, and creates them on first use.
 func (s *Server) findOperations(name string) *operations {
 	o, _ := s.operations.LoadOrStore(name, &operations{turn: make(chan struct{}, 1)})
 	return o.(*operations)
 }
 
-// inTurn makes a request about a VM wait for the VM's earlier operations.
+// inTurn returns a handler that waits for the VM's turn, and holds it while next runs. The VM is
+// named in the path, or in the body of a change of the site. The removal of a VM takes no turn.
 func (s *Server) inTurn(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var change api.SiteChange
-		// Only at the end of the body does net/http notice a client that has given up waiting.
+		// Read the body now. Only after that does net/http notice a client that has given up
+		// waiting.
 		if r.ContentLength > 0 && r.ContentLength <= api.MaxBody {
-			text, _ := io.ReadAll(r.Body) // next refuses what is cut off
+			text, _ := io.ReadAll(r.Body) // next refuses an incomplete body
 			r.Body = io.NopCloser(bytes.NewReader(text))
 			_ = json.Unmarshal(text, &change)
 		}
 		name := cmp.Or(r.PathValue("name"), change.Pair)
-		if passed := r.Context().Value(fromNode{}) != nil; (!passed || r.Header.Get(headerTurn) == "") && !change.Remove && s.node.Driver(name) != nil {
+		isHeldBySender := isFromNode(r) && r.Header.Get(headerTurn) != ""
+		if !isHeldBySender && !change.Remove && s.node.Driver(name) != nil {
 			ctx, cancel := context.WithCancel(r.Context())
 			defer cancel()
 			defer context.AfterFunc(s.ctx, cancel)()
@@ -65,7 +72,8 @@ func (s *Server) inTurn(next http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-// takeTurn returns with the VM's turn, or when ctx ends.
+// takeTurn waits until it has the VM's turn, or ctx ends. If the primary has moved meanwhile, it
+// takes the turn on the new host instead.
 func (s *Server) takeTurn(ctx context.Context, name string) (release func()) {
 	findPrimary := func() (d *driver.Driver, host string) {
 		if d = s.node.Driver(name); d != nil {
@@ -87,7 +95,9 @@ func (s *Server) takeTurn(ctx context.Context, name string) (release func()) {
 	}
 }
 
-// takeLocalTurn also waits for a restart that no request waits for, unless that has got stuck.
+// takeLocalTurn takes the turn of a VM whose primary is on this host. It then also waits for a
+// restart that is under way although no request holds the turn for it. It does not wait for a
+// restart whose start has failed.
 func (s *Server) takeLocalTurn(ctx context.Context, name string) (release func()) {
 	o := s.findOperations(name)
 	for isTaken := false; !isTaken; {
@@ -98,7 +108,9 @@ func (s *Server) takeLocalTurn(ctx context.Context, name string) (release func()
 			return func() {}
 		case <-time.After(lookEvery):
 			if d := s.node.Driver(name); d != nil {
-				if p := driver.ReadWish(d); p.Failure != "" && p.Phase == restart.Due { // this request may be the cure
+				// A restart that keeps failing may hold the turn. This request may fix the cause,
+				// so it proceeds without the turn.
+				if p := driver.ReadWish(d); p.Failure != "" && p.Phase == restart.Due {
 					return func() {}
 				}
 			}
@@ -116,11 +128,13 @@ func (s *Server) takeLocalTurn(ctx context.Context, name string) (release func()
 	return func() { <-o.turn }
 }
 
+// isRestarting reports whether a restart or a rollback is under way, and has not failed.
 func isRestarting(p restart.Progress) bool {
 	return p.Failure == "" && p.Phase != restart.Unknown && (p.Phase == restart.Ending || p.Phase == restart.Due || p.Starting || p.RollsBack)
 }
 
-// takeRemoteTurn does not wait for a host that is lost, or has an earlier release.
+// takeRemoteTurn borrows the turn from the primary's host (see lendTurn). It returns without the
+// turn if that host is lost, or has an earlier release.
 func (s *Server) takeRemoteTurn(ctx context.Context, d *driver.Driver, host string) (release func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	waiting, stopWatch := context.WithCancel(ctx)
@@ -140,7 +154,8 @@ func (s *Server) takeRemoteTurn(ctx context.Context, d *driver.Driver, host stri
 	return cancel
 }
 
-// lendTurn gives another host the turn until its request ends, or that host is lost.
+// lendTurn gives another host the VM's turn until that host's request ends, or the host is lost.
+// Sending the response's header signals that it has the turn.
 func (s *Server) lendTurn(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 	from, _ := r.Context().Value(fromNode{}).(string)
 	if !d.HasPart(from) {

@@ -9,21 +9,26 @@ import (
 	"colod/internal/site/health/alerts"
 )
 
-// Scripts and cluster managers poll the status, so its verdicts use the other hosts' shares of the
-// last second, and never ask the witness.
+// A verdict is the summary of a VM's health in its status. It depends on what all of the VM's hosts
+// know, so this file merges their shares of the overview (overview.go) for each status.
+
+// Scripts and cluster managers poll the status. So its verdicts use shares that are cached for
+// shareAge, wait at most shareWait for a new one, and never ask the witness.
 const (
 	shareAge  = time.Second
 	shareWait = time.Second
 )
 
-// shareStatus returns the part of this node's share that its status has.
+// shareStatus returns the part of this host's share that follows from its status. makeShare adds
+// the rest.
 func (s *Server) shareStatus(st *api.NodeStatus) api.Overview {
 	var trends []alerts.Finding
 	if t := s.trends.Load(); t != nil {
 		trends = *t
 	}
 	share := health.MakeShare(time.Now(), st, s.LastSnapshot(), trends)
-	if state, _ := statedir.ReadDrain(s.cfg.StateDir); state.Drained { // with an error it is not drained
+	// A host whose state cannot be read counts as not drained.
+	if state, _ := statedir.ReadDrain(s.cfg.StateDir); state.Drained {
 		health.MarkDrained(&share.Hosts[0])
 	}
 	if node, ok := s.node.(interface{ ListUncarried() map[string]string }); ok {
@@ -32,10 +37,10 @@ func (s *Server) shareStatus(st *api.NodeStatus) api.Overview {
 	return share
 }
 
-// Judge returns the status of this node with the verdicts of its VMs.
+// Judge returns the status of this host with the verdicts of its VMs.
 func (s *Server) Judge() api.NodeStatus { return s.judgeStatus(s.node.Status()) }
 
-// judgeStatus gives each VM in a status of this node its verdict.
+// judgeStatus adds each VM's verdict to a status of this host.
 func (s *Server) judgeStatus(st api.NodeStatus) api.NodeStatus {
 	if len(st.Pairs) == 0 {
 		return st
@@ -52,7 +57,7 @@ func (s *Server) judgeStatus(st api.NodeStatus) api.NodeStatus {
 	return st
 }
 
-// recallShare is fetchShare with a cache. A share counts only while its node is connected.
+// recallShare is fetchShare with a cache. A cached share counts only while its host is connected.
 func (s *Server) recallShare(node string) api.Overview {
 	type dated struct {
 		api.Overview

@@ -11,11 +11,16 @@ import (
 	"colod/internal/site/hostapi"
 )
 
-// beginWithin is the time that a command gets to make the VM busy, before the next one is let go.
+// A command asks here whether a VM is busy, and waits until it is not, instead of being refused. If
+// several commands wait, they are told to begin one at a time.
+
+// beginWithin is the time that a command gets to make the VM busy, before the next waiting command
+// is told to begin.
 const beginWithin = 2 * time.Second
 
-// serveWait tells a command whether to wait. It only advises: each operation still checks for itself.
-// A primary's host that cannot be asked is therefore no obstacle.
+// serveWait tells a command whether it has to wait. If the VM is not busy here, the primary's host
+// decides. The answer is only advice, because each operation still makes its own checks. So the
+// command may begin if the primary's host cannot be asked.
 func (s *Server) serveWait(w http.ResponseWriter, r *http.Request) {
 	var q hostapi.WaitRequest
 	s.onPair(w, r, &q, func(ctx context.Context, d *driver.Driver) (any, error) {
@@ -36,7 +41,8 @@ func (s *Server) serveWait(w http.ResponseWriter, r *http.Request) {
 	})
 }
 
-// explainBusy returns which of the obstacles holds on this host, or "".
+// explainBusy returns why the VM is busy on this host, or "". obstacles are the kinds of work that
+// the command has to wait for. A change of roles or of settings always counts.
 func (s *Server) explainBusy(d *driver.Driver, obstacles []string) string {
 	minds := func(what string) bool { return slices.Contains(obstacles, what) }
 	changes, copies := driver.FindWork(d)
@@ -61,7 +67,8 @@ func (s *Server) explainBusy(d *driver.Driver, obstacles []string) string {
 	return ""
 }
 
-// awaitRoles gives this host a moment to catch up with a change of roles.
+// awaitRoles waits until this host has caught up with a change of the VM's roles, for at most
+// beginWithin.
 func (s *Server) awaitRoles(ctx context.Context, vm string) {
 	for end := time.Now().Add(beginWithin); ctx.Err() == nil && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		if d := s.node.Driver(vm); d == nil || s.explainBusy(d, nil) == "" {

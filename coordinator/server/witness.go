@@ -15,16 +15,19 @@ import (
 	"colod/coordinator/internal/witness"
 )
 
-// movesWitness is what a node answers that can change its witness while it runs.
+// This file answers colod witness accept, which makes all hosts change to a new witness. Package
+// witness has the procedure, and this file carries its requests between the hosts.
+
+// movesWitness is announced (see PassedOn) by a host that can change its witness while it runs.
 const movesWitness = "witness"
 
-// maxWitnessReport bounds what is read of another node's report.
+// maxWitnessReport is the most bytes that are read of another host's report.
 const maxWitnessReport = 16 << 20
 
-// acceptLimit bounds a change of the witness.
+// acceptLimit is the timeout for a change of the witness.
 const acceptLimit = time.Minute
 
-// witnessNode is the node's part in a change of the witness.
+// witnessNode is what the server needs from the daemon for a change of the witness.
 type witnessNode interface {
 	AcceptWitness(ctx context.Context, site witness.Site, force bool) (api.WitnessAnswer, error)
 	AnswerWitness(ctx context.Context, move *witness.Move) (witness.Report, error)
@@ -36,7 +39,8 @@ func (s *Server) acceptWitness(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusBadRequest, err.Error())
 		return
 	}
-	// It continues when the caller has gone: half done, it would leave the nodes without a witness.
+	// The change continues if the client goes away, because a half-done change would leave the
+	// hosts without a witness.
 	ctx, cancel := context.WithTimeout(s.ctx, acceptLimit)
 	defer cancel()
 	var a api.WitnessAnswer
@@ -70,7 +74,8 @@ func (s *Server) acceptWitness(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// answerWitness answers another node. The body is a move, or null.
+// answerWitness answers another host that leads a change of the witness. The body is the move to
+// make, or null if that host only wants this host's report.
 func (s *Server) answerWitness(w http.ResponseWriter, r *http.Request) {
 	var move *witness.Move
 	if err := body(r, &move); err != nil {
@@ -95,12 +100,15 @@ func (s *Server) answerWitness(w http.ResponseWriter, r *http.Request) {
 	reply(w, http.StatusOK, report)
 }
 
-// witnessSite asks the nodes for a caller.
+// witnessSite implements witness.Site. It sends requests to the hosts in the name of the caller
+// who.
 type witnessSite struct {
 	s   *Server
 	who api.AuditWho
 }
 
+// Ask sends a move to one host, which may be this one, and returns that host's report. A nil move
+// only asks for the report.
 func (ws witnessSite) Ask(ctx context.Context, node string, move *witness.Move) (report witness.Report, err error) {
 	s := ws.s
 	switch peer := s.node.Peer(node); {
@@ -127,7 +135,7 @@ func (ws witnessSite) Ask(ctx context.Context, node string, move *witness.Move) 
 	answer := json.NewDecoder(io.LimitReader(resp.Body, maxWitnessReport))
 	if resp.StatusCode != http.StatusOK {
 		refusal := api.Error{Error: resp.Status}
-		_ = answer.Decode(&refusal) // else the status has to do
+		_ = answer.Decode(&refusal) // without a message, the HTTP status is the error
 		return report, errors.New(refusal.Error)
 	}
 	return report, answer.Decode(&report)

@@ -9,8 +9,13 @@ import (
 	"colod/coordinator/api"
 )
 
-// long does what takes long, and tells in lines how far it is and what came of it. line makes one. It ends with the request.
-func long[P, R any](s *Server, w http.ResponseWriter, r *http.Request, e api.AuditEntry, line func(*P, *R, string) any,
+// streamProgress answers a request whose work takes long, with a stream of JSON lines: the progress, and then
+// the result or the error. do does the work, and reports its progress to the function that it gets.
+// line makes one line from a progress, a result or an error's text. e goes into the audit log.
+//
+// The work is cancelled when the request ends. An error before the first line is an ordinary
+// refusal.
+func streamProgress[P, R any](s *Server, w http.ResponseWriter, r *http.Request, e api.AuditEntry, line func(*P, *R, string) any,
 	do func(context.Context, func(P)) (*R, error),
 ) {
 	ctx, cancel := context.WithCancel(r.Context())
