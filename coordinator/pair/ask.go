@@ -39,7 +39,7 @@ func (m *Machine) askProtect(a Ask) string {
 		m.choice.asked = true
 		m.requests.add(a)
 	case m.state == Solo:
-		if why := m.cannotProtect(); why != "" {
+		if why := m.explainCannotProtect(); why != "" {
 			return why
 		}
 		m.choice.permanentErr, m.choice.failures = "", 0
@@ -48,7 +48,7 @@ func (m *Machine) askProtect(a Ask) string {
 	case m.state == Standby && m.requests.forward(a):
 		m.requests.addForwarded(a)
 	default:
-		return m.busy()
+		return m.explainBusy()
 	}
 	return ""
 }
@@ -57,11 +57,11 @@ func (m *Machine) askProtect(a Ask) string {
 func (m *Machine) askCheckpoint(a Ask) string {
 	switch {
 	case m.state != Protected && m.state != Checkpointing:
-		return m.busy()
-	case m.role == Speaker && m.vm.paused:
+		return m.explainBusy()
+	case m.role == Speaker && m.qemu.paused:
 		return m.whyPaused() + ", and a checkpoint would resume it"
 	case m.role == Speaker:
-		m.request(reasonManual)
+		m.requestCheckpoint(reasonManual)
 		m.requests.add(a)
 	case m.requests.forward(a):
 		m.requests.reply(a, "")
@@ -82,10 +82,10 @@ func (m *Machine) askFailover(a Ask) string {
 	case !m.peers.isUp(m.Partner()):
 		return "host " + m.Partner() + " does not answer"
 	case m.role == Speaker:
-		if why := m.unreached(m.with, "colod migrate VM --force"); why != "" {
+		if why := m.explainUnreachable(m.partner, "colod migrate VM --force"); why != "" {
 			return why
 		}
-		if why := m.damaged(m.with); why != "" {
+		if why := m.explainDamage(m.partner); why != "" {
 			return why + "; colod migrate VM --force moves the VM anyway"
 		}
 		return m.planner.beginFailover(a)
@@ -107,7 +107,7 @@ func (m *Machine) askStart(a Ask) string {
 	if m.handover.on {
 		return hostEnds
 	}
-	if why := m.wish.refuseStart(a); why != "" && m.vm.isGone() && m.role == NoRole {
+	if why := m.wish.refuseStart(a); why != "" && m.qemu.isGone() && m.role == NoRole {
 		return why
 	}
 	if m.drain.on && !a.Wished && (m.state == Stopped || m.state == Standby) {
@@ -119,14 +119,14 @@ func (m *Machine) askStart(a Ask) string {
 	if why := m.peers.explainRival(); why != "" && (m.state == Idle || m.state == Stopped) {
 		return why
 	}
-	if m.vm.id == 0 && m.peers.explainRunningGuest() == "" {
+	if m.qemu.id == 0 && m.peers.explainRunningVM() == "" {
 		if why := m.hold.admit(a); why != "" {
 			return why
 		}
 	}
 	switch m.state {
 	case Idle:
-		if m.owner.Known && m.vm.id == 0 && m.vm.ending == 0 && m.owner.OtherCopy() != "" && (m.idle.wait == waitHeld || m.idle.wait == waitTakeover) {
+		if m.owner.Known && m.qemu.id == 0 && m.qemu.ending == 0 && m.owner.OtherCopy() != "" && (m.idle.wait == waitHeld || m.idle.wait == waitTakeover) {
 			return m.startFromLocalDisks(a)
 		}
 		if m.idle.wait == waitFormer && a.Force && !m.owner.Record.Exists() {
@@ -137,7 +137,7 @@ func (m *Machine) askStart(a Ask) string {
 			return ""
 		}
 		if m.idle.wait != waitHeld {
-			return m.busy()
+			return m.explainBusy()
 		}
 		if why := m.checkLocalImages(a); why != "" {
 			return why
@@ -160,18 +160,18 @@ func (m *Machine) askStart(a Ask) string {
 	case Standby:
 		return m.startFromLocalDisks(a)
 	case Claiming:
-		if m.vm.id != 0 || a.Op != OpStart {
-			return m.busy()
+		if m.qemu.id != 0 || a.Op != OpStart {
+			return m.explainBusy()
 		}
 		m.requests.add(a) // the claim is for a start
 	case Promoting:
 		m.requests.add(a)
-		if m.promoting.launching && m.vm.launching == 0 && m.vm.ending == 0 && m.clock.isSet(timerRetry) {
+		if m.promoting.launching && m.qemu.launching == 0 && m.qemu.ending == 0 && m.clock.isSet(timerRetry) {
 			m.clock.clear(timerRetry)
-			m.promoting.launchVM() // do not wait for the retry of a failed launch
+			m.promoting.launchQEMU() // do not wait for the retry of a failed launch
 		}
 	default:
-		return m.busy()
+		return m.explainBusy()
 	}
 	return ""
 }
@@ -181,7 +181,7 @@ func (m *Machine) askStart(a Ask) string {
 func (m *Machine) askAlone(a Ask) string {
 	switch {
 	case m.role != Speaker:
-		return m.busy()
+		return m.explainBusy()
 	case m.state == Solo:
 		m.requests.reply(a, "")
 	case m.state == Protected || m.state == Checkpointing:
@@ -190,19 +190,19 @@ func (m *Machine) askAlone(a Ask) string {
 			a.Why = "an operator releases the VM"
 		}
 		if !m.saving { // after a snapshot, the same host is to run the secondary again
-			m.choice.demote(m.with)
+			m.choice.demote(m.partner)
 		}
 		m.remedy.dropSecondary(a.Why)
 	case m.state == Claiming || m.state == Promoting:
 		m.requests.add(a)
 	default:
-		return m.busy()
+		return m.explainBusy()
 	}
 	return ""
 }
 
-// busy returns the refusal of a request that the present state does not allow.
-func (m *Machine) busy() string {
+// explainBusy returns the refusal of a request that the present state does not allow.
+func (m *Machine) explainBusy() string {
 	return "not possible now; " + m.state.Describe(m.reason)
 }
 

@@ -28,7 +28,7 @@ func (st *syncingState) isExpected() bool {
 		return m.state == Syncing
 	}
 	isDue := m.choice.op != 0 || m.choice.failures <= copyExpectedTill && m.clock.now-m.soloAt < copyExpectedFor
-	return m.autoProtects() && !m.vm.paused && isDue &&
+	return m.autoProtects() && !m.qemu.paused && isDue &&
 		slices.ContainsFunc(m.peers.order, func(name string) bool {
 			s := m.peers.lastStatus(name)
 			return m.peers.isUp(name) && (s == nil || !s.HostEnds && s.findCause() != CauseDrained)

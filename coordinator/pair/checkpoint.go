@@ -44,8 +44,8 @@ const (
 // opposed to a divergence.
 func Planned(reason string) bool { return reason == reasonTimer || reason == reasonManual }
 
-// request asks for a checkpoint: now, or after the one under way.
-func (m *Machine) request(reason string) {
+// requestCheckpoint asks for a checkpoint: now, or after the one under way.
+func (m *Machine) requestCheckpoint(reason string) {
 	m.ckpt.pending.add(reason)
 	m.checkpointNow()
 }
@@ -54,7 +54,7 @@ func (m *Machine) request(reason string) {
 func (m *Machine) checkpointNow() {
 	// A checkpoint would resume a VM that somebody has paused. And the STOP and RESUME of a VM that
 	// is being resumed would be taken for those of the checkpoint.
-	isPausedOrResuming := m.vm.paused || m.vm.pausing != 0 || m.vm.resuming != 0 || m.planner.step == planPause
+	isPausedOrResuming := m.qemu.paused || m.qemu.pausing != 0 || m.qemu.resuming != 0 || m.planner.step == planPause
 	if m.state != Protected || m.role != Speaker || m.unusable != "" || m.ckpt.pending.empty() ||
 		isPausedOrResuming || m.crash.judging {
 		return
@@ -93,9 +93,9 @@ func (m *Machine) checkpointEvent(ev Event) {
 		}
 	case VMResumed:
 		switch {
-		case m.ckpt.phase == ckptStopped, m.ckpt.phase == ckptTriggered && m.vm.paused:
+		case m.ckpt.phase == ckptStopped, m.ckpt.phase == ckptTriggered && m.qemu.paused:
 			// QEMU sends no STOP if the VM was paused before the checkpoint.
-			m.vm.paused = false
+			m.qemu.paused = false
 			m.ckpt.phase = ckptCovering
 			m.out.emit(Cover{N: m.ckpt.n, At: ev.At})
 		default:
@@ -138,7 +138,7 @@ func (m *Machine) checkpointEvent(ev Event) {
 func (m *Machine) trackPause(ev Event) {
 	switch ev.(type) {
 	case VMStopped:
-		m.vm.paused = true
+		m.qemu.paused = true
 		m.handleUnexplainedStop()
 	case VMResumed:
 		m.resumed()
@@ -152,7 +152,7 @@ func (m *Machine) checkpointDone(rs reasons) {
 		m.syncing.recordSecondary()
 		return
 	}
-	m.become(Protected, Speaker, "protected by host "+m.with)
+	m.become(Protected, Speaker, "protected by host "+m.partner)
 	m.requests.answer(OpCheckpoint, "")
 	m.ckpt.scheduleNext()
 	m.planner.pauseAfterCheckpoint(rs)
@@ -168,7 +168,7 @@ func (m *Machine) checkpointFailed(reason string) {
 		return
 	}
 	if part := m.findSickPart(); part != "" {
-		reason += "; host " + m.with + " holds the VM back: " + part
+		reason += "; host " + m.partner + " holds the VM back: " + part
 	}
-	m.peerUnusable(reason)
+	m.suspectSecondary(reason)
 }

@@ -11,31 +11,31 @@ import (
 // machine checks the chosen host again, because the facts may have changed meanwhile. chooser.go
 // keeps the failures and the waits between attempts.
 
-// chosen begins the synchronisation with the host that the driver has chosen, unless something now
+// handleChosen begins the synchronisation with the host that the driver has chosen, unless something now
 // prevents that.
-func (m *Machine) chosen(ev Chosen) {
+func (m *Machine) handleChosen(ev Chosen) {
 	reason := "host " + ev.Peer + " is ready to run a secondary"
 	if ev.Reason != "" {
 		reason = "host " + ev.Peer + " will run the secondary: " + ev.Reason
 	}
 	switch {
 	case ev.Err != "" && m.cfg.Identity.ExplainParted() != "":
-		m.notChosen(m.cfg.Identity.ExplainParted())
+		m.retryChoiceLater(m.cfg.Identity.ExplainParted())
 	case ev.Err != "" && ev.HadNoHost && len(m.peers.listReady()) == 0:
-		m.notChosen(m.peers.explainNoneReady())
+		m.retryChoiceLater(m.peers.explainNoneReady())
 	case ev.Err != "":
-		m.notChosen("no host can run a secondary: " + ev.Err)
+		m.retryChoiceLater("no host can run a secondary: " + ev.Err)
 	case !m.choice.asked && !m.autoProtects():
 		// Automatic protection has ceased to apply while the copy waited.
-	case m.cannotProtect() != "":
-		m.notChosen(m.cannotProtect())
+	case m.explainCannotProtect() != "":
+		m.retryChoiceLater(m.explainCannotProtect())
 	case !m.peers.isUp(ev.Peer) || ev.Peer == m.cfg.Self:
-		m.notChosen("host " + ev.Peer + " was chosen to run a secondary and does not answer")
+		m.retryChoiceLater("host " + ev.Peer + " was chosen to run a secondary and does not answer")
 	case m.peers.isStranger(ev.Peer):
-		m.notChosen(m.peers.explainStranger(ev.Peer))
+		m.retryChoiceLater(m.peers.explainStranger(ev.Peer))
 	case m.cfg.Identity.CheckTarget(ev.Peer) != "":
 		m.choice.demote(ev.Peer)
-		m.notChosen(m.cfg.Identity.CheckTarget(ev.Peer))
+		m.retryChoiceLater(m.cfg.Identity.CheckTarget(ev.Peer))
 	case m.choice.asked:
 		m.toSyncing(ev.Peer, "asked for by an operator; "+reason)
 		m.syncing.why = ev.Reason
@@ -54,8 +54,8 @@ func (m *Machine) RenewChoice() Choose { return m.choice.describe() }
 // ExpectsCopy reports whether a secondary is being made here, or a request for one waits.
 func (m *Machine) ExpectsCopy() bool { return m.state == Syncing || m.standby.offer.from != "" }
 
-// notChosen reports why the VM gets no secondary now, and schedules the next attempt.
-func (m *Machine) notChosen(why string) {
+// retryChoiceLater reports why the VM gets no secondary now, and schedules the next attempt.
+func (m *Machine) retryChoiceLater(why string) {
 	m.choice.failures++
 	m.choice.none = true
 	m.replaceReason(wiretext.NotProtected + why)
@@ -64,9 +64,9 @@ func (m *Machine) notChosen(why string) {
 	m.clock.set(timerRetry, m.choice.backoff(m.promoting.how))
 }
 
-// nowReady handles a host that has become ready to run a secondary. If the last attempt has failed,
+// handleReadyHost handles a host that has become ready to run a secondary. If the last attempt has failed,
 // the wait for the next attempt ends, unless protection has failed with this very host.
-func (m *Machine) nowReady(node string) {
+func (m *Machine) handleReadyHost(node string) {
 	if m.state == Solo && m.choice.none && m.choice.op == 0 && !slices.Contains(m.choice.failed, node) {
 		m.choice.none = false
 		m.clock.clear(timerRetry)
@@ -77,10 +77,10 @@ func (m *Machine) nowReady(node string) {
 // to count as a repair. An earlier restart counts as part of the failure.
 const repairTime = 10 * time.Second
 
-// startedAnew handles a restart of colod on another host, as after an operator has repaired what
+// handleRestartedHost handles a restart of colod on another host, as after an operator has repaired what
 // kept the secondary from running there. That host's failure is forgotten, so it need not wait for
 // the next attempt.
-func (m *Machine) startedAnew(node string) {
+func (m *Machine) handleRestartedHost(node string) {
 	if m.state == Solo && m.clock.now-m.soloAt >= repairTime {
 		m.choice.forgive(node)
 	}

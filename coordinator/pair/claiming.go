@@ -58,7 +58,7 @@ func (m *Machine) toClaiming(c claim, reason string) {
 	// The record names only other hosts, and no operator has overruled it.
 	belongsToOthers := r.Speaker != m.cfg.Self && r.Standby != m.cfg.Self && r.Generation != c.against
 	if r.Exists() && (r.Ended || belongsToOthers) {
-		m.recordLost() // there is nothing to be claimed
+		m.handleChangedRecord() // there is nothing to be claimed
 		return
 	}
 	role := m.role
@@ -73,13 +73,13 @@ func (m *Machine) toClaiming(c claim, reason string) {
 	if role == Speaker && m.session != "" {
 		m.out.emit(HoldAll{})
 	}
-	m.cut()
-	if role == Speaker && m.vm.id != 0 {
+	m.cutSession()
+	if role == Speaker && m.qemu.id != 0 {
 		m.cfg.Identity.Cut()
 	}
 	m.become(Claiming, role, reason)
-	if m.vm.id != 0 && !c.still {
-		m.vm.free()
+	if m.qemu.id != 0 && !c.still {
+		m.qemu.free()
 	}
 	if role == Speaker && c.session != "" {
 		m.claiming.isWaived = m.claiming.hasWaiver()
@@ -89,7 +89,7 @@ func (m *Machine) toClaiming(c claim, reason string) {
 		}
 		m.clock.set(timerWaiver, wait)
 	}
-	if c.planned && m.vm.id != 0 {
+	if c.planned && m.qemu.id != 0 {
 		m.claiming.waits = true
 		return
 	}
@@ -116,8 +116,8 @@ func (st *claimingState) handleQEMULoss(why string) {
 	case st.waits:
 		m.peers.send(st.node, PeerVMDied{Session: st.session, Generation: m.owner.Record.Generation, Reason: clip(why)})
 		m.toFenced("QEMU on this host is lost: " + why)
-	case m.vm.id != 0:
-		m.endVM()
+	case m.qemu.id != 0:
+		m.endQEMU()
 	}
 }
 
@@ -138,7 +138,7 @@ func (st *claimingState) writeClaim() {
 		return
 	}
 	reason := st.reason
-	if m.vm.resumeWhenFreed {
+	if m.qemu.resumeWhenFreed {
 		reason = ownership.FormatResume(reason)
 	}
 	m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, reason)
@@ -176,7 +176,7 @@ func (st *claimingState) handleEvent(ev Event) {
 			case st.won && !m.owner.MayChange():
 				st.finish()
 			default:
-				if m.vm.id != 0 {
+				if m.qemu.id != 0 {
 					// A secondary's copy has by now run on its own, and no longer just mirrors the
 					// primary.
 					m.cfg.Identity.Cut()
@@ -204,10 +204,10 @@ func (st *claimingState) handleEvent(ev Event) {
 		}
 		st.stopWaiting()
 	case VMDied:
-		m.vm.freeing = 0
+		m.qemu.freeing = 0
 		st.handleQEMULoss(ev.Reason)
 	case VMShutdown:
-		m.speakerShutdown(ev)
+		m.handlePrimaryShutdown(ev)
 	case Received:
 		switch msg := ev.Msg.(type) {
 		case PeerEnded:
@@ -236,7 +236,7 @@ func (st *claimingState) handleEvent(ev Event) {
 func (st *claimingState) evaluateRecord() {
 	m := st.m
 	switch {
-	case m.owner.IsReleasedHere() && m.vm.id == 0 && m.vm.ending == 0 && !m.vm.unmanaged:
+	case m.owner.IsReleasedHere() && m.qemu.id == 0 && m.qemu.ending == 0 && !m.qemu.unmanaged:
 		st.writeClaim() // QEMU died while the VM's release was being recorded
 	case m.owner.Record.Ended:
 		m.toStopped(m.owner.Record.Reason, stopEnd)
@@ -245,8 +245,8 @@ func (st *claimingState) evaluateRecord() {
 	case st.waits && m.owner.Record.Standby == m.cfg.Self:
 	case m.owner.IsClaimable(), st.overrulesRecord():
 		st.writeClaim()
-	case st.still && m.keeps():
-		m.keep()
+	case st.still && m.hasHandedOverQEMU():
+		m.keepHandedOverQEMU()
 	default:
 		m.toFenced("another host has taken over: " + m.owner.Record.String())
 	}
@@ -265,11 +265,11 @@ func (st *claimingState) finish() {
 		return
 	}
 	switch {
-	case m.vm.isActive():
+	case m.qemu.isActive():
 		m.toPromoting(st.stage(), st.how, st.reason)
 	case st.canGiveBack():
 		st.giveBack("QEMU on host " + m.cfg.Self + " died")
-	case m.startHeld() != "":
+	case m.explainHeldStart() != "":
 		m.toHeld(st.reason + "; QEMU on this host is gone")
 	default:
 		reason := st.reason
@@ -287,7 +287,7 @@ func (st *claimingState) finish() {
 // has lost its QEMU.
 func (st *claimingState) canGiveBack() bool {
 	s := st.m.peers.lastStatus(st.node)
-	return st.planned && s != nil && (s.State == Switching || s.State == Idle) && s.HasVM && st.m.vm.id == 0
+	return st.planned && s != nil && (s.State == Switching || s.State == Idle) && s.HasVM && st.m.qemu.id == 0
 }
 
 // giveBack writes the host that handed over back into the record. No output has left this host.
@@ -333,7 +333,7 @@ func (st *claimingState) hasWaiver() bool {
 }
 
 // needsWaiver reports whether a waiver would let the VM serve clients sooner.
-func (st *claimingState) needsWaiver() bool { return !st.won && st.m.vm.isActive() }
+func (st *claimingState) needsWaiver() bool { return !st.won && st.m.qemu.isActive() }
 
 // seekWaiver continues on the secondary's waiver, or asks for one. timerWaiver repeats the call for
 // as long as the record is not won.

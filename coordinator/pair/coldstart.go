@@ -11,7 +11,7 @@ func (m *Machine) MissesSpeaker() bool { return m.state == Standby && m.disks.Of
 // Loses says what is lost if the VM is started from the disks here. It returns "" while the VM has
 // a QEMU or a role on this host, or runs on another host.
 func (m *Machine) Loses() string {
-	if m.vm.id != 0 || m.role != NoRole || m.peers.explainRunningGuest() != "" {
+	if m.qemu.id != 0 || m.role != NoRole || m.peers.explainRunningVM() != "" {
 		return ""
 	}
 	return m.disks.DescribeLoss()
@@ -80,16 +80,16 @@ func (m *Machine) startFromLocalDisks(a Ask) string {
 	// Another host has handed the VM over to this host, and may still keep its paused QEMU.
 	handed := m.owner.Record.Speaker == m.cfg.Self && m.owner.HandedOverBy() != ""
 	switch {
-	case m.peers.explainRunningGuest() != "" && !handed:
-		return m.peers.explainRunningGuest()
-	case m.peers.explainRunningGuest() != "" && !a.Force:
+	case m.peers.explainRunningVM() != "" && !handed:
+		return m.peers.explainRunningVM()
+	case m.peers.explainRunningVM() != "" && !a.Force:
 		why, _ := m.idle.explainWait()
 		return why
 	case m.disks.Judge().Useless:
 		return m.disks.Judge().Lost
 	case sure, a.Force, a.Op == OpForce:
 	case m.state == Standby && m.peers.isUp(m.owner.Record.Speaker) && m.peers.lastStatus(m.owner.Record.Speaker) != nil && m.peers.lastStatus(m.owner.Record.Speaker).Images == "":
-		return m.busy() // the primary's host starts the VM, or reports why not
+		return m.explainBusy() // the primary's host starts the VM, or reports why not
 	default:
 		return m.forceStartHint()
 	}

@@ -61,8 +61,8 @@ type crash struct {
 	reboots []time.Duration // resets because of crashes
 }
 
-// crashed handles QEMU's report that the copy on this host has crashed.
-func (m *Machine) crashed(ev GuestCrashed) {
+// handleCrash handles QEMU's report that the copy on this host has crashed.
+func (m *Machine) handleCrash(ev GuestCrashed) {
 	c := &m.crash
 	// during a dump only a panic counts, because nothing resets the watchdog device meanwhile
 	dumpFailed := c.kind == CrashDump && ev.Kind == CrashPanic
@@ -95,17 +95,17 @@ func (m *Machine) judgeCrash() {
 	c := &m.crash
 	protected := m.state == Protected
 	switch {
-	case m.role != Speaker || !m.vm.isActive() || m.clock.isSet(timerGrace):
+	case m.role != Speaker || !m.qemu.isActive() || m.clock.isSet(timerGrace):
 		return
 	case c.kind == "":
 		if m.hasSecondaryCrashed() && (protected || m.state == Checkpointing) {
-			m.request(reasonCrash)
+			m.requestCheckpoint(reasonCrash)
 		}
 		return
 	case m.state == Syncing && m.syncing.step < syncRecording:
 		m.syncing.abort(c.kind.String()) // a reset would have to wait for the end of the copy
 		return
-	case !protected && m.state != Solo, m.vm.resetting != 0:
+	case !protected && m.state != Solo, m.qemu.resetting != 0:
 		m.clock.set(timerCrash, haltWait) // a checkpoint, or a change of roles, is over soon
 		return
 	case m.maint.on:
@@ -114,7 +114,7 @@ func (m *Machine) judgeCrash() {
 		m.clock.set(timerCrash, c.at+crashWait-m.clock.now)
 		return
 	case protected && !c.copied && !m.hasSecondaryCrashed() && !c.mustStay && m.canOfferTakeover() && m.unusable == "":
-		why := c.kind.String() + " on host " + m.cfg.Self + ", and not on host " + m.with
+		why := c.kind.String() + " on host " + m.cfg.Self + ", and not on host " + m.partner
 		m.remedy.offerTakeover(takeoverOffer{crashedOS, why, why})
 		m.clock.set(timerCrash, haltAgain) // another remedy may replace the offer
 		return
@@ -140,14 +140,14 @@ func (m *Machine) rebootCrashed() bool {
 	}
 	c.reboots = append(c.reboots, m.clock.now)
 	m.out.emit(Note{Text: "colod reboots the VM: " + c.kind.String()})
-	m.vm.resetting = m.out.newOp()
-	m.out.emit(ResetVM{Op: m.vm.resetting})
+	m.qemu.resetting = m.out.newOp()
+	m.out.emit(ResetVM{Op: m.qemu.resetting})
 	return true
 }
 
-// notRebooted handles a failed reset of a crashed VM. The attempt is not counted, and is repeated
+// handleFailedReboot handles a failed reset of a crashed VM. The attempt is not counted, and is repeated
 // later.
-func (m *Machine) notRebooted(why string) {
+func (m *Machine) handleFailedReboot(why string) {
 	if c := &m.crash; c.kind != "" && len(c.reboots) > 0 {
 		m.out.warn("the crashed VM cannot be reset: " + why)
 		c.reboots = c.reboots[:len(c.reboots)-1]
@@ -155,10 +155,10 @@ func (m *Machine) notRebooted(why string) {
 	}
 }
 
-// notCrashed forgets the crash of the copy on this host, which has been started, reset or
+// resetCrash forgets the crash of the copy on this host, which has been started, reset or
 // overwritten with the primary's state. In the last case, kind is the crash that came with that
 // state. It is "" if there is none.
-func (m *Machine) notCrashed(kind CrashKind) {
+func (m *Machine) resetCrash(kind CrashKind) {
 	was := m.crash.kind
 	m.crash = crash{kind: kind, at: m.clock.now, reboots: m.crash.reboots}
 	m.clock.clear(timerCrash)
@@ -176,8 +176,8 @@ func (m *Machine) noteCrashCopied() {
 	}
 }
 
-// crashThere returns how the secondary has crashed, as far as this host knows from its own copy.
-func (m *Machine) crashThere() CrashKind {
+// findSecondaryCrash returns how the secondary has crashed, as far as this host knows from its own copy.
+func (m *Machine) findSecondaryCrash() CrashKind {
 	if m.role == Secondary || m.role == Speaker && m.crash.copied {
 		return m.crash.kind
 	}
@@ -185,17 +185,17 @@ func (m *Machine) crashThere() CrashKind {
 }
 
 // hasSecondaryCrashed reports whether the other host's status says that the secondary has crashed.
-func (m *Machine) hasSecondaryCrashed() bool { return m.peers.reportedCrash(m.with) != "" }
+func (m *Machine) hasSecondaryCrashed() bool { return m.peers.reportedCrash(m.partner) != "" }
 
-// heardOfCrash handles the part of another host's status that is about crashes. kind is how the
+// noteReportedCrash handles the part of another host's status that is about crashes. kind is how the
 // secondary has crashed. reboots is how often the VM was rebooted lately, which a secondary takes
 // over from its primary.
-func (m *Machine) heardOfCrash(from string, kind CrashKind, reboots int) {
-	if m.role == Secondary && from == m.with {
+func (m *Machine) noteReportedCrash(from string, kind CrashKind, reboots int) {
+	if m.role == Secondary && from == m.partner {
 		m.crash.reboots = slices.Repeat([]time.Duration{m.clock.now}, reboots)
 	}
 	switch {
-	case kind == "" || from != m.with || m.crash.kind != "":
+	case kind == "" || from != m.partner || m.crash.kind != "":
 	case m.role == Speaker && !m.clock.isSet(timerCrash):
 		m.judgeSoon()
 	case m.role == Secondary:

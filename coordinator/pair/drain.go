@@ -23,7 +23,7 @@ func (d *draining) change(a Ask) string {
 			return why
 		}
 		reason := "host " + m.cfg.Self + " is drained"
-		m.peers.send(m.with, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: reason})
+		m.peers.send(m.partner, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: reason})
 		m.toFenced(reason)
 	}
 	m.requests.reply(a, "")
@@ -33,11 +33,11 @@ func (d *draining) change(a Ask) string {
 // explainNeededSecondary returns why the secondary here must not end now, or "".
 func (d *draining) explainNeededSecondary() string {
 	m := d.m
-	primary := m.peers.lastStatus(m.with)
+	primary := m.peers.lastStatus(m.partner)
 	switch {
 	case m.state != Protected && m.state != Checkpointing && m.state != Syncing:
-		return m.busy()
-	case !m.peers.isUp(m.with), primary == nil, primary.Role != Speaker, !primary.HasVM, primary.HostEnds,
+		return m.explainBusy()
+	case !m.peers.isUp(m.partner), primary == nil, primary.Role != Speaker, !primary.HasVM, primary.HostEnds,
 		m.secondary.heldTakeover != "", m.secondary.suspicion != "":
 		return "the secondary here may be the VM's last copy; see colod status"
 	case m.owner.ArbiterDown:

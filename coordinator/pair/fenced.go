@@ -13,7 +13,7 @@ type fencing struct {
 // toFenced enters Fenced: it blocks the VM's output and ends the local QEMU.
 func (m *Machine) toFenced(reason string) {
 	m.waive()
-	m.cut()
+	m.cutSession()
 	m.fence = fencing{}
 	m.become(Fenced, NoRole, reason)
 	if m.requests.refuseStops() {
@@ -22,7 +22,7 @@ func (m *Machine) toFenced(reason string) {
 	if !m.path.muted {
 		m.mute()
 	}
-	m.endVM()
+	m.endQEMU()
 }
 
 // stepFenced handles the events of Fenced. It retries both steps until the output is blocked and
@@ -38,7 +38,7 @@ func (m *Machine) stepFenced(ev Event) {
 	case VMGone:
 		if ev.Err != "" {
 			m.out.warn("QEMU on this host does not end: " + ev.Err)
-			m.endVM()
+			m.endQEMU()
 			return
 		}
 		m.fence.gone = true

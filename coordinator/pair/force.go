@@ -28,15 +28,15 @@ func (m *Machine) askForce(a Ask) string {
 	case m.state == Claiming:
 		how, reason := m.claiming.how, "forced by an operator: "+m.claiming.reason
 		m.requests.add(a)
-		if !m.vm.isActive() {
+		if !m.qemu.isActive() {
 			m.force(promoteLaunch, Alone, reason+"; QEMU on this host is gone, so the VM is started again")
 			return ""
 		}
 		m.force(m.claiming.stage(), how, reason)
 		return ""
-	case m.state == Idle && m.keeps():
+	case m.state == Idle && m.hasHandedOverQEMU():
 		return m.continueKept(a)
-	case m.state == Idle && m.vm.isActive() && m.vm.finding == 0:
+	case m.state == Idle && m.qemu.isActive() && m.qemu.finding == 0:
 		for _, name := range m.peers.order {
 			// A host that answers prevents the force, unless the record cannot decide and that host
 			// is known not to act as the primary.
@@ -53,7 +53,7 @@ func (m *Machine) askForce(a Ask) string {
 		}
 		m.force(promoteFree, Alone, "forced by an operator: the copy on this host becomes the primary")
 		return ""
-	case (m.state == Idle || m.state == Standby) && m.vm.id == 0 && m.vm.ending == 0 && m.vm.finding == 0:
+	case (m.state == Idle || m.state == Standby) && m.qemu.id == 0 && m.qemu.ending == 0 && m.qemu.finding == 0:
 		return m.startFromLocalDisks(a)
 	case m.role == Speaker && (m.state == Solo || m.state == Protected || m.state == Checkpointing) && m.owner.SwapOp == 0:
 		m.requests.add(a)
@@ -81,10 +81,10 @@ func (m *Machine) promoteBeforeRecord(stage promoteStage, how How, reason string
 	m.toPromoting(stage, how, reason)
 }
 
-// forcedRecord handles the result of a read or swap while this host is the primary without having
+// reconcileForcedRecord handles the result of a read or swap while this host is the primary without having
 // won the record. It writes this host into the record, or ends the local QEMU if the record forbids
 // that.
-func (m *Machine) forcedRecord(ev Event) {
+func (m *Machine) reconcileForcedRecord(ev Event) {
 	switch ev := ev.(type) {
 	case RecordRead:
 		if ev.Err != "" || m.owner.SwapOp != 0 {

@@ -30,47 +30,47 @@ type halting struct {
 // handleUnexplainedStop handles a STOP that no checkpoint explains, and schedules askRunState. That is not
 // needed for a pause through colod, which sets keepPaused or has an operation under way.
 func (m *Machine) handleUnexplainedStop() {
-	m.vm.halt = halting{}
-	if m.vm.pausing == 0 && m.planner.pausing == 0 && !m.vm.keepPaused {
+	m.qemu.halt = halting{}
+	if m.qemu.pausing == 0 && m.planner.pausing == 0 && !m.qemu.keepPaused {
 		m.clock.set(timerHalt, haltWait)
 	}
 }
 
 // askRunState asks the primary's QEMU why the VM is paused, if it still is.
 func (m *Machine) askRunState() {
-	if !m.vm.isActive() || m.role != Speaker || m.ckpt.phase == ckptStopped {
+	if !m.qemu.isActive() || m.role != Speaker || m.ckpt.phase == ckptStopped {
 		return
 	}
-	m.vm.halt.asking = m.out.newOp()
-	m.out.emit(CheckVM{Op: m.vm.halt.asking, Now: true})
+	m.qemu.halt.asking = m.out.newOp()
+	m.out.emit(CheckVM{Op: m.qemu.halt.asking, Now: true})
 }
 
-// ranState handles QEMU's answer to askRunState.
-func (m *Machine) ranState(ev VMChecked) {
+// handleRunState handles QEMU's answer to askRunState.
+func (m *Machine) handleRunState(ev VMChecked) {
 	switch {
-	case m.vm.ending != 0 || m.role != Speaker:
+	case m.qemu.ending != 0 || m.role != Speaker:
 	case ev.Err != "":
 		m.clock.set(timerHalt, haltAgain) // other checks find out whether QEMU hangs
 	case ev.State == stateInternalError:
-		m.vm.paused = true // a checkpoint must not resume the VM
-		m.vm.halt.why = "KVM cannot run the VM any more: QEMU is in the state " + ev.State
+		m.qemu.paused = true // a checkpoint must not resume the VM
+		m.qemu.halt.why = "KVM cannot run the VM any more: QEMU is in the state " + ev.State
 		// Check again, because something may prevent the repair now.
 		m.clock.set(timerHalt, haltAgain)
-		m.endUselessQEMU(m.vm.halt.why)
+		m.endUselessQEMU(m.qemu.halt.why)
 	case ev.State == statePanicked:
-		m.halted("the VM's operating system has crashed and QEMU has paused it (" + ev.State + "); colod reset restarts the VM")
+		m.noteHalt("the VM's operating system has crashed and QEMU has paused it (" + ev.State + "); colod reset restarts the VM")
 	case ev.State == stateWatchdog:
-		m.halted("the watchdog device has paused the VM; colod reset restarts it")
+		m.noteHalt("the watchdog device has paused the VM; colod reset restarts it")
 	case ev.State == statePaused:
-		m.vm.halt.paused = true
+		m.qemu.halt.paused = true
 	}
 }
 
-// halted notes that the VM is paused until an operator acts. A takeover would not help, because the
+// noteHalt notes that the VM is paused until an operator acts. A takeover would not help, because the
 // other copy would halt in the same way.
-func (m *Machine) halted(why string) {
-	m.vm.paused = true
-	m.vm.halt.why = why
+func (m *Machine) noteHalt(why string) {
+	m.qemu.paused = true
+	m.qemu.halt.why = why
 	m.out.emit(Note{Text: why})
 	m.sendStatus()
 }
@@ -78,14 +78,14 @@ func (m *Machine) halted(why string) {
 // Halted returns why the VM on this host does nothing although nobody has paused it, or "".
 func (m *Machine) Halted() string {
 	switch {
-	case m.vm.id == 0:
+	case m.qemu.id == 0:
 		return ""
 	case m.crash.kind != "" && m.role == Speaker:
 		return m.crash.why()
-	case !m.vm.paused:
+	case !m.qemu.paused:
 		return ""
 	}
-	return m.vm.halt.why
+	return m.qemu.halt.why
 }
 
 // whyPaused says why the VM is paused, for a request that is refused.
@@ -93,7 +93,7 @@ func (m *Machine) whyPaused() string {
 	if why := m.Halted(); why != "" {
 		return why
 	}
-	if m.vm.halt.paused || m.vm.keepPaused || m.vm.pausing != 0 {
+	if m.qemu.halt.paused || m.qemu.keepPaused || m.qemu.pausing != 0 {
 		return "the VM is paused by an operator"
 	}
 	return "the VM is paused" // such as at a disk error

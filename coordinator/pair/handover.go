@@ -56,7 +56,7 @@ func (h *handover) advance() {
 	case h.takeNextStep():
 		m.requests.answer(OpHandover, "")
 	case m.clock.now >= h.until+h.grace:
-		m.requests.answer(OpHandover, m.busy())
+		m.requests.answer(OpHandover, m.explainBusy())
 	default:
 		wait = m.cfg.RecordPoll
 	}
@@ -80,7 +80,7 @@ func (h *handover) takeNextStep() bool {
 	m := h.m
 	late := m.clock.now >= h.until
 	long := h.stuck != 0 && m.clock.now-h.stuck >= m.cfg.TakeoverWait
-	here := m.vm.id != 0 || m.vm.ending != 0 || m.vm.launching != 0 || m.vm.finding != 0
+	here := m.qemu.id != 0 || m.qemu.ending != 0 || m.qemu.launching != 0 || m.qemu.finding != 0
 	switch m.state {
 	case Syncing, Solo:
 		h.stuck = 0
@@ -107,7 +107,7 @@ func (h *handover) takeNextStep() bool {
 			m.toHeld("the VM does not run")
 		}
 	case Idle, Claiming: // these states need the witness
-		if m.vm.isActive() && !m.clock.isSet(timerGrace) && (long || late) {
+		if m.qemu.isActive() && !m.clock.isSet(timerGrace) && (long || late) {
 			h.shutDownGuest()
 		}
 	}
@@ -118,7 +118,7 @@ func (h *handover) takeNextStep() bool {
 // local QEMU is ended anyway, and the secondary takes over as soon as it reaches the witness.
 func (h *handover) moveVM(long bool) {
 	m := h.m
-	s := m.peers.lastStatus(m.with)
+	s := m.peers.lastStatus(m.partner)
 	switch {
 	case m.remedy.isDropping():
 		if long { // the VM is then shut down, as in any claim that lasts too long
@@ -127,14 +127,14 @@ func (h *handover) moveVM(long bool) {
 	case m.planner.step != planNone, m.unusable != "", m.clock.isSet(timerGrace), m.saving && !long:
 		// Wait, because each of these operations ends without the handover's help.
 	case s != nil && s.HostEnds:
-		m.remedy.dropSecondary("host " + m.with + " is being shut down as well")
-	case m.damaged(m.with) != "":
-		m.remedy.dropSecondary("the VM is not moved to host " + m.with + ": " + m.damaged(m.with))
+		m.remedy.dropSecondary("host " + m.partner + " is being shut down as well")
+	case m.explainDamage(m.partner) != "":
+		m.remedy.dropSecondary("the VM is not moved to host " + m.partner + ": " + m.explainDamage(m.partner))
 	case long:
 		m.failover()
 	case m.clock.now >= h.next:
 		h.next = m.clock.now + m.cfg.SwitchWait
-		if m.planner.beginSwitchover(Ask{Op: OpSwitchover, Force: true}, m.with) != "" {
+		if m.planner.beginSwitchover(Ask{Op: OpSwitchover, Force: true}, m.partner) != "" {
 			m.planner.beginFailover(Ask{Op: OpFailover}) // also possible while the VM is paused
 		}
 	}
@@ -180,8 +180,8 @@ func (h *handover) finishShutdown() {
 	m := h.m
 	h.down = false
 	m.clock.clear(timerGrace)
-	if m.vm.isActive() {
-		m.endVM()
+	if m.qemu.isActive() {
+		m.endQEMU()
 	}
 	m.toHeld("the VM was shut down")
 }

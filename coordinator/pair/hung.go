@@ -4,15 +4,15 @@ package pair
 // does not answer, a disk has failed, KVM cannot run the VM, or the secondary sends no output. The
 // remedy depends on the role, and on whether another copy can continue.
 
-// vmHung handles the driver's report that the local QEMU is of no use any more, although nobody
+// handleHungQEMU handles the driver's report that the local QEMU is of no use any more, although nobody
 // paused it.
-func (m *Machine) vmHung(ev VMHung) {
+func (m *Machine) handleHungQEMU(ev VMHung) {
 	switch {
 	case ev.Disk:
 		m.dropSickSecondary(HeldBack{By: OtherDisk, Reason: ev.Reason, IsSilent: true})
 	case m.role == Speaker && !ev.Slow:
 		m.leaveFailedDisk(ev.Reason)
-	case m.vm.paused:
+	case m.qemu.paused:
 	case ev.Slow:
 		m.handleSlowQEMU(ev.Reason)
 	default:
@@ -24,10 +24,10 @@ func (m *Machine) vmHung(ev VMHung) {
 // is allowed. QEMU pauses the VM in that write request, and would abort at a checkpoint.
 func (m *Machine) leaveFailedDisk(reason string) {
 	// mustStay is true if the secondary may not or cannot take over.
-	mustStay := m.maint.on || m.vm.keepPaused || m.clock.isSet(timerGrace) || !m.peers.isUp(m.with) || m.damaged(m.with) != "" ||
+	mustStay := m.maint.on || m.qemu.keepPaused || m.clock.isSet(timerGrace) || !m.peers.isUp(m.partner) || m.explainDamage(m.partner) != "" ||
 		m.remedy.isDropping()
 	switch {
-	case m.vm.ending != 0:
+	case m.qemu.ending != 0:
 	case m.state == Syncing:
 		m.syncing.abort(reason)
 	case m.state != Protected && m.state != Checkpointing:
@@ -43,13 +43,13 @@ func (m *Machine) leaveFailedDisk(reason string) {
 // local copy is not known to be lost, so it is kept until the other host runs the VM unprotected.
 func (m *Machine) handleSlowQEMU(reason string) {
 	switch {
-	case m.vm.ending != 0, m.clock.isSet(timerGrace):
+	case m.qemu.ending != 0, m.clock.isSet(timerGrace):
 	case m.maint.on && m.role == Speaker:
 		// Maintenance spares only a primary, because a secondary that hangs would hold the VM back.
-		m.vm.warnSlow(reason + "; maintenance prevents the repair")
+		m.qemu.warnSlow(reason + "; maintenance prevents the repair")
 	case m.role == Secondary && (m.state == Protected || m.state == Checkpointing || m.state == Syncing):
 		// The primary gives this secondary up, and the record then no longer names this host.
-		m.peers.send(m.with, COLOBroken{Session: m.session, Reason: clip(reason), Hung: true, Cause: CauseOther})
+		m.peers.send(m.partner, COLOBroken{Session: m.session, Reason: clip(reason), Hung: true, Cause: CauseOther})
 	case m.role != Speaker:
 	case m.state == Protected || m.state == Checkpointing:
 		if m.canOfferTakeover() {
@@ -58,18 +58,18 @@ func (m *Machine) handleSlowQEMU(reason string) {
 	case m.syncing.mayAbort():
 		m.syncing.abort(reason)
 	case m.state == Solo:
-		m.vm.warnSlow(reason + "; it is the only copy of the VM, so colod does not end it. To start it from its disks, run colod shutdown VM and then colod start VM")
+		m.qemu.warnSlow(reason + "; it is the only copy of the VM, so colod does not end it. To start it from its disks, run colod shutdown VM and then colod start VM")
 	}
 }
 
 // canOfferTakeover reports whether a protected primary has a secondary to leave the VM to.
-func (m *Machine) canOfferTakeover() bool { return m.peers.isUp(m.with) && !m.remedy.isDropping() }
+func (m *Machine) canOfferTakeover() bool { return m.peers.isUp(m.partner) && !m.remedy.isDropping() }
 
 // endUselessQEMU ends the QEMU of a secondary that is of no use any more, or of a primary that KVM cannot
 // run any more. The other host continues with the VM, or the VM is started again.
 func (m *Machine) endUselessQEMU(reason string) {
 	switch {
-	case m.vm.ending != 0, m.clock.isSet(timerGrace):
+	case m.qemu.ending != 0, m.clock.isSet(timerGrace):
 		return
 	case m.maint.on && m.role != Secondary:
 		// A secondary is ended even in maintenance, because after a disk error it would abort at
@@ -80,49 +80,49 @@ func (m *Machine) endUselessQEMU(reason string) {
 	switch m.state {
 	case Protected, Checkpointing:
 		if m.role == Secondary {
-			m.peers.send(m.with, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: clip(reason)})
+			m.peers.send(m.partner, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: clip(reason)})
 			m.toFenced(reason)
 			return
 		}
-		if !m.peers.isUp(m.with) {
+		if !m.peers.isUp(m.partner) {
 			return
 		}
-		m.endVM()
+		m.endQEMU()
 		m.handOver(reason, reason)
 	case Syncing:
 		if m.role == Secondary {
-			m.peers.send(m.with, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: clip(reason)})
+			m.peers.send(m.partner, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: clip(reason)})
 			m.toFenced(reason)
 			return
 		}
-		m.endVM()
+		m.endQEMU()
 		if m.syncing.step == syncRecording {
 			m.handOver(reason, reason)
 			return
 		}
-		m.peers.send(m.with, Abort{Session: m.session, Reason: clip(reason)})
-		m.cut()
-		m.guestLost(reason)
+		m.peers.send(m.partner, Abort{Session: m.session, Reason: clip(reason)})
+		m.cutSession()
+		m.handleLostVM(reason)
 	case Solo:
 		// A new QEMU is launched only once the hung QEMU is gone for certain.
-		m.endVM()
-		m.guestLost(reason)
+		m.endQEMU()
+		m.handleLostVM(reason)
 	case Switching:
 		m.out.warn(reason)
 	}
 }
 
-// secondaryDeaf handles a secondary that sends no output any more. Such a copy could not take over,
+// handleSilentSecondary handles a secondary that sends no output any more. Such a copy could not take over,
 // so it is given up, and a new secondary is made.
-func (m *Machine) secondaryDeaf(reason string) {
+func (m *Machine) handleSilentSecondary(reason string) {
 	switch {
-	case m.role != Speaker || m.state != Protected && m.state != Checkpointing || m.unusable != "" || m.vm.paused:
+	case m.role != Speaker || m.state != Protected && m.state != Checkpointing || m.unusable != "" || m.qemu.paused:
 	case m.remedy.isDropping():
 	case m.maint.on:
 		m.out.warn("the secondary does not respond: " + reason + "; maintenance prevents the repair")
 	default:
 		m.choice.countSilentSecondary()
-		m.choice.demote(m.with)
-		m.remedy.dropSecondary("the secondary on host " + m.with + " does not respond: " + reason)
+		m.choice.demote(m.partner)
+		m.remedy.dropSecondary("the secondary on host " + m.partner + " does not respond: " + reason)
 	}
 }

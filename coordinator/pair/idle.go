@@ -19,8 +19,8 @@ const (
 	waitFacts    waiting = iota // the ownership record, and whether a QEMU runs here
 	waitCreate                  // the swap that makes the first record
 	waitTakeover                // the other host's takeover, after QEMU has died here
-	waitSpeaker                 // the primary's status, after a secondary was found here
-	waitHeld                    // the end of whatever holds the start back (see startHeld)
+	waitPrimary                 // the primary's status, after a secondary was found here
+	waitHeld                    // the end of whatever holds the start back (see explainHeldStart)
 	waitFormer                  // the other hosts' notes of the record of a replaced witness
 	// the first status of connected hosts, before the VM is taken for a new one
 	waitStatus
@@ -47,8 +47,8 @@ func (st *idleState) handleEvent(ev Event) {
 	case Start:
 		st.wait, st.startedAt = waitFacts, m.clock.now
 		m.readRecord()
-		m.vm.finding = m.out.newOp()
-		m.out.emit(FindVM{Op: m.vm.finding})
+		m.qemu.finding = m.out.newOp()
+		m.out.emit(FindVM{Op: m.qemu.finding})
 		return
 	case RecordRead, VMFound:
 		if r, ok := ev.(RecordRead); ok && r.Err != "" {
@@ -66,7 +66,7 @@ func (st *idleState) handleEvent(ev Event) {
 	case VMGone:
 		if ev.Err != "" {
 			m.out.warn("QEMU on this host does not end: " + ev.Err)
-			m.endVM()
+			m.endQEMU()
 			return
 		}
 	case expired:
@@ -101,7 +101,7 @@ func (st *idleState) handleEvent(ev Event) {
 func (st *idleState) remindSecondary(session string) {
 	m := st.m
 	switch to := m.owner.Record.Standby; {
-	case st.wait != waitTakeover || m.vm.isActive() || session == "":
+	case st.wait != waitTakeover || m.qemu.isActive() || session == "":
 	case session == st.givenSession:
 		// An operator asked for this takeover, so maintenance does not hold it back.
 		m.peers.send(to, HandOver{Session: session, Generation: m.owner.Record.Generation, Reason: clip(m.reason)})
@@ -122,7 +122,7 @@ func (st *idleState) remindIfSecondary() {
 // nothing while one of the two is unknown or about to change.
 func (st *idleState) chooseState() {
 	m := st.m
-	if !m.owner.Known || m.owner.MustReread || m.vm.finding != 0 || m.owner.SwapOp != 0 || m.vm.ending != 0 || m.quit {
+	if !m.owner.Known || m.owner.MustReread || m.qemu.finding != 0 || m.owner.SwapOp != 0 || m.qemu.ending != 0 || m.quit {
 		return
 	}
 	if m.peers.knowsNewerRecord() {
@@ -131,21 +131,21 @@ func (st *idleState) chooseState() {
 	if m.namesakes.yield() {
 		return
 	}
-	have := m.vm.id != 0
-	if m.vm.migratedAway && have && m.owner.Record.Exists() && m.owner.Record.Speaker == m.cfg.Self && !m.owner.Record.Ended {
-		m.guestLeft()
+	have := m.qemu.id != 0
+	if m.qemu.migratedAway && have && m.owner.Record.Exists() && m.owner.Record.Speaker == m.cfg.Self && !m.owner.Record.Ended {
+		m.stopAfterMigration()
 		return
 	}
 	switch {
-	case !m.owner.Record.Exists() && (m.cfg.First || have && !m.vm.foundAsSecondary) && m.peers.explainRival() != "":
+	case !m.owner.Record.Exists() && (m.cfg.First || have && !m.qemu.foundAsSecondary) && m.peers.explainRival() != "":
 		if st.wait != waitHeld {
 			m.toHeld("the VM is not started")
 		}
 		st.schedulePoll()
-	case !m.owner.Record.Exists() && !have && m.peers.findVMHolder() != "":
+	case !m.owner.Record.Exists() && !have && m.peers.findHostWithQEMU() != "":
 		// The record is gone, as when etcd was replaced. The host that has the VM must write a new
 		// one.
-		m.reason = "the VM has no ownership record; waiting for host " + m.peers.findVMHolder() + ", which has a running copy"
+		m.reason = "the VM has no ownership record; waiting for host " + m.peers.findHostWithQEMU() + ", which has a running copy"
 		st.schedulePoll()
 	case !m.owner.Record.Exists() && !have && m.peers.knowsFormerRecord():
 		st.restoreFormerRecord()
@@ -158,7 +158,7 @@ func (st *idleState) chooseState() {
 			st.wait = waitStatus
 			m.clock.set(timerPhase, m.cfg.RecordPoll)
 		}
-	case !m.owner.Record.Exists() && (m.cfg.First || have && !m.vm.foundAsSecondary):
+	case !m.owner.Record.Exists() && (m.cfg.First || have && !m.qemu.foundAsSecondary):
 		st.wait = waitCreate
 		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, "new VM")
 	case !m.owner.Record.Exists() && have:
@@ -174,7 +174,7 @@ func (st *idleState) chooseState() {
 		st.chooseAsPrimary(have)
 	case !have:
 		m.toStandby("the VM runs on host " + m.owner.Record.Speaker)
-	case m.keeps():
+	case m.hasHandedOverQEMU():
 		st.awaitHandover()
 	case m.ranUnderFormerArbiter():
 		st.awaitNewPrimary()
@@ -201,16 +201,16 @@ func (st *idleState) chooseAsPrimary(have bool) {
 		m.disks.AcceptImages(true)
 	}
 	switch {
-	case m.wish.isOff() && !have && !m.vm.unmanaged && !m.startRequested && m.peers.findVMHolder() == "":
+	case m.wish.isOff() && !have && !m.qemu.unmanaged && !m.startRequested && m.peers.findHostWithQEMU() == "":
 		m.toStopped(unrecordedEnd, stopRecord)
 	case m.owner.Record.Standby == "" && have:
-		if m.vm.paused && ownership.ParseReason(m.owner.Record.Reason).Resume {
-			m.vm.keepPaused, m.vm.resumeWhenFreed = false, true
+		if m.qemu.paused && ownership.ParseReason(m.owner.Record.Reason).Resume {
+			m.qemu.keepPaused, m.qemu.resumeWhenFreed = false, true
 		}
 		m.toPromoting(promoteFree, Alone, "the VM runs here already and is adopted")
-	case m.owner.Record.Standby == "" && m.vm.unmanaged:
+	case m.owner.Record.Standby == "" && m.qemu.unmanaged:
 		m.toPromoting(promoteLaunch, Alone, "the VM runs here without colod and is adopted")
-	case m.owner.Record.Standby == "" && m.startHeld() != "":
+	case m.owner.Record.Standby == "" && m.explainHeldStart() != "":
 		if st.wait != waitHeld {
 			m.toHeld("the VM does not run")
 		}
@@ -224,14 +224,14 @@ func (st *idleState) chooseAsPrimary(have bool) {
 	case have:
 		// colod died here while the VM was protected, so the session is gone. If the VM is paused,
 		// colod may have paused it for a switchover.
-		m.vm.keepPaused, m.vm.resumeWhenFreed = false, m.vm.paused
+		m.qemu.keepPaused, m.qemu.resumeWhenFreed = false, m.qemu.paused
 		m.toClaiming(claim{how: Alone}, "the VM already runs here; its protection ended when colod stopped")
-	case m.disks.BlockStart(), m.hold.explain() != "" && m.peers.hasNoVM(m.owner.OtherCopy()):
+	case m.disks.BlockStart(), m.hold.explain() != "" && m.peers.hasNoQEMU(m.owner.OtherCopy()):
 		if st.wait != waitHeld {
 			m.toHeld("the VM does not run")
 		}
 		st.schedulePoll()
-	case m.peers.hasNoVM(m.owner.OtherCopy()) && m.startHeld() == "":
+	case m.peers.hasNoQEMU(m.owner.OtherCopy()) && m.explainHeldStart() == "":
 		m.toClaiming(claim{how: Alone}, "no host has a running copy any more, so the VM is started again")
 	default:
 		// The other host may hold the only copy: let it take over.
@@ -268,12 +268,12 @@ func (st *idleState) chooseAsSecondary() {
 		if m.maint.on {
 			return
 		}
-		m.vm.keepPaused, m.vm.resumeWhenFreed = false, m.vm.paused
+		m.qemu.keepPaused, m.qemu.resumeWhenFreed = false, m.qemu.paused
 		m.toClaiming(claim{how: Alone}, "host "+m.owner.Record.Speaker+" has no running copy, so the secondary found here takes over")
 		return
 	}
-	if st.wait != waitSpeaker {
-		st.wait = waitSpeaker
+	if st.wait != waitPrimary {
+		st.wait = waitPrimary
 		m.role = Secondary
 		m.reason = "a secondary was found here; waiting for host " + m.owner.Record.Speaker
 		m.clock.set(timerPhase, m.cfg.AdoptWait)
@@ -284,7 +284,7 @@ func (st *idleState) chooseAsSecondary() {
 // handleTimeout claims the VM if the other host has not acted in time.
 func (st *idleState) handleTimeout() {
 	m := st.m
-	if m.maint.on && (st.wait == waitTakeover || st.wait == waitSpeaker) {
+	if m.maint.on && (st.wait == waitTakeover || st.wait == waitPrimary) {
 		m.reason += "; maintenance holds it back"
 		st.wait = waitHeld
 		m.sendStatus()
@@ -303,12 +303,12 @@ func (st *idleState) handleTimeout() {
 			return
 		}
 		m.toClaiming(claim{how: Alone, missing: true}, m.owner.OtherCopy()+" did not take over in "+m.cfg.TakeoverWait.String()+": the VM is started again here")
-	case waitSpeaker:
+	case waitPrimary:
 		if m.peers.isUp(m.owner.Record.Speaker) {
 			m.clock.set(timerPhase, m.cfg.AdoptWait)
 			return
 		}
-		m.vm.keepPaused, m.vm.resumeWhenFreed = false, m.vm.paused
+		m.qemu.keepPaused, m.qemu.resumeWhenFreed = false, m.qemu.paused
 		m.toClaiming(claim{how: Alone, missing: true}, "host "+m.owner.Record.Speaker+" does not answer: the secondary found here takes over")
 	}
 }
@@ -322,10 +322,10 @@ func (m *Machine) toWaiting(reason string) {
 	m.clock.set(timerPoll, m.cfg.RecordPoll)
 }
 
-// orphaned ends the session, blocks the VM's output and calls toWaiting. The caller has already
+// awaitTakeover ends the session, blocks the VM's output and calls toWaiting. The caller has already
 // sent PeerVMDied or HandOver.
-func (m *Machine) orphaned(reason string) {
-	m.cut()
+func (m *Machine) awaitTakeover(reason string) {
+	m.cutSession()
 	m.mute()
 	m.toWaiting(reason)
 }

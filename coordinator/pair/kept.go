@@ -8,18 +8,18 @@ import "colod/coordinator/arbiter"
 // clients anything. So the old primary's QEMU is kept, paused, until the new primary reports that
 // it serves clients, or the record changes. If neither happens, an operator decides.
 
-// keeps reports whether the local QEMU holds a VM that this host has handed over.
-func (m *Machine) keeps() bool {
-	return m.vm.isActive() && m.owner.HandedOverBy() == m.cfg.Self
+// hasHandedOverQEMU reports whether the local QEMU holds a VM that this host has handed over.
+func (m *Machine) hasHandedOverQEMU() bool {
+	return m.qemu.isActive() && m.owner.HandedOverBy() == m.cfg.Self
 }
 
-// keep enters Idle with the paused QEMU, and waits for the host that has won the record.
-func (m *Machine) keep() {
+// keepHandedOverQEMU enters Idle with the paused QEMU, and waits for the host that has won the record.
+func (m *Machine) keepHandedOverQEMU() {
 	if m.session != "" {
 		m.out.emit(HoldAll{})
 	}
-	m.cut()
-	why, _ := m.idle.explainKeptVM()
+	m.cutSession()
+	why, _ := m.idle.explainKeptQEMU()
 	m.become(Idle, NoRole, why)
 	m.idle.schedulePoll()
 	m.idle.chooseState()
@@ -33,20 +33,20 @@ func (st *idleState) awaitHandover() {
 		return
 	}
 	st.wait = waitServed
-	m.reportWait(st.explainKeptVM())
+	m.reportWait(st.explainKeptQEMU())
 	st.schedulePoll()
 }
 
-// explainKeptVM returns why the VM that was handed over stays paused, and whether an operator has
+// explainKeptQEMU returns why the VM that was handed over stays paused, and whether an operator has
 // to decide.
-func (st *idleState) explainKeptVM() (why string, needsOperator bool) {
+func (st *idleState) explainKeptQEMU() (why string, needsOperator bool) {
 	m := st.m
 	to := m.owner.Record.Speaker
 	switch {
 	case !m.peers.isUp(to):
 		return "host " + to + " should have taken over, but does not answer. The VM is paused here until it does. If host " + to + " is off, resume the VM here: colod failover " +
 			m.cfg.Pair + " --force", true
-	case m.peers.hasNoVM(to):
+	case m.peers.hasNoQEMU(to):
 		return "host " + to + " should have taken over, but has lost its copy of the VM. The VM is paused here. To resume it: colod failover " + m.cfg.Pair +
 			" --force. Anything that host " + to + " sent to clients in its last moment is then lost", true
 	}
@@ -56,11 +56,11 @@ func (st *idleState) explainKeptVM() (why string, needsOperator bool) {
 // continueKept handles an operator's decision to resume here the VM that was handed over. It
 // returns why that is refused, or "".
 func (m *Machine) continueKept(a Ask) string {
-	if why := m.peers.explainRunningGuest(); why != "" {
+	if why := m.peers.explainRunningVM(); why != "" {
 		return why
 	}
 	m.requests.add(a)
-	m.vm.keepPaused, m.vm.resumeWhenFreed = false, true
+	m.qemu.keepPaused, m.qemu.resumeWhenFreed = false, true
 	reason := "resumed by an operator: host " + m.owner.Record.Speaker + " should have taken over, but was lost"
 	m.toClaiming(claim{how: Released, still: true, against: m.owner.Record.Generation}, reason)
 	if m.owner.ArbiterDown && m.state == Claiming {
@@ -69,10 +69,10 @@ func (m *Machine) continueKept(a Ask) string {
 	return ""
 }
 
-// confirm runs on the new primary. If the host that handed the VM over is unreachable, confirm
+// confirmHandover runs on the new primary. If the host that handed the VM over is unreachable, confirm
 // writes the record again without the mark of the handover. That host then learns from the record
 // that the VM runs here.
-func (m *Machine) confirm() {
+func (m *Machine) confirmHandover() {
 	if from := m.owner.HandedOverBy(); from != "" && !m.peers.isUp(from) && !m.forced && m.owner.SwapOp == 0 {
 		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, "the VM runs on host "+m.cfg.Self)
 	}

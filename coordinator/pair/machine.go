@@ -48,7 +48,7 @@ type Machine struct {
 	disks    coldstart.Disks
 	peers    peerSet
 	requests requestQueue
-	vm       localVM
+	qemu     localQEMU
 	path     dataPath
 	ckpt     checkpointer
 	choice   chooser
@@ -79,7 +79,7 @@ type Machine struct {
 
 	// A session is one synchronisation and the protection that follows from it.
 	session  string
-	with     string // the other host of the session
+	partner  string // the other host of the session
 	sessions uint32 // how many sessions this run of colod has begun
 	// (primary) why the secondary is given up, while the local QEMU is being checked
 	unusable string
@@ -104,7 +104,7 @@ func New(cfg Config) *Machine {
 	m.disks = coldstart.New(cfg.Pair, cfg.Self, cfg.TakeoverWait, &m.owner)
 	m.peers = peerSet{cfg: &m.cfg, out: &m.out, clock: &m.clock, owner: &m.owner}
 	m.requests = requestQueue{cfg: &m.cfg, out: &m.out, owner: &m.owner, peers: &m.peers}
-	m.vm = localVM{out: &m.out, clock: &m.clock}
+	m.qemu = localQEMU{out: &m.out, clock: &m.clock}
 	m.path = dataPath{out: &m.out}
 	m.ckpt = checkpointer{cfg: &m.cfg, out: &m.out, clock: &m.clock}
 	m.choice = chooser{cfg: &m.cfg, out: &m.out, clock: &m.clock, peers: &m.peers}
@@ -135,8 +135,8 @@ func (m *Machine) Reason() string {
 	if why := m.Halted(); why != "" {
 		return m.reason + "; " + why
 	}
-	if m.vm.slow.why != "" {
-		return m.reason + "; " + m.vm.slow.why
+	if m.qemu.slow.why != "" {
+		return m.reason + "; " + m.qemu.slow.why
 	}
 	if m.remedy.hasAsked {
 		return m.reason + "; that host is given up as soon as it or the witness agrees: " + m.remedy.dropWhy
@@ -157,7 +157,7 @@ func (m *Machine) Arbiter() string { return m.owner.Arbiter }
 func (m *Machine) Session() string { return m.session }
 
 // HasVM reports whether a QEMU of this VM runs on this host.
-func (m *Machine) HasVM() bool { return m.vm.id != 0 }
+func (m *Machine) HasVM() bool { return m.qemu.id != 0 }
 
 // Deadline is the time of the next Tick that matters; 0 = none.
 func (m *Machine) Deadline() time.Duration { return m.clock.nextDeadline() }
@@ -208,7 +208,7 @@ func (m *Machine) dispatch(ev Event) {
 		}
 	case Protected, Checkpointing:
 		if m.role == Speaker {
-			m.stepProtectedSpeaker(ev)
+			m.stepProtectedPrimary(ev)
 		} else {
 			m.secondary.handleEvent(ev)
 		}
@@ -231,12 +231,12 @@ func (m *Machine) dispatch(ev Event) {
 // handover. After Quit, it also ends the machine once nothing is under way, or once the machine
 // only waits for a witness that does not answer.
 func (m *Machine) settle() {
-	m.hold.isPast = m.hold.isPast || m.vm.id != 0
-	m.giveWay()
+	m.hold.isPast = m.hold.isPast || m.qemu.id != 0
+	m.yieldToStranger()
 	m.wish.advance()
 	m.shutdown.advance()
 	m.handover.advance()
-	m.networkNext()
+	m.moveIfUnreachable()
 	m.selection.advance()
 	m.announceIdentity()
 	if !m.quit || m.exited {
@@ -256,7 +256,7 @@ func (m *Machine) settle() {
 	case Stopped:
 		switch {
 		case m.stopped.settled:
-		case away && m.vm.isGone():
+		case away && m.qemu.isGone():
 			m.out.warn("colod is stopping and the witness does not answer, so the VM's shutdown is not recorded. The next colod here records it. Until then, another host that does not know of it may start the VM again")
 		default:
 			return
@@ -304,13 +304,13 @@ func (m *Machine) become(s State, r Role, reason string) {
 	if s != Protected && s != Checkpointing {
 		m.secondary.heldTakeover, m.secondary.mustConfirm = "", false
 	}
-	m.vm.checking = 0
+	m.qemu.checking = 0
 	if m.planner.step != planChoose {
 		m.choice.op = 0
 	}
 	switch s {
 	case Standby, Stopped, Fenced:
-		m.vm.keepPaused, m.vm.resumeWhenFreed, m.vm.unmanaged = false, false, false
+		m.qemu.keepPaused, m.qemu.resumeWhenFreed, m.qemu.unmanaged = false, false, false
 		m.forced, m.startRequested, m.choice.restore, m.disks.Forced = false, false, false, false
 		m.clock.clear(timerForce)
 		m.cfg.Identity.Leave()
@@ -330,41 +330,41 @@ func routine(from, to State) bool {
 	return protected(from) && protected(to)
 }
 
-// launch launches QEMU. With incoming, QEMU waits for the primary's state. Otherwise it boots the
+// launchQEMU launches QEMU. With incoming, QEMU waits for the primary's state. Otherwise it boots the
 // VM.
-func (m *Machine) launch(incoming bool) {
-	m.vm.launching = m.out.newOp()
+func (m *Machine) launchQEMU(incoming bool) {
+	m.qemu.launching = m.out.newOp()
 	m.path.muted = false // the data path will have a role
-	m.vm.keepPaused, m.vm.resumeWhenFreed = false, false
+	m.qemu.keepPaused, m.qemu.resumeWhenFreed = false, false
 	m.requests.answer(OpPause, "QEMU is started again")
-	a := LaunchVM{Op: m.vm.launching, Incoming: incoming, Chosen: m.disks.Forced && !incoming}
+	a := LaunchVM{Op: m.qemu.launching, Incoming: incoming, Chosen: m.disks.Forced && !incoming}
 	if incoming {
-		a.Session, m.vm.coldStartAt = m.session, 0
+		a.Session, m.qemu.coldStartAt = m.session, 0
 	} else {
-		m.vm.coldStartAt = max(m.clock.now, 1)
+		m.qemu.coldStartAt = max(m.clock.now, 1)
 		m.wish.noteBoot()
 	}
 	m.out.emit(a)
 }
 
-// endVM ends the local QEMU, or lets it go if the VM is being released from colod.
-func (m *Machine) endVM() {
-	m.vm.clearSlowness()
-	m.vm.ending = m.out.newOp()
-	m.out.emit(EndVM{Op: m.vm.ending, LetGo: m.stopped.isReleasingVM()})
+// endQEMU ends the local QEMU, or lets it go if the VM is being released from colod.
+func (m *Machine) endQEMU() {
+	m.qemu.clearSlowness()
+	m.qemu.ending = m.out.newOp()
+	m.out.emit(EndVM{Op: m.qemu.ending, LetGo: m.stopped.isReleasingQEMU()})
 }
 
 // mute blocks the VM's output, or connects the VM directly to its network if it is being released
 // from colod.
 func (m *Machine) mute() {
-	m.path.block(m.stopped.isReleasingVM())
+	m.path.block(m.stopped.isReleasingQEMU())
 }
 
-// cut closes the session's relays, and forgets the session and its checkpoint.
-func (m *Machine) cut() {
+// cutSession closes the session's relays, and forgets the session and its checkpoint.
+func (m *Machine) cutSession() {
 	if m.session != "" {
 		m.out.emit(CutSession{Session: m.session})
-		m.session, m.with = "", ""
+		m.session, m.partner = "", ""
 	}
 	m.ckpt.reset()
 }

@@ -23,7 +23,7 @@ func (m *Machine) Held() string {
 	case m.state == Idle && m.idle.wait == waitHeld:
 		return "start of the VM: " + m.reason
 	case m.net.lost > 0 && m.role == Speaker && m.state != Solo:
-		return "handover to host " + m.with + ": " + m.net.why
+		return "handover to host " + m.partner + ": " + m.net.why
 	case m.state == Solo && m.cfg.AutoProtect:
 		return "protection"
 	}
@@ -35,14 +35,14 @@ func (m *Machine) askMaintenance(a Ask) string {
 	if a.Rev == 0 {
 		a.Rev = m.maint.rev + 1
 	}
-	m.maintain(maintenance{on: a.On, why: clip(a.Why), rev: a.Rev})
+	m.adoptMaintenance(maintenance{on: a.On, why: clip(a.Why), rev: a.Rev})
 	m.requests.reply(a, "")
 	return ""
 }
 
-// maintain adopts n if it is newer than the known state of maintenance. At the same revision, on
+// adoptMaintenance adopts n if it is newer than the known state of maintenance. At the same revision, on
 // wins over off. When maintenance ends, the action that it held back is carried out.
-func (m *Machine) maintain(n maintenance) {
+func (m *Machine) adoptMaintenance(n maintenance) {
 	old := m.maint
 	if n.rev < old.rev || n.rev == old.rev && (old.on || !n.on) {
 		return
@@ -63,12 +63,12 @@ func (m *Machine) maintain(n maintenance) {
 	}
 }
 
-// startHeld returns why the VM is not started on this host now, or "".
-func (m *Machine) startHeld() string {
+// explainHeldStart returns why the VM is not started on this host now, or "".
+func (m *Machine) explainHeldStart() string {
 	switch {
 	case m.handover.on:
 		return hostEnds
-	case m.vm.unmanaged: // the VM already runs here, without colod
+	case m.qemu.unmanaged: // the VM already runs here, without colod
 		return m.peers.explainRival()
 	case m.maint.on && !m.startRequested:
 		return "maintenance holds its start back"
@@ -82,9 +82,9 @@ func (m *Machine) startHeld() string {
 	return m.peers.explainRival()
 }
 
-// toHeld waits in Idle instead of starting the VM, and reports the reason that startHeld gives.
+// toHeld waits in Idle instead of starting the VM, and reports the reason that explainHeldStart gives.
 func (m *Machine) toHeld(reason string) {
-	m.cut()
+	m.cutSession()
 	if m.state != Idle {
 		m.become(Idle, NoRole, reason)
 		if !m.path.muted {
@@ -92,7 +92,7 @@ func (m *Machine) toHeld(reason string) {
 		}
 	}
 	m.idle.wait = waitHeld
-	m.reason = reason + "; " + m.startHeld()
+	m.reason = reason + "; " + m.explainHeldStart()
 	m.out.warn(m.reason)
 	m.requests.answerStart(m.reason)
 	m.clock.set(timerPoll, m.cfg.RecordPoll)

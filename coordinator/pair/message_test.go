@@ -139,25 +139,25 @@ func anyEvent(m *Machine, k, arg byte) Event {
 	case 3:
 		return Swapped{Op: m.owner.SwapOp, Outcome: SwapUnknown}
 	case 4:
-		return VMFound{Op: m.vm.finding, Found: arg&1 != 0}
+		return VMFound{Op: m.qemu.finding, Found: arg&1 != 0}
 	case 5:
-		return VMLaunched{Op: m.vm.launching, Err: err}
+		return VMLaunched{Op: m.qemu.launching, Err: err}
 	case 6:
-		return VMDied{VM: m.vm.id, Reason: "killed"}
+		return VMDied{VM: m.qemu.id, Reason: "killed"}
 	case 7:
-		return VMShutdown{VM: m.vm.id, Planned: arg&1 != 0}
+		return VMShutdown{VM: m.qemu.id, Planned: arg&1 != 0}
 	case 8:
-		return VMStopped{VM: m.vm.id}
+		return VMStopped{VM: m.qemu.id}
 	case 9:
-		return VMResumed{VM: m.vm.id}
+		return VMResumed{VM: m.qemu.id}
 	case 10:
-		return COLOExit{VM: m.vm.id}
+		return COLOExit{VM: m.qemu.id}
 	case 11:
-		return VMChecked{Op: m.vm.checking, Err: err}
+		return VMChecked{Op: m.qemu.checking, Err: err}
 	case 12:
-		return VMFreed{Op: m.vm.freeing, Err: err}
+		return VMFreed{Op: m.qemu.freeing, Err: err}
 	case 13:
-		return VMGone{Op: m.vm.ending, Err: err}
+		return VMGone{Op: m.qemu.ending, Err: err}
 	case 14:
 		return Copied{Session: m.session, Err: err}
 	case 15:
@@ -206,27 +206,27 @@ func anyEvent(m *Machine, k, arg byte) Event {
 	case 35:
 		return Received{From: peer, Msg: HandOver{Session: m.session, Generation: m.owner.Record.Generation}}
 	case 36:
-		return VMHung{VM: m.vm.id, Reason: "no CPU time", Disk: arg&1 != 0}
+		return VMHung{VM: m.qemu.id, Reason: "no CPU time", Disk: arg&1 != 0}
 	case 37:
 		if arg&1 != 0 {
-			return HeldBack{VM: m.vm.id, By: Culprit(arg >> 1 % 3), Reason: "slow", IsSilent: arg&8 != 0, IsOvertaken: arg&16 != 0}
+			return HeldBack{VM: m.qemu.id, By: Culprit(arg >> 1 % 3), Reason: "slow", IsSilent: arg&8 != 0, IsOvertaken: arg&16 != 0}
 		}
 		return SecondaryDeaf{Reason: "silent"}
 	case 38:
-		return GuestReset{VM: m.vm.id, Reason: "guest-reset"}
+		return GuestReset{VM: m.qemu.id, Reason: "guest-reset"}
 	case 39:
-		return VMMigration{VM: m.vm.id, Status: []string{"setup", "completed", "failed"}[arg%3]}
+		return VMMigration{VM: m.qemu.id, Status: []string{"setup", "completed", "failed"}[arg%3]}
 	case 40:
 		if arg&2 != 0 {
-			return VMPaused{Op: m.vm.pausing, Err: err}
+			return VMPaused{Op: m.qemu.pausing, Err: err}
 		}
 		return VMPaused{Op: m.planner.pausing, Err: err}
 	case 41:
-		return VMContinued{Op: m.vm.resuming, Err: err}
+		return VMContinued{Op: m.qemu.resuming, Err: err}
 	case 42:
 		return FencedNode{Op: m.claiming.fencing, Err: err}
 	case 43:
-		return VMReset{Op: m.vm.resetting, Err: err}
+		return VMReset{Op: m.qemu.resetting, Err: err}
 	case 44:
 		return Received{From: peer, Msg: Status{Boot: uint64(arg & 1), State: Standby, Ready: true, MaintenanceRev: uint64(arg >> 4), Maintenance: arg&8 != 0}}
 	case 45:

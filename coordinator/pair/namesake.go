@@ -16,10 +16,10 @@ type namesakes struct{ m *Machine }
 // machine by this host's name. It reports whether it did.
 func (n namesakes) yield() bool {
 	m := n.m
-	holds := m.vm.isActive() || m.state == Claiming || m.state == Promoting
+	holds := m.qemu.isActive() || m.state == Claiming || m.state == Promoting
 	hasGivenUp := m.state == Fenced || m.state == Stopped || m.state == Standby
 	if !holds || hasGivenUp || m.claiming.overrulesRecord() ||
-		!m.cfg.Identity.NamesAnotherMachine(m.vm.id != 0) {
+		!m.cfg.Identity.NamesAnotherMachine(m.qemu.id != 0) {
 		return false
 	}
 	m.toFenced("the ownership record names another machine that is also called " + m.cfg.Self)
@@ -37,7 +37,7 @@ func explainNamesake(host, pair string) string {
 // record. It reports whether it refused a.
 func (n namesakes) refuseIfReplaced(a Ask) bool {
 	m := n.m
-	if m.vm.id != 0 || !m.cfg.Identity.IsReplaced() || !slices.Contains([]Op{OpStart, OpAdopt, OpForce, OpDelete, identity.OpChoose}, a.Op) {
+	if m.qemu.id != 0 || !m.cfg.Identity.IsReplaced() || !slices.Contains([]Op{OpStart, OpAdopt, OpForce, OpDelete, identity.OpChoose}, a.Op) {
 		return false
 	}
 	m.requests.reply(a, m.cfg.Identity.ExplainReplaced())

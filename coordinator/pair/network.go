@@ -59,10 +59,10 @@ func (m *Machine) networkSettled() {
 // Unreachable says why clients cannot reach the VM on this host, or "".
 func (m *Machine) Unreachable() string { return m.net.why }
 
-// networkNext runs after every event. It moves a VM that clients cannot reach here to the
+// moveIfUnreachable runs after every event. It moves a VM that clients cannot reach here to the
 // secondary's host, if fewer network cards are lost there.
-func (m *Machine) networkNext() {
-	s := m.peers.lastStatus(m.with)
+func (m *Machine) moveIfUnreachable() {
+	s := m.peers.lastStatus(m.partner)
 	switch {
 	case m.net.lost == 0 || m.net.now < m.net.lost, m.role != Speaker, m.state != Protected && m.state != Checkpointing:
 	case s == nil || !s.NetworkKnown || s.NetworkLost >= m.net.lost || s.HostEnds:
@@ -71,17 +71,17 @@ func (m *Machine) networkNext() {
 	default:
 		m.net.refused++
 		m.clock.set(timerNetTry, doubled(m.cfg.SwitchWait, m.cfg.RetryMax, m.net.refused))
-		m.planner.beginSwitchover(Ask{Op: OpSwitchover, Force: true}, m.with)
+		m.planner.beginSwitchover(Ask{Op: OpSwitchover, Force: true}, m.partner)
 		m.planner.why = "clients cannot reach the VM on host " + m.cfg.Self + ": " + m.net.why
 		// The witness may be on the lost network, so only the other host must reach it.
 		m.planner.read = true
 	}
 }
 
-// unreached returns why the VM should not move to a host: more network cards are lost there than
+// explainUnreachable returns why the VM should not move to a host: more network cards are lost there than
 // here. It returns "" if nothing is known against the move. override is what an operator types to
 // move the VM anyway.
-func (m *Machine) unreached(node, override string) string {
+func (m *Machine) explainUnreachable(node, override string) string {
 	s := m.peers.lastStatus(node)
 	if s == nil || !s.NetworkKnown || s.NetworkLost <= m.net.now {
 		return ""

@@ -12,7 +12,7 @@ import (
 func (m *Machine) observe(ev Event) bool {
 	m.standby.dropWithdrawnOffer(ev)
 	if id, ok := findQEMUID(ev); ok {
-		return id != 0 && id == m.vm.id && m.observeQEMUEvent(ev)
+		return id != 0 && id == m.qemu.id && m.observeQEMUEvent(ev)
 	}
 	switch ev := ev.(type) {
 	case Start:
@@ -24,7 +24,7 @@ func (m *Machine) observe(ev Event) bool {
 		m.relistPeers(ev)
 		if m.role == Speaker && (m.state == Syncing || m.state == Protected || m.state == Checkpointing) {
 			// The data path changes its mode and tolerances only between two epochs.
-			m.request(reasonManual)
+			m.requestCheckpoint(reasonManual)
 		} else if m.state == Solo && !m.clock.isSet(timerRetry) {
 			m.protectAgain()
 		}
@@ -63,7 +63,7 @@ func (m *Machine) observe(ev Event) bool {
 	case Received:
 		return m.observeMessage(ev)
 	case SecondaryDeaf:
-		m.secondaryDeaf(ev.Reason)
+		m.handleSilentSecondary(ev.Reason)
 		return false
 	case Network:
 		m.handleNetworkReport(ev)
@@ -120,7 +120,7 @@ func (m *Machine) observeTimer(t timer) bool {
 	case timerHandover:
 		m.handover.expire()
 	case timerFree:
-		m.vm.free()
+		m.qemu.free()
 	case timerOff:
 		m.finishPowerOff()
 	case timerNetwork:
@@ -136,7 +136,7 @@ func (m *Machine) observeTimer(t timer) bool {
 func (m *Machine) observeDisks(ev Event) {
 	switch ev := ev.(type) {
 	case Images:
-		if m.vm.id == 0 && m.vm.launching == 0 {
+		if m.qemu.id == 0 && m.qemu.launching == 0 {
 			m.disks.Files = coldstart.Images(ev) // see announceIdentity
 		}
 	case Damaged:
@@ -168,5 +168,5 @@ func (m *Machine) observeConnection(ev Event) bool {
 		node = ev.peer
 		m.requests.failForwarded(node, m.role)
 	}
-	return m.session == "" || node == m.with
+	return m.session == "" || node == m.partner
 }

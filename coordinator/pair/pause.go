@@ -13,8 +13,8 @@ func (m *Machine) askPause(a Ask) string {
 		switch {
 		case m.clock.isSet(timerGrace):
 			return beingShutDown
-		case m.vm.paused && !m.syncing.mayPauseVM():
-			m.vm.keepPaused = true
+		case m.qemu.paused && !m.syncing.mayPauseVM():
+			m.qemu.keepPaused = true
 			m.requests.reply(a, "")
 			m.sendStatus()
 		case m.planner.step != planNone:
@@ -23,13 +23,13 @@ func (m *Machine) askPause(a Ask) string {
 			return savingMemory
 		default:
 			m.requests.add(a)
-			m.vm.keepPaused = true
+			m.qemu.keepPaused = true
 			m.pauseNow()
 		}
 	case m.role != Speaker && m.requests.forward(a):
 		m.requests.addForwarded(a)
 	default:
-		return m.busy()
+		return m.explainBusy()
 	}
 	return ""
 }
@@ -37,23 +37,23 @@ func (m *Machine) askPause(a Ask) string {
 // pauseNow pauses the VM if an operator wants it paused. It does so only in a state in which
 // nothing else would resume the VM.
 func (m *Machine) pauseNow() {
-	if m.vm.keepPaused && !m.vm.paused && m.vm.pausing == 0 && m.role == Speaker && m.unusable == "" &&
+	if m.qemu.keepPaused && !m.qemu.paused && m.qemu.pausing == 0 && m.role == Speaker && m.unusable == "" &&
 		(m.state == Solo || m.state == Protected && m.planner.step == planNone) {
-		m.vm.pausing = m.out.newOp()
-		m.out.emit(PauseVM{Op: m.vm.pausing})
+		m.qemu.pausing = m.out.newOp()
+		m.out.emit(PauseVM{Op: m.qemu.pausing})
 	}
 }
 
 // handlePauseResult handles the result of pauseNow.
 func (m *Machine) handlePauseResult(ev VMPaused) {
 	if ev.Err != "" {
-		m.vm.keepPaused = false
+		m.qemu.keepPaused = false
 		m.out.warn("the VM cannot be paused: " + ev.Err)
 		m.requests.answer(OpPause, "the VM cannot be paused: "+ev.Err)
 		m.checkpointNow()
 		return
 	}
-	m.vm.paused = true
+	m.qemu.paused = true
 	m.requests.answer(OpPause, "")
 	m.sendStatus()
 }
@@ -62,21 +62,21 @@ func (m *Machine) handlePauseResult(ev VMPaused) {
 func (m *Machine) askCont(a Ask) string {
 	switch {
 	case m.role == Speaker && (m.state == Solo || m.state == Protected || m.state == Checkpointing || m.state == Syncing):
-		m.vm.keepPaused = false
-		if m.vm.pausing == 0 {
+		m.qemu.keepPaused = false
+		if m.qemu.pausing == 0 {
 			m.requests.answer(OpPause, "the VM is being resumed")
 		}
-		if !m.vm.paused && m.vm.pausing == 0 {
+		if !m.qemu.paused && m.qemu.pausing == 0 {
 			m.requests.reply(a, "")
 			m.sendStatus()
 			return ""
 		}
 		m.requests.add(a)
-		m.vm.resume()
+		m.qemu.resume()
 	case m.role != Speaker && m.requests.forward(a):
 		m.requests.addForwarded(a)
 	default:
-		return m.busy()
+		return m.explainBusy()
 	}
 	return ""
 }
@@ -96,15 +96,15 @@ func (m *Machine) handleResumeResult(ev VMContinued) {
 // resumed notes that a paused VM runs again. A protected primary then takes a checkpoint, which
 // makes both copies equal.
 func (m *Machine) resumed() {
-	if !m.vm.paused {
+	if !m.qemu.paused {
 		return
 	}
-	m.vm.paused = false
-	m.vm.keepPaused = m.vm.keepPaused && m.syncing.mayPauseVM()
+	m.qemu.paused = false
+	m.qemu.keepPaused = m.qemu.keepPaused && m.syncing.mayPauseVM()
 	switch {
 	case m.role != Speaker:
 	case m.state == Protected || m.state == Checkpointing:
-		m.request("paused")
+		m.requestCheckpoint("paused")
 	case m.state == Solo && !m.clock.isSet(timerRetry):
 		m.protectAgain()
 	}
@@ -113,27 +113,27 @@ func (m *Machine) resumed() {
 // Paused reports whether somebody has paused the VM here. The pause of a switchover does not count,
 // nor does the pause that QEMU itself makes at the end of the first copy.
 func (m *Machine) Paused() bool {
-	byQEMU := m.state == Syncing && !m.vm.keepPaused && !m.vm.halt.paused
-	return m.vm.id != 0 && m.vm.paused && m.state != Switching && !byQEMU
+	byQEMU := m.state == Syncing && !m.qemu.keepPaused && !m.qemu.halt.paused
+	return m.qemu.id != 0 && m.qemu.paused && m.state != Switching && !byQEMU
 }
 
 // HeldStill reports whether an operator wants the VM paused, on whichever host it runs.
-func (m *Machine) HeldStill() bool { return m.vm.keepPaused }
+func (m *Machine) HeldStill() bool { return m.qemu.keepPaused }
 
 // askReboot handles a request to reset the VM. It returns why it cannot, or "".
 func (m *Machine) askReboot(a Ask) string {
 	switch {
-	case m.role == Speaker && m.vm.id != 0 && (m.state == Solo || m.state == Protected || m.state == Checkpointing || m.state == Syncing):
+	case m.role == Speaker && m.qemu.id != 0 && (m.state == Solo || m.state == Protected || m.state == Checkpointing || m.state == Syncing):
 		m.requests.add(a)
 		m.crash.reboots = nil // an operator has stepped in, so earlier reboots no longer count
-		if m.vm.resetting == 0 {
-			m.vm.resetting = m.out.newOp()
-			m.out.emit(ResetVM{Op: m.vm.resetting})
+		if m.qemu.resetting == 0 {
+			m.qemu.resetting = m.out.newOp()
+			m.out.emit(ResetVM{Op: m.qemu.resetting})
 		}
 	case m.role != Speaker && m.requests.forward(a):
 		m.requests.addForwarded(a)
 	default:
-		return m.busy()
+		return m.explainBusy()
 	}
 	return ""
 }
@@ -144,7 +144,7 @@ func (m *Machine) checkpointAfterReset() {
 	switch {
 	case m.role != Speaker:
 	case m.state == Protected || m.state == Checkpointing:
-		m.request(reasonReset)
+		m.requestCheckpoint(reasonReset)
 	case m.state == Syncing && m.syncing.step >= syncArming:
 		m.ckpt.pending.add(reasonReset)
 	}
@@ -158,23 +158,23 @@ func (m *Machine) followMigration(ev VMMigration) {
 	const away = "another program is migrating the VM"
 	switch ev.Status {
 	case "completed":
-		m.vm.migrating = false
+		m.qemu.migrating = false
 		if m.role == Speaker || m.state == Idle {
-			m.guestLeft()
+			m.stopAfterMigration()
 		}
 	case "failed", "cancelled", "none":
-		if m.vm.migrating {
-			m.vm.migrating = false
+		if m.qemu.migrating {
+			m.qemu.migrating = false
 			m.out.warn("the VM's migration by another program ended: " + ev.Status)
 			if m.state == Solo && !m.clock.isSet(timerRetry) {
 				m.protectAgain()
 			}
 		}
 	default:
-		if m.vm.migrating {
+		if m.qemu.migrating {
 			return
 		}
-		m.vm.migrating = true
+		m.qemu.migrating = true
 		m.wish.cancel()
 		m.out.warn(away + "; it is not protected meanwhile")
 		if m.state == Syncing && m.role == Speaker && m.syncing.step < syncRecording {
@@ -183,16 +183,16 @@ func (m *Machine) followMigration(ev VMMigration) {
 	}
 }
 
-// guestLeft enters Stopped, because another program has migrated the VM to where colod does not
+// stopAfterMigration enters Stopped, because another program has migrated the VM to where colod does not
 // control it.
-func (m *Machine) guestLeft() {
-	m.vm.migratedAway = false
+func (m *Machine) stopAfterMigration() {
+	m.qemu.migratedAway = false
 	m.wish.cancel()
 	const reason = "another program has migrated the VM"
 	switch m.state {
 	case Solo, Promoting, Idle, Syncing, Protected, Checkpointing, Claiming, Switching:
 		if m.session != "" {
-			m.peers.send(m.with, PeerEnded{Generation: m.owner.Record.Generation, Reason: reason})
+			m.peers.send(m.partner, PeerEnded{Generation: m.owner.Record.Generation, Reason: reason})
 		}
 		m.toStopped(reason, stopRecord)
 	}
@@ -207,20 +207,20 @@ const offWait = 10 * time.Second
 // for the reset. libvirt reboots a VM by pressing its power button. When the VM has switched itself
 // off, QEMU keeps running, and libvirt resets the VM.
 func (m *Machine) awaitReset(ev VMShutdown) bool {
-	if !ev.Stays || !ev.Planned || m.role != Speaker || m.clock.isSet(timerGrace) || m.vm.poweredOff.VM == ev.VM {
+	if !ev.Stays || !ev.Planned || m.role != Speaker || m.clock.isSet(timerGrace) || m.qemu.poweredOff.VM == ev.VM {
 		return false
 	}
-	m.vm.poweredOff = ev
+	m.qemu.poweredOff = ev
 	m.clock.set(timerOff, offWait)
 	return true
 }
 
 // finishPowerOff treats the VM's power-off as a shutdown, because no reset has followed.
 func (m *Machine) finishPowerOff() {
-	ev := m.vm.poweredOff
-	m.vm.poweredOff = VMShutdown{}
+	ev := m.qemu.poweredOff
+	m.qemu.poweredOff = VMShutdown{}
 	m.clock.clear(timerOff)
 	if m.role == Speaker {
-		m.speakerShutdown(ev)
+		m.handlePrimaryShutdown(ev)
 	}
 }

@@ -11,7 +11,7 @@ import "time"
 func (m *Machine) Partner() string {
 	switch {
 	case m.session != "":
-		return m.with
+		return m.partner
 	case !m.owner.Record.Exists():
 		return ""
 	case m.owner.Record.Speaker != m.cfg.Self:
@@ -89,23 +89,23 @@ func (restarted) isEvent() {}
 // observeStatus stores another host's status, and acts on what has changed.
 func (m *Machine) observeStatus(from string, msg Status) {
 	change := m.peers.storeStatus(from, &msg)
-	if from == m.with && m.role == Secondary && (m.state == Protected || m.state == Checkpointing) {
+	if from == m.partner && m.role == Secondary && (m.state == Protected || m.state == Checkpointing) {
 		m.cfg.Identity.Follow()
 	}
 	if change.restarted {
-		m.startedAnew(from)
+		m.handleRestartedHost(from)
 	}
 	if change.becameReady {
-		m.nowReady(from)
+		m.handleReadyHost(from)
 	}
-	m.maintain(maintenance{on: msg.Maintenance, why: msg.MaintenanceWhy, rev: msg.MaintenanceRev})
+	m.adoptMaintenance(maintenance{on: msg.Maintenance, why: msg.MaintenanceWhy, rev: msg.MaintenanceRev})
 	m.wish.learn(msg.Wish)
 	if change.restartedWhileUp {
 		m.dispatch(restarted{from})
 	}
-	m.heardOfCrash(from, CrashKind(msg.CopyCrashed), msg.Reboots)
+	m.noteReportedCrash(from, CrashKind(msg.CopyCrashed), msg.Reboots)
 	m.catchUpRecord()
-	if m.state == Syncing && m.role == Secondary && from == m.with && msg.Session != m.session && msg.State != Claiming {
-		m.syncing.handlePrimaryLoss("host " + m.with + " has ended the session")
+	if m.state == Syncing && m.role == Secondary && from == m.partner && msg.Session != m.session && msg.State != Claiming {
+		m.syncing.handlePrimaryLoss("host " + m.partner + " has ended the session")
 	}
 }

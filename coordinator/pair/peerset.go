@@ -189,8 +189,8 @@ func (ps *peerSet) findNewerPrimary() string {
 	return ""
 }
 
-// findVMHolder returns a connected host that has a QEMU for the VM, or "".
-func (ps *peerSet) findVMHolder() string {
+// findHostWithQEMU returns a connected host that has a QEMU for the VM, or "".
+func (ps *peerSet) findHostWithQEMU() string {
 	for _, name := range ps.order {
 		if s := ps.lastStatus(name); s != nil && s.HasVM {
 			return name
@@ -209,15 +209,15 @@ func (ps *peerSet) findPrimary() string {
 	return ""
 }
 
-// hasNoVM reports whether the host has reported that it has no QEMU and is not about to start one.
-func (ps *peerSet) hasNoVM(name string) bool {
+// hasNoQEMU reports whether the host has reported that it has no QEMU and is not about to start one.
+func (ps *peerSet) hasNoQEMU(name string) bool {
 	p := ps.lastStatus(name)
 	return p != nil && !p.HasVM && (p.State == Standby || p.State == Idle || p.State == Stopped)
 }
 
-// explainRunningGuest names a connected host that has the VM or is starting it. It returns "" if
+// explainRunningVM names a connected host that has the VM or is starting it. It returns "" if
 // there is none.
-func (ps *peerSet) explainRunningGuest() string {
+func (ps *peerSet) explainRunningVM() string {
 	for _, name := range ps.order {
 		if s := ps.lastStatus(name); s != nil && (s.HasVM || s.State == Promoting || s.State == Claiming) {
 			return "the VM runs on host " + name + ", or is being started there: " + s.Reason

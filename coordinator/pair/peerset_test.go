@@ -37,7 +37,7 @@ func TestPeerSetReadsStatus(t *testing.T) {
 		if got := ps.newestGeneration(); got != c.newest {
 			t.Errorf("%s: the newest generation is %d, want %d", c.name, got, c.newest)
 		}
-		got := []bool{len(ps.listReady()) == 1, ps.explainRival() != "", ps.findNewerPrimary() == "b", ps.hasNoVM("b")}
+		got := []bool{len(ps.listReady()) == 1, ps.explainRival() != "", ps.findNewerPrimary() == "b", ps.hasNoQEMU("b")}
 		if want := []bool{c.ready, c.rival, c.newer, c.hasNoVM}; !slices.Equal(got, want) {
 			t.Errorf("%s: ready, rival, newer primary and no VM are %v, want %v", c.name, got, want)
 		}

@@ -60,7 +60,7 @@ const reasonSwitch = "switchover"
 func (m *Machine) askSwitchover(a Ask) string {
 	switch {
 	case m.role == Speaker && (m.state == Protected || m.state == Checkpointing):
-		return m.planner.beginSwitchover(a, m.with)
+		return m.planner.beginSwitchover(a, m.partner)
 	case m.requests.forward(a):
 		m.requests.addForwarded(a)
 		return ""
@@ -74,10 +74,10 @@ func (p *planner) beginSwitchover(a Ask, target string) string {
 	if why := p.explainObstacle(); why != "" {
 		return why
 	}
-	if why := m.unreached(target, "--force"); why != "" && !a.Force {
+	if why := m.explainUnreachable(target, "--force"); why != "" && !a.Force {
 		return why
 	}
-	if why := m.damaged(target); why != "" && !a.Force {
+	if why := m.explainDamage(target); why != "" && !a.Force {
 		return why + "; --force moves the VM anyway"
 	}
 	m.requests.add(a)
@@ -106,7 +106,7 @@ func (p *planner) beginFailover(a Ask) string {
 		return "the secondary is being dropped: " + m.remedy.dropWhy
 	}
 	m.requests.add(a)
-	p.plan = plan{op: OpFailover, target: m.with, role: Speaker}
+	p.plan = plan{op: OpFailover, target: m.partner, role: Speaker}
 	p.checkBothHosts()
 	return ""
 }
@@ -115,14 +115,14 @@ func (p *planner) beginFailover(a Ask) string {
 func (m *Machine) failover() {
 	m.planner.plan = plan{}
 	m.clock.clear(timerSwitch)
-	m.endVM()
-	m.peers.send(m.with, HandOver{Session: m.session, Generation: m.owner.Record.Generation, Reason: m.planner.explainHandover("failover")})
+	m.endQEMU()
+	m.peers.send(m.partner, HandOver{Session: m.session, Generation: m.owner.Record.Generation, Reason: m.planner.explainHandover("failover")})
 	m.idle.givenSession = m.session
-	reason := "failover to host " + m.with + " asked for by an operator"
+	reason := "failover to host " + m.partner + " asked for by an operator"
 	if m.handover.on {
-		reason = hostEnds + ": host " + m.with + " is to take over"
+		reason = hostEnds + ": host " + m.partner + " is to take over"
 	}
-	m.orphaned(reason)
+	m.awaitTakeover(reason)
 }
 
 // explainHandover returns the reason for the takeover that is sent to the other host. how names the
@@ -144,7 +144,7 @@ func (p *planner) checkBothHosts() {
 	m := p.m
 	p.step, p.read, p.agreed = planCheck, false, false
 	m.rereadRecord()
-	m.peers.send(m.with, HandOver{Session: m.session, Generation: m.owner.Record.Generation, Check: true})
+	m.peers.send(m.partner, HandOver{Session: m.session, Generation: m.owner.Record.Generation, Check: true})
 	m.clock.set(timerSwitch, m.cfg.SwitchWait)
 }
 
@@ -158,7 +158,7 @@ func (p *planner) continueIfChecked() {
 		}
 		p.step = planCover
 		m.clock.clear(timerSwitch)
-		m.request(reasonSwitch)
+		m.requestCheckpoint(reasonSwitch)
 	}
 }
 
@@ -168,7 +168,7 @@ func (p *planner) handleTimeout() {
 	switch p.step {
 	case planCheck:
 		if p.op == OpFailover && p.read {
-			p.abort("host " + m.with + " did not confirm within " + m.cfg.SwitchWait.String() + " that it can take over")
+			p.abort("host " + m.partner + " did not confirm within " + m.cfg.SwitchWait.String() + " that it can take over")
 			return
 		}
 		p.abort("the witness has not answered both hosts within " + m.cfg.SwitchWait.String() + ", and without it no host can take over")
@@ -189,7 +189,7 @@ func (p *planner) explainObstacle() string {
 		return "a switchover is under way"
 	case m.quit:
 		return m.quitWhy
-	case m.vm.paused || m.vm.keepPaused:
+	case m.qemu.paused || m.qemu.keepPaused:
 		return m.whyPaused() + "; resume it first"
 	case m.saving:
 		return savingMemory
@@ -214,19 +214,19 @@ func (m *Machine) askMigrate(a Ask) string {
 		m.requests.addForwarded(a)
 		return ""
 	case !isServing:
-		return m.busy()
+		return m.explainBusy()
 	case a.Target == m.cfg.Self && a.Role != Secondary:
 		m.requests.reply(a, "") // the VM already runs here
 		return ""
 	case a.Target == m.cfg.Self && m.state == Solo:
 		return "there is no secondary that could take over; " + m.state.Describe(m.reason)
 	case a.Target == m.cfg.Self:
-		return m.planner.beginSwitchover(a, m.with)
-	case m.state != Solo && a.Target == m.with && a.Role == Secondary:
+		return m.planner.beginSwitchover(a, m.partner)
+	case m.state != Solo && a.Target == m.partner && a.Role == Secondary:
 		m.requests.reply(a, "")
 		return ""
-	case m.state != Solo && a.Target == m.with:
-		return m.planner.beginSwitchover(a, m.with)
+	case m.state != Solo && a.Target == m.partner:
+		return m.planner.beginSwitchover(a, m.partner)
 	}
 	return m.planner.beginMove(a)
 }
@@ -237,7 +237,7 @@ func (p *planner) beginMove(a Ask) string {
 	if why := p.explainObstacle(); why != "" {
 		return why
 	}
-	if m.vm.migrating {
+	if m.qemu.migrating {
 		return "another program is migrating the VM"
 	}
 	known := m.peers.by[a.Target]
@@ -247,7 +247,7 @@ func (p *planner) beginMove(a Ask) string {
 	case known != nil && !slices.Contains(m.peers.listReady(), a.Target) && !m.cfg.Outside:
 		return m.peers.explainNotReady(a.Target)
 	}
-	if why := m.unreached(a.Target, "--force"); why != "" && a.Role == Speaker && !a.Force {
+	if why := m.explainUnreachable(a.Target, "--force"); why != "" && a.Role == Speaker && !a.Force {
 		return why
 	}
 	role := a.Role
@@ -311,9 +311,9 @@ func (p *planner) dropSecondary() {
 // explainDrop returns why the present secondary is dropped.
 func (p *planner) explainDrop() string {
 	if p.op == OpRelease {
-		return "host " + p.m.with + " is dropped, because the VM is being released"
+		return "host " + p.m.partner + " is dropped, because the VM is being released"
 	}
-	return "host " + p.m.with + " is dropped: host " + p.target + " becomes the secondary"
+	return "host " + p.m.partner + " is dropped: host " + p.target + " becomes the secondary"
 }
 
 // continueUnprotected continues once the VM runs without the dropped secondary.
@@ -337,7 +337,7 @@ func (p *planner) handleSwap(ev Swapped) {
 		reason := p.explainDrop()
 		m.clock.clear(timerSwitch)
 		p.step = planFree
-		m.cut()
+		m.cutSession()
 		m.toPromoting(promoteFree, Released, reason)
 	case ev.Outcome == SwapUnknown, ev.Outcome == SwapFailed && m.owner.HasUnconfirmedWrite():
 		m.clock.set(timerSwitch, m.cfg.RecordPoll)
@@ -352,7 +352,7 @@ func (p *planner) handleSwap(ev Swapped) {
 // syncTarget makes the target the secondary.
 func (p *planner) syncTarget() {
 	m := p.m
-	why := m.cannotProtect()
+	why := m.explainCannotProtect()
 	if why == "" && !m.peers.isUp(p.target) {
 		why = "host " + p.target + " does not answer"
 	}
@@ -396,9 +396,9 @@ func (p *planner) handlePause(ev VMPaused) {
 		p.abortAndResume("the VM cannot be paused: " + ev.Err)
 		return
 	}
-	m.vm.paused = true
+	m.qemu.paused = true
 	p.step = planGive
-	m.become(Switching, Speaker, "hands over to host "+m.with)
+	m.become(Switching, Speaker, "hands over to host "+m.partner)
 	m.switching.requestTakeover()
 	m.clock.set(timerPoll, m.cfg.RecordPoll)
 }
@@ -406,7 +406,7 @@ func (p *planner) handlePause(ev VMPaused) {
 // abortAndResume gives the switchover up while the VM is still protected, and resumes the VM.
 func (p *planner) abortAndResume(why string) {
 	p.abort(why)
-	p.m.vm.resume()
+	p.m.qemu.resume()
 }
 
 // finish ends the plan with success.
@@ -473,7 +473,7 @@ func (p *planner) followTransition(s State) {
 		return
 	}
 	if p.step == planPause && p.pausing != 0 {
-		m.vm.resumeWhenFreed = true // the VM may be paused already, or will be
+		m.qemu.resumeWhenFreed = true // the VM may be paused already, or will be
 	}
 	p.abort(s.Describe(m.reason))
 }

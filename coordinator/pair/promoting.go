@@ -52,20 +52,20 @@ func (m *Machine) toPromoting(stage promoteStage, how How, reason string) {
 	m.become(Promoting, Speaker, reason)
 	switch stage {
 	case promoteLaunch:
-		m.promoting.launchVM()
+		m.promoting.launchQEMU()
 	case promoteFree:
-		m.vm.free()
+		m.qemu.free()
 		m.promoting.openDataPath()
 	case promoteSpeak:
 		m.promoting.openDataPath()
 	}
 }
 
-// launchVM launches QEMU, or has it launched once the previous QEMU is gone.
-func (st *promotingState) launchVM() {
+// launchQEMU launches QEMU, or has it launched once the previous QEMU is gone.
+func (st *promotingState) launchQEMU() {
 	st.launching = true
-	if st.m.vm.ending == 0 {
-		st.m.launch(false)
+	if st.m.qemu.ending == 0 {
+		st.m.launchQEMU(false)
 	}
 }
 
@@ -78,7 +78,7 @@ func (st *promotingState) openDataPath() {
 
 // finishIfReady moves to Solo once the VM runs and its output reaches clients.
 func (st *promotingState) finishIfReady() {
-	if st.isOpen && !st.launching && !st.m.vm.isBeingFreed() {
+	if st.isOpen && !st.launching && !st.m.qemu.isBeingFreed() {
 		st.m.toSolo(st.why)
 	}
 }
@@ -102,8 +102,8 @@ func (st *promotingState) handleEvent(ev Event) {
 	case VMFreed:
 		if ev.Err != "" {
 			m.out.warn("the copy on this host is lost: " + ev.Err)
-			m.endVM()
-			st.launchVM()
+			m.endQEMU()
+			st.launchQEMU()
 			return
 		}
 		st.openDataPath()
@@ -111,18 +111,18 @@ func (st *promotingState) handleEvent(ev Event) {
 	case VMGone:
 		if ev.Err != "" {
 			m.out.warn("QEMU on this host does not end: " + ev.Err)
-			m.endVM()
+			m.endQEMU()
 			return
 		}
-		if st.launching && m.vm.launching == 0 && !m.clock.isSet(timerRetry) {
-			m.launch(false)
+		if st.launching && m.qemu.launching == 0 && !m.clock.isSet(timerRetry) {
+			m.launchQEMU(false)
 		}
 	case VMDied:
-		m.vm.freeing = 0
-		if m.vm.ending != 0 && st.launching {
+		m.qemu.freeing = 0
+		if m.qemu.ending != 0 && st.launching {
 			return // that QEMU was being ended anyway
 		}
-		if m.startHeld() != "" {
+		if m.explainHeldStart() != "" {
 			m.toHeld("QEMU died: " + ev.Reason)
 			return
 		}
@@ -132,16 +132,16 @@ func (st *promotingState) handleEvent(ev Event) {
 			return
 		}
 		m.out.warn("QEMU died and is launched again: " + ev.Reason)
-		st.launchVM()
+		st.launchQEMU()
 	case VMShutdown:
-		m.speakerShutdown(ev)
+		m.handlePrimaryShutdown(ev)
 	case Speaking:
 		if !ev.IsUntouched { // some output may have left
 			st.rival = rival{}
 		}
 		if ev.Err != "" {
 			m.path.linked = st.how != Alone
-			if m.vm.isBeingFreed() {
+			if m.qemu.isBeingFreed() {
 				return // VMFreed causes the next attempt
 			}
 			m.out.warn("the data path cannot be opened: " + ev.Err)
@@ -155,8 +155,8 @@ func (st *promotingState) handleEvent(ev Event) {
 	case expired:
 		switch ev.t {
 		case timerRetry:
-			if st.launching && m.vm.launching == 0 {
-				st.launchVM()
+			if st.launching && m.qemu.launching == 0 {
+				st.launchQEMU()
 			}
 			st.openDataPath()
 		case timerGrace:
@@ -188,7 +188,7 @@ func (st *promotingState) retryLaunch(ev VMLaunched) {
 // awaitsRetry reports whether QEMU has failed to launch, and nothing is under way until the next
 // attempt.
 func (st *promotingState) awaitsRetry() bool {
-	return st.failed > 0 && st.launching && st.m.vm.isGone() && st.m.owner.SwapOp == 0
+	return st.failed > 0 && st.launching && st.m.qemu.isGone() && st.m.owner.SwapOp == 0
 }
 
 // checkRecordUnprotected handles a read of the ownership record on a primary without a secondary.

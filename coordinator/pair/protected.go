@@ -8,10 +8,10 @@ package pair
 // secondary.
 func (m *Machine) toProtectedPrimary() {
 	m.choice.failures, m.choice.permanentErr, m.restarts, m.choice.restore = 0, "", 0, false
-	m.choice.forgive(m.with)
+	m.choice.forgive(m.partner)
 	m.choice.none, m.choice.restsUntil = false, min(m.choice.restsUntil, m.clock.now)
-	m.become(Protected, Speaker, "protected by host "+m.with)
-	m.peers.send(m.with, Armed{Session: m.session, Record: m.owner.Record})
+	m.become(Protected, Speaker, "protected by host "+m.partner)
+	m.peers.send(m.partner, Armed{Session: m.session, Record: m.owner.Record})
 	// This comes after Armed, because only a protected secondary accepts the planner's HandOver.
 	m.planner.continueProtected()
 	m.ckpt.scheduleNext()
@@ -23,19 +23,19 @@ func (m *Machine) toProtectedPrimary() {
 	m.checkpointNow()
 }
 
-// stepProtectedSpeaker handles the primary's events in Protected and Checkpointing.
-func (m *Machine) stepProtectedSpeaker(ev Event) {
+// stepProtectedPrimary handles the primary's events in Protected and Checkpointing.
+func (m *Machine) stepProtectedPrimary(ev Event) {
 	switch ev := ev.(type) {
 	case PeerUp:
-		m.peers.send(m.with, Armed{Session: m.session, Record: m.owner.Record})
+		m.peers.send(m.partner, Armed{Session: m.session, Record: m.owner.Record})
 	case PeerDown:
-		m.toClaiming(claim{how: Released}, "host "+m.with+" is lost: "+ev.Reason)
+		m.toClaiming(claim{how: Released}, "host "+m.partner+" is lost: "+ev.Reason)
 	case restarted:
-		m.toClaiming(claim{how: Released}, "colod on host "+m.with+" was started again")
+		m.toClaiming(claim{how: Released}, "colod on host "+m.partner+" was started again")
 	case LinkLost:
-		m.peerUnusable("the link between the data paths is lost: " + ev.Reason)
+		m.suspectSecondary("the link between the data paths is lost: " + ev.Reason)
 	case COLOExit:
-		m.peerUnusable("QEMU ended COLO: " + ev.Reason)
+		m.suspectSecondary("QEMU ended COLO: " + ev.Reason)
 	case Received:
 		switch msg := ev.Msg.(type) {
 		case Prepared:
@@ -49,17 +49,17 @@ func (m *Machine) stepProtectedSpeaker(ev Event) {
 			}
 		case Refused:
 			if msg.Session == m.session && m.planner.step == planCheck {
-				m.planner.abort("host " + m.with + " refused to take over: " + msg.Reason)
+				m.planner.abort("host " + m.partner + " refused to take over: " + msg.Reason)
 			}
 			if msg.Session == m.session {
 				m.remedy.handleRefusal(msg)
 			}
 		case PeerVMDied:
 			if msg.Session == m.session {
-				m.toClaiming(claim{how: Released, gaveUp: true}, "QEMU on host "+m.with+" ended: "+msg.Reason)
+				m.toClaiming(claim{how: Released, gaveUp: true}, "QEMU on host "+m.partner+" ended: "+msg.Reason)
 			}
 		case Status:
-			if ev.From == m.with && msg.Waived == m.session && m.remedy.isDropping() {
+			if ev.From == m.partner && msg.Waived == m.session && m.remedy.isDropping() {
 				m.toClaiming(claim{how: Released, gaveUp: true}, m.remedy.dropWhy)
 			}
 		case COLOBroken:
@@ -69,10 +69,10 @@ func (m *Machine) stepProtectedSpeaker(ev Event) {
 				m.noteSickPart(msg)
 			case msg.Hung:
 				// The local QEMU is not checked, because it may be waiting for the hung QEMU or its disk.
-				m.choice.demote(m.with)
-				m.remedy.dropSecondary("host " + m.with + " cannot take over: " + msg.Reason)
+				m.choice.demote(m.partner)
+				m.remedy.dropSecondary("host " + m.partner + " cannot take over: " + msg.Reason)
 			default:
-				m.peerUnusable("host " + m.with + " no longer receives the VM's state: " + msg.Reason)
+				m.suspectSecondary("host " + m.partner + " no longer receives the VM's state: " + msg.Reason)
 			}
 		}
 	case VMChecked:
@@ -80,7 +80,7 @@ func (m *Machine) stepProtectedSpeaker(ev Event) {
 	case VMDied:
 		m.handOver("QEMU on this host died: "+ev.Reason, "its QEMU died: "+ev.Reason)
 	case VMShutdown:
-		m.speakerShutdown(ev)
+		m.handlePrimaryShutdown(ev)
 	case Chosen:
 		m.planner.handleChoice(ev)
 	case Swapped:
@@ -108,7 +108,7 @@ func (m *Machine) stepProtectedSpeaker(ev Event) {
 	case Quit:
 		m.quitAsPrimary()
 	case Diverged:
-		m.request(ev.Reason)
+		m.requestCheckpoint(ev.Reason)
 	case Talks:
 		m.ckpt.noteTraffic(ev)
 	case Moment:
@@ -117,17 +117,17 @@ func (m *Machine) stepProtectedSpeaker(ev Event) {
 		case ev.IsDiskSlow: // the driver repeats the event while the disk is slow
 			m.clock.set(timerIdle, longestLate)
 		default: // the checkpoint was postponed until now
-			m.request(reasonTimer)
+			m.requestCheckpoint(reasonTimer)
 		}
 	case MemoryChanged:
 		if m.state == Protected { // a checkpoint under way copies the change anyway
-			m.request(reasonTimer)
+			m.requestCheckpoint(reasonTimer)
 		}
 	case expired:
 		switch {
 		case ev.t == timerIdle:
 			if !m.ckpt.postponeOnce() {
-				m.request(reasonTimer)
+				m.requestCheckpoint(reasonTimer)
 			}
 		case ev.t == timerGrace:
 			m.graceOver()
@@ -159,66 +159,66 @@ func (m *Machine) quitAsPrimary() {
 	m.remedy.dropSecondary(m.quitWhy + ": the VM continues unprotected")
 }
 
-// checkRecordProtected calls recordLost unless the ownership record still names this host as the
+// checkRecordProtected calls handleChangedRecord unless the ownership record still names this host as the
 // primary and the session's other host as the secondary, and the VM has not ended.
 func (m *Machine) checkRecordProtected() {
-	if m.owner.Record.Speaker != m.cfg.Self || m.owner.Record.Standby != m.with || m.owner.Record.Ended {
-		m.recordLost()
+	if m.owner.Record.Speaker != m.cfg.Self || m.owner.Record.Standby != m.partner || m.owner.Record.Ended {
+		m.handleChangedRecord()
 	}
 }
 
-// peerUnusable handles a secondary that no longer follows, although its host may be healthy. The
+// suspectSecondary handles a secondary that no longer follows, although its host may be healthy. The
 // local QEMU has to answer a check before the secondary is given up. The local QEMU may be the one
 // that has failed, and then the secondary is the VM's only copy.
-func (m *Machine) peerUnusable(reason string) {
+func (m *Machine) suspectSecondary(reason string) {
 	switch {
 	case m.remedy.isDropping():
 		m.toClaiming(claim{how: Released}, reason)
 	case m.unusable == "":
 		m.choice.broken = brokenStream{m.session, reason}
 		m.breakSession(reason)
-		m.vm.check()
+		m.qemu.check()
 	}
 }
 
 // breakSession cuts the secondary off before it is decided which copy continues.
 func (m *Machine) breakSession(reason string) {
-	m.unusable, m.vm.checking = reason, 0
+	m.unusable, m.qemu.checking = reason, 0
 	m.out.emit(HoldAll{}) // the cut drops disk writes that both copies may still confirm to clients
 	m.out.emit(CutSession{Session: m.session})
 }
 
-// handleQEMUCheck decides which copy continues after peerUnusable, by the result of the check of
+// handleQEMUCheck decides which copy continues after suspectSecondary, by the result of the check of
 // the local QEMU.
 func (m *Machine) handleQEMUCheck(ev VMChecked) {
 	if m.unusable == "" {
 		return
 	}
 	switch {
-	case ev.State == stateInternalError && m.peers.isUp(m.with):
-		m.endVM()
+	case ev.State == stateInternalError && m.peers.isUp(m.partner):
+		m.endQEMU()
 		m.handOver("QEMU here is in the state "+ev.State, "its QEMU is in the state "+ev.State)
 		return
 	case ev.Err != "" && m.canOfferTakeover():
 		m.remedy.offerTakeover(takeoverOffer{hungQEMU, "QEMU on this host does not answer: " + ev.Err, "its QEMU does not answer: " + ev.Err})
 		return
 	}
-	m.choice.demote(m.with)
-	s := m.peers.lastStatus(m.with)
+	m.choice.demote(m.partner)
+	s := m.peers.lastStatus(m.partner)
 	m.toClaiming(claim{how: Released, defers: s != nil && s.NetworkLost < m.net.now}, m.unusable)
 }
 
 // handOver asks the other host to take over, because the QEMU here is gone or being ended. reason
 // is for this host's status, and tell is sent to the other host.
 func (m *Machine) handOver(reason, tell string) {
-	m.peers.send(m.with, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: clip(tell)})
-	m.orphaned(reason)
+	m.peers.send(m.partner, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: clip(tell)})
+	m.awaitTakeover(reason)
 }
 
-// speakerShutdown handles the event SHUTDOWN of the primary's QEMU. Only a shutdown that the
+// handlePrimaryShutdown handles the event SHUTDOWN of the primary's QEMU. Only a shutdown that the
 // operating system or an operator wanted stops the VM. Any other is handled as a failure when
 // VMDied follows.
-func (m *Machine) speakerShutdown(ev VMShutdown) {
+func (m *Machine) handlePrimaryShutdown(ev VMShutdown) {
 	if !ev.Planned {
 		return
 	}
@@ -233,7 +233,7 @@ func (m *Machine) speakerShutdown(ev VMShutdown) {
 // toProtectedSecondary enters Protected as the secondary, once this host has learned an ownership
 // record that names it as the secondary.
 func (m *Machine) toProtectedSecondary() {
-	m.become(Protected, Secondary, "secondary of host "+m.with)
+	m.become(Protected, Secondary, "secondary of host "+m.partner)
 	m.cfg.Identity.Follow()
 	m.saveDisksCurrent(m.owner.Record.Generation)
 }

@@ -33,7 +33,7 @@ func (m *Machine) relistPeers(ev Reconfigured) {
 	}
 	for _, name := range ps.order {
 		r := m.owner.Record
-		hasPart := name == m.with || !r.Ended && (name == r.Speaker || name == r.Standby)
+		hasPart := name == m.partner || !r.Ended && (name == r.Speaker || name == r.Standby)
 		switch p := ps.by[name]; {
 		case slices.Contains(ev.Peers, name):
 		case p.up || p.rival || hasPart:
@@ -46,7 +46,7 @@ func (m *Machine) relistPeers(ev Reconfigured) {
 	ps.order = order
 	// The reason why there is no secondary may name a dropped host, and the next attempt may be far off.
 	if hasDropped && m.state == Solo && m.autoProtects() && m.planner.step == planNone && len(ps.listReady()) == 0 {
-		m.reason = wiretext.NotProtected + cmp.Or(m.cannotProtect(), ps.explainNoneReady())
+		m.reason = wiretext.NotProtected + cmp.Or(m.explainCannotProtect(), ps.explainNoneReady())
 		m.sendStatus()
 	}
 }

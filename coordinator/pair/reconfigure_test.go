@@ -12,9 +12,9 @@ func TestReasonNamesNoRemovedHost(t *testing.T) {
 	cfg := Config{Pair: "g", Self: "b", Peers: []string{"a"}, AutoProtect: true}
 	m := New(cfg)
 	m.Step(Start{Boot: 1})
-	m.Step(VMFound{Op: m.vm.finding})
+	m.Step(VMFound{Op: m.qemu.finding})
 	m.state, m.role, m.owner.Record = Solo, Speaker, arbiter.Record{Pair: "g", Generation: 3, Speaker: "b"}
-	m.notChosen(m.peers.explainNoneReady())
+	m.retryChoiceLater(m.peers.explainNoneReady())
 	if !strings.Contains(m.Reason(), "host a") {
 		t.Fatal(m.Reason())
 	}

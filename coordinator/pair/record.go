@@ -21,7 +21,7 @@ func (m *Machine) swapRecord(next arbiter.Record, reason string) {
 		a.Prev, a.Next = m.owner.BeginSwap(a.Op, next)
 	}
 	overrules := m.disks.Forced || m.claiming.overrulesRecord() || m.owner.IsDeleted() && !next.Ended
-	a.Next = m.owner.Stamp(identity.Write{Overrules: overrules, HasVM: m.vm.id != 0})
+	a.Next = m.owner.Stamp(identity.Write{Overrules: overrules, HasVM: m.qemu.id != 0})
 	m.out.emit(a)
 }
 
@@ -31,7 +31,7 @@ func (m *Machine) rejectStaleRecord(ev Event) Event {
 	switch ev := ev.(type) {
 	case RecordRead:
 		m.owner.DetectNewArbiter(ev.Arbiter)
-		if ev.Op == m.owner.ReadOp && ev.Err == "" && m.vm.id == 0 && ev.Record.Generation == m.owner.Record.Generation && m.peers.isPrimaryServing(ev.Record) {
+		if ev.Op == m.owner.ReadOp && ev.Err == "" && m.qemu.id == 0 && ev.Record.Generation == m.owner.Record.Generation && m.peers.isPrimaryServing(ev.Record) {
 			// A restored witness has given this generation out twice. The primary cannot see that, so
 			// this host gives way. The histories decide whether its disks may be overwritten.
 			m.owner.Learn(ev.Record)
@@ -72,7 +72,7 @@ func (m *Machine) observeRead(ev RecordRead) bool {
 	}
 	m.owner.FinishRead(ev.Record)
 	if m.forced {
-		m.forcedRecord(ev)
+		m.reconcileForcedRecord(ev)
 		return false
 	}
 	m.rewriteStaleRecord()
@@ -100,7 +100,7 @@ func (m *Machine) observeSwap(ev Swapped) bool {
 	}
 	m.answerRewrite(ev.Err)
 	if m.forced {
-		m.forcedRecord(ev)
+		m.reconcileForcedRecord(ev)
 		return false
 	}
 	return true
@@ -141,7 +141,7 @@ func (m *Machine) mayRewriteRecord() bool {
 func (st *stoppedState) hasEndedLastCopy() bool {
 	m := st.m
 	return m.state == Stopped && st.record && m.owner.Record.Speaker == m.cfg.Self &&
-		m.peers.hasNoVM(m.owner.Record.Standby) && !m.peers.knowsNewerRecord()
+		m.peers.hasNoQEMU(m.owner.Record.Standby) && !m.peers.knowsNewerRecord()
 }
 
 // reportStaleRecord returns what is wrong with the witness's record and what an operator can do. A
@@ -169,7 +169,7 @@ func (m *Machine) reportStaleRecord() string {
 // ranUnderFormerArbiter reports whether the QEMU found here was the primary by the record of a
 // replaced witness. The new witness may have been made from an old backup.
 func (m *Machine) ranUnderFormerArbiter() bool {
-	return m.vm.id != 0 && m.owner.WasPrimaryAtFormerArbiter()
+	return m.qemu.id != 0 && m.owner.WasPrimaryAtFormerArbiter()
 }
 
 // rewriteStaleRecord writes the newest record again if this host is the primary and the witness

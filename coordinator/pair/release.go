@@ -29,7 +29,7 @@ func (m *Machine) askRelease(a Ask) string {
 	}
 	switch {
 	case m.state != Solo && m.state != Protected && m.state != Checkpointing:
-		return m.busy()
+		return m.explainBusy()
 	case m.planner.op == OpRelease:
 		return "another adoption or release is under way"
 	case m.planner.step != planNone:
@@ -38,11 +38,11 @@ func (m *Machine) askRelease(a Ask) string {
 		return m.quitWhy
 	case m.handover.on:
 		return hostEnds
-	case m.clock.isSet(timerGrace) || m.vm.ending != 0:
+	case m.clock.isSet(timerGrace) || m.qemu.ending != 0:
 		return "the VM is being stopped"
 	case m.unusable != "":
 		return "the secondary is being dropped: " + m.unusable
-	case m.vm.migrating:
+	case m.qemu.migrating:
 		return "another program is migrating the VM"
 	case m.saving:
 		return savingMemory

@@ -80,7 +80,7 @@ func (r *remedy) handleSwap(ev Swapped) {
 	switch {
 	case ev.Outcome != SwapWon && ev.Outcome != SwapLost:
 	case m.owner.MayRunAlone():
-		m.cut()
+		m.cutSession()
 		m.toPromoting(promoteFree, Released, r.dropWhy)
 	default:
 		m.checkRecordProtected()
@@ -93,14 +93,14 @@ func (r *remedy) handleTimer() {
 	switch {
 	case r.isDropping():
 		// The secondary ends its copy only if it can waive. The primary then continues in Claiming.
-		r.hasAsked = m.askForWaiver(m.with, m.session, r.dropWhy, r.hasAsked)
+		r.hasAsked = m.askForWaiver(m.partner, m.session, r.dropWhy, r.hasAsked)
 		r.writeRecord()
 	case r.offer.fault != noFault && m.clock.now < r.offerEnd:
 		r.sendOffer()
 	case r.offer.fault != noFault:
 		r.stay("it has not answered within " + m.cfg.SwitchWait.String())
 	case m.unusable != "":
-		m.vm.check()
+		m.qemu.check()
 	}
 }
 
@@ -118,7 +118,7 @@ func (r *remedy) offerTakeover(offer takeoverOffer) {
 // sendOffer sends the offer, and waits for the answer until the offer ends.
 func (r *remedy) sendOffer() {
 	m := r.m
-	m.peers.send(m.with, HandOver{Session: m.session, Generation: m.owner.Record.Generation, Reason: clip(r.offer.tell), Check: true})
+	m.peers.send(m.partner, HandOver{Session: m.session, Generation: m.owner.Record.Generation, Reason: clip(r.offer.tell), Check: true})
 	m.clock.set(timerRemedy, r.offerEnd-m.clock.now)
 }
 
@@ -127,7 +127,7 @@ func (r *remedy) handleRefusal(msg Refused) {
 	m := r.m
 	switch {
 	case r.offer.fault == noFault:
-	case msg.FindCause(m.with) == CauseDrained:
+	case msg.FindCause(m.partner) == CauseDrained:
 		// An earlier release refuses, but still takes over after a fault.
 		r.leave()
 	case r.offer.fault != hungQEMU && m.clock.now+2*m.cfg.RecordPoll < r.offerEnd:
@@ -144,7 +144,7 @@ func (r *remedy) leave() {
 	m, offer := r.m, r.offer
 	m.out.emit(HoldAll{}) // this copy may still run while the other host takes over
 	m.out.emit(CutSession{Session: m.session})
-	m.become(Switching, Speaker, offer.reason+"; host "+m.with+" is to take over")
+	m.become(Switching, Speaker, offer.reason+"; host "+m.partner+" is to take over")
 	m.switching.fault = clip(offer.tell)
 	m.switching.requestTakeover()
 	m.clock.set(timerPoll, m.cfg.RecordPoll)
@@ -155,10 +155,10 @@ func (r *remedy) leave() {
 func (r *remedy) stay(obstacle string) {
 	m, offer := r.m, r.offer
 	r.offer = takeoverOffer{}
-	why := offer.reason + "; host " + m.with + " does not take over, because " + obstacle
+	why := offer.reason + "; host " + m.partner + " does not take over, because " + obstacle
 	switch offer.fault {
 	case hungQEMU: // the offer is repeated for as long as QEMU hangs
-		m.vm.warnSlow(why)
+		m.qemu.warnSlow(why)
 		m.clock.set(timerRemedy, m.cfg.RecordPoll)
 	case failedWrite:
 		m.toClaiming(claim{how: Released}, why)

@@ -119,7 +119,7 @@ func (n *storyNode) end() {
 
 // mate is the other host of the session.
 func (s *story) mate(n *storyNode) *storyNode {
-	return s.nodes[n.m.with]
+	return s.nodes[n.m.partner]
 }
 
 func (s *story) step(n *storyNode, ev Event) {

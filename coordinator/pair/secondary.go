@@ -24,13 +24,13 @@ func (st *secondaryState) handleEvent(ev Event) {
 	case VMResumed:
 		m.out.emit(SecondaryResumed{At: ev.At})
 		if m.state == Checkpointing {
-			st.followCheckpoint(Protected, "secondary of host "+m.with)
+			st.followCheckpoint(Protected, "secondary of host "+m.partner)
 		}
-		m.notCrashed(m.peers.reportedCrash(m.with))
+		m.resetCrash(m.peers.reportedCrash(m.partner))
 	case PeerDown:
-		st.takeOver(claim{how: TakeOver}, "host "+m.with+" is lost: "+ev.Reason)
+		st.takeOver(claim{how: TakeOver}, "host "+m.partner+" is lost: "+ev.Reason)
 	case restarted:
-		st.takeOver(claim{how: TakeOver}, "colod on host "+m.with+" was started again")
+		st.takeOver(claim{how: TakeOver}, "colod on host "+m.partner+" was started again")
 	case COLOExit:
 		st.suspectBreak("QEMU ended COLO: " + ev.Reason)
 	case LinkLost:
@@ -39,34 +39,34 @@ func (st *secondaryState) handleEvent(ev Event) {
 		switch msg := ev.Msg.(type) {
 		case PeerVMDied:
 			if msg.Session == m.session {
-				st.takeOver(claim{how: TakeOver, gaveUp: true}, m.with+": "+msg.Reason)
+				st.takeOver(claim{how: TakeOver, gaveUp: true}, m.partner+": "+msg.Reason)
 			}
 		case HandOver:
 			isPlanned := msg.Check && msg.Reason == ""
 			switch {
 			case msg.Session != m.session:
-				m.peers.refuse(m.with, msg.Session, "another session is under way")
+				m.peers.refuse(m.partner, msg.Session, "another session is under way")
 			case isPlanned && m.handover.on:
-				m.peers.refuse(m.with, msg.Session, "host "+m.cfg.Self+" is being shut down")
+				m.peers.refuse(m.partner, msg.Session, "host "+m.cfg.Self+" is being shut down")
 			case isPlanned && m.drain.on:
-				m.peers.refuseAsDrained(m.with, msg.Session)
+				m.peers.refuseAsDrained(m.partner, msg.Session)
 			case msg.Check:
 				st.mustConfirm = true
 				m.rereadRecord()
 			default:
 				// The primary may continue, and its later writes would be missing here.
 				m.withdrawDisksCurrent()
-				m.toClaiming(claim{how: TakeOver, gaveUp: true, planned: true}, ownership.FormatHandover(m.with, msg.Reason))
+				m.toClaiming(claim{how: TakeOver, gaveUp: true, planned: true}, ownership.FormatHandover(m.partner, msg.Reason))
 			}
 		case Status:
-			m.vm.keepPaused = msg.Paused
+			m.qemu.keepPaused = msg.Paused
 		case PeerEnded:
 			if msg.Generation == m.owner.Record.Generation {
-				m.toStopped("ended on host "+m.with+": "+msg.Reason, stopEnd)
+				m.toStopped("ended on host "+m.partner+": "+msg.Reason, stopEnd)
 			}
 		case Abort:
 			if msg.Session == m.session {
-				st.dismiss("host " + m.with + " gave up: " + msg.Reason)
+				st.dismiss("host " + m.partner + " gave up: " + msg.Reason)
 			}
 		}
 	case RecordRead:
@@ -74,30 +74,30 @@ func (st *secondaryState) handleEvent(ev Event) {
 		case ev.Err != "":
 			if st.mustConfirm {
 				st.mustConfirm = false
-				m.peers.refuse(m.with, m.session, "host "+m.cfg.Self+" cannot read the ownership record: "+ev.Err)
+				m.peers.refuse(m.partner, m.session, "host "+m.cfg.Self+" cannot read the ownership record: "+ev.Err)
 			}
 		case m.owner.Record.Ended:
 			m.toStopped(m.owner.Record.Reason, stopEnd)
-		case m.owner.Record.Speaker != m.with || m.owner.Record.Standby != m.cfg.Self:
+		case m.owner.Record.Speaker != m.partner || m.owner.Record.Standby != m.cfg.Self:
 			m.toFenced("the ownership record no longer names this host: " + m.owner.Record.String())
 		case st.mustConfirm:
 			st.mustConfirm = false
-			m.peers.send(m.with, Prepared{Session: m.session})
+			m.peers.send(m.partner, Prepared{Session: m.session})
 		case m.disks.Generation != 0 && m.disks.Generation != m.owner.Record.Generation:
 			// The record was written again.
 			m.saveDisksCurrent(m.owner.Record.Generation)
 		}
 	case VMDied:
-		m.peers.send(m.with, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: clip(ev.Reason)})
+		m.peers.send(m.partner, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: clip(ev.Reason)})
 		m.toStandby("QEMU on this host died: " + ev.Reason)
 	case VMShutdown:
 		m.out.warn("the secondary shut down: " + ev.Reason)
 	case Quit:
-		m.peers.send(m.with, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: m.quitWhy})
+		m.peers.send(m.partner, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: m.quitWhy})
 		m.toFenced(m.quitWhy)
 	case expired:
 		if ev.t == timerSuspect && st.suspicion != "" {
-			m.peers.send(m.with, COLOBroken{Session: m.session, Reason: clip(st.suspicion), Cause: CauseOther})
+			m.peers.send(m.partner, COLOBroken{Session: m.session, Reason: clip(st.suspicion), Cause: CauseOther})
 			m.clock.set(timerSuspect, m.cfg.SuspectWait)
 		}
 		if ev.t == timerPoll && st.heldTakeover != "" {
@@ -148,7 +148,7 @@ func (st *secondaryState) takeOver(c claim, reason string) {
 		return
 	}
 	st.heldTakeover = reason
-	m.reason = "secondary of host " + m.with + "; maintenance holds a takeover back: " + reason
+	m.reason = "secondary of host " + m.partner + "; maintenance holds a takeover back: " + reason
 	m.out.warn(m.reason)
 	m.clock.set(timerPoll, m.cfg.RecordPoll)
 	m.sendStatus()

@@ -48,13 +48,13 @@ func (s *selection) begin(a Ask) string {
 	case s.step != selectNone:
 	case !m.cfg.Identity.NeedsChoice():
 		return "there is nothing to choose: the disks of host " + m.cfg.Self + " have not parted from those of another host"
-	case m.vm.id != 0 && m.role == Speaker:
+	case m.qemu.id != 0 && m.role == Speaker:
 		m.requests.add(a)
 		s.finish("")
 		return ""
-	case m.vm.id != 0 && m.state != Protected && m.state != Checkpointing:
-		return m.busy()
-	case m.vm.id != 0:
+	case m.qemu.id != 0 && m.state != Protected && m.state != Checkpointing:
+		return m.explainBusy()
+	case m.qemu.id != 0:
 		return "host " + m.cfg.Self + " has the same disks as host " + m.owner.Record.Speaker + ", which runs the VM: choose that host"
 	case m.disks.Judge().Useless: // refuse before the VM is shut down for unusable disks
 		return "the VM cannot be started on host " + m.cfg.Self + ": " + m.disks.Judge().Lost
@@ -99,7 +99,7 @@ func (s *selection) isBlockedByStaleRecord() bool {
 // earlier colod has left, and is not still ending one.
 func (s *selection) isKnownToHaveNoQEMU() bool {
 	m := s.m
-	return m.vm.id == 0 && m.vm.finding == 0 && m.vm.ending == 0
+	return m.qemu.id == 0 && m.qemu.finding == 0 && m.qemu.ending == 0
 }
 
 // advance runs after every event, and takes the next step once the last one has been answered.
@@ -115,7 +115,7 @@ func (s *selection) advance() {
 	case s.step == selectStopping:
 		s.step, s.deadline = selectStopped, m.clock.now+m.cfg.StepTimeout
 		m.rereadRecord()
-	case m.state == Stopped && m.stopped.settled, m.owner.IsStale() && m.peers.findVMHolder() == "":
+	case m.state == Stopped && m.stopped.settled, m.owner.IsStale() && m.peers.findHostWithQEMU() == "":
 		s.startHere()
 	case m.clock.now > s.deadline:
 		s.finish("the VM was shut down, and is not started here: " + m.reason)
@@ -129,7 +129,7 @@ func (s *selection) finish(err string) {
 	if err != "" && m.wish.isChosen() {
 		err += "; colod keeps trying, and starts the VM from its present disks if that fails: see colod status"
 	}
-	if err == "" && (m.role != Speaker || m.vm.id == 0) {
+	if err == "" && (m.role != Speaker || m.qemu.id == 0) {
 		err = "the VM does not run on host " + m.cfg.Self + ": " + m.reason
 	}
 	m.requests.answerMatching(func(a Ask) bool { return a.Op == identity.OpChoose && a.Target == m.cfg.Self }, err)

@@ -47,7 +47,7 @@ func (m *Machine) askStop(a Ask) string {
 	case (m.role == Secondary || m.state == Standby) && m.requests.forward(a):
 		m.requests.addForwarded(a)
 	default:
-		return m.busy()
+		return m.explainBusy()
 	}
 	return ""
 }
@@ -57,7 +57,7 @@ const endedByOperator = "ended by an operator"
 // end shuts the VM down. If there is no grace period or no QEMU, it ends the VM at once with the
 // given reason.
 func (s *shutdown) end(grace time.Duration, reason string) {
-	if m := s.m; grace > 0 && (m.vm.isActive() || m.vm.launching != 0) {
+	if m := s.m; grace > 0 && (m.qemu.isActive() || m.qemu.launching != 0) {
 		s.begin(grace)
 	} else {
 		m.stopVM(reason)
@@ -72,7 +72,7 @@ func (s *shutdown) isPrimary() bool {
 	case Solo, Syncing, Protected, Checkpointing, Promoting:
 		return m.role == Speaker
 	case Claiming:
-		return m.role == Speaker && m.vm.isActive() && !m.claiming.still && m.owner.Record.Speaker == m.cfg.Self
+		return m.role == Speaker && m.qemu.isActive() && !m.claiming.still && m.owner.Record.Speaker == m.cfg.Self
 	}
 	return false
 }
@@ -86,7 +86,7 @@ func (s *shutdown) areRolesChanging() bool {
 	case Stopped:
 		return m.stopped.starting || m.wish.isUndecided()
 	case Idle:
-		return !m.owner.ArbiterDown && (m.idle.wait == waitTakeover || m.idle.wait == waitSpeaker || m.idle.wait == waitFacts || m.idle.wait == waitCreate)
+		return !m.owner.ArbiterDown && (m.idle.wait == waitTakeover || m.idle.wait == waitPrimary || m.idle.wait == waitFacts || m.idle.wait == waitCreate)
 	}
 	return false
 }
@@ -124,10 +124,10 @@ func (s *shutdown) advance() {
 		m.syncing.giveUp(beingShutDown)
 	}
 	switch {
-	case m.state == Promoting && m.promoting.launching && m.vm.launching == 0:
+	case m.state == Promoting && m.promoting.launching && m.qemu.launching == 0:
 		m.stopVM(endedByOperator) // there is no QEMU, and none is about to run
-	case m.state == Syncing, m.state == Switching, !m.vm.isActive(), m.vm.launching != 0:
-	case m.vm.isBeingFreed(), m.vm.pausing != 0, m.vm.resetting != 0, m.saving:
+	case m.state == Syncing, m.state == Switching, !m.qemu.isActive(), m.qemu.launching != 0:
+	case m.qemu.isBeingFreed(), m.qemu.pausing != 0, m.qemu.resetting != 0, m.saving:
 	case s.hasCrashed():
 		m.stopVM(endedByOperator + "; " + wiretext.KilledCrashed)
 	case !m.clock.isSet(timerPress):
@@ -140,19 +140,19 @@ const beingShutDown = "the VM is being shut down"
 // hasCrashed reports whether the VM is known to be unable to react to its power button.
 func (s *shutdown) hasCrashed() bool {
 	m := s.m
-	return m.crash.kind == CrashPanic || m.vm.paused && m.vm.halt.why != "" && m.vm.halt.why != suspendedToRAM
+	return m.crash.kind == CrashPanic || m.qemu.paused && m.qemu.halt.why != "" && m.qemu.halt.why != suspendedToRAM
 }
 
 // pressButton resumes a paused VM, and presses its power button.
 func (s *shutdown) pressButton() {
 	m := s.m
-	m.vm.keepPaused = false
+	m.qemu.keepPaused = false
 	m.requests.answer(OpPause, beingShutDown)
 	// A suspended VM needs no resume, because the press wakes it. A VM that another program
 	// migrates must not be resumed, because it may run elsewhere by now.
-	needsResume := m.vm.paused && m.vm.halt.why == "" && m.vm.resuming == 0 && !m.vm.migrating
+	needsResume := m.qemu.paused && m.qemu.halt.why == "" && m.qemu.resuming == 0 && !m.qemu.migrating
 	if needsResume {
-		m.vm.resume()
+		m.qemu.resume()
 	}
 	m.out.emit(PowerDown{})
 	s.repeat = min(max(2*s.repeat, firstPressRepeat), lastPressRepeat)
@@ -175,7 +175,7 @@ func (s *shutdown) retryHeld() {
 	m.clock.clear(timerHeld)
 	for _, a := range held {
 		if changing {
-			m.requests.reply(a, m.busy())
+			m.requests.reply(a, m.explainBusy())
 		} else {
 			m.admit(a)
 		}

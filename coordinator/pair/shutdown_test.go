@@ -94,7 +94,7 @@ func (c shutdownCase) run(t *testing.T, op Op, obeys bool) {
 		if !strings.Contains(shown, c.pressed+" -> PowerDown") || strings.Contains(shown, c.pressed+" -> EndVM") || strings.Contains(shown, "Answer ID=9") {
 			t.Fatalf("the guest on %s was not left to shut down:\n%s", c.pressed, shown)
 		}
-		if m.vm.paused && m.vm.halt.why != suspendedToRAM || m.saving || m.State() == Syncing {
+		if m.qemu.paused && m.qemu.halt.why != suspendedToRAM || m.saving || m.State() == Syncing {
 			t.Fatalf("the guest cannot react:\n%s", shown)
 		}
 		if obeys {
@@ -128,7 +128,7 @@ func TestHostEndsInEveryState(t *testing.T) {
 			if !strings.Contains(shown, c.at+" -> PowerDown") || strings.Contains(shown, c.at+" -> EndVM") {
 				t.Fatalf("the guest was not left to shut down:\n%s", shown)
 			}
-			if vm := s.node(c.at).m.vm; vm.paused && vm.halt.why != suspendedToRAM {
+			if vm := s.node(c.at).m.qemu; vm.paused && vm.halt.why != suspendedToRAM {
 				t.Fatalf("the guest is paused:\n%s", shown)
 			}
 			if shown = s.tell("pass 1m"); !strings.Contains(shown, "the VM is killed") {

@@ -33,7 +33,7 @@ func (m *Machine) handleHeldBack(ev HeldBack) {
 	case m.role == Secondary && (isProtected || m.state == Syncing):
 		// The primary decides by how long the VM waits. It uses this message only to name the slow
 		// part.
-		m.peers.send(m.with, COLOBroken{Session: m.session, Reason: markSlow(ev.Reason), Hung: true, Cause: CauseSlowPart})
+		m.peers.send(m.partner, COLOBroken{Session: m.session, Reason: markSlow(ev.Reason), Hung: true, Cause: CauseSlowPart})
 	case m.role == Speaker && !isProtected:
 		m.postponeCopy(ev.Reason)
 	case m.role == Speaker && ev.IsOvertaken:
@@ -46,7 +46,7 @@ func (m *Machine) leaveSickHost(how string) {
 	if m.maint.on || m.handover.on || m.clock.now < m.choice.staysUntil {
 		return
 	}
-	if m.planner.beginSwitchover(Ask{Op: OpSwitchover}, m.with) == "" {
+	if m.planner.beginSwitchover(Ask{Op: OpSwitchover}, m.partner) == "" {
 		m.choice.staysUntil = m.clock.now + sickMoveRest
 		m.planner.why = "host " + m.cfg.Self + " holds the VM back: " + how
 	}
@@ -83,11 +83,11 @@ func (m *Machine) dropSickSecondary(ev HeldBack) {
 	if m.role != Speaker || m.remedy.isDropping() || !isProtected && !m.syncing.mayAbort() {
 		return
 	}
-	part, how := "QEMU on host "+m.with, ev.Reason
+	part, how := "QEMU on host "+m.partner, ev.Reason
 	if told := m.findSickPart(); told != "" {
-		part, how = "host "+m.with, told+"; "+how
+		part, how = "host "+m.partner, told+"; "+how
 	} else if ev.By == OtherDisk {
-		part = "the disk of host " + m.with
+		part = "the disk of host " + m.partner
 	}
 	reason := part + " does not respond: " + how
 	if ev.IsSilent {
@@ -99,7 +99,7 @@ func (m *Machine) dropSickSecondary(ev HeldBack) {
 		m.syncing.abort(reason)
 		return
 	}
-	m.choice.demote(m.with)
+	m.choice.demote(m.partner)
 	m.remedy.dropSecondary(reason)
 }
 

@@ -16,16 +16,16 @@ const freeAgain = 5 * time.Second
 // busy disk and a busy monitor look the same. So the attempts continue until one succeeds, QEMU
 // dies, or an operator ends it.
 func (m *Machine) retryFree(why string) {
-	if !m.vm.isActive() {
+	if !m.qemu.isActive() {
 		return
 	}
-	first := m.vm.slow.why == ""
-	m.vm.slow.why = "QEMU on this host does not answer, and colod keeps asking it: " + why +
+	first := m.qemu.slow.why == ""
+	m.qemu.slow.why = "QEMU on this host does not answer, and colod keeps asking it: " + why +
 		"; it may be the only copy of the VM, so colod does not end it (to start the VM from its disks, run colod shutdown VM and then colod start VM)"
-	m.clock.set(timerFree, doubled(m.cfg.RetryMin/4, freeAgain, m.vm.slow.tries))
-	m.vm.slow.tries++
+	m.clock.set(timerFree, doubled(m.cfg.RetryMin/4, freeAgain, m.qemu.slow.tries))
+	m.qemu.slow.tries++
 	if first {
-		m.out.warn(m.vm.slow.why)
+		m.out.warn(m.qemu.slow.why)
 		m.sendStatus()
 	}
 }

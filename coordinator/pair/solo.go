@@ -16,7 +16,7 @@ func (m *Machine) toSolo(reason string) {
 	m.clock.set(timerRetry, m.choice.backoff(m.promoting.how))
 	m.scheduleRecordPoll()
 	m.answerForce()
-	m.confirm()
+	m.confirmHandover()
 	m.pauseNow()
 	m.clock.set(timerHalt, haltWait) // QEMU may have sent a STOP that the earlier states ignored
 	if m.crash.kind != "" {
@@ -58,13 +58,13 @@ func (m *Machine) stepSolo(ev Event) {
 			m.protectAgain()
 		}
 	case PeerDown:
-		m.confirm()
+		m.confirmHandover()
 	case Chosen:
 		if m.planner.step == planChoose {
 			m.planner.handleChoice(ev)
 			return
 		}
-		m.chosen(ev)
+		m.handleChosen(ev)
 	case expired:
 		switch ev.t {
 		case timerRetry:
@@ -76,9 +76,9 @@ func (m *Machine) stepSolo(ev Event) {
 			m.graceOver()
 		}
 	case VMDied:
-		m.guestLost(ev.Reason)
+		m.handleLostVM(ev.Reason)
 	case VMShutdown:
-		m.speakerShutdown(ev)
+		m.handlePrimaryShutdown(ev)
 	case RecordRead:
 		m.checkRecordUnprotected(ev)
 	case VMStopped, VMResumed:
@@ -89,7 +89,7 @@ func (m *Machine) stepSolo(ev Event) {
 // protectAgain begins a synchronisation if it is wanted and possible now.
 func (m *Machine) protectAgain() {
 	switch {
-	case !m.autoProtects(), m.planner.step != planNone, m.cannotProtect() != "":
+	case !m.autoProtects(), m.planner.step != planNone, m.explainCannotProtect() != "":
 	case m.clock.now < m.choice.starvedUntil && !m.handover.on:
 		m.replaceReason(wiretext.NotProtected + m.choice.starved)
 		m.sendStatus()
@@ -104,8 +104,8 @@ func (m *Machine) autoProtects() bool {
 	return (m.cfg.AutoProtect || m.choice.restore) && m.choice.permanentErr == "" && !m.maint.on
 }
 
-// cannotProtect returns why a synchronisation cannot begin, or "".
-func (m *Machine) cannotProtect() string {
+// explainCannotProtect returns why a synchronisation cannot begin, or "".
+func (m *Machine) explainCannotProtect() string {
 	switch {
 	case m.quit:
 		return m.quitWhy
@@ -113,9 +113,9 @@ func (m *Machine) cannotProtect() string {
 		return "the VM is being stopped"
 	case m.planner.op == OpRelease:
 		return "the VM is being released"
-	case m.vm.paused || m.vm.pausing != 0 || m.vm.keepPaused:
+	case m.qemu.paused || m.qemu.pausing != 0 || m.qemu.keepPaused:
 		return m.whyPaused()
-	case m.vm.migrating:
+	case m.qemu.migrating:
 		return "another program is migrating the VM"
 	case m.saving:
 		return savingMemory
@@ -127,15 +127,15 @@ func (m *Machine) cannotProtect() string {
 	return m.peers.explainNoneReady()
 }
 
-// guestLost handles the death of QEMU while no other host has a copy. The VM is started again, at
+// handleLostVM handles the death of QEMU while no other host has a copy. The VM is started again, at
 // most Config.MaxRestarts times in a row.
-func (m *Machine) guestLost(reason string) {
+func (m *Machine) handleLostVM(reason string) {
 	switch {
-	case m.vm.migrating:
+	case m.qemu.migrating:
 		// The VM may run elsewhere now, and this host cannot find out.
 		m.toStopped("QEMU died while another program migrated the VM: "+reason, stopRecord)
 		return
-	case m.startHeld() != "":
+	case m.explainHeldStart() != "":
 		m.toHeld("QEMU died: " + reason)
 		return
 	}

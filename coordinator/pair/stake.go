@@ -8,9 +8,9 @@ func (m *Machine) Stake() rollcall.Stake {
 	s := rollcall.Stake{VM: m.cfg.Pair, IsSecondary: m.role == Secondary, Cards: m.cfg.Cards, LostCards: m.net.now}
 	switch m.state {
 	case Protected, Checkpointing:
-		s.Partner, s.HasCopy = m.with, m.vm.isActive()
+		s.Partner, s.HasCopy = m.partner, m.qemu.isActive()
 	case Solo, Syncing, Claiming, Promoting:
-		s.HasCopy = m.vm.isActive()
+		s.HasCopy = m.qemu.isActive()
 	}
 	return s
 }

@@ -14,7 +14,7 @@ type standbyState struct {
 // primary to ask for a secondary.
 func (m *Machine) toStandby(reason string) {
 	m.waive()
-	m.cut()
+	m.cutSession()
 	m.become(Standby, NoRole, reason)
 	m.standby.runsOn = m.owner.Record.Speaker
 	if !m.path.muted {
@@ -90,16 +90,16 @@ func (st *standbyState) receiveOffer(from string, p Prepare) {
 		}
 		st.offer = offer{from, p}
 		st.answerOffer()
-	case m.session == p.Session && from == m.with:
+	case m.session == p.Session && from == m.partner:
 		if m.state == Syncing && m.syncing.step == syncWaiting {
 			m.peers.send(from, Prepared{Session: m.session})
 		}
-	case m.role == Secondary && from == m.with && m.state == Syncing:
+	case m.role == Secondary && from == m.partner && m.state == Syncing:
 		m.peers.refuse(from, p.Session, "an earlier secondary is being ended; try again")
-		m.syncing.handlePrimaryLoss("host " + m.with + " starts again")
-	case m.role == Secondary && from == m.with && (m.state == Protected || m.state == Checkpointing):
+		m.syncing.handlePrimaryLoss("host " + m.partner + " starts again")
+	case m.role == Secondary && from == m.partner && (m.state == Protected || m.state == Checkpointing):
 		m.peers.refuse(from, p.Session, "an earlier secondary is being ended; try again")
-		m.toFenced("host " + m.with + " starts again")
+		m.toFenced("host " + m.partner + " starts again")
 	default:
 		m.peers.refuse(from, p.Session, "host "+m.cfg.Self+" is "+m.state.Word()+": "+m.reason)
 	}
@@ -163,10 +163,10 @@ func (st *standbyState) answerOffer() {
 		refuse(m.cfg.Identity.CheckSource(from))
 	default:
 		st.offer = offer{}
-		m.session, m.with = p.Session, from
+		m.session, m.partner = p.Session, from
 		m.syncing.beginStage(syncLaunching)
 		m.become(Syncing, Secondary, "host "+from+" asks for a secondary")
-		m.launch(true)
+		m.launchQEMU(true)
 		m.syncing.extendDeadline()
 	}
 }
@@ -174,7 +174,7 @@ func (st *standbyState) answerOffer() {
 // watchPrimary starts the VM here if the primary will not, and the local disks allow it.
 func (st *standbyState) watchPrimary() {
 	m := st.m
-	if m.quit || !m.owner.Record.Exists() || m.vm.id != 0 || m.startHeld() != "" && m.startHeld() != m.hold.explain() && m.disks.Judge().Lost == "" {
+	if m.quit || !m.owner.Record.Exists() || m.qemu.id != 0 || m.explainHeldStart() != "" && m.explainHeldStart() != m.hold.explain() && m.disks.Judge().Lost == "" {
 		return
 	}
 	speaker, s := m.owner.Record.Speaker, m.peers.lastStatus(m.owner.Record.Speaker)

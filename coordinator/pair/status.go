@@ -17,13 +17,13 @@ func (m *Machine) buildStatus() Status {
 		Boot: m.boot, State: m.state, Role: m.role, Generation: m.owner.Record.Generation,
 		Session: m.session, Reason: clip(m.Reason()), Cause: m.Cause(), Arbiter: m.owner.Arbiter,
 		Former: m.owner.FormerRecord().Generation, FormerArbiter: m.owner.FormerArbiter(),
-		HasVM: m.vm.id != 0 || m.vm.finding != 0, Ready: m.isReady(), Paused: m.vm.keepPaused,
-		AgeMS: min(m.vm.age(m.role), longAge).Milliseconds(), HostEnds: m.handover.on,
+		HasVM: m.qemu.id != 0 || m.qemu.finding != 0, Ready: m.isReady(), Paused: m.qemu.keepPaused,
+		AgeMS: min(m.qemu.age(m.role), longAge).Milliseconds(), HostEnds: m.handover.on,
 		Waived: m.findWaiver(), Waives: true, ManyCards: true,
 		NetworkKnown: m.net.known, NetworkLost: m.net.lost, NetworkWhy: m.net.why,
 		MaintenanceRev: m.maint.rev, Maintenance: m.maint.on, MaintenanceWhy: m.maint.why,
-		Images: clip(m.peers.toldLost), Identity: m.peers.toldIdentity, Damage: m.damageThere(),
-		CopyCrashed: string(m.crashThere()), Reboots: len(m.crash.reboots),
+		Images: clip(m.peers.toldLost), Identity: m.peers.toldIdentity, Damage: m.describeSecondaryDamage(),
+		CopyCrashed: string(m.findSecondaryCrash()), Reboots: len(m.crash.reboots),
 		Wish: m.wish.report(), Restarts: m.wish.claims,
 	}
 }
@@ -39,7 +39,7 @@ func (m *Machine) sendStatus() {
 
 // isReady reports whether this host would accept a request for a secondary.
 func (m *Machine) isReady() bool {
-	return m.state == Standby && m.vm.id == 0 && m.path.muted && !m.quit && !m.handover.on && !m.drain.on && !m.cfg.Identity.IsReplaced()
+	return m.state == Standby && m.qemu.id == 0 && m.path.muted && !m.quit && !m.handover.on && !m.drain.on && !m.cfg.Identity.IsReplaced()
 }
 
 // setReason changes the reason of the present state, and sends it to the other hosts.
@@ -61,7 +61,7 @@ func (m *Machine) reportWait(why string, needsOperator bool) {
 
 // explainLostImages returns why the VM would not start from the disks here, or "".
 func (m *Machine) explainLostImages() string {
-	if m.vm.id != 0 {
+	if m.qemu.id != 0 {
 		return m.disks.Files.Lost
 	}
 	return m.disks.Judge().Lost

@@ -42,25 +42,25 @@ type stopping struct {
 	gen uint64
 }
 
-// isReleasingVM reports whether the local QEMU is to keep running without colod.
-func (st *stoppedState) isReleasingVM() bool {
-	return st.m.state == Stopped && st.letGo && st.m.vm.id != 0
+// isReleasingQEMU reports whether the local QEMU is to keep running without colod.
+func (st *stoppedState) isReleasingQEMU() bool {
+	return st.m.state == Stopped && st.letGo && st.m.qemu.id != 0
 }
 
 // toStopped enters Stopped: the VM is not to run here, or not under colod's control.
 func (m *Machine) toStopped(reason string, mode stopMode) {
 	restart := m.wish.buildView().Why
 	m.clock.clear(timerGrace)
-	if mode == stopRecord && m.vm.id != 0 {
+	if mode == stopRecord && m.qemu.id != 0 {
 		if m.state == Claiming {
 			m.cfg.Identity.Cut()
 		}
 		m.cfg.Identity.End()
 	}
-	if m.role == Speaker && m.session != "" && m.vm.id != 0 {
+	if m.role == Speaker && m.session != "" && m.qemu.id != 0 {
 		m.out.emit(HoldAll{}) // after the cut, the VM confirms writes that the other host lacks
 	}
-	m.cut()
+	m.cutSession()
 	if m.stopped.deleting {
 		reason, mode = ownership.FormatDeleted(reason), stopRecord
 	}
@@ -69,11 +69,11 @@ func (m *Machine) toStopped(reason string, mode stopMode) {
 		m.stopped.restart = restart
 	}
 	m.become(Stopped, NoRole, reason)
-	if !m.path.muted || m.stopped.isReleasingVM() {
+	if !m.path.muted || m.stopped.isReleasingQEMU() {
 		m.mute()
 	}
-	if (m.vm.id != 0 || m.vm.launching != 0) && m.vm.ending == 0 && !m.stopped.isReleasingVM() {
-		m.endVM() // also a QEMU that is being launched: EndVM follows its LaunchVM
+	if (m.qemu.id != 0 || m.qemu.launching != 0) && m.qemu.ending == 0 && !m.stopped.isReleasingQEMU() {
+		m.endQEMU() // also a QEMU that is being launched: EndVM follows its LaunchVM
 	}
 	m.stopped.recordEnd()
 	m.clock.set(timerPoll, m.cfg.RecordPoll)
@@ -96,7 +96,7 @@ func (st *stoppedState) recordEnd() {
 // enough during a launch, because a QEMU that is being adopted has its own network until it is ended.
 func (st *stoppedState) isOutputBlocked() bool {
 	m := st.m
-	return m.path.muted && m.vm.launching == 0 || m.vm.isGone()
+	return m.path.muted && m.qemu.launching == 0 || m.qemu.isGone()
 }
 
 // handleEvent completes the VM's end, and polls the record.
@@ -104,14 +104,14 @@ func (st *stoppedState) handleEvent(ev Event) {
 	m := st.m
 	switch ev := ev.(type) {
 	case VMGone:
-		if ev.Err != "" && st.isReleasingVM() {
+		if ev.Err != "" && st.isReleasingQEMU() {
 			m.out.warn("QEMU on this host cannot be released: " + ev.Err)
 			m.clock.set(timerRetry, m.cfg.RetryMin)
 			return
 		}
 		if ev.Err != "" {
 			m.out.warn("QEMU on this host does not end: " + ev.Err)
-			m.endVM()
+			m.endQEMU()
 			return
 		}
 		m.sendStatus()
@@ -122,7 +122,7 @@ func (st *stoppedState) handleEvent(ev Event) {
 	case Muted:
 		if ev.Err != "" {
 			what := "the VM's output cannot be blocked: "
-			if st.isReleasingVM() {
+			if st.isReleasingQEMU() {
 				what = "the VM's network cannot be given back to it: "
 			}
 			m.out.warn(what + ev.Err)
@@ -131,8 +131,8 @@ func (st *stoppedState) handleEvent(ev Event) {
 		}
 		// QEMU is forgotten only after it has its network back. If colod dies before, the next
 		// colod still finds QEMU, and can give the network back.
-		if st.isReleasingVM() && m.vm.ending == 0 {
-			m.endVM()
+		if st.isReleasingQEMU() && m.qemu.ending == 0 {
+			m.endQEMU()
 		}
 		st.recordEnd()
 	case Swapped:
@@ -211,14 +211,14 @@ func (st *stoppedState) reconcileRecord() {
 	switch {
 	case m.owner.Record.Ended && st.deleting && !m.owner.IsDeleted():
 		st.recordEnd()
-	case m.owner.Record.Ended && m.owner.Record.Generation > st.gen+1 && m.owner.Record.Speaker != m.cfg.Self && m.vm.id == 0 && m.vm.ending == 0:
+	case m.owner.Record.Ended && m.owner.Record.Generation > st.gen+1 && m.owner.Record.Speaker != m.cfg.Self && m.qemu.id == 0 && m.qemu.ending == 0:
 		// The disks here are older now. The change of state causes that to be noted.
 		m.toStandby("the VM has run on host " + m.owner.Record.Speaker + " since it was stopped here")
 	case m.owner.Record.Ended:
 		st.record, st.deleting, st.gen, st.restart = false, false, m.owner.Record.Generation, ""
 	case m.owner.Record.Speaker != m.cfg.Self && m.owner.Record.Exists():
 		st.record = false
-		if m.vm.id == 0 && m.vm.ending == 0 {
+		if m.qemu.id == 0 && m.qemu.ending == 0 {
 			m.toStandby("the VM runs on host " + m.owner.Record.Speaker)
 		}
 	default:
@@ -236,7 +236,7 @@ func (st *stoppedState) answerIfSettled() {
 	if m.owner.Record.Ended {
 		st.await = false
 	}
-	st.settled = !st.await && m.vm.ending == 0 && m.vm.launching == 0 && m.owner.SwapOp == 0 && !st.record && !st.starting && m.vm.id == 0
+	st.settled = !st.await && m.qemu.ending == 0 && m.qemu.launching == 0 && m.owner.SwapOp == 0 && !st.record && !st.starting && m.qemu.id == 0
 	if !st.settled {
 		return
 	}

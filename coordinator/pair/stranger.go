@@ -59,13 +59,13 @@ func (ps *peerSet) isRival(name string) bool {
 	return s.HasVM || s.Generation != 0 || !ps.owner.Record.Exists()
 }
 
-// giveWay ends a QEMU that was started here a moment ago, before this host could reach a stranger
+// yieldToStranger ends a QEMU that was started here a moment ago, before this host could reach a stranger
 // on which the VM has run for longer. If both hosts started the VM at about the same time, the host
 // with the later name ends its QEMU. The two limits overlap, so that in a borderline case both
 // hosts end their QEMU, rather than neither.
-func (m *Machine) giveWay() {
-	wasJustStarted := m.vm.coldStartAt != 0 && m.clock.now-m.vm.coldStartAt <= m.cfg.TakeoverWait
-	if !wasJustStarted || m.vm.id == 0 || m.state != Promoting && m.state != Solo {
+func (m *Machine) yieldToStranger() {
+	wasJustStarted := m.qemu.coldStartAt != 0 && m.clock.now-m.qemu.coldStartAt <= m.cfg.TakeoverWait
+	if !wasJustStarted || m.qemu.id == 0 || m.state != Promoting && m.state != Solo {
 		return
 	}
 	for _, name := range m.peers.order {
@@ -73,7 +73,7 @@ func (m *Machine) giveWay() {
 		if !m.peers.isStranger(name) || p.status.AgeMS == 0 {
 			continue
 		}
-		older := time.Duration(p.status.AgeMS)*time.Millisecond + m.clock.now - p.at - m.vm.age(m.role)
+		older := time.Duration(p.status.AgeMS)*time.Millisecond + m.clock.now - p.at - m.qemu.age(m.role)
 		if older > time.Second || m.cfg.Self > name && older > -1200*time.Millisecond {
 			m.toFenced("the VM was started here and runs on host " + name + " already; " + m.peers.explainStranger(name))
 			return

@@ -27,25 +27,25 @@ func (st *switchingState) handleEvent(ev Event) {
 			}
 		case PeerVMDied:
 			if msg.Session == m.session {
-				st.takeBack("QEMU on host " + m.with + " ended: " + msg.Reason)
+				st.takeBack("QEMU on host " + m.partner + " ended: " + msg.Reason)
 			}
 		case Refused:
 			if msg.Session == m.session {
-				st.takeBack("host " + m.with + " refused to take over: " + msg.Reason)
+				st.takeBack("host " + m.partner + " refused to take over: " + msg.Reason)
 			}
 		}
 	case PeerUp:
 		st.requestTakeover()
 	case PeerDown:
 		if st.fault == "" {
-			st.takeBack("host " + m.with + " is lost: " + ev.Reason)
+			st.takeBack("host " + m.partner + " is lost: " + ev.Reason)
 		}
 	case restarted:
-		st.takeBack("colod on host " + m.with + " was started again")
+		st.takeBack("colod on host " + m.partner + " was started again")
 	case VMDied:
 		m.handOver("QEMU on this host died: "+ev.Reason, "its QEMU died: "+ev.Reason)
 	case VMShutdown:
-		m.speakerShutdown(ev)
+		m.handlePrimaryShutdown(ev)
 	case Quit:
 		if !m.handover.on {
 			st.takeBack(m.quitWhy)
@@ -57,7 +57,7 @@ func (st *switchingState) handleEvent(ev Event) {
 				st.requestTakeover()
 				return
 			}
-			st.takeBack("host " + m.with + " did not take over in " + m.cfg.SwitchWait.String())
+			st.takeBack("host " + m.partner + " did not take over in " + m.cfg.SwitchWait.String())
 		case timerPoll:
 			m.readRecord()
 			m.clock.set(timerPoll, m.cfg.RecordPoll)
@@ -72,14 +72,14 @@ func (st *switchingState) requestTakeover() {
 	if why == "" {
 		why = m.planner.explainHandover("switchover")
 	}
-	m.peers.send(m.with, HandOver{Session: m.session, Generation: m.owner.Record.Generation, Reason: why, Paused: st.fault == ""})
+	m.peers.send(m.partner, HandOver{Session: m.session, Generation: m.owner.Record.Generation, Reason: why, Paused: st.fault == ""})
 	m.clock.set(timerPhase, m.cfg.SwitchWait)
 }
 
 // prefersOtherCopy reports whether the VM is not to be taken back yet, because the local copy is
 // faulty and the other host has a copy.
 func (st *switchingState) prefersOtherCopy() bool {
-	s := st.m.peers.lastStatus(st.m.with)
+	s := st.m.peers.lastStatus(st.m.partner)
 	return st.fault != "" && s != nil && s.HasVM
 }
 
@@ -90,22 +90,22 @@ func (st *switchingState) followRecord() {
 	case m.owner.Record.Ended:
 		m.toStopped(m.owner.Record.Reason, stopEnd)
 	case m.owner.Record.Speaker == m.cfg.Self && m.owner.Record.Standby == "":
-		m.vm.resumeWhenFreed = true
-		reason := "host " + m.with + " gave the VM back: " + ownership.ParseReason(m.owner.Record.Reason).Text
-		m.cut()
+		m.qemu.resumeWhenFreed = true
+		reason := "host " + m.partner + " gave the VM back: " + ownership.ParseReason(m.owner.Record.Reason).Text
+		m.cutSession()
 		m.toPromoting(promoteFree, Released, reason)
 	case m.owner.Record.Speaker == m.cfg.Self:
-	case m.owner.Record.Speaker != m.with || !m.peers.isUp(m.with) && !m.keeps():
+	case m.owner.Record.Speaker != m.partner || !m.peers.isUp(m.partner) && !m.hasHandedOverQEMU():
 		m.toFenced("the VM runs on host " + m.owner.Record.Speaker)
-	case !m.peers.isUp(m.with):
-		m.keep()
+	case !m.peers.isUp(m.partner):
+		m.keepHandedOverQEMU()
 	default:
 		// The other host's status may have come before the record was read.
-		if said := m.peers.lastStatus(m.with); said != nil && m.peers.isServing(*said) {
-			m.toFenced("the VM runs on host " + m.with)
+		if said := m.peers.lastStatus(m.partner); said != nil && m.peers.isServing(*said) {
+			m.toFenced("the VM runs on host " + m.partner)
 			return
 		}
-		m.reason = "host " + m.with + " has won and is about to take over"
+		m.reason = "host " + m.partner + " has won and is about to take over"
 	}
 }
 
@@ -113,16 +113,16 @@ func (st *switchingState) followRecord() {
 // has won the record meanwhile, the local QEMU is kept until that host serves clients.
 func (st *switchingState) takeBack(reason string) {
 	m := st.m
-	if m.keeps() {
-		m.keep()
+	if m.hasHandedOverQEMU() {
+		m.keepHandedOverQEMU()
 		return
 	}
 	if m.owner.Record.Speaker != m.cfg.Self {
 		m.toFenced("host " + m.owner.Record.Speaker + " is the primary now; " + reason)
 		return
 	}
-	m.vm.resumeWhenFreed = true
-	m.choice.demote(m.with)
+	m.qemu.resumeWhenFreed = true
+	m.choice.demote(m.partner)
 	reason += ": the VM continues here"
 	if st.fault != "" {
 		reason += ", although " + st.fault

@@ -70,7 +70,7 @@ func (st *syncingState) repeatsRefused() bool {
 // toSyncing makes this host, as the primary, begin a synchronisation with the named host.
 func (m *Machine) toSyncing(node, reason string) {
 	m.sessions++
-	m.session, m.with = fmt.Sprintf("%x-%d", m.boot, m.sessions), node
+	m.session, m.partner = fmt.Sprintf("%x-%d", m.boot, m.sessions), node
 	m.syncing.beginStage(syncPreparing)
 	m.ckpt.reset()
 	m.become(Syncing, Speaker, reason)
@@ -82,7 +82,7 @@ func (m *Machine) toSyncing(node, reason string) {
 // the request or its answer may have been lost.
 func (st *syncingState) requestSecondary() {
 	m := st.m
-	m.peers.send(m.with, Prepare{Session: m.session, Generation: m.owner.Record.Generation, Guest: m.cfg.Guest, Identity: m.cfg.Identity.Report()})
+	m.peers.send(m.partner, Prepare{Session: m.session, Generation: m.owner.Record.Generation, Guest: m.cfg.Guest, Identity: m.cfg.Identity.Report()})
 }
 
 // cdPoll is how often the primary repeats its request for a secondary while the other host fetches
@@ -97,7 +97,7 @@ func (st *syncingState) waitForCD() {
 		return
 	}
 	if st.beforeCD == "" {
-		st.beforeCD, m.reason = m.reason, "a CD image of the VM is being copied to host "+m.with
+		st.beforeCD, m.reason = m.reason, "a CD image of the VM is being copied to host "+m.partner
 		m.clock.set(timerPhase, m.cfg.SyncTimeout)
 		m.sendStatus()
 	}
@@ -134,7 +134,7 @@ func (st *syncingState) mayAbort() bool { return st.m.state == Syncing && st.ste
 // several network cards, and only reports that the VM is configured differently.
 func (st *syncingState) explainRefusal(r Refused) string {
 	m := st.m
-	if s := m.peers.lastStatus(m.with); m.cfg.Cards > 1 && s != nil && !s.ManyCards {
+	if s := m.peers.lastStatus(m.partner); m.cfg.Cards > 1 && s != nil && !s.ManyCards {
 		return fmt.Sprintf("its colod protects VMs with one network card, and this VM has %d: install the colod of host %s there", m.cfg.Cards, m.cfg.Self)
 	}
 	return r.Reason
@@ -165,19 +165,19 @@ func (st *syncingState) handleAsPrimary(ev Event) {
 			if msg.Session == m.session && msg.Fetches {
 				st.waitForCD()
 			} else if msg.Session == m.session {
-				cause := msg.FindCause(m.with)
-				st.abort("host " + m.with + " refused to run a secondary: " + st.explainRefusal(msg))
+				cause := msg.FindCause(m.partner)
+				st.abort("host " + m.partner + " refused to run a secondary: " + st.explainRefusal(msg))
 				st.noteRefusedImage(cause)
 			}
 		case PeerVMDied:
 			if msg.Session == m.session {
-				st.abort("QEMU on host " + m.with + " ended: " + msg.Reason)
+				st.abort("QEMU on host " + m.partner + " ended: " + msg.Reason)
 			}
 		case COLOBroken:
 			if msg.Session == m.session && msg.findCause() == CauseSlowPart {
 				m.noteSickPart(msg)
 			} else if msg.Session == m.session {
-				st.abort("host " + m.with + " no longer receives the VM's state: " + msg.Reason)
+				st.abort("host " + m.partner + " no longer receives the VM's state: " + msg.Reason)
 			}
 		}
 	case Linked:
@@ -193,7 +193,7 @@ func (st *syncingState) handleAsPrimary(ev Event) {
 	case CopyMoved:
 		if st.step == syncCopying && ev.Session == m.session {
 			m.clock.set(timerPhase, m.cfg.SyncTimeout)
-			m.peers.send(m.with, m.buildStatus()) // makes the secondary extend its deadline too
+			m.peers.send(m.partner, m.buildStatus()) // makes the secondary extend its deadline too
 		}
 	case Copied:
 		if st.step != syncCopying {
@@ -218,9 +218,9 @@ func (st *syncingState) handleAsPrimary(ev Event) {
 			st.requestSecondary()
 		}
 	case PeerDown:
-		st.abort("host " + m.with + " is lost: " + ev.Reason)
+		st.abort("host " + m.partner + " is lost: " + ev.Reason)
 	case restarted:
-		st.abort("colod on host " + m.with + " was started again")
+		st.abort("colod on host " + m.partner + " was started again")
 	case LinkLost:
 		st.abort("the link between the data paths is lost: " + ev.Reason)
 	case COLOExit:
@@ -233,11 +233,11 @@ func (st *syncingState) handleAsPrimary(ev Event) {
 			m.handOver("QEMU on this host died: "+ev.Reason, "its QEMU died: "+ev.Reason)
 			return
 		}
-		m.peers.send(m.with, Abort{Session: m.session, Reason: clip("the primary's QEMU died: " + ev.Reason)})
-		m.cut()
-		m.guestLost(ev.Reason)
+		m.peers.send(m.partner, Abort{Session: m.session, Reason: clip("the primary's QEMU died: " + ev.Reason)})
+		m.cutSession()
+		m.handleLostVM(ev.Reason)
 	case VMShutdown:
-		m.speakerShutdown(ev)
+		m.handlePrimaryShutdown(ev)
 	case Quit:
 		st.abort(m.quitWhy)
 	case Diverged:
@@ -291,11 +291,11 @@ func (s syncStage) name() string {
 func (st *syncingState) recordSecondary() {
 	m := st.m
 	st.advance(syncRecording, m.cfg.StepTimeout)
-	reason := "protected by host " + m.with
+	reason := "protected by host " + m.partner
 	if st.why != "" {
 		reason += ": " + st.why
 	}
-	m.swapRecord(arbiter.Record{Speaker: m.cfg.Self, Standby: m.with}, reason)
+	m.swapRecord(arbiter.Record{Speaker: m.cfg.Self, Standby: m.partner}, reason)
 }
 
 // handleSwap handles the outcome of recordSecondary.
@@ -308,7 +308,7 @@ func (st *syncingState) handleSwap(ev Swapped) {
 	case SwapWon:
 		m.toProtectedPrimary()
 	case SwapLost:
-		m.recordLost()
+		m.handleChangedRecord()
 	default:
 		st.reread = true
 		m.clock.set(timerRetry, m.cfg.RecordPoll)
@@ -320,7 +320,7 @@ func (st *syncingState) handleRead(ev RecordRead) {
 	m := st.m
 	switch {
 	case m.owner.Record.Speaker != m.cfg.Self || m.owner.Record.Ended:
-		m.recordLost()
+		m.handleChangedRecord()
 	case st.step != syncRecording || !st.reread:
 	case ev.Err != "" && st.mayAwaitWitness():
 		m.clock.set(timerRetry, m.cfg.RecordPoll)
@@ -343,9 +343,9 @@ func (st *syncingState) mayAwaitWitness() bool {
 	return m.ckpt.pending.empty() && m.clock.now-began < m.cfg.SwitchWait
 }
 
-// recordLost handles an ownership record that somebody else has changed while this host is the
+// handleChangedRecord handles an ownership record that somebody else has changed while this host is the
 // primary.
-func (m *Machine) recordLost() {
+func (m *Machine) handleChangedRecord() {
 	if m.owner.Record.Ended {
 		m.toStopped(m.owner.Record.Reason, stopEnd)
 		return
@@ -364,14 +364,14 @@ func (st *syncingState) abort(reason string) {
 	m.choice.broken = brokenStream{m.session, reason}
 	m.choice.failures++
 	m.choice.none = true
-	m.choice.demote(m.with)
+	m.choice.demote(m.partner)
 	st.giveUp(reason)
 }
 
 // giveUp ends the synchronisation. The VM continues unprotected.
 func (st *syncingState) giveUp(reason string) {
 	m := st.m
-	m.peers.send(m.with, Abort{Session: m.session, Reason: clip(reason)})
+	m.peers.send(m.partner, Abort{Session: m.session, Reason: clip(reason)})
 	step := st.step
 	switch {
 	case step == syncRecording:
@@ -379,10 +379,10 @@ func (st *syncingState) giveUp(reason string) {
 		// alone.
 		m.toClaiming(claim{how: Released}, reason)
 	case step == syncPreparing:
-		m.cut()
+		m.cutSession()
 		m.toSolo(wiretext.NotProtected + reason)
 	default:
-		m.cut()
+		m.cutSession()
 		m.toPromoting(promoteFree, Released, wiretext.NotProtected+reason)
 	}
 }
@@ -393,13 +393,13 @@ func (st *syncingState) handleAsSecondary(ev Event) {
 	switch ev := ev.(type) {
 	case VMLaunched:
 		if ev.Err != "" {
-			m.peers.send(m.with, Refused{Session: m.session, Reason: clip(ev.Err), Cause: cmp.Or(ev.Cause, CauseOther)})
+			m.peers.send(m.partner, Refused{Session: m.session, Reason: clip(ev.Err), Cause: cmp.Or(ev.Cause, CauseOther)})
 			m.toStandby("the secondary could not be launched: " + ev.Err)
 			st.noteRefusedImage(ev.Cause)
 			return
 		}
 		st.step = syncWaiting
-		m.peers.send(m.with, Prepared{Session: m.session})
+		m.peers.send(m.partner, Prepared{Session: m.session})
 		m.sendStatus()
 	case Linked:
 		if ev.Err != "" {
@@ -411,7 +411,7 @@ func (st *syncingState) handleAsSecondary(ev Event) {
 		m.out.emit(SecondaryStopped{At: ev.At})
 	case VMResumed:
 		m.out.emit(SecondaryResumed{At: ev.At})
-		m.notCrashed(m.peers.reportedCrash(m.with))
+		m.resetCrash(m.peers.reportedCrash(m.partner))
 	case Received:
 		switch msg := ev.Msg.(type) {
 		case Armed:
@@ -421,16 +421,16 @@ func (st *syncingState) handleAsSecondary(ev Event) {
 			}
 		case Abort:
 			if msg.Session == m.session {
-				m.toFenced("host " + m.with + " gave up: " + msg.Reason)
+				m.toFenced("host " + m.partner + " gave up: " + msg.Reason)
 			}
 		case PeerVMDied:
 			if msg.Session == m.session {
-				st.handlePrimaryLoss(m.with + ": " + msg.Reason)
+				st.handlePrimaryLoss(m.partner + ": " + msg.Reason)
 			}
 		case PeerEnded:
-			m.toStopped("ended on host "+m.with+": "+msg.Reason, stopEnd)
+			m.toStopped("ended on host "+m.partner+": "+msg.Reason, stopEnd)
 		case Status:
-			if ev.From == m.with && msg.Session == m.session && msg.State == Syncing && m.clock.isSet(timerPhase) {
+			if ev.From == m.partner && msg.Session == m.session && msg.State == Syncing && m.clock.isSet(timerPhase) {
 				st.extendDeadline()
 			}
 		}
@@ -444,16 +444,16 @@ func (st *syncingState) handleAsSecondary(ev Event) {
 			st.takeOverOrEnd()
 		}
 	case PeerDown:
-		st.handlePrimaryLoss("host " + m.with + " is lost: " + ev.Reason)
+		st.handlePrimaryLoss("host " + m.partner + " is lost: " + ev.Reason)
 	case restarted:
-		st.handlePrimaryLoss("colod on host " + m.with + " was started again")
+		st.handlePrimaryLoss("colod on host " + m.partner + " was started again")
 	case VMDied:
-		m.peers.send(m.with, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: clip(ev.Reason)})
+		m.peers.send(m.partner, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: clip(ev.Reason)})
 		m.toStandby("QEMU on this host died: " + ev.Reason)
 	case VMShutdown:
 		m.out.warn("the secondary shut down: " + ev.Reason)
 	case Quit:
-		m.peers.send(m.with, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: m.quitWhy})
+		m.peers.send(m.partner, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: m.quitWhy})
 		m.toFenced(m.quitWhy)
 	case expired:
 		switch ev.t {

@@ -114,7 +114,7 @@ func (w *walker) other() {
 		}
 	case 9:
 		if r.IntN(3) == 0 {
-			w.happens(GuestCrashed{VM: m.vm.id, Kind: []CrashKind{CrashPanic, CrashDump, CrashHang}[r.IntN(3)]})
+			w.happens(GuestCrashed{VM: m.qemu.id, Kind: []CrashKind{CrashPanic, CrashDump, CrashHang}[r.IntN(3)]})
 		}
 		w.happens(Images{Lost: []string{"", "", "the image is empty"}[r.IntN(3)], Restored: r.IntN(2) == 0})
 	default:

@@ -153,7 +153,7 @@ func (w *wishing) markEnd(reason string) string {
 func (w *wishing) findStart() string {
 	m := w.m
 	isGone := m.owner.IsDeleted() || m.owner.ReleasedBy() != ""
-	awaitsRollback := m.state == Idle && m.idle.wait == waitHeld && m.vm.isGone() && restart.IsRollback(w.Why)
+	awaitsRollback := m.state == Idle && m.idle.wait == waitHeld && m.qemu.isGone() && restart.IsRollback(w.Why)
 	// A VM that is at rest without a recorded end is off because its QEMU has kept dying.
 	isOff := m.owner.Record.Ended || w.isAtRest() || awaitsRollback
 	switch {
@@ -231,7 +231,7 @@ func (w *wishing) advance() {
 		w.Generation = max(w.Generation, r.Generation)
 	}
 	if w.isChoiceRecorded(w.Wish) {
-		if m.vm.id != 0 { // the launch has saved the choice in the ledger
+		if m.qemu.id != 0 { // the launch has saved the choice in the ledger
 			w.finish()
 		}
 	} else if wasDue := w.told.Phase == restart.Due && w.Rev == w.told.Wish.Rev; wasDue && !r.Ended && w.findStart() == "" {
@@ -257,13 +257,13 @@ func (w *wishing) advanceShutdown() {
 		w.Stage = restart.Await
 		m.out.emit(Note{Text: "the VM has left host " + w.Host + " during " + w.Why + ", and keeps its present disks"})
 		return
-	case !w.Orderly && m.vm.id == 0: // as after a power cut: the VM need not boot only to shut down
+	case !w.Orderly && m.qemu.id == 0: // as after a power cut: the VM need not boot only to shut down
 		m.stopVM("ended for " + w.Why)
 		return
 	case !w.Orderly:
 		m.shutdown.end(w.Grace, "ended for "+w.Why)
 		return
-	case now >= w.press && m.vm.isActive() && !m.vm.isBeingFreed():
+	case now >= w.press && m.qemu.isActive() && !m.qemu.isBeingFreed():
 		w.repeat = min(max(2*w.repeat, firstPressRepeat), lastPressRepeat)
 		w.press = now + w.repeat
 		m.out.emit(PowerDown{})

@@ -92,7 +92,7 @@ func (h *wishHost) pass(d time.Duration) {
 	}
 }
 
-func (h *wishHost) powerOff()      { h.take(VMShutdown{VM: h.vm.id, Planned: true}) }
+func (h *wishHost) powerOff()      { h.take(VMShutdown{VM: h.qemu.id, Planned: true}) }
 func (h *wishHost) isMarked() bool { return strings.HasPrefix(h.record.Reason, "to start again") }
 
 func makeReboot(generation uint64) Wished {
@@ -131,7 +131,7 @@ func TestWishOfAnotherRun(t *testing.T) {
 		"ended and started since": func(h *wishHost) { h.take(makeReboot(3)) },
 		"of another witness":      func(h *wishHost) { h.take(makeReboot(50)) },
 		"expired":                 func(h *wishHost) { h.take(makeReboot(5), expired) },
-		"booted since":            func(h *wishHost) { h.take(makeReboot(5), VMDied{VM: h.vm.id}) },
+		"booted since":            func(h *wishHost) { h.take(makeReboot(5), VMDied{VM: h.qemu.id}) },
 	} {
 		h := newRunningHost()
 		before(h)
@@ -252,7 +252,7 @@ func TestForcedStartEndsAStoredShutdown(t *testing.T) {
 	h.isAway, h.isUnread = false, false
 	h.pass(time.Minute)
 	h.take(Wished{restart.View{Wish: stored}}) // as another host still has it
-	if h.take(VMDied{VM: h.vm.id}); h.launches != 2 {
+	if h.take(VMDied{VM: h.qemu.id}); h.launches != 2 {
 		t.Errorf("after a crash the VM is %s: %s", h.state, h.reason)
 	}
 }

@@ -37,7 +37,7 @@ func (st *claimingState) findRival() rival {
 // hasFailedToLaunch reports whether enough launches have failed, the data path is not being opened,
 // and no QEMU is left.
 func (st *promotingState) hasFailedToLaunch() bool {
-	return st.failed >= yieldAfter && st.m.path.opening == 0 && st.m.vm.isGone()
+	return st.failed >= yieldAfter && st.m.path.opening == 0 && st.m.qemu.isGone()
 }
 
 // holdsWonRecord reports whether the ownership record is still the one that this host has won from

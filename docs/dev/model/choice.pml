@@ -58,7 +58,7 @@ active proctype hosts()
 	:: primary == dropping && !session -> primary = claiming
 	:: (primary == dropping || primary == claiming) && witness && record == guarded -> record = alone; session = false; primary = alone
 
-	/* peerUnusable, claimingState.seekWaiver */
+	/* suspectSecondary, claimingState.seekWaiver */
 	:: primary == guarded && !session && !hung -> primary = claiming
 #ifndef BAD_SILENT
 	:: primary == claiming && !witness && !asked -> asked = true

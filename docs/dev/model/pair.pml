@@ -168,7 +168,7 @@ inline releaseBoth(x, by) {
 	fi
 }
 
-inline endVM(x) {
+inline endQEMU(x) {
 	if
 	:: vm[x] == COLOS -> relay = 0; sload = 0; qk = 0
 	:: vm[x] == COLOP -> relay = 0; if :: qk < 3 -> qk = 0 :: else fi
@@ -287,7 +287,7 @@ proctype node(byte i)
 			fi
 
 		/* Idle: record and VM decide; w: the VM is being ended first. */
-		:: st[i] == IDLE && w[i] == 1 -> w[i] = 0; endVM(i)
+		:: st[i] == IDLE && w[i] == 1 -> w[i] = 0; endQEMU(i)
 		:: st[i] == IDLE && (!known[i] || kGen[i] != recGen) && sw[i] == 0 -> look(i)
 		:: st[i] == IDLE && w[i] == 0 && known[i] && sw[i] == 0 && !muting[i] && !(MINE(i) && kStb[i] != NONE && !TAKESBACK(i)) ->
 			if
@@ -391,7 +391,7 @@ proctype node(byte i)
 		:: st[i] == PROMO && spoken[i] && !freeing[i] && vm[i] == FREE -> st[i] = SOLO; spoken[i] = 0
 
 		/* Fenced: end the VM, be mute. */
-		:: st[i] == FENCED && vm[i] != NOVM -> endVM(i)
+		:: st[i] == FENCED && vm[i] != NOVM -> endQEMU(i)
 		:: st[i] == FENCED && vm[i] == NOVM && !muting[i] -> go = TOSTANDBY
 		fi;
 
@@ -579,7 +579,7 @@ proctype environment()
 		:: late[x] -> late[x] = 0                                             /* or never is */
 		:: else
 		fi;
-		if :: what >= 2 -> endVM(x) :: else fi;
+		if :: what >= 2 -> endQEMU(x) :: else fi;
 		if :: what == 2 -> dp[x] = MUTE :: else fi;
 		x = 0; what = 0 }
 	od

@@ -197,7 +197,7 @@ inline step(i, j, k) {
 	:: (st[i] == guarded || st[i] == letting) && with[i] == j && st[j] == second && with[j] == i && fresh[i] && sp == i && sb == j ->
 		st[j] = follows; look(j); heir[j] = true
 	:: st[i] == guarded && with[i] == j ->
-		look(i);	/* protectedRecord */
+		look(i);	/* checkRecordProtected */
 		if
 		:: sp == i && sb == j
 		:: sp == i && sb != j -> claim(i)
@@ -243,7 +243,7 @@ inline step(i, j, k) {
 
 	/* The secondary leaves: its colod is stopped, or its VM died. */
 	:: TAKER(i) && with[i] == j -> leave(i)
-	/* The speaker hears of it: claimingState.continueOnWaiver. Then it writes the record: forcedRecord. */
+	/* The speaker hears of it: claimingState.continueOnWaiver. Then it writes the record: reconcileForcedRecord. */
 	:: st[i] == claiming && vm[i] && ex[i] == j && waived[j] == i -> speak(i); st[i] = ahead
 	:: st[i] == ahead ->
 		look(i);
@@ -295,7 +295,7 @@ inline step(i, j, k) {
 	/* A VM dies. */
 	:: vm[i] ->
 		if
-		:: st[i] == alone || st[i] == copying -> forget(i); st[i] = alone; launch(i)	/* guestLost */
+		:: st[i] == alone || st[i] == copying -> forget(i); st[i] = alone; launch(i)	/* handleLostVM */
 		:: st[i] == ahead -> launch(i)
 		:: HELD(i) || TAKER(i) -> fence(i)	/* handOver; toStandby */
 		:: st[i] == claiming || st[i] == idle -> end(i)

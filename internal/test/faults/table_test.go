@@ -380,7 +380,7 @@ var pages = []page{
 		}},
 		{"coordinator/pair/remedy.go", []fault{
 			{"drop-without-asking", "TestScenarios", "a primary without the witness asks for the waiver",
-				"m.askForWaiver(m.with, m.session, r.dropWhy, r.hasAsked)", "false"},
+				"m.askForWaiver(m.partner, m.session, r.dropWhy, r.hasAsked)", "false"},
 			{"leave-without-asking", "TestScenarios", "a primary leaves only to a host that reaches the witness",
 				"m.clock.set(timerRemedy, r.offerEnd-m.clock.now)", "r.leave()"},
 		}},
@@ -588,7 +588,7 @@ var pages = []page{
 		}},
 		{"coordinator/pair/namesake.go", []fault{
 			{"namesake-keeps-running", "TestPrimaryYieldsToAChosenNamesake", "a machine ends its VM under the record of a namesake",
-				"!m.cfg.Identity.NamesAnotherMachine(m.vm.id != 0)", "true"},
+				"!m.cfg.Identity.NamesAnotherMachine(m.qemu.id != 0)", "true"},
 			{"protected-never-reads", "TestPrimaryYieldsToAChosenNamesake", "a protected primary reads the record every 10 s",
 				"m.readRecord()", ""},
 			{"replaced-machine-forced", "TestPrimaryYieldsToAChosenNamesake", "a replaced machine starts no VM, also with `--force`",

@@ -2,8 +2,8 @@ package pair
 
 import "time"
 
-// localVM tracks the QEMU process that runs the VM's copy on this host.
-type localVM struct {
+// localQEMU tracks the QEMU process that runs the VM's copy on this host.
+type localQEMU struct {
 	out   *outbox
 	clock *clock
 
@@ -31,10 +31,10 @@ type localVM struct {
 }
 
 // isActive reports whether there is a QEMU that is not being ended.
-func (vm *localVM) isActive() bool { return vm.id != 0 && vm.ending == 0 }
+func (vm *localQEMU) isActive() bool { return vm.id != 0 && vm.ending == 0 }
 
 // isGone reports whether there is no QEMU, and none is being launched or ended.
-func (vm *localVM) isGone() bool { return vm.id == 0 && vm.ending == 0 && vm.launching == 0 }
+func (vm *localQEMU) isGone() bool { return vm.id == 0 && vm.ending == 0 && vm.launching == 0 }
 
 // longAge is reported as the age of a VM whose start time is unknown.
 const longAge = 24 * time.Hour
@@ -44,30 +44,30 @@ const longAge = 24 * time.Hour
 const slowReportGap = 10 * time.Second
 
 // check asks QEMU's monitor for a sign of life.
-func (vm *localVM) check() {
+func (vm *localQEMU) check() {
 	vm.checking = vm.out.newOp()
 	vm.out.emit(CheckVM{Op: vm.checking})
 }
 
 // free ends COLO on this host, so that QEMU runs without its peer.
-func (vm *localVM) free() {
+func (vm *localQEMU) free() {
 	vm.clock.clear(timerFree)
 	vm.freeing = vm.out.newOp()
 	vm.out.emit(FreeVM{Op: vm.freeing, Again: vm.slow.tries > 0})
 }
 
 // isBeingFreed reports whether QEMU has yet to leave COLO.
-func (vm *localVM) isBeingFreed() bool { return vm.freeing != 0 || vm.clock.isSet(timerFree) }
+func (vm *localQEMU) isBeingFreed() bool { return vm.freeing != 0 || vm.clock.isSet(timerFree) }
 
 // clearSlowness forgets that QEMU did not answer.
-func (vm *localVM) clearSlowness() {
+func (vm *localQEMU) clearSlowness() {
 	vm.slow = slowness{}
 	vm.clock.clear(timerFree)
 }
 
 // warnSlow warns once each time that QEMU stops answering. The driver repeats its report every few
 // seconds.
-func (vm *localVM) warnSlow(text string) {
+func (vm *localQEMU) warnSlow(text string) {
 	if vm.slowAt == 0 || vm.clock.now-vm.slowAt > slowReportGap {
 		vm.out.warn(text)
 	}
@@ -75,21 +75,21 @@ func (vm *localVM) warnSlow(text string) {
 }
 
 // resume resumes the paused VM.
-func (vm *localVM) resume() {
+func (vm *localQEMU) resume() {
 	vm.resumeWhenFreed = false
 	vm.resuming = vm.out.newOp()
 	vm.out.emit(ContVM{Op: vm.resuming})
 }
 
 // clearHalt forgets why the VM was paused, because it runs again or has a new QEMU.
-func (vm *localVM) clearHalt() {
+func (vm *localQEMU) clearHalt() {
 	vm.halt = halting{}
 	vm.clock.clear(timerHalt)
 }
 
 // age returns how long the VM has run here since its cold start. It is 0 without a QEMU, and on a
 // secondary.
-func (vm *localVM) age(role Role) time.Duration {
+func (vm *localQEMU) age(role Role) time.Duration {
 	switch {
 	case vm.id == 0 || role == Secondary:
 		return 0

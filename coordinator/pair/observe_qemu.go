@@ -44,14 +44,14 @@ func (m *Machine) observeQEMUEvent(ev Event) bool {
 	case VMStopped, COLOExit:
 		return true
 	case VMResumed:
-		m.vm.clearHalt()
+		m.qemu.clearHalt()
 		return true
 	case VMShutdown:
 		return !m.awaitReset(ev)
 	case VMDied:
-		m.vm.id = 0
-		m.vm.clearSlowness()
-		if m.vm.poweredOff.VM == ev.VM {
+		m.qemu.id = 0
+		m.qemu.clearSlowness()
+		if m.qemu.poweredOff.VM == ev.VM {
 			m.finishPowerOff() // the state's handler gets VMDied as well
 		}
 		if !m.clock.isSet(timerGrace) || m.role != Speaker {
@@ -60,25 +60,25 @@ func (m *Machine) observeQEMUEvent(ev Event) bool {
 		// The VM was asked to shut down, so this is its planned end, whatever QEMU reported.
 		m.stopVM("ended by an operator; QEMU ended: " + ev.Reason)
 	case VMHung:
-		m.vmHung(ev)
+		m.handleHungQEMU(ev)
 	case HeldBack:
 		m.handleHeldBack(ev)
 	case VMMigration:
 		m.followMigration(ev)
 	case VMSuspended:
 		if m.role == Speaker {
-			m.halted(suspendedToRAM)
+			m.noteHalt(suspendedToRAM)
 		}
 	case VMWoken:
-		m.vm.clearHalt()
+		m.qemu.clearHalt()
 		m.resumed()
 	case GuestReset:
-		m.vm.poweredOff = VMShutdown{}
+		m.qemu.poweredOff = VMShutdown{}
 		m.clock.clear(timerOff)
-		m.notCrashed("")
+		m.resetCrash("")
 		m.checkpointAfterReset()
 	case GuestCrashed:
-		m.crashed(ev)
+		m.handleCrash(ev)
 	}
 	return false
 }
@@ -88,61 +88,61 @@ func (m *Machine) observeQEMUEvent(ev Event) bool {
 func (m *Machine) observeQEMUResult(ev Event) bool {
 	switch ev := ev.(type) {
 	case VMFound:
-		if !takeResult(&m.vm.finding, ev.Op) {
+		if !takeResult(&m.qemu.finding, ev.Op) {
 			return false
 		}
-		m.vm.unmanaged = ev.Outside
+		m.qemu.unmanaged = ev.Outside
 		if ev.Found {
-			m.vm.clearHalt()
-			m.notCrashed("")
-			m.vm.id, m.vm.paused, m.vm.keepPaused = ev.Op, ev.Paused, ev.Paused
-			m.vm.migratedAway, m.vm.foundAsSecondary, m.vm.coldStartAt = ev.Left, ev.Copy, 0
+			m.qemu.clearHalt()
+			m.resetCrash("")
+			m.qemu.id, m.qemu.paused, m.qemu.keepPaused = ev.Op, ev.Paused, ev.Paused
+			m.qemu.migratedAway, m.qemu.foundAsSecondary, m.qemu.coldStartAt = ev.Left, ev.Copy, 0
 			if !ev.Copy {
 				m.cfg.Identity.Cut() // replication has ended with the earlier colod
 			}
 		}
 		m.sendStatus() // until now this host reported that it may have a QEMU
 	case VMLaunched:
-		if !takeResult(&m.vm.launching, ev.Op) {
+		if !takeResult(&m.qemu.launching, ev.Op) {
 			return false
 		}
-		m.vm.id, m.vm.paused, m.vm.migrating = 0, false, false
-		m.vm.clearHalt()
-		m.notCrashed("")
+		m.qemu.id, m.qemu.paused, m.qemu.migrating = 0, false, false
+		m.qemu.clearHalt()
+		m.resetCrash("")
 		if ev.Err == "" {
-			m.vm.id, m.vm.unmanaged = ev.Op, false
+			m.qemu.id, m.qemu.unmanaged = ev.Op, false
 			m.disks.Files, m.disks.Forced = coldstart.Images{}, false
 			if ev.Outside {
-				m.vm.coldStartAt = 0
+				m.qemu.coldStartAt = 0
 			}
 		}
 	case VMChecked:
-		if takeResult(&m.vm.halt.asking, ev.Op) {
-			m.ranState(ev)
+		if takeResult(&m.qemu.halt.asking, ev.Op) {
+			m.handleRunState(ev)
 			return false
 		}
-		return takeResult(&m.vm.checking, ev.Op)
+		return takeResult(&m.qemu.checking, ev.Op)
 	case VMFreed:
-		if !takeResult(&m.vm.freeing, ev.Op) {
+		if !takeResult(&m.qemu.freeing, ev.Op) {
 			return false
 		}
-		if ev.Err != "" && (!ev.Lost || m.vm.poweredOff.VM == m.vm.id && m.vm.id != 0) {
+		if ev.Err != "" && (!ev.Lost || m.qemu.poweredOff.VM == m.qemu.id && m.qemu.id != 0) {
 			m.retryFree(ev.Err)
 			return false
 		}
-		m.vm.slow = slowness{}
+		m.qemu.slow = slowness{}
 		if ev.Err == "" {
-			m.vm.paused = false // the end of COLO resumes the VM, whoever paused it
-			if m.vm.resumeWhenFreed {
-				m.vm.resume() // in case the end of COLO did not resume the VM
+			m.qemu.paused = false // the end of COLO resumes the VM, whoever paused it
+			if m.qemu.resumeWhenFreed {
+				m.qemu.resume() // in case the end of COLO did not resume the VM
 			}
 		}
 	case VMGone:
-		if !takeResult(&m.vm.ending, ev.Op) {
+		if !takeResult(&m.qemu.ending, ev.Op) {
 			return false
 		}
 		if ev.Err == "" {
-			m.vm.id = 0
+			m.qemu.id = 0
 		}
 	}
 	return true
@@ -154,24 +154,24 @@ func (m *Machine) observeControlResult(ev Event) {
 	case VMPaused:
 		if takeResult(&m.planner.pausing, ev.Op) {
 			m.planner.handlePause(ev)
-		} else if takeResult(&m.vm.pausing, ev.Op) {
+		} else if takeResult(&m.qemu.pausing, ev.Op) {
 			m.handlePauseResult(ev)
 		}
 	case VMContinued:
-		if takeResult(&m.vm.resuming, ev.Op) {
+		if takeResult(&m.qemu.resuming, ev.Op) {
 			m.handleResumeResult(ev)
 			m.checkpointNow()
 		}
 	case VMReset:
-		if !takeResult(&m.vm.resetting, ev.Op) {
+		if !takeResult(&m.qemu.resetting, ev.Op) {
 			return
 		}
 		m.requests.answer(OpReboot, ev.Err)
 		switch {
 		case ev.Err != "":
-			m.notRebooted(ev.Err)
-		case m.vm.paused && m.vm.halt.why != "" && !m.vm.keepPaused:
-			m.vm.resume() // QEMU does not resume a paused VM at a reset
+			m.handleFailedReboot(ev.Err)
+		case m.qemu.paused && m.qemu.halt.why != "" && !m.qemu.keepPaused:
+			m.qemu.resume() // QEMU does not resume a paused VM at a reset
 		}
 	}
 }
