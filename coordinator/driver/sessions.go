@@ -158,7 +158,7 @@ func (s *Sessions) AcceptState(ctx context.Context, in *session.Stream) error {
 func (s *Sessions) AcceptDisk(ctx context.Context, in *session.Stream) error {
 	now := s.shared.Load()
 	if now != nil && !s.storage.Replicates() {
-		return session.Refuse(in.Conn, fmt.Errorf("the VM of VM %s has no disks here; compare the configurations", s.streams.Pair.Name))
+		return session.Refuse(in.Conn, fmt.Errorf("VM %s has no disks here; compare the configurations", s.streams.Pair.Name))
 	}
 	if err := s.streams.Admit(now.of(), peer.ClassDisk, in); err != nil {
 		return err

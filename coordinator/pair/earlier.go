@@ -10,7 +10,8 @@ import (
 // finds a cause in the words of a message or a status, and does so only if the cause is missing.
 //
 // Those releases read this release's messages by their words too. So the sentences that are sent
-// keep the words of package wiretext, although this release does not need them.
+// keep the words of package wiretext, although this release does not need them in messages. It does
+// need them for a status that it reads from the witness's registry, which has no cause.
 
 // FindCause returns the cause of a refusal, also of one that an earlier release has sent. from is
 // the host that has sent it.
