@@ -77,8 +77,8 @@ func (e *Engine) agreeNextPiece(now int64, fl *flow) bool {
 	return false
 }
 
-// passHole moves the agreed position to the first held frame, if the primary has sent nothing before
-// that frame and the secondary has sent its beginning too.
+// passHole moves the agreed position to the first held frame, if the primary has sent nothing
+// before that frame and the secondary has sent its beginning too.
 //
 // A VM that routes sends such holes for each packet that was lost on its way there. The receiver
 // reports the loss only when it gets what follows. Passing a hole releases none of its bytes: when

@@ -2,7 +2,8 @@ package compare
 
 import "colod/internal/frame"
 
-// This package's functions take these types of an internal package, which other modules cannot import.
+// This package's functions take these types of an internal package, which other modules cannot
+// import.
 type (
 	// Parsed holds the headers of a frame, as [ParseFrame] has found them.
 	Parsed = frame.Parsed
@@ -18,6 +19,7 @@ const (
 	KindUDP = frame.KindUDP
 )
 
-// ParseFrame fills p with the headers of buf, which holds a virtio-net header and an Ethernet frame.
-// Call it for each frame that an [Engine] or a [Describer] gets. It also accepts malformed frames.
+// ParseFrame fills p with the headers of buf, which holds a virtio-net header and an Ethernet
+// frame. Call it for each frame that an [Engine] or a [Describer] gets. It also accepts malformed
+// frames.
 func ParseFrame(buf []byte, p *Parsed) { frame.Parse(buf, p) }

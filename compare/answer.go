@@ -28,8 +28,8 @@ func (d *Describer) Ask(a Ask) {
 	fl.asks = append(fl.asks, a)
 }
 
-// answerPending tries again the waiting requests that overlap [from, to), which has just been kept or
-// acknowledged.
+// answerPending tries again the waiting requests that overlap [from, to), which has just been kept
+// or acknowledged.
 func (d *Describer) answerPending(fl *dflow, from, to frame.Num) {
 	fl.asks = slices.DeleteFunc(fl.asks, func(a Ask) bool {
 		return a.Seq.Before(to) && a.Seq.Add(a.Len).After(from) && d.tryAnswer(fl, &a)

@@ -7,8 +7,9 @@ import (
 	"colod/internal/frame"
 )
 
-// TestBatchReleasesWholeFrames: what the secondary says of held frames in several segments of one batch releases each of them as
-// it is, not in as many parts; what is agreed of a frame at the end of the batch goes out.
+// TestBatchReleasesWholeFrames: what the secondary says of held frames in several segments of one
+// batch releases each of them as it is, not in as many parts; what is agreed of a frame at the end
+// of the batch goes out.
 func TestBatchReleasesWholeFrames(t *testing.T) {
 	w := protected(t, Config{})
 	p, s := twins(false, 1000, 9000, 500, true)

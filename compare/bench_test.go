@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// load is a set of flows whose next frames are made in place, without allocation: a few frames of each guest and
-// flow, edited and sent again and again.
+// load is a set of flows whose next frames are made in place, without allocation: a few frames of
+// each guest and flow, edited and sent again and again.
 type load struct {
 	e      *Engine
 	d      *Describer
@@ -85,8 +85,8 @@ func cpuTime() time.Duration {
 	return time.Duration(ts.Nano())
 }
 
-// round sends copies frames of every flow through both sides, lets the clients acknowledge them, and returns how
-// many were released.
+// round sends copies frames of every flow through both sides, lets the clients acknowledge them,
+// and returns how many were released.
 func (l *load) round() int {
 	for c := range l.copies {
 		for i := range l.flows {
@@ -159,10 +159,10 @@ var loads = []struct {
 	{"tcp64KiB/flows=1", 1, 64, 64<<10 - 300, false},
 }
 
-// BenchmarkFrame is the cost of a frame at each side. Secondary: parsing, lookup, digest, descriptor, keeping the
-// frame. Primary: parsing, lookup, descriptor, digest, release. The rest of ns/op are the client's
-// acknowledgements (one for all copies of a flow) and the watermarks. The figures by side are processor time, those of
-// the testing package wall time.
+// BenchmarkFrame is the cost of a frame at each side. Secondary: parsing, lookup, digest,
+// descriptor, keeping the frame. Primary: parsing, lookup, descriptor, digest, release. The rest of
+// ns/op are the client's acknowledgements (one for all copies of a flow) and the watermarks. The
+// figures by side are processor time, those of the testing package wall time.
 func BenchmarkFrame(b *testing.B) {
 	for _, c := range loads {
 		b.Run(c.name, func(b *testing.B) {
@@ -209,8 +209,9 @@ func TestNoAllocations(t *testing.T) {
 	}
 }
 
-// BenchmarkNewFlows is the price of a connection that a guest accepts and whose client says nothing more, as in a flood of SYNs, with
-// none there and at the limit of flows and ten times as many of them within one epoch.
+// BenchmarkNewFlows is the price of a connection that a guest accepts and whose client says nothing
+// more, as in a flood of SYNs, with none there and at the limit of flows and ten times as many of
+// them within one epoch.
 func BenchmarkNewFlows(b *testing.B) {
 	for _, c := range []struct {
 		name  string

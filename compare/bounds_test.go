@@ -23,8 +23,8 @@ func (w *world) only(r Reason) {
 	}
 }
 
-// TestHeldFramesAreBounded: at the bound a checkpoint is asked for, at twice the bound frames are refused, and the
-// checkpoint releases the rest.
+// TestHeldFramesAreBounded: at the bound a checkpoint is asked for, at twice the bound frames are
+// refused, and the checkpoint releases the rest.
 func TestHeldFramesAreBounded(t *testing.T) {
 	w := protected(t, Config{MaxFrames: 10})
 	for i := range 10 {
@@ -181,8 +181,8 @@ func TestDeadline(t *testing.T) {
 	}
 }
 
-// TestSlowAfterCheckpoint: each silence at the beginning of an epoch doubles the budget there, up to eight times, and
-// the budget is the old one later in an epoch and after a quiet one.
+// TestSlowAfterCheckpoint: each silence at the beginning of an epoch doubles the budget there, up
+// to eight times, and the budget is the old one later in an epoch and after a quiet one.
 func TestSlowAfterCheckpoint(t *testing.T) {
 	const hold = 10 * time.Millisecond
 	w := protected(t, Config{Hold: hold})
@@ -211,7 +211,8 @@ func TestSlowAfterCheckpoint(t *testing.T) {
 	}
 }
 
-// TestPeerFaults: what a peer must not say is one divergence of reason protocol a round, and changes nothing else.
+// TestPeerFaults: what a peer must not say is one divergence of reason protocol a round, and
+// changes nothing else.
 func TestPeerFaults(t *testing.T) {
 	key := keyOf(numbered(1))
 	for name, say := range map[string]func(e *Engine){
@@ -253,7 +254,8 @@ func TestPeerFaults(t *testing.T) {
 	}
 }
 
-// TestReportWithoutAnswer: a report whose question is not answered becomes final with the checkpoint.
+// TestReportWithoutAnswer: a report whose question is not answered becomes final with the
+// checkpoint.
 func TestReportWithoutAnswer(t *testing.T) {
 	w := protected(t, Config{})
 	p, s := twins(false, 1, 2, 3, false)
@@ -282,8 +284,8 @@ func TestWords(t *testing.T) {
 	}
 }
 
-// TestRepetitionsAfterGigabytes: a connection that has carried more than half of the space of sequence numbers still tells what
-// it has described from what is new.
+// TestRepetitionsAfterGigabytes: a connection that has carried more than half of the space of
+// sequence numbers still tells what it has described from what is new.
 func TestRepetitionsAfterGigabytes(t *testing.T) {
 	const size = 60000
 	d := NewDescriber(Config{Local: true}) // without digests, which would take long

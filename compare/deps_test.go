@@ -12,8 +12,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestPure keeps the package what its comment promises: no I/O, no clock, no goroutine, no randomness. What it may
-// import is listed, with the reason.
+// TestPure keeps the package what its comment promises: no I/O, no clock, no goroutine, no
+// randomness. What it may import is listed, with the reason.
 func TestPure(t *testing.T) {
 	allowed := map[string]string{
 		"colod/internal/frame":    "parsing and rewriting",

@@ -190,8 +190,8 @@ func (d *Describer) describeSegment(fl *dflow, f *Frame) {
 }
 
 // takeUndescribed returns the part of [s, end) that is to be described, and advances the stream
-// position. Described bytes stay kept until the client has acknowledged them, so no list of holes is
-// needed.
+// position. Described bytes stay kept until the client has acknowledged them, so no list of holes
+// is needed.
 func (d *Describer) takeUndescribed(fl *dflow, s, end frame.Num) (lo, hi frame.Num, ok bool) {
 	at := d.findInsertion(fl, s, end)
 	lo, hi = at.start, at.end

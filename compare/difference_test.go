@@ -28,8 +28,8 @@ func (w *world) final() *Divergence {
 	return d
 }
 
-// TestAnyChangedByteDiverges: whatever the cuts and repetitions, one changed byte is found, at its position and
-// at its place in the primary's frame, and no byte from there on is released.
+// TestAnyChangedByteDiverges: whatever the cuts and repetitions, one changed byte is found, at its
+// position and at its place in the primary's frame, and no byte from there on is released.
 func TestAnyChangedByteDiverges(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		w := protected(rt, Config{})
@@ -108,8 +108,9 @@ func TestAnyChangedByteDiverges(t *testing.T) {
 	})
 }
 
-// TestDatagrams: equal datagrams in any order within a flow never diverge, each is released once and in the primary's
-// order, and after the loss of the primary the secondary's node has exactly those that were not released.
+// TestDatagrams: equal datagrams in any order within a flow never diverge, each is released once
+// and in the primary's order, and after the loss of the primary the secondary's node has exactly
+// those that were not released.
 func TestDatagrams(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		w := protected(rt, Config{})

@@ -199,8 +199,9 @@ func (e *Engine) locateDifference(raw *Raw, first int) {
 	}
 }
 
-// addLaterPieces continues the bytes of d, within room, with the held pieces behind its range that the
-// digests show to be equal. A report can then judge a response of several segments. It changes no state.
+// addLaterPieces continues the bytes of d, within room, with the held pieces behind its range that
+// the digests show to be equal. A report can then judge a response of several segments. It changes
+// no state.
 func addLaterPieces(e *Engine, t *tcpState, d *Divergence, room int) {
 	next := d.Seq.Add(d.Len)
 	const mostPieces = 128 // each one searches the held frames

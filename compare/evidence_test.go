@@ -123,7 +123,8 @@ func TestOtherOrder(t *testing.T) {
 	}
 }
 
-// TestPatienceFollowsTheCheckpoint: on a host with slow checkpoints, the first one sets the patience.
+// TestPatienceFollowsTheCheckpoint: on a host with slow checkpoints, the first one sets the
+// patience.
 func TestPatienceFollowsTheCheckpoint(t *testing.T) {
 	v := newServer(t, Config{Hold: 5 * time.Second}, 2)
 	v.e.BeginCheckpoint(v.now)
@@ -226,8 +227,8 @@ func TestPatienceFollowsTheLoad(t *testing.T) {
 	}
 }
 
-// TestEqualOutputInAnotherOrder: copies that meet again within the timeout cost no checkpoint, unless
-// a wait has lately ended in one.
+// TestEqualOutputInAnotherOrder: copies that meet again within the timeout cost no checkpoint,
+// unless a wait has lately ended in one.
 func TestEqualOutputInAnotherOrder(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		v := newServer(rt, Config{Hold: 2 * time.Second}, 2)

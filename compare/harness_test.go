@@ -16,8 +16,8 @@ type tb interface {
 	Fatalf(string, ...any)
 }
 
-// world is an engine and a describer joined by two ordered links, with the pools, the oracle and a record of what
-// was released. Nothing moves over a link until a test pumps it.
+// world is an engine and a describer joined by two ordered links, with the pools, the oracle and a
+// record of what was released. Nothing moves over a link until a test pumps it.
 type world struct {
 	t   tb
 	e   *Engine
@@ -290,15 +290,16 @@ func showDivergence(d *Divergence) string {
 		d.FrameOffset, d.Detail)
 }
 
-// oracle is the slow and obvious check beside the engine: it keeps every byte that each guest ever said and looks
-// at every release.
+// oracle is the slow and obvious check beside the engine: it keeps every byte that each guest ever
+// said and looks at every release.
 type oracle struct {
 	t     tb
 	flows map[frame.FlowKey]*oracleFlow
 	off   bool // looks at nothing but checksums
 }
 
-// stream is bytes by their sequence numbers, in pieces: a map with an entry for each byte would take most of the tests' time.
+// stream is bytes by their sequence numbers, in pieces: a map with an entry for each byte would
+// take most of the tests' time.
 type stream map[uint32]*streamPiece
 
 type streamPiece [256]struct {
@@ -535,7 +536,8 @@ func (o *oracle) released(x *wire) {
 	}
 }
 
-// hasReported says whether the primary has acknowledged the client's byte at n, perhaps selectively.
+// hasReported says whether the primary has acknowledged the client's byte at n, perhaps
+// selectively.
 func (fl *oracleFlow) hasReported(n frame.Num) bool {
 	return n.Before(fl.pAck) || slices.ContainsFunc(fl.pBlocks, func(b [2]frame.Num) bool { return n.In(b[0], b[1]) })
 }
@@ -571,8 +573,8 @@ func (c *conn) synAck() []byte {
 		Partial: c.partial}.Bytes()
 }
 
-// fromClient is a client's segment; off is how many of the guest's bytes it acknowledges, piss the initial number
-// that clients see.
+// fromClient is a client's segment; off is how many of the guest's bytes it acknowledges, piss the
+// initial number that clients see.
 func (c *conn) fromClient(piss uint32, seq int, payload []byte, flags uint8, off int) []byte {
 	return frametest.TCP{Src: c.client, Dst: c.guest, Seq: c.ciss + 1 + uint32(seq), Ack: piss + 1 + uint32(off), Flags: flags | frame.ACK,
 		Window: 65000, Payload: payload}.Bytes()

@@ -9,8 +9,9 @@ import (
 	"pgregory.net/rapid"
 )
 
-// draw makes any segment of the connection c: stream bytes of data (changed at the byte changed when that lies in
-// it), acknowledgements, windows, blocks, closes, resets, repeated or out of order.
+// draw makes any segment of the connection c: stream bytes of data (changed at the byte changed
+// when that lies in it), acknowledgements, windows, blocks, closes, resets, repeated or out of
+// order.
 func drawSegment(rt *rapid.T, c *conn, data []byte, changed int) []byte {
 	t := frametest.TCP{Src: c.guest, Dst: c.client, Flags: frame.ACK, Window: uint16(rapid.SampledFrom([]int{0, 1, 500, 501, 65535}).Draw(rt, "win")),
 		Partial: c.partial}
@@ -42,15 +43,17 @@ func drawSegment(rt *rapid.T, c *conn, data []byte, changed int) []byte {
 	return t.Bytes()
 }
 
-// TestInvariant1OutputCommit: whatever the guests say, equal or not, in any order, with checkpoints, failed ones and
-// clients in between: every released byte, FIN, SYN, reset and datagram was said by the secondary in this epoch, or is
-// covered by a checkpoint. The oracle looks at each release.
+// TestInvariant1OutputCommit: whatever the guests say, equal or not, in any order, with
+// checkpoints, failed ones and clients in between: every released byte, FIN, SYN, reset and
+// datagram was said by the secondary in this epoch, or is covered by a checkpoint. The oracle looks
+// at each release.
 func TestInvariant1OutputCommit(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) { chaos(rt, rapid.Bool().Draw(rt, "different")) })
 }
 
-// TestInvariant3InputCommit: whatever the guests acknowledge, no acknowledgement, right window edge or SACK block is
-// released that the secondary does not stand for. The oracle looks at each release.
+// TestInvariant3InputCommit: whatever the guests acknowledge, no acknowledgement, right window edge
+// or SACK block is released that the secondary does not stand for. The oracle looks at each
+// release.
 func TestInvariant3InputCommit(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) { chaos(rt, false) })
 }

@@ -14,7 +14,8 @@ import (
 // must see an ordinary VM: such a line causes no divergence, and TCP recovers as without colod.
 
 // TestForwardedSegmentsAreReleased: a VM that routes sends a stream's segments in the order in
-// which they reach it. Each one that both copies have sent is released, whatever is missing before it.
+// which they reach it. Each one that both copies have sent is released, whatever is missing before
+// it.
 func TestForwardedSegmentsAreReleased(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		const size = 100
@@ -89,7 +90,8 @@ func TestLateSecondaryFillsManyHoles(t *testing.T) {
 	}
 }
 
-// newWorldWithHoles returns a world in which both guests have sent [0, 4), [8, 12) and [16, 20) of text.
+// newWorldWithHoles returns a world in which both guests have sent [0, 4), [8, 12) and [16, 20) of
+// text.
 func newWorldWithHoles(t *testing.T, text []byte) (*world, conn) {
 	w := protected(t, Config{})
 	c, _ := twins(false, 1000, 1000, 7, false)

@@ -5,7 +5,8 @@ import "testing"
 // localWorlds makes all worlds of the tests local ones.
 var localWorlds bool
 
-// TestLocal runs what shows the comparison right once more with frames lent in the place of digests.
+// TestLocal runs what shows the comparison right once more with frames lent in the place of
+// digests.
 func TestLocal(t *testing.T) {
 	localWorlds = true
 	defer func() { localWorlds = false }()
@@ -24,8 +25,8 @@ func TestLocal(t *testing.T) {
 	}
 }
 
-// TestLocalLendsFrames shows that a local describer lends its frames, and that nothing is asked when the sides cut the
-// stream differently.
+// TestLocalLendsFrames shows that a local describer lends its frames, and that nothing is asked
+// when the sides cut the stream differently.
 func TestLocalLendsFrames(t *testing.T) {
 	w := protected(t, Config{Local: true})
 	p, s := twins(false, 0xfffffe00, 1000, 7000, true)

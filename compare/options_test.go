@@ -9,8 +9,9 @@ import (
 	"colod/internal/frame/frametest"
 )
 
-// TestMultipathIsNotAgreedOn: each guest draws a key of its own for the further paths of a connection (RFC 8684 section 3.1). Only
-// a checkpoint gives them the same, so what is released by agreement offers one path.
+// TestMultipathIsNotAgreedOn: each guest draws a key of its own for the further paths of a
+// connection (RFC 8684 section 3.1). Only a checkpoint gives them the same, so what is released by
+// agreement offers one path.
 func TestMultipathIsNotAgreedOn(t *testing.T) {
 	for _, covered := range []bool{false, true} {
 		w := protected(t, Config{Hold: 20 * time.Millisecond})
@@ -40,8 +41,8 @@ func TestMultipathIsNotAgreedOn(t *testing.T) {
 	}
 }
 
-// TestSignedSegments: a segment with a signature leaves as the guest has signed it, when both have said it word for word or a
-// checkpoint covers it.
+// TestSignedSegments: a segment with a signature leaves as the guest has signed it, when both have
+// said it word for word or a checkpoint covers it.
 func TestSignedSegments(t *testing.T) {
 	for name, option := range map[string][]byte{"MD5": append([]byte{1, 1, 19, 18}, make([]byte, 16)...), "AO": append([]byte{29, 16, 1, 1}, make([]byte, 12)...)} {
 		w := protected(t, Config{Hold: 20 * time.Millisecond})

@@ -7,8 +7,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// sender is one guest's side of a stream in a property test: it sends the bytes in any cuts, repeats any range that
-// it has sent, and acknowledges at points of its own.
+// sender is one guest's side of a stream in a property test: it sends the bytes in any cuts,
+// repeats any range that it has sent, and acknowledges at points of its own.
 type sender struct {
 	c     *conn
 	say   func([]byte)
@@ -93,8 +93,8 @@ func (c *client) take(t *rapid.T, x *wire) {
 	}
 }
 
-// TestAnySegmentationAgrees: whatever the cuts, repetitions and order on either side, one stream never diverges
-// and all of it gets to the client, unchanged.
+// TestAnySegmentationAgrees: whatever the cuts, repetitions and order on either side, one stream
+// never diverges and all of it gets to the client, unchanged.
 func TestAnySegmentationAgrees(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		w := protected(rt, Config{})

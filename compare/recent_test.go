@@ -6,7 +6,8 @@ import (
 	"colod/internal/frame"
 )
 
-// TestRecent: a flow is found in its place until another one takes that or it is taken out, and there is room for many.
+// TestRecent: a flow is found in its place until another one takes that or it is taken out, and
+// there is room for many.
 func TestRecent(t *testing.T) {
 	const n = 5000
 	type flow struct{ key frame.FlowKey }

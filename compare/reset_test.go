@@ -8,7 +8,8 @@ import (
 	"colod/internal/frame/frametest"
 )
 
-// TestResetAtTakeover: a connection counts as closed at a takeover when the guest has taken the client's reset, and else not.
+// TestResetAtTakeover: a connection counts as closed at a takeover when the guest has taken the
+// client's reset, and else not.
 func TestResetAtTakeover(t *testing.T) {
 	const next = 70001 // the guests expect this of the client
 	for _, c := range []struct {

@@ -7,8 +7,9 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestConnectionsFollowEachOther: one client uses the same ports again and again. The guests go through the
-// connections at their own pace, the secondary up to one connection behind or a SYN ahead; nothing is mixed up.
+// TestConnectionsFollowEachOther: one client uses the same ports again and again. The guests go
+// through the connections at their own pace, the secondary up to one connection behind or a SYN
+// ahead; nothing is mixed up.
 func TestConnectionsFollowEachOther(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		w := protected(rt, Config{})

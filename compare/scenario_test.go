@@ -13,9 +13,10 @@ import (
 	"github.com/cockroachdb/datadriven"
 )
 
-// TestScenarios plays the stories of testdata/*.txt: what each guest and the client say, when the links deliver,
-// checkpoints and losses, with the transcript of what both sides do as the expected text. Numbers are stream
-// offsets: 0 is the first byte after the SYN, of the guest for data and of the client for acknowledgements.
+// TestScenarios plays the stories of testdata/*.txt: what each guest and the client say, when the
+// links deliver, checkpoints and losses, with the transcript of what both sides do as the expected
+// text. Numbers are stream offsets: 0 is the first byte after the SYN, of the guest for data and of
+// the client for acknowledgements.
 //
 // Commands:
 //

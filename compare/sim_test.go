@@ -11,13 +11,14 @@ import (
 )
 
 // The simulation: two guests with a small but real TCP (congestion window, retransmission, delayed
-// acknowledgements, windows), each with timing of its own, a client with another, the engine and the describer
-// between them, links with delay and loss, and a coordinator that answers each divergence with a checkpoint.
-// Time is in microseconds and moves in ticks.
+// acknowledgements, windows), each with timing of its own, a client with another, the engine and
+// the describer between them, links with delay and loss, and a coordinator that answers each
+// divergence with a checkpoint. Time is in microseconds and moves in ticks.
 
 const tickLen = 100
 
-// tcpEnd is one end of a connection. It holds no pointers into the simulation, so that a checkpoint can copy it.
+// tcpEnd is one end of a connection. It holds no pointers into the simulation, so that a checkpoint
+// can copy it.
 type tcpEnd struct {
 	total    int // bytes that this end sends in all, -1: as many as it has received (echo)
 	una, nxt int
@@ -514,7 +515,8 @@ func (s *sim) tick() {
 	}
 }
 
-// soloTick is a tick after the loss of the primary: the secondary's guest speaks, rewritten into the clients' space.
+// soloTick is a tick after the loss of the primary: the secondary's guest speaks, rewritten into
+// the clients' space.
 func (s *sim) soloTick() {
 	w := s.w
 	if !s.promoted {
@@ -612,7 +614,8 @@ func (s *sim) endCheckpoint() {
 	s.skew = false
 	s.toS = append([]timed[segment](nil), s.toP...)
 	s.router.inS = append([]timed[segment](nil), s.router.inP...)
-	// What is on its way to the describer belongs to the old epoch; the input behind the mark is the new guest's.
+	// What is on its way to the describer belongs to the old epoch; the input behind the mark is
+	// the new guest's.
 	for _, x := range s.toBlink {
 		if m, ok := x.v.(Message); ok {
 			w.got++
@@ -703,8 +706,9 @@ func (s *sim) String() string {
 	return fmt.Sprintf("%d ms, %d checkpoints, %+v", s.now/1000, s.checkpoints, s.w.e.Stats())
 }
 
-// TestProgress: with both nodes well, the client gets everything in bounded time, whatever the cuts, delays and
-// losses, and the guests' congestion windows are driven by nothing but released frames.
+// TestProgress: with both nodes well, the client gets everything in bounded time, whatever the
+// cuts, delays and losses, and the guests' congestion windows are driven by nothing but released
+// frames.
 func TestProgress(t *testing.T) {
 	runs := map[string]simConfig{
 		"download":               {download: 200000, upload: 100, lag: 500, link: 100, net: 1000},
@@ -737,8 +741,8 @@ func TestProgress(t *testing.T) {
 	}
 }
 
-// TestInvariant6CheckpointHealsEverything: checkpoints at any time, and streams that differ, change nothing for the
-// client.
+// TestInvariant6CheckpointHealsEverything: checkpoints at any time, and streams that differ, change
+// nothing for the client.
 func TestInvariant6CheckpointHealsEverything(t *testing.T) {
 	runs := map[string]simConfig{
 		"download, periodic": {download: 160000, upload: 100, lag: 500, link: 100, net: 1000,
@@ -767,8 +771,8 @@ func TestInvariant6CheckpointHealsEverything(t *testing.T) {
 	}
 }
 
-// TestInvariant4TakeoverKeepsTheStream: the primary dies at any time, a checkpoint perhaps before or under way, and
-// the client gets its stream to the end from the secondary.
+// TestInvariant4TakeoverKeepsTheStream: the primary dies at any time, a checkpoint perhaps before
+// or under way, and the client gets its stream to the end from the secondary.
 func TestInvariant4TakeoverKeepsTheStream(t *testing.T) {
 	runs := map[string]simConfig{
 		"download":        {download: 160000, upload: 100, lag: 500, lagP: 300, link: 100, net: 1000},
@@ -789,8 +793,8 @@ func TestInvariant4TakeoverKeepsTheStream(t *testing.T) {
 	}
 }
 
-// TestSimulatedPairs draws whole runs: traffic, delays, losses, checkpoints, differences, the loss of the primary. The
-// seed of a failing run is in its name.
+// TestSimulatedPairs draws whole runs: traffic, delays, losses, checkpoints, differences, the loss
+// of the primary. The seed of a failing run is in its name.
 func TestSimulatedPairs(t *testing.T) {
 	runs := uint64(200)
 	if testing.Short() {

@@ -84,7 +84,8 @@ func (e *Engine) readSnapshot(s *snapReader) error {
 	return s.err
 }
 
-// inOrderLayout is the layout of 0011e8a6 to 2edf0223. It lacks the fields with the tag since:"holes".
+// inOrderLayout is the layout of 0011e8a6 to 2edf0223. It lacks the fields with the tag
+// since:"holes".
 const inOrderLayout = 14861538578568813016
 
 // hastyLayout is the layout of 14457e66. It also lacks the fields with the tag since:"stall".

@@ -13,8 +13,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// busy is a world in the middle of everything: held data, a described range ahead, a SYN that waits, datagrams, an
-// open question, a checkpoint under way.
+// busy is a world in the middle of everything: held data, a described range ahead, a SYN that
+// waits, datagrams, an open question, a checkpoint under way.
 func busy(t tb) *world {
 	w, p, s := tolerant(t, dateRule)
 	w.primary(p.data(0, []byte("hello"), 0, 0, 1000))
@@ -34,7 +34,8 @@ func busy(t tb) *world {
 	return w
 }
 
-// TestSnapshotIsTheWhole: what is restored makes the same snapshot, and goes on as the original does.
+// TestSnapshotIsTheWhole: what is restored makes the same snapshot, and goes on as the original
+// does.
 func TestSnapshotIsTheWhole(t *testing.T) {
 	w := busy(t)
 	snap := w.e.Snapshot(nil)
@@ -117,7 +118,8 @@ func TestSnapshotKnowsAllTypes(t *testing.T) {
 	walk(reflect.TypeFor[Engine](), "Engine")
 }
 
-// TestSnapshotMemory: a crafted snapshot takes no more memory than one of its size may, and real ones stay far below that.
+// TestSnapshotMemory: a crafted snapshot takes no more memory than one of its size may, and real
+// ones stay far below that.
 func TestSnapshotMemory(t *testing.T) {
 	w := protected(t, Config{MaxFrames: 4000})
 	for i := range 3000 {

@@ -152,8 +152,8 @@ func coverDifferences(all []Tolerance, rules []int, w *window) (by []int, first 
 	return nil, left[0].from - w.from, false
 }
 
-// FindUntolerated returns the offset of the first difference that the rules would not hide in a flow,
-// or -1 if there is none. Both sides must begin with a segment.
+// FindUntolerated returns the offset of the first difference that the rules would not hide in a
+// flow, or -1 if there is none. Both sides must begin with a segment.
 func FindUntolerated(all []Tolerance, key frame.FlowKey, mine, theirs []byte) int {
 	var rules []int
 	for i := range all {

@@ -20,7 +20,8 @@ func response(sec int, extra, body string) []byte {
 
 var dateRule = Tolerance{Name: "date", Kind: frame.KindTCP, Port: 80, Header: "Date"}
 
-// tolerant is a world with rules in which a connection is open; the oracle does not know of tolerances.
+// tolerant is a world with rules in which a connection is open; the oracle does not know of
+// tolerances.
 func tolerant(t tb, rules ...Tolerance) (w *world, p, s conn) {
 	for i := range rules {
 		if why := rules[i].Check(); why != "" {
@@ -47,8 +48,8 @@ func (w *world) stream(p *conn, n int) []byte {
 	return out
 }
 
-// TestDateIsTolerated: a Date header that differs is released at once as the primary said it, the stream goes on
-// behind it, and a repetition says the same again.
+// TestDateIsTolerated: a Date header that differs is released at once as the primary said it, the
+// stream goes on behind it, and a repetition says the same again.
 func TestDateIsTolerated(t *testing.T) {
 	w, p, s := tolerant(t, dateRule)
 	mine, theirs := response(25, "", "hello"), response(26, "", "hello")
@@ -84,8 +85,8 @@ func TestDateIsTolerated(t *testing.T) {
 	}
 }
 
-// TestByteBesideToleranceDiverges: whatever byte differs in addition, the divergence is there, at its place, and
-// nothing from the range is released.
+// TestByteBesideToleranceDiverges: whatever byte differs in addition, the divergence is there, at
+// its place, and nothing from the range is released.
 func TestByteBesideToleranceDiverges(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		rules := []Tolerance{dateRule, {Name: "sid", Kind: frame.KindTCP, Port: 80, Pattern: regexp.MustCompile(`sid=([0-9a-f]{8})`)}}
@@ -108,8 +109,8 @@ func TestByteBesideToleranceDiverges(t *testing.T) {
 			return
 		}
 		d := w.final()
-		// The report begins with the first difference that no rule covers: at the latest with the byte that was changed, and
-		// exactly there when that is behind the headers.
+		// The report begins with the first difference that no rule covers: at the latest with the
+		// byte that was changed, and exactly there when that is behind the headers.
 		pos := int(d.Position)
 		if d.Reason != ReasonPayload || !d.Exact || pos > at || mine[pos] == theirs[pos] || at > len(mine)-len("hello") && theirs[at-1] == mine[at-1] && pos != at {
 			rt.Fatalf("%s, changed at %d", showDivergence(d), at)
@@ -149,7 +150,8 @@ func TestToleranceRefuses(t *testing.T) {
 	}
 }
 
-// TestReportBeginsBehindTolerated: a report shows the difference that cost the checkpoint, not the tolerated one before it.
+// TestReportBeginsBehindTolerated: a report shows the difference that cost the checkpoint, not the
+// tolerated one before it.
 func TestReportBeginsBehindTolerated(t *testing.T) {
 	w, p, s := tolerant(t, dateRule)
 	mine := response(25, "X-Id: 1234\r\n", "")
@@ -172,7 +174,8 @@ func TestToleranceOnOtherPort(t *testing.T) {
 	w.final()
 }
 
-// TestToleranceHoldIsBounded: when the bytes do not come, the divergence does, no later than the hold budget.
+// TestToleranceHoldIsBounded: when the bytes do not come, the divergence does, no later than the
+// hold budget.
 func TestToleranceHoldIsBounded(t *testing.T) {
 	w, p, s := tolerant(t, dateRule)
 	w.primary(p.data(0, response(25, "", ""), 0, 0, 1000))

@@ -15,8 +15,8 @@ import (
 	"colod/internal/test/need"
 )
 
-// TestArbiterTakesNoWrites: an arbiter that can be read and not written is found while the pair is well, and named with the
-// cure in status, log and metrics.
+// TestArbiterTakesNoWrites: an arbiter that can be read and not written is found while the pair is
+// well, and named with the cure in status, log and metrics.
 func TestArbiterTakesNoWrites(t *testing.T) {
 	need.Root(t)
 	t.Parallel()

@@ -9,7 +9,8 @@ import (
 	"colod/internal/test/need"
 )
 
-// TestStartGoesToTheImages: only a has the VM's disk. The start is typed on b, with a new disk pending.
+// TestStartGoesToTheImages: only a has the VM's disk. The start is typed on b, with a new disk
+// pending.
 func TestStartGoesToTheImages(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	t.Parallel()

@@ -155,7 +155,8 @@ func TestRefusedCertificates(t *testing.T) {
 			conn := tls.Client(raw, &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{bad}, RootCAs: trusted, ServerName: "a",
 				GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &bad, nil }})
 			if err = conn.HandshakeContext(ctx); err == nil {
-				_, err = conn.Read(make([]byte, 1)) // with TLS 1.3 the refusal comes after the client's handshake
+				// with TLS 1.3 the refusal comes after the client's handshake
+				_, err = conn.Read(make([]byte, 1))
 			}
 			if err = certs.Explain(err); err == nil || !strings.Contains(err.Error(), c.dialer) {
 				t.Errorf("the one that connected is told %v, want %q", err, c.dialer)
@@ -202,8 +203,8 @@ func TestAuthorityReplaced(t *testing.T) {
 	p.protected("a", "b")
 }
 
-// TestUnusableCertificatesInStatus: a node runs on with its old certificates when the new files cannot be used, and starts with them.
-// Its status says so until the files are repaired.
+// TestUnusableCertificatesInStatus: a node runs on with its old certificates when the new files
+// cannot be used, and starts with them. Its status says so until the files are repaired.
 func TestUnusableCertificatesInStatus(t *testing.T) {
 	p := newTestPair(t)
 	a := p.start("a")
@@ -232,8 +233,8 @@ func TestUnusableCertificatesInStatus(t *testing.T) {
 	must.Come(t, "files that can be used", is("ok", ""))
 }
 
-// TestExpiresWhileProtected: a pair stays protected when a certificate expires. When the guest has to be copied again, the primary's
-// status says which certificate to renew, and that helps.
+// TestExpiresWhileProtected: a pair stays protected when a certificate expires. When the guest has
+// to be copied again, the primary's status says which certificate to renew, and that helps.
 func TestExpiresWhileProtected(t *testing.T) {
 	need.Time(t)
 	p := newTestPair(t)
@@ -256,8 +257,9 @@ func TestExpiresWhileProtected(t *testing.T) {
 	p.protected("a", "b")
 }
 
-// TestStartWithUntimelyCertificate: a host's clock is wrong when colod starts, or nobody has renewed the certificate. The guest runs all the
-// same, and the status names the cure. With a good certificate it is protected.
+// TestStartWithUntimelyCertificate: a host's clock is wrong when colod starts, or nobody has
+// renewed the certificate. The guest runs all the same, and the status names the cure. With a good
+// certificate it is protected.
 func TestStartWithUntimelyCertificate(t *testing.T) {
 	for _, c := range []struct {
 		name     string

@@ -50,8 +50,8 @@ func printed(t *testing.T, c io.Reader, text string) string {
 	return string(all)
 }
 
-// TestConsole: the console is that of the primary through either node; many see the same and may type; it ends with the
-// primary, and goes on at the new one with what was printed since.
+// TestConsole: the console is that of the primary through either node; many see the same and may
+// type; it ends with the primary, and goes on at the new one with what was printed since.
 func TestConsole(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
@@ -153,7 +153,8 @@ func TestConsole(t *testing.T) {
 	}
 }
 
-// TestConsoleOfOlderNode: a node is not asked for what its colod does not know; people are told what to do.
+// TestConsoleOfOlderNode: a node is not asked for what its colod does not know; people are told
+// what to do.
 func TestConsoleOfOlderNode(t *testing.T) {
 	now := server.PassedOn
 	server.PassedOn = nil
@@ -172,7 +173,8 @@ func TestConsoleOfOlderNode(t *testing.T) {
 	p.open("a", 0, api.ConsolePlace{})
 }
 
-// TestConsoleIsOperated: only who may operate gets to a console over TLS, and no other site's page does.
+// TestConsoleIsOperated: only who may operate gets to a console over TLS, and no other site's page
+// does.
 func TestConsoleIsOperated(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)

@@ -59,7 +59,8 @@ func TestImagesOfOtherVMsStay(t *testing.T) {
 	open, err := os.Open(filepath.Join(p.Dir, "a", "open.raw"))
 	must.OK(t, err)
 	defer open.Close()
-	must.OK(t, unix.FcntlFlock(open.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_RDLCK, Start: 201, Len: 1})) // as on a backing file
+	// as on a backing file
+	must.OK(t, unix.FcntlFlock(open.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_RDLCK, Start: 201, Len: 1}))
 
 	answer, err := a.client.ChangeSite(t.Context(), api.SiteChange{Pair: "g", Remove: true, Images: true})
 	must.OK(t, err)
@@ -87,7 +88,8 @@ func TestImagesOfOtherVMsStay(t *testing.T) {
 	}
 }
 
-// TestEachHostNamesItsImages: without --disks the images stay, and their paths differ between the hosts.
+// TestEachHostNamesItsImages: without --disks the images stay, and their paths differ between the
+// hosts.
 func TestEachHostNamesItsImages(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)

@@ -13,7 +13,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestDeprecatedClientRecord: the former signature of Record asks for the guest's only network card.
+// TestDeprecatedClientRecord: the former signature of Record asks for the guest's only network
+// card.
 func TestDeprecatedClientRecord(t *testing.T) {
 	t.Parallel()
 	dir, err := os.MkdirTemp("", "colod-") // t.TempDir's path can be too long for a socket

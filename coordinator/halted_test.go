@@ -10,7 +10,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestVMThatKVMCannotRun: QEMU reports it with the same STOP as a pause, and the other node's copy takes over.
+// TestVMThatKVMCannotRun: QEMU reports it with the same STOP as a pause, and the other node's copy
+// takes over.
 func TestVMThatKVMCannotRun(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
@@ -48,8 +49,8 @@ func TestCrashedGuest(t *testing.T) {
 	}
 }
 
-// TestRebootOfACrashedGuest: both copies crash, and the guest is reset and stays protected. What it printed last is kept. If only the
-// primary's copy crashes, the other one takes over.
+// TestRebootOfACrashedGuest: both copies crash, and the guest is reset and stays protected. What it
+// printed last is kept. If only the primary's copy crashes, the other one takes over.
 func TestRebootOfACrashedGuest(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
@@ -84,7 +85,8 @@ func TestRebootOfACrashedGuest(t *testing.T) {
 	p.protected("b", "a")
 }
 
-// TestCrashOfASecondaryOutlivesColod, which reboots it after a takeover. A checkpoint ends the crash.
+// TestCrashOfASecondaryOutlivesColod, which reboots it after a takeover. A checkpoint ends the
+// crash.
 func TestCrashOfASecondaryOutlivesColod(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)

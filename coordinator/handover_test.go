@@ -20,8 +20,8 @@ func (p *testPair) endHost(name string) {
 	}
 }
 
-// TestHostEnds: a guest outlives the planned end of the host on which clients reach it, and is protected again when that is back. A
-// stop of colod alone leaves it where it is.
+// TestHostEnds: a guest outlives the planned end of the host on which clients reach it, and is
+// protected again when that is back. A stop of colod alone leaves it where it is.
 func TestHostEnds(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
@@ -44,7 +44,8 @@ func TestHostEnds(t *testing.T) {
 	}
 }
 
-// TestHostOfLoneGuestEnds: a guest that no other node can take shuts itself down, and is started again with its host.
+// TestHostOfLoneGuestEnds: a guest that no other node can take shuts itself down, and is started
+// again with its host.
 func TestHostOfLoneGuestEnds(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
@@ -64,8 +65,8 @@ func TestHostOfLoneGuestEnds(t *testing.T) {
 	}
 }
 
-// TestHandOver: asked for before colod is stopped, as the service for it does, the handover is over with the answer, and the
-// node takes no guest any more.
+// TestHandOver: asked for before colod is stopped, as the service for it does, the handover is over
+// with the answer, and the node takes no guest any more.
 func TestHandOver(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)

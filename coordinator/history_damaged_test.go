@@ -10,14 +10,16 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestDamagedHistory: a node whose events and records of checkpoints cannot be kept runs its guests all the same.
+// TestDamagedHistory: a node whose events and records of checkpoints cannot be kept runs its guests
+// all the same.
 func TestDamagedHistory(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
 	n := p.prepare("a")
 	for _, dir := range []string{"events", "checkpoints"} {
 		must.OK(t, os.MkdirAll(n.cfg.StateDir, 0o700))
-		if err := os.WriteFile(filepath.Join(n.cfg.StateDir, dir), nil, 0o600); err != nil { // a file in place of the directory
+		// a file in place of the directory
+		if err := os.WriteFile(filepath.Join(n.cfg.StateDir, dir), nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}

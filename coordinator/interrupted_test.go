@@ -26,7 +26,8 @@ import (
 // interruptions end colod, a host for a time or for good, or the witness.
 var interruptions = []string{"stop a", "kill a", "power a", "loss a", "stop b", "kill b", "power b", "loss b", "witness"}
 
-// interrupt causes a fault, and lets the operation go on by release. It returns the hosts that are left.
+// interrupt causes a fault, and lets the operation go on by release. It returns the hosts that are
+// left.
 func (r *restarting) interrupt(fault string, release func()) (hosts string) {
 	how, host, _ := strings.Cut(fault, " ")
 	switch how {
@@ -56,7 +57,8 @@ func (r *restarting) interrupt(fault string, release func()) (hosts string) {
 	return "ab"
 }
 
-// newParted returns a VM that runs on a, whose disks have parted from those of b after a restore of the witness.
+// newParted returns a VM that runs on a, whose disks have parted from those of b after a restore of
+// the witness.
 func newParted(t *testing.T) *restarting {
 	r := newRestarting(t, diskVM)
 	must.OK(t, os.WriteFile(filepath.Join(r.Dir, "b", "g.raw"), bytes.Repeat([]byte("b"), imageSize), 0o600))
@@ -96,7 +98,8 @@ func TestInterruptedChoice(t *testing.T) {
 	t.Parallel()
 	for _, step := range []string{pressed, ended, recorded, won, claimed} {
 		for _, fault := range interruptions {
-			// An unprotected VM stays with the host that the record names, because it may still run there.
+			// An unprotected VM stays with the host that the record names, because it may still run
+			// there.
 			if fault == "loss a" && (step == pressed || step == ended) || fault == "loss b" && (step == won || step == claimed) {
 				continue
 			}
@@ -111,10 +114,12 @@ func TestInterruptedChoice(t *testing.T) {
 	}
 }
 
-// TestInterruptedDrain: host a is drained, and the VM runs afterwards. It boots only if it has lost its last copy.
+// TestInterruptedDrain: host a is drained, and the VM runs afterwards. It boots only if it has lost
+// its last copy.
 func TestInterruptedDrain(t *testing.T) {
 	t.Parallel()
-	// Each step is held after so many changing requests of the command. "offered" is in the middle of the move.
+	// Each step is held after so many changing requests of the command. "offered" is in the middle
+	// of the move.
 	for step, requests := range map[string]int32{"stored": 1, "offered": 0, "moved": 2} {
 		for _, fault := range interruptions {
 			if step == "moved" && fault == "loss b" {

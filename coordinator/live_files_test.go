@@ -11,8 +11,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// readLiveTree reads the folders and regular files of a node that runs. A node replaces its files by
-// renaming new ones, so a name that was listed may be gone when it is opened.
+// readLiveTree reads the folders and regular files of a node that runs. A node replaces its files
+// by renaming new ones, so a name that was listed may be gone when it is opened.
 func readLiveTree(dir fs.FS) (fstest.MapFS, error) {
 	tree := fstest.MapFS{}
 	err := fs.WalkDir(dir, ".", func(path string, entry fs.DirEntry, err error) error {
@@ -49,7 +49,8 @@ func (h hookedFS) Open(name string) (fs.File, error) {
 	return h.FS.Open(name)
 }
 
-// TestReadLiveTree: a file is replaced between the listing and the reading. Other errors stay errors.
+// TestReadLiveTree: a file is replaced between the listing and the reading. Other errors stay
+// errors.
 func TestReadLiveTree(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -69,5 +69,6 @@ func TestRoleMetrics(t *testing.T) {
 		}
 		mustRefuse(method, path, "Upgrade", "websocket")
 	}
-	mustRefuse("POST", "/v1/session", "Authorization", "") // the page's form has the token only in the body
+	// the page's form has the token only in the body
+	mustRefuse("POST", "/v1/session", "Authorization", "")
 }

@@ -24,8 +24,8 @@ func isProtectedBy(host string) func(api.PairStatus) bool {
 	return func(s api.PairStatus) bool { return s.State == "protected" && s.Standby == host }
 }
 
-// TestSpareFetchesCD: the hosts of this test share their files. So the spare gets a description with
-// a path of its own, through etcd, as from an earlier release.
+// TestSpareFetchesCD: the hosts of this test share their files. So the spare gets a description
+// with a path of its own, through etcd, as from an earlier release.
 func TestSpareFetchesCD(t *testing.T) {
 	need.Time(t)
 	now := server.PassedOn
@@ -83,7 +83,8 @@ func (p *testPair) listCards(host string) (cards []string) {
 	return cards
 }
 
-// TestSpareCarriesCards: it takes a VM with two cards, keeps it over a restart, and follows a change of them.
+// TestSpareCarriesCards: it takes a VM with two cards, keeps it over a restart, and follows a
+// change of them.
 func TestSpareCarriesCards(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
@@ -146,7 +147,8 @@ func (p *testPair) findObstacle() string {
 	return ""
 }
 
-// TestStatusNamesWhatAHostCannotCarry: while the VM is protected by two others, and until the cause is gone.
+// TestStatusNamesWhatAHostCannotCarry: while the VM is protected by two others, and until the cause
+// is gone.
 func TestStatusNamesWhatAHostCannotCarry(t *testing.T) {
 	t.Parallel()
 	t.Run("a spare's rules", func(t *testing.T) {
@@ -196,7 +198,8 @@ func TestStatusNamesWhatAHostCannotCarry(t *testing.T) {
 	})
 }
 
-// TestHeldTakeoverFromThirdHost: the primary's host is lost in maintenance, so only the secondary's can act.
+// TestHeldTakeoverFromThirdHost: the primary's host is lost in maintenance, so only the secondary's
+// can act.
 func TestHeldTakeoverFromThirdHost(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)

@@ -117,7 +117,8 @@ func TestNewEntryIsRefused(t *testing.T) {
 	}
 }
 
-// TestAbandonedEntry: what an interrupted command has given can be replaced and taken back, until the VM has run.
+// TestAbandonedEntry: what an interrupted command has given can be replaced and taken back, until
+// the VM has run.
 func TestAbandonedEntry(t *testing.T) {
 	t.Parallel()
 	need.QEMU(t)

@@ -11,8 +11,8 @@ import (
 	"colod/internal/fallback"
 )
 
-// TestBothHostsShowFallbacks: those of a VM's other host, for as long as it has the copy, and no host
-// shows those of the other host itself. The memory of a fake QEMU cannot be read.
+// TestBothHostsShowFallbacks: those of a VM's other host, for as long as it has the copy, and no
+// host shows those of the other host itself. The memory of a fake QEMU cannot be read.
 func TestBothHostsShowFallbacks(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
@@ -35,7 +35,8 @@ func TestBothHostsShowFallbacks(t *testing.T) {
 	}
 }
 
-// TestFallbacksFitIntoFacts: neither many VMs nor a long cause keeps the host's facts from being sent.
+// TestFallbacksFitIntoFacts: neither many VMs nor a long cause keeps the host's facts from being
+// sent.
 func TestFallbacksFitIntoFacts(t *testing.T) {
 	t.Parallel()
 	pairs := []api.PairStatus{{Pair: "long", Fallbacks: []fallback.Fallback{{Cause: strings.Repeat("x", 1<<20)}}}}

@@ -11,7 +11,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestOnlyCopyIsNotFenced: the takeover of one VM must not switch off the host of an unprotected one.
+// TestOnlyCopyIsNotFenced: the takeover of one VM must not switch off the host of an unprotected
+// one.
 func TestOnlyCopyIsNotFenced(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)

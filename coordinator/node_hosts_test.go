@@ -52,7 +52,8 @@ func (p *testPair) awaitLinks(hosts ...string) {
 	}
 }
 
-// describeVM returns the entry of a VM for a and b, as a mapping. n makes its devices differ from others.
+// describeVM returns the entry of a VM for a and b, as a mapping. n makes its devices differ from
+// others.
 func (p *testPair) describeVM(name string, n, cards int) string {
 	var list []string
 	for i := range cards {
@@ -122,8 +123,8 @@ func (p *testPair) awaitServed(name string, hosts ...string) {
 	}
 }
 
-// TestVMInNoFile: a VM that only the site's description has outlasts a power cut of all hosts, and the
-// loss of each host's state_dir. config save writes it into the file.
+// TestVMInNoFile: a VM that only the site's description has outlasts a power cut of all hosts, and
+// the loss of each host's state_dir. config save writes it into the file.
 func TestVMInNoFile(t *testing.T) {
 	t.Parallel()
 	p := newSetUpSite(t, "a", "b")
@@ -150,8 +151,8 @@ func TestVMInNoFile(t *testing.T) {
 	}
 }
 
-// TestLostStateDirWithImages: a host that has lost its state_dir still has its images. They do not make
-// it take the VM for a new one that would overwrite them.
+// TestLostStateDirWithImages: a host that has lost its state_dir still has its images. They do not
+// make it take the VM for a new one that would overwrite them.
 func TestLostStateDirWithImages(t *testing.T) {
 	t.Parallel()
 	p := newSetUpSite(t, "a", "b")
@@ -210,7 +211,8 @@ func TestDeviceInNoFile(t *testing.T) {
 	must.OK(t, err)
 }
 
-// TestFailedStartIsTakenBack: colod protect then starts the old VM again, so colod must give up for good.
+// TestFailedStartIsTakenBack: colod protect then starts the old VM again, so colod must give up for
+// good.
 func TestFailedStartIsTakenBack(t *testing.T) {
 	t.Parallel()
 	p := newSetUpSite(t, "a", "b", "c")
@@ -299,7 +301,8 @@ func TestAddedHostCarriesEveryVM(t *testing.T) {
 	}
 }
 
-// TestSpareKeepsItsCopyWhenAdded: the VM is in the files of a and b, and c runs its primary as a spare.
+// TestSpareKeepsItsCopyWhenAdded: the VM is in the files of a and b, and c runs its primary as a
+// spare.
 func TestSpareKeepsItsCopyWhenAdded(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
@@ -422,7 +425,8 @@ func (p *testPair) checkGone(name string, hosts ...string) {
 	}
 }
 
-// TestOverviewRecallsNoRemovedHost: the other hosts have just asked the witness, and keep its answer.
+// TestOverviewRecallsNoRemovedHost: the other hosts have just asked the witness, and keep its
+// answer.
 func TestOverviewRecallsNoRemovedHost(t *testing.T) {
 	t.Parallel()
 	p := newSetUpSite(t, "a", "b", "c")
@@ -493,8 +497,8 @@ func TestSiteGetsOtherHosts(t *testing.T) {
 	p.checkGone("a", "c", "d")
 }
 
-// TestLostHostIsRemoved: the VM is in both files. The host starts nothing when it is switched on again,
-// also with --force, and a machine of its name can be added later.
+// TestLostHostIsRemoved: the VM is in both files. The host starts nothing when it is switched on
+// again, also with --force, and a machine of its name can be added later.
 func TestLostHostIsRemoved(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
@@ -544,8 +548,8 @@ func TestLostHostIsRemoved(t *testing.T) {
 	p.awaitCopies("g", "b", "a")
 }
 
-// TestHostWithTheOnlyCopyStays: the daemon refuses, whoever asks. With --force the host does not start
-// the VM, although the record names it.
+// TestHostWithTheOnlyCopyStays: the daemon refuses, whoever asks. With --force the host does not
+// start the VM, although the record names it.
 func TestHostWithTheOnlyCopyStays(t *testing.T) {
 	t.Parallel()
 	p := newSetUpSite(t, "a", "b")

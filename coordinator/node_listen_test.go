@@ -8,8 +8,9 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestStartWithoutAddress: both hosts were off, and only one is back. Its end of the cable between them has no address, as the other end is
-// dead. It runs the guest all the same, and says what is missing.
+// TestStartWithoutAddress: both hosts were off, and only one is back. Its end of the cable between
+// them has no address, as the other end is dead. It runs the guest all the same, and says what is
+// missing.
 func TestStartWithoutAddress(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)

@@ -85,8 +85,8 @@ func TestPausedVMTakesSettings(t *testing.T) {
 	}
 }
 
-// TestNewSecondaryIsAnnounced: colod set and colod reload say that a change costs the protection, and
-// no host says that colod is being stopped.
+// TestNewSecondaryIsAnnounced: colod set and colod reload say that a change costs the protection,
+// and no host says that colod is being stopped.
 func TestNewSecondaryIsAnnounced(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
@@ -129,7 +129,8 @@ func TestThirdHostAnnouncesNewSecondary(t *testing.T) {
 	}
 }
 
-// TestDrainedHostKeepsItsVMRunning: it would not start the VM again. A takeover can bring one there.
+// TestDrainedHostKeepsItsVMRunning: it would not start the VM again. A takeover can bring one
+// there.
 func TestDrainedHostKeepsItsVMRunning(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)

@@ -21,8 +21,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestMessages: the loss of a node gives one message, from the other one, and its return another one.
-// It runs alone, because a first copy that takes over 2 s is rightly reported too.
+// TestMessages: the loss of a node gives one message, from the other one, and its return another
+// one. It runs alone, because a first copy that takes over 2 s is rightly reported too.
 func TestMessages(t *testing.T) {
 	got := make(chan notify.Message, 10)
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -79,8 +79,8 @@ func TestMessages(t *testing.T) {
 	}
 }
 
-// TestEachOutageIsReported: the site sends one message for each outage, and the banner has its sentence
-// in place of an earlier takeover.
+// TestEachOutageIsReported: the site sends one message for each outage, and the banner has its
+// sentence in place of an earlier takeover.
 func TestEachOutageIsReported(t *testing.T) {
 	t.Parallel()
 	type outage struct {
@@ -217,7 +217,8 @@ func TestAlertMessages(t *testing.T) {
 		}
 	}
 	blockProbe := func(dir string) string {
-		path := filepath.Join(dir, ".writable") // the node's own file has this name during each probe
+		// the node's own file has this name during each probe
+		path := filepath.Join(dir, ".writable")
 		must.Come(t, "a folder at "+path, func() bool { return os.MkdirAll(path+"/x", 0o700) == nil })
 		return path
 	}

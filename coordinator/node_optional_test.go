@@ -36,8 +36,8 @@ func (n *testNode) works(t *testing.T, part string) func() bool {
 	}
 }
 
-// TestStartWithoutOptionalParts: a bad line in the file of tokens, and taken ports, keep neither colod nor its guests from running. The
-// status names each, and all are taken up without a restart.
+// TestStartWithoutOptionalParts: a bad line in the file of tokens, and taken ports, keep neither
+// colod nor its guests from running. The status names each, and all are taken up without a restart.
 func TestStartWithoutOptionalParts(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)

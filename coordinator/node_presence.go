@@ -47,7 +47,8 @@ func (t *sharedTimeline) recordStart() {
 	if t.isAway(self) {
 		t.recordHost(time.Now(), timeline.HostBack, self)
 	}
-	_ = os.WriteFile(t.findAliveFile(), nil, 0o600) // the supervision reports a state_dir that takes no writes
+	// the supervision reports a state_dir that takes no writes
+	_ = os.WriteFile(t.findAliveFile(), nil, 0o600)
 }
 
 // keepAlive renews the time of the alive file until the daemon ends.

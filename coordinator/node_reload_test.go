@@ -76,8 +76,8 @@ func (p *testPair) awaitProtection(name string, after uint64) api.PairStatus {
 	return p.awaitPair("a", name, "protection", isProtected)
 }
 
-// TestReloadTouchesOnlyWhatItNames follows a second VM from its first entry to its removal. The first
-// VM keeps its generation and both of its QEMUs.
+// TestReloadTouchesOnlyWhatItNames follows a second VM from its first entry to its removal. The
+// first VM keeps its generation and both of its QEMUs.
 func TestReloadTouchesOnlyWhatItNames(t *testing.T) {
 	t.Parallel()
 	for _, order := range [][]string{{"a", "b"}, {"b", "a"}} {
@@ -120,8 +120,8 @@ func TestReloadTouchesOnlyWhatItNames(t *testing.T) {
 	}
 }
 
-// TestReloadKeepsTheGuest: an entry that needs a new secondary costs the VM neither its primary's QEMU nor a later takeover, also if
-// both hosts reload at once.
+// TestReloadKeepsTheGuest: an entry that needs a new secondary costs the VM neither its primary's
+// QEMU nor a later takeover, also if both hosts reload at once.
 func TestReloadKeepsTheGuest(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
@@ -240,7 +240,8 @@ func TestReloadNotify(t *testing.T) {
 	}
 }
 
-// TestReloadOnASpare: a node that has the secondary by another node's description gets its own entry.
+// TestReloadOnASpare: a node that has the secondary by another node's description gets its own
+// entry.
 func TestReloadOnASpare(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
@@ -262,7 +263,8 @@ func TestReloadOnASpare(t *testing.T) {
 	}
 }
 
-// TestReloadKeepsTheLastCopy: maintenance holds the takeover, so the secondary is all that is left of the guest.
+// TestReloadKeepsTheLastCopy: maintenance holds the takeover, so the secondary is all that is left
+// of the guest.
 func TestReloadKeepsTheLastCopy(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
@@ -283,7 +285,8 @@ func TestReloadKeepsTheLastCopy(t *testing.T) {
 	}
 }
 
-// TestReloadNeedsTheArbiter: without the record, a new driver would keep a running guest from its clients.
+// TestReloadNeedsTheArbiter: without the record, a new driver would keep a running guest from its
+// clients.
 func TestReloadNeedsTheArbiter(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
@@ -298,7 +301,8 @@ func TestReloadNeedsTheArbiter(t *testing.T) {
 	away.away.Store(false)
 }
 
-// TestReloadKnowsTheSpare: the new driver learns of a node that is in no list, although that says nothing new.
+// TestReloadKnowsTheSpare: the new driver learns of a node that is in no list, although that says
+// nothing new.
 func TestReloadKnowsTheSpare(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
@@ -315,7 +319,8 @@ func TestReloadKnowsTheSpare(t *testing.T) {
 		return s.State == "standby" && slices.ContainsFunc(s.Peers, func(peer api.Peer) bool { return peer.Node == "c" && peer.Up })
 	}
 	p.await("a", "the spare", seesSpare)
-	// A key of this host alone: one of the site would make the other two copy the guest again, perhaps to this one.
+	// A key of this host alone: one of the site would make the other two copy the guest again,
+	// perhaps to this one.
 	p.expectReload("a", "    state: {differences: 32M}\n", api.ConfigChange{Pair: "g", Kind: api.ConfigChanged, Keys: []string{"state"}, Applied: true})
 	p.await("a", "the spare after the reload", seesSpare)
 }

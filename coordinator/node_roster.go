@@ -25,8 +25,8 @@ func (n *Node) Driver(name string) *driver.Driver { return n.roster.Driver(name)
 // PairNames returns the names of this host's VMs.
 func (n *Node) PairNames() []string { return n.roster.PairNames() }
 
-// Reload reads the configuration file and applies what has changed. Edits of keys that the hosts have in
-// common reach the other hosts too. After an error nothing has changed.
+// Reload reads the configuration file and applies what has changed. Edits of keys that the hosts
+// have in common reach the other hosts too. After an error nothing has changed.
 func (n *Node) Reload(by string) (api.ReloadAnswer, error) {
 	a, err := n.roster.Reload(by)
 	n.timeline.recordReload(a.Changes)

@@ -118,7 +118,8 @@ func TestChangesAtOnce(t *testing.T) {
 	}
 }
 
-// TestHostCatchesUp: a change outlives the node that has made it, before the other one has heard of it.
+// TestHostCatchesUp: a change outlives the node that has made it, before the other one has heard of
+// it.
 func TestHostCatchesUp(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
@@ -171,7 +172,8 @@ func TestSlipIsRefusedByEitherHost(t *testing.T) {
 	}
 }
 
-// TestConflictIsNamed: an edit against a setting is not used, and colod config save refuses to decide.
+// TestConflictIsNamed: an edit against a setting is not used, and colod config save refuses to
+// decide.
 func TestConflictIsNamed(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
@@ -192,7 +194,8 @@ func TestConflictIsNamed(t *testing.T) {
 	}
 }
 
-// TestSavedSettingsAreTheFiles: with the saved files, the site needs no settings, and no guest notices.
+// TestSavedSettingsAreTheFiles: with the saved files, the site needs no settings, and no guest
+// notices.
 func TestSavedSettingsAreTheFiles(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)

@@ -14,8 +14,8 @@ import (
 	"colod/internal/test/need"
 )
 
-// TestDescribedByTheNode: what a client of etcd writes there about a guest does not decide what a spare node starts, unless the guest's node
-// has an older release.
+// TestDescribedByTheNode: what a client of etcd writes there about a guest does not decide what a
+// spare node starts, unless the guest's node has an older release.
 func TestDescribedByTheNode(t *testing.T) {
 	need.Time(t)
 	for _, older := range []bool{false, true} {

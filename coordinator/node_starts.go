@@ -20,7 +20,8 @@ const (
 	startedAfter = 10 * time.Second // a daemon that has run this long has started successfully
 )
 
-// starts counts the runs of colod that have ended without having been stopped, in a file of run_dir.
+// starts counts the runs of colod that have ended without having been stopped, in a file of
+// run_dir.
 type starts struct {
 	file   string
 	failed int // the failed starts before this start

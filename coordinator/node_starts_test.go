@@ -14,8 +14,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestStartsSlowDown: the first failures cost no time, later ones more and more up to a limit, and an orderly end or some time of service
-// forgets them.
+// TestStartsSlowDown: the first failures cost no time, later ones more and more up to a limit, and
+// an orderly end or some time of service forgets them.
 func TestStartsSlowDown(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "run")

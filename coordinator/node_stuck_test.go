@@ -14,7 +14,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// A pair whose loop stands still is shown as such, with what is known of it, and hides no other pair.
+// A pair whose loop stands still is shown as such, with what is known of it, and hides no other
+// pair.
 func TestStuckPairHidesNoOther(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)

@@ -38,7 +38,8 @@ func TestMain(m *testing.M) {
 	defer qmptest.Tidy()()
 	lookEvery, roster.SettleWait = time.Second, 3*time.Second
 	roster.BridgeWait = 0
-	// Most tests wait, but under the race detector they fill the processors. The command line overrides it.
+	// Most tests wait, but under the race detector they fill the processors. The command line
+	// overrides it.
 	if info, ok := debug.ReadBuildInfo(); ok && !slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
 		_ = flag.Set("test.parallel", fmt.Sprint(min(3*runtime.NumCPU(), 16)))
 	}
@@ -93,7 +94,8 @@ func (n *testNode) notify(s string) {
 	}
 }
 
-// stick keeps the pair's loop from going on after the next change of state. begun is closed when it stands still.
+// stick keeps the pair's loop from going on after the next change of state. begun is closed when it
+// stands still.
 func (n *testNode) stick(pair string) (begun <-chan struct{}, goOn func()) {
 	w := &stuckWord{about: "STATUS=VM " + pair + " ", begun: make(chan struct{}), end: make(chan struct{})}
 	n.stuck.Store(w)
@@ -178,7 +180,8 @@ func (p *testPair) crash(name string) {
 	n := p.nodes[name]
 	n.crashed.Store(true)
 	vm := p.VM(name)
-	if p.arbiter == nil && n.cfg.Arbiter.Etcd != nil { // else the end of its streams may still make it claim
+	// else the end of its streams may still make it claim
+	if p.arbiter == nil && n.cfg.Arbiter.Etcd != nil {
 		must.OK(p.T, n.node.arb.Close())
 	}
 	n.stop(p.T)
@@ -206,7 +209,8 @@ func (p *testPair) await(name, what string, cond func(api.PairStatus) bool) api.
 		} else if err != nil {
 			last = err.Error()
 		}
-		time.Sleep(min(5*time.Millisecond+time.Since(began)/10, 50*time.Millisecond)) // asking is most of what a test costs
+		// asking is most of what a test costs
+		time.Sleep(min(5*time.Millisecond+time.Since(began)/10, 50*time.Millisecond))
 	}
 	p.T.Fatalf("node %s: %s did not come; last: %s\nlog:\n%s", name, what, last, n.log)
 	return api.PairStatus{}
@@ -382,7 +386,8 @@ func TestHungVMIsHandedOver(t *testing.T) {
 	p.protected("a", "b")
 	v := p.VM("a")
 	v.Hang()
-	go p.nodes["a"].client.Ask(context.Background(), "g", pair.OpCheckpoint, -1) // its outcome does not matter
+	// its outcome does not matter
+	go p.nodes["a"].client.Ask(context.Background(), "g", pair.OpCheckpoint, -1)
 	p.protected("b", "a")
 	if v.Lives() {
 		t.Error("the hung VM was not ended")

@@ -68,7 +68,8 @@ func (p *testPair) noTrial() {
 	}
 }
 
-// TestTrial: the VM of a trial is protected, survives the loss of either QEMU, and leaves nothing behind. The other VM does not notice.
+// TestTrial: the VM of a trial is protected, survives the loss of either QEMU, and leaves nothing
+// behind. The other VM does not notice.
 func TestTrial(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
@@ -120,7 +121,8 @@ func TestTrialFirst(t *testing.T) {
 	must.OK(t, p.nodes["a"].client.EndTrial(context.Background()))
 }
 
-// TestTrialIsLeft: a trial lives through the restart of a colod, and is removed when nobody asks for it.
+// TestTrialIsLeft: a trial lives through the restart of a colod, and is removed when nobody asks
+// for it.
 func TestTrialIsLeft(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)

@@ -61,7 +61,8 @@ func TestTypoKeepsTheVM(t *testing.T) {
 	}
 }
 
-// TestFailedRestartIsUndone, with a disk that the VM has never had. The next change clears the note.
+// TestFailedRestartIsUndone, with a disk that the VM has never had. The next change clears the
+// note.
 func TestFailedRestartIsUndone(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	t.Parallel()
@@ -86,7 +87,8 @@ func TestFailedRestartIsUndone(t *testing.T) {
 	}
 }
 
-// TestUndoAfterPowerCut: both files were edited, and nobody waits for the start. The corrected file is no conflict.
+// TestUndoAfterPowerCut: both files were edited, and nobody waits for the start. The corrected file
+// is no conflict.
 func TestUndoAfterPowerCut(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ key, good, bad, better string }{

@@ -68,7 +68,8 @@ func TestThreeNodes(t *testing.T) {
 	}
 }
 
-// TestReadyNodeNamesThePrimary: a node without a copy says where the guest runs, also after that has changed.
+// TestReadyNodeNamesThePrimary: a node without a copy says where the guest runs, also after that
+// has changed.
 func TestReadyNodeNamesThePrimary(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
@@ -149,7 +150,8 @@ func TestSpare(t *testing.T) {
 	must.Come(t, "a word about the torn file", func() bool { return strings.Contains(c.log.String(), "is truncated") })
 }
 
-// TestNoPart: a node reaches nothing of a guest that it has no part in, although it may become a spare of it.
+// TestNoPart: a node reaches nothing of a guest that it has no part in, although it may become a
+// spare of it.
 func TestNoPart(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
@@ -189,7 +191,8 @@ func TestNoPart(t *testing.T) {
 	}
 }
 
-// TestNoRoom: a node that a guest does not fit on refuses, with the reason, although it is connected before it has asked its QEMU.
+// TestNoRoom: a node that a guest does not fit on refuses, with the reason, although it is
+// connected before it has asked its QEMU.
 func TestNoRoom(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
@@ -416,7 +419,8 @@ func TestFacts(t *testing.T) {
 	}
 }
 
-// TestOtherHostShortOfMemory: pages are remembered on both hosts, so it counts when either is short of memory.
+// TestOtherHostShortOfMemory: pages are remembered on both hosts, so it counts when either is short
+// of memory.
 func TestOtherHostShortOfMemory(t *testing.T) {
 	t.Parallel()
 	n := &Node{others: map[string]*otherHost{
@@ -430,7 +434,8 @@ func TestOtherHostShortOfMemory(t *testing.T) {
 	}
 }
 
-// TestPeerUpDoesNotWaitForPairs: that another node is up, and after it that it is lost, is not kept back by a pair whose loop stands still.
+// TestPeerUpDoesNotWaitForPairs: that another node is up, and after it that it is lost, is not kept
+// back by a pair whose loop stands still.
 func TestPeerUpDoesNotWaitForPairs(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
@@ -449,8 +454,8 @@ func TestPeerUpDoesNotWaitForPairs(t *testing.T) {
 	<-told
 }
 
-// TestLostWhileLearned: until a pair that learns of a node was told that it is up, nobody can note that it is lost: the word of
-// that comes later.
+// TestLostWhileLearned: until a pair that learns of a node was told that it is up, nobody can note
+// that it is lost: the word of that comes later.
 func TestLostWhileLearned(t *testing.T) {
 	t.Parallel()
 	n := &Node{others: map[string]*otherHost{"b": {up: true}}}

@@ -40,7 +40,8 @@ func makeGzipResponse(text string) []byte {
 	return b.Bytes()
 }
 
-// TestOverview: the secondary's node and a node without a part both show the primary's figures, and say so when they cannot.
+// TestOverview: the secondary's node and a node without a part both show the primary's figures, and
+// say so when they cannot.
 func TestOverview(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)

@@ -10,8 +10,9 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestPassedOn: what only the primary's node can do is done by it, whichever node is asked, and under the name of who asked. This guest has
-// no disks to back up; the refusal tells which node has answered.
+// TestPassedOn: what only the primary's node can do is done by it, whichever node is asked, and
+// under the name of who asked. This guest has no disks to back up; the refusal tells which node has
+// answered.
 func TestPassedOn(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)

@@ -11,7 +11,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestCheckpointsAreRecorded: each checkpoint of a pair is told with its phases, from memory and from disk.
+// TestCheckpointsAreRecorded: each checkpoint of a pair is told with its phases, from memory and
+// from disk.
 func TestCheckpointsAreRecorded(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)

@@ -15,8 +15,8 @@ import (
 	"colod/internal/test/released"
 )
 
-// TestReleasedAPI: programs of a release find the routes, fields and values that they know. That the document is true is tested by
-// TestOpenAPI*.
+// TestReleasedAPI: programs of a release find the routes, fields and values that they know. That
+// the document is true is tested by TestOpenAPI*.
 func TestReleasedAPI(t *testing.T) {
 	text, err := os.ReadFile(openAPIFile)
 	must.OK(t, err)

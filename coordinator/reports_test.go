@@ -15,7 +15,8 @@ import (
 	"colod/proxy"
 )
 
-// TestReports: a divergence of the data path becomes a report with the checkpoint that it caused, which the API gives out.
+// TestReports: a divergence of the data path becomes a report with the checkpoint that it caused,
+// which the API gives out.
 func TestReports(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)

@@ -16,7 +16,8 @@ import (
 	"colod/coordinator/platform/platformtest"
 )
 
-// TestScreen: the screen is that of the primary through either node, for programs and in a WebSocket, and ends with it.
+// TestScreen: the screen is that of the primary through either node, for programs and in a
+// WebSocket, and ends with it.
 func TestScreen(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)

@@ -41,8 +41,8 @@ func leaks(b []byte) (forms []string) {
 	return forms
 }
 
-// waysOut asks for everything that the API gives to readers, and looks through the log and the files of a node. It returns where the
-// guest's secrets were found.
+// waysOut asks for everything that the API gives to readers, and looks through the log and the
+// files of a node. It returns where the guest's secrets were found.
 func waysOut(t *testing.T, p *testPair, n *testNode) map[string][]string {
 	t.Helper()
 	found := map[string][]string{}
@@ -94,7 +94,8 @@ func waysOut(t *testing.T, p *testPair, n *testNode) map[string][]string {
 	return found
 }
 
-// TestSecretsOfTheGuest: what the guests have sent is nowhere to be read but where reports.payload allows it.
+// TestSecretsOfTheGuest: what the guests have sent is nowhere to be read but where reports.payload
+// allows it.
 func TestSecretsOfTheGuest(t *testing.T) {
 	t.Parallel()
 	for _, payload := range []string{"full", "redact", "none"} {

@@ -14,7 +14,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestClockSetBack: the host's clock was an hour ahead and has been set back. What happens from then on is shown all the same.
+// TestClockSetBack: the host's clock was an hour ahead and has been set back. What happens from
+// then on is shown all the same.
 func TestClockSetBack(t *testing.T) {
 	t.Parallel()
 	ahead := time.Now().Add(time.Hour)

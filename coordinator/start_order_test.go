@@ -74,7 +74,8 @@ func (p *testPair) awaitWaiting() (host string) {
 func TestStartOrderAfterAPowerCut(t *testing.T) {
 	t.Parallel()
 	p := newOrderedSite(t, "2s")
-	_, err := p.nodes["a"].client.Do(t.Context(), "h", pair.OpSwitchover, api.OpRequest{}) // the order holds across hosts
+	// the order holds across hosts
+	_, err := p.nodes["a"].client.Do(t.Context(), "h", pair.OpSwitchover, api.OpRequest{})
 	must.OK(t, err)
 	p.awaitProtection("h", 3)
 	p.cutPower("a", "b")

@@ -74,7 +74,8 @@ func (p *testPair) awaitStart(node string, memory uint64) {
 func TestNoFileIsNeededAfterAPowerCut(t *testing.T) {
 	t.Parallel()
 	rest := []string{"site-keys", "needed", "drain", "installation.id", "replaced-hosts", "pairs/g/working", "pairs/g/size", "pairs/g/newest-record"}
-	for _, files := range [][]string{{"site", "pairs/g/size"}, {"arbiter.id"}, rest} { // size alone would hide the loss of the setting
+	// size alone would hide the loss of the setting
+	for _, files := range [][]string{{"site", "pairs/g/size"}, {"arbiter.id"}, rest} {
 		for how, damage := range damages {
 			need.RunCase(t, files[0]+" "+how, func(t *testing.T) {
 				t.Parallel()
@@ -110,7 +111,8 @@ func TestOldSettingsAndALateWitness(t *testing.T) {
 	p.awaitStart("a", 128<<20)
 }
 
-// lateWitness has returned after the host's last question for the description, and before that for the record.
+// lateWitness has returned after the host's last question for the description, and before that for
+// the record.
 type lateWitness struct {
 	*arbiter.File
 	isBack atomic.Bool
@@ -159,7 +161,8 @@ func TestPersonStartsVMWithoutItsSettings(t *testing.T) {
 	p.awaitStart("a", 64<<20)
 }
 
-// TestRunningVMIsAdoptedWithItsSettings: colod is restarted under the VM, and its description is gone.
+// TestRunningVMIsAdoptedWithItsSettings: colod is restarted under the VM, and its description is
+// gone.
 func TestRunningVMIsAdoptedWithItsSettings(t *testing.T) {
 	t.Parallel()
 	p, _ := newLoneVM(t)

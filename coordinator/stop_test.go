@@ -15,8 +15,9 @@ import (
 	"colod/proxy"
 )
 
-// TestStopKeepsConnections: a lone speaker whose colod is stopped as systemd does it leaves the guest mute when connections
-// are left that lived through a takeover, as a crash would; asked by an operator it leaves it reachable.
+// TestStopKeepsConnections: a lone speaker whose colod is stopped as systemd does it leaves the
+// guest mute when connections are left that lived through a takeover, as a crash would; asked by an
+// operator it leaves it reachable.
 func TestStopKeepsConnections(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -46,8 +47,8 @@ func TestStopKeepsConnections(t *testing.T) {
 	}
 }
 
-// TestStopWithGuests: a node that is stopped with its guests leaves alone those that speak on another node; those that speak
-// on it are ended, and nobody takes them over.
+// TestStopWithGuests: a node that is stopped with its guests leaves alone those that speak on
+// another node; those that speak on it are ended, and nobody takes them over.
 func TestStopWithGuests(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
@@ -98,8 +99,9 @@ func (a *silentArbiter) Swap(ctx context.Context, prev, next arbiter.Record) (ar
 	}
 }
 
-// TestStopWithoutArbiter: a restart of a protected speaker's colod keeps the guest reachable while no arbiter answers: the secondary
-// gives its copy up first. Whether a write may be under way or not, and whether the other node reaches the arbiter, is all the same.
+// TestStopWithoutArbiter: a restart of a protected speaker's colod keeps the guest reachable while
+// no arbiter answers: the secondary gives its copy up first. Whether a write may be under way or
+// not, and whether the other node reaches the arbiter, is all the same.
 func TestStopWithoutArbiter(t *testing.T) {
 	t.Parallel()
 	for _, everywhere := range []bool{true, false} {
@@ -149,8 +151,8 @@ func TestStopWithoutArbiter(t *testing.T) {
 	}
 }
 
-// TestSecondaryStopsWithoutArbiter: the end of a secondary's colod is no loss, also while the arbiter is away: the guest goes on
-// alone, and is protected again when both are back.
+// TestSecondaryStopsWithoutArbiter: the end of a secondary's colod is no loss, also while the
+// arbiter is away: the guest goes on alone, and is protected again when both are back.
 func TestSecondaryStopsWithoutArbiter(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)

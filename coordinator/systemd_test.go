@@ -11,7 +11,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestNotifyNobodyReads: a service manager that does not read its socket, such as a frozen one, does not hold colod up.
+// TestNotifyNobodyReads: a service manager that does not read its socket, such as a frozen one,
+// does not hold colod up.
 func TestNotifyNobodyReads(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "notify")
 	manager, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})

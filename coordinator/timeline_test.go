@@ -57,8 +57,8 @@ func (s *story) expect(hosts string, want ...string) {
 	s.T.Fatalf("the hosts %s differ, or have:\n%s\nwant:\n%s", hosts, strings.Join(got, "\n"), strings.Join(want, "\n"))
 }
 
-// awaitHeartbeat waits for a new one. A host's loss has the time of its last heartbeat, so without one
-// it would be listed before the entries that were just made.
+// awaitHeartbeat waits for a new one. A host's loss has the time of its last heartbeat, so without
+// one it would be listed before the entries that were just made.
 func (s *story) awaitHeartbeat(host, from string) {
 	began := time.Now()
 	must.Come(s.T, "a heartbeat of "+from, func() bool {

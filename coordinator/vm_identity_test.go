@@ -20,8 +20,8 @@ func (p *testPair) awaitID(old string) (id string) {
 	return id
 }
 
-// TestVMIdentity: a VM keeps its ID when it is stopped and started. One that is made under the name of
-// a deleted one gets another, and a restored one that of its backup.
+// TestVMIdentity: a VM keeps its ID when it is stopped and started. One that is made under the name
+// of a deleted one gets another, and a restored one that of its backup.
 func TestVMIdentity(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)

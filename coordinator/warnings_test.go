@@ -9,8 +9,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestRunsWithWarnings: a configuration that colod config check refuses, and that has served until now, serves on;
-// log and status name it.
+// TestRunsWithWarnings: a configuration that colod config check refuses, and that has served until
+// now, serves on; log and status name it.
 func TestRunsWithWarnings(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)

@@ -199,7 +199,8 @@ func (r *restarting) release() {
 	}
 }
 
-// awaitNewVM waits until one of the hosts serves a VM that has booted since first, and that is as wanted.
+// awaitNewVM waits until one of the hosts serves a VM that has booted since first, and that is as
+// wanted.
 func (r *restarting) awaitNewVM(hosts string, copied *platformtest.VM, wanted func(api.PairStatus) bool) {
 	r.T.Helper()
 	var last []string
@@ -236,7 +237,8 @@ func TestInterruptedRestart(t *testing.T) {
 	} {
 		for _, step := range []string{pressed, ended, recorded, claimed} {
 			for _, fault := range []string{"stop", "kill", "power", "loss", "witness"} {
-				// Without its host, only a secondary or a recorded end lets another one start the VM at once.
+				// Without its host, only a secondary or a recorded end lets another one start the
+				// VM at once.
 				if fault == "loss" && (op.name == "restore" || step == ended || step == claimed) {
 					continue
 				}
@@ -330,7 +332,8 @@ func TestMoveDuringReboot(t *testing.T) {
 	r.awaitNewVM("b", copied, anyhow)
 }
 
-// expectOff waits until the hosts agree that the VM is off for good, and nothing asks for its start.
+// expectOff waits until the hosts agree that the VM is off for good, and nothing asks for its
+// start.
 func (r *restarting) expectOff(hosts string) {
 	r.T.Helper()
 	must.Come(r.T, "a record of a plain shutdown", func() bool {
@@ -385,7 +388,8 @@ func (r *restarting) readWish(host string) string {
 	return string(text)
 }
 
-// TestShutdownWhileHostIsOff: the host that was to start the VM returns alone, and with its old wish.
+// TestShutdownWhileHostIsOff: the host that was to start the VM returns alone, and with its old
+// wish.
 func TestShutdownWhileHostIsOff(t *testing.T) {
 	t.Parallel()
 	r := newRestarting(t, diskVM)
@@ -402,7 +406,8 @@ func TestShutdownWhileHostIsOff(t *testing.T) {
 	must.OK(t, err)
 }
 
-// TestOldWish: a state_dir comes back with the wish and the note of a restore that was cancelled since.
+// TestOldWish: a state_dir comes back with the wish and the note of a restore that was cancelled
+// since.
 func TestOldWish(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	t.Parallel()
@@ -464,7 +469,8 @@ func TestDamagedWish(t *testing.T) {
 	}
 }
 
-// TestRebootWithoutRoomForTheWish: the file cannot be written on the primary's host, which is then lost.
+// TestRebootWithoutRoomForTheWish: the file cannot be written on the primary's host, which is then
+// lost.
 func TestRebootWithoutRoomForTheWish(t *testing.T) {
 	t.Parallel()
 	r := newRestarting(t, protectedVM)
@@ -554,7 +560,8 @@ func TestReloadDuringRestore(t *testing.T) {
 	must.OK(t, <-r.done)
 }
 
-// TestOffWithoutTheWitness: a VM that a person has shut down is no alarm, also while the witness is away.
+// TestOffWithoutTheWitness: a VM that a person has shut down is no alarm, also while the witness is
+// away.
 func TestOffWithoutTheWitness(t *testing.T) {
 	t.Parallel()
 	expect := func(r *restarting, hosts, code string) {

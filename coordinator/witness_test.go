@@ -196,7 +196,8 @@ func TestReplaceWitnessInterrupted(t *testing.T) {
 	}
 }
 
-// TestWitnessAndHostLost: the primary's host and the witness are lost together, and the host returns.
+// TestWitnessAndHostLost: the primary's host and the witness are lost together, and the host
+// returns.
 func TestWitnessAndHostLost(t *testing.T) {
 	t.Parallel()
 	p := newWitnessPair(t)
@@ -222,7 +223,8 @@ func TestWitnessAndHostLost(t *testing.T) {
 	}
 }
 
-// TestReturningHostKnowsMore: a host ran the guest alone, unknown to the one that forces the new witness.
+// TestReturningHostKnowsMore: a host ran the guest alone, unknown to the one that forces the new
+// witness.
 func TestReturningHostKnowsMore(t *testing.T) {
 	t.Parallel()
 	p := newWitnessPair(t)
@@ -279,7 +281,8 @@ func TestReturningHostStillRuns(t *testing.T) {
 	p.protected("a", "b")
 }
 
-// TestNewHostAndNewWitness: a host without a past has given the empty witness an identity of its own.
+// TestNewHostAndNewWitness: a host without a past has given the empty witness an identity of its
+// own.
 func TestNewHostAndNewWitness(t *testing.T) {
 	t.Parallel()
 	p := newWitnessPair(t)
@@ -296,7 +299,8 @@ func TestNewHostAndNewWitness(t *testing.T) {
 	}
 }
 
-// TestStopOutlivesArbiter: on the manual way to an empty arbiter, only b has seen that the guest was shut down.
+// TestStopOutlivesArbiter: on the manual way to an empty arbiter, only b has seen that the guest
+// was shut down.
 func TestStopOutlivesArbiter(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)

@@ -103,7 +103,8 @@ func pages(t *testing.T) []string {
 	return found
 }
 
-// packaged are what the package and the tarball install of the tree for readers, with the same places to each other.
+// packaged are what the package and the tarball install of the tree for readers, with the same
+// places to each other.
 var packaged = regexp.MustCompile(`^(docs|(README|CONTRIBUTING|SECURITY)\.md|bench/(README|REPORT)\.md)(/|$)`)
 
 // TestLinksOfPackage: no link of an installed page leads out of the package.

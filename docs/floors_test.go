@@ -20,7 +20,8 @@ var floors = [][]string{
 }
 
 const (
-	// testHelpers is the one folder outside the floors. Only tests, test doubles and benchmarks use it.
+	// testHelpers is the one folder outside the floors. Only tests, test doubles and benchmarks use
+	// it.
 	testHelpers = "internal/test"
 	// maxImportsOutOfInternal bounds the imports from internal/ to the other top-level folders.
 	maxImportsOutOfInternal = 30

@@ -43,7 +43,8 @@ func readMakefiles(t *testing.T) string {
 	return strings.Join(slices.Collect(maps.Values(readFiles(t, "../Makefile", "../tools/*.mk"))), "\n")
 }
 
-// hasRule reports whether a rule names the target. A line that only sets a variable for it is no rule.
+// hasRule reports whether a rule names the target. A line that only sets a variable for it is no
+// rule.
 func hasRule(makefile, target string) bool {
 	return regexp.MustCompile(`(?m)^([\w/-]+ )*` + regexp.QuoteMeta(target) + `( [\w/-]+)*:([^=\n]*$|[^=\n]*## )`).MatchString(makefile)
 }

@@ -14,7 +14,8 @@ import (
 	"colod/internal/test/transcript"
 )
 
-// maxWords bounds README and the task pages together, counted as wc does. Details belong in the reference.
+// maxWords bounds README and the task pages together, counted as wc does. Details belong in the
+// reference.
 const maxWords = 14000
 
 // readFiles returns the texts of the files that match the patterns, by path.
@@ -50,13 +51,15 @@ func TestManualIsShort(t *testing.T) {
 }
 
 var (
-	// typesRecipe matches the ways in which a script or a Go test takes a recipe, outside of comments.
+	// typesRecipe matches the ways in which a script or a Go test takes a recipe, outside of
+	// comments.
 	typesRecipe = regexp.MustCompile(`(?m)^[^#\n]*?(?:\btyped (?:[a-z]|here|"\S+") |\brecipe(?:\.sh)? |ReadRecipe\([^,]+, ")([a-z][a-z-]*)`)
 	// commandLine matches a line that begins like a command.
 	commandLine = regexp.MustCompile(`(?m)^\s*(\$|sudo|colod|colod-witness|make|ssh|scp|apt|apt-get|systemctl|virsh|qm|qemu-img|ansible-\w+|curl|ip) `)
 )
 
-// findUntested returns what is wrong with the code blocks of the pages, given the texts of the tests.
+// findUntested returns what is wrong with the code blocks of the pages, given the texts of the
+// tests.
 func findUntested(pages, tests map[string]string) (problems []string) {
 	typed := map[string]string{}
 	for path, text := range tests {
@@ -98,7 +101,8 @@ func findUntested(pages, tests map[string]string) (problems []string) {
 	return problems
 }
 
-// TestEveryBlockIsTyped: a test runs each block of commands in the manual. A script counts only if the Makefile or deploy/check.sh runs it.
+// TestEveryBlockIsTyped: a test runs each block of commands in the manual. A script counts only if
+// the Makefile or deploy/check.sh runs it.
 func TestEveryBlockIsTyped(t *testing.T) {
 	tests := readFiles(t, "../deploy/check.sh", "../cmd/internal/test/e2e/*_test.go")
 	maps.Copy(tests, readFiles(t, "../deploy/test/*.sh")) // TestUnitsRunEverything shows that they are run

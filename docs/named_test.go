@@ -19,7 +19,8 @@ var (
 	installed = regexp.MustCompile(`/usr/share/doc/colod/examples/([\w.-]+)`)
 )
 
-// TestNamedFiles: what pages name of the source tree, of the Makefile and of the package's examples is there.
+// TestNamedFiles: what pages name of the source tree, of the Makefile and of the package's examples
+// is there.
 func TestNamedFiles(t *testing.T) {
 	read := func(name string) string {
 		text, err := os.ReadFile(name)

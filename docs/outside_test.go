@@ -28,8 +28,8 @@ func listOfferedPackages(t *testing.T) (paths []string) {
 	return paths
 }
 
-// TestExamplesOfOtherModules: each offered package has a program in testdata/outside, which compiles
-// in another module. There, Go refuses the import of an internal package.
+// TestExamplesOfOtherModules: each offered package has a program in testdata/outside, which
+// compiles in another module. There, Go refuses the import of an internal package.
 func TestExamplesOfOtherModules(t *testing.T) {
 	checkout, err := filepath.Abs("..")
 	must.OK(t, err)

@@ -9,8 +9,9 @@ import (
 	"colod/internal/test/need"
 )
 
-// strangersMachine runs in namespaces of its own. It has a small checkout of another user with the real Makefile, Go where
-// README puts it, and an old Go in PATH. apt-get and systemctl only print their arguments. "typed" runs a command as after su.
+// strangersMachine runs in namespaces of its own. It has a small checkout of another user with the
+// real Makefile, Go where README puts it, and an old Go in PATH. apt-get and systemctl only print
+// their arguments. "typed" runs a command as after su.
 const strangersMachine = `
 goroot=$(go env GOROOT) cache=$(go env GOCACHE)
 mkdir -p $T/{bin,go,src/cmd/{colod,colod-capture},deb/{DEBIAN,usr/bin}}

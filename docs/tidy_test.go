@@ -10,7 +10,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// A mount and an etcd outlive a test that is killed, unless its package has a process that clears up.
+// A mount and an etcd outlive a test that is killed, unless its package has a process that clears
+// up.
 func TestKilledTestsAreTidied(t *testing.T) {
 	findPackages := func(pattern string) (dirs []string) {
 		out, err := exec.Command("grep", "-rlE", "--include=*_test.go", pattern, "..").Output()

@@ -34,7 +34,8 @@ func mtus(s *site, names ...string) (out []int) {
 	return out
 }
 
-// TestBridgeKeepsMTU: a bridge takes the least MTU of its ports, and none of ours is less than the others'.
+// TestBridgeKeepsMTU: a bridge takes the least MTU of its ports, and none of ours is less than the
+// others'.
 func TestBridgeKeepsMTU(t *testing.T) {
 	for _, c := range []struct{ configured, tap int }{{0, 9000}, {1500, 1500}, {9000, 9000}} {
 		s := newSite(t)
@@ -52,7 +53,8 @@ func TestBridgeKeepsMTU(t *testing.T) {
 	}
 }
 
-// TestMTUFollowsBridge: ports that were made for a smaller network do not hold the bridge back for ever.
+// TestMTUFollowsBridge: ports that were made for a smaller network do not hold the bridge back for
+// ever.
 func TestMTUFollowsBridge(t *testing.T) {
 	s := newSite(t)
 	p := s.open(t)
@@ -64,7 +66,8 @@ func TestMTUFollowsBridge(t *testing.T) {
 	}
 }
 
-// TestAdoptedPortKeepsBridgesMTU: the bridge has the small MTU of a guest's tap before, in and after the path.
+// TestAdoptedPortKeepsBridgesMTU: the bridge has the small MTU of a guest's tap before, in and
+// after the path.
 func TestAdoptedPortKeepsBridgesMTU(t *testing.T) {
 	s := newSite(t)
 	s.host.MTU("port0", 9000)
@@ -119,7 +122,8 @@ func portOf(t testing.TB, s *site, dev string) string {
 	return portState.ReplaceAllString(port, "")
 }
 
-// TestPortSettingsMove: what an administrator has set for the guest's port holds in the path, and on the bridge again.
+// TestPortSettingsMove: what an administrator has set for the guest's port holds in the path, and
+// on the bridge again.
 func TestPortSettingsMove(t *testing.T) {
 	s := onBridge(t)
 	plain := portOf(t, s, "vm0")
@@ -169,7 +173,8 @@ func TestPortSettingsMove(t *testing.T) {
 	}
 }
 
-// TestIsolatedGuestStaysIsolated: a neighbour that may not reach the guest cannot, in the path and after it.
+// TestIsolatedGuestStaysIsolated: a neighbour that may not reach the guest cannot, in the path and
+// after it.
 func TestIsolatedGuestStaysIsolated(t *testing.T) {
 	s := onBridge(t)
 	other := netnstest.New(t, "other")
@@ -213,7 +218,8 @@ func TestConfiguredIsolation(t *testing.T) {
 	}
 }
 
-// TestBridgeKeepsAddress: a bridge without an address of its own has the lowest of its ports', and no port of ours changes it.
+// TestBridgeKeepsAddress: a bridge without an address of its own has the lowest of its ports', and
+// no port of ours changes it.
 func TestBridgeKeepsAddress(t *testing.T) {
 	address := func(s *site) string { return s.host.Device("br0").Attrs().HardwareAddr.String() }
 	for range 4 {
@@ -240,8 +246,8 @@ func TestBridgeKeepsAddress(t *testing.T) {
 	}
 }
 
-// talk sends a byte over a connection every few milliseconds until the returned function is called, which gives the longest
-// time without one.
+// talk sends a byte over a connection every few milliseconds until the returned function is called,
+// which gives the longest time without one.
 func talk(t testing.TB, ends [2]net.Conn) (silence func() time.Duration) {
 	t.Helper()
 	stop, done := make(chan struct{}), make(chan time.Duration)
@@ -270,8 +276,8 @@ func talk(t testing.TB, ends [2]net.Conn) (silence func() time.Duration) {
 	return func() time.Duration { close(stop); return <-done }
 }
 
-// TestJoinAndBack: a tap that waits on the bridge leaves it when the guest is not handed over after all; a hand-over goes on
-// where an earlier one has failed.
+// TestJoinAndBack: a tap that waits on the bridge leaves it when the guest is not handed over after
+// all; a hand-over goes on where an earlier one has failed.
 func TestJoinAndBack(t *testing.T) {
 	s := newSite(t)
 	p := s.open(t)
@@ -309,8 +315,8 @@ func TestJoinAndBack(t *testing.T) {
 	exchange(t, s.client, s.guest, "192.0.2.2", 1<<20)
 }
 
-// TestPortStaysForNextPath: the guest comes into the path by another tap, and out again, without a new port that would have
-// to wait.
+// TestPortStaysForNextPath: the guest comes into the path by another tap, and out again, without a
+// new port that would have to wait.
 func TestPortStaysForNextPath(t *testing.T) {
 	s := newSite(t)
 	before := snapshot(t, s)
@@ -340,8 +346,8 @@ func TestPortStaysForNextPath(t *testing.T) {
 	}
 }
 
-// enableVLANs makes the bridge VLAN-aware, with port0 as a trunk of VLAN 100 that the client is untagged in.
-// It skips the test if the kernel cannot filter VLANs.
+// enableVLANs makes the bridge VLAN-aware, with port0 as a trunk of VLAN 100 that the client is
+// untagged in. It skips the test if the kernel cannot filter VLANs.
 func (s *site) enableVLANs(t testing.TB) {
 	t.Helper()
 	if out, err := s.host.Run("ip", "link", "set", "br0", "type", "bridge", "vlan_filtering", "1"); err != nil {
@@ -351,7 +357,8 @@ func (s *site) enableVLANs(t testing.TB) {
 	s.ip(t, "bridge", "vlan", "add", "dev", "port0", "vid", "100", "pvid", "untagged")
 }
 
-// runWithAndWithoutVLANs runs test as two subtests, so that a kernel without VLAN filtering skips only one.
+// runWithAndWithoutVLANs runs test as two subtests, so that a kernel without VLAN filtering skips
+// only one.
 func runWithAndWithoutVLANs(t *testing.T, test func(t *testing.T, aware bool)) {
 	t.Run("plain bridge", func(t *testing.T) { test(t, false) })
 	t.Run("VLAN-aware bridge", func(t *testing.T) { test(t, true) })
@@ -362,7 +369,8 @@ func vlansOf(t testing.TB, s *site, dev string) string {
 	return strings.Join(strings.Fields(s.run(t, "bridge", "vlan", "show", "dev", dev)), " ")
 }
 
-// TestConfiguredVLAN: the guest is in the VLAN that its configuration names, also after the hand-over.
+// TestConfiguredVLAN: the guest is in the VLAN that its configuration names, also after the
+// hand-over.
 func TestConfiguredVLAN(t *testing.T) {
 	s := newSite(t)
 	s.config.VLANs = []netfilter.VLAN{{First: 100, Last: 100, Untagged: true}, {First: 200, Last: 210}}
@@ -382,7 +390,8 @@ func TestConfiguredVLAN(t *testing.T) {
 	exchange(t, s.client, s.guest, "192.0.2.2", 1<<20)
 }
 
-// TestAdoptedGuestStaysInItsVLAN: without a word of VLANs in the configuration the guest keeps those of its tap.
+// TestAdoptedGuestStaysInItsVLAN: without a word of VLANs in the configuration the guest keeps
+// those of its tap.
 func TestAdoptedGuestStaysInItsVLAN(t *testing.T) {
 	runWithAndWithoutVLANs(t, testAdoptedGuestStaysInItsVLAN)
 }
@@ -423,8 +432,8 @@ func testAdoptedGuestStaysInItsVLAN(t *testing.T, aware bool) {
 	silence()
 }
 
-// TestNewDevicesAreMarked: services that configure new devices know ours by their addresses, or a tap's first name, at each
-// instant; the rules that say so are those of the package.
+// TestNewDevicesAreMarked: services that configure new devices know ours by their addresses, or a
+// tap's first name, at each instant; the rules that say so are those of the package.
 func TestNewDevicesAreMarked(t *testing.T) {
 	rules, err := os.ReadFile("../deploy/udev/84-colod.rules")
 	must.OK(t, err)

@@ -160,8 +160,8 @@ func (p *Path) configure(port netlink.Link) error {
 	return nil
 }
 
-// openPort waits until the bridge carries frames by the uplink's port, which drops them meanwhile: until then the guest
-// has the tap's own.
+// openPort waits until the bridge carries frames by the uplink's port, which drops them meanwhile:
+// until then the guest has the tap's own.
 func (p *Path) openPort(br, port, uplink netlink.Link) error {
 	h := hook{device: p.cfg.Uplink, index: uint32(uplink.Attrs().Index)}
 	if _, err := p.rules.clsact(h); err != nil {
@@ -184,8 +184,9 @@ func (p *Path) openPort(br, port, uplink netlink.Link) error {
 	return p.links.awaitForwarding(br, port)
 }
 
-// portMTU is what the bridge's port needs for the bridge to keep its MTU: a bridge whose MTU nobody has set takes the
-// least of its ports'. Ports of colod's own do not count, since they follow; one that a tap has left to us does.
+// portMTU is what the bridge's port needs for the bridge to keep its MTU: a bridge whose MTU nobody
+// has set takes the least of its ports'. Ports of colod's own do not count, since they follow; one
+// that a tap has left to us does.
 func (p *Path) portMTU(br netlink.Link) (int, error) {
 	list, err := p.links.list()
 	if err != nil {
@@ -208,8 +209,8 @@ func (p *Path) portMTU(br netlink.Link) (int, error) {
 	return max(least, br.Attrs().MTU, p.cfg.MTU), nil
 }
 
-// halfMade says whether an unmarked device is one that an earlier process made for this path and died before it could
-// mark it: the journal announces it (a port by its uplink), and it is down.
+// halfMade says whether an unmarked device is one that an earlier process made for this path and
+// died before it could mark it: the journal announces it (a port by its uplink), and it is down.
 func (p *Path) halfMade(link netlink.Link) bool {
 	a := link.Attrs()
 	name := a.Name
@@ -224,8 +225,8 @@ func (p *Path) halfMade(link netlink.Link) bool {
 	return announced && link.Type() == kind && a.Alias == "" && a.RawFlags&unix.IFF_UP == 0
 }
 
-// ownVeth returns a device of the path's veth pair, or nil if there is none of that name. One of somebody else is
-// refused.
+// ownVeth returns a device of the path's veth pair, or nil if there is none of that name. One of
+// somebody else is refused.
 func (p *Path) ownVeth(name string) (netlink.Link, error) {
 	link, err := p.links.find(name)
 	if link == nil || err != nil {
@@ -245,7 +246,8 @@ func (p *Path) ownVeth(name string) (netlink.Link, error) {
 	return nil, e
 }
 
-// makeUplink makes the veth pair and the bridge's port, both down and without a host that speaks on them.
+// makeUplink makes the veth pair and the bridge's port, both down and without a host that speaks on
+// them.
 func (p *Path) makeUplink(br netlink.Link, portMTU int) (uplink, port netlink.Link, err error) {
 	c := &p.cfg
 	if _, err := p.links.delete(c.Uplink, c.Owner); err != nil {
@@ -335,7 +337,8 @@ func (p *Path) takeTap(tap netlink.Link) (netlink.Link, error) {
 	return tap, nil
 }
 
-// adoptRules takes over the filters that are there; where they are not those of a mode, it sets the first one.
+// adoptRules takes over the filters that are there; where they are not those of a mode, it sets the
+// first one.
 func (p *Path) adoptRules(tap netlink.Link, first Mode) error {
 	if tap.Attrs().Alias == adoptedAlias(p.cfg.Owner) || p.before() != nil {
 		if err := p.record.record(step{Undo: undoClsact, Link: p.cfg.Tap, Index: tap.Attrs().Index}); err != nil {

@@ -10,11 +10,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrNoCarrier says that no client can reach a bridge: all its ways out of the host are without a carrier.
+// ErrNoCarrier says that no client can reach a bridge: all its ways out of the host are without a
+// carrier.
 var ErrNoCarrier = errors.New("no carrier to the clients")
 
-// Carrier says why no client can reach a guest on the bridge of that name, in the calling thread's network namespace. It is nil
-// if one can, and for a bridge without a way out of the host, which has no carrier to lose.
+// Carrier says why no client can reach a guest on the bridge of that name, in the calling thread's
+// network namespace. It is nil if one can, and for a bridge without a way out of the host, which
+// has no carrier to lose.
 func Carrier(bridge string) error {
 	l, err := openLinks()
 	if err != nil {
@@ -28,7 +30,8 @@ func Carrier(bridge string) error {
 	return l.carrier(br)
 }
 
-// Carrier says why no client can reach the guest by this path; nil if one can, as far as this host knows.
+// Carrier says why no client can reach the guest by this path; nil if one can, as far as this host
+// knows.
 func (p *Path) Carrier() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -120,8 +123,8 @@ func (l *links) carrier(br netlink.Link) error {
 	return &Error{Op: "use bridge", Device: name, Err: fmt.Errorf("%w: %s", ErrNoCarrier, strings.Join(why, ", "))}
 }
 
-// way says whether a device leads out of the host, and whether it has a carrier. A device that stands on another one, such as a
-// VLAN, is what that one is.
+// way says whether a device leads out of the host, and whether it has a carrier. A device that
+// stands on another one, such as a VLAN, is what that one is.
 func way(all []netlink.Link, link netlink.Link, depth int) (r rank, up bool) {
 	a := link.Attrs()
 	up = a.RawFlags&(unix.IFF_UP|unix.IFF_LOWER_UP) == unix.IFF_UP|unix.IFF_LOWER_UP

@@ -32,7 +32,8 @@ func TestWay(t *testing.T) {
 	guests := add(&netlink.Bridge{}, "guests", 0, 0, true)
 	add(&netlink.Tuntap{}, "tap1", guests, 0, true)
 	ovs := add(&netlink.GenericLink{LinkType: openVSwitch}, "ovs-system", 0, 0, true)
-	// The ends of a veth pair that leads into another bridge of the host: the second one comes right after the first.
+	// The ends of a veth pair that leads into another bridge of the host: the second one comes
+	// right after the first.
 	pair := func(name string, master int) int {
 		i := len(all) + 1
 		add(&netlink.Veth{}, name, 0, i+1, true)

@@ -11,9 +11,10 @@ import (
 	"github.com/vishvananda/netlink"
 )
 
-// Clean removes, in the calling thread's network namespace, what ended processes of an owner have left: the paths of
-// their journals in dir (empty means DefaultDir), and devices with the owner's mark that no journal tells of. It returns
-// what it removed, in words. Paths which a running process holds are left, with an ErrBusy that names it.
+// Clean removes, in the calling thread's network namespace, what ended processes of an owner have
+// left: the paths of their journals in dir (empty means DefaultDir), and devices with the owner's
+// mark that no journal tells of. It returns what it removed, in words. Paths which a running
+// process holds are left, with an ErrBusy that names it.
 func Clean(dir, owner string) ([]string, error) {
 	dir = cmp.Or(dir, DefaultDir)
 	ns, err := namespaceID()
@@ -49,7 +50,8 @@ func cleanPath(dir, tap, owner string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	// A process that was killed before it could write its name has changed nothing: its lock is nobody's.
+	// A process that was killed before it could write its name has changed nothing: its lock is
+	// nobody's.
 	began := p.record.head != header{}
 	if began && p.record.head.Owner != owner {
 		p.release()

@@ -6,33 +6,37 @@ import (
 	"strings"
 )
 
-// Config describes the path of one guest. All devices are those of the network namespace of the thread that calls Open.
+// Config describes the path of one guest. All devices are those of the network namespace of the
+// thread that calls Open.
 type Config struct {
-	// Bridge is the bridge which clients are reached by. It must exist; nothing of it is changed but for one port more.
+	// Bridge is the bridge which clients are reached by. It must exist; nothing of it is changed
+	// but for one port more.
 	Bridge string
-	// Tap is the guest's tap. If it does not exist, a persistent one is made: virtio-net header, one queue, for QEMU's
-	// `-netdev tap,ifname=NAME,script=no,downscript=no,vhost=off`.
+	// Tap is the guest's tap. If it does not exist, a persistent one is made: virtio-net header,
+	// one queue, for QEMU's `-netdev tap,ifname=NAME,script=no,downscript=no,vhost=off`.
 	Tap string
-	// Uplink is the name of the device by which frames come from and go to the bridge. The bridge's port is named
-	// Uplink + "br", so that Uplink has at most 13 characters.
+	// Uplink is the name of the device by which frames come from and go to the bridge. The bridge's
+	// port is named Uplink + "br", so that Uplink has at most 13 characters.
 	Uplink string
-	// MTU in bytes of tap and uplink; 0 means the bridge's. The bridge's port has the bridge's own if that is larger: a
-	// smaller one would lower the bridge's.
+	// MTU in bytes of tap and uplink; 0 means the bridge's. The bridge's port has the bridge's own
+	// if that is larger: a smaller one would lower the bridge's.
 	MTU int
-	// VLANs are those of the guest on a VLAN-aware bridge. Empty leaves them to the bridge, or as the guest's tap had them.
+	// VLANs are those of the guest on a VLAN-aware bridge. Empty leaves them to the bridge, or as
+	// the guest's tap had them.
 	VLANs []VLAN
 	// Isolated keeps the guest from other isolated ports of the bridge.
 	Isolated bool
-	// Owner is the name under which devices are marked (by their alias) and found again, such as the pair's name: 1 to 200
-	// printable characters.
+	// Owner is the name under which devices are marked (by their alias) and found again, such as
+	// the pair's name: 1 to 200 printable characters.
 	Owner string
 	// Dir holds lock and journal; empty means DefaultDir.
 	Dir string
-	// Running allows a tap which is not ours and has a reader: the guest is running already. It must not be the port of
-	// a bridge.
+	// Running allows a tap which is not ours and has a reader: the guest is running already. It
+	// must not be the port of a bridge.
 	Running bool
-	// FromBridge allows such a tap to be a port of Bridge: it is taken out of it, and the path begins as Pass, so that the
-	// guest's connections go on. Remove and HandOver make it a port again.
+	// FromBridge allows such a tap to be a port of Bridge: it is taken out of it, and the path
+	// begins as Pass, so that the guest's connections go on. Remove and HandOver make it a port
+	// again.
 	FromBridge bool
 }
 

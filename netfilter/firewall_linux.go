@@ -8,8 +8,8 @@ import (
 	"colod/netfilter/firewall"
 )
 
-// Firewall says what the host's firewall does to a guest on a bridge, in the calling thread's network namespace. With an
-// empty name it is asked for a bridge that has no rules of its own.
+// Firewall says what the host's firewall does to a guest on a bridge, in the calling thread's
+// network namespace. With an empty name it is asked for a bridge that has no rules of its own.
 func Firewall(bridge string) ([]firewall.Finding, error) {
 	of := firewall.Global()
 	if bridge == "" {
@@ -45,7 +45,8 @@ func (p *Path) Firewall() (found []firewall.Finding, err error) {
 	return found, err
 }
 
-// PortDelay is how long a bridge of the calling thread's network namespace makes a new port wait, which it does with STP.
+// PortDelay is how long a bridge of the calling thread's network namespace makes a new port wait,
+// which it does with STP.
 func PortDelay(bridge string) (time.Duration, error) {
 	l, err := openLinks()
 	if err != nil {

@@ -33,8 +33,8 @@ func number(b []byte) (uint64, bool) {
 	return binary.BigEndian.Uint64(b[numberAt:]), true
 }
 
-// carrier is a stand-in for the proxy: it carries the guest's frames where the mode asks for it, and knows of each frame
-// of the guest whether it sent it, threw it away, or left it to the kernel.
+// carrier is a stand-in for the proxy: it carries the guest's frames where the mode asks for it,
+// and knows of each frame of the guest whether it sent it, threw it away, or left it to the kernel.
 type carrier struct {
 	t  *testing.T
 	s  *site
@@ -126,9 +126,10 @@ func (c *carrier) decide(n int, send bool) {
 	c.queue, c.times = c.queue[n:], c.times[n:]
 }
 
-// stamped waits until the kernel notes when a frame was seen on the tap. It begins to some time after the first socket
-// of the whole machine has asked for it (net/core/dev.c, net_enable_timestamp: a work queue does it); until then a frame
-// bears the time at which it was read, which says nothing of the order.
+// stamped waits until the kernel notes when a frame was seen on the tap. It begins to some time
+// after the first socket of the whole machine has asked for it (net/core/dev.c,
+// net_enable_timestamp: a work queue does it); until then a frame bears the time at which it was
+// read, which says nothing of the order.
 func (c *carrier) stamped(tap *os.File) {
 	other := numbered(0)
 	other[afpacket.VnetLen+13]++ // of another type: not counted
@@ -155,8 +156,8 @@ func (c *carrier) seam() *afpacket.Seam {
 	return s
 }
 
-// flip changes from one mode to another with every frame accounted for. open says whether the kernel carries the
-// guest's output, speak whether the carrier sends what the kernel leaves.
+// flip changes from one mode to another with every frame accounted for. open says whether the
+// kernel carries the guest's output, speak whether the carrier sends what the kernel leaves.
 func (c *carrier) flip(from, to netfilter.Mode) {
 	speaks := func(m netfilter.Mode) bool { return m == netfilter.Steal || m == netfilter.StealBoth }
 	c.read()
@@ -168,8 +169,9 @@ func (c *carrier) flip(from, to netfilter.Mode) {
 	seam := c.seam()
 	defer seam.Close()
 	change := func() {
-		// A frame that was read and decided on, or forgotten, may still be on its way to the filters, held up by an interrupt or
-		// because the hypervisor runs something else: it must get there before they change.
+		// A frame that was read and decided on, or forgotten, may still be on its way to the
+		// filters, held up by an interrupt or because the hypervisor runs something else: it must
+		// get there before they change.
 		afpacket.Settle()
 		must.OK(c.t, c.p.SetMode(to))
 		afpacket.Settle()
@@ -214,8 +216,9 @@ func (c *carrier) flip(from, to netfilter.Mode) {
 // forget drops frames which the kernel has carried.
 func (c *carrier) forget(n int) { c.queue, c.times = c.queue[n:], c.times[n:] }
 
-// TestFlips changes the mode 300 times, or 1,000 in a long run (after two minutes 100 are enough) while the guest sends numbered frames without a pause. Each frame arrives at
-// the client exactly once, or, in Mute, not at all: none twice, none that was held, and none is lost at a change.
+// TestFlips changes the mode 300 times, or 1,000 in a long run (after two minutes 100 are enough)
+// while the guest sends numbered frames without a pause. Each frame arrives at the client exactly
+// once, or, in Mute, not at all: none twice, none that was held, and none is lost at a change.
 func TestFlips(t *testing.T) {
 	s := newSite(t)
 	p := s.open(t)
@@ -231,7 +234,8 @@ func TestFlips(t *testing.T) {
 
 	c := newCarrier(t, s, p)
 	c.stamped(tap)
-	// More than any socket holds is not sent between two readings, however long the reader has to wait for a processor.
+	// More than any socket holds is not sent between two readings, however long the reader has to
+	// wait for a processor.
 	const ahead = 4096
 	var stop atomic.Bool
 	var limit atomic.Uint64
@@ -325,15 +329,16 @@ func TestFlips(t *testing.T) {
 	t.Logf("%d frames, %d arrived, %d thrown away; changes %v", total, len(arrived), len(c.thrown), count)
 }
 
-// TestNothingPassesClosedHooks sends frames of every kind both ways in every mode and counts what arrives: all of them
-// where a hook is open, none where it is closed.
+// TestNothingPassesClosedHooks sends frames of every kind both ways in every mode and counts what
+// arrives: all of them where a hook is open, none where it is closed.
 func TestNothingPassesClosedHooks(t *testing.T) {
 	s := newSite(t)
 	p := s.open(t)
 	var tap *os.File
 	s.host.Must(func() (err error) { tap, err = afpacket.OpenTap(p.Tap(), 0); return err })
 	defer tap.Close()
-	// The bridge's port stands for the client: the bridge itself does not forward all of these frames.
+	// The bridge's port stands for the client: the bridge itself does not forward all of these
+	// frames.
 	var client *afpacket.RX
 	var clientTX *afpacket.TX
 	s.host.Must(func() (err error) {

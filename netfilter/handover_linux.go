@@ -9,15 +9,17 @@ import (
 	"github.com/vishvananda/netlink/nl"
 )
 
-// HandOver ends the path and leaves the guest its network: the tap becomes a port of the bridge itself, with the settings of
-// the uplink's, and filters and uplink go. It is for a guest that is to run on without us; the kernel must carry its frames
-// (mode Pass). At no instant is there no way for a frame; for about a millisecond a multicast frame can reach the guest
-// twice. The tap stays, also one that was made by Open: whoever holds its guest says when it goes.
+// HandOver ends the path and leaves the guest its network: the tap becomes a port of the bridge
+// itself, with the settings of the uplink's, and filters and uplink go. It is for a guest that is
+// to run on without us; the kernel must carry its frames (mode Pass). At no instant is there no way
+// for a frame; for about a millisecond a multicast frame can reach the guest twice. The tap stays,
+// also one that was made by Open: whoever holds its guest says when it goes.
 //
-// On a bridge with STP it takes as long as the bridge makes the tap wait, half a minute by default, in which the path goes
-// on to work. Join lets the tap wait before.
+// On a bridge with STP it takes as long as the bridge makes the tap wait, half a minute by default,
+// in which the path goes on to work. Join lets the tap wait before.
 //
-// A failure leaves the path as it is as far as it was not handed over, and HandOver can be called again.
+// A failure leaves the path as it is as far as it was not handed over, and HandOver can be called
+// again.
 func (p *Path) HandOver() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -37,8 +39,8 @@ func (p *Path) HandOver() error {
 			return err
 		}
 	}
-	// The filters on the tap go on to take the guest's frames before the bridge sees them; frames to the guest have two
-	// ways, of which the bridge uses the one that it has learned.
+	// The filters on the tap go on to take the guest's frames before the bridge sees them; frames
+	// to the guest have two ways, of which the bridge uses the one that it has learned.
 	if err := p.links.setPort(tap, now.Settings); err != nil {
 		return err
 	}
@@ -72,8 +74,8 @@ func (p *Path) HandOver() error {
 	return err
 }
 
-// Join lets the tap wait on the bridge for HandOver, and says whether it has waited long enough. The path goes on to work.
-// A change to another mode than Pass takes the tap out again.
+// Join lets the tap wait on the bridge for HandOver, and says whether it has waited long enough.
+// The path goes on to work. A change to another mode than Pass takes the tap out again.
 func (p *Path) Join() (ready bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -84,8 +86,8 @@ func (p *Path) Join() (ready bool, err error) {
 	return p.links.isForwarding(tap)
 }
 
-// join makes the tap a port of the bridge which gets nothing but what is for it alone, so that the guest sees no frame
-// twice.
+// join makes the tap a port of the bridge which gets nothing but what is for it alone, so that the
+// guest sees no frame twice.
 func (p *Path) join() (br, tap, port netlink.Link, err error) {
 	fail := func(err error) (netlink.Link, netlink.Link, netlink.Link, error) {
 		return nil, nil, nil, &Error{Op: "hand over path of", Device: p.cfg.Tap, Err: err}

@@ -11,8 +11,8 @@ import (
 	"colod/netfilter"
 )
 
-// TestHandOver: a guest that runs on the bridge comes into the path and is given its network back, twice; one connection
-// lives through all of it, and nothing of the path is left.
+// TestHandOver: a guest that runs on the bridge comes into the path and is given its network back,
+// twice; one connection lives through all of it, and nothing of the path is left.
 func TestHandOver(t *testing.T) {
 	s := newSite(t)
 	s.addTap(t)

@@ -12,12 +12,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// DefaultDir holds the locks and journals of paths, unless Config.Dir says otherwise. It should not outlive a reboot, as
-// the devices do not.
+// DefaultDir holds the locks and journals of paths, unless Config.Dir says otherwise. It should not
+// outlive a reboot, as the devices do not.
 const DefaultDir = "/run/colod/netfilter"
 
-// step is one line of a journal: how to undo a change. It is written before the change is made, so that it can name
-// something which was never done.
+// step is one line of a journal: how to undo a change. It is written before the change is made, so
+// that it can name something which was never done.
 type step struct {
 	Undo  string   `json:"undo"` // delete, restore or clsact
 	Link  string   `json:"link"`
@@ -57,8 +57,8 @@ type journal struct {
 	steps []step
 }
 
-// journalBase is the file name of a path's lock and journal without their endings. Taps of one name can exist in
-// several network namespaces, which may share a file system.
+// journalBase is the file name of a path's lock and journal without their endings. Taps of one name
+// can exist in several network namespaces, which may share a file system.
 func journalBase(ns uint64, tap string) string { return fmt.Sprintf("%d-%s", ns, tap) }
 
 // threadNS is the calling thread's network namespace.
@@ -73,7 +73,8 @@ func namespaceID() (uint64, error) {
 	return st.Ino, nil
 }
 
-// openJournal locks a path and reads what stands in its journal. A lock held by another process is ErrBusy.
+// openJournal locks a path and reads what stands in its journal. A lock held by another process is
+// ErrBusy.
 func openJournal(dir, base string) (*journal, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
@@ -92,7 +93,8 @@ func openJournal(dir, base string) (*journal, error) {
 			holder, _ := os.ReadFile(name)
 			return nil, fmt.Errorf("its path %w by process %s, which holds %s", ErrBusy, strings.TrimSpace(string(holder)), name)
 		}
-		// The file may have been removed between opening and locking: then the lock is worth nothing.
+		// The file may have been removed between opening and locking: then the lock is worth
+		// nothing.
 		if mine, err := f.Stat(); err == nil {
 			if there, err := os.Stat(name); err != nil || !os.SameFile(mine, there) {
 				f.Close()
@@ -110,8 +112,8 @@ func openJournal(dir, base string) (*journal, error) {
 	}
 }
 
-// read reads the journal. A last line without an end was being written when its process died: its change was not made,
-// and the line is cut off.
+// read reads the journal. A last line without an end was being written when its process died: its
+// change was not made, and the line is cut off.
 func (j *journal) read() error {
 	text, err := os.ReadFile(j.path)
 	if errors.Is(err, os.ErrNotExist) {
@@ -154,8 +156,8 @@ func (j *journal) begin(h header) error {
 	return j.write(h)
 }
 
-// record writes how to undo what the caller does next. A step that stands there already is not repeated: the first
-// record of a setting is the one before our time.
+// record writes how to undo what the caller does next. A step that stands there already is not
+// repeated: the first record of a setting is the one before our time.
 func (j *journal) record(s step) error {
 	for _, have := range j.steps {
 		if have.Undo == s.Undo && have.Link == s.Link && have.Index == s.Index {
@@ -185,7 +187,8 @@ func (j *journal) write(v any) error {
 // close gives the lock up and leaves the journal.
 func (j *journal) close() error { return j.lock.Close() }
 
-// remove takes journal and lock away: there is nothing to undo any more. The directory goes with the last of them.
+// remove takes journal and lock away: there is nothing to undo any more. The directory goes with
+// the last of them.
 func (j *journal) remove() error {
 	var errs []error
 	for _, name := range []string{j.path, j.lock.Name()} {

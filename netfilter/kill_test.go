@@ -20,7 +20,8 @@ import (
 	"colod/proxy/afpacket"
 )
 
-// childKey is the environment variable by which this test program is told to be the process that gets killed.
+// childKey is the environment variable by which this test program is told to be the process that
+// gets killed.
 const childKey = "NETFILTER_TEST_CHILD"
 
 func TestMain(m *testing.M) {
@@ -102,9 +103,9 @@ func (s *site) start(t *testing.T, task childTask, line string) (kill func()) {
 	return nil
 }
 
-// TestKilledAnywhere kills a process at random instants of opening, changing and removing a path, with a tap of its own
-// and with one that an operator made. What it leaves is cleaned, or opened, or opened by a next process that is killed
-// too; in the end there is no trace.
+// TestKilledAnywhere kills a process at random instants of opening, changing and removing a path,
+// with a tap of its own and with one that an operator made. What it leaves is cleaned, or opened,
+// or opened by a next process that is killed too; in the end there is no trace.
 func TestKilledAnywhere(t *testing.T) {
 	for _, existing := range []bool{false, true} {
 		t.Run(fmt.Sprintf("existing tap %v", existing), func(t *testing.T) {
@@ -150,7 +151,8 @@ func TestKilledAnywhere(t *testing.T) {
 	}
 }
 
-// TestDeadProcessLeavesGuestMute kills the process in each mode that holds the guest's output: nothing escapes then.
+// TestDeadProcessLeavesGuestMute kills the process in each mode that holds the guest's output:
+// nothing escapes then.
 func TestDeadProcessLeavesGuestMute(t *testing.T) {
 	s := newSite(t)
 	for _, m := range []netfilter.Mode{netfilter.Steal, netfilter.StealBoth, netfilter.Mute} {
@@ -186,8 +188,8 @@ func TestDeadProcessLeavesGuestMute(t *testing.T) {
 	}
 }
 
-// TestDeadProcessLeavesGuestReachable ends the process in Pass, as a graceful stop of a guest that runs alone does: a
-// connection made before goes on, and new ones can be made.
+// TestDeadProcessLeavesGuestReachable ends the process in Pass, as a graceful stop of a guest that
+// runs alone does: a connection made before goes on, and new ones can be made.
 func TestDeadProcessLeavesGuestReachable(t *testing.T) {
 	s := newSite(t)
 	kill := s.start(t, childTask{Config: s.config, Mode: netfilter.Pass}, "ready")
@@ -210,7 +212,8 @@ func openTap(s *site) (f *os.File, err error) {
 	return f, err
 }
 
-// TestCleanWithoutJournal removes marked devices when lock and journal are lost, and leaves everything else.
+// TestCleanWithoutJournal removes marked devices when lock and journal are lost, and leaves
+// everything else.
 func TestCleanWithoutJournal(t *testing.T) {
 	s := newSite(t)
 	before := snapshot(t, s)

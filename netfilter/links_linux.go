@@ -19,8 +19,9 @@ import (
 	"colod/internal/hardware"
 )
 
-// TxQueueLen is the length of the tap's queue, in frames: what the guest can leave unread for a moment (a checkpoint of
-// some milliseconds at 500,000 frames a second) before frames for it are lost.
+// TxQueueLen is the length of the tap's queue, in frames: what the guest can leave unread for a
+// moment (a checkpoint of some milliseconds at 500,000 frames a second) before frames for it are
+// lost.
 const TxQueueLen = 4000
 
 // alias marks a device as the path's: made by it, or adopted.
@@ -84,7 +85,8 @@ func (l *links) bridge(name string) (netlink.Link, error) {
 	return br, usable(br)
 }
 
-// makeTestBridge makes a bridge on which the host has no address, and answers for none of its others.
+// makeTestBridge makes a bridge on which the host has no address, and answers for none of its
+// others.
 func (l *links) makeTestBridge() (netlink.Link, error) {
 	br := &netlink.Bridge{LinkAttrs: netlink.NewLinkAttrs()}
 	br.Name = hardware.TestBridge
@@ -104,8 +106,8 @@ func (l *links) makeTestBridge() (netlink.Link, error) {
 // openVSwitch is the kind of Open vSwitch's bridges, as the kernel tells it.
 const openVSwitch = "openvswitch"
 
-// usable refuses what is no bridge of the kernel's own. Open vSwitch's have no ports that the kernel's filters and settings would
-// hold for.
+// usable refuses what is no bridge of the kernel's own. Open vSwitch's have no ports that the
+// kernel's filters and settings would hold for.
 func usable(br netlink.Link) error {
 	name := br.Attrs().Name
 	switch br.Type() {
@@ -132,8 +134,8 @@ func CheckBridge(name string) error {
 	return err
 }
 
-// checkTap says why an existing tap that is not marked as ours cannot be adopted. from is the index of the bridge that it
-// may be a port of, 0 for none.
+// checkTap says why an existing tap that is not marked as ours cannot be adopted. from is the index
+// of the bridge that it may be a port of, 0 for none.
 func (l *links) checkTap(tap netlink.Link, running bool, from int) error {
 	a := tap.Attrs()
 	refuse := func(why error, cure string) error {
@@ -205,7 +207,8 @@ func (l *links) idle(name string) error {
 	return nil
 }
 
-// refuseBusyTap is the error for a tap that a process reads. That may be the only copy of the guest.
+// refuseBusyTap is the error for a tap that a process reads. That may be the only copy of the
+// guest.
 func refuseBusyTap(name string) error {
 	return &Error{Op: "adopt tap", Device: name, Err: fmt.Errorf("it %w by %s: %w", ErrBusy, reader(name), unix.EBUSY),
 		Cure: "choose another name in network.tap, or end that process if you do not need it. " +
@@ -236,8 +239,8 @@ func reader(tap string) string {
 	return "another process"
 }
 
-// tapNamespace identifies the network namespace of the tap that another process's descriptor belongs to: taps of one
-// name can exist in several.
+// tapNamespace identifies the network namespace of the tap that another process's descriptor
+// belongs to: taps of one name can exist in several.
 func tapNamespace(pid, fd int) (uint64, error) {
 	p, err := unix.PidfdOpen(pid, 0)
 	if err != nil {
@@ -270,13 +273,14 @@ func openTun(err error) error {
 	return e
 }
 
-// newTap begins the name that a tap has until it has its address: services that configure new devices (udev, networkd,
-// NetworkManager) are told by name and address to leave ours alone (deploy/udev), and must never see it without both.
+// newTap begins the name that a tap has until it has its address: services that configure new
+// devices (udev, networkd, NetworkManager) are told by name and address to leave ours alone
+// (deploy/udev), and must never see it without both.
 const newTap = "colodtmp"
 
-// makeTap makes a persistent tap with the virtio-net header, one queue, down. It belongs to the user and group of this
-// process: QEMU runs as the same, without CAP_NET_ADMIN, and may take only a tap of its own. A process that dies in the
-// middle leaves nothing.
+// makeTap makes a persistent tap with the virtio-net header, one queue, down. It belongs to the
+// user and group of this process: QEMU runs as the same, without CAP_NET_ADMIN, and may take only a
+// tap of its own. A process that dies in the middle leaves nothing.
 func (l *links) makeTap(name string) error {
 	fd, tap, err := l.openNewTap(name)
 	if err != nil {
@@ -337,15 +341,17 @@ func (l *links) makeUplink(uplink, port string, mtu, portMTU int) error {
 	return &Error{Op: "create veth", Device: uplink, Err: err}
 }
 
-// floodMulticast makes a bridge's port get all multicast, as the port of a router does: a bridge that listens to group
-// membership (multicast_snooping) knows nothing of a guest which has just become the one that speaks, and would keep
-// neighbour solicitations from it until the guest reports its groups, minutes later.
+// floodMulticast makes a bridge's port get all multicast, as the port of a router does: a bridge
+// that listens to group membership (multicast_snooping) knows nothing of a guest which has just
+// become the one that speaks, and would keep neighbour solicitations from it until the guest
+// reports its groups, minutes later.
 func (l *links) floodMulticast(port netlink.Link) error {
 	return l.setPort(port, map[uint16][]byte{nl.IFLA_BRPORT_MULTICAST_ROUTER: {routerPermanent}})
 }
 
-// portPrefix begins the addresses of devices that we make. They are higher than any network card's: a bridge without a
-// fixed address takes the lowest of its ports', and must not change it because of us.
+// portPrefix begins the addresses of devices that we make. They are higher than any network card's:
+// a bridge without a fixed address takes the lowest of its ports', and must not change it because
+// of us.
 const portPrefix = "fe:c0:1d"
 
 func portAddress() net.HardwareAddr {
@@ -361,8 +367,8 @@ func (l *links) setMTU(link netlink.Link, mtu int) error {
 	return set(fmt.Sprintf("set MTU %d of", mtu), link.Attrs().Name, l.nl.LinkSetMTU(link, mtu))
 }
 
-// awaitUp waits, a second at most, until devices that were set up carry frames: the kernel takes note of a carrier a
-// moment later, and throws away what is sent before.
+// awaitUp waits, a second at most, until devices that were set up carry frames: the kernel takes
+// note of a carrier a moment later, and throws away what is sent before.
 func (l *links) awaitUp(all ...netlink.Link) {
 	end := time.Now().Add(time.Second)
 	for _, link := range all {
@@ -393,8 +399,8 @@ func (l *links) settings(link netlink.Link) (*setting, error) {
 
 func ipv6Switch(dev string) string { return "/proc/sys/net/ipv6/conf/" + dev + "/disable_ipv6" }
 
-// quiet keeps the host from speaking on a device: no IPv6. Where the switch cannot be written (a container), at least
-// no address is made.
+// quiet keeps the host from speaking on a device: no IPv6. Where the switch cannot be written (a
+// container), at least no address is made.
 func (l *links) quiet(link netlink.Link) error {
 	name := link.Attrs().Name
 	err := os.WriteFile(ipv6Switch(name), []byte("1"), 0)
@@ -418,8 +424,9 @@ func set(op, device string, err error) error {
 	return nil
 }
 
-// delete deletes a device that is marked as the owner's, or is down and not marked at all (made, but its maker died
-// before it could mark it). Other devices of that name are left. It reports whether there was one.
+// delete deletes a device that is marked as the owner's, or is down and not marked at all (made,
+// but its maker died before it could mark it). Other devices of that name are left. It reports
+// whether there was one.
 func (l *links) delete(name, owner string) (bool, error) {
 	link, err := l.find(name)
 	if link == nil || err != nil {

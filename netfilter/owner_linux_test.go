@@ -11,8 +11,8 @@ import (
 	"colod/internal/test/netnstest"
 )
 
-// TestTapBelongsToTheUser makes a tap as a user with CAP_NET_ADMIN, as the service has it, and takes it as the same user
-// without, as QEMU does.
+// TestTapBelongsToTheUser makes a tap as a user with CAP_NET_ADMIN, as the service has it, and
+// takes it as the same user without, as QEMU does.
 func TestTapBelongsToTheUser(t *testing.T) {
 	const user, noSetuidFixup = 65534, 4 // SECBIT_NO_SETUID_FIXUP: another user ID leaves the capabilities
 	ns := netnstest.New(t, "host")
@@ -35,7 +35,8 @@ func TestTapBelongsToTheUser(t *testing.T) {
 		if err := l.makeTap("vm0"); err != nil {
 			return err
 		}
-		// All are given up but the right to open any file: without udev /dev/net/tun is root's alone.
+		// All are given up but the right to open any file: without udev /dev/net/tun is root's
+		// alone.
 		const open = 1 << unix.CAP_DAC_OVERRIDE
 		left := [2]unix.CapUserData{{Effective: open, Permitted: open}}
 		if err := unix.Capset(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &left[0]); err != nil {

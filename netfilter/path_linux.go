@@ -14,7 +14,8 @@ import (
 	"colod/internal/sys/osthread"
 )
 
-// Path is the way between a guest's tap and the bridge. Its methods may be called by many goroutines, on any thread.
+// Path is the way between a guest's tap and the bridge. Its methods may be called by many
+// goroutines, on any thread.
 type Path struct {
 	cfg Config
 	ns  *os.File // the network namespace of the devices
@@ -34,11 +35,12 @@ type Path struct {
 
 var errClosed = errors.New("the path was detached or removed")
 
-// Open makes the path, or takes over what an earlier process of the same owner left: devices and filters stay as they
-// are where they are whole, so that traffic goes on, and Mode tells what they do. A new path, and one that was not
-// whole, starts as Mute. A failed Open takes back what it did.
+// Open makes the path, or takes over what an earlier process of the same owner left: devices and
+// filters stay as they are where they are whole, so that traffic goes on, and Mode tells what they
+// do. A new path, and one that was not whole, starts as Mute. A failed Open takes back what it did.
 //
-// It refuses with ErrForeign, ErrBusy or ErrMissing, before it changes anything, what it must not touch.
+// It refuses with ErrForeign, ErrBusy or ErrMissing, before it changes anything, what it must not
+// touch.
 func Open(c Config) (*Path, error) {
 	if err := c.Check(); err != nil {
 		return nil, err
@@ -97,7 +99,8 @@ func (p *Path) release() {
 	p.ns.Close()
 }
 
-// inside runs f on a thread that is in the path's network namespace: /proc/sys/net shows that of the thread.
+// inside runs f on a thread that is in the path's network namespace: /proc/sys/net shows that of
+// the thread.
 func (p *Path) inside(f func() error) error {
 	here, err := os.Stat(threadNS)
 	if err != nil {
@@ -122,9 +125,10 @@ func (s state) settled(open bool) bool {
 	return s.rule[drop] && !s.rule[redirect]
 }
 
-// SetMode changes who carries the frames. See the package comment for what can happen to a frame meanwhile. When it
-// fails, every hook that was to be closed is closed or as it was, no hook was opened that was to be closed, Mode is 0,
-// and SetMode can be called again. ErrGone says that a device was deleted.
+// SetMode changes who carries the frames. See the package comment for what can happen to a frame
+// meanwhile. When it fails, every hook that was to be closed is closed or as it was, no hook was
+// opened that was to be closed, Mode is 0, and SetMode can be called again. ErrGone says that a
+// device was deleted.
 func (p *Path) SetMode(m Mode) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -150,7 +154,8 @@ func (p *Path) setMode(m Mode) error {
 	unknown := p.mode == 0
 	p.mode = 0
 	from, to := m.open()
-	// What closes goes first, the guest's output before its input; what opens goes last, its output at the very end.
+	// What closes goes first, the guest's output before its input; what opens goes last, its output
+	// at the very end.
 	type change struct {
 		h    hook
 		open bool
@@ -177,8 +182,8 @@ func (p *Path) setMode(m Mode) error {
 	return nil
 }
 
-// Mode is the mode that was set last, or found by Open (Mute for StealBoth: the kernel does not tell them apart); 0 after
-// a SetMode that failed.
+// Mode is the mode that was set last, or found by Open (Mute for StealBoth: the kernel does not
+// tell them apart); 0 after a SetMode that failed.
 func (p *Path) Mode() Mode {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -189,7 +194,8 @@ func (p *Path) Mode() Mode {
 func (p *Path) Tap() string    { return p.cfg.Tap }
 func (p *Path) Uplink() string { return p.cfg.Uplink }
 
-// Verify compares the kernel with what this path believes: devices, bridge port, filters. Its error says what differs.
+// Verify compares the kernel with what this path believes: devices, bridge port, filters. Its error
+// says what differs.
 func (p *Path) Verify() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -254,8 +260,9 @@ func (s state) String() string {
 	return strings.Join(words, ", ")
 }
 
-// TapDrops is the number of frames which the tap has lost since it was made because the guest did not read them in time
-// and its queue of TxQueueLen was full. Packet sockets have seen them as if the guest had got them.
+// TapDrops is the number of frames which the tap has lost since it was made because the guest did
+// not read them in time and its queue of TxQueueLen was full. Packet sockets have seen them as if
+// the guest had got them.
 func (p *Path) TapDrops() (uint64, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -272,8 +279,8 @@ func (p *Path) TapDrops() (uint64, error) {
 	return link.Attrs().Statistics.TxDropped, nil
 }
 
-// Detach gives the path up as it is: devices and filters go on as in the present mode, and the next Open of the same
-// owner finds them.
+// Detach gives the path up as it is: devices and filters go on as in the present mode, and the next
+// Open of the same owner finds them.
 func (p *Path) Detach() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -283,8 +290,9 @@ func (p *Path) Detach() error {
 	return nil
 }
 
-// Remove takes everything out again that Open and SetMode brought: the guest has no network afterwards, and nothing is
-// left of the path. It goes on past errors and returns them all; what could not be undone stays in the journal for Clean.
+// Remove takes everything out again that Open and SetMode brought: the guest has no network
+// afterwards, and nothing is left of the path. It goes on past errors and returns them all; what
+// could not be undone stays in the journal for Clean.
 func (p *Path) Remove() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -294,8 +302,8 @@ func (p *Path) Remove() error {
 	return p.undo()
 }
 
-// Leave is Remove, but for the uplink with its port on the bridge: the owner's next path takes them over, on another tap.
-// A new port would carry nothing for half a minute on a bridge with STP.
+// Leave is Remove, but for the uplink with its port on the bridge: the owner's next path takes them
+// over, on another tap. A new port would carry nothing for half a minute on a bridge with STP.
 func (p *Path) Leave() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -309,8 +317,8 @@ func (p *Path) Leave() error {
 	return p.undo()
 }
 
-// undo undoes the journal's steps and ends the path. The uplink goes first, then the rest, newest first: there is no
-// moment at which the guest's frames could reach the bridge past the filters.
+// undo undoes the journal's steps and ends the path. The uplink goes first, then the rest, newest
+// first: there is no moment at which the guest's frames could reach the bridge past the filters.
 func (p *Path) undo() error {
 	steps := slices.Clone(p.record.steps)
 	slices.Reverse(steps)

@@ -81,7 +81,8 @@ func setMode(t testing.TB, p *netfilter.Path, m netfilter.Mode) {
 	must.OK(t, p.Verify())
 }
 
-// connected is a TCP connection from one namespace to a server in another: the client's end and the server's.
+// connected is a TCP connection from one namespace to a server in another: the client's end and the
+// server's.
 func connected(t testing.TB, from, to *netnstest.NS, addr string) [2]net.Conn {
 	t.Helper()
 	l := to.Listen(net.JoinHostPort(addr, "0"))
@@ -96,7 +97,8 @@ func connected(t testing.TB, from, to *netnstest.NS, addr string) [2]net.Conn {
 	return [2]net.Conn{c, srv}
 }
 
-// exchange sends size random bytes each way over a TCP connection from one namespace to a server in another.
+// exchange sends size random bytes each way over a TCP connection from one namespace to a server in
+// another.
 func exchange(t testing.TB, from, to *netnstest.NS, addr string, size int64) {
 	t.Helper()
 	ends := connected(t, from, to, addr)
@@ -125,7 +127,8 @@ func exchange(t testing.TB, from, to *netnstest.NS, addr string, size int64) {
 	}
 }
 
-// TestPassCarriesRealTCP sends TCP with offloads through the kernel's path, both families and both ways of opening.
+// TestPassCarriesRealTCP sends TCP with offloads through the kernel's path, both families and both
+// ways of opening.
 func TestPassCarriesRealTCP(t *testing.T) {
 	s := newSite(t)
 	p := s.open(t)
@@ -139,7 +142,8 @@ func TestPassCarriesRealTCP(t *testing.T) {
 	}
 }
 
-// forward releases what the guest sends, as the proxy does, until the test ends. both carries the other direction too.
+// forward releases what the guest sends, as the proxy does, until the test ends. both carries the
+// other direction too.
 func forward(t testing.TB, s *site, p *netfilter.Path, both bool) (big func() int) {
 	t.Helper()
 	type leg struct {
@@ -207,7 +211,8 @@ func forward(t testing.TB, s *site, p *netfilter.Path, both bool) (big func() in
 	return func() int { mu.Lock(); defer mu.Unlock(); return count }
 }
 
-// TestStolenTrafficReleased is the proxy's way with real TCP: whole segments, both families, tagged and plain guests.
+// TestStolenTrafficReleased is the proxy's way with real TCP: whole segments, both families, tagged
+// and plain guests.
 func TestStolenTrafficReleased(t *testing.T) {
 	const q, ad = unix.ETH_P_8021Q << 16, unix.ETH_P_8021AD << 16
 	for _, c := range []struct {
@@ -469,8 +474,8 @@ func TestTapDropsAreCounted(t *testing.T) {
 	}
 }
 
-// TestPortGetsAllMulticast checks the flag by which a bridge that listens to group membership passes multicast on to a
-// guest that has not spoken yet.
+// TestPortGetsAllMulticast checks the flag by which a bridge that listens to group membership
+// passes multicast on to a guest that has not spoken yet.
 func TestPortGetsAllMulticast(t *testing.T) {
 	s := newSite(t)
 	s.open(t)

@@ -15,8 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// port is what a bridge keeps for one of its ports, and loses when the port goes: it moves with the guest from the tap
-// to the uplink's port, and back.
+// port is what a bridge keeps for one of its ports, and loses when the port goes: it moves with the
+// guest from the tap to the uplink's port, and back.
 type port struct {
 	MAC      string            `json:"mac"`
 	Settings map[uint16][]byte `json:"settings"` // by number (IFLA_BRPORT_... of linux/if_link.h), as the kernel writes them
@@ -38,7 +38,8 @@ func (v vlan) end() uint16 {
 	return v.Last
 }
 
-// portState lists what the kernel tells of a port and nobody sets: what STP, multicast and MRP have made of it.
+// portState lists what the kernel tells of a port and nobody sets: what STP, multicast and MRP have
+// made of it.
 var portState = []uint16{
 	nl.IFLA_BRPORT_STATE, nl.IFLA_BRPORT_ROOT_ID, nl.IFLA_BRPORT_BRIDGE_ID, nl.IFLA_BRPORT_DESIGNATED_PORT,
 	nl.IFLA_BRPORT_DESIGNATED_COST, nl.IFLA_BRPORT_ID, nl.IFLA_BRPORT_NO, nl.IFLA_BRPORT_TOPOLOGY_CHANGE_ACK,
@@ -47,7 +48,8 @@ var portState = []uint16{
 	nl.IFLA_BRPORT_MRP_IN_OPEN, nl.IFLA_BRPORT_MCAST_EHT_HOSTS_CNT, nl.IFLA_BRPORT_MCAST_N_GROUPS,
 }
 
-// floods are the settings by which a port gets frames for everybody, and for addresses that the bridge does not know.
+// floods are the settings by which a port gets frames for everybody, and for addresses that the
+// bridge does not know.
 var floods = []uint16{nl.IFLA_BRPORT_UNICAST_FLOOD, nl.IFLA_BRPORT_MCAST_FLOOD, nl.IFLA_BRPORT_BCAST_FLOOD}
 
 // Values of IFLA_BRPORT_MULTICAST_ROUTER: MDB_RTR_TYPE_... of linux/if_bridge.h.
@@ -56,8 +58,8 @@ const (
 	routerPermanent = 2
 )
 
-// forUplink is what the uplink's port takes of a tap's settings: all but that it gets all multicast (floodMulticast), and
-// the address only if it is the bridge's as well, which would change.
+// forUplink is what the uplink's port takes of a tap's settings: all but that it gets all multicast
+// (floodMulticast), and the address only if it is the bridge's as well, which would change.
 func (p *port) forUplink(br netlink.Link) *port {
 	q := *p
 	q.Settings = maps.Clone(p.Settings)
@@ -68,15 +70,16 @@ func (p *port) forUplink(br netlink.Link) *port {
 	return &q
 }
 
-// request is a message to the kernel in the namespace of l, for what the library has no function for.
+// request is a message to the kernel in the namespace of l, for what the library has no function
+// for.
 func (l *links) request(kind, flags int) *nl.NetlinkRequest {
 	r := nl.NewNetlinkRequest(kind, flags)
 	r.Sockets = l.raw
 	return r
 }
 
-// details reads the settings of a device that come with its kind (IFLA_INFO_DATA) or with what it is a port of
-// (IFLA_INFO_SLAVE_DATA).
+// details reads the settings of a device that come with its kind (IFLA_INFO_DATA) or with what it
+// is a port of (IFLA_INFO_SLAVE_DATA).
 func (l *links) details(index int, which uint16) (map[uint16][]byte, error) {
 	r := l.request(unix.RTM_GETLINK, unix.NLM_F_ACK)
 	msg := nl.NewIfInfomsg(unix.AF_UNSPEC)
@@ -230,7 +233,8 @@ func (l *links) checkVLANs(br netlink.Link, want []VLAN) error {
 		Cure: "ip link set " + br.Attrs().Name + " type bridge vlan_filtering 1, or remove network.vlan"}
 }
 
-// Port is what a configuration has to say of a guest for its port on another host's bridge to be the same.
+// Port is what a configuration has to say of a guest for its port on another host's bridge to be
+// the same.
 type Port struct {
 	VLANs    []VLAN // nil: the VLAN of every new port
 	Isolated bool
@@ -301,8 +305,9 @@ func (l *links) setVLANs(link netlink.Link, want []vlan) error {
 	return nil
 }
 
-// moveAddresses moves what a bridge has learned and was told of addresses behind one port to another one, so that not
-// a frame has to be flooded. What was learned is learned again if it cannot be moved.
+// moveAddresses moves what a bridge has learned and was told of addresses behind one port to
+// another one, so that not a frame has to be flooded. What was learned is learned again if it
+// cannot be moved.
 func (l *links) moveAddresses(br, from, to netlink.Link) error {
 	list, err := l.nl.NeighList(from.Attrs().Index, unix.AF_BRIDGE)
 	if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
@@ -410,8 +415,9 @@ const forwarding = 3
 // clock is how many times a second the kernel's clock for user space ticks (USER_HZ).
 const clock = 100
 
-// portDelay is how long a bridge makes a new port wait: with STP, the kernel's or that of a program, twice its forward
-// delay, in which the port listens for other bridges and learns addresses.
+// portDelay is how long a bridge makes a new port wait: with STP, the kernel's or that of a
+// program, twice its forward delay, in which the port listens for other bridges and learns
+// addresses.
 func (l *links) portDelay(br netlink.Link) (time.Duration, error) {
 	d, err := l.details(br.Attrs().Index, nl.IFLA_INFO_DATA)
 	if err != nil {
@@ -437,7 +443,8 @@ func (l *links) awaitForwarding(br, port netlink.Link) error {
 	if err != nil {
 		return err
 	}
-	// The bridge begins to count at the port's carrier, and ends one more time late when the machine is busy.
+	// The bridge begins to count at the port's carrier, and ends one more time late when the
+	// machine is busy.
 	for end := time.Now().Add(delay + 10*time.Second); ; time.Sleep(time.Millisecond) {
 		if ok, err := l.isForwarding(port); ok || err != nil {
 			return err

@@ -25,8 +25,8 @@ func TestVLANChanges(t *testing.T) {
 	}
 }
 
-// TestUsableBridge: only the kernel's own bridges are used; of Open vSwitch's, whose devices the kernel calls so, it is said what
-// to do.
+// TestUsableBridge: only the kernel's own bridges are used; of Open vSwitch's, whose devices the
+// kernel calls so, it is said what to do.
 func TestUsableBridge(t *testing.T) {
 	for kind, want := range map[string]string{"bridge": "", "openvswitch": "join it to Open vSwitch with a veth pair", "team": "it is a team, not a bridge"} {
 		err := usable(&netlink.GenericLink{LinkAttrs: netlink.LinkAttrs{Name: "br0"}, LinkType: kind})

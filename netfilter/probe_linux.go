@@ -42,8 +42,9 @@ func (r Report) Err() error {
 	return errors.Join(errs...)
 }
 
-// Probe tries every kernel feature of a path in a network namespace of its own, which is gone afterwards: nothing on the
-// machine is changed, except that the kernel may load modules. The error says that it could not be tried.
+// Probe tries every kernel feature of a path in a network namespace of its own, which is gone
+// afterwards: nothing on the machine is changed, except that the kernel may load modules. The error
+// says that it could not be tried.
 func Probe() (Report, error) {
 	var r Report
 	err := osthread.Throwaway(func() error {

@@ -130,7 +130,8 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// TestOneProcessAPath checks the lock, and that a journal of somebody else is respected when its process is gone.
+// TestOneProcessAPath checks the lock, and that a journal of somebody else is respected when its
+// process is gone.
 func TestOneProcessAPath(t *testing.T) {
 	s := newSite(t)
 	p := s.open(t)
@@ -150,7 +151,8 @@ func TestOneProcessAPath(t *testing.T) {
 	refused(t, s, netfilter.ErrForeign, "vm0", "guest1", "vm0up")
 	s.config.Uplink = "vm0up"
 	p = s.open(t)
-	// The same names in another network namespace are another path, beside it in the same directory.
+	// The same names in another network namespace are another path, beside it in the same
+	// directory.
 	s2 := newSite(t)
 	s2.config.Dir = s.config.Dir
 	p2 := s2.open(t)

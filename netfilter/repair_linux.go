@@ -8,12 +8,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Repair puts back what others have taken of the path: its port on the bridge, with the settings that it had at the start,
-// the uplink, and the filters. Of a path that is whole it only raises the MTU. fresh says that the uplink is a new device, so that
-// sockets on it have to be opened again. did says in words what was done, "" if nothing was.
+// Repair puts back what others have taken of the path: its port on the bridge, with the settings
+// that it had at the start, the uplink, and the filters. Of a path that is whole it only raises the
+// MTU. fresh says that the uplink is a new device, so that sockets on it have to be opened again.
+// did says in words what was done, "" if nothing was.
 //
-// A tap that was deleted cannot come back, as its guest has lost it (ErrGone). Without the bridge there is nothing to be a port
-// of (ErrMissing). A bridge that was only renamed goes on to serve the guest. A tap that is down stays so.
+// A tap that was deleted cannot come back, as its guest has lost it (ErrGone). Without the bridge
+// there is nothing to be a port of (ErrMissing). A bridge that was only renamed goes on to serve
+// the guest. A tap that is down stays so.
 func (p *Path) Repair() (did string, fresh bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -74,7 +76,8 @@ func (p *Path) Repair() (did string, fresh bool, err error) {
 }
 
 // raiseMTU lets the devices follow a bridge whose MTU, or that of its other ports, was raised. They
-// never follow it down: a larger MTU does no harm, and a bridge that is being rebuilt has a small one.
+// never follow it down: a larger MTU does no harm, and a bridge that is being rebuilt has a small
+// one.
 func (p *Path) raiseMTU(br, port, uplink, tap netlink.Link) error {
 	mtu, err := p.portMTU(br)
 	if err != nil {
@@ -89,7 +92,8 @@ func (p *Path) raiseMTU(br, port, uplink, tap netlink.Link) error {
 	return p.links.setMTU(port, max(mtu, port.Attrs().MTU))
 }
 
-// replug makes the uplink's port one of the bridge, as build does it. With fresh both devices are made first.
+// replug makes the uplink's port one of the bridge, as build does it. With fresh both devices are
+// made first.
 func (p *Path) replug(br, uplink, port netlink.Link, fresh bool) (netlink.Link, netlink.Link, error) {
 	mtu, err := p.portMTU(br)
 	if err != nil {
@@ -117,7 +121,8 @@ func (p *Path) replug(br, uplink, port netlink.Link, fresh bool) (netlink.Link, 
 	return uplink, port, p.configure(port)
 }
 
-// refill makes the filters those of the present mode, where they are not. It reports whether that was necessary.
+// refill makes the filters those of the present mode, where they are not. It reports whether that
+// was necessary.
 func (p *Path) refill() (bool, error) {
 	from, to := p.mode.open()
 	settled := true

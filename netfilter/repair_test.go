@@ -28,7 +28,8 @@ func echo(t *testing.T, ends [2]net.Conn) {
 	}
 }
 
-// remake deletes the host's bridge and makes it again as networking does, with a VLAN-aware one if that is wanted.
+// remake deletes the host's bridge and makes it again as networking does, with a VLAN-aware one if
+// that is wanted.
 func (s *site) remake(t *testing.T, more ...string) {
 	t.Helper()
 	s.ip(t, "ip", "link", "del", "br0")
@@ -120,8 +121,8 @@ func testRepairKeepsSettings(t *testing.T, aware bool) {
 	}
 }
 
-// TestDevicesFollowTheBridgesMTU: jumbo frames that are turned on later reach the tap, unless an MTU
-// is configured. colod's own port must not keep the bridge small.
+// TestDevicesFollowTheBridgesMTU: jumbo frames that are turned on later reach the tap, unless an
+// MTU is configured. colod's own port must not keep the bridge small.
 func TestDevicesFollowTheBridgesMTU(t *testing.T) {
 	for configured, want := range map[int]int{0: 9000, 1400: 1400} {
 		s := newSite(t)

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Priorities of our filters: a drop goes before a redirect, so that adding it closes a hook, and taking it away opens a
-// hook on which a redirect waits.
+// Priorities of our filters: a drop goes before a redirect, so that adding it closes a hook, and
+// taking it away opens a hook on which a redirect waits.
 const (
 	prioDrop     = 1
 	prioRedirect = 2
@@ -34,8 +34,8 @@ const (
 	clsactHandle = 0xffff0000
 )
 
-// mark is in every rule we make, so that it is known again: as a cookie of an action, and as a number which a filter
-// program loads and does nothing with.
+// mark is in every rule we make, so that it is known again: as a cookie of an action, and as a
+// number which a filter program loads and does nothing with.
 const mark = "colod"
 
 var markNumber = binary.BigEndian.Uint32([]byte("cold"))
@@ -54,14 +54,15 @@ func (v verdict) String() string { return [...]string{"drop", "redirect", "arriv
 
 func (v verdict) prio() uint16 { return [...]uint16{prioDrop, prioRedirect, prioRedirect}[v] }
 
-// form is one way to write "every frame: verdict". All forms mean the same; which of them a kernel has differs.
+// form is one way to write "every frame: verdict". All forms mean the same; which of them a kernel
+// has differs.
 type form struct {
 	kind string
 	make func(v verdict, target uint32) tc.Attribute
 }
 
-// forms in the order in which they are tried. Every distribution's kernel has all three; the first needs the fewest
-// parts (no action for a drop) and, unlike u32, reads nothing of the frame.
+// forms in the order in which they are tried. Every distribution's kernel has all three; the first
+// needs the fewest parts (no action for a drop) and, unlike u32, reads nothing of the frame.
 var forms = []form{
 	{"bpf", func(v verdict, target uint32) tc.Attribute {
 		b := &tc.Bpf{}
@@ -89,7 +90,8 @@ var forms = []form{
 
 func ptr[T any](v T) *T { return &v }
 
-// program is a classic BPF program of two instructions (struct sock_filter: code, jump true, jump false, operand).
+// program is a classic BPF program of two instructions (struct sock_filter: code, jump true, jump
+// false, operand).
 func program(result uint32) []byte {
 	b := make([]byte, 0, 16)
 	b = binary.NativeEndian.AppendUint16(b, bpfLoadImmediate)
@@ -253,8 +255,8 @@ func (r *rules) foreign(h hook) error {
 		Cure: "remove it with `tc filter del dev " + h.device + " ...`, or give the VM another tap"}
 }
 
-// list returns the rules of one side of a device, without the entries that only stand for a priority or a u32 table.
-// A device without clsact has none.
+// list returns the rules of one side of a device, without the entries that only stand for a
+// priority or a u32 table. A device without clsact has none.
 func (r *rules) list(h hook, minor uint32) ([]tc.Object, error) {
 	list, err := r.tc.Filter().Get(&tc.Msg{Family: unix.AF_UNSPEC, Ifindex: h.index,
 		Parent: core.BuildHandle(tc.HandleRoot, minor)})
@@ -312,7 +314,8 @@ func describe(o tc.Object, side string) string {
 	return fmt.Sprintf("filter %s with priority %d on %s", o.Kind, o.Info>>16, side)
 }
 
-// clsact makes sure that a device has the clsact qdisc, which carries the filters. made is true if it had none.
+// clsact makes sure that a device has the clsact qdisc, which carries the filters. made is true if
+// it had none.
 func (r *rules) clsact(h hook) (made bool, err error) {
 	o := &tc.Object{Msg: tc.Msg{Family: unix.AF_UNSPEC, Ifindex: h.index, Handle: clsactHandle, Parent: tc.HandleIngress},
 		Attribute: tc.Attribute{Kind: "clsact"}}
@@ -326,7 +329,8 @@ func (r *rules) clsact(h hook) (made bool, err error) {
 	case !errors.Is(err, unix.EEXIST):
 		return false, r.failed("add clsact to", h, explain(err))
 	}
-	// Something is there. A change without options does nothing, and fails if it is of another kind.
+	// Something is there. A change without options does nothing, and fails if it is of another
+	// kind.
 	if err := r.tc.Qdisc().Change(o); err != nil {
 		return false, &Error{Op: "add clsact to", Device: h.device, Err: fmt.Errorf("%w: another ingress qdisc is there", ErrForeign),
 			Cure: "remove it: tc qdisc del dev " + h.device + " ingress"}
@@ -344,8 +348,9 @@ func (r *rules) dropClsact(h hook) error {
 	return r.failed("remove clsact from", h, explain(err))
 }
 
-// setOpen redirects a hook's frames. The redirect is put behind a drop that is there, and works from the instant at
-// which the drop is taken away: no frame finds neither rule, and none finds both at work.
+// setOpen redirects a hook's frames. The redirect is put behind a drop that is there, and works
+// from the instant at which the drop is taken away: no frame finds neither rule, and none finds
+// both at work.
 func (r *rules) setOpen(h hook) error {
 	s, err := r.look(h)
 	if err != nil {
@@ -376,7 +381,8 @@ func (r *rules) setOpen(h hook) error {
 	return r.remove(h, drop, s.kind[drop])
 }
 
-// setClosed drops a hook's frames. It works from the instant at which the drop is put before the redirect.
+// setClosed drops a hook's frames. It works from the instant at which the drop is put before the
+// redirect.
 func (r *rules) setClosed(h hook) error {
 	s, err := r.look(h)
 	if err != nil {

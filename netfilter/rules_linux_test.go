@@ -36,8 +36,8 @@ var absent = form{"rsvp", func(verdict, uint32) tc.Attribute {
 	return tc.Attribute{Kind: "rsvp", Rsvp: &tc.Rsvp{ClassID: ptr(uint32(1))}}
 }}
 
-// TestForms works every form that this kernel has, alone and behind one that it does not have: the same states come out,
-// and opening and closing twice is no error.
+// TestForms works every form that this kernel has, alone and behind one that it does not have: the
+// same states come out, and opening and closing twice is no error.
 func TestForms(t *testing.T) {
 	worked := map[string]bool{}
 	for _, f := range forms {
@@ -78,8 +78,8 @@ func TestForms(t *testing.T) {
 	}
 }
 
-// TestMixedForms opens and closes a hook whose drop and redirect are of different forms, from every state that a killed
-// process can leave.
+// TestMixedForms opens and closes a hook whose drop and redirect are of different forms, from every
+// state that a killed process can leave.
 func TestMixedForms(t *testing.T) {
 	for _, first := range []string{"bpf", "u32"} {
 		_, r, h := bench(t)
@@ -110,8 +110,8 @@ func TestMixedForms(t *testing.T) {
 	}
 }
 
-// TestStaleRedirect replaces a redirect which leads elsewhere, and never lets a frame through meanwhile: the drop is put
-// before it first.
+// TestStaleRedirect replaces a redirect which leads elsewhere, and never lets a frame through
+// meanwhile: the drop is put before it first.
 func TestStaleRedirect(t *testing.T) {
 	_, r, h := bench(t)
 	wrong := h

@@ -27,7 +27,8 @@ type setting struct {
 	set  func(t testing.TB, s *site) // skips the test if this kernel lacks the feature
 	// holds says whether it holds for the guest, whose port on the bridge is dev.
 	holds func(t testing.TB, s *site, dev string) bool
-	// configure says the same in colod's configuration, under key. Nil: nothing has to be said, or can be.
+	// configure says the same in colod's configuration, under key. Nil: nothing has to be said, or
+	// can be.
 	configure func(*netfilter.Config)
 	key       string
 	yes, no   string // in the table, instead of "kept" and "lost"
@@ -179,7 +180,8 @@ var settings = []setting{
 		set: func(testing.TB, *site) {},
 		holds: func(t testing.TB, s *site, dev string) bool {
 			for _, name := range s.host.Links() { // TestNewDevicesAreMarked has each instant
-				// The port was made with the mark, and takes the tap's address afterwards where the bridge has that one.
+				// The port was made with the mark, and takes the tap's address afterwards where the
+				// bridge has that one.
 				addr, bridge := s.host.Device(name).Attrs().HardwareAddr.String(), s.host.Device("br0").Attrs().HardwareAddr.String()
 				if !slices.Contains([]string{"br0", "port0", "vm0"}, name) && (name != "vm0upbr" || addr != bridge) && !strings.HasPrefix(addr, "fe:c0:1d:") {
 					return false
@@ -213,7 +215,8 @@ func (c *setting) say(held bool) string {
 	return "lost"
 }
 
-// started is what becomes of the setting for a guest that colod starts or takes over, and when colod is removed.
+// started is what becomes of the setting for a guest that colod starts or takes over, and when
+// colod is removed.
 func (c *setting) started(t testing.TB) (takeover, removed string) {
 	s := newSite(t)
 	c.set(t, s)
@@ -237,7 +240,8 @@ func (c *setting) started(t testing.TB) (takeover, removed string) {
 	return takeover, c.say(snapshot(t, s) == before)
 }
 
-// adopted is the same for a guest that runs on the bridge already, with the longest time without an answer in both changes.
+// adopted is the same for a guest that runs on the bridge already, with the longest time without an
+// answer in both changes.
 func (c *setting) adopted(t testing.TB) (protect, adopt, release string, silence [2]time.Duration) {
 	s := onBridge(t)
 	c.set(t, s)
@@ -281,8 +285,8 @@ const (
 	settingsEnd   = "<!-- end of bridge settings -->\n"
 )
 
-// TestSettingsOfHosts: what becomes of each setting is what the docs say. Settings that this kernel does not have are skipped, and their
-// rows taken as they are.
+// TestSettingsOfHosts: what becomes of each setting is what the docs say. Settings that this kernel
+// does not have are skipped, and their rows taken as they are.
 func TestSettingsOfHosts(t *testing.T) {
 	need.Root(t)
 	need.Programs(t, "ip")

@@ -75,7 +75,8 @@ func (x *addressPair) deliver() {
 	}
 }
 
-// takeOver returns what the secondary announces beside the guest's card, and the IP addresses that it shows.
+// takeOver returns what the secondary announces beside the guest's card, and the IP addresses that
+// it shows.
 func (x *addressPair) takeOver() (all []string) {
 	x.deliver()
 	x.b.announceAddresses()
@@ -161,7 +162,8 @@ func TestSecondaryKnowsAllAddresses(t *testing.T) {
 	}
 }
 
-// TestContainersComeAndGo: thousands of short-lived addresses displace neither a busy one nor the newest.
+// TestContainersComeAndGo: thousands of short-lived addresses displace neither a busy one nor the
+// newest.
 func TestContainersComeAndGo(t *testing.T) {
 	x := newAddressPair(t)
 	x.connect()

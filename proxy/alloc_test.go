@@ -33,7 +33,8 @@ type duplex struct {
 	size uint32
 	seq  uint32
 
-	// For BenchmarkNotification: what becomes of what a says to b, nil: nothing; and whether a tells of releases.
+	// For BenchmarkNotification: what becomes of what a says to b, nil: nothing; and whether a
+	// tells of releases.
 	toB    func() error
 	untold bool
 }
@@ -108,7 +109,8 @@ func (d *duplex) clientAddrs() (src, dst [16]byte) {
 	return p.Dst, p.Src
 }
 
-// TestHotPathAllocatesNothing: a frame's way from the socket to the socket, through both halves, leaves no garbage.
+// TestHotPathAllocatesNothing: a frame's way from the socket to the socket, through both halves,
+// leaves no garbage.
 func TestHotPathAllocatesNothing(t *testing.T) {
 	for _, n := range []int{100, 1448, 60000} {
 		d := newDuplex(t, n)

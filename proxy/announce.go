@@ -82,8 +82,8 @@ func (p *Proxy) announceMACs() {
 	p.sendAnnouncements(&p.tapTX, p.openTapTX, toGuest)
 }
 
-// appendAnnouncements adds a reverse ARP, and a gratuitous ARP that claims no address. Only the latter
-// moves a MAC address away from a local port of Open vSwitch behind a balance-slb bond.
+// appendAnnouncements adds a reverse ARP, and a gratuitous ARP that claims no address. Only the
+// latter moves a MAC address away from a local port of Open vSwitch behind a balance-slb bond.
 func (s station) appendAnnouncements(frames [][]byte) [][]byte {
 	return append(frames, s.vlan.insertInto(frame.ReverseARP(s.mac[:])), s.vlan.insertInto(frame.GratuitousARP(s.mac[:], [4]byte{})))
 }

@@ -8,7 +8,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestBufferedEpochs: output waits for the checkpoint that covers it, and the pair goes back to comparing with the next one.
+// TestBufferedEpochs: output waits for the checkpoint that covers it, and the pair goes back to
+// comparing with the next one.
 func TestBufferedEpochs(t *testing.T) {
 	p := newPair(t)
 	p.knows(p.client, "eth0", p.mac, guestIP) // so that the guest holds nothing but answers to what is said below
@@ -48,7 +49,8 @@ func TestBufferedEpochs(t *testing.T) {
 	if s := p.proxy[0].Stats(); s.Agreed <= after.Agreed {
 		t.Errorf("nothing was agreed on after the return to lock-step: %+v", s)
 	}
-	// The loss of the primary in a buffered epoch: nothing of it was heard, so the client asks again.
+	// The loss of the primary in a buffered epoch: nothing of it was heard, so the client asks
+	// again.
 	p.proxy[0].SetBuffered(true)
 	p.checkpoint(0, 1)
 	held := p.proxy[0].Stats().Held
@@ -62,8 +64,8 @@ func TestBufferedEpochs(t *testing.T) {
 	}
 }
 
-// TestSilentCheckpoints: between two buffered epochs the data paths say nothing to each other. The way back to lock-step waits until
-// the other one has seen the end of all checkpoints before.
+// TestSilentCheckpoints: between two buffered epochs the data paths say nothing to each other. The
+// way back to lock-step waits until the other one has seen the end of all checkpoints before.
 func TestSilentCheckpoints(t *testing.T) {
 	p := newPair(t)
 	p.echoDatagrams()
@@ -124,7 +126,8 @@ func (p *pair) lastCovered() (c Covered) {
 	return c
 }
 
-// TestTalks: in buffered epochs the data path tells once of each that the guest has sent something and that it was sent something.
+// TestTalks: in buffered epochs the data path tells once of each that the guest has sent something
+// and that it was sent something.
 func TestTalks(t *testing.T) {
 	p := newPair(t)
 	p.echoDatagrams()

@@ -10,8 +10,9 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestLoserKeepsStill: while another node may speak, nothing leaves this one that would have switches send clients' frames here: no answer
-// about the guest's address, no question for the time. If this node wins the record after all, each leaves once.
+// TestLoserKeepsStill: while another node may speak, nothing leaves this one that would have
+// switches send clients' frames here: no answer about the guest's address, no question for the
+// time. If this node wins the record after all, each leaves once.
 func TestLoserKeepsStill(t *testing.T) {
 	p := bareProxy(rolePrimary)
 	p.direct, p.link = &Direct{Proxy: p}, NewDirectLink("b", func([]byte) {}, func() {})

@@ -33,7 +33,8 @@ func toldOf(t *testing.T, p *Proxy) (got []answer) {
 	}
 }
 
-// TestLoggedWaitsForTheAnswer: that a small request is logged needs no record of its own, unless its answer is late or a checkpoint begins.
+// TestLoggedWaitsForTheAnswer: that a small request is logged needs no record of its own, unless
+// its answer is late or a checkpoint begins.
 func TestLoggedWaitsForTheAnswer(t *testing.T) {
 	client, guest := frametest.A("198.51.100.1:40000"), frametest.A("192.0.2.10:80")
 	for _, c := range []struct {
@@ -68,8 +69,9 @@ func TestLoggedWaitsForTheAnswer(t *testing.T) {
 	}
 }
 
-// TestFullLogIsTold: of input that finds no room in the log the primary hears that it is not there, and of the input before and
-// behind it that it is: a flood of segments of ever new clients costs other clients nothing, and nobody is told that bytes arrived which did not.
+// TestFullLogIsTold: of input that finds no room in the log the primary hears that it is not there,
+// and of the input before and behind it that it is: a flood of segments of ever new clients costs
+// other clients nothing, and nobody is told that bytes arrived which did not.
 func TestFullLogIsTold(t *testing.T) {
 	p := bareProxy(roleSecondary)
 	client := func(i int, flags uint8, payload []byte) {

@@ -38,8 +38,9 @@ type outcome struct {
 	copies int
 }
 
-// TestInvariant4CrashPoints kills the primary's node at each point of the way of one answer, for each protocol. What the
-// survivor sends follows from what it was told: all that it was not told to have been released, at once, and nothing else.
+// TestInvariant4CrashPoints kills the primary's node at each point of the way of one answer, for
+// each protocol. What the survivor sends follows from what it was told: all that it was not told to
+// have been released, at once, and nothing else.
 func TestInvariant4CrashPoints(t *testing.T) {
 	want := map[crashPoint]outcome{
 		beforeLog:    {emitted: false, copies: 0}, // TCP: the client sends its request again
@@ -180,8 +181,8 @@ func crash(t *testing.T, proto frame.Kind, point crashPoint, want outcome) {
 	p.on(0, die)
 	p.must(p.path[0].SetMode(netfilter.Mute)) // the host is gone
 	p.must(p.proxy[1].Promote(p.ctx()))
-	// Of a stream, what was released is kept until the client has acknowledged it, and then sent again: the host that dies
-	// may have swallowed it, and a repetition costs a client nothing.
+	// Of a stream, what was released is kept until the client has acknowledged it, and then sent
+	// again: the host that dies may have swallowed it, and a repetition costs a client nothing.
 	either := proto == frame.KindTCP && point == afterNotice
 	if n := survivor.answers(); (n > 0) != want.emitted && !either {
 		t.Errorf("the survivor sent %d answers in the takeover, want some: %t", n, want.emitted)
@@ -202,8 +203,8 @@ func crash(t *testing.T, proto frame.Kind, point crashPoint, want outcome) {
 	}
 }
 
-// talk is a client that asks: say sends the next question, got counts those that were answered, copies the answers to
-// one of them.
+// talk is a client that asks: say sends the next question, got counts those that were answered,
+// copies the answers to one of them.
 func (p *pair) talk(proto frame.Kind) (say func(), got func() int, copies func(n int) int) {
 	var mu sync.Mutex
 	answers := map[byte]int{}

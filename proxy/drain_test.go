@@ -10,7 +10,8 @@ import (
 	"colod/proxy/afpacket"
 )
 
-// torrent are devices whose packet sockets are never empty: as fast as a frame is read, another one has come.
+// torrent are devices whose packet sockets are never empty: as fast as a frame is read, another one
+// has come.
 type torrent struct {
 	t     *testing.T
 	now   int64
@@ -50,7 +51,8 @@ func (noSeam) First() int64 { return 0 }
 func (noSeam) Last() int64  { return 0 }
 func (noSeam) Close() error { return nil }
 
-// do lets f work on the data path. It has to end, and to have handled at least want frames that had come before.
+// do lets f work on the data path. It has to end, and to have handled at least want frames that had
+// come before.
 func (d *torrent) do(what string, want int, f func()) {
 	d.t.Helper()
 	d.reads = 0
@@ -60,8 +62,8 @@ func (d *torrent) do(what string, want int, f func()) {
 	}
 }
 
-// TestDrainEnds: frames that come faster than they are handled stop no checkpoint and no change of roles; all that had come before
-// is handled first.
+// TestDrainEnds: frames that come faster than they are handled stop no checkpoint and no change of
+// roles; all that had come before is handled first.
 func TestDrainEnds(t *testing.T) {
 	dev := &torrent{t: t, now: int64(time.Hour), frame: frametest.UDP(frametest.Link{}, frametest.A("192.0.2.1:9"), frametest.A("192.0.2.10:9"), []byte("x"), false)}
 	p := OpenDirect(Options{Tap: "tap", Uplink: "up", MAC: make([]byte, 6), Path: dev, Events: func(Event) {}}, dev)

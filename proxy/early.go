@@ -15,8 +15,8 @@ import (
 //   - The primary's data path ends the checkpoint only after msgCkptReady. Descriptors before that
 //     mark come from the replaced guest, and must never be compared with output of the new epoch.
 
-// IsDifference reports whether a checkpoint's reason is that the secondary's output differs. A client
-// waits for such a checkpoint, and the secondary has just responded.
+// IsDifference reports whether a checkpoint's reason is that the secondary's output differs. A
+// client waits for such a checkpoint, and the secondary has just responded.
 func IsDifference(reason string) bool {
 	return slices.ContainsFunc(differences, func(r compare.Reason) bool { return r.String() == reason })
 }

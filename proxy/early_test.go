@@ -36,7 +36,8 @@ func (p *pair) beginWithoutPeer() (covered <-chan error, freePeer func()) {
 	return outcome, freePeer
 }
 
-// awaitEcho returns when an echo has been agreed on, which shows that both sides are in the new epoch.
+// awaitEcho returns when an echo has been agreed on, which shows that both sides are in the new
+// epoch.
 func (p *pair) awaitEcho() {
 	p.t.Helper()
 	c := p.dial(guestIP, 7)
@@ -99,8 +100,8 @@ func TestHoldOutlastsAnEarlyCheckpoint(t *testing.T) {
 	}
 }
 
-// TestTimeoutCountsFromTheLoad: output of a primary that runs ahead is no divergence while the secondary
-// still loads. Afterwards the secondary has the whole timeout.
+// TestTimeoutCountsFromTheLoad: output of a primary that runs ahead is no divergence while the
+// secondary still loads. Afterwards the secondary has the whole timeout.
 func TestTimeoutCountsFromTheLoad(t *testing.T) {
 	const timeout = 100 * time.Millisecond
 	p := newPair(t)
@@ -121,7 +122,8 @@ func TestTimeoutCountsFromTheLoad(t *testing.T) {
 	}
 }
 
-// TestHoldCountsAtOnce: equal output after the call stays held, although the proxy's thread reads it first.
+// TestHoldCountsAtOnce: equal output after the call stays held, although the proxy's thread reads
+// it first.
 func TestHoldCountsAtOnce(t *testing.T) {
 	p := newPair(t)
 	p.protect(0, 1)

@@ -19,9 +19,9 @@ import (
 	"colod/proxy/afpacket"
 )
 
-// TestFlood: SYNs of ever new clients at a guest that answers none of them, as behind a firewall, do not disturb a client that is
-// connected: each of its requests is answered, and the guests stay in step. There are more than the tables have places for; COLOD_SYNS is
-// another number.
+// TestFlood: SYNs of ever new clients at a guest that answers none of them, as behind a firewall,
+// do not disturb a client that is connected: each of its requests is answered, and the guests stay
+// in step. There are more than the tables have places for; COLOD_SYNS is another number.
 func TestFlood(t *testing.T) {
 	total := 80_000
 	if s := os.Getenv("COLOD_SYNS"); s != "" {

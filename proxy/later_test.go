@@ -8,8 +8,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// What a stream's release was waits for company, for a limited time and amount; that of a datagram, which would be said
-// twice, does not.
+// What a stream's release was waits for company, for a limited time and amount; that of a datagram,
+// which would be said twice, does not.
 func TestStreamWatermarkWaits(t *testing.T) {
 	sent := 0
 	l := NewDirectLink("b", func([]byte) { sent++ }, func() {})

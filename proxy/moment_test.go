@@ -8,7 +8,8 @@ import (
 	"colod/internal/frame/frametest"
 )
 
-// TestWhoWaits: a client waits from its request to the answer. Streams, and clients that nobody answers, do not count for long.
+// TestWhoWaits: a client waits from its request to the answer. Streams, and clients that nobody
+// answers, do not count for long.
 func TestWhoWaits(t *testing.T) {
 	const ms = int64(time.Millisecond)
 	const web, database = "192.0.2.10:80", "192.0.2.10:40001"
@@ -50,7 +51,8 @@ func TestWhoWaits(t *testing.T) {
 	}
 }
 
-// TestMoment: the moment for a checkpoint is when the answer has left, not when the guest has written it.
+// TestMoment: the moment for a checkpoint is when the answer has left, not when the guest has
+// written it.
 func TestMoment(t *testing.T) {
 	d := newDuplex(t, 100)
 	d.a.direct = &Direct{Proxy: d.a}

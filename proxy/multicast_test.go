@@ -11,8 +11,8 @@ import (
 	"colod/proxy/afpacket"
 )
 
-// TestGroupsAfterTakeover: the guest reports its multicast groups at its new port at once, where a switch would else wait for the
-// next querier.
+// TestGroupsAfterTakeover: the guest reports its multicast groups at its new port at once, where a
+// switch would else wait for the next querier.
 func TestGroupsAfterTakeover(t *testing.T) {
 	p := newPair(t)
 	groups := map[netip.Addr]bool{netip.MustParseAddr("239.1.2.3"): false, netip.MustParseAddr("ff15::123"): false}
@@ -63,8 +63,8 @@ func TestGroupsAfterTakeover(t *testing.T) {
 	})
 }
 
-// answers are the groups that a host reports since it was asked, not since it has joined them just now (RFC 3376 section 4.2.12:
-// record type 2; RFC 3810 section 5.2.12).
+// answers are the groups that a host reports since it was asked, not since it has joined them just
+// now (RFC 3376 section 4.2.12: record type 2; RFC 3810 section 5.2.12).
 func answers(buf []byte) (groups []netip.Addr) {
 	var p frame.Parsed
 	frame.Parse(buf, &p)

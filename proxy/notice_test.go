@@ -8,9 +8,9 @@ import (
 	"colod/internal/test/must"
 )
 
-// BenchmarkNotification is the price of "log, then output, then notify": the same frames with the other node being told
-// what was released, its taking note of it included, and without. The difference is the price of the notification;
-// its bytes on the link are reported beside it.
+// BenchmarkNotification is the price of "log, then output, then notify": the same frames with the
+// other node being told what was released, its taking note of it included, and without. The
+// difference is the price of the notification; its bytes on the link are reported beside it.
 func BenchmarkNotification(b *testing.B) {
 	for _, c := range []struct {
 		name string

@@ -6,7 +6,8 @@ import (
 	"colod/proxy/afpacket"
 )
 
-// choosy is a device with no room for frames of one byte, ever, and for none at all while it is full.
+// choosy is a device with no room for frames of one byte, ever, and for none at all while it is
+// full.
 type choosy struct {
 	sink
 	full bool
@@ -22,8 +23,8 @@ func (c *choosy) Send(msgs []afpacket.Msg) (int, error) {
 	return len(msgs), nil
 }
 
-// TestOneFrameBlocksNoOthers: what the device never takes is dropped and counted, in front of others and between them; what it
-// does not take now is kept, in order.
+// TestOneFrameBlocksNoOthers: what the device never takes is dropped and counted, in front of
+// others and between them; what it does not take now is kept, in order.
 func TestOneFrameBlocksNoOthers(t *testing.T) {
 	d := &choosy{full: true}
 	p, q := &Proxy{}, &outq{tx: d}
@@ -47,7 +48,8 @@ func TestOneFrameBlocksNoOthers(t *testing.T) {
 	}
 }
 
-// TestWaitingFramesAreCopiedOnce: a device that stays down must not cost each turn a copy of all that waits for it.
+// TestWaitingFramesAreCopiedOnce: a device that stays down must not cost each turn a copy of all
+// that waits for it.
 func TestWaitingFramesAreCopiedOnce(t *testing.T) {
 	d := &choosy{full: true}
 	p, q := &Proxy{}, &outq{tx: d}

@@ -2,9 +2,9 @@ package proxy
 
 import "time"
 
-// fairWait is how long the secondary may take for the twin of a frame. It covers the round trip to a
-// distant host. A wait of twice as long counts in full, because the judge takes all time that does
-// not count for time in which the VM works.
+// fairWait is how long the secondary may take for the twin of a frame. It covers the round trip to
+// a distant host. A wait of twice as long counts in full, because the judge takes all time that
+// does not count for time in which the VM works.
 const fairWait = 50 * time.Millisecond
 
 // measurePace counts, for an agreed frame with data, which copy was the slower one.

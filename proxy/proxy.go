@@ -100,7 +100,8 @@ type Event interface{ event() }
 type Diverged struct {
 	compare.Divergence
 	Again bool // this adds details to an earlier report with the same ID
-	// Request names what the client has asked for last, such as "GET /login"; "" if that is not known.
+	// Request names what the client has asked for last, such as "GET /login"; "" if that is not
+	// known.
 	Request string
 }
 
@@ -245,15 +246,15 @@ type Proxy struct {
 	// silent is set if the newest checkpoint lies between two buffered epochs, and so is not
 	// announced to the peer.
 	silent atomic.Bool
-	// heldForGood is set by Hold(0) at once, and lasts until the next StartPrimary. The caller may drop
-	// disk writes right afterwards, so no later frame may be compared.
+	// heldForGood is set by Hold(0) at once, and lasts until the next StartPrimary. The caller may
+	// drop disk writes right afterwards, so no later frame may be compared.
 	heldForGood atomic.Bool
 	// open counts the requests that the primary's guest works on.
 	open openRequests
 	// agreedData counts the frames with data that both guests have sent.
 	agreedData atomic.Uint64
-	// missedFrom is the start of the period in which QEMU may have dropped input, by the wall clock.
-	// It is 0 if no such period is pending; see Deaf.
+	// missedFrom is the start of the period in which QEMU may have dropped input, by the wall
+	// clock. It is 0 if no such period is pending; see Deaf.
 	missedFrom atomic.Int64
 	// missedTo is the end of that period.
 	missedTo atomic.Int64

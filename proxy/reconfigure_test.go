@@ -13,7 +13,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestReconfigure: a tolerance comes and goes with a checkpoint each, and so does a comparison timeout.
+// TestReconfigure: a tolerance comes and goes with a checkpoint each, and so does a comparison
+// timeout.
 func TestReconfigure(t *testing.T) {
 	p := newPair(t)
 	p.knows(p.client, "eth0", p.mac, guestIP)

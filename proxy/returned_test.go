@@ -9,8 +9,8 @@ import (
 	"colod/internal/frame/frametest"
 )
 
-// TestMirroredErrors: an ICMP error that clients' routers send to the primary's guest quotes to the secondary's what that one
-// has sent.
+// TestMirroredErrors: an ICMP error that clients' routers send to the primary's guest quotes to the
+// secondary's what that one has sent.
 func TestMirroredErrors(t *testing.T) {
 	const primary, secondary = 1_000_000, 5_000_000 // initial sequence numbers
 	p := bareProxy(roleSecondary)

@@ -75,7 +75,8 @@ type secondary struct {
 	confirmed uint64
 	// void is set if some of the unanswered input is not in the log.
 	void bool
-	// unconfirmedBytes is the size of the input received since confirmLogged last answered, in bytes.
+	// unconfirmedBytes is the size of the input received since confirmLogged last answered, in
+	// bytes.
 	unconfirmedBytes int
 	// confirmAt is when the next msgLogged is due, or 0 if none is pending.
 	confirmAt int64
@@ -234,8 +235,8 @@ func (s *secondary) handleWatermark(p *Proxy, w compare.Watermark) {
 }
 
 // noteLogResult records whether the newest msgInputTracked is in the log. Each run of inputs with
-// the same result gets its own msgLogged. So an input that is not logged delays only its own client's
-// acknowledgement.
+// the same result gets its own msgLogged. So an input that is not logged delays only its own
+// client's acknowledgement.
 func (s *secondary) noteLogResult(p *Proxy, logged bool) {
 	if s.inputHeld {
 		return // all held input is answered together
@@ -250,8 +251,8 @@ func (s *secondary) noteLogResult(p *Proxy, logged bool) {
 // A guest usually responds to a request at once, and the response acknowledges the request. So
 // msgLogged waits up to confirmDelay (ns) for the response's descriptor. A record of its own would
 // wake the primary host, which would send the client an unnecessary acknowledgement. Input of
-// confirmBytes or more is an upload. Its speed depends on the acknowledgements, so it is confirmed at
-// once.
+// confirmBytes or more is an upload. Its speed depends on the acknowledgements, so it is confirmed
+// at once.
 const (
 	confirmDelay = int64(5e6)
 	confirmBytes = 2 << 10
@@ -489,7 +490,8 @@ func (p *Proxy) SecondaryResumed(at time.Time) {
 // Promote makes the secondary's output reach the clients. The caller must have won the ownership
 // record, and the guest must run on its own. Output that the former primary may not have released
 // is sent at once. From now on, connections are rewritten into the clients' sequence space. The
-// guest's addresses are announced. Soon afterwards it gets the segments that were flooded to this host.
+// guest's addresses are announced. Soon afterwards it gets the segments that were flooded to this
+// host.
 func (p *Proxy) Promote(ctx context.Context) error {
 	return p.callAndWait(ctx, func(reply func(error)) {
 		if p.role != roleSecondary {

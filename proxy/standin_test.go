@@ -100,7 +100,8 @@ func newPair(t *testing.T) *pair {
 	return p
 }
 
-// addGuests gives the client its addresses, and puts each side's stand-in and data path on a bridge.
+// addGuests gives the client its addresses, and puts each side's stand-in and data path on a
+// bridge.
 func (p *pair) addGuests(bridges ...string) {
 	t := p.t
 	t.Helper()
@@ -119,13 +120,15 @@ func (p *pair) addGuests(bridges ...string) {
 		t.Cleanup(func() { p.host.Do(path.Remove) })
 		p.vm[i] = netnstest.NewVM(p.host, p.guest[i], netnstest.VMConfig{Tap: "tap" + side, MAC: guestMAC,
 			Addrs: []string{guestIP + "/24", guestIP6 + "/64"}})
-		// The guests would ask for the client's address when their own clocks say so, and differ in that.
+		// The guests would ask for the client's address when their own clocks say so, and differ in
+		// that.
 		p.knows(p.guest[i], netnstest.GuestDevice, p.client.Device("eth0").Attrs().HardwareAddr, "192.0.2.1", "2001:db8::1")
 		p.open(i)
 	}
 }
 
-// knows tells a host for good which hardware address belongs to others' addresses, so that it never asks.
+// knows tells a host for good which hardware address belongs to others' addresses, so that it never
+// asks.
 func (p *pair) knows(host *netnstest.NS, dev string, mac net.HardwareAddr, ips ...string) {
 	p.t.Helper()
 	for _, ip := range ips {
@@ -253,7 +256,8 @@ func (p *pair) echoDatagrams() {
 	}
 }
 
-// conn is a client's end of a connection. It gives up a minute after its last progress: on a busy machine a whole stream takes longer.
+// conn is a client's end of a connection. It gives up a minute after its last progress: on a busy
+// machine a whole stream takes longer.
 type conn struct {
 	*net.TCPConn
 	fixed bool // the test has set a deadline of its own
@@ -295,7 +299,8 @@ func pattern(i uint64) byte {
 	return b[i%8] ^ byte(i>>16)
 }
 
-// fill, pattern and checker work on each byte, on memory of their caller alone. The race detector would make them most of a test.
+// fill, pattern and checker work on each byte, on memory of their caller alone. The race detector
+// would make them most of a test.
 //
 //go:norace
 func fill(b []byte, from uint64) {
@@ -455,8 +460,8 @@ func TestTakeover(t *testing.T) {
 	t.Logf("B %+v", p.proxy[1].Stats())
 }
 
-// TestInvariant7RewrittenConnections: connections that lived through a takeover live through the end of the process that
-// rewrites them, be it killed or stopped.
+// TestInvariant7RewrittenConnections: connections that lived through a takeover live through the
+// end of the process that rewrites them, be it killed or stopped.
 func TestInvariant7RewrittenConnections(t *testing.T) {
 	for _, killed := range []bool{true, false} {
 		t.Run(fmt.Sprintf("killed=%t", killed), func(t *testing.T) {
@@ -501,8 +506,9 @@ func TestInvariant7RewrittenConnections(t *testing.T) {
 	}
 }
 
-// TestAnnouncedAgain: after a takeover, and when the other node is heard again, the guest's address is announced several
-// times, also when the kernel carries the traffic; never by a node that does not speak alone.
+// TestAnnouncedAgain: after a takeover, and when the other node is heard again, the guest's address
+// is announced several times, also when the kernel carries the traffic; never by a node that does
+// not speak alone.
 func TestAnnouncedAgain(t *testing.T) {
 	p := newPair(t)
 	p.serve(7, echo)
@@ -630,7 +636,8 @@ func TestInvariant1Mute(t *testing.T) {
 	if n, _ := c.Read(b[:]); n != 0 {
 		t.Fatalf("output %q was released without agreement or authority", b)
 	}
-	// What both sides have said before may be repeated, such as an ARP reply; nothing else may leave.
+	// What both sides have said before may be repeated, such as an ARP reply; nothing else may
+	// leave.
 	if s := p.proxy[0].Stats(); s.Alone != before.Alone || s.Covered != before.Covered || s.MadeAcks != before.MadeAcks {
 		t.Fatalf("frames were released without agreement or authority: %+v, before %+v", s, before)
 	}
@@ -648,7 +655,8 @@ func TestInvariant1Mute(t *testing.T) {
 	}
 }
 
-// TestInvariant3TakeoverUpload: what clients send while the roles change reaches the guest that lives.
+// TestInvariant3TakeoverUpload: what clients send while the roles change reaches the guest that
+// lives.
 func TestInvariant3TakeoverUpload(t *testing.T) {
 	p := newPair(t)
 	p.serve(81, upload)
@@ -767,7 +775,8 @@ func TestDivergence(t *testing.T) {
 	}
 }
 
-// TestCarrierChange: between kernel and proxy, in both directions, under load: the stream stays whole.
+// TestCarrierChange: between kernel and proxy, in both directions, under load: the stream stays
+// whole.
 func TestCarrierChange(t *testing.T) {
 	p := newPair(t)
 	p.serve(80, download)

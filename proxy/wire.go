@@ -58,8 +58,8 @@ func (l *Link) sendTimedMark(kind byte, n uint64, t int64) {
 	l.endMessage(at)
 }
 
-// sendLogged answers the msgInputTracked of this link up to number n. The newly answered ones are in
-// the input log, unless void is set: then some are missing, and none of them counts as logged.
+// sendLogged answers the msgInputTracked of this link up to number n. The newly answered ones are
+// in the input log, unless void is set: then some are missing, and none of them counts as logged.
 func (l *Link) sendLogged(n uint64, void bool) {
 	at := l.beginMessage(msgLogged)
 	l.plain = binary.BigEndian.AppendUint64(l.plain, n)

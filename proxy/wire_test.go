@@ -121,7 +121,8 @@ func FuzzDescriptor(f *testing.F) {
 	})
 }
 
-// FuzzHello: what is taken of the dialling side is written the same, and no answer is longer than it says.
+// FuzzHello: what is taken of the dialling side is written the same, and no answer is longer than
+// it says.
 func FuzzHello(f *testing.F) {
 	var b bytes.Buffer
 	must.OK(f, writeHello(&b, Hello{Pair: "web1", Session: 7}))

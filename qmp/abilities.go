@@ -28,7 +28,8 @@ type CPUModel struct {
 // HasMachine reports whether QEMU has a machine type of that name.
 func (a *Abilities) HasMachine(name string) bool { return slices.Contains(a.Machines, name) }
 
-// Lacking returns the features that a guest with this CPU model would not have; ok is false for a model that QEMU does not know.
+// Lacking returns the features that a guest with this CPU model would not have; ok is false for a
+// model that QEMU does not know.
 func (a *Abilities) Lacking(model string) (features []string, ok bool) {
 	i := slices.IndexFunc(a.CPUs, func(c CPUModel) bool { return c.Name == model })
 	if i < 0 {
@@ -37,7 +38,8 @@ func (a *Abilities) Lacking(model string) (features []string, ok bool) {
 	return a.CPUs[i].Lacks, true
 }
 
-// FindAbilities asks QEMU, which knows them from its own list and, with KVM, from the host's processor.
+// FindAbilities asks QEMU, which knows them from its own list and, with KVM, from the host's
+// processor.
 func FindAbilities(ctx context.Context, binary string, accel Accel) (*Abilities, error) {
 	fail := func(err error) (*Abilities, error) { return nil, fmt.Errorf("ask QEMU what it can run: %w", err) }
 	path, err := lookBinary(binary)
@@ -98,8 +100,8 @@ func HostAbilities(ctx context.Context, binary string) (all []*Abilities) {
 	return all
 }
 
-// GuestCPUs are those of the named CPU models that a guest can have with all their features, whatever accelerator it gets.
-// A name may add features that Haswell has, as in Westmere,+avx.
+// GuestCPUs are those of the named CPU models that a guest can have with all their features,
+// whatever accelerator it gets. A name may add features that Haswell has, as in Westmere,+avx.
 func GuestCPUs(all []*Abilities, names []string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(n string) bool {
 		return slices.ContainsFunc(all, func(a *Abilities) bool {

@@ -70,7 +70,8 @@ func probeHelper(dir string) {
 	os.Exit(1)
 }
 
-// TestRealProbeEndsWithUs: a QEMU that was only asked something does not stay when colod is killed meanwhile.
+// TestRealProbeEndsWithUs: a QEMU that was only asked something does not stay when colod is killed
+// meanwhile.
 func TestRealProbeEndsWithUs(t *testing.T) {
 	need.QEMU(t)
 	cmd := exec.Command(os.Args[0])

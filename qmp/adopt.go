@@ -76,7 +76,8 @@ func Adopt(ctx context.Context, at string) (*VM, error) {
 	return v, nil
 }
 
-// forkTime is how long after a registry was written the process may not have begun with its command line.
+// forkTime is how long after a registry was written the process may not have begun with its command
+// line.
 const forkTime = 2 * time.Second
 
 // EndStale kills the VM registered in a run directory, if the very same process still runs, and

@@ -34,8 +34,8 @@ func startWithout(cmd *exec.Cmd) error {
 	return cmd.Start()
 }
 
-// startTied is startPlain for a program that ends with us, also if we are killed. The kernel ends it with the thread that started it
-// (PR_SET_PDEATHSIG), so that thread lives until over is closed.
+// startTied is startPlain for a program that ends with us, also if we are killed. The kernel ends
+// it with the thread that started it (PR_SET_PDEATHSIG), so that thread lives until over is closed.
 func startTied(cmd *exec.Cmd, over <-chan struct{}) error {
 	cmd.SysProcAttr.Pdeathsig = unix.SIGKILL
 	started := make(chan error, 1)

@@ -118,7 +118,8 @@ func backingChain(path string, private []string) (chain []string, whole bool) {
 // vmdkNames are the lines of a VMDK's descriptor that name an extent or the parent.
 var vmdkNames = lazyre.New(`(?m)^\s*(?:(?:RW|RDONLY)\s+\d+\s+\w+\s+|(parentFileNameHint)\s*=\s*)"([^"\n]+)"`)
 
-// vmdkFiles returns the extents and parents of a VMDK that is a backing file, as far as depth parents.
+// vmdkFiles returns the extents and parents of a VMDK that is a backing file, as far as depth
+// parents.
 func (c *VMConfig) vmdkFiles(path string, depth int) (all []string) {
 	if st, err := os.Stat(path); err != nil || !st.Mode().IsRegular() || depth == 0 {
 		return nil

@@ -21,7 +21,8 @@ func writeOverlay(t *testing.T, path, backing, format string) {
 	}
 }
 
-// TestGuestWrittenHeader: a qcow2 header opens nothing in a file whose first bytes the guest writes.
+// TestGuestWrittenHeader: a qcow2 header opens nothing in a file whose first bytes the guest
+// writes.
 func TestGuestWrittenHeader(t *testing.T) {
 	dir := t.TempDir()
 	own, key, top := filepath.Join(dir, "own"), filepath.Join(dir, "key"), filepath.Join(dir, "top.qcow2")
@@ -52,7 +53,8 @@ func TestGuestWrittenHeader(t *testing.T) {
 	}
 }
 
-// TestBackingList: an image keeps the backing files with which it came, and its QEMU cannot add one.
+// TestBackingList: an image keeps the backing files with which it came, and its QEMU cannot add
+// one.
 func TestBackingList(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	dir, err := filepath.EvalSymlinks(t.TempDir())
@@ -91,7 +93,8 @@ func TestBackingList(t *testing.T) {
 	}
 }
 
-// TestLayerOnVMDK: QEMU runs on a layer over a disk of VMware in several files, as colod lab up --image makes one.
+// TestLayerOnVMDK: QEMU runs on a layer over a disk of VMware in several files, as colod lab up
+// --image makes one.
 func TestLayerOnVMDK(t *testing.T) {
 	cfg := testConfig(t, "layer")
 	dir := t.TempDir()

@@ -12,22 +12,25 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A secondary's QEMU keeps the last checkpoint in a cache as large as the guest's memory. At a takeover
-// it frees the cache while the guest is paused (colo_release_ram_cache in migration/ram.c). That takes
-// about 100 ms per GiB in small pages, and a tenth of it in huge pages. QEMU does not ask for huge pages
-// there, so it gets them only on hosts that always give them. MADV_COLLAPSE makes them whatever the
-// host's setting is. It needs Linux 6.1 and CAP_SYS_NICE.
+// A secondary's QEMU keeps the last checkpoint in a cache as large as the guest's memory. At a
+// takeover it frees the cache while the guest is paused (colo_release_ram_cache in
+// migration/ram.c). That takes about 100 ms per GiB in small pages, and a tenth of it in huge
+// pages. QEMU does not ask for huge pages there, so it gets them only on hosts that always give
+// them. MADV_COLLAPSE makes them whatever the host's setting is. It needs Linux 6.1 and
+// CAP_SYS_NICE.
 const (
 	hugePage = 2 << 20
-	// collapseLeast is how many small pages of a huge one must be in use. Fewer are quick to free, and
-	// a huge page would waste memory.
+	// collapseLeast is how many small pages of a huge one must be in use. Fewer are quick to free,
+	// and a huge page would waste memory.
 	collapseLeast = 64
 	// collapseGrowth is how much QEMU must have grown before the cache is examined again.
 	collapseGrowth = 16 << 20
-	// collapseRetry is the longest time until it is examined anyway, if a page was busy or the host had no huge one.
+	// collapseRetry is the longest time until it is examined anyway, if a page was busy or the host
+	// had no huge one.
 	collapseRetry = time.Minute
 	collapseEvery = time.Second
-	// collapseRest is the pause after a collapse, as a multiple of its length. QEMU's page faults wait for it.
+	// collapseRest is the pause after a collapse, as a multiple of its length. QEMU's page faults
+	// wait for it.
 	collapseRest = 3
 )
 
@@ -40,8 +43,8 @@ type checkpointCache struct {
 	entries [8 * hugePage / pageSize]byte
 }
 
-// CollapseCache keeps the checkpoint cache of the secondary with this memory in huge pages, until ctx ends.
-// It waits while busy reports true. It returns an error if this host does not allow that.
+// CollapseCache keeps the checkpoint cache of the secondary with this memory in huge pages, until
+// ctx ends. It waits while busy reports true. It returns an error if this host does not allow that.
 func (r *RAM) CollapseCache(ctx context.Context, busy func() bool) error {
 	process, err := unix.PidfdOpen(r.pid, 0)
 	if err != nil {
@@ -78,8 +81,9 @@ func (r *RAM) CollapseCache(ctx context.Context, busy func() bool) error {
 	return nil
 }
 
-// findCaches returns the parts of QEMU's memory that may be the cache. The kernel merges the cache with a
-// mapping of any size before it, such as the checkpoint's buffer. A guard page follows it, so it is the end.
+// findCaches returns the parts of QEMU's memory that may be the cache. The kernel merges the cache
+// with a mapping of any size before it, such as the checkpoint's buffer. A guard page follows it,
+// so it is the end.
 func (r *RAM) findCaches(mappings []mapping) (caches []mapping) {
 	for _, m := range mappings {
 		if isGuest := m.start <= r.at && r.at < m.end; m.anonymous && !isGuest && m.end-m.start >= r.size {
@@ -107,7 +111,8 @@ func (c *checkpointCache) readResidentSize() int64 {
 	return resident * pageSize
 }
 
-// collapseMapping makes huge pages of the used parts of m. missed says that the host could not do it for some.
+// collapseMapping makes huge pages of the used parts of m. missed says that the host could not do
+// it for some.
 func (c *checkpointCache) collapseMapping(ctx context.Context, m mapping, busy func() bool) (missed bool, err error) {
 	for at := (m.start + hugePage - 1) &^ (hugePage - 1); at+hugePage <= m.end && ctx.Err() == nil; at += hugePage {
 		if c.huge[at] || c.countPresent(at) < collapseLeast {

@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// CardTaps are the taps that the VM's network cards are on, by the cards' MAC addresses. Cards on something else are left out.
+// CardTaps are the taps that the VM's network cards are on, by the cards' MAC addresses. Cards on
+// something else are left out.
 func (v *VM) CardTaps(ctx context.Context) (map[string]string, error) {
 	var text string
 	if err := v.mon.Run(ctx, "human-monitor-command", map[string]string{"command-line": "info network"}, &text); err != nil {
@@ -19,8 +20,8 @@ func (v *VM) CardTaps(ctx context.Context) (map[string]string, error) {
 	}), nil
 }
 
-// cardTaps reads the answer to "info network": a line per card, and behind it one for what it is on. byFD is the tap of a descriptor that
-// QEMU was given.
+// cardTaps reads the answer to "info network": a line per card, and behind it one for what it is
+// on. byFD is the tap of a descriptor that QEMU was given.
 func cardTaps(text string, byFD func(fd string) string) map[string]string {
 	taps := map[string]string{}
 	card := ""

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// network is what QEMU 7.2 says of a card with a tap of its own name, one with a tap that it was given, and one with none.
+// network is what QEMU 7.2 says of a card with a tap of its own name, one with a tap that it was
+// given, and one with none.
 const network = "nic0: index=0,type=nic,model=virtio-net-pci,macaddr=52:54:00:12:34:56\r\n" +
 	" \\ net0: index=0,type=tap,ifname=vm0,script=no,downscript=no\r\n" +
 	"net1: index=0,type=nic,model=virtio-net-pci,macaddr=52:54:00:AB:34:57\r\n" +

@@ -12,14 +12,14 @@ import (
 // MaxCDROMs bounds the CDs of a guest.
 const MaxCDROMs = 8
 
-// cdromSlot is that of the CDs' controller on the PCI bus: far from those that QEMU gives to other devices, which therefore keep
-// their places when a guest gets its first CD.
+// cdromSlot is that of the CDs' controller on the PCI bus: far from those that QEMU gives to other
+// devices, which therefore keep their places when a guest gets its first CD.
 const cdromSlot = "0x1e"
 
 // CDROMArgs are QEMU's arguments for CDs with these images, which nobody writes.
 //
-// The controller is virtio's: kernels for clouds have a driver for it, and often none for IDE and SATA. packed=on and
-// use-disabled-flag=off are there for the reasons that [AgentArgs] gives.
+// The controller is virtio's: kernels for clouds have a driver for it, and often none for IDE and
+// SATA. packed=on and use-disabled-flag=off are there for the reasons that [AgentArgs] gives.
 func CDROMArgs(images []string) []string {
 	if len(images) == 0 {
 		return nil

@@ -15,11 +15,12 @@ const (
 	// maxBandwidth of the first copy in bytes/s: QEMU's default of 128 MiB/s does limit it.
 	maxBandwidth = 10 << 30
 	pollInterval = 5 * time.Millisecond
-	// progressInterval is the time between two looks at a first copy while the guest runs. Each takes QEMU's main lock, and on a
-	// busy host the processor, from the guest. The end of the copy is told by an event.
+	// progressInterval is the time between two looks at a first copy while the guest runs. Each
+	// takes QEMU's main lock, and on a busy host the processor, from the guest. The end of the copy
+	// is told by an event.
 	progressInterval = 250 * time.Millisecond
-	// hangAfter is how long the main loop may be silent before LostHeartbeat takes it for stuck on a
-	// frozen peer. Replies take less than 1 ms.
+	// hangAfter is how long the main loop may be silent before LostHeartbeat takes it for stuck on
+	// a frozen peer. Replies take less than 1 ms.
 	hangAfter = 250 * time.Millisecond
 )
 
@@ -36,8 +37,8 @@ func (v *VM) PrepareSecondaryAt(ctx context.Context, uri string) error {
 	if err := v.setColoCapabilities(ctx); err != nil {
 		return fmt.Errorf("prepare secondary: %w", err)
 	}
-	// A takeover must not make QEMU send announcements (RARP) of its own: what the guest's NIC sends is
-	// compared, and the address is announced by the node.
+	// A takeover must not make QEMU send announcements (RARP) of its own: what the guest's NIC
+	// sends is compared, and the address is announced by the node.
 	if err := v.mon.Run(ctx, "migrate-set-parameters", map[string]int{"announce-rounds": 0}, nil); err != nil {
 		return fmt.Errorf("prepare secondary: %w", err)
 	}
@@ -47,8 +48,9 @@ func (v *VM) PrepareSecondaryAt(ctx context.Context, uri string) error {
 	return nil
 }
 
-// setColoCapabilities turns x-colo on. QEMU 11 refuses it without return-path; 7.2, 10.0 and 10.2 fail with it (their source reads
-// COLO's messages as return path messages). So the refusal decides, not the version.
+// setColoCapabilities turns x-colo on. QEMU 11 refuses it without return-path; 7.2, 10.0 and 10.2
+// fail with it (their source reads COLO's messages as return path messages). So the refusal
+// decides, not the version.
 func (v *VM) setColoCapabilities(ctx context.Context) error {
 	err := v.setCapabilities(ctx, true, false)
 	if refused(err, "return-path") {
@@ -65,8 +67,8 @@ type capability struct {
 	State      bool   `json:"state"`
 }
 
-// TellMigrations makes QEMU send MIGRATION events, by which somebody else's migration is known. A VM that is just being copied
-// refuses.
+// TellMigrations makes QEMU send MIGRATION events, by which somebody else's migration is known. A
+// VM that is just being copied refuses.
 func (v *VM) TellMigrations(ctx context.Context) error {
 	return v.setCapability(ctx, capability{"events", true})
 }
@@ -76,8 +78,8 @@ func (v *VM) setCapability(ctx context.Context, caps ...capability) error {
 }
 
 func (v *VM) setCapabilities(ctx context.Context, on, returnPath bool) error {
-	// MIGRATION events tell of somebody else's migration. Within COLO there can be none, and each checkpoint would make an
-	// event (MIGRATION_PASS) while the guest stands still.
+	// MIGRATION events tell of somebody else's migration. Within COLO there can be none, and each
+	// checkpoint would make an event (MIGRATION_PASS) while the guest stands still.
 	caps := []capability{{"x-colo", on}, {"events", !on}, {"auto-converge", on}}
 	if returnPath {
 		caps = append(caps, capability{"return-path", on})
@@ -85,8 +87,9 @@ func (v *VM) setCapabilities(ctx context.Context, on, returnPath bool) error {
 	return v.setCapability(ctx, caps...)
 }
 
-// ForgetColo turns off what a VM that has left COLO would do at its next migration: QEMU keeps its capabilities, and whoever
-// migrates the guest then, by hand or with libvirt, would begin COLO again. It has QEMU tell of such migrations. [VM.StartColo] and [VM.PrepareSecondary] turn it on.
+// ForgetColo turns off what a VM that has left COLO would do at its next migration: QEMU keeps its
+// capabilities, and whoever migrates the guest then, by hand or with libvirt, would begin COLO
+// again. It has QEMU tell of such migrations. [VM.StartColo] and [VM.PrepareSecondary] turn it on.
 func (v *VM) ForgetColo(ctx context.Context) error {
 	v.coloMu.Lock()
 	defer v.coloMu.Unlock()
@@ -96,9 +99,9 @@ func (v *VM) ForgetColo(ctx context.Context) error {
 	return nil
 }
 
-// StartColo copies the state to the secondary behind the unix socket at sock (the state relay's) and
-// returns when the pair runs in COLO: resumed is the stamp of the primary's RESUME event, from which
-// on both guests have the same state. The guest runs during the copy.
+// StartColo copies the state to the secondary behind the unix socket at sock (the state relay's)
+// and returns when the pair runs in COLO: resumed is the stamp of the primary's RESUME event, from
+// which on both guests have the same state. The guest runs during the copy.
 //
 // After an error the guest runs on outside COLO, as far as QEMU answers. [ErrColoBroken] means that
 // this QEMU will never do it; a *[MigrationError] that it may be tried again.
@@ -237,9 +240,10 @@ func (v *VM) leaveColo() error {
 	}
 }
 
-// TriggerCheckpoint asks a primary in COLO for a checkpoint and returns at once. The events STOP and
-// RESUME of both sides tell of its progress; done is RESUME here. QEMU swallows a trigger sent while
-// a checkpoint is under way: send one at a time, and again after RESUME if anything came up since.
+// TriggerCheckpoint asks a primary in COLO for a checkpoint and returns at once. The events STOP
+// and RESUME of both sides tell of its progress; done is RESUME here. QEMU swallows a trigger sent
+// while a checkpoint is under way: send one at a time, and again after RESUME if anything came up
+// since.
 func (v *VM) TriggerCheckpoint(ctx context.Context) error {
 	if err := v.mon.Run(ctx, triggerCommand, triggerArgs, nil); err != nil {
 		return fmt.Errorf("trigger checkpoint: %w", err)
@@ -247,20 +251,22 @@ func (v *VM) TriggerCheckpoint(ctx context.Context) error {
 	return nil
 }
 
-// Any accepted write to this parameter requests a checkpoint, whatever the value. Outside COLO it does nothing.
+// Any accepted write to this parameter requests a checkpoint, whatever the value. Outside COLO it
+// does nothing.
 const triggerCommand = "migrate-set-parameters"
 
 var triggerArgs = map[string]int{"x-checkpoint-delay": idleDelay}
 
-// PrimeCheckpoint prepares the next trigger on the second monitor, where there is one; see [Monitor.Prime].
+// PrimeCheckpoint prepares the next trigger on the second monitor, where there is one; see
+// [Monitor.Prime].
 func (v *VM) PrimeCheckpoint() {
 	if m := v.second(); m != nil {
 		m.Prime(triggerCommand, triggerArgs)
 	}
 }
 
-// FireCheckpoint is TriggerCheckpoint for a caller that does not wait, if the trigger was primed; else it reports false, and
-// nothing was done. done is called with the outcome and must not block.
+// FireCheckpoint is TriggerCheckpoint for a caller that does not wait, if the trigger was primed;
+// else it reports false, and nothing was done. done is called with the outcome and must not block.
 func (v *VM) FireCheckpoint(done func(error)) bool {
 	m := v.second()
 	return m != nil && m.Fire(func(err error) {
@@ -281,8 +287,9 @@ type Checkpoint struct {
 // Pause is how long the guest stood still.
 func (c Checkpoint) Pause() time.Duration { return c.Resumed.Sub(c.Stopped) }
 
-// Checkpoint takes one checkpoint and waits for its end, also while another one is under way. [ErrColoExit] means that it
-// failed because the secondary or the stream is lost: the guest may be stopped; [VM.LostHeartbeat] brings it back.
+// Checkpoint takes one checkpoint and waits for its end, also while another one is under way.
+// [ErrColoExit] means that it failed because the secondary or the stream is lost: the guest may be
+// stopped; [VM.LostHeartbeat] brings it back.
 func (v *VM) Checkpoint(ctx context.Context) (Checkpoint, error) {
 	v.coloMu.Lock()
 	defer v.coloMu.Unlock()
@@ -372,8 +379,8 @@ func (v *VM) lostHeartbeat(ctx context.Context) (time.Time, error) {
 	var run runState
 	asked := false // to start a guest that stood still
 	for {
-		// QEMU first stops the guest if it runs, then leaves COLO, then starts it. So: out of COLO and
-		// running means done, and the RESUME of it, sent before that status, is in our queue.
+		// QEMU first stops the guest if it runs, then leaves COLO, then starts it. So: out of COLO
+		// and running means done, and the RESUME of it, sent before that status, is in our queue.
 		c, err := v.QueryColo(ctx)
 		if err != nil {
 			return fail(err)

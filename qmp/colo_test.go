@@ -285,7 +285,8 @@ func TestCheckpointBehindAnother(t *testing.T) {
 	}
 }
 
-// The RESUME of a checkpoint that ends just before the command must not be taken for the takeover's.
+// The RESUME of a checkpoint that ends just before the command must not be taken for the
+// takeover's.
 func TestLostHeartbeatWaitsForItsOwnResume(t *testing.T) {
 	v := scripted(t, `
 		> x-colo-lost-heartbeat

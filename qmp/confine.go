@@ -146,7 +146,8 @@ func (c *VMConfig) reachPath(s *sandbox.Spec, p namedPath, read bool) {
 	case err == nil:
 		s.Write = append(s.Write, p.path)
 	case !read:
-		// QEMU would make it. A right to make files in a directory would be one to write all others that are there.
+		// QEMU would make it. A right to make files in a directory would be one to write all others
+		// that are there.
 		if f, err := os.OpenFile(p.path, os.O_CREATE|os.O_WRONLY|os.O_EXCL, 0o600); err == nil {
 			f.Close()
 			s.Write = append(s.Write, p.path)
@@ -217,7 +218,8 @@ func pathsIn(arg string) (paths []namedPath, rest string) {
 	return paths, strings.Join(words, ",")
 }
 
-// pathIn is the path in one value, such as file:/srv/x or fat:rw:/srv/x. An address such as nbd://host/x has none.
+// pathIn is the path in one value, such as file:/srv/x or fat:rw:/srv/x. An address such as
+// nbd://host/x has none.
 func pathIn(value string) (string, bool) {
 	at := strings.Index(value, "/")
 	if at < 0 || at > 0 && value[at-1] != ':' || strings.ContainsAny(value, "\n\x00") {
@@ -253,7 +255,8 @@ func inJSON(v any, read, raw bool, word func(word string, read, raw bool)) {
 	}
 }
 
-// holdsPrivate reports whether somebody else's files are in a directory, or the directory is among them.
+// holdsPrivate reports whether somebody else's files are in a directory, or the directory is among
+// them.
 func (c *VMConfig) holdsPrivate(dir string) bool {
 	return slices.ContainsFunc(c.Private, func(p string) bool { return within(p, dir) || within(dir, p) })
 }
@@ -262,7 +265,8 @@ func within(path, dir string) bool {
 	return path == dir || dir == "/" || strings.HasPrefix(path, dir+"/")
 }
 
-// sandboxArgs have QEMU give up system calls by itself once it runs, foremost those that start programs. Arguments of the user's decide.
+// sandboxArgs have QEMU give up system calls by itself once it runs, foremost those that start
+// programs. Arguments of the user's decide.
 func (c *VMConfig) sandboxArgs(bin string, line []string) []string {
 	if slices.Contains(c.Reach, ReachEverything) || slices.Contains(line, "-sandbox") || slices.Contains(line, "--sandbox") ||
 		!sandbox.MayFilter() || !knowsSandbox(bin) {
@@ -286,7 +290,8 @@ func knowsSandbox(bin string) bool {
 	})
 }
 
-// Confined says whether the VM's QEMU reaches only what its guest needs: "yes", "partly" or "no", and why not wholly.
+// Confined says whether the VM's QEMU reaches only what its guest needs: "yes", "partly" or "no",
+// and why not wholly.
 func (v *VM) Confined() (how, why string) {
 	st := v.Cell()
 	switch {
@@ -306,7 +311,8 @@ func (v *VM) Confined() (how, why string) {
 	return "partly", "this colod filters no system calls on this processor"
 }
 
-// Cell is what the VM's QEMU is kept from. One that an older colod or another program started is in none.
+// Cell is what the VM's QEMU is kept from. One that an older colod or another program started is in
+// none.
 func (v *VM) Cell() sandbox.State {
 	st, _, err := sandbox.Of(v.proc.pid)
 	if err != nil {

@@ -11,9 +11,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The guest's first serial port reads from a pipe and writes to a log. A socket would carry both, but QEMU stops the guest's
-// port when the other end of a socket does not read, and the state of such a port cannot be loaded into a VM whose socket has
-// nobody at its end. With the log nobody has to read, and with the pipe everybody may write.
+// The guest's first serial port reads from a pipe and writes to a log. A socket would carry both,
+// but QEMU stops the guest's port when the other end of a socket does not read, and the state of
+// such a port cannot be loaded into a VM whose socket has nobody at its end. With the log nobody
+// has to read, and with the pipe everybody may write.
 const consolePipe = "console" // QEMU's pipe backend adds .in and .out
 
 // makeConsole makes what QEMU opens for the serial port.
@@ -46,8 +47,8 @@ func (c *VMConfig) consoleOption() string {
 // ErrNoConsole says that a VM's serial port is not colod's.
 var ErrNoConsole = errors.New("this VM was not started by colod, and its serial port leads elsewhere (libvirt: virsh console)")
 
-// OpenConsole makes sure that the guest's first serial port takes input from [FileConsoleIn]. A VM that an older colod
-// started has a port that only writes; it is changed while the guest runs.
+// OpenConsole makes sure that the guest's first serial port takes input from [FileConsoleIn]. A VM
+// that an older colod started has a port that only writes; it is changed while the guest runs.
 func (v *VM) OpenConsole(ctx context.Context) error {
 	dir := v.cfg.RunDir
 	if dir == "" {

@@ -16,7 +16,8 @@ type ColoStatus struct {
 	Reason   string `json:"reason"` // none, request, error, processing
 }
 
-// MigrationStatus is the part of query-migrate that is used here. In COLO only the status stays filled in.
+// MigrationStatus is the part of query-migrate that is used here. In COLO only the status stays
+// filled in.
 type MigrationStatus struct {
 	Status    string        `json:"status"` // "" before any migration; active, device, colo, completed, failed...
 	ErrorDesc string        `json:"error-desc"`

@@ -11,7 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// crashDevices are by what QEMU notices that a guest has crashed: it says so, or it no longer feeds a watchdog. Of each kind a guest has one.
+// crashDevices are by what QEMU notices that a guest has crashed: it says so, or it no longer feeds
+// a watchdog. Of each kind a guest has one.
 var crashDevices = []struct {
 	device string
 	like   []string // that do the same
@@ -20,9 +21,10 @@ var crashDevices = []struct {
 	{"i6300esb", []string{"i6300esb", "ib700"}},
 }
 
-// CrashArgs give a guest the devices by which QEMU notices that it has crashed, unless its other arguments have such ones. They come last,
-// so that no other device gets another place on the bus. QEMU only reports a crash and lets the VM run: a checkpoint of one that it had
-// stopped for that would end QEMU.
+// CrashArgs give a guest the devices by which QEMU notices that it has crashed, unless its other
+// arguments have such ones. They come last, so that no other device gets another place on the bus.
+// QEMU only reports a crash and lets the VM run: a checkpoint of one that it had stopped for that
+// would end QEMU.
 func CrashArgs(args []string) []string {
 	var a []string
 	for _, d := range crashDevices {
@@ -52,7 +54,8 @@ func hasDevice(args, types []string) bool {
 // pictureSet is the number that QEMU knows the file of a picture by.
 const pictureSet = 7420
 
-// Picture writes what the guest's screen shows to a file, as PNG. QEMU refuses it for a guest without a screen.
+// Picture writes what the guest's screen shows to a file, as PNG. QEMU refuses it for a guest
+// without a screen.
 func (v *VM) Picture(ctx context.Context, path string) error {
 	fail := func(err error) error { return fmt.Errorf("take a picture of the VM's screen: %w", err) }
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600) // QEMU takes none that can be read as well

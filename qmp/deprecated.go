@@ -11,8 +11,8 @@ import (
 
 // StopSoon does nothing, and returns false.
 //
-// Deprecated: A secondary must not be paused. If a checkpoint resumes it before QEMU has finished the
-// command, QEMU's main loop waits for the next checkpoint, and so a takeover hangs.
+// Deprecated: A secondary must not be paused. If a checkpoint resumes it before QEMU has finished
+// the command, QEMU's main loop waits for the next checkpoint, and so a takeover hangs.
 func (v *VM) StopSoon() bool { return false }
 
 // RegisteredTap returns the first tap of the VM that is registered in runDir, and whether that VM

@@ -11,12 +11,14 @@ import (
 	"colod/internal/sys/osthread"
 )
 
-// KVM can keep its log of changed memory in two ways. QEMU prefers the newer one, whose log begins with every page set. That costs a
-// migration nothing, as it sends every page first. But the copy of a guest goes by this log when it takes over a checkpoint, so the first one
-// copied the guest's whole memory within the host, twice the time of everything else together, while both guests were stopped. With the older
-// way the log begins empty, and the first checkpoint is like all others.
+// KVM can keep its log of changed memory in two ways. QEMU prefers the newer one, whose log begins
+// with every page set. That costs a migration nothing, as it sends every page first. But the copy
+// of a guest goes by this log when it takes over a checkpoint, so the first one copied the guest's
+// whole memory within the host, twice the time of everything else together, while both guests were
+// stopped. With the older way the log begins empty, and the first checkpoint is like all others.
 //
-// QEMU has no option for it. It asks KVM for the newer way, and here the answer to this one question is no.
+// QEMU has no option for it. It asks KVM for the newer way, and here the answer to this one
+// question is no.
 const (
 	kvmCheckExtension     = 0xae03 // KVM_CHECK_EXTENSION
 	kvmManualDirtyLog     = 168    // KVM_CAP_MANUAL_DIRTY_LOG_PROTECT2
@@ -44,7 +46,8 @@ func startKVM(cmd *exec.Cmd) error {
 	return osthread.Throwaway(start)
 }
 
-// emptyDirtyLog lets the calling thread and the programs that it starts find a KVM without the newer log. It cannot be undone.
+// emptyDirtyLog lets the calling thread and the programs that it starts find a KVM without the
+// newer log. It cannot be undone.
 func emptyDirtyLog() error {
 	load := func(offset uint32) unix.SockFilter {
 		return unix.SockFilter{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: offset}
@@ -64,7 +67,8 @@ func emptyDirtyLog() error {
 		return fmt.Errorf("give up new privileges: %w", err)
 	}
 	program := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
-	// Kernels before 5.16 slow down a filtered program as a guard against itself (Speculative Store Bypass), which a VM does not need.
+	// Kernels before 5.16 slow down a filtered program as a guard against itself (Speculative Store
+	// Bypass), which a VM does not need.
 	_, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, unix.SECCOMP_FILTER_FLAG_SPEC_ALLOW, uintptr(unsafe.Pointer(&program)))
 	if errno != 0 {
 		return fmt.Errorf("filter QEMU's questions to KVM: %w", errno)

@@ -14,7 +14,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestEmptyDirtyLog: KVM's log of changed memory that begins with every page set is the only thing that QEMU does not find.
+// TestEmptyDirtyLog: KVM's log of changed memory that begins with every page set is the only thing
+// that QEMU does not find.
 func TestEmptyDirtyLog(t *testing.T) {
 	null, err := os.Open(os.DevNull) // which knows no such question
 	must.OK(t, err)

@@ -5,6 +5,7 @@
 // It knows nothing of pairs, peers or who may speak: it does what it is told to one VM and reports
 // what that VM did, in order. It never decides a takeover, and it never starts one by itself.
 //
-// The invariant it keeps: no call waits for QEMU longer than its context allows, and a command whose
-// reply did not come in time is reported as "state unknown" ([ErrNoReply]), never as done or undone.
+// The invariant it keeps: no call waits for QEMU longer than its context allows, and a command
+// whose reply did not come in time is reported as "state unknown" ([ErrNoReply]), never as done or
+// undone.
 package qmp

@@ -20,9 +20,9 @@ const bootText = "colod boot sector"
 
 // CheckKVM returns nil if KVM really runs guests here. A /dev/kvm that opens is no proof: on a host
 // that is itself a paravirtualised guest the firmware may run while Linux never gets past
-// "Booting". So the processor must run a few instructions, and then two small guests must run: a boot
-// sector of our own that writes to the serial port, and, if kernel names a file, that Linux kernel up
-// to its first line. It takes 16 s at most.
+// "Booting". So the processor must run a few instructions, and then two small guests must run: a
+// boot sector of our own that writes to the serial port, and, if kernel names a file, that Linux
+// kernel up to its first line. It takes 16 s at most.
 func CheckKVM(ctx context.Context, binary, kernel string) error {
 	fail := func(err error) error { return fmt.Errorf("check KVM: %w", err) }
 	if err := kvmprobe.Check(); err != nil {
@@ -109,7 +109,8 @@ func bootSector(text string) []byte {
 	return b
 }
 
-// FreeMemory returns the bytes that can be had without swapping, those in the cache of ZFS included.
+// FreeMemory returns the bytes that can be had without swapping, those in the cache of ZFS
+// included.
 func FreeMemory() (int64, error) {
 	_, free, err := procstat.HostMemory()
 	return int64(free), err
@@ -119,7 +120,8 @@ func FreeMemory() (int64, error) {
 // keeps a second copy of the guest's memory; either node can become the secondary's.
 func NeededMemory(guest int64) int64 { return 2*guest + qemuOverhead }
 
-// qemuOverhead is as in package placement, and in the documentation. It was 90 to 150 MiB with 256 MiB guests (QEMU 7.2, TCG).
+// qemuOverhead is as in package placement, and in the documentation. It was 90 to 150 MiB with 256
+// MiB guests (QEMU 7.2, TCG).
 const qemuOverhead = 256 << 20
 
 // CheckMemory returns nil if a node can hold a guest with so many bytes of RAM in either role.

@@ -7,8 +7,8 @@ import (
 )
 
 // Yank breaks QEMU's state stream out of band, which works even while the main loop hangs reading
-// from a peer that froze. It goes over the second monitor, or, where that is gone or was never there,
-// over the main one. No stream to break is no error.
+// from a peer that froze. It goes over the second monitor, or, where that is gone or was never
+// there, over the main one. No stream to break is no error.
 func (v *VM) Yank(ctx context.Context) error {
 	args := map[string]any{"instances": []any{map[string]string{"type": "migration"}}}
 	var errs []error

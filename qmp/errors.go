@@ -20,13 +20,15 @@ var (
 	ErrOverflow = errors.New("event queue overflow")
 	// ErrColoBroken: this QEMU ends a COLO migration as an ordinary one. The guest was continued.
 	ErrColoBroken = errors.New("COLO is broken in this QEMU")
-	// ErrColoExit: QEMU left COLO by itself (event COLO_EXIT); the other side or the stream is lost.
+	// ErrColoExit: QEMU left COLO by itself (event COLO_EXIT); the other side or the stream is
+	// lost.
 	ErrColoExit = errors.New("QEMU left COLO")
 	// ErrVMRunning: the run directory belongs to a VM that is alive.
 	ErrVMRunning = errors.New("QEMU is already running")
 	// ErrNoVM: there is no live VM behind the run directory or socket.
 	ErrNoVM = errors.New("no running QEMU")
-	// ErrGuestEnded: the VM is there, and its guest cannot run any more: it has shut down or crashed, or KVM has given it up.
+	// ErrGuestEnded: the VM is there, and its guest cannot run any more: it has shut down or
+	// crashed, or KVM has given it up.
 	ErrGuestEnded = errors.New("the VM cannot run")
 	// ErrVMDied: the QEMU process ended.
 	ErrVMDied = errors.New("QEMU ended")

@@ -22,7 +22,8 @@ const (
 	EventPanicked    = "GUEST_PANICKED"    // the guest's operating system has crashed
 	EventCrashloaded = "GUEST_CRASHLOADED" // ... and saves a dump of its memory (kdump)
 
-	// EventReconnected is colod's own: the connection was lost, and is there again. Events may be missing. Its data is the reason, a string.
+	// EventReconnected is colod's own: the connection was lost, and is there again. Events may be
+	// missing. Its data is the reason, a string.
 	EventReconnected = "COLOD_RECONNECTED"
 )
 
@@ -49,8 +50,9 @@ func (e Event) ShutdownReason() (reason string, guest bool) {
 	return d.Reason, d.Guest
 }
 
-// PlannedEnd reports whether the event says that the VM ends because its guest or an operator wanted
-// it to, so that no takeover may follow: a machine that was switched off must not come back to life.
+// PlannedEnd reports whether the event says that the VM ends because its guest or an operator
+// wanted it to, so that no takeover may follow: a machine that was switched off must not come back
+// to life.
 func (e Event) PlannedEnd() bool {
 	switch reason, _ := e.ShutdownReason(); reason {
 	case "guest-shutdown", "host-qmp-quit", "guest-reset":

@@ -2,7 +2,8 @@ package qmp
 
 import "encoding/json"
 
-// ResetReason returns the cause of a RESET event, such as guest-reset or host-qmp-system-reset; "" for any other event.
+// ResetReason returns the cause of a RESET event, such as guest-reset or host-qmp-system-reset; ""
+// for any other event.
 func (e Event) ResetReason() string {
 	if e.Name != EventReset {
 		return ""
@@ -12,8 +13,8 @@ func (e Event) ResetReason() string {
 	return d.Reason
 }
 
-// MigrationStatus returns the status of a MIGRATION event, such as setup, active, completed or failed; "" for any other
-// event.
+// MigrationStatus returns the status of a MIGRATION event, such as setup, active, completed or
+// failed; "" for any other event.
 func (e Event) MigrationStatus() string {
 	if e.Name != EventMigration {
 		return ""

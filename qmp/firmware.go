@@ -21,7 +21,8 @@ const (
 	VariablesNode = "colod-variables"
 )
 
-// firmwares are builds of OVMF with their empty variables, as distributions install them. Those with more room for variables come first.
+// firmwares are builds of OVMF with their empty variables, as distributions install them. Those
+// with more room for variables come first.
 var firmwares = []Firmware{
 	{"/usr/share/OVMF/OVMF_CODE_4M.fd", "/usr/share/OVMF/OVMF_VARS_4M.fd"},                           // Debian, Ubuntu
 	{"/usr/share/pve-edk2-firmware/OVMF_CODE_4M.fd", "/usr/share/pve-edk2-firmware/OVMF_VARS_4M.fd"}, // Proxmox VE
@@ -34,8 +35,9 @@ var firmwares = []Firmware{
 	{"/usr/share/qemu/ovmf-x86_64-code.bin", "/usr/share/qemu/ovmf-x86_64-vars.bin"},                 // older SUSE
 }
 
-// FindFirmware finds this host's UEFI firmware, with the file of its empty variables. Firmware whose variables have another size than
-// the given one, in bytes, cannot use them; 0 stands for any. The error is a [HostFileError].
+// FindFirmware finds this host's UEFI firmware, with the file of its empty variables. Firmware
+// whose variables have another size than the given one, in bytes, cannot use them; 0 stands for
+// any. The error is a [HostFileError].
 func FindFirmware(size int64) (*Firmware, error) { return findFirmware(firmwares, size) }
 
 func findFirmware(among []Firmware, size int64) (*Firmware, error) {
@@ -66,9 +68,11 @@ func (f *Firmware) Machine() string {
 	return ",pflash0=" + firmwareNode + ",pflash1=" + VariablesNode
 }
 
-// Args are QEMU's arguments for the firmware. The variables are a part of the guest's memory, which each checkpoint carries, and QEMU
-// writes the file of a secondary whole after each one (pflash_post_load in hw/block/pflash_cfi01.c). The next checkpoint would wait
-// until the disk has all of it. Without flushes this costs a copy within the host's memory, and the caller syncs the file when its content changes.
+// Args are QEMU's arguments for the firmware. The variables are a part of the guest's memory, which
+// each checkpoint carries, and QEMU writes the file of a secondary whole after each one
+// (pflash_post_load in hw/block/pflash_cfi01.c). The next checkpoint would wait until the disk has
+// all of it. Without flushes this costs a copy within the host's memory, and the caller syncs the
+// file when its content changes.
 func (f *Firmware) Args(incoming bool) []string {
 	if f == nil {
 		return nil

@@ -7,9 +7,10 @@ import (
 	"time"
 )
 
-// A guest may change memory faster than the stream carries it. QEMU then takes processor time from it, in steps, until the first copy
-// catches up (auto-converge). QEMU also gives it back: when the copy ends in any way, and so when colod dies, since the stream ends
-// with it. Between checkpoints nobody would, so that it is turned off before the first one.
+// A guest may change memory faster than the stream carries it. QEMU then takes processor time from
+// it, in steps, until the first copy catches up (auto-converge). QEMU also gives it back: when the
+// copy ends in any way, and so when colod dies, since the stream ends with it. Between checkpoints
+// nobody would, so that it is turned off before the first one.
 const (
 	// throttleFrom: the guest changes so many percent of what is sent.
 	throttleFrom = 80
@@ -17,9 +18,10 @@ const (
 	// throttleMost leaves the guest every tenth slice of 10 ms: a client waits for 0.1 s longer.
 	throttleMost = 90
 
-	// downtimeFirst in ms: when QEMU thinks that the rest of the memory can be copied in that time, it stops the
-	// guest. A guest that changes memory faster gets twice as much every downtimeStep, up to what SetMaxPause allows or else
-	// downtimeMost, and up to downtimeLast if even throttleMost is not enough.
+	// downtimeFirst in ms: when QEMU thinks that the rest of the memory can be copied in that time,
+	// it stops the guest. A guest that changes memory faster gets twice as much every downtimeStep,
+	// up to what SetMaxPause allows or else downtimeMost, and up to downtimeLast if even
+	// throttleMost is not enough.
 	downtimeFirst = 20
 	downtimeMost  = 2000
 	downtimeLast  = 8000
@@ -46,8 +48,9 @@ type FirstCopy struct {
 	Lost      time.Duration // processor time that it did not get up to now, of each virtual CPU
 }
 
-// SetMaxPause bounds the pause at the end of the next first copies; 0 means two seconds. QEMU slows the guest until the rest of its memory
-// can be copied in that time. Only a guest that outruns the copy at a tenth of its speed is paused for longer.
+// SetMaxPause bounds the pause at the end of the next first copies; 0 means two seconds. QEMU slows
+// the guest until the rest of its memory can be copied in that time. Only a guest that outruns the
+// copy at a tenth of its speed is paused for longer.
 func (v *VM) SetMaxPause(d time.Duration) { v.maxPause.Store(int64(d)) }
 
 // FirstCopy returns how far the first copy is, or was in the end; nil before any.
@@ -85,7 +88,8 @@ func (v *VM) watchCopy() *copyWatch {
 	return &copyWatch{v: v, downtime: downtimeFirst, raise: now.Add(downtimeStep), at: now, marks: [2]copyMark{{at: now}, {at: now}}}
 }
 
-// saw takes what QEMU says, and lets the guest stand longer at the end where the copy does not catch up.
+// saw takes what QEMU says, and lets the guest stand longer at the end where the copy does not
+// catch up.
 func (w *copyWatch) saw(ctx context.Context, m *MigrationStatus) error {
 	now := time.Now()
 	w.last.Lost += now.Sub(w.at) * time.Duration(w.last.Throttled) / 100
@@ -119,7 +123,8 @@ func (w *copyWatch) saw(ctx context.Context, m *MigrationStatus) error {
 // raiseDowntime reports whether it has changed the downtime.
 func (w *copyWatch) raiseDowntime(now time.Time, maxPause time.Duration) bool {
 	if w.last.Changes == 0 {
-		// QEMU is in its first pass over the memory, whose length says nothing about the guest's changes.
+		// QEMU is in its first pass over the memory, whose length says nothing about the guest's
+		// changes.
 		w.raise = now.Add(downtimeStep)
 		return false
 	}
@@ -142,8 +147,8 @@ func (w *copyWatch) keep() {
 	w.v.copied.Store(&c)
 }
 
-// endThrottle keeps checkpoints from taking processor time from the guest. QEMU 7.2 turns it off in COLO. Later ones refuse that, but take
-// other limits: a hundredth of the time is left.
+// endThrottle keeps checkpoints from taking processor time from the guest. QEMU 7.2 turns it off in
+// COLO. Later ones refuse that, but take other limits: a hundredth of the time is left.
 func (v *VM) endThrottle(ctx context.Context) error {
 	err := v.setCapability(ctx, capability{"auto-converge", false})
 	var no *Error

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// TestRest: the time left counts what the guest changes meanwhile, and nobody is told one when the copy does not catch up.
+// TestRest: the time left counts what the guest changes meanwhile, and nobody is told one when the
+// copy does not catch up.
 func TestRest(t *testing.T) {
 	for _, c := range []struct {
 		left, rate, changes int64
@@ -23,7 +24,8 @@ func TestRest(t *testing.T) {
 	}
 }
 
-// TestDowntimeStaysShort: a long first copy does not end with a long pause, unless slowing the guest has not helped.
+// TestDowntimeStaysShort: a long first copy does not end with a long pause, unless slowing the
+// guest has not helped.
 func TestDowntimeStaysShort(t *testing.T) {
 	for _, c := range []struct {
 		name     string

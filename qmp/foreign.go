@@ -29,9 +29,9 @@ type Foreign struct {
 // Taps are the taps of all network cards.
 func (f *Foreign) Taps() []string { return append([]string{f.Tap}, f.MoreTaps...) }
 
-// Claim makes a running VM that colod did not start the one of runDir, so that [Adopt] finds it there and [EndStale]
-// ends it. The process is the one that listens on the monitor. A live VM of runDir is refused with [ErrVMRunning], unless
-// the monitor is its own.
+// Claim makes a running VM that colod did not start the one of runDir, so that [Adopt] finds it
+// there and [EndStale] ends it. The process is the one that listens on the monitor. A live VM of
+// runDir is refused with [ErrVMRunning], unless the monitor is its own.
 func Claim(ctx context.Context, runDir string, f Foreign) (*VM, error) {
 	fail := func(err error) (*VM, error) { return nil, fmt.Errorf("adopt VM at %s: %w", f.Monitor, err) }
 	if err := os.MkdirAll(runDir, 0o700); err != nil {
@@ -62,7 +62,8 @@ func Claim(ctx context.Context, runDir string, f Foreign) (*VM, error) {
 	return v, nil
 }
 
-// Disown takes the VM out of its run directory: it runs on, and no colod finds it there any more. Its sockets stay.
+// Disown takes the VM out of its run directory: it runs on, and no colod finds it there any more.
+// Its sockets stay.
 func (v *VM) Disown() error {
 	if v.cfg.RunDir == "" {
 		return nil
@@ -132,8 +133,8 @@ func (v *VM) Process() Process {
 	return p
 }
 
-// DirtyRing reports whether the VM's KVM logs changed memory in a ring. QEMU ends such a VM at its first checkpoint: it may read the
-// ring only under a lock that the checkpoint does not hold.
+// DirtyRing reports whether the VM's KVM logs changed memory in a ring. QEMU ends such a VM at its
+// first checkpoint: it may read the ring only under a lock that the checkpoint does not hold.
 func (p *Process) DirtyRing() bool {
 	for i, a := range p.Args {
 		if i > 0 && (p.Args[i-1] == "-accel" || p.Args[i-1] == "--accel") && strings.Trim(option(a, "dirty-ring-size"), "0") != "" {
@@ -157,8 +158,8 @@ func commandLine(pid int) []string {
 	return strings.Split(strings.TrimSuffix(string(b), "\x00"), "\x00")
 }
 
-// MayDuplicate reports whether this process may take the tap's descriptor from the VM, which it does with a
-// secondary and when it lets go of a VM.
+// MayDuplicate reports whether this process may take the tap's descriptor from the VM, which it
+// does with a secondary and when it lets go of a VM.
 func (v *VM) MayDuplicate(tap string) error {
 	f, err := v.TapFD(tap)
 	if err != nil {
@@ -167,7 +168,8 @@ func (v *VM) MayDuplicate(tap string) error {
 	return f.Close()
 }
 
-// ForgetTap makes the tap go with the VM, when it is not this host's any more: a persistent one would stay.
+// ForgetTap makes the tap go with the VM, when it is not this host's any more: a persistent one
+// would stay.
 func (v *VM) ForgetTap(tap string) error {
 	f, err := v.TapFD(tap)
 	if err != nil {

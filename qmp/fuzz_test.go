@@ -19,7 +19,8 @@ func FuzzBackingName(f *testing.F) {
 	})
 }
 
-// FuzzPathsIn: the files that an argument of QEMU's opens to it are absolute paths, in whatever form the argument names them.
+// FuzzPathsIn: the files that an argument of QEMU's opens to it are absolute paths, in whatever
+// form the argument names them.
 func FuzzPathsIn(f *testing.F) {
 	for _, arg := range []string{
 		"if=none,file=/srv/a,,b.img,readonly=on", `file=json:{"driver":"file","filename":"/srv/a"}`, `{"driver":"nbd","server":{"type":"unix","path":"/run/x"}}`,

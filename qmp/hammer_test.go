@@ -15,8 +15,8 @@ import (
 	"colod/qmp/qmptest"
 )
 
-// storm serves a QEMU that sends bursts of events of all sizes all the time, answers each command with its
-// own argument, and closes the connection with probability closing per command.
+// storm serves a QEMU that sends bursts of events of all sizes all the time, answers each command
+// with its own argument, and closes the connection with probability closing per command.
 func storm(t testing.TB, closing float64) string {
 	var mu sync.Mutex
 	sent := map[*qmptest.Conn]int{}
@@ -59,8 +59,9 @@ func storm(t testing.TB, closing float64) string {
 	})
 }
 
-// TestHammer runs thousands of commands beside an event storm, from several goroutines, over connections
-// that close at random: each command gets its own reply or an error, every event comes in order.
+// TestHammer runs thousands of commands beside an event storm, from several goroutines, over
+// connections that close at random: each command gets its own reply or an error, every event comes
+// in order.
 func TestHammer(t *testing.T) {
 	ctx := testContext(t, 8*time.Minute)
 	commands, workers := need.Amount(2000, 10_000), 4

@@ -19,9 +19,9 @@ import (
 	"colod/qmp/relay"
 )
 
-// These tests need a host with KVM, and in COLOD_GUEST the directory of the lab's guest (~/.cache/colod/guest-*): see
-// docs/dev/testing.md. The guest sleeps for a second, writes its time since boot to
-// its console, and begins again.
+// These tests need a host with KVM, and in COLOD_GUEST the directory of the lab's guest
+// (~/.cache/colod/guest-*): see docs/dev/testing.md. The guest sleeps for a second, writes its time
+// since boot to its console, and begins again.
 
 // kvmConfig is a VM whose guest has so many MiB of memory.
 func kvmConfig(t *testing.T, name string, memory int64) VMConfig {
@@ -75,7 +75,8 @@ func nextUptime(t *testing.T, vms ...*VM) (next []time.Duration) {
 	return next
 }
 
-// counterOffset is how far the guest's time stamp counter is from the host's, in ticks; debugfs has to be mounted.
+// counterOffset is how far the guest's time stamp counter is from the host's, in ticks; debugfs has
+// to be mounted.
 func counterOffset(t *testing.T, v *VM) int64 {
 	t.Helper()
 	found, _ := filepath.Glob(fmt.Sprintf("/sys/kernel/debug/kvm/%d-*/vcpu0/tsc-offset", v.PID()))
@@ -115,9 +116,10 @@ func slowCheckpoint(t *testing.T, x *pair, late time.Duration) Checkpoint {
 	return c
 }
 
-// TestKVMTimers: a guest's sleep that is under way when its host is lost ends in time, however far the copy's time stamp counter is from
-// the primary's. On real hosts the counters drift apart with the hosts' clocks. Here the copy loads a checkpoint late, and each
-// further one half a second less so: KVM never corrects its counter.
+// TestKVMTimers: a guest's sleep that is under way when its host is lost ends in time, however far
+// the copy's time stamp counter is from the primary's. On real hosts the counters drift apart with
+// the hosts' clocks. Here the copy loads a checkpoint late, and each further one half a second less
+// so: KVM never corrects its counter.
 func TestKVMTimers(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -165,7 +167,8 @@ func TestKVMTimers(t *testing.T) {
 	}
 }
 
-// TestKVMFirstCheckpoint: the first checkpoint after a copy stops the guest hardly longer than the next ones, however much memory it has.
+// TestKVMFirstCheckpoint: the first checkpoint after a copy stops the guest hardly longer than the
+// next ones, however much memory it has.
 func TestKVMFirstCheckpoint(t *testing.T) {
 	memory, _ := strconv.ParseInt(os.Getenv("COLOD_MEMORY"), 10, 64) // MiB
 	memory = max(memory, 256)

@@ -30,8 +30,9 @@ const (
 	maxRunDir           = 90 // bytes; sun_path holds 108 with its final zero
 	defaultStartTimeout = 15 * time.Second
 
-	// slowestStart is what a VM may take to open its monitor. It first prepares the guest's memory. If a slow host's QEMU was ended earlier, the
-	// next one would be as slow, and the guest would never run.
+	// slowestStart is what a VM may take to open its monitor. It first prepares the guest's memory.
+	// If a slow host's QEMU was ended earlier, the next one would be as slow, and the guest would
+	// never run.
 	slowestStart = 75 * time.Second
 )
 
@@ -155,9 +156,9 @@ func (c *VMConfig) socket(file string) string {
 	return filepath.Join(c.RunDir, socketName(file, c.key))
 }
 
-// monitorOption makes QEMU wait for its first client before it goes on. A client that connects while
-// QEMU starts its main loop can otherwise be read by two threads at once, each taking a part of its
-// commands (seen with 7.2 once in 100 starts of a machine without devices).
+// monitorOption makes QEMU wait for its first client before it goes on. A client that connects
+// while QEMU starts its main loop can otherwise be read by two threads at once, each taking a part
+// of its commands (seen with 7.2 once in 100 starts of a machine without devices).
 func monitorOption(path string) string { return "unix:" + path + ",server=on,wait=on" }
 
 // environ is QEMU's environment: what a program needs, none of colod's own service-manager sockets.
@@ -175,10 +176,10 @@ func (c *VMConfig) environ() []string {
 	return env
 }
 
-// Launch starts a VM: running its guest at once, or, with incoming, waiting for [VM.PrepareSecondary].
-// It returns when the monitor answers. The process is in a session of its own with its own files
-// for output: it outlives colod. What a dead VM left in RunDir is cleaned; a live one gives
-// [ErrVMRunning].
+// Launch starts a VM: running its guest at once, or, with incoming, waiting for
+// [VM.PrepareSecondary]. It returns when the monitor answers. The process is in a session of its
+// own with its own files for output: it outlives colod. What a dead VM left in RunDir is cleaned; a
+// live one gives [ErrVMRunning].
 func Launch(ctx context.Context, cfg VMConfig, incoming bool) (*VM, error) {
 	fail := func(err error) (*VM, error) {
 		return nil, fmt.Errorf("launch QEMU for %s: %w", cfg.Name, err)

@@ -8,7 +8,8 @@ import (
 	"github.com/digitalocean/go-qemu/qmp/raw"
 )
 
-// typed offers the commands of go-qemu with their types, which are of QEMU 2.11, over our transport. The commands end with ctx.
+// typed offers the commands of go-qemu with their types, which are of QEMU 2.11, over our
+// transport. The commands end with ctx.
 func (m *Monitor) typed(ctx context.Context) *raw.Monitor { return raw.NewMonitor(library{ctx, m}) }
 
 // library is a [goqemu.Monitor].
@@ -23,7 +24,8 @@ func (library) Connect() error { return nil }
 // Disconnect does nothing: the monitor belongs to its owner.
 func (library) Disconnect() error { return nil }
 
-// Run takes a command as QEMU reads it, and returns the answer as QEMU writes it. An error of QEMU is an [Error].
+// Run takes a command as QEMU reads it, and returns the answer as QEMU writes it. An error of QEMU
+// is an [Error].
 func (l library) Run(command []byte) ([]byte, error) {
 	var c struct {
 		Execute   string          `json:"execute"`

@@ -23,8 +23,8 @@ const (
 // LogBefore is the name of the file that holds the end of what a log held when it was emptied last.
 func LogBefore(path string) string { return path + ".1" }
 
-// boundLogs empties the VM's files when they have grown too long, until stop is closed. QEMU appends,
-// so it goes on at the new end. The end of what was there is kept.
+// boundLogs empties the VM's files when they have grown too long, until stop is closed. QEMU
+// appends, so it goes on at the new end. The end of what was there is kept.
 func boundLogs(stop <-chan struct{}, every time.Duration, limit int64, paths ...string) {
 	t := time.NewTicker(every)
 	defer t.Stop()
@@ -88,7 +88,8 @@ func logTail(path string) string {
 		lines = lines[1:]
 	}
 	lines = slices.DeleteFunc(lines, func(l string) bool {
-		// The second is about each backup, whose clusters are as large as the default that it names.
+		// The second is about each backup, whose clusters are as large as the default that it
+		// names.
 		return strings.Contains(l, "info: QEMU waiting for connection on") || strings.Contains(l, "warning: The target block device doesn't provide information")
 	})
 	return secret().ReplaceAllString(strings.Join(lines, "; "), "$1=***")

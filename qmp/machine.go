@@ -13,7 +13,8 @@ import (
 	"strings"
 )
 
-// Machine is what a VM's guest sees of its machine, and what of it is in the stream of its state: as QEMU tells it.
+// Machine is what a VM's guest sees of its machine, and what of it is in the stream of its state:
+// as QEMU tells it.
 type Machine struct {
 	Version Version
 	Type    string // such as pc-i440fx-7.2, without QEMU's "-machine"
@@ -37,7 +38,8 @@ type RAMBlock struct {
 	Size uint64 // bytes, at most
 }
 
-// What says nothing of the guest's machine: names of backends, and what changes while the guest runs.
+// What says nothing of the guest's machine: names of backends, and what changes while the guest
+// runs.
 var passing = map[string]bool{
 	"type": true, "realized": true, "hotplugged": true, "hotpluggable": true, "parent_bus": true,
 	"netdev": true, "drive": true, "chardev": true, "memdev": true, "rtc-time": true, "date": true, "crash-information": true,
@@ -53,7 +55,8 @@ var passing = map[string]bool{
 
 type qomProperty struct{ Name, Type string }
 
-// MachineType is the type of the VM's machine with its version, such as pc-i440fx-7.2, also if it was launched as pc.
+// MachineType is the type of the VM's machine with its version, such as pc-i440fx-7.2, also if it
+// was launched as pc.
 func (v *VM) MachineType(ctx context.Context) (string, error) { return machineType(ctx, v.mon) }
 
 func machineType(ctx context.Context, q *Monitor) (string, error) {
@@ -84,7 +87,8 @@ func machineSize(ctx context.Context, q *Monitor) (int64, int, error) {
 	return memory.Base, len(cpus), err
 }
 
-// ReadMachine asks a VM what its machine is. It takes some hundred questions; the guest runs meanwhile.
+// ReadMachine asks a VM what its machine is. It takes some hundred questions; the guest runs
+// meanwhile.
 func (v *VM) ReadMachine(ctx context.Context) (*Machine, error) { return readMachine(ctx, v.mon) }
 
 func readMachine(ctx context.Context, q *Monitor) (*Machine, error) {
@@ -117,7 +121,8 @@ func readMachine(ctx context.Context, q *Monitor) (*Machine, error) {
 	return m, nil
 }
 
-// ramBlocks reads the answer of info ramblock: name, page size, then offset, used and total in hexadecimal.
+// ramBlocks reads the answer of info ramblock: name, page size, then offset, used and total in
+// hexadecimal.
 func ramBlocks(text string) []RAMBlock {
 	var all []RAMBlock
 	for line := range strings.Lines(text) {
@@ -225,8 +230,8 @@ func (r *deviceReader) device(ctx context.Context, path string, props []qomPrope
 	return nil
 }
 
-// Expect is the machine that a configuration makes. QEMU is started for it, does not run the guest, has neither network
-// nor disks, and is ended again.
+// Expect is the machine that a configuration makes. QEMU is started for it, does not run the guest,
+// has neither network nor disks, and is ended again.
 func Expect(ctx context.Context, cfg VMConfig) (*Machine, error) {
 	fail := func(err error) (*Machine, error) {
 		return nil, fmt.Errorf("make the configuration's machine to compare with: %w", err)
@@ -318,8 +323,8 @@ func flashFiles(args []string) map[string]string {
 	return files
 }
 
-// lifeless is a command line with the same machine and devices, and nothing behind them: no file is written, no socket is
-// opened. It refuses what it does not know how to cut off.
+// lifeless is a command line with the same machine and devices, and nothing behind them: no file is
+// written, no socket is opened. It refuses what it does not know how to cut off.
 func lifeless(args []string) ([]string, error) {
 	var out []string
 	flash := flashFiles(args)

@@ -27,8 +27,8 @@ const (
 	maxUnanswered = 6
 )
 
-// Monitor is one QMP connection. It is safe for use by many goroutines; ordinary commands run one at
-// a time in the order of the calls, out-of-band ones beside them.
+// Monitor is one QMP connection. It is safe for use by many goroutines; ordinary commands run one
+// at a time in the order of the calls, out-of-band ones beside them.
 type Monitor struct {
 	path    string
 	timeout time.Duration
@@ -169,8 +169,8 @@ func (m *Monitor) roundTrip(ctx context.Context, command string, args, result an
 	return nil
 }
 
-// Unanswered is how many commands were given up whose reply has not come yet. It goes down when QEMU
-// answers after all.
+// Unanswered is how many commands were given up whose reply has not come yet. It goes down when
+// QEMU answers after all.
 func (m *Monitor) Unanswered() int { return int(m.unans.Load()) }
 
 func (m *Monitor) current() string {
@@ -187,8 +187,8 @@ func noReply(ctx context.Context) error {
 	return ErrNoReply
 }
 
-// Subscribe returns the events from now on. n is for how many of those not yet read there is room at once (default 1024); more
-// follow as they are read. An event that QEMU sent before a reply is
+// Subscribe returns the events from now on. n is for how many of those not yet read there is room
+// at once (default 1024); more follow as they are read. An event that QEMU sent before a reply is
 // in the queue before Run returns that reply.
 func (m *Monitor) Subscribe(n int) *Subscription { return m.events.subscribe(n) }
 

@@ -11,7 +11,8 @@ import (
 	"colod/internal/test/need"
 )
 
-// TestNICPlace: the guest's network card is where the configuration wants it, as its interface's name follows from that.
+// TestNICPlace: the guest's network card is where the configuration wants it, as its interface's
+// name follows from that.
 func TestNICPlace(t *testing.T) {
 	need.QEMU(t)
 	for _, c := range []struct{ machine, place, at string }{
@@ -38,7 +39,8 @@ func TestNICPlace(t *testing.T) {
 	}
 }
 
-// TestSeveralNICs: each network card is where it is wanted, also if another one without a place comes before it.
+// TestSeveralNICs: each network card is where it is wanted, also if another one without a place
+// comes before it.
 func TestSeveralNICs(t *testing.T) {
 	need.QEMU(t)
 	for _, c := range []struct{ machine, second, third, at string }{

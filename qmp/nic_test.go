@@ -9,8 +9,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestTunnelsAreNotOffered: the NIC offers no segmentation of tunnels where QEMU knows it, and QEMU is told nothing that it does
-// not know.
+// TestTunnelsAreNotOffered: the NIC offers no segmentation of tunnels where QEMU knows it, and QEMU
+// is told nothing that it does not know.
 func TestTunnelsAreNotOffered(t *testing.T) {
 	program := func(properties string) string {
 		path := filepath.Join(t.TempDir(), "qemu")

@@ -16,11 +16,13 @@ const (
 
 // AgentArgs are QEMU's arguments for the port of the guest's agent, whose socket is at path.
 //
-// packed=on: a secondary loads checkpoints into a device that its guest has used. Of an ordinary queue QEMU then keeps what it had read
-// of the old one's index, unless the checkpoint has the queue set up (virtio_load in hw/virtio/virtio.c). After a reboot that is not so
-// for the seconds until the guest loads the driver. Its first use of the new queue finds entries that are not there ("zero sized
-// buffers are not allowed"), the device is dead, and the guest's kernel hangs in the next write to it. The state of a packed queue is
-// in the checkpoint as a whole. Linux uses packed queues since 5.0.
+// packed=on: a secondary loads checkpoints into a device that its guest has used. Of an ordinary
+// queue QEMU then keeps what it had read of the old one's index, unless the checkpoint has the
+// queue set up (virtio_load in hw/virtio/virtio.c). After a reboot that is not so for the seconds
+// until the guest loads the driver. Its first use of the new queue finds entries that are not there
+// ("zero sized buffers are not allowed"), the device is dead, and the guest's kernel hangs in the
+// next write to it. The state of a packed queue is in the checkpoint as a whole. Linux uses packed
+// queues since 5.0.
 //
 // use-disabled-flag=off is there for the reason that [VMConfig.NICArgs] gives.
 func AgentArgs(path string) []string {
@@ -31,7 +33,8 @@ func AgentArgs(path string) []string {
 	}
 }
 
-// AgentSocket is the path of the socket behind the port that [AgentArgs] make; empty: the VM has none.
+// AgentSocket is the path of the socket behind the port that [AgentArgs] make; empty: the VM has
+// none.
 func (v *VM) AgentSocket(ctx context.Context) (string, error) {
 	var backends []struct{ Label, Filename string }
 	if err := v.mon.Run(ctx, "query-chardev", nil, &backends); err != nil {

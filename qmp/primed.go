@@ -12,31 +12,35 @@ import (
 
 // Prime gives QEMU all of a command but its last byte. [Monitor.Fire] gives it that byte.
 //
-// QEMU's monitor reads its socket byte by byte, with seven system calls for each (monitor/monitor.c, monitor_can_read; seen with
-// QEMU 7.2): 11 us a byte on a virtual machine, and so 1 ms for the command that triggers a checkpoint. Primed, it is begun 0.1 ms
-// after it was asked for (our measurement, QEMU 7.2).
+// QEMU's monitor reads its socket byte by byte, with seven system calls for each
+// (monitor/monitor.c, monitor_can_read; seen with QEMU 7.2): 11 us a byte on a virtual machine, and
+// so 1 ms for the command that triggers a checkpoint. Primed, it is begun 0.1 ms after it was asked
+// for (our measurement, QEMU 7.2).
 //
-// Any other command on this monitor completes a primed one first: prime only what does no harm at any time, on a monitor that
-// has little else to do. While one is primed, or has been fired and not been answered, Prime does nothing.
+// Any other command on this monitor completes a primed one first: prime only what does no harm at
+// any time, on a monitor that has little else to do. While one is primed, or has been fired and not
+// been answered, Prime does nothing.
 func (m *Monitor) Prime(command string, args any) { m.tr.prime(command, args) }
 
-// Fire completes the command that was primed. It reports false if none is. Else done is called with the outcome, when QEMU
-// answers or the connection ends; it must not block, nor use this monitor.
+// Fire completes the command that was primed. It reports false if none is. Else done is called with
+// the outcome, when QEMU answers or the connection ends; it must not block, nor use this monitor.
 func (m *Monitor) Fire(done func(error)) bool { return m.tr.fire(done) }
 
-// Send gives QEMU a command and waits for nothing: neither for its turn, nor for the reply. It reports false if QEMU does not take
-// it at once. QEMU carries out all commands of a monitor in their order.
+// Send gives QEMU a command and waits for nothing: neither for its turn, nor for the reply. It
+// reports false if QEMU does not take it at once. QEMU carries out all commands of a monitor in
+// their order.
 func (m *Monitor) Send(command string, args any) bool { return m.tr.throw(command, args) }
 
-// primed is a command that was written but for its end, which is the first thing in transport.unsent; or that was fired.
+// primed is a command that was written but for its end, which is the first thing in
+// transport.unsent; or that was fired.
 type primed struct {
 	name  string
 	call  *call
 	fired bool
 }
 
-// writeAtOnce writes what fits the socket's buffer; needs t.mu. It uses no deadline, because on a busy machine a short one
-// passes before the write has begun.
+// writeAtOnce writes what fits the socket's buffer; needs t.mu. It uses no deadline, because on a
+// busy machine a short one passes before the write has begun.
 func (t *transport) writeAtOnce(b []byte) (n int, err error) {
 	socket, ok := t.conn.(syscall.Conn)
 	if !ok {
@@ -55,7 +59,8 @@ func (t *transport) writeAtOnce(b []byte) (n int, err error) {
 	return n, err
 }
 
-// begin writes a command, without its last bytes if hold says so, and takes it back if QEMU takes nothing; needs t.mu.
+// begin writes a command, without its last bytes if hold says so, and takes it back if QEMU takes
+// nothing; needs t.mu.
 func (t *transport) begin(name string, args any, hold int) *call {
 	t.next++
 	b, err := json.Marshal(command{Execute: name, Args: args, ID: t.next})
@@ -113,8 +118,8 @@ func (t *transport) fire(done func(error)) bool {
 	return true
 }
 
-// end writes the end of a command that was fired, and reports whether there is nothing left to do; needs t.mu. A full socket
-// leaves it undone.
+// end writes the end of a command that was fired, and reports whether there is nothing left to do;
+// needs t.mu. A full socket leaves it undone.
 func (t *transport) end(p *primed) bool {
 	if t.err != nil || t.primed != p || len(t.unsent) == 0 {
 		return true // another command has completed it

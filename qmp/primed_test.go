@@ -131,7 +131,8 @@ func TestFireOnABusyMachine(t *testing.T) {
 	}
 }
 
-// QEMU is not asked again while it owes an answer, and whoever waits for one learns that none will come.
+// QEMU is not asked again while it owes an answer, and whoever waits for one learns that none will
+// come.
 func TestPrimedUnanswered(t *testing.T) {
 	seen := make(chan string, 2)
 	path := qmptest.Serve(t, qmptest.Greeting, func(_ *qmptest.Conn, cmd qmptest.Command) { seen <- cmd.Name })

@@ -73,12 +73,12 @@ func waitReadable(f *os.File) error {
 	})
 }
 
-// watchThread closes died as soon as thread tid ends with the process. A process that is killed ends
-// its threads at once, but the process handle and the closing of its sockets wait until its memory is
-// freed (with 2 GiB in use 10 ms against 0.15 ms, kernel 6.18, 2026-11). Threads that live as long as
-// the VM (main, vCPUs) thus tell of its death earlier; as one of them may be the one that frees the
-// memory, more than one is watched. Kernels before 6.9 have no such handles and lose that gain only.
-// A thread can also end alone: that of a vCPU does when the vCPU is unplugged.
+// watchThread closes died as soon as thread tid ends with the process. A process that is killed
+// ends its threads at once, but the process handle and the closing of its sockets wait until its
+// memory is freed (with 2 GiB in use 10 ms against 0.15 ms, kernel 6.18, 2026-11). Threads that
+// live as long as the VM (main, vCPUs) thus tell of its death earlier; as one of them may be the
+// one that frees the memory, more than one is watched. Kernels before 6.9 have no such handles and
+// lose that gain only. A thread can also end alone: that of a vCPU does when the vCPU is unplugged.
 func (p *process) watchThread(tid int) {
 	const pidfdThread = unix.O_EXCL // PIDFD_THREAD, linux/pidfd.h
 	fd, err := unix.PidfdOpen(tid, unix.PIDFD_NONBLOCK|pidfdThread)
@@ -105,8 +105,8 @@ func (p *process) watchThread(tid int) {
 	}()
 }
 
-// ending reports whether a signal or an error is ending the process. One that ends without an error is not known by that: its handle
-// tells of it.
+// ending reports whether a signal or an error is ending the process. One that ends without an error
+// is not known by that: its handle tells of it.
 func (p *process) ending() bool {
 	s, err := procstat.Process(p.pid)
 	return err == nil && (s.Ended() || !s.Stopped() && s.Exit != 0)
@@ -244,8 +244,8 @@ func hasLine(text, key, value string) bool {
 	return false
 }
 
-// startTime is when a process started, in clock ticks since boot. With the boot's id it tells the process from every other
-// one that ever had its number.
+// startTime is when a process started, in clock ticks since boot. With the boot's id it tells the
+// process from every other one that ever had its number.
 func startTime(pid int) (uint64, error) {
 	s, err := procstat.Process(pid)
 	return s.Start, err

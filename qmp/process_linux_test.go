@@ -15,8 +15,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// A child that was let go of is still reaped, and a signal that comes while it is being reaped finds
-// a process that is gone, never a closed handle.
+// A child that was let go of is still reaped, and a signal that comes while it is being reaped
+// finds a process that is gone, never a closed handle.
 func TestSignalWhileReaped(t *testing.T) {
 	for range 200 {
 		cmd := exec.Command("sleep", "60")
@@ -51,7 +51,8 @@ func init() {
 	}
 }
 
-// A thread that ends alone, as that of an unplugged vCPU does, is not the end of the process. One that ends with the process is.
+// A thread that ends alone, as that of an unplugged vCPU does, is not the end of the process. One
+// that ends with the process is.
 func TestThreadEndsAlone(t *testing.T) {
 	if os.Getenv(threadsChild) != "" {
 		end := make(chan struct{})

@@ -8,14 +8,17 @@ import (
 	"strings"
 )
 
-// counterFlags let a guest run its timers (tsc-deadline) or its clock (invtsc) by the processor's time stamp counter. With KVM the
-// copy of a guest has a counter of its own, which no checkpoint corrects: each writes the primary's value, and KVM takes a write that is
-// within a second of what it expects for an attempt to make the counters of all virtual CPUs equal, and ignores the value. So the two
-// drift apart with their hosts' clocks, and a timer that is pending at a takeover would be late by the difference. Without the flags a
-// guest uses the interrupt controller's own countdown and kvm-clock, which each checkpoint sets right.
+// counterFlags let a guest run its timers (tsc-deadline) or its clock (invtsc) by the processor's
+// time stamp counter. With KVM the copy of a guest has a counter of its own, which no checkpoint
+// corrects: each writes the primary's value, and KVM takes a write that is within a second of what
+// it expects for an attempt to make the counters of all virtual CPUs equal, and ignores the value.
+// So the two drift apart with their hosts' clocks, and a timer that is pending at a takeover would
+// be late by the difference. Without the flags a guest uses the interrupt controller's own
+// countdown and kvm-clock, which each checkpoint sets right.
 var counterFlags = []string{"tsc-deadline", "invtsc"}
 
-// SteadyCPU is the CPU model for a guest with KVM without counterFlags, whatever the model has and whoever wrote them.
+// SteadyCPU is the CPU model for a guest with KVM without counterFlags, whatever the model has and
+// whoever wrote them.
 func SteadyCPU(model string) string {
 	parts := strings.Split(model, ",")
 	parts = slices.DeleteFunc(parts, func(p string) bool { return slices.Contains(counterFlags, flagName(p)) })
@@ -25,13 +28,15 @@ func SteadyCPU(model string) string {
 	return strings.Join(parts, ",")
 }
 
-// flagName is the feature that a part of a CPU model switches: +NAME, -NAME, NAME or NAME=VALUE, where _ stands for - as well.
+// flagName is the feature that a part of a CPU model switches: +NAME, -NAME, NAME or NAME=VALUE,
+// where _ stands for - as well.
 func flagName(part string) string {
 	name, _, _ := strings.Cut(strings.TrimLeft(part, "+-"), "=")
 	return strings.ReplaceAll(name, "_", "-")
 }
 
-// cpu is QEMU's argument -cpu. Both nodes have the same accelerator and configuration, and so the same processor.
+// cpu is QEMU's argument -cpu. Both nodes have the same accelerator and configuration, and so the
+// same processor.
 func (c *VMConfig) cpu() string {
 	switch {
 	case c.SameCPU:
@@ -42,7 +47,8 @@ func (c *VMConfig) cpu() string {
 	return WithoutHyperV(c.CPU)
 }
 
-// WithoutHyperV is the CPU model without the interfaces of Hyper-V, which are for Windows, and which only KVM has.
+// WithoutHyperV is the CPU model without the interfaces of Hyper-V, which are for Windows, and
+// which only KVM has.
 func WithoutHyperV(model string) string {
 	parts := strings.Split(model, ",")
 	return strings.Join(slices.DeleteFunc(parts, func(p string) bool { return strings.HasPrefix(flagName(p), "hv-") }), ",")

@@ -8,8 +8,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestSteadyCPU: no guest with KVM runs its timers by the time stamp counter, whatever the model has. A copy gets what the VM was
-// launched with, also by an earlier release.
+// TestSteadyCPU: no guest with KVM runs its timers by the time stamp counter, whatever the model
+// has. A copy gets what the VM was launched with, also by an earlier release.
 func TestSteadyCPU(t *testing.T) {
 	const off = ",tsc-deadline=off,invtsc=off"
 	for cpu, want := range map[string]string{

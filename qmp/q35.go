@@ -26,7 +26,8 @@ func (v *VM) abortsAtLoad(ctx context.Context) (bool, error) {
 }
 
 // BeforeLoad returns what a secondary has to do in each checkpoint, after its guest has stopped and
-// before the state arrives; nil for nothing. With it a guest of q35 stays protected when it reboots.
+// before the state arrives; nil for nothing. With it a guest of q35 stays protected when it
+// reboots.
 func (v *VM) BeforeLoad(ctx context.Context) (func(context.Context) error, error) {
 	if aborts, err := v.abortsAtLoad(ctx); err != nil || !aborts {
 		return nil, err
@@ -47,13 +48,15 @@ func (v *VM) BeforeLoad(ctx context.Context) (func(context.Context) error, error
 	}, nil
 }
 
-// MakeCopyable prepares a guest with machine q35 for [VM.StartColo]. Others can be copied as they are.
+// MakeCopyable prepares a guest with machine q35 for [VM.StartColo]. Others can be copied as they
+// are.
 //
 // The guest loses the place of its RCRB, until it is reset. That saves the secondary the work of
-// [VM.BeforeLoad], which one of an earlier release does not do. Systems use the RCRB when they start,
-// for the chipset's own watchdog and for interrupts, and both keep their settings.
+// [VM.BeforeLoad], which one of an earlier release does not do. Systems use the RCRB when they
+// start, for the chipset's own watchdog and for interrupts, and both keep their settings.
 //
-// The guest is paused meanwhile, because it may be using the same two ports; pausing is called right before.
+// The guest is paused meanwhile, because it may be using the same two ports; pausing is called
+// right before.
 func (v *VM) MakeCopyable(ctx context.Context, pausing func()) error {
 	if aborts, err := v.abortsAtLoad(ctx); err != nil || !aborts {
 		return err

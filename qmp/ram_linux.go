@@ -89,8 +89,8 @@ func (r *RAM) read(dst []byte, pieces []unix.RemoteIovec) error {
 	return nil
 }
 
-// Gather fills dst with pieces of equal length, one from each offset. Only one goroutine may call it
-// at a time.
+// Gather fills dst with pieces of equal length, one from each offset. Only one goroutine may call
+// it at a time.
 func (r *RAM) Gather(dst []byte, offsets []int64) error {
 	if len(offsets) == 0 {
 		return nil

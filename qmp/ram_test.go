@@ -12,7 +12,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestReadsEndWithTheVM: they need no descriptor, so they must not reach a process that has got QEMU's number.
+// TestReadsEndWithTheVM: they need no descriptor, so they must not reach a process that has got
+// QEMU's number.
 func TestReadsEndWithTheVM(t *testing.T) {
 	memory, err := unix.Mmap(-1, 0, pageSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
 	must.OK(t, err)

@@ -13,8 +13,8 @@ const EntropyDevice = "virtio-rng-pci"
 // NoRDRAND are the flags of a CPU model that hide the instructions for random numbers.
 const NoRDRAND = ",-rdrand,-rdseed"
 
-// modelsWithoutRDRAND are QEMU's models of processors before Ivy Bridge and Zen, and its own generic
-// ones (target/i386/cpu.c). Every later model has the instruction.
+// modelsWithoutRDRAND are QEMU's models of processors before Ivy Bridge and Zen, and its own
+// generic ones (target/i386/cpu.c). Every later model has the instruction.
 var modelsWithoutRDRAND = []string{
 	"base", "qemu32", "qemu64", "kvm32", "kvm64", "486", "pentium", "pentium2", "pentium3", "n270", "coreduo", "core2duo", "Conroe",
 	"Penryn", "Nehalem", "Westmere", "SandyBridge", "athlon", "phenom", "Opteron_G1", "Opteron_G2", "Opteron_G3", "Opteron_G4", "Opteron_G5",

@@ -21,7 +21,8 @@ import (
 
 const intruderEnv = "COLOD_TEST_INTRUDER"
 
-// intruder is a program in QEMU's place that tries what a guest that has broken out would. It prints what it reached.
+// intruder is a program in QEMU's place that tries what a guest that has broken out would. It
+// prints what it reached.
 func intruder(text string) {
 	var reach map[string]string
 	if err := json.Unmarshal([]byte(text), &reach); err != nil {
@@ -62,7 +63,8 @@ func intruder(text string) {
 	os.Exit(3)
 }
 
-// TestRealCell: what runs in QEMU's place has the guest's own files, and nothing of another guest that runs here, nor of colod.
+// TestRealCell: what runs in QEMU's place has the guest's own files, and nothing of another guest
+// that runs here, nor of colod.
 func TestRealCell(t *testing.T) {
 	other := testConfig(t, "other")
 	disk := func(cfg *VMConfig, name string) string {

@@ -9,8 +9,8 @@ import (
 	"colod/qmp/relay"
 )
 
-// TestRealChangedCode: after a checkpoint an emulated secondary runs the code that it was given, and not its translation of what it had there
-// before. The shim decides which translations stay.
+// TestRealChangedCode: after a checkpoint an emulated secondary runs the code that it was given,
+// and not its translation of what it had there before. The shim decides which translations stay.
 func TestRealChangedCode(t *testing.T) {
 	const wrong, rounds = 0x5000, 0x5004
 	floppy := make([]byte, 1440<<10)

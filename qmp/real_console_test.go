@@ -13,7 +13,8 @@ import (
 	"colod/qmp/relay"
 )
 
-// echoSerial is the code of a PC boot sector that sends back what it reads from the first serial port.
+// echoSerial is the code of a PC boot sector that sends back what it reads from the first serial
+// port.
 var echoSerial = []byte{
 	0xba, 0xfd, 0x03, // next: mov dx,0x3fd (line status)
 	0xec,       // in al,dx
@@ -65,8 +66,8 @@ func awaitPrinted(t *testing.T, v *VM, text string) {
 	}
 }
 
-// TestRealConsole: a guest's serial port takes input and prints, also after takeovers, with nobody at the secondary's, and with
-// input that comes while checkpoints are taken.
+// TestRealConsole: a guest's serial port takes input and prints, also after takeovers, with nobody
+// at the secondary's, and with input that comes while checkpoints are taken.
 func TestRealConsole(t *testing.T) {
 	ctx := testContext(t, 2*time.Minute)
 	p := launch(t, bootConfig(t, "p", echoSerial), false)
@@ -89,7 +90,8 @@ func TestRealConsole(t *testing.T) {
 	}
 }
 
-// TestRealConsoleOfOlder: a VM that an older colod started only prints; it learns to read while it runs.
+// TestRealConsoleOfOlder: a VM that an older colod started only prints; it learns to read while it
+// runs.
 func TestRealConsoleOfOlder(t *testing.T) {
 	ctx := testContext(t, time.Minute)
 	cfg := bootConfig(t, "p", echoSerial)

@@ -16,8 +16,8 @@ import (
 	"colod/qmp/relay"
 )
 
-// busyGuest is a floppy whose boot sector changes each page of memory from 2 MiB up to top in turns, and rests for so many ticks of the
-// processor's counter after each.
+// busyGuest is a floppy whose boot sector changes each page of memory from 2 MiB up to top in
+// turns, and rests for so many ticks of the processor's counter after each.
 func busyGuest(t *testing.T, top, ticks uint32) string {
 	code := []byte{
 		0xfa,       // cli
@@ -62,9 +62,9 @@ func busyGuest(t *testing.T, top, ticks uint32) string {
 // slow is a wire that a guest outruns, in bytes a second.
 const slow = 24 << 20
 
-// slowCopyLimit ends a copy over the slow wire that hangs. The wire sleeps 2.6 ms for each part, and
-// loses the time by which it wakes late. At a quarter of its rate, a pass over the busy guest's memory
-// takes 10 s. QEMU needs two passes for each of the throttle's nine steps.
+// slowCopyLimit ends a copy over the slow wire that hangs. The wire sleeps 2.6 ms for each part,
+// and loses the time by which it wakes late. At a quarter of its rate, a pass over the busy guest's
+// memory takes 10 s. QEMU needs two passes for each of the throttle's nine steps.
 const slowCopyLimit = 5 * time.Minute
 
 // slowWire carries so many bytes a second.
@@ -116,7 +116,8 @@ func peek(t *testing.T, v *VM, at uint32) (word uint32) {
 	return word
 }
 
-// join makes the stream from p to s, with a wire between their relays that carries so many bytes a second.
+// join makes the stream from p to s, with a wire between their relays that carries so many bytes a
+// second.
 func join(t *testing.T, p, s *VM, rate float64) (out string, cut func()) {
 	ctx := testContext(t, 20*time.Second)
 	a, b := conntest.Loopback(t)
@@ -131,8 +132,9 @@ func join(t *testing.T, p, s *VM, rate float64) (out string, cut func()) {
 	return out, rp.Cut
 }
 
-// sleeps is the share of 1,000 samples, a millisecond apart, in which the guest's virtual CPU neither runs nor waits for a processor. The
-// guest never rests. The scheduler's sums would not do: they lack the time that a hypervisor takes from this machine.
+// sleeps is the share of 1,000 samples, a millisecond apart, in which the guest's virtual CPU
+// neither runs nor waits for a processor. The guest never rests. The scheduler's sums would not do:
+// they lack the time that a hypervisor takes from this machine.
 func sleeps(t *testing.T, v *VM) float64 {
 	tids, err := v.CPUThreads(testContext(t, 10*time.Second))
 	must.OK(t, err)
@@ -149,8 +151,9 @@ func sleeps(t *testing.T, v *VM) float64 {
 	return float64(asleep) / samples
 }
 
-// TestRealCopyOfBusyGuest: a guest that changes memory faster than the wire carries is protected, by taking processor time from it. It has
-// all of its time when it is protected, also after checkpoints, and says what it cost.
+// TestRealCopyOfBusyGuest: a guest that changes memory faster than the wire carries is protected,
+// by taking processor time from it. It has all of its time when it is protected, also after
+// checkpoints, and says what it cost.
 func TestRealCopyOfBusyGuest(t *testing.T) {
 	p, s := busyPair(t)
 	out, _ := join(t, p, s, slow)
@@ -191,7 +194,8 @@ func TestRealCopyOfBusyGuest(t *testing.T) {
 	}
 }
 
-// TestRealThrottleEndsWithColod: when colod dies in the middle of the first copy, the guest gets its processor time back.
+// TestRealThrottleEndsWithColod: when colod dies in the middle of the first copy, the guest gets
+// its processor time back.
 func TestRealThrottleEndsWithColod(t *testing.T) {
 	p, s := busyPair(t)
 	out, cut := join(t, p, s, slow)

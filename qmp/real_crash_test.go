@@ -12,7 +12,8 @@ import (
 	"colod/qmp/relay"
 )
 
-// panics is the code of a PC boot sector that tells the device pvpanic that the system has crashed, and stops.
+// panics is the code of a PC boot sector that tells the device pvpanic that the system has crashed,
+// and stops.
 var panics = []byte{
 	0xba, 0x05, 0x05, // mov dx,0x505
 	0xb0, 0x01, // mov al,1
@@ -20,7 +21,8 @@ var panics = []byte{
 	0xf4, 0xeb, 0xfd, // stay: hlt; jmp stay
 }
 
-// TestRealCrash: QEMU reports a guest that has crashed and lets its VM run, so that a checkpoint remains possible, and a reset.
+// TestRealCrash: QEMU reports a guest that has crashed and lets its VM run, so that a checkpoint
+// remains possible, and a reset.
 func TestRealCrash(t *testing.T) {
 	ctx := testContext(t, 3*time.Minute)
 	config := func(name string) VMConfig {
@@ -51,7 +53,8 @@ func TestRealCrash(t *testing.T) {
 		must.OK(t, p.SystemReset(ctx))
 		crashed(nil)
 	}
-	// The first crash may have been before anybody listened. A reset before it could meet the BIOS in a moment that it does not survive.
+	// The first crash may have been before anybody listened. A reset before it could meet the BIOS
+	// in a moment that it does not survive.
 	if !crashed(time.After(10 * time.Second)) {
 		reset()
 	}

@@ -51,7 +51,8 @@ func killNow(t testing.TB, v *VM) {
 	<-v.Died()
 }
 
-// TestRealLossOfSecondary: QEMU finds out by itself that a checkpoint has nobody to go to. TestRealLossesUnderLoad has the other losses.
+// TestRealLossOfSecondary: QEMU finds out by itself that a checkpoint has nobody to go to.
+// TestRealLossesUnderLoad has the other losses.
 func TestRealLossOfSecondary(t *testing.T) {
 	x := startPair(t)
 	killNow(t, x.s)

@@ -36,8 +36,9 @@ func countingFirmware() []byte {
 	return rom
 }
 
-// TestRealVariables: the secondary's node has the UEFI variables that the guest had at the last checkpoint and those that it writes
-// after a takeover, and a guest that starts there anew reads them.
+// TestRealVariables: the secondary's node has the UEFI variables that the guest had at the last
+// checkpoint and those that it writes after a takeover, and a guest that starts there anew reads
+// them.
 func TestRealVariables(t *testing.T) {
 	ctx := testContext(t, 2*time.Minute)
 	dir := t.TempDir()

@@ -294,8 +294,8 @@ func TestRealVMOutlivesItsLauncher(t *testing.T) {
 	}
 }
 
-// A colod that died before its QEMU had opened the monitor: whoever comes next waits for it, instead of finding no VM here
-// and then one that is in the way.
+// A colod that died before its QEMU had opened the monitor: whoever comes next waits for it,
+// instead of finding no VM here and then one that is in the way.
 func TestRealAdoptWhileItStarts(t *testing.T) {
 	cfg := testConfig(t, "guest1")
 	reg, proc, err := start(&cfg, false)
@@ -309,16 +309,17 @@ func TestRealAdoptWhileItStarts(t *testing.T) {
 	}
 }
 
-// A QEMU that takes long to open its monitor, and was launched by a colod that died before it had noted the process. It is found, as long as it
-// lives, and nobody launches another one in its place.
+// A QEMU that takes long to open its monitor, and was launched by a colod that died before it had
+// noted the process. It is found, as long as it lives, and nobody launches another one in its
+// place.
 func TestRealAdoptSlowStart(t *testing.T) {
 	cfg := testConfig(t, "guest1")
 	reg, proc, err := start(&cfg, false)
 	must.OK(t, err)
 	defer func() { _ = proc.kill(); <-proc.exited; proc.release() }()
 	pid := reg.PID
-	// A process stops only after an exec that is under way. During the exec it has no command line to
-	// be found by.
+	// A process stops only after an exec that is under way. During the exec it has no command line
+	// to be found by.
 	must.OK(t, procstat.Freeze(pid))
 	reg.PID, reg.Start, reg.Launched = 0, 0, time.Now().Add(-time.Hour)
 	if err := errors.Join(reg.write(cfg.RunDir), os.Remove(reg.QMP)); err != nil && !errors.Is(err, fs.ErrNotExist) {

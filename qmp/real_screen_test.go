@@ -14,7 +14,8 @@ import (
 	"colod/qmp/relay"
 )
 
-// echoKeys is the code of a PC boot sector that sends what is typed on the keyboard to the first serial port.
+// echoKeys is the code of a PC boot sector that sends what is typed on the keyboard to the first
+// serial port.
 var echoKeys = []byte{
 	0xb4, 0x00, // next: mov ah,0
 	0xcd, 0x16, // int 0x16 (wait for a key)
@@ -23,7 +24,8 @@ var echoKeys = []byte{
 	0xeb, 0xf6, // jmp next
 }
 
-// viewer connects with a VM's screen as VNC viewers do (RFC 6143, 7.1 and 7.3), and waits for a picture.
+// viewer connects with a VM's screen as VNC viewers do (RFC 6143, 7.1 and 7.3), and waits for a
+// picture.
 func viewer(t *testing.T, v *VM) net.Conn {
 	t.Helper()
 	c, err := net.Dial("unix", Socket(v.RunDir(), FileScreen))
@@ -96,7 +98,8 @@ func typed(t *testing.T, v *VM, c net.Conn, key byte) {
 	t.Fatalf("%q does not appear", key)
 }
 
-// TestRealScreen: a guest's screen and keyboard can be used by several viewers, while checkpoints are taken and after a takeover.
+// TestRealScreen: a guest's screen and keyboard can be used by several viewers, while checkpoints
+// are taken and after a takeover.
 func TestRealScreen(t *testing.T) {
 	ctx := testContext(t, 2*time.Minute)
 	config := func(name string) VMConfig {

@@ -37,8 +37,8 @@ func (v *VM) counted(t *testing.T) uint64 {
 	return n
 }
 
-// TestRealState: a guest goes on from its saved state in another VM, and the one that was saved goes on as well: after any end of the saving, also that of
-// colod.
+// TestRealState: a guest goes on from its saved state in another VM, and the one that was saved
+// goes on as well: after any end of the saving, also that of colod.
 func TestRealState(t *testing.T) {
 	ctx := testContext(t, 3*time.Minute)
 	cfg := bootConfig(t, "saved", counts)
@@ -104,7 +104,8 @@ func TestRealState(t *testing.T) {
 	}
 }
 
-// TestDamagedState: QEMU ends when it cannot load a state, and its monitor closes first. The reason is what QEMU has said.
+// TestDamagedState: QEMU ends when it cannot load a state, and its monitor closes first. The reason
+// is what QEMU has said.
 func TestDamagedState(t *testing.T) {
 	v := scripted(t, `
 		> migrate-set-capabilities

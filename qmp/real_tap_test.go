@@ -15,7 +15,8 @@ import (
 	"colod/qmp/relay"
 )
 
-// makeTap makes a persistent tap in the namespace, as package netfilter does, and a packet socket on it.
+// makeTap makes a persistent tap in the namespace, as package netfilter does, and a packet socket
+// on it.
 func makeTap(t testing.TB, ns *netnstest.NS, name string) (sniff int) {
 	t.Helper()
 	must.OK(t, ns.Do(func() error {

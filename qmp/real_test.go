@@ -153,8 +153,8 @@ func startPair(t testing.TB) *pair {
 	return protect(t, p, s, relay.Options{})
 }
 
-// TestRealStart shows what becomes of a QEMU whose COLO is broken (COLOD_QEMU naming a 10.0.2): it is
-// found out, with a sentence, and its guest runs on. Every other one enters COLO.
+// TestRealStart shows what becomes of a QEMU whose COLO is broken (COLOD_QEMU naming a 10.0.2): it
+// is found out, with a sentence, and its guest runs on. Every other one enters COLO.
 func TestRealStart(t *testing.T) {
 	ctx := testContext(t, 60*time.Second)
 	p, s := launch(t, testConfig(t, "p"), false), launch(t, testConfig(t, "s"), true)

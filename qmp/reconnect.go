@@ -14,8 +14,8 @@ import (
 // reconnectWait is how long a lost connection is left alone before the next attempt.
 const reconnectWait = 100 * time.Millisecond
 
-// reconnect is how a transport whose connection is lost gets another one: the connection can end although QEMU lives, and its guest may be
-// the only copy.
+// reconnect is how a transport whose connection is lost gets another one: the connection can end
+// although QEMU lives, and its guest may be the only copy.
 type reconnect struct {
 	dial func(context.Context) (net.Conn, error)
 	gone <-chan struct{} // closed when there is nobody to connect to
@@ -98,13 +98,15 @@ func (t *transport) connectOnce(again *reconnect, lost error) *bufio.Reader {
 	return r
 }
 
-// catchUp tells subscribers that the connection was lost, and whether the guest was stopped, or went on, meanwhile.
+// catchUp tells subscribers that the connection was lost, and whether the guest was stopped, or
+// went on, meanwhile.
 func (t *transport) catchUp(s Status, lost error) {
 	why, _ := json.Marshal(lost.Error()) // a string always can be
 	t.events.publish(Event{Name: EventReconnected, Time: time.Now(), Data: why})
 	switch last := t.events.newestRun(); {
 	case s.Running && last.Name == EventStop:
-		// A checkpoint covers what the guest sent before its RESUME. When that was is not known, so it is the earliest time possible.
+		// A checkpoint covers what the guest sent before its RESUME. When that was is not known, so
+		// it is the earliest time possible.
 		t.events.publish(Event{Name: EventResume, Time: last.Time})
 	case !s.Running && s.Status != "inmigrate" && last.Name != EventStop:
 		t.events.publish(Event{Name: EventStop, Time: time.Now()})

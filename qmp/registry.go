@@ -17,8 +17,8 @@ import (
 	"colod/internal/util/atomicfile"
 )
 
-// registry is the file that lets a restarted colod find its VM again. It is a hint: the process must
-// still have the start time written here, and answer on the socket, to be adopted.
+// registry is the file that lets a restarted colod find its VM again. It is a hint: the process
+// must still have the start time written here, and answer on the socket, to be adopted.
 type registry struct {
 	Format   int       `json:"format"` // 1
 	Name     string    `json:"name"`
@@ -71,8 +71,8 @@ func readRegistry(dir string) (registry, error) {
 	return r, nil
 }
 
-// find looks for the process of a colod that died before it could write down which it is. No other one has the same command line: it has the
-// names of this VM's sockets.
+// find looks for the process of a colod that died before it could write down which it is. No other
+// one has the same command line: it has the names of this VM's sockets.
 func (r *registry) find() {
 	if boot, err := procstat.Boot(); err != nil || boot != r.Boot || len(r.Args) == 0 {
 		return
@@ -134,9 +134,10 @@ func cleanRunDir(dir string) error {
 
 // socketName is the name of a socket in a VM's run directory.
 //
-// Landlock keeps a QEMU from files, but before version 9 not from sockets, and a monitor serves whoever connects. So the names hold a key
-// that only colod and the VM's own QEMU know: a QEMU cannot list directories of others, nor ask the kernel for names of sockets (package
-// cell). It has 50 bits, and each guess takes a system call.
+// Landlock keeps a QEMU from files, but before version 9 not from sockets, and a monitor serves
+// whoever connects. So the names hold a key that only colod and the VM's own QEMU know: a QEMU
+// cannot list directories of others, nor ask the kernel for names of sockets (package cell). It has
+// 50 bits, and each guess takes a system call.
 func socketName(file, key string) string {
 	if key == "" {
 		return file
@@ -157,8 +158,8 @@ func Socket(dir, file string) string {
 	return filepath.Join(dir, socketName(file, r.Key))
 }
 
-// Identity names the very process of the VM that is registered in dir: it differs for every launch. [ErrNoVM] if none
-// runs.
+// Identity names the very process of the VM that is registered in dir: it differs for every launch.
+// [ErrNoVM] if none runs.
 func Identity(dir string) (string, error) {
 	r, err := readRegistry(dir)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && !r.alive() {

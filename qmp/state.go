@@ -13,16 +13,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A guest's state can be saved and loaded again: its memory and what its devices know, without the disks. To QEMU both are ordinary
-// migrations, with colod at the other end. So QEMU needs no right to the file, and colod notices when there is no room for it.
+// A guest's state can be saved and loaded again: its memory and what its devices know, without the
+// disks. To QEMU both are ordinary migrations, with colod at the other end. So QEMU needs no right
+// to the file, and colod notices when there is no room for it.
 
 // streamName is what QEMU knows its end of the stream by.
 const streamName = "colod-state"
 
-// SaveState writes the guest's state to w, and returns how long the guest was paused. It runs meanwhile. Only in the end it is paused, and still is
-// called. Then it runs on, whatever has come of that.
+// SaveState writes the guest's state to w, and returns how long the guest was paused. It runs
+// meanwhile. Only in the end it is paused, and still is called. Then it runs on, whatever has come
+// of that.
 //
-// If colod ends meanwhile, the guest runs on as well: QEMU sees to it when the stream breaks, and [Adopt] if the guest is paused already.
+// If colod ends meanwhile, the guest runs on as well: QEMU sees to it when the stream breaks, and
+// [Adopt] if the guest is paused already.
 func (v *VM) SaveState(ctx context.Context, w io.Writer, still func(context.Context) error) (paused time.Duration, err error) {
 	v.coloMu.Lock()
 	defer v.coloMu.Unlock()
@@ -103,8 +106,9 @@ func (v *VM) saveTo(ctx context.Context, w io.Writer) error {
 	return <-written
 }
 
-// awaitSaved follows the migration. A guest that changes its memory faster than it is written is paused when a quarter more than the whole memory has
-// been written, which bounds the size of the file.
+// awaitSaved follows the migration. A guest that changes its memory faster than it is written is
+// paused when a quarter more than the whole memory has been written, which bounds the size of the
+// file.
 func (v *VM) awaitSaved(ctx context.Context) error {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
@@ -154,8 +158,8 @@ func (v *VM) goOn(ctx context.Context) error {
 	}
 }
 
-// LoadState gives a VM the state that SaveState has written, and returns when its guest runs. The VM was launched with [VMConfig.Loads]. After an
-// error it is of no use.
+// LoadState gives a VM the state that SaveState has written, and returns when its guest runs. The
+// VM was launched with [VMConfig.Loads]. After an error it is of no use.
 func (v *VM) LoadState(ctx context.Context, r io.Reader) error {
 	v.coloMu.Lock()
 	defer v.coloMu.Unlock()
@@ -173,7 +177,8 @@ func (v *VM) LoadState(ctx context.Context, r io.Reader) error {
 	return fmt.Errorf("load the VM's memory: %w", err)
 }
 
-// endTimeout is how long a QEMU may take to end that has closed its connections: it gives the guest's memory back first.
+// endTimeout is how long a QEMU may take to end that has closed its connections: it gives the
+// guest's memory back first.
 const endTimeout = 5 * time.Second
 
 func (v *VM) loadFrom(ctx context.Context, r io.Reader) error {
@@ -216,7 +221,8 @@ func (v *VM) loadFrom(ctx context.Context, r io.Reader) error {
 	}
 }
 
-// stream gives QEMU one end of a connection for the next migration, which is an ordinary one, and returns the other end.
+// stream gives QEMU one end of a connection for the next migration, which is an ordinary one, and
+// returns the other end.
 func (v *VM) stream(ctx context.Context, slows bool) (net.Conn, error) {
 	// MIGRATION events would tell of somebody else's migration.
 	if err := v.setCapability(ctx, capability{"x-colo", false}, capability{"return-path", false}, capability{"events", false}, capability{"auto-converge", slows}); err != nil {
@@ -245,7 +251,8 @@ func (v *VM) endStream() {
 	_ = v.setCapabilities(ctx, false, true) // the next colod does it as well
 }
 
-// notePause tells the next colod that the guest may be paused by this one, which was to have it run on.
+// notePause tells the next colod that the guest may be paused by this one, which was to have it run
+// on.
 func (v *VM) notePause(on bool) error {
 	reg := v.reg
 	if reg.Paused = on; v.cfg.RunDir == "" {

@@ -10,8 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// openTaps opens the taps of the guest's network cards for QEMU, and has its arguments name them by descriptor. QEMU itself may open none:
-// that of a guest that does not run at the moment would be free for everybody.
+// openTaps opens the taps of the guest's network cards for QEMU, and has its arguments name them by
+// descriptor. QEMU itself may open none: that of a guest that does not run at the moment would be
+// free for everybody.
 func (c *VMConfig) openTaps(args []string) (taps []*os.File, err error) {
 	for i, n := range c.nics() {
 		f, err := openTap(n.Tap)
@@ -25,7 +26,8 @@ func (c *VMConfig) openTaps(args []string) (taps []*os.File, err error) {
 	return taps, nil
 }
 
-// openTap does what QEMU does with a tap's name (net/tap-linux.c). Only the size of the header is left from whoever had the tap before.
+// openTap does what QEMU does with a tap's name (net/tap-linux.c). Only the size of the header is
+// left from whoever had the tap before.
 func openTap(name string) (*os.File, error) {
 	fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -34,7 +36,8 @@ func openTap(name string) (*os.File, error) {
 	req, err := unix.NewIfreq(name)
 	if err == nil {
 		req.SetUint16(unix.IFF_TAP | unix.IFF_NO_PI | unix.IFF_VNET_HDR)
-		// Who had the tap before has closed it, but a program that colod started at the same moment has a copy until its exec.
+		// Who had the tap before has closed it, but a program that colod started at the same moment
+		// has a copy until its exec.
 		for end := time.Now().Add(time.Second); ; time.Sleep(time.Millisecond) {
 			if err = unix.IoctlIfreq(fd, unix.TUNSETIFF, req); !errors.Is(err, unix.EBUSY) || time.Now().After(end) {
 				break

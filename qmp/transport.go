@@ -17,8 +17,8 @@ import (
 	"colod/internal/util/termsafe"
 )
 
-// maxLine bounds one message of QEMU. The largest known one, the reply to query-qmp-schema, is about
-// 0.2 MiB.
+// maxLine bounds one message of QEMU. The largest known one, the reply to query-qmp-schema, is
+// about 0.2 MiB.
 const maxLine = 16 << 20
 
 // transport is the QMP wire: one JSON object per line each way, replies matched to commands by id
@@ -161,9 +161,9 @@ func (t *transport) ask(r *bufio.Reader, name string, args any) (json.RawMessage
 	}
 }
 
-// send registers and writes one command. The end of ctx ends a write that blocks, but never the connection: it may be the only
-// hold on the only copy of a guest. A command of which a part is written goes on with the next one; one that is not
-// begun is taken back.
+// send registers and writes one command. The end of ctx ends a write that blocks, but never the
+// connection: it may be the only hold on the only copy of a guest. A command of which a part is
+// written goes on with the next one; one that is not begun is taken back.
 func (t *transport) send(ctx context.Context, name string, args any, oob bool) (*call, error) {
 	cmd := command{Execute: name, Args: args}
 	if oob {

@@ -47,7 +47,8 @@ func (s Support) String() string {
 	return fmt.Sprintf("Support(%d)", uint8(s))
 }
 
-// Works names the versions of QEMU that colod's tests have run with, for messages that say what to use instead.
+// Works names the versions of QEMU that colod's tests have run with, for messages that say what to
+// use instead.
 const Works = "7.2, 10.0.13, 10.2.2 or 11.1"
 
 // Support classifies the version, with the reason in a sentence.

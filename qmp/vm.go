@@ -41,8 +41,8 @@ type VMConfig struct {
 	Accel   Accel
 	Machine string // default "pc"
 	CPU     string // default "qemu64" with TCG, "host" with KVM
-	// SameCPU gives QEMU the CPU to the letter, for the copy of a VM that was launched with it. Else KVM's guests get it without
-	// what makes their timers late after a takeover.
+	// SameCPU gives QEMU the CPU to the letter, for the copy of a VM that was launched with it.
+	// Else KVM's guests get it without what makes their timers late after a takeover.
 	SameCPU bool
 	Memory  int64  // bytes of guest RAM, a multiple of 1 MiB, at least 1 MiB
 	SMP     int    // vCPUs; default 1
@@ -52,7 +52,8 @@ type VMConfig struct {
 	Tap     string // existing tap interface; empty: no NIC
 	MAC     string // of the guest's NIC; needed with Tap
 	Tunnels bool   // the NIC offers segmentation of tunnelled TCP where QEMU does: for the copy of a VM that may use it
-	// NICPlace is the NIC's place on the PCI bus: "03.0", or "01:00.0" on a PCI Express machine; "": the first free one.
+	// NICPlace is the NIC's place on the PCI bus: "03.0", or "01:00.0" on a PCI Express machine;
+	// "": the first free one.
 	NICPlace string
 	NICModel string // QEMU's device, see [NIC]
 	Agent    bool   // a port for the guest's agent, with its socket in RunDir
@@ -67,12 +68,14 @@ type VMConfig struct {
 
 	Traits hardware.Traits // chosen at the guest's boot
 
-	// Allocator is a library that QEMU has its memory from, such as [Jemalloc]; empty: the C library's.
+	// Allocator is a library that QEMU has its memory from, such as [Jemalloc]; empty: the C
+	// library's.
 	Allocator string
 
 	Loads bool // the guest waits for its state, see [VM.LoadState]
 
-	// Reach is what QEMU may use although nothing in its command line says so: paths, [ReachNetwork], or [ReachEverything].
+	// Reach is what QEMU may use although nothing in its command line says so: paths,
+	// [ReachNetwork], or [ReachEverything].
 	Reach []string
 	Later []string // directories of files that QEMU opens while it runs
 	// Private are files and directories of others, which QEMU may not reach by what an image says.
@@ -89,10 +92,12 @@ type VMConfig struct {
 	key string // in the names of the sockets, see socketName
 }
 
-// NIC is a network card of a guest; see Tap, MAC and NICPlace of [VMConfig]. Model is "e1000e" for a guest without drivers of virtio.
+// NIC is a network card of a guest; see Tap, MAC and NICPlace of [VMConfig]. Model is "e1000e" for
+// a guest without drivers of virtio.
 type NIC struct{ Tap, MAC, Place, Model string }
 
-// Files in a VM's run directory. The sockets of a VM that colod has started have a key in their names, see [Socket].
+// Files in a VM's run directory. The sockets of a VM that colod has started have a key in their
+// names, see [Socket].
 const (
 	FileRegistry = "vm.json"     // what Adopt needs
 	FileQMP      = "qmp.sock"    // main monitor
@@ -135,7 +140,8 @@ func (v *VM) PID() int { return v.proc.pid }
 // RunDir is the VM's run directory; empty for a VM adopted by its socket alone.
 func (v *VM) RunDir() string { return v.cfg.RunDir }
 
-// Monitor is the main monitor connection. It does not change during the life of a VM value, and is made again when it is lost.
+// Monitor is the main monitor connection. It does not change during the life of a VM value, and is
+// made again when it is lost.
 func (v *VM) Monitor() *Monitor { return v.mon }
 
 // Version of QEMU.
@@ -147,7 +153,8 @@ func (v *VM) Accel() string { return v.reg.Accel }
 // Traits are those that every copy of the VM must have.
 func (v *VM) Traits() hardware.Traits { return hardware.ReadTraits(v.reg.Args) }
 
-// Stays reports whether QEMU is there, paused, after its guest has switched itself off, as libvirt wants it: it may be reset then.
+// Stays reports whether QEMU is there, paused, after its guest has switched itself off, as libvirt
+// wants it: it may be reset then.
 func (v *VM) Stays() bool {
 	for i, a := range v.reg.Args {
 		name, ok := strings.CutPrefix(a, "-")
@@ -162,8 +169,9 @@ func (v *VM) Stays() bool {
 // Subscribe is short for Monitor().Subscribe.
 func (v *VM) Subscribe(n int) *Subscription { return v.mon.Subscribe(n) }
 
-// Died is closed as soon as the VM is known to be lost: its process has ended or is being ended. It may need a moment more
-// to be gone: see [VM.Exited]. The end of the monitor's connection says nothing of that.
+// Died is closed as soon as the VM is known to be lost: its process has ended or is being ended. It
+// may need a moment more to be gone: see [VM.Exited]. The end of the monitor's connection says
+// nothing of that.
 func (v *VM) Died() <-chan struct{} { return v.proc.died }
 
 // Exited is closed when the process is gone and its memory with it.
@@ -184,7 +192,8 @@ func (v *VM) DeathReport() string {
 // LogTail returns the last lines (1 KiB at most) that QEMU wrote, joined by "; ".
 func (v *VM) LogTail() string { return logTail(v.reg.Log) }
 
-// Kill ends the process at once (SIGKILL) and returns when it is gone. Killing a dead VM is no error.
+// Kill ends the process at once (SIGKILL) and returns when it is gone. Killing a dead VM is no
+// error.
 func (v *VM) Kill(ctx context.Context) error {
 	if err := v.proc.kill(); err != nil {
 		return fmt.Errorf("kill QEMU of %s (pid %d): %w", v.reg.Name, v.proc.pid, err)
@@ -232,6 +241,6 @@ func (v *VM) Remove() error {
 	return cleanRunDir(v.cfg.RunDir)
 }
 
-// TapFD returns a duplicate of QEMU's own descriptor of the tap interface (pidfd_getfd), for instance
-// to empty its queue. The caller closes it. Needs the rights of ptrace.
+// TapFD returns a duplicate of QEMU's own descriptor of the tap interface (pidfd_getfd), for
+// instance to empty its queue. The caller closes it. Needs the rights of ptrace.
 func (v *VM) TapFD(tap string) (*os.File, error) { return v.proc.tapFD(tap) }

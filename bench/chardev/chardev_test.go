@@ -16,7 +16,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// wire frames b, which begins with a virtio-net header, for the wire: without that header when vnet is 0.
+// wire frames b, which begins with a virtio-net header, for the wire: without that header when vnet
+// is 0.
 func wire(b []byte, vnet int) []byte {
 	b = b[frame.VnetLen-min(vnet, frame.VnetLen):]
 	if vnet > frame.VnetLen {
@@ -207,7 +208,8 @@ func segment(seq uint32, flags uint8, payload string) []byte {
 	return frametest.TCP{Src: guest, Dst: client, Seq: seq, Ack: 7, Flags: flags, Window: 100, Payload: []byte(payload)}.Bytes()
 }
 
-// TestRelease: equal frames go out as they are, in every framing, also cut by a secondary that sends less.
+// TestRelease: equal frames go out as they are, in every framing, also cut by a secondary that
+// sends less.
 func TestRelease(t *testing.T) {
 	for _, vnet := range []int{0, 10, 12} {
 		r := newRig(t, vnet, 10*time.Second)
@@ -254,7 +256,8 @@ func TestRewriter(t *testing.T) {
 	}
 }
 
-// TestCheckpoint: a difference asks for a checkpoint, and a checkpoint releases what is held, whatever is still in the sockets.
+// TestCheckpoint: a difference asks for a checkpoint, and a checkpoint releases what is held,
+// whatever is still in the sockets.
 func TestCheckpoint(t *testing.T) {
 	r := newRig(t, 0, 10*time.Second)
 	r.send(0, segment(1000, frame.ACK, "this"))
@@ -282,7 +285,8 @@ func TestSilence(t *testing.T) {
 	}
 }
 
-// TestKeep: repetitions by the primary go out while the secondary's bytes are kept, and are no silent loss after that.
+// TestKeep: repetitions by the primary go out while the secondary's bytes are kept, and are no
+// silent loss after that.
 func TestKeep(t *testing.T) {
 	r := newRig(t, 0, 10*time.Second)
 	b := segment(1000, frame.ACK, "again")

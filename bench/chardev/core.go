@@ -79,7 +79,8 @@ func newCore(o Options) *core {
 	return c
 }
 
-// room is where to read to for side i, 0 the primary's. Frames that are still lent are not written over.
+// room is where to read to for side i, 0 the primary's. Frames that are still lent are not written
+// over.
 func (c *core) room(i int) []byte {
 	in := &c.in[i]
 	switch ch := in.ch; {
@@ -131,9 +132,10 @@ func (c *core) frame(b []byte, vnet int, now int64) *slot {
 	return s
 }
 
-// lend lends the frame ch.mem[from:to] as it was read, with its virtio-net header of vnet bytes: VnetLen or none. Where there is
-// none the room for it holds the end of the frame before, and behind that this one's length. Only Parse may take that for a
-// header; a partial checksum it never asks for, since that would have to begin at byte 0 or 256.
+// lend lends the frame ch.mem[from:to] as it was read, with its virtio-net header of vnet bytes:
+// VnetLen or none. Where there is none the room for it holds the end of the frame before, and
+// behind that this one's length. Only Parse may take that for a header; a partial checksum it never
+// asks for, since that would have to begin at byte 0 or 256.
 func (c *core) lend(ch *chunk, from, to, vnet int, now int64) *slot {
 	if vnet == frame.VnetLen {
 		s := c.pool.view(ch, from, to)
@@ -181,7 +183,8 @@ func (c *core) fromPrimary(now int64, s *slot, vnet int) {
 // secondary takes a frame of the secondary's guest.
 func (c *core) secondary(now int64, b []byte, vnet int) { c.fromSecondary(now, c.frame(b, vnet, now)) }
 
-// follow takes the frame ch.mem[from:to] of the secondary's guest, as it was read. pass belongs behind the last one.
+// follow takes the frame ch.mem[from:to] of the secondary's guest, as it was read. pass belongs
+// behind the last one.
 func (c *core) follow(now int64, ch *chunk, from, to, vnet int) {
 	if c.last != nil && (vnet == 0 || plain(ch.mem[from:])) && c.last.joins(ch.mem[from+vnet:to]) {
 		c.stats.Secondary++
@@ -220,8 +223,8 @@ func (c *core) fromSecondary(now int64, s *slot) {
 
 func (c *core) knows(key frame.FlowKey) bool { _, ok := c.syns[key]; return ok }
 
-// describe gives the describer a frame of the secondary. QEMU's filter-rewriter has put all but the SYN into the
-// primary's sequence space; the SYN gets there here.
+// describe gives the describer a frame of the secondary. QEMU's filter-rewriter has put all but the
+// SYN into the primary's sequence space; the SYN gets there here.
 func (c *core) describe(now int64, key frame.FlowKey, s *slot) {
 	if s.P.Flags&frame.SYN != 0 {
 		if seq, ok := c.syns[key]; ok && seq != s.P.Seq {
@@ -342,8 +345,8 @@ func (c *core) send(s *slot) {
 	}
 }
 
-// forget lets the describer drop what was released longest ago. What the secondary is ahead with does not count: a
-// repetition goes as far back however long the other side takes.
+// forget lets the describer drop what was released longest ago. What the secondary is ahead with
+// does not count: a repetition goes as far back however long the other side takes.
 func (c *core) forget() {
 	n := len(c.kept) - c.first
 	if n > c.keep || c.bytes > c.keep*keepSize {
@@ -368,7 +371,8 @@ func (c *core) forget() {
 	}
 }
 
-// checkpoint says that both guests are one: the primary's frames are released, the secondary's dropped.
+// checkpoint says that both guests are one: the primary's frames are released, the secondary's
+// dropped.
 func (c *core) checkpoint(now int64) {
 	c.stats.Checkpoints++
 	c.wanted = false

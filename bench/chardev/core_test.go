@@ -31,7 +31,8 @@ func sent(c *core, b []byte) []byte {
 	return b
 }
 
-// frames cuts a byte stream of released frames; each begins with a virtio-net header, an empty one where none is carried.
+// frames cuts a byte stream of released frames; each begins with a virtio-net header, an empty one
+// where none is carried.
 func frames(t *testing.T, stream []byte, vnet int) (all [][]byte) {
 	r := newReader(stream, vnet > 0)
 	r.filled(len(stream))
@@ -51,8 +52,9 @@ func frames(t *testing.T, stream []byte, vnet int) (all [][]byte) {
 	return all
 }
 
-// TestStream: what the primary says goes out with every byte and right checksums, however both sides cut it, with headers that
-// are changed in place between frames that lie side by side. Payloads look like virtio-net headers.
+// TestStream: what the primary says goes out with every byte and right checksums, however both
+// sides cut it, with headers that are changed in place between frames that lie side by side.
+// Payloads look like virtio-net headers.
 func TestStream(t *testing.T) {
 	hostile := bytes.Repeat([]byte{1, 1, 34, 0, 16, 0, 1}, 1<<13)
 	for _, vnet := range []int{0, 10, 12} {
@@ -107,7 +109,8 @@ func TestStream(t *testing.T) {
 	}
 }
 
-// TestLendReadsNoNeighbour: the end of the frame before is no virtio-net header, and stays as it was.
+// TestLendReadsNoNeighbour: the end of the frame before is no virtio-net header, and stays as it
+// was.
 func TestLendReadsNoNeighbour(t *testing.T) {
 	c := newCore(Options{}.withDefaults())
 	defer c.pool.arena.close()
@@ -130,8 +133,8 @@ func TestLendReadsNoNeighbour(t *testing.T) {
 	}
 }
 
-// TestFewFramesHoldLittle: frames that wait among many that do not are moved, so that they do not keep all memory from being
-// used again, and come out as they were.
+// TestFewFramesHoldLittle: frames that wait among many that do not are moved, so that they do not
+// keep all memory from being used again, and come out as they were.
 func TestFewFramesHoldLittle(t *testing.T) {
 	for _, waiting := range []int{0, 1} { // the side whose frames wait
 		c := newCore(Options{}.withDefaults())

@@ -8,8 +8,8 @@ import (
 	"colod/proxy/afpacket"
 )
 
-// maxFrame bounds a frame on the wire: the largest segment and its headers. QEMU drops the connection beyond about
-// 68 KiB (NET_BUFSIZE).
+// maxFrame bounds a frame on the wire: the largest segment and its headers. QEMU drops the
+// connection beyond about 68 KiB (NET_BUFSIZE).
 const maxFrame = afpacket.BufSize
 
 // reader cuts a byte stream into frames. Its buffer holds what was read and not yet taken.
@@ -43,8 +43,8 @@ func (r *reader) turn(buf []byte) {
 
 func (r *reader) filled(n int) { r.to += n }
 
-// next is the next whole frame, without its framing, valid until room is called; vnet is the length of the
-// virtio-net header that it begins with. A nil frame means that more has to be read.
+// next is the next whole frame, without its framing, valid until room is called; vnet is the length
+// of the virtio-net header that it begins with. A nil frame means that more has to be read.
 func (r *reader) next() (b []byte, vnet int, err error) {
 	have := r.buf[r.from:r.to]
 	head := 4

@@ -10,9 +10,10 @@ import (
 // maxJoined bounds a joined segment: an IP packet's length.
 const maxJoined = 1<<16 - 1
 
-// joins puts the payload of the frame b, without virtio-net header, behind that of t if it is the next segment of the same
-// stream and its headers say nothing new: as receive offload does it in a network stack (GRO). Both lie in one chunk, b behind t.
-// The header's length and checksums stay those of the first.
+// joins puts the payload of the frame b, without virtio-net header, behind that of t if it is the
+// next segment of the same stream and its headers say nothing new: as receive offload does it in a
+// network stack (GRO). Both lie in one chunk, b behind t. The header's length and checksums stay
+// those of the first.
 func (t *slot) joins(b []byte) bool {
 	p := &t.P
 	l3, l4, pay := p.L3-frame.VnetLen, p.L4-frame.VnetLen, p.Payload-frame.VnetLen
@@ -23,7 +24,8 @@ func (t *slot) joins(b []byte) bool {
 	if binary.BigEndian.Uint32(b[l4+4:]) != uint32(p.SegEnd()) || p.Flags&^(frame.ACK|frame.PSH) != 0 {
 		return false
 	}
-	// Acknowledgement, length of the header, flags and window; then, of IP, what is neither length, identification nor checksum.
+	// Acknowledgement, length of the header, flags and window; then, of IP, what is neither length,
+	// identification nor checksum.
 	h := t.Buf[frame.VnetLen:p.Payload]
 	if (binary.BigEndian.Uint64(h[l4+8:])^binary.BigEndian.Uint64(b[l4+8:]))&^(frame.PSH<<16) != 0 {
 		return false

@@ -37,8 +37,9 @@ type pool struct {
 	arena  arena
 }
 
-// take is an empty chunk, to be let go with leave. Few frames may hold much memory, since a chunk is used again as a whole:
-// beyond leastChunks those of the emptiest one are moved first, unless they fill a quarter of it.
+// take is an empty chunk, to be let go with leave. Few frames may hold much memory, since a chunk
+// is used again as a whole: beyond leastChunks those of the emptiest one are moved first, unless
+// they fill a quarter of it.
 func (p *pool) take() *chunk {
 	if len(p.free) == 0 && len(p.chunks) >= leastChunks {
 		var ch *chunk
@@ -110,7 +111,8 @@ func (p *pool) lie(s *slot, ch *chunk, at, n int) {
 	ch.slots = append(ch.slots, uint32(s.Index))
 }
 
-// view lends the frame that was read to ch.mem[from:to]. The headroom before it belongs to the frame before.
+// view lends the frame that was read to ch.mem[from:to]. The headroom before it belongs to the
+// frame before.
 func (p *pool) view(ch *chunk, from, to int) *slot {
 	var s *slot
 	if k := len(p.idle); k > 0 {

@@ -21,19 +21,22 @@ import (
 
 // Options say where the four sockets are and bound the comparator.
 //
-// An endpoint is "unix:PATH" or "tcp:HOST:PORT", with ",server" behind it to listen instead of connecting.
+// An endpoint is "unix:PATH" or "tcp:HOST:PORT", with ",server" behind it to listen instead of
+// connecting.
 type Options struct {
 	Primary, Secondary, Out string
 	Notify                  string // "" for none
 	// Vnet says that frames carry a virtio-net header (QEMU's vnet_hdr_support).
 	Vnet bool
-	// Hold is how long a frame may wait for the secondary; default 3 s, that of QEMU's compare_timeout.
+	// Hold is how long a frame may wait for the secondary; default 3 s, that of QEMU's
+	// compare_timeout.
 	Hold time.Duration
-	// Keep is how many released TCP segments are kept for repetitions by the primary, and of longer ones as many as make
-	// 2 KiB times it; default 512. What is kept is memory that the caches do not hold: at 2048 it makes a quarter of the
-	// cost of a frame.
+	// Keep is how many released TCP segments are kept for repetitions by the primary, and of longer
+	// ones as many as make 2 KiB times it; default 512. What is kept is memory that the caches do
+	// not hold: at 2048 it makes a quarter of the cost of a frame.
 	Keep int
-	// Flows, Frames and Bytes bound the flow table and what is held on each side; defaults 65536 flows, 16384 frames, 64 MiB.
+	// Flows, Frames and Bytes bound the flow table and what is held on each side; defaults 65536
+	// flows, 16384 frames, 64 MiB.
 	Flows, Frames int
 	Bytes         int64
 	// Diverged, if set, is called with each divergence.
@@ -65,7 +68,8 @@ const (
 
 	readSize = 256 << 10
 	maxIOV   = 1024 // IOV_MAX of Linux
-	// maxOut bounds the released frames that wait for the outgoing socket: beyond it nothing is read.
+	// maxOut bounds the released frames that wait for the outgoing socket: beyond it nothing is
+	// read.
 	maxOut = 4096
 )
 
@@ -80,7 +84,8 @@ type server struct {
 	released int // items at the front of out that are sent
 }
 
-// Serve connects the sockets and compares until ctx ends or a peer closes one of them, which is no error.
+// Serve connects the sockets and compares until ctx ends or a peer closes one of them, which is no
+// error.
 func Serve(ctx context.Context, o Options) (Stats, error) {
 	o = o.withDefaults()
 	s := &server{core: newCore(o), nrd: newReader(make([]byte, leastBuf), false), iovs: make([]unix.Iovec, 0, maxIOV), fds: [4]int{-1, -1, -1, -1}}
@@ -282,7 +287,8 @@ func poll(set []unix.PollFd, wait time.Duration) error {
 	return nil
 }
 
-// read takes one read's worth of side i: 0 the primary, 1 the secondary. It returns the bytes read, 0 when there are none.
+// read takes one read's worth of side i: 0 the primary, 1 the secondary. It returns the bytes read,
+// 0 when there are none.
 func (s *server) read(now int64, i int) (int, error) {
 	n, err := rawIO(unix.SYS_READ, s.fds[i], s.room(i))
 	switch {

@@ -81,8 +81,8 @@ func runLoads(ctx context.Context, o rig.Options) ([]*report.Result, error) {
 	return []*report.Result{res}, err
 }
 
-// underLoads adds the cases to res, each with the channels in turns, and calls done after each. With rows, checkpoints on the slowest
-// wire are also taken in a row.
+// underLoads adds the cases to res, each with the channels in turns, and calls done after each.
+// With rows, checkpoints on the slowest wire are also taken in a row.
 func underLoads(ctx context.Context, o rig.Options, res *report.Result, cases []busyCase, channels []channel, rows bool, done func(busyCase)) error {
 	var names []string
 	for _, c := range channels {

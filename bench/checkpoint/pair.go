@@ -68,8 +68,8 @@ const (
 	bootTime = 3 * time.Minute // under TCG, on a busy machine
 )
 
-// newHost makes the guests' taps, and boots a guest with further arguments of its kernel, until it has said that it is ready.
-// The guest may have more than others, which change arranges.
+// newHost makes the guests' taps, and boots a guest with further arguments of its kernel, until it
+// has said that it is ready. The guest may have more than others, which change arranges.
 func newHost(t *rig.TB, l *lab.Lab, args, ready string, change ...func(*qmp.VMConfig)) *host {
 	h := &host{t: t, lab: l, certs: t.TempDir()}
 	var err error

@@ -1,5 +1,6 @@
-// Package checkpoint measures checkpoints of a real guest by how much memory it has changed since the last one: how long the guest is
-// paused, how long its state takes to the other node, and how many bytes that is. It compares colod's relay with QEMU's own channels.
+// Package checkpoint measures checkpoints of a real guest by how much memory it has changed since
+// the last one: how long the guest is paused, how long its state takes to the other node, and how
+// many bytes that is. It compares colod's relay with QEMU's own channels.
 package checkpoint
 
 import (
@@ -30,7 +31,8 @@ var Benchmark = rig.Benchmark{
 	Run: run,
 }
 
-// dirty is a case: memory that changes, how long the guest runs between two checkpoints, and how many are taken a round.
+// dirty is a case: memory that changes, how long the guest runs between two checkpoints, and how
+// many are taken a round.
 type dirty struct {
 	mib         int
 	gap         time.Duration // longer than a pass of the guest over that memory
@@ -173,8 +175,8 @@ func measure(t *rig.TB, p *protection, many int, gap time.Duration, sh *report.S
 	return stop
 }
 
-// row takes many checkpoints one right behind the other, as epochs with a tight latency bound (ms) do. What the guest says just after
-// one waits until the end of the next.
+// row takes many checkpoints one right behind the other, as epochs with a tight latency bound (ms)
+// do. What the guest says just after one waits until the end of the next.
 func row(t *rig.TB, p *protection, many int, bound float64, sh *report.Sheet) {
 	var periods []float64
 	var before time.Time

@@ -13,7 +13,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestNoFalseCheckpoints: our comparator asks for none, loses nothing and keeps the order, in every trace.
+// TestNoFalseCheckpoints: our comparator asks for none, loses nothing and keeps the order, in every
+// trace.
 func TestNoFalseCheckpoints(t *testing.T) {
 	for _, sp := range specs {
 		t.Run(sp.name, func(t *testing.T) {

@@ -25,7 +25,8 @@ type outcome struct {
 
 const (
 	chunk = 256 << 10
-	// stall is how long nothing may come before a checkpoint is done unasked; above the comparators' own timeouts.
+	// stall is how long nothing may come before a checkpoint is done unasked; above the
+	// comparators' own timeouts.
 	stall = 900 * time.Millisecond
 	// gone is how long after that what has not come is lost.
 	gone = 400 * time.Millisecond

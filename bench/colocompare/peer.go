@@ -14,7 +14,8 @@ import (
 	"colod/bench/rig"
 )
 
-// peer is a comparator in a process of its own, and this side of its sockets: primary, secondary, out, notify.
+// peer is a comparator in a process of its own, and this side of its sockets: primary, secondary,
+// out, notify.
 type peer struct {
 	pid int
 	fds [4]int
@@ -22,8 +23,8 @@ type peer struct {
 
 var socketNames = [4]string{"pri", "sec", "out", "ntf"}
 
-// qemuArgs run colo-compare without a VM. The timeouts are shorter than QEMU's defaults of 3 s and 1 s, so that what it cannot match is
-// told sooner; the queue limit is the default.
+// qemuArgs run colo-compare without a VM. The timeouts are shorter than QEMU's defaults of 3 s and
+// 1 s, so that what it cannot match is told sooner; the queue limit is the default.
 func qemuArgs(dir string) []string {
 	args := []string{"-machine", "none", "-nodefaults", "-no-user-config", "-display", "none", "-S", "-object", "iothread,id=io0"}
 	for _, n := range socketNames {

@@ -1,5 +1,5 @@
-// Package colocompare measures our comparator against QEMU's colo-compare: the same frames through the same sockets in
-// the same framing, each in a process of its own.
+// Package colocompare measures our comparator against QEMU's colo-compare: the same frames through
+// the same sockets in the same framing, each in a process of its own.
 package colocompare
 
 import (
@@ -86,8 +86,8 @@ func Run(ctx context.Context, o Options) (*report.Result, error) {
 	return res, nil
 }
 
-// measure feeds sp to p for o.Each, after one loop that is not counted; one that is so long that a cold start does not
-// show is all there is.
+// measure feeds sp to p for o.Each, after one loop that is not counted; one that is so long that a
+// cold start does not show is all there is.
 func measure(t *rig.TB, sp spec, o Options, p *peer) (outcome, rig.CPU) {
 	f := newFeeder(p, sp.build(min(o.Frames, 32<<20/sp.size)))
 	before, err := rig.ProcessCPU(p.pid)

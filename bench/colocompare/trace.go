@@ -12,8 +12,8 @@ const (
 	firstPort = 20000 // of the clients: flow i has port firstPort+i
 	firstSeq  = 1000
 	firstAck  = 5000
-	// block is how many frames of the primary lie between two moments at which both guests have said the same: there a
-	// checkpoint may be done.
+	// block is how many frames of the primary lie between two moments at which both guests have
+	// said the same: there a checkpoint may be done.
 	block = 256
 )
 
@@ -24,8 +24,8 @@ const (
 	offL4    = 34
 )
 
-// trace is what both guests say. All of it is legal: two guests that are alike may say it, so that every checkpoint
-// asked for is a false one.
+// trace is what both guests say. All of it is legal: two guests that are alike may say it, so that
+// every checkpoint asked for is a false one.
 type trace struct {
 	name, about string
 	udp, acks   bool

@@ -28,8 +28,9 @@ import (
 	"colod/proxy"
 )
 
-// A data path runs in a process of its own, as in service: in one process two of them, and what stands in for QEMU, would
-// wake each other without a thread ever going to sleep. The process is told what to do over its standard input, in JSON.
+// A data path runs in a process of its own, as in service: in one process two of them, and what
+// stands in for QEMU, would wake each other without a thread ever going to sleep. The process is
+// told what to do over its standard input, in JSON.
 
 // Settings are those of a node's process.
 type Settings struct {

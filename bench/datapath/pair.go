@@ -1,5 +1,6 @@
-// Package datapath measures the data path without virtual machines: two stand-ins for a guest (network stacks of their
-// own behind real taps, running the same servers), two proxies, real TLS between them, and a client.
+// Package datapath measures the data path without virtual machines: two stand-ins for a guest
+// (network stacks of their own behind real taps, running the same servers), two proxies, real TLS
+// between them, and a client.
 package datapath
 
 import (
@@ -38,7 +39,8 @@ type Mode uint8
 const (
 	// Kernel: tc redirects frames between tap and uplink; no proxy.
 	Kernel Mode = iota
-	// Alone: the proxy takes the output and releases it at once: reading, parsing and sending, nothing else.
+	// Alone: the proxy takes the output and releases it at once: reading, parsing and sending,
+	// nothing else.
 	Alone
 	// LockStep: the output is compared with the second guest's.
 	LockStep
@@ -68,7 +70,8 @@ type pathAdapter struct{ p *netfilter.Path }
 
 func (a pathAdapter) SetMode(m proxy.Mode) error { return a.p.SetMode(netfilter.Mode(m)) }
 
-// New makes the topology: client -- bridge of the host -- two taps, and a link between two addresses of its own.
+// New makes the topology: client -- bridge of the host -- two taps, and a link between two
+// addresses of its own.
 func New(t *rig.TB, o Options) *Pair {
 	p := &Pair{t: t, client: netnstest.New(t, "client"), host: netnstest.New(t, "host"), peer: netnstest.New(t, "peer"), fault: make(chan struct{}, 1),
 		congestion: o.congestion()}
@@ -98,7 +101,8 @@ func New(t *rig.TB, o Options) *Pair {
 		cancel()
 		go p.faults(p.node[i])
 		netnstest.NewVM(p.host, p.guest[i], netnstest.VMConfig{Tap: "tap" + side, MAC: guestMAC, Addrs: []string{guestIP + "/24"}})
-		// What a copied state would bring along: the second guest's questions for its neighbours stay unanswered.
+		// What a copied state would bring along: the second guest's questions for its neighbours
+		// stay unanswered.
 		neighbour(t, p.guest[i], netnstest.GuestDevice, "192.0.2.1", p.client.Device("eth0").Attrs().HardwareAddr.String())
 		p.serve(i)
 	}
@@ -249,7 +253,8 @@ type Sample struct {
 	StatsA proxy.Stats // of this load; gauges are those of its end
 }
 
-// Load runs a load in the present mode. An error means that the sample is void; the pair has to Enter a mode again.
+// Load runs a load in the present mode. An error means that the sample is void; the pair has to
+// Enter a mode again.
 func (p *Pair) Load(kind string, each time.Duration) (Sample, error) {
 	self, err := os.Executable()
 	p.t.Must(err)

@@ -20,7 +20,8 @@ type Options struct {
 	Each    time.Duration // of one load in one mode
 	Only    string        // names of loads, separated by commas
 	Profile string        // file for a CPU profile of the data path that is the primary
-	// Congestion is the congestion control of client and guests; default cubic, that of most distributions.
+	// Congestion is the congestion control of client and guests; default cubic, that of most
+	// distributions.
 	Congestion string
 	Log        func(format string, args ...any)
 }
@@ -182,7 +183,8 @@ func (s *Sample) note(sh *report.Sheet, k load.Kind, m Mode, kernel *Sample) {
 const (
 	// fastestLine is that of the loads, in Gbit/s. One core should carry it.
 	fastestLine = 2.5
-	// wakeUpRatio is what a request should cost: six wake-ups in a row in lockstep, and two with the kernel.
+	// wakeUpRatio is what a request should cost: six wake-ups in a row in lockstep, and two with
+	// the kernel.
 	wakeUpRatio = 3
 )
 

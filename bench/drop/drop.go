@@ -1,4 +1,5 @@
-// Package drop is the command line of the drop-in comparator, for the program of its own and for the benchmark's.
+// Package drop is the command line of the drop-in comparator, for the program of its own and for
+// the benchmark's.
 package drop
 
 import (

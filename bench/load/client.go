@@ -18,7 +18,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Outcome is what a client has measured. Latencies are in microseconds, from the request to the whole reply.
+// Outcome is what a client has measured. Latencies are in microseconds, from the request to the
+// whole reply.
 type Outcome struct {
 	Ops     int     `json:"ops"`
 	Bytes   int64   `json:"bytes"` // of replies, or sent by an upload
@@ -317,7 +318,8 @@ func (c *client) redis() error {
 	}
 	defer conn.Close()
 	r := bufio.NewReader(conn)
-	// A key of each connection's own, so that the order in which a server serves its connections does not show.
+	// A key of each connection's own, so that the order in which a server serves its connections
+	// does not show.
 	_, port, _ := net.SplitHostPort(conn.LocalAddr().String())
 	value := strings.Repeat("x", 100)
 	set := fmt.Sprintf("*3\r\n$3\r\nSET\r\n$%d\r\n%s\r\n$%d\r\n%s\r\n", len(port), port, len(value), value)

@@ -204,8 +204,9 @@ func (c *client) scp() error {
 	return nil
 }
 
-// open sends requests by a schedule that does not wait for replies, over as many connections as that takes. A latency
-// counts from the moment at which the request was due: what a slow reply keeps others from is seen.
+// open sends requests by a schedule that does not wait for replies, over as many connections as
+// that takes. A latency counts from the moment at which the request was due: what a slow reply
+// keeps others from is seen.
 func (c *client) open() error {
 	const conns, grace = 64, 10 * time.Second
 	rate := max(c.guest.Rate, 1)

@@ -19,8 +19,8 @@ import (
 // congestion is the congestion control of all sockets; set once at the start.
 var congestion string
 
-// control sets it. The sysctl of a network namespace takes only what the host allows to everyone, the socket's option what
-// root may.
+// control sets it. The sysctl of a network namespace takes only what the host allows to everyone,
+// the socket's option what root may.
 func control(network, _ string, c syscall.RawConn) error {
 	if congestion == "" || !strings.HasPrefix(network, "tcp") {
 		return nil

@@ -1,5 +1,5 @@
-// Package load is the servers and clients of the data path's benchmarks. Servers answer with the same bytes
-// whoever runs them, as the two guests of a pair must.
+// Package load is the servers and clients of the data path's benchmarks. Servers answer with the
+// same bytes whoever runs them, as the two guests of a pair must.
 package load
 
 import (
@@ -38,7 +38,8 @@ var bulk = func() []byte {
 	return b
 }()
 
-// Serve runs all servers on an address, says "ready" on standard output and ends with standard input.
+// Serve runs all servers on an address, says "ready" on standard output and ends with standard
+// input.
 func Serve(ip string) error {
 	for port, handle := range map[int]func(net.Conn){portEcho: echo, portDown: down, portUp: up, portShort: short} {
 		l, err := listen(ip, port)
@@ -77,8 +78,8 @@ func Serve(ip string) error {
 	return err
 }
 
-// blocking takes the descriptor out of the runtime's poller: a thread waits in the kernel then, as in most servers, and
-// latencies are not those of the Go scheduler.
+// blocking takes the descriptor out of the runtime's poller: a thread waits in the kernel then, as
+// in most servers, and latencies are not those of the Go scheduler.
 func blocking(c syscall.Conn) (*os.File, int, error) {
 	f, err := c.(interface{ File() (*os.File, error) }).File()
 	if err != nil {

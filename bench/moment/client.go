@@ -85,7 +85,8 @@ func end(c api.CheckpointRecord) time.Time {
 	return c.Time.Add(time.Duration((c.RequestMS + c.TransferMS + c.LoadMS) * float64(time.Millisecond)))
 }
 
-// resumed is how long the first request that was due after a checkpoint's end took; 0: there was none.
+// resumed is how long the first request that was due after a checkpoint's end took; 0: there was
+// none.
 func resumed(all []request, c api.CheckpointRecord) time.Duration {
 	var first request
 	for _, q := range all {

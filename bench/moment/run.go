@@ -24,7 +24,8 @@ var Benchmark = rig.Benchmark{
 	},
 }
 
-// The systems are pairs in lockstep with different settings for checkpoints. The first is the reference.
+// The systems are pairs in lockstep with different settings for checkpoints. The first is the
+// reference.
 const (
 	without = "without"
 	usual   = "usual"

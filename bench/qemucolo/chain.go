@@ -1,10 +1,11 @@
-// Package qemucolo runs the report's peer: QEMU's own COLO with its own filter chain, as QEMU's docs/COLO-FT.txt
-// and docs/colo-proxy.txt set it up, in the lab's hosts. Nothing of colod is in its way but the code that speaks to the
-// monitors.
+// Package qemucolo runs the report's peer: QEMU's own COLO with its own filter chain, as QEMU's
+// docs/COLO-FT.txt and docs/colo-proxy.txt set it up, in the lab's hosts. Nothing of colod is in
+// its way but the code that speaks to the monitors.
 //
-// Primary: filter-mirror copies what the guest receives to the other node; filter-redirector hands what it sends to
-// colo-compare, and takes what that releases. Secondary: two redirectors give the guest the mirrored input and take its
-// output away; filter-rewriter moves its TCP sequence numbers.
+// Primary: filter-mirror copies what the guest receives to the other node; filter-redirector hands
+// what it sends to colo-compare, and takes what that releases. Secondary: two redirectors give the
+// guest the mirrored input and take its output away; filter-rewriter moves its TCP sequence
+// numbers.
 package qemucolo
 
 import (
@@ -40,10 +41,12 @@ const announceRounds = 5
 // Options of a chain.
 type Options struct {
 	Memory int64 // bytes
-	// State, if not empty, is a file of a saved guest from which the primary starts, in place of booting.
+	// State, if not empty, is a file of a saved guest from which the primary starts, in place of
+	// booting.
 	State string
 	SMP   int // processors of the guest; 1
-	// Disk, if not empty, is a raw image. It is not replicated: each side writes to a layer of its own.
+	// Disk, if not empty, is a raw image. It is not replicated: each side writes to a layer of its
+	// own.
 	Disk string
 	// OverTCP sends the state over the wire between the nodes, and not over a unix socket.
 	OverTCP bool
@@ -63,8 +66,8 @@ type Chain struct {
 // tap is the guests' tap on either node.
 const tap = "vm0"
 
-// Start starts the guest on node a of a bare lab, and its copy on node b, and returns when they are in COLO and compared.
-// The caller closes it, also after an error.
+// Start starts the guest on node a of a bare lab, and its copy on node b, and returns when they are
+// in COLO and compared. The caller closes it, also after an error.
 func Start(ctx context.Context, l *lab.Lab, o Options) (*Chain, error) {
 	c := &Chain{lab: l}
 	var err error
@@ -143,7 +146,8 @@ func (c *Chain) makeTap(ctx context.Context, node string) error {
 	return nil
 }
 
-// launch starts one side: the command line that colod uses, with the chain's character devices behind it.
+// launch starts one side: the command line that colod uses, with the chain's character devices
+// behind it.
 func (c *Chain) launch(ctx context.Context, node string, o Options, chardevs []string, incoming bool) (vm *qmp.VM, err error) {
 	kernel, initrd, cmdline := c.lab.Boot()
 	cfg := qmp.VMConfig{
@@ -273,8 +277,9 @@ func Save(ctx context.Context, l *lab.Lab, o Options, file string) error {
 	}
 }
 
-// protect adds the primary's filters and starts COLO, by default over a unix socket, which is the fastest channel that QEMU has. The
-// filters come last: before COLO runs, nothing would release what the comparison holds.
+// protect adds the primary's filters and starts COLO, by default over a unix socket, which is the
+// fastest channel that QEMU has. The filters come last: before COLO runs, nothing would release
+// what the comparison holds.
 func (c *Chain) protect(ctx context.Context, o Options) error {
 	uri := "unix:" + filepath.Join(c.dir, "mig")
 	if o.OverTCP {
@@ -286,7 +291,8 @@ func (c *Chain) protect(ctx context.Context, o Options) error {
 	if err := c.Secondary.PrepareSecondaryAt(ctx, uri); err != nil {
 		return err
 	}
-	// QEMU announces a guest that takes over by itself; colod, which does that in its own way, has just turned it off.
+	// QEMU announces a guest that takes over by itself; colod, which does that in its own way, has
+	// just turned it off.
 	if err := c.Secondary.Monitor().Run(ctx, "migrate-set-parameters", map[string]int{"announce-rounds": announceRounds}, nil); err != nil {
 		return err
 	}
@@ -310,15 +316,17 @@ func (c *Chain) protect(ctx context.Context, o Options) error {
 		}
 	}
 	c.Comparing = true
-	// A write of this parameter is a checkpoint as well: both guests stand at one point when the comparison begins.
+	// A write of this parameter is a checkpoint as well: both guests stand at one point when the
+	// comparison begins.
 	if err := m.Run(ctx, "migrate-set-parameters", map[string]int{"x-checkpoint-delay": checkpointDelay}, nil); err != nil {
 		return err
 	}
 	return c.lab.AwaitGuest(ctx)
 }
 
-// TakeOver makes the secondary go on alone, in the order of QEMU's documentation: it leaves COLO and goes on, then its
-// redirectors are taken away; the rewriter stays for the connections that there are.
+// TakeOver makes the secondary go on alone, in the order of QEMU's documentation: it leaves COLO
+// and goes on, then its redirectors are taken away; the rewriter stays for the connections that
+// there are.
 func (c *Chain) TakeOver(ctx context.Context) error {
 	c.Comparing = false
 	m := c.Secondary.Monitor()

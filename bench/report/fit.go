@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// Line is the least-squares line y = a + b x through the points, and its r² (1 = the points lie on it); ok is false with fewer than two
-// different x.
+// Line is the least-squares line y = a + b x through the points, and its r² (1 = the points lie on
+// it); ok is false with fewer than two different x.
 func Line(x, y []float64) (a, b, r2 float64, ok bool) {
 	n := float64(len(x))
 	var sx, sy, sxx, sxy, syy float64

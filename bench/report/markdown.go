@@ -19,7 +19,8 @@ const leastRounds = 3
 // Markdown is the report of some results, without plots.
 func Markdown(results []*Result) string { return markdown(results, "", nil) + formatBaseCheck(results) }
 
-// markdown is the report of all results. plots are their pictures by result, which it refers to as dir/NAME.
+// markdown is the report of all results. plots are their pictures by result, which it refers to as
+// dir/NAME.
 func markdown(results []*Result, dir string, plots map[*Result][]Plot) string {
 	var b strings.Builder
 	b.WriteString("# Benchmarks of colod\n\n" + intro + "\n")
@@ -96,7 +97,8 @@ func (g Goal) Bound() string {
 	return strings.TrimSpace(sign + number(g.Want) + " " + formatUnit(g.Unit))
 }
 
-// formatGot returns the measured figure. A miss gets more digits if it would be rounded to its bound.
+// formatGot returns the measured figure. A miss gets more digits if it would be rounded to its
+// bound.
 func (g Goal) formatGot() string {
 	text := formatDigits(g.Got)
 	for !g.Reached && g.Got != g.Want {

@@ -167,7 +167,8 @@ func logTicks(lo, hi float64) []plot.Tick {
 	return out
 }
 
-// ratios draws, for the figure that most of the result's cases have a ratio of, that ratio in each case and system.
+// ratios draws, for the figure that most of the result's cases have a ratio of, that ratio in each
+// case and system.
 func (r *Result) ratios() (Plot, error) {
 	count := map[string]int{}
 	var figures []Figure
@@ -264,7 +265,8 @@ func (r *Result) ratios() (Plot, error) {
 	return Plot{r.Name + "-ratios.svg", title, svg}, err
 }
 
-// render draws the picture. Text stays text in the reader's own fonts, so the file needs nothing else.
+// render draws the picture. Text stays text in the reader's own fonts, so the file needs nothing
+// else.
 func render(p *plot.Plot, height vg.Length) ([]byte, error) {
 	c := vgsvg.New(plotWidth, height)
 	p.Draw(draw.Crop(draw.New(c), 0, -0.6*vg.Centimeter, 0, -0.2*vg.Centimeter))

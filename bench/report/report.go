@@ -1,4 +1,5 @@
-// Package report is the form of the benchmarks' results: JSON for machines, Markdown with plots for readers.
+// Package report is the form of the benchmarks' results: JSON for machines, Markdown with plots for
+// readers.
 package report
 
 import (
@@ -31,14 +32,16 @@ type Result struct {
 	Quick   bool      `json:"quick"` // too short for claims
 	Rounds  int       `json:"rounds"`
 	Machine Machine   `json:"machine"`
-	// How says what was measured, how and against what; Limits what the figures do not say. One paragraph each.
+	// How says what was measured, how and against what; Limits what the figures do not say. One
+	// paragraph each.
 	How    []string `json:"how"`
 	Limits []string `json:"limits"`
 	Cases  []Case   `json:"cases"`
 	Goals  []Goal   `json:"goals"`
 	// Curves show how something grows, or a distribution; each becomes a plot.
 	Curves []Curve `json:"curves,omitempty"`
-	// Table, from 1 on, is the place of a result that is shown as one table without plots; 0: a table for each case.
+	// Table, from 1 on, is the place of a result that is shown as one table without plots; 0: a
+	// table for each case.
 	Table int `json:"table,omitempty"`
 	// Columns are the figures that a Table shows, in their order; none: all.
 	Columns []string `json:"columns,omitempty"`
@@ -55,7 +58,8 @@ type Curve struct {
 	Series []Series `json:"series"`
 }
 
-// Axis of a curve. Values that are not above 0 cannot stand on a logarithmic one and are left out of the plot.
+// Axis of a curve. Values that are not above 0 cannot stand on a logarithmic one and are left out
+// of the plot.
 type Axis struct {
 	Label string `json:"label"` // with the unit
 	Log   bool   `json:"log,omitempty"`
@@ -67,7 +71,8 @@ type Series struct {
 	Points []Point `json:"points"`
 }
 
-// Point of a series: the median of its rounds and their range; Min = Max = Y where there was one round.
+// Point of a series: the median of its rounds and their range; Min = Max = Y where there was one
+// round.
 type Point struct {
 	X   float64 `json:"x"`
 	Y   float64 `json:"y"`
@@ -99,10 +104,12 @@ type Figure struct {
 	Min    float64   `json:"min"`
 	Max    float64   `json:"max"`
 	Rounds []float64 `json:"rounds"`
-	// Spread is (max-min)/median, 0 for one round. P99 is the 99th percentile where there are at least manyRounds of them.
+	// Spread is (max-min)/median, 0 for one round. P99 is the 99th percentile where there are at
+	// least manyRounds of them.
 	Spread float64  `json:"spread"`
 	P99    *float64 `json:"p99,omitempty"`
-	// Ratio is the median over the rounds of this value to the reference system's of the same round; 0 for none.
+	// Ratio is the median over the rounds of this value to the reference system's of the same
+	// round; 0 for none.
 	Ratio       float64   `json:"ratio,omitempty"`
 	RatioMin    float64   `json:"ratio_min,omitempty"`
 	RatioMax    float64   `json:"ratio_max,omitempty"`
@@ -180,7 +187,8 @@ func ThisMachine() Machine {
 	return m
 }
 
-// revision is that of the tree around dir, "" if there is none. What a run itself writes is no change.
+// revision is that of the tree around dir, "" if there is none. What a run itself writes is no
+// change.
 func revision(dir string) string {
 	out, err := exec.Command("git", "-C", dir, "describe", "--always").Output()
 	if err != nil {
@@ -301,8 +309,8 @@ func (r *Result) AtMost(text string, want, got float64, unit string) {
 	r.Goals = append(r.Goals, Goal{Text: text, Want: want, Got: got, Unit: unit, Most: true, Reached: got <= want})
 }
 
-// figures match what stands on a line of its own in the files: an object without others in it, and a list of numbers.
-// Line breaks are never within a string of JSON.
+// figures match what stands on a line of its own in the files: an object without others in it, and
+// a list of numbers. Line breaks are never within a string of JSON.
 var figures, breaks = regexp.MustCompile(`\{[^{}]*\}|\[[^\[\]{}"]*\]`), regexp.MustCompile(`\n *`)
 
 // Write puts r into dir as NAME.json.

@@ -139,7 +139,8 @@ func read(t *testing.T, file string) string {
 	return string(bytes.TrimSpace(b))
 }
 
-// TestRevision: a run's own results do not make the tree a changed one, anything else that is tracked does.
+// TestRevision: a run's own results do not make the tree a changed one, anything else that is
+// tracked does.
 func TestRevision(t *testing.T) {
 	dir := t.TempDir()
 	if got := revision(dir); got != "" {

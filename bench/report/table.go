@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// MaxWords bounds the report, counted as wc -w does. The figures that are worse than the base do not count.
+// MaxWords bounds the report, counted as wc -w does. The figures that are worse than the base do
+// not count.
 const MaxWords = 4000
 
 // failureWords is how much of a failure's message the report shows. The JSON has all of it.

@@ -8,8 +8,9 @@ import (
 	"path/filepath"
 )
 
-// WriteAll writes the report of results: file as Markdown, and its plots into the directory plots beside it. Plots of an earlier report
-// are removed. It refuses results of several revisions or machines.
+// WriteAll writes the report of results: file as Markdown, and its plots into the directory plots
+// beside it. Plots of an earlier report are removed. It refuses results of several revisions or
+// machines.
 func WriteAll(file string, results []*Result) error {
 	const sub = "plots"
 	dir := filepath.Join(filepath.Dir(file), sub)

@@ -10,19 +10,20 @@ import (
 	"colod/bench/report"
 )
 
-// Benchmark is one of those that bench/cmd/bench runs. A package has one as a variable and is registered by a line in
-// bench/cmd/bench/benchmarks.go.
+// Benchmark is one of those that bench/cmd/bench runs. A package has one as a variable and is
+// registered by a line in bench/cmd/bench/benchmarks.go.
 type Benchmark struct {
 	Name string // of the -only flag and, if it makes one result, of the result's file
 	What string // what is measured, a few words
 	Peer string // beside what; "" where there is nothing to stand beside
 	// Cases are the names that Options.Case takes; nil where there is one case.
 	Cases func() []string
-	// Run measures and fills the results' Name, Title, Rounds, How, Limits, Cases, Curves and Goals. The caller adds machine and
-	// time and writes them. It leaves nothing behind, however it ends.
+	// Run measures and fills the results' Name, Title, Rounds, How, Limits, Cases, Curves and
+	// Goals. The caller adds machine and time and writes them. It leaves nothing behind, however it
+	// ends.
 	Run func(context.Context, Options) ([]*report.Result, error)
-	// Parts are programs that the benchmark runs in processes of their own: os.Executable with the part's name as the first
-	// argument. They get the arguments behind it and return the exit code.
+	// Parts are programs that the benchmark runs in processes of their own: os.Executable with the
+	// part's name as the first argument. They get the arguments behind it and return the exit code.
 	Parts map[string]func(args []string, stderr io.Writer) int
 }
 
@@ -43,7 +44,8 @@ type Options struct {
 	Log func(format string, args ...any)
 }
 
-// RoundsOr is the number of rounds: what was asked for, else the benchmark's own for a full or a quick run.
+// RoundsOr is the number of rounds: what was asked for, else the benchmark's own for a full or a
+// quick run.
 func (o Options) RoundsOr(full, quick int) int { return or(o.Rounds, full, quick, o.Quick) }
 
 // EachOr is the time of one measurement, likewise.

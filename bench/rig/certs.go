@@ -7,8 +7,8 @@ import (
 	"colod/internal/certs"
 )
 
-// Certificates writes an authority and a certificate for each node into dir: ca.pem, NODE.pem, NODE.key. They are good for a
-// day.
+// Certificates writes an authority and a certificate for each node into dir: ca.pem, NODE.pem,
+// NODE.key. They are good for a day.
 func Certificates(dir string, nodes ...string) error {
 	in := func(name string) string { return filepath.Join(dir, name) }
 	ca, err := certs.NewAuthority("bench", 24*time.Hour)

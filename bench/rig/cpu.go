@@ -21,7 +21,8 @@ func (a CPU) Sub(b CPU) CPU {
 	return CPU{a.Total - b.Total, a.User - b.User, a.System - b.System, a.Switches - b.Switches}
 }
 
-// ProcessCPU is what all threads of a process have used; threads that have ended count in User and System only.
+// ProcessCPU is what all threads of a process have used; threads that have ended count in User and
+// System only.
 func ProcessCPU(pid int) (CPU, error) {
 	var c CPU
 	files, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", pid))

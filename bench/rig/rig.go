@@ -1,5 +1,5 @@
-// Package rig is what the benchmarks stand on: scenarios that always clean up, the CPU time of processes and threads,
-// and programs that end with the benchmark.
+// Package rig is what the benchmarks stand on: scenarios that always clean up, the CPU time of
+// processes and threads, and programs that end with the benchmark.
 package rig
 
 import (
@@ -15,8 +15,8 @@ import (
 	"time"
 )
 
-// TB is a testing.TB outside of a test, for packages that demand one. It cleans up when its scenario ends however it
-// ends.
+// TB is a testing.TB outside of a test, for packages that demand one. It cleans up when its
+// scenario ends however it ends.
 type TB struct {
 	testing.TB // never used; it makes this type one
 
@@ -29,7 +29,8 @@ type TB struct {
 	errs     []error
 }
 
-// Run runs a scenario in a goroutine of its own and then its cleanups, last first. It returns the scenario's errors.
+// Run runs a scenario in a goroutine of its own and then its cleanups, last first. It returns the
+// scenario's errors.
 func Run(ctx context.Context, name string, log func(string, ...any), f func(t *TB)) error {
 	t := &TB{ctx: ctx, name: name, log: log}
 	run := func(f func()) {

@@ -165,8 +165,9 @@ const (
 	redisClients = 8
 )
 
-// redisRows keep the daemons busy, so that their idle work counts little. With a key for each client
-// the answers are equal. With one for all, they depend on the order in which a copy serves the clients.
+// redisRows keep the daemons busy, so that their idle work counts little. With a key for each
+// client the answers are equal. With one for all, they depend on the order in which a copy serves
+// the clients.
 func redisRows(z sizes) []row {
 	return []row{redisRow("redis-answers", redisTitle, redisClients, z), redisRow("one-counter", counterTitle, 1, z)}
 }

@@ -110,7 +110,8 @@ func diskRows() []row {
 	}
 }
 
-// measureResync changes the roles, and counts what the nodes read until the guest is protected again.
+// measureResync changes the roles, and counts what the nodes read until the guest is protected
+// again.
 func (s *subject) measureResync(t *rig.TB, add addFunc, change func(*lab.Status) error) {
 	f := s.newFile(guest.OnDisk)
 	s.awaitProtected(t, 0)

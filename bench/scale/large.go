@@ -66,8 +66,8 @@ func suddenRow() row {
 	}}
 }
 
-// syncedRow times disk writes that meet the transfers of checkpoints. The client times them, because
-// the VM's clock leaves out the pauses.
+// syncedRow times disk writes that meet the transfers of checkpoints. The client times them,
+// because the VM's clock leaves out the pauses.
 func syncedRow(z sizes) row {
 	const writers, batch = 8, 128
 	return row{"synced-write", syncedTable, syncedTitle, loadLimit, func(t *rig.TB, s *subject, add addFunc) {
@@ -84,7 +84,8 @@ func syncedRow(z sizes) row {
 	}}
 }
 
-// timeUnderLoad repeats an operation while the VM writes memory that differs, and returns its times in ms.
+// timeUnderLoad repeats an operation while the VM writes memory that differs, and returns its times
+// in ms.
 func (s *subject) timeUnderLoad(t *rig.TB, size int64, operate func()) (all []float64) {
 	f, done := s.newFile(guest.InMemory), make(chan error, 1)
 	go func() { done <- s.lab.Files().WriteDiffering(t.Context(), f, size, loadRate) }()

@@ -43,7 +43,8 @@ func loadRows(z sizes) []row {
 			t.Must(s.lab.Files().Remove(t.Context(), f))
 		}},
 		{"read", loadsTable, reads, loadLimit, func(t *rig.TB, s *subject, add addFunc) {
-			// Each round has a file of its own. The secondary may still have the bytes of an earlier one.
+			// Each round has a file of its own. The secondary may still have the bytes of an
+			// earlier one.
 			f := lab.DiskFile
 			f.Number += s.filesRead
 			s.filesRead++
@@ -69,7 +70,8 @@ func (s *subject) newFile(place string) client.File {
 	return client.File{Place: place, Number: s.files}
 }
 
-// measureLoad watches a load that changes so many bytes of memory, and receives so many from clients.
+// measureLoad watches a load that changes so many bytes of memory, and receives so many from
+// clients.
 func (s *subject) measureLoad(t *rig.TB, add addFunc, changed, received int64, load func() error) {
 	w := s.openWindow(t)
 	p, wire, began := harness.StartProbe(t, s.lab), s.wireBytes(t), time.Now()

@@ -25,7 +25,8 @@ var (
 	quickSizes = sizes{20 * mib, 10 * mib, 40 * mib, gib, 64 * mib, 256 * mib, 10}
 )
 
-// largeDisk is the thin disk that each VM has. Some costs grow with a disk's size, even if it is empty.
+// largeDisk is the thin disk that each VM has. Some costs grow with a disk's size, even if it is
+// empty.
 const largeDisk = 64 * gib
 
 // writtenSet is the part of that disk that gets synced writes.
@@ -38,7 +39,8 @@ func makeDisks(n int, size int64) []lab.Disk {
 // usualRounds is the least that a ratio needs.
 const usualRounds = 3
 
-// plan lists all sessions: first those of the report, the most important first, and then the extra ones.
+// plan lists all sessions: first those of the report, the most important first, and then the extra
+// ones.
 func plan(quick bool) (all []session) {
 	z := fullSizes
 	if quick {

@@ -29,7 +29,8 @@ func lossTitle(memory, used int64, fault string) string {
 	return title
 }
 
-// lossRow loses the primary of a guest that has written so much of its memory, and waits for its protection.
+// lossRow loses the primary of a guest that has written so much of its memory, and waits for its
+// protection.
 func lossRow(memory, used int64, fault string) row {
 	name := "loss-large"
 	switch {

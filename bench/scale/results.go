@@ -102,7 +102,8 @@ func (r *results) add(s session, row row, round []sample) {
 
 func (r *results) fail(s session, row row, why string) { r.of(s, row).failed = why }
 
-// tables are the results so far. Each has all lines of the plan, also those that are not measured yet.
+// tables are the results so far. Each has all lines of the plan, also those that are not measured
+// yet.
 func (r *results) tables() (all []*report.Result) {
 	for i, t := range tables {
 		res := &report.Result{Name: t.name, Title: t.title, How: t.how, Columns: listNames(t.columns), Table: i + 1}

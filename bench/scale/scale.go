@@ -1,6 +1,6 @@
-// Package scale measures how long clients wait for a VM that changes much memory, has much memory or
-// has a large disk. It runs the daemons as they are shipped, beside QEMU's own COLO and, on request,
-// beside an earlier release.
+// Package scale measures how long clients wait for a VM that changes much memory, has much memory
+// or has a large disk. It runs the daemons as they are shipped, beside QEMU's own COLO and, on
+// request, beside an earlier release.
 package scale
 
 import (

@@ -39,7 +39,8 @@ func inventRun(t *testing.T, earlier string) (*results, []session) {
 	return r, sessions
 }
 
-// TestWholeReportIsShort: a run of the whole plan beside an earlier release leaves room for the tables of the other benchmarks.
+// TestWholeReportIsShort: a run of the whole plan beside an earlier release leaves room for the
+// tables of the other benchmarks.
 func TestWholeReportIsShort(t *testing.T) {
 	r, _ := inventRun(t, "HEAD")
 	const room = 1800
@@ -85,7 +86,8 @@ func TestPlanHasEachLineOnce(t *testing.T) {
 	}
 }
 
-// TestFailureMissesGoal: good rounds before a failure do not reach a goal, and other lines keep theirs.
+// TestFailureMissesGoal: good rounds before a failure do not reach a goal, and other lines keep
+// theirs.
 func TestFailureMissesGoal(t *testing.T) {
 	r, sessions := inventRun(t, "")
 	goals := 0
@@ -108,7 +110,8 @@ func TestFailureMissesGoal(t *testing.T) {
 	}
 }
 
-// TestReportIsFair: each VM has a disk of real size, and QEMU's own interval never stands alone in the loads.
+// TestReportIsFair: each VM has a disk of real size, and QEMU's own interval never stands alone in
+// the loads.
 func TestReportIsFair(t *testing.T) {
 	r, sessions := inventRun(t, "")
 	for _, s := range sessions {
@@ -202,7 +205,8 @@ func TestResultBelowFloorFails(t *testing.T) {
 	}
 }
 
-// TestRoundTripsAreNotHidden: 15 ms of work overlap the first of two trips, and the machine becomes faster.
+// TestRoundTripsAreNotHidden: 15 ms of work overlap the first of two trips, and the machine becomes
+// faster.
 func TestRoundTripsAreNotHidden(t *testing.T) {
 	rest := 40.0
 	got := countRoundTrips(20, func(trip time.Duration) float64 {

@@ -129,7 +129,8 @@ func (s *subject) wireBytes(t *rig.TB) (n uint64) {
 	return n
 }
 
-// awaitProtected returns the status as soon as the pair is protected in a generation after the given one.
+// awaitProtected returns the status as soon as the pair is protected in a generation after the
+// given one.
 func (s *subject) awaitProtected(t *rig.TB, after uint64) (st *lab.Status) {
 	t.Must(poll(t.Context(), 50*time.Millisecond, func() bool {
 		var err error
@@ -143,7 +144,8 @@ func (s *subject) awaitProtected(t *rig.TB, after uint64) (st *lab.Status) {
 type window struct {
 	// checkpoint takes one, and returns when it is done.
 	checkpoint func()
-	// close returns the pause of each checkpoint, in ms. It fails if the protection was interrupted.
+	// close returns the pause of each checkpoint, in ms. It fails if the protection was
+	// interrupted.
 	close func() []float64
 }
 
@@ -163,8 +165,8 @@ func computeHold(c api.CheckpointRecord) float64 {
 	return c.RequestMS + c.TransferMS + c.LoadMS + c.ReleaseMS
 }
 
-// pausedDuring logs the checkpoints that an exchange has met, and returns for how many ms of it they paused
-// the guest, and how many MiB they sent.
+// pausedDuring logs the checkpoints that an exchange has met, and returns for how many ms of it
+// they paused the guest, and how many MiB they sent.
 func (s *subject) pausedDuring(t *rig.TB, e harness.Exchange) (paused, sent float64) {
 	length := milliseconds(e.Answered.Sub(e.Sent))
 	for _, c := range s.records(t) {

@@ -19,7 +19,8 @@ type table struct {
 	goals       func(goalSetter)
 }
 
-// lineFloor is the least median that a figure can have, in the lines whose title begins with a text.
+// lineFloor is the least median that a figure can have, in the lines whose title begins with a
+// text.
 type lineFloor struct {
 	title  string
 	figure figure
@@ -165,7 +166,8 @@ var answersTable = &table{
 			"*TLS* opens a connection per request. CPU is per answer, and includes idle work. *Round trips* between the hosts add to the response time on a real network.",
 	},
 	columns: []figure{answerMS, primaryMicros, checkpointsPer100, pausedShare, roundTrips},
-	// Round trips are estimated from times, and then rounded. The last checkpoint may be recorded late.
+	// Round trips are estimated from times, and then rounded. The last checkpoint may be recorded
+	// late.
 	floors: []lineFloor{{"", roundTrips, 0.5}, {differingTitle, roundTrips, 1.5}, {differingTitle, checkpointsPer100, 90}},
 	goals: func(g goalSetter) {
 		g.limit(redisTitle, primaryMicros.name, primaryMicros, typical, 120)

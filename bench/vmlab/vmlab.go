@@ -1,5 +1,5 @@
-// Package vmlab makes labs for benchmarks with real virtual machines: named after this process, always taken down, and
-// with the load clients in them.
+// Package vmlab makes labs for benchmarks with real virtual machines: named after this process,
+// always taken down, and with the load clients in them.
 package vmlab
 
 import (
@@ -45,7 +45,8 @@ func Sweep(ctx context.Context, log func(string, ...any)) error {
 	return nil
 }
 
-// Program is a colod binary that can run in the guest too: COLOD_PROGRAM, or one that is built here.
+// Program is a colod binary that can run in the guest too: COLOD_PROGRAM, or one that is built
+// here.
 func Program(t *rig.TB) string {
 	if p := os.Getenv("COLOD_PROGRAM"); p != "" {
 		return p
@@ -59,7 +60,8 @@ func Program(t *rig.TB) string {
 	return p
 }
 
-// Up makes a lab. Its name is chosen here. The caller takes it down; the end of the scenario does so too.
+// Up makes a lab. Its name is chosen here. The caller takes it down; the end of the scenario does
+// so too.
 func Up(t *rig.TB, opt lab.Options) (*lab.Lab, error) {
 	opt.Name = prefix + strconv.FormatInt(int64(os.Getpid()), 36) + "-" + strconv.FormatInt(labs.Add(1), 36)
 	l, err := lab.Up(t.Context(), opt)

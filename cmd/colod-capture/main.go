@@ -1,4 +1,5 @@
-// Command colod-capture reads and writes packet captures for colod compare and colod replay --pcapng, which call it.
+// Command colod-capture reads and writes packet captures for colod compare and colod replay
+// --pcapng, which call it.
 package main
 
 import (

@@ -138,7 +138,8 @@ func (k *keeper) save(ctx context.Context, path string) error {
 	return atomicfile.SyncDir(filepath.Dir(path))
 }
 
-// restore replaces the data of etcd by a backup. The old ones stay beside it. from may be "", for the newest backup.
+// restore replaces the data of etcd by a backup. The old ones stay beside it. from may be "", for
+// the newest backup.
 func (s *site) restore(from string, now time.Time) (was string, err error) {
 	lock, err := s.lock()
 	if err != nil {

@@ -88,8 +88,8 @@ func free(dir string) (int64, error) {
 	return int64(st.Bavail) * int64(st.Bsize), nil
 }
 
-// The reserve is a file that takes space while there is enough. Where others fill the disk, etcd gets it. Else etcd would end, and no
-// host could take over.
+// The reserve is a file that takes space while there is enough. Where others fill the disk, etcd
+// gets it. Else etcd would end, and no host could take over.
 func (s *site) reserve() string { return filepath.Join(s.dir, "reserve") }
 
 func (k *keeper) disk(context.Context) error {
@@ -129,7 +129,8 @@ func makeReserve(path string) error {
 	return err
 }
 
-// room gives etcd the reserve before it starts on a full disk, where it could not say what is wrong.
+// room gives etcd the reserve before it starts on a full disk, where it could not say what is
+// wrong.
 func (k *keeper) room() error {
 	left, err := free(k.dir)
 	if err != nil || left >= roomToKeep {
@@ -141,7 +142,8 @@ func (k *keeper) room() error {
 	return fmt.Errorf("the disk of %s is full, and etcd cannot start: free at least %d MiB", k.dir, roomToKeep>>20)
 }
 
-// database makes the database smaller where that is worth it, and lets etcd write again after it was full.
+// database makes the database smaller where that is worth it, and lets etcd write again after it
+// was full.
 func (k *keeper) database(ctx context.Context) error {
 	st, err := k.client.Status(ctx, "")
 	if err != nil {

@@ -1,7 +1,8 @@
-// Command colod-witness runs etcd for colod's hosts on a small third machine: backed up, compacted and with the hosts' certificates.
+// Command colod-witness runs etcd for colod's hosts on a small third machine: backed up, compacted
+// and with the hosts' certificates.
 //
-// It is one static program in a Go module of its own, so that etcd's server is no dependency of colod. Each group of hosts has a process,
-// an authority, a port and data of its own.
+// It is one static program in a Go module of its own, so that etcd's server is no dependency of
+// colod. Each group of hosts has a process, an authority, a port and data of its own.
 package main
 
 import (

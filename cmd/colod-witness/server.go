@@ -23,12 +23,14 @@ import (
 	"colod/internal/certs"
 )
 
-// What etcd does for many members and thousands of requests a second is set to what a few hosts need, so that it takes little memory and
-// writes little to an SD card. None of it weakens a promise: a write is answered when it is in the log on the disk.
+// What etcd does for many members and thousands of requests a second is set to what a few hosts
+// need, so that it takes little memory and writes little to an SD card. None of it weakens a
+// promise: a write is answered when it is in the log on the disk.
 const (
 	segment = 4 << 20 // bytes of a file of the log, which is made at once
 	quota   = 256 << 20
-	// commitEvery is how often the database is brought up to the log. After a crash etcd reads the rest from there.
+	// commitEvery is how often the database is brought up to the log. After a crash etcd reads the
+	// rest from there.
 	commitEvery = time.Minute
 	// Entries of the log that are kept in memory, and after which its older files can go.
 	snapshotCount, catchUp = 2000, 10
@@ -71,15 +73,16 @@ func (s *site) config() (*embed.Config, error) {
 	return c, nil
 }
 
-// logger has only what ends etcd. Its other messages are about slow disks, which they would make slower, and about every connection that
-// ends with it.
+// logger has only what ends etcd. Its other messages are about slow disks, which they would make
+// slower, and about every connection that ends with it.
 func logger() *zap.Logger {
 	enc := zap.NewProductionEncoderConfig()
 	enc.TimeKey, enc.CallerKey, enc.StacktraceKey = "", "", ""
 	return zap.New(zapcore.NewCore(zapcore.NewConsoleEncoder(enc), zapcore.Lock(os.Stderr), zap.DPanicLevel)).Named("etcd")
 }
 
-// serve runs the etcd of a site until ctx ends, and looks after it. ready is called when it answers.
+// serve runs the etcd of a site until ctx ends, and looks after it. ready is called when it
+// answers.
 func (s *site) serve(ctx context.Context, ready func()) error {
 	lock, err := s.lock()
 	if err != nil {

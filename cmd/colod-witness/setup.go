@@ -155,7 +155,8 @@ func (j *joining) run(ctx context.Context, code setup.Code) error {
 	return j.set()
 }
 
-// fromFiles serves hosts with certificates that were made elsewhere. A witness that runs with them already is left alone.
+// fromFiles serves hosts with certificates that were made elsewhere. A witness that runs with them
+// already is left alone.
 func (j *joining) fromFiles(ctx context.Context) error {
 	defer j.endForeground()
 	if err := errors.Join(setup.CheckName(j.hosts), j.ready()); err != nil {
@@ -311,7 +312,8 @@ func (j *joining) foreground(ctx context.Context) error {
 	return nil
 }
 
-// endForeground waits until a witness in this process has closed its database and given up its lock.
+// endForeground waits until a witness in this process has closed its database and given up its
+// lock.
 func (j *joining) endForeground() {
 	if j.serving != nil {
 		j.stopServing()

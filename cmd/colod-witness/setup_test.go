@@ -11,7 +11,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestInterruptedSetup: Ctrl-C while etcd starts ends the witness before setup returns, so the next setup does not take it for one that runs.
+// TestInterruptedSetup: Ctrl-C while etcd starts ends the witness before setup returns, so the next
+// setup does not take it for one that runs.
 func TestInterruptedSetup(t *testing.T) {
 	dir, files := t.TempDir(), t.TempDir()
 	id, err := newHosts(t, "a").members.Issue("m", net.IPv4(127, 0, 0, 1))

@@ -21,8 +21,9 @@ import (
 	"colod/internal/util/atomicfile"
 )
 
-// site is a directory with all that the witness has of one group of hosts: settings, certificates, the data of their etcd, and backups.
-// Each group has an authority and an etcd of its own, so none can reach the keys of another one.
+// site is a directory with all that the witness has of one group of hosts: settings, certificates,
+// the data of their etcd, and backups. Each group has an authority and an etcd of its own, so none
+// can reach the keys of another one.
 type site struct {
 	dir string
 	settings
@@ -128,9 +129,10 @@ func choose(dir, name string) (*site, error) {
 	return nil, fmt.Errorf("%s: no such hosts here; there are: %s", name, strings.Join(names, ", "))
 }
 
-// adopt takes a grant: of hosts that are known it renews the certificate. Others get a site of their own. With moves a
-// person has named the address. Else the certificate has to be for the one that the hosts use: in a cloud this machine does not know it.
-// r may ask for the port of a new site.
+// adopt takes a grant: of hosts that are known it renews the certificate. Others get a site of
+// their own. With moves a person has named the address. Else the certificate has to be for the one
+// that the hosts use: in a cloud this machine does not know it. r may ask for the port of a new
+// site.
 func adopt(dir string, r setup.Request, g *setup.Grant, moves bool) (s *site, err error) {
 	c, err := readClaim(g, r.Address)
 	if err != nil {
@@ -218,7 +220,8 @@ func freePort(all []*site, address string, from, to int) (int, error) {
 	return 0, fmt.Errorf("no port from %d to %d is free on %s", from, to, address)
 }
 
-// listenOn is the address itself, or all of this machine if it belongs to a router that passes connections on, as in many clouds.
+// listenOn is the address itself, or all of this machine if it belongs to a router that passes
+// connections on, as in many clouds.
 func listenOn(address string) string {
 	ln, err := net.Listen("tcp", net.JoinHostPort(address, "0"))
 	switch {
@@ -231,7 +234,8 @@ func listenOn(address string) string {
 	return net.IPv6zero.String()
 }
 
-// write writes settings and certificates. The settings are the last ones: without them there is no site.
+// write writes settings and certificates. The settings are the last ones: without them there is no
+// site.
 func (s *site) write(g *setup.Grant) error {
 	text, err := json.MarshalIndent(s.settings, "", "  ")
 	if err != nil {
@@ -250,7 +254,8 @@ func (s *site) write(g *setup.Grant) error {
 	return s.own()
 }
 
-// own gives everything in the site to its owner: under systemd that is a user without rights, and root writes here, too.
+// own gives everything in the site to its owner: under systemd that is a user without rights, and
+// root writes here, too.
 func (s *site) own() error {
 	dir, err := filepath.EvalSymlinks(s.dir) // systemd makes one
 	if err != nil {
@@ -269,7 +274,8 @@ func (s *site) own() error {
 	})
 }
 
-// token makes the ID of the etcd cluster: the same one after a restore, and another one for other hosts.
+// token makes the ID of the etcd cluster: the same one after a restore, and another one for other
+// hosts.
 func (s *site) token() (string, error) {
 	if s.Token != "" {
 		return s.Token, nil

@@ -181,7 +181,8 @@ func (s *site) ask(ctx context.Context, cert tls.Certificate, st *state) error {
 // maxKeys is more than many hosts have.
 const maxKeys = 10000
 
-// hostsOf finds the hosts in the keys PREFIX/nodes/HOST and PREFIX/alive/HOST, of which the second one goes with the host.
+// hostsOf finds the hosts in the keys PREFIX/nodes/HOST and PREFIX/alive/HOST, of which the second
+// one goes with the host.
 func hostsOf(keys []string) []host {
 	all := []host{}
 	for _, key := range keys {

@@ -110,8 +110,8 @@ func hasKeyOf(all []*x509.Certificate, ca *x509.Certificate) bool {
 	})
 }
 
-// isAboveOrBelow reports whether ca has signed one of all, or the other way round. A client may send
-// its intermediate authority along, and etcd then lets it in for the one above.
+// isAboveOrBelow reports whether ca has signed one of all, or the other way round. A client may
+// send its intermediate authority along, and etcd then lets it in for the one above.
 func isAboveOrBelow(all []*x509.Certificate, ca *x509.Certificate) bool {
 	return slices.ContainsFunc(all, func(c *x509.Certificate) bool {
 		return c.CheckSignatureFrom(ca) == nil || ca.CheckSignatureFrom(c) == nil

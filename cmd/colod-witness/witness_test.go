@@ -20,7 +20,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// asProgram in the environment makes the test binary colod-witness, for an etcd that ends its process.
+// asProgram in the environment makes the test binary colod-witness, for an etcd that ends its
+// process.
 const asProgram = "COLOD_TEST_AS_WITNESS"
 
 func TestMain(m *testing.M) {
@@ -90,7 +91,8 @@ func run(ctx context.Context, args ...string) (string, error) {
 	return out.String(), err
 }
 
-// join types the line of the first host, and returns what the hosts learn of the witness. end ends it.
+// join types the line of the first host, and returns what the hosts learn of the witness. end ends
+// it.
 func (h *hosts) join(t *testing.T, dir string) (r setup.Request, end func()) {
 	t.Helper()
 	code, err := h.NewCode(setup.Witness, h.address, time.Hour)
@@ -150,8 +152,8 @@ func record(generation uint64) arbiter.Record {
 	return arbiter.Record{Pair: "guest1", Generation: generation, Speaker: "a", Standby: "b", Reason: "test"}
 }
 
-// TestTwoGroups: hosts with an authority of their own keep their records at one witness, and cannot reach those of others. The records
-// outlive the witness, and come back from a backup.
+// TestTwoGroups: hosts with an authority of their own keep their records at one witness, and cannot
+// reach those of others. The records outlive the witness, and come back from a backup.
 func TestTwoGroups(t *testing.T) {
 	dir := t.TempDir()
 	one, two := newHosts(t, "a"), newHosts(t, "a")
@@ -212,7 +214,8 @@ func TestTwoGroups(t *testing.T) {
 	}
 }
 
-// TestKeepsAddress: the machine does not see the address by which hosts reach it in a cloud, and a renewal without it changes nothing.
+// TestKeepsAddress: the machine does not see the address by which hosts reach it in a cloud, and a
+// renewal without it changes nothing.
 func TestKeepsAddress(t *testing.T) {
 	h, dir := newHosts(t, "a"), t.TempDir()
 	h.Done = func(_ setup.Role, r setup.Request, _ error) { h.came <- r }
@@ -256,7 +259,8 @@ func TestRefuses(t *testing.T) {
 	}
 }
 
-// TestFiles: certificates that were made elsewhere do as well as a code. A new authority leaves the records with their hosts, if one file has both.
+// TestFiles: certificates that were made elsewhere do as well as a code. A new authority leaves the
+// records with their hosts, if one file has both.
 func TestFiles(t *testing.T) {
 	dir, files := t.TempDir(), t.TempDir()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")

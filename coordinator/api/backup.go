@@ -18,7 +18,8 @@ type BackupRequest struct {
 	NoFreeze bool `json:"no_freeze,omitempty"`
 }
 
-// BackupSnapshot is what the disks of a guest held at one instant. It lives as long as the answer that tells of it.
+// BackupSnapshot is what the disks of a guest held at one instant. It lives as long as the answer
+// that tells of it.
 type BackupSnapshot struct {
 	ID     string       `json:"id"`
 	Pair   string       `json:"pair"`
@@ -27,9 +28,11 @@ type BackupSnapshot struct {
 	Frozen bool         `json:"frozen"`         // the guest's agent had frozen its file systems
 	Note   string       `json:"note,omitempty"` // why not
 	Disks  []BackupDisk `json:"disks"`
-	// Machine says that the node gives the guest's description and UEFI variables for this snapshot.
+	// Machine says that the node gives the guest's description and UEFI variables for this
+	// snapshot.
 	Machine bool `json:"machine,omitempty"`
-	// Stopped is present if the guest is shut down. It is equal in two snapshots if the disks have not changed between them.
+	// Stopped is present if the guest is shut down. It is equal in two snapshots if the disks have
+	// not changed between them.
 	Stopped string `json:"stopped,omitempty"`
 }
 
@@ -40,7 +43,8 @@ type BackupDisk struct {
 	Export string `json:"export"` // its name in the NBD connection
 }
 
-// BackupAnswer is one line of the answer to a BackupRequest: first the snapshot, then, if it ends before the reader, why.
+// BackupAnswer is one line of the answer to a BackupRequest: first the snapshot, then, if it ends
+// before the reader, why.
 type BackupAnswer struct {
 	Snapshot *BackupSnapshot `json:"snapshot,omitempty"`
 	Error    string          `json:"error,omitempty"`
@@ -132,8 +136,8 @@ func (c *Client) Backup(ctx context.Context, pair string, req BackupRequest, fn 
 	return context.Cause(ctx)
 }
 
-// reportBackupEnd reports to colod how a backup has ended. It ignores errors, because a lost report does
-// not affect the backup.
+// reportBackupEnd reports to colod how a backup has ended. It ignores errors, because a lost report
+// does not affect the backup.
 func (c *Client) reportBackupEnd(ctx context.Context, s *BackupSnapshot, p BackupProgress) {
 	ctx, cancel := context.WithTimeout(ctx, reasonWait)
 	defer cancel()

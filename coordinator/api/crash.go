@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// Crash is a crash of a guest, of which a node keeps the end of the console's log and, for a guest with a screen, a picture of that.
+// Crash is a crash of a guest, of which a node keeps the end of the console's log and, for a guest
+// with a screen, a picture of that.
 type Crash struct {
 	ID     string    `json:"id"`
 	Time   time.Time `json:"time"`

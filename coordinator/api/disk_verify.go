@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// DisksVerified is what a comparison of both nodes' disks has found while the guest was protected. Sizes and places are in bytes.
+// DisksVerified is what a comparison of both nodes' disks has found while the guest was protected.
+// Sizes and places are in bytes.
 type DisksVerified struct {
 	Time      time.Time `json:"time"`      // of its end
 	Took      int64     `json:"took_ms"`   // milliseconds
@@ -19,7 +20,8 @@ type DisksVerified struct {
 	// Differs is how much differs, in blocks of 64 KiB, and Parts the first such parts.
 	Differs int64      `json:"differs,omitempty"`
 	Parts   []DiskPart `json:"parts,omitempty"`
-	// Busy could not be judged: the guest wrote it whenever it was looked at. Unread cannot be read on the primary's node.
+	// Busy could not be judged: the guest wrote it whenever it was looked at. Unread cannot be read
+	// on the primary's node.
 	Busy   int64 `json:"busy,omitempty"`
 	Unread int64 `json:"unread,omitempty"`
 	// Partly says that a disk differs in so many places that the rest of it was not compared.
@@ -38,7 +40,8 @@ type VerifyRequest struct {
 	Rate int64 `json:"rate,omitempty"` // bytes per second that each node reads; 0: as configured
 }
 
-// VerifyAnswer is one line of the answer to a VerifyRequest: how far it is, and at the end the result or why there is none.
+// VerifyAnswer is one line of the answer to a VerifyRequest: how far it is, and at the end the
+// result or why there is none.
 type VerifyAnswer struct {
 	Progress *DiskCopy      `json:"progress,omitempty"`
 	Result   *DisksVerified `json:"result,omitempty"`

@@ -12,12 +12,14 @@ type DiskStatus struct {
 	// Copied is the last copy from this node to another one, since colod started.
 	Copied *DiskCopied `json:"copied,omitempty"`
 	Fault  *DiskFault  `json:"fault,omitempty"` // the newest that QEMU here told of, since colod started
-	// Verifying is how far a comparison of both nodes' disks is, and Verified what the last one on this node has found.
+	// Verifying is how far a comparison of both nodes' disks is, and Verified what the last one on
+	// this node has found.
 	Verifying *DiskCopy      `json:"verifying,omitempty"`
 	Verified  *DisksVerified `json:"verified,omitempty"`
 	// Damaged says which node's disks are damaged, and how; "" if nothing is known of it.
 	Damaged string `json:"damaged,omitempty"`
-	// Parted says which hosts have disks with writes that the others lack, and how to choose between them.
+	// Parted says which hosts have disks with writes that the others lack, and how to choose
+	// between them.
 	Parted string `json:"parted,omitempty"`
 	// OneCopy says that only one host has the disks of a VM that is shut down.
 	OneCopy string `json:"one_copy,omitempty"`
@@ -25,7 +27,8 @@ type DiskStatus struct {
 	Kept []KeptImage `json:"kept,omitempty"`
 }
 
-// KeptImage is an image that may hold data which the VM's present disk lacks. colod never deletes it.
+// KeptImage is an image that may hold data which the VM's present disk lacks. colod never deletes
+// it.
 type KeptImage struct {
 	Host    string    `json:"host"`
 	Disk    int       `json:"disk"`
@@ -42,9 +45,11 @@ type DiskCopied struct {
 	Took     int64  `json:"took_ms"`  // milliseconds
 	Changes  bool   `json:"changes"`  // only what had changed, or differed
 	Compared bool   `json:"compared"` // the disks were compared to find that out
-	// Partly says that only the regions were compared that may have changed. The full comparison follows in the background.
+	// Partly says that only the regions were compared that may have changed. The full comparison
+	// follows in the background.
 	Partly bool `json:"partly,omitempty"`
-	// Read is how much of its disks the primary's node has read to compare and to copy them, in bytes. The other node reads the compared part too.
+	// Read is how much of its disks the primary's node has read to compare and to copy them, in
+	// bytes. The other node reads the compared part too.
 	Read uint64 `json:"read_bytes,omitempty"`
 }
 

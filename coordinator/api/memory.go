@@ -1,6 +1,7 @@
 package api
 
-// MemoryStatus is how the guest's memory gets to the other node for the first time, and what that costs the guest.
+// MemoryStatus is how the guest's memory gets to the other node for the first time, and what that
+// costs the guest.
 type MemoryStatus struct {
 	Copying *MemoryCopy   `json:"copying,omitempty"` // under way on the speaker's node
 	Copied  *MemoryCopied `json:"copied,omitempty"`  // the last copy from this node to another one, since colod started
@@ -13,8 +14,8 @@ type MemoryCopy struct {
 	Pace        // the time is absent while the guest changes memory as fast as it is sent
 
 	Changes int64 `json:"changes,omitempty"` // bytes per second that the guest changes
-	// Slowed is the share of its processor time that is taken from the guest until the copy ends: it changes memory faster than
-	// the network carries it.
+	// Slowed is the share of its processor time that is taken from the guest until the copy ends:
+	// it changes memory faster than the network carries it.
 	Slowed int `json:"slowed_percent,omitempty"`
 }
 

@@ -8,7 +8,8 @@ type OpRequest struct {
 	On     bool   `json:"on,omitempty"`     // maintenance: on or off; start: a deleted guest too
 	Force  bool   `json:"force,omitempty"`  // start: also from older disks, or a guest that was released on another node, where it may still run; switchover, migrate: also to a node that clients cannot reach, or whose disks are damaged
 	Why    string `json:"why,omitempty"`    // maintenance: a sentence for the status
-	// Orderly is for restart: a VM that does not shut down within grace is not killed, and the request fails.
+	// Orderly is for restart: a VM that does not shut down within grace is not killed, and the
+	// request fails.
 	Orderly bool `json:"orderly,omitempty"`
 }
 

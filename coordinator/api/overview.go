@@ -23,7 +23,8 @@ type Overview struct {
 type OverviewHost struct {
 	Name string `json:"name"`
 	Up   bool   `json:"up"` // it is the answering node, or connected with it
-	// Problem says why the host could not be asked. Its other values are then the last known, or absent.
+	// Problem says why the host could not be asked. Its other values are then the last known, or
+	// absent.
 	Problem     string           `json:"problem,omitempty"`
 	Version     string           `json:"version,omitempty"`
 	Since       time.Time        `json:"since,omitzero"` // start of colod there
@@ -48,7 +49,8 @@ type FileSystem struct {
 
 // OverviewGuest is one guest of the site.
 type OverviewGuest struct {
-	// Status is that of the primary's node, unless there is a note. Its last_backup is the newest of all hosts.
+	// Status is that of the primary's node, unless there is a note. Its last_backup is the newest
+	// of all hosts.
 	Status  PairStatus `json:"status"`
 	Primary string     `json:"primary"` // node that runs the guest, or ran it last
 	// Note says why the figures are not the primary's.
@@ -96,7 +98,8 @@ type Cost struct {
 	Waiting     float64 `json:"waiting"`     // share of the time from the request of a checkpoint to the release of the output; includes the pause
 	Checkpoints float64 `json:"checkpoints"` // per second
 	Wire        float64 `json:"wire"`        // bytes per second between the hosts: memory, disk writes, input and comparison
-	// Memory is what the secondary may need on its host, in bytes: its own, and that of a checkpoint on its way.
+	// Memory is what the secondary may need on its host, in bytes: its own, and that of a
+	// checkpoint on its way.
 	Memory uint64 `json:"memory,omitempty"`
 }
 
@@ -108,6 +111,7 @@ type GuestDetails struct {
 	Snapshots []Snapshot        `json:"snapshots"`
 	// NoSnapshots says why snapshots cannot be listed.
 	NoSnapshots string `json:"no_snapshots,omitempty"`
-	// Settings are all keys of the VM with the values in force on this host. Those of vm.env and fencing.command are hidden.
+	// Settings are all keys of the VM with the values in force on this host. Those of vm.env and
+	// fencing.command are hidden.
 	Settings map[string]string `json:"settings,omitempty"`
 }

@@ -9,7 +9,8 @@ import (
 type ReloadAnswer struct {
 	File    string         `json:"file"`    // that was read
 	Changes []ConfigChange `json:"changes"` // empty if the daemon already runs with all of the file
-	// Warnings are what the hosts have found in their trials of the changes, and is no reason to refuse them.
+	// Warnings are what the hosts have found in their trials of the changes, and is no reason to
+	// refuse them.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
@@ -20,7 +21,8 @@ type ConfigChange struct {
 	Keys    []string `json:"keys,omitempty"` // that have changed
 	Applied bool     `json:"applied"`
 	Reason  string   `json:"reason,omitempty"` // why it is not applied, and what to do
-	// NewSecondary says why the VM is unprotected until it has been copied again; absent if it keeps its protection.
+	// NewSecondary says why the VM is unprotected until it has been copied again; absent if it
+	// keeps its protection.
 	NewSecondary string `json:"new_secondary,omitempty"`
 }
 
@@ -31,7 +33,8 @@ const (
 	ConfigRemoved = "removed"
 	// ConfigPending counts as applied: the VM gets the change at its next start.
 	ConfigPending = "pending"
-	// ConfigConflict is an edit of a key for which the site has another setting. The setting is used.
+	// ConfigConflict is an edit of a key for which the site has another setting. The setting is
+	// used.
 	ConfigConflict = "conflict"
 )
 

@@ -14,7 +14,8 @@ import (
 type BackupMachine struct {
 	Config    string `json:"config"`              // the pair's description: JSON with the keys of colod.yaml
 	Variables []byte `json:"variables,omitempty"` // the guest's UEFI variables
-	// NoImages says, in the answer to a check, that the guest does not run and its images are missing or empty.
+	// NoImages says, in the answer to a check, that the guest does not run and its images are
+	// missing or empty.
 	NoImages bool `json:"no_images,omitempty"`
 }
 

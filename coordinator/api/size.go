@@ -6,8 +6,8 @@ import (
 	"colod/coordinator/config"
 )
 
-// GuestSize is how much memory and how many processors the guest has, or had last, and what this node's configuration says. The node that
-// starts a guest decides.
+// GuestSize is how much memory and how many processors the guest has, or had last, and what this
+// node's configuration says. The node that starts a guest decides.
 type GuestSize struct {
 	Memory       int64 `json:"memory"` // bytes
 	SMP          int   `json:"smp"`    // processors

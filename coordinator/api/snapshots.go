@@ -12,7 +12,8 @@ import (
 	"colod/internal/util/sparse"
 )
 
-// Snapshot is what the disks of a guest held at one moment, and perhaps its memory. It is kept until it is deleted.
+// Snapshot is what the disks of a guest held at one moment, and perhaps its memory. It is kept
+// until it is deleted.
 type Snapshot struct {
 	Name   string    `json:"name"`
 	Time   time.Time `json:"time"`           // that the disks are of
@@ -25,9 +26,11 @@ type Snapshot struct {
 	Foreign bool `json:"foreign,omitempty"`
 	// Missing is why the other node does not have it yet, in the answer to the request for it.
 	Missing string `json:"missing,omitempty"`
-	// Killed is, in the answer to a rollback or a restore, why colod had to kill the VM instead of shutting it down.
+	// Killed is, in the answer to a rollback or a restore, why colod had to kill the VM instead of
+	// shutting it down.
 	Killed string `json:"killed,omitempty"`
-	// Booted is, in the answer to a rollback, why the guest has not gone on with the memory of the snapshot.
+	// Booted is, in the answer to a rollback, why the guest has not gone on with the memory of the
+	// snapshot.
 	Booted string         `json:"booted,omitempty"`
 	Disks  []SnapshotDisk `json:"disks"`
 }
@@ -64,8 +67,8 @@ type SnapshotProgress struct {
 	Total int64  `json:"total"` // bytes; 0: it has no size
 }
 
-// SnapshotAnswer is one line of the answer to a SnapshotRequest or a rollback: how far it is, and at the end the result or why there is
-// none.
+// SnapshotAnswer is one line of the answer to a SnapshotRequest or a rollback: how far it is, and
+// at the end the result or why there is none.
 type SnapshotAnswer struct {
 	Progress *SnapshotProgress `json:"progress,omitempty"`
 	// Result is the snapshot. Of a rollback it is that of the replaced disks.

@@ -27,9 +27,11 @@ type NodeStatus struct {
 	Pairs   []PairStatus `json:"pairs"`
 	// Supervision are the parts of the node that are watched, by name.
 	Supervision []SupervisedPart `json:"supervision"`
-	// Warnings are mistakes in the configuration with which colod runs, but is not safe; colod config check refuses them.
+	// Warnings are mistakes in the configuration with which colod runs, but is not safe; colod
+	// config check refuses them.
 	Warnings []config.Problem `json:"warnings,omitempty"`
-	// Fallbacks are the ways in which this host works slower or weaker than the manual says, for all its VMs.
+	// Fallbacks are the ways in which this host works slower or weaker than the manual says, for
+	// all its VMs.
 	Fallbacks []fallback.Fallback `json:"fallbacks,omitempty"`
 }
 
@@ -45,25 +47,31 @@ type PairStatus struct {
 	Mode       string `json:"mode"`
 	Peer       Peer   `json:"peer"`  // the other node of the session or the record, else the first of the list
 	Peers      []Peer `json:"peers"` // all other nodes that have to do with the pair
-	// Identity tells the VM from others with its name. It is absent until the host has reached the witness once.
+	// Identity tells the VM from others with its name. It is absent until the host has reached the
+	// witness once.
 	Identity *vmid.VMIdentity `json:"identity,omitempty"`
 	// Maintenance says why what happens by itself is held; nil = it is not.
 	Maintenance *MaintenanceInfo `json:"maintenance,omitempty"`
 	// Paused says that the guest stands still by its operator's wish.
 	Paused bool `json:"paused,omitempty"`
-	// Halted says why the VM has stopped by itself, such as after a crash of the guest's system, or on a full disk.
+	// Halted says why the VM has stopped by itself, such as after a crash of the guest's system, or
+	// on a full disk.
 	Halted string `json:"halted,omitempty"`
 	// GraceMS is how long the VM may take to shut itself down.
 	GraceMS int64 `json:"grace_ms,omitempty"`
-	// Killed says why colod had to kill the VM instead of shutting it down. It is set while the VM is stopped, and in the answer to a restart.
+	// Killed says why colod had to kill the VM instead of shutting it down. It is set while the VM
+	// is stopped, and in the answer to a restart.
 	Killed string `json:"killed,omitempty"`
 	// Crashes are those of the guest of which this node keeps the last moment, the latest first.
 	Crashes []Crash `json:"crashes,omitempty"`
-	// Loses says what would be lost if the guest was started from this node's disks; "" while it runs, or may run, on some node.
+	// Loses says what would be lost if the guest was started from this node's disks; "" while it
+	// runs, or may run, on some node.
 	Loses string `json:"loses,omitempty"`
-	// Unreachable says why clients cannot reach the guest on this node, such as a bridge without a carrier; "" if nothing is known of it.
+	// Unreachable says why clients cannot reach the guest on this node, such as a bridge without a
+	// carrier; "" if nothing is known of it.
 	Unreachable string `json:"unreachable,omitempty"`
-	// EndsWithHost says that the guest runs on this node and no other node has a copy: a reboot of this host shuts it down.
+	// EndsWithHost says that the guest runs on this node and no other node has a copy: a reboot of
+	// this host shuts it down.
 	EndsWithHost bool `json:"ends_with_host,omitempty"`
 
 	Checkpoints Checkpoints `json:"checkpoints"`
@@ -73,18 +81,22 @@ type PairStatus struct {
 
 	// Pending are settings that wait for the next start of the guest, each as KEY=VALUE.
 	Pending []string `json:"pending,omitempty"`
-	// Undone names the settings that were taken back because the VM did not start with them, and why.
+	// Undone names the settings that were taken back because the VM did not start with them, and
+	// why.
 	Undone string `json:"undone,omitempty"`
 
-	// Fallbacks are the ways in which this VM runs or is protected slower or weaker than the manual says, here or on its other host.
+	// Fallbacks are the ways in which this VM runs or is protected slower or weaker than the manual
+	// says, here or on its other host.
 	Fallbacks []fallback.Fallback `json:"fallbacks,omitempty"`
 
 	// Screen says that the guest has a screen.
 	Screen bool `json:"screen,omitempty"`
 
-	// Clock is that of the guest, on the node of the primary; nil for a guest without an agent of which colod knows.
+	// Clock is that of the guest, on the node of the primary; nil for a guest without an agent of
+	// which colod knows.
 	Clock *GuestClock `json:"clock,omitempty"`
-	// TimeLostMS is how long pauses have stopped the guest's clock at least, on the node of the primary, while colod cannot set the clock.
+	// TimeLostMS is how long pauses have stopped the guest's clock at least, on the node of the
+	// primary, while colod cannot set the clock.
 	TimeLostMS int64 `json:"time_lost_ms,omitempty"`
 
 	VM     *VMStatus     `json:"vm,omitempty"`
@@ -100,21 +112,26 @@ type PairStatus struct {
 	NewestBackup *BackupOutcome `json:"newest_backup,omitempty"`
 	// BackupOverdue says, on the host that is to make them, that two nightly backups are missing.
 	BackupOverdue string `json:"backup_overdue,omitempty"`
-	// StoppedOn is the host that ran the guest last, if it is shut down and neither deleted nor released.
+	// StoppedOn is the host that ran the guest last, if it is shut down and neither deleted nor
+	// released.
 	StoppedOn string `json:"stopped_on,omitempty"`
-	// StartsAfter says why a guest that is off is to run again, such as "a reboot". colod starts it as soon as it can.
+	// StartsAfter says why a guest that is off is to run again, such as "a reboot". colod starts it
+	// as soon as it can.
 	StartsAfter string `json:"starts_after,omitempty"`
 	// Cards are the guest's network cards if it has several; path and released are of all of them.
 	Cards  []CardStatus `json:"cards,omitempty"`
 	Reason string       `json:"reason"` // why it is in this state
-	// Cause is the kind of Reason, for programs: drained, must-keep-image, start-failed, unusable-image or other. Earlier releases leave it out, and later ones may add values.
+	// Cause is the kind of Reason, for programs: drained, must-keep-image, start-failed,
+	// unusable-image or other. Earlier releases leave it out, and later ones may add values.
 	Cause string    `json:"cause,omitempty"`
 	Since time.Time `json:"since"` // of this state; a checkpoint does not count as a change
-	// Problem says which part of the pair does not answer; the values are those that were known last.
+	// Problem says which part of the pair does not answer; the values are those that were known
+	// last.
 	Problem string `json:"problem,omitempty"`
 	// Ended says why no host is to run the VM: stopped, deleted or released.
 	Ended string `json:"ended,omitempty"`
-	// Verdict says how the VM is as a whole, and is the same on every host. What other hosts contribute may be a second old. It is absent in the answer to an operation.
+	// Verdict says how the VM is as a whole, and is the same on every host. What other hosts
+	// contribute may be a second old. It is absent in the answer to an operation.
 	Verdict *verdict.Verdict `json:"verdict,omitempty"`
 }
 
@@ -171,16 +188,19 @@ type Checkpoints struct {
 	Bytes   uint64            `json:"bytes"`    // state sent, without the first copy
 	// StopMS is for how long the VM itself was paused, since colod started.
 	StopMS *Quantiles `json:"stop_ms,omitempty"`
-	// PhasesMS are buffer, request, transfer, load and release, which follow each other, and delay, their sum; since colod started.
+	// PhasesMS are buffer, request, transfer, load and release, which follow each other, and delay,
+	// their sum; since colod started.
 	PhasesMS map[string]Quantiles `json:"phases_ms,omitempty"`
 	Last     *CheckpointRecord    `json:"last,omitempty"`
-	// MaxPauseMS is checkpoint.max_pause. SlowedPercent is the share of time that checkpoints take at present, if the guest changes memory so
-	// fast that this bound decides their interval.
+	// MaxPauseMS is checkpoint.max_pause. SlowedPercent is the share of time that checkpoints take
+	// at present, if the guest changes memory so fast that this bound decides their interval.
 	MaxPauseMS    float64 `json:"max_pause_ms,omitempty"`
 	SlowedPercent int     `json:"slowed_percent,omitempty"`
-	// Recent is the number of checkpoints in the last minute: at least the newest one, and at most 1024. It is absent unless the VM is protected.
+	// Recent is the number of checkpoints in the last minute: at least the newest one, and at
+	// most 1024. It is absent unless the VM is protected.
 	Recent int `json:"recent,omitempty"`
-	// Missed is how many of the recent checkpoints took longer than checkpoint.max_pause, from the request until output flows again.
+	// Missed is how many of the recent checkpoints took longer than checkpoint.max_pause, from the
+	// request until output flows again.
 	Missed int `json:"missed,omitempty"`
 	// MissedLongestMS is the longest of these pauses.
 	MissedLongestMS float64 `json:"missed_longest_ms,omitempty"`
@@ -228,7 +248,8 @@ type Quantiles struct {
 type VMStatus struct {
 	PID  int    `json:"pid"`
 	QEMU string `json:"qemu"`
-	// Accel is kvm, or tcg for an emulated guest, which is slow; empty for a VM that colod did not start.
+	// Accel is kvm, or tcg for an emulated guest, which is slow; empty for a VM that colod did not
+	// start.
 	Accel  string `json:"accel,omitempty"`
 	Memory uint64 `json:"memory,omitempty"` // of the guest, bytes
 	SMP    int    `json:"smp,omitempty"`    // processors of the guest

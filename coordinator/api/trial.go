@@ -8,8 +8,9 @@ import (
 	"net/http"
 )
 
-// TrialRequest begins a trial: a guest that belongs to no configuration runs on this node and another one for as long as
-// somebody asks for it. The request is one line; the guest's kernel and its initial file system follow it in the body.
+// TrialRequest begins a trial: a guest that belongs to no configuration runs on this node and
+// another one for as long as somebody asks for it. The request is one line; the guest's kernel and
+// its initial file system follow it in the body.
 type TrialRequest struct {
 	With    string `json:"with,omitempty"`    // the other node; default: the only one that is connected
 	Bridge  string `json:"bridge,omitempty"`  // that the guest is on, on both nodes; default: that of the node's own guests
@@ -22,7 +23,8 @@ type TrialRequest struct {
 // TrialLook asks how the guest of a trial is, which also lets it run for another minute.
 type TrialLook struct {
 	Sight bool `json:"sight,omitempty"` // find out whether the guest answers both nodes; takes some seconds if it does not
-	// Step is protect, move or silence. The node On, which runs the primary of a full trial, does that first.
+	// Step is protect, move or silence. The node On, which runs the primary of a full trial, does
+	// that first.
 	Step string `json:"step,omitempty"`
 	On   string `json:"on,omitempty"`
 	// Client lets the other node keep a connection to the guest.
@@ -52,7 +54,8 @@ type TrialNode struct {
 	Bridge  string `json:"bridge"`
 	Address string `json:"address"`       // link-local one of the bridge
 	KVM     *bool  `json:"kvm,omitempty"` // the guest's VM there uses it; absent: no VM there
-	// RecordMS is how long the arbiter takes to write; RecordProblem says why it would not, and RecordCure what helps.
+	// RecordMS is how long the arbiter takes to write; RecordProblem says why it would not, and
+	// RecordCure what helps.
 	RecordMS      float64          `json:"record_ms"`
 	RecordProblem string           `json:"record_problem,omitempty"`
 	RecordCure    string           `json:"record_cure,omitempty"`
@@ -64,7 +67,8 @@ type TrialNode struct {
 	MTU       int    `json:"mtu,omitempty"`        // of the bridge
 	Bond      string `json:"bond,omitempty"`       // that carries its first path
 	TimeoutMS int64  `json:"timeout_ms,omitempty"` // heartbeat.timeout
-	// Firewall is the worst that its firewall may do to the guest's packets, and FirewallCure what helps.
+	// Firewall is the worst that its firewall may do to the guest's packets, and FirewallCure what
+	// helps.
 	Firewall      string `json:"firewall,omitempty"`
 	FirewallCure  string `json:"firewall_cure,omitempty"`
 	FirewallDrops bool   `json:"firewall_drops,omitempty"` // it is certain
@@ -77,7 +81,8 @@ type TrialNode struct {
 type TrialSight struct {
 	TCPMS float64 `json:"tcp_ms"`
 	ARPMS float64 `json:"arp_ms"`
-	// DirectMS is for ARP that is sent to the guest's MAC address alone. A switch may deliver broadcasts, but not this.
+	// DirectMS is for ARP that is sent to the guest's MAC address alone. A switch may deliver
+	// broadcasts, but not this.
 	DirectMS float64 `json:"direct_ms"`
 	Host     bool    `json:"host"` // the other host itself answers on the network of the bridge
 	Error    string  `json:"error,omitempty"`

@@ -76,7 +76,8 @@ func Unknown(err error) bool {
 	return errors.Is(err, ErrUnknown) || errors.Is(err, context.DeadlineExceeded)
 }
 
-// NotReadyError says in one sentence why no host could take over now, and what an operator can do about it.
+// NotReadyError says in one sentence why no host could take over now, and what an operator can do
+// about it.
 type NotReadyError struct {
 	Problem string // such as "etcd's database is full"
 	Cure    string // such as "run etcdctl compact"

@@ -21,7 +21,8 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// TestFileNotReady: each state in which the directory can be read, or is there, but would not take a swap.
+// TestFileNotReady: each state in which the directory can be read, or is there, but would not take
+// a swap.
 func TestFileNotReady(t *testing.T) {
 	need.Root(t)
 	ctx := t.Context()
@@ -79,11 +80,13 @@ func TestFileNotReady(t *testing.T) {
 	}
 }
 
-// TestFileSystemDoesNotAnswer: the one who asks gets an answer in time, and only one waits for the file system.
+// TestFileSystemDoesNotAnswer: the one who asks gets an answer in time, and only one waits for the
+// file system.
 func TestFileSystemDoesNotAnswer(t *testing.T) {
 	f, dir := open(t)
 	path := filepath.Join(dir, "p.record")
-	if err := unix.Mkfifo(path, 0o600); err != nil { // opened to read, it holds the caller until somebody writes
+	// opened to read, it holds the caller until somebody writes
+	if err := unix.Mkfifo(path, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	for range 3 {

@@ -183,8 +183,8 @@ func FuzzDecode(f *testing.F) {
 	})
 }
 
-// TestOtherRecordDirectory: a directory that takes the place of the one that was used, such as the empty mount point of a file system
-// that is not mounted, decides nothing, also after a restart.
+// TestOtherRecordDirectory: a directory that takes the place of the one that was used, such as the
+// empty mount point of a file system that is not mounted, decides nothing, also after a restart.
 func TestOtherRecordDirectory(t *testing.T) {
 	ctx, dir := t.Context(), t.TempDir()
 	records, kept := filepath.Join(dir, "records"), Kept(filepath.Join(dir, "arbiter"))

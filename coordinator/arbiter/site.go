@@ -17,9 +17,9 @@ import (
 type SiteKeeper interface {
 	// ReadSite returns the description, or nothing if there is none.
 	ReadSite(ctx context.Context) ([]byte, error)
-	// SwapSite replaces prev by next, and returns the description that is current afterwards. That is
-	// not next if another host was faster, before this swap or after it. After an error, [Unknown]
-	// tells whether the swap may have happened.
+	// SwapSite replaces prev by next, and returns the description that is current afterwards. That
+	// is not next if another host was faster, before this swap or after it. After an error,
+	// [Unknown] tells whether the swap may have happened.
 	SwapSite(ctx context.Context, prev, next []byte) ([]byte, error)
 }
 

@@ -30,7 +30,8 @@ func TestUnsyncedSwapIsUnknown(t *testing.T) {
 	})
 }
 
-// A host that has kept an identity which the directory loses in a power cut would refuse it for good.
+// A host that has kept an identity which the directory loses in a power cut would refuse it for
+// good.
 func TestIdentityIsSyncedBeforeItIsKept(t *testing.T) {
 	syncwatch.Run(t, func(w *syncwatch.Watcher) {
 		dir, kept := t.TempDir(), Kept(filepath.Join(t.TempDir(), "arbiter.id"))

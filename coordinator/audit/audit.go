@@ -50,7 +50,8 @@ func (a *Log) Write(e api.AuditEntry) {
 		Str("error", e.Error).Msg("operation")
 }
 
-// writeWait is how long an operation, or a takeover after fencing, waits for a state_dir that hangs.
+// writeWait is how long an operation, or a takeover after fencing, waits for a state_dir that
+// hangs.
 const writeWait = 3 * time.Second
 
 func (a *Log) add(e api.AuditEntry) error {

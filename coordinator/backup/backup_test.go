@@ -33,8 +33,8 @@ type ofMonitor struct {
 func (v ofMonitor) Monitor() *qmp.Monitor { return v.q }
 func (v ofMonitor) Died() <-chan struct{} { return nil }
 
-// backedUp are the backups of a protected VM, as far as a fake monitor allows. QEMU ends at the command dies. turns is held by whoever
-// works on QEMU.
+// backedUp are the backups of a protected VM, as far as a fake monitor allows. QEMU ends at the
+// command dies. turns is held by whoever works on QEMU.
 func backedUp(t *testing.T, dies string) (k *Backups, turns *sync.Mutex, wait func()) {
 	need.Programs(t, "qemu-img")
 	q, err := qmp.Dial(t.Context(), qmptest.Serve(t, qmptest.Greeting, func(c *qmptest.Conn, cmd qmptest.Command) {
@@ -66,7 +66,8 @@ func backedUp(t *testing.T, dies string) (k *Backups, turns *sync.Mutex, wait fu
 	}}, turns, work.Wait
 }
 
-// TestBackupOfDyingVM: a QEMU that ends in the middle of a step is named as the reason, not the monitor's command.
+// TestBackupOfDyingVM: a QEMU that ends in the middle of a step is named as the reason, not the
+// monitor's command.
 func TestBackupOfDyingVM(t *testing.T) {
 	k, _, wait := backedUp(t, "blockdev-reopen")
 	if err := k.Backup(t.Context(), api.BackupRequest{}, nil, nil); !errors.Is(err, errVMEnded) {
@@ -75,7 +76,8 @@ func TestBackupOfDyingVM(t *testing.T) {
 	wait()
 }
 
-// TestReasonBeforeCleaning: a backup's reader is told at once why it has ended, also while QEMU is busy with a copy.
+// TestReasonBeforeCleaning: a backup's reader is told at once why it has ended, also while QEMU is
+// busy with a copy.
 func TestReasonBeforeCleaning(t *testing.T) {
 	k, turns, wait := backedUp(t, "")
 	ended := make(chan error, 1)
@@ -104,7 +106,8 @@ func TestReasonBeforeCleaning(t *testing.T) {
 	}
 }
 
-// TestBackupOutcome: only a backup whose reader says so was complete, which is what the audit log tells.
+// TestBackupOutcome: only a backup whose reader says so was complete, which is what the audit log
+// tells.
 func TestBackupOutcome(t *testing.T) {
 	for _, c := range []struct {
 		what string

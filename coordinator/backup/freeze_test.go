@@ -24,7 +24,8 @@ func withAgent(t *testing.T, a *agent.Client) (k *Backups, wait func()) {
 	}}, work.Wait
 }
 
-// TestFreeze: the VM's file systems are frozen for the snapshot and released after it, and what keeps the agent from that is said.
+// TestFreeze: the VM's file systems are frozen for the snapshot and released after it, and what
+// keeps the agent from that is said.
 func TestFreeze(t *testing.T) {
 	k, _ := withAgent(t, nil)
 	if _, why := k.freeze(t.Context()); !strings.Contains(why, "no guest agent") {
@@ -68,8 +69,8 @@ func TestFreeze(t *testing.T) {
 	}
 }
 
-// TestThawThatFails: an agent that does not thaw the VM's file systems is asked until it does, and the supervision tells of it
-// meanwhile.
+// TestThawThatFails: an agent that does not thaw the VM's file systems is asked until it does, and
+// the supervision tells of it meanwhile.
 func TestThawThatFails(t *testing.T) {
 	var thaws atomic.Int32
 	mended := make(chan struct{})
@@ -101,8 +102,8 @@ func TestThawThatFails(t *testing.T) {
 	}
 }
 
-// TestReleaseAfterFailure: a VM that a failed host or colod has left frozen is released, also if its agent is slow at first or
-// refuses the first request.
+// TestReleaseAfterFailure: a VM that a failed host or colod has left frozen is released, also if
+// its agent is slow at first or refuses the first request.
 func TestReleaseAfterFailure(t *testing.T) {
 	var asked, thaws atomic.Int32
 	c := agent.New(agenttest.Serve(t, func(name string, _ json.RawMessage) (any, error) {
@@ -129,7 +130,8 @@ func TestReleaseAfterFailure(t *testing.T) {
 	}
 }
 
-// TestFreezeThatIsLate: the agent has frozen the file systems when nobody waits for it any more, and refuses the first thaw.
+// TestFreezeThatIsLate: the agent has frozen the file systems when nobody waits for it any more,
+// and refuses the first thaw.
 func TestFreezeThatIsLate(t *testing.T) {
 	var frozen atomic.Bool
 	var thaws atomic.Int32
@@ -161,8 +163,9 @@ func TestFreezeThatIsLate(t *testing.T) {
 	}
 }
 
-// TestFreezeOfWindows: Windows lets its programs write again after ten seconds, also if the snapshot is not there yet. The backup is not
-// called consistent then, and nobody is told that file systems are frozen.
+// TestFreezeOfWindows: Windows lets its programs write again after ten seconds, also if the
+// snapshot is not there yet. The backup is not called consistent then, and nobody is told that file
+// systems are frozen.
 func TestFreezeOfWindows(t *testing.T) {
 	guest := new(agenttest.Windows)
 	c := agent.New(agenttest.Serve(t, guest.Answer))

@@ -32,7 +32,8 @@ func TestBackupOfStoppedVM(t *testing.T) {
 	k := &Backups{Options: Options{
 		Pair: "g", Node: "a", Ctx: t.Context(), VM: func() *platform.Running { return nil }, CheckImages: func() error { return nil },
 		Layout: &disk.Layout{Dir: dir, Disks: []disk.Disk{
-			{Path: image, Format: disk.QCOW2, Kind: disk.Replicated, Size: 2 << 20}, // it grows at the next start
+			// it grows at the next start
+			{Path: image, Format: disk.QCOW2, Kind: disk.Replicated, Size: 2 << 20},
 			{Path: raw, Format: disk.Raw, Kind: disk.Replicated, Size: 1 << 20},
 		}},
 		Where:  func() (pair.State, pair.Role, string) { return pair.Stopped, pair.NoRole, "" },

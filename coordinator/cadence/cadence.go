@@ -28,8 +28,8 @@ import (
 
 // Cadence schedules the checkpoints of one VM. The pair machine's goroutine owns it.
 type Cadence struct {
-	// Relaxed says that checkpoint.max_slowdown_percent keeps the interval longer than checkpoint.max_pause
-	// asks for. Any goroutine may read it.
+	// Relaxed says that checkpoint.max_slowdown_percent keeps the interval longer than
+	// checkpoint.max_pause asks for. Any goroutine may read it.
 	Relaxed atomic.Bool
 
 	pair          atomic.Pointer[config.Pair]
@@ -139,7 +139,8 @@ func (c *Cadence) Checkpoint(now, took time.Duration, diverged bool, state uint6
 	dec := c.mode.Look(now)
 	interval, talking = c.set(dec)
 	if c.leaving && !dec.Buffered {
-		// This checkpoint may have begun before the change, and then output still waits for the next one.
+		// This checkpoint may have begun before the change, and then output still waits for the
+		// next one.
 		interval = mode.DefaultInterval
 	}
 	c.leaving = false
@@ -233,8 +234,8 @@ func (c *Cadence) WatchMemory(ctx context.Context, m Memory, due func(still func
 	}
 }
 
-// SlowedPercent is the share of time in which the VM is paused, if it changes memory so fast that checkpoint.max_pause decides the interval.
-// Otherwise it is 0. It is called on any goroutine.
+// SlowedPercent is the share of time in which the VM is paused, if it changes memory so fast that
+// checkpoint.max_pause decides the interval. Otherwise it is 0. It is called on any goroutine.
 func (c *Cadence) SlowedPercent() int { return int(c.slowed.Load()) }
 
 // Mode is the mode for the status. It is called on any goroutine.

@@ -20,8 +20,8 @@ func (p *bufferedPath) SetBuffered(on bool)          { p.buffered = on }
 func (*bufferedPath) Waits() (uint64, time.Duration) { return 0, 0 }
 func (*bufferedPath) WarmUp() time.Duration          { return 0 }
 
-// TestChangeOfMode: a checkpoint that began before the return to lockstep opens one more epoch, whose
-// output must not wait for the idle interval.
+// TestChangeOfMode: a checkpoint that began before the return to lockstep opens one more epoch,
+// whose output must not wait for the idle interval.
 func TestChangeOfMode(t *testing.T) {
 	describe := func(mode string, idle time.Duration) *config.Pair {
 		return &config.Pair{Mode: mode, Checkpoint: config.Checkpoint{IdleInterval: config.Duration(idle)}}

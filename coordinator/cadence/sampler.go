@@ -18,8 +18,8 @@ const (
 	stratum = 1 << 20
 	// leastSamples is the fewest changed samples that cause a checkpoint. Fewer are chance.
 	leastSamples = 6
-	// A page counts as rewritten if it had changed in one of the recentEpochs before, or when it was read before.
-	// The share of such pages is an average over about recentChanges.
+	// A page counts as rewritten if it had changed in one of the recentEpochs before, or when it
+	// was read before. The share of such pages is an average over about recentChanges.
 	recentEpochs  = 2
 	recentChanges = 8
 	// batchPages are read with one system call.
@@ -85,8 +85,8 @@ type sampler struct {
 	before  [16]int // the value of changed before each of the last looks, the newest first
 	// samples in a row that were read again in this epoch, without their first change in it
 	calm int
-	// excess is how many more samples changed lately than the checkpoints justified. The sampled pages
-	// stay the same, so some VMs hit more of them than their share.
+	// excess is how many more samples changed lately than the checkpoints justified. The sampled
+	// pages stay the same, so some VMs hit more of them than their share.
 	excess    int
 	rewritten float64 // share of the changes that hit recently changed pages
 	unsent    float64 // see pace.Details.Fresh; bytes since it was last taken
@@ -122,8 +122,8 @@ func (s *sampler) readBatch() (int, error) {
 	if err := s.memory.Gather(s.buffer[:len(offsets)*pageSize], offsets); err != nil {
 		return 0, err
 	}
-	// A page that was read last before the checkpoint may have changed before it, too. After a large
-	// checkpoint many have, so they do not count. The interval is short then anyway.
+	// A page that was read last before the checkpoint may have changed before it, too. After a
+	// large checkpoint many have, so they do not count. The interval is short then anyway.
 	strict := s.epoch.carried > s.epoch.allowed/4
 	for i := range offsets {
 		p := &s.samples[s.next+i]
@@ -157,8 +157,8 @@ func (s *sampler) noteChange(p *sample, ofThisEpoch bool) {
 	}
 }
 
-// weighChange returns how likely it is that a page's first change in this epoch would have been sent
-// without a bound too. That is so if a checkpoint would have come since its last change.
+// weighChange returns how likely it is that a page's first change in this epoch would have been
+// sent without a bound too. That is so if a checkpoint would have come since its last change.
 func (s *sampler) weighChange(p *sample) float64 {
 	switch {
 	case p.changed != 0 && p.changed+1 == s.epoch.number:

@@ -97,8 +97,8 @@ func TestSamplerEstimatesChanges(t *testing.T) {
 	}
 }
 
-// TestSamplerTellsFreshMemory: a heap counts once for each time that it would be sent without a bound,
-// however often the VM goes through it. New memory counts in full.
+// TestSamplerTellsFreshMemory: a heap counts once for each time that it would be sent without a
+// bound, however often the VM goes through it. New memory counts in full.
 func TestSamplerTellsFreshMemory(t *testing.T) {
 	const turn, horizon, each = 100 * time.Millisecond, 2 * time.Second, 8
 	for heap, want := range map[int64]float64{each: 0, 40: 40, 80: 80, 1000: each * float64(horizon/turn)} {
@@ -117,8 +117,8 @@ func TestSamplerTellsFreshMemory(t *testing.T) {
 	}
 }
 
-// TestPagesAreFreshAfterAForcedCheckpoint: a file that takes the pages of a deleted one would be sent
-// without a bound too, if a checkpoint lies between them that the bound has not caused.
+// TestPagesAreFreshAfterAForcedCheckpoint: a file that takes the pages of a deleted one would be
+// sent without a bound too, if a checkpoint lies between them that the bound has not caused.
 func TestPagesAreFreshAfterAForcedCheckpoint(t *testing.T) {
 	for reason, want := range map[string]float64{"timer": 5, "manual": 50, "payload": 50} {
 		c, m := New(&config.Pair{}, new(platformtest.DataPath), zerolog.Nop()), newMemory(256*mib)
@@ -137,7 +137,8 @@ func TestPagesAreFreshAfterAForcedCheckpoint(t *testing.T) {
 	}
 }
 
-// TestSamplerForgetsWhatWasCarried: changes from before a large checkpoint do not cause the next one.
+// TestSamplerForgetsWhatWasCarried: changes from before a large checkpoint do not cause the next
+// one.
 func TestSamplerForgetsWhatWasCarried(t *testing.T) {
 	m := newMemory(1 << 30)
 	s := newSampler(m, rand.New(rand.NewPCG(1, 1)))
@@ -150,7 +151,8 @@ func TestSamplerForgetsWhatWasCarried(t *testing.T) {
 	}
 }
 
-// TestSamplerLearnsItsBadLuck: a VM that rewrites just the sampled pages gets one needless checkpoint.
+// TestSamplerLearnsItsBadLuck: a VM that rewrites just the sampled pages gets one needless
+// checkpoint.
 func TestSamplerLearnsItsBadLuck(t *testing.T) {
 	m := newMemory(1 << 30)
 	s := newSampler(m, rand.New(rand.NewPCG(1, 1)))
@@ -172,7 +174,8 @@ func TestSamplerLearnsItsBadLuck(t *testing.T) {
 	}
 }
 
-// TestSamplerTellsRewritingFromNewMemory: the VM writes 12 MiB in each epoch, round and round in some memory.
+// TestSamplerTellsRewritingFromNewMemory: the VM writes 12 MiB in each epoch, round and round in
+// some memory.
 func TestSamplerTellsRewritingFromNewMemory(t *testing.T) {
 	for set, want := range map[int64]float64{12: 1, 24: 1, 600: 0} {
 		m := newMemory(1 << 30)
@@ -247,7 +250,8 @@ func TestCalmGuestIsReadLess(t *testing.T) {
 	})
 }
 
-// TestChangesWhileAheadCount: a burst between the VM's RESUME and the secondary's load is for the next checkpoint.
+// TestChangesWhileAheadCount: a burst between the VM's RESUME and the secondary's load is for the
+// next checkpoint.
 func TestChangesWhileAheadCount(t *testing.T) {
 	s := &sampler{}
 	for _, found := range []int{3, 0, 20} {

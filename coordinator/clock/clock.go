@@ -51,7 +51,8 @@ const (
 	drift = 2000 // and by 1/drift of all the time since the last measurement
 )
 
-// Keeper follows one guest's clock. Times are since any fixed moment. The zero value is ready to use.
+// Keeper follows one guest's clock. Times are since any fixed moment. The zero value is ready to
+// use.
 type Keeper struct {
 	Rough bool // the agent can only set the clock, not advance it
 
@@ -94,7 +95,8 @@ func (k *Keeper) predictLoss(now time.Duration) time.Duration {
 	return time.Duration(k.estimateLossRate(now) * float64(k.took))
 }
 
-// Lag is how far the clock is behind now, below 0 if it is ahead; ok is false before the first measurement.
+// Lag is how far the clock is behind now, below 0 if it is ahead; ok is false before the first
+// measurement.
 func (k *Keeper) Lag() (lag time.Duration, ok bool) { return k.lag + k.lost + k.step, k.known }
 
 // Due reports whether the clock is to be measured now.

@@ -10,14 +10,17 @@ import (
 type guest struct {
 	every, pause time.Duration // a pause, and the time from one to the next
 	answer       time.Duration // of the agent to a question, twice as long at worst
-	busy         time.Duration // of the agent with a correction, which works after half of it to all of it
-	used         time.Duration // it is in use for that long, and then as long without a pause; 0: always
-	untold       time.Duration // what each pause takes before QEMU tells of it
-	prompt       bool          // the agent sets the clock when it reads it
+	// of the agent with a correction, which works after half of it to all of it
+	busy time.Duration
+	// it is in use for that long, and then as long without a pause; 0: always
+	used   time.Duration
+	untold time.Duration // what each pause takes before QEMU tells of it
+	prompt bool          // the agent sets the clock when it reads it
 }
 
-// follow lets the keeper look after the guest for a time. It returns the greatest distance of the clocks after the first
-// correction, how far from the truth the keeper's lag was in the mean, and how many corrections there were.
+// follow lets the keeper look after the guest for a time. It returns the greatest distance of the
+// clocks after the first correction, how far from the truth the keeper's lag was in the mean, and
+// how many corrections there were.
 func (g guest) follow(k *Keeper, d time.Duration) (worst, wrong time.Duration, sets int) {
 	const step = time.Millisecond
 	rnd := rand.New(rand.NewPCG(1, 2))
@@ -77,8 +80,8 @@ func (g guest) follow(k *Keeper, d time.Duration) (worst, wrong time.Duration, s
 	return worst, wrong / time.Duration(max(compared, 1)), sets
 }
 
-// TestWithinBound: whatever checkpoints take from the guest, its clock stays within the bound, and a guest that loses next to
-// nothing is left alone.
+// TestWithinBound: whatever checkpoints take from the guest, its clock stays within the bound, and
+// a guest that loses next to nothing is left alone.
 func TestWithinBound(t *testing.T) {
 	ms := time.Millisecond
 	for _, c := range []struct {
@@ -125,7 +128,8 @@ func TestOneLongPause(t *testing.T) {
 	}
 }
 
-// TestPause: after a long pause the clock is set at once, and what the status shows is true meanwhile.
+// TestPause: after a long pause the clock is set at once, and what the status shows is true
+// meanwhile.
 func TestPause(t *testing.T) {
 	var k Keeper
 	if _, ok := k.Lag(); ok || !k.Due(0) {
@@ -154,7 +158,8 @@ func TestPause(t *testing.T) {
 	}
 }
 
-// TestLossEnds: a clock that is set ahead of what the guest loses stays within the bound if the guest loses nothing more.
+// TestLossEnds: a clock that is set ahead of what the guest loses stays within the bound if the
+// guest loses nothing more.
 func TestLossEnds(t *testing.T) {
 	var k Keeper
 	now := time.Duration(0)

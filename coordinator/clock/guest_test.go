@@ -93,7 +93,8 @@ func (g *slowGuest) answer(name string, args json.RawMessage) (any, error) {
 	return struct{}{}, nil
 }
 
-// kept has a guest's clock kept until the end of the test, and returns a way to wait for what is said of it.
+// kept has a guest's clock kept until the end of the test, and returns a way to wait for what is
+// said of it.
 func kept(t *testing.T, answer agenttest.Agent, still func() bool) (c *Guest, await func(what string, cond func(*api.GuestClock) bool)) {
 	a := agent.New(agenttest.Serve(t, answer))
 	ctx, cancel := context.WithCancel(t.Context())
@@ -132,7 +133,8 @@ func TestGuestClock(t *testing.T) {
 	}
 }
 
-// TestQuestionToPausedGuest: a question that was under way when the guest was paused is no reason to say that its agent is missing.
+// TestQuestionToPausedGuest: a question that was under way when the guest was paused is no reason
+// to say that its agent is missing.
 func TestQuestionToPausedGuest(t *testing.T) {
 	g, paused := &slowGuest{exec: true}, atomic.Bool{}
 	c, await := kept(t, g.answer, paused.Load)
@@ -145,8 +147,8 @@ func TestQuestionToPausedGuest(t *testing.T) {
 	}
 }
 
-// TestNeverBack: an agent that can only set the clock, and does so late, does not set it back. It is given the time when the clock is far
-// enough behind.
+// TestNeverBack: an agent that can only set the clock, and does so late, does not set it back. It
+// is given the time when the clock is far enough behind.
 func TestNeverBack(t *testing.T) {
 	g := &slowGuest{late: 300 * time.Millisecond}
 	a := agent.New(agenttest.Serve(t, g.answer))
@@ -202,7 +204,8 @@ func TestLateCorrection(t *testing.T) {
 	}
 }
 
-// TestAgentPrecedes: an agent that has set the clock gets precedence in its guest, and not at each correction.
+// TestAgentPrecedes: an agent that has set the clock gets precedence in its guest, and not at each
+// correction.
 func TestAgentPrecedes(t *testing.T) {
 	g := &slowGuest{exec: true}
 	a := agent.New(agenttest.Serve(t, g.answer))
@@ -220,7 +223,8 @@ func TestAgentPrecedes(t *testing.T) {
 	}
 }
 
-// TestFrequentCorrections: a guest whose clock has to be set often gets a program that does it, and needs no other then.
+// TestFrequentCorrections: a guest whose clock has to be set often gets a program that does it, and
+// needs no other then.
 func TestFrequentCorrections(t *testing.T) {
 	g := &slowGuest{exec: true, perl: true}
 	a := agent.New(agenttest.Serve(t, g.answer))

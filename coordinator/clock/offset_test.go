@@ -42,7 +42,8 @@ func TestWhatIsGivenBack(t *testing.T) {
 	}
 }
 
-// TestGuestCorrectsWrongHost: the guest has booted with the host's wrong time, and its time service sets it back.
+// TestGuestCorrectsWrongHost: the guest has booted with the host's wrong time, and its time service
+// sets it back.
 func TestGuestCorrectsWrongHost(t *testing.T) {
 	const day = 24 * time.Hour
 	var o offset

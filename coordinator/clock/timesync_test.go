@@ -10,8 +10,8 @@ import (
 	"colod/internal/frame/frametest"
 )
 
-// timeClient is an idle guest in lockstep. Its time service, if there is one, asks its server every minute, and as systemd-timesyncd does
-// whenever the clock is set.
+// timeClient is an idle guest in lockstep. Its time service, if there is one, asks its server every
+// minute, and as systemd-timesyncd does whenever the clock is set.
 type timeClient struct {
 	service   bool
 	pause     time.Duration // of a checkpoint
@@ -46,7 +46,8 @@ func (c *timeClient) asks(copied bool) {
 	out.Reset()
 }
 
-// checkpoints is how many the guest needs in that time. The output of its two copies is compared, and its clock is kept.
+// checkpoints is how many the guest needs in that time. The output of its two copies is compared,
+// and its clock is kept.
 func (c *timeClient) checkpoints(d time.Duration) (n int) {
 	const step, idle = time.Millisecond, 10 * time.Second
 	c.primary, c.secondary = compare.NewEngine(compare.Config{}), compare.NewDescriber(compare.Config{})
@@ -84,7 +85,8 @@ func (c *timeClient) checkpoints(d time.Duration) (n int) {
 	return n
 }
 
-// TestTimeService: a guest with a time service needs no more checkpoints than one without, however long they take.
+// TestTimeService: a guest with a time service needs no more checkpoints than one without, however
+// long they take.
 func TestTimeService(t *testing.T) {
 	for _, pause := range []time.Duration{10, 35, 60, 120} {
 		without := (&timeClient{pause: pause * time.Millisecond}).checkpoints(10 * time.Minute)

@@ -8,7 +8,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestCDROMs: each mistake has its place and cure, and only a check for this host looks at the files.
+// TestCDROMs: each mistake has its place and cure, and only a check for this host looks at the
+// files.
 func TestCDROMs(t *testing.T) {
 	with := func(keys string) string { return strings.Replace(good, "name: guest1", "name: guest1\n    "+keys, 1) }
 	c, err := Parse("x.yaml", []byte(with("cdroms: [/d/seed.iso, '/d/Debian 12, 1.iso']")))

@@ -234,7 +234,8 @@ func TestAllProblemsAtOnce(t *testing.T) {
 	}
 }
 
-// TestSavedAnyhow: an editor's byte order mark, UTF-16 and line ends change nothing; another character set is named.
+// TestSavedAnyhow: an editor's byte order mark, UTF-16 and line ends change nothing; another
+// character set is named.
 func TestSavedAnyhow(t *testing.T) {
 	want, err := Parse("x.yaml", []byte(good))
 	must.OK(t, err)
@@ -284,7 +285,8 @@ func unreadable(t *testing.T) string {
 	return <-said
 }
 
-// TestLoadToExtend: colod import reads a file that waits for its first VM. Other mistakes in it are found.
+// TestLoadToExtend: colod import reads a file that waits for its first VM. Other mistakes in it are
+// found.
 func TestLoadToExtend(t *testing.T) {
 	head, _, _ := strings.Cut(good, "pairs:")
 	path := filepath.Join(t.TempDir(), "colod.yaml")

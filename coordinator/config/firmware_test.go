@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// TestFirmware: a VM boots by BIOS unless the file says otherwise, and its description for other hosts then lacks the key.
+// TestFirmware: a VM boots by BIOS unless the file says otherwise, and its description for other
+// hosts then lacks the key.
 func TestFirmware(t *testing.T) {
 	with := func(vm string) string { return change(t, good, "[-rtc, base=utc]", "[-rtc, base=utc]"+vm) }
 	for _, c := range []struct {

@@ -14,9 +14,9 @@ import (
 	"colod/qmp/disk"
 )
 
-// Single keys are addressed by their path, such as vm.memory or disks[1].size. The first network card
-// is always network, and the others are networks[1] and so on. A value is text: a scalar as it is,
-// without quotes, and a list in YAML's flow style.
+// Single keys are addressed by their path, such as vm.memory or disks[1].size. The first network
+// card is always network, and the others are networks[1] and so on. A value is text: a scalar as it
+// is, without quotes, and a list in YAML's flow style.
 
 // ListValues returns the value of each key of a VM.
 func (p *Pair) ListValues() map[string]string {

@@ -9,7 +9,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestNotify: colod config check names each mistake below notify with its place, and a daemon runs all the same, with what is right.
+// TestNotify: colod config check names each mistake below notify with its place, and a daemon runs
+// all the same, with what is right.
 func TestNotify(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
 		{"notify:\n  mail: {to: [admin@example.org]}", ""},

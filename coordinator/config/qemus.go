@@ -2,8 +2,8 @@ package config
 
 import "fmt"
 
-// checkVMsOnHost warns of VMs that this host's QEMU cannot run. fault returns the key below vm that is
-// wrong, or "" if none is.
+// checkVMsOnHost warns of VMs that this host's QEMU cannot run. fault returns the key below vm that
+// is wrong, or "" if none is.
 func (ck checker) checkVMsOnHost(c *Config, fault func(vm *VM) (key, what, cure string)) {
 	for i := range c.Pairs {
 		if c.Pairs[i].NodeOf(c.Node).Name == "" {

@@ -15,13 +15,14 @@ import (
 func TestReleasedKeys(t *testing.T) {
 	var doc map[string]any
 	must.OK(t, json.Unmarshal(Schema(), &doc))
-	// docs/reference/releases.md lists this change: the shorter default killed databases and Windows.
+	// docs/reference/releases.md lists this change: the shorter default killed databases and
+	// Windows.
 	const formerGrace = "/properties/pairs/items/properties/vm/properties/grace/default: 20s"
 	released.Keep(t, append(released.Lines(doc), formerGrace))
 }
 
-// TestReleasedNodesReadPairs: a spare host of a release refuses a VM with a key that it does not know. Of a file that the release could
-// have, it is sent no others.
+// TestReleasedNodesReadPairs: a spare host of a release refuses a VM with a key that it does not
+// know. Of a file that the release could have, it is sent no others.
 func TestReleasedNodesReadPairs(t *testing.T) {
 	known, err := os.ReadFile("testdata/released.txt")
 	must.OK(t, err)

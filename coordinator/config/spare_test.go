@@ -8,8 +8,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestPairTellsNoSecrets: the description that etcd holds has no fencing command and no value of the environment, and a host reads it
-// whether it is of this release or of an earlier one.
+// TestPairTellsNoSecrets: the description that etcd holds has no fencing command and no value of
+// the environment, and a host reads it whether it is of this release or of an earlier one.
 func TestPairTellsNoSecrets(t *testing.T) {
 	text := strings.Replace(good, "pairs:", "fencing: {command: [/sbin/fence, -p, hunter2]}\npairs:", 1)
 	c, err := Parse("x.yaml", []byte(text))
@@ -32,7 +32,8 @@ func TestPairTellsNoSecrets(t *testing.T) {
 	}
 }
 
-// TestForeignFile: arguments from another host reach no file but images, however the file is written; those of ordinary VMs do.
+// TestForeignFile: arguments from another host reach no file but images, however the file is
+// written; those of ordinary VMs do.
 func TestForeignFile(t *testing.T) {
 	for _, args := range [][]string{
 		{"-rtc", "base=utc"},
@@ -60,7 +61,8 @@ func TestForeignFile(t *testing.T) {
 	}
 }
 
-// TestMakeOwn: what another host has written decides neither which program runs on a spare host, nor in which environment, nor what it reads.
+// TestMakeOwn: what another host has written decides neither which program runs on a spare host,
+// nor in which environment, nor what it reads.
 func TestMakeOwn(t *testing.T) {
 	c := &Config{RunDir: "/run/colod", StateDir: "/var/lib/colod", Spare: Spare{QEMU: "/opt/qemu", Env: map[string]string{"OWN": "1"}}, Pairs: []Pair{{
 		Name: "db", VM: VM{Kernel: "/boot/vmlinuz"}, Disks: []Disk{{Path: "/var/lib/colod-images/db.qcow2"}, {Path: "/srv/shared.img", Kind: "shared"}},

@@ -8,7 +8,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestWritableDisksInArguments: what the VM writes has to be in disks, or it has other data after a takeover.
+// TestWritableDisksInArguments: what the VM writes has to be in disks, or it has other data after a
+// takeover.
 func TestWritableDisksInArguments(t *testing.T) {
 	const disks = "; remove it and add disks: [{path: /d/a, format: "
 	for _, c := range []struct {

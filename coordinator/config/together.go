@@ -175,8 +175,8 @@ func isHere(listen string) bool {
 	})
 }
 
-// checkOneWitness warns of a witness of the kind file if a VM's hosts are different machines. They need
-// one common ownership record. With a directory on each host, both could become primary.
+// checkOneWitness warns of a witness of the kind file if a VM's hosts are different machines. They
+// need one common ownership record. With a directory on each host, both could become primary.
 func (ck checker) checkOneWitness(c *Config) {
 	f := c.Arbiter.File
 	if f == nil || f.Shared || c.Arbiter.Etcd != nil {

@@ -40,7 +40,8 @@ func change(t *testing.T, text string, pairs ...string) string {
 	return text
 }
 
-// TestFileArbiterOfSeveralHosts: with a directory on each host both could become primary; somebody has to say that it is one.
+// TestFileArbiterOfSeveralHosts: with a directory on each host both could become primary; somebody
+// has to say that it is one.
 func TestFileArbiterOfSeveralHosts(t *testing.T) {
 	const says = `x.yaml:5:11: arbiter.file: the hosts of guest1 are different machines, 198.51.100.1 and 198.51.100.2; ` +
 		`if each host has its own /var/lib/colod/arbiter, both hosts could become primary; use etcd`
@@ -114,7 +115,8 @@ func TestKeysTogether(t *testing.T) {
 	}
 }
 
-// TestTooLargeMTU: a daemon runs with an MTU that no tap device has: one VM's mistake must not cost the others their protection.
+// TestTooLargeMTU: a daemon runs with an MTU that no tap device has: one VM's mistake must not cost
+// the others their protection.
 func TestTooLargeMTU(t *testing.T) {
 	const says = "pairs[0].network.mtu: 65535 is more than a tap device has: 65521 is used"
 	if said := warned(t, change(t, good, "mac: 52:54:00:12:34:56", "mac: 52:54:00:12:34:56, mtu: 65535")); !strings.Contains(said, says) {

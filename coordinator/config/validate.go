@@ -213,7 +213,8 @@ func (ck checker) spare(c *Config) {
 		return
 	}
 	ck.ifname("spare.bridge", c.Spare.Bridge, "", 15)
-	// The tap's name is followed by a number of two digits, the uplink's by "up" and its port's by "br".
+	// The tap's name is followed by a number of two digits, the uplink's by "up" and its port's by
+	// "br".
 	ck.ifname("spare.tap", c.Spare.Tap, "", 6)
 	ck.env(c.Spare.Env, "spare.env")
 	if c.Arbiter.Etcd == nil && c.Arbiter.File != nil {

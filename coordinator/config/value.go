@@ -35,7 +35,8 @@ func (d Duration) String() string {
 // MarshalText writes the value as it stands in the file.
 func (d Duration) MarshalText() ([]byte, error) { return []byte(d.String()), nil }
 
-// Size is an amount of memory in bytes, written as in "256M", "8 GB" or "1.5G". All units are binary.
+// Size is an amount of memory in bytes, written as in "256M", "8 GB" or "1.5G". All units are
+// binary.
 type Size uint64
 
 // ParseSize reads a size of the configuration.

@@ -62,7 +62,8 @@ func TestTail(t *testing.T) {
 	}
 }
 
-// TestTakeOver: the log of a VM that was taken over begins with what the former primary printed, if all of that is there.
+// TestTakeOver: the log of a VM that was taken over begins with what the former primary printed, if
+// all of that is there.
 func TestTakeOver(t *testing.T) {
 	for name, c := range map[string]struct {
 		log  string

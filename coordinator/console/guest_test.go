@@ -47,8 +47,8 @@ type mortalVM struct {
 func (v mortalVM) Died() <-chan struct{} { return v.died }
 func (v mortalVM) Gone() <-chan struct{} { return nil }
 
-// TestScreenOfEndedVM: a viewer that comes before the host has noticed the end of its QEMU is sent to
-// the next primary. It is not told to restart the VM.
+// TestScreenOfEndedVM: a viewer that comes before the host has noticed the end of its QEMU is sent
+// to the next primary. It is not told to restart the VM.
 func TestScreenOfEndedVM(t *testing.T) {
 	vm := mortalVM{died: make(chan struct{})}
 	g := New(Options{Pair: "g", Dir: t.TempDir(), Screen: true, VM: func() VM { return vm }, Primary: func() bool { return true }})

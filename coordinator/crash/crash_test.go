@@ -23,7 +23,8 @@ func (s screen) Picture(_ context.Context, path string) error {
 	return errors.New("there is none")
 }
 
-// TestKeep: of each crash the end of the console and the picture are kept, for the newest ones. The next colod is told of one that goes on.
+// TestKeep: of each crash the end of the console and the picture are kept, for the newest ones. The
+// next colod is told of one that goes on.
 func TestKeep(t *testing.T) {
 	boots := uint64(1)
 	open := func(dir string) *Crashes {

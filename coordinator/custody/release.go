@@ -38,7 +38,8 @@ func errRewritten(n int) error {
 	return fmt.Errorf("%d connections survived a takeover, and colod must rewrite them: a release would end them; wait until they are closed, or use --force", n)
 }
 
-// Unbind waits until the kernel alone can carry the VM's connections, and the bridge has taken its taps. With force, connections may end.
+// Unbind waits until the kernel alone can carry the VM's connections, and the bridge has taken its
+// taps. With force, connections may end.
 func (c *Custody) Unbind(ctx context.Context, force bool) error {
 	data := c.Cards.Data()
 	if err := poll(ctx, releaseWait, func() (bool, error) {

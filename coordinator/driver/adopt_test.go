@@ -11,7 +11,8 @@ import (
 	"colod/qmp"
 )
 
-// leftQEMU is a QEMU that an earlier colod has left. It stays in the last of its run states; "" is no answer.
+// leftQEMU is a QEMU that an earlier colod has left. It stays in the last of its run states; "" is
+// no answer.
 type leftQEMU struct {
 	platform.VM
 	mode     string

@@ -8,14 +8,16 @@ import (
 	"colod/qmp/relay"
 )
 
-// covered takes a checkpoint of a millisecond, as the data path's end of one does. It returns the longest time to the next one.
+// covered takes a checkpoint of a millisecond, as the data path's end of one does. It returns the
+// longest time to the next one.
 func (s *testSide) covered(diverged bool) time.Duration {
 	interval, talking := s.cadence.Checkpoint(s.loop.now(), time.Millisecond, diverged, s.stats.LastState())
 	s.loop.machine.SetIntervals(interval, talking)
 	return interval
 }
 
-// TestCoveredDifferenceOrdersNoCheckpoint: two flows differ at the same moment, and one checkpoint releases both.
+// TestCoveredDifferenceOrdersNoCheckpoint: two flows differ at the same moment, and one checkpoint
+// releases both.
 func TestCoveredDifferenceOrdersNoCheckpoint(t *testing.T) {
 	p := newTestPair(t)
 	p.PairYAML = "    checkpoint: {idle_interval: 1h}\n"
@@ -41,7 +43,8 @@ func TestIdleCheckpoints(t *testing.T) {
 	a.await("five checkpoints of the timer", func(s api.PairStatus) bool { return s.Checkpoints.Reasons["timer"] >= 5 })
 }
 
-// TestDirtyLimitShortensTheInterval: what checkpoints have carried decides when the next one is taken in the background.
+// TestDirtyLimitShortensTheInterval: what checkpoints have carried decides when the next one is
+// taken in the background.
 func TestDirtyLimitShortensTheInterval(t *testing.T) {
 	p := newTestPair(t)
 	p.PairYAML = "    checkpoint: {idle_interval: 1h, dirty_limit: 1M}\n"

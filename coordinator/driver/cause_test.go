@@ -22,7 +22,8 @@ func TestLaunchCause(t *testing.T) {
 		{precious, true, pair.CauseMustKeepImage},
 		{noRoom, true, pair.CauseCannotSetAside},
 		{fmt.Errorf("launch: %w", disk.ErrImage), false, pair.CauseUnusableImage},
-		{errors.New(precious.Error()), true, pair.CauseOther}, // such as in a path, or in QEMU's output
+		// such as in a path, or in QEMU's output
+		{errors.New(precious.Error()), true, pair.CauseOther},
 		{errors.New(precious.Error()), false, pair.CauseOther},
 	} {
 		if got := findLaunchCause(c.err, c.isSecondary); got != c.want {

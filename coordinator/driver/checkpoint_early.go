@@ -25,10 +25,10 @@ import (
 // The steps themselves are holdOutput (path.go), trigger (qemu.go), and then cover and
 // finishCheckpoint (path.go). docs/decisions/0019-early-checkpoints.md gives the reasons.
 //
-// Without the code below, a checkpoint would begin with two round trips. In the first, the data paths of
-// the two hosts exchange the marks "begin" and "ready". In the second, the primary's QEMU asks the
-// secondary's QEMU to stop. If the state relay on the primary's host replies in place of the
-// secondary, the mark, the request and the state travel together.
+// Without the code below, a checkpoint would begin with two round trips. In the first, the data
+// paths of the two hosts exchange the marks "begin" and "ready". In the second, the primary's QEMU
+// asks the secondary's QEMU to stop. If the state relay on the primary's host replies in place of
+// the secondary, the mark, the request and the state travel together.
 
 // beginEarly lets the state relay reply in place of the secondary, if the relay can. That saves the
 // checkpoint two round trips. It is called before the data paths hold the output.

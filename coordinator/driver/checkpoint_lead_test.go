@@ -47,7 +47,8 @@ func runAhead(t *testing.T, a *testSide) (*runahead.Lead, *countedPath) {
 	return lead, path
 }
 
-// settle returns the machine's state when the loop has done what was posted, and what follows from that.
+// settle returns the machine's state when the loop has done what was posted, and what follows from
+// that.
 func settle(a *testSide) (state pair.State) {
 	for range 4 {
 		a.loop.call(func() { state = a.loop.machine.State() })
@@ -75,7 +76,8 @@ func TestOutputWaitsForTheSecondary(t *testing.T) {
 	check("loaded", 1, pair.Protected)
 }
 
-// TestLevelReleasesOnce: output leaves when the primary is paused and the secondary has the state. The resume only ends the checkpoint.
+// TestLevelReleasesOnce: output leaves when the primary is paused and the secondary has the state.
+// The resume only ends the checkpoint.
 func TestLevelReleasesOnce(t *testing.T) {
 	a, _ := newTestPair(t).protected()
 	path, r, told := &countedPath{}, &release{n: 1 << 20}, make(chan string, 1)
@@ -93,7 +95,8 @@ func TestLevelReleasesOnce(t *testing.T) {
 	<-told
 }
 
-// TestBrokenTransferCoversNothing: QEMU does not notice it, so the driver has to give the secondary up.
+// TestBrokenTransferCoversNothing: QEMU does not notice it, so the driver has to give the secondary
+// up.
 func TestBrokenTransferCoversNothing(t *testing.T) {
 	a, _ := newTestPair(t).protected()
 	s := a.Sessions.shared.Load()
@@ -150,8 +153,8 @@ func (v *loadingVM) LostHeartbeat(context.Context) (time.Time, error) {
 	return time.Time{}, qmp.ErrNoReply
 }
 
-// TestTakeoverWaitsForTheLoad: only a checkpoint that was received is waited for, and only a load that
-// has certainly failed costs the copy.
+// TestTakeoverWaitsForTheLoad: only a checkpoint that was received is waited for, and only a load
+// that has certainly failed costs the copy.
 func TestTakeoverWaitsForTheLoad(t *testing.T) {
 	for name, c := range map[string]struct {
 		phase   relay.Phase
@@ -180,7 +183,8 @@ func TestTakeoverWaitsForTheLoad(t *testing.T) {
 	}
 }
 
-// TestRepeatedTrigger: it is left out if the checkpoint has begun. Either way the primary does not run ahead.
+// TestRepeatedTrigger: it is left out if the checkpoint has begun. Either way the primary does not
+// run ahead.
 func TestRepeatedTrigger(t *testing.T) {
 	for phase, want := range map[relay.Phase]bool{relay.Idle: true, relay.Transferring: false} {
 		made, err := session.New("s", "b")

@@ -24,7 +24,8 @@ const (
 	missesShown = time.Minute
 )
 
-// watchTransfers lets large checkpoints take longer than checkpoint.timeout. It returns at the session's end.
+// watchTransfers lets large checkpoints take longer than checkpoint.timeout. It returns at the
+// session's end.
 func (d *Driver) watchTransfers(s *protection, stats func() relay.Stats) {
 	ctx, cancel := d.untilEndOf(s)
 	defer cancel()
@@ -62,8 +63,8 @@ func (d *Driver) isPauseLongAnyway() bool {
 	return d.cadence.Relaxed.Load() && last.StopMS+last.AheadMS > tally.MS(d.Config().Checkpoint.MaxPause.D())
 }
 
-// fillMisses writes the recent pauses beyond checkpoint.max_pause into a status. The newest checkpoint
-// counts as recent however old it is.
+// fillMisses writes the recent pauses beyond checkpoint.max_pause into a status. The newest
+// checkpoint counts as recent however old it is.
 func fillMisses(c *api.Checkpoints, records []api.CheckpointRecord, now time.Time) {
 	for len(records) > 1 && now.Sub(records[0].Time) > missesShown {
 		records = records[1:]

@@ -10,7 +10,8 @@ import (
 	"colod/qmp/relay"
 )
 
-// TestOnlyUsefulProgressCounts: a large checkpoint gets more time, but one that trickles or stands does not.
+// TestOnlyUsefulProgressCounts: a large checkpoint gets more time, but one that trickles or stands
+// does not.
 func TestOnlyUsefulProgressCounts(t *testing.T) {
 	for name, c := range map[string]struct {
 		perSecond relay.Stats

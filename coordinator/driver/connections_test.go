@@ -36,8 +36,8 @@ func (f silentNode) Dial(ctx context.Context, _ string, _ peer.Class, _ bool) (n
 	return (&net.Dialer{}).DialContext(ctx, "tcp", f.addr)
 }
 
-// TestCutWhileGreeting: a session is cut at once although the other host, which froze, has not answered the greeting of a
-// connection for state or disks. The driver's loop waits for that.
+// TestCutWhileGreeting: a session is cut at once although the other host, which froze, has not
+// answered the greeting of a connection for state or disks. The driver's loop waits for that.
 func TestCutWhileGreeting(t *testing.T) {
 	l := listenLocal(t)
 	streams := session.Streams{Pair: &config.Pair{Name: "g", State: config.State{Encryption: "plain"}}, Network: silentNode{addr: l.Addr().String()}}
@@ -83,7 +83,8 @@ func TestCutWhileGreeting(t *testing.T) {
 	}
 }
 
-// TestLeaveNetLink: a session that leaves a dead path breaks its net link there, although the data path has the connection by then.
+// TestLeaveNetLink: a session that leaves a dead path breaks its net link there, although the data
+// path has the connection by then.
 func TestLeaveNetLink(t *testing.T) {
 	for _, leaver := range []string{"a", "b"} {
 		p := newTestPair(t)

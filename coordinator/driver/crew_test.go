@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// Work that begins while the driver waits for its watchers ends no daemon, and what began before is waited for.
+// Work that begins while the driver waits for its watchers ends no daemon, and what began before is
+// waited for.
 func TestWatchersBeginDuringTheWait(t *testing.T) {
 	var d Driver
 	for range 20_000 {

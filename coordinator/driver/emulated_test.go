@@ -7,7 +7,8 @@ import (
 	"colod/coordinator/api"
 )
 
-// TestNoCopyWithoutKVM: a VM that QEMU emulates is not protected, as its copy would be damaged, unless the lab's library is there.
+// TestNoCopyWithoutKVM: a VM that QEMU emulates is not protected, as its copy would be damaged,
+// unless the lab's library is there.
 func TestNoCopyWithoutKVM(t *testing.T) {
 	p := newTestPair(t)
 	p.Hosts.Emulate()

@@ -94,8 +94,8 @@ func (m *primaryMemory) ObserveRound(offered, found int) {
 	m.offered, m.found = 0, 0
 }
 
-// openCopyMemory lets the session's relay use the memory of a new secondary, and keeps its checkpoint
-// cache quick to free. Without that, protection works but is slower.
+// openCopyMemory lets the session's relay use the memory of a new secondary, and keeps its
+// checkpoint cache quick to free. Without that, protection works but is slower.
 func (d *Driver) openCopyMemory(ctx context.Context, qemu platform.VM, s *protection) {
 	ram, err := qemu.RAM(ctx)
 	if err != nil {
@@ -115,7 +115,8 @@ func (d *Driver) openCopyMemory(ctx context.Context, qemu platform.VM, s *protec
 	})
 }
 
-// hasHugePagesAlways reports whether the kernel gives huge pages to programs that do not ask for them.
+// hasHugePagesAlways reports whether the kernel gives huge pages to programs that do not ask for
+// them.
 func hasHugePagesAlways() bool {
 	setting, _ := os.ReadFile("/sys/kernel/mm/transparent_hugepage/enabled")
 	return bytes.Contains(setting, []byte("[always]"))

@@ -9,7 +9,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestUnreadableInstallationKeepsTheHistory: a host without a report would pass for an earlier release.
+// TestUnreadableInstallationKeepsTheHistory: a host without a report would pass for an earlier
+// release.
 func TestUnreadableInstallationKeepsTheHistory(t *testing.T) {
 	d := newTestPair(t).start("a")
 	d.awaitState("solo", "speaker")
@@ -17,7 +18,8 @@ func TestUnreadableInstallationKeepsTheHistory(t *testing.T) {
 	d.loop.call(func() { before = d.history.Report() })
 	next := &Driver{stateDir: t.TempDir(), node: d.node, cfg: d.cfg, log: d.Driver.log}
 	next.disks.Disks = d.disks.Disks
-	must.OK(t, os.Mkdir(statedir.LocateInstallation(next.stateDir), 0o700)) // root cannot read it either
+	// root cannot read it either
+	must.OK(t, os.Mkdir(statedir.LocateInstallation(next.stateDir), 0o700))
 	if r := next.openHistory(before.History).Report(); r == nil || r.Head() != before.Head() || r.Installation != before.Installation {
 		t.Errorf("the host reports %+v, want %+v", r, before)
 	}

@@ -2,7 +2,8 @@ package driver
 
 import "testing"
 
-// TestMachineType: a copy gets the versioned machine type of its primary, since pc is another machine in the next QEMU.
+// TestMachineType: a copy gets the versioned machine type of its primary, since pc is another
+// machine in the next QEMU.
 func TestMachineType(t *testing.T) {
 	p := newTestPair(t)
 	p.start("a").awaitState("solo", "speaker")

@@ -11,7 +11,8 @@ import (
 	"colod/coordinator/session"
 )
 
-// TestReservation: what is kept for secondaries that are being made is not free for others, and only as long.
+// TestReservation: what is kept for secondaries that are being made is not free for others, and
+// only as long.
 func TestReservation(t *testing.T) {
 	const guest, free = 1 << 30, 5 << 30
 	need := placement.SecondaryMemory(guest)
@@ -26,12 +27,14 @@ func TestReservation(t *testing.T) {
 	expect(free)
 	a.reserved.make()
 	expect(free - need)
-	a.reserved.moved(pair.Moved{From: pair.Idle, To: pair.Standby}) // the request waits for the machine
+	// the request waits for the machine
+	a.reserved.moved(pair.Moved{From: pair.Idle, To: pair.Standby})
 	expect(free - need)
 	a.reserved.moved(pair.Moved{From: pair.Standby, To: pair.Syncing, Role: pair.Secondary})
 	b.reserved.make()
 	expect(free - 2*need)
-	a.reserved.moved(pair.Moved{From: pair.Syncing, To: pair.Protected, Role: pair.Secondary}) // it has its memory
+	// it has its memory
+	a.reserved.moved(pair.Moved{From: pair.Syncing, To: pair.Protected, Role: pair.Secondary})
 	expect(free - need)
 	b.reserved.drop()
 	expect(free)
@@ -60,7 +63,8 @@ func TestReservationOfReplacement(t *testing.T) {
 	}
 }
 
-// TestMemoryOfSecondary: what a secondary will still take is not free for others, until it ends or takes over.
+// TestMemoryOfSecondary: what a secondary will still take is not free for others, until it ends or
+// takes over.
 func TestMemoryOfSecondary(t *testing.T) {
 	const free = 64 << 30
 	p := newTestPair(t)

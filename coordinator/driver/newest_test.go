@@ -8,7 +8,8 @@ import (
 	"colod/coordinator/arbiter"
 )
 
-// TestArbiterRestored: the witness is set back to a record that names another host, and colod is restarted. The VM runs on.
+// TestArbiterRestored: the witness is set back to a record that names another host, and colod is
+// restarted. The VM runs on.
 func TestArbiterRestored(t *testing.T) {
 	p := newTestPair(t)
 	dir := t.TempDir()

@@ -123,8 +123,8 @@ func (d *Driver) Needless() bool {
 	return silent.IsZero() && !d.loop.hasEnded() && v.hasNoPart(d.node) && d.qemu.Load() == nil
 }
 
-// hasNoPart reports whether this host, whose name is self, runs no copy of the VM, and the ownership
-// record exists and does not name it.
+// hasNoPart reports whether this host, whose name is self, runs no copy of the VM, and the
+// ownership record exists and does not name it.
 func (v *view) hasNoPart(self string) bool {
 	return (v.state == pair.Standby || v.state == pair.Stopped) && !v.hasQEMU && v.record.Exists() &&
 		v.record.Speaker != self && v.record.Standby != self

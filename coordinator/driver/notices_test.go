@@ -50,8 +50,8 @@ func (v futureVM) PrepareSecondary(_ context.Context, sock string) error {
 	return nil
 }
 
-// TestVersionsThatCannotPair: the primary names both versions, and launches no more secondaries until
-// colod on the other host has started again.
+// TestVersionsThatCannotPair: the primary names both versions, and launches no more secondaries
+// until colod on the other host has started again.
 func TestVersionsThatCannotPair(t *testing.T) {
 	p := newTestPair(t)
 	a := p.start("a")

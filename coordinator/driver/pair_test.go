@@ -37,8 +37,9 @@ const patience = 30 * time.Second
 type testPair struct {
 	*platformtest.Site
 	arbiter arbiter.Arbiter
-	change  func(*config.Pair)                        // of the configuration of sides that are started; nil: none
-	wrap    func(platform.Platform) platform.Platform // likewise of their platform
+	// of the configuration of sides that are started; nil: none
+	change func(*config.Pair)
+	wrap   func(platform.Platform) platform.Platform // likewise of their platform
 
 	mu    sync.Mutex
 	sides map[string]*testSide

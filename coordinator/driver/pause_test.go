@@ -51,8 +51,8 @@ func (a *asked) FireCheckpoint(done func(error)) bool {
 	return true
 }
 
-// TestKeysWaitFromTheRequest: QEMU drops keys before it tells that the VM is paused. So they wait from the request for a checkpoint
-// on, unless QEMU refuses it.
+// TestKeysWaitFromTheRequest: QEMU drops keys before it tells that the VM is paused. So they wait
+// from the request for a checkpoint on, unless QEMU refuses it.
 func TestKeysWaitFromTheRequest(t *testing.T) {
 	vm := &asked{}
 	h := &qemuHandle{VM: vm}

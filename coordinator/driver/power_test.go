@@ -11,7 +11,8 @@ import (
 	"colod/internal/test/need"
 )
 
-// TestTakeoverWaitsForDisks: the survivor's output may confirm writes, so it waits until they are on the disk.
+// TestTakeoverWaitsForDisks: the survivor's output may confirm writes, so it waits until they are
+// on the disk.
 func TestTakeoverWaitsForDisks(t *testing.T) {
 	d, _ := rollable(t)
 	release, spoken := make(chan struct{}), make(chan struct{})
@@ -30,7 +31,8 @@ func TestTakeoverWaitsForDisks(t *testing.T) {
 	<-spoken
 }
 
-// TestRepairEndsDoubt: an operator can do without the other host's former images. A rollback does not ask for them.
+// TestRepairEndsDoubt: an operator can do without the other host's former images. A rollback does
+// not ask for them.
 func TestRepairEndsDoubt(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	d, _ := rollable(t)

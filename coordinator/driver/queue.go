@@ -23,7 +23,8 @@ type linkOwner interface {
 	AdmitBulk(net.Conn) (release func())
 }
 
-// queuedCopy is the VM's place in the host's queue, from the choice of a host until the copy pauses the VM.
+// queuedCopy is the VM's place in the host's queue, from the choice of a host until the copy pauses
+// the VM.
 type queuedCopy struct {
 	ticket *copies.Ticket
 	choice uint64 // the Op of the pair.Choose that this place is for

@@ -29,7 +29,8 @@ func backupOf(t *testing.T, letter string) (api.RestoreRequest, []byte) {
 
 func quiet(api.SnapshotProgress) {}
 
-// TestRestore: only a whole backup replaces disks and UEFI variables, and a rollback brings both back.
+// TestRestore: only a whole backup replaces disks and UEFI variables, and a rollback brings both
+// back.
 func TestRestore(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	a, has := rollable(t)
@@ -105,7 +106,8 @@ func TestRestoreOfLostImage(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	for name, lose := range map[string]func(string) error{"deleted": os.Remove, "emptied": func(path string) error { return os.Truncate(path, 0) }} {
 		a, has := rollable(t)
-		must.OK(t, a.Ask(t.Context(), pair.Ask{Op: pair.OpStop})) // a new VM may begin with any image
+		// a new VM may begin with any image
+		must.OK(t, a.Ask(t.Context(), pair.Ask{Op: pair.OpStop}))
 		must.OK(t, a.Ask(t.Context(), pair.Ask{Op: pair.OpStart}))
 		a.awaitState("solo", "speaker")
 		a.end(t)
@@ -128,11 +130,13 @@ func TestRestoreOfLostImage(t *testing.T) {
 	}
 }
 
-// TestFailedRestoreOfLostImageEnds: the VM neither gets the backup nor starts without it. The command says why.
+// TestFailedRestoreOfLostImageEnds: the VM neither gets the backup nor starts without it. The
+// command says why.
 func TestFailedRestoreOfLostImageEnds(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	a, _ := rollable(t)
-	for _, op := range []pair.Op{pair.OpStop, pair.OpStart, pair.OpStop} { // a new VM may begin with any image
+	// a new VM may begin with any image
+	for _, op := range []pair.Op{pair.OpStop, pair.OpStart, pair.OpStop} {
 		must.OK(t, a.Ask(t.Context(), pair.Ask{Op: op}))
 	}
 	l := a.Disks().Layout()

@@ -66,7 +66,8 @@ func rollable(t *testing.T) (a *testSide, has func() string) {
 	}
 }
 
-// TestRollback: the VM is ended and started with the disks of the snapshot, and back again, also if it was shut down.
+// TestRollback: the VM is ended and started with the disks of the snapshot, and back again, also if
+// it was shut down.
 func TestRollback(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	a, has := rollable(t)
@@ -168,8 +169,9 @@ func TestRollbackToMemory(t *testing.T) {
 	}
 }
 
-// TestRollbackAfterRestart: the host loses power in the middle of a rollback of an earlier release. If the VM was ended for it, it is started
-// with the disks of the snapshot. If not, it keeps its own. Nothing is left of the rollback.
+// TestRollbackAfterRestart: the host loses power in the middle of a rollback of an earlier release.
+// If the VM was ended for it, it is started with the disks of the snapshot. If not, it keeps its
+// own. Nothing is left of the rollback.
 func TestRollbackAfterRestart(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	for _, ended := range []bool{true, false} {
@@ -243,8 +245,8 @@ func (a *awayArbiter) Ready(ctx context.Context, pairs ...string) error {
 	return a.Arbiter.Ready(ctx, pairs...)
 }
 
-// TestRollbackTooLate: while the snapshot is copied the VM moves to another host, or the witness fails, without which it could not be
-// started again. It is not ended, and keeps its disks.
+// TestRollbackTooLate: while the snapshot is copied the VM moves to another host, or the witness
+// fails, without which it could not be started again. It is not ended, and keeps its disks.
 func TestRollbackTooLate(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	refused := func(a *testSide, has func() string, meanwhile func()) {
@@ -274,7 +276,8 @@ func TestRollbackTooLate(t *testing.T) {
 		if err := a.Ask(t.Context(), pair.Ask{Op: pair.OpStop}); err != nil {
 			t.Error(err)
 		}
-		for b.Ask(t.Context(), pair.Ask{Op: pair.OpStart, Force: true}) != nil { // until it knows of the end
+		// until it knows of the end
+		for b.Ask(t.Context(), pair.Ask{Op: pair.OpStart, Force: true}) != nil {
 			time.Sleep(10 * time.Millisecond)
 		}
 	})
@@ -316,7 +319,8 @@ func (b slowBackups) Backup(ctx context.Context, _ api.BackupRequest, _ platform
 	return ctx.Err()
 }
 
-// TestHostEndsWhileMemoryIsSaved: the VM has to be copied to another host then, which it cannot be at the same time.
+// TestHostEndsWhileMemoryIsSaved: the VM has to be copied to another host then, which it cannot be
+// at the same time.
 func TestHostEndsWhileMemoryIsSaved(t *testing.T) {
 	a, _ := rollable(t)
 	slow := slowBackups{began: make(chan struct{})}

@@ -40,9 +40,9 @@ func (t *teller) record(at time.Time, f timeline.Fact) {
 	t.keeper.Record(at, f)
 }
 
-// isFault reports whether a fact counts as a fault. All warnings do, except three. Blocked is a part
-// of another fault. A reboot changes no role. Stopped follows a request, even if the VM had to be
-// killed for it.
+// isFault reports whether a fact counts as a fault. All warnings do, except three. Blocked is a
+// part of another fault. A reboot changes no role. Stopped follows a request, even if the VM had to
+// be killed for it.
 func isFault(f timeline.Fact) bool {
 	return timeline.Describe(f).Level == timeline.Warning &&
 		f.Kind != timeline.Blocked && f.Kind != timeline.Rebooted && f.Kind != timeline.Stopped

@@ -11,7 +11,8 @@ import (
 	"colod/internal/wiretext"
 )
 
-// TestKillIsReportedByBothHosts: right after the answer, also by the host that has only forwarded the request.
+// TestKillIsReportedByBothHosts: right after the answer, also by the host that has only forwarded
+// the request.
 func TestKillIsReportedByBothHosts(t *testing.T) {
 	for _, obeys := range []bool{true, false} {
 		p := newTestPair(t)

@@ -11,8 +11,8 @@ import (
 	"colod/coordinator/pair"
 )
 
-// TestSizeFollows: an administrator changes the VM's memory and processors on one host only. The VM gets them at its next start, and
-// keeps them on the other host, also when that host starts it.
+// TestSizeFollows: an administrator changes the VM's memory and processors on one host only. The VM
+// gets them at its next start, and keeps them on the other host, also when that host starts it.
 func TestSizeFollows(t *testing.T) {
 	const m = 1 << 20
 	p := newTestPair(t)

@@ -19,7 +19,8 @@ func TestTakeoverOfSlowCopy(t *testing.T) {
 		vm := copied.VM.(*platformtest.VM)
 		s := b.Sessions.shared.Load()
 		defer s.Relay().Cut()
-		s.SetRelay(&platformtest.Relay{Now: relay.Stats{Phase: relay.Transferring}}) // the data path needs to know which checkpoint the copy continues from
+		// the data path needs to know which checkpoint the copy continues from
+		s.SetRelay(&platformtest.Relay{Now: relay.Stats{Phase: relay.Transferring}})
 		vm.Hang()
 		b.Peers.Down("a", "it sent nothing")
 		b.await("the question that is repeated", func(s api.PairStatus) bool { return strings.Contains(s.Reason, "colod keeps asking it") })

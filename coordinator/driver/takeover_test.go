@@ -43,7 +43,8 @@ func TestSlowOverlaysAreNoSilentQEMU(t *testing.T) {
 	dir := d.disks.Layout().Dir
 	must.OK(t, os.MkdirAll(dir, 0o700))
 	must.OK(t, os.WriteFile(filepath.Join(dir, "disk0-hidden.qcow2"), nil, 0o600))
-	slow := filepath.Join(dir, "disk0-active.qcow2") // a FIFO cannot be opened before it has a writer
+	// a FIFO cannot be opened before it has a writer
+	slow := filepath.Join(dir, "disk0-active.qcow2")
 	must.OK(t, syscall.Mkfifo(slow, 0o600))
 	time.AfterFunc(freeTimeout+time.Second, func() {
 		if f, err := os.OpenFile(slow, os.O_RDWR, 0); err == nil {

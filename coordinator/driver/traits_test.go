@@ -53,8 +53,8 @@ func TestTraitsAtBoot(t *testing.T) {
 	}
 }
 
-// TestCopyKeepsTheMachine: a secondary, and a VM from a snapshot, follow the description and not the
-// configuration. That of an earlier release has no traits.
+// TestCopyKeepsTheMachine: a secondary, and a VM from a snapshot, follow the description and not
+// the configuration. That of an earlier release has no traits.
 func TestCopyKeepsTheMachine(t *testing.T) {
 	for text, want := range map[string]hardware.Traits{
 		`{}`: {},

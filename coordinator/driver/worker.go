@@ -67,7 +67,8 @@ func (w *worker) close() {
 	<-w.done
 }
 
-// await waits for a channel that a job of this worker closes. It reports false when the worker has ended without that job.
+// await waits for a channel that a job of this worker closes. It reports false when the worker has
+// ended without that job.
 func (w *worker) await(closed <-chan struct{}) bool {
 	select {
 	case <-closed:

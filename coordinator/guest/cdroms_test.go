@@ -11,7 +11,8 @@ import (
 	"colod/qmp"
 )
 
-// TestOtherCDROM: a secondary is refused with the CD that this host lacks, or has in another size than the primary's.
+// TestOtherCDROM: a secondary is refused with the CD that this host lacks, or has in another size
+// than the primary's.
 func TestOtherCDROM(t *testing.T) {
 	dir := t.TempDir()
 	seed, gone := filepath.Join(dir, "seed.iso"), filepath.Join(dir, "gone.iso")

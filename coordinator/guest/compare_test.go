@@ -98,8 +98,8 @@ func TestCompareDisksReadOnly(t *testing.T) {
 	}
 }
 
-// TestCompareCards: a VM with several network cards fits by their MAC addresses, on whichever taps they are, and each of its ports
-// is compared with its own card.
+// TestCompareCards: a VM with several network cards fits by their MAC addresses, on whichever taps
+// they are, and each of its ports is compared with its own card.
 func TestCompareCards(t *testing.T) {
 	p := &config.Pair{Networks: []config.Network{{MAC: "52:54:00:12:34:56"}, {MAC: "52:54:00:12:34:57"}}}
 	machine := &qmp.Machine{Version: qmp.Version{Major: 7, Minor: 2, Micro: 22}}
@@ -139,7 +139,8 @@ func TestComparePort(t *testing.T) {
 	}
 }
 
-// TestCompareDiskSizes: a replicated disk that is too small is enlarged once the VM is colod's; every other size is a misfit.
+// TestCompareDiskSizes: a replicated disk that is too small is enlarged once the VM is colod's;
+// every other size is a misfit.
 func TestCompareDiskSizes(t *testing.T) {
 	for _, c := range []struct {
 		kind string

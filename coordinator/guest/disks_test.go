@@ -11,7 +11,8 @@ import (
 	"colod/internal/test/need"
 )
 
-// TestFingerprintDisks: the layout of the disks is part of what two hosts compare, their paths are not.
+// TestFingerprintDisks: the layout of the disks is part of what two hosts compare, their paths are
+// not.
 func TestFingerprintDisks(t *testing.T) {
 	p := config.Pair{Name: "g"}
 	seen := map[string]int{Fingerprint(&p): -1}
@@ -33,7 +34,8 @@ func TestFingerprintDisks(t *testing.T) {
 	}
 }
 
-// TestDiskOnBlockDevice: a VM that somebody else starts gets the driver for block devices too. QEMU refuses them as files.
+// TestDiskOnBlockDevice: a VM that somebody else starts gets the driver for block devices too. QEMU
+// refuses them as files.
 func TestDiskOnBlockDevice(t *testing.T) {
 	need.Root(t)
 	path := filepath.Join(t.TempDir(), "device")

@@ -34,8 +34,8 @@ func VariablesSize(p *config.Pair, stateDir string) int64 {
 	return 0
 }
 
-// SyncVariables writes the file of a VM's UEFI variables to the disk within a second of each change,
-// until quit is closed. QEMU does not flush it, except at a primary's checkpoints.
+// SyncVariables writes the file of a VM's UEFI variables to the disk within a second of each
+// change, until quit is closed. QEMU does not flush it, except at a primary's checkpoints.
 func SyncVariables(path string, quit <-chan struct{}) {
 	t := time.NewTicker(time.Second)
 	defer t.Stop()

@@ -15,7 +15,8 @@ import (
 	"colod/qmp"
 )
 
-// TestPrepareFirmware: a VM gets empty variables once and keeps them; a secondary gets a file of the primary's size.
+// TestPrepareFirmware: a VM gets empty variables once and keeps them; a secondary gets a file of
+// the primary's size.
 func TestPrepareFirmware(t *testing.T) {
 	empty, err := qmp.FindFirmware(0)
 	need.That(t, err == nil, "UEFI firmware: sudo make setup installs it")
@@ -56,7 +57,8 @@ func TestPrepareFirmware(t *testing.T) {
 	}
 }
 
-// TestSyncVariables: each change is synced, also the last one of a QEMU. The same content costs no sync.
+// TestSyncVariables: each change is synced, also the last one of a QEMU. The same content costs no
+// sync.
 func TestSyncVariables(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "vars.fd")
 	tick, quit, done := make(chan time.Time), make(chan struct{}), make(chan struct{})

@@ -11,10 +11,13 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestNextSize: what a host gives the VM after a row of things that it has seen. Numbers are GiB of memory, and processors alike.
+// TestNextSize: what a host gives the VM after a row of things that it has seen. Numbers are GiB of
+// memory, and processors alike.
 func TestNextSize(t *testing.T) {
 	type step struct {
-		what string // own: the configuration was read; started: here; on: it runs on another host; found: it runs here since before this colod
+		// own: the configuration was read; started: here; on: it runs on another host; found: it
+		// runs here since before this colod
+		what string
 		n    int
 	}
 	for _, c := range []struct {

@@ -18,15 +18,16 @@ func sizesOf(t *testing.T, p *config.Pair) *Sizes {
 	}})
 }
 
-// TestSizeOfEarlierReleases: a host that neither says nor reads how large the VM is protects it, and is protected, with the same
-// configuration only.
+// TestSizeOfEarlierReleases: a host that neither says nor reads how large the VM is protects it,
+// and is protected, with the same configuration only.
 func TestSizeOfEarlierReleases(t *testing.T) {
 	node := func(memory config.Size) *Sizes {
 		return sizesOf(t, &config.Pair{Name: "g", VM: config.VM{Memory: memory << 20, SMP: 1}})
 	}
 	for _, c := range []struct {
-		what     string
-		now      int64 // MiB of the running VM, and in the configurations of its host and the other one
+		what string
+		// MiB of the running VM, and in the configurations of its host and the other one
+		now      int64
 		a, b     config.Size
 		old, new bool // whether the other host accepts it as an earlier release, and as this one
 	}{
@@ -53,7 +54,8 @@ func TestSizeOfEarlierReleases(t *testing.T) {
 	}
 }
 
-// TestSizesAgreed: the VM is protected with the present sizes of its disks while only one host has larger ones in its configuration.
+// TestSizesAgreed: the VM is protected with the present sizes of its disks while only one host has
+// larger ones in its configuration.
 func TestSizesAgreed(t *testing.T) {
 	const g = int64(1) << 30
 	node := func(kind string, bytes int64) *Sizes {
@@ -73,7 +75,8 @@ func TestSizesAgreed(t *testing.T) {
 		{"both were restarted", "replicated", 1, 2, 2, true, nil},
 		{"they have different new sizes", "replicated", 1, 2, 3, true, []int64{g, g}},
 		{"the other node has the size of before", "replicated", 2, 2, 1, false, nil},
-		{"both have the size of before", "replicated", 2, 1, 1, true, nil}, // refused when the disks are copied
+		// refused when the disks are copied
+		{"both have the size of before", "replicated", 2, 1, 1, true, nil},
 		{"a shared disk", "shared", 1, 1, 2, false, nil},
 	} {
 		a, b := node(c.kind, c.a*g), node(c.kind, c.b*g)

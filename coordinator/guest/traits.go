@@ -21,7 +21,8 @@ func ChooseTraits(p *config.Pair) hardware.Traits {
 	return t
 }
 
-// FindMTU returns the MTU of a card on this host: that of its bridge, unless a smaller one is configured.
+// FindMTU returns the MTU of a card on this host: that of its bridge, unless a smaller one is
+// configured.
 func FindMTU(card config.Network) int {
 	most := cmp.Or(card.MTU, hardware.UsualMTU)
 	if bridge, err := net.InterfaceByName(card.Bridge); err == nil {

@@ -74,7 +74,8 @@ func TestTakeoverMovesAllAddresses(t *testing.T) {
 	must.OK(t, a.Each()[0].StartPrimary(ctx, la, proxy.Session{TapFD: -1}))
 	sendFrom(late)
 	answer := make(chan error, 1)
-	a.Data().Hold(1, func(err error) { answer <- err }) // the secondary has read all that was sent before
+	// the secondary has read all that was sent before
+	a.Data().Hold(1, func(err error) { answer <- err })
 	must.OK(t, <-answer)
 
 	must.OK(t, a.Data().Mute(ctx))

@@ -19,7 +19,8 @@ import (
 // modelCards is how many network cards the VM of the model has.
 const modelCards = 3
 
-// model is a VM whose two copies send numbers, each of which follows from all before it. Data paths, links and copies take their turns by lot.
+// model is a VM whose two copies send numbers, each of which follows from all before it. Data
+// paths, links and copies take their turns by lot.
 type model struct {
 	t                  *testing.T
 	r                  *rand.Rand
@@ -37,7 +38,8 @@ type model struct {
 	numbers []uint32
 }
 
-// modelGuest is one copy of the VM, with all that it has sent. After a checkpoint it has sent what the primary had.
+// modelGuest is one copy of the VM, with all that it has sent. After a checkpoint it has sent what
+// the primary had.
 type modelGuest struct {
 	state uint64
 	said  [modelCards][]sent
@@ -55,7 +57,8 @@ func (g *modelGuest) run(now int64) (card int) {
 	return card
 }
 
-// modelPath is the data path of one card on the primary's side: it lets out what both copies have sent, or what a checkpoint covers.
+// modelPath is the data path of one card on the primary's side: it lets out what both copies have
+// sent, or what a checkpoint covers.
 type modelPath struct {
 	*platformtest.DataPath
 	m       *model
@@ -194,7 +197,8 @@ func (m *model) turn() {
 	m.paths[m.r.IntN(modelCards)].turn()
 }
 
-// TestNothingSeenIsLost: whenever the primary dies, its other side has sent, on each card, all that a client has seen there.
+// TestNothingSeenIsLost: whenever the primary dies, its other side has sent, on each card, all that
+// a client has seen there.
 func TestNothingSeenIsLost(t *testing.T) {
 	var seen, checkpoints, diverged int
 	for seed := range uint64(3000) {

@@ -40,7 +40,8 @@ func (p slowPlatform) OpenDataPath(*config.Pair, platform.Path, zerolog.Logger, 
 	return p.data, nil
 }
 
-// TestLoopDoesNotWaitForPath: what the driver's loop tells the data path does not wait for a long operation on it.
+// TestLoopDoesNotWaitForPath: what the driver's loop tells the data path does not wait for a long
+// operation on it.
 func TestLoopDoesNotWaitForPath(t *testing.T) {
 	slow := slowPath{platformtest.NewDataPath("primary"), make(chan struct{}), make(chan struct{})}
 	w := &Network{Platform: slowPlatform{&platformtest.Platform{}, slow}, Pair: &config.Pair{Name: "g"}}
@@ -85,8 +86,8 @@ func (p *bridgePlatform) OpenPath(pair *config.Pair) (platform.Path, error) {
 	return hostPath{path, p}, err
 }
 
-// TestFirewallIsNamed: a firewall that drops the VM's packets is in the log when the VM starts, and in what the
-// supervision sees.
+// TestFirewallIsNamed: a firewall that drops the VM's packets is in the log when the VM starts, and
+// in what the supervision sees.
 func TestFirewallIsNamed(t *testing.T) {
 	drops := firewall.Finding{Family: "ip", Table: "filter", Chain: "FORWARD", Certain: true, Why: "the policy drop", Cure: "insert a rule"}
 	may := drops

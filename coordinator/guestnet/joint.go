@@ -142,7 +142,8 @@ func (j *joint) Mute(ctx context.Context) error {
 	return j.onAllCards(func(w *Network) error { return w.Mute(ctx) })
 }
 
-// gather makes a function that is to be called once for each card: done is called with the first error, or when all have succeeded.
+// gather makes a function that is to be called once for each card: done is called with the first
+// error, or when all have succeeded.
 func (j *joint) gather(done func(error)) func(error) {
 	var mu sync.Mutex
 	left := len(j.cards)

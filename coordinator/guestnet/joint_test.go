@@ -69,8 +69,9 @@ func threeCards(t *testing.T, role string) (cards *Cards, data []*openData, told
 	return cards, p.data, told
 }
 
-// TestCheckpointOfAllCards: the VM may be stopped when every card holds its output, and a checkpoint is over when every card has let
-// out what it covers. One card that cannot is enough to know that it fails.
+// TestCheckpointOfAllCards: the VM may be stopped when every card holds its output, and a
+// checkpoint is over when every card has let out what it covers. One card that cannot is enough to
+// know that it fails.
 func TestCheckpointOfAllCards(t *testing.T) {
 	cards, data, told := threeCards(t, "primary")
 	var answers []error
@@ -119,8 +120,9 @@ func TestCheckpointOfAllCards(t *testing.T) {
 	}
 }
 
-// TestDivergencesOfAllCards: each engine numbers its own divergences from 1, and the VM's divergences have one number each, also when more is told
-// of them. What is missed on a card counts as that card's.
+// TestDivergencesOfAllCards: each engine numbers its own divergences from 1, and the VM's
+// divergences have one number each, also when more is told of them. What is missed on a card counts
+// as that card's.
 func TestDivergencesOfAllCards(t *testing.T) {
 	cards, data, told := threeCards(t, "primary")
 	diverged := func(card int, id uint32, again bool) {
@@ -146,10 +148,12 @@ func TestDivergencesOfAllCards(t *testing.T) {
 	}
 }
 
-// TestRolesOfAllCards: whatever roles the cards are in, all of them send afterwards, and one that cannot is named.
+// TestRolesOfAllCards: whatever roles the cards are in, all of them send afterwards, and one that
+// cannot is named.
 func TestRolesOfAllCards(t *testing.T) {
 	cards, data, _ := threeCards(t, "secondary")
-	data[1].DataPath = platformtest.NewDataPath("solo") // it was promoted by an attempt that failed for another card
+	// it was promoted by an attempt that failed for another card
+	data[1].DataPath = platformtest.NewDataPath("solo")
 	if err := cards.Data().Promote(t.Context()); err != nil {
 		t.Error(err)
 	}

@@ -102,8 +102,9 @@ func links(t *testing.T) (a, b platform.NetLink) {
 	return nsLink{la}, nsLink{lb}
 }
 
-// TestTakeoverOfTwoCards: two copies of a VM with two network cards run in lockstep, with real network stacks. The primary's host falls silent
-// in the middle of a download over each card, and neither client misses a byte.
+// TestTakeoverOfTwoCards: two copies of a VM with two network cards run in lockstep, with real
+// network stacks. The primary's host falls silent in the middle of a download over each card, and
+// neither client misses a byte.
 func TestTakeoverOfTwoCards(t *testing.T) {
 	client, host := netnstest.New(t, "client"), netnstest.New(t, "host")
 	type side struct {

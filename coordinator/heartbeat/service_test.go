@@ -205,12 +205,18 @@ func TestForgery(t *testing.T) {
 	once := newSigner(kb.send).appendPacket(nil, &packet{kind: kindPing, id: kb.ID, seq: 1 << 40, time: 1})
 	for _, wire := range [][]byte{
 		[]byte("hello"), make([]byte, 1400), {},
-		newSigner(ka.send).appendPacket(nil, &packet{kind: kindPing, id: ka.ID, seq: 1 << 41, time: 1}),                    // reflected
-		newSigner([keySize]byte{}).appendPacket(nil, &packet{kind: kindPing, id: ka.ID, seq: 1 << 42, time: 1}),            // without the key
-		newSigner(kb.send).appendPacket(nil, &packet{kind: kindPing, id: 99, seq: 1 << 43, time: 1}),                       // keys that are not known
-		newSigner(kb.send).appendPacket(nil, &packet{kind: kindPing, path: 5, id: ka.ID, seq: 1 << 44, time: 1}),           // a path that is not there
-		newSigner(kb.send).appendPacket(nil, &packet{kind: kindPong, id: ka.ID, seq: 1<<40 - 1, time: 1 << 62, held: 1}),   // of the future
-		newSigner(kb.send).appendPacket(nil, &packet{kind: kindPong, id: ka.ID, seq: 1<<40 - 2, time: 1, held: 1<<63 - 1}), // held too long
+		// reflected
+		newSigner(ka.send).appendPacket(nil, &packet{kind: kindPing, id: ka.ID, seq: 1 << 41, time: 1}),
+		// without the key
+		newSigner([keySize]byte{}).appendPacket(nil, &packet{kind: kindPing, id: ka.ID, seq: 1 << 42, time: 1}),
+		// keys that are not known
+		newSigner(kb.send).appendPacket(nil, &packet{kind: kindPing, id: 99, seq: 1 << 43, time: 1}),
+		// a path that is not there
+		newSigner(kb.send).appendPacket(nil, &packet{kind: kindPing, path: 5, id: ka.ID, seq: 1 << 44, time: 1}),
+		// of the future
+		newSigner(kb.send).appendPacket(nil, &packet{kind: kindPong, id: ka.ID, seq: 1<<40 - 1, time: 1 << 62, held: 1}),
+		// held too long
+		newSigner(kb.send).appendPacket(nil, &packet{kind: kindPong, id: ka.ID, seq: 1<<40 - 2, time: 1, held: 1<<63 - 1}),
 		once, once, once,
 	} {
 		if _, err := conn.Write(wire); err != nil {
@@ -241,7 +247,8 @@ func taken(t *testing.T) string {
 	return c.LocalAddr().String()
 }
 
-// TestAbsentAddress: the host has lost its address with the other end of its cable. The service waits for it.
+// TestAbsentAddress: the host has lost its address with the other end of its cable. The service
+// waits for it.
 func TestAbsentAddress(t *testing.T) {
 	s, err := New(Options{Listen: []string{"192.0.2.77:7420"}})
 	must.OK(t, err)
@@ -435,8 +442,8 @@ func TestRestart(t *testing.T) {
 	}
 }
 
-// TestSoak: nobody who is there is suspected on a host whose processors never rest. COLOD_SOAK=1h measures for as long,
-// with the timeout that hosts have by default.
+// TestSoak: nobody who is there is suspected on a host whose processors never rest. COLOD_SOAK=1h
+// measures for as long, with the timeout that hosts have by default.
 func TestSoak(t *testing.T) {
 	length, patience := time.Second, func(o *Options) { o.Timeout = time.Minute }
 	if s := os.Getenv("COLOD_SOAK"); s != "" {

@@ -57,8 +57,8 @@ func TestDeath(t *testing.T) {
 	}
 }
 
-// TestDeathBetweenPingAndAnswer: a network that fails in both directions right after a ping of the peer is not taken for one that
-// fails in one direction.
+// TestDeathBetweenPingAndAnswer: a network that fails in both directions right after a ping of the
+// peer is not taken for one that fails in one direction.
 func TestDeathBetweenPingAndAnswer(t *testing.T) {
 	for _, after := range []time.Duration{ms, 25 * ms, 49 * ms} {
 		s := testState(1)

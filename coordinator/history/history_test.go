@@ -166,8 +166,8 @@ func TestDiskThatFails(t *testing.T) {
 	}
 }
 
-// TestUnusableAtFirst: a store whose directory cannot be used when colod starts counts what it loses, and keeps records as soon as
-// it can.
+// TestUnusableAtFirst: a store whose directory cannot be used when colod starts counts what it
+// loses, and keeps records as soon as it can.
 func TestUnusableAtFirst(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "store")
 	must.OK(t, os.WriteFile(dir, nil, 0o600))
@@ -188,8 +188,8 @@ func TestUnusableAtFirst(t *testing.T) {
 	}
 }
 
-// TestOlderFiles: files that colod wrote before this package had its present form are read whole, and opening them changes
-// nothing.
+// TestOlderFiles: files that colod wrote before this package had its present form are read whole,
+// and opening them changes nothing.
 func TestOlderFiles(t *testing.T) {
 	dir := t.TempDir()
 	must.OK(t, os.CopyFS(dir, os.DirFS("testdata/store")))

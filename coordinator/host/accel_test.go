@@ -18,8 +18,8 @@ func testChoice(t *testing.T) *accelChoice {
 	return a
 }
 
-// TestKVMComesLate: a host that boots may load KVM after colod has started. Its VMs are not emulated for that, and a failure of the time without
-// KVM counts no more.
+// TestKVMComesLate: a host that boots may load KVM after colod has started. Its VMs are not
+// emulated for that, and a failure of the time without KVM counts no more.
 func TestKVMComesLate(t *testing.T) {
 	a, asked, boots := testChoice(t), 0, false
 	a.device = func() bool { asked++; return asked > 3 }
@@ -44,7 +44,8 @@ func TestKVMComesLate(t *testing.T) {
 	}
 }
 
-// TestAccelOfCopy: with accel: auto a copy runs as the primary's QEMU does, or is refused before it is launched.
+// TestAccelOfCopy: with accel: auto a copy runs as the primary's QEMU does, or is refused before it
+// is launched.
 func TestAccelOfCopy(t *testing.T) {
 	broken := errors.New("a boot sector does not run")
 	for _, c := range []struct {
@@ -69,7 +70,8 @@ func TestAccelOfCopy(t *testing.T) {
 	}
 }
 
-// TestAccelIsTriedAgain: a busy host on which KVM's test took too long is not taken for one without KVM until its reboot.
+// TestAccelIsTriedAgain: a busy host on which KVM's test took too long is not taken for one without
+// KVM until its reboot.
 func TestAccelIsTriedAgain(t *testing.T) {
 	a, tests, outcome := testChoice(t), 0, errors.New("the VM sent nothing")
 	a.test = func(context.Context, string, string) error { tests++; return outcome }

@@ -26,7 +26,8 @@ func registerSelf(t *testing.T, dir string, shift uint64) {
 	must.OK(t, os.WriteFile(filepath.Join(dir, qmp.FileRegistry), b, 0o600))
 }
 
-// TestSavedConnections: they are there for a later process while the same QEMU runs, and not for another one.
+// TestSavedConnections: they are there for a later process while the same QEMU runs, and not for
+// another one.
 func TestSavedConnections(t *testing.T) {
 	dir := t.TempDir()
 	registerSelf(t, dir, 0)

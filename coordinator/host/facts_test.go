@@ -20,7 +20,8 @@ func TestFacts(t *testing.T) {
 	}
 }
 
-// TestFactsFollowTheHost: KVM that is loaded late and an upgraded QEMU are noticed while colod runs, and nobody asks QEMU in vain.
+// TestFactsFollowTheHost: KVM that is loaded late and an upgraded QEMU are noticed while colod
+// runs, and nobody asks QEMU in vain.
 func TestFactsFollowTheHost(t *testing.T) {
 	h, kvm := &Host{accel: testChoice(t)}, false
 	h.accel.device = func() bool { return kvm }

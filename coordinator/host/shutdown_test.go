@@ -19,7 +19,8 @@ import (
 	"colod/qmp/qmptest"
 )
 
-// lastWord ends the wait for a QEMU once its shutdown was reported: the QEMU is this process, and does not end.
+// lastWord ends the wait for a QEMU once its shutdown was reported: the QEMU is this process, and
+// does not end.
 type lastWord struct {
 	text   string
 	cancel func()
@@ -31,8 +32,8 @@ func (w *lastWord) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// TestShutDownGuests: a VM that has lost its colod has its power button pressed, and is resumed first if it was paused. What an
-// earlier QEMU has left behind is ignored.
+// TestShutDownGuests: a VM that has lost its colod has its power button pressed, and is resumed
+// first if it was paused. What an earlier QEMU has left behind is ignored.
 func TestShutDownGuests(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

@@ -128,7 +128,8 @@ func checkQuery(t *testing.T, where, query string) {
 	}
 }
 
-// TestDashboard: the dashboard asks only for what exists, and for each of colod's own metrics that people look at.
+// TestDashboard: the dashboard asks only for what exists, and for each of colod's own metrics that
+// people look at.
 func TestDashboard(t *testing.T) {
 	data, err := os.ReadFile(deploy + "/grafana/colod.json")
 	must.OK(t, err)

@@ -108,8 +108,8 @@ func (c *Controller) Decision() Decision {
 	return d
 }
 
-// interval is how long the VM runs between two checkpoints. The longest wait of a frame is that and the checkpoint that
-// follows.
+// interval is how long the VM runs between two checkpoints. The longest wait of a frame is that and
+// the checkpoint that follows.
 func (c *Controller) interval() time.Duration {
 	if c.cfg.LatencyBound == 0 {
 		return c.cfg.Interval

@@ -66,7 +66,8 @@ func TestSmallBound(t *testing.T) {
 	}
 }
 
-// TestLateTimers: what makes an epoch longer than interval and checkpoint shortens the interval as well.
+// TestLateTimers: what makes an epoch longer than interval and checkpoint shortens the interval as
+// well.
 func TestLateTimers(t *testing.T) {
 	c := New(Config{Kind: Epoch, LatencyBound: 30 * time.Millisecond}, 0)
 	const took, late = 4 * time.Millisecond, 3 * time.Millisecond
@@ -97,8 +98,8 @@ func TestLateTimers(t *testing.T) {
 	}
 }
 
-// TestBoundLeavesTheGuestTime: where checkpoints use up the bound, the VM still runs for a fifth of the time. A single long one does not
-// lengthen the epochs after it.
+// TestBoundLeavesTheGuestTime: where checkpoints use up the bound, the VM still runs for a fifth of
+// the time. A single long one does not lengthen the epochs after it.
 func TestBoundLeavesTheGuestTime(t *testing.T) {
 	const ms = time.Millisecond
 	for _, tt := range []struct {

@@ -68,7 +68,8 @@ func Open(o Options, boot uint64) (*Notes, pair.Start) {
 
 func (n *Notes) file(name string) string { return filepath.Join(n.Dir, name) }
 
-// Newest keeps the newest ownership record that the host knows, so that a witness which was restored from an older backup is noticed.
+// Newest keeps the newest ownership record that the host knows, so that a witness which was
+// restored from an older backup is noticed.
 func (n *Notes) Newest(r arbiter.Record) {
 	if r != n.newest.Record {
 		n.Keep(r, n.Arbiter())
@@ -189,7 +190,8 @@ func (n *Notes) set(now *Maintenance) {
 	}
 }
 
-// Maintenance is the present mode; nil: the VM is not in maintenance. It is called on any goroutine.
+// Maintenance is the present mode; nil: the VM is not in maintenance. It is called on any
+// goroutine.
 func (n *Notes) Maintenance() *Maintenance { return n.shown.Load() }
 
 // Forget removes the files of a VM that was deleted. The note of the newest record stays, because a

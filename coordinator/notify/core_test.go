@@ -27,8 +27,9 @@ func become(g *Guest, now time.Time, primary string, c Condition) {
 	}
 }
 
-// story plays what a host sees of VM g, such as "a+ 600s, b- 30s": the primary, then + protected, - unprotected, ! not served or . shut
-// down, c if it crashes and is rebooted, and r if its QEMU is restarted. It returns what people are told, with the seconds at which they are.
+// story plays what a host sees of VM g, such as "a+ 600s, b- 30s": the primary, then + protected, -
+// unprotected, ! not served or . shut down, c if it crashes and is rebooted, and r if its QEMU is
+// restarted. It returns what people are told, with the seconds at which they are.
 func story(t *testing.T, c *Core, now *time.Time, text string) string {
 	t.Helper()
 	var told []string
@@ -98,7 +99,8 @@ func TestStories(t *testing.T) {
 	}
 }
 
-// TestJoined: the VMs of a lost host come in one message, also if they were taken over some seconds apart.
+// TestJoined: the VMs of a lost host come in one message, also if they were taken over some seconds
+// apart.
 func TestJoined(t *testing.T) {
 	c, now := NewCore(5*time.Minute, nil), start
 	var steps [][]Event
@@ -122,7 +124,8 @@ func TestJoined(t *testing.T) {
 	}
 }
 
-// TestFlapping: whatever happens, people get few messages, and soon after it ends the last one is true.
+// TestFlapping: whatever happens, people get few messages, and soon after it ends the last one is
+// true.
 func TestFlapping(t *testing.T) {
 	conditions := []Condition{Protected, Unprotected, NotServed, ShutDown}
 	most := 0
@@ -159,7 +162,8 @@ func TestFlapping(t *testing.T) {
 	t.Logf("at most %d messages in a day", most)
 }
 
-// TestSeveralNodes: one host tells at a time, each goes on where the other one ended, and a clock that is wrong changes nothing.
+// TestSeveralNodes: one host tells at a time, each goes on where the other one ended, and a clock
+// that is wrong changes nothing.
 func TestSeveralNodes(t *testing.T) {
 	for _, ahead := range []time.Duration{0, time.Hour, -time.Hour} {
 		a, b := NewCore(5*time.Minute, nil), NewCore(5*time.Minute, nil)

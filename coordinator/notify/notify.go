@@ -48,7 +48,8 @@ type Options struct {
 	Snapshot func() *metrics.Snapshot
 	// IsTrial reports whether a VM is a trial's, whose faults are made on purpose. It may be nil.
 	IsTrial func(pair string) bool
-	// Judge returns the VMs with their verdicts. It asks other hosts, so it is called only for a message. It may be nil.
+	// Judge returns the VMs with their verdicts. It asks other hosts, so it is called only for a
+	// message. It may be nil.
 	Judge func() []api.PairStatus
 }
 

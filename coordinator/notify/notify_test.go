@@ -67,7 +67,8 @@ func eventually(t *testing.T, what string, cond func() bool) {
 	}
 }
 
-// TestKept: a message that a receiver does not take waits, also over a restart; other ways and the look at the VMs do not wait for it.
+// TestKept: a message that a receiver does not take waits, also over a restart; other ways and the
+// look at the VMs do not wait for it.
 func TestKept(t *testing.T) {
 	dir := t.TempDir()
 	g := atomic.Pointer[Guest]{}
@@ -86,7 +87,8 @@ func TestKept(t *testing.T) {
 		}
 		return strings.Count(string(b), "\n")
 	}
-	n := start(config.Mail{To: []string{"admin@example.org"}, Server: "127.0.0.1:1", TLS: "none"}) // nobody listens
+	// nobody listens
+	n := start(config.Mail{To: []string{"admin@example.org"}, Server: "127.0.0.1:1", TLS: "none"})
 	eventually(t, "the command's message", func() bool { return lines() == 1 })
 	var err error
 	eventually(t, "the mail's problem", func() bool { err = n.Problems()["mail"](context.Background()); return err != nil })
@@ -119,8 +121,8 @@ func TestKept(t *testing.T) {
 	}
 }
 
-// TestEachEventOnce: what happened before messages were set up is not sent, also with the file of an
-// earlier release. What happens later is sent once, also if colod is not running at its time.
+// TestEachEventOnce: what happened before messages were set up is not sent, also with the file of
+// an earlier release. What happens later is sent once, also if colod is not running at its time.
 func TestEachEventOnce(t *testing.T) {
 	for _, earlier := range []any{nil, map[string]any{"told": map[string]Told{"g": {Condition: Protected, Primary: "b"}}}} {
 		dir, g := t.TempDir(), Guest{Name: "g", Condition: Protected, Primary: "a", Ours: true}
@@ -151,7 +153,8 @@ func TestEachEventOnce(t *testing.T) {
 	}
 }
 
-// TestCloseWithinAnAttempt: a message that its receiver has got while colod ends is not sent again after the restart.
+// TestCloseWithinAnAttempt: a message that its receiver has got while colod ends is not sent again
+// after the restart.
 func TestCloseWithinAnAttempt(t *testing.T) {
 	dir := t.TempDir()
 	must.OK(t, syscall.Mkfifo(dir+"/receiver", 0o600))
@@ -171,13 +174,15 @@ func TestCloseWithinAnAttempt(t *testing.T) {
 	}
 }
 
-// TestCommandLeavesAChild: the message counts as sent, although the child keeps the command's output open.
+// TestCommandLeavesAChild: the message counts as sent, although the child keeps the command's
+// output open.
 func TestCommandLeavesAChild(t *testing.T) {
 	_, err := run(t.Context(), []string{"sh", "-c", "sleep 2 &"}, Message{})
 	must.OK(t, err)
 }
 
-// TestRefusedMailbox: a mailbox that does not exist silences nobody else's mail, and a message that the server never takes holds up no other.
+// TestRefusedMailbox: a mailbox that does not exist silences nobody else's mail, and a message that
+// the server never takes holds up no other.
 func TestRefusedMailbox(t *testing.T) {
 	s := &notifytest.MailServer{Mood: func(session string) string {
 		switch {
@@ -212,7 +217,8 @@ func TestRefusedMailbox(t *testing.T) {
 	eventually(t, "the mailbox's problem", func() bool { return strings.Contains(problem(), "refuses the recipient gone@example.org: 550") })
 }
 
-// TestCutOff: a host that was cut off from all others and from its receivers does not say afterwards that nobody served the VMs.
+// TestCutOff: a host that was cut off from all others and from its receivers does not say
+// afterwards that nobody served the VMs.
 func TestCutOff(t *testing.T) {
 	var guests atomic.Pointer[[]Guest]
 	see := func(c Condition, primary string, ours bool) {

@@ -204,7 +204,8 @@ func letter(from string, to []string, m Message) []byte {
 	return b.Bytes()
 }
 
-// run gives the message to a program: the text on standard input, the rest in the environment. No shell sees any of it.
+// run gives the message to a program: the text on standard input, the rest in the environment. No
+// shell sees any of it.
 func run(ctx context.Context, command []string, m Message) (string, error) {
 	body, err := json.Marshal(m)
 	if err != nil {

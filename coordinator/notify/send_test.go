@@ -114,7 +114,8 @@ func TestMail(t *testing.T) {
 	}
 }
 
-// TestLaterRecipient: a recipient whom the server lets wait gets the message later, and the others do not get it twice.
+// TestLaterRecipient: a recipient whom the server lets wait gets the message later, and the others
+// do not get it twice.
 func TestLaterRecipient(t *testing.T) {
 	s := &notifytest.MailServer{Mood: func(session string) string {
 		if strings.HasSuffix(session, "RCPT TO:<full@example.org>\r\n") {

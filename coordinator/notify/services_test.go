@@ -204,7 +204,8 @@ func TestCommandKeepsSecrets(t *testing.T) {
 	}
 }
 
-// TestMisplacedSecrets: errors reach the log and the status, wherever the configuration has the token.
+// TestMisplacedSecrets: errors reach the log and the status, wherever the configuration has the
+// token.
 func TestMisplacedSecrets(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "send")
 	put(t, file, `echo "Cannot POST /hooks/${1##*/}"; exit 1`)

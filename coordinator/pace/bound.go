@@ -18,12 +18,15 @@ const (
 	partNew       = 0.4
 	partRewritten = 0.7
 
-	// leastAllowed is the least changed memory that is worth a checkpoint, in bytes. If less takes too
-	// long, the cause is not the memory, and more checkpoints would only keep the VM from running.
+	// leastAllowed is the least changed memory that is worth a checkpoint, in bytes. If less takes
+	// too long, the cause is not the memory, and more checkpoints would only keep the VM from
+	// running.
 	leastAllowed = 2 << 20
-	// A checkpoint with up to mostSmall bytes measures the fixed cost, and a larger one the cost per byte.
+	// A checkpoint with up to mostSmall bytes measures the fixed cost, and a larger one the cost
+	// per byte.
 	mostSmall = 2 * leastAllowed
-	// assumedPerByte, in nanoseconds, is the cost of memory of which nothing is known: that of 1 Gbit/s.
+	// assumedPerByte, in nanoseconds, is the cost of memory of which nothing is known: that of 1
+	// Gbit/s.
 	assumedPerByte = 8.5
 
 	// New memory costs several times more as soon as the secondary lags and lacks the pages. So a
@@ -35,15 +38,17 @@ const (
 	// measured.
 	usualMisses = 0.7
 
-	// leastRunPart: between two checkpoints, the VM runs for at least this part of the longest pause.
+	// leastRunPart: between two checkpoints, the VM runs for at least this part of the longest
+	// pause.
 	leastRunPart = 20
 	// mostGrowth is the factor by which the interval grows at most in one step.
 	mostGrowth = 4
-	// A VM fills new memory in bursts, so the interval has to fit its highest rate. This share of that
-	// rate is remembered at each checkpoint, and for each longest pause that the VM has run. Less is
-	// remembered at a checkpoint that carries next to nothing.
+	// A VM fills new memory in bursts, so the interval has to fit its highest rate. This share of
+	// that rate is remembered at each checkpoint, and for each longest pause that the VM has run.
+	// Less is remembered at a checkpoint that carries next to nothing.
 	peakKept, peakKeptIdle = 0.93, 0.25
-	// slowRate, in bytes per nanosecond, is slow enough for the sampler to ask for a checkpoint in time.
+	// slowRate, in bytes per nanosecond, is slow enough for the sampler to ask for a checkpoint in
+	// time.
 	slowRate = 0.012
 )
 

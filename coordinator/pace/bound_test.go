@@ -61,8 +61,8 @@ func (s site) simulate(c *Controller, length time.Duration) (o outcome) {
 	return o
 }
 
-// TestPauseIsBounded: at any rate of new memory the pauses stay short, and the VM loses little more time
-// than the network needs for its memory anyway.
+// TestPauseIsBounded: at any rate of new memory the pauses stay short, and the VM loses little more
+// time than the network needs for its memory anyway.
 func TestPauseIsBounded(t *testing.T) {
 	for _, wire := range []float64{112 * mib, 1120 * mib} {
 		for _, rate := range []float64{2, 5, 20, 50, 120, 500, 2000} {
@@ -89,8 +89,8 @@ func TestPauseIsBounded(t *testing.T) {
 	}
 }
 
-// TestSecondaryThatLagsNowAndThen: checkpoints that are cheap as a rule stay within the bound when all their
-// pages suddenly have to be sent.
+// TestSecondaryThatLagsNowAndThen: checkpoints that are cheap as a rule stay within the bound when
+// all their pages suddenly have to be sent.
 func TestSecondaryThatLagsNowAndThen(t *testing.T) {
 	c, s := New(defaults), site{fixed: 6 * ms, wire: 112 * mib}
 	s.simulate(c, time.Minute)
@@ -104,8 +104,9 @@ func TestSecondaryThatLagsNowAndThen(t *testing.T) {
 	}
 }
 
-// TestRewritingGuestIsLeftAlone: more checkpoints do not help a VM that changes the same memory again and
-// again. It gets none while its pauses are well within the bound, and beyond it only those that it can afford.
+// TestRewritingGuestIsLeftAlone: more checkpoints do not help a VM that changes the same memory
+// again and again. It gets none while its pauses are well within the bound, and beyond it only
+// those that it can afford.
 func TestRewritingGuestIsLeftAlone(t *testing.T) {
 	for _, set := range []float64{1, 4, 8, 12, 16, 20} {
 		c, s := New(defaults), site{fixed: 6 * ms, wire: 350 * mib, rate: 400 * mib, set: set * mib}
@@ -123,7 +124,8 @@ func TestRewritingGuestIsLeftAlone(t *testing.T) {
 	}
 }
 
-// TestSlowHostKeepsRunning: where even an empty checkpoint breaks the bound, the VM is not buried in them.
+// TestSlowHostKeepsRunning: where even an empty checkpoint breaks the bound, the VM is not buried
+// in them.
 func TestSlowHostKeepsRunning(t *testing.T) {
 	for _, set := range []float64{0.5, 3, 8} {
 		c, s := New(defaults), site{fixed: 400 * ms, wire: 20 * mib, rate: 20 * mib, set: set * mib}
@@ -134,8 +136,8 @@ func TestSlowHostKeepsRunning(t *testing.T) {
 	}
 }
 
-// TestDivergencesDoNotShortenTheInterval: checkpoints that follow each other closely show a high rate of change,
-// which a longer run does not have.
+// TestDivergencesDoNotShortenTheInterval: checkpoints that follow each other closely show a high
+// rate of change, which a longer run does not have.
 func TestDivergencesDoNotShortenTheInterval(t *testing.T) {
 	c := New(defaults)
 	site{fixed: 6 * ms, wire: 112 * mib}.simulate(c, time.Minute)
@@ -147,7 +149,8 @@ func TestDivergencesDoNotShortenTheInterval(t *testing.T) {
 	}
 }
 
-// TestBoundWithAnyMeasurements: the VM always runs between checkpoints, and the idle interval still holds.
+// TestBoundWithAnyMeasurements: the VM always runs between checkpoints, and the idle interval still
+// holds.
 func TestBoundWithAnyMeasurements(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := New(defaults)
@@ -161,7 +164,8 @@ func TestBoundWithAnyMeasurements(t *testing.T) {
 	})
 }
 
-// TestSlowRequestIsNotBlamedOnMemory: where the secondary takes seconds to stop, checkpoints in a row would help nobody.
+// TestSlowRequestIsNotBlamedOnMemory: where the secondary takes seconds to stop, checkpoints in a
+// row would help nobody.
 func TestSlowRequestIsNotBlamedOnMemory(t *testing.T) {
 	c, s := New(defaults), site{fixed: 6 * ms, wire: 112 * mib, rate: 2 * mib}
 	s.simulate(c, time.Minute)
@@ -179,7 +183,8 @@ func TestSlowRequestIsNotBlamedOnMemory(t *testing.T) {
 	}
 }
 
-// TestFirstMissesFit: the secondary has had all pages so far. The first checkpoint for which it lacks half of them is in time too.
+// TestFirstMissesFit: the secondary has had all pages so far. The first checkpoint for which it
+// lacks half of them is in time too.
 func TestFirstMissesFit(t *testing.T) {
 	const fixed, rate, perEqualByte = 6 * ms, 100 * mib, 1.5
 	c := New(defaults)
@@ -195,7 +200,8 @@ func TestFirstMissesFit(t *testing.T) {
 	}
 }
 
-// TestBurstsFit: a VM that reads a file is fast and slow by turns. A slow epoch must not make the next interval long.
+// TestBurstsFit: a VM that reads a file is fast and slow by turns. A slow epoch must not make the
+// next interval long.
 func TestBurstsFit(t *testing.T) {
 	const fixed, wire = 6 * ms, 112 * mib
 	c := New(defaults)
@@ -212,8 +218,8 @@ func TestBurstsFit(t *testing.T) {
 	}
 }
 
-// TestSmallServiceIsLeftAlone: a service touches its few MiB right after each checkpoint, and then no more.
-// The sampler has too few pages of it to see that they are rewritten.
+// TestSmallServiceIsLeftAlone: a service touches its few MiB right after each checkpoint, and then
+// no more. The sampler has too few pages of it to see that they are rewritten.
 func TestSmallServiceIsLeftAlone(t *testing.T) {
 	const fixed, wire, set, rate = 20 * ms, 112 * mib, 3 * mib, 30 * mib
 	c := New(defaults)

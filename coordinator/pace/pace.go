@@ -26,7 +26,8 @@ type Config struct {
 }
 
 const (
-	// share bounds what background checkpoints may cost: they are at least so many times their own length apart (1 %).
+	// share bounds what background checkpoints may cost: they are at least so many times their own
+	// length apart (1 %).
 	share = 100
 	// shortest is the least time between two background checkpoints.
 	shortest = 200 * time.Millisecond
@@ -39,8 +40,8 @@ const (
 	// most stands for an interval without end, so that such an interval can be compared with
 	// others.
 	most = 24 * time.Hour
-	// zeroWeight is for how many bytes a page of zeros counts. It never crosses the network, and both
-	// QEMUs together need a quarter of the time that they need for another page.
+	// zeroWeight is for how many bytes a page of zeros counts. It never crosses the network, and
+	// both QEMUs together need a quarter of the time that they need for another page.
 	zeroWeight = 1024
 	// A VM "runs ahead" when it resumes before the secondary has loaded the checkpoint. mostAhead
 	// is the part of its planned run that it may spend so. Output flows only in the rest.
@@ -55,7 +56,8 @@ const (
 
 // Controller decides for one VM; its zero value has no bounds. See New.
 type Controller struct {
-	// Relaxed says that the interval is longer than MaxPause asks for, because of MaxSlowdown. Only the controller sets it.
+	// Relaxed says that the interval is longer than MaxPause asks for, because of MaxSlowdown. Only
+	// the controller sets it.
 	Relaxed bool
 	// Brakes says that the VM must stay paused until the next checkpoint is loaded. Otherwise it
 	// would change more meanwhile than the following checkpoint may carry. Only the controller sets
@@ -103,7 +105,8 @@ func (c *Controller) Checkpoint(now time.Duration, bytes uint64, cost, after tim
 	if first {
 		return
 	}
-	// A secondary that is slow to stop says nothing about the cost of memory, and the VM runs meanwhile.
+	// A secondary that is slow to stop says nothing about the cost of memory, and the VM runs
+	// meanwhile.
 	late := min(max(c.details.Request-c.cfg.MaxPause/usualRequestPart, 0), cost)
 	zeros := c.details.Zeros * zeroWeight
 	t := c.describeTurn(max(ran, 0)+late, cost-late, float64(bytes-min(c.base, mostBase)+zeros))
@@ -169,8 +172,8 @@ type Details struct {
 	Usual time.Duration
 	// Fresh is the changed memory that would have been sent without a bound too, in bytes. A page
 	// counts in the proportion of the VM's run time since its last change to Usual, or else to
-	// Config.Idle, or else to 10 s, and at most once. It counts once if a Forced checkpoint lies between,
-	// and not at all if the checkpoint before had it.
+	// Config.Idle, or else to 10 s, and at most once. It counts once if a Forced checkpoint lies
+	// between, and not at all if the checkpoint before had it.
 	Fresh uint64
 }
 
@@ -184,7 +187,8 @@ func (c *Controller) SetRewritten(share float64) { c.bound.rewritten = share }
 // Interval is how long the VM may run from the end of the newest checkpoint on; 0: without bound.
 func (c *Controller) Interval() time.Duration { return c.Bound(c.next) }
 
-// Bound shortens an interval to what the longest pause allows and the VM can afford. 0 stands for an interval without end.
+// Bound shortens an interval to what the longest pause allows and the VM can afford. 0 stands for
+// an interval without end.
 func (c *Controller) Bound(interval time.Duration) time.Duration {
 	run := c.boundRun(most)
 	if left := max(run-c.ahead, min(run, c.cfg.MaxPause/catchUpPart)); run < most && left < cmp.Or(interval, most) {
@@ -201,7 +205,8 @@ func (c *Controller) boundRun(interval time.Duration) time.Duration {
 	return interval
 }
 
-// Allowed is how many bytes the VM may change before a checkpoint is due at once, whatever the interval; 0: any amount.
+// Allowed is how many bytes the VM may change before a checkpoint is due at once, whatever the
+// interval; 0: any amount.
 func (c *Controller) Allowed() uint64 {
 	if c.cfg.MaxPause == 0 {
 		return 0

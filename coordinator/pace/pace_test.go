@@ -9,7 +9,8 @@ import (
 
 const mib = 1 << 20
 
-// run lets a VM run for a minute of checkpoints as the controller asks for them. It changes rate bytes a second, at most set bytes.
+// run lets a VM run for a minute of checkpoints as the controller asks for them. It changes rate
+// bytes a second, at most set bytes.
 func run(c *Controller, rate, set float64, cost time.Duration) (count int, longest time.Duration, biggest uint64) {
 	const device = 200 << 10
 	now := time.Second
@@ -32,7 +33,8 @@ func run(c *Controller, rate, set float64, cost time.Duration) (count int, longe
 	return count, longest, biggest
 }
 
-// TestSteadyChange: a VM that changes memory all the time is given checkpoints before the limit is far exceeded.
+// TestSteadyChange: a VM that changes memory all the time is given checkpoints before the limit is
+// far exceeded.
 func TestSteadyChange(t *testing.T) {
 	c := New(Config{Idle: 10 * time.Second, Limit: 16 * mib})
 	count, longest, biggest := run(c, 32*mib, 1e12, 4*time.Millisecond)
@@ -49,7 +51,8 @@ func TestIdleGuest(t *testing.T) {
 	}
 }
 
-// TestSmallSet: memory that is changed again and again costs the same however often it is sent: below the limit, it is left.
+// TestSmallSet: memory that is changed again and again costs the same however often it is sent:
+// below the limit, it is left.
 func TestSmallSet(t *testing.T) {
 	c := New(Config{Idle: 10 * time.Second, Limit: 16 * mib})
 	if count, _, _ := run(c, 1000*mib, 8*mib, 9*time.Millisecond); count > 20 {
@@ -57,7 +60,8 @@ func TestSmallSet(t *testing.T) {
 	}
 }
 
-// TestBounds: never nearer than a hundred times their cost, never farther apart than the idle interval, whatever is measured.
+// TestBounds: never nearer than a hundred times their cost, never farther apart than the idle
+// interval, whatever is measured.
 func TestBounds(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		cfg := Config{
@@ -83,7 +87,8 @@ func TestBounds(t *testing.T) {
 	})
 }
 
-// TestWaitsAfterCheckpoints: what output waits for the secondary after a checkpoint is a cost of it, for as long as it does.
+// TestWaitsAfterCheckpoints: what output waits for the secondary after a checkpoint is a cost of
+// it, for as long as it does.
 func TestWaitsAfterCheckpoints(t *testing.T) {
 	c := New(Config{Idle: 30 * time.Second, Limit: 16 * mib})
 	at := func(after time.Duration) time.Duration {

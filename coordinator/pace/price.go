@@ -39,9 +39,9 @@ type turn struct {
 	full, cut bool
 }
 
-// priceLimit limits the share of the VM's time that the bound takes, beyond the share that checkpoints would
-// take without it. Fresh memory is sent once either way. The price is the rest: the fixed cost of
-// each additional checkpoint, and the memory that it sends again.
+// priceLimit limits the share of the VM's time that the bound takes, beyond the share that
+// checkpoints would take without it. Fresh memory is sent once either way. The price is the rest:
+// the fixed cost of each additional checkpoint, and the memory that it sends again.
 type priceLimit struct {
 	limit   float64       // share of the time
 	balance time.Duration // what the bound may still spend
@@ -111,8 +111,9 @@ func (p *priceLimit) charge(t turn, usualShare float64) {
 }
 
 // chooseInterval returns the shortest interval at which checkpoints take an affordable share of the
-// time, if that is worth its price. needed is what the turn's fresh memory has cost. It assumes that
-// a longer turn sends no more memory again than this one. If it does, the next interval is longer still.
+// time, if that is worth its price. needed is what the turn's fresh memory has cost. It assumes
+// that a longer turn sends no more memory again than this one. If it does, the next interval is
+// longer still.
 func chooseInterval(t turn, needed time.Duration, affordable float64, longest time.Duration) time.Duration {
 	if affordable >= 1 {
 		return 0

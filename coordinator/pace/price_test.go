@@ -23,11 +23,13 @@ type machine struct {
 	epoch time.Duration // the interval of epochs; 0: lockstep
 	// diverges is the run time after which output differs; 0: never.
 	diverges time.Duration
-	// lag is the time in which the sampler reads all of its pages. unseen is what it has yet to find, in MiB.
+	// lag is the time in which the sampler reads all of its pages. unseen is what it has yet to
+	// find, in MiB.
 	lag    time.Duration
 	unseen float64
 	random *rand.Rand
-	// runsAhead lets the VM resume when QEMU has written its state. ahead is for how long it last did.
+	// runsAhead lets the VM resume when QEMU has written its state. ahead is for how long it last
+	// did.
 	runsAhead bool
 	ahead     time.Duration
 
@@ -187,7 +189,8 @@ func TestNewMemoryKeepsItsBound(t *testing.T) {
 			for _, lag := range []time.Duration{0, 500 * ms} {
 				l, m := load{newRate: rate}, newMachine(defaults, h.fixed, h.wire)
 				m.lag = lag
-				// Where an empty checkpoint is long, the bound is too dear, but pauses grow only as far as needed.
+				// Where an empty checkpoint is long, the bound is too dear, but pauses grow only as
+				// far as needed.
 				longest := max(maxPause, 8*h.fixed)
 				first, o, free := m.run(l, 5*time.Second), m.run(l, time.Minute), runUnbounded(h.fixed, h.wire, l)
 				if unseen := scale(40*ms, rate/h.wire); first.longest > longest+unseen || o.longest > longest || o.paused > free.paused+0.1+saved {
@@ -198,8 +201,8 @@ func TestNewMemoryKeepsItsBound(t *testing.T) {
 	}
 }
 
-// TestAffordableHeapsKeepTheirBound: a VM that needs seconds for a round through its memory, or writes
-// zeros slowly, sends little of it again.
+// TestAffordableHeapsKeepTheirBound: a VM that needs seconds for a round through its memory, or
+// writes zeros slowly, sends little of it again.
 func TestAffordableHeapsKeepTheirBound(t *testing.T) {
 	for _, c := range []struct {
 		wire float64
@@ -256,7 +259,8 @@ func TestEpochsKeepTheirInterval(t *testing.T) {
 	}
 }
 
-// TestDivergencesAreNotCharged: their checkpoints come anyway. They do not hide the end of a load either.
+// TestDivergencesAreNotCharged: their checkpoints come anyway. They do not hide the end of a load
+// either.
 func TestDivergencesAreNotCharged(t *testing.T) {
 	m, service := newMachine(defaults, 3*ms, 112), load{heap: 6, heapRate: 1000}
 	m.diverges = 30 * ms
@@ -272,7 +276,8 @@ func TestDivergencesAreNotCharged(t *testing.T) {
 	}
 }
 
-// TestDivergencesKeepTheLimit: without a bound, each of them would send the heap. The price counts from there.
+// TestDivergencesKeepTheLimit: without a bound, each of them would send the heap. The price counts
+// from there.
 func TestDivergencesKeepTheLimit(t *testing.T) {
 	for _, every := range []time.Duration{100 * ms, 500 * ms, 3 * time.Second} {
 		for _, l := range []load{{heap: 16, heapRate: 1000}, {heap: 64, heapRate: 100}, {heap: 64, heapRate: 1000}, {heap: 500, heapRate: 1000}} {
@@ -290,8 +295,8 @@ func TestDivergencesKeepTheLimit(t *testing.T) {
 	}
 }
 
-// TestLoadsThatChange: over any series of loads the limit holds, but for a round through each new heap,
-// which looks like new memory. Afterwards, new memory has its bound again.
+// TestLoadsThatChange: over any series of loads the limit holds, but for a round through each new
+// heap, which looks like new memory. Afterwards, new memory has its bound again.
 func TestLoadsThatChange(t *testing.T) {
 	for seed := range uint64(200) {
 		m, random := newMachine(defaults, 5*ms, 112), rand.New(rand.NewPCG(seed, 0))
@@ -318,8 +323,9 @@ func TestLoadsThatChange(t *testing.T) {
 	}
 }
 
-// TestRunningAhead: the VM loses no more than the limit, or than one that waits for each checkpoint. Its
-// clients wait no longer, also if it changes memory faster than the wire carries it.
+// TestRunningAhead: the VM loses no more than the limit, or than one that waits for each
+// checkpoint. Its clients wait no longer, also if it changes memory faster than the wire carries
+// it.
 func TestRunningAhead(t *testing.T) {
 	for _, h := range hosts {
 		for _, heap := range []float64{0, 8, 64, 256} {
@@ -343,7 +349,8 @@ func TestRunningAhead(t *testing.T) {
 	}
 }
 
-// TestEqualPagesKeepTheCopiesInStep: a secondary that began each short run late would lack many of them.
+// TestEqualPagesKeepTheCopiesInStep: a secondary that began each short run late would lack many of
+// them.
 func TestEqualPagesKeepTheCopiesInStep(t *testing.T) {
 	for equal, brakes := range map[uint64]bool{0: false, 3 << 20: true} {
 		c := New(defaults)

@@ -188,7 +188,8 @@ type (
 	Answer struct {
 		ID  uint64
 		Err string
-		// IsResultUnknown says that the request was passed on to a host that was lost before it replied.
+		// IsResultUnknown says that the request was passed on to a host that was lost before it
+		// replied.
 		IsResultUnknown bool
 	}
 	// Exit says that after Quit nothing is left to be done.

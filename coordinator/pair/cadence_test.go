@@ -102,8 +102,8 @@ func TestDueCheckpointsWaitForAMoment(t *testing.T) {
 	}
 }
 
-// TestBackgroundCheckpointsDoNotQueue: a checkpoint that is under way does the work of one that would
-// become due meanwhile. The next interval counts from its end.
+// TestBackgroundCheckpointsDoNotQueue: a checkpoint that is under way does the work of one that
+// would become due meanwhile. The next interval counts from its end.
 func TestBackgroundCheckpointsDoNotQueue(t *testing.T) {
 	const ms = time.Millisecond
 	for _, c := range []struct {

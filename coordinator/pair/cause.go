@@ -24,9 +24,11 @@ const (
 	CauseCannotSetAside Cause = "cannot-set-aside"
 	// CauseStartFailed says that the primary's QEMU did not start.
 	CauseStartFailed Cause = "start-failed"
-	// CauseUnusableImage says that the primary's QEMU did not start, because an image cannot be used.
+	// CauseUnusableImage says that the primary's QEMU did not start, because an image cannot be
+	// used.
 	CauseUnusableImage Cause = "unusable-image"
-	// CauseResultUnknown says that a request was passed on to a host that was lost before it replied.
+	// CauseResultUnknown says that a request was passed on to a host that was lost before it
+	// replied.
 	CauseResultUnknown Cause = "result-unknown"
 )
 

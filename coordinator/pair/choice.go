@@ -11,8 +11,8 @@ import (
 // machine checks the chosen host again, because the facts may have changed meanwhile. chooser.go
 // keeps the failures and the waits between attempts.
 
-// handleChosen begins the synchronisation with the host that the driver has chosen, unless something now
-// prevents that.
+// handleChosen begins the synchronisation with the host that the driver has chosen, unless
+// something now prevents that.
 func (m *Machine) handleChosen(ev Chosen) {
 	reason := "host " + ev.Peer + " is ready to run a secondary"
 	if ev.Reason != "" {
@@ -64,8 +64,8 @@ func (m *Machine) retryChoiceLater(why string) {
 	m.clock.set(timerRetry, m.choice.backoff(m.promoting.how))
 }
 
-// handleReadyHost handles a host that has become ready to run a secondary. If the last attempt has failed,
-// the wait for the next attempt ends, unless protection has failed with this very host.
+// handleReadyHost handles a host that has become ready to run a secondary. If the last attempt has
+// failed, the wait for the next attempt ends, unless protection has failed with this very host.
 func (m *Machine) handleReadyHost(node string) {
 	if m.state == Solo && m.choice.none && m.choice.op == 0 && !slices.Contains(m.choice.failed, node) {
 		m.choice.none = false
@@ -77,9 +77,9 @@ func (m *Machine) handleReadyHost(node string) {
 // to count as a repair. An earlier restart counts as part of the failure.
 const repairTime = 10 * time.Second
 
-// handleRestartedHost handles a restart of colod on another host, as after an operator has repaired what
-// kept the secondary from running there. That host's failure is forgotten, so it need not wait for
-// the next attempt.
+// handleRestartedHost handles a restart of colod on another host, as after an operator has repaired
+// what kept the secondary from running there. That host's failure is forgotten, so it need not wait
+// for the next attempt.
 func (m *Machine) handleRestartedHost(node string) {
 	if m.state == Solo && m.clock.now-m.soloAt >= repairTime {
 		m.choice.forgive(node)

@@ -74,8 +74,8 @@ func (m *Machine) forceStartHint() string { return m.disks.FormatForceHint(m.Los
 // startFromLocalDisks handles an operator's start on a host without a QEMU, while the ownership
 // record names another host too. It returns why the VM cannot be started, or "".
 func (m *Machine) startFromLocalDisks(a Ask) string {
-	// The start is sure to lose nothing if the images are in order, and this host is the primary, or
-	// is a secondary with current disks whose primary does not answer.
+	// The start is sure to lose nothing if the images are in order, and this host is the primary,
+	// or is a secondary with current disks whose primary does not answer.
 	sure := m.disks.Judge().Lost == "" && (m.owner.Record.Speaker == m.cfg.Self || m.disks.AreCurrent() && !m.peers.isUp(m.owner.Record.Speaker))
 	// Another host has handed the VM over to this host, and may still keep its paused QEMU.
 	handed := m.owner.Record.Speaker == m.cfg.Self && m.owner.HandedOverBy() != ""

@@ -145,8 +145,8 @@ func (m *Machine) rebootCrashed() bool {
 	return true
 }
 
-// handleFailedReboot handles a failed reset of a crashed VM. The attempt is not counted, and is repeated
-// later.
+// handleFailedReboot handles a failed reset of a crashed VM. The attempt is not counted, and is
+// repeated later.
 func (m *Machine) handleFailedReboot(why string) {
 	if c := &m.crash; c.kind != "" && len(c.reboots) > 0 {
 		m.out.warn("the crashed VM cannot be reset: " + why)
@@ -176,7 +176,8 @@ func (m *Machine) noteCrashCopied() {
 	}
 }
 
-// findSecondaryCrash returns how the secondary has crashed, as far as this host knows from its own copy.
+// findSecondaryCrash returns how the secondary has crashed, as far as this host knows from its own
+// copy.
 func (m *Machine) findSecondaryCrash() CrashKind {
 	if m.role == Secondary || m.role == Speaker && m.crash.copied {
 		return m.crash.kind
@@ -187,9 +188,9 @@ func (m *Machine) findSecondaryCrash() CrashKind {
 // hasSecondaryCrashed reports whether the other host's status says that the secondary has crashed.
 func (m *Machine) hasSecondaryCrashed() bool { return m.peers.reportedCrash(m.partner) != "" }
 
-// noteReportedCrash handles the part of another host's status that is about crashes. kind is how the
-// secondary has crashed. reboots is how often the VM was rebooted lately, which a secondary takes
-// over from its primary.
+// noteReportedCrash handles the part of another host's status that is about crashes. kind is how
+// the secondary has crashed. reboots is how often the VM was rebooted lately, which a secondary
+// takes over from its primary.
 func (m *Machine) noteReportedCrash(from string, kind CrashKind, reboots int) {
 	if m.role == Secondary && from == m.partner {
 		m.crash.reboots = slices.Repeat([]time.Duration{m.clock.now}, reboots)

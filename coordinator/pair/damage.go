@@ -10,8 +10,8 @@ func (m *Machine) explainDamage(node string) string {
 	return "the disks of host " + node + " may be damaged: " + m.damage.How + "; colod disk repair " + m.cfg.Pair + " copies them again"
 }
 
-// describeSecondaryDamage returns how the secondary's disks are damaged, or "". The primary sends this in its
-// status.
+// describeSecondaryDamage returns how the secondary's disks are damaged, or "". The primary sends
+// this in its status.
 func (m *Machine) describeSecondaryDamage() string {
 	if m.role != Speaker || m.damage.Node != m.partner || m.partner == "" {
 		return ""

@@ -72,8 +72,8 @@ func (m *Machine) force(stage promoteStage, how How, reason string) {
 	m.promoteBeforeRecord(stage, how, reason)
 }
 
-// promoteBeforeRecord makes this host the unprotected primary before the record is won, and keeps trying to win
-// the record.
+// promoteBeforeRecord makes this host the unprotected primary before the record is won, and keeps
+// trying to win the record.
 func (m *Machine) promoteBeforeRecord(stage promoteStage, how How, reason string) {
 	m.forced = true
 	m.owner.AbandonSwap()
@@ -81,9 +81,9 @@ func (m *Machine) promoteBeforeRecord(stage promoteStage, how How, reason string
 	m.toPromoting(stage, how, reason)
 }
 
-// reconcileForcedRecord handles the result of a read or swap while this host is the primary without having
-// won the record. It writes this host into the record, or ends the local QEMU if the record forbids
-// that.
+// reconcileForcedRecord handles the result of a read or swap while this host is the primary without
+// having won the record. It writes this host into the record, or ends the local QEMU if the record
+// forbids that.
 func (m *Machine) reconcileForcedRecord(ev Event) {
 	switch ev := ev.(type) {
 	case RecordRead:

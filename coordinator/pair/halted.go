@@ -27,8 +27,8 @@ type halting struct {
 	paused bool   // QEMU's run state shows an operator's pause
 }
 
-// handleUnexplainedStop handles a STOP that no checkpoint explains, and schedules askRunState. That is not
-// needed for a pause through colod, which sets keepPaused or has an operation under way.
+// handleUnexplainedStop handles a STOP that no checkpoint explains, and schedules askRunState. That
+// is not needed for a pause through colod, which sets keepPaused or has an operation under way.
 func (m *Machine) handleUnexplainedStop() {
 	m.qemu.halt = halting{}
 	if m.qemu.pausing == 0 && m.planner.pausing == 0 && !m.qemu.keepPaused {
@@ -66,8 +66,8 @@ func (m *Machine) handleRunState(ev VMChecked) {
 	}
 }
 
-// noteHalt notes that the VM is paused until an operator acts. A takeover would not help, because the
-// other copy would halt in the same way.
+// noteHalt notes that the VM is paused until an operator acts. A takeover would not help, because
+// the other copy would halt in the same way.
 func (m *Machine) noteHalt(why string) {
 	m.qemu.paused = true
 	m.qemu.halt.why = why

@@ -4,8 +4,8 @@ package pair
 // does not answer, a disk has failed, KVM cannot run the VM, or the secondary sends no output. The
 // remedy depends on the role, and on whether another copy can continue.
 
-// handleHungQEMU handles the driver's report that the local QEMU is of no use any more, although nobody
-// paused it.
+// handleHungQEMU handles the driver's report that the local QEMU is of no use any more, although
+// nobody paused it.
 func (m *Machine) handleHungQEMU(ev VMHung) {
 	switch {
 	case ev.Disk:
@@ -39,8 +39,9 @@ func (m *Machine) leaveFailedDisk(reason string) {
 	}
 }
 
-// handleSlowQEMU handles a local QEMU that does not answer. The other copy is then the better one. But the
-// local copy is not known to be lost, so it is kept until the other host runs the VM unprotected.
+// handleSlowQEMU handles a local QEMU that does not answer. The other copy is then the better one.
+// But the local copy is not known to be lost, so it is kept until the other host runs the VM
+// unprotected.
 func (m *Machine) handleSlowQEMU(reason string) {
 	switch {
 	case m.qemu.ending != 0, m.clock.isSet(timerGrace):
@@ -65,8 +66,8 @@ func (m *Machine) handleSlowQEMU(reason string) {
 // canOfferTakeover reports whether a protected primary has a secondary to leave the VM to.
 func (m *Machine) canOfferTakeover() bool { return m.peers.isUp(m.partner) && !m.remedy.isDropping() }
 
-// endUselessQEMU ends the QEMU of a secondary that is of no use any more, or of a primary that KVM cannot
-// run any more. The other host continues with the VM, or the VM is started again.
+// endUselessQEMU ends the QEMU of a secondary that is of no use any more, or of a primary that KVM
+// cannot run any more. The other host continues with the VM, or the VM is started again.
 func (m *Machine) endUselessQEMU(reason string) {
 	switch {
 	case m.qemu.ending != 0, m.clock.isSet(timerGrace):
@@ -112,8 +113,8 @@ func (m *Machine) endUselessQEMU(reason string) {
 	}
 }
 
-// handleSilentSecondary handles a secondary that sends no output any more. Such a copy could not take over,
-// so it is given up, and a new secondary is made.
+// handleSilentSecondary handles a secondary that sends no output any more. Such a copy could not
+// take over, so it is given up, and a new secondary is made.
 func (m *Machine) handleSilentSecondary(reason string) {
 	switch {
 	case m.role != Speaker || m.state != Protected && m.state != Checkpointing || m.unusable != "" || m.qemu.paused:

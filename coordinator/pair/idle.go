@@ -322,8 +322,8 @@ func (m *Machine) toWaiting(reason string) {
 	m.clock.set(timerPoll, m.cfg.RecordPoll)
 }
 
-// awaitTakeover ends the session, blocks the VM's output and calls toWaiting. The caller has already
-// sent PeerVMDied or HandOver.
+// awaitTakeover ends the session, blocks the VM's output and calls toWaiting. The caller has
+// already sent PeerVMDied or HandOver.
 func (m *Machine) awaitTakeover(reason string) {
 	m.cutSession()
 	m.mute()

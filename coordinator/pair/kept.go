@@ -13,7 +13,8 @@ func (m *Machine) hasHandedOverQEMU() bool {
 	return m.qemu.isActive() && m.owner.HandedOverBy() == m.cfg.Self
 }
 
-// keepHandedOverQEMU enters Idle with the paused QEMU, and waits for the host that has won the record.
+// keepHandedOverQEMU enters Idle with the paused QEMU, and waits for the host that has won the
+// record.
 func (m *Machine) keepHandedOverQEMU() {
 	if m.session != "" {
 		m.out.emit(HoldAll{})
@@ -69,9 +70,9 @@ func (m *Machine) continueKept(a Ask) string {
 	return ""
 }
 
-// confirmHandover runs on the new primary. If the host that handed the VM over is unreachable, confirm
-// writes the record again without the mark of the handover. That host then learns from the record
-// that the VM runs here.
+// confirmHandover runs on the new primary. If the host that handed the VM over is unreachable,
+// confirm writes the record again without the mark of the handover. That host then learns from the
+// record that the VM runs here.
 func (m *Machine) confirmHandover() {
 	if from := m.owner.HandedOverBy(); from != "" && !m.peers.isUp(from) && !m.forced && m.owner.SwapOp == 0 {
 		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, "the VM runs on host "+m.cfg.Self)

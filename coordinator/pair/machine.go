@@ -41,7 +41,8 @@ type Machine struct {
 	role   Role
 	reason string
 
-	// Parts. Each keeps one kind of knowledge, and does not know Machine (TestOnlyHandlersKnowMachine).
+	// Parts. Each keeps one kind of knowledge, and does not know Machine
+	// (TestOnlyHandlersKnowMachine).
 	out      outbox
 	clock    clock
 	owner    ownership.Tracker
@@ -330,8 +331,8 @@ func routine(from, to State) bool {
 	return protected(from) && protected(to)
 }
 
-// launchQEMU launches QEMU. With incoming, QEMU waits for the primary's state. Otherwise it boots the
-// VM.
+// launchQEMU launches QEMU. With incoming, QEMU waits for the primary's state. Otherwise it boots
+// the VM.
 func (m *Machine) launchQEMU(incoming bool) {
 	m.qemu.launching = m.out.newOp()
 	m.path.muted = false // the data path will have a role

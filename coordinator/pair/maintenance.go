@@ -40,8 +40,8 @@ func (m *Machine) askMaintenance(a Ask) string {
 	return ""
 }
 
-// adoptMaintenance adopts n if it is newer than the known state of maintenance. At the same revision, on
-// wins over off. When maintenance ends, the action that it held back is carried out.
+// adoptMaintenance adopts n if it is newer than the known state of maintenance. At the same
+// revision, on wins over off. When maintenance ends, the action that it held back is carried out.
 func (m *Machine) adoptMaintenance(n maintenance) {
 	old := m.maint
 	if n.rev < old.rev || n.rev == old.rev && (old.on || !n.on) {
@@ -82,7 +82,8 @@ func (m *Machine) explainHeldStart() string {
 	return m.peers.explainRival()
 }
 
-// toHeld waits in Idle instead of starting the VM, and reports the reason that explainHeldStart gives.
+// toHeld waits in Idle instead of starting the VM, and reports the reason that explainHeldStart
+// gives.
 func (m *Machine) toHeld(reason string) {
 	m.cutSession()
 	if m.state != Idle {

@@ -78,9 +78,9 @@ func (m *Machine) moveIfUnreachable() {
 	}
 }
 
-// explainUnreachable returns why the VM should not move to a host: more network cards are lost there than
-// here. It returns "" if nothing is known against the move. override is what an operator types to
-// move the VM anyway.
+// explainUnreachable returns why the VM should not move to a host: more network cards are lost
+// there than here. It returns "" if nothing is known against the move. override is what an operator
+// types to move the VM anyway.
 func (m *Machine) explainUnreachable(node, override string) string {
 	s := m.peers.lastStatus(node)
 	if s == nil || !s.NetworkKnown || s.NetworkLost <= m.net.now {

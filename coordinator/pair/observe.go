@@ -104,7 +104,8 @@ func (m *Machine) observe(ev Event) bool {
 	return true
 }
 
-// observeTimer handles the timers that mean the same in every state. It returns true for the others.
+// observeTimer handles the timers that mean the same in every state. It returns true for the
+// others.
 func (m *Machine) observeTimer(t timer) bool {
 	switch t {
 	case timerBehind:

@@ -183,8 +183,8 @@ func (m *Machine) followMigration(ev VMMigration) {
 	}
 }
 
-// stopAfterMigration enters Stopped, because another program has migrated the VM to where colod does not
-// control it.
+// stopAfterMigration enters Stopped, because another program has migrated the VM to where colod
+// does not control it.
 func (m *Machine) stopAfterMigration() {
 	m.qemu.migratedAway = false
 	m.wish.cancel()

@@ -209,7 +209,8 @@ func (ps *peerSet) findPrimary() string {
 	return ""
 }
 
-// hasNoQEMU reports whether the host has reported that it has no QEMU and is not about to start one.
+// hasNoQEMU reports whether the host has reported that it has no QEMU and is not about to start
+// one.
 func (ps *peerSet) hasNoQEMU(name string) bool {
 	p := ps.lastStatus(name)
 	return p != nil && !p.HasVM && (p.State == Standby || p.State == Idle || p.State == Stopped)

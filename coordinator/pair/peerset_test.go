@@ -9,7 +9,8 @@ import (
 	"colod/internal/site/identity"
 )
 
-// newPeerSet returns the peers of host a, which knows generation 5 of witness x. Host b is connected.
+// newPeerSet returns the peers of host a, which knows generation 5 of witness x. Host b is
+// connected.
 func newPeerSet() *peerSet {
 	owner := ownership.New("g", "a", identity.New(identity.Options{}))
 	owner.Arbiter = "x"

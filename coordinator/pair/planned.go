@@ -32,7 +32,8 @@ const (
 	planRecord          // (release) writing the ownership record
 )
 
-// planner carries out switchovers, failovers, migrations and releases on the primary, one at a time.
+// planner carries out switchovers, failovers, migrations and releases on the primary, one at a
+// time.
 type planner struct {
 	m *Machine
 	plan

@@ -68,7 +68,8 @@ func (m *Machine) stepProtectedPrimary(ev Event) {
 			case msg.findCause() == CauseSlowPart:
 				m.noteSickPart(msg)
 			case msg.Hung:
-				// The local QEMU is not checked, because it may be waiting for the hung QEMU or its disk.
+				// The local QEMU is not checked, because it may be waiting for the hung QEMU or its
+				// disk.
 				m.choice.demote(m.partner)
 				m.remedy.dropSecondary("host " + m.partner + " cannot take over: " + msg.Reason)
 			default:
@@ -159,17 +160,17 @@ func (m *Machine) quitAsPrimary() {
 	m.remedy.dropSecondary(m.quitWhy + ": the VM continues unprotected")
 }
 
-// checkRecordProtected calls handleChangedRecord unless the ownership record still names this host as the
-// primary and the session's other host as the secondary, and the VM has not ended.
+// checkRecordProtected calls handleChangedRecord unless the ownership record still names this host
+// as the primary and the session's other host as the secondary, and the VM has not ended.
 func (m *Machine) checkRecordProtected() {
 	if m.owner.Record.Speaker != m.cfg.Self || m.owner.Record.Standby != m.partner || m.owner.Record.Ended {
 		m.handleChangedRecord()
 	}
 }
 
-// suspectSecondary handles a secondary that no longer follows, although its host may be healthy. The
-// local QEMU has to answer a check before the secondary is given up. The local QEMU may be the one
-// that has failed, and then the secondary is the VM's only copy.
+// suspectSecondary handles a secondary that no longer follows, although its host may be healthy.
+// The local QEMU has to answer a check before the secondary is given up. The local QEMU may be the
+// one that has failed, and then the secondary is the VM's only copy.
 func (m *Machine) suspectSecondary(reason string) {
 	switch {
 	case m.remedy.isDropping():
@@ -188,8 +189,8 @@ func (m *Machine) breakSession(reason string) {
 	m.out.emit(CutSession{Session: m.session})
 }
 
-// handleQEMUCheck decides which copy continues after suspectSecondary, by the result of the check of
-// the local QEMU.
+// handleQEMUCheck decides which copy continues after suspectSecondary, by the result of the check
+// of the local QEMU.
 func (m *Machine) handleQEMUCheck(ev VMChecked) {
 	if m.unusable == "" {
 		return

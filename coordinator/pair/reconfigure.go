@@ -44,7 +44,8 @@ func (m *Machine) relistPeers(ev Reconfigured) {
 	}
 	hasDropped := len(order) < len(ps.order)
 	ps.order = order
-	// The reason why there is no secondary may name a dropped host, and the next attempt may be far off.
+	// The reason why there is no secondary may name a dropped host, and the next attempt may be far
+	// off.
 	if hasDropped && m.state == Solo && m.autoProtects() && m.planner.step == planNone && len(ps.listReady()) == 0 {
 		m.reason = wiretext.NotProtected + cmp.Or(m.explainCannotProtect(), ps.explainNoneReady())
 		m.sendStatus()

@@ -32,8 +32,8 @@ func (m *Machine) rejectStaleRecord(ev Event) Event {
 	case RecordRead:
 		m.owner.DetectNewArbiter(ev.Arbiter)
 		if ev.Op == m.owner.ReadOp && ev.Err == "" && m.qemu.id == 0 && ev.Record.Generation == m.owner.Record.Generation && m.peers.isPrimaryServing(ev.Record) {
-			// A restored witness has given this generation out twice. The primary cannot see that, so
-			// this host gives way. The histories decide whether its disks may be overwritten.
+			// A restored witness has given this generation out twice. The primary cannot see that,
+			// so this host gives way. The histories decide whether its disks may be overwritten.
 			m.owner.Learn(ev.Record)
 		}
 		if ev.Op != m.owner.ReadOp || ev.Err != "" || !m.owner.DetectStaleRead(ev.Record) {
@@ -89,7 +89,8 @@ func (m *Machine) observeSwap(ev Swapped) bool {
 	case SwapWon, SwapLost:
 		m.owner.FinishSwap(ev.Record, ev.Outcome == SwapWon)
 		if m.state == Protected || m.state == Checkpointing {
-			// If the record was written again, the secondary renews its note that its disks are current.
+			// If the record was written again, the secondary renews its note that its disks are
+			// current.
 			m.sendStatus()
 		}
 	default:
@@ -136,8 +137,8 @@ func (m *Machine) mayRewriteRecord() bool {
 	return mine || m.forced || m.owner.RewriteRequested || m.state == Claiming && m.claiming.against != 0 || m.state == Stopped && m.stopped.starting
 }
 
-// hasEndedLastCopy reports whether the VM was shut down here, which is still to be recorded, and has
-// not continued on the secondary's host. That host is connected, and has no QEMU.
+// hasEndedLastCopy reports whether the VM was shut down here, which is still to be recorded, and
+// has not continued on the secondary's host. That host is connected, and has no QEMU.
 func (st *stoppedState) hasEndedLastCopy() bool {
 	m := st.m
 	return m.state == Stopped && st.record && m.owner.Record.Speaker == m.cfg.Self &&

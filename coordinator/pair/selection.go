@@ -89,8 +89,8 @@ func (s *selection) startHere() {
 }
 
 // isBlockedByStaleRecord reports whether this host waits in Idle without a QEMU, while the witness
-// has a stale ownership record. An ordinary start is refused in most waits of Idle, so startHere then
-// bypasses askStart.
+// has a stale ownership record. An ordinary start is refused in most waits of Idle, so startHere
+// then bypasses askStart.
 func (s *selection) isBlockedByStaleRecord() bool {
 	return s.m.state == Idle && s.m.owner.IsStale() && s.isKnownToHaveNoQEMU()
 }
@@ -165,7 +165,8 @@ func (s *selection) forwardStart(a Ask) bool {
 	if mayStartHere || m.cfg.Identity.Report() == nil || len(hosts) == 0 {
 		return false
 	}
-	// A host's status may come before its connection counts as up, and a request to it would be dropped.
+	// A host's status may come before its connection counts as up, and a request to it would be
+	// dropped.
 	if a.Wished && m.wish.isChosen() || !m.peers.isUp(hosts[0]) {
 		return false
 	}
@@ -179,7 +180,8 @@ func (s *selection) forwardStart(a Ask) bool {
 	return true
 }
 
-// isPlainLocalStart reports whether a is a start that is neither forced nor passed on by another host.
+// isPlainLocalStart reports whether a is a start that is neither forced nor passed on by another
+// host.
 func isPlainLocalStart(a Ask) bool { return a.Op == OpStart && !a.Force && a.from == "" }
 
 // isPlainlyStopped reports whether the VM is stopped, and was neither released nor deleted.

@@ -32,7 +32,8 @@ func TestOppositeChoicesGetTheirOwnAnswers(t *testing.T) {
 	}
 }
 
-// A host's status can arrive before its connection counts as up. A request to it would be dropped then.
+// A host's status can arrive before its connection counts as up. A request to it would be dropped
+// then.
 func TestChoiceOfAHostThatIsConnectingIsAnswered(t *testing.T) {
 	s := newStory(t)
 	a, b := s.node("a"), s.node("b")

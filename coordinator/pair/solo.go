@@ -127,8 +127,8 @@ func (m *Machine) explainCannotProtect() string {
 	return m.peers.explainNoneReady()
 }
 
-// handleLostVM handles the death of QEMU while no other host has a copy. The VM is started again, at
-// most Config.MaxRestarts times in a row.
+// handleLostVM handles the death of QEMU while no other host has a copy. The VM is started again,
+// at most Config.MaxRestarts times in a row.
 func (m *Machine) handleLostVM(reason string) {
 	switch {
 	case m.qemu.migrating:

@@ -126,7 +126,8 @@ func (s *story) markByNamesake() {
 	s.recs[""] = r
 }
 
-// Nobody tells the protected primary of it. And it has been replaced, so it starts no VM afterwards.
+// Nobody tells the protected primary of it. And it has been replaced, so it starts no VM
+// afterwards.
 func TestPrimaryYieldsToAChosenNamesake(t *testing.T) {
 	s := newStory(t)
 	a := s.node("a")
@@ -139,7 +140,8 @@ func TestPrimaryYieldsToAChosenNamesake(t *testing.T) {
 	if s.play("hold b ReadRecord", "pass 15s"); a.m.HasVM() || s.recs[""] != chosen {
 		t.Fatalf("a is %v, and the record is %v", a.m.State(), s.recs[""])
 	}
-	chosen.Generation, chosen.Ended = chosen.Generation+1, true // the other machine has shut the VM down
+	// the other machine has shut the VM down
+	chosen.Generation, chosen.Ended = chosen.Generation+1, true
 	s.recs[""] = chosen
 	s.play("pass 5s")
 	for _, op := range []Op{OpStart, OpForce, OpDelete} {
@@ -235,7 +237,8 @@ func TestUnknownSwapBlocksRunningAlone(t *testing.T) {
 	}
 }
 
-// TestCauseComesAfterItsEffect: a secondary's message and the end of its streams take different connections.
+// TestCauseComesAfterItsEffect: a secondary's message and the end of its streams take different
+// connections.
 func TestCauseComesAfterItsEffect(t *testing.T) {
 	for _, lines := range []string{"event a COLOExit Reason=reset", "event a COLOExit Reason=reset; go a; settle",
 		"go a; settle; event a COLOExit Reason=reset; settle"} {
@@ -252,7 +255,8 @@ func TestCauseComesAfterItsEffect(t *testing.T) {
 	}
 }
 
-// TestFailedMoveKeepsTheSearch: a move replaces the choice of a secondary that waits in the queue of copies.
+// TestFailedMoveKeepsTheSearch: a move replaces the choice of a secondary that waits in the queue
+// of copies.
 func TestFailedMoveKeepsTheSearch(t *testing.T) {
 	s := newStory(t)
 	s.tell("hold a Choose; protected")
@@ -265,7 +269,8 @@ func TestFailedMoveKeepsTheSearch(t *testing.T) {
 	}
 }
 
-// TestRetryNamesTheImageThatCannotBeKept: only the status tells a person of it, and a launch may be slow.
+// TestRetryNamesTheImageThatCannotBeKept: only the status tells a person of it, and a launch may be
+// slow.
 func TestRetryNamesTheImageThatCannotBeKept(t *testing.T) {
 	s := newStory(t)
 	expect := func(when string, state State, isNamed bool) {

@@ -92,8 +92,9 @@ func (st *stoppedState) recordEnd() {
 	}
 }
 
-// isOutputBlocked reports whether no output of the VM can leave this host. A blocked data path is not
-// enough during a launch, because a QEMU that is being adopted has its own network until it is ended.
+// isOutputBlocked reports whether no output of the VM can leave this host. A blocked data path is
+// not enough during a launch, because a QEMU that is being adopted has its own network until it is
+// ended.
 func (st *stoppedState) isOutputBlocked() bool {
 	m := st.m
 	return m.path.muted && m.qemu.launching == 0 || m.qemu.isGone()

@@ -59,10 +59,10 @@ func (ps *peerSet) isRival(name string) bool {
 	return s.HasVM || s.Generation != 0 || !ps.owner.Record.Exists()
 }
 
-// yieldToStranger ends a QEMU that was started here a moment ago, before this host could reach a stranger
-// on which the VM has run for longer. If both hosts started the VM at about the same time, the host
-// with the later name ends its QEMU. The two limits overlap, so that in a borderline case both
-// hosts end their QEMU, rather than neither.
+// yieldToStranger ends a QEMU that was started here a moment ago, before this host could reach a
+// stranger on which the VM has run for longer. If both hosts started the VM at about the same time,
+// the host with the later name ends its QEMU. The two limits overlap, so that in a borderline case
+// both hosts end their QEMU, rather than neither.
 func (m *Machine) yieldToStranger() {
 	wasJustStarted := m.qemu.coldStartAt != 0 && m.clock.now-m.qemu.coldStartAt <= m.cfg.TakeoverWait
 	if !wasJustStarted || m.qemu.id == 0 || m.state != Promoting && m.state != Solo {

@@ -40,7 +40,8 @@ func mentionsMachine(n ast.Node) bool {
 	return false
 }
 
-// TestMachineStaysSmall: new data and behavior go into a part or a handler. Do not raise the limits.
+// TestMachineStaysSmall: new data and behavior go into a part or a handler. Do not raise the
+// limits.
 func TestMachineStaysSmall(t *testing.T) {
 	const fieldLimit = 50
 	machine := reflect.TypeFor[Machine]()

@@ -89,8 +89,8 @@ func (st *syncingState) requestSecondary() {
 // a CD image.
 const cdPoll = 500 * time.Millisecond
 
-// waitForCD keeps the synchronisation open while the other host fetches a CD image. That is a part of
-// the copy, and no failure. A fetch that never ends is limited like a copy without progress.
+// waitForCD keeps the synchronisation open while the other host fetches a CD image. That is a part
+// of the copy, and no failure. A fetch that never ends is limited like a copy without progress.
 func (st *syncingState) waitForCD() {
 	m := st.m
 	if st.step != syncPreparing { // the answer to a repeated request
@@ -343,8 +343,8 @@ func (st *syncingState) mayAwaitWitness() bool {
 	return m.ckpt.pending.empty() && m.clock.now-began < m.cfg.SwitchWait
 }
 
-// handleChangedRecord handles an ownership record that somebody else has changed while this host is the
-// primary.
+// handleChangedRecord handles an ownership record that somebody else has changed while this host is
+// the primary.
 func (m *Machine) handleChangedRecord() {
 	if m.owner.Record.Ended {
 		m.toStopped(m.owner.Record.Reason, stopEnd)

@@ -18,7 +18,8 @@ type waiver struct {
 	isNoteKept bool // the heir's note could not be deleted, so the waiver would not be true
 }
 
-// waive notes that the session ends here without a claim. It is called before the session is forgotten.
+// waive notes that the session ends here without a claim. It is called before the session is
+// forgotten.
 func (m *Machine) waive() {
 	if m.session != "" && m.role == Secondary && m.state != Claiming && m.secondary.waived.session != m.session {
 		m.secondary.waived.session = m.session

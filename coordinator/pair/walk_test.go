@@ -9,8 +9,9 @@ import (
 	"colod/coordinator/arbiter"
 )
 
-// walker is a story in which only a has a machine. What it asks for is mostly done, and it is disturbed: a random walk that gets deep into
-// the states, where FuzzMachine alone would hardly come.
+// walker is a story in which only a has a machine. What it asks for is mostly done, and it is
+// disturbed: a random walk that gets deep into the states, where FuzzMachine alone would hardly
+// come.
 type walker struct {
 	*story
 	n   *storyNode
@@ -101,7 +102,8 @@ func (w *walker) other() {
 			w.happens(Received{From: rec.Speaker, Msg: Armed{Session: s, Record: w.recs[""]}})
 		}
 	case 6:
-		if r.IntN(4) == 0 && m.State() == Idle && rec.Standby != "" && rec.Standby != "a" { // the secondary takes over
+		// the secondary takes over
+		if r.IntN(4) == 0 && m.State() == Idle && rec.Standby != "" && rec.Standby != "a" {
 			w.record(rec.Standby, "")
 		}
 	case 7:

@@ -41,7 +41,8 @@ type wishing struct {
 
 func (w *wishing) isCancelled() bool { return w.Stage == restart.Cancelled }
 
-// isStoredShutdown reports whether the wish stands for a shutdown that the witness has not recorded.
+// isStoredShutdown reports whether the wish stands for a shutdown that the witness has not
+// recorded.
 func (w *wishing) isStoredShutdown() bool { return w.isCancelled() && w.Why == restart.Shutdown }
 
 // isEnding reports whether the VM still has to be shut down for the wish.
@@ -257,7 +258,8 @@ func (w *wishing) advanceShutdown() {
 		w.Stage = restart.Await
 		m.out.emit(Note{Text: "the VM has left host " + w.Host + " during " + w.Why + ", and keeps its present disks"})
 		return
-	case !w.Orderly && m.qemu.id == 0: // as after a power cut: the VM need not boot only to shut down
+	// as after a power cut: the VM need not boot only to shut down
+	case !w.Orderly && m.qemu.id == 0:
 		m.stopVM("ended for " + w.Why)
 		return
 	case !w.Orderly:

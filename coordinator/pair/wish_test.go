@@ -113,7 +113,8 @@ func TestWishMarksTheEnd(t *testing.T) {
 	}
 }
 
-// TestWishAfterPowerCut: the VM does not serve clients with the settings or disks that were to be replaced.
+// TestWishAfterPowerCut: the VM does not serve clients with the settings or disks that were to be
+// replaced.
 func TestWishAfterPowerCut(t *testing.T) {
 	restart := makeReboot(5)
 	restart.View.Wish.Orderly, restart.View.Wish.Changes = false, true
@@ -123,7 +124,8 @@ func TestWishAfterPowerCut(t *testing.T) {
 	}
 }
 
-// TestWishOfAnotherRun: the VM's own shutdown stays one after a wish that is old, expired or fulfilled.
+// TestWishOfAnotherRun: the VM's own shutdown stays one after a wish that is old, expired or
+// fulfilled.
 func TestWishOfAnotherRun(t *testing.T) {
 	expired := makeReboot(5)
 	expired.View.Wish = expired.View.Wish.Age(time.Hour)
@@ -200,7 +202,8 @@ func TestOtherHostWaitsForTheLast(t *testing.T) {
 	}
 }
 
-// TestWishWaitsForReports: a colod that starts hears the other hosts first, which may know of a shutdown.
+// TestWishWaitsForReports: a colod that starts hears the other hosts first, which may know of a
+// shutdown.
 func TestWishWaitsForReports(t *testing.T) {
 	h := newMarkedHost("a")
 	if h.view.Phase != restart.Off {
@@ -223,7 +226,8 @@ func TestFailingHostLetsOthersStart(t *testing.T) {
 	}
 }
 
-// TestShutdownWithoutTheWitnessIsStored: colod ends before the witness is back, and the next one finds no VM.
+// TestShutdownWithoutTheWitnessIsStored: colod ends before the witness is back, and the next one
+// finds no VM.
 func TestShutdownWithoutTheWitnessIsStored(t *testing.T) {
 	h := newRunningHost()
 	h.isAway = true
@@ -237,7 +241,8 @@ func TestShutdownWithoutTheWitnessIsStored(t *testing.T) {
 	}
 }
 
-// TestForcedStartEndsAStoredShutdown: the witness is still away when colod is restarted, and a person starts the VM.
+// TestForcedStartEndsAStoredShutdown: the witness is still away when colod is restarted, and a
+// person starts the VM.
 func TestForcedStartEndsAStoredShutdown(t *testing.T) {
 	h := newRunningHost()
 	h.isAway = true
@@ -257,7 +262,8 @@ func TestForcedStartEndsAStoredShutdown(t *testing.T) {
 	}
 }
 
-// TestChoiceOutlivesColod: only an open choice of this host, for the present record, overrules outdated images.
+// TestChoiceOutlivesColod: only an open choice of this host, for the present record, overrules
+// outdated images.
 func TestChoiceOutlivesColod(t *testing.T) {
 	for name, record := range map[string]arbiter.Record{
 		"end recorded":   {Generation: 6, Speaker: "b", Ended: true, Reason: "to start again after " + restart.Choice + "; stopped"},

@@ -69,7 +69,8 @@ func overrideBy(a Ask) func(*wishing) any {
 	return func(w *wishing) any { w.override(a); return w.isCancelled() }
 }
 
-// TestWishRules has, for each answer of a rule, the situations that give it, with commas between them.
+// TestWishRules has, for each answer of a rule, the situations that give it, with commas between
+// them.
 func TestWishRules(t *testing.T) {
 	const off = " stopped settled ended next marked"
 	type answers map[any]string

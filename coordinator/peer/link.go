@@ -71,7 +71,8 @@ const (
 	dialTimeout  = 2 * time.Second
 	redialMin    = 50 * time.Millisecond
 	redialMax    = time.Second
-	// reconnectTime is left for a connection over another path, after Timeout has shown that one is dead.
+	// reconnectTime is left for a connection over another path, after Timeout has shown that one is
+	// dead.
 	reconnectTime = time.Second
 )
 

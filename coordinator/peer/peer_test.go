@@ -324,7 +324,8 @@ func TestSteady(t *testing.T) {
 			for got := ""; got != "up"; {
 				select {
 				case got = <-w.seen[n]:
-					if took := time.Since(began); got == "down" && took < SteadyTimeout { // a busy machine may take longer
+					// a busy machine may take longer
+					if took := time.Since(began); got == "down" && took < SteadyTimeout {
 						t.Fatalf("%s took the other node for lost %s after a cut", n, took)
 					}
 				case <-time.After(30 * time.Second):
@@ -466,7 +467,8 @@ func TestListenerWaitsForPort(t *testing.T) {
 	<-served
 }
 
-// TestLastWordHolds: a peer that is lost while a new connection with it is greeted stays down: that connection has ended.
+// TestLastWordHolds: a peer that is lost while a new connection with it is greeted stays down: that
+// connection has ended.
 func TestLastWordHolds(t *testing.T) {
 	var w *two
 	made, lost, gone := make(chan struct{}), make(chan struct{}), make(chan struct{})
@@ -502,8 +504,9 @@ func TestLastWordHolds(t *testing.T) {
 	}
 }
 
-// TestSlowReaders: a host whose QEMU reads nothing for a minute, because it loads a large VM, keeps its connections for state and disks.
-// On those of colod itself, a minute without a reader means that the host is lost.
+// TestSlowReaders: a host whose QEMU reads nothing for a minute, because it loads a large VM, keeps
+// its connections for state and disks. On those of colod itself, a minute without a reader means
+// that the host is lost.
 func TestSlowReaders(t *testing.T) {
 	l, err := Listen([]string{"127.0.0.1:0"}, zerolog.Nop())
 	must.OK(t, err)
@@ -537,8 +540,8 @@ func TestSlowReaders(t *testing.T) {
 	}
 }
 
-// TestTimeToChangePaths: a dead path is noticed after Timeout. Were the peer lost at that moment too,
-// the loss of one path of several would cause a takeover.
+// TestTimeToChangePaths: a dead path is noticed after Timeout. Were the peer lost at that moment
+// too, the loss of one path of several would cause a takeover.
 func TestTimeToChangePaths(t *testing.T) {
 	for timeout, want := range map[time.Duration]time.Duration{250 * time.Millisecond: 2 * time.Second, 2 * time.Second: 3 * time.Second, 5 * time.Second: 6 * time.Second} {
 		l := Link{o: LinkOptions{Timeout: timeout, Steady: func() bool { return true }}}

@@ -134,8 +134,9 @@ func TestChooseAny(t *testing.T) {
 	}
 }
 
-// TestChooseMany: VMs that choose at once, from the same old facts, do not all choose the same host. With the better of
-// two, the host with the fewest VMs is drawn twice as often as the average.
+// TestChooseMany: VMs that choose at once, from the same old facts, do not all choose the same
+// host. With the better of two, the host with the fewest VMs is drawn twice as often as the
+// average.
 func TestChooseMany(t *testing.T) {
 	const nodes, pairs = 100, 4000
 	var all []Facts

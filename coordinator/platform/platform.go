@@ -25,7 +25,8 @@ import (
 // and the state relay.
 type Platform interface {
 	Adopter
-	// WatchNetwork calls changed after each change of the host's network devices, until stop is called.
+	// WatchNetwork calls changed after each change of the host's network devices, until stop is
+	// called.
 	WatchNetwork(changed func()) (stop func(), err error)
 	// OpenPath creates or adopts the network devices between the VM and its bridge.
 	OpenPath(p *config.Pair) (Path, error)

@@ -44,7 +44,8 @@ func LinkLocal(bridge string) (netip.Addr, error) {
 	return netip.Addr{}, fmt.Errorf("bridge %s has no link-local address: %w", bridge, ErrNoIPv6)
 }
 
-// Echo connects to the echo service at an address and returns how long it took until its answer was there.
+// Echo connects to the echo service at an address and returns how long it took until its answer was
+// there.
 func Echo(ctx context.Context, addr netip.Addr) (time.Duration, error) {
 	began := time.Now()
 	c, err := (&net.Dialer{}).DialContext(ctx, "tcp", netip.AddrPortFrom(addr, 7).String())

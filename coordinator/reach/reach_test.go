@@ -16,7 +16,8 @@ import (
 
 func TestMain(m *testing.M) { netnstest.Main(m) }
 
-// TestReach: two hosts whose bridges are on one network, and a VM on one of them, with link-local addresses alone.
+// TestReach: two hosts whose bridges are on one network, and a VM on one of them, with link-local
+// addresses alone.
 func TestReach(t *testing.T) {
 	a, b, guest := netnstest.New(t, "a"), netnstest.New(t, "b"), netnstest.New(t, "guest")
 	netnstest.Veth(a, "lan0", b, "lan0")

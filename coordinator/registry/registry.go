@@ -98,7 +98,8 @@ type Registry interface {
 	ForgetNode(ctx context.Context, name string) error
 	// Nodes lists the hosts, ordered by name.
 	Nodes(ctx context.Context) ([]Node, error)
-	// Publish writes what a host sees of its VMs, where that has changed, in as few requests as it takes.
+	// Publish writes what a host sees of its VMs, where that has changed, in as few requests as it
+	// takes.
 	Publish(ctx context.Context, views ...View) error
 	// Forget removes a host's view of a VM.
 	Forget(ctx context.Context, pair, node string) error

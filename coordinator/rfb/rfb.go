@@ -6,7 +6,8 @@ import (
 	"encoding/binary"
 )
 
-// Messages of viewers: RFC 6143, 7.5, and "The RFB Protocol" of the rfbproto project for those from 150 on.
+// Messages of viewers: RFC 6143, 7.5, and "The RFB Protocol" of the rfbproto project for those from
+// 150 on.
 const (
 	setPixelFormat = 0
 	setEncodings   = 2

@@ -106,7 +106,8 @@ func reachOfQEMU(t *testing.T, reach ...string) map[string]bool {
 	own := file("images/own", "content", 0o600)
 	tries := strings.Join([]string{"own disks " + own, "disks of other VMs " + file("images/other", "content", 0o600), "keys of the host " + file("etc/a.key", "content", 0o600),
 		"ownership records " + file("records/g", "content", 0o600)}, "\n")
-	// What a script or the environment names is opened to QEMU. So what must stay closed is written in another way.
+	// What a script or the environment names is opened to QEMU. So what must stay closed is written
+	// in another way.
 	script := file("qemu/qemu", `#!/bin/sh
 echo "$TRIES" | base64 -d | while read -r line; do
 	grep -q content "${line##* }" && echo "reached ${line% *}"

@@ -55,7 +55,8 @@ func (s *Server) backup(w http.ResponseWriter, r *http.Request, d *driver.Driver
 	switch {
 	case err == nil:
 	case begun:
-		_ = say(api.BackupAnswer{Error: err.Error(), Code: api.CodeOf(err)}) // a client that went away needs no answer
+		// a client that went away needs no answer
+		_ = say(api.BackupAnswer{Error: err.Error(), Code: api.CodeOf(err)})
 	default:
 		reply(w, http.StatusConflict, api.Error{Error: err.Error(), Code: api.CodeOf(err)})
 	}

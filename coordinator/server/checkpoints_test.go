@@ -11,7 +11,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestCheckpointsOnDiskAndInMemory: each record comes once, also if another VM's records have pushed it off the disk.
+// TestCheckpointsOnDiskAndInMemory: each record comes once, also if another VM's records have
+// pushed it off the disk.
 func TestCheckpointsOnDiskAndInMemory(t *testing.T) {
 	var all []api.CheckpointRecord
 	for n := range 6 {

@@ -12,9 +12,10 @@ import (
 	"colod/internal/sys/sandbox"
 )
 
-// unconfinedListener is the listener of the API's socket. It drops connections from processes in a VM's
-// cell, which is the sandbox that confines QEMU (package sandbox). The socket's permissions cannot
-// do that, because QEMU runs as colod's user. Landlock does not keep QEMU from connecting either.
+// unconfinedListener is the listener of the API's socket. It drops connections from processes in a
+// VM's cell, which is the sandbox that confines QEMU (package sandbox). The socket's permissions
+// cannot do that, because QEMU runs as colod's user. Landlock does not keep QEMU from connecting
+// either.
 type unconfinedListener struct {
 	net.Listener
 	log  zerolog.Logger

@@ -123,7 +123,8 @@ func (s *Server) listAgentIPs(d *driver.Driver) map[string][]netip.Addr {
 	})
 }
 
-// listSettings returns all keys of a VM with their values. Those that may hold a password are hidden.
+// listSettings returns all keys of a VM with their values. Those that may hold a password are
+// hidden.
 func listSettings(p *config.Pair) map[string]string {
 	values := p.ListValues()
 	for _, key := range []string{"vm.env", "fencing.command"} {

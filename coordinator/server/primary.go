@@ -199,8 +199,8 @@ func (l debugLog) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// hostServer is the HTTP server for requests from other hosts. It has no port of its own, but gets its
-// connections from AnswerNode.
+// hostServer is the HTTP server for requests from other hosts. It has no port of its own, but gets
+// its connections from AnswerNode.
 type hostServer struct {
 	http  *http.Server
 	conns chan net.Conn
@@ -213,7 +213,8 @@ type nodeConn struct {
 	node string
 }
 
-// newHostServer returns the server for other hosts. They can reach only the routes that are listed here.
+// newHostServer returns the server for other hosts. They can reach only the routes that are listed
+// here.
 func (s *Server) newHostServer() *hostServer {
 	mux := new(routes)
 	s.primaryRoutes(mux.HandleFunc)

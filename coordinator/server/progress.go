@@ -9,9 +9,10 @@ import (
 	"colod/coordinator/api"
 )
 
-// streamProgress answers a request whose work takes long, with a stream of JSON lines: the progress, and then
-// the result or the error. do does the work, and reports its progress to the function that it gets.
-// line makes one line from a progress, a result or an error's text. e goes into the audit log.
+// streamProgress answers a request whose work takes long, with a stream of JSON lines: the
+// progress, and then the result or the error. do does the work, and reports its progress to the
+// function that it gets. line makes one line from a progress, a result or an error's text. e goes
+// into the audit log.
 //
 // The work is cancelled when the request ends. An error before the first line is an ordinary
 // refusal.

@@ -60,7 +60,8 @@ func (s *Server) restart(w http.ResponseWriter, r *http.Request, d *driver.Drive
 	reply(w, http.StatusOK, st)
 }
 
-// checkShutdown returns why the VM cannot be shut down here, or would not react to an orderly request.
+// checkShutdown returns why the VM cannot be shut down here, or would not react to an orderly
+// request.
 func checkShutdown(m *pair.Machine, name string, orderly bool) error {
 	switch {
 	case !orderly && (m.Role() == pair.Speaker || m.State() == pair.Stopped):

@@ -2,7 +2,8 @@ package server
 
 import "testing"
 
-// TestStrictJSON: a body from a file counts however an editor has saved it; what is not known is refused.
+// TestStrictJSON: a body from a file counts however an editor has saved it; what is not known is
+// refused.
 func TestStrictJSON(t *testing.T) {
 	var v struct {
 		Grace string `json:"grace"`

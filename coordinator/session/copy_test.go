@@ -7,7 +7,8 @@ import (
 	"colod/qmp/disk"
 )
 
-// TestFurther: a copy comes further with each part of a disk, and with memory that the other host has not had yet.
+// TestFurther: a copy comes further with each part of a disk, and with memory that the other host
+// has not had yet.
 func TestFurther(t *testing.T) {
 	var r reached
 	for i, c := range []struct {

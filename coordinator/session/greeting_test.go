@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// FuzzGreeting: no bytes make it panic, or read further than its longest form; what it accepts is what was sent.
+// FuzzGreeting: no bytes make it panic, or read further than its longest form; what it accepts is
+// what was sent.
 func FuzzGreeting(f *testing.F) {
 	token := bytes.Repeat([]byte{7}, 32)
 	f.Add(append([]byte("\x05\x03web1a-1"), token...))

@@ -142,8 +142,8 @@ func TestStateAnswer(t *testing.T) {
 	}
 }
 
-// TestRememberedPages: what both hosts remember of the VM's memory goes by the VM that runs, which may have another size than the
-// configuration here says.
+// TestRememberedPages: what both hosts remember of the VM's memory goes by the VM that runs, which
+// may have another size than the configuration here says.
 func TestRememberedPages(t *testing.T) {
 	o := Streams{Pair: &config.Pair{VM: config.VM{Memory: 1 << 30}}}
 	if n := o.pages(&Session{Ctx: t.Context()}, 2<<30); n != 2<<30/16/4096 {

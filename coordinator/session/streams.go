@@ -126,10 +126,12 @@ func (o *Streams) Connect(s *Session, memory int64, ram relay.Memory) (platform.
 	return r, nil
 }
 
-// shortShown is how long the status shows that memory was short. The cache grows only after such a time without pressure.
+// shortShown is how long the status shows that memory was short. The cache grows only after such a
+// time without pressure.
 const shortShown = time.Minute
 
-// isMemoryShort reports whether one of the session's hosts is short of memory, and says so in the status.
+// isMemoryShort reports whether one of the session's hosts is short of memory, and says so in the
+// status.
 func (o *Streams) isMemoryShort(s *Session) bool {
 	switch {
 	case relay.MemoryIsShort():

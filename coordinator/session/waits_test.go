@@ -15,7 +15,8 @@ type stuckRelay struct {
 
 func (r stuckRelay) Stats() relay.Stats { return r.stats }
 
-// TestWhoWaits: when the stream stands still, only the QEMU that does not do its part is blamed for its silent monitor.
+// TestWhoWaits: when the stream stands still, only the QEMU that does not do its part is blamed for
+// its silent monitor.
 func TestWhoWaits(t *testing.T) {
 	for name, c := range map[string]struct {
 		stats relay.Stats

@@ -78,8 +78,8 @@ func write(path, kind string, v any, unit int, store func(string, []byte) error)
 	return nil
 }
 
-// Replace replaces a file as a whole by data: after a crash at any moment there is the old content or the new one.
-// Directories are made as needed, for their owner only.
+// Replace replaces a file as a whole by data: after a crash at any moment there is the old content
+// or the new one. Directories are made as needed, for their owner only.
 func Replace(path string, data []byte) error {
 	if err := atomicfile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err

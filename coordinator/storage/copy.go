@@ -343,7 +343,8 @@ func (k *Disks) leaveReplication(t platform.Turn) error {
 	return nil
 }
 
-// isCopyingChanges reports whether the VM's writes pass the filter of a copy of changes. An error counts as no.
+// isCopyingChanges reports whether the VM's writes pass the filter of a copy of changes. An error
+// counts as no.
 func isCopyingChanges(ctx context.Context, q disk.QMP) bool {
 	type node struct {
 		Name string `json:"node-name"`

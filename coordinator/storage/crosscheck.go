@@ -19,8 +19,8 @@ func (k *Disks) planCrosscheck(talk *talker, begin func() error) *activitylog.Cr
 		return nil
 	}
 	a := &activitylog.Crosscheck{Terms: talk.terms, Passed: begin}
-	// A log excuses the writes that a crash has cut off. After a shutdown it would only hide an image
-	// that was set back.
+	// A log excuses the writes that a crash has cut off. After a shutdown it would only hide an
+	// image that was set back.
 	if from := k.known().Origin; from == (origin{}) || from.Until != 0 {
 		own, _ := k.layout.ReadActivity() // only the session's primary has a log
 		a.Logs = [][]byte{talk.activity, own}

@@ -73,8 +73,8 @@ type Options struct {
 type Disks struct {
 	Options
 	Book *images.Book // has the records of the images
-	// launching says whether the launch under way is to receive a copy; nil without a launch. Used only
-	// in a turn.
+	// launching says whether the launch under way is to receive a copy; nil without a launch. Used
+	// only in a turn.
 	launching *bool
 
 	layout   *disk.Layout
@@ -88,7 +88,8 @@ type Disks struct {
 	trying   atomic.Bool              // an attempt to resume the VM waits for its turn
 
 	verifying atomic.Pointer[verification] // the one under way; nil: there is none
-	// repair says that an operator has asked to copy the damaged images again; they are kept meanwhile.
+	// repair says that an operator has asked to copy the damaged images again; they are kept
+	// meanwhile.
 	repair atomic.Bool
 	// chosen counts the repairs under way, in which an operator has decided for the images here.
 	chosen atomic.Int32
@@ -103,10 +104,11 @@ type Disks struct {
 	lastTrail atomic.Pointer[trail]
 	// bootTrail is the trail of the images from which the VM is being started.
 	bootTrail atomic.Pointer[trail]
-	// mayFilterWrites says that this colod may have put the block node "gate" of package disk into the QEMU
-	// here.
+	// mayFilterWrites says that this colod may have put the block node "gate" of package disk into
+	// the QEMU here.
 	mayFilterWrites atomic.Bool
-	// orphaned says that the QEMU here was found with the activity log or the copy of an earlier colod.
+	// orphaned says that the QEMU here was found with the activity log or the copy of an earlier
+	// colod.
 	orphaned atomic.Bool
 	// activity is the activity log of the QEMU here; nil if its writes are not logged.
 	activity atomic.Pointer[disk.Activity]
@@ -115,13 +117,13 @@ type Disks struct {
 	// keepOther is set by a rollback or a repair: the other host is to keep its images until it has
 	// these.
 	keepOther atomic.Bool
-	// wasDeleted says that the VM was deleted since the last launch, so the notes of the images are those of
-	// an earlier VM.
+	// wasDeleted says that the VM was deleted since the last launch, so the notes of the images are
+	// those of an earlier VM.
 	wasDeleted atomic.Bool
 	ranOn      bool // a QEMU ran here when colod started
 
-	// booted is why the last rollback has not resumed from the memory of its snapshot; nil if it has,
-	// or if there was no rollback.
+	// booted is why the last rollback has not resumed from the memory of its snapshot; nil if it
+	// has, or if there was no rollback.
 	booted atomic.Pointer[string]
 
 	// writeOut makes all that was written to the images here durable.

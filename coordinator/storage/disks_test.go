@@ -16,8 +16,8 @@ import (
 	"colod/qmp/disk"
 )
 
-// talk lets the function say talk to a host whose images are described by layout, in the session of that name, and
-// returns what that host's side ended with.
+// talk lets the function say talk to a host whose images are described by layout, in the session of
+// that name, and returns what that host's side ended with.
 func talk(t *testing.T, l *disk.Layout, name string, say func(*talker)) error {
 	t.Helper()
 	return talkWith(t, newTestPair().disks(t, l), name, say)
@@ -149,7 +149,8 @@ func TestDiskTalk(t *testing.T) {
 	}
 }
 
-// TestAttemptsDoNotPileUp: while QEMU is busy, one attempt to resume the VM waits for its turn, not one for every interval.
+// TestAttemptsDoNotPileUp: while QEMU is busy, one attempt to resume the VM waits for its turn, not
+// one for every interval.
 func TestAttemptsDoNotPileUp(t *testing.T) {
 	p, waiting := newTestPair(), 0
 	p.turns = func(time.Duration, func(platform.Turn)) error { waiting++; return nil }
@@ -162,8 +163,9 @@ func TestAttemptsDoNotPileUp(t *testing.T) {
 	}
 }
 
-// TestLostConnectionIsNoDiskFault: when the disks' connection breaks, QEMU tells of a write that failed, and may do so
-// before the stream's end is known. No disk is at fault then, and the reason says what broke.
+// TestLostConnectionIsNoDiskFault: when the disks' connection breaks, QEMU tells of a write that
+// failed, and may do so before the stream's end is known. No disk is at fault then, and the reason
+// says what broke.
 func TestLostConnectionIsNoDiskFault(t *testing.T) {
 	for _, broken := range []bool{false, true} {
 		p := newTestPair()
@@ -197,8 +199,9 @@ func TestLostConnectionIsNoDiskFault(t *testing.T) {
 	}
 }
 
-// TestLateWordOfAFormerReplication: QEMU tells of a write that the other host's image lacks up to a second late, when the next copy to
-// that host may have begun. That one is not to be given up for it.
+// TestLateWordOfAFormerReplication: QEMU tells of a write that the other host's image lacks up to a
+// second late, when the next copy to that host may have begun. That one is not to be given up for
+// it.
 func TestLateWordOfAFormerReplication(t *testing.T) {
 	p := newTestPair()
 	k := p.disks(t, nil)
@@ -249,7 +252,8 @@ func TestFailedWriteMovesTheVM(t *testing.T) {
 	for _, ev := range p.posted {
 		for _, action := range p.machine.Step(ev) {
 			send, _ := action.(pair.Send)
-			if offer, isOffer := send.Msg.(pair.HandOver); isOffer && offer.Check { // host b reaches the witness
+			// host b reaches the witness
+			if offer, isOffer := send.Msg.(pair.HandOver); isOffer && offer.Check {
 				p.machine.Step(pair.Received{From: "b", Msg: pair.Prepared{Session: offer.Session}})
 			}
 		}

@@ -82,7 +82,8 @@ func (k *Disks) checkOrigin(node string, other *disk.Trail, written int64) error
 	if own.Primary { // the secondary notes a round first
 		newest++
 	}
-	// A write that both hosts got is within the lease here, unless this host was set back to before it.
+	// A write that both hosts got is within the lease here, unless this host was set back to before
+	// it.
 	if other.Session == own.Session && other.Round <= newest && (own.Until == 0 || written <= own.Until) {
 		return nil
 	}

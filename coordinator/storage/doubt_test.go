@@ -60,7 +60,8 @@ func TestImageChangedWhileOff(t *testing.T) {
 				p := &config.Pair{Name: "g", Disks: []config.Disk{{Path: path, Format: c.format, Size: size, Kind: "replicated"}}}
 				colod := func() *Disks { return New(newTestPair().options(t, p, filepath.Join(dir, "state"))) }
 				data := content("x")
-				copy(data[36:], "\x00\x00\x00\x01\x00\x00\x00\x00\x00\x00\x10\x00") // a first table that is in use
+				// a first table that is in use
+				copy(data[36:], "\x00\x00\x00\x01\x00\x00\x00\x00\x00\x00\x10\x00")
 				must.OK(t, os.WriteFile(path, data, 0o600))
 				k := colod()
 				start := func() (kept bool) {
@@ -102,7 +103,8 @@ func TestImageChangedWhileOff(t *testing.T) {
 	}
 }
 
-// TestRequestedImagesAreNoWarning: a rollback and a new VM of a deleted one's name bring other files on purpose.
+// TestRequestedImagesAreNoWarning: a rollback and a new VM of a deleted one's name bring other
+// files on purpose.
 func TestRequestedImagesAreNoWarning(t *testing.T) {
 	for name, c := range map[string]struct {
 		request func(*testing.T, *trailNode)

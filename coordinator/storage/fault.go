@@ -166,7 +166,8 @@ func (k *Disks) isStale(s *Session, f disk.Fault) bool {
 	case disk.Guest:
 		return k.orphaned.Load() // no disk has failed, and the VM is resumed when its QEMU is freed
 	case disk.Remote:
-		// The image was cut off, or is that of an earlier session: QEMU holds such an event back for up to a second.
+		// The image was cut off, or is that of an earlier session: QEMU holds such an event back
+		// for up to a second.
 		return !s.Replicates() || f.Replica && s.isBeforeAttach(f.At)
 	}
 	return false
@@ -234,8 +235,9 @@ func (k *Disks) fault(m *pair.Machine, vm *platform.Running, f disk.Fault) {
 	}
 }
 
-// dropFailedPages has the next QEMU read the medium after a fault. The kernel keeps a page whose write has
-// failed as if it were written, so a comparison would find it equal, and ext4 may lose the next write to it.
+// dropFailedPages has the next QEMU read the medium after a fault. The kernel keeps a page whose
+// write has failed as if it were written, so a comparison would find it equal, and ext4 may lose
+// the next write to it.
 func (k *Disks) dropFailedPages() {
 	if k.hasLaunched.Swap(true) && k.last.Load() == nil {
 		return

@@ -154,8 +154,8 @@ func (k *Disks) beginSync() (await func(context.Context) error) {
 	}
 }
 
-// syncImages writes out what the kernel holds of the images. Errors are left to QEMU: the kernel reports
-// a failed write-out once to each open file, so QEMU's next flush fails too.
+// syncImages writes out what the kernel holds of the images. Errors are left to QEMU: the kernel
+// reports a failed write-out once to each open file, so QEMU's next flush fails too.
 func (k *Disks) syncImages() { k.visitImages(func(fd int) { _ = unix.Fdatasync(fd) }) }
 
 // visitImages calls do for each replicated image that can be opened.

@@ -15,8 +15,8 @@ import (
 	"colod/qmp/qmptest"
 )
 
-// followCopy makes the host a secondary whose copy is complete. limits gets each limit of its writes
-// per second, and fill sets the size of its overlay.
+// followCopy makes the host a secondary whose copy is complete. limits gets each limit of its
+// writes per second, and fill sets the size of its overlay.
 func followCopy(t *testing.T, n *trailNode) (limits chan float64, fill func(bytes int64)) {
 	limits = make(chan float64, 100)
 	vm := n.launch(t, "[]", func(cmd qmptest.Command) {

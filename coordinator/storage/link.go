@@ -66,7 +66,8 @@ type word struct {
 	Offer *disk.Offer `json:"offer,omitempty"` // secondary, first
 	Copy  string      `json:"copy,omitempty"`  // primary: "all" or "changes"
 	Equal bool        `json:"equal,omitempty"` // primary: the images are equal
-	// Keep is sent by the primary, with Equal: the former images are needed until both hosts have the same snapshots.
+	// Keep is sent by the primary, with Equal: the former images are needed until both hosts have
+	// the same snapshots.
 	Keep bool `json:"keep,omitempty"`
 	// Spare is sent by the primary: nothing was written to the images, and nothing will be.
 	Spare bool   `json:"spare,omitempty"`

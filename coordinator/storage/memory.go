@@ -35,7 +35,8 @@ func (r *Requests) endProtection(ctx context.Context) error {
 	return err
 }
 
-// errHostEnds ends a snapshot with the VM's memory: the VM has to be copied to another host instead.
+// errHostEnds ends a snapshot with the VM's memory: the VM has to be copied to another host
+// instead.
 var errHostEnds = errors.New("the snapshot was cancelled, because this host is being shut down: take it again on the VM's new host")
 
 // mayGiveUp returns a context that StopSaving can cancel until end is called.

@@ -39,8 +39,8 @@ func (k *Disks) refuseNeeded(s disk.Saved) error {
 	return first
 }
 
-// deleteUnneeded deletes a snapshot that the other host has deleted. Nobody can be asked here, so an
-// image that a VM depends on stays as a plain file.
+// deleteUnneeded deletes a snapshot that the other host has deleted. Nobody can be asked here, so
+// an image that a VM depends on stays as a plain file.
 func (k *Disks) deleteUnneeded(id string) error {
 	all, err := k.layout.Saved()
 	at := slices.IndexFunc(all, func(s disk.Saved) bool { return s.ID == id })

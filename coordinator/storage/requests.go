@@ -110,8 +110,8 @@ func (r *Requests) Resize(ctx context.Context) ([]api.DiskResized, error) {
 	return all, err
 }
 
-// Repair has the disks of the VM copied to the secondary's host again, and returns when the VM is protected. The images there are
-// kept until the copy is whole, if there is room for both.
+// Repair has the disks of the VM copied to the secondary's host again, and returns when the VM is
+// protected. The images there are kept until the copy is whole, if there is room for both.
 func (r *Requests) Repair(ctx context.Context) error {
 	if !r.Replicates() {
 		return errors.New("the VM has no replicated disks")

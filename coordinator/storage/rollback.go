@@ -173,7 +173,8 @@ func (s *rollbackState) begin(back *disk.Rollback) {
 	s.back, s.killed, s.err = back, "", nil
 }
 
-// IsRollingBack reports whether a rollback or a restore is under way, which a new driver would interrupt.
+// IsRollingBack reports whether a rollback or a restore is under way, which a new driver would
+// interrupt.
 func IsRollingBack(r *Requests) bool { return r.rollback.busy.Load() }
 
 // wishFor returns the wish that completes a rollback.
@@ -258,7 +259,8 @@ func ExchangeImages(r *Requests, why string) (chosen bool) {
 	return s.back.Stage == disk.RollbackDone
 }
 
-// awaitRollback waits until the restart for a rollback is over or has left this host, and then removes what is left of the rollback.
+// awaitRollback waits until the restart for a rollback is over or has left this host, and then
+// removes what is left of the rollback.
 func (r *Requests) awaitRollback(back *disk.Rollback, tell func(api.SnapshotProgress)) (killed string, err error) {
 	s, why, told := &r.rollback, restart.Rollback+back.Origin(), ""
 	var p restart.Progress
@@ -316,7 +318,8 @@ func (r *Requests) exchange(ctx context.Context, back *disk.Rollback) (err error
 			err = keepsDisks(err)
 			return
 		}
-		// The replaced images may be lost or spoiled. Then the other host has the ones worth keeping.
+		// The replaced images may be lost or spoiled. Then the other host has the ones worth
+		// keeping.
 		if err = r.doubtImages(); err != nil {
 			err = keepsDisks(err)
 			return

@@ -24,9 +24,9 @@ import (
 // the bitmaps can forget what was written before it.
 const (
 	roundPoll = 5 * time.Second
-	// After a round the log has to learn the VM's working set again, which costs some dozen syncs. So
-	// a round is due only after roundAge, or when a log of more than roundSize has seen roundWrites
-	// bytes of writes, or at activitylog.MostData.
+	// After a round the log has to learn the VM's working set again, which costs some dozen syncs.
+	// So a round is due only after roundAge, or when a log of more than roundSize has seen
+	// roundWrites bytes of writes, or at activitylog.MostData.
 	roundAge    = 5 * time.Minute
 	roundSize   = 64 << 20
 	roundWrites = 256 << 20
@@ -36,7 +36,8 @@ const (
 	faultDelay = 2 * time.Second
 )
 
-// logActivity starts the activity log of a session whose images are equal, and makes the first round.
+// logActivity starts the activity log of a session whose images are equal, and makes the first
+// round.
 func (k *Disks) logActivity(ctx context.Context, t platform.Turn, q *qmp.Monitor, s *Session) error {
 	// This sync may take long. The steps after it do not, and the VM is unprotected until they end.
 	if err := k.beginSync()(ctx); err != nil {
@@ -69,8 +70,9 @@ func (k *Disks) logActivity(ctx context.Context, t platform.Turn, q *qmp.Monitor
 // IsLoggingWrite reports whether a write of the VM waits for the activity log in state_dir.
 func (k *Disks) IsLoggingWrite() bool { return k.activity.Load().HoldsWrite() }
 
-// endTrails is called before a write continues that could not be logged. The storage that has failed
-// the log may not let the trail be removed either, so the secondary's host removes its own too.
+// endTrails is called before a write continues that could not be logged. The storage that has
+// failed the log may not let the trail be removed either, so the secondary's host removes its own
+// too.
 func (k *Disks) endTrails(s *Session, cause error) {
 	s.faulted.Store(true)
 	fallback.NoWriteLog.Report(s.Ctx, cause.Error())

@@ -38,15 +38,16 @@ type Session struct {
 	digests  atomic.Bool // the other host can compare its images with others
 	saves    atomic.Bool // the other host keeps snapshots
 	sharing  atomic.Bool // the other host's snapshots are being made the same as those here
-	// faulted says that an image here has failed a request, or the activity log has: no more rounds.
+	// faulted says that an image here has failed a request, or the activity log has: no more
+	// rounds.
 	faulted     atomic.Bool
 	isUnlogging atomic.Bool // a write waits for endTrails
 	leasing     sync.Once   // starts renewLease
 
 	attached atomic.Pointer[time.Time] // the time just before replicas became true
 	lead     atomic.Pointer[int64]     // see trail.Lead
-	// terms is the crosscheck that the images here must pass before they are overwritten; nil if they
-	// need none.
+	// terms is the crosscheck that the images here must pass before they are overwritten; nil if
+	// they need none.
 	terms atomic.Pointer[activitylog.Terms]
 
 	flow diskflow.Meter // measures the writes that pass the stream
@@ -154,8 +155,9 @@ func (s *Session) noteAttached() {
 	s.replicas.Store(true)
 }
 
-// isBeforeAttach reports whether a time of the wall clock is before the other host's images took part in
-// this session. A clock that was set meanwhile can fool one of the two comparisons, but not both.
+// isBeforeAttach reports whether a time of the wall clock is before the other host's images took
+// part in this session. A clock that was set meanwhile can fool one of the two comparisons, but not
+// both.
 func (s *Session) isBeforeAttach(at time.Time) bool {
 	attached := s.attached.Load()
 	if attached == nil || at.IsZero() {

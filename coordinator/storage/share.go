@@ -36,7 +36,8 @@ type savedRequest struct {
 // and one when they have arrived.
 type savedAnswer struct {
 	All []disk.Saved `json:"all,omitempty"` // of list
-	// Former, in the answer to list, says that the host keeps its former images until it gets the request "same".
+	// Former, in the answer to list, says that the host keeps its former images until it gets the
+	// request "same".
 	Former bool   `json:"former,omitempty"`
 	Error  string `json:"error,omitempty"`
 }
@@ -54,7 +55,8 @@ func readSaved(r *bufio.Reader, v any) error {
 	return json.Unmarshal(b, v)
 }
 
-// share makes the snapshots of both hosts the same, if the VM is protected. The caller has locked saving.
+// share makes the snapshots of both hosts the same, if the VM is protected. The caller has locked
+// saving.
 func (r *Requests) share(ctx context.Context, tell func(api.SnapshotProgress)) error {
 	s := r.findProtectedSession()
 	if s == nil {

@@ -47,7 +47,8 @@ func (k *Disks) enlarge(ctx context.Context, vm *platform.Running, q *qmp.Monito
 	return grown, err
 }
 
-// Smaller reports disks that are smaller than configured here, because the other host does not have the new size yet.
+// Smaller reports disks that are smaller than configured here, because the other host does not have
+// the new size yet.
 func (k *Disks) Smaller(sizes []int64) {
 	for i, want := range k.layout.Configured() {
 		if i < len(sizes) && sizes[i] < want {

@@ -13,11 +13,13 @@ import (
 	"colod/qmp/qmptest"
 )
 
-// TestBackupOutlivesRefusal: a disk that cannot be enlarged, which is tried with each attempt to protect the VM, ends no backup.
+// TestBackupOutlivesRefusal: a disk that cannot be enlarged, which is tried with each attempt to
+// protect the VM, ends no backup.
 func TestBackupOutlivesRefusal(t *testing.T) {
 	const mib = 1 << 20
 	image := filepath.Join(t.TempDir(), "image")
-	if err := os.Symlink(os.DevNull, image); err != nil { // like a block device that nobody has enlarged
+	// like a block device that nobody has enlarged
+	if err := os.Symlink(os.DevNull, image); err != nil {
 		t.Fatal(err)
 	}
 	q, err := qmp.Dial(t.Context(), qmptest.Serve(t, qmptest.Greeting, func(c *qmptest.Conn, cmd qmptest.Command) {

@@ -45,7 +45,8 @@ func askNode(t *testing.T, from, to *Disks, req savedRequest) (*savedAnswer, err
 	return answer, err
 }
 
-// TestReplacedDisksStay: after a rollback, the other host keeps the replaced disks until it has the snapshot that they have become.
+// TestReplacedDisksStay: after a rollback, the other host keeps the replaced disks until it has the
+// snapshot that they have become.
 func TestReplacedDisksStay(t *testing.T) {
 	b := savedNode(t, "b")
 	image := b.layout.Disks[0].Path
@@ -82,8 +83,8 @@ func TestReplacedDisksStay(t *testing.T) {
 	}
 }
 
-// TestSnapshotsTravel: the primary's host gives the other one a snapshot, gets one from it, and has it delete one. What cannot be taken is
-// refused with the reason, and leaves nothing.
+// TestSnapshotsTravel: the primary's host gives the other one a snapshot, gets one from it, and has
+// it delete one. What cannot be taken is refused with the reason, and leaves nothing.
 func TestSnapshotsTravel(t *testing.T) {
 	a, b := savedNode(t, "a"), savedNode(t, "b")
 	s := disk.Saved{Format: 1, ID: "1", Name: "old", Time: time.Now()}
@@ -139,7 +140,8 @@ func TestSnapshotsTravel(t *testing.T) {
 		t.Fatal(err)
 	}
 	has(b, false)
-	if _, err := ask(b, a, savedRequest{Op: "get", Saved: &s}); err != nil { // the host that has it back is b
+	// the host that has it back is b
+	if _, err := ask(b, a, savedRequest{Op: "get", Saved: &s}); err != nil {
 		t.Fatal(err)
 	}
 	has(b, true)

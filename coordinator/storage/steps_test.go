@@ -40,7 +40,8 @@ type fakeVM struct {
 
 func (vm fakeVM) Monitor() *qmp.Monitor { return vm.monitor }
 
-// launch gives the host a QEMU with these block nodes. seen is called before each command is answered.
+// launch gives the host a QEMU with these block nodes. seen is called before each command is
+// answered.
 func (n *trailNode) launch(t *testing.T, nodes string, seen func(qmptest.Command)) *platform.Running {
 	q, err := qmp.Dial(t.Context(), qmptest.Serve(t, qmptest.Greeting, func(c *qmptest.Conn, cmd qmptest.Command) {
 		seen(cmd)
@@ -194,7 +195,8 @@ func TestTrailOfOtherSizeIsNotOffered(t *testing.T) {
 	}
 }
 
-// A device has no times, so its trail holds only from the end of a QEMU to the next secondary. After a boot, a crosscheck checks it.
+// A device has no times, so its trail holds only from the end of a QEMU to the next secondary.
+// After a boot, a crosscheck checks it.
 func TestTrailOfADevice(t *testing.T) {
 	n := newTrailNode(t)
 	n.layout.Disks[0].Path = os.DevNull
@@ -242,7 +244,8 @@ func TestLeaseFollowsTheWrites(t *testing.T) {
 	}
 }
 
-// The power may fail just after the first write that follows a rest. And only what is in the file counts then.
+// The power may fail just after the first write that follows a rest. And only what is in the file
+// counts then.
 func TestLeaseLeadsAfterARest(t *testing.T) {
 	n := newTrailNode(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -264,7 +267,8 @@ func TestLeaseLeadsAfterARest(t *testing.T) {
 // A new file at each renewal would cost an idle VM two commits of the journal every 2 s.
 func TestLeaseIsRenewedInPlace(t *testing.T) {
 	n := newTrailNode(t)
-	must.OK(t, n.changeTrail(func(t *trail) bool { t.Files = slices.Repeat(t.Files, 16); return true })) // several sectors
+	// several sectors
+	must.OK(t, n.changeTrail(func(t *trail) bool { t.Files = slices.Repeat(t.Files, 16); return true }))
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(time.Unix(0, n.lastChange())))
 		n.Ctx = t.Context()
@@ -284,7 +288,8 @@ func TestLeaseIsRenewedInPlace(t *testing.T) {
 	})
 }
 
-// A host that was set back is known by this note of the other one, also if the image's ctime is lost.
+// A host that was set back is known by this note of the other one, also if the image's ctime is
+// lost.
 func TestWriteWithinTheLeaseIsNoted(t *testing.T) {
 	n := newTrailNode(t)
 	synctest.Test(t, func(t *testing.T) {

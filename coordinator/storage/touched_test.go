@@ -12,7 +12,8 @@ import (
 	"colod/coordinator/platform"
 )
 
-// TestTouchedImages: images that somebody has changed while no QEMU had them are not offered as those that lack only the last changes.
+// TestTouchedImages: images that somebody has changed while no QEMU had them are not offered as
+// those that lack only the last changes.
 func TestTouchedImages(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "image")
@@ -94,7 +95,8 @@ func TestTouchedImages(t *testing.T) {
 	}
 }
 
-// TestWorthOfImages: a VM that has run before is started from the images that it used here, and from no others without a person's word.
+// TestWorthOfImages: a VM that has run before is started from the images that it used here, and
+// from no others without a person's word.
 func TestWorthOfImages(t *testing.T) {
 	dir := t.TempDir()
 	path, state := filepath.Join(dir, "image"), filepath.Join(dir, "state")
@@ -140,7 +142,8 @@ func TestWorthOfImages(t *testing.T) {
 	before("events", "reports/g")
 	worth(pair.Images{})
 
-	// A host that is new in the VM's list, and has had other VMs, does not know what lies there. A copy of the VM's disk does not replace it.
+	// A host that is new in the VM's list, and has had other VMs, does not know what lies there. A
+	// copy of the VM's disk does not replace it.
 	before("events", "reports/other")
 	worth(pair.Images{Lost: other, Restored: true})
 	if err := colod().BeforeLaunch(platform.Turn{}, true, false, false); err != nil {

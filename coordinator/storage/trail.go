@@ -33,9 +33,11 @@ type trail struct {
 	// file.
 	images.Lease
 	Ended bool `json:"ended,omitempty"`
-	// Lead is at most by how many ns this host's clock is ahead of the other one's; nil if that is not known.
+	// Lead is at most by how many ns this host's clock is ahead of the other one's; nil if that is
+	// not known.
 	Lead *int64 `json:"lead_ns,omitempty"`
-	// Written is a time of the other host's clock at or after which the session has written an image here.
+	// Written is a time of the other host's clock at or after which the session has written an
+	// image here.
 	Written int64 `json:"written_ns,omitempty"`
 }
 
@@ -107,7 +109,8 @@ func (k *Disks) saveRound(s *Session, round uint64, primary bool, files []images
 
 func (k *Disks) lastChange() int64 { return images.FindLastChange(k.layout) }
 
-// renewLease keeps the trail's lease ahead of the VM's writes, and saves Written each second in which there are any.
+// renewLease keeps the trail's lease ahead of the VM's writes, and saves Written each second in
+// which there are any.
 func (k *Disks) renewLease(s *Session) {
 	tick := time.NewTicker(images.LeasePoll)
 	defer tick.Stop()

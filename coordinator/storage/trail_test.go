@@ -102,7 +102,8 @@ func TestTrailEnds(t *testing.T) {
 	}
 }
 
-// TestTrailAfterTheVM: once QEMU has ended, the lease no longer covers a write, even one that keeps the mtime.
+// TestTrailAfterTheVM: once QEMU has ended, the lease no longer covers a write, even one that keeps
+// the mtime.
 func TestTrailAfterTheVM(t *testing.T) {
 	n := newTrailNode(t)
 	must.OK(t, errors.Join(n.layout.BeginCopy("s", "b"), n.layout.EndCopy("s")))
@@ -117,7 +118,8 @@ func TestTrailAfterTheVM(t *testing.T) {
 	}
 	st, err := os.Stat(n.image)
 	must.OK(t, err)
-	for left := n.lastChange(); n.lastChange() == left; time.Sleep(time.Millisecond) { // the kernel's clock is coarse
+	// the kernel's clock is coarse
+	for left := n.lastChange(); n.lastChange() == left; time.Sleep(time.Millisecond) {
 		must.OK(t, errors.Join(os.WriteFile(n.image, []byte(strings.Repeat("else", 1<<18)), 0o600), os.Chtimes(n.image, st.ModTime(), st.ModTime())))
 	}
 	if n.offers(t) {
@@ -218,8 +220,8 @@ func TestHostSetBackWithinARound(t *testing.T) {
 	}
 }
 
-// TestFailedLogEndsBothTrails: storage that fails the log may keep the primary's trail. The secondary
-// must not rely on that log after a takeover.
+// TestFailedLogEndsBothTrails: storage that fails the log may keep the primary's trail. The
+// secondary must not rely on that log after a takeover.
 func TestFailedLogEndsBothTrails(t *testing.T) {
 	primary, secondary := newTrailNode(t), newTrailNode(t)
 	served := make(chan error, 1)
@@ -240,7 +242,8 @@ func TestFailedLogEndsBothTrails(t *testing.T) {
 	}
 }
 
-// TestTrailThatStaysIsOutlasted: on a read-only state_dir, the lease in the file must not cover the next write.
+// TestTrailThatStaysIsOutlasted: on a read-only state_dir, the lease in the file must not cover the
+// next write.
 func TestTrailThatStaysIsOutlasted(t *testing.T) {
 	for _, c := range []struct {
 		left, wait time.Duration
@@ -252,8 +255,10 @@ func TestTrailThatStaysIsOutlasted(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()
 			must.OK(t, n.changeTrail(func(t *trail) bool { t.Until = began.Add(c.left).UnixNano(); return true }))
-			n.trail.Load().Until = began.Add(max(c.left, images.LeaseTime)).UnixNano() // a renewal that was not saved
-			if c.hasEnded {                                                            // nor was this
+			// a renewal that was not saved
+			n.trail.Load().Until = began.Add(max(c.left, images.LeaseTime)).UnixNano()
+			// nor was this
+			if c.hasEnded {
 				n.trail.Load().Until, n.trail.Load().Ended = 1, true
 			}
 			n.removeTrailBy(func(string) error { return syscall.EROFS })
@@ -269,7 +274,8 @@ func TestTrailThatStaysIsOutlasted(t *testing.T) {
 	}
 }
 
-// TestHungStateDirOnlyDelaysTheVM: it may write without a log once the lease of the trail's file has run out.
+// TestHungStateDirOnlyDelaysTheVM: it may write without a log once the lease of the trail's file
+// has run out.
 func TestHungStateDirOnlyDelaysTheVM(t *testing.T) {
 	n := newTrailNode(t)
 	synctest.Test(t, func(t *testing.T) {

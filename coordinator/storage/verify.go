@@ -290,7 +290,8 @@ const (
 // verifySlot lets only one regular comparison run on this host at a time, whichever VM it is for.
 var verifySlot = make(chan struct{}, 1)
 
-// keepVerified compares the disks regularly, and after a copy of changes, on a goroutine of its own.
+// keepVerified compares the disks regularly, and after a copy of changes, on a goroutine of its
+// own.
 func (r *Requests) keepVerified() {
 	t := time.NewTicker(dueEvery)
 	defer t.Stop()

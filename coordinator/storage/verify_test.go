@@ -12,7 +12,8 @@ import (
 	"colod/qmp/disk"
 )
 
-// TestFindings: damage that was found is known after a restart of colod, also on the host that has it, until the disks were copied again.
+// TestFindings: damage that was found is known after a restart of colod, also on the host that has
+// it, until the disks were copied again.
 func TestFindings(t *testing.T) {
 	l := &disk.Layout{Dir: t.TempDir(), Disks: []disk.Disk{{Path: "/i/a", Format: disk.Raw, Kind: disk.Replicated, Size: 1 << 30}}}
 	colod := func() *Disks {
@@ -47,8 +48,8 @@ func TestFindings(t *testing.T) {
 	}
 }
 
-// TestFindingsUnreadable: the disks here may be damaged, and those of the other host may be the only good ones. They are kept, until an operator
-// knows better, or a copy with them kept is whole.
+// TestFindingsUnreadable: the disks here may be damaged, and those of the other host may be the
+// only good ones. They are kept, until an operator knows better, or a copy with them kept is whole.
 func TestFindingsUnreadable(t *testing.T) {
 	l := &disk.Layout{Dir: t.TempDir(), Disks: []disk.Disk{{Path: "/i/a", Format: disk.Raw, Kind: disk.Replicated, Size: 1 << 30}}}
 	k := newTestPair().disks(t, l)

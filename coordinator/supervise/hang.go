@@ -38,8 +38,8 @@ type vitals struct {
 	Runnable bool   // a thread is running, or waits for a processor
 	Blocked  bool   // a thread waits in the kernel, as for a disk
 	Waits    bool   // QEMU may be waiting for the other host's QEMU, in a checkpoint
-	// IsSent says that QEMU has sent all of its first copy, and is paused until the secondary has opened its
-	// disks.
+	// IsSent says that QEMU has sent all of its first copy, and is paused until the secondary has
+	// opened its disks.
 	IsSent bool
 	Awaits
 	usage usage

@@ -68,7 +68,8 @@ func TestHangJudgeSlept(t *testing.T) {
 	}
 }
 
-// TestHangJudgeDisks: a QEMU that waits for the other host's disk is well, and one that waits for the disk here is not.
+// TestHangJudgeDisks: a QEMU that waits for the other host's disk is well, and one that waits for
+// the disk here is not.
 func TestHangJudgeDisks(t *testing.T) {
 	const mostPause = 8 * time.Second
 	for name, c := range map[string]struct {

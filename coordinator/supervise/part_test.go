@@ -16,7 +16,8 @@ import (
 	"colod/internal/certs"
 )
 
-// watched has one part watched in simulated time, whose check returns what err holds; log is what was written.
+// watched has one part watched in simulated time, whose check returns what err holds; log is what
+// was written.
 func watched(t *testing.T, p Part, fn func(t *testing.T, s *Supervisor, err *atomic.Pointer[error], log *strings.Builder)) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
@@ -52,7 +53,8 @@ func is(t *testing.T, s *Supervisor, state State, reason string) api.SupervisedP
 	return st
 }
 
-// TestStates: a part fails after enough bad results in a row, and one good result is enough to be well.
+// TestStates: a part fails after enough bad results in a row, and one good result is enough to be
+// well.
 func TestStates(t *testing.T) {
 	watched(t, Part{Name: "vm", Every: time.Second, Limit: time.Second, FailAfter: 3}, func(t *testing.T, s *Supervisor, err *atomic.Pointer[error], log *strings.Builder) {
 		is(t, s, OK, "")
@@ -85,7 +87,8 @@ func TestStates(t *testing.T) {
 	}
 }
 
-// TestTell: a failure is told at once and again while it lasts, and one that follows soon after a pause.
+// TestTell: a failure is told at once and again while it lasts, and one that follows soon after a
+// pause.
 func TestTell(t *testing.T) {
 	var told []string
 	start := time.Time{}
@@ -120,7 +123,8 @@ func TestTell(t *testing.T) {
 	})
 }
 
-// TestHangingCheck: a check that does not return is bad for as long as it hangs, and is not called a second time meanwhile.
+// TestHangingCheck: a check that does not return is bad for as long as it hangs, and is not called
+// a second time meanwhile.
 func TestHangingCheck(t *testing.T) {
 	var running, most atomic.Int32
 	var free chan struct{}
@@ -159,7 +163,8 @@ func TestContext(t *testing.T) {
 	})
 }
 
-// TestExpiring: the status knows an expiring certificate by the type of the error, not by its words.
+// TestExpiring: the status knows an expiring certificate by the type of the error, not by its
+// words.
 func TestExpiring(t *testing.T) {
 	watched(t, Part{Name: PartCertificate, Every: time.Second, Limit: time.Second}, func(t *testing.T, s *Supervisor, err *atomic.Pointer[error], _ *strings.Builder) {
 		for want, cause := range map[bool]error{

@@ -55,8 +55,8 @@ type diskWork struct {
 type strain struct {
 	processor, disk time.Duration
 	remote          time.Duration // how long QEMU has waited for the other host since the last look
-	// owed is the time of long requests that is still to be added, because QEMU counts a request only at
-	// its end.
+	// owed is the time of long requests that is still to be added, because QEMU counts a request
+	// only at its end.
 	owed      time.Duration
 	isStopped bool // QEMU was stopped at the last look that added to processor
 

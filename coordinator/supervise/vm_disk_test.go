@@ -20,8 +20,8 @@ func (answeringVM) Unanswered() int                                        { ret
 func (answeringVM) Tend(context.Context)                                   {}
 func (answeringVM) QueryStatus(context.Context) (st qmp.Status, err error) { return st, nil }
 
-// TestPeerDiskHangs: the pair machine gets the bare reason and learns that the disk is to blame. The status
-// names the disk.
+// TestPeerDiskHangs: the pair machine gets the bare reason and learns that the disk is to blame.
+// The status names the disk.
 func TestPeerDiskHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := Start(zerolog.Nop())

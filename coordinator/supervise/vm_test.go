@@ -24,7 +24,8 @@ func (m *monitored) QueryStatus(context.Context) (qmp.Status, error) { return qm
 func (m *monitored) Unanswered() int                                 { return m.owes }
 func (m *monitored) Tend(context.Context)                            {}
 
-// TestVMWatch: the process of a QEMU that answers is read only once a second, and one that is stopped is found when its monitor falls silent.
+// TestVMWatch: the process of a QEMU that answers is read only once a second, and one that is
+// stopped is found when its monitor falls silent.
 func TestVMWatch(t *testing.T) {
 	cmd := exec.Command("cat")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}

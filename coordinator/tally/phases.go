@@ -108,7 +108,8 @@ func (r *records) add(n uint64, reasons []string, began, stopped, resumed time.T
 	r.n++
 }
 
-// after returns the records from number from on, oldest first, as far as they are kept, and the number of the next one.
+// after returns the records from number from on, oldest first, as far as they are kept, and the
+// number of the next one.
 func (r *records) after(from int) ([]api.CheckpointRecord, int) {
 	from = max(from, r.n-len(r.last), 0)
 	var out []api.CheckpointRecord

@@ -10,7 +10,8 @@ import (
 	"colod/qmp/relay"
 )
 
-// TestPhasesAddUp: whatever the clocks say, the phases are the whole wait of the oldest output, and none is below 0.
+// TestPhasesAddUp: whatever the clocks say, the phases are the whole wait of the oldest output, and
+// none is below 0.
 func TestPhasesAddUp(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		began := time.Unix(1000, 0)
@@ -42,7 +43,8 @@ func TestPhasesInOrder(t *testing.T) {
 	if want := (phases{ms(5), ms(1), ms(2), ms(3), ms(4)}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
-	// Without the relay's word the standstill is all transfer; without QEMU's, all is the request until the release.
+	// Without the relay's word the standstill is all transfer; without QEMU's, all is the request
+	// until the release.
 	if got := cut(began, began.Add(ms(1)), time.Time{}, began.Add(ms(6)), ms(10), 0); got != (phases{0, ms(1), ms(5), 0, ms(4)}) {
 		t.Errorf("without the relay: %+v", got)
 	}
@@ -76,7 +78,8 @@ func TestRecordsHoldTheLast(t *testing.T) {
 	}
 }
 
-// TestRecordOfAVMThatRanAhead: the pause is the VM's own, and the phases still add up to the output's wait.
+// TestRecordOfAVMThatRanAhead: the pause is the VM's own, and the phases still add up to the
+// output's wait.
 func TestRecordOfAVMThatRanAhead(t *testing.T) {
 	const ms = time.Millisecond
 	began := time.Now()

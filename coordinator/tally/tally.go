@@ -25,7 +25,8 @@ import (
 // Tally counts the checkpoints and divergences of one VM. Call Init first. It is safe for use by
 // many goroutines.
 type Tally struct {
-	// IsRelaxed, if set, is asked at the beginning of each checkpoint; see api.CheckpointRecord.Relaxed.
+	// IsRelaxed, if set, is asked at the beginning of each checkpoint; see
+	// api.CheckpointRecord.Relaxed.
 	IsRelaxed func() bool
 
 	mu sync.Mutex
@@ -79,7 +80,8 @@ func (s *Tally) Began() time.Time {
 	return s.began
 }
 
-// MarkSlowed notes that the checkpoint under way is one of those that slow a VM which changes memory fast.
+// MarkSlowed notes that the checkpoint under way is one of those that slow a VM which changes
+// memory fast.
 func (s *Tally) MarkSlowed() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -240,7 +242,8 @@ func (s *Tally) Hists() Hists {
 	return Hists{Stop: s.stop, Transfer: s.transfer, Delay: s.records.All, Phases: s.records.hist}
 }
 
-// CheckpointsAfter are the records from number from on, as far as they are in memory, and the next one's number.
+// CheckpointsAfter are the records from number from on, as far as they are in memory, and the next
+// one's number.
 func (s *Tally) CheckpointsAfter(from int) ([]api.CheckpointRecord, int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// echoClient keeps one connection to the trial's VM from the host on which colod trial does not run.
-// Only such a connection bypasses the first host while the VM is away from it.
+// echoClient keeps one connection to the trial's VM from the host on which colod trial does not
+// run. Only such a connection bypasses the first host while the VM is away from it.
 type echoClient struct {
 	stop    context.CancelFunc
 	echoes  atomic.Int64

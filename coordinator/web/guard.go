@@ -56,8 +56,9 @@ func Local(h http.Handler) http.Handler {
 	}))
 }
 
-// sameSite refuses requests with which another site's page would make a browser operate colod. net/http lets every GET pass,
-// but one that upgrades its connection can carry anything, and browsers let any page open a WebSocket.
+// sameSite refuses requests with which another site's page would make a browser operate colod.
+// net/http lets every GET pass, but one that upgrades its connection can carry anything, and
+// browsers let any page open a WebSocket.
 func sameSite(cross *http.CrossOriginProtection, r *http.Request) error {
 	if upgrades(r) {
 		as := *r

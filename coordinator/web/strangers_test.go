@@ -19,8 +19,9 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestStrangersKeepNobodyOut: callers without a token that take all places, silently or with a request that never ends, cost those with a
-// token nothing, neither a new connection nor one that exists.
+// TestStrangersKeepNobodyOut: callers without a token that take all places, silently or with a
+// request that never ends, cost those with a token nothing, neither a new connection nor one that
+// exists.
 func TestStrangersKeepNobodyOut(t *testing.T) {
 	dir := t.TempDir()
 	in := func(name string) string { return filepath.Join(dir, name) }

@@ -360,7 +360,8 @@ func TestServer(t *testing.T) {
 	}
 }
 
-// TestServerFilesReplaced: a new certificate and a new authority of clients count without a restart, and half of them do not.
+// TestServerFilesReplaced: a new certificate and a new authority of clients count without a
+// restart, and half of them do not.
 func TestServerFilesReplaced(t *testing.T) {
 	dir := t.TempDir()
 	at := func(name string) string { return filepath.Join(dir, name) }

@@ -216,7 +216,8 @@ func module(m *debug.Module) (component, error) {
 	if m.Sum == "" {
 		return c, nil // a directory took the module's place: there is nothing to check against
 	}
-	// "h1:" and the base64 of a SHA-256 over the module's file hashes, see golang.org/x/mod/sumdb/dirhash.
+	// "h1:" and the base64 of a SHA-256 over the module's file hashes, see
+	// golang.org/x/mod/sumdb/dirhash.
 	b, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(m.Sum, "h1:"))
 	if err != nil || len(b) != sha256.Size || !strings.HasPrefix(m.Sum, "h1:") {
 		return c, fmt.Errorf("module %s has the sum %s, which is not h1 and a SHA-256", m.Path, strconv.Quote(m.Sum))

@@ -90,7 +90,8 @@ func TestNodesMeet(t *testing.T) {
 	}
 }
 
-// TestExplainTimeout: a handshake whose large packets are lost is told from a host that does not answer at all.
+// TestExplainTimeout: a handshake whose large packets are lost is told from a host that does not
+// answer at all.
 func TestExplainTimeout(t *testing.T) {
 	here, there := net.Pipe()
 	defer here.Close()

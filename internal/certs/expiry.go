@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// soon is how long before its end a certificate is reported; one with a short life is in the last tenth of it.
+// soon is how long before its end a certificate is reported; one with a short life is in the last
+// tenth of it.
 const soon = 30 * 24 * time.Hour
 
 // ExpiryError marks the error of a check that failed only because of [EndsSoon].

@@ -15,8 +15,8 @@ import (
 	"colod/internal/util/atomicfile"
 )
 
-// Files are a certificate, its key and the authorities that are trusted with it. Reload reads them again, so that new ones
-// need no restart. Safe for use by many goroutines.
+// Files are a certificate, its key and the authorities that are trusted with it. Reload reads them
+// again, so that new ones need no restart. Safe for use by many goroutines.
 type Files struct {
 	ca, cert, key string
 	check         func(*Material) error // what must hold besides; may be nil
@@ -39,11 +39,13 @@ type Material struct {
 // Open reads the files for the first time.
 func Open(ca, cert, key string) (*Files, error) { return open(ca, cert, key, "", nil) }
 
-// OpenKept is Open for files whose content is also kept in a file of state_dir. It is used when the files cannot be, such as after a
-// renewal that was interrupted between certificate and key. Reload then returns what is wrong with them.
+// OpenKept is Open for files whose content is also kept in a file of state_dir. It is used when the
+// files cannot be, such as after a renewal that was interrupted between certificate and key. Reload
+// then returns what is wrong with them.
 func OpenKept(ca, cert, key, kept string) (*Files, error) { return open(ca, cert, key, kept, nil) }
 
-// Await is OpenKept for files without which the program is of use, too. Until they can be used, nobody is trusted and nothing is shown.
+// Await is OpenKept for files without which the program is of use, too. Until they can be used,
+// nobody is trusted and nothing is shown.
 func Await(ca, cert, key, kept string) *Files {
 	f := &Files{ca: ca, cert: cert, key: key, kept: kept}
 	if _, err := f.Reload(); err != nil && !f.recall() {
@@ -64,8 +66,9 @@ func open(ca, cert, key, kept string, check func(*Material) error) (*Files, erro
 // Now is what counts: what the files held when they were last read and could be used.
 func (f *Files) Now() *Material { return f.now.Load() }
 
-// Reload reads the files and reports whether they have changed. Files that cannot be used together change nothing, such as a
-// new certificate whose key is not there yet. The error is the same one for as long as they stay like that.
+// Reload reads the files and reports whether they have changed. Files that cannot be used together
+// change nothing, such as a new certificate whose key is not there yet. The error is the same one
+// for as long as they stay like that.
 func (f *Files) Reload() (changed bool, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -97,8 +100,9 @@ func (f *Files) Reload() (changed bool, err error) {
 	return was != nil, nil
 }
 
-// keep writes the files' content where recall finds it. It holds the key, so only colod's user may read it. An error is none here: the
-// files themselves are good, and a state_dir that cannot be written is reported as such.
+// keep writes the files' content where recall finds it. It holds the key, so only colod's user may
+// read it. An error is none here: the files themselves are good, and a state_dir that cannot be
+// written is reported as such.
 func (f *Files) keep(held [3][]byte) {
 	if f.kept == "" {
 		return

@@ -10,8 +10,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestInterruptedRenewal: a program that starts between the copies of a new certificate and its key uses the last ones that fitted, and
-// the new ones as soon as they fit.
+// TestInterruptedRenewal: a program that starts between the copies of a new certificate and its key
+// uses the last ones that fitted, and the new ones as soon as they fit.
 func TestInterruptedRenewal(t *testing.T) {
 	dir := t.TempDir()
 	a := files(t, dir, "a", "b")

@@ -108,8 +108,9 @@ func (p Paths) ReadLeaf() (*x509.Certificate, error) {
 // ErrNotLater says that a certificate would not outlast the one in use.
 var ErrNotLater = errors.New("it does not expire later than the present one")
 
-// Extend replaces the certificate by next, if that differs only by a longer validity. So next may come
-// from anybody. The file changes in one step, and keeps its owner, its mode and its other content.
+// Extend replaces the certificate by next, if that differs only by a longer validity. So next may
+// come from anybody. The file changes in one step, and keeps its owner, its mode and its other
+// content.
 func (p Paths) Extend(next *x509.Certificate) error {
 	text, err := readPEM(p.Cert)
 	if err != nil {

@@ -8,7 +8,8 @@ import (
 	"slices"
 )
 
-// Shared reports whether two files hold the certificate of one authority. Files that cannot be read are the same if their paths are.
+// Shared reports whether two files hold the certificate of one authority. Files that cannot be read
+// are the same if their paths are.
 func Shared(a, b string) bool {
 	if filepath.Clean(a) == filepath.Clean(b) {
 		return true

@@ -21,9 +21,9 @@ type Identity struct {
 	*Files
 }
 
-// Load reads a node's identity and checks it as the other node will: signed by the authority and made for node. It need not be valid
-// now, unless it replaces another one: hosts start with a wrong clock until they have asked for the time, and a guest without
-// protection is better than none.
+// Load reads a node's identity and checks it as the other node will: signed by the authority and
+// made for node. It need not be valid now, unless it replaces another one: hosts start with a wrong
+// clock until they have asked for the time, and a guest without protection is better than none.
 func Load(caPath, certPath, keyPath, node string) (*Identity, error) {
 	return LoadKept(caPath, certPath, keyPath, "", node)
 }

@@ -34,7 +34,8 @@ func (f Fallback) String() string {
 	return f.Effect + ": " + f.Cause
 }
 
-// logEvery keeps a fallback that comes and goes, or returns with each session, from filling the log.
+// logEvery keeps a fallback that comes and goes, or returns with each session, from filling the
+// log.
 const logEvery = time.Hour
 
 // Set holds the fallbacks of a host or of one VM. It is safe for concurrent use.
@@ -89,8 +90,8 @@ func (s *Set) List() []Fallback {
 // It does nothing if ctx has no Set, or has ended: a failure is then the result of that end.
 func (k *Kind) Report(ctx context.Context, cause string) { k.ReportFor(ctx, 0, cause) }
 
-// ReportFor is Report for something that has happened, and need not happen again. It is in force for
-// d at most.
+// ReportFor is Report for something that has happened, and need not happen again. It is in force
+// for d at most.
 func (k *Kind) ReportFor(ctx context.Context, d time.Duration, cause string) {
 	s, ok := ctx.Value(contextKey{}).(*Set)
 	if ok && ctx.Err() == nil && s.add(ctx, k, d, cause) {

@@ -25,7 +25,8 @@ func describe(all []Fallback) (text string) {
 	return text
 }
 
-// TestLifetime: a fallback ends with its context, its time or Clear, and is logged once an hour at most.
+// TestLifetime: a fallback ends with its context, its time or Clear, and is logged once an hour at
+// most.
 func TestLifetime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder

@@ -11,7 +11,8 @@ func fold(s uint64) uint16 {
 	return uint16(s)
 }
 
-// sum is the ones' complement sum of b as 16-bit big endian words, an odd last byte padded with zero (RFC 1071).
+// sum is the ones' complement sum of b as 16-bit big endian words, an odd last byte padded with
+// zero (RFC 1071).
 func sum(b []byte) uint64 {
 	var s uint64
 	for len(b) >= 8 {
@@ -32,8 +33,8 @@ func sum(b []byte) uint64 {
 // delta collects the changes of one checksum (RFC 1624 section 3, equation 3).
 type delta uint64
 
-// put32 writes v at buf[off:] and notes the change. base is where the summed area starts: fields at an odd
-// distance from it enter the sum with their bytes swapped.
+// put32 writes v at buf[off:] and notes the change. base is where the summed area starts: fields at
+// an odd distance from it enter the sum with their bytes swapped.
 func (d *delta) put32(buf []byte, base, off int, v uint32) {
 	old := binary.BigEndian.Uint32(buf[off:])
 	binary.BigEndian.PutUint32(buf[off:], v)
@@ -80,7 +81,8 @@ func (d delta) applyPartial(buf []byte, at int) {
 	binary.BigEndian.PutUint16(buf[at:], fold(uint64(old)+uint64(d)))
 }
 
-// pseudo is the sum of the pseudo-header of n transport bytes (RFC 9293 section 3.1, RFC 8200 section 8.1).
+// pseudo is the sum of the pseudo-header of n transport bytes (RFC 9293 section 3.1, RFC 8200
+// section 8.1).
 func (p *Parsed) pseudo(proto uint8, n int) uint64 {
 	s := uint64(proto) + uint64(n>>16) + uint64(n&0xffff)
 	if p.IPv6 {
@@ -102,16 +104,17 @@ func (p *Parsed) csumOffset() int {
 	return -1
 }
 
-// Partial says whether the transport checksum holds only the pseudo-header's sum and is to be completed by
-// whoever puts the frame on a wire.
+// Partial says whether the transport checksum holds only the pseudo-header's sum and is to be
+// completed by whoever puts the frame on a wire.
 func (p *Parsed) Partial(buf []byte) bool {
 	return buf[vnetFlags]&vnetNeedsCsum != 0 &&
 		int(binary.LittleEndian.Uint16(buf[vnetCsumStart:])) == p.L4-VnetLen &&
 		int(binary.LittleEndian.Uint16(buf[vnetCsumOffset:])) == p.csumOffset()
 }
 
-// Verify says whether the checksums of a TCP, UDP or ICMPv6 frame are right, calculated from scratch: the IPv4
-// header's, and the transport's, complete or partial. A UDP checksum of zero over IPv4 is right (RFC 768).
+// Verify says whether the checksums of a TCP, UDP or ICMPv6 frame are right, calculated from
+// scratch: the IPv4 header's, and the transport's, complete or partial. A UDP checksum of zero over
+// IPv4 is right (RFC 768).
 func (p *Parsed) Verify(buf []byte) bool {
 	if p.Ether == EtherIPv4 {
 		if ihl := int(buf[p.L3]&15) * 4; fold(sum(buf[p.L3:p.L3+ihl])) != 0xffff {
@@ -133,8 +136,8 @@ func (p *Parsed) Verify(buf []byte) bool {
 	return fold(ps+sum(buf[p.L4:p.End])) == 0xffff
 }
 
-// Complete calculates a partial transport checksum and clears the virtio-net header's request for it. It
-// must not be used on a frame with a GSO type: each of its segments gets its own checksum.
+// Complete calculates a partial transport checksum and clears the virtio-net header's request for
+// it. It must not be used on a frame with a GSO type: each of its segments gets its own checksum.
 func (p *Parsed) Complete(buf []byte) {
 	if !p.Partial(buf) || p.GSOType != GSONone {
 		return

@@ -2,11 +2,12 @@ package frame
 
 import "encoding/binary"
 
-// Cut writes to dst the headers of a TCP frame that carries the payload bytes [from, to) of buf, counted from
-// its first payload byte, and returns their length: Head is dst[:n], the payload stays in
-// buf[p.Payload+from : p.Payload+to]. Lengths, sequence number and segmentation fields are those of the
-// part; FIN and PSH stay only on a part that ends the payload, CWR only on one that starts it. The checksum
-// becomes a partial one: no payload byte is read. Urgent data ends where it did. buf and p are not changed.
+// Cut writes to dst the headers of a TCP frame that carries the payload bytes [from, to) of buf,
+// counted from its first payload byte, and returns their length: Head is dst[:n], the payload stays
+// in buf[p.Payload+from : p.Payload+to]. Lengths, sequence number and segmentation fields are those
+// of the part; FIN and PSH stay only on a part that ends the payload, CWR only on one that starts
+// it. The checksum becomes a partial one: no payload byte is read. Urgent data ends where it did.
+// buf and p are not changed.
 //
 // dst needs p.Payload bytes, at most MaxHead. 0 <= from <= to <= p.Len() is the caller's duty.
 func (p *Parsed) Cut(dst, buf []byte, from, to int) int {
@@ -15,8 +16,8 @@ func (p *Parsed) Cut(dst, buf []byte, from, to int) int {
 	size := to - from
 	total := p.Payload - p.L3 + size
 	p.setLength(dst, total, p.gsoSegments(from))
-	// A guest may count payload in its linear memory as header (Linux virtio-net does); a kernel refuses to send
-	// a frame that is shorter than its header (packet_snd, EINVAL).
+	// A guest may count payload in its linear memory as header (Linux virtio-net does); a kernel
+	// refuses to send a frame that is shorter than its header (packet_snd, EINVAL).
 	binary.LittleEndian.PutUint16(dst[vnetHdrLen:], uint16(n-VnetLen))
 	if p.GSOType == GSONone || size <= int(p.GSOSize) {
 		dst[vnetGSOType] = GSONone
@@ -47,8 +48,8 @@ func (p *Parsed) gsoSegments(from int) uint16 {
 	return uint16((from + int(p.GSOSize) - 1) / int(p.GSOSize))
 }
 
-// setLength sets the IP length of head to total bytes from L3 on. The IPv4 identification grows by ids, as
-// segmentation does it.
+// setLength sets the IP length of head to total bytes from L3 on. The IPv4 identification grows by
+// ids, as segmentation does it.
 func (p *Parsed) setLength(head []byte, total int, ids uint16) {
 	field := uint16(0)
 	if p.IPv6 {

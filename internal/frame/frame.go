@@ -1,17 +1,18 @@
 // Package frame parses, rewrites and cuts the Ethernet frames of a guest, each with its
 // virtio-net header in front.
 //
-// It is pure: no I/O, no clock, no state of its own. Parse never fails and never reads out of bounds;
-// what it does not know it calls KindOther, to be handled whole. Every function that edits a frame keeps
-// its checksum right, whether the checksum is complete or partial (VIRTIO_NET_HDR_F_NEEDS_CSUM).
+// It is pure: no I/O, no clock, no state of its own. Parse never fails and never reads out of
+// bounds; what it does not know it calls KindOther, to be handled whole. Every function that edits
+// a frame keeps its checksum right, whether the checksum is complete or partial
+// (VIRTIO_NET_HDR_F_NEEDS_CSUM).
 package frame
 
 // VnetLen is the length of the virtio-net header in front of every frame, in bytes
 // (struct virtio_net_hdr without num_buffers; little endian).
 const VnetLen = 10
 
-// MaxHead is the most bytes that the headers of a TCP frame may take, virtio-net header included. A frame
-// with longer ones (long chains of IPv6 extension headers) is KindOther.
+// MaxHead is the most bytes that the headers of a TCP frame may take, virtio-net header included. A
+// frame with longer ones (long chains of IPv6 extension headers) is KindOther.
 const MaxHead = 192
 
 // Offsets of the virtio-net header's fields.
@@ -73,7 +74,8 @@ const (
 type Kind uint8
 
 const (
-	// KindOther is a frame that is compared whole: not IP, malformed, or longer or stranger than we parse.
+	// KindOther is a frame that is compared whole: not IP, malformed, or longer or stranger than we
+	// parse.
 	KindOther Kind = iota
 	// KindTCP is an unfragmented TCP segment with valid header lengths.
 	KindTCP
@@ -89,8 +91,9 @@ const (
 	KindGroup
 	// KindFragment is a fragment of an IPv4 or IPv6 packet, the first included.
 	KindFragment
-	// KindIP is an IP packet of a protocol that has no parser here, or a TCP segment with a signature (MD5, RFC 2385; TCP-AO,
-	// RFC 5925): nobody may change its header, so only equal ones say the same. The TCP fields below are valid then.
+	// KindIP is an IP packet of a protocol that has no parser here, or a TCP segment with a
+	// signature (MD5, RFC 2385; TCP-AO, RFC 5925): nobody may change its header, so only equal ones
+	// say the same. The TCP fields below are valid then.
 	KindIP
 )
 
@@ -123,8 +126,8 @@ type FlowKey struct {
 	VLAN                uint32 // see Parsed.VLAN
 }
 
-// Parsed is what Parse found. All offsets count from the start of the buffer (the virtio-net header),
-// and VnetLen <= L3 <= L4 <= Payload <= End <= len(buf) always holds.
+// Parsed is what Parse found. All offsets count from the start of the buffer (the virtio-net
+// header), and VnetLen <= L3 <= L4 <= Payload <= End <= len(buf) always holds.
 type Parsed struct {
 	// Kind is the frame's kind; the fields below say for which kinds they are valid.
 	Kind Kind
@@ -136,7 +139,8 @@ type Parsed struct {
 	Flags uint8
 	// ICMPType and ICMPCode are those of ICMP, ICMPv6 and (type only) IGMP.
 	ICMPType, ICMPCode uint8
-	// TTL is the IPv4 time to live or the IPv6 hop limit; TOS the IPv4 type of service or IPv6 traffic class.
+	// TTL is the IPv4 time to live or the IPv6 hop limit; TOS the IPv4 type of service or IPv6
+	// traffic class.
 	TTL, TOS uint8
 	// WScale is the window scale option's shift count, -1 when absent; SYN only.
 	WScale int8
@@ -148,30 +152,34 @@ type Parsed struct {
 	Bad bool
 	// Ether is the innermost Ethernet type.
 	Ether uint16
-	// SrcPort and DstPort are those of TCP and UDP; SrcPort is the identifier of an ICMP echo, and the
-	// operation of ARP.
+	// SrcPort and DstPort are those of TCP and UDP; SrcPort is the identifier of an ICMP echo, and
+	// the operation of ARP.
 	SrcPort, DstPort uint16
 	// Window is the raw window field, unscaled.
 	Window uint16
 	// MSS is the maximum segment size option, 0 when absent; SYN only.
 	MSS uint16
-	// Frag is the IPv4 flags and fragment offset word, or the IPv6 fragment header's, 0 for whole packets.
+	// Frag is the IPv4 flags and fragment offset word, or the IPv6 fragment header's, 0 for whole
+	// packets.
 	Frag uint16
-	// GSOSize is the segment size in the virtio-net header, 0 when the frame is one segment; GSOType its type.
+	// GSOSize is the segment size in the virtio-net header, 0 when the frame is one segment;
+	// GSOType its type.
 	GSOSize uint16
 	GSOType uint8
-	// VLAN is 0 for untagged frames, else 1<<12 | VID of the inner tag and, with two tags, the same of the
-	// outer one shifted left by 16.
+	// VLAN is 0 for untagged frames, else 1<<12 | VID of the inner tag and, with two tags, the same
+	// of the outer one shifted left by 16.
 	VLAN uint32
-	// L3 is where the network header starts (for KindOther: after the Ethernet header), L4 the transport
-	// header, Payload its payload, End the end of the packet: Ethernet padding lies behind End.
+	// L3 is where the network header starts (for KindOther: after the Ethernet header), L4 the
+	// transport header, Payload its payload, End the end of the packet: Ethernet padding lies
+	// behind End.
 	L3, L4, Payload, End int
 	// Seq and Ack are the TCP sequence and acknowledgement numbers as sent.
 	Seq, Ack Num
 	// TSVal and TSEcr are the TCP timestamps, TSOff the offset of TSVal.
 	TSVal, TSEcr uint32
 	TSOff        int
-	// SACKOff is the offset of the first SACK block, SACKLen the length of all blocks in bytes (a multiple of 8).
+	// SACKOff is the offset of the first SACK block, SACKLen the length of all blocks in bytes (a
+	// multiple of 8).
 	SACKOff, SACKLen int
 	// Src and Dst are the addresses, IPv4 in v4-mapped form; MAC addresses for KindOther.
 	Src, Dst [16]byte
@@ -180,7 +188,8 @@ type Parsed struct {
 // Len is the number of payload bytes.
 func (p *Parsed) Len() int { return p.End - p.Payload }
 
-// SegEnd is the sequence number after the segment: payload, SYN and FIN counted (RFC 9293 section 3.4).
+// SegEnd is the sequence number after the segment: payload, SYN and FIN counted (RFC 9293 section
+// 3.4).
 func (p *Parsed) SegEnd() Num {
 	n := uint32(p.End - p.Payload)
 	if p.Flags&SYN != 0 {

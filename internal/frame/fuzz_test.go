@@ -10,8 +10,8 @@ import (
 	"github.com/google/gopacket/layers"
 )
 
-// FuzzParse: offsets are in order and in bounds for any bytes, edits of any TCP frame keep a right checksum right,
-// and what is TCP or UDP to Parse is the same to gopacket, and the other way round.
+// FuzzParse: offsets are in order and in bounds for any bytes, edits of any TCP frame keep a right
+// checksum right, and what is TCP or UDP to Parse is the same to gopacket, and the other way round.
 func FuzzParse(f *testing.F) {
 	for _, c := range cases() {
 		f.Add(c.buf)
@@ -93,8 +93,8 @@ func against(t *testing.T, buf []byte, p *frame.Parsed) {
 	}
 }
 
-// odd says that gopacket gave up somewhere (bad options, lengths, extension headers that it does not know), or that
-// a packet lies in a packet.
+// odd says that gopacket gave up somewhere (bad options, lengths, extension headers that it does
+// not know), or that a packet lies in a packet.
 func odd(pkt gopacket.Packet) bool {
 	if pkt.ErrorLayer() != nil || pkt.Metadata().Truncated {
 		return true

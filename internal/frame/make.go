@@ -2,8 +2,8 @@ package frame
 
 import "encoding/binary"
 
-// Template makes pure acknowledgements of one TCP flow from the Ethernet and IP headers of one of its
-// frames. The zero Template is empty.
+// Template makes pure acknowledgements of one TCP flow from the Ethernet and IP headers of one of
+// its frames. The zero Template is empty.
 type Template struct {
 	n    int
 	p    Parsed
@@ -36,8 +36,8 @@ type Pure struct {
 	SACK     [4][2]Num
 }
 
-// Make writes a whole frame, virtio-net header first, with a partial checksum to dst, and returns its length;
-// 0 when t is empty. dst needs MaxHead bytes.
+// Make writes a whole frame, virtio-net header first, with a partial checksum to dst, and returns
+// its length; 0 when t is empty. dst needs MaxHead bytes.
 func (t *Template) Make(dst []byte, a *Pure) int {
 	if t.n == 0 {
 		return 0
@@ -92,8 +92,8 @@ func (t *Template) Make(dst []byte, a *Pure) int {
 	return t.n + o
 }
 
-// GratuitousARP is the ARP announcement (RFC 5227 section 2.3) that ip is at mac: a broadcast request for the
-// sender's own address, behind an empty virtio-net header. mac has 6 bytes.
+// GratuitousARP is the ARP announcement (RFC 5227 section 2.3) that ip is at mac: a broadcast
+// request for the sender's own address, behind an empty virtio-net header. mac has 6 bytes.
 func GratuitousARP(mac []byte, ip [4]byte) []byte { return arpFrame(mac, ip, 1) }
 
 func arpFrame(mac []byte, ip [4]byte, op byte) []byte {
@@ -110,8 +110,9 @@ func arpFrame(mac []byte, ip [4]byte, op byte) []byte {
 	return b
 }
 
-// ReverseARP is a broadcast reverse ARP request (RFC 903) of mac for its own address, behind an empty virtio-net header.
-// It tells switches where mac is without naming an IP address. mac has 6 bytes.
+// ReverseARP is a broadcast reverse ARP request (RFC 903) of mac for its own address, behind an
+// empty virtio-net header. It tells switches where mac is without naming an IP address. mac has 6
+// bytes.
 func ReverseARP(mac []byte) []byte {
 	b := arpFrame(mac, [4]byte{}, 3)
 	e := b[VnetLen:]

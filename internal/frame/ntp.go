@@ -5,8 +5,8 @@ const (
 	ntpLen  = 48 // of a header (RFC 5905 section 7.3)
 )
 
-// NTP reports whether the frame is a message between a time server and its client, or between two servers. Each holds random numbers or the
-// time of day, so two guests never send the same one.
+// NTP reports whether the frame is a message between a time server and its client, or between two
+// servers. Each holds random numbers or the time of day, so two guests never send the same one.
 func (p *Parsed) NTP(buf []byte) bool {
 	if p.Kind != KindUDP || p.SrcPort != ntpPort && p.DstPort != ntpPort || p.Len() < ntpLen {
 		return false

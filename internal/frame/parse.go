@@ -14,9 +14,9 @@ func putMapped(to *[16]byte, v4 []byte) {
 	binary.BigEndian.PutUint64(to[8:], 0xffff<<32|uint64(binary.BigEndian.Uint32(v4)))
 }
 
-// Parse fills p with what buf holds: a virtio-net header and an Ethernet frame. It never fails: what is
-// malformed, cut short or unknown is KindOther or KindIP. p needs no preparation and keeps no reference to
-// buf. A buffer too short for an Ethernet header has all its offsets at its end.
+// Parse fills p with what buf holds: a virtio-net header and an Ethernet frame. It never fails:
+// what is malformed, cut short or unknown is KindOther or KindIP. p needs no preparation and keeps
+// no reference to buf. A buffer too short for an Ethernet header has all its offsets at its end.
 func Parse(buf []byte, p *Parsed) {
 	*p = Parsed{WScale: -1}
 	if len(buf) < VnetLen+etherLen {
@@ -105,7 +105,8 @@ func (p *Parsed) ipv6(buf []byte) bool {
 	return p.extensions(buf, h[6], p.L3+ip6Len)
 }
 
-// extensions reads what follows the IPv6 header: a header of type next at that place, and so on to the transport header.
+// extensions reads what follows the IPv6 header: a header of type next at that place, and so on to
+// the transport header.
 func (p *Parsed) extensions(buf []byte, next uint8, at int) bool {
 	for {
 		p.L4, p.Payload, p.Proto = at, at, next
@@ -201,7 +202,8 @@ func (p *Parsed) tcp(h []byte) bool {
 	return true
 }
 
-// options reads the TCP options o, which start at L4+20, and says whether one of them is a signature.
+// options reads the TCP options o, which start at L4+20, and says whether one of them is a
+// signature.
 func (p *Parsed) options(o []byte) (signed bool) {
 	base := p.L4 + 20
 	for i := 0; i < len(o); {

@@ -2,18 +2,20 @@ package frame
 
 import "encoding/binary"
 
-// querier is the MAC address that the queries below come from: a locally administered one that nobody has.
+// querier is the MAC address that the queries below come from: a locally administered one that
+// nobody has.
 const querier = "\x02colod"
 
-// A host answers a general query within a tenth of a second. The other values are the usual ones (RFC 3376 section 8): a host
-// goes by them until the next query.
+// A host answers a general query within a tenth of a second. The other values are the usual ones
+// (RFC 3376 section 8): a host goes by them until the next query.
 const (
 	robustness    = 2
 	queryInterval = 125 // s
 )
 
-// GroupQuery is an IGMPv3 general query (RFC 3376 section 4.1) behind an empty virtio-net header: its receiver reports the
-// multicast groups that it listens to. Sent from 0.0.0.0, it takes no querier's place (RFC 4541 section 2.1.1).
+// GroupQuery is an IGMPv3 general query (RFC 3376 section 4.1) behind an empty virtio-net header:
+// its receiver reports the multicast groups that it listens to. Sent from 0.0.0.0, it takes no
+// querier's place (RFC 4541 section 2.1.1).
 func GroupQuery() []byte {
 	const ihl, igmp = 24, 12
 	b := make([]byte, VnetLen+60)
@@ -30,8 +32,9 @@ func GroupQuery() []byte {
 	return b
 }
 
-// GroupQuery6 is the same for IPv6: an MLDv2 general query (RFC 3810 section 5.1). Hosts take it only from a link-local
-// address. That of this one is the highest, so that every real querier stays what it is: the lowest counts.
+// GroupQuery6 is the same for IPv6: an MLDv2 general query (RFC 3810 section 5.1). Hosts take it
+// only from a link-local address. That of this one is the highest, so that every real querier stays
+// what it is: the lowest counts.
 func GroupQuery6() []byte {
 	const alert, mld = 8, 28
 	b := make([]byte, VnetLen+etherLen+ip6Len+alert+mld)

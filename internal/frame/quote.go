@@ -2,9 +2,10 @@ package frame
 
 import "encoding/binary"
 
-// Quoted finds the TCP segment that an ICMP or ICMPv6 error or redirect quotes, such as "fragmentation needed" or "packet too big", and
-// describes it in q: who received the error sent that segment. A router may have cut the quotation short. Ports and sequence
-// number are always there (RFC 792); if the header is not whole, q has nothing else of it and Payload is L4.
+// Quoted finds the TCP segment that an ICMP or ICMPv6 error or redirect quotes, such as
+// "fragmentation needed" or "packet too big", and describes it in q: who received the error sent
+// that segment. A router may have cut the quotation short. Ports and sequence number are always
+// there (RFC 792); if the header is not whole, q has nothing else of it and Payload is L4.
 func (p *Parsed) Quoted(buf []byte, q *Parsed) bool {
 	at, end := min(p.L4+8, p.End), p.End
 	switch {
@@ -43,8 +44,8 @@ func (p *Parsed) Quoted(buf []byte, q *Parsed) bool {
 // redirect6 is the type of ICMPv6's redirect.
 const redirect6 = 137
 
-// redirected is where a redirect holds the packet that caused it: in its option of type 4, after target and destination (RFC 4861
-// sections 4.5 and 4.6.3).
+// redirected is where a redirect holds the packet that caused it: in its option of type 4, after
+// target and destination (RFC 4861 sections 4.5 and 4.6.3).
 func (p *Parsed) redirected(buf []byte) (at, end int) {
 	for at := p.L4 + 40; at+8 <= p.End; {
 		n := int(buf[at+1]) * 8
@@ -59,11 +60,12 @@ func (p *Parsed) redirected(buf []byte) (at, end int) {
 	return 0, 0
 }
 
-// icmpError says whether ICMP messages of type t quote a packet: destination unreachable, source quench, redirect, time
-// exceeded, parameter problem (RFC 792).
+// icmpError says whether ICMP messages of type t quote a packet: destination unreachable, source
+// quench, redirect, time exceeded, parameter problem (RFC 792).
 func icmpError(t uint8) bool { return t == 3 || t == 4 || t == 5 || t == 11 || t == 12 }
 
-// RewriteQuoted applies e to the segment q that the error buf quotes; p describes the error. Its checksum stays right.
+// RewriteQuoted applies e to the segment q that the error buf quotes; p describes the error. Its
+// checksum stays right.
 func (e Edit) RewriteQuoted(buf []byte, p, q *Parsed) {
 	if q.Payload > q.L4 {
 		e.Rewrite(buf, q) // the quoted checksum takes the change up: the sum over the error stays as it was
@@ -80,8 +82,8 @@ func (e Edit) RewriteQuoted(buf []byte, p, q *Parsed) {
 	}
 }
 
-// Begun finds the TCP segment that begins in the fragment buf, and describes it in q as far as the fragment has it. Its header is whole, or
-// nothing is found.
+// Begun finds the TCP segment that begins in the fragment buf, and describes it in q as far as the
+// fragment has it. Its header is whole, or nothing is found.
 func (p *Parsed) Begun(buf []byte, q *Parsed) bool {
 	at := p.Frag & 0x1fff
 	if p.IPv6 {

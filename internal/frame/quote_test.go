@@ -18,7 +18,8 @@ func icmpSum(buf []byte, p *frame.Parsed) bool {
 	return frametest.Sum(buf[p.L4:p.End], 0) == 0xffff
 }
 
-// TestQuoted: the segment that an error quotes is found and can be rewritten, however little a router quotes of it.
+// TestQuoted: the segment that an error quotes is found and can be rewritten, however little a
+// router quotes of it.
 func TestQuoted(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		sent := segment(rt)
@@ -64,7 +65,8 @@ func TestQuoted(t *testing.T) {
 	})
 }
 
-// TestNothingQuoted: what is no error, and what quotes no beginning of a TCP segment, is left alone.
+// TestNothingQuoted: what is no error, and what quotes no beginning of a TCP segment, is left
+// alone.
 func TestNothingQuoted(t *testing.T) {
 	tcp := frametest.TCP{Src: g4, Dst: c4, Seq: 1}.Bytes()[frame.VnetLen+14:]
 	later, udp := bytes.Clone(tcp), bytes.Clone(tcp)
@@ -96,7 +98,8 @@ func TestRedirectWithoutPacket(t *testing.T) {
 	}
 }
 
-// FuzzQuoted: whatever an error quotes, what is found lies in it, and rewriting keeps the checksum right.
+// FuzzQuoted: whatever an error quotes, what is found lies in it, and rewriting keeps the checksum
+// right.
 func FuzzQuoted(f *testing.F) {
 	for _, c := range []frametest.TCP{
 		{Src: g4, Dst: c4, Options: frametest.TS(1, 2), Payload: []byte("abc")},

@@ -1,10 +1,12 @@
 package frame
 
-// Resets tells which resets of a client end its connection. A guest takes only one that has the very number which the
-// guest expects next (RFC 9293 section 3.10.7.4, RFC 5961 section 3.2); anybody can send one with another number, and the
-// connection goes on. What the guest expects lies between what it has acknowledged and what the client has sent.
+// Resets tells which resets of a client end its connection. A guest takes only one that has the
+// very number which the guest expects next (RFC 9293 section 3.10.7.4, RFC 5961 section 3.2);
+// anybody can send one with another number, and the connection goes on. What the guest expects lies
+// between what it has acknowledged and what the client has sent.
 //
-// As long as the guest has acknowledged nothing, as in the zero value, no reset ends the connection.
+// As long as the guest has acknowledged nothing, as in the zero value, no reset ends the
+// connection.
 type Resets struct {
 	acked Num  // newest acknowledgement of the guest
 	sent  Num  // end of what the client has sent
@@ -14,16 +16,19 @@ type Resets struct {
 	taken bool
 }
 
-// maxGap is how far (bytes) a segment may begin behind what was seen of the client: the rest was lost on its way here.
+// maxGap is how far (bytes) a segment may begin behind what was seen of the client: the rest was
+// lost on its way here.
 const maxGap = 1 << 20
 
 // Taken says that the client has reset the connection.
 func (r *Resets) Taken() bool { return r.taken }
 
-// Sure says that the guest takes the reset for certain: nothing of the client's was on its way when it came.
+// Sure says that the guest takes the reset for certain: nothing of the client's was on its way when
+// it came.
 func (r *Resets) Sure() bool { return r.taken && r.sent == r.acked }
 
-// Acked notes an acknowledgement of the guest. One of more than a reset's number shows that the guest did not take it.
+// Acked notes an acknowledgement of the guest. One of more than a reset's number shows that the
+// guest did not take it.
 func (r *Resets) Acked(ack Num) {
 	if !r.known {
 		r.known, r.acked, r.sent = true, ack, ack
@@ -35,7 +40,8 @@ func (r *Resets) Acked(ack Num) {
 	}
 }
 
-// Client notes a segment of the client. One that follows a reset shows that the client did not send that.
+// Client notes a segment of the client. One that follows a reset shows that the client did not send
+// that.
 func (r *Resets) Client(p *Parsed) {
 	switch {
 	case p.Flags&RST != 0:
@@ -51,8 +57,8 @@ func (r *Resets) Client(p *Parsed) {
 	}
 }
 
-// fits says whether the guest may expect seq. macOS resets a connection that it has closed with the number of its FIN,
-// and Linux takes that (tcp_reset_check).
+// fits says whether the guest may expect seq. macOS resets a connection that it has closed with the
+// number of its FIN, and Linux takes that (tcp_reset_check).
 func (r *Resets) fits(seq Num) bool {
 	return r.known && seq.AtMost(r.sent) && (seq.AtLeast(r.acked) || r.fin && seq+1 == r.acked)
 }

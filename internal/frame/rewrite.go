@@ -2,8 +2,8 @@ package frame
 
 import "encoding/binary"
 
-// Edit is a change of the numbers in a TCP header: each Add is added modulo 2^32, to Ack, TSEcr and SACK
-// only where the segment has them. The zero Edit changes nothing.
+// Edit is a change of the numbers in a TCP header: each Add is added modulo 2^32, to Ack, TSEcr and
+// SACK only where the segment has them. The zero Edit changes nothing.
 type Edit struct {
 	SeqAdd   uint32
 	AckAdd   uint32 // not applied without the ACK flag
@@ -12,8 +12,8 @@ type Edit struct {
 	TSEcrAdd uint32 // not applied without the ACK flag: the field is not valid then (RFC 7323 section 3.2)
 }
 
-// Rewrite applies e to the TCP frame buf, brings its checksum up to date, complete or partial, and p with it.
-// Frames of another kind are left alone.
+// Rewrite applies e to the TCP frame buf, brings its checksum up to date, complete or partial, and
+// p with it. Frames of another kind are left alone.
 func (e Edit) Rewrite(buf []byte, p *Parsed) {
 	if p.Kind != KindTCP || e == (Edit{}) {
 		return
@@ -44,8 +44,8 @@ func (e Edit) Rewrite(buf []byte, p *Parsed) {
 	p.settle(buf, d)
 }
 
-// settle puts d into the TCP checksum. A partial one covers the pseudo-header only, which no field of the
-// TCP header is part of.
+// settle puts d into the TCP checksum. A partial one covers the pseudo-header only, which no field
+// of the TCP header is part of.
 func (p *Parsed) settle(buf []byte, d delta) {
 	if d != 0 && !p.Partial(buf) {
 		d.apply(buf, p.L4+16)
@@ -59,9 +59,9 @@ type Header struct {
 	TSVal    uint32
 }
 
-// SetHeader writes the fields of h that differ from p's into the TCP frame buf, with its checksum, and p with it.
-// TSVal is ignored for a segment without timestamps, Ack for one without the ACK flag. Another Seq is another place in
-// the same stream: urgent data ends where it did.
+// SetHeader writes the fields of h that differ from p's into the TCP frame buf, with its checksum,
+// and p with it. TSVal is ignored for a segment without timestamps, Ack for one without the ACK
+// flag. Another Seq is another place in the same stream: urgent data ends where it did.
 func (p *Parsed) SetHeader(buf []byte, h Header) {
 	var d delta
 	if h.Seq != p.Seq {
@@ -86,9 +86,10 @@ func (p *Parsed) SetHeader(buf []byte, h Header) {
 	p.settle(buf, d)
 }
 
-// moveUrgent adapts the urgent pointer of a header whose sequence number moves on by n bytes: it counts from there (RFC 9293
-// section 3.1). What lies too far ahead is said to lie as far as the pointer reaches; a later segment says more. False means
-// that all urgent data lies before: the header has lost its flag.
+// moveUrgent adapts the urgent pointer of a header whose sequence number moves on by n bytes: it
+// counts from there (RFC 9293 section 3.1). What lies too far ahead is said to lie as far as the
+// pointer reaches; a later segment says more. False means that all urgent data lies before: the
+// header has lost its flag.
 func (p *Parsed) moveUrgent(head []byte, n int, d *delta) bool {
 	at := p.L4 + 18
 	up := max(int(binary.BigEndian.Uint16(head[at:]))-n, 0)
@@ -102,8 +103,8 @@ func (p *Parsed) moveUrgent(head []byte, n int, d *delta) bool {
 // OptionMPTCP is the kind of Multipath TCP's option (RFC 8684).
 const OptionMPTCP = 30
 
-// DropOption takes the options of a kind out of the TCP frame buf: NOPs fill the room. It is for those of which p tells
-// nothing.
+// DropOption takes the options of a kind out of the TCP frame buf: NOPs fill the room. It is for
+// those of which p tells nothing.
 func (p *Parsed) DropOption(buf []byte, kind byte) {
 	var d delta
 	for o := p.L4 + 20; o+1 < p.Payload && buf[o] != 0; {
@@ -123,8 +124,8 @@ func (p *Parsed) DropOption(buf []byte, kind byte) {
 	p.settle(buf, d)
 }
 
-// DropSACK takes out every SACK block for which keep is false. The option shrinks and NOPs fill the room; with
-// no block left the whole option becomes NOPs. It returns how many blocks are left.
+// DropSACK takes out every SACK block for which keep is false. The option shrinks and NOPs fill the
+// room; with no block left the whole option becomes NOPs. It returns how many blocks are left.
 func (p *Parsed) DropSACK(buf []byte, keep func(left, right Num) bool) int {
 	n := p.SACKLen / 8
 	var blocks [4][2]Num

@@ -11,8 +11,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// segment draws a TCP frame: both IP versions, tags, options in any order with NOPs between, complete or partial
-// checksum, any payload.
+// segment draws a TCP frame: both IP versions, tags, options in any order with NOPs between,
+// complete or partial checksum, any payload.
 func segment(rt *rapid.T) []byte {
 	s := frametest.TCP{Src: g4, Dst: c4, Seq: rapid.Uint32().Draw(rt, "seq"), Ack: rapid.Uint32().Draw(rt, "ack"),
 		Flags: rapid.Uint8().Draw(rt, "flags"), Window: rapid.Uint16().Draw(rt, "window"), Urgent: rapid.Uint16Max(60).Draw(rt, "urgent"), Partial: rapid.Bool().Draw(rt, "partial"),
@@ -57,7 +57,8 @@ func parsed(buf []byte) frame.Parsed {
 	return p
 }
 
-// same checks that p, kept up to date by an edit, is what parsing the edited buffer gives, and the checksum right.
+// same checks that p, kept up to date by an edit, is what parsing the edited buffer gives, and the
+// checksum right.
 func same(rt *rapid.T, buf []byte, p frame.Parsed) {
 	if q := parsed(buf); p != q {
 		rt.Fatalf("kept up to date: %+v\nparsed anew:     %+v", p, q)
@@ -114,7 +115,8 @@ func TestSetHeader(t *testing.T) {
 	})
 }
 
-// TestUrgentDataStays: an acknowledgement that is sent from an earlier place in the stream tells of the same urgent byte.
+// TestUrgentDataStays: an acknowledgement that is sent from an earlier place in the stream tells of
+// the same urgent byte.
 func TestUrgentDataStays(t *testing.T) {
 	for _, c := range []struct {
 		seq    frame.Num

@@ -1,6 +1,6 @@
 // Package hardware has those parts of a VM's machine that colod chooses when the VM boots, and that
-// do not follow from its configuration alone. They are in QEMU's state, so every copy of the running
-// VM must get the same.
+// do not follow from its configuration alone. They are in QEMU's state, so every copy of the
+// running VM must get the same.
 package hardware
 
 import (
@@ -20,8 +20,9 @@ const UsualMTU = 1500
 // Traits of a machine. The zero value is the machine of earlier releases. The JSON form is sent to
 // other hosts, and stored with snapshots.
 type Traits struct {
-	// NoVAPIC leaves out kvmvapic, an aid for 32-bit Windows XP. Each load maps its ROM again (QEMU,
-	// vapic_post_load), and KVM then drops all page mappings of the VM (kvm_mmu_zap_all_fast).
+	// NoVAPIC leaves out kvmvapic, an aid for 32-bit Windows XP. Each load maps its ROM again
+	// (QEMU, vapic_post_load), and KVM then drops all page mappings of the VM
+	// (kvm_mmu_zap_all_fast).
 	NoVAPIC bool `json:"no_vapic,omitempty"`
 	// MTUs are what virtio cards tell the guest, by MAC address in lower case.
 	MTUs map[string]uint16 `json:"mtus,omitempty"`
@@ -43,8 +44,8 @@ func (t Traits) FormatCard(mac string) string {
 	return ""
 }
 
-// FormatGlobals returns QEMU's arguments for a machine that is stopped and loaded all the time. They
-// go before later, the administrator's arguments, which can override them.
+// FormatGlobals returns QEMU's arguments for a machine that is stopped and loaded all the time.
+// They go before later, the administrator's arguments, which can override them.
 //
 // QEMU takes each queue's ioeventfd out of KVM at a stop, and puts it back at the start
 // (virtio_pci_vmstate_change). Each of these calls waits for a grace period of the kernel. The

@@ -2,10 +2,12 @@ package hardware
 
 import "strings"
 
-// LacksFeatures is part of the refusal of a host whose processor cannot run a VM. Other hosts look for it.
+// LacksFeatures is part of the refusal of a host whose processor cannot run a VM. Other hosts look
+// for it.
 const LacksFeatures = "its CPU lacks "
 
-// VendorRisk says why two vendors are a warning. KVM gives each copy its host's vendor, whatever the model.
+// VendorRisk says why two vendors are a warning. KVM gives each copy its host's vendor, whatever
+// the model.
 const VendorRisk = "a VM can crash after a takeover between processors of Intel and AMD"
 
 // VendorsDiffer reports whether two names of processors, or of their vendors, are of Intel and AMD.

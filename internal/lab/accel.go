@@ -23,7 +23,8 @@ type accelVerdict struct {
 	Why   string `json:"why"`
 }
 
-// readAccel returns "kvm", "tcg" or "auto". With COLOD_ACCEL, make chooses for all labs that leave it open.
+// readAccel returns "kvm", "tcg" or "auto". With COLOD_ACCEL, make chooses for all labs that leave
+// it open.
 func readAccel(asked string) (string, error) {
 	if asked == "" || asked == "auto" {
 		asked = cmp.Or(os.Getenv("COLOD_ACCEL"), "auto")
@@ -40,8 +41,9 @@ func readAccel(asked string) (string, error) {
 	return asked, nil
 }
 
-// chooseAccel takes what was asked for, and tries KVM first unless that is tcg. If KVM was asked for,
-// a failed try is only a warning: on a host that is itself emulated, it fails for lack of time.
+// chooseAccel takes what was asked for, and tries KVM first unless that is tcg. If KVM was asked
+// for, a failed try is only a warning: on a host that is itself emulated, it fails for lack of
+// time.
 func chooseAccel(ctx context.Context, asked, qemu string, img *image.Image, progress func(string)) (accelVerdict, error) {
 	if asked != "tcg" {
 		found, err := detectAccel(ctx, qemu, img, progress)

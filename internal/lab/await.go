@@ -13,7 +13,8 @@ import (
 // patience is how long a pair may take to a state, the time in which disks are copied aside.
 const patience = 3 * time.Minute
 
-// AwaitState returns once the pair is in the given state, and tells of the states on the way and of long copies.
+// AwaitState returns once the pair is in the given state, and tells of the states on the way and of
+// long copies.
 func (l *Lab) AwaitState(ctx context.Context, want string) error {
 	return l.awaitState(ctx, want, l.progress)
 }

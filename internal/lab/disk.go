@@ -15,11 +15,12 @@ import (
 type Disk struct {
 	Size string `json:"size"` // such as "64M"
 	Kind string `json:"kind"` // "replicated" or "shared"
-	// Image is the path of a shared disk, which must exist. Each node has that of a replicated one in its own
-	// directory, where it is made.
+	// Image is the path of a shared disk, which must exist. Each node has that of a replicated one
+	// in its own directory, where it is made.
 	Image string `json:"image,omitempty"`
-	// Unformatted leaves a replicated disk without a file system, so that it may have any size. Only
-	// such a disk can have the next two fields. A native guest gets it too, and so does node b of a bare lab.
+	// Unformatted leaves a replicated disk without a file system, so that it may have any size.
+	// Only such a disk can have the next two fields. A native guest gets it too, and so does node b
+	// of a bare lab.
 	Unformatted bool   `json:"unformatted,omitempty"`
 	Format      string `json:"format,omitempty"` // "raw" or "qcow2"; "raw"
 	From        string `json:"from,omitempty"`   // a raw image of the same size with its content; "": zeros
@@ -81,7 +82,8 @@ func (l *Lab) disks(node string) (all []diskConfig) {
 	return all
 }
 
-// ResizeDisks writes other sizes of the first disks into a node's configuration file; its daemon reads them when it starts.
+// ResizeDisks writes other sizes of the first disks into a node's configuration file; its daemon
+// reads them when it starts.
 func (l *Lab) ResizeDisks(node string, sizes ...string) error {
 	for i, size := range sizes {
 		if i == 0 {
@@ -96,7 +98,8 @@ func (l *Lab) ResizeDisks(node string, sizes ...string) error {
 	return l.save()
 }
 
-// ResizeGuest writes another size of the guest's memory into the configuration file of one node; its daemon reads it when it starts.
+// ResizeGuest writes another size of the guest's memory into the configuration file of one node;
+// its daemon reads it when it starts.
 func (l *Lab) ResizeGuest(node, memory string) error {
 	all := l.state.Memory
 	defer func() { l.state.Memory = all }()
@@ -107,7 +110,8 @@ func (l *Lab) ResizeGuest(node, memory string) error {
 	return nil
 }
 
-// makeDisks makes the images of node a, with empty file systems. colod makes those of the other nodes.
+// makeDisks makes the images of node a, with empty file systems. colod makes those of the other
+// nodes.
 func (l *Lab) makeDisks(ctx context.Context) error {
 	for _, d := range append(l.disks(NodeA), listMoreDisks(l, NodeA)...) {
 		if d.Kind != "replicated" || d.Format != "raw" || d.unformatted {

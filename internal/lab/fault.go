@@ -50,10 +50,11 @@ const AllPaths = -1
 // Fault is one thing to break or to mend.
 type Fault struct {
 	Kind string
-	// Node that it hits. Empty means the speaker's; for heal, the thaws and unmute-vm every node; for partition none in
-	// particular.
+	// Node that it hits. Empty means the speaker's; for heal, the thaws and unmute-vm every node;
+	// for partition none in particular.
 	Node string
-	// From and To of a partition: nothing from one reaches the other; To empty means every other node.
+	// From and To of a partition: nothing from one reaches the other; To empty means every other
+	// node.
 	From, To string
 	// Path of cut-path and blip: its number, or AllPaths.
 	Path int
@@ -61,7 +62,8 @@ type Fault struct {
 	Member string
 	// For is how long a blip lasts; 1 s if it is 0.
 	For time.Duration
-	// Disk that gets sick; ImagesDisk if it is empty. Delay is what a slow one takes for a write; 200 ms if it is 0.
+	// Disk that gets sick; ImagesDisk if it is empty. Delay is what a slow one takes for a write;
+	// 200 ms if it is 0.
 	Disk  string
 	Delay time.Duration
 }
@@ -200,7 +202,8 @@ func (l *Lab) signalVM(node string, sig syscall.Signal, did string) (string, err
 // guestTap is the tap of the guest on each node.
 const guestTap = "vm0"
 
-// setTap makes the guest's tap carry frames, or none: the VM runs on, is copied to and takes checkpoints.
+// setTap makes the guest's tap carry frames, or none: the VM runs on, is copied to and takes
+// checkpoints.
 func (l *Lab) setTap(ctx context.Context, node string, up bool) error {
 	state := "down"
 	if up {
@@ -220,7 +223,8 @@ func (l *Lab) signalColod(node string, sig syscall.Signal, did string) (string, 
 	return fmt.Sprintf("%s colod (process %d) of host %s; its VM keeps running", did, pid, node), nil
 }
 
-// sendSignal sends a signal and, if it is the one that stops, returns when the process stands still.
+// sendSignal sends a signal and, if it is the one that stops, returns when the process stands
+// still.
 func sendSignal(pid int, sig syscall.Signal) error {
 	if sig == syscall.SIGSTOP {
 		return procstat.Freeze(pid)

@@ -96,7 +96,8 @@ func keepOnce(ctx context.Context, program, config string, notify *notifySocket,
 	cmd := exec.Command(program, "run", "--config", config)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	cmd.Env = append(os.Environ(), "NOTIFY_SOCKET="+notify.path, fmt.Sprintf("WATCHDOG_USEC=%d", daemonWatchdog.Microseconds()))
-	// A session of its own, as a service has: precedence is between sessions (internal/sys/priority).
+	// A session of its own, as a service has: precedence is between sessions
+	// (internal/sys/priority).
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := cmd.Start(); err != nil {
 		return false, err

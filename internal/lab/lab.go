@@ -54,7 +54,8 @@ type Options struct {
 	Memory string // memory of the guest, as QEMU takes it; "256M"
 	Cards  int    // network cards of the guest; 1
 	Disk   string // size of a replicated disk with an ext4 file system for redis' data, such as "64M"; "": none
-	// Images are the paths of the disk on the nodes that do not have it in their own directory of the lab.
+	// Images are the paths of the disk on the nodes that do not have it in their own directory of
+	// the lab.
 	Images    map[string]string
 	MoreDisks []Disk
 	CDROMs    []string // images of CDs; all nodes have the same files
@@ -77,9 +78,11 @@ type Options struct {
 	Encryption string
 	// Differences is the memory for state.differences, such as "64M"; "": colod's default.
 	Differences string
-	// Interval of periodic checkpoints, and LatencyBound of output, in the mode epoch; 0: colod's defaults.
+	// Interval of periodic checkpoints, and LatencyBound of output, in the mode epoch; 0: colod's
+	// defaults.
 	Interval, LatencyBound time.Duration
-	// Checkpoint is the pair's setting of that name, such as "{idle_interval: 1s}"; "": colod's defaults.
+	// Checkpoint is the pair's setting of that name, such as "{idle_interval: 1s}"; "": colod's
+	// defaults.
 	Checkpoint string
 	// Nodes is 2, or 3: then node c is a spare of the pair.
 	Nodes int
@@ -100,7 +103,8 @@ type Options struct {
 	// FileSystems, "ext4" or "xfs", are given to the nodes in turn, for their images and their
 	// state_dir. The fault CutPower needs them.
 	FileSystems []string
-	// Frail gives each node one disk for its images and one for its state_dir instead, which can get sick.
+	// Frail gives each node one disk for its images and one for its state_dir instead, which can
+	// get sick.
 	Frail bool
 	// Defaults gives the daemons what colod ships with and the lab otherwise eases: TLS for state
 	// and disks, etcd, and the default hold budget for an emulated guest too.
@@ -524,7 +528,8 @@ func tail(s string, n int) string {
 	return strings.Join(lines[max(0, len(lines)-n):], "\n")
 }
 
-// awaitGuest returns when the guest answers on its echo port, or, if it is not the lab's own, at all.
+// awaitGuest returns when the guest answers on its echo port, or, if it is not the lab's own, at
+// all.
 func (l *Lab) awaitGuest(ctx context.Context) error {
 	if l.state.Own != nil {
 		return l.awaitOwn(ctx)

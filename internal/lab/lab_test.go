@@ -109,7 +109,8 @@ func TestFaultsAreRefusedWithASentence(t *testing.T) {
 	}
 }
 
-// TestImagesInUse: the images of labs that are up are known, so that no other lab's build removes them.
+// TestImagesInUse: the images of labs that are up are known, so that no other lab's build removes
+// them.
 func TestImagesInUse(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{"up": `{"initrd":"/c/initrd-1.img"}`, "native": `{"initrd":"/c/initrd-2.img"}`, "broken": `{`} {
@@ -143,7 +144,8 @@ func TestOwnVM(t *testing.T) {
 	}
 }
 
-// TestSpareHasItsOwnQEMU: a spare node takes no program and no environment from other nodes, so the lab's has what QEMU needs there.
+// TestSpareHasItsOwnQEMU: a spare node takes no program and no environment from other nodes, so the
+// lab's has what QEMU needs there.
 func TestSpareHasItsOwnQEMU(t *testing.T) {
 	dir, err := os.MkdirTemp("/tmp", "lab")
 	must.OK(t, err)
@@ -179,7 +181,8 @@ func TestOwnSettings(t *testing.T) {
 	}
 }
 
-// TestSilent: who tries a VM that says nothing is told what may help, and sees the end of its console.
+// TestSilent: who tries a VM that says nothing is told what may help, and sees the end of its
+// console.
 func TestSilent(t *testing.T) {
 	l := &Lab{Name: "t", dir: t.TempDir(), state: state{Options: Options{Own: &Own{}}}}
 	if err := explainSilence(time.Minute, l.quoteConsole()).Error(); !strings.Contains(err, "nothing on its network for 60 s") || !strings.Contains(err, "--uefi") {

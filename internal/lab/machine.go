@@ -15,7 +15,8 @@ import (
 	"colod/qmp"
 )
 
-// findQEMU is the path of the QEMU asked for, as the nodes understand it, too; "" is that of qemuBinary.
+// findQEMU is the path of the QEMU asked for, as the nodes understand it, too; "" is that of
+// qemuBinary.
 func findQEMU(asked string) (string, error) {
 	if asked == "" {
 		return "", nil

@@ -9,7 +9,8 @@ import (
 	"colod/internal/test/qemutest"
 )
 
-// TestFaultyQEMUIsRefusedFirst: the lab makes nothing for a QEMU that cannot protect its VM, and offers another one.
+// TestFaultyQEMUIsRefusedFirst: the lab makes nothing for a QEMU that cannot protect its VM, and
+// offers another one.
 func TestFaultyQEMUIsRefusedFirst(t *testing.T) {
 	need.Root(t)
 	for name, build := range map[string]qemutest.Build{"8.2.2": qemutest.SecondaryDies, "10.0.2": qemutest.EndsMigration} {

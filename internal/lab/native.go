@@ -82,7 +82,8 @@ func (l *Lab) startNative(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// As colod does with its guests: all have the same share of the processors, however the lab was started. What may not be, is not.
+	// As colod does with its guests: all have the same share of the processors, however the lab was
+	// started. What may not be, is not.
 	_ = priority.Set(pid, 0)
 	return nil
 }
@@ -108,7 +109,8 @@ func (l *Lab) makeNativeCards(ctx context.Context) (args []string, err error) {
 	return args, nil
 }
 
-// startIn starts a program in a network namespace, with its output in a file, and returns its number. It outlives this process.
+// startIn starts a program in a network namespace, with its output in a file, and returns its
+// number. It outlives this process.
 func startIn(ns string, args []string, log string) (int, error) {
 	out, err := os.OpenFile(log, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
 	if err != nil {

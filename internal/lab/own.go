@@ -70,13 +70,15 @@ func inspectPlainImage(_ context.Context, path string) (ImageFacts, error) {
 	return ImageFacts{Format: "raw", Size: size}, err
 }
 
-// layersDir holds the labs' images of disks that may be large: baseDir is in memory on most machines.
+// layersDir holds the labs' images of disks that may be large: baseDir is in memory on most
+// machines.
 const layersDir = "/var/tmp/colod-lab"
 
 // ownTimeout bounds the start of an ordinary VM, which takes minutes without KVM.
 const ownTimeout = 7 * time.Minute
 
-// servicePorts are tried to see whether the VM serves: ssh, web, SMB, MySQL, RDP, PostgreSQL, redis.
+// servicePorts are tried to see whether the VM serves: ssh, web, SMB, MySQL, RDP, PostgreSQL,
+// redis.
 var servicePorts = []int{22, 80, 443, 8080, 445, 3306, 3389, 5432, 6379}
 
 // complete checks what the user says of the VM, and fills in what is left out.
@@ -104,7 +106,8 @@ func (o *Own) complete() error {
 	return nil
 }
 
-// routerOf is the address that the client host has in the guest's network: the first one, or the second if that is the guest's.
+// routerOf is the address that the client host has in the guest's network: the first one, or the
+// second if that is the guest's.
 func routerOf(guest netip.Prefix) netip.Addr {
 	first := guest.Masked().Addr().Next()
 	if first == guest.Addr() {
@@ -113,7 +116,8 @@ func routerOf(guest netip.Prefix) netip.Addr {
 	return first
 }
 
-// makeOwn makes a copy-on-write layer of the user's image for node a. colod makes a whole copy of it on node b.
+// makeOwn makes a copy-on-write layer of the user's image for node a. colod makes a whole copy of
+// it on node b.
 func (l *Lab) makeOwn(ctx context.Context) error {
 	o := l.state.Own
 	if o.inspect == nil {
@@ -148,7 +152,8 @@ func (l *Lab) mac() string {
 	return GuestMAC
 }
 
-// pci is the place of the network card of a user's VM: there most systems call it ens3, as colod import has it.
+// pci is the place of the network card of a user's VM: there most systems call it ens3, as colod
+// import has it.
 func (s *state) pci() string {
 	if s.Own != nil {
 		return "03.0"
@@ -177,7 +182,8 @@ func (l *Lab) startRouter(ctx context.Context) error {
 	return err
 }
 
-// routerCommand is the hidden "colod lab router": it stands in for the router of the guest's network.
+// routerCommand is the hidden "colod lab router": it stands in for the router of the guest's
+// network.
 func routerCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "router LAB", Short: "Give the VM its network settings (used by the lab itself)", Hidden: true, Args: cobra.ExactArgs(1),
@@ -218,8 +224,8 @@ func (l *Lab) GuestIPv4() string {
 	return ""
 }
 
-// awaitOwn returns when the user's VM has an address and one of its usual services answers; without such a service a moment after
-// its network does.
+// awaitOwn returns when the user's VM has an address and one of its usual services answers; without
+// such a service a moment after its network does.
 func (l *Lab) awaitOwn(ctx context.Context) error {
 	const moment = 45 * time.Second
 	ctx, cancel := context.WithTimeout(ctx, ownTimeout)
@@ -258,7 +264,8 @@ func (l *Lab) awaitOwn(ctx context.Context) error {
 	}
 }
 
-// whyNotStarted is why the colod of node a cannot start the guest; "" if it can, or does not answer.
+// whyNotStarted is why the colod of node a cannot start the guest; "" if it can, or does not
+// answer.
 func (l *Lab) whyNotStarted(ctx context.Context) string {
 	st, err := l.nodeStatus(ctx, NodeA)
 	if err != nil || !strings.HasPrefix(st.Reason, wiretext.CannotStart) {
@@ -278,7 +285,8 @@ func explainSilence(after time.Duration, end string) error {
 	return fmt.Errorf("wait for the VM: it has sent nothing on its network for %.0f s: %s%s", after.Seconds(), hint, end)
 }
 
-// quoteConsole returns the last lines of the VM's console on host a, for an error; "" if there are none.
+// quoteConsole returns the last lines of the VM's console on host a, for an error; "" if there are
+// none.
 func (l *Lab) quoteConsole() string {
 	console := filepath.Join(l.runDir(NodeA), "vm", pairName, qmp.FileConsole)
 	if l.state.Native {

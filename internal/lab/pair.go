@@ -185,12 +185,14 @@ func (l *Lab) writeConfig(node string) error {
 	return os.WriteFile(l.configFile(node), []byte(text.String()), 0o644)
 }
 
-// heartbeatInterval is colod's default, or longer with a long timeout: on a host that needs one, heartbeats are work.
+// heartbeatInterval is colod's default, or longer with a long timeout: on a host that needs one,
+// heartbeats are work.
 func heartbeatInterval(timeout time.Duration) time.Duration {
 	return max(50*time.Millisecond, timeout/20)
 }
 
-// SetHold writes another Options.Hold into the nodes' configuration files; daemons read it when they start.
+// SetHold writes another Options.Hold into the nodes' configuration files; daemons read it when
+// they start.
 func (l *Lab) SetHold(least time.Duration) error {
 	l.state.Hold = least
 	return l.SetTolerances(l.state.Tolerances...)
@@ -217,7 +219,8 @@ func (l *Lab) configFile(node string) string { return filepath.Join(l.nodeDir(no
 // Socket is the path of the control socket of a node's daemon.
 func (l *Lab) Socket(node string) string { return filepath.Join(l.runDir(node), "api.sock") }
 
-// startPair starts the arbiter and the daemons of all nodes. They start the guest and protect it by themselves.
+// startPair starts the arbiter and the daemons of all nodes. They start the guest and protect it by
+// themselves.
 func (l *Lab) startPair(ctx context.Context) error {
 	authority, err := certs.NewAuthority("colod lab "+l.Name, 365*24*time.Hour)
 	if err != nil {

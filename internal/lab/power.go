@@ -15,8 +15,9 @@ import (
 	"colod/internal/lab/volume"
 )
 
-// With Options.FileSystems, each node keeps its state_dir and its images on a volume, and has a boot
-// ID of its own. So a power cut can lose what was not synced, and colod sees a new boot after it.
+// With Options.FileSystems, each node keeps its state_dir and its images on a volume, and has a
+// boot ID of its own. So a power cut can lose what was not synced, and colod sees a new boot after
+// it.
 
 const bootIDPath = "/proc/sys/kernel/random/boot_id"
 

@@ -44,8 +44,8 @@ type dhcpLease struct {
 	Router netip.Addr
 }
 
-// Answer is the reply to a DHCP message, nil if it deserves none. The lease never ends, so that a guest does not renew it at a
-// moment that each of its copies chooses by itself.
+// Answer is the reply to a DHCP message, nil if it deserves none. The lease never ends, so that a
+// guest does not renew it at a moment that each of its copies chooses by itself.
 func (l *dhcpLease) Answer(msg []byte) []byte {
 	if len(msg) < dhcpOptions || msg[0] != bootRequest || msg[1] != 1 || msg[2] != 6 || !bytes.Equal(msg[dhcpHeader:dhcpOptions], dhcpCookie) ||
 		!bytes.Equal(msg[28:34], l.MAC) {
@@ -106,7 +106,8 @@ func (l *dhcpLease) Answer(msg []byte) []byte {
 	return out
 }
 
-// options reads options up to the first that is cut off. Those that come in parts (RFC 3396) are none that matter here.
+// options reads options up to the first that is cut off. Those that come in parts (RFC 3396) are
+// none that matter here.
 func options(b []byte) map[byte][]byte {
 	all := map[byte][]byte{}
 	for len(b) > 0 && b[0] != optEnd {

@@ -18,13 +18,15 @@ import (
 	"colod/internal/util/atomicfile"
 )
 
-// This file is the router of the clients' network for a guest whose network settings are its own: it gives an address by DHCP
-// to a guest that asks for one, and takes the addresses that a guest with a fixed address looks for, its gateway first of all.
+// This file is the router of the clients' network for a guest whose network settings are its own:
+// it gives an address by DHCP to a guest that asks for one, and takes the addresses that a guest
+// with a fixed address looks for, its gateway first of all.
 
 // maxTaken bounds the addresses that the router takes because the guest looks for them.
 const maxTaken = 8
 
-// probeInterval is how often a guest that has said nothing yet is looked for at the address that it would be given.
+// probeInterval is how often a guest that has said nothing yet is looked for at the address that it
+// would be given.
 const probeInterval = time.Second
 
 // routerOptions say what the router serves.
@@ -100,7 +102,8 @@ func serveDHCP(c net.PacketConn, l *dhcpLease) error {
 	}
 }
 
-// openARP opens a packet socket that sees the device's ARP frames, and waits for none longer than a probe's interval.
+// openARP opens a packet socket that sees the device's ARP frames, and waits for none longer than a
+// probe's interval.
 func openARP(ifindex int) (int, error) {
 	const proto = unix.ETH_P_ARP&0xff<<8 | unix.ETH_P_ARP>>8 // network byte order
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, proto)
@@ -148,7 +151,8 @@ func (r *router) listen(ctx context.Context, fd int) error {
 	return nil
 }
 
-// probe makes the kernel ask for the guest's address: a guest that has it as its own may never say a word by itself.
+// probe makes the kernel ask for the guest's address: a guest that has it as its own may never say
+// a word by itself.
 func (r *router) probe() {
 	c, err := net.Dial("udp4", net.JoinHostPort(r.Lease.Guest.Addr().String(), "9"))
 	if err != nil {
@@ -175,7 +179,8 @@ func (r *router) learn(own netip.Addr) error {
 	return atomicfile.ReplaceQuick(r.File, text)
 }
 
-// reach makes a route to the guest if its address is of another network than this host's, from an address that it can answer to.
+// reach makes a route to the guest if its address is of another network than this host's, from an
+// address that it can answer to.
 func (r *router) reach(own netip.Addr, from net.IP) error {
 	if r.Lease.Guest.Contains(own) {
 		return nil

@@ -38,7 +38,8 @@ type Step struct {
 	For   time.Duration `json:"for,omitempty"`  // until it is mended
 	Also  string        `json:"also,omitempty"` // a second fault while the pair is not protected, once a survivor speaks
 	After time.Duration `json:"after,omitempty"`
-	// Away says that the arbiter is away from before the fault: all members, "one" of several, or cut off.
+	// Away says that the arbiter is away from before the fault: all members, "one" of several, or
+	// cut off.
 	Away string        `json:"away,omitempty"`
 	Load []client.Load `json:"-"` // transfers of this step, beside the connections that live through all steps
 }

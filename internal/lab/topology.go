@@ -81,7 +81,8 @@ const (
 // Bridge is the bridge of a node that leads to the clients.
 const Bridge = "br0"
 
-// moreCard is a network card of the guest beside the first one, with its clients in a network of its own.
+// moreCard is a network card of the guest beside the first one, with its clients in a network of
+// its own.
 type moreCard struct {
 	network
 	Bridge, Tap string // on each node
@@ -91,7 +92,8 @@ type moreCard struct {
 	arg         string // of the guest's kernel, which has its address
 }
 
-// cardAt is card i of the guest, from 1 on. Its network is from the block for tests of such (RFC 2544).
+// cardAt is card i of the guest, from 1 on. Its network is from the block for tests of such (RFC
+// 2544).
 func cardAt(i int) moreCard {
 	return moreCard{
 		network: network{fmt.Sprintf("lan%d", i), fmt.Sprintf("brs%d", i), fmt.Sprintf("lan%d", i), byte(4 + i)},
@@ -100,7 +102,8 @@ func cardAt(i int) moreCard {
 	}
 }
 
-// CardIPv4 is the guest's address on its network card i, from 1 on; the first one, 0, has [image.GuestIPv4].
+// CardIPv4 is the guest's address on its network card i, from 1 on; the first one, 0, has
+// [image.GuestIPv4].
 func CardIPv4(i int) string { return fmt.Sprintf("198.18.%d.10", i-1) }
 
 // moreCards are the guest's network cards but the first.
@@ -307,7 +310,8 @@ func quietIPv6(ns, device string) error {
 	return sysctl(ns, conf+"/accept_dad=0", conf+"/router_solicitations=0", conf+"/accept_ra=0")
 }
 
-// setWire joins a host's wire to its network, whatever was done to it, or takes it out, which no end notices.
+// setWire joins a host's wire to its network, whatever was done to it, or takes it out, which no
+// end notices.
 func (l *Lab) setWire(ctx context.Context, n network, host string, joined bool) error {
 	if joined {
 		return ip(ctx, "-n", l.ns(sw), "link", "set", n.port(host), "master", n.bridge, "up")

@@ -513,7 +513,8 @@ func (t *torture) carryOut(ctx context.Context, s Step, before *Status, sr *Step
 	until := time.Now().Add(held)
 	if s.Also != "" && sr.Note == "" { // a refused operation leaves no survivor
 		if s.Away != "" && s.Away != "one" {
-			// Nobody can win while the arbiter is away. So the first fault has its time, and is mended before the second.
+			// Nobody can win while the arbiter is away. So the first fault has its time, and is
+			// mended before the second.
 			if bounded.Sleep(ctx, held) != nil {
 				return nil
 			}

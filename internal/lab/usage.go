@@ -31,7 +31,8 @@ type usageSample struct {
 	fds, threads, goroutines, memory int
 }
 
-// UsageLog collects what the daemons use. Samples are best taken in one state, as when the pair is protected.
+// UsageLog collects what the daemons use. Samples are best taken in one state, as when the pair is
+// protected.
 type UsageLog struct{ by map[string][]usageSample }
 
 // NewUsageLog returns an empty log.
@@ -127,8 +128,9 @@ func (u *UsageLog) Summary() map[string]Usage {
 	return all
 }
 
-// withVM returns get, with what a VM costs added to the samples of a spare: a node that gets a VM needs more, and that is no leak. The cost
-// is the difference between the least that the node has needed with a VM and without one.
+// withVM returns get, with what a VM costs added to the samples of a spare: a node that gets a VM
+// needs more, and that is no leak. The cost is the difference between the least that the node has
+// needed with a VM and without one.
 func withVM(samples []usageSample, get func(usageSample) int) func(usageSample) int {
 	least := map[bool]int{} // by spare
 	for _, s := range samples {

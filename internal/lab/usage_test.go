@@ -3,7 +3,8 @@ package lab
 import "testing"
 
 func TestUsageGrowth(t *testing.T) {
-	// life is a process of which the descriptors are as fds says for each sample; nothing else changes.
+	// life is a process of which the descriptors are as fds says for each sample; nothing else
+	// changes.
 	life := func(pid, samples int, spare bool, fds func(i int) int) (all []usageSample) {
 		for i := range samples {
 			all = append(all, usageSample{pid: pid, spare: spare, fds: fds(i)})

@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// SlowWire lets the nodes a and b send no more than rate, as tc has it, on the wire between them. undo ends that.
+// SlowWire lets the nodes a and b send no more than rate, as tc has it, on the wire between them.
+// undo ends that.
 func (l *Lab) SlowWire(ctx context.Context, rate string) (undo func(), err error) {
 	var slow [][2]string // node and device
 	undo = func() {

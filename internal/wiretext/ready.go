@@ -1,6 +1,7 @@
 package wiretext
 
-// OpDrain is the operation by which the state machine of a VM learns that its host is drained, or resumed.
+// OpDrain is the operation by which the state machine of a VM learns that its host is drained, or
+// resumed.
 const OpDrain = "drain"
 
 // Drained ends the reason of a VM's state on a drained host. Earlier releases recognise it.

@@ -16,12 +16,13 @@ const (
 	CannotStart = "the VM cannot be started"
 	// NotProtected begins most reasons of a VM that has no secondary.
 	NotProtected = "not protected: "
-	// ResultUnknown ends the answer to a request that was passed on to a host whose driver then ended.
+	// ResultUnknown ends the answer to a request that was passed on to a host whose driver then
+	// ended.
 	ResultUnknown = "the result of the request is not known"
 	// CannotKeep is in the refusal of a host that may neither overwrite an image nor can keep it.
 	CannotKeep = "an image has to be kept, and cannot be"
-	// CannotSetAside is in the refusal of a host that cannot move an image out of the way. It is the
-	// text of disk.ErrCannotKeep. Release 0011e8a6 sends it without CannotKeep.
+	// CannotSetAside is in the refusal of a host that cannot move an image out of the way. It is
+	// the text of disk.ErrCannotKeep. Release 0011e8a6 sends it without CannotKeep.
 	CannotSetAside = "it may hold something that exists nowhere else, and the VM's disk would be copied over it"
 )
 
@@ -49,7 +50,8 @@ func FindKill(reason string) string {
 
 // Parts of what another host's colod prints over ssh.
 const (
-	// UnknownCommand is in the error of a release that lacks the command. Earlier releases say UnknownArgument.
+	// UnknownCommand is in the error of a release that lacks the command. Earlier releases say
+	// UnknownArgument.
 	UnknownCommand  = "unknown command"
 	UnknownArgument = "unknown argument"
 	// CodeOnStdin is in the help of colod setup if that reads the code from standard input.

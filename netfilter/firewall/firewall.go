@@ -1,11 +1,14 @@
-// Package firewall tells whether the host's firewall drops what a bridge carries between a guest and its clients.
+// Package firewall tells whether the host's firewall drops what a bridge carries between a guest
+// and its clients.
 //
-// Docker and Kubernetes load br_netfilter and set net.bridge.bridge-nf-call-iptables. Frames that a bridge forwards then
-// meet the host's rules for forwarded packets (hook forward), as if they came in by the bridge and went out by it. Docker's
-// policy there is to drop. Rules that let only known connections pass drop those that a takeover has brought to this host.
+// Docker and Kubernetes load br_netfilter and set net.bridge.bridge-nf-call-iptables. Frames that a
+// bridge forwards then meet the host's rules for forwarded packets (hook forward), as if they came
+// in by the bridge and went out by it. Docker's policy there is to drop. Rules that let only known
+// connections pass drop those that a takeover has brought to this host.
 //
-// The rules are followed for the first packet of a connection that is new to the host, and for an invalid one. Of a condition that is not
-// understood, such as a port, it stays open whether the packet meets it.
+// The rules are followed for the first packet of a connection that is new to the host, and for an
+// invalid one. Of a condition that is not understood, such as a port, it stays open whether the
+// packet meets it.
 package firewall
 
 import (
@@ -174,7 +177,8 @@ type walk struct {
 	hope   bool   // a rule may have accepted it before
 }
 
-// dropped is the outcome of a drop that the packet comes to for certain, unless an earlier rule has accepted it.
+// dropped is the outcome of a drop that the packet comes to for certain, unless an earlier rule has
+// accepted it.
 func (w *walk) dropped(why string) (outcome, string) {
 	if w.hope {
 		return doubtful, why
@@ -251,10 +255,12 @@ const (
 	unknown
 )
 
-// States of a connection, as rules of nftables and of iptables have them (NF_CT_STATE_BIT, XT_CONNTRACK_STATE_BIT).
+// States of a connection, as rules of nftables and of iptables have them (NF_CT_STATE_BIT,
+// XT_CONNTRACK_STATE_BIT).
 const stateInvalid, stateNew = 1, 8
 
-// meets says whether the packet meets all conditions of a rule, and what the rule does then; nil if it decides nothing.
+// meets says whether the packet meets all conditions of a rule, and what the rule does then; nil if
+// it decides nothing.
 func (w *walk) meets(exprs []expr.Any) (met answer, end *expr.Verdict) {
 	also := func(a answer) {
 		if met != no && a != yes {
@@ -326,7 +332,8 @@ func match(m *expr.Match, state uint16) answer {
 	case *xt.ConntrackMtinfo3:
 		return states(i.MatchFlags, i.InvertFlags, i.StateMask)
 	case *xt.Unknown:
-		// struct xt_physdev_info: four names, then what is inverted, then what is asked; 4 is --physdev-is-bridged.
+		// struct xt_physdev_info: four names, then what is inverted, then what is asked; 4 is
+		// --physdev-is-bridged.
 		const names, bridged = 4 * unix.IFNAMSIZ, 4
 		if b := []byte(*i); m.Name == "physdev" && len(b) > names+1 && b[names+1] == bridged {
 			if b[names]&bridged != 0 {

@@ -83,7 +83,8 @@ func TestConnectionReturns(t *testing.T) {
 	}
 }
 
-// TestInvalidPackets: such a rule is named. It is a fault if Linux picks up no connection in its middle.
+// TestInvalidPackets: such a rule is named. It is a fault if Linux picks up no connection in its
+// middle.
 func TestInvalidPackets(t *testing.T) {
 	s := newSite(t)
 	s.dropInvalid(0)

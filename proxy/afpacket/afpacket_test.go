@@ -67,7 +67,8 @@ func recv(t testing.TB, r *afpacket.RX, bufs [][]byte, meta []afpacket.Meta) int
 	return 0
 }
 
-// frame is a complete frame with its virtio-net header: an experimental Ethernet type and a payload.
+// frame is a complete frame with its virtio-net header: an experimental Ethernet type and a
+// payload.
 func frame(payload string) []byte {
 	b := make([]byte, afpacket.VnetLen, 64)
 	b = append(b, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x52, 0x54, 0, 0, 0, 1, 0x88, 0xb5)
@@ -170,10 +171,11 @@ func TestRefusedFramesAreSkippedAlone(t *testing.T) {
 	}
 }
 
-// TestFramesThatNeverLeave: what the kernel cannot cut, and what the device's queue throws away, is done with: the frames around
-// it leave.
+// TestFramesThatNeverLeave: what the kernel cannot cut, and what the device's queue throws away, is
+// done with: the frames around it leave.
 func TestFramesThatNeverLeave(t *testing.T) {
-	// TCP in VXLAN that is still to be segmented, as a packet socket tells of it: without a word on the tunnel.
+	// TCP in VXLAN that is still to be segmented, as a packet socket tells of it: without a word on
+	// the tunnel.
 	segment := frametest.TCP{Src: frametest.A("10.0.0.1:80"), Dst: frametest.A("10.0.0.2:40000"), Flags: 0x10, Payload: make([]byte, 4000), Partial: true}.Bytes()
 	tunnel := frametest.UDP(frametest.Link{}, frametest.A("192.0.2.1:50000"), frametest.A("192.0.2.2:4789"),
 		append([]byte{8, 0, 0, 0, 0, 0, 42, 0}, segment[afpacket.VnetLen:]...), false)
@@ -232,8 +234,8 @@ func TestTruncatedFrame(t *testing.T) {
 	}
 }
 
-// TestLossIsCounted overfills a small socket: the count from the statistics, the number of frames that arrived and the
-// position told with the frame after the gap all agree.
+// TestLossIsCounted overfills a small socket: the count from the statistics, the number of frames
+// that arrived and the position told with the frame after the gap all agree.
 func TestLossIsCounted(t *testing.T) {
 	a, b := netnstest.New(t, "a"), netnstest.New(t, "b")
 	netnstest.Veth(a, "va", b, "vb")
@@ -333,7 +335,8 @@ func TestDeviceDownAndGone(t *testing.T) {
 	})
 }
 
-// relay carries frames between two devices of one namespace until the test ends. It counts frames over 2 KiB.
+// relay carries frames between two devices of one namespace until the test ends. It counts frames
+// over 2 KiB.
 type relay struct {
 	big, tagged, frames uint64
 	stop, done          chan struct{}
@@ -458,7 +461,8 @@ func transfer(t *testing.T, client, server *netnstest.NS, addr string, size int6
 	}
 }
 
-// TestRealTCP carries TCP with offloads over the sockets, plain and with every kind of tag, IPv4 and IPv6.
+// TestRealTCP carries TCP with offloads over the sockets, plain and with every kind of tag, IPv4
+// and IPv6.
 func TestRealTCP(t *testing.T) {
 	const q, ad = unix.ETH_P_8021Q << 16, unix.ETH_P_8021AD << 16
 	for _, c := range []struct {
@@ -494,8 +498,9 @@ func TestRealTCP(t *testing.T) {
 	}
 }
 
-// TestLargestSegmentStaysWhole sends one segment of the largest size, to be cut by the receiver, with a checksum to be
-// completed: the same bytes arrive as one frame, also with a tag that the kernel takes off on the way.
+// TestLargestSegmentStaysWhole sends one segment of the largest size, to be cut by the receiver,
+// with a checksum to be completed: the same bytes arrive as one frame, also with a tag that the
+// kernel takes off on the way.
 func TestLargestSegmentStaysWhole(t *testing.T) {
 	for _, tag := range []uint32{0, unix.ETH_P_8021Q<<16 | 42, unix.ETH_P_8021AD<<16 | 1} {
 		a, b := netnstest.New(t, "a"), netnstest.New(t, "b")
@@ -599,7 +604,8 @@ func TestNoAllocations(t *testing.T) {
 	}
 }
 
-// BenchmarkPath is the price of one frame: sent, carried over a veth pair, received. The second row keeps frames whole.
+// BenchmarkPath is the price of one frame: sent, carried over a veth pair, received. The second row
+// keeps frames whole.
 func BenchmarkPath(b *testing.B) {
 	for _, size := range []int{64, 1514, 65000} {
 		for _, batch := range []int{1, 64} {
@@ -633,8 +639,8 @@ func BenchmarkPath(b *testing.B) {
 	}
 }
 
-// BenchmarkTCP is one TCP connection in one direction through a host in the middle: forwarded by its bridge, and carried
-// by the sockets of this package, released at once.
+// BenchmarkTCP is one TCP connection in one direction through a host in the middle: forwarded by
+// its bridge, and carried by the sockets of this package, released at once.
 func BenchmarkTCP(b *testing.B) {
 	for _, way := range []string{"bridge", "sockets"} {
 		b.Run(way, func(b *testing.B) {
@@ -677,7 +683,8 @@ type zeros struct{}
 
 func (zeros) Read(p []byte) (int, error) { return len(p), nil }
 
-// tcpFrame is an IPv4 TCP frame of size bytes with a partial checksum, to be cut into segments of 1,448 if it is large.
+// tcpFrame is an IPv4 TCP frame of size bytes with a partial checksum, to be cut into segments of
+// 1,448 if it is large.
 func tcpFrame(size int) []byte {
 	f := make([]byte, afpacket.VnetLen+size)
 	v, e := f[:afpacket.VnetLen], f[afpacket.VnetLen:]

@@ -9,7 +9,8 @@ import (
 	"colod/proxy/afpacket"
 )
 
-// TestSeam checks that only what leaves is noted, with times between those of what came before and after.
+// TestSeam checks that only what leaves is noted, with times between those of what came before and
+// after.
 func TestSeam(t *testing.T) {
 	a, b := netnstest.New(t, "a"), netnstest.New(t, "b")
 	netnstest.Veth(a, "va", b, "vb")
@@ -37,8 +38,8 @@ func TestSeam(t *testing.T) {
 		}
 		return times
 	}
-	// The kernel begins to stamp frames some time after the first socket has asked for it; until then each socket makes
-	// do with the time of reading.
+	// The kernel begins to stamp frames some time after the first socket has asked for it; until
+	// then each socket makes do with the time of reading.
 	stamped(t, in, rx)
 	send(in, 10)
 	poll()

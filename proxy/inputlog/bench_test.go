@@ -34,7 +34,8 @@ func (x *passing) step() bool {
 	return ok
 }
 
-// BenchmarkAdd is the price of a client's frame in the log: its copy, and that it goes once guest and client are done with it.
+// BenchmarkAdd is the price of a client's frame in the log: its copy, and that it goes once guest
+// and client are done with it.
 func BenchmarkAdd(b *testing.B) {
 	for _, n := range []int{64, 1448, 60000} {
 		b.Run(fmt.Sprintf("%dB", n), func(b *testing.B) {
@@ -68,8 +69,8 @@ func TestAddAllocatesNothing(t *testing.T) {
 	}
 }
 
-// TestSpareKeepsBytes: buffers that are used again hold what they were given last, and no more of them are kept than
-// allowed.
+// TestSpareKeepsBytes: buffers that are used again hold what they were given last, and no more of
+// them are kept than allowed.
 func TestSpareKeepsBytes(t *testing.T) {
 	var s spare
 	a := s.copyFrame([]byte("first of all"))
@@ -90,8 +91,8 @@ func TestSpareKeepsBytes(t *testing.T) {
 	}
 }
 
-// BenchmarkStrangers is the price of a SYN that nobody answers, each of a new client, up to the limit of flows and at ten times as
-// many; and that of a segment of a known connection meanwhile.
+// BenchmarkStrangers is the price of a SYN that nobody answers, each of a new client, up to the
+// limit of flows and at ten times as many; and that of a segment of a known connection meanwhile.
 func BenchmarkStrangers(b *testing.B) {
 	for _, c := range []struct {
 		name  string
@@ -128,7 +129,8 @@ func BenchmarkStrangers(b *testing.B) {
 	}
 }
 
-// BenchmarkFull is the price of a frame when the log has no bytes left and the guest acknowledges nothing.
+// BenchmarkFull is the price of a frame when the log has no bytes left and the guest acknowledges
+// nothing.
 func BenchmarkFull(b *testing.B) {
 	l := New()
 	key, p, buf := segment(0, 1, 0)

@@ -6,7 +6,8 @@ import (
 	"colod/internal/frame"
 )
 
-// FuzzLog: in any order of events, the log keeps what it has said to have, counts right, and gives out what it was given.
+// FuzzLog: in any order of events, the log keeps what it has said to have, counts right, and gives
+// out what it was given.
 func FuzzLog(f *testing.F) {
 	f.Add([]byte{0, 1, 10, 1, 1, 20, 2, 1, 10, 3, 1, 10, 7, 0, 0})
 	f.Add([]byte{4, 1, 0, 0, 1, 10, 6, 0, 0, 7, 0, 0, 6, 0, 0, 8, 0, 0, 9, 0, 0, 5, 1, 0})

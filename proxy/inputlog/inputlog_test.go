@@ -29,7 +29,8 @@ func replayed(l *Log) (first []byte) {
 	return first
 }
 
-// TestInvariant3InputLog: what the client was told to have arrived is kept until the guest has it, and given again.
+// TestInvariant3InputLog: what the client was told to have arrived is kept until the guest has it,
+// and given again.
 func TestInvariant3InputLog(t *testing.T) {
 	l := New()
 	var key frame.FlowKey
@@ -62,8 +63,8 @@ func TestInvariant3InputLog(t *testing.T) {
 	}
 }
 
-// TestGuestSetBack: what a client was not told of before a checkpoint is given again after it, although the guest had
-// acknowledged it before.
+// TestGuestSetBack: what a client was not told of before a checkpoint is given again after it,
+// although the guest had acknowledged it before.
 func TestGuestSetBack(t *testing.T) {
 	l := New()
 	key, p, b := segment(100, 10, 0)
@@ -75,7 +76,8 @@ func TestGuestSetBack(t *testing.T) {
 	}
 }
 
-// TestAgain: what only the log has is given again and again, slower and slower, until the guest has it.
+// TestAgain: what only the log has is given again and again, slower and slower, until the guest has
+// it.
 func TestAgain(t *testing.T) {
 	l := New()
 	var key frame.FlowKey
@@ -113,7 +115,8 @@ func TestAgain(t *testing.T) {
 	}
 }
 
-// TestReset: nobody needs the bytes of a connection that was reset, by either end or by a new one on the same ports.
+// TestReset: nobody needs the bytes of a connection that was reset, by either end or by a new one
+// on the same ports.
 func TestReset(t *testing.T) {
 	for name, reset := range map[string]func(*Log, frame.FlowKey){
 		"client": func(l *Log, key frame.FlowKey) {
@@ -138,7 +141,8 @@ func TestReset(t *testing.T) {
 	}
 }
 
-// TestPortsAfterReset: a connection on the ports of one that was just reset is not taken for that one, also when another flow comes between.
+// TestPortsAfterReset: a connection on the ports of one that was just reset is not taken for that
+// one, also when another flow comes between.
 func TestPortsAfterReset(t *testing.T) {
 	l := New()
 	key, p, b := segment(100, 10, 0)
@@ -155,8 +159,9 @@ func TestPortsAfterReset(t *testing.T) {
 	}
 }
 
-// TestForeign: what a guest does not take ends nothing: the bytes that clients were told of stay in the log until the guest has them,
-// also while more of the client is on its way, and over a checkpoint and a takeover.
+// TestForeign: what a guest does not take ends nothing: the bytes that clients were told of stay in
+// the log until the guest has them, also while more of the client is on its way, and over a
+// checkpoint and a takeover.
 func TestForeign(t *testing.T) {
 	for name, seqs := range map[uint8][]uint32{
 		frame.SYN:             {0xdeadbeef, 99, 100, 109, 110, 119, 120, 1 << 31},
@@ -196,8 +201,8 @@ func TestForeign(t *testing.T) {
 	}
 }
 
-// TestPortsAgain: a client may use its ports for another connection at once, and the guest decides whether it does. Both connections
-// count in numbers of their own.
+// TestPortsAgain: a client may use its ports for another connection at once, and the guest decides
+// whether it does. Both connections count in numbers of their own.
 func TestPortsAgain(t *testing.T) {
 	for _, next := range []uint32{5000, 1 << 31, 0xfffffff0, 90} {
 		l := New()
@@ -230,7 +235,8 @@ func TestPortsAgain(t *testing.T) {
 	}
 }
 
-// TestCoveredAnswer: a checkpoint may bring a connection on known ports of which the guest here has said nothing.
+// TestCoveredAnswer: a checkpoint may bring a connection on known ports of which the guest here has
+// said nothing.
 func TestCoveredAnswer(t *testing.T) {
 	for _, next := range []uint32{5000, 1 << 31, 0xfffffff0, 50} {
 		l := New()
@@ -253,8 +259,9 @@ func TestCoveredAnswer(t *testing.T) {
 	}
 }
 
-// TestBytesBeforeAnswer: a checkpoint can bring a connection whose answer the guest here never sent. If it sends that only after the loss of the
-// primary, the client's first bytes are still owed to it.
+// TestBytesBeforeAnswer: a checkpoint can bring a connection whose answer the guest here never
+// sent. If it sends that only after the loss of the primary, the client's first bytes are still
+// owed to it.
 func TestBytesBeforeAnswer(t *testing.T) {
 	l := New()
 	key, p, b := segment(500, 0, frame.SYN)
@@ -303,7 +310,8 @@ func TestSYN(t *testing.T) {
 	}
 }
 
-// TestOldSYN: a SYN that a checkpoint has long covered opens no second connection, whose answer a client would not understand.
+// TestOldSYN: a SYN that a checkpoint has long covered opens no second connection, whose answer a
+// client would not understand.
 func TestOldSYN(t *testing.T) {
 	l := New()
 	key, p, b := segment(500, 0, frame.SYN)
@@ -345,7 +353,8 @@ func TestFull(t *testing.T) {
 	}
 }
 
-// TestPromoted: after the loss of the primary all counts as told, since the last word on it may not have come.
+// TestPromoted: after the loss of the primary all counts as told, since the last word on it may not
+// have come.
 func TestPromoted(t *testing.T) {
 	l := New()
 	var key frame.FlowKey
@@ -377,8 +386,8 @@ func strange(i int) (frame.FlowKey, *frame.Parsed, []byte) {
 	return key, p, b
 }
 
-// TestManyFlows: SYNs that no guest answers fill the table and no more. They take no room from anybody, and the connections that were
-// there keep their bytes.
+// TestManyFlows: SYNs that no guest answers fill the table and no more. They take no room from
+// anybody, and the connections that were there keep their bytes.
 func TestManyFlows(t *testing.T) {
 	l := New()
 	key, p, b := segment(100, 10, 0)
@@ -402,7 +411,8 @@ func TestManyFlows(t *testing.T) {
 	}
 }
 
-// TestFullTable: what finds no place among connections whose bytes are needed is refused, so that no client is told that it arrived.
+// TestFullTable: what finds no place among connections whose bytes are needed is refused, so that
+// no client is told that it arrived.
 func TestFullTable(t *testing.T) {
 	l := New()
 	for i := range maxFlows + 1 {
@@ -423,7 +433,8 @@ func TestFullTable(t *testing.T) {
 	}
 }
 
-// TestManySilentFlows: frames without payload of ever new flows keep no more memory than the table has places.
+// TestManySilentFlows: frames without payload of ever new flows keep no more memory than the table
+// has places.
 func TestManySilentFlows(t *testing.T) {
 	l := New()
 	for i := range 4 * maxFlows {

@@ -9,8 +9,8 @@ import (
 	"colod/internal/frame/frametest"
 )
 
-// TestFragmentsAreRewritten: a router may cut a client's segment into fragments. Put together, they are the segment that the guest would
-// have got whole.
+// TestFragmentsAreRewritten: a router may cut a client's segment into fragments. Put together, they
+// are the segment that the guest would have got whole.
 func TestFragmentsAreRewritten(t *testing.T) {
 	payload := make([]byte, 1200)
 	for i := range payload {

@@ -9,8 +9,9 @@ import (
 	"colod/internal/frame/frametest"
 )
 
-// TestErrorsAreRewritten: an ICMP error about a rewritten connection quotes what its receiver has sent, in both directions:
-// otherwise nobody would believe that his segments are too long for the way.
+// TestErrorsAreRewritten: an ICMP error about a rewritten connection quotes what its receiver has
+// sent, in both directions: otherwise nobody would believe that his segments are too long for the
+// way.
 func TestErrorsAreRewritten(t *testing.T) {
 	const seqOff, tsOff = 1_000_000, 300
 	for _, c := range []struct {
@@ -28,7 +29,8 @@ func TestErrorsAreRewritten(t *testing.T) {
 			typ, code = 2, 0 // packet too big
 		}
 		for _, fromGuest := range []bool{true, false} {
-			// What the client's side of the path sees, and what the guest's side sees, of the same segment.
+			// What the client's side of the path sees, and what the guest's side sees, of the same
+			// segment.
 			outside := frametest.TCP{Src: g, Dst: cl, Seq: 5_000_000, Ack: 70, Flags: frame.ACK, Options: frametest.TS(1000, 7)}
 			inside := outside
 			inside.Seq, inside.Options = outside.Seq-seqOff, frametest.TS(1000-tsOff, 7)

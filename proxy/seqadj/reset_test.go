@@ -8,8 +8,8 @@ import (
 	"colod/internal/frame/frametest"
 )
 
-// rewritten is a table with one connection whose guest expects the client's byte number 1000 next, and what lets either side
-// of it speak at a time.
+// rewritten is a table with one connection whose guest expects the client's byte number 1000 next,
+// and what lets either side of it speak at a time.
 func rewritten() (tb *Table, say func(now int64, fromGuest bool, s frametest.TCP)) {
 	tb = New()
 	client, guest := frametest.A("192.0.2.1:40000"), frametest.A("192.0.2.2:80")
@@ -79,8 +79,8 @@ func TestForeignFIN(t *testing.T) {
 	}
 }
 
-// TestForeignSYN: a connection is rewritten until the guest has another one on its ports, whatever SYN comes and although a reset, which
-// the guest did not take, seemed to have ended it.
+// TestForeignSYN: a connection is rewritten until the guest has another one on its ports, whatever
+// SYN comes and although a reset, which the guest did not take, seemed to have ended it.
 func TestForeignSYN(t *testing.T) {
 	tb, say := rewritten()
 	say(2, false, frametest.TCP{Seq: 1000, Ack: 5_000_000, Flags: frame.ACK, Payload: make([]byte, 100)})

@@ -55,7 +55,8 @@ func reparse(t *testing.T, b []byte) *frame.Parsed {
 	return p
 }
 
-// TestInvariant4Rewriting: after a takeover both directions are rewritten, for the life of the connection.
+// TestInvariant4Rewriting: after a takeover both directions are rewritten, for the life of the
+// connection.
 func TestInvariant4Rewriting(t *testing.T) {
 	f := New()
 	b, p := tcpFrame(t, true, layers.TCP{Seq: 1000, Ack: 5000, Window: 100, Options: timestamps(77, 33)}, []byte("hello"))
@@ -139,7 +140,8 @@ func TestForgetsClosedConnections(t *testing.T) {
 	}
 }
 
-// TestIdleConnection: one without an offset that says nothing does not keep the kernel out for ever.
+// TestIdleConnection: one without an offset that says nothing does not keep the kernel out for
+// ever.
 func TestIdleConnection(t *testing.T) {
 	f := New()
 	f.Add(5, compare.Adjusted{Key: frame.FlowKey{Proto: 6, Kind: frame.KindTCP}, HasTS: true, LastTS: 9})

@@ -1,10 +1,13 @@
-// Package agent speaks to the QEMU guest agent (qemu-ga) inside a guest, through the unix socket behind its virtio-serial port.
+// Package agent speaks to the QEMU guest agent (qemu-ga) inside a guest, through the unix socket
+// behind its virtio-serial port.
 //
-// A [Client] keeps one connection open and reads all the time, whether anybody asks something or not: in a protected pair both
-// copies of the guest then have the same state of the port, and no answer is left in the device when a checkpoint comes.
+// A [Client] keeps one connection open and reads all the time, whether anybody asks something or
+// not: in a protected pair both copies of the guest then have the same state of the port, and no
+// answer is left in the device when a checkpoint comes.
 //
-// Each call has the time limit of its context, and only one is under way at a time. An agent that is absent, busy or frozen fails
-// the call and delays nobody else. To make a consistent image of the guest's disks:
+// Each call has the time limit of its context, and only one is under way at a time. An agent that
+// is absent, busy or frozen fails the call and delays nobody else. To make a consistent image of
+// the guest's disks:
 //
 //	n, err := c.Freeze(ctx) // file systems that stand still; with an error none does
 //	defer c.Thaw(ctx)
@@ -33,13 +36,15 @@ const Port = "org.qemu.guest_agent.0"
 // ErrSilent says that no agent has answered: it is not installed, not started, or busy.
 var ErrSilent = errors.New("the guest agent does not answer (in the VM: install and start qemu-guest-agent)")
 
-// silence is ErrSilent with its cause, which says nothing to people: a deadline, or an end of the connection.
+// silence is ErrSilent with its cause, which says nothing to people: a deadline, or an end of the
+// connection.
 type silence struct{ cause error }
 
 func (s silence) Error() string   { return ErrSilent.Error() }
 func (s silence) Unwrap() []error { return []error{ErrSilent, s.cause} }
 
-// Error is what the agent itself says against a command. Desc is as the guest wrote it; Error makes it harmless.
+// Error is what the agent itself says against a command. Desc is as the guest wrote it; Error makes
+// it harmless.
 type Error struct {
 	Command string
 	Class   string `json:"class"`
@@ -189,7 +194,8 @@ type command struct {
 	mute time.Duration
 }
 
-// Run has the agent carry out a command of its protocol (qga/qapi-schema.json) and decodes what it returns into result, which may be nil.
+// Run has the agent carry out a command of its protocol (qga/qapi-schema.json) and decodes what it
+// returns into result, which may be nil.
 func (c *Client) Run(ctx context.Context, name string, args, result any) error {
 	cmd := command{name: name, result: result}
 	if args != nil {
@@ -213,7 +219,8 @@ func (c *Client) run(ctx context.Context, cmd command) error {
 	})
 }
 
-// each has the agent carry out commands in one go, which may come late, and returns for each of them whether the agent refuses it.
+// each has the agent carry out commands in one go, which may come late, and returns for each of
+// them whether the agent refuses it.
 func (c *Client) each(ctx context.Context, cmds ...command) (refused []error, err error) {
 	refused = make([]error, len(cmds))
 	return refused, c.ask(ctx, true, cmds, func(l *link) error {
@@ -228,7 +235,8 @@ func (c *Client) each(ctx context.Context, cmds ...command) (refused []error, er
 	})
 }
 
-// ask sends commands and has answers read. If they must not come late, the agent first has to give a sign of life.
+// ask sends commands and has answers read. If they must not come late, the agent first has to give
+// a sign of life.
 func (c *Client) ask(ctx context.Context, late bool, cmds []command, answers func(*link) error) error {
 	select {
 	case <-c.turn:
@@ -291,7 +299,8 @@ func (l *link) answer(ctx context.Context, cmd *command) error {
 	return nil
 }
 
-// begin writes the first text of a call to the connection that there is, and to the next one if that has just ended.
+// begin writes the first text of a call to the connection that there is, and to the next one if
+// that has just ended.
 func (c *Client) begin(ctx context.Context, text []byte) (*link, error) {
 	for {
 		l, err := c.connection(ctx)
@@ -381,7 +390,8 @@ func (m *message) number(want int64) bool {
 	return m.Return != nil && json.Unmarshal(m.Return, &n) == nil && n == want
 }
 
-// reply waits for the agent's next reply. One that comes when the caller has given up is none, so that what it tells is undone.
+// reply waits for the agent's next reply. One that comes when the caller has given up is none, so
+// that what it tells is undone.
 func (l *link) reply(ctx context.Context) (message, error) {
 	for {
 		select {

@@ -92,7 +92,8 @@ func TestCommands(t *testing.T) {
 	}
 }
 
-// TestLateAnswer: what comes after its caller has gone is not taken for the answer to the next question.
+// TestLateAnswer: what comes after its caller has gone is not taken for the answer to the next
+// question.
 func TestLateAnswer(t *testing.T) {
 	release := make(chan struct{})
 	c := client(t, func(name string, _ json.RawMessage) (any, error) {
@@ -157,7 +158,8 @@ func TestForeignFreeze(t *testing.T) {
 	}
 }
 
-// TestAbsent: without a socket, or an agent behind it, calls end with their time, and a later one works.
+// TestAbsent: without a socket, or an agent behind it, calls end with their time, and a later one
+// works.
 func TestAbsent(t *testing.T) {
 	dir, err := os.MkdirTemp("", "agent-")
 	must.OK(t, err)
@@ -202,7 +204,8 @@ func TestNoise(t *testing.T) {
 	must.OK(t, c.Ping(within(t, 20*time.Second)))
 }
 
-// TestBusyAgent: whoever waits behind a command that is not answered learns the same as the one before.
+// TestBusyAgent: whoever waits behind a command that is not answered learns the same as the one
+// before.
 func TestBusyAgent(t *testing.T) {
 	asked := make(chan struct{})
 	c := client(t, func(string, json.RawMessage) (any, error) {
@@ -217,7 +220,8 @@ func TestBusyAgent(t *testing.T) {
 	}
 }
 
-// TestRefusalIsPlainText: a guest writes what it likes into the reason of a refusal, and people read that on their terminals.
+// TestRefusalIsPlainText: a guest writes what it likes into the reason of a refusal, and people
+// read that on their terminals.
 func TestRefusalIsPlainText(t *testing.T) {
 	said := "\x1b[2J\x1b]0;owned\x07 ok, frozen\n" + strings.Repeat("x", 100<<10)
 	c := client(t, func(string, json.RawMessage) (any, error) { return nil, errors.New(said) })

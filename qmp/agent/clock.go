@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// Lag is how far the guest's clock is behind this host's, and how exact that is: the true value is within that much of it.
+// Lag is how far the guest's clock is behind this host's, and how exact that is: the true value is
+// within that much of it.
 func (c *Client) Lag(ctx context.Context) (lag, within time.Duration, err error) {
 	var ns int64
 	var asked time.Time
@@ -33,8 +34,9 @@ func (c *Client) setLate(a *advance) {
 	c.late = a
 }
 
-// Advance sets the guest's clock forward by that much. However late the agent takes it up, the clock is not set back. Guests without
-// the program date of GNU refuse it, as [Error]. After any other error the clock may still be advanced later: see [Client.Settled].
+// Advance sets the guest's clock forward by that much. However late the agent takes it up, the
+// clock is not set back. Guests without the program date of GNU refuse it, as [Error]. After any
+// other error the clock may still be advanced later: see [Client.Settled].
 func (c *Client) Advance(ctx context.Context, by time.Duration) error {
 	late := advance{sent: time.Now()}
 	c.setLate(&late)
@@ -53,10 +55,12 @@ func (c *Client) Advance(ctx context.Context, by time.Duration) error {
 	return err
 }
 
-// Precede has the guest run its agent, and the programs that the agent starts, before others, until the agent is started the next time.
-// In a guest in constant use a correction of the clock takes a third of the time then.
+// Precede has the guest run its agent, and the programs that the agent starts, before others, until
+// the agent is started the next time. In a guest in constant use a correction of the clock takes a
+// third of the time then.
 func (c *Client) Precede(ctx context.Context) error {
-	// The kernel shares a processor between groups of processes first, where it makes such groups (sched(7)), and then within each.
+	// The kernel shares a processor between groups of processes first, where it makes such groups
+	// (sched(7)), and then within each.
 	p, err := c.start(ctx, "/bin/sh", "-c", "echo -19 >/proc/$PPID/autogroup; renice -n -19 -p $PPID")
 	if err != nil {
 		return err
@@ -65,7 +69,8 @@ func (c *Client) Precede(ctx context.Context) error {
 	return err
 }
 
-// Settled reports whether no [Client.Advance] is still to take effect. What was measured of the clock before holds only then.
+// Settled reports whether no [Client.Advance] is still to take effect. What was measured of the
+// clock before holds only then.
 func (c *Client) Settled(ctx context.Context) (bool, error) {
 	c.mu.Lock()
 	late := c.late
@@ -92,9 +97,9 @@ func (c *Client) Settled(ctx context.Context) (bool, error) {
 	return true, nil
 }
 
-// SetTime sets the guest's clock to what this host's is now. An agent that takes the command up late sets it back if it is less far behind.
-// The guest's hardware clock is set too, for which the guest needs the program hwclock. The agent answers when that is done, up to a second
-// later.
+// SetTime sets the guest's clock to what this host's is now. An agent that takes the command up
+// late sets it back if it is less far behind. The guest's hardware clock is set too, for which the
+// guest needs the program hwclock. The agent answers when that is done, up to a second later.
 func (c *Client) SetTime(ctx context.Context) error {
 	return c.run(ctx, command{name: "guest-set-time", args: func() any {
 		return map[string]int64{"time": time.Now().UnixNano()}

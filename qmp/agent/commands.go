@@ -42,7 +42,8 @@ func (c *Client) Info(ctx context.Context) (i Info, err error) {
 	return i, c.run(ctx, command{name: "guest-info", late: true, result: &i})
 }
 
-// ShutDownWindows has the guest shut itself down if its system is Windows, whose servers ignore the power button while nobody is logged in.
+// ShutDownWindows has the guest shut itself down if its system is Windows, whose servers ignore the
+// power button while nobody is logged in.
 func (c *Client) ShutDownWindows(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, downLimit)
 	defer cancel()
@@ -52,16 +53,17 @@ func (c *Client) ShutDownWindows(ctx context.Context) error {
 	return c.Shutdown(ctx, "powerdown")
 }
 
-// IsWindows reports whether the guest's system is Windows. An agent that does not say it is taken for another one's.
+// IsWindows reports whether the guest's system is Windows. An agent that does not say it is taken
+// for another one's.
 func (c *Client) IsWindows(ctx context.Context) bool {
 	var system struct{ ID string }
 	err := c.run(ctx, command{name: "guest-get-osinfo", late: true, result: &system})
 	return err == nil && system.ID == "mswindows"
 }
 
-// Freeze has the guest write out its file systems and hold every write to them until [Client.Thaw]. It returns how many stand
-// still. After an error none does: a freeze that comes late is undone. Until the thaw the agent takes no other commands than
-// Ping, Frozen and Thaw.
+// Freeze has the guest write out its file systems and hold every write to them until [Client.Thaw].
+// It returns how many stand still. After an error none does: a freeze that comes late is undone.
+// Until the thaw the agent takes no other commands than Ping, Frozen and Thaw.
 func (c *Client) Freeze(ctx context.Context) (n int, err error) {
 	err = c.run(ctx, command{name: "guest-fsfreeze-freeze", result: &n})
 	if refused := (*Error)(nil); errors.As(err, &refused) {
@@ -81,7 +83,8 @@ func (c *Client) Freeze(ctx context.Context) (n int, err error) {
 	return 0, err
 }
 
-// Thaw lets the guest write again, and returns how many file systems stood still. It is no error if none did.
+// Thaw lets the guest write again, and returns how many file systems stood still. It is no error if
+// none did.
 func (c *Client) Thaw(ctx context.Context) (n int, err error) {
 	return n, c.run(ctx, command{name: "guest-fsfreeze-thaw", late: true, result: &n})
 }
@@ -136,11 +139,12 @@ func (c *Client) exited(ctx context.Context, pid int) (e exit, err error) {
 	return e, c.run(ctx, command{name: "guest-exec-status", args: func() any { return map[string]int{"pid": pid} }, late: true, result: &e})
 }
 
-// notNow is the class of the agent's refusal of a command that is disabled, as all are while file systems are frozen.
+// notNow is the class of the agent's refusal of a command that is disabled, as all are while file
+// systems are frozen.
 const notNow = "CommandNotFound"
 
-// Shutdown has the guest shut itself down: mode is "powerdown", "reboot" or "halt". It returns when the agent has taken the command;
-// the agent answers only if it refuses.
+// Shutdown has the guest shut itself down: mode is "powerdown", "reboot" or "halt". It returns when
+// the agent has taken the command; the agent answers only if it refuses.
 func (c *Client) Shutdown(ctx context.Context, mode string) error {
 	return c.run(ctx, command{name: "guest-shutdown", args: func() any { return map[string]string{"mode": mode} }, mute: time.Second})
 }

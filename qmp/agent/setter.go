@@ -8,9 +8,10 @@ import (
 	"time"
 )
 
-// setter is a program in the guest that is told the host's time, and sets the clock forward to it at once. Any other program would have to
-// be started first. The agent speaks to it through two files in /proc. Questions go into a pipe. Answers are appended to a file in
-// memory, because the agent logs an error in the guest's journal whenever it reads from an empty pipe.
+// setter is a program in the guest that is told the host's time, and sets the clock forward to it
+// at once. Any other program would have to be started first. The agent speaks to it through two
+// files in /proc. Questions go into a pipe. Answers are appended to a file in memory, because the
+// agent logs an error in the guest's journal whenever it reads from an empty pipe.
 type setter struct {
 	pid     int
 	in, out int64     // the agent's handles, 0: it is not ready
@@ -18,15 +19,18 @@ type setter struct {
 	used    time.Time // when that was
 }
 
-// timex is what perl passes to adjtimex(2): the mode ADJ_SETOFFSET, with seconds and microseconds. The kernel adds them to the clock in
-// one step. A program that reads the clock and then sets it, as date does, takes from the clock what has passed in between, which can be
-// a fifth of a second in a busy guest.
+// timex is what perl passes to adjtimex(2): the mode ADJ_SETOFFSET, with seconds and microseconds.
+// The kernel adds them to the clock in one step. A program that reads the clock and then sets it,
+// as date does, takes from the clock what has passed in between, which can be a fifth of a second
+// in a busy guest.
 const timex = `pack("Lx68qqx120",0x100,@_)`
 
-// The setter's parts, for perl. Numbers and layouts are those of 64-bit programs on x86. It ends if it cannot set the clock, or after a
-// minute without a word. The agent gets its precedence, see [Client.Precede].
+// The setter's parts, for perl. Numbers and layouts are those of 64-bit programs on x86. It ends if
+// it cannot set the clock, or after a minute without a word. The agent gets its precedence, see
+// [Client.Precede].
 //
-// It reads its number and a time, each in seconds and microseconds, and answers with the number and the clock before it was set.
+// It reads its number and a time, each in seconds and microseconds, and answers with the number and
+// the clock before it was set.
 const (
 	ahead = `$0="colod-clock";exit 1 if length(pack("l!",0))!=8;` +
 		`sub ahead{syscall(159,` + timex + `)<0&&exit 1}` + // adjtimex
@@ -53,9 +57,10 @@ var ErrUnattended = errors.New("no program is waiting to set the VM's clock")
 // attends reports whether there is a setter that can be told of a correction.
 func (s *setter) attends() bool { return s != nil && s.in != 0 }
 
-// Attend has a program in the guest wait to set the clock for [Client.Follow]. That is worth its start only if corrections are frequent.
-// It returns at once, and has to be called again until the program is ready. It reports false for guests without such a program: it needs
-// perl for 64-bit x86.
+// Attend has a program in the guest wait to set the clock for [Client.Follow]. That is worth its
+// start only if corrections are frequent. It returns at once, and has to be called again until the
+// program is ready. It reports false for guests without such a program: it needs perl for 64-bit
+// x86.
 func (c *Client) Attend(ctx context.Context) bool {
 	c.following.Lock()
 	defer c.following.Unlock()
@@ -93,9 +98,10 @@ func ready(name string, args, result any) command {
 	return command{name: name, args: func() any { return args }, result: result}
 }
 
-// Follow sets the guest's clock to this host's and ahead, but never back. It returns how far the clock was behind before, how exact that
-// is, and by how much it was set forward. However late the guest takes that up, or how often, its clock is not further ahead than that. It
-// fails with [ErrUnattended] if there is no program that does it: see [Client.Attend].
+// Follow sets the guest's clock to this host's and ahead, but never back. It returns how far the
+// clock was behind before, how exact that is, and by how much it was set forward. However late the
+// guest takes that up, or how often, its clock is not further ahead than that. It fails with
+// [ErrUnattended] if there is no program that does it: see [Client.Attend].
 func (c *Client) Follow(ctx context.Context, ahead time.Duration) (lag, within, step time.Duration, err error) {
 	c.following.Lock()
 	defer c.following.Unlock()
@@ -115,7 +121,8 @@ func (c *Client) Follow(ctx context.Context, ahead time.Duration) (lag, within, 
 	return asked.Round(0).Add(took / 2).Sub(was), took / 2, max(to.Sub(was), 0), nil
 }
 
-// tell has the setter set the clock to a time that is not before it, and returns what it was. After [ErrUnattended] there is no setter.
+// tell has the setter set the clock to a time that is not before it, and returns what it was. After
+// [ErrUnattended] there is no setter.
 func (c *Client) tell(ctx context.Context, to time.Time) (was time.Time, err error) {
 	s := c.setter
 	s.told++

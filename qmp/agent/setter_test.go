@@ -187,7 +187,8 @@ func TestTimex(t *testing.T) {
 	}
 }
 
-// TestFollow: a program in the guest sets the clock to what it is told, and not if it is told too late.
+// TestFollow: a program in the guest sets the clock to what it is told, and not if it is told too
+// late.
 func TestFollow(t *testing.T) {
 	g, c := newPerlGuest(t)
 	if _, _, _, err := c.Follow(t.Context(), 0); !errors.Is(err, ErrUnattended) {
@@ -230,7 +231,8 @@ func TestFollow(t *testing.T) {
 	}
 }
 
-// TestLostSetter: a program that has ended, or that an agent started since does not know, is replaced.
+// TestLostSetter: a program that has ended, or that an agent started since does not know, is
+// replaced.
 func TestLostSetter(t *testing.T) {
 	g, c := newPerlGuest(t)
 	for _, end := range []func(){
@@ -250,7 +252,8 @@ func TestLostSetter(t *testing.T) {
 	}
 }
 
-// TestIdleSetter: the program ends when nobody speaks to it, as after a takeover or a restart of colod.
+// TestIdleSetter: the program ends when nobody speaks to it, as after a takeover or a restart of
+// colod.
 func TestIdleSetter(t *testing.T) {
 	g, c := newPerlGuest(t)
 	g.alarm = "alarm(1)"
@@ -281,7 +284,8 @@ func TestSetterDoesNotGrow(t *testing.T) {
 	}
 }
 
-// TestLateCallKeepsTheConnection: a call whose time is over before it has written anything costs the next one nothing.
+// TestLateCallKeepsTheConnection: a call whose time is over before it has written anything costs
+// the next one nothing.
 func TestLateCallKeepsTheConnection(t *testing.T) {
 	_, c := newPerlGuest(t)
 	before, err := c.connection(t.Context())

@@ -26,8 +26,9 @@ import (
 // and waits. That target is an NBD export of colod, which drops the content and replies when the
 // block's region is in the log. Without a reply the write fails, and QEMU pauses the guest.
 //
-// After the reply colod opens the trap for all that the log has around the block, so that writes there
-// pass at no cost. A trap never closes again, so the log can only shrink after it was replaced.
+// After the reply colod opens the trap for all that the log has around the block, so that writes
+// there pass at no cost. A trap never closes again, so the log can only shrink after it was
+// replaced.
 
 // Activity is the activity log of a session on the primary's node.
 type Activity struct {
@@ -39,8 +40,9 @@ type Activity struct {
 	failure atomic.Pointer[error] // of the log; it is not used after that
 	marking atomic.Int32          // writes that wait for the log
 
-	// opening is held from the choice of ranges until QEMU has opened them, and for a rotation of the
-	// log. Otherwise a range of the retired generation could be opened in the trap of the next one.
+	// opening is held from the choice of ranges until QEMU has opened them, and for a rotation of
+	// the log. Otherwise a range of the retired generation could be opened in the trap of the next
+	// one.
 	opening chan struct{}
 }
 
@@ -53,8 +55,8 @@ func (l *Layout) ReadActivity() ([]byte, error) { return os.ReadFile(l.activityP
 // QEMU reports them on the unix socket sock. If the log cannot be written, failed is called before
 // the write goes on without it.
 //
-// Call [Layout.FlushPrimary] first. The guest would otherwise wait while QEMU writes the images out, and
-// without the NBD server that it names, each block of 64 KiB has to be reported.
+// Call [Layout.FlushPrimary] first. The guest would otherwise wait while QEMU writes the images
+// out, and without the NBD server that it names, each block of 64 KiB has to be reported.
 //
 // The guest cannot write after the result is closed, so call Leave first. The result may be non-nil
 // with an error.
@@ -131,8 +133,9 @@ func (a *Activity) accept(listener net.Listener, sinks map[string]nbd.Sink) {
 	}
 }
 
-// openTraps opens the traps for what the log has taken in, until the log is closed. It cannot be a part of
-// the reply to a trap: while QEMU waits for all writes to end, its NBD server takes no request.
+// openTraps opens the traps for what the log has taken in, until the log is closed. It cannot be a
+// part of the reply to a trap: while QEMU waits for all writes to end, its NBD server takes no
+// request.
 func (a *Activity) openTraps(server string) {
 	ctx := a.server.Context()
 	var openers [MaxDisks]*nbd.Client
@@ -146,7 +149,8 @@ func (a *Activity) openTraps(server string) {
 	}
 	for a.log.AwaitOpenable(ctx) && a.lockOpening(ctx) == nil {
 		for _, o := range a.log.TakeOpenable() {
-			// The connection ends with its trap. If the next one fails too, the trap reports the range again.
+			// The connection ends with its trap. If the next one fails too, the trap reports the
+			// range again.
 			if c := openers[o.Disk]; c != nil && c.Trim(o.Range) == nil {
 				continue
 			}
@@ -266,8 +270,8 @@ func Directly(q QMP) Do {
 const flushPrefix = "colod-flushed-"
 
 // FlushPrimary returns when the completed writes to a primary's own images are durable. It uses
-// QEMU's NBD server on the unix socket server, because a flush by the monitor would stall the guest,
-// and one through the quorum would hide an error.
+// QEMU's NBD server on the unix socket server, because a flush by the monitor would stall the
+// guest, and one through the quorum would hide an error.
 func (l *Layout) FlushPrimary(ctx context.Context, do Do, server string) error {
 	l.server.Store(&server)
 	err := do(ctx, func(ctx context.Context, q QMP) error {

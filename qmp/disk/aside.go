@@ -20,8 +20,9 @@ import (
 // aside is where the former image is kept while another node's is copied to the disk's path.
 func (d *Disk) aside() string { return d.place() + ".former" }
 
-// Blank reports whether no guest has used the image, as when qemu-img create has made it. Of a raw one only the beginning is looked at, where
-// a guest's system keeps what it finds the rest by: partition tables, and the labels of file systems.
+// Blank reports whether no guest has used the image, as when qemu-img create has made it. Of a raw
+// one only the beginning is looked at, where a guest's system keeps what it finds the rest by:
+// partition tables, and the labels of file systems.
 func (d *Disk) Blank() (bool, error) {
 	f, err := os.Open(d.Path)
 	if err != nil {
@@ -58,8 +59,9 @@ func (d *Disk) IsEmpty() bool {
 	return sparse.IsZero(f)
 }
 
-// blankQCOW2 reports whether no cluster of the guest's is allocated: the entries of the first table are all 0 (QEMU docs/interop/qcow2.txt:
-// bytes 36 to 39 are its size in entries of 8 bytes, 40 to 47 its offset).
+// blankQCOW2 reports whether no cluster of the guest's is allocated: the entries of the first table
+// are all 0 (QEMU docs/interop/qcow2.txt: bytes 36 to 39 are its size in entries of 8 bytes, 40 to
+// 47 its offset).
 func blankQCOW2(f *os.File) (bool, error) {
 	var h [48]byte
 	if _, err := f.ReadAt(h[:], 0); err != nil && !errors.Is(err, io.EOF) {
@@ -86,9 +88,10 @@ func empty(f io.ReaderAt, off, n int64) (bool, error) {
 	return true, nil
 }
 
-// SetAside keeps the images here until the copy that takes their place is whole, if one of them may hold something that exists nowhere else:
-// all that there are, or none. strange says which nobody here knows, doubtful that all may be better than what will be copied. Former images
-// that are kept already stay.
+// SetAside keeps the images here until the copy that takes their place is whole, if one of them may
+// hold something that exists nowhere else: all that there are, or none. strange says which nobody
+// here knows, doubtful that all may be better than what will be copied. Former images that are kept
+// already stay.
 func (l *Layout) SetAside(strange []bool, doubtful bool) error {
 	moves, whole, err := l.toSetAside(strange, doubtful)
 	if err != nil || len(moves) == 0 {
@@ -163,10 +166,12 @@ func moveAside(l *Layout, moves []int, whole bool, strange []bool) error {
 	return nil
 }
 
-// ErrCannotKeep says that there is no room for an image beside its successor, or that it is a device.
+// ErrCannotKeep says that there is no room for an image beside its successor, or that it is a
+// device.
 var ErrCannotKeep = errors.New("it may hold something that exists nowhere else, and the VM's disk would be copied over it")
 
-// toSetAside returns the images that are to be renamed. whole says that they are, with those that are kept already, all disks of the guest.
+// toSetAside returns the images that are to be renamed. whole says that they are, with those that
+// are kept already, all disks of the guest.
 func (l *Layout) toSetAside(strange []bool, doubtful bool) (moves []int, whole bool, err error) {
 	g, err := l.Ledger()
 	if err != nil && !errors.Is(err, ErrLedger) {
@@ -207,7 +212,8 @@ func (d *Disk) fileSystem() uint64 {
 	return st.Dev
 }
 
-// KeepsFormer reports whether the former images are there that an unfinished copy has taken the place of.
+// KeepsFormer reports whether the former images are there that an unfinished copy has taken the
+// place of.
 func (l *Layout) KeepsFormer() bool {
 	if g, err := l.Ledger(); err == nil && g.Aside && g.Copying == "" { // those that were not renamed yet are in their place
 		return true
@@ -220,7 +226,8 @@ func (l *Layout) KeepsFormer() bool {
 	return true
 }
 
-// KeepAside has the former images stay when the new ones are whole, and returns their paths. Those that were kept earlier stay too.
+// KeepAside has the former images stay when the new ones are whole, and returns their paths. Those
+// that were kept earlier stay too.
 func (l *Layout) KeepAside() (kept []string, err error) {
 	for _, i := range l.replicated() {
 		d := &l.Disks[i]
@@ -258,8 +265,8 @@ func (l *Layout) DropFormer() error {
 	return errors.Join(errs...)
 }
 
-// Choose makes the images here those to start the guest from, as an operator has decided, whatever other nodes have. Of an unfinished
-// copy the former images take the place, if they were kept.
+// Choose makes the images here those to start the guest from, as an operator has decided, whatever
+// other nodes have. Of an unfinished copy the former images take the place, if they were kept.
 func (l *Layout) Choose() error {
 	g, err := l.Ledger()
 	if err != nil && !errors.Is(err, ErrLedger) {
@@ -295,8 +302,8 @@ func (l *Layout) Choose() error {
 	return l.update(true, func(g *Ledger) { g.Aside, g.Behind, g.Base, g.Chosen = false, "", "", true })
 }
 
-// FlushImages returns when all that the primary has written to the images of a secondary is safe there, also if the host loses power. QEMU
-// exports them on the unix socket sock.
+// FlushImages returns when all that the primary has written to the images of a secondary is safe
+// there, also if the host loses power. QEMU exports them on the unix socket sock.
 func (l *Layout) FlushImages(ctx context.Context, sock string) error {
 	return l.flushExports(ctx, sock, "")
 }

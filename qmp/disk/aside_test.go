@@ -44,8 +44,8 @@ func TestBlank(t *testing.T) {
 	}
 }
 
-// TestFormerImage: an image that nobody knows to be older is there until the copy that takes its place is whole, and until then an operator
-// can go back to it.
+// TestFormerImage: an image that nobody knows to be older is there until the copy that takes its
+// place is whole, and until then an operator can go back to it.
 func TestFormerImage(t *testing.T) {
 	l, d := imageLayout(t, Raw)
 	must.OK(t, l.SetAside([]bool{true}, false))
@@ -73,7 +73,8 @@ func TestFormerImage(t *testing.T) {
 	}
 }
 
-// TestUndamagedImageStays: the images of the last node with undamaged disks outlive this copy and later ones.
+// TestUndamagedImageStays: the images of the last node with undamaged disks outlive this copy and
+// later ones.
 func TestUndamagedImageStays(t *testing.T) {
 	l, d := imageLayout(t, Raw)
 	occupy(t, d)
@@ -105,7 +106,8 @@ func TestNoRoomForTheFormerImage(t *testing.T) {
 	}
 }
 
-// twoImages is a guest with a system disk, which it has used, and a data disk that is a link to a blank image.
+// twoImages is a guest with a system disk, which it has used, and a data disk that is a link to a
+// blank image.
 func twoImages(t *testing.T, dir string) (l *Layout, holds func(i int, want byte)) {
 	t.Helper()
 	l = &Layout{Dir: filepath.Join(dir, "state"), Disks: []Disk{
@@ -135,8 +137,9 @@ func (l *Layout) halfCopy(t *testing.T) {
 	must.OK(t, errors.Join(err, l.BeginCopy("s", "a")))
 }
 
-// TestFormerImagesTogether: a guest's former images are kept together, also those that are blank or behind a link. A guest can be started from
-// them, even if an earlier attempt was interrupted, and all are gone when the copy is complete.
+// TestFormerImagesTogether: a guest's former images are kept together, also those that are blank or
+// behind a link. A guest can be started from them, even if an earlier attempt was interrupted, and
+// all are gone when the copy is complete.
 func TestFormerImagesTogether(t *testing.T) {
 	dir := t.TempDir()
 	l, holds := twoImages(t, dir)
@@ -173,7 +176,8 @@ func TestFormerImagesTogether(t *testing.T) {
 	}
 }
 
-// TestThinDiskNeedsRoomForItsData: a disk that is larger than its file system can be set aside, and have snapshots.
+// TestThinDiskNeedsRoomForItsData: a disk that is larger than its file system can be set aside, and
+// have snapshots.
 func TestThinDiskNeedsRoomForItsData(t *testing.T) {
 	l, d := imageLayout(t, Raw)
 	occupy(t, d)
@@ -185,7 +189,8 @@ func TestThinDiskNeedsRoomForItsData(t *testing.T) {
 	must.OK(t, l.SetAside([]bool{true}, false))
 }
 
-// TestRoomForOneOfTwo: former images are kept if there is room for the copies of all disks, and else nothing is changed.
+// TestRoomForOneOfTwo: former images are kept if there is room for the copies of all disks, and
+// else nothing is changed.
 func TestRoomForOneOfTwo(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "fs")
 	smallFS(t, dir, "3600k") // two images have 2 MiB
@@ -207,7 +212,8 @@ func TestHalfACopyIsNotKept(t *testing.T) {
 	}
 }
 
-// TestSparedImagesAreKept: a copy that has found damage on the other node before it wrote anything leaves the good images here.
+// TestSparedImagesAreKept: a copy that has found damage on the other node before it wrote anything
+// leaves the good images here.
 func TestSparedImagesAreKept(t *testing.T) {
 	l, _ := twoImages(t, t.TempDir())
 	must.OK(t, errors.Join(l.BeginCopy("s", "a"), l.Spared("s"), l.SetAside([]bool{false, false}, true)))

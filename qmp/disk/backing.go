@@ -15,7 +15,8 @@ func (d *Disk) basedOn() []string {
 	return qmp.BasedOn([]string{d.Path}, nil)
 }
 
-// allowedBacking returns the backing files of a disk that may be read. The error names one that may not.
+// allowedBacking returns the backing files of a disk that may be read. The error names one that may
+// not.
 func (l *Layout) allowedBacking(d *Disk) ([]string, error) {
 	if d.Format != QCOW2 {
 		return nil, nil

@@ -26,7 +26,8 @@ func TestRollbackOfRawDiskWithHeader(t *testing.T) {
 	l.begins(t, "old")
 }
 
-// TestChangedBackingFile: an image passes the check with the backing file that it came with, and with no other.
+// TestChangedBackingFile: an image passes the check with the backing file that it came with, and
+// with no other.
 func TestChangedBackingFile(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	dir := t.TempDir()

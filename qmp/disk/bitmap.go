@@ -8,10 +8,11 @@ import (
 	"strings"
 )
 
-// Changes are recorded in bitmaps of the quorum node, which live in QEMU's memory: one that records, and
-// the one before it. They begin when the two images are equal, and are renewed from time to time while the
-// pair is protected, so that they stay small. The older one is kept for one interval more: a write that has
-// reached the image here and not yet the other one when the newer one began is in the older.
+// Changes are recorded in bitmaps of the quorum node, which live in QEMU's memory: one that
+// records, and the one before it. They begin when the two images are equal, and are renewed from
+// time to time while the pair is protected, so that they stay small. The older one is kept for one
+// interval more: a write that has reached the image here and not yet the other one when the newer
+// one began is in the older.
 //
 // A name is "colod.SESSION.NUMBER". granularity is QEMU's default for large clusters.
 const granularity = 64 << 10
@@ -54,8 +55,8 @@ func bitmapsOf(n blockNode, session string) (numbers []uint64, all []string) {
 	return numbers, all
 }
 
-// Knows reports whether this QEMU has recorded everything that was written to every replicated disk since
-// the copies of that session were equal.
+// Knows reports whether this QEMU has recorded everything that was written to every replicated disk
+// since the copies of that session were equal.
 func (l *Layout) Knows(ctx context.Context, q QMP, session string) (bool, error) {
 	if session == "" || !l.Replicates() {
 		return false, nil
@@ -72,8 +73,8 @@ func (l *Layout) Knows(ctx context.Context, q QMP, session string) (bool, error)
 	return true, nil
 }
 
-// Renew begins new bitmaps and forgets all but the last of the old ones. To be called now and then while
-// the pair is protected.
+// Renew begins new bitmaps and forgets all but the last of the old ones. To be called now and then
+// while the pair is protected.
 func (l *Layout) Renew(ctx context.Context, q QMP, session string) error {
 	ns, err := nodes(ctx, q)
 	if err != nil {

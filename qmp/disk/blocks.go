@@ -18,11 +18,13 @@ import (
 	"colod/internal/sys/osthread"
 )
 
-// Two images are compared by digests of their blocks, which are as large as what a bit of QEMU's bitmaps stands for.
+// Two images are compared by digests of their blocks, which are as large as what a bit of QEMU's
+// bitmaps stands for.
 //
-// A digest is the tag of AES-128-GCM over the block as additional data. Its key is one that only the two nodes know, and
-// is used for one comparison: two blocks that differ, chosen by whoever writes them in a guest, have the same digest with a
-// probability of 2^-116 (NIST SP 800-38D: a block of 2^12 words of 128 bits).
+// A digest is the tag of AES-128-GCM over the block as additional data. Its key is one that only
+// the two nodes know, and is used for one comparison: two blocks that differ, chosen by whoever
+// writes them in a guest, have the same digest with a probability of 2^-116 (NIST SP 800-38D: a
+// block of 2^12 words of 128 bits).
 
 // Digests names this way to compare, for a node that may know others.
 const Digests = "gcm-64k"
@@ -130,7 +132,8 @@ func (m *image) holds(part nbd.Range) bool {
 	return first < end
 }
 
-// digester makes the digests of one node. Both have to ask it for the same chunks in the same order.
+// digester makes the digests of one node. Both have to ask it for the same chunks in the same
+// order.
 type digester struct {
 	aead  cipher.AEAD
 	n     uint32 // chunks up to now: no nonce is used twice
@@ -153,8 +156,9 @@ type task struct {
 	err  error
 }
 
-// newDigester starts readers that leave the processors to others: they come after colod's other threads, and together use half a
-// processor at most. QEMU needs about as much to read. end stops them.
+// newDigester starts readers that leave the processors to others: they come after colod's other
+// threads, and together use half a processor at most. QEMU needs about as much to read. end stops
+// them.
 func newDigester(secret [sha256.Size]byte, salt []byte) *digester {
 	key := sha256.Sum256(append(secret[:], salt...))
 	block, err := aes.NewCipher(key[:16])
@@ -202,7 +206,8 @@ func (d *digester) work() {
 	}
 }
 
-// start begins with n bytes at off, at most chunkSize of them; off is a multiple of blockSize. At most ahead jobs may wait.
+// start begins with n bytes at off, at most chunkSize of them; off is a multiple of blockSize. At
+// most ahead jobs may wait.
 func (d *digester) start(from *image, off int64, n int) *task {
 	d.n++
 	j := &task{from: from, off: off, size: n, n: d.n, done: make(chan struct{})}
@@ -278,7 +283,8 @@ func (s *share) use(cpu time.Duration) {
 	}
 }
 
-// order returns the k-th of n chunks to compare. They are taken from all over the disk, so that the first ones tell of it all.
+// order returns the k-th of n chunks to compare. They are taken from all over the disk, so that the
+// first ones tell of it all.
 func order(n int) func(k int) int {
 	step := max(1, int(math.Round(float64(n)*0.618)))
 	for gcd(step, n) != 1 {

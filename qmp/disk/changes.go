@@ -14,8 +14,8 @@ import (
 // Changes says where the images of two nodes may differ that were last equal in a session: in the
 // regions of the session's activity log, and in what this QEMU has recorded since.
 type Changes struct {
-	// Strict makes a difference elsewhere an [ErrUnexplained] of [Layout.Start], which then leaves the
-	// other node's images as they are. Without it, all is compared.
+	// Strict makes a difference elsewhere an [ErrUnexplained] of [Layout.Start], which then leaves
+	// the other node's images as they are. Without it, all is compared.
 	Strict bool
 
 	session string
@@ -46,7 +46,8 @@ func (l *Layout) Record(ctx context.Context, q QMP, t Trail) error {
 	return nil
 }
 
-// RecordBoot is Record for a guest that was just started. It records nothing if the guest has written already.
+// RecordBoot is Record for a guest that was just started. It records nothing if the guest has
+// written already.
 func (l *Layout) RecordBoot(ctx context.Context, q QMP, t Trail) error {
 	// The bitmaps get the name that counts only when it is known that they are in time.
 	const early = "colod-boot"
@@ -80,8 +81,8 @@ func (l *Layout) RecordBoot(ctx context.Context, q QMP, t Trail) error {
 	return errors.Join(errs...)
 }
 
-// ChangesSince returns where the images of a node with that trail may differ from those here, or why
-// that is not known. log is that node's [Layout.ReadActivity], if it was the primary.
+// ChangesSince returns where the images of a node with that trail may differ from those here, or
+// why that is not known. log is that node's [Layout.ReadActivity], if it was the primary.
 func (l *Layout) ChangesSince(ctx context.Context, q QMP, other Trail, log []byte) (*Changes, error) {
 	ns, err := nodes(ctx, q)
 	if err != nil {
@@ -92,8 +93,8 @@ func (l *Layout) ChangesSince(ctx context.Context, q QMP, other Trail, log []byt
 		asPrimary, _ := bitmapsOf(ns[nodeDisk(i)], other.Session)
 		since, _ := bitmapsOf(ns[nodeBase(i)], other.Session+givenSuffix)
 		var fits bool
-		// The secondary notes a round first, so it is at most one ahead. Any other distance means that a
-		// host was set back to an earlier state.
+		// The secondary notes a round first, so it is at most one ahead. Any other distance means
+		// that a host was set back to an earlier state.
 		switch {
 		case len(asPrimary) > 0:
 			fits = !other.Primary && asPrimary[0] <= other.Round

@@ -12,9 +12,10 @@ import (
 	"colod/internal/disk/nbd"
 )
 
-// The primary's node asks the other one for the digests of one chunk after the other, some ahead, so that both read at the same
-// time. The connection begins with a salt for the key. A request is the disk's index, a length and an offset; the answer is one
-// byte and, unless all is zero, a digest for each block.
+// The primary's node asks the other one for the digests of one chunk after the other, some ahead,
+// so that both read at the same time. The connection begins with a salt for the key. A request is
+// the disk's index, a length and an offset; the answer is one byte and, unless all is zero, a
+// digest for each block.
 const (
 	saltLen    = 16
 	requestLen = 16
@@ -26,14 +27,16 @@ const (
 	digests = 1
 )
 
-// Where so much was compared and so much of it differs, comparing the rest costs more than it saves.
+// Where so much was compared and so much of it differs, comparing the rest costs more than it
+// saves.
 const (
 	trialBlocks = 4096
 	mostDiffer  = 0.75
 )
 
-// AnswerDigests tells the primary's node the digests of the images here, which QEMU exports on the unix socket sock (see
-// [Layout.Export]), until conn ends. secret is known to both nodes only. Whoever ends it early closes conn.
+// AnswerDigests tells the primary's node the digests of the images here, which QEMU exports on the
+// unix socket sock (see [Layout.Export]), until conn ends. secret is known to both nodes only.
+// Whoever ends it early closes conn.
 func (l *Layout) AnswerDigests(ctx context.Context, conn io.ReadWriter, sock string, secret [sha256.Size]byte) error {
 	return answerDigests(conn, secret, func(i int) (*image, error) {
 		if i < 0 || i >= len(l.Disks) || l.Disks[i].Kind != Replicated {
@@ -228,8 +231,8 @@ func everywhere(size int64) walk {
 	}}
 }
 
-// disk compares one, and calls differ with all parts of a chunk that do, in whole blocks. most is true if nearly all does: the rest was
-// not compared then. progress is told how many bytes were.
+// disk compares one, and calls differ with all parts of a chunk that do, in whole blocks. most is
+// true if nearly all does: the rest was not compared then. progress is told how many bytes were.
 func (c *comparison) disk(i int, mine *image, w walk, differ func([]nbd.Range) error, progress func(int64)) (most bool, err error) {
 	var jobs []*task // asked for here and there
 	data, other, busy, ended := 0, 0, 0, false
@@ -299,7 +302,8 @@ func (c *comparison) disk(i int, mine *image, w walk, differ func([]nbd.Range) e
 	}
 }
 
-// apart calls differ for each row of blocks that differ, and counts them, and those that are not zero on both sides.
+// apart calls differ for each row of blocks that differ, and counts them, and those that are not
+// zero on both sides.
 func apart(here, there []digest, differ func(from, to int)) (data, other int) {
 	at := func(all []digest, i int) digest {
 		if all == nil {

@@ -118,8 +118,8 @@ func compareImages(all testing.TB, t rapid.TB, mine, theirs []*memoryImage) (mar
 	return marked, most
 }
 
-// TestCompare: what is found to differ is what a comparison byte by byte finds, whatever the images hold: content, zeros, holes,
-// blocks that cannot be read.
+// TestCompare: what is found to differ is what a comparison byte by byte finds, whatever the images
+// hold: content, zeros, holes, blocks that cannot be read.
 func TestCompare(all *testing.T) {
 	rapid.Check(all, func(t *rapid.T) {
 		var mine, theirs []*memoryImage
@@ -176,7 +176,8 @@ func TestCompare(all *testing.T) {
 	})
 }
 
-// TestCompareGivesUp: an image that has nothing of the other one's is not read to its end, and the next disk is compared as ever.
+// TestCompareGivesUp: an image that has nothing of the other one's is not read to its end, and the
+// next disk is compared as ever.
 func TestCompareGivesUp(t *testing.T) {
 	full := func(size int64, v byte) *memoryImage {
 		m := &memoryImage{size: size, blocks: map[int64][]byte{}}

@@ -10,9 +10,9 @@ import (
 
 func (s *Sync) isCrosschecked(i int) bool { return s.Crosscheck != nil && s.Crosscheck.Terms[i] != "" }
 
-// crosscheckDisk returns [ErrUnexplained] unless a record has each of the parts in which a disk differs.
-// It needs no trail: QEMU has bitmaps only since its last session, and the content shows whether the
-// other image is from then.
+// crosscheckDisk returns [ErrUnexplained] unless a record has each of the parts in which a disk
+// differs. It needs no trail: QEMU has bitmaps only since its last session, and the content shows
+// whether the other image is from then.
 func (l *Layout) crosscheckDisk(ctx context.Context, q QMP, s *Sync, i int, differs []nbd.Range) error {
 	if len(differs) > 0 && s.Crosscheck.Terms[i] == activitylog.Nowhere {
 		return ErrUnexplained

@@ -6,15 +6,16 @@ import (
 	"slices"
 )
 
-// delta copies what was written since the images were equal, as it was when its backup job starts. What
-// the guest writes meanwhile waits until its old content was copied, and is then mirrored over it. If
-// that cannot be copied, the write fails, and QEMU stops the guest (block/copy-before-write.c). It is
-// to be continued when the job is gone.
+// delta copies what was written since the images were equal, as it was when its backup job starts.
+// What the guest writes meanwhile waits until its old content was copied, and is then mirrored over
+// it. If that cannot be copied, the write fails, and QEMU stops the guest
+// (block/copy-before-write.c). It is to be continued when the job is gone.
 //
-// No job may end while QEMU drains all disks, as it does in that stop, and when the job of the next disk
-// starts (bdrv_drain_all). In QEMU 7.2 the disk would stay drained, so that the guest's requests hang for
-// good, or the mirror's filter would stay and prevent each later copy. So the jobs never end by
-// themselves. They are ended when no write can fail any more: when all are complete, or by [Layout.Leave].
+// No job may end while QEMU drains all disks, as it does in that stop, and when the job of the next
+// disk starts (bdrv_drain_all). In QEMU 7.2 the disk would stay drained, so that the guest's
+// requests hang for good, or the mirror's filter would stay and prevent each later copy. So the
+// jobs never end by themselves. They are ended when no write can fail any more: when all are
+// complete, or by [Layout.Leave].
 type delta struct {
 	layout *Layout
 	q      QMP
@@ -30,8 +31,9 @@ func wrapDelta(i int, image obj) obj {
 	return obj{"driver": "quorum", "node-name": nodeDelta(i), "discard": "unmap", "vote-threshold": 1, "children": []obj{image}}
 }
 
-// copyChanges needs the mirrors of all disks. They are paused meanwhile: they still pass the guest's
-// writes on, and report an error afterwards. A mirror's own on-target-error=stop makes QEMU 7.2 spin.
+// copyChanges needs the mirrors of all disks. They are paused meanwhile: they still pass the
+// guest's writes on, and report an error afterwards. A mirror's own on-target-error=stop makes QEMU
+// 7.2 spin.
 func (d delta) copyChanges(ctx context.Context, s *Sync) error {
 	disks := slices.DeleteFunc(d.layout.replicated(), func(i int) bool { return s.since(i) == "" })
 	if len(disks) == 0 {
@@ -107,8 +109,8 @@ func readPauseCause(ctx context.Context, q QMP, id string) (string, error) {
 	return "", err
 }
 
-// divertJob gives an abandoned copy of changes a target that takes everything. If a step fails, the job
-// has to end all the same. It may be paused already, or gone, or that of an earlier release.
+// divertJob gives an abandoned copy of changes a target that takes everything. If a step fails, the
+// job has to end all the same. It may be paused already, or gone, or that of an earlier release.
 func (d delta) divertJob(ctx context.Context, i int) {
 	_ = d.q.Run(ctx, "job-pause", obj{"id": jobDelta(i)}, nil)
 	_ = d.q.Run(ctx, "blockdev-add", obj{"driver": "null-co", "node-name": nodeSink(i), "size": d.layout.size(i)}, nil)

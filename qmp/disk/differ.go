@@ -17,17 +17,20 @@ type Compare struct {
 	Conn io.ReadWriteCloser
 	// Secret is known to the two nodes only.
 	Secret [sha256.Size]byte
-	// Server is the unix socket of QEMU's NBD server here: the one that [Layout.OfferSnapshot] is given.
+	// Server is the unix socket of QEMU's NBD server here: the one that [Layout.OfferSnapshot] is
+	// given.
 	Server string
 }
 
 // exportPrefix begins the names of what is exported for a comparison.
 const exportPrefix = "colod-compared-"
 
-// compare makes bitmaps of a session of its own, which it returns, as if all that differs had been written since. What the
-// guest writes meanwhile is in them as well. Nothing is written to the other node's images.
+// compare makes bitmaps of a session of its own, which it returns, as if all that differs had been
+// written since. What the guest writes meanwhile is in them as well. Nothing is written to the
+// other node's images.
 //
-// A bitmap can only be set by writing. So there is a device without content for each disk: what differs is written there.
+// A bitmap can only be set by writing. So there is a device without content for each disk: what
+// differs is written there.
 func (l *Layout) compare(ctx context.Context, q QMP, s *Sync) (since string, err error) {
 	session := s.Session + "-differs"
 	defer s.Compare.Conn.Close()

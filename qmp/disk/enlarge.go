@@ -9,12 +9,14 @@ import (
 	"time"
 )
 
-// A disk is enlarged while the guest runs. QEMU resizes no image below a quorum, and takes no quorum out that a device is on. So the
-// guest is paused for a moment, and its device is moved: to a placeholder, to the bare image, where QEMU enlarges it and
-// notifies the guest, and by way of the placeholder to a new quorum.
+// A disk is enlarged while the guest runs. QEMU resizes no image below a quorum, and takes no
+// quorum out that a device is on. So the guest is paused for a moment, and its device is moved: to
+// a placeholder, to the bare image, where QEMU enlarges it and notifies the guest, and by way of
+// the placeholder to a new quorum.
 //
-// The placeholder is made before the pause and removed after it. It marks the pause as colod's, so that [Layout.Settle] can end it if colod
-// was killed. It fails every request: a guest that ran on it would be stopped by QEMU at the first one, and lose nothing.
+// The placeholder is made before the pause and removed after it. It marks the pause as colod's, so
+// that [Layout.Settle] can end it if colod was killed. It fails every request: a guest that ran on
+// it would be stopped by QEMU at the first one, and lose nothing.
 
 // Grown is a disk that was enlarged.
 type Grown struct {
@@ -22,13 +24,15 @@ type Grown struct {
 	From, To int64 // bytes
 }
 
-// Limits of what is done while the guest is paused. Its end has one of its own, for it must not fail because of the rest.
+// Limits of what is done while the guest is paused. Its end has one of its own, for it must not
+// fail because of the rest.
 const (
 	growTimeout   = 5 * time.Second
 	settleTimeout = 10 * time.Second
 )
 
-// ErrPaused: the guest is paused because its disks could not be given back to it. [Layout.Settle] is to be called until it does that.
+// ErrPaused: the guest is paused because its disks could not be given back to it. [Layout.Settle]
+// is to be called until it does that.
 var ErrPaused = errors.New("the VM is paused in the middle of an enlargement of its disks")
 
 // Look reads how large the disks of the running VM are.
@@ -50,7 +54,8 @@ func (l *Layout) see(ns map[string]blockNode) {
 // Saw notes how large a disk of the running VM is, in bytes.
 func (l *Layout) Saw(disk int, size int64) { l.now[disk].Store(size) }
 
-// Sizes are those of the running VM's disks, in bytes. Of a shared disk it is the one that its image has to have.
+// Sizes are those of the running VM's disks, in bytes. Of a shared disk it is the one that its
+// image has to have.
 func (l *Layout) Sizes() []int64 {
 	all := l.Configured()
 	for _, i := range l.replicated() {
@@ -68,9 +73,10 @@ func (l *Layout) Configured() []int64 {
 	return all
 }
 
-// Enlarge gives the replicated disks of a guest that runs alone other sizes, at most those of the layout. Where a disk is too small, it
-// takes the snapshot out that there may be, and calls pausing right before it pauses the guest. A disk that cannot have its size is an
-// error; the others are enlarged.
+// Enlarge gives the replicated disks of a guest that runs alone other sizes, at most those of the
+// layout. Where a disk is too small, it takes the snapshot out that there may be, and calls pausing
+// right before it pauses the guest. A disk that cannot have its size is an error; the others are
+// enlarged.
 func (l *Layout) Enlarge(ctx context.Context, q QMP, sizes []int64, pausing func()) ([]Grown, error) {
 	if err := l.Settle(ctx, q); err != nil {
 		return nil, err
@@ -203,8 +209,8 @@ func (l *Layout) bare(ctx context.Context, q QMP, i int) error {
 	return nil
 }
 
-// Settle puts the guest back on its disks and lets it run, if an enlargement or [Layout.Recommit] was interrupted. Whether the images have their new sizes
-// makes no difference.
+// Settle puts the guest back on its disks and lets it run, if an enlargement or [Layout.Recommit]
+// was interrupted. Whether the images have their new sizes makes no difference.
 func (l *Layout) Settle(ctx context.Context, q QMP) error {
 	ns, err := nodes(ctx, q)
 	if err != nil {

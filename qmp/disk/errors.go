@@ -16,9 +16,11 @@ var (
 	ErrStale = errors.New("older than another host's")
 	// ErrUncertain: whether the overlays or the images hold the newest state cannot be told.
 	ErrUncertain = errors.New("what they hold is not certain")
-	// ErrLedger: what this node knows of the worth of its images cannot be read. A full copy makes it new.
+	// ErrLedger: what this node knows of the worth of its images cannot be read. A full copy makes
+	// it new.
 	ErrLedger = errors.New("ledger of disks is damaged")
-	// ErrImage: an image does not fit: absent, of another format or size, locked, no rights, no space.
+	// ErrImage: an image does not fit: absent, of another format or size, locked, no rights, no
+	// space.
 	ErrImage = errors.New("image cannot be used")
 )
 

@@ -48,8 +48,8 @@ type Fault struct {
 	Disk  int    // index; -1 if it is not known
 	Write bool   // else read or flush
 	Text  string // QEMU's words, such as "No space left on device"
-	// Replica says that the other node's image failed as one of the two that every write goes to. QEMU tells of that up to a
-	// second late: it may be the end of an earlier replication.
+	// Replica says that the other node's image failed as one of the two that every write goes to.
+	// QEMU tells of that up to a second late: it may be the end of an earlier replication.
 	Replica bool
 	// At is when it happened, by QEMU's wall clock; zero if that is not known.
 	At time.Time

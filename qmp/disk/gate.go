@@ -9,18 +9,20 @@ import (
 	"colod/internal/disk/diskflow"
 )
 
-// While both images take every write, the guest's writes pass these nodes on their way to the quorum:
+// While both images take every write, the guest's writes pass these nodes on their way to the
+// quorum:
 //
 //	device -> bounce -> [zeros ->] gate -> [trap ->] [snapshot ->] quorum
 //
 // bounce copies the data out of the guest's memory. The quorum reads a write's buffer once for each
-// image, and a guest may change the buffer meanwhile, as Linux does with a page under write-out. The
-// only node of QEMU that makes such a copy is the filter of a write-blocking mirror
+// image, and a guest may change the buffer meanwhile, as Linux does with a page under write-out.
+// The only node of QEMU that makes such a copy is the filter of a write-blocking mirror
 // (bdrv_mirror_top_pwritev in block/mirror.c), so a mirror runs here whose target drops everything.
-// A write goes there after the images have it, so that is also where package diskflow holds completions.
+// A write goes there after the images have it, so that is also where package diskflow holds
+// completions.
 //
-// Since QEMU 9.1 that filter forgets that zeros may become holes. Where holes are wanted, zeros turns
-// them into data, as in [Layout.offer], and the gate detects them again.
+// Since QEMU 9.1 that filter forgets that zeros may become holes. Where holes are wanted, zeros
+// turns them into data, as in [Layout.offer], and the gate detects them again.
 //
 // gate is a raw node, because blockdev-reopen can replace what is below one. trap: see activity.go.
 
@@ -128,8 +130,8 @@ func (l *Layout) removeGate(ctx context.Context, q QMP, ns map[string]blockNode,
 	return errors.Join(errs...)
 }
 
-// route sends the guest's writes to a node: through the gate if there is one, and through a new trap
-// if writes are logged. It returns when the writes that took the former way are complete.
+// route sends the guest's writes to a node: through the gate if there is one, and through a new
+// trap if writes are logged. It returns when the writes that took the former way are complete.
 func (l *Layout) route(ctx context.Context, q QMP, i int, node string) error {
 	ns, err := nodes(ctx, q)
 	if err != nil {
@@ -170,8 +172,9 @@ func (l *Layout) replaceTrap(ctx context.Context, q QMP, ns map[string]blockNode
 	return l.addOpener(ctx, q, i, next)
 }
 
-// hideHoles is a node that passes everything on, except the question where the holes are. A trap asks it
-// for each block that it reports, in QEMU's main loop. ZFS answers only after its next commit.
+// hideHoles is a node that passes everything on, except the question where the holes are. A trap
+// asks it for each block that it reports, in QEMU's main loop. ZFS answers only after its next
+// commit.
 func hideHoles(node string) obj {
 	return obj{
 		"driver": "blkdebug", "image": node,
@@ -179,8 +182,9 @@ func hideHoles(node string) obj {
 	}
 }
 
-// addOpener exports the trap's view of the old data. Nobody reads that, but a discard there tells the
-// trap not to report the range any more (cbw_co_pdiscard_snapshot in block/copy-before-write.c).
+// addOpener exports the trap's view of the old data. Nobody reads that, but a discard there tells
+// the trap not to report the range any more (cbw_co_pdiscard_snapshot in
+// block/copy-before-write.c).
 func (l *Layout) addOpener(ctx context.Context, q QMP, i int, trap string) error {
 	server := l.server.Load()
 	if server == nil {
@@ -196,7 +200,8 @@ func (l *Layout) addOpener(ctx context.Context, q QMP, i int, trap string) error
 	return q.Run(ctx, "block-export-add", obj{"type": "nbd", "id": name + ".", "node-name": name, "name": name, "writable": true}, nil)
 }
 
-// removeOpener comes before each change of the trap: with an opener, it lets nobody else write below it.
+// removeOpener comes before each change of the trap: with an opener, it lets nobody else write
+// below it.
 func removeOpener(ctx context.Context, q QMP, ns map[string]blockNode, i int) error {
 	if _, there := ns[nodeOpener(i)]; !there {
 		return nil

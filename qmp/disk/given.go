@@ -8,18 +8,21 @@ import (
 	"colod/internal/disk/nbd"
 )
 
-// When the guest moves to the other node as planned, it is paused while both images are equal. From then on a bitmap there records what is
-// written to the image. When the images are compared for the way back, they may differ only in that. Anything else is damage: the image here is not
+// When the guest moves to the other node as planned, it is paused while both images are equal. From
+// then on a bitmap there records what is written to the image. When the images are compared for the
+// way back, they may differ only in that. Anything else is damage: the image here is not
 // overwritten with it.
 
 const givenSuffix = "-given"
 
-// Given notes that the guest, paused, was given to the other node of a session. The images here are equal to that node's of this moment.
+// Given notes that the guest, paused, was given to the other node of a session. The images here are
+// equal to that node's of this moment.
 func (l *Layout) Given(session string) error {
 	return l.update(true, func(g *Ledger) { g.Given = session })
 }
 
-// Taken begins to record what is written to the images here. The guest was given to this node by that session.
+// Taken begins to record what is written to the images here. The guest was given to this node by
+// that session.
 func (l *Layout) Taken(ctx context.Context, q QMP, session string) error {
 	return l.Record(ctx, q, Trail{Session: session, Round: 1})
 }
@@ -31,7 +34,8 @@ func (e *DamageError) Error() string {
 	return fmt.Sprintf("%d KiB of the disks differ that the VM has not written since it moved", e.Bytes>>10)
 }
 
-// unexpected adds to found what differs although nobody has written it since the session gave the guest to this node.
+// unexpected adds to found what differs although nobody has written it since the session gave the
+// guest to this node.
 func (l *Layout) unexpected(ctx context.Context, q QMP, s *Sync, i int, differs []nbd.Range, found *Verified) error {
 	ns, err := nodes(ctx, q)
 	if err != nil || s.Given == "" || len(differs) == 0 {

@@ -14,7 +14,8 @@ const (
 	copyUnderWay = 2 << 20   // bytes of a copy, for each disk: 17 ms at 1 Gbit/s
 
 	loadInterval = 100 * time.Millisecond
-	// waitShare is the part of its time that a guest may wait for its disks without counting as busy.
+	// waitShare is the part of its time that a guest may wait for its disks without counting as
+	// busy.
 	waitShare = 0.1
 )
 
@@ -50,8 +51,8 @@ func (g *guestLoad) look(ctx context.Context) bool {
 	return true
 }
 
-// admit reports whether a comparison with so many chunks under way may ask for another one. Beside a
-// busy guest it reads one chunk at a time, and rests for as long as the last one took.
+// admit reports whether a comparison with so many chunks under way may ask for another one. Beside
+// a busy guest it reads one chunk at a time, and rests for as long as the last one took.
 func (g *guestLoad) admit(ctx context.Context, underWay int) bool {
 	if g.look(ctx); g.busy && underWay > 0 {
 		return false

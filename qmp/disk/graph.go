@@ -30,7 +30,8 @@ func (l *Layout) Args(incoming bool) []string {
 	return a
 }
 
-// scsiSlot is that of the disks' controller on the PCI bus, between those of package qmp for the agent's port and for CDs.
+// scsiSlot is that of the disks' controller on the PCI bus, between those of package qmp for the
+// agent's port and for CDs.
 const scsiSlot = "0x1d"
 
 // maxIO is the most that the guest reads, writes or trims at once on a SCSI disk.
@@ -38,17 +39,19 @@ const maxIO = 2 << 20
 
 // device is what the guest sees of a disk.
 //
-// The guest stops at an error, and its request is made again when it is continued: an error is for the operator to mend, never for the
-// guest to see.
+// The guest stops at an error, and its request is made again when it is continued: an error is for
+// the operator to mend, never for the guest to see.
 //
-// The quorum passes no discards on, but zeros that may become holes. So a SCSI disk takes no UNMAP (max_unmap_size=0): Linux then trims
-// with WRITE SAME, which is such a write of zeros. A block device may have no other way than to write them out, which would take hours. So
-// there the guest is told that it cannot trim (discard_granularity=0).
+// The quorum passes no discards on, but zeros that may become holes. So a SCSI disk takes no UNMAP
+// (max_unmap_size=0): Linux then trims with WRITE SAME, which is such a write of zeros. A block
+// device may have no other way than to write them out, which would take hours. So there the guest
+// is told that it cannot trim (discard_granularity=0).
 //
-// Before a secondary takes a write, it copies what is overwritten, and it looks for zeros in it. A checkpoint waits for that, so
-// max_io_size bounds what Linux trims at once, which would be 2 GiB.
+// Before a secondary takes a write, it copies what is overwritten, and it looks for zeros in it. A
+// checkpoint waits for that, so max_io_size bounds what Linux trims at once, which would be 2 GiB.
 //
-// use-disabled-flag=off and packed=on are there for the reasons that package qmp gives for the network card and the agent's port.
+// use-disabled-flag=off and packed=on are there for the reasons that package qmp gives for the
+// network card and the agent's port.
 func (l *Layout) device(i int) string {
 	const errors = "werror=stop,rerror=stop"
 	if l.Bus == IDE {
@@ -64,8 +67,9 @@ func (l *Layout) device(i int) string {
 	return fmt.Sprintf("virtio-blk-pci,id=%s,drive=%s,%s,use-disabled-flag=off", deviceName(i), nodeDisk(i), errors)
 }
 
-// formatNumbers returns the properties for the serial number and the WWN of a disk. Linux names a SCSI
-// disk after device_id, which newer QEMUs refuse to take from a serial number of more than 20 characters.
+// formatNumbers returns the properties for the serial number and the WWN of a disk. Linux names a
+// SCSI disk after device_id, which newer QEMUs refuse to take from a serial number of more than 20
+// characters.
 func (l *Layout) formatNumbers(i int) (properties string) {
 	d := &l.Disks[i]
 	if d.Serial != "" {
@@ -89,7 +93,8 @@ func (l *Layout) graph(i int, incoming bool) []obj {
 	child := nodeBase(i)
 	if incoming {
 		if l.holes(i) {
-			// After a takeover, too: QEMU's replication driver stays in the graph, and passes zeros on as data.
+			// After a takeover, too: QEMU's replication driver stays in the graph, and passes zeros
+			// on as data.
 			g[0]["detect-zeroes"] = "unmap"
 		}
 		child = nodeTop(i)
@@ -97,7 +102,8 @@ func (l *Layout) graph(i int, incoming bool) []obj {
 		hidden["backing"], active["backing"] = nodeBase(i), hidden
 		g = append(g, obj{"driver": "replication", "node-name": child, "mode": "secondary", "top-id": nodeDisk(i), "file": active})
 	}
-	// A quorum of one can be given a second child while the guest runs. Reads come from the first child.
+	// A quorum of one can be given a second child while the guest runs. Reads come from the first
+	// child.
 	top := obj{"driver": "quorum", "node-name": nodeDisk(i), "read-pattern": "fifo", "vote-threshold": 1, "children": []string{child}}
 	if l.holes(i) {
 		top["discard"] = "unmap"
@@ -113,12 +119,12 @@ func (l *Layout) holes(i int) bool {
 	return l.Bus == SCSI && !l.Disks[i].Device || l.Disks[i].FreeZeros
 }
 
-// overlay is one of a secondary's. QEMU empties it in each checkpoint, while the guest stands still, so
-// nothing in that may wait for the host's disk:
+// overlay is one of a secondary's. QEMU empties it in each checkpoint, while the guest stands
+// still, so nothing in that may wait for the host's disk:
 //
 //   - It is not flushed. What it holds counts only after a takeover.
-//   - Its tables are cleared by plain writes. File systems write a range out before they make it a hole,
-//     so the node between takes no zeros as such.
+//   - Its tables are cleared by plain writes. File systems write a range out before they make it a
+//     hole, so the node between takes no zeros as such.
 func overlay(node, path string) obj {
 	plain := obj{"driver": "blkdebug", "image": overlayFile(node, path, false), "opt-write-zero": zerosAlign}
 	return obj{"driver": QCOW2, "node-name": node, "file": plain}
@@ -130,8 +136,9 @@ func overlayFile(node, path string, flush bool) obj {
 	return f
 }
 
-// file is the lowest node of an image. locking makes QEMU refuse an image that another process writes,
-// also where it cannot use locks of open file descriptions and would otherwise go on without.
+// file is the lowest node of an image. locking makes QEMU refuse an image that another process
+// writes, also where it cannot use locks of open file descriptions and would otherwise go on
+// without.
 func (d *Disk) file(readOnly bool) obj {
 	f := file(d.Path)
 	if d.Device {

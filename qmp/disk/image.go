@@ -26,13 +26,14 @@ type info struct {
 	Backing string `json:"full-backing-filename"`
 }
 
-// minOverlaySpace is what the file system of the overlays must have free: they hold what both guests write
-// between two checkpoints.
+// minOverlaySpace is what the file system of the overlays must have free: they hold what both
+// guests write between two checkpoints.
 const minOverlaySpace = 256 << 20
 
-// Check looks at every image as QEMU will use it, and finds out which are block devices. incoming is the check
-// of a secondary's node, whose replicated images are made if they are absent and enlarged if they are too small.
-// Every error wraps [ErrImage] and names the cure; all are returned at once.
+// Check looks at every image as QEMU will use it, and finds out which are block devices. incoming
+// is the check of a secondary's node, whose replicated images are made if they are absent and
+// enlarged if they are too small. Every error wraps [ErrImage] and names the cure; all are returned
+// at once.
 func (l *Layout) Check(ctx context.Context, incoming bool) error {
 	var errs []error
 	for i := range l.Disks {
@@ -143,7 +144,8 @@ func (d *Disk) otherSize(has int64) error {
 	return fmt.Errorf("%s has %d bytes, the configuration says %d: %s", d.Path, has, d.Size, cure)
 }
 
-// checkLocks refuses an image that another QEMU has: reading a raw one, as qemu-img does, does not meet its locks.
+// checkLocks refuses an image that another QEMU has: reading a raw one, as qemu-img does, does not
+// meet its locks.
 func (d *Disk) checkLocks() error {
 	locked, err := qemutool.IsLocked(d.Path)
 	if locked {

@@ -19,9 +19,9 @@ type Kind string
 const (
 	// Replicated: each node has an image of its own; the primary's writes go to both.
 	Replicated Kind = "replicated"
-	// Shared: both nodes see the same image, and the guest may only read it. A shared disk that the guest
-	// writes cannot be kept right: the secondary's guest writes too, ahead or behind, and what the
-	// primary wrote since the last checkpoint would have to be taken back at a takeover.
+	// Shared: both nodes see the same image, and the guest may only read it. A shared disk that the
+	// guest writes cannot be kept right: the secondary's guest writes too, ahead or behind, and
+	// what the primary wrote since the last checkpoint would have to be taken back at a takeover.
 	Shared Kind = "shared"
 )
 
@@ -86,7 +86,8 @@ type Layout struct {
 	now [MaxDisks]atomic.Int64 // sizes of the running VM's disks; 0: as above
 
 	interrupted string // what Ledger.Copying was before the last BeginCopy; under mu
-	// FollowsCD puts the disks into the boot order behind a CD. OVMF deletes the boot entries of devices that an order leaves out.
+	// FollowsCD puts the disks into the boot order behind a CD. OVMF deletes the boot entries of
+	// devices that an order leaves out.
 	FollowsCD bool
 }
 

@@ -16,22 +16,24 @@ import (
 	"colod/internal/util/atomicfile"
 )
 
-// Ledger is what this node knows of the worth of its images. It is one small file in the layout's directory;
-// where there is none the images are taken as they are.
+// Ledger is what this node knows of the worth of its images. It is one small file in the layout's
+// directory; where there is none the images are taken as they are.
 type Ledger struct {
 	Format int `json:"format"` // 1
-	// Base is the last session in which these images were made equal to the speaker's and followed its writes;
-	// Boot is the host's boot in which that was: after another one, writes that were in memory only are missing.
+	// Base is the last session in which these images were made equal to the speaker's and followed
+	// its writes; Boot is the host's boot in which that was: after another one, writes that were in
+	// memory only are missing.
 	Base string `json:"base_session,omitempty"`
 	Boot string `json:"base_boot,omitempty"`
-	// Given is the session that gave the guest to another node, whose images were equal to these then. Only that node's guest may have
-	// written them since.
+	// Given is the session that gave the guest to another node, whose images were equal to these
+	// then. Only that node's guest may have written them since.
 	Given string `json:"given_session,omitempty"`
 	// Copying names the session whose copy into these images has begun and not ended.
 	Copying string `json:"copying,omitempty"`
 	From    string `json:"from,omitempty"` // node whose disk is or was copied
-	// Aside: the images here are being renamed, or were, to be kept until a copy of another node's is whole. Until the copy begins, a disk's
-	// image is the former one if there is one, and else that at its path.
+	// Aside: the images here are being renamed, or were, to be kept until a copy of another node's
+	// is whole. Until the copy begins, a disk's image is the former one if there is one, and else
+	// that at its path.
 	Aside bool `json:"aside,omitempty"`
 	// Promoted: the guest has taken over here, and its overlays may hold what the images lack.
 	Promoted bool `json:"promoted,omitempty"`
@@ -43,10 +45,11 @@ type Ledger struct {
 	Committing bool `json:"committing,omitempty"`
 	// Behind names the node that runs the guest without these images.
 	Behind string `json:"behind,omitempty"`
-	// Chosen: an operator had the guest started from these images, although other nodes may have newer ones. Those are kept until
-	// they have been replaced by a whole copy.
+	// Chosen: an operator had the guest started from these images, although other nodes may have
+	// newer ones. Those are kept until they have been replaced by a whole copy.
 	Chosen bool `json:"chosen,omitempty"`
-	// Unchecked: the guest was started from these images after a time in which anything may have changed them.
+	// Unchecked: the guest was started from these images after a time in which anything may have
+	// changed them.
 	Unchecked bool `json:"unchecked,omitempty"`
 }
 
@@ -79,7 +82,8 @@ func (l *Layout) Ledger() (Ledger, error) {
 	return g, nil
 }
 
-// write replaces the ledger in one step. Without sync it is safe against the end of a process, not of the host.
+// write replaces the ledger in one step. Without sync it is safe against the end of a process, not
+// of the host.
 func (l *Layout) write(g Ledger, sync bool) error {
 	fail := func(err error) error { return fmt.Errorf("write ledger of disks: %w", err) }
 	if err := atomicfile.MkdirAll(l.Dir, 0o700); err != nil {
@@ -104,8 +108,9 @@ func (l *Layout) write(g Ledger, sync bool) error {
 	return nil
 }
 
-// overwrite writes a file that exists in its place, which a full file system still allows for one as small as the ledger. A shorter
-// content is padded, so that a power cut cannot come between the write and a change of the length.
+// overwrite writes a file that exists in its place, which a full file system still allows for one
+// as small as the ledger. A shorter content is padded, so that a power cut cannot come between the
+// write and a change of the length.
 func overwrite(path string, b []byte) error {
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
@@ -121,7 +126,8 @@ func overwrite(path string, b []byte) error {
 	return errors.Join(err, f.Close())
 }
 
-// note is update for what has happened already: while it cannot be written, it counts as long as this process runs.
+// note is update for what has happened already: while it cannot be written, it counts as long as
+// this process runs.
 func (l *Layout) note(sync bool, change func(*Ledger)) error { return l.change(sync, true, change) }
 
 // update changes the ledger before something is done. If it cannot be written, nothing has changed.
@@ -156,11 +162,14 @@ func (l *Layout) change(sync, happened bool, change func(*Ledger)) error {
 
 // Offer is what a node tells the speaker of its images before they are copied.
 type Offer struct {
-	// Base is a session since which these images have only been written by the speaker; "" if there is none.
+	// Base is a session since which these images have only been written by the speaker; "" if there
+	// is none.
 	Base string `json:"base,omitempty"`
-	// Given is the session that gave the guest to the speaker, if these images have only been written by it since; "" if not.
+	// Given is the session that gave the guest to the speaker, if these images have only been
+	// written by it since; "" if not.
 	Given string `json:"given,omitempty"`
-	// Digests is how the node can tell its images from others: [Digests]. Whoever knows it compares whatever they hold.
+	// Digests is how the node can tell its images from others: [Digests]. Whoever knows it compares
+	// whatever they hold.
 	Digests string `json:"digests,omitempty"`
 	// Saves: the node keeps snapshots.
 	Saves bool `json:"saves,omitempty"`
@@ -192,7 +201,8 @@ func (l *Layout) Offer() (Offer, error) {
 	return o, nil
 }
 
-// Touched notes that somebody else may have written the images here: the next copy to them begins with a comparison.
+// Touched notes that somebody else may have written the images here: the next copy to them begins
+// with a comparison.
 func (l *Layout) Touched() error {
 	return l.note(true, func(g *Ledger) { g.Base, g.Given = "", "" })
 }
@@ -206,8 +216,8 @@ func (l *Layout) BeginCopy(session, from string) error {
 	})
 }
 
-// Spared notes that the copy that has begun has ended before anything was written to the images here.
-// An earlier one that was interrupted stays unfinished.
+// Spared notes that the copy that has begun has ended before anything was written to the images
+// here. An earlier one that was interrupted stays unfinished.
 func (l *Layout) Spared(session string) error {
 	return l.update(true, func(g *Ledger) {
 		if g.Copying == session {
@@ -224,8 +234,8 @@ func (l *Layout) EndCopy(session string) error {
 	return l.DropFormer()
 }
 
-// Follow notes that the images here are equal to the speaker's and follow its writes. The note lasts over a loss of power: from then on
-// the guest may be started from them.
+// Follow notes that the images here are equal to the speaker's and follow its writes. The note
+// lasts over a loss of power: from then on the guest may be started from them.
 func (l *Layout) Follow(session string) error {
 	boot, err := procstat.Boot()
 	if err != nil {
@@ -238,11 +248,12 @@ func (l *Layout) Follow(session string) error {
 	})
 }
 
-// Promoting notes that the guest takes over here, with overlays that may not be on the disk. [Layout.Promote] does better.
+// Promoting notes that the guest takes over here, with overlays that may not be on the disk.
+// [Layout.Promote] does better.
 func (l *Layout) Promoting() error { return l.notePromoted(false) }
 
-// Committed notes that what the overlays held is in the images, and removes them. Nothing is done unless the guest
-// has taken over here.
+// Committed notes that what the overlays held is in the images, and removes them. Nothing is done
+// unless the guest has taken over here.
 func (l *Layout) Committed() error {
 	g, err := l.Ledger()
 	if err != nil || !g.Promoted {
@@ -254,7 +265,8 @@ func (l *Layout) Committed() error {
 	return l.RemoveOverlays()
 }
 
-// Doubtful reports whether the images of other nodes may be newer than those here, by an operator's choice.
+// Doubtful reports whether the images of other nodes may be newer than those here, by an operator's
+// choice.
 func (l *Layout) Doubtful() bool {
 	g, err := l.Ledger()
 	return err == nil && g.Chosen
@@ -270,8 +282,8 @@ func (l *Layout) LeftBehind(node string) error {
 	return l.note(true, func(g *Ledger) { g.Behind = node })
 }
 
-// Usable says why a guest must not be started from the images here, as far as the ledger knows: [ErrUnfinished],
-// [ErrStale], [ErrUncertain].
+// Usable says why a guest must not be started from the images here, as far as the ledger knows:
+// [ErrUnfinished], [ErrStale], [ErrUncertain].
 func (l *Layout) Usable() error {
 	if !l.Replicates() {
 		return nil
@@ -299,8 +311,8 @@ func (l *Layout) Usable() error {
 	return l.checkCertain(g)
 }
 
-// Recover makes the images here ready for a guest that starts anew from them, or says why they must not be
-// used, as [Layout.Usable] does.
+// Recover makes the images here ready for a guest that starts anew from them, or says why they must
+// not be used, as [Layout.Usable] does.
 func (l *Layout) Recover(ctx context.Context) (repaired bool, err error) {
 	if err := l.Usable(); err != nil || !l.Replicates() {
 		return false, err

@@ -12,7 +12,8 @@ import (
 	"colod/internal/test/need"
 )
 
-// TestSnapshotFilledByOthers: a backup that fails because something else has taken the room says that there is none.
+// TestSnapshotFilledByOthers: a backup that fails because something else has taken the room says
+// that there is none.
 func TestSnapshotFilledByOthers(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "fs")
 	smallFS(t, dir, "4m")
@@ -30,7 +31,8 @@ func TestSnapshotFilledByOthers(t *testing.T) {
 	}
 }
 
-// TestLedgerWithoutSpace: what has happened to the images counts although the ledger's file system is full or can only be read.
+// TestLedgerWithoutSpace: what has happened to the images counts although the ledger's file system
+// is full or can only be read.
 func TestLedgerWithoutSpace(t *testing.T) {
 	need.Root(t)
 	for _, c := range []struct {

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// A primary's QEMU has one NBD server. A backup, a comparison and a verification share it: the first of them has it started, and the last
-// one stopped.
+// A primary's QEMU has one NBD server. A backup, a comparison and a verification share it: the
+// first of them has it started, and the last one stopped.
 
 // export is an entry of query-block-exports.
 type export struct {

@@ -14,7 +14,8 @@ import (
 	"colod/qmp"
 )
 
-// MakeOverlays makes the directory and the empty overlays of a new secondary, in place of older ones.
+// MakeOverlays makes the directory and the empty overlays of a new secondary, in place of older
+// ones.
 func (l *Layout) MakeOverlays(ctx context.Context) error {
 	if !l.Replicates() {
 		return nil
@@ -29,8 +30,9 @@ func (l *Layout) MakeOverlays(ctx context.Context) error {
 			more []string
 		}{
 			{l.hidden(i), []string{"-u", "-b", d.Path, "-F", d.Format}},
-			// With subclusters, a small write of the guest does not copy the rest of its cluster. The
-			// header names no backing file: QEMU would refuse the hidden overlay's nodes beside that name.
+			// With subclusters, a small write of the guest does not copy the rest of its cluster.
+			// The header names no backing file: QEMU would refuse the hidden overlay's nodes beside
+			// that name.
 			{l.active(i), []string{"-o", "extended_l2=on"}},
 		} {
 			if err := os.Remove(o.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -46,11 +48,12 @@ func (l *Layout) MakeOverlays(ctx context.Context) error {
 
 // overlayOptions are those of qemu-img for an overlay.
 //
-// With lazy reference counts QEMU marks an overlay as soon as it writes into it, and clears the mark
-// when it closes it. So a dead QEMU's overlay says whether it may hold anything.
+// With lazy reference counts QEMU marks an overlay as soon as it writes into it, and clears the
+// mark when it closes it. So a dead QEMU's overlay says whether it may hold anything.
 //
-// An overlay must have no snapshot and no stored bitmap. QEMU then empties it by cutting its file off,
-// which costs what was written. Otherwise it visits every cluster of the disk (qcow2_make_empty).
+// An overlay must have no snapshot and no stored bitmap. QEMU then empties it by cutting its file
+// off, which costs what was written. Otherwise it visits every cluster of the disk
+// (qcow2_make_empty).
 const overlayOptions = "compat=1.1,lazy_refcounts=on,cluster_size=65536"
 
 // MeasureOverlays returns the bytes that a secondary's own writes take in its overlays.
@@ -66,8 +69,8 @@ func (l *Layout) MeasureOverlays() (bytes int64) {
 // Limits of a guest's writes, in requests per second.
 const (
 	heldLimit = 1 // QEMU has no lower one
-	// openLimit ends a hold while the images are exported. noLimit would drain the disk, which is not
-	// safe beside NBD clients (docs/dev/disks.md).
+	// openLimit ends a hold while the images are exported. noLimit would drain the disk, which is
+	// not safe beside NBD clients (docs/dev/disks.md).
 	openLimit = 1e9
 	noLimit   = 0
 )
@@ -126,8 +129,9 @@ func (l *Layout) RemoveOverlays() error {
 	return errors.Join(errs...)
 }
 
-// Uncommitted reports whether overlays of a dead VM hold anything that counts. Overlays whose marks are clear
-// do not: they are empty, or QEMU has committed and closed them, and the guest has gone on in the image.
+// Uncommitted reports whether overlays of a dead VM hold anything that counts. Overlays whose marks
+// are clear do not: they are empty, or QEMU has committed and closed them, and the guest has gone
+// on in the image.
 func (l *Layout) Uncommitted() (bool, error) {
 	any := false
 	for _, i := range l.replicated() {
@@ -142,7 +146,8 @@ func (l *Layout) Uncommitted() (bool, error) {
 	return any, nil
 }
 
-// dirty reports QEMU's mark in an image: bit 0 of the incompatible features, bytes 72 to 79 of the header.
+// dirty reports QEMU's mark in an image: bit 0 of the incompatible features, bytes 72 to 79 of the
+// header.
 func dirty(path string) (bool, error) {
 	h, err := readHeader(path)
 	return err == nil && h[79]&1 != 0, err

@@ -17,7 +17,8 @@ type owed struct {
 	answers  replies
 	answered uint64 // how many writes and flushes
 
-	// isClean says that the server has confirmed a flush, and was asked nothing else since before it.
+	// isClean says that the server has confirmed a flush, and was asked nothing else since before
+	// it.
 	isClean    bool
 	flush      uint64 // the cookie of a flush that will make it so, if isFlushing
 	isFlushing bool
@@ -29,7 +30,8 @@ type openRequest struct {
 	number uint64 // in the stream
 }
 
-// longestWrite is the most that QEMU sends at once (NBD_MAX_BUFFER_SIZE). A copy zeroes far more with one request.
+// longestWrite is the most that QEMU sends at once (NBD_MAX_BUFFER_SIZE). A copy zeroes far more
+// with one request.
 const longestWrite = 32 << 20
 
 func newOwed(number func() uint64) *owed {
@@ -63,7 +65,8 @@ func (o *owed) received(b []byte) {
 	}
 }
 
-// answerFlush returns the reply to b, if b is a flush that has nothing to make durable. Otherwise it returns nil.
+// answerFlush returns the reply to b, if b is a flush that has nothing to make durable. Otherwise
+// it returns nil.
 func (o *owed) answerFlush(b []byte) []byte {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -73,9 +76,10 @@ func (o *owed) answerFlush(b []byte) []byte {
 	return o.asks.AnswerFlush(b)
 }
 
-// flushAnswerer is the primary's QEMU as its stream sees it: without the flushes that need not cross
-// the wire. At each stop, QEMU flushes each named block node of a disk (bdrv_flush_all), and its NBD
-// client passes every one on, although nothing was written. Each would cost the pause a round trip.
+// flushAnswerer is the primary's QEMU as its stream sees it: without the flushes that need not
+// cross the wire. At each stop, QEMU flushes each named block node of a disk (bdrv_flush_all), and
+// its NBD client passes every one on, although nothing was written. Each would cost the pause a
+// round trip.
 type flushAnswerer struct {
 	qemu    io.ReadWriter
 	owed    *owed

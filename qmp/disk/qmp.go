@@ -80,8 +80,9 @@ func findJob(ctx context.Context, q QMP, id string) (job, bool, error) {
 	return list[i], true, nil
 }
 
-// endJob cancels a job, if it is there, waits for its end and forgets it. With force it does not try to
-// bring its target up to date first. The error is the job's own too, unless it is that of having been cancelled.
+// endJob cancels a job, if it is there, waits for its end and forgets it. With force it does not
+// try to bring its target up to date first. The error is the job's own too, unless it is that of
+// having been cancelled.
 func endJob(ctx context.Context, q QMP, id string, force bool) error {
 	asked := false
 	for {

@@ -10,17 +10,18 @@ import (
 	"colod/internal/disk/nbd"
 )
 
-// maxBacklog bounds what one reader of a snapshot has asked for and not taken. qemu-img asks for 16 MiB at a time.
+// maxBacklog bounds what one reader of a snapshot has asked for and not taken. qemu-img asks for 16
+// MiB at a time.
 const maxBacklog = 64 << 20
 
 // errBacklog ends a reader that asks for more than it takes.
 var errBacklog = errors.New("the reader has asked for much and takes nothing")
 
-// ServeSnapshot joins client, a reader of a snapshot, with QEMU's NBD server on the socket sock, until either closes
-// or ctx ends. It owns client.
+// ServeSnapshot joins client, a reader of a snapshot, with QEMU's NBD server on the socket sock,
+// until either closes or ctx ends. It owns client.
 //
-// What QEMU sends is taken at once, however slow the reader: while an answer is under way QEMU can neither take a
-// checkpoint nor let the guest go on alone.
+// What QEMU sends is taken at once, however slow the reader: while an answer is under way QEMU can
+// neither take a checkpoint nor let the guest go on alone.
 func ServeSnapshot(ctx context.Context, client io.ReadWriteCloser, sock string) error {
 	defer client.Close()
 	defer context.AfterFunc(ctx, func() { client.Close() })()

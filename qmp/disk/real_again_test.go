@@ -8,8 +8,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestRealLogAfterTakeover has the daemon's order of steps on a former secondary, under writes: the log
-// begins before the memory is copied.
+// TestRealLogAfterTakeover has the daemon's order of steps on a former secondary, under writes: the
+// log begins before the memory is copied.
 func TestRealLogAfterTakeover(t *testing.T) {
 	a, b, x := filledPair(t, Raw)
 	for round := range 4 {

@@ -30,7 +30,8 @@ func (x *protection) flush() {
 	must.OK(x.t, x.p.layout.FlushImages(ctx, x.sock()))
 }
 
-// copyChanges copies to a node with that trail, and checks that the images are equal afterwards. It ends both VMs.
+// copyChanges copies to a node with that trail, and checks that the images are equal afterwards. It
+// ends both VMs.
 func (x *protection) copyChanges(other Trail) Copied {
 	x.t.Helper()
 	ctx, q := testContext(x.t, 2*time.Minute), x.p.vm.Monitor()
@@ -74,8 +75,8 @@ func (h *host) overwrite(disk int, off int64, pattern byte, n int) {
 }
 
 // TestRealChangesAfterTakeover has each kind of difference: a write that only the lost primary's
-// image has, one that only the other image has, and the writes of the secondary's guest. None of them
-// is in a sampled block.
+// image has, one that only the other image has, and the writes of the secondary's guest. None of
+// them is in a sampled block.
 func TestRealChangesAfterTakeover(t *testing.T) {
 	a, b, x := filledPair(t, QCOW2, Raw)
 	ctx := testContext(t, time.Minute)
@@ -146,7 +147,8 @@ func TestRealChangesAfterBoot(t *testing.T) {
 	}
 }
 
-// TestRealChangesUnexplained: a sample that differs has everything compared, or nothing overwritten.
+// TestRealChangesUnexplained: a sample that differs has everything compared, or nothing
+// overwritten.
 func TestRealChangesUnexplained(t *testing.T) {
 	a, b, x := filledPair(t, Raw)
 	x.logActivity()

@@ -11,8 +11,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestRealCompare: after a takeover only what differs goes to the returning node's images, whatever was written there last, and
-// what the guest writes meanwhile is right as well.
+// TestRealCompare: after a takeover only what differs goes to the returning node's images, whatever
+// was written there last, and what the guest writes meanwhile is right as well.
 func TestRealCompare(t *testing.T) {
 	a, b := newHost(t, "a", QCOW2, Raw), newHost(t, "b", QCOW2, Raw)
 	a.makeImages()
@@ -21,7 +21,8 @@ func TestRealCompare(t *testing.T) {
 	a.write(1, 2, "8M", "40M")
 	x := protect(t, a, b)
 	x.checkpoint()
-	// What nobody knows of after the loss of a: its last writes, and what b's guest has made of them.
+	// What nobody knows of after the loss of a: its last writes, and what b's guest has made of
+	// them.
 	a.write(0, 3, "4M", "192k")
 	a.write(0, 3, "60M", "64k")
 	a.write(1, 3, "5M", "512")
@@ -35,7 +36,8 @@ func TestRealCompare(t *testing.T) {
 	}
 
 	x = prepare(t, b, a)
-	// The guest writes while the images are compared and copied, into what is equal and into what differs.
+	// The guest writes while the images are compared and copied, into what is equal and into what
+	// differs.
 	begun, stop := make(chan struct{}), make(chan struct{})
 	written := make(chan int)
 	go func() {
@@ -78,8 +80,8 @@ func TestRealCompare(t *testing.T) {
 	}
 }
 
-// TestRealCompareBroken: a comparison that breaks off leaves nothing behind, and the images are copied whole. During a backup it
-// uses the server that is there.
+// TestRealCompareBroken: a comparison that breaks off leaves nothing behind, and the images are
+// copied whole. During a backup it uses the server that is there.
 func TestRealCompareBroken(t *testing.T) {
 	a, b := newHost(t, "a", Raw), newHost(t, "b", Raw)
 	a.makeImages()

@@ -73,7 +73,8 @@ func TestRealLostInCopyOfChanges(t *testing.T) {
 	b.reads(1, 2, "31M", "1M")
 }
 
-// TestRealPausedMirrorFails: a write that the mirror could not pass on during its pause fails the copy.
+// TestRealPausedMirrorFails: a write that the mirror could not pass on during its pause fails the
+// copy.
 func TestRealPausedMirrorFails(t *testing.T) {
 	a, b := newHost(t, "a", Raw), newHost(t, "b", Raw)
 	a.makeImages()
@@ -91,7 +92,8 @@ func TestRealPausedMirrorFails(t *testing.T) {
 	}
 }
 
-// TestRealCopyOfChangesAwaitsItsEnd: the job of one disk does not end while that of the next one starts.
+// TestRealCopyOfChangesAwaitsItsEnd: the job of one disk does not end while that of the next one
+// starts.
 func TestRealCopyOfChangesAwaitsItsEnd(t *testing.T) {
 	for _, isAbandoned := range []bool{false, true} {
 		a, b := newHost(t, "a", Raw, QCOW2), newHost(t, "b", Raw, QCOW2)

@@ -23,7 +23,8 @@ func (h *host) resize(sizes ...int64) {
 	}
 }
 
-// enlarge returns the disks that were enlarged; the guest must run, on disks as those of every primary.
+// enlarge returns the disks that were enlarged; the guest must run, on disks as those of every
+// primary.
 func (h *host) enlarge(want ...int) {
 	h.t.Helper()
 	ctx, q := testContext(h.t, 60*time.Second), h.vm.Monitor()
@@ -40,7 +41,8 @@ func (h *host) enlarge(want ...int) {
 	h.ordinary()
 }
 
-// ordinary checks that the guest runs on disks like those of a primary that was just launched, with the sizes of the configuration.
+// ordinary checks that the guest runs on disks like those of a primary that was just launched, with
+// the sizes of the configuration.
 func (h *host) ordinary() {
 	h.t.Helper()
 	if st, err := h.vm.QueryStatus(testContext(h.t, 60*time.Second)); err != nil || !st.Running {
@@ -68,13 +70,15 @@ func (h *host) drive(i int) (node string) {
 	return node
 }
 
-// TestRealEnlarge: disks grow while the guest runs, are protected with their new sizes, and grow again where the guest has taken over.
+// TestRealEnlarge: disks grow while the guest runs, are protected with their new sizes, and grow
+// again where the guest has taken over.
 func TestRealEnlarge(t *testing.T) {
 	t.Run("virtio", func(t *testing.T) { enlarged(t, Virtio) })
 	t.Run("scsi", func(t *testing.T) { enlarged(t, SCSI) })
 }
 
-// TestRealEnlargeConfined: disks grow although QEMU may make no files, and open only those that it was started with.
+// TestRealEnlargeConfined: disks grow although QEMU may make no files, and open only those that it
+// was started with.
 func TestRealEnlargeConfined(t *testing.T) {
 	a := newHost(t, "a", QCOW2, Raw)
 	a.confined = true
@@ -134,7 +138,8 @@ func enlarged(t *testing.T, bus Bus) {
 	a.reads(0, 3, "127M", "1M")
 }
 
-// TestRealEnlargeInterrupted: wherever colod is killed while it enlarges disks, the next one finds a guest that it can put back on them.
+// TestRealEnlargeInterrupted: wherever colod is killed while it enlarges disks, the next one finds
+// a guest that it can put back on them.
 func TestRealEnlargeInterrupted(t *testing.T) {
 	a := newHost(t, "a", QCOW2, Raw)
 	a.makeImages()
@@ -190,7 +195,8 @@ func (k *killed) Run(ctx context.Context, command string, args, result any) erro
 	return k.QMP.Run(ctx, command, args, result)
 }
 
-// TestRealEnlargeRefused: a disk that cannot grow is left as it is, with the reason, and the guest is not paused.
+// TestRealEnlargeRefused: a disk that cannot grow is left as it is, with the reason, and the guest
+// is not paused.
 func TestRealEnlargeRefused(t *testing.T) {
 	a := newHost(t, "a")
 	a.makeImages()
@@ -213,7 +219,8 @@ func TestRealEnlargeRefused(t *testing.T) {
 	a.enlarge(0)
 }
 
-// TestRealStartWithoutEnlargement: a size that an image cannot have changes no image, and prevents no start.
+// TestRealStartWithoutEnlargement: a size that an image cannot have changes no image, and prevents
+// no start.
 func TestRealStartWithoutEnlargement(t *testing.T) {
 	a := newHost(t, "a", QCOW2)
 	a.makeImages()
@@ -224,7 +231,8 @@ func TestRealStartWithoutEnlargement(t *testing.T) {
 	}
 }
 
-// TestRealEnlargeStopped: the image of a guest that does not run grows at its start, also one with what a takeover left.
+// TestRealEnlargeStopped: the image of a guest that does not run grows at its start, also one with
+// what a takeover left.
 func TestRealEnlargeStopped(t *testing.T) {
 	a, b := newHost(t, "a", QCOW2, Raw), newHost(t, "b", QCOW2, Raw)
 	a.makeImages()

@@ -49,8 +49,8 @@ func awaitFault(t testing.TB, ev *qmp.Subscription, where Where) Fault {
 	}
 }
 
-// TestRealSecondaryFull: no room on the other node, for the copy, and for a write later. The guest goes on, and
-// every write that the other image lacks is told of.
+// TestRealSecondaryFull: no room on the other node, for the copy, and for a write later. The guest
+// goes on, and every write that the other image lacks is told of.
 func TestRealSecondaryFull(t *testing.T) {
 	t.Run("copy", func(t *testing.T) {
 		a, b := newHost(t, "a", Raw), newHost(t, "b", Raw)
@@ -138,7 +138,8 @@ func prepareUnchecked(t testing.TB, p, s *host) *protection {
 	return prepare(t, p, s)
 }
 
-// TestRealPrimaryFull: a write that the image here lacks fails in each state, although the other image has it.
+// TestRealPrimaryFull: a write that the image here lacks fails in each state, although the other
+// image has it.
 func TestRealPrimaryFull(t *testing.T) {
 	a, b := newHost(t, "a", Raw), newHost(t, "b", Raw)
 	small := filepath.Join(a.dir, "small")
@@ -253,8 +254,8 @@ func TestRealLostInCopy(t *testing.T) {
 	b.reads(0, 1, "1M", "63M")
 }
 
-// TestRealDeadAfterTakeOver: the VM that took over ends too, before its overlays were committed, or after; a
-// new one started here has everything.
+// TestRealDeadAfterTakeOver: the VM that took over ends too, before its overlays were committed, or
+// after; a new one started here has everything.
 func TestRealDeadAfterTakeOver(t *testing.T) {
 	for _, committed := range []bool{false, true} {
 		t.Run(map[bool]string{false: "uncommitted", true: "committed"}[committed], func(t *testing.T) {
@@ -267,7 +268,8 @@ func TestRealDeadAfterTakeOver(t *testing.T) {
 			a.write(0, 2, "0", "64k") // after the checkpoint: the survivor must not have it
 			b.write(0, 3, "1M", "64k")
 			if !committed {
-				// What the end of QEMU leaves when it comes in the same instant as the takeover: overlays in use.
+				// What the end of QEMU leaves when it comes in the same instant as the takeover:
+				// overlays in use.
 				x.cut()
 				must.OK(t, b.layout.Promoting())
 			} else {
@@ -362,7 +364,8 @@ func TestCheckRawInUse(t *testing.T) {
 	must.OK(t, a.layout.Check(ctx, false))
 }
 
-// serveImage puts an image in the place of a disk that stands still when the process that serves it does.
+// serveImage puts an image in the place of a disk that stands still when the process that serves it
+// does.
 func serveImage(t *testing.T, d *Disk) (pid int) {
 	t.Helper()
 	need.Root(t)
@@ -391,8 +394,9 @@ func serveImage(t *testing.T, d *Disk) (pid int) {
 	}
 }
 
-// TestRealStalledDisk: a disk that neither answers nor fails, of either node, keeps the primary's QEMU from answering when it stops the guest.
-// The stream knows which of the two it is, and if it is the other node's, its end sets the VM free.
+// TestRealStalledDisk: a disk that neither answers nor fails, of either node, keeps the primary's
+// QEMU from answering when it stops the guest. The stream knows which of the two it is, and if it
+// is the other node's, its end sets the VM free.
 func TestRealStalledDisk(t *testing.T) {
 	for _, here := range []bool{false, true} {
 		t.Run(map[bool]string{false: "of the other node", true: "of this node"}[here], func(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestRealGiven: after a planned move only what the guest has written since goes back to the former primary's images. Damage of the new
-// primary's images is found, and not copied over the good ones.
+// TestRealGiven: after a planned move only what the guest has written since goes back to the former
+// primary's images. Damage of the new primary's images is found, and not copied over the good ones.
 func TestRealGiven(t *testing.T) {
 	a, b := newHost(t, "a", QCOW2, Raw), newHost(t, "b", QCOW2, Raw)
 	a.makeImages()

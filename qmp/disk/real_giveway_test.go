@@ -10,7 +10,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// busyGuest is a monitor whose guest has waited for its disks all the time. It counts other commands.
+// busyGuest is a monitor whose guest has waited for its disks all the time. It counts other
+// commands.
 type busyGuest struct {
 	QMP
 	began time.Time

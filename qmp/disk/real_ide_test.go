@@ -12,8 +12,9 @@ import (
 	"colod/qmp"
 )
 
-// TestRealIDE: a guest without drivers of virtio goes on through takeovers in both directions. It uses an IDE disk and an e1000e network
-// card all the time, and each checkpoint comes in the middle of that. See testdata/devices.s.
+// TestRealIDE: a guest without drivers of virtio goes on through takeovers in both directions. It
+// uses an IDE disk and an e1000e network card all the time, and each checkpoint comes in the middle
+// of that. See testdata/devices.s.
 func TestRealIDE(t *testing.T) {
 	hosts := []*host{newHost(t, "a", Raw), newHost(t, "b", Raw)}
 	for _, h := range hosts {

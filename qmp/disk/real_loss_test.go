@@ -6,7 +6,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestRealLossOfSecondary also shows that only what has changed since is copied to the next secondary.
+// TestRealLossOfSecondary also shows that only what has changed since is copied to the next
+// secondary.
 func TestRealLossOfSecondary(t *testing.T) {
 	a, b := newHost(t, "a", Raw, QCOW2), newHost(t, "b", Raw, QCOW2)
 	a.makeImages()

@@ -10,7 +10,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// awaitOpen returns when the trap of the first disk is open at an offset. The opener refuses to read there.
+// awaitOpen returns when the trap of the first disk is open at an offset. The opener refuses to
+// read there.
 func (x *protection) awaitOpen(off int64) {
 	x.t.Helper()
 	ctx := testContext(x.t, time.Minute)
@@ -25,8 +26,8 @@ func (x *protection) awaitOpen(off int64) {
 	}
 }
 
-// TestRealOpenedTrap: writes to a logged region need no reply of colod. All others do, also those to a region
-// that was open before a round or a snapshot replaced the trap.
+// TestRealOpenedTrap: writes to a logged region need no reply of colod. All others do, also those
+// to a region that was open before a round or a snapshot replaced the trap.
 func TestRealOpenedTrap(t *testing.T) {
 	a, _, x := filledPair(t, Raw)
 	ctx, q := testContext(t, time.Minute), a.vm.Monitor()

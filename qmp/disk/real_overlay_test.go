@@ -24,8 +24,8 @@ func sizedPair(t testing.TB, sizes ...int64) (a, b *host, x *protection) {
 	return a, b, protect(t, a, b)
 }
 
-// TestRealEmptied: a checkpoint cuts the overlays off, whatever the disk's size. QEMU's other way to empty
-// them visits each cluster of the disk, and leaves its tables in the file.
+// TestRealEmptied: a checkpoint cuts the overlays off, whatever the disk's size. QEMU's other way
+// to empty them visits each cluster of the disk, and leaves its tables in the file.
 func TestRealEmptied(t *testing.T) {
 	for _, size := range []int64{testSize, 64 << 30, 2 << 40} {
 		t.Run(fmt.Sprint(size>>20, "M"), func(t *testing.T) {
@@ -84,7 +84,8 @@ func (h *host) queueWrites(pattern byte, from int) (grown int64) {
 	return (size() - before) >> 20
 }
 
-// TestRealHeldWrites: they wait, on each bus, and a checkpoint neither waits for them nor keeps them.
+// TestRealHeldWrites: they wait, on each bus, and a checkpoint neither waits for them nor keeps
+// them.
 func TestRealHeldWrites(t *testing.T) {
 	for _, bus := range []Bus{Virtio, SCSI, IDE} {
 		t.Run(string(bus), func(t *testing.T) {

@@ -160,8 +160,8 @@ func TestRealEndDuringCommit(t *testing.T) {
 	}
 }
 
-// TestUncertainOverlays: after a takeover that could not sync its overlays, and a power cut, only an
-// operator starts the guest. The overlays are kept, and not committed.
+// TestUncertainOverlays: after a takeover that could not sync its overlays, and a power cut, only
+// an operator starts the guest. The overlays are kept, and not committed.
 func TestUncertainOverlays(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	l, d := imageLayout(t, Raw)

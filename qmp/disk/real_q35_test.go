@@ -9,7 +9,8 @@ import (
 	"colod/internal/test/need"
 )
 
-// TestRealQ35: a guest with machine q35 uses its disk through the BIOS all the time, and goes on through checkpoints, a takeover and a reset.
+// TestRealQ35: a guest with machine q35 uses its disk through the BIOS all the time, and goes on
+// through checkpoints, a takeover and a reset.
 func TestRealQ35(t *testing.T) {
 	hosts := []*host{newHost(t, "a", Raw), newHost(t, "b", Raw)}
 	for _, h := range hosts {
@@ -41,8 +42,8 @@ func TestRealQ35(t *testing.T) {
 	}
 }
 
-// TestRealQ35Reboot: the pair lives through reboots of both guests, with checkpoints at all stages of
-// the firmware. Then the primary is lost during a reset that races with a checkpoint, and the
+// TestRealQ35Reboot: the pair lives through reboots of both guests, with checkpoints at all stages
+// of the firmware. Then the primary is lost during a reset that races with a checkpoint, and the
 // secondary goes on, from before the reset or from after it.
 func TestRealQ35Reboot(t *testing.T) {
 	p, s := newHost(t, "a", Raw), newHost(t, "b", Raw)

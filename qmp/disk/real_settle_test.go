@@ -22,8 +22,8 @@ func (h *host) countCompleted() int {
 	return devices[0].Stats.Writes
 }
 
-// TestRealSettle: during a hold, queued writes reach the other host, but the VM does not learn of their end.
-// A checkpoint then has nothing to send, and completes them.
+// TestRealSettle: during a hold, queued writes reach the other host, but the VM does not learn of
+// their end. A checkpoint then has nothing to send, and completes them.
 func TestRealSettle(t *testing.T) {
 	const writes, length = 400, 128 << 10
 	a, b, x := sizedPair(t, testSize)

@@ -16,7 +16,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// snapshot takes one of a running VM, and returns where readers find it. limit, if it is not 0, is that of what is kept for a disk.
+// snapshot takes one of a running VM, and returns where readers find it. limit, if it is not 0, is
+// that of what is kept for a disk.
 func (h *host) snapshot(limit int64) (sock string, disks []SnapshotDisk) {
 	h.t.Helper()
 	ctx, q := testContext(h.t, 60*time.Second), h.vm.Monitor()
@@ -98,8 +99,8 @@ func holds(t *testing.T, source string, pattern, at, length string) {
 	}
 }
 
-// TestRealSnapshot: a snapshot of several disks keeps what they held, while the guest writes and is protected, through the loss and
-// the return of the secondary; and nothing of it stays.
+// TestRealSnapshot: a snapshot of several disks keeps what they held, while the guest writes and is
+// protected, through the loss and the return of the secondary; and nothing of it stays.
 func TestRealSnapshot(t *testing.T) {
 	a, b := newHost(t, "a", QCOW2, Raw), newHost(t, "b", QCOW2, Raw)
 	a.makeImages()
@@ -182,7 +183,8 @@ func TestRealSnapshot(t *testing.T) {
 	b.dropSnapshot()
 }
 
-// TestRealSnapshotFull: where there is no more room for what the guest overwrites the snapshot ends, and the guest does not notice.
+// TestRealSnapshotFull: where there is no more room for what the guest overwrites the snapshot
+// ends, and the guest does not notice.
 func TestRealSnapshotFull(t *testing.T) {
 	a := newHost(t, "a")
 	a.makeImages()
@@ -202,7 +204,8 @@ func TestRealSnapshotFull(t *testing.T) {
 	a.reads(0, 2, "0", "32M")
 }
 
-// TestServeSnapshotSlow: what the server sends is taken although the reader takes nothing, and a reader that asks for too much is cut off.
+// TestServeSnapshotSlow: what the server sends is taken although the reader takes nothing, and a
+// reader that asks for too much is cut off.
 func TestServeSnapshotSlow(t *testing.T) {
 	sock := filepath.Join(t.TempDir(), "s")
 	l, err := net.Listen("unix", sock)

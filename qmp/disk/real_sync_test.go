@@ -7,8 +7,9 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestRealMirrorIsSynchronous: a write that ends before the session's bitmap begins is in no bitmap, so
-// the other host must have it by then. A mirror that copies in the background would still owe it.
+// TestRealMirrorIsSynchronous: a write that ends before the session's bitmap begins is in no
+// bitmap, so the other host must have it by then. A mirror that copies in the background would
+// still owe it.
 func TestRealMirrorIsSynchronous(t *testing.T) {
 	a, b := newHost(t, "a", Raw), newHost(t, "b", Raw)
 	a.makeImages()

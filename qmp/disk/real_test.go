@@ -29,8 +29,9 @@ import (
 	"colod/qmp/relay"
 )
 
-// The tests named TestReal use the installed QEMU. Their guest is the firmware, which finds nothing to boot;
-// what a guest would write is written by QEMU's own tester (qemu-io) through the guest's device.
+// The tests named TestReal use the installed QEMU. Their guest is the firmware, which finds nothing
+// to boot; what a guest would write is written by QEMU's own tester (qemu-io) through the guest's
+// device.
 
 func TestMain(m *testing.M) {
 	end := qmptest.Tidy()
@@ -290,8 +291,8 @@ func (x *protection) compare() *Compare {
 	go func() {
 		defer close(done)
 		defer b.Close()
-		// The asking side may hang up on unread answers. The kernel reports the reset once, to whichever of read and write comes first; a
-		// write after that gets EPIPE.
+		// The asking side may hang up on unread answers. The kernel reports the reset once, to
+		// whichever of read and write comes first; a write after that gets EPIPE.
 		err := layout.AnswerDigests(ctx, b, sock, secret)
 		if err != nil && !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE) {
 			x.t.Error(err)
@@ -301,7 +302,8 @@ func (x *protection) compare() *Compare {
 	return &Compare{Conn: a, Secret: secret, Server: filepath.Join(x.p.vm.RunDir(), "snapshot")}
 }
 
-// copyDisks is the first part of protect; it returns whether only changes were copied, and how many bytes.
+// copyDisks is the first part of protect; it returns whether only changes were copied, and how many
+// bytes.
 func (x *protection) copyDisks() (changed bool, bytes uint64) {
 	x.t.Helper()
 	ctx := testContext(x.t, 120*time.Second)

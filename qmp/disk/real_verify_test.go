@@ -46,8 +46,9 @@ func (h *host) damage(disk int, pattern byte) {
 	}
 }
 
-// TestRealVerify: of two images that take every write, a verification finds what somebody has changed in one of them, and nothing else,
-// however much the guest writes meanwhile. A backup goes on beside it.
+// TestRealVerify: of two images that take every write, a verification finds what somebody has
+// changed in one of them, and nothing else, however much the guest writes meanwhile. A backup goes
+// on beside it.
 func TestRealVerify(t *testing.T) {
 	a, b := newHost(t, "a", QCOW2, Raw), newHost(t, "b", QCOW2, Raw)
 	a.makeImages()
@@ -58,8 +59,8 @@ func TestRealVerify(t *testing.T) {
 	a.write(1, 32, "50M", "64k")
 	x := protect(t, a, b)
 	x.checkpoint()
-	// Four verifications run beside the writer. Each may look at a disk's busy blocks 20 times, with
-	// 19 s of pauses, and every command of a look waits for a write.
+	// Four verifications run beside the writer. Each may look at a disk's busy blocks 20 times,
+	// with 19 s of pauses, and every command of a look waits for a write.
 	ctx := testContext(t, 8*time.Minute)
 
 	stop, written := make(chan struct{}), make(chan int)

@@ -14,7 +14,8 @@ import (
 )
 
 // QEMU commits the overlays of a takeover once. If that fails, as on a full disk, the guest runs on
-// with all three layers, but QEMU begins no COLO any more (replication_done in block/replication.c).
+// with all three layers, but QEMU begins no COLO any more (replication_done in
+// block/replication.c).
 
 // ErrCommitFailed says that the overlays are in use, and nothing commits them.
 var ErrCommitFailed = errors.New("the writes from before the takeover could not be moved into the images, because their disk was full or has failed")
@@ -35,8 +36,9 @@ func hasInternalJob(ns map[string]blockNode) bool {
 	return false
 }
 
-// Recommit is [Layout.AwaitCommit], but repeats a commit that has failed. QEMU commits only what no other
-// node is on, so the guest is paused for that, as in [Layout.Enlarge]. pausing is called before.
+// Recommit is [Layout.AwaitCommit], but repeats a commit that has failed. QEMU commits only what no
+// other node is on, so the guest is paused for that, as in [Layout.Enlarge]. pausing is called
+// before.
 func (l *Layout) Recommit(ctx context.Context, q QMP, pausing func()) error {
 	if err := l.AwaitCommit(ctx, q); !errors.Is(err, ErrCommitFailed) {
 		return err
@@ -82,8 +84,8 @@ func (l *Layout) checkRecommit(i int) error {
 	return nil
 }
 
-// retireOverlays makes sure that the overlays which the guest has left are never committed again. On a
-// full disk, QEMU may have closed them without their mark.
+// retireOverlays makes sure that the overlays which the guest has left are never committed again.
+// On a full disk, QEMU may have closed them without their mark.
 func (l *Layout) retireOverlays(ns map[string]blockNode) (failures error) {
 	g, unread := l.Ledger()
 	for _, i := range l.replicated() {
@@ -137,7 +139,8 @@ func (l *Layout) recommitDisk(ctx context.Context, q QMP, i int, pausing func())
 	return l.await(ctx, q, quiet, i, jobRecommit(i), "concluded")
 }
 
-// restoreQuorum makes a disk's quorum again: on the image, or on the overlays if they are still in use.
+// restoreQuorum makes a disk's quorum again: on the image, or on the overlays if they are still in
+// use.
 func (l *Layout) restoreQuorum(ctx context.Context, q QMP, i int) error {
 	if err := endJob(ctx, q, jobRecommit(i), true); err != nil {
 		return err

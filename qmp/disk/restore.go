@@ -123,7 +123,8 @@ func (l *Layout) makeMissing(ctx context.Context) error {
 	return nil
 }
 
-// keptVariablesPath holds the UEFI variables that a restore has replaced, if s has the replaced disks.
+// keptVariablesPath holds the UEFI variables that a restore has replaced, if s has the replaced
+// disks.
 func (l *Layout) keptVariablesPath(s *Saved) string { return filepath.Join(l.savedDir(), s.ID+".vars") }
 
 // keptVariables are those that go with the disks of s; nil if there are none.

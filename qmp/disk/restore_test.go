@@ -52,7 +52,8 @@ func TestRestoreInterrupted(t *testing.T) {
 	}
 }
 
-// TestRestoreToDevice: the refusal needs no byte of the backup, and names a section that the manual has.
+// TestRestoreToDevice: the refusal needs no byte of the backup, and names a section that the manual
+// has.
 func TestRestoreToDevice(t *testing.T) {
 	l, s := withSaved(t)
 	l.Disks[1].Device = true
@@ -65,7 +66,8 @@ func TestRestoreToDevice(t *testing.T) {
 	}
 }
 
-// TestExchangeAfterDiskChanges: a snapshot or a backup gives its disks to a VM that has more or fewer.
+// TestExchangeAfterDiskChanges: a snapshot or a backup gives its disks to a VM that has more or
+// fewer.
 func TestExchangeAfterDiskChanges(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	has := func(d Disk, want string) {

@@ -13,10 +13,12 @@ import (
 	"colod/internal/util/atomicfile"
 )
 
-// A guest's disks are set back to a snapshot in three steps, of which a file in the layout's directory tells. While the guest runs, copies
-// of the snapshot are made next to the images. Then the guest is ended. At last the images change places with the copies, and become a
-// snapshot themselves. From the beginning of that last step on it can only be completed, whatever happens: it consists of renames, which
-// are made again until all are done. Nothing may use the images before that.
+// A guest's disks are set back to a snapshot in three steps, of which a file in the layout's
+// directory tells. While the guest runs, copies of the snapshot are made next to the images. Then
+// the guest is ended. At last the images change places with the copies, and become a snapshot
+// themselves. From the beginning of that last step on it can only be completed, whatever happens:
+// it consists of renames, which are made again until all are done. Nothing may use the images
+// before that.
 
 // Rollback is one that is not finished.
 type Rollback struct {
@@ -27,7 +29,8 @@ type Rollback struct {
 	Moves  []ImageMoves `json:"moves"`
 	// Loads: the guest is to go on with the memory of the snapshot when it is started.
 	Loads bool `json:"loads,omitempty"`
-	// Wished: a stored wish says whether it is still wanted. That of an earlier release is wanted until it is finished.
+	// Wished: a stored wish says whether it is still wanted. That of an earlier release is wanted
+	// until it is finished.
 	Wished bool `json:"wished,omitempty"`
 	// Restores: the content is that of a backup, which To names.
 	Restores  bool       `json:"restores,omitempty"`
@@ -41,7 +44,8 @@ const (
 	RollbackDone  = "done"  // the guest's disks are those of the snapshot
 )
 
-// ImageMoves are the two renames of one disk. They are kept, because a link at the disk's path leads nowhere between them.
+// ImageMoves are the two renames of one disk. They are kept, because a link at the disk's path
+// leads nowhere between them.
 type ImageMoves struct {
 	Copy  string `json:"copy"`
 	Image string `json:"image"`
@@ -80,8 +84,8 @@ func (l *Layout) noteRollback(r *Rollback) error {
 	return nil
 }
 
-// PrepareRollback makes the copies of a snapshot. If it has the guest's memory, the guest goes on with that. kept describes what becomes of
-// the present images; its disks are filled in.
+// PrepareRollback makes the copies of a snapshot. If it has the guest's memory, the guest goes on
+// with that. kept describes what becomes of the present images; its disks are filled in.
 func (l *Layout) PrepareRollback(ctx context.Context, to *Saved, kept Saved, progress func(disk int, done, total int64)) (
 	r *Rollback, err error,
 ) {
@@ -155,7 +159,8 @@ func (l *Layout) prepareCopies(ctx context.Context, r *Rollback, to *Saved, from
 	return r, l.noteRollback(r)
 }
 
-// Exchange gives a guest that has ended the disks of the snapshot. Once that has begun, an error leaves it to [Layout.Resume].
+// Exchange gives a guest that has ended the disks of the snapshot. Once that has begun, an error
+// leaves it to [Layout.Resume].
 func (l *Layout) Exchange(ctx context.Context, r *Rollback) error {
 	if err := l.makeMissing(ctx); err != nil {
 		return err
@@ -178,8 +183,9 @@ func (l *Layout) Exchange(ctx context.Context, r *Rollback) error {
 	return l.move(r)
 }
 
-// TakeMemory returns the snapshot whose memory the guest goes on with, and the file with it; nil if the guest boots. The memory fits the disks as long as
-// nothing has written to them. So a guest whose start fails after this boots the next time.
+// TakeMemory returns the snapshot whose memory the guest goes on with, and the file with it; nil if
+// the guest boots. The memory fits the disks as long as nothing has written to them. So a guest
+// whose start fails after this boots the next time.
 func (l *Layout) TakeMemory() (s *Saved, file string, err error) {
 	r, err := l.Unfinished()
 	if err != nil || r == nil || r.Stage != RollbackDone || !r.Loads {
@@ -202,7 +208,8 @@ func (l *Layout) TakeMemory() (s *Saved, file string, err error) {
 	return s, files[len(files)-1], nil
 }
 
-// Resume completes an exchange that was interrupted, and reports whether there was one. Nothing else may be done with the disks before.
+// Resume completes an exchange that was interrupted, and reports whether there was one. Nothing
+// else may be done with the disks before.
 func (l *Layout) Resume() (bool, error) {
 	r, err := l.Unfinished()
 	if err != nil || r == nil || r.Stage != rollbackMoves {
@@ -230,7 +237,8 @@ func (l *Layout) move(r *Rollback) error {
 	return l.noteRollback(r)
 }
 
-// do makes the renames that were not made yet. The first is done when the snapshot's image is there, the second when the copy is gone.
+// do makes the renames that were not made yet. The first is done when the snapshot's image is
+// there, the second when the copy is gone.
 func (m *ImageMoves) do() error {
 	if _, err := os.Lstat(m.Copy); errors.Is(err, fs.ErrNotExist) {
 		return nil

@@ -62,8 +62,8 @@ func ready(t *testing.T, l *Layout, s *Saved, name string) *Rollback {
 	return r
 }
 
-// TestRollbackInterrupted: wherever a rollback ends, the guest has all its present disks or all those of the snapshot, and the others are
-// kept.
+// TestRollbackInterrupted: wherever a rollback ends, the guest has all its present disks or all
+// those of the snapshot, and the others are kept.
 func TestRollbackInterrupted(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	for renames := range 5 {
@@ -207,7 +207,8 @@ func TestRollbackInUse(t *testing.T) {
 	must.OK(t, errors.Join(in.Close(), vm.Wait(), l.EndRollback()))
 }
 
-// TestRollbackWithBackingFile: an image that needs another file, whose name may be relative to its own, does not become a snapshot.
+// TestRollbackWithBackingFile: an image that needs another file, whose name may be relative to its
+// own, does not become a snapshot.
 func TestRollbackWithBackingFile(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	l, s := withSaved(t)
@@ -222,8 +223,8 @@ func TestRollbackWithBackingFile(t *testing.T) {
 	}
 }
 
-// TestSavedInPart: a snapshot that cannot be noted leaves no images. One that was interrupted when its images got their names is listed, and
-// can be deleted.
+// TestSavedInPart: a snapshot that cannot be noted leaves no images. One that was interrupted when
+// its images got their names is listed, and can be deleted.
 func TestSavedInPart(t *testing.T) {
 	l, old := withSaved(t)
 	images := func(name string) int {

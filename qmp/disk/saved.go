@@ -20,9 +20,11 @@ import (
 	"colod/internal/vmid"
 )
 
-// A saved snapshot is what the replicated disks of a guest held at one moment, in whole images of their own: PATH.snapshots/NAME.qcow2 for
-// the disk at PATH. They need no other file. A small file in the layout's directory describes them. It is written before the images get
-// their names: so all that have one belong to a snapshot that is listed and can be deleted, if only some of its images are there.
+// A saved snapshot is what the replicated disks of a guest held at one moment, in whole images of
+// their own: PATH.snapshots/NAME.qcow2 for the disk at PATH. They need no other file. A small file
+// in the layout's directory describes them. It is written before the images get their names: so all
+// that have one belong to a snapshot that is listed and can be deleted, if only some of its images
+// are there.
 
 // Saved describes a saved snapshot.
 type Saved struct {
@@ -52,7 +54,8 @@ type SavedDisk struct {
 // Memory is the format of the file with the memory of a snapshot.
 const Memory = "memory"
 
-// SavedMemory is the guest's memory, with what its devices know. Its file is beside the image of a disk.
+// SavedMemory is the guest's memory, with what its devices know. Its file is beside the image of a
+// disk.
 type SavedMemory struct {
 	SavedDisk
 	Guest json.RawMessage `json:"guest"` // the VM that can go on with it, in the words of whoever launches VMs
@@ -119,8 +122,8 @@ func (l *Layout) ListSaved(damaged func(error)) ([]Saved, error) {
 	return all, nil
 }
 
-// followDisks gives the parts of a snapshot the places that their disks have now, and leaves out those
-// of disks that were removed. Their images stay beside the image of such a disk.
+// followDisks gives the parts of a snapshot the places that their disks have now, and leaves out
+// those of disks that were removed. Their images stay beside the image of such a disk.
 func (l *Layout) followDisks(s *Saved) {
 	var then [MaxDisks]string
 	for _, d := range s.Disks {
@@ -163,7 +166,8 @@ func (l *Layout) ValidSaved(s *Saved) error {
 	return nil
 }
 
-// Replaced reports whether a rollback has made a snapshot here of which no other node has a copy, as far as is known.
+// Replaced reports whether a rollback has made a snapshot here of which no other node has a copy,
+// as far as is known.
 func (l *Layout) Replaced() bool {
 	all, _ := l.Saved()
 	return slices.ContainsFunc(all, func(s Saved) bool {
@@ -244,7 +248,8 @@ func (d *Disk) place() string {
 	return path
 }
 
-// SavedFiles are the files of a snapshot, one for each of its parts. An error says that one of them is not here.
+// SavedFiles are the files of a snapshot, one for each of its parts. An error says that one of them
+// is not here.
 func (l *Layout) SavedFiles(s *Saved) ([]string, error) {
 	var all []string
 	for _, d := range s.Parts() {
@@ -263,8 +268,8 @@ func (l *Layout) SavedFiles(s *Saved) ([]string, error) {
 // part is the name of an image that is not complete.
 func part(path string) string { return path + ".part" }
 
-// Save copies the disks of a running guest's snapshot, which qemu-img finds at source. [Layout.Keep] makes a saved one of the copies, and
-// [Layout.Discard] removes them.
+// Save copies the disks of a running guest's snapshot, which qemu-img finds at source.
+// [Layout.Keep] makes a saved one of the copies, and [Layout.Discard] removes them.
 func (l *Layout) Save(ctx context.Context, s *Saved, source func(disk int) string, progress func(disk int, done, total int64)) error {
 	var jobs []conversion
 	for _, i := range l.replicated() {
@@ -275,8 +280,8 @@ func (l *Layout) Save(ctx context.Context, s *Saved, source func(disk int) strin
 	return l.convert(ctx, jobs, progress)
 }
 
-// SaveMemory opens the file for the memory of a snapshot whose disks are saved later. It finds out first that there is room for all, if the memory takes
-// no more than most bytes.
+// SaveMemory opens the file for the memory of a snapshot whose disks are saved later. It finds out
+// first that there is room for all, if the memory takes no more than most bytes.
 func (l *Layout) SaveMemory(s *Saved, most int64) (*os.File, error) {
 	space := spaces{}
 	for _, i := range l.replicated() {
@@ -348,7 +353,8 @@ func (l *Layout) Keep(s *Saved) error {
 	return nil
 }
 
-// Discard removes the copies of a snapshot that did not come to be. If some were kept already, it is listed and can be deleted.
+// Discard removes the copies of a snapshot that did not come to be. If some were kept already, it
+// is listed and can be deleted.
 func (l *Layout) Discard(s *Saved) {
 	for _, d := range s.Parts() {
 		if d.Disk < len(l.Disks) {
@@ -420,8 +426,9 @@ func (e RoomError) Error() string { return string(e) }
 // spaces is what is to be written to file systems, by their device.
 type spaces map[uint64]int64
 
-// take finds out whether the file system of a directory, which is made, has room for so much more. What the guest's images there may still
-// grow by stays free for them, or half of the free space if that is less than they could take.
+// take finds out whether the file system of a directory, which is made, has room for so much more.
+// What the guest's images there may still grow by stays free for them, or half of the free space if
+// that is less than they could take.
 func (s spaces) take(l *Layout, dir string, bytes int64) error {
 	if err := atomicfile.MkdirAll(dir, 0o700); err != nil {
 		return err
@@ -522,7 +529,8 @@ func (l *Layout) convertOne(ctx context.Context, j *conversion, progress func(di
 	}
 }
 
-// clone shares the blocks of another file, which takes no time and no room. Only some file systems can do that, such as XFS and btrfs.
+// clone shares the blocks of another file, which takes no time and no room. Only some file systems
+// can do that, such as XFS and btrfs.
 func clone(to *os.File, from string) bool {
 	f, err := os.Open(from)
 	if err != nil {

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Export offers the images of a secondary, launched with the graph of one, on the unix socket sock, which
-// must not exist. It has to be done before COLO starts.
+// Export offers the images of a secondary, launched with the graph of one, on the unix socket sock,
+// which must not exist. It has to be done before COLO starts.
 func (l *Layout) Export(ctx context.Context, q QMP, sock string) error {
 	if !l.Replicates() {
 		return nil
@@ -24,12 +24,14 @@ func (l *Layout) Export(ctx context.Context, q QMP, sock string) error {
 	return nil
 }
 
-// offer exports an image. What is written to it while COLO runs passes QEMU's filter for what is overwritten. QEMU opens it without
-// discard, so that since 9.1 it drops the word that zeros may become holes; a primary that has taken over before does not even send it.
+// offer exports an image. What is written to it while COLO runs passes QEMU's filter for what is
+// overwritten. QEMU opens it without discard, so that since 9.1 it drops the word that zeros may
+// become holes; a primary that has taken over before does not even send it.
 //
-// So where holes are wanted, zeros pass the filter as data, and the image, which looks for them, makes holes: the primary's writes go
-// through a node that takes zeros only in blocks of zerosAlign, and QEMU writes the others out. It is QEMU's blkdebug, as no other node
-// can be given such a limit. The first copy, which may write a whole disk of zeros, goes to the image itself.
+// So where holes are wanted, zeros pass the filter as data, and the image, which looks for them,
+// makes holes: the primary's writes go through a node that takes zeros only in blocks of
+// zerosAlign, and QEMU writes the others out. It is QEMU's blkdebug, as no other node can be given
+// such a limit. The first copy, which may write a whole disk of zeros, goes to the image itself.
 func (l *Layout) offer(ctx context.Context, q QMP, i int) error {
 	export := func(node, name string) error {
 		return q.Run(ctx, "block-export-add", obj{"type": "nbd", "id": "colod-" + name, "node-name": node, "name": name, "writable": true}, nil)
@@ -46,11 +48,12 @@ func (l *Layout) offer(ctx context.Context, q QMP, i int) error {
 	return export(nodeBase(i), exportBase(i)) // QEMU replicates only to an image that is exported itself
 }
 
-// zerosAlign is more than a guest writes or trims at once, and less than a first copy of an earlier release does.
+// zerosAlign is more than a guest writes or trims at once, and less than a first copy of an earlier
+// release does.
 const zerosAlign = 2 * maxIO
 
-// StopExport ends the export: the first step of a takeover, before COLO is left. A VM that exports nothing
-// is no error.
+// StopExport ends the export: the first step of a takeover, before COLO is left. A VM that exports
+// nothing is no error.
 func (l *Layout) StopExport(ctx context.Context, q QMP) error {
 	if !l.Replicates() {
 		return nil
@@ -61,8 +64,8 @@ func (l *Layout) StopExport(ctx context.Context, q QMP) error {
 	return nil
 }
 
-// Flush lets the overlays of a secondary be written out to the disk again when the guest asks for it. It does not write out
-// what they hold already: see [Layout.Promote].
+// Flush lets the overlays of a secondary be written out to the disk again when the guest asks for
+// it. It does not write out what they hold already: see [Layout.Promote].
 func (l *Layout) Flush(ctx context.Context, q QMP) error {
 	var all []obj
 	for _, i := range l.replicated() {
@@ -71,16 +74,16 @@ func (l *Layout) Flush(ctx context.Context, q QMP) error {
 	if len(all) == 0 {
 		return nil
 	}
-	// Only the files are opened again: QEMU 10 hangs later if the images are, too. The VM of an earlier release has other nodes, and
-	// always flushes.
+	// Only the files are opened again: QEMU 10 hangs later if the images are, too. The VM of an
+	// earlier release has other nodes, and always flushes.
 	if err := q.Run(ctx, "blockdev-reopen", obj{"options": all}, nil); err != nil && !absent(err) {
 		return fmt.Errorf("let the overlays be written out: %w", err)
 	}
 	return nil
 }
 
-// Secondary reports whether this QEMU has the graph of a secondary whose overlays are in use: it runs as
-// one, or has taken over and has not committed them yet.
+// Secondary reports whether this QEMU has the graph of a secondary whose overlays are in use: it
+// runs as one, or has taken over and has not committed them yet.
 func (l *Layout) Secondary(ctx context.Context, q QMP) (bool, error) {
 	ns, err := nodes(ctx, q)
 	if err != nil {
@@ -89,7 +92,8 @@ func (l *Layout) Secondary(ctx context.Context, q QMP) (bool, error) {
 	return l.noteOverlays(ns), nil
 }
 
-// noteOverlays keeps which disks have overlays in use, for [Layout.Quitting], and reports whether any has.
+// noteOverlays keeps which disks have overlays in use, for [Layout.Quitting], and reports whether
+// any has.
 func (l *Layout) noteOverlays(ns map[string]blockNode) bool {
 	var overlaid uint32
 	for _, i := range l.replicated() {
@@ -101,9 +105,10 @@ func (l *Layout) noteOverlays(ns map[string]blockNode) bool {
 	return overlaid != 0
 }
 
-// AwaitCommit returns when QEMU has committed the overlays of a former secondary into its images and has
-// closed them, which it does by itself after a takeover. Call it before the VM is paused: a commit that ends
-// in that instant freezes the disk in QEMU 7.2, like the jobs in delta.go. If it has failed, the error is [ErrCommitFailed].
+// AwaitCommit returns when QEMU has committed the overlays of a former secondary into its images
+// and has closed them, which it does by itself after a takeover. Call it before the VM is paused: a
+// commit that ends in that instant freezes the disk in QEMU 7.2, like the jobs in delta.go. If it
+// has failed, the error is [ErrCommitFailed].
 func (l *Layout) AwaitCommit(ctx context.Context, q QMP) error {
 	const mostIdle = 10 // looks in a row that find no job
 	for began, idle := time.Now(), 0; ; {

@@ -344,8 +344,8 @@ func TestNoRotationWhileRegionsAreOpened(t *testing.T) {
 	}
 }
 
-// Only a mirror that blocks writes copies their buffers, and by default a trap fails a write that it
-// cannot report.
+// Only a mirror that blocks writes copies their buffers, and by default a trap fails a write that
+// it cannot report.
 func TestGateCopiesAndTrapHolds(t *testing.T) {
 	l, q := withOneImage(t), &fakeQEMU{}
 	must.OK(t, errors.Join(l.addGate(t.Context(), q, 0, nodeDisk(0)), l.replaceTrap(t.Context(), q, nil, 0, nodeDisk(0))))

@@ -104,8 +104,8 @@ func TestStreamOrderly(t *testing.T) {
 	}
 }
 
-// TestBreakIsHiddenUntilTheCut: QEMU must not complete a write alone before the stream's owner knows
-// of the break. An owner that does nothing does not block it for ever.
+// TestBreakIsHiddenUntilTheCut: QEMU must not complete a write alone before the stream's owner
+// knows of the break. An owner that does nothing does not block it for ever.
 func TestBreakIsHiddenUntilTheCut(t *testing.T) {
 	for _, isCut := range []bool{true, false} {
 		p, _, sock, _ := streams(t, func(net.Conn) {})
@@ -128,7 +128,8 @@ func TestBreakIsHiddenUntilTheCut(t *testing.T) {
 	}
 }
 
-// TestStreamGoodbye: a connection that QEMU gives up does not end the stream, whatever the other node does before QEMU's close is seen.
+// TestStreamGoodbye: a connection that QEMU gives up does not end the stream, whatever the other
+// node does before QEMU's close is seen.
 func TestStreamGoodbye(t *testing.T) {
 	flags := be(uint32(3))
 	for _, c := range []struct {
@@ -166,8 +167,8 @@ func TestStreamGoodbye(t *testing.T) {
 	}
 }
 
-// TestStreamLost: a connection that the other side ends, alone, ends the whole stream, and all connections of
-// QEMU with it.
+// TestStreamLost: a connection that the other side ends, alone, ends the whole stream, and all
+// connections of QEMU with it.
 func TestStreamLost(t *testing.T) {
 	for _, how := range []string{"server closes", "other node cut"} {
 		t.Run(how, func(t *testing.T) {
@@ -204,7 +205,8 @@ func TestStreamLost(t *testing.T) {
 	}
 }
 
-// TestStreamCutStuck: a client that does not read and a server that does not either do not hold Cut up.
+// TestStreamCutStuck: a client that does not read and a server that does not either do not hold Cut
+// up.
 func TestStreamCutStuck(t *testing.T) {
 	stop := make(chan struct{})
 	p, s, sock, _ := streams(t, func(net.Conn) { <-stop })
@@ -308,7 +310,8 @@ func TestRefusalOfReadOnly(t *testing.T) {
 	}
 }
 
-// TestStreamUnanswered: it is known which request the other node owes an answer, whatever else is answered meanwhile.
+// TestStreamUnanswered: it is known which request the other node owes an answer, whatever else is
+// answered meanwhile.
 func TestStreamUnanswered(t *testing.T) {
 	greet := func(c net.Conn) { // as QEMU's server and client do, without what does not count
 		b := binary.BigEndian.AppendUint64(nil, nbdMagic)

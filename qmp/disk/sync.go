@@ -31,25 +31,28 @@ type Copied struct {
 type Sync struct {
 	// Sock is the unix socket of the stream to the other node's NBD server.
 	Sock string
-	// Session names the bitmaps that record what is written from the end of the copy on. It is unique, of
-	// letters, digits, "-" and "_".
+	// Session names the bitmaps that record what is written from the end of the copy on. It is
+	// unique, of letters, digits, "-" and "_".
 	Session string
-	// Since is the session since which the bitmaps here know what the other node's images lack; "" copies
-	// everything, or what differs. See [Layout.Knows].
+	// Since is the session since which the bitmaps here know what the other node's images lack; ""
+	// copies everything, or what differs. See [Layout.Knows].
 	Since string
 	// Compare, if set, lets only what differs be copied where Since is "".
 	Compare *Compare
 	// Changes, if set, limits the comparison to where the images may differ.
 	Changes *Changes
-	// Given is the session by which the guest came to this node, if the other images were equal to those here then, and have not been
-	// written by others since. Start returns a [*DamageError] if more differs than what was written here.
+	// Given is the session by which the guest came to this node, if the other images were equal to
+	// those here then, and have not been written by others since. Start returns a [*DamageError] if
+	// more differs than what was written here.
 	Given string
-	// Crosscheck, if set, has to pass before anything is copied. It needs Compare, and neither Since nor Changes.
+	// Crosscheck, if set, has to pass before anything is copied. It needs Compare, and neither
+	// Since nor Changes.
 	Crosscheck *activitylog.Crosscheck
-	// Attach, if set, is called before the first of the other node's images takes part in every write.
+	// Attach, if set, is called before the first of the other node's images takes part in every
+	// write.
 	Attach func()
-	// WriteOut, if set, returns when the disks of both nodes have what was written so far. It is called
-	// before a job ends, because the guest waits for the flushes with which QEMU ends one.
+	// WriteOut, if set, returns when the disks of both nodes have what was written so far. It is
+	// called before a job ends, because the guest waits for the flushes with which QEMU ends one.
 	WriteOut func()
 	// Progress, if set, is told from time to time. It must not block.
 	Progress func(Progress)
@@ -71,7 +74,8 @@ func (s *Sync) writeOut() {
 	}
 }
 
-// since is the session since which the bitmaps of a disk know what the other image lacks; "" copies everything.
+// since is the session since which the bitmaps of a disk know what the other image lacks; "" copies
+// everything.
 func (s *Sync) since(i int) string {
 	if s.all[i] {
 		return ""
@@ -79,13 +83,14 @@ func (s *Sync) since(i int) string {
 	return s.Since
 }
 
-// Start copies the replicated disks of a running guest to the other node's images and makes these take
-// every write. When it returns, the images are equal, and stay so until [Layout.Leave] or a fault that QEMU
-// reports (see [FaultOf]); COLO may be started, now or later.
+// Start copies the replicated disks of a running guest to the other node's images and makes these
+// take every write. When it returns, the images are equal, and stay so until [Layout.Leave] or a
+// fault that QEMU reports (see [FaultOf]); COLO may be started, now or later.
 //
-// The other node's image is below the quorum (see replica.go) without QEMU's replication driver before it,
-// which would do nothing on this side but hide errors: it reports a failed write to nobody (QEMU 7.2 to 11.1,
-// block/replication.c, replication_return_value), and a takeover would find the image without it.
+// The other node's image is below the quorum (see replica.go) without QEMU's replication driver
+// before it, which would do nothing on this side but hide errors: it reports a failed write to
+// nobody (QEMU 7.2 to 11.1, block/replication.c, replication_return_value), and a takeover would
+// find the image without it.
 //
 // After an error the guest runs on alone; call [Layout.Leave] after the stream was cut.
 func (l *Layout) Start(ctx context.Context, q QMP, s Sync) (Copied, error) {
@@ -153,8 +158,8 @@ func (l *Layout) copy(ctx context.Context, q QMP, s *Sync) error {
 			return fmt.Errorf("replicate disk %d: %w", i, err)
 		}
 	}
-	// Both ways at once do no harm: the mirror writes what the quorum has just written. Now one is enough. A
-	// mirror that failed meanwhile may have missed a write of the time before.
+	// Both ways at once do no harm: the mirror writes what the quorum has just written. Now one is
+	// enough. A mirror that failed meanwhile may have missed a write of the time before.
 	for _, i := range l.replicated() {
 		if err := l.replaceMirror(ctx, q, i); err != nil {
 			return fmt.Errorf("copy disk %d: %w", i, err)
@@ -185,7 +190,8 @@ func (l *Layout) startCopy(ctx context.Context, q QMP, s *Sync, i int) error {
 	}, nil)
 }
 
-// reach adds the other node's image as the target of a copy: without the detour that zeros take later, see offer, if it offers that.
+// reach adds the other node's image as the target of a copy: without the detour that zeros take
+// later, see offer, if it offers that.
 func (l *Layout) reach(ctx context.Context, q QMP, s *Sync, i int, node string) error {
 	add := func(export string) error {
 		target := remote(node, s.Sock, export)

@@ -191,7 +191,8 @@ func (l *Layout) isPending(g Ledger, i int) (bool, error) {
 	return dirty(l.hidden(i))
 }
 
-// checkCertain refuses the images after a power cut that followed a takeover with unsynced overlays.
+// checkCertain refuses the images after a power cut that followed a takeover with unsynced
+// overlays.
 func (l *Layout) checkCertain(g Ledger) error {
 	if !g.Promoted || g.Synced || g.Committing {
 		return nil

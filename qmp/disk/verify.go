@@ -11,9 +11,10 @@ import (
 	"colod/internal/disk/nbd"
 )
 
-// While a guest is protected, both images take every write, so they are equal but for writes under way. A verification compares all of it
-// once, slowly. What differs then is compared again and again, a moment at a time. A bitmap of QEMU's records the guest's writes of that
-// moment: a block that differs and was not written is damaged.
+// While a guest is protected, both images take every write, so they are equal but for writes under
+// way. A verification compares all of it once, slowly. What differs then is compared again and
+// again, a moment at a time. A bitmap of QEMU's records the guest's writes of that moment: a block
+// that differs and was not written is damaged.
 
 // Verify says how to find out whether the other node's images hold what those here do.
 type Verify struct {
@@ -27,7 +28,8 @@ type Verify struct {
 	Do func(context.Context, func(context.Context, QMP) error) error
 	// Rate is how many bytes are read in a second on each node; 0: as many as there are.
 	Rate int64
-	// GiveWay, if set, is asked before each read. While it returns true, Rate is divided by giveWayFactor.
+	// GiveWay, if set, is asked before each read. While it returns true, Rate is divided by
+	// giveWayFactor.
 	GiveWay func() bool
 	// Progress, if set, is told from time to time. It must not block.
 	Progress func(Progress)
@@ -67,11 +69,13 @@ const (
 	giveWayFactor = 8
 )
 
-// writtenBitmap is that of a disk which records what the guest writes during a moment of a verification.
+// writtenBitmap is that of a disk which records what the guest writes during a moment of a
+// verification.
 const writtenBitmap = "colod-written"
 
-// Verify compares the replicated disks of a guest with the other node's images, while [Layout.Start] has both take every write. Nothing is
-// written to either. What it leaves in QEMU if it is broken off, [Layout.Leave] takes out.
+// Verify compares the replicated disks of a guest with the other node's images, while
+// [Layout.Start] has both take every write. Nothing is written to either. What it leaves in QEMU if
+// it is broken off, [Layout.Leave] takes out.
 func (l *Layout) Verify(ctx context.Context, v Verify) (done Verified, err error) {
 	for _, i := range l.replicated() {
 		if err := l.verifyDisk(ctx, &v, i, &done); err != nil {
@@ -95,7 +99,8 @@ func (l *Layout) verifyDisk(ctx context.Context, v *Verify, i int, done *Verifie
 	return err
 }
 
-// look compares the parts of a disk, or all of it if there are none. It returns what has to be looked at again, and what is damaged.
+// look compares the parts of a disk, or all of it if there are none. It returns what has to be
+// looked at again, and what is damaged.
 func (l *Layout) look(ctx context.Context, v *Verify, i int, parts []nbd.Range, done *Verified) (again, damaged []nbd.Range, err error) {
 	var lent string
 	err = v.Do(ctx, func(ctx context.Context, q QMP) error {
@@ -143,7 +148,8 @@ func (l *Layout) EndVerify(ctx context.Context, q QMP) error {
 	return l.endCompare(ctx, q, ns)
 }
 
-// compareParts returns what differs, in order. Where data are is looked up on both nodes after the bitmap has begun.
+// compareParts returns what differs, in order. Where data are is looked up on both nodes after the
+// bitmap has begun.
 func (l *Layout) compareParts(ctx context.Context, v *Verify, i int, lent string, parts []nbd.Range, done *Verified) (differs []nbd.Range, err error) {
 	mine, err := newImage(l.size(i), func() (source, error) { return dial(ctx, v.Server, lent) })
 	if err != nil {
@@ -197,8 +203,9 @@ func (l *Layout) compareParts(ctx context.Context, v *Verify, i int, lent string
 	return differs, err
 }
 
-// readBitmap returns what writtenBitmap of a disk has once the actions are done, which leave it disabled. The transaction waits for writes
-// under way, which are in a bitmap only when all images have them.
+// readBitmap returns what writtenBitmap of a disk has once the actions are done, which leave it
+// disabled. The transaction waits for writes under way, which are in a bitmap only when all images
+// have them.
 func readBitmap(ctx context.Context, do func(context.Context, func(context.Context, QMP) error) error, server string, i int, actions ...obj) (all []nbd.Range, err error) {
 	var lent string
 	err = do(ctx, func(ctx context.Context, q QMP) error {
@@ -272,7 +279,8 @@ func join(all []nbd.Range, r nbd.Range) []nbd.Range {
 	return append(all, r)
 }
 
-// divide tells what of the parts in all is also in some from what is not. All are in order, and in whole blocks.
+// divide tells what of the parts in all is also in some from what is not. All are in order, and in
+// whole blocks.
 func divide(all, some []nbd.Range) (in, out []nbd.Range) {
 	for _, r := range all {
 		for r.Len > 0 {

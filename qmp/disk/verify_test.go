@@ -45,7 +45,8 @@ func TestDivide(all *testing.T) {
 	})
 }
 
-// TestInOrder: all that is to be compared comes once and in its order, and data only a little at a time.
+// TestInOrder: all that is to be compared comes once and in its order, and data only a little at a
+// time.
 func TestInOrder(all *testing.T) {
 	rapid.Check(all, func(t *rapid.T) {
 		size := rapid.Int64Range(1, 3*chunkSize/512).Draw(t, "sectors") * 512

@@ -6,10 +6,11 @@ import (
 	"syscall"
 )
 
-// replies follows what an NBD server sends (NBD protocol, docs/proto.md of the NetworkBlockDevice project, and
-// QEMU's nbd/server.c) far enough to see which requests it refuses. The secondary's node reads it: an image that
-// lacks a write must not be promoted, and the primary, which learns it from the same answer, may be gone a moment
-// later. It never delays or changes a byte. What it does not understand ends its watching, not the stream.
+// replies follows what an NBD server sends (NBD protocol, docs/proto.md of the NetworkBlockDevice
+// project, and QEMU's nbd/server.c) far enough to see which requests it refuses. The secondary's
+// node reads it: an image that lacks a write must not be promoted, and the primary, which learns it
+// from the same answer, may be gone a moment later. It never delays or changes a byte. What it does
+// not understand ends its watching, not the stream.
 type replies struct {
 	stage replyStage
 	buf   []byte // of the header being collected
@@ -168,8 +169,8 @@ func (r *replies) chunk(h []byte) {
 	}
 }
 
-// refusal is the error of a reply; its numbers are those of Linux. That something cannot be done in a fast way is
-// no failure: it is asked for again in another.
+// refusal is the error of a reply; its numbers are those of Linux. That something cannot be done in
+// a fast way is no failure: it is asked for again in another.
 func refusal(code uint32) error {
 	if code == 0 || syscall.Errno(code) == syscall.ENOTSUP {
 		return nil

@@ -72,8 +72,9 @@ func id(cmd Command) string {
 // Greeting is that of a QEMU 7.2.22.
 const Greeting = `{"QMP": {"version": {"qemu": {"micro": 22, "minor": 2, "major": 7}, "package": "fake"}, "capabilities": ["oob"]}}`
 
-// Serve listens on a new unix socket and serves each client, one at a time, with a call of handle per
-// command after the negotiation, all from one goroutine per client. It returns the socket's path.
+// Serve listens on a new unix socket and serves each client, one at a time, with a call of handle
+// per command after the negotiation, all from one goroutine per client. It returns the socket's
+// path.
 func Serve(t testing.TB, greeting string, handle func(*Conn, Command)) string {
 	t.Helper()
 	return conntest.ServeUnix(t, "qmp", func(c net.Conn) { (&Conn{c: c}).serve(greeting, handle) })
@@ -122,7 +123,8 @@ func (c *Conn) serve(greeting string, handle func(*Conn, Command)) {
 //	# ...             a comment
 //
 // A command that the script does not expect fails the test and is answered with an error; at the
-// end of the test the whole script must have been used up. The answer to a command may be left out: then it never comes.
+// end of the test the whole script must have been used up. The answer to a command may be left out:
+// then it never comes.
 func Script(t testing.TB, script string) string {
 	t.Helper()
 	s := &player{t: t}

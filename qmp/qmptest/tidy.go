@@ -18,9 +18,11 @@ import (
 
 const tidyEnv = "COLOD_TEST_TIDY"
 
-// Tidy gives the tests of a package a directory of their own for temporary files, for TestMain. A second process removes it when the first one has
-// ended, in whatever way: also by a time limit, Ctrl-C or SIGKILL, after which no test cleans up. Before, it ends all processes that have to do with
-// the directory, and takes away what is mounted there. The returned function does all of this at once.
+// Tidy gives the tests of a package a directory of their own for temporary files, for TestMain. A
+// second process removes it when the first one has ended, in whatever way: also by a time limit,
+// Ctrl-C or SIGKILL, after which no test cleans up. Before, it ends all processes that have to do
+// with the directory, and takes away what is mounted there. The returned function does all of this
+// at once.
 func Tidy() (end func()) {
 	if dir := os.Getenv(tidyEnv); dir != "" {
 		_, _ = io.Copy(io.Discard, os.Stdin) // until nobody has the other end
@@ -71,8 +73,8 @@ func tidy(dir string) {
 	}
 }
 
-// endProcesses kills those that have the directory in their arguments or their environment, as all have that the tests start. It returns how many
-// there were.
+// endProcesses kills those that have the directory in their arguments or their environment, as all
+// have that the tests start. It returns how many there were.
 func endProcesses(dir string) (n int) {
 	all, _ := filepath.Glob("/proc/[0-9]*")
 	for _, p := range all {

@@ -11,9 +11,10 @@ import (
 	"colod/internal/checkpoint/differ"
 )
 
-// The answer to a round travels on the back channel, between QEMU's own messages. It has the form of a
-// return path message, with a type that QEMU does not have. The primary's relay takes it out again.
-// An empty answer confirms a mark. Only a relay that asks for interim answers gets their type.
+// The answer to a round travels on the back channel, between QEMU's own messages. It has the form
+// of a return path message, with a type that QEMU does not have. The primary's relay takes it out
+// again. An empty answer confirms a mark. Only a relay that asks for interim answers gets their
+// type.
 const (
 	answerType  = 0xc01d
 	interimType = 0xc01e
@@ -27,8 +28,8 @@ func backMessageLength(head []byte) int {
 	return 4
 }
 
-// answerWriter is the secondary's end of the back channel. It passes on only whole messages of QEMU,
-// so that an answer never falls into one. QEMU writes each of them at once.
+// answerWriter is the secondary's end of the back channel. It passes on only whole messages of
+// QEMU, so that an answer never falls into one. QEMU writes each of them at once.
 type answerWriter struct {
 	mu      sync.Mutex
 	to      io.Writer
@@ -37,7 +38,8 @@ type answerWriter struct {
 	replied chan struct{} // is closed in place of passing on QEMU's next reply; nil: it is passed on
 }
 
-// dropReply keeps QEMU's next reply from the primary, whose relay has given one. The result is closed when it has come.
+// dropReply keeps QEMU's next reply from the primary, whose relay has given one. The result is
+// closed when it has come.
 func (w *answerWriter) dropReply() <-chan struct{} {
 	w.mu.Lock()
 	defer w.mu.Unlock()

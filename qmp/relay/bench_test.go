@@ -9,8 +9,9 @@ import (
 	"colod/internal/test/must"
 )
 
-// BenchmarkState is the way of a checkpoint's state from one QEMU to the other: two unix sockets, two relays and a TCP
-// connection, encrypted or not, and without TLS by splice or by copying; also where differences are allowed and do not pay.
+// BenchmarkState is the way of a checkpoint's state from one QEMU to the other: two unix sockets,
+// two relays and a TCP connection, encrypted or not, and without TLS by splice or by copying; also
+// where differences are allowed and do not pay.
 func BenchmarkState(b *testing.B) {
 	for _, way := range []struct {
 		name    string

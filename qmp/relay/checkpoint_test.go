@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// session is a back channel with n checkpoints; with the messages that a QEMU with return path sends
-// before (type 2, 4 bytes; type 1, 4 bytes).
+// session is a back channel with n checkpoints; with the messages that a QEMU with return path
+// sends before (type 2, 4 bytes; type 1, 4 bytes).
 func session(n int, returnPath bool) []byte {
 	var b []byte
 	if returnPath {

@@ -8,13 +8,15 @@ type manner uint8
 const (
 	// coded sends differences.
 	coded manner = iota
-	// refreshing does too, after others were sent whole: the remembered pages are old, so that its time says little.
+	// refreshing does too, after others were sent whole: the remembered pages are old, so that its
+	// time says little.
 	refreshing
 	// givenUp does too, from somewhere in the middle on: it began as guarded.
 	givenUp
 	// whole sends the state as it is.
 	whole
-	// guarded does too, for the first time after differences. It is given up when it takes far longer than they: see hopeless.
+	// guarded does too, for the first time after differences. It is given up when it takes far
+	// longer than they: see hopeless.
 	guarded
 )
 
@@ -30,29 +32,35 @@ func (m manner) other() manner {
 }
 
 const (
-	// settling is how many transfers behind the first copy say nothing, as they carry what has changed while it was made, and trying
-	// begins after how many.
+	// settling is how many transfers behind the first copy say nothing, as they carry what has
+	// changed while it was made, and trying begins after how many.
 	settling = 2
 	trying   = 5
-	// leastJudged is the least state, in bytes, whose time says anything: below, other things of a checkpoint take most of it.
+	// leastJudged is the least state, in bytes, whose time says anything: below, other things of a
+	// checkpoint take most of it.
 	leastJudged = 512 << 10
 	// fixedBytes stand for what each transfer takes, however little it is.
 	fixedBytes = 1 << 20
 	// trialShare is the part of the transfers' time that trials may cost.
 	trialShare = 1. / 50
-	// mostDebt bounds what they have cost, in transfers: a wire that changes is noticed within mostDebt/trialShare checkpoints.
+	// mostDebt bounds what they have cost, in transfers: a wire that changes is noticed within
+	// mostDebt/trialShare checkpoints.
 	mostDebt = 3
-	// tooSlow is how many times dearer whole pages have to look in the middle of a checkpoint to be given up, after graceTime.
+	// tooSlow is how many times dearer whole pages have to look in the middle of a checkpoint to be
+	// given up, after graceTime.
 	tooSlow   = 1.5
 	graceTime = 3 * time.Millisecond
 	// muchDearer is from when on what is used now is given up at once for what was cheaper before.
 	muchDearer = 1.4
-	// mostNews is how many times the known cost one transfer counts at most, but two in a row: one may be long because the host was busy.
+	// mostNews is how many times the known cost one transfer counts at most, but two in a row: one
+	// may be long because the host was busy.
 	mostNews = 1.5
-	// slowWhole, in nanoseconds per byte, is 2 Gbit/s. Where whole pages cost more, the wire decides. Differences
-	// that find nothing then take as long as whole pages, so chance picks the manner, and digests would gain much.
+	// slowWhole, in nanoseconds per byte, is 2 Gbit/s. Where whole pages cost more, the wire
+	// decides. Differences that find nothing then take as long as whole pages, so chance picks the
+	// manner, and digests would gain much.
 	slowWhole = 4
-	// slowMemory is for how many transfers with digests a wire counts as slow. One trial then checks it.
+	// slowMemory is for how many transfers with digests a wire counts as slow. One trial then
+	// checks it.
 	slowMemory = 1000
 )
 
@@ -84,9 +92,10 @@ func (c cost) each() float64 { return c.time / c.bytes }
 // of is what a transfer of so many bytes takes.
 func (c cost) of(bytes uint64) float64 { return c.each() * float64(bytes+fixedBytes) }
 
-// choice finds out whether differences make checkpoints shorter. It compares the time that whole transfers take per byte, which
-// has everything in it: both hosts' work, the wire, and what the guest changes. It tries the other manner now and then, in two
-// checkpoints of which the second counts, so rarely that this costs little time.
+// choice finds out whether differences make checkpoints shorter. It compares the time that whole
+// transfers take per byte, which has everything in it: both hosts' work, the wire, and what the
+// guest changes. It tries the other manner now and then, in two checkpoints of which the second
+// counts, so rarely that this costs little time.
 //
 // The zero value sends differences. It has no clock.
 type choice struct {
@@ -163,8 +172,9 @@ func (c *choice) judgeWire(bytes uint64, took time.Duration) {
 // isWireSlow reports whether whole pages cannot be faster than digests that find much.
 func (c *choice) isWireSlow() bool { return c.slow > 0 }
 
-// keepCoded is done for a transfer on a slow wire whose digests have found much. No trial follows, because
-// it would only lengthen a pause. Its cost counts, so that one that finds nothing does not decide.
+// keepCoded is done for a transfer on a slow wire whose digests have found much. No trial follows,
+// because it would only lengthen a pause. Its cost counts, so that one that finds nothing does not
+// decide.
 func (c *choice) keepCoded(bytes uint64, took time.Duration) {
 	c.slow--
 	if c.home == whole {
@@ -191,8 +201,9 @@ func (c *choice) back() manner {
 	return c.home
 }
 
-// hopeless says, in the middle of a guarded transfer, whether to go over to differences: so many bytes have left this host in the
-// time since the first one. While digests are finding pages, a slow wire is reason enough.
+// hopeless says, in the middle of a guarded transfer, whether to go over to differences: so many
+// bytes have left this host in the time since the first one. While digests are finding pages, a
+// slow wire is reason enough.
 func (c *choice) hopeless(bytes uint64, since time.Duration) bool {
 	most := tooSlow * c.costs[0].of(bytes)
 	if c.finding {

@@ -27,7 +27,8 @@ const (
 
 func (w wire) each() float64 { return 8.39 / float64(w) }
 
-// take is the time of a transfer, in ms; stale says for how many checkpoints the pages were not remembered.
+// take is the time of a transfer, in ms; stale says for how many checkpoints the pages were not
+// remembered.
 func (w wire) take(c *choice, l load, size float64, stale int) float64 {
 	changed := min(1, l.changed*float64(1+stale))
 	differences := func(size float64) float64 { return size * max(simQEMU+simCompare, changed*w.each()) }
@@ -77,7 +78,8 @@ func TestChoice(t *testing.T) {
 	}
 }
 
-// TestTrialIsGivenUp: whole pages over a slow wire are tried for a few milliseconds, and not soon again.
+// TestTrialIsGivenUp: whole pages over a slow wire are tried for a few milliseconds, and not soon
+// again.
 func TestTrialIsGivenUp(t *testing.T) {
 	const ms = time.Millisecond
 	var c choice
@@ -94,8 +96,8 @@ func TestTrialIsGivenUp(t *testing.T) {
 	}
 }
 
-// TestChoiceFindsTheShorter: over a changing wire and under changing loads, pauses are about as long as with the better of the two
-// manners, and most checkpoints use that.
+// TestChoiceFindsTheShorter: over a changing wire and under changing loads, pauses are about as
+// long as with the better of the two manners, and most checkpoints use that.
 func TestChoiceFindsTheShorter(t *testing.T) {
 	hash, sorting, redis := load{36, 38, .13}, load{8, 18, .75}, load{14, 15, .04}
 	compress := load{1.5, 20, .45}

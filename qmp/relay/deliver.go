@@ -19,8 +19,9 @@ type CopyMemory interface {
 	Touched() ([]uint64, error)
 }
 
-// openZeroFilter prepares the secondary's relay to leave zeros out of the first copy, if it can tell
-// which pages the VM has never touched. If it cannot, or the filter gives up, that is reported to ctx.
+// openZeroFilter prepares the secondary's relay to leave zeros out of the first copy, if it can
+// tell which pages the VM has never touched. If it cannot, or the filter gives up, that is reported
+// to ctx.
 func (r *Relay) openZeroFilter(ctx context.Context) {
 	m := r.opt.CopyMemory
 	if m == nil {
@@ -35,7 +36,8 @@ func (r *Relay) openZeroFilter(ctx context.Context) {
 	r.onUnknown = func(part string) { fallback.UnknownStream.Report(ctx, "it contains "+part) }
 }
 
-// filtering reports whether the next bytes of the forward stream must pass deliver, and cannot be spliced.
+// filtering reports whether the next bytes of the forward stream must pass deliver, and cannot be
+// spliced.
 func (r *Relay) filtering() bool { return !r.dialect.Done() || !r.zeros.Done() }
 
 // deliver writes the next bytes of the forward stream to the secondary's QEMU.

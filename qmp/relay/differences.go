@@ -14,8 +14,8 @@ import (
 	"colod/internal/sys/netconn"
 )
 
-// encode moves the forward stream to the other node's relay as differences to what was sent before (see package differ), or as it
-// is while that makes checkpoints shorter.
+// encode moves the forward stream to the other node's relay as differences to what was sent before
+// (see package differ), or as it is while that makes checkpoints shorter.
 func (r *Relay) encode(to, from net.Conn) error {
 	if t, ok := to.(*tls.Conn); ok {
 		if err := t.Handshake(); err != nil { // done already as a rule
@@ -53,8 +53,8 @@ func (r *Relay) encode(to, from net.Conn) error {
 	}
 }
 
-// sender is the primary's end of a coded stream. It reads and codes. In a large checkpoint, a second
-// goroutine encrypts and sends.
+// sender is the primary's end of a coded stream. It reads and codes. In a large checkpoint, a
+// second goroutine encrypts and sends.
 type sender struct {
 	*Relay
 	to, from net.Conn
@@ -174,8 +174,9 @@ func (s *sender) pass(b []byte) error {
 	return err
 }
 
-// send is pass for a checkpoint's bytes. It may keep b, and returns a buffer in its place. A trial of
-// whole pages is not queued, because a slow wire would have to carry the queue after it was given up.
+// send is pass for a checkpoint's bytes. It may keep b, and returns a buffer in its place. A trial
+// of whole pages is not queued, because a slow wire would have to carry the queue after it was
+// given up.
 func (s *sender) send(b []byte) (next []byte, err error) {
 	s.wire.Add(uint64(len(b)))
 	return s.sending.Pass(b, s.choice.now != guarded && s.track.isLarge())
@@ -216,8 +217,8 @@ func (s *sender) splice() error {
 	return s.reply()
 }
 
-// decode moves the forward stream to QEMU: as it comes, or made whole again when the primary's relay sends differences. That shows
-// in its first bytes.
+// decode moves the forward stream to QEMU: as it comes, or made whole again when the primary's
+// relay sends differences. That shows in its first bytes.
 func (r *Relay) decode(to, from net.Conn) error {
 	var head [differ.HeaderLen]byte
 	have := 0
@@ -265,8 +266,9 @@ func (r *Relay) decode(to, from net.Conn) error {
 	}
 }
 
-// receiver is the secondary's end of a coded stream. It receives and decrypts. In a large checkpoint, a
-// second goroutine finds pages and decodes, and a third one verifies checksums and writes to QEMU.
+// receiver is the secondary's end of a coded stream. It receives and decrypts. In a large
+// checkpoint, a second goroutine finds pages and decodes, and a third one verifies checksums and
+// writes to QEMU.
 type receiver struct {
 	mover
 	decoding  *stage

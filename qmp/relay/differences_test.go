@@ -16,7 +16,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// memory is what QEMU sends of a guest with so many pages of noise, of each of which one byte changes every time.
+// memory is what QEMU sends of a guest with so many pages of noise, of each of which one byte
+// changes every time.
 type memory struct {
 	mu    sync.Mutex
 	pages [][4096]byte
@@ -71,7 +72,8 @@ func (x *chain) carry(t *testing.T, b []byte) {
 	expect(t, x.sec, b)
 }
 
-// TestOnlyDifferencesBetweenTheRelays: QEMU gets every byte, the network what has changed; the records say both.
+// TestOnlyDifferencesBetweenTheRelays: QEMU gets every byte, the network what has changed; the
+// records say both.
 func TestOnlyDifferencesBetweenTheRelays(t *testing.T) {
 	both(t, func(t *testing.T, encrypt bool) {
 		x := newChainWith(t, encrypt, Options{Pages: 1000})
@@ -98,8 +100,8 @@ func TestOnlyDifferencesBetweenTheRelays(t *testing.T) {
 	})
 }
 
-// TestWholePagesInBetween: each checkpoint may be sent in another manner, by splicing or copying, and all of it arrives. The records say
-// what was on the wire.
+// TestWholePagesInBetween: each checkpoint may be sent in another manner, by splicing or copying,
+// and all of it arrives. The records say what was on the wire.
 func TestWholePagesInBetween(t *testing.T) {
 	manners := []manner{coded, whole, whole, refreshing, guarded, whole, coded}
 	for _, copies := range []bool{false, true} {
@@ -131,7 +133,8 @@ func TestWholePagesInBetween(t *testing.T) {
 	}
 }
 
-// TestDifferencesGiveWay: on a host that is short of memory whole pages are sent again, and all of them arrive.
+// TestDifferencesGiveWay: on a host that is short of memory whole pages are sent again, and all of
+// them arrive.
 func TestDifferencesGiveWay(t *testing.T) {
 	var short atomic.Bool
 	x := newChainWith(t, false, Options{Pages: 2000, Short: short.Load})
@@ -153,7 +156,8 @@ func TestDifferencesGiveWay(t *testing.T) {
 	}
 }
 
-// TestSmallPiecesAreNotHeldBack: a request of a few bytes passes at once, coded or not, also one that begins like a coded stream.
+// TestSmallPiecesAreNotHeldBack: a request of a few bytes passes at once, coded or not, also one
+// that begins like a coded stream.
 func TestSmallPiecesAreNotHeldBack(t *testing.T) {
 	for _, pages := range []int{0, 10} {
 		x := newChainWith(t, false, Options{Pages: pages})
@@ -174,8 +178,8 @@ func TestOldRelayGetsItAll(t *testing.T) {
 	}
 }
 
-// TestPagesAhead: an earlier release sends pages between two checkpoints. QEMU gets nothing of them,
-// and the next checkpoint builds on them.
+// TestPagesAhead: an earlier release sends pages between two checkpoints. QEMU gets nothing of
+// them, and the next checkpoint builds on them.
 func TestPagesAhead(t *testing.T) {
 	wire, other := conntest.Loopback(t)
 	sock := filepath.Join(socketDir(t), "s.sock")

@@ -35,8 +35,9 @@ func newEarlyChain(t *testing.T, encrypt bool, how manner) (x *chain, asked <-ch
 	return x, numbers, admitted
 }
 
-// TestEarlyCheckpoint: the primary's QEMU gets one reply, without the other node. The secondary's gets
-// the request only when the data path allows it. Ordinary checkpoints in between are not affected.
+// TestEarlyCheckpoint: the primary's QEMU gets one reply, without the other node. The secondary's
+// gets the request only when the data path allows it. Ordinary checkpoints in between are not
+// affected.
 func TestEarlyCheckpoint(t *testing.T) {
 	both(t, func(t *testing.T, encrypt bool) {
 		for _, how := range []manner{coded, whole} {
@@ -136,7 +137,8 @@ func TestDamagedEarlyCheckpoint(t *testing.T) {
 	}
 }
 
-// TestNoEarlyReplyInARound: a round that still waits for pages would pass the request on unannounced.
+// TestNoEarlyReplyInARound: a round that still waits for pages would pass the request on
+// unannounced.
 func TestNoEarlyReplyInARound(t *testing.T) {
 	x, _, _ := newEarlyChain(t, false, coded)
 	x.rp.inRound.Store(true)

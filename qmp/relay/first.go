@@ -2,15 +2,16 @@ package relay
 
 import "time"
 
-// The first copy of a guest is sent in stretches: a short one as differences, which are compressed too, a short one as it is, and a long one
-// in the way that was faster.
+// The first copy of a guest is sent in stretches: a short one as differences, which are compressed
+// too, a short one as it is, and a long one in the way that was faster.
 const (
 	shortStretch = 64 << 20
 	longStretch  = 16 * shortStretch
 )
 
-// firstCopy finds out how the guest's first copy gets ahead faster. On a slow wire that is by compressing it, on a fast one by leaving it
-// as it is. The zero value is ready to use. It has no clock.
+// firstCopy finds out how the guest's first copy gets ahead faster. On a slow wire that is by
+// compressing it, on a fast one by leaving it as it is. The zero value is ready to use. It has no
+// clock.
 type firstCopy struct {
 	stretch int // 0 and 1: short ones, 2: the long one
 	whole   bool
@@ -20,7 +21,8 @@ type firstCopy struct {
 	took    [2]time.Duration // by the short ones
 }
 
-// next is told how many bytes of the copy have been taken, and when. It returns whether the next ones are sent as they are.
+// next is told how many bytes of the copy have been taken, and when. It returns whether the next
+// ones are sent as they are.
 func (f *firstCopy) next(bytes uint64, now time.Duration) (whole bool) {
 	if !f.begun {
 		f.begun, f.base, f.since = true, bytes, now

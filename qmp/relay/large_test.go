@@ -14,8 +14,9 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestLargeCheckpointsInEachManner: bytes keep their order when the relays change between one goroutine
-// and several, between manners, and between ordinary checkpoints and those of a few bytes.
+// TestLargeCheckpointsInEachManner: bytes keep their order when the relays change between one
+// goroutine and several, between manners, and between ordinary checkpoints and those of a few
+// bytes.
 func TestLargeCheckpointsInEachManner(t *testing.T) {
 	key := &differ.DigestKey{1}
 	manners := []manner{coded, whole, refreshing, guarded, coded}
@@ -44,8 +45,8 @@ func TestLargeCheckpointsInEachManner(t *testing.T) {
 	})
 }
 
-// TestSecondaryReadsWhileThePrimaryWrites: the secondary's QEMU gets pages before the end of the memory,
-// and not because the round has lost its patience.
+// TestSecondaryReadsWhileThePrimaryWrites: the secondary's QEMU gets pages before the end of the
+// memory, and not because the round has lost its patience.
 func TestSecondaryReadsWhileThePrimaryWrites(t *testing.T) {
 	m := &memory{pages: make([][pageSize]byte, 1024)}
 	x := newRoundChain(t, false, m, Options{Key: &differ.DigestKey{1}, CopyMemory: twinMemory{memory: m}})
@@ -63,8 +64,8 @@ func TestSecondaryReadsWhileThePrimaryWrites(t *testing.T) {
 	}
 }
 
-// TestNothingPassesADamagedBlock: QEMU gets the blocks before it and no other byte, although later ones
-// are decoded already. The relay ends while the network is silent.
+// TestNothingPassesADamagedBlock: QEMU gets the blocks before it and no other byte, although later
+// ones are decoded already. The relay ends while the network is silent.
 func TestNothingPassesADamagedBlock(t *testing.T) {
 	primary, conn := conntest.Loopback(t)
 	sock := filepath.Join(socketDir(t), "s.sock")
@@ -129,8 +130,8 @@ func TestCutFreesAllStages(t *testing.T) {
 	})
 }
 
-// TestWholePagesBesideDigests is a model of checkpoints of 24 MiB whose pages the secondary has, in ns per
-// byte. Whole pages are used where they are faster. On a slow wire they are tried once.
+// TestWholePagesBesideDigests is a model of checkpoints of 24 MiB whose pages the secondary has, in
+// ns per byte. Whole pages are used where they are faster. On a slow wire they are tried once.
 func TestWholePagesBesideDigests(t *testing.T) {
 	const size, digests, n = 24 * mib, 1.2, 500
 	for _, c := range []struct {

@@ -10,10 +10,12 @@ import (
 	"colod/internal/sys/netconn"
 )
 
-// ownAnswers are what the primary's QEMU needs to resume. It reads them when it has written its state.
+// ownAnswers are what the primary's QEMU needs to resume. It reads them when it has written its
+// state.
 var ownAnswers = []byte{0, 0, 0, msgReceived, 0, 0, 0, msgLoaded}
 
-// widenQEMU enlarges the send buffer of the primary's QEMU, in which its state waits for the network.
+// widenQEMU enlarges the send buffer of the primary's QEMU, in which its state waits for the
+// network.
 func (r *Relay) widenQEMU(qemu net.Conn) {
 	lead := r.opt.Lead
 	if lead == nil {
@@ -27,8 +29,8 @@ func (r *Relay) widenQEMU(qemu net.Conn) {
 // no answer to them can come first.
 func (r *Relay) countForward(n int, now time.Time) {
 	r.forward.Add(uint64(n))
-	// The state begins with VMSTATE_SEND, which QEMU writes after it has drained and flushed the disks.
-	// So each later disk request belongs to the next epoch.
+	// The state begins with VMSTATE_SEND, which QEMU writes after it has drained and flushed the
+	// disks. So each later disk request belongs to the next epoch.
 	if beginsState := r.track.sawForward(now); beginsState && r.opt.Lead.Begin() {
 		if r.opt.Lead.AwaitLevel(func() { r.answerQEMU(ownAnswers[messageLength:]) }) {
 			r.answerQEMU(ownAnswers[:messageLength])

@@ -70,8 +70,8 @@ func isClosed(c <-chan struct{}) bool {
 	}
 }
 
-// TestRunAhead: QEMU gets each answer once. Output waits for the true receipt, and disks for the true
-// load. A checkpoint that QEMU takes by itself does not run ahead.
+// TestRunAhead: QEMU gets each answer once. Output waits for the true receipt, and disks for the
+// true load. A checkpoint that QEMU takes by itself does not run ahead.
 func TestRunAhead(t *testing.T) {
 	both(t, func(t *testing.T, encrypt bool) {
 		for _, opt := range []Options{{}, {Pages: 16, manners: []manner{coded}}, {Pages: 16, manners: []manner{whole}}} {
@@ -145,7 +145,8 @@ func TestRunAheadLosesTheSecondary(t *testing.T) {
 	}
 }
 
-// TestRunAheadBuffer: QEMU can write as much as the buffer holds while the secondary reads nothing. Then it waits.
+// TestRunAheadBuffer: QEMU can write as much as the buffer holds while the secondary reads nothing.
+// Then it waits.
 func TestRunAheadBuffer(t *testing.T) {
 	need.Root(t)
 	x := newLeadingChain(t, false, Options{})

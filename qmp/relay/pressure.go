@@ -16,13 +16,14 @@ const (
 	// calmLooks in a row without pressure let the store grow again.
 	calmLooks = 60
 
-	// Memory is short when less than leastFree percent of it can be had without swapping, or when the host's programs waited for memory
-	// in mostStalled percent of the last ten seconds.
+	// Memory is short when less than leastFree percent of it can be had without swapping, or when
+	// the host's programs waited for memory in mostStalled percent of the last ten seconds.
 	leastFree   = 5
 	mostStalled = 10
 )
 
-// room is how many pages may be remembered: fewer at once when the host is short of memory, and more again in steps.
+// room is how many pages may be remembered: fewer at once when the host is short of memory, and
+// more again in steps.
 type room struct {
 	most, now int
 	calm      int
@@ -49,7 +50,8 @@ func (r *room) look(now time.Time) (pages int, changed bool) {
 	return r.now, r.now != was
 }
 
-// MemoryIsShort asks this host's kernel. What it does not say is no pressure: not every kernel has PSI.
+// MemoryIsShort asks this host's kernel. What it does not say is no pressure: not every kernel has
+// PSI.
 func MemoryIsShort() bool {
 	info, _ := os.ReadFile("/proc/meminfo")
 	stalls, _ := os.ReadFile("/proc/pressure/memory")

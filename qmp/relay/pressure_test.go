@@ -25,7 +25,8 @@ func TestShortOfMemory(t *testing.T) {
 	}
 }
 
-// TestRoomGivesWay: under pressure the store is small within seconds, and it grows back only after minutes without.
+// TestRoomGivesWay: under pressure the store is small within seconds, and it grows back only after
+// minutes without.
 func TestRoomGivesWay(t *testing.T) {
 	pressed := false
 	r := room{most: 64 << 10, now: 64 << 10, short: func() bool { return pressed }}

@@ -8,10 +8,12 @@ import (
 	"colod/internal/sys/netconn"
 )
 
-// mostUnsent is how much may wait in a TCP socket for its turn on the network: 4 ms at 1 Gbit/s. Linux would let that grow to 4 MiB.
+// mostUnsent is how much may wait in a TCP socket for its turn on the network: 4 ms at 1 Gbit/s.
+// Linux would let that grow to 4 MiB.
 const mostUnsent = 512 << 10
 
-// limitUnsent keeps the queue of a TCP connection short, so that QEMU does not take for sent what a paused guest would still wait for.
+// limitUnsent keeps the queue of a TCP connection short, so that QEMU does not take for sent what a
+// paused guest would still wait for.
 func limitUnsent(c net.Conn) {
 	if t, ok := netconn.Bottom(c).(*net.TCPConn); ok {
 		if raw, err := t.SyscallConn(); err == nil {
@@ -23,16 +25,17 @@ func limitUnsent(c net.Conn) {
 }
 
 const (
-	// The secondary's QEMU may be slower than the network in the first copy. Linux would then queue up to 32 MiB for it, and the paused guest
-	// would wait for them at the end. So the window is only what keeps windowRate busy, in bytes per second, and at least leastWindow.
+	// The secondary's QEMU may be slower than the network in the first copy. Linux would then queue
+	// up to 32 MiB for it, and the paused guest would wait for them at the end. So the window is
+	// only what keeps windowRate busy, in bytes per second, and at least leastWindow.
 	leastWindow = 256 << 10
 	windowRate  = 1250e6
 	// checkpointWindow is the window afterwards.
 	checkpointWindow = 8 << 20
 )
 
-// limitUnread makes the receive window of a TCP connection small, until widen is called. Without CAP_NET_ADMIN it does nothing, because the
-// window could not be made large again.
+// limitUnread makes the receive window of a TCP connection small, until widen is called. Without
+// CAP_NET_ADMIN it does nothing, because the window could not be made large again.
 func limitUnread(c net.Conn) (widen func()) {
 	t, ok := netconn.Bottom(c).(*net.TCPConn)
 	if !ok {

@@ -218,8 +218,8 @@ func TestBulkIsWhole(t *testing.T) {
 	})
 }
 
-// TestCutFreesBothQEMUs: whatever state the stream is in, here with all buffers full because the far
-// side froze.
+// TestCutFreesBothQEMUs: whatever state the stream is in, here with all buffers full because the
+// far side froze.
 func TestCutFreesBothQEMUs(t *testing.T) {
 	both(t, func(t *testing.T, encrypt bool) {
 		x := newChain(t, encrypt)
@@ -337,8 +337,8 @@ func TestSecondaryWithoutQEMU(t *testing.T) {
 	}
 }
 
-// TestCutCountsWhatWasSaid: what the secondary's QEMU said before the relay was cut is known afterwards, read or not:
-// a promotion decides by it which state the guest goes on from.
+// TestCutCountsWhatWasSaid: what the secondary's QEMU said before the relay was cut is known
+// afterwards, read or not: a promotion decides by it which state the guest goes on from.
 func TestCutCountsWhatWasSaid(t *testing.T) {
 	for range 100 {
 		x := newChain(t, false)
@@ -359,7 +359,8 @@ func TestCutCountsWhatWasSaid(t *testing.T) {
 	}
 }
 
-// TestCutWhileConnecting: a connection to the other node that is made just as the relay is cut is closed too.
+// TestCutWhileConnecting: a connection to the other node that is made just as the relay is cut is
+// closed too.
 func TestCutWhileConnecting(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	must.OK(t, err)
@@ -387,8 +388,9 @@ func TestCutWhileConnecting(t *testing.T) {
 	}
 }
 
-// TestUnread: the secondary's relay knows whether QEMU has read all that it was given, also if that fits into the socket's buffer. A
-// QEMU that hangs would otherwise look like one that waits for the other node.
+// TestUnread: the secondary's relay knows whether QEMU has read all that it was given, also if that
+// fits into the socket's buffer. A QEMU that hangs would otherwise look like one that waits for the
+// other node.
 func TestUnread(t *testing.T) {
 	both(t, func(t *testing.T, encrypt bool) {
 		x := newChain(t, encrypt)

@@ -12,23 +12,27 @@ import (
 
 const (
 	// A round costs a round trip, and the network is idle while it begins. So the first bytes of a
-	// checkpoint are sent directly: none after a round that found much, and more after each that did not.
+	// checkpoint are sent directly: none after a round that found much, and more after each that
+	// did not.
 	directLeast = 128 << 10
 	directMost  = 2 << 20
 	// Checkpoints that lack pages are kept as small as directMost, so they would never have a round
 	// again. After probeEvery bytes on the wire, one therefore begins its round at directLeast.
 	probeEvery = 8 << 20
-	// openingSize is what is read at a time before the guest's memory begins, if a round is to follow at once.
+	// openingSize is what is read at a time before the guest's memory begins, if a round is to
+	// follow at once.
 	openingSize = 16 << 10
-	// A round has found much if that is at least one of so many pages that it offered, and foundLeast.
+	// A round has found much if that is at least one of so many pages that it offered, and
+	// foundLeast.
 	foundPart  = 4
 	foundLeast = 128
-	// roundPatience ends the offers of a round when QEMU writes nothing more. As a rule the parser sees
-	// the end of the memory first, but it may be wrong, and QEMU would then wait for ever.
+	// roundPatience ends the offers of a round when QEMU writes nothing more. As a rule the parser
+	// sees the end of the memory first, but it may be wrong, and QEMU would then wait for ever.
 	roundPatience = 50 * time.Millisecond
 )
 
-// rounds sends digests in place of pages that the secondary's guest has already. See package differ.
+// rounds sends digests in place of pages that the secondary's guest has already. See package
+// differ.
 type rounds struct {
 	offerer *differ.Offerer // nil: the other relay does not take offers
 	overlap *differ.Rounds
@@ -42,7 +46,8 @@ type roundObserver interface {
 	ObserveRound(offered, found int)
 }
 
-// isProbeDue reports whether a checkpoint that begins after so many bytes on the wire has to try digests.
+// isProbeDue reports whether a checkpoint that begins after so many bytes on the wire has to try
+// digests.
 func (r *rounds) isProbeDue(wire uint64) bool { return r.offerer != nil && wire >= r.probed+probeEvery }
 
 // countDirect returns how many bytes of the present checkpoint are sent before its first round.
@@ -128,7 +133,8 @@ func (l *roundLink) Report(o differ.Outcome) {
 	}
 }
 
-// awaitAnswer waits for the other relay. QEMU's stream stands still meanwhile, as in a write that blocks.
+// awaitAnswer waits for the other relay. QEMU's stream stands still meanwhile, as in a write that
+// blocks.
 func (s *sender) awaitAnswer(answers <-chan differ.Answer) (differ.Answer, error) {
 	s.writing.Add(1)
 	defer s.writing.Add(-1)

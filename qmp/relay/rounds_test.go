@@ -55,8 +55,8 @@ func newRoundChain(t *testing.T, encrypt bool, m *memory, secondary Options) *ch
 	return x
 }
 
-// TestEqualPagesBetweenTheRelays: QEMU gets every byte and every message, whatever the other relay has
-// and knows. The network carries only what the secondary's guest lacks.
+// TestEqualPagesBetweenTheRelays: QEMU gets every byte and every message, whatever the other relay
+// has and knows. The network carries only what the secondary's guest lacks.
 func TestEqualPagesBetweenTheRelays(t *testing.T) {
 	key := &differ.DigestKey{1}
 	both(t, func(t *testing.T, encrypt bool) {
@@ -116,7 +116,8 @@ func TestCutFreesARound(t *testing.T) {
 	}
 }
 
-// TestFirstCopyWaitsForTheSecondary: memory that compresses to nothing does not pile up behind a slow QEMU.
+// TestFirstCopyWaitsForTheSecondary: memory that compresses to nothing does not pile up behind a
+// slow QEMU.
 func TestFirstCopyWaitsForTheSecondary(t *testing.T) {
 	key := &differ.DigestKey{1}
 	x := newChainOf(t, false, Options{
@@ -195,8 +196,8 @@ type observedMemory struct {
 
 func (m *observedMemory) ObserveRound(_, found int) { m.found.Add(int64(found)) }
 
-// TestDigestsReturnInSmallCheckpoints: the bound on pauses keeps checkpoints small while the secondary
-// lacks their pages. When it has them again, such checkpoints must find that out.
+// TestDigestsReturnInSmallCheckpoints: the bound on pauses keeps checkpoints small while the
+// secondary lacks their pages. When it has them again, such checkpoints must find that out.
 func TestDigestsReturnInSmallCheckpoints(t *testing.T) {
 	const pages = directMost * 3 / 4 / pageSize
 	key := &differ.DigestKey{1}
@@ -239,9 +240,9 @@ func TestDigestsReturnInSmallCheckpoints(t *testing.T) {
 	}
 }
 
-// TestWholePagesDoNotShutDigestsOut is a model of checkpoints of 3 MiB. While the secondary lags, whole
-// pages win by a little. On a slow wire digests return soon after the lag, and one more miss does not
-// end them. On a fast one, whole pages stay.
+// TestWholePagesDoNotShutDigestsOut is a model of checkpoints of 3 MiB. While the secondary lags,
+// whole pages win by a little. On a slow wire digests return soon after the lag, and one more miss
+// does not end them. On a fast one, whole pages stay.
 func TestWholePagesDoNotShutDigestsOut(t *testing.T) {
 	const size = 3 << 20
 	// run returns how many of n checkpoints were sent whole, and how many found their pages.

@@ -7,13 +7,15 @@ import (
 
 // This file runs one step of a stream's work on another core, in order and with bounded memory.
 //
-// Waking a goroutine takes longer than a small piece of work, and much longer on a busy host. So the
-// caller decides for each buffer whether it is handed over, or worked on in the caller's goroutine.
+// Waking a goroutine takes longer than a small piece of work, and much longer on a busy host. So
+// the caller decides for each buffer whether it is handed over, or worked on in the caller's
+// goroutine.
 
 const (
 	// stageDepth is how many buffers a Stage holds, including the one that it works on.
 	stageDepth = 4
-	// stageWorthFrom is the length, in bytes, from which a burst of the stream gains by being handed over.
+	// stageWorthFrom is the length, in bytes, from which a burst of the stream gains by being
+	// handed over.
 	stageWorthFrom = 1 << 20
 )
 
@@ -26,8 +28,9 @@ type stage struct {
 	done        chan struct{}
 }
 
-// startStage returns a Stage that must be closed. After work has failed, it is not called again. If that
-// happens on the Stage's goroutine, onFailure is called there, to wake a caller that waits for input.
+// startStage returns a Stage that must be closed. After work has failed, it is not called again. If
+// that happens on the Stage's goroutine, onFailure is called there, to wake a caller that waits for
+// input.
 func startStage(work func([]byte) error, onFailure func(error)) *stage {
 	s := &stage{work: work, queue: make(chan []byte, stageDepth), free: make(chan []byte, stageDepth), done: make(chan struct{})}
 	for range stageDepth {
@@ -64,8 +67,8 @@ func (s *stage) err() error {
 	return nil
 }
 
-// Pass has b worked on after all earlier buffers, and returns an empty buffer for the next bytes. With
-// handOver, b belongs to the Stage from now on, and Pass only waits while the Stage is full.
+// Pass has b worked on after all earlier buffers, and returns an empty buffer for the next bytes.
+// With handOver, b belongs to the Stage from now on, and Pass only waits while the Stage is full.
 func (s *stage) Pass(b []byte, handOver bool) (next []byte, err error) {
 	if !handOver {
 		if err := s.Drain(); err != nil {

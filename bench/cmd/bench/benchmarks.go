@@ -22,7 +22,8 @@ import (
 	"colod/bench/systems"
 )
 
-// benchmarks are all that -only can name. The first makes the report, and the others are tools that print their results.
+// benchmarks are all that -only can name. The first makes the report, and the others are tools that
+// print their results.
 var benchmarks = []rig.Benchmark{
 	parts.NewBenchmark(""),
 	coloCompare,

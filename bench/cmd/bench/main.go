@@ -1,5 +1,5 @@
-// Command bench measures colod on this machine, its peers beside it in the same run, and writes the results and a
-// report. It needs root.
+// Command bench measures colod on this machine, its peers beside it in the same run, and writes the
+// results and a report. It needs root.
 //
 //	go run ./bench/cmd/bench                               the report
 //	go run ./bench/cmd/bench -quick                        the same, too short for claims

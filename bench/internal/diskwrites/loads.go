@@ -25,7 +25,8 @@ const (
 	cachedArea = directArea + gib
 )
 
-// cluster is the unit in which qcow2 allocates, and in which a secondary copies what is overwritten.
+// cluster is the unit in which qcow2 allocates, and in which a secondary copies what is
+// overwritten.
 const cluster = 64 << 10
 
 // atOnce is the number of writers of a busy database.
@@ -103,7 +104,8 @@ func (w *writer) scatter(count int64, jobs int) time.Duration {
 	return runStep(w.t, func(ctx context.Context) error { return w.blocks.Scatter(ctx, first, count, jobs) })
 }
 
-// measureOneByOne has no client beside the writes, whose requests would count in the processor time.
+// measureOneByOne has no client beside the writes, whose requests would count in the processor
+// time.
 func (w *writer) measureOneByOne(title string, count int64) {
 	processes := w.listProcesses(w.t)
 	syncs, err := countSyncs(w.fileSystem, processes)

@@ -18,7 +18,8 @@ import (
 
 const (
 	memory = 256 << 20 // the lab's default
-	// heartbeatTimeout lets a host that shares two busy processors with the other one count as alive.
+	// heartbeatTimeout lets a host that shares two busy processors with the other one count as
+	// alive.
 	heartbeatTimeout = 3 * time.Second
 	// stepLimit bounds one boot, one load or one wait for protection.
 	stepLimit = 2 * time.Minute

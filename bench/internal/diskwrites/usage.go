@@ -56,7 +56,8 @@ type usage struct {
 }
 
 // compareThreads returns what was used between two readings. QEMU's threads have no names, so its
-// one vCPU is taken to be the thread, other than the main one, that has run longest since its start.
+// one vCPU is taken to be the thread, other than the main one, that has run longest since its
+// start.
 func compareThreads(before, after map[thread]time.Duration) (u usage) {
 	vCPUs := map[process]thread{}
 	for t, ran := range after {
@@ -79,8 +80,8 @@ func compareThreads(before, after map[thread]time.Duration) (u usage) {
 	return u
 }
 
-// syncEvents are the kernel's tracepoints for the sync of a file. Unlike those of system calls, they
-// also see writes with O_DSYNC, and they slow nothing else down.
+// syncEvents are the kernel's tracepoints for the sync of a file. Unlike those of system calls,
+// they also see writes with O_DSYNC, and they slow nothing else down.
 var syncEvents = map[string]string{"ext4": "ext4/ext4_sync_file_enter", "xfs": "xfs/xfs_file_fsync"}
 
 // syncCounter has a counter of perf_event_open(2) for each thread. Later threads inherit them.

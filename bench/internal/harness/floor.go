@@ -8,7 +8,8 @@ import (
 )
 
 // This file rejects results that are too good to be true. A floor is the best result that is
-// possible, such as the two round trips that the protocol needs. A better one is an error of the method.
+// possible, such as the two round trips that the protocol needs. A better one is an error of the
+// method.
 
 const prefix = "error of the method: "
 

@@ -8,19 +8,20 @@ import (
 	"colod/qmp"
 )
 
-// This file keeps QEMU's own COLO at a checkpoint interval while a benchmark asks for further checkpoints.
+// This file keeps QEMU's own COLO at a checkpoint interval while a benchmark asks for further
+// checkpoints.
 
 const (
 	// DefaultPeriod is QEMU's own interval.
 	DefaultPeriod = 20 * time.Second
-	// CarefulPeriod is what a user would choose who wants colod's default of 100 ms for the longest pause. A VM
-	// that writes 20 MiB/s then has 5 MiB per checkpoint. These take 45 ms at 1 Gbit/s, and QEMU's TCP
-	// channel adds 40 ms. A shorter interval pays those 40 ms more often.
+	// CarefulPeriod is what a user would choose who wants colod's default of 100 ms for the longest
+	// pause. A VM that writes 20 MiB/s then has 5 MiB per checkpoint. These take 45 ms at 1 Gbit/s,
+	// and QEMU's TCP channel adds 40 ms. A shorter interval pays those 40 ms more often.
 	CarefulPeriod = 250 * time.Millisecond
 )
 
-// TakeCheckpoint returns when a checkpoint that began after the call is done, and leaves the primary
-// at the given interval. Setting the interval is the only way to ask QEMU for a checkpoint.
+// TakeCheckpoint returns when a checkpoint that began after the call is done, and leaves the
+// primary at the given interval. Setting the interval is the only way to ask QEMU for a checkpoint.
 func TakeCheckpoint(ctx context.Context, primary *qmp.VM, interval time.Duration) error {
 	events := primary.Subscribe(0)
 	defer events.Close()

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// TestWaitAtTakeover: the wait that spans the loss counts, and a later one of the first copy does not.
+// TestWaitAtTakeover: the wait that spans the loss counts, and a later one of the first copy does
+// not.
 func TestWaitAtTakeover(t *testing.T) {
 	at := func(ms int64) time.Time { return time.UnixMilli(ms) }
 	all := []Exchange{{at(0), at(1)}, {at(10), at(40)}, {at(50), at(52)}, {at(60), at(900)}}

@@ -15,7 +15,8 @@ import (
 // DefaultRelease is the base unless -base names another: the previous release.
 const DefaultRelease = "bbf56c3f"
 
-// FindRelease returns the program and its name in results. asked is a revision, the path of a built program, or "" for Default.
+// FindRelease returns the program and its name in results. asked is a revision, the path of a built
+// program, or "" for Default.
 func FindRelease(t *rig.TB, asked string) (program, name string) {
 	if st, err := os.Stat(asked); err == nil && st.Mode().IsRegular() {
 		program, err = filepath.Abs(asked)

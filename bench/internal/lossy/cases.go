@@ -72,7 +72,8 @@ func listCases() []string {
 	return slices.Concat([]string{routerCase, uploadCase, dnsCase, crossCase}, kinds, faults, families)
 }
 
-// chooseStreams returns what -case asks for. In the cross, a dimension that it does not name is whole.
+// chooseStreams returns what -case asks for. In the cross, a dimension that it does not name is
+// whole.
 func chooseStreams(o rig.Options) (chosen []stream) {
 	if o.Wants(routerCase) {
 		chosen = append(chosen, stream{title: RouterTitle, spec: transfer.Spec{Kind: transfer.Routed}, line: usualLine + ",loss=0.5%"})

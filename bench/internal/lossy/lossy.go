@@ -1,4 +1,5 @@
-// Package lossy measures what protection costs on a line that loses, reorders and duplicates packets.
+// Package lossy measures what protection costs on a line that loses, reorders and duplicates
+// packets.
 package lossy
 
 import (

@@ -27,7 +27,8 @@ func TestCasesSelectStreams(t *testing.T) {
 	}
 }
 
-// TestGoalsCompareWithinARound: a round in which the line was worse for both systems changes no goal.
+// TestGoalsCompareWithinARound: a round in which the line was worse for both systems changes no
+// goal.
 func TestGoalsCompareWithinARound(t *testing.T) {
 	r := newResult()
 	low := NameCell(transfer.Spec{Kind: transfer.NAT, IPv6: true}, Faults[1])

@@ -20,7 +20,8 @@ import (
 // writeRate, in bytes per second, is slow enough for an emulated VM to keep it.
 const writeRate = 20 * mib
 
-// pacedWriter fills new memory at writeRate with bytes that do not compress, as the lab's guest does.
+// pacedWriter fills new memory at writeRate with bytes that do not compress, as the lab's guest
+// does.
 type pacedWriter struct{ clock time.Duration }
 
 func (w *pacedWriter) runUntil(until time.Duration) time.Duration {
@@ -42,7 +43,8 @@ func (w *pacedWriter) copyPages(m *memory, onlySamples bool) {
 }
 
 // checkModel gives a real pair and a modelled one the same load, whose speed does not depend on the
-// emulator. The real one sends whole pages, because its digests would find them, and the model has none.
+// emulator. The real one sends whole pages, because its digests would find them, and the model has
+// none.
 func (r *runner) checkModel(t *rig.TB) {
 	t.Must(vmlab.Sweep(t.Context(), r.Log))
 	l, err := vmlab.Up(t, lab.Options{Program: vmlab.Program(t), Defaults: true, Memory: "512M", Differences: "0M", Timeout: 3 * time.Second})

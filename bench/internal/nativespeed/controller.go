@@ -18,7 +18,8 @@ type checkpoint struct {
 	Rewritten    float64 // share of the pages that one of the last checkpoints had too
 }
 
-// plan says when the next checkpoint is due: after a time, or after so many changed bytes. 0 is never.
+// plan says when the next checkpoint is due: after a time, or after so many changed bytes. 0 is
+// never.
 type plan struct {
 	Interval  time.Duration
 	Allowed   uint64

@@ -10,8 +10,8 @@ import (
 	"colod/internal/checkpoint/differ"
 )
 
-// Times in ms per MiB. The processor times are from profiles of a pair on an AMD EPYC with QEMU 7.2,
-// in checkpoints of 24 MiB.
+// Times in ms per MiB. The processor times are from profiles of a pair on an AMD EPYC with QEMU
+// 7.2, in checkpoints of 24 MiB.
 const (
 	qemuWrites  = 0.45 // the primary's QEMU finds changed pages, and writes them to a socket
 	qemuReads   = 0.47 // the secondary's QEMU reads them into its cache
@@ -41,9 +41,9 @@ type state struct {
 	coding       time.Duration // processor time
 }
 
-// computePause returns how long a checkpoint pauses a VM that waits for it, and how many bytes cross the
-// wire. Each process has a core, so the slowest stage decides.
-// The relay sends whole pages where that is faster.
+// computePause returns how long a checkpoint pauses a VM that waits for it, and how many bytes
+// cross the wire. Each process has a core, so the slowest stage decides. The relay sends whole
+// pages where that is faster.
 func (s state) computePause(gbit float64) (pause time.Duration, wire int) {
 	memory := s.weighMemory()
 	transfer := func(wire int, coding time.Duration) float64 {
@@ -58,8 +58,8 @@ func (s state) computePause(gbit float64) (pause time.Duration, wire int) {
 	return idlePause + time.Duration((ms+memory*qemuFlushes)*float64(time.Millisecond)), wire
 }
 
-// computeAhead returns for how much of a checkpoint's length the VM can run: from when QEMU has written
-// the last page into the buffer. All of the fixed cost counts as paused.
+// computeAhead returns for how much of a checkpoint's length the VM can run: from when QEMU has
+// written the last page into the buffer. All of the fixed cost counts as paused.
 func (s state) computeAhead(length time.Duration) time.Duration {
 	writing := time.Duration(s.weighMemory() * qemuWrites * float64(time.Millisecond))
 	buffered := min(bufferBytes/float64(s.bytes), 1)

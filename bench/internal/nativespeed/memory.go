@@ -136,8 +136,8 @@ func (m *memory) copyProcess(pid int, onlySamples bool) error {
 	return nil
 }
 
-// copyPresent stores the pages from an address on that the pagemap's entries show as present. It reads
-// neighbours with one call.
+// copyPresent stores the pages from an address on that the pagemap's entries show as present. It
+// reads neighbours with one call.
 func (m *memory) copyPresent(pid int, address uint64, first pageID, entries []byte, onlySamples bool) error {
 	idOf := func(i int) pageID { return pageID{first.owner, first.number + uint64(i)} }
 	isWanted := func(i int) bool {

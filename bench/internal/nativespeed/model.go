@@ -137,8 +137,8 @@ func sum(all []time.Duration) (total time.Duration) {
 	return total
 }
 
-// protect runs a program for a length of its own time, in the turns that the pairs' controllers choose.
-// A pair that has had no checkpoint by then gets one.
+// protect runs a program for a length of its own time, in the turns that the pairs' controllers
+// choose. A pair that has had no checkpoint by then gets one.
 func protect(prog program, length time.Duration, pairs ...*pair) {
 	m := newMemory()
 	clock := prog.runUntil(0)

@@ -16,7 +16,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestPauseIsThatOfTheSlowestStage: the wire at 1 Gbit/s, the relay at 10, and whole pages where the coder is too slow.
+// TestPauseIsThatOfTheSlowestStage: the wire at 1 Gbit/s, the relay at 10, and whole pages where
+// the coder is too slow.
 func TestPauseIsThatOfTheSlowestStage(t *testing.T) {
 	const size = 24
 	for _, c := range []struct {
@@ -54,7 +55,8 @@ type fixedTurns time.Duration
 
 func (d fixedTurns) decide(checkpoint) plan { return plan{Interval: time.Duration(d)} }
 
-// TestPairsShareOneRun: each gets all changed memory once, in its own turns, and the sampler ends a turn early.
+// TestPairsShareOneRun: each gets all changed memory once, in its own turns, and the sampler ends a
+// turn early.
 func TestPairsShareOneRun(t *testing.T) {
 	newWholePair := func(c controller) *pair { return &pair{gbit: 1, controller: c, stream: &stream{}, most: math.MaxInt} }
 	short, long := newWholePair(fixedTurns(100*time.Millisecond)), newWholePair(fixedTurns(time.Second))

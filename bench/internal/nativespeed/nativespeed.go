@@ -1,8 +1,9 @@
 // Package nativespeed models what checkpoints cost a VM that runs at a real processor's speed.
 //
-// An emulated VM is up to fifty times slower than a real one, but its checkpoints are not, so they look
-// cheap beside it. Here real programs run on this machine, in the turns that colod's controller chooses.
-// Their changed pages go through colod's coder, and each pause is computed for a simulated clock.
+// An emulated VM is up to fifty times slower than a real one, but its checkpoints are not, so they
+// look cheap beside it. Here real programs run on this machine, in the turns that colod's
+// controller chooses. Their changed pages go through colod's coder, and each pause is computed for
+// a simulated clock.
 package nativespeed
 
 import (
@@ -83,11 +84,11 @@ func (r *runner) runCase(ctx context.Context, name string, measure func(*rig.TB)
 
 // measureLoad lets all systems protect one run of a program, on both links.
 func (r *runner) measureLoad(t *rig.TB, l load) {
-	// Two of the longest turns, after a second in which the controller spends its savings. So a program
-	// that runs for longer loses a smaller share.
+	// Two of the longest turns, after a second in which the controller spends its savings. So a
+	// program that runs for longer loses a smaller share.
 	length := 21 * time.Second
-	// Each checkpoint costs a scan of all memory, so their number has a limit. Only a controller that
-	// keeps to very short turns reaches it.
+	// Each checkpoint costs a scan of all memory, so their number has a limit. Only a controller
+	// that keeps to very short turns reaches it.
 	length, warmUp, most := r.EachOr(length, 500*time.Millisecond), 3*time.Second, 600
 	if r.Quick {
 		warmUp, most = 300*time.Millisecond, 20

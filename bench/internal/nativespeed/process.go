@@ -108,8 +108,8 @@ func (g *group) listProcesses() (pids []int) {
 	return pids
 }
 
-// readClock returns the processor time of all processes so far. One that ends loses what it has used
-// since the last call.
+// readClock returns the processor time of all processes so far. One that ends loses what it has
+// used since the last call.
 func (g *group) readClock() time.Duration {
 	for _, pid := range g.listProcesses() {
 		var ts unix.Timespec
@@ -161,7 +161,8 @@ func (g *group) stop() {
 	}
 }
 
-// isAwake is false for a process in the state D too: the parent of a vfork stays there while its child is stopped.
+// isAwake is false for a process in the state D too: the parent of a vfork stays there while its
+// child is stopped.
 func isAwake(pid int) bool {
 	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid)) // empty if it has ended
 	state := stat[bytes.LastIndexByte(stat, ')')+1:]

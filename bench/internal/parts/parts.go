@@ -1,5 +1,5 @@
-// Package parts makes the report out of the other benchmarks. Each part is saved as it goes, and can
-// fail or be repeated without the others.
+// Package parts makes the report out of the other benchmarks. Each part is saved as it goes, and
+// can fail or be repeated without the others.
 package parts
 
 import (

@@ -15,7 +15,8 @@ import (
 	"colod/bench/scale"
 )
 
-// plan has the most important parts first. The model comes last, because it depends least on a quiet machine.
+// plan has the most important parts first. The model comes last, because it depends least on a
+// quiet machine.
 var plan = []part{
 	{"large-checkpoint", 130 * time.Second, choose(scale.Benchmark, "large-checkpoint,synced-writes", ""), nil},
 	{"answers", 260 * time.Second, choose(scale.Benchmark, "answers,pauses", ""), nil},

@@ -28,7 +28,8 @@ func TestEarlierReleaseHasALineOnlyIfMeasured(t *testing.T) {
 	checkReport(t, sizesTable.fill([]*report.Result{{Cases: []report.Case{sheet.Case()}}}), "| base | 1 | 24 |")
 }
 
-// TestBaseIsCheckedInEachTable: a table that has the base's line keeps the name and the direction that the check needs.
+// TestBaseIsCheckedInEachTable: a table that has the base's line keeps the name and the direction
+// that the check needs.
 func TestBaseIsCheckedInEachTable(t *testing.T) {
 	for _, tab := range []table{siteTable, sizesTable, bulkTable, scatteredTable, throughputTable, lineTable, crossTable} {
 		c := tab.rows[0].cells[0]

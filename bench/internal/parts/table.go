@@ -32,7 +32,8 @@ type row struct {
 // cell says which figure a column shows. casePrefix is how the name of its case begins.
 type cell struct{ column, casePrefix, figure string }
 
-// goal gives a shorter text to the benchmark's goal whose text has all these pieces. What is wanted stays the benchmark's.
+// goal gives a shorter text to the benchmark's goal whose text has all these pieces. What is wanted
+// stays the benchmark's.
 type goal struct {
 	text   string
 	pieces []string

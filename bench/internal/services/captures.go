@@ -20,7 +20,8 @@ import (
 	"colod/internal/lab"
 )
 
-// Captures measures nothing. It leaves what is needed to check the causes that reports name: see docs/dev/benchmarks.md.
+// Captures measures nothing. It leaves what is needed to check the causes that reports name: see
+// docs/dev/benchmarks.md.
 var Captures = rig.Benchmark{
 	Name: "captures", What: "reports of Debian's servers, a random draw of them, and captures of both guests",
 	Run: func(ctx context.Context, o rig.Options) ([]*report.Result, error) {
@@ -80,7 +81,8 @@ func captureLoads(t *rig.TB, o rig.Options) {
 	t.Must(os.WriteFile(filepath.Join(dir, "draw.txt"), []byte(strings.Join(drawn, "\n")+"\n"), 0o600))
 }
 
-// saveCheckpoints writes one checkpoint per line. Not all have a report, and each one discards what the secondary had done.
+// saveCheckpoints writes one checkpoint per line. Not all have a report, and each one discards what
+// the secondary had done.
 func (g *guest) saveCheckpoints(t *rig.TB, file string) {
 	st := g.awaitProtected(t, 0)
 	var lines bytes.Buffer
@@ -90,7 +92,8 @@ func (g *guest) saveCheckpoints(t *rig.TB, file string) {
 }
 
 // drawReports draws up to n of the exported reports, and returns service and number of each. The
-// services take turns, because otherwise the two or three with the most reports would fill the draw.
+// services take turns, because otherwise the two or three with the most reports would fill the
+// draw.
 func drawReports(reports string, periods []period, n int) (drawn []string, err error) {
 	numbers := map[string][]uint64{} // by service
 	for line := range strings.Lines(reports) {

@@ -44,7 +44,8 @@ func bootGuest(t *rig.TB, opt lab.Options, disk, system string) *guest {
 	g := &guest{Lab: l, disk: disk, system: system, logins: map[string]time.Duration{}}
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
-	// A login before the end of the boot waits for it. The units' processes then still have to open their ports.
+	// A login before the end of the boot waits for it. The units' processes then still have to open
+	// their ports.
 	const booted = `systemctl is-system-running --wait || systemctl --failed; until ss -Hlnt sport 502 | grep -q .; do sleep 0.5; done`
 	out, err := g.makeLogin(ctx, booted).CombinedOutput()
 	if err != nil {
@@ -61,7 +62,8 @@ func (g *guest) runClients(t *rig.TB, load string, clients int, length time.Dura
 	return runClients(t.Context(), g.Lab, filepath.Join(g.disk, "root"), load, clients, length)
 }
 
-// warmUp runs a load once, so that the emulator translates the service's code. It returns the time of the clients' logins.
+// warmUp runs a load once, so that the emulator translates the service's code. It returns the time
+// of the clients' logins.
 func (g *guest) warmUp(t *rig.TB, l load, clients int) time.Duration {
 	key, began := fmt.Sprint(l.name, "/", clients), time.Now()
 	if _, isWarm := g.logins[key]; !isWarm {

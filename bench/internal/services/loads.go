@@ -22,7 +22,8 @@ var clients string
 type load struct {
 	name, title string
 	clients     int // as in the title
-	// paced clients send at a fixed rate, so a better mode shows in their waits and not in their rate.
+	// paced clients send at a fixed rate, so a better mode shows in their waits and not in their
+	// rate.
 	paced bool
 	// datagrams may be lost, as on any network.
 	datagrams bool
@@ -42,7 +43,8 @@ var loads = []load{
 	{name: "wireguard", title: "WireGuard, 10 pings per second", paced: true, datagrams: true},
 }
 
-// listClients returns the numbers of clients that are measured: one and many, unless the load is paced.
+// listClients returns the numbers of clients that are measured: one and many, unless the load is
+// paced.
 func (l load) listClients() []int {
 	if l.paced {
 		return []int{l.clients}

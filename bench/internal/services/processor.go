@@ -11,7 +11,8 @@ import (
 // processor is the thread of a guest's only vCPU, as the path of its schedstat file.
 type processor string
 
-// findBusiestThread returns the thread, other than the main one, that has run longest. QEMU's threads have no names.
+// findBusiestThread returns the thread, other than the main one, that has run longest. QEMU's
+// threads have no names.
 func findBusiestThread(pid int) (busiest processor, err error) {
 	paths, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", pid)) // the pattern is well formed
 	var most time.Duration
@@ -27,7 +28,8 @@ func findBusiestThread(pid int) (busiest processor, err error) {
 	return busiest, nil
 }
 
-// readTimes returns how long the thread has run, and how long it has waited for a processor of the host.
+// readTimes returns how long the thread has run, and how long it has waited for a processor of the
+// host.
 func (p processor) readTimes() (ran, queued time.Duration, err error) {
 	text, err := os.ReadFile(string(p))
 	if err == nil {
@@ -36,8 +38,8 @@ func (p processor) readTimes() (ran, queued time.Duration, err error) {
 	return ran, queued, err
 }
 
-// measureLoss returns for how long the guest was paused or had no work while a function ran. The sum
-// of the responses' waits is no such loss: while one waits, the guest serves its other clients.
+// measureLoss returns for how long the guest was paused or had no work while a function ran. The
+// sum of the responses' waits is no such loss: while one waits, the guest serves its other clients.
 func (p processor) measureLoss(f func()) (time.Duration, error) {
 	began := time.Now()
 	ranBefore, queuedBefore, err := p.readTimes()

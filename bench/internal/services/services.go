@@ -149,8 +149,9 @@ func makeDisk(t *rig.TB) string {
 
 const rounds = 3
 
-// measureInTurns loads one guest at a time, while the others are idle. They take turns for each load,
-// because the speed of a shared machine changes within minutes. The order rotates with the rounds.
+// measureInTurns loads one guest at a time, while the others are idle. They take turns for each
+// load, because the speed of a shared machine changes within minutes. The order rotates with the
+// rounds.
 func (r *runner) measureInTurns(t *rig.TB, guests []*guest) {
 	for round := range r.RoundsOr(rounds, 1) {
 		for _, l := range r.loads {

@@ -30,7 +30,8 @@ func TestParseOutcome(t *testing.T) {
 	}
 }
 
-// TestLossIsTimeWithoutWork: a thread loses the time in which it sleeps, and not that in which it works.
+// TestLossIsTimeWithoutWork: a thread loses the time in which it sleeps, and not that in which it
+// works.
 func TestLossIsTimeWithoutWork(t *testing.T) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()

@@ -10,7 +10,8 @@ import (
 
 // Options of a comparison.
 type Options struct {
-	// Primary and Secondary are the addresses of the two machines; zero means that they are found out.
+	// Primary and Secondary are the addresses of the two machines; zero means that they are found
+	// out.
 	Primary, Secondary netip.Addr
 	Tolerances         []compare.Tolerance
 }
@@ -32,19 +33,20 @@ type Result struct {
 	Asked      int `json:"other_requests"`  // their clients sent different bytes from some place on
 	Others     int `json:"other_machines"`  // connections of other machines
 	NotTCP     int `json:"packets_not_tcp"` // packets
-	// Unfinished connections were compared as far as the shorter capture goes: it, or the client, ended first.
+	// Unfinished connections were compared as far as the shorter capture goes: it, or the client,
+	// ended first.
 	Unfinished int `json:"unfinished"`
 	// Requests are the first different lines of two clients, if they are text.
 	Requests []string `json:"different_requests,omitempty"`
 
-	// Reports are the divergences, as a protected pair reports them. Packets are the places where they begin: the packet's
-	// number in each capture.
+	// Reports are the divergences, as a protected pair reports them. Packets are the places where
+	// they begin: the packet's number in each capture.
 	Reports []*report.Report `json:"reports"`
 	Packets [][2]int         `json:"packets"`
 }
 
-// Compare says what would diverge if two machines were copies of one guest. It reads a capture of each. If that takes long, show is
-// called from time to time.
+// Compare says what would diverge if two machines were copies of one guest. It reads a capture of
+// each. If that takes long, show is called from time to time.
 func Compare(ctx context.Context, primary, secondary string, opt Options, show func(Progress)) (*Result, error) {
 	a, err := ask(ctx, Request{Compare: &Comparison{primary, secondary, opt}}, show)
 	return a.Compared, err

@@ -11,7 +11,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestProgram: progress is shown, the answer is the last one, and a program that ends without one is explained in a line.
+// TestProgram: progress is shown, the answer is the last one, and a program that ends without one
+// is explained in a line.
 func TestProgram(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))

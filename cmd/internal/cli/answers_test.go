@@ -34,7 +34,8 @@ func TestAnswers(t *testing.T) {
 	startOnTerminal(t, 120, 24, nil, "events", "g", "--since", "0s", "--socket", s.socket["a"]).await("no events in this time")
 }
 
-// TestSilentDaemon: a daemon that hangs accepts connections and answers nothing. Commands say so, and none waits longer than it was told.
+// TestSilentDaemon: a daemon that hangs accepts connections and answers nothing. Commands say so,
+// and none waits longer than it was told.
 func TestSilentDaemon(t *testing.T) {
 	sock := filepath.Join(t.TempDir(), "api.sock")
 	l, err := net.Listen("unix", sock)

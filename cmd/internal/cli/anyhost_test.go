@@ -22,8 +22,8 @@ import (
 	"colod/internal/test/need"
 )
 
-// startThreeHosts starts the hosts a and b with their VM g, and host c, which has no copy of it. It is
-// a spare unless it is among the VM's hosts.
+// startThreeHosts starts the hosts a and b with their VM g, and host c, which has no copy of it. It
+// is a spare unless it is among the VM's hosts.
 func startThreeHosts(t *testing.T, hosts ...string) *consoleSite {
 	need.Programs(t, "etcd")
 	site := platformtest.NewSite(t)
@@ -58,8 +58,9 @@ func startThreeHosts(t *testing.T, hosts ...string) *consoleSite {
 	return s
 }
 
-// onThirdHost has a line for each command about a VM or another host, in the order in which they are
-// typed. The VM of the tests has no disks, so the refusal for that shows that its host has answered.
+// onThirdHost has a line for each command about a VM or another host, in the order in which they
+// are typed. The VM of the tests has no disks, so the refusal for that shows that its host has
+// answered.
 var onThirdHost = []struct {
 	line string
 	code int
@@ -120,7 +121,8 @@ var onThirdHost = []struct {
 	{"release g", exitOK, "released on a"},
 }
 
-// notOnThirdHost are the other commands with a VM among their arguments, and why the table lacks them.
+// notOnThirdHost are the other commands with a VM among their arguments, and why the table lacks
+// them.
 var notOnThirdHost = map[string]string{
 	"top": "TestTerminalOnThirdHost", "vnc": "TestTerminalOnThirdHost",
 	"create": "makes a new VM", "import": "makes a new VM",
@@ -140,8 +142,8 @@ func TestEveryCommandOnThirdHost(t *testing.T) {
 	}
 }
 
-// TestEveryCommandOnSpare: a host that has no part in a VM shows it and changes its settings. For the
-// rest it names the host on which the command works, and never denies the VM.
+// TestEveryCommandOnSpare: a host that has no part in a VM shows it and changes its settings. For
+// the rest it names the host on which the command works, and never denies the VM.
 func TestEveryCommandOnSpare(t *testing.T) {
 	need.Time(t)
 	s, dir := startThreeHosts(t), t.TempDir()
@@ -163,7 +165,8 @@ func TestEveryCommandOnSpare(t *testing.T) {
 	}
 }
 
-// TestThirdHostTableIsComplete fails for a new command about a VM, until it is tried on a third host.
+// TestThirdHostTableIsComplete fails for a new command about a VM, until it is tried on a third
+// host.
 func TestThirdHostTableIsComplete(t *testing.T) {
 	var visit func(cmd *cobra.Command)
 	visit = func(cmd *cobra.Command) {
@@ -185,7 +188,8 @@ func TestThirdHostTableIsComplete(t *testing.T) {
 	visit(new(cli).rootCommand())
 }
 
-// TestTerminalOnThirdHost: a console, top and a screen work there, and the console follows a takeover.
+// TestTerminalOnThirdHost: a console, top and a screen work there, and the console follows a
+// takeover.
 func TestTerminalOnThirdHost(t *testing.T) {
 	need.Time(t)
 	s := startThreeHosts(t, "a", "b", "c")

@@ -10,7 +10,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestOneAuthorityWarned: config check accepts a file whose clients of the API can write to etcd, and says so.
+// TestOneAuthorityWarned: config check accepts a file whose clients of the API can write to etcd,
+// and says so.
 func TestOneAuthorityWarned(t *testing.T) {
 	dir := t.TempDir()
 	for arbiter, warned := range map[string]bool{"": true, ", ca: etcd.pem": false} {

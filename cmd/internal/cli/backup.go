@@ -115,7 +115,8 @@ Without FILE, the VM is backed up there now, into _requested, which pushes out n
 	return cmd
 }
 
-// untilHangup is ctx for what must clear up after an interruption: the end of the terminal is one too, except under nohup.
+// untilHangup is ctx for what must clear up after an interruption: the end of the terminal is one
+// too, except under nohup.
 func untilHangup(ctx context.Context) (context.Context, context.CancelFunc) {
 	if signal.Ignored(syscall.SIGHUP) {
 		return context.WithCancel(ctx)

@@ -98,7 +98,8 @@ func TestNightly(t *testing.T) {
 	}
 }
 
-// TestRequestedBackupsLeaveTheNights: the page's backups replace only each other, and silence no alert.
+// TestRequestedBackupsLeaveTheNights: the page's backups replace only each other, and silence no
+// alert.
 func TestRequestedBackupsLeaveTheNights(t *testing.T) {
 	dir, to, here := t.TempDir(), t.TempDir(), api.PairStatus{Speaker: "a"}
 	must.OK(t, os.WriteFile(dir+"/raw", make([]byte, 1<<20), 0o600))

@@ -88,7 +88,8 @@ primary.`,
 		c.certRenewCommand(), ca, node, c.certClientCommand(), c.certFollowCommand())
 }
 
-// explainMissingAuthority names the existing authority first: the other hosts would not trust a new one.
+// explainMissingAuthority names the existing authority first: the other hosts would not trust a new
+// one.
 func explainMissingAuthority(err error) error {
 	return fmt.Errorf("%w; name its directory with --ca-dir (colod setup uses /root/colod-ca/nodes). For a new site, colod cert ca makes one", err)
 }

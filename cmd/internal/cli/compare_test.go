@@ -10,7 +10,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestCompareOtherRequests: responses to other requests cannot be compared, and then colod must not say that all is well.
+// TestCompareOtherRequests: responses to other requests cannot be compared, and then colod must not
+// say that all is well.
 func TestCompareOtherRequests(t *testing.T) {
 	first := filepath.Join("testdata", "captures", "web1.pcap")
 	data, err := os.ReadFile(first)

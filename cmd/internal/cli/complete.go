@@ -56,7 +56,8 @@ func completeArgument(c *cli, cmd *cobra.Command, args []string, begun string) (
 	return all, cobra.ShellCompDirectiveNoFileComp
 }
 
-// completeKey returns the keys of colod set that begin so. Of a key whose end begins so, it returns that end.
+// completeKey returns the keys of colod set that begin so. Of a key whose end begins so, it returns
+// that end.
 func completeKey(ofVM bool, begun string) (all []cobra.Completion) {
 	values := config.ListDefaults()
 	if !ofVM {

@@ -11,7 +11,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestRemoveWarnsOfARunningGuest: the entry is removed in any case, and only standard error differs.
+// TestRemoveWarnsOfARunningGuest: the entry is removed in any case, and only standard error
+// differs.
 func TestRemoveWarnsOfARunningGuest(t *testing.T) {
 	stopped, foreign := clitest.NewStatus("guest1"), clitest.NewStatus("guest1")
 	stopped.Pairs[0] = api.PairStatus{Pair: "guest1", State: "stopped"}

@@ -89,8 +89,8 @@ func terminalMode(t *testing.T, o *onTerminal) unix.Termios {
 	return *mode
 }
 
-// TestConsoleOnATerminal: it begins with the last lines, carries every key but Ctrl-], goes on after a takeover, and gives the
-// terminal back in each way of ending.
+// TestConsoleOnATerminal: it begins with the last lines, carries every key but Ctrl-], goes on
+// after a takeover, and gives the terminal back in each way of ending.
 func TestConsoleOnATerminal(t *testing.T) {
 	s := newConsoleSite(t)
 	s.print("a", "\x1b[6nlogin: ")
@@ -141,7 +141,8 @@ func TestConsoleOnATerminal(t *testing.T) {
 	}
 }
 
-// TestConsoleInAScript: what comes in is typed, what the guest prints then comes out, and nothing else.
+// TestConsoleInAScript: what comes in is typed, what the guest prints then comes out, and nothing
+// else.
 func TestConsoleInAScript(t *testing.T) {
 	s := newConsoleSite(t)
 	s.print("a", "printed before\n")

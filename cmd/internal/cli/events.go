@@ -119,7 +119,8 @@ func (c eventPrinter) printEvent(object any, line string) error {
 // timelinePoll is how often --follow asks for new sentences.
 const timelinePoll = 250 * time.Millisecond
 
-// showTimeline prints the sentences. A daemon of an earlier release has none, so its raw events are printed.
+// showTimeline prints the sentences. A daemon of an earlier release has none, so its raw events are
+// printed.
 func (c eventPrinter) showTimeline(ctx context.Context, q api.EventQuery) (shown int, err error) {
 	client := c.client()
 	list, err := fetchTimeline(ctx, client, q.Pair, "")

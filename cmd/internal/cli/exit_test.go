@@ -14,8 +14,8 @@ import (
 	"colod/internal/test/need"
 )
 
-// TestCheckLooksAtHost: the file of this host names a device that is no bridge, and a CD image that is not there. Those of another
-// host are not looked at.
+// TestCheckLooksAtHost: the file of this host names a device that is no bridge, and a CD image that
+// is not there. Those of another host are not looked at.
 func TestCheckLooksAtHost(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "colod.yaml")
 	for host, want := range map[string]string{
@@ -33,7 +33,8 @@ func TestCheckLooksAtHost(t *testing.T) {
 	}
 }
 
-// TestOutputIsComplete: what is cut off by a full disk is no success. The copies of an import are there, and its entry would be lost.
+// TestOutputIsComplete: what is cut off by a full disk is no success. The copies of an import are
+// there, and its entry would be lost.
 func TestOutputIsComplete(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
@@ -84,8 +85,8 @@ func TestExportToFile(t *testing.T) {
 	}
 }
 
-// TestExitCodes: programs tell by them what went wrong. systemd does not start colod run again after the one of a
-// wrong configuration.
+// TestExitCodes: programs tell by them what went wrong. systemd does not start colod run again
+// after the one of a wrong configuration.
 func TestExitCodes(t *testing.T) {
 	dir := t.TempDir()
 	wrong, right := filepath.Join(dir, "wrong.yaml"), filepath.Join(dir, "right.yaml")

@@ -126,7 +126,8 @@ func (c *cli) exportVM(ctx context.Context, name, file, to string) error {
 	return nil
 }
 
-// writeNew writes the domain into a file that is not there yet. It may hold passwords, as in a command line.
+// writeNew writes the domain into a file that is not there yet. It may hold passwords, as in a
+// command line.
 func writeNew(path, text string) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {

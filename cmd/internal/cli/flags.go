@@ -25,7 +25,8 @@ func addCommonFlags(cmd *cobra.Command) {
 	}
 }
 
-// outputFormat is the value of -o. It sets the command's --json, which some commands have of their own.
+// outputFormat is the value of -o. It sets the command's --json, which some commands have of their
+// own.
 type outputFormat struct{ cmd *cobra.Command }
 
 func (outputFormat) String() string { return "" }

@@ -45,7 +45,8 @@ var neighbours = []struct{ words, command string }{
 	{"tokens user users", "access list"},
 }
 
-// destructive commands end a VM or replace its data. A similar spelling is no reason to suggest one.
+// destructive commands end a VM or replace its data. A similar spelling is no reason to suggest
+// one.
 var destructive = []string{"delete", "remove", "reset", "restore", "rollback", "failover", "release", "choose", "repair", "stop", "handover"}
 
 // suggestCommands returns the commands that somebody may have meant who typed word below cmd.

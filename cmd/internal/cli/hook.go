@@ -55,7 +55,8 @@ func (c *cli) hookCommand() *cobra.Command {
 	return cmd
 }
 
-// lockedForBackup is whether vzdump is the one who starts a VM of Proxmox VE: it locks the VM first.
+// lockedForBackup is whether vzdump is the one who starts a VM of Proxmox VE: it locks the VM
+// first.
 func lockedForBackup(vm string) bool {
 	vm, _, _ = strings.Cut(vm, "\n[") // snapshots
 	return slices.Contains(strings.Split(vm, "\n"), "lock: backup")
@@ -65,8 +66,9 @@ var macAddress = regexp.MustCompile(`(?i)\b([0-9a-f]{2}:){5}[0-9a-f]{2}\b`)
 
 var stateDirLine = regexp.MustCompile(`(?m)^state_dir: *["']?([^"'\s]+)`)
 
-// listLaunchNotes returns the files in which colod keeps the machine of each VM that has run on this
-// host, also if the configuration cannot be read. A VM that a command has added is in no configuration.
+// listLaunchNotes returns the files in which colod keeps the machine of each VM that has run on
+// this host, also if the configuration cannot be read. A VM that a command has added is in no
+// configuration.
 func listLaunchNotes(configuration string) []string {
 	dir := "/var/lib/colod"
 	text, _ := os.ReadFile(configuration)
@@ -77,8 +79,8 @@ func listLaunchNotes(configuration string) []string {
 	return notes
 }
 
-// ownGuest says why nobody but colod may start a VM, "" if anybody may. A VM belongs to colod if one of its network cards does. That is
-// on disk, so colod need not run.
+// ownGuest says why nobody but colod may start a VM, "" if anybody may. A VM belongs to colod if
+// one of its network cards does. That is on disk, so colod need not run.
 func (c *cli) ownGuest(ctx context.Context, path, vm string) string {
 	vm, _, _ = strings.Cut(vm, "\n[") // snapshots of Proxmox VE
 	macs := map[string]bool{}

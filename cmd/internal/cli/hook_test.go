@@ -12,7 +12,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestHook: a VM with a network card of a guest of colod is not started by others, whatever else is wrong; every other VM is.
+// TestHook: a VM with a network card of a guest of colod is not started by others, whatever else is
+// wrong; every other VM is.
 func TestHook(t *testing.T) {
 	dir := t.TempDir()
 	put := func(name, text string) string {

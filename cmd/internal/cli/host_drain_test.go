@@ -53,7 +53,8 @@ func TestDrainAndResume(t *testing.T) {
 	s.expect("a", "host drain", exitFailed, "g is paused")
 }
 
-// TestInterruptedDrain: after Ctrl-C the host takes secondaries again, and still knows what has moved.
+// TestInterruptedDrain: after Ctrl-C the host takes secondaries again, and still knows what has
+// moved.
 func TestInterruptedDrain(t *testing.T) {
 	s := newConsoleSite(t)
 	ctx, interrupt := context.WithCancel(t.Context())

@@ -66,7 +66,8 @@ func (c hostCommands) confirmRemoval(ctx context.Context, cmd *cobra.Command, ho
 	return c.confirm(ctx, cmd.InOrStdin(), text, host, false)
 }
 
-// hostRemoval is the result of colod host remove. The hosts that are left come first, as in earlier releases.
+// hostRemoval is the result of colod host remove. The hosts that are left come first, as in earlier
+// releases.
 type hostRemoval struct {
 	*api.Cluster
 	Removed bool     `json:"removed"`

@@ -9,7 +9,8 @@ import (
 	"colod/internal/test/need"
 )
 
-// TestImportFindsTheHosts: before the first guest, the nodes are this one and the one connected to it.
+// TestImportFindsTheHosts: before the first guest, the nodes are this one and the one connected to
+// it.
 func TestImportFindsTheHosts(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	d := newImportDir(t)

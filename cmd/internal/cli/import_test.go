@@ -189,7 +189,8 @@ func TestImportDescriptions(t *testing.T) {
 }
 
 // TestImportBackups: a backup of Proxmox VE is read with each compression that vzdump offers. Only
-// Proxmox VE has a program that writes the format, so the file is from writeVMA of package vmimport.
+// Proxmox VE has a program that writes the format, so the file is from writeVMA of package
+// vmimport.
 func TestImportBackups(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	t.Parallel()
@@ -205,7 +206,8 @@ func TestImportBackups(t *testing.T) {
 	}
 }
 
-// TestImportCDs: the guest gets a CD's content, whichever format its image has, and whoever names it.
+// TestImportCDs: the guest gets a CD's content, whichever format its image has, and whoever names
+// it.
 func TestImportCDs(t *testing.T) {
 	need.Programs(t, "qemu-img", "genisoimage")
 	t.Parallel()
@@ -220,7 +222,8 @@ func TestImportCDs(t *testing.T) {
 	}
 }
 
-// TestImportRefused: input that would give the guest old, torn or foreign data is refused with the cause.
+// TestImportRefused: input that would give the guest old, torn or foreign data is refused with the
+// cause.
 func TestImportRefused(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	t.Parallel()

@@ -11,7 +11,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestLogThatNobodyReads: the daemon goes on and can end, and the log later says how much it has lost.
+// TestLogThatNobodyReads: the daemon goes on and can end, and the log later says how much it has
+// lost.
 func TestLogThatNobodyReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		journal, stderr := io.Pipe()

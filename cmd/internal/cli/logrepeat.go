@@ -18,8 +18,9 @@ const (
 	maxKinds = 4096        // lines of further kinds are all written
 )
 
-// repeatFilter takes zerolog's lines of JSON. Lines are of one kind if they have the same VM, peer and
-// message, apart from digits in the message. A line that stands for others has the field "repeats".
+// repeatFilter takes zerolog's lines of JSON. Lines are of one kind if they have the same VM, peer
+// and message, apart from digits in the message. A line that stands for others has the field
+// "repeats".
 type repeatFilter struct {
 	out io.Writer
 
@@ -114,8 +115,8 @@ func (w *repeatFilter) findKind(line []byte, now time.Time) *kind {
 	return k
 }
 
-// findValue returns the name that follows prefix. JSON escapes quotes within texts, so prefix cannot
-// match there.
+// findValue returns the name that follows prefix. JSON escapes quotes within texts, so prefix
+// cannot match there.
 func findValue(line []byte, prefix string) []byte {
 	_, rest, _ := bytes.Cut(line, []byte(prefix))
 	value, _, _ := bytes.Cut(rest, []byte(`"`))

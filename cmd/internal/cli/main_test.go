@@ -46,7 +46,8 @@ func TestScripts(t *testing.T) {
 	})
 }
 
-// TestStartsWithoutTables: the tables that gopacket fills when a program starts would double the time of colod status.
+// TestStartsWithoutTables: the tables that gopacket fills when a program starts would double the
+// time of colod status.
 func TestStartsWithoutTables(t *testing.T) {
 	out, err := exec.Command("go", "list", "-deps", "colod/cmd/colod").Output()
 	must.OK(t, err)

@@ -12,7 +12,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestNotifyCommand: the command shows what each receiver answered, and its exit status tells whether all got the message.
+// TestNotifyCommand: the command shows what each receiver answered, and its exit status tells
+// whether all got the message.
 func TestNotifyCommand(t *testing.T) {
 	sock := filepath.Join(t.TempDir(), "api.sock")
 	l, err := net.Listen("unix", sock)

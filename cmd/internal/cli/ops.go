@@ -54,7 +54,8 @@ func (c *cli) fetchOverview(ctx context.Context, name string) (*api.OverviewGues
 	return nil, fmt.Errorf("no host that answers has a VM %q; see colod status", name)
 }
 
-// readLines yields the objects of an answer that has one per line. An error is the last thing that it yields.
+// readLines yields the objects of an answer that has one per line. An error is the last thing that
+// it yields.
 func readLines[T any](ctx context.Context, client *api.Client, method, path string) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
 		resp, err := client.Open(ctx, method, path, nil)
@@ -67,7 +68,8 @@ func readLines[T any](ctx context.Context, client *api.Client, method, path stri
 	}
 }
 
-// unfinished gives an error of an operation its exit code. The daemon carries on with most for which nobody waits any longer.
+// unfinished gives an error of an operation its exit code. The daemon carries on with most for
+// which nobody waits any longer.
 func unfinished(err error, what string, timeout time.Duration) error {
 	if errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("%s: no result within %s; it continues, see colod status", what, timeout)
@@ -100,7 +102,8 @@ func (c *cli) onePair(ctx context.Context, args []string) (string, error) {
 	return "", usageError(fmt.Errorf("host %s has %d VMs; name one", st.Node, len(st.Pairs)))
 }
 
-// answeringPair is onePair for a question whose answer may take any time. A daemon that hangs is noticed before.
+// answeringPair is onePair for a question whose answer may take any time. A daemon that hangs is
+// noticed before.
 func (c *cli) answeringPair(ctx context.Context, args []string) (string, error) {
 	if len(args) == 1 {
 		if _, err := c.fetchStatus(ctx, nil); err != nil {
@@ -110,7 +113,8 @@ func (c *cli) answeringPair(ctx context.Context, args []string) (string, error) 
 	return c.onePair(ctx, args)
 }
 
-// opCommand is a command that asks the daemon for an operation on a pair. Further flags may fill the request.
+// opCommand is a command that asks the daemon for an operation on a pair. Further flags may fill
+// the request.
 func (c *cli) opCommand(name string, op pair.Op, req *api.OpRequest, short, long, example string) *cobra.Command {
 	var timeout time.Duration
 	cmd := &cobra.Command{
@@ -138,8 +142,9 @@ every other host that could run the VM is off, or cannot reach any client.
 If another host has taken over meanwhile, colod ends the VM here as soon as the witness
 is back.`
 
-// loses is what a start of the guest from this node's disks would lose, as a paragraph behind a warning; "" if no such start is possible,
-// or if colod does not answer, which the request itself reports.
+// loses is what a start of the guest from this node's disks would lose, as a paragraph behind a
+// warning; "" if no such start is possible, or if colod does not answer, which the request itself
+// reports.
 func (c vmCommands) loses(ctx context.Context, name string) string {
 	st, err := c.fetchStatus(ctx, nil)
 	if err != nil {

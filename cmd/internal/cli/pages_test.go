@@ -53,7 +53,8 @@ func wrongCall(root *cobra.Command, line string) string {
 	return ""
 }
 
-// TestCommandsOfPages: all commands that pages, playbooks' documentation and help texts show exist, with their flags.
+// TestCommandsOfPages: all commands that pages, playbooks' documentation and help texts show exist,
+// with their flags.
 func TestCommandsOfPages(t *testing.T) {
 	root := (&cli{out: io.Discard, err: io.Discard}).rootCommand()
 	root.InitDefaultCompletionCmd()

@@ -11,7 +11,8 @@ import (
 	"colod/internal/util/termsafe"
 )
 
-// progress shows how far something long is: in one line of a terminal, else a line each ten seconds.
+// progress shows how far something long is: in one line of a terminal, else a line each ten
+// seconds.
 type progress struct {
 	out      io.Writer
 	terminal bool

@@ -46,7 +46,8 @@ func (r *protectReporter) awaitNewVM(ctx context.Context, in *protect.Installer,
 	return r.showLife(ctx, in, p)
 }
 
-// showLife prints where the VM runs, and what it has shown of itself. In JSON, the status comes last.
+// showLife prints where the VM runs, and what it has shown of itself. In JSON, the status comes
+// last.
 func (r *protectReporter) showLife(ctx context.Context, in *protect.Installer, p *api.PairStatus) error {
 	ctx, cancel := context.WithTimeout(ctx, daemon.AnswerTimeout)
 	defer cancel()

@@ -27,7 +27,8 @@ import (
 	"colod/internal/test/qemutest"
 )
 
-// The programs of a host with a domain and a VM of Proxmox VE. Each fails if there is a file fail-PROGRAM-VERB.
+// The programs of a host with a domain and a VM of Proxmox VE. Each fails if there is a file
+// fail-PROGRAM-VERB.
 var hostPrograms = map[string]string{
 	"virsh": `case $1 in
 list) echo " 11111111-2222-3333-4444-555555555555 web1" ;;
@@ -239,7 +240,8 @@ func (s *protectSite) protect(ctx context.Context, args ...string) (int, string)
 	return code, said.String()
 }
 
-// TestProtectVM: whatever fails, the old VM runs as before and both configurations are as they were. The next try then succeeds.
+// TestProtectVM: whatever fails, the old VM runs as before and both configurations are as they
+// were. The next try then succeeds.
 func TestProtectVM(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	s := newProtectSite(t)
@@ -316,8 +318,8 @@ func TestProtectVM(t *testing.T) {
 	}
 }
 
-// TestNoUndoOfVMThatMayRun: the copies stay and the old VM stays off if colod runs the VM, has begun
-// to during the undo, or cannot be kept from it.
+// TestNoUndoOfVMThatMayRun: the copies stay and the old VM stays off if colod runs the VM, has
+// begun to during the undo, or cannot be kept from it.
 func TestNoUndoOfVMThatMayRun(t *testing.T) {
 	need.Programs(t, "qemu-io")
 	for _, faults := range []string{"meanwhile", "broken starts-late", "broken fail-remove"} {
@@ -387,7 +389,8 @@ func TestProtectAppliance(t *testing.T) {
 	}
 }
 
-// TestProtectWithCD: the CD gets a name that no host has. Proxmox VE keeps the seed of cloud-init in a qcow2 file.
+// TestProtectWithCD: the CD gets a name that no host has. Proxmox VE keeps the seed of cloud-init
+// in a qcow2 file.
 func TestProtectWithCD(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	s := newProtectSite(t)

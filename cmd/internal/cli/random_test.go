@@ -7,7 +7,8 @@ import (
 	"colod/internal/test/need"
 )
 
-// TestImportLetsBothCopiesDrawAlike: a guest loses RDRAND only where it gets another source of entropy.
+// TestImportLetsBothCopiesDrawAlike: a guest loses RDRAND only where it gets another source of
+// entropy.
 func TestImportLetsBothCopiesDrawAlike(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	d := newImportDir(t)

@@ -68,7 +68,8 @@ The file contains the VM's traffic. Keep it as secret as that.`,
 	return cmd
 }
 
-// recordingFile is the file that a recording goes to. One that is there already is replaced when the recording has begun.
+// recordingFile is the file that a recording goes to. One that is there already is replaced when
+// the recording has begun.
 type recordingFile struct {
 	file   *os.File
 	made   bool // here

@@ -13,7 +13,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestRecordKeepsFiles: a recording that cannot begin leaves an older one alone, and one that is interrupted is kept.
+// TestRecordKeepsFiles: a recording that cannot begin leaves an older one alone, and one that is
+// interrupted is kept.
 func TestRecordKeepsFiles(t *testing.T) {
 	dir := t.TempDir()
 	l, err := net.Listen("unix", filepath.Join(dir, "sock"))

@@ -11,12 +11,14 @@ import (
 	"colod/internal/test/released"
 )
 
-// TestReleasedCommands: a script of a release finds its commands, by name or alias, and their flags with the same defaults.
+// TestReleasedCommands: a script of a release finds its commands, by name or alias, and their flags
+// with the same defaults.
 func TestReleasedCommands(t *testing.T) {
 	released.Keep(t, offered((&cli{out: os.Stdout, err: os.Stderr}).rootCommand(), ""))
 }
 
-// offered has one line for each way to call c and the commands below it, and one for each flag there.
+// offered has one line for each way to call c and the commands below it, and one for each flag
+// there.
 func offered(c *cobra.Command, above string) []string {
 	var lines []string
 	for _, name := range append([]string{c.Name()}, c.Aliases...) {

@@ -58,7 +58,8 @@ The exit status is 1 if a change is not applied. Its line says why, and what to 
 	return cmd
 }
 
-// warnOfRestart qualifies the advice to restart colod, because a new daemon lets no VM send without the witness.
+// warnOfRestart qualifies the advice to restart colod, because a new daemon lets no VM send without
+// the witness.
 func (c *cli) warnOfRestart(ctx context.Context, changes []api.ConfigChange) {
 	if !slices.ContainsFunc(changes, func(c api.ConfigChange) bool { return strings.Contains(c.Reason, "restart colod") }) {
 		return

@@ -129,8 +129,9 @@ func (f *reportFlags) all(ctx context.Context, c *cli, args []string) ([]*report
 	return all, filter, err
 }
 
-// covered is the time from which on there are reports of all divergences, for rates per hour: older reports than the first one may have
-// been removed because of max_size, or left out by --last. The zero time means the first report.
+// covered is the time from which on there are reports of all divergences, for rates per hour: older
+// reports than the first one may have been removed because of max_size, or left out by --last. The
+// zero time means the first report.
 func (f *reportFlags) covered(ctx context.Context, c *cli, args []string, filter report.Filter) (time.Time, error) {
 	if filter.Since.IsZero() || filter.Last > 0 {
 		return time.Time{}, nil
@@ -148,8 +149,8 @@ func (f *reportFlags) covered(ctx context.Context, c *cli, args []string, filter
 	return from, err
 }
 
-// end is the time up to which reports were looked for, for rates per hour. The zero time means the last
-// report: a directory may be an old copy, and without --since no time was asked for.
+// end is the time up to which reports were looked for, for rates per hour. The zero time means the
+// last report: a directory may be an old copy, and without --since no time was asked for.
 func (f *reportFlags) end(filter report.Filter, now time.Time) time.Time {
 	if filter.Until.After(now) || filter.Until.IsZero() && f.dir == "" && f.since != "" && f.last == 0 {
 		return now
@@ -343,7 +344,8 @@ func exportJSON(w io.Writer, all []*report.Report, _ *report.Summary) error {
 
 var formatsByEnding = map[string]string{".html": "html", ".htm": "html", ".json": "json", ".jsonl": "json", ".pcapng": "pcapng", ".pcap": "pcapng"}
 
-// summarize adds the chosen reports up, and passes each to keep. withCost adds what protection costs in all.
+// summarize adds the chosen reports up, and passes each to keep. withCost adds what protection
+// costs in all.
 func (f *reportFlags) summarize(ctx context.Context, c *cli, args []string, withCost bool, keep func(*report.Report)) (s summary, err error) {
 	filter, err := f.filter(time.Now())
 	if err != nil {

@@ -12,7 +12,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestReportBytesOnATerminal: a terminal shows the bytes as text. Pipes, exports and JSON mask them.
+// TestReportBytesOnATerminal: a terminal shows the bytes as text. Pipes, exports and JSON mask
+// them.
 func TestReportBytesOnATerminal(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "web1")
 	store, err := report.Open(dir, report.Limits{})

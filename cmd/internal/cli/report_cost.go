@@ -38,23 +38,27 @@ type protectionCost struct {
 
 	LongestPauseMS float64 `json:"longest_pause_ms"`
 	MaxPauseMS     float64 `json:"max_pause_ms,omitempty"` // checkpoint.max_pause
-	// SlowedSeconds is for how long the guest changed memory so fast that this bound slowed it, and SlowedShare by how much, 0 to 1.
+	// SlowedSeconds is for how long the guest changed memory so fast that this bound slowed it, and
+	// SlowedShare by how much, 0 to 1.
 	SlowedSeconds float64 `json:"slowed_seconds,omitempty"`
 	SlowedShare   float64 `json:"slowed_share,omitempty"`
-	// Missed is how many pauses were longer than the bound. MissedAdvice names the cause of the longest, and what would help.
+	// Missed is how many pauses were longer than the bound. MissedAdvice names the cause of the
+	// longest, and what would help.
 	Missed       int    `json:"missed,omitempty"`
 	MissedAdvice string `json:"missed_advice,omitempty"`
 
 	delayEstimated bool // from the intervals; else it is the status's, of all packets since colod started
 }
 
-// Bounds of what is called good and fair: the share of time in which the guest is paused or its output waits, and the delay of most answers.
+// Bounds of what is called good and fair: the share of time in which the guest is paused or its
+// output waits, and the delay of most answers.
 const (
 	goodShare, fairShare   = 0.01, 0.10
 	goodDelayUS, fairDelay = 5_000, 50_000
 )
 
-// costOf adds up checkpoints and intervals of a primary from a time on, which may be zero, until now.
+// costOf adds up checkpoints and intervals of a primary from a time on, which may be zero, until
+// now.
 func costOf(records []api.CheckpointRecord, points []api.Point, st *api.PairStatus, from, now time.Time) *protectionCost {
 	c := &protectionCost{Checkpoints: map[string]float64{}, DelayP50US: st.HoldUS.P50, DelayP99US: st.HoldUS.P99}
 	if len(records) == 0 {
@@ -118,8 +122,8 @@ func costOf(records []api.CheckpointRecord, points []api.Point, st *api.PairStat
 	return c
 }
 
-// addIntervals takes the traffic between the hosts from the intervals that end after from. If from is
-// set, it takes the delays from them too, because the status has only those since colod started.
+// addIntervals takes the traffic between the hosts from the intervals that end after from. If from
+// is set, it takes the delays from them too, because the status has only those since colod started.
 func (c *protectionCost) addIntervals(points []api.Point, from, now time.Time) {
 	points = slices.DeleteFunc(slices.Clone(points), func(p api.Point) bool {
 		return p.Time.Before(from) || p.Role != "speaker" || p.State != "protected" && p.State != "checkpointing"
@@ -137,8 +141,9 @@ func (c *protectionCost) addIntervals(points []api.Point, from, now time.Time) {
 	}
 }
 
-// estimateDelay estimates a quantile of the delay of all packets, in microseconds. An interval has only
-// two quantiles: its 99th percentile stands for the slowest 2 % of its packets, its median for the rest.
+// estimateDelay estimates a quantile of the delay of all packets, in microseconds. An interval has
+// only two quantiles: its 99th percentile stands for the slowest 2 % of its packets, its median for
+// the rest.
 func estimateDelay(points []api.Point, quantile float64) float64 {
 	type part struct{ us, packets float64 }
 	var parts []part
@@ -159,7 +164,8 @@ func estimateDelay(points []api.Point, quantile float64) float64 {
 	return 0
 }
 
-// addPauses finds the longest pause, those beyond the bound, and how much the bound has slowed the guest.
+// addPauses finds the longest pause, those beyond the bound, and how much the bound has slowed the
+// guest.
 func (c *protectionCost) addPauses(records []api.CheckpointRecord, maxPauseMS float64) {
 	c.MaxPauseMS = maxPauseMS
 	misses := health.FindPauseMisses(records, maxPauseMS)

@@ -75,8 +75,8 @@ func TestProtectionCost(t *testing.T) {
 	}
 }
 
-// TestCostOfWaiting: four stalls of 2 s in 26 s are poor, however short the pauses are. What happened
-// before the time that was asked for does not count.
+// TestCostOfWaiting: four stalls of 2 s in 26 s are poor, however short the pauses are. What
+// happened before the time that was asked for does not count.
 func TestCostOfWaiting(t *testing.T) {
 	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	from := now.Add(-26 * time.Second)
@@ -119,7 +119,8 @@ func TestEndOfReports(t *testing.T) {
 	}
 }
 
-// TestVerdictOutlastsARestart: a quiet day counts beside the boot after it. The week between them, in which the VM was off, does not.
+// TestVerdictOutlastsARestart: a quiet day counts beside the boot after it. The week between them,
+// in which the VM was off, does not.
 func TestVerdictOutlastsARestart(t *testing.T) {
 	booted := time.Now().Add(-20 * time.Second)
 	var day, boot []api.CheckpointRecord

@@ -25,7 +25,8 @@ func listHosts(vm *api.PairStatus) []string {
 	return hosts
 }
 
-// findRoute returns where a host's routes for a VM begin. Those of this host are also an earlier release's.
+// findRoute returns where a host's routes for a VM begin. Those of this host are also an earlier
+// release's.
 func findRoute(vm *api.PairStatus, host string) string {
 	if host == vm.Node {
 		return "/v1/pairs/" + url.PathEscape(vm.Pair)
@@ -98,8 +99,9 @@ func readHost(ctx context.Context, c *cli, vm *api.PairStatus, host string, filt
 	}
 }
 
-// fetchCheckpoints returns a VM's checkpoints on all hosts that answer, oldest first, and from when on none is missing.
-// Without since, they are all that the hosts have on disk, which is at most 8 MiB each.
+// fetchCheckpoints returns a VM's checkpoints on all hosts that answer, oldest first, and from when
+// on none is missing. Without since, they are all that the hosts have on disk, which is at most 8
+// MiB each.
 func fetchCheckpoints(ctx context.Context, c *cli, vm *api.PairStatus, since string, from time.Time) (all []api.CheckpointRecord, _ time.Time, _ error) {
 	for _, host := range listHosts(vm) {
 		route, before := findRoute(vm, host)+"/checkpoints?since=", len(all)
@@ -110,7 +112,8 @@ func fetchCheckpoints(ctx context.Context, c *cli, vm *api.PairStatus, since str
 				all = append(all, r)
 			}
 		}
-		// Old records are deleted, and the time before the oldest one must not count as free of checkpoints.
+		// Old records are deleted, and the time before the oldest one must not count as free of
+		// checkpoints.
 		for oldest := range readLines[api.CheckpointRecord](ctx, c.client(), http.MethodGet, route+"all") {
 			if oldest.N > 1 && oldest.Time.After(from) {
 				from = oldest.Time

@@ -10,7 +10,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestRatesOfWhatIsKept: rates per hour are of the time of which there are reports, also when older ones were removed.
+// TestRatesOfWhatIsKept: rates per hour are of the time of which there are reports, also when older
+// ones were removed.
 func TestRatesOfWhatIsKept(t *testing.T) {
 	begin := time.Now().Add(-2 * time.Hour)
 	kept := func(from, to int) string { // one each minute

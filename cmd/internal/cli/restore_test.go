@@ -24,8 +24,8 @@ const lostGuest = `{"name": "web1", "nodes": [{"name": "x", "address": "203.0.11
 "vm": {"memory": "768M", "smp": 2, "qemu": "/opt/strange"},
 "disks": [{"path": "/old/a", "format": "raw", "size": "1M"}, {"path": "/old/b", "size": "1M"}]}`
 
-// offerGuest is the API of a node whose guest web1 has two disks with the content of a raw image. Its
-// clock shows now.
+// offerGuest is the API of a node whose guest web1 has two disks with the content of a raw image.
+// Its clock shows now.
 func offerGuest(t *testing.T, raw string, now time.Time) (socket string) {
 	t.Helper()
 	return offerDescribed(t, raw, now, lostGuest)
@@ -75,8 +75,8 @@ func offerDescribed(t *testing.T, raw string, now time.Time, description string)
 	return socket
 }
 
-// TestSeriesAfterWrongClock: a backup with a date in the future neither stays the newest, nor outlives
-// later ones.
+// TestSeriesAfterWrongClock: a backup with a date in the future neither stays the newest, nor
+// outlives later ones.
 func TestSeriesAfterWrongClock(t *testing.T) {
 	raw, backups := filepath.Join(t.TempDir(), "raw"), t.TempDir()
 	must.OK(t, os.WriteFile(raw, make([]byte, 1<<20), 0o600))
@@ -100,8 +100,9 @@ func TestSeriesAfterWrongClock(t *testing.T) {
 	}
 }
 
-// TestRestoreOnNewHosts: the guest comes back as it was, on the devices and in free files of the new
-// hosts. A failure leaves both hosts as they were. A backup of an older release is restored too.
+// TestRestoreOnNewHosts: the guest comes back as it was, on the devices and in free files of the
+// new hosts. A failure leaves both hosts as they were. A backup of an older release is restored
+// too.
 func TestRestoreOnNewHosts(t *testing.T) {
 	raw, backups := filepath.Join(t.TempDir(), "raw"), t.TempDir()
 	must.OK(t, os.WriteFile(raw, bytes.Repeat([]byte("a disk. "), 1<<17), 0o600))

@@ -102,7 +102,8 @@ type siteChanged struct {
 	Restarted *api.PairStatus `json:"restarted,omitempty"`
 }
 
-// changeSite makes a change and shows it. With restart, a running guest gets its pending settings at once.
+// changeSite makes a change and shows it. With restart, a running guest gets its pending settings
+// at once.
 func (c *cli) changeSite(ctx context.Context, change api.SiteChange, restart bool) error {
 	answer, err := c.sendChange(ctx, change)
 	if err != nil {

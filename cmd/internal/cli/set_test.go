@@ -7,7 +7,8 @@ import (
 	"colod/coordinator/api"
 )
 
-// TestChangeThatAHostLacks: a change that is saved is no failure, and the command says where to follow it.
+// TestChangeThatAHostLacks: a change that is saved is no failure, and the command says where to
+// follow it.
 func TestChangeThatAHostLacks(t *testing.T) {
 	for _, c := range []struct {
 		open api.ConfigChange

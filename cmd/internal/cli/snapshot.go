@@ -40,8 +40,9 @@ func (c snapshotCommands) snapshotCommand() *cobra.Command {
 	return cmd
 }
 
-// keepReleasedSnapshot takes the verbs from colod snapshot or backup if args are its older form for a VM that
-// has the name of a verb: "colod snapshot list monday" makes a snapshot of a VM called list.
+// keepReleasedSnapshot takes the verbs from colod snapshot or backup if args are its older form for
+// a VM that has the name of a verb: "colod snapshot list monday" makes a snapshot of a VM called
+// list.
 func keepReleasedSnapshot(ctx context.Context, root *cobra.Command, args []string) {
 	verb, _, err := root.Find(args)
 	if err != nil || !verb.HasParent() || verb.Parent().CommandPath() != "colod snapshot" && verb.Parent().CommandPath() != "colod backup" {

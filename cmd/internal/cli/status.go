@@ -108,7 +108,8 @@ func writeStatus(ctx context.Context, socket daemon.Socket, w io.Writer, args []
 	return nil
 }
 
-// explainNoSetup replaces the error of a command that finds no daemon on a host that was never set up.
+// explainNoSetup replaces the error of a command that finds no daemon on a host that was never set
+// up.
 func explainNoSetup(err error, socket, configFile string) error {
 	if socket != defaultSocket || !errors.Is(err, api.ErrUnreachable) {
 		return err

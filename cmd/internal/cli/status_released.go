@@ -11,8 +11,8 @@ import (
 	"colod/internal/util/termsafe"
 )
 
-// printReleasedLines writes the three lines that scripts of earlier releases look for in the text of
-// the status. Their words must not change. People get the same facts from the verdict and from
+// printReleasedLines writes the three lines that scripts of earlier releases look for in the text
+// of the status. Their words must not change. People get the same facts from the verdict and from
 // colod show, so a terminal does not get these lines.
 func printReleasedLines(w io.Writer, site *api.Overview) {
 	gap := "\n"

@@ -42,8 +42,8 @@ func TestFailedPartsWithoutPairs(t *testing.T) {
 	}
 }
 
-// TestStatusNamesTheLostHost: the cause is that no other host answers, unless one does. VMs with the
-// same trouble share their lines.
+// TestStatusNamesTheLostHost: the cause is that no other host answers, unless one does. VMs with
+// the same trouble share their lines.
 func TestStatusNamesTheLostHost(t *testing.T) {
 	for want, peers := range map[string][]api.Peer{
 		"host b does not answer":                             {{Node: "b"}},
@@ -69,7 +69,8 @@ func TestStatusNamesTheLostHost(t *testing.T) {
 	}
 }
 
-// TestReleasedLines: what the scripts of earlier releases grep for is in a pipe, and not on a terminal.
+// TestReleasedLines: what the scripts of earlier releases grep for is in a pipe, and not on a
+// terminal.
 func TestReleasedLines(t *testing.T) {
 	st := clitest.NewStatus("web1")
 	p := &st.Pairs[0]
@@ -105,7 +106,8 @@ func TestResizeNamesNoDisk(t *testing.T) {
 	}
 }
 
-// TestOlderDaemon: the commands judge for a daemon that gives no verdicts, with or without an overview.
+// TestOlderDaemon: the commands judge for a daemon that gives no verdicts, with or without an
+// overview.
 func TestOlderDaemon(t *testing.T) {
 	st := clitest.NewStatus("web1")
 	p := &st.Pairs[0]
@@ -130,7 +132,8 @@ func TestOlderDaemon(t *testing.T) {
 	}
 }
 
-// TestStatusBeforeSetup: the hint is only for a host without a configuration, and keeps the exit status.
+// TestStatusBeforeSetup: the hint is only for a host without a configuration, and keeps the exit
+// status.
 func TestStatusBeforeSetup(t *testing.T) {
 	file, cause := filepath.Join(t.TempDir(), "colod.yaml"), fmt.Errorf("%w: refused", api.ErrUnreachable)
 	var said strings.Builder

@@ -54,7 +54,8 @@ func (c *cli) listSections() []section {
 	}
 }
 
-// listOlderSpellings returns the commands that scripts of earlier releases use, and that no help lists.
+// listOlderSpellings returns the commands that scripts of earlier releases use, and that no help
+// lists.
 func (c *cli) listOlderSpellings() []*cobra.Command {
 	vm, host, snapshot, access := vmCommands{c}, hostCommands{c}, snapshotCommands{c}, accessCommands{c}
 	nodes := host.hostListCommand()

@@ -70,7 +70,8 @@ func TestWordsOfHelp(t *testing.T) {
 	})
 }
 
-// recordRequests returns a daemon with these VMs, and a function that takes the changes it was asked for.
+// recordRequests returns a daemon with these VMs, and a function that takes the changes it was
+// asked for.
 func recordRequests(t *testing.T, vms ...string) (socket string, take func() string) {
 	var mu sync.Mutex
 	var seen []string
@@ -100,7 +101,8 @@ func recordRequests(t *testing.T, vms ...string) (socket string, take func() str
 	}
 }
 
-// TestSpellingsAskTheSame: an older spelling and the present one send the same requests, and print the same.
+// TestSpellingsAskTheSame: an older spelling and the present one send the same requests, and print
+// the same.
 func TestSpellingsAskTheSame(t *testing.T) {
 	socket, take := recordRequests(t, "web1")
 	for older, present := range map[string]string{
@@ -122,7 +124,8 @@ func TestSpellingsAskTheSame(t *testing.T) {
 	}
 }
 
-// TestSnapshotOfVMWithAVerbsName: the released colod snapshot VM NAME keeps its meaning for every VM.
+// TestSnapshotOfVMWithAVerbsName: the released colod snapshot VM NAME keeps its meaning for every
+// VM.
 func TestSnapshotOfVMWithAVerbsName(t *testing.T) {
 	socket, take := recordRequests(t, "list", "delete", "web1")
 	for line, want := range map[string]string{
@@ -141,7 +144,8 @@ func TestSnapshotOfVMWithAVerbsName(t *testing.T) {
 	}
 }
 
-// TestNotesOfSurprisingVerbs: the note names the wanted command, and stays out of what scripts read.
+// TestNotesOfSurprisingVerbs: the note names the wanted command, and stays out of what scripts
+// read.
 func TestNotesOfSurprisingVerbs(t *testing.T) {
 	paused := clitest.NewPair("web1")
 	paused.Paused = true

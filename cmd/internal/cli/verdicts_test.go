@@ -93,7 +93,8 @@ func simulate(apply func(a, b *simHost), lasts time.Duration) *simSite {
 	return s
 }
 
-// makeOverview returns the answer of a host to GET /v1/overview. Further hosts have no part in the VM.
+// makeOverview returns the answer of a host to GET /v1/overview. Further hosts have no part in the
+// VM.
 func (s *simSite) makeOverview(asked string, further ...string) api.Overview {
 	var shares []api.Overview
 	cluster := api.Cluster{Pairs: []registry.Pair{{Name: "web1"}}}
@@ -126,7 +127,8 @@ func listVerdicts(o *api.Overview) []*verdict.Verdict {
 	return []*verdict.Verdict{o.Guests[0].Status.Verdict, o.Hosts[0].Verdict, o.Hosts[1].Verdict, o.WitnessVerdict}
 }
 
-// joinWords makes a cell of the words for web1, a, b and the witness. It leaves out those that are up.
+// joinWords makes a cell of the words for web1, a, b and the witness. It leaves out those that are
+// up.
 func joinWords(words []string) string {
 	cell := words[0]
 	for i, name := range []string{"a", "b", "witness"} {

@@ -177,7 +177,8 @@ first make sure that its QEMU has ended there. A VM that was deleted needs --cre
 	return cmd
 }
 
-// deleteCommand deletes a VM. Unless remove is set, the VM stays in the list without --remove or --disks.
+// deleteCommand deletes a VM. Unless remove is set, the VM stays in the list without --remove or
+// --disks.
 func (c vmCommands) deleteCommand(remove bool) *cobra.Command {
 	var grace time.Duration
 	var file string

@@ -6,7 +6,8 @@ import (
 	"colod/coordinator/pair"
 )
 
-// TestErrorsNameTheCommand: an error begins with a command that exists under its own name, not with the API's older word for it.
+// TestErrorsNameTheCommand: an error begins with a command that exists under its own name, not with
+// the API's older word for it.
 func TestErrorsNameTheCommand(t *testing.T) {
 	names := map[string]bool{}
 	for _, cmd := range (&cli{}).rootCommand().Commands() {

@@ -45,7 +45,8 @@ The VM needs vm.screen: true.`,
 			if err != nil {
 				return err
 			}
-			// A guest without a screen is reported here, where a person reads it, and not to a viewer.
+			// A guest without a screen is reported here, where a person reads it, and not to a
+			// viewer.
 			first, err := c.client().Screen(ctx, name)
 			if err != nil && !errors.Is(err, api.ErrNotNow) {
 				return daemon.MarkUnreachable(fmt.Errorf("screen of %s: %w", name, err))

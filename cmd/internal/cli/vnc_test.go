@@ -17,8 +17,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestVNC: viewers get the guest's screen at the address that vnc prints, also after a takeover, and the socket of --unix is
-// for its user only.
+// TestVNC: viewers get the guest's screen at the address that vnc prints, also after a takeover,
+// and the socket of --unix is for its user only.
 func TestVNC(t *testing.T) {
 	s := newScreenSite(t)
 	path := filepath.Join(t.TempDir(), "vnc")

@@ -24,8 +24,8 @@ var (
 )
 
 // obstacles are what each command waits for, beside a change of roles. shutdown and delete override
-// whatever is under way, and reset, resume and set may be the cure for what hangs. A backup holds no
-// move back: it may last for hours, and a nightly one tries again.
+// whatever is under way, and reset, resume and set may be the cure for what hangs. A backup holds
+// no move back: it may last for hours, and a nightly one tries again.
 var obstacles = map[string][]string{
 	"start": nil, "reset": nil, "resume": nil, "vm start": nil, "vm reboot": nil, "vm resume": nil, "disk choose": nil,
 	"pause": afterOperation, "vm pause": afterOperation, "reboot": afterOperation, "set": afterOperation, "disk add": afterOperation,
@@ -99,8 +99,8 @@ func (w waiter) ask(ctx context.Context, q hostapi.WaitRequest) (busy string, ok
 	return a.Busy, err == nil
 }
 
-// await returns when the command can begin. A --timeout that was given bounds the wait, and loses its
-// time. Its default does not count the time of a copy, which the daemon ends if it stalls.
+// await returns when the command can begin. A --timeout that was given bounds the wait, and loses
+// its time. Its default does not count the time of a copy, which the daemon ends if it stalls.
 func (w waiter) await(cmd *cobra.Command, minded []string) (asked bool, err error) {
 	ctx, f, began := cmd.Context(), cmd.Flags(), time.Now()
 	noWait, _ := f.GetBool("no-wait")

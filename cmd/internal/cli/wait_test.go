@@ -12,7 +12,8 @@ import (
 	"colod/internal/site/hostapi"
 )
 
-// TestWaiting: a command begins when its obstacle has ended, and never if it may not wait that long.
+// TestWaiting: a command begins when its obstacle has ended, and never if it may not wait that
+// long.
 func TestWaiting(t *testing.T) {
 	for flags, refusal := range map[string]string{"": "", "--no-wait": "nothing was done", "--timeout 1s": "has not ended within 1s"} {
 		var polls, begunAt atomic.Int32

@@ -10,11 +10,12 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestRegistryDoesNotGrow: a day of a host with a protected VM leaves a handful of revisions, and others see all the time
-// that it is alive.
+// TestRegistryDoesNotGrow: a day of a host with a protected VM leaves a handful of revisions, and
+// others see all the time that it is alive.
 func TestRegistryDoesNotGrow(t *testing.T) {
 	c := newCluster(t, 1)
-	// A request that a busy member answers late is made again, and may then write twice: here each is made once.
+	// A request that a busy member answers late is made again, and may then write twice: here each
+	// is made once.
 	a, b := c.open(t, func(cfg *Config) { cfg.Hedge, cfg.Attempt = longEnough, longEnough }), c.open(t)
 	ctx := within(t, longEnough)
 	start := time.Date(2026, 11, 21, 12, 0, 0, 0, time.UTC)

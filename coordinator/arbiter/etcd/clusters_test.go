@@ -21,7 +21,8 @@ type clusters struct {
 	right, wrong *cluster
 }
 
-// twoClusters starts them. With sameNumber etcd gives both the same number, as it does to clusters with default settings.
+// twoClusters starts them. With sameNumber etcd gives both the same number, as it does to clusters
+// with default settings.
 func twoClusters(t *testing.T, members int, sameNumber bool) *clusters {
 	t.Helper()
 	ca, err := certs.NewAuthority("both", 0)
@@ -101,7 +102,8 @@ func claim(a *Arbiter, node string) func(context.Context) error {
 	}
 }
 
-// TestTwoClustersNeverDecide: two hosts whose list mixes two clusters cannot both win a record, whatever each of them reaches.
+// TestTwoClustersNeverDecide: two hosts whose list mixes two clusters cannot both win a record,
+// whatever each of them reaches.
 func TestTwoClustersNeverDecide(t *testing.T) {
 	for name, sameNumber := range map[string]bool{"default settings": true, "other settings": false} {
 		t.Run(name, func(t *testing.T) {
@@ -129,8 +131,8 @@ func TestTwoClustersNeverDecide(t *testing.T) {
 	}
 }
 
-// TestMajorityOfEndpointsDecides: with two of three endpoints right, all hosts settle on the right cluster, and stay with it over
-// restarts; the third is named.
+// TestMajorityOfEndpointsDecides: with two of three endpoints right, all hosts settle on the right
+// cluster, and stay with it over restarts; the third is named.
 func TestMajorityOfEndpointsDecides(t *testing.T) {
 	c := twoClusters(t, 2, false)
 	wrong := c.wrong.Endpoints()[0]
@@ -153,7 +155,8 @@ func TestMajorityOfEndpointsDecides(t *testing.T) {
 			t.Fatalf("check: %v", err)
 		}
 	}
-	for _, x := range []*Arbiter{a, c.open(t, &n, kept, list...), c.open(t, &n, kept, wrong)} { // this colod, the next, and the next with another configuration
+	// this colod, the next, and the next with another configuration
+	for _, x := range []*Arbiter{a, c.open(t, &n, kept, list...), c.open(t, &n, kept, wrong)} {
 		n.reach("3379")
 		refusedWith(t, "read at the wrong one", func(ctx context.Context) error { _, err := x.Get(ctx, "p"); return err }, "remove "+kept)
 		refusedWith(t, "swap at the wrong one", func(ctx context.Context) error {
@@ -166,11 +169,13 @@ func TestMajorityOfEndpointsDecides(t *testing.T) {
 		refusedWith(t, "ready", ready(x, "p"), "not the etcd cluster that this host has used")
 	}
 	n.reach("2379", "2389", "3379")
-	holds(t, c.open(t, &n, kept, list...), record("p", 1, "a", "")) // one endpoint of the right cluster is enough by now
+	// one endpoint of the right cluster is enough by now
+	holds(t, c.open(t, &n, kept, list...), record("p", 1, "a", ""))
 }
 
-// TestClusterOfABackup: a cluster that was made from a backup holds the same records and token, and is another witness all the same
-// while the first one lives. The way to it is to remove the file that keeps the identity.
+// TestClusterOfABackup: a cluster that was made from a backup holds the same records and token, and
+// is another witness all the same while the first one lives. The way to it is to remove the file
+// that keeps the identity.
 func TestClusterOfABackup(t *testing.T) {
 	c := twoClusters(t, 1, false)
 	kept := filepath.Join(t.TempDir(), "arbiter")

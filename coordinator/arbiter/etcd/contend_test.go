@@ -14,8 +14,8 @@ import (
 	"colod/internal/test/need"
 )
 
-// TestTwoContenders lets two hosts race for the record 2,000 times, in part with contexts that are too short for an
-// answer, and compares what each was told with etcd's own history.
+// TestTwoContenders lets two hosts race for the record 2,000 times, in part with contexts that are
+// too short for an answer, and compares what each was told with etcd's own history.
 func TestTwoContenders(t *testing.T) {
 	c := newCluster(t, 3)
 	generations := need.Amount[uint64](500, 2000)
@@ -101,8 +101,8 @@ func TestTwoContenders(t *testing.T) {
 		len(history), took.Round(time.Millisecond), won["a"], won["b"], lost, unknown, failed)
 }
 
-// TestLeaderKilledInTheMiddleOfSwaps: with one of three members gone, and be it the leader, every swap is decided
-// within the limit that a host gives it.
+// TestLeaderKilledInTheMiddleOfSwaps: with one of three members gone, and be it the leader, every
+// swap is decided within the limit that a host gives it.
 func TestLeaderKilledInTheMiddleOfSwaps(t *testing.T) {
 	c := newCluster(t, 3)
 	a := c.open(t)

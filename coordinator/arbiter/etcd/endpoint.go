@@ -110,8 +110,8 @@ func newEndpoint(ctx context.Context, index int, url string, cfg Config, files *
 	return &endpoint{index: index, place: at, client: client, kv: kv}, nil
 }
 
-// freshTLS reads the files of the connection at each handshake, so that neither a new certificate nor a new authority needs a
-// restart.
+// freshTLS reads the files of the connection at each handshake, so that neither a new certificate
+// nor a new authority needs a restart.
 type freshTLS struct {
 	credentials.TransportCredentials // made from what the files held at the start
 	files                            *certs.Files

@@ -19,7 +19,8 @@ var errClosed = errors.New("the connection to etcd was closed")
 type Error struct {
 	Op        string // what was to be done, such as "swap record of VM web"
 	Endpoints []EndpointError
-	// Unknown says that the swap may have been, or may still be, carried out. The error is then arbiter.ErrUnknown, too.
+	// Unknown says that the swap may have been, or may still be, carried out. The error is then
+	// arbiter.ErrUnknown, too.
 	Unknown bool
 
 	ended error // why it was given up before an answer: the context's error, or nil
@@ -110,7 +111,8 @@ func (e *OtherClusterError) Error() string {
 	return fmt.Sprintf("etcd has identity %s, not %s: it is another cluster", e.Have, e.Want)
 }
 
-// FewError says that an endpoint has answered at the first contact, but that too few others belong to its cluster.
+// FewError says that an endpoint has answered at the first contact, but that too few others belong
+// to its cluster.
 type FewError struct {
 	Have string // identity
 }

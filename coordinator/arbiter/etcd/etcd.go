@@ -7,13 +7,14 @@
 // The winner stays the primary until a host wins the next generation, however long either host is
 // paused.
 //
-// Each swap carries a token of its own. That makes it repeatable: the same swap may be sent to several endpoints and
-// sent again after silence, because it can be applied only once, and whoever reads the record later sees by the token
-// whose swap that was. A swap whose answer is lost is therefore decided by sending it again; only when nobody answers
-// until the context's deadline is its outcome unknown (arbiter.ErrUnknown).
+// Each swap carries a token of its own. That makes it repeatable: the same swap may be sent to
+// several endpoints and sent again after silence, because it can be applied only once, and whoever
+// reads the record later sees by the token whose swap that was. A swap whose answer is lost is
+// therefore decided by sending it again; only when nobody answers until the context's deadline is
+// its outcome unknown (arbiter.ErrUnknown).
 //
-// Requests go to the endpoint that answered last, and after a short silence to the others as well, so a dead, frozen or
-// unreachable member costs a fraction of a second. All reads are linearizable.
+// Requests go to the endpoint that answered last, and after a short silence to the others as well,
+// so a dead, frozen or unreachable member costs a fraction of a second. All reads are linearizable.
 package etcd
 
 import (
@@ -40,14 +41,14 @@ import (
 // Config says which cluster to use, and how to authenticate. Endpoints must be set, and TLS unless
 // Plain is set.
 type Config struct {
-	// Endpoints are the client URLs of the members of one cluster, https://host:port. Members that are not named are
-	// never asked.
+	// Endpoints are the client URLs of the members of one cluster, https://host:port. Members that
+	// are not named are never asked.
 	Endpoints []string
 	// Prefix begins every key; it starts with a slash. Empty means /colod. VMs of one cluster must
 	// have different names under one prefix.
 	Prefix string
-	// TLS are the files of the connection. They are read again at every connection, so that neither a new certificate
-	// nor a new authority needs a restart.
+	// TLS are the files of the connection. They are read again at every connection, so that neither
+	// a new certificate nor a new authority needs a restart.
 	TLS TLS
 	// Plain allows http endpoints, where anybody on the network can become a primary. For tests.
 	Plain bool
@@ -57,12 +58,14 @@ type Config struct {
 
 	// Timeout bounds an operation whose context has no deadline; default 3 s.
 	Timeout time.Duration
-	// Hedge is the silence of one endpoint after which the next one is asked as well; default 100 ms.
+	// Hedge is the silence of one endpoint after which the next one is asked as well; default 100
+	// ms.
 	Hedge time.Duration
 	// Attempt bounds one request to one endpoint; default 1 s.
 	Attempt time.Duration
 
-	// Doubt is called when a request has had no answer in time, and with nil when a connection has ended. It must not block.
+	// Doubt is called when a request has had no answer in time, and with nil when a connection has
+	// ended. It must not block.
 	Doubt func(error)
 
 	// Dial connects to addr, host:port; nil uses net.Dialer.
@@ -72,7 +75,8 @@ type Config struct {
 // TLS names PEM files.
 type TLS struct {
 	CA, Cert, Key string
-	// ServerName is the name that the members' certificates must hold; empty means the host of each endpoint.
+	// ServerName is the name that the members' certificates must hold; empty means the host of each
+	// endpoint.
 	ServerName string
 	// Kept is where the last usable files are kept. If it is set, unusable files are no error of
 	// Open. They have the effect of an unreachable etcd until they are repaired.

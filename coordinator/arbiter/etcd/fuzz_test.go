@@ -6,7 +6,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// FuzzRecord: whatever a client of etcd has written, a record is refused, or it is one that can be written again.
+// FuzzRecord: whatever a client of etcd has written, a record is refused, or it is one that can be
+// written again.
 func FuzzRecord(f *testing.F) {
 	good, err := encodeRecord(record("p", 3, "a", "b"), "token")
 	must.OK(f, err)

@@ -26,8 +26,8 @@ type outcome[T any] struct {
 // without canceling the earlier attempts. So the request must be safe to carry out several times.
 // An error that all endpoints would return ends the operation (see final).
 //
-// The error is an *Error. left reports whether a request that has no good answer may have been, or may still be,
-// carried out.
+// The error is an *Error. left reports whether a request that has no good answer may have been, or
+// may still be, carried out.
 func ask[T any](ctx context.Context, a *Arbiter, question func(context.Context, *endpoint) (T, error)) (v T, left bool, err error) {
 	if !a.begin() {
 		return v, false, errClosed

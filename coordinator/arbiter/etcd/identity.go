@@ -103,7 +103,8 @@ func (a *Arbiter) keep() error {
 	return nil
 }
 
-// number refuses the answers of other clusters than the one with this number; 0 = none is known yet.
+// number refuses the answers of other clusters than the one with this number; 0 = none is known
+// yet.
 type number struct{ atomic.Uint64 }
 
 func (n *number) check(h *pb.ResponseHeader) error {

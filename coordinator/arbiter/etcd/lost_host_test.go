@@ -13,7 +13,8 @@ import (
 	"colod/internal/test/netnstest"
 )
 
-// TestHostVanishes: three members on hosts of their own, of which one is gone without a word: no reset, no refusal.
+// TestHostVanishes: three members on hosts of their own, of which one is gone without a word: no
+// reset, no refusal.
 func TestHostVanishes(t *testing.T) {
 	sw := netnstest.New(t, "sw")
 	client := netnstest.New(t, "client")
@@ -43,7 +44,8 @@ func TestHostVanishes(t *testing.T) {
 	cur := won(t, a, arbiter.Record{}, record("p", 1, "a", ""))
 	for round := range 2 {
 		gone := c.leader(t, a)
-		a.preferred.Store(uint32(gone)) // the worst case: leader, and the one that would be asked first
+		// the worst case: leader, and the one that would be asked first
+		a.preferred.Store(uint32(gone))
 		sw.Down(fmt.Sprintf("p%d", gone+1))
 		began := time.Now()
 		cur = won(t, a, cur, record("p", cur.Generation+1, "b", ""))
@@ -63,8 +65,8 @@ func TestHostVanishes(t *testing.T) {
 	holds(t, a, cur)
 }
 
-// TestNothingIsLeft: opening and closing, with members alive, gone and frozen, leaves no goroutine (see open) and no
-// descriptor.
+// TestNothingIsLeft: opening and closing, with members alive, gone and frozen, leaves no goroutine
+// (see open) and no descriptor.
 func TestNothingIsLeft(t *testing.T) {
 	c := newCluster(t, 3)
 	must.OK(t, c.Kill(0))

@@ -24,7 +24,8 @@ func TestMain(m *testing.M) {
 	netnstest.Main(m)
 }
 
-// cluster is a real etcd cluster in a namespace of the test's own. The arbiters that are opened on it must leave no goroutine behind.
+// cluster is a real etcd cluster in a namespace of the test's own. The arbiters that are opened on
+// it must leave no goroutine behind.
 type cluster struct {
 	*lab.Cluster
 	NS *netnstest.NS

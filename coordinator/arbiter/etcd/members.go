@@ -122,7 +122,8 @@ func (a *Arbiter) probeMember(ctx context.Context, e *endpoint) error {
 	return nil
 }
 
-// moved returns the client URLs of the cluster's members if this endpoint is none of them, as after a member was replaced.
+// moved returns the client URLs of the cluster's members if this endpoint is none of them, as after
+// a member was replaced.
 func (a *Arbiter) moved(ctx context.Context, e *endpoint) []string {
 	for _, o := range a.endpoints {
 		if o == e {

@@ -13,9 +13,9 @@ import (
 	"colod/coordinator/arbiter"
 )
 
-// Ready asks for a swap of each VM's record under a condition that is never true. etcd treats it as any other write: a
-// majority puts it into its logs, and rights, alarms and quota are checked. Then nothing is changed, so the database does
-// not grow.
+// Ready asks for a swap of each VM's record under a condition that is never true. etcd treats it as
+// any other write: a majority puts it into its logs, and rights, alarms and quota are checked. Then
+// nothing is changed, so the database does not grow.
 func (a *Arbiter) Ready(ctx context.Context, pairs ...string) error {
 	ctx, cancel := a.bounded(ctx)
 	defer cancel()

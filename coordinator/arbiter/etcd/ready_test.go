@@ -52,7 +52,8 @@ func revision(t *testing.T, a *Arbiter) int64 {
 	return res.Header.Revision
 }
 
-// TestReadyChangesNothing: it leaves no trace in the database, and sees what a takeover would stumble over.
+// TestReadyChangesNothing: it leaves no trace in the database, and sees what a takeover would
+// stumble over.
 func TestReadyChangesNothing(t *testing.T) {
 	c := newCluster(t, 1)
 	a := c.open(t)
@@ -86,7 +87,8 @@ func TestReadyChangesNothing(t *testing.T) {
 	won(t, a, r, record("p", 2, "b", ""))
 }
 
-// TestNotReady: each state in which etcd can be read, or is there, but would not carry out a takeover.
+// TestNotReady: each state in which etcd can be read, or is there, but would not carry out a
+// takeover.
 func TestNotReady(t *testing.T) {
 	c := newCluster(t, 1)
 	a := c.open(t)

@@ -61,7 +61,8 @@ func (a *Arbiter) RegisterNode(ctx context.Context, n registry.Node) error {
 	return err
 }
 
-// maxOps bounds the operations of one transaction: half of what etcd takes (server/embed/config.go, DefaultMaxTxnOps = 128).
+// maxOps bounds the operations of one transaction: half of what etcd takes (server/embed/config.go,
+// DefaultMaxTxnOps = 128).
 const maxOps = 64
 
 // Publish writes those views of a host that have changed. One transaction writes up to maxOps

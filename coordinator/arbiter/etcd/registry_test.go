@@ -24,7 +24,8 @@ func TestRegistry(t *testing.T) {
 		must.OK(t, a.RegisterNode(ctx, n))
 	}
 	began := time.Now()
-	// seen puts the time of writing in the place of the time at which a host was seen to be alive, which is now.
+	// seen puts the time of writing in the place of the time at which a host was seen to be alive,
+	// which is now.
 	seen := func(updated *time.Time) {
 		if updated.After(began) {
 			*updated = now

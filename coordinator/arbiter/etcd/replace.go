@@ -14,7 +14,8 @@ import (
 	"colod/coordinator/arbiter"
 )
 
-// A new, empty cluster replaces a lost one in three steps. docs/dev/arbitration.md has the argument.
+// A new, empty cluster replaces a lost one in three steps. docs/dev/arbitration.md has the
+// argument.
 //
 //  1. Candidate.Reserve fixes the identity that the new cluster will get.
 //  2. Each host moves to that identity (Arbiter.MoveTo). No cluster has it yet, so none answers.
@@ -47,7 +48,8 @@ func (c *Candidate) IsHeir() bool { return c.Reserved != "" && c.Reserved == c.I
 // Close ends the connections.
 func (c *Candidate) Close() error { return c.probe.Close() }
 
-// Inspect connects to the cluster to which more than half of the endpoints belong. It changes nothing.
+// Inspect connects to the cluster to which more than half of the endpoints belong. It changes
+// nothing.
 func (a *Arbiter) Inspect(ctx context.Context) (*Candidate, error) {
 	return a.inspect(ctx, a.listURLs())
 }

@@ -178,7 +178,8 @@ func lists(members []string, endpoint string) bool {
 	return slices.ContainsFunc(members, func(m string) bool { return sameHost(m, endpoint) })
 }
 
-// divided reports whether asking again is of no use: all endpoints have answered, and no cluster has more than half of them.
+// divided reports whether asking again is of no use: all endpoints have answered, and no cluster
+// has more than half of them.
 func (s *survey) divided() bool {
 	votes := map[uint64]int{}
 	for i, id := range s.ids {

@@ -22,7 +22,8 @@ func (a *Arbiter) Get(ctx context.Context, pair string) (arbiter.Record, error) 
 	return s.record, named("read record of VM "+pair, false, err)
 }
 
-// Swap replaces the record of a VM. See the package's comment for what happens to a swap whose answer is lost.
+// Swap replaces the record of a VM. See the package's comment for what happens to a swap whose
+// answer is lost.
 func (a *Arbiter) Swap(ctx context.Context, prev, next arbiter.Record) (arbiter.Record, error) {
 	op := "swap record of VM " + next.Pair
 	if err := checkSwap(prev, next); err != nil {
@@ -143,7 +144,8 @@ func (a *Arbiter) get(ctx context.Context, pair string) (state, error) {
 	}
 	key := a.recordKey(pair)
 	s, _, err := ask(ctx, a, func(ctx context.Context, e *endpoint) (state, error) {
-		// A transaction, so that both keys are of one cluster and one moment. Its reads are linearizable.
+		// A transaction, so that both keys are of one cluster and one moment. Its reads are
+		// linearizable.
 		res, err := e.kv.Txn(ctx).Then(clientv3.OpGet(a.identityKey()), clientv3.OpGet(key)).Commit()
 		if err != nil {
 			return state{}, err

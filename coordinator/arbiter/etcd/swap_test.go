@@ -131,8 +131,8 @@ func TestForeignValuesAreNeverOverwritten(t *testing.T) {
 	}
 }
 
-// TestRecordThatWentBack: etcd is restored from a backup that is older than a takeover. Ready reports that. colod is restarted on the host that has
-// taken over, and does not end the VM there.
+// TestRecordThatWentBack: etcd is restored from a backup that is older than a takeover. Ready
+// reports that. colod is restarted on the host that has taken over, and does not end the VM there.
 func TestRecordThatWentBack(t *testing.T) {
 	c := newCluster(t, 1)
 	a := c.open(t)
@@ -178,7 +178,8 @@ func TestRecordThatWentBack(t *testing.T) {
 	}
 }
 
-// TestSameRecordWrittenAgain: only the record counts for a swap, and not when or by which hand it was written.
+// TestSameRecordWrittenAgain: only the record counts for a swap, and not when or by which hand it
+// was written.
 func TestSameRecordWrittenAgain(t *testing.T) {
 	c := newCluster(t, 1)
 	a := c.open(t)
@@ -246,7 +247,8 @@ func TestFrozenMember(t *testing.T) {
 		t.Errorf("read at a frozen member: %v", err)
 	}
 	must.OK(t, c.Continue(0))
-	// Whatever waited there is carried out or not; then the record tells, and the same swap decides if it was not.
+	// Whatever waited there is carried out or not; then the record tells, and the same swap decides
+	// if it was not.
 	got, err := a.Get(within(t, longEnough), "p")
 	must.OK(t, err)
 	switch got {
@@ -363,8 +365,8 @@ func (c *cluster) history(t *testing.T, a *Arbiter, pair string, last uint64) []
 	return nil
 }
 
-// TestSwapsWhileSpaceEnds: etcd carries out the write that crosses its quota, and then answers that there is no space. Each
-// swap is told to have happened if it did, and only then.
+// TestSwapsWhileSpaceEnds: etcd carries out the write that crosses its quota, and then answers that
+// there is no space. Each swap is told to have happened if it did, and only then.
 func TestSwapsWhileSpaceEnds(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "etcd")
 	must.OK(t, os.WriteFile(program, []byte("#!/bin/sh\nexec etcd --quota-backend-bytes=16777216 \"$@\"\n"), 0o700))

@@ -184,7 +184,8 @@ func refusedWith(t *testing.T, what string, fn func(context.Context) error, want
 	}
 }
 
-// TestFilesReplaced: authority and certificate are those that the files hold when a connection is made.
+// TestFilesReplaced: authority and certificate are those that the files hold when a connection is
+// made.
 func TestFilesReplaced(t *testing.T) {
 	c := newCluster(t, 1)
 	good, err := c.Client("a")

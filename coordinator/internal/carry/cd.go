@@ -124,7 +124,8 @@ func fetch(ctx context.Context, dial Dial, url, path string, size int64, count *
 		return err
 	}
 	if info, err := part.Stat(); err == nil {
-		_ = unix.Fsetxattr(int(part.Fd()), fetchedMark, formatInode(info), 0) // without the mark, the file is never deleted
+		// without the mark, the file is never deleted
+		_ = unix.Fsetxattr(int(part.Fd()), fetchedMark, formatInode(info), 0)
 	}
 	if err := part.Sync(); err != nil {
 		return err
@@ -136,13 +137,14 @@ func fetch(ctx context.Context, dial Dial, url, path string, size int64, count *
 	return atomicfile.SyncDir(dir)
 }
 
-// fetchedMark is the extended attribute of a file that a fetch has made. It holds the file's inode, so
-// that a person's copy of that file does not count.
+// fetchedMark is the extended attribute of a file that a fetch has made. It holds the file's inode,
+// so that a person's copy of that file does not count.
 const fetchedMark = "user.colod.fetched"
 
 func formatInode(info fs.FileInfo) []byte { return fmt.Append(nil, info.Sys().(*syscall.Stat_t).Ino) }
 
-// IsFetched reports whether a file is known to be only a copy that colod has fetched from another host.
+// IsFetched reports whether a file is known to be only a copy that colod has fetched from another
+// host.
 func IsFetched(path string) bool {
 	var mark [32]byte
 	n, errMark := unix.Lgetxattr(path, fetchedMark, mark[:])

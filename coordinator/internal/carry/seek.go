@@ -12,7 +12,8 @@ import (
 	"time"
 )
 
-// NextCDRoute is where a host serves an image that a VM gets at its next start. The query has its path.
+// NextCDRoute is where a host serves an image that a VM gets at its next start. The query has its
+// path.
 const NextCDRoute = "GET /v1/pairs/{name}/next-cdrom"
 
 // retryAfter is how long a failed search is reported before a new one begins.
@@ -33,7 +34,8 @@ type search struct {
 	endedAt time.Time // zero while it runs
 }
 
-// CDSeeker fetches the images of pending settings, from whichever host has them. The zero value is ready to use.
+// CDSeeker fetches the images of pending settings, from whichever host has them. The zero value is
+// ready to use.
 type CDSeeker struct {
 	mu       sync.Mutex
 	searches map[string]*search // by path, until they succeed

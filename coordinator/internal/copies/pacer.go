@@ -81,15 +81,16 @@ func (l *Pacer) Admit(c net.Conn) (release func()) {
 	}
 }
 
-// JudgeLoad reports whether the streams have lately had more to send than the link took, and whether
-// they have lately left much of it unused while they sent.
+// JudgeLoad reports whether the streams have lately had more to send than the link took, and
+// whether they have lately left much of it unused while they sent.
 func (l *Pacer) JudgeLoad() (wasFull, hadSlack bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return time.Since(l.busyAt) < busyFor, time.Since(l.slackAt) < slackFor
 }
 
-// Rate is how many bytes per second the streams have carried lately, while they were active; 0 if that is not known.
+// Rate is how many bytes per second the streams have carried lately, while they were active; 0 if
+// that is not known.
 func (l *Pacer) Rate() float64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -110,7 +111,8 @@ func (l *Pacer) watch() {
 	}
 }
 
-// share measures the streams, and divides window and limit among the active ones. wait is 0 if no stream is left.
+// share measures the streams, and divides window and limit among the active ones. wait is 0 if no
+// stream is left.
 func (l *Pacer) share(last time.Time) (wait time.Duration, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

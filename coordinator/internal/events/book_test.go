@@ -18,7 +18,8 @@ func open(t *testing.T, dir, host string) *Book {
 	return b
 }
 
-// TestFullBooksConverge: hosts that were apart for long keep the same newest entries, also after a restart.
+// TestFullBooksConverge: hosts that were apart for long keep the same newest entries, also after a
+// restart.
 func TestFullBooksConverge(t *testing.T) {
 	dir := t.TempDir()
 	a, b := open(t, t.TempDir(), "a"), open(t, dir, "b")

@@ -19,7 +19,8 @@ import (
 // Narrator follows one VM on one host.
 type Narrator struct {
 	VM, Self string
-	// IsSilent reports whether a host runs a release without a timeline. This host then writes for it.
+	// IsSilent reports whether a host runs a release without a timeline. This host then writes for
+	// it.
 	IsSilent func(host string) bool
 	// HasLeft reports whether colod on a host was stopped on purpose, which leaves its VMs running.
 	HasLeft func(host string) bool
@@ -325,7 +326,8 @@ func (n *Narrator) describeStop(ev pair.Event, reason string) timeline.Fact {
 	_, migrated := ev.(pair.VMMigration)
 	_, poweredOff := ev.(pair.VMShutdown)
 	switch kill := wiretext.FindKill(reason); {
-	case pair.IsReleased(arbiter.Record{Speaker: n.Self, Ended: true, Reason: reason}): // as it will be stored
+	// as it will be stored
+	case pair.IsReleased(arbiter.Record{Speaker: n.Self, Ended: true, Reason: reason}):
 		f.Kind = timeline.Released
 	case kill == wiretext.KilledLate:
 		f.Cause = timeline.KilledLate

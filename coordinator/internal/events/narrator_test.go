@@ -12,7 +12,8 @@ import (
 	"colod/internal/wiretext"
 )
 
-// testSite is two machines with their narrators. A copy from a to b begins, and never ends by itself.
+// testSite is two machines with their narrators. A copy from a to b begins, and never ends by
+// itself.
 type testSite struct {
 	t      *testing.T
 	hosts  map[string]*testHost

@@ -58,7 +58,8 @@ type note struct {
 	Ended bool     `json:"ended"`
 	// Removed has the records of images that the VM no longer has, the newest first.
 	Removed []record `json:"removed,omitempty"`
-	// Overlaid says that the VM has taken over here, as the ledger does: see [Book.restoreTakeover].
+	// Overlaid says that the VM has taken over here, as the ledger does: see
+	// [Book.restoreTakeover].
 	Overlaid bool       `json:"overlaid,omitempty"`
 	Kept     []keptNote `json:"kept,omitempty"`
 }
@@ -80,8 +81,8 @@ type Options struct {
 
 	Say     func(string)           // makes an event
 	Publish func(*identity.Images) // is given each new report
-	// WasChanged reports whether an image has changed after the last moment at which a QEMU that colod
-	// did not see end may have written it.
+	// WasChanged reports whether an image has changed after the last moment at which a QEMU that
+	// colod did not see end may have written it.
 	WasChanged func() bool
 }
 

@@ -134,7 +134,8 @@ func describeWorth(s *scene) any {
 	return "good"
 }
 
-// TestBookRules has, for each answer to a question, the scenes that give it, with commas between them.
+// TestBookRules has, for each answer to a question, the scenes that give it, with commas between
+// them.
 func TestBookRules(t *testing.T) {
 	was := sinceBoot
 	t.Cleanup(func() { sinceBoot = was })
@@ -290,7 +291,8 @@ func TestOnlySyncedLengthsCount(t *testing.T) {
 	})
 }
 
-// TestOnlyAKnownImageIsCloned: the copy begins from the former image where that is likely to save work.
+// TestOnlyAKnownImageIsCloned: the copy begins from the former image where that is likely to save
+// work.
 func TestOnlyAKnownImageIsCloned(t *testing.T) {
 	need.Root(t)
 	dir := t.TempDir()

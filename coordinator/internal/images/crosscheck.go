@@ -33,7 +33,8 @@ func (f *finding) isBlindSince(source identity.Side) bool {
 	return theirs != nil && theirs.Blind > max(f.record.Epoch.Generation(), f.record.PartOf.Generation())
 }
 
-// needsCrosscheck reports whether a path, here or at the source, may lead to other bytes than the notes say.
+// needsCrosscheck reports whether a path, here or at the source, may lead to other bytes than the
+// notes say.
 func (f *finding) needsCrosscheck(source identity.Side) bool {
 	switch {
 	case f.record.Crosscheck != crosscheckNone, f.state == fileMoved:

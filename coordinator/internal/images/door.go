@@ -23,15 +23,16 @@ import (
 // Copy describes a copy that is about to be made to this host.
 type Copy struct {
 	From identity.Side
-	// Keep says that the source itself doubts its images. Hold asks to keep the images here at least
-	// until the copy is whole.
+	// Keep says that the source itself doubts its images. Hold asks to keep the images here at
+	// least until the copy is whole.
 	Keep, Hold bool
 	// Overwrite is an operator's permission to overwrite the images here if they cannot be kept.
 	Overwrite bool
 }
 
-// isDoubted reports whether the source says that its images may be the worse ones. An earlier release
-// has no gaps, and only asks to hold the images after a start from a replaced or outdated one.
+// isDoubted reports whether the source says that its images may be the worse ones. An earlier
+// release has no gaps, and only asks to hold the images after a start from a replaced or outdated
+// one.
 func (c Copy) isDoubted() bool {
 	return c.Keep || c.Hold && (c.From.Report == nil || c.From.Images == nil)
 }
@@ -87,7 +88,8 @@ func (f *finding) describeNotes() identity.Image {
 
 func isUnfinished(g disk.Ledger) bool { return g.Copying != "" || g.Aside }
 
-// explainUnproven returns why the notes do not prove an image to be an ancestor of the source's, or "".
+// explainUnproven returns why the notes do not prove an image to be an ancestor of the source's, or
+// "".
 func (b *Book) explainUnproven(f *finding, image identity.Image, c Copy) (why string) {
 	r := &f.record
 	g, _ := b.Layout.Ledger() // a ledger that cannot be read proves nothing
@@ -253,7 +255,8 @@ func (b *Book) EndCopy(from identity.Side) error {
 	return nil
 }
 
-// keepUnproven gives the former images their lasting names, unless each one is proven to be an ancestor.
+// keepUnproven gives the former images their lasting names, unless each one is proven to be an
+// ancestor.
 func (b *Book) keepUnproven() error {
 	b.mu.Lock()
 	spare := b.spare

@@ -129,7 +129,8 @@ func (h *host) protect(secondary *host, e identity.Epoch) {
 	secondary.begin(e)
 }
 
-// expectKept fails unless these markers are at the beginning of the kept images, and nothing else is left.
+// expectKept fails unless these markers are at the beginning of the kept images, and nothing else
+// is left.
 func (h *host) expectKept(markers ...string) {
 	h.t.Helper()
 	var got []string
@@ -304,7 +305,8 @@ func TestNoRoomAsksAPerson(t *testing.T) {
 	a.write("system", "new")
 	b.write("system", "unknown")
 	a.boot("1.a")
-	must.OK(t, errors.Join(os.Remove(b.path("system")), os.Symlink("/dev/urandom", b.path("system")))) // no file, as a block device
+	// no file, as a block device
+	must.OK(t, errors.Join(os.Remove(b.path("system")), os.Symlink("/dev/urandom", b.path("system"))))
 	c := Copy{From: a.side()}
 	if err := b.MakeWay(c, b.Judge(c)); err == nil || !strings.Contains(err.Error(), wiretext.CannotKeep) || !strings.Contains(err.Error(), "colod disk repair g") {
 		t.Errorf("without a person's word: %v", err)
@@ -379,7 +381,8 @@ func TestSpoiledImageStartsNothing(t *testing.T) {
 	}
 }
 
-// TestPowerCutOfTheOnlyHost: b has run the VM alone. Its lease tells whether a has to keep its image.
+// TestPowerCutOfTheOnlyHost: b has run the VM alone. Its lease tells whether a has to keep its
+// image.
 func TestPowerCutOfTheOnlyHost(t *testing.T) {
 	was := sinceBoot
 	t.Cleanup(func() { sinceBoot = was })
@@ -534,7 +537,8 @@ func TestReleasedImagesAreExamined(t *testing.T) {
 	}
 }
 
-// TestHalfACopyNeedsAProof: a copy to b is interrupted. What b has by then may be all that is left of it.
+// TestHalfACopyNeedsAProof: a copy to b is interrupted. What b has by then may be all that is left
+// of it.
 func TestHalfACopyNeedsAProof(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(a *host, backup identity.History)
@@ -576,7 +580,8 @@ func TestHalfACopyNeedsAProof(t *testing.T) {
 	}
 }
 
-// TestHalfACopyIsKeptWithItsOtherDisks has further reasons to doubt, which come after the interruption.
+// TestHalfACopyIsKeptWithItsOtherDisks has further reasons to doubt, which come after the
+// interruption.
 func TestHalfACopyIsKeptWithItsOtherDisks(t *testing.T) {
 	for name, change := range map[string]func(a, b *host){
 		"one image of the source is restored": func(a, _ *host) { a.write("data", "old") },
@@ -608,7 +613,8 @@ func TestHalfACopyIsKeptWithItsOtherDisks(t *testing.T) {
 	}
 }
 
-// TestDifferenceOutlivesItsFinder: the images of a and b differ, and the VM goes from a to c while b is away.
+// TestDifferenceOutlivesItsFinder: the images of a and b differ, and the VM goes from a to c while
+// b is away.
 func TestDifferenceOutlivesItsFinder(t *testing.T) {
 	a, b := newPair(t, "system")
 	c := newHost(t, "c", "system")

@@ -20,7 +20,8 @@ type fileState uint8
 const (
 	fileInUse  fileState = iota // a QEMU of this colod has it open, or the disk is only read
 	fileAsLeft                  // as the last QEMU left it, whose end colod has seen
-	// fileUnseen says that colod has not seen the last QEMU end, or that the image is a device from before the host's boot.
+	// fileUnseen says that colod has not seen the last QEMU end, or that the image is a device from
+	// before the host's boot.
 	fileUnseen
 	fileMoved    // another file in another place, with the recorded time
 	fileChanged  // written by something other than the VM

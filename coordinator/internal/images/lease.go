@@ -29,8 +29,8 @@ const (
 	LeasePoll = 200 * time.Millisecond
 )
 
-// FindLastChange returns the latest ctime of the replicated image files, in ns since 1970. Unlike the
-// mtime, no program can set it back.
+// FindLastChange returns the latest ctime of the replicated image files, in ns since 1970. Unlike
+// the mtime, no program can set it back.
 func FindLastChange(l *disk.Layout) (last int64) {
 	for i := range l.Disks {
 		var st unix.Stat_t
@@ -64,8 +64,8 @@ func (l *Lease) Covers(last int64, boot string) bool {
 // package storage.
 type aloneLease struct {
 	Epoch identity.Epoch `json:"epoch"`
-	// Cut has the images as they were synced last, if the lease began when the replication was cut. It then
-	// holds for the rest of Epoch, and for the next one.
+	// Cut has the images as they were synced last, if the lease began when the replication was cut.
+	// It then holds for the rest of Epoch, and for the next one.
 	Cut []File `json:"cut,omitempty"`
 	// Lease comes last, where [statefile.Renew] can overwrite it.
 	Lease

@@ -17,7 +17,8 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// TestAdoptedImageIsTheOpenOne: an old image appears under the path while QEMU runs, and colod is restarted.
+// TestAdoptedImageIsTheOpenOne: an old image appears under the path while QEMU runs, and colod is
+// restarted.
 func TestAdoptedImageIsTheOpenOne(t *testing.T) {
 	_, b := newPair(t, "disk")
 	if path := b.FindDisplaced(); path != "" {

@@ -120,7 +120,8 @@ type spell struct {
 	// excused is the part of flushes and requests that the allowance for each request has covered.
 	excused              time.Duration
 	answers, checkpoints uint64
-	// isSlow keeps the verdict for the rest of the spell, because a supervisor may act only on one that lasts.
+	// isSlow keeps the verdict for the rest of the spell, because a supervisor may act only on one
+	// that lasts.
 	isSlow bool
 }
 

@@ -126,7 +126,8 @@ func TestOneDiskHangs(t *testing.T) {
 	}
 }
 
-// TestSilenceAfterSomeLag: a disk that stops answering is named as silent, also if it was slow before.
+// TestSilenceAfterSomeLag: a disk that stops answering is named as silent, also if it was slow
+// before.
 func TestSilenceAfterSomeLag(t *testing.T) {
 	var j Judge
 	var v Verdict

@@ -34,8 +34,8 @@ type DeviceMonitor interface {
 	SystemReset(context.Context) error
 }
 
-// DeviceResetter resets one secondary within a checkpoint. The zero value is ready, and safe for use by
-// many goroutines.
+// DeviceResetter resets one secondary within a checkpoint. The zero value is ready, and safe for
+// use by many goroutines.
 type DeviceResetter struct {
 	mu       sync.Mutex
 	rebooted time.Time     // when the primary rebooted; zero once the reset is made
@@ -77,8 +77,8 @@ func (r *DeviceResetter) ClaimResetEvent() bool {
 	return true
 }
 
-// BeforeLoad makes the reset if one is due. It is called in each checkpoint, after the secondary has
-// stopped and before the state reaches it.
+// BeforeLoad makes the reset if one is due. It is called in each checkpoint, after the secondary
+// has stopped and before the state reaches it.
 func (r *DeviceResetter) BeforeLoad(ctx context.Context, vm DeviceMonitor) error {
 	done := r.beginReset(vm)
 	if done == nil {

@@ -132,7 +132,8 @@ func (p *realPair) isBroken() bool {
 	return len(broken) > 0
 }
 
-// TestRealStaleQueue: a QEMU before 11.1 breaks the secondary's device, and a reset within a checkpoint repairs it.
+// TestRealStaleQueue: a QEMU before 11.1 breaks the secondary's device, and a reset within a
+// checkpoint repairs it.
 func TestRealStaleQueue(t *testing.T) {
 	p := newRealPair(t)
 	p.startDriver()
@@ -152,7 +153,8 @@ func TestRealStaleQueue(t *testing.T) {
 func TestRealQueueAfterReboot(t *testing.T) {
 	p := newRealPair(t)
 	p.resetter.NoteReboot()
-	p.resetter.rebooted = p.resetter.rebooted.Add(resetTimeout) // a machine that stalls does not miss the moment
+	// a machine that stalls does not miss the moment
+	p.resetter.rebooted = p.resetter.rebooted.Add(resetTimeout)
 	if p.startDriver(); p.isBroken() {
 		t.Error("the device is broken")
 	}

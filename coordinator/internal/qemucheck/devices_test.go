@@ -73,7 +73,8 @@ func TestResetThatDoesNotCome(t *testing.T) {
 }
 
 func TestWatch(t *testing.T) {
-	// A word is a look at the devices that it names, or a checkpoint. The outcome has a word for each look.
+	// A word is a look at the devices that it names, or a checkpoint. The outcome has a word for
+	// each look.
 	for name, c := range map[string]struct{ story, want string }{
 		"broken in the primary too": {"rng rng rng", "- - -"},
 		"repaired":                  {"rng rng,nic checkpoint rng", "- repair -"},

@@ -98,8 +98,8 @@ func (w *UpgradeWatch) findObstacle(ctx context.Context, installed platform.Host
 	return "", nil
 }
 
-// hasWideQueue reports whether a device has a queue of wideQueue entries. It asks for the last queue of
-// a network card, which a user cannot size, and for the first one of other devices.
+// hasWideQueue reports whether a device has a queue of wideQueue entries. It asks for the last
+// queue of a network card, which a user cannot size, and for the first one of other devices.
 func hasWideQueue(ctx context.Context, mon *qmp.Monitor) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, platform.AskTimeout)
 	defer cancel()

@@ -13,7 +13,8 @@ import (
 // failuresToBlame is how many copies in a row QEMU has to end before the versions are blamed.
 const failuresToBlame = 3
 
-// newDialect is the first major version that needs colod's translation of an older primary's stream.
+// newDialect is the first major version that needs colod's translation of an older primary's
+// stream.
 const newDialect = 11
 
 // VersionJudge remembers the first copies that QEMU has ended. The zero value is ready. It has no

@@ -87,7 +87,8 @@ func (c *Call) BeginExchange(now time.Duration) bool {
 	return true
 }
 
-// TakeSign takes the result of an exchange. The first sign may be of any age, so only a change shows life.
+// TakeSign takes the result of an exchange. The first sign may be of any age, so only a change
+// shows life.
 func (c *Call) TakeSign(now time.Duration, s Sign) {
 	switch {
 	case !c.hasRead:

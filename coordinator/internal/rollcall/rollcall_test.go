@@ -21,7 +21,8 @@ type side struct {
 	isDenied bool
 }
 
-// play returns how long after its timeout each side gives the other up. The second notices the silence later by skew.
+// play returns how long after its timeout each side gives the other up. The second notices the
+// silence later by skew.
 func play(sides [2]side, skew time.Duration) [2]time.Duration {
 	gaveUp, board := [2]time.Duration{never, never}, [2]Sign{{Stamp: "old"}, {Stamp: "old"}}
 	var calls [2]*Call

@@ -113,9 +113,9 @@ func (r *Roster) listOthers(name string) []*config.Pair {
 	return slices.DeleteFunc(append(r.listServed(), r.listIdleConfigs()...), func(o *config.Pair) bool { return o.Name == name })
 }
 
-// answerForOlderHost replaces the answer of a host that runs an earlier release. Such a host gets no entry,
-// and can take the VM only as a spare. The new answer is a refusal if the host is no spare, or if
-// the VM has several network cards or a CD.
+// answerForOlderHost replaces the answer of a host that runs an earlier release. Such a host gets
+// no entry, and can take the VM only as a spare. The new answer is a refusal if the host is no
+// spare, or if the VM has several network cards or a CD.
 func (r *Roster) answerForOlderHost(p *config.Pair, host *api.SiteHost) {
 	peer := r.daemon.Peer(host.Node)
 	if peer == nil || slices.Contains(peer.Answers, settings.OfferEntries) {

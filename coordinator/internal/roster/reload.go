@@ -36,8 +36,8 @@ var errStopping = errors.New("colod or its host is stopping; colod reads the fil
 // needsRestart is the reason given for changed keys that colod reads only at its start.
 const needsRestart = "this needs systemctl restart colod"
 
-// Reload reads the configuration file and applies what has changed. Edits of keys that the hosts have in
-// common reach the other hosts too. After an error nothing has changed.
+// Reload reads the configuration file and applies what has changed. Edits of keys that the hosts
+// have in common reach the other hosts too. After an error nothing has changed.
 func (r *Roster) Reload(by string) (api.ReloadAnswer, error) {
 	answer := api.ReloadAnswer{File: r.cfg.File, Changes: []api.ConfigChange{}}
 	file, err := r.loadFile()
@@ -532,7 +532,8 @@ func (r *Roster) checkOthers(p *config.Pair) error {
 	return nil
 }
 
-// hasSameDevices reports whether two entries have the same network cards and disks, apart from the disks' sizes.
+// hasSameDevices reports whether two entries have the same network cards and disks, apart from the
+// disks' sizes.
 func hasSameDevices(a, b *config.Pair) bool {
 	return reflect.DeepEqual(a.Cards(), b.Cards()) && slices.EqualFunc(a.Disks, b.Disks, func(x, y config.Disk) bool {
 		x.Size = y.Size

@@ -97,7 +97,8 @@ func TestNoRestartOfAVMThatWouldStayOff(t *testing.T) {
 		},
 		"no route": func(r *Roster, _ *config.Pair) error { r.arb = silentWitness{Arbiter: r.arb}; return nil },
 		"g.iso":    func(_ *Roster, p *config.Pair) error { return os.Remove(p.CDROMs[0]) },
-		"g.raw":    func(_ *Roster, p *config.Pair) error { return os.Remove(p.Disks[0].Path) }, // only QEMU still has its data
+		// only QEMU still has its data
+		"g.raw": func(_ *Roster, p *config.Pair) error { return os.Remove(p.Disks[0].Path) },
 	} {
 		r, d := openPrimary(t)
 		must.OK(t, r.CheckRestart(t.Context(), "g"))

@@ -34,7 +34,8 @@ import (
 	"colod/internal/site/preflight"
 )
 
-// Daemon is what a roster needs of the rest of colod. The roster never calls it with Roster.mu held.
+// Daemon is what a roster needs of the rest of colod. The roster never calls it with Roster.mu
+// held.
 type Daemon interface {
 	Peers
 	// Boot is the number of this run of colod.
@@ -73,7 +74,8 @@ type Peers interface {
 	// WithStatuses calls use with each connected host's newest status of a VM. No newer status is
 	// delivered until use returns.
 	WithStatuses(pair string, use func(byHost map[string][]byte))
-	// ListDifferingPeers returns the connected hosts whose description of the site has another digest.
+	// ListDifferingPeers returns the connected hosts whose description of the site has another
+	// digest.
 	ListDifferingPeers(digest string) []string
 	Exchange(ctx context.Context, host string, q settings.Exchange) (settings.Exchanged, error)
 	DialAPI(ctx context.Context, host string) (net.Conn, error)

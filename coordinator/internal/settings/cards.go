@@ -65,7 +65,8 @@ func (c *Change) addCard(pair string, given values, hosts []values) (keys []stri
 	return keys, nil
 }
 
-// findFreePlace returns a place on the PCI bus at which a card moves none of the VM's other devices.
+// findFreePlace returns a place on the PCI bus at which a card moves none of the VM's other
+// devices.
 func findFreePlace(entry values) string {
 	format, n := "%02x.0", 0x10
 	if strings.Contains(entry["vm.machine"], "q35") {
@@ -78,7 +79,8 @@ func findFreePlace(entry values) string {
 }
 
 // removeCard takes the last network card from a VM at its next start.
-// It replaces hardware.LastCard by the card's number, so that a repeated request takes no other card.
+// It replaces hardware.LastCard by the card's number, so that a repeated request takes no other
+// card.
 func (c *Change) removeCard(pair string, card *int, hosts []values) ([]string, error) {
 	count, err := countCommonCards(pair, hosts)
 	if err == nil && *card == hardware.LastCard {

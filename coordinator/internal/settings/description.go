@@ -51,7 +51,8 @@ func compareEntries(a, b Entry) int {
 	return cmp.Or(cmp.Compare(a.Revision, b.Revision), a.Time.Compare(b.Time), cmp.Compare(a.Node, b.Node))
 }
 
-// Description holds the entries by their path, KIND/OWNER/NAME. It is not changed once it is shared.
+// Description holds the entries by their path, KIND/OWNER/NAME. It is not changed once it is
+// shared.
 type Description map[string]Entry
 
 // The kinds of entries, which begin their paths. PAIR is a VM's name, or "" for the keys of the

@@ -12,8 +12,8 @@ const Offer = "site"
 // OfferDiskRemoval is announced by a host that knows the setting of a removed disk.
 const OfferDiskRemoval = "disk-removal"
 
-// OfferEntries is announced by a host that tries the entries of new VMs, fetches pending CDs, and knows
-// added network cards and settings for one start.
+// OfferEntries is announced by a host that tries the entries of new VMs, fetches pending CDs, and
+// knows added network cards and settings for one start.
 const OfferEntries = "entries"
 
 // OfferHosts is announced by a host that knows the members of the site.
@@ -30,7 +30,8 @@ type Exchange struct {
 	// Fetches says that the receiver may lack CD images of Try, because it can get them from
 	// another host.
 	Fetches bool `json:"fetches,omitempty"`
-	// New asks whether the host could run a new VM with this entry. NewImages is the sender's OwnImages.
+	// New asks whether the host could run a new VM with this entry. NewImages is the sender's
+	// OwnImages.
 	New       string `json:"new,omitempty"`
 	NewImages string `json:"new_images,omitempty"`
 	// Proves also asks whether the receiver's QEMU can do COLO.
@@ -41,11 +42,13 @@ type Exchange struct {
 	Apply bool `json:"apply,omitempty"`
 	// Records asks the receiver to record its file in the description first: see Host.Record.
 	Records bool `json:"records,omitempty"`
-	// Joins asks a member to join the VMs that it lacks first, and to name those that it cannot carry.
+	// Joins asks a member to join the VMs that it lacks first, and to name those that it cannot
+	// carry.
 	Joins bool `json:"joins,omitempty"`
 	// ListsHeld asks for Exchanged.Held.
 	ListsHeld bool `json:"lists_held,omitempty"`
-	// Removed names a host that was just removed. The answer warns of what the host's file still says of it.
+	// Removed names a host that was just removed. The answer warns of what the host's file still
+	// says of it.
 	Removed string `json:"removed,omitempty"`
 	// Starts names a VM that is about to be started with what is applied, perhaps on this host.
 	Starts string `json:"starts,omitempty"`
@@ -55,7 +58,7 @@ type Exchange struct {
 type Exchanged struct {
 	Shared
 	Host api.SiteHost `json:"host"`
-	// Held has the VMs whose present disks the host has, each with the generation of its ownership record.
-	// It is nil if the host was not asked, or is of an earlier release.
+	// Held has the VMs whose present disks the host has, each with the generation of its ownership
+	// record. It is nil if the host was not asked, or is of an earlier release.
 	Held map[string]uint64 `json:"held"`
 }

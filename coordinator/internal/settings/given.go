@@ -89,8 +89,8 @@ func (c *Change) tidyEntry(node, pair string) error {
 	return err
 }
 
-// leftover is the kind leftover/NODE/PAIR. That host's file still has the entry of a removed VM, and
-// a new VM has its name. The value is that entry.
+// leftover is the kind leftover/NODE/PAIR. That host's file still has the entry of a removed VM,
+// and a new VM has its name. The value is that entry.
 const leftover = "leftover"
 
 // findOwn returns the file's entry of a VM, or nil if the file has none, or only a leftover.
@@ -229,7 +229,8 @@ func (h *Host) makeOwn(p *config.Pair, others []*config.Pair) error {
 	return spare.MakeOwn(p, others...)
 }
 
-// OwnImages returns the directory of images that is this host's alone, or "" if it has the usual one.
+// OwnImages returns the directory of images that is this host's alone, or "" if it has the usual
+// one.
 func (h *Host) OwnImages() string {
 	if dir := h.imagesDir(); dir != defaultImages {
 		return dir

@@ -12,7 +12,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestOperatorNamesNoFile: a client of the API gets no file of the host into a VM, also through a link.
+// TestOperatorNamesNoFile: a client of the API gets no file of the host into a VM, also through a
+// link.
 func TestOperatorNamesNoFile(t *testing.T) {
 	h := newSite(t).a
 	private, link := filepath.Join(t.TempDir(), "private"), filepath.Join(h.dir, "images", "tools.iso")
@@ -29,7 +30,8 @@ func TestOperatorNamesNoFile(t *testing.T) {
 	}
 }
 
-// TestUpgradeKeepsSettings: what an earlier release has taken stays, and nothing else gets in with it.
+// TestUpgradeKeepsSettings: what an earlier release has taken stays, and nothing else gets in with
+// it.
 func TestUpgradeKeepsSettings(t *testing.T) {
 	h := newSite(t).a
 	upgrade := func(args string) *View {

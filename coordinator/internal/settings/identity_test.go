@@ -56,8 +56,8 @@ func TestIdentityBeforeHostsMeet(t *testing.T) {
 	}
 }
 
-// TestNamesakes: a VM with the same entry is another one at another site, or after a deletion. A host
-// that was off does not bring the old identity back.
+// TestNamesakes: a VM with the same entry is another one at another site, or after a deletion. A
+// host that was off does not bring the old identity back.
 func TestNamesakes(t *testing.T) {
 	if newSite(t).a.Identity("g").IsSameVM(newSite(t).a.Identity("g")) {
 		t.Error("two sites have one VM")

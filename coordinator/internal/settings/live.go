@@ -16,7 +16,8 @@ import (
 // OfferLive is announced by a host that keeps a VM protected while such settings change.
 const OfferLive = "live-settings"
 
-// LiveEntry is the present entry of a VM. It is safe for use by many goroutines, and empty until Store.
+// LiveEntry is the present entry of a VM. It is safe for use by many goroutines, and empty until
+// Store.
 type LiveEntry struct{ now atomic.Pointer[version] }
 
 // version is one stored entry. replaced is closed when the next entry is stored.

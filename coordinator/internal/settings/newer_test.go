@@ -8,7 +8,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// The previous release reads the kinds set, next and file. Neither a setting nor a file puts a newer key there.
+// The previous release reads the kinds set, next and file. Neither a setting nor a file puts a
+// newer key there.
 func TestNewerKeysStayOutOfSight(t *testing.T) {
 	s := newSite(t)
 	s.a.text += "    start: {delay: 1m}\n"

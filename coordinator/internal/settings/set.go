@@ -395,7 +395,8 @@ func (d Description) ListSettings() []api.Setting {
 	return all
 }
 
-// ListDifferences returns the keys that all hosts should have in common, and in which their files differ.
+// ListDifferences returns the keys that all hosts should have in common, and in which their files
+// differ.
 func (d Description) ListDifferences() []api.Difference {
 	all := []api.Difference{}
 	for _, pair := range append([]string{""}, d.ListPairs()...) {

@@ -137,7 +137,8 @@ func (s *testSite) settle() {
 	}
 }
 
-// do carries out a step such as "a set mode=epoch" or "b reload 1G|2G", where the edit replaces text.
+// do carries out a step such as "a set mode=epoch" or "b reload 1G|2G", where the edit replaces
+// text.
 func (s *testSite) do(step string) error {
 	words := strings.SplitN(step+" ", " ", 3)
 	h, rest := map[string]*testHost{"a": s.a, "b": s.b}[words[0]], strings.TrimSpace(words[2])
@@ -447,7 +448,8 @@ func TestWitnessNeitherReadsNorWrites(t *testing.T) {
 	}
 }
 
-// TestStrangersShareAWitness: hosts that never meet keep each other's descriptions, and come to rest.
+// TestStrangersShareAWitness: hosts that never meet keep each other's descriptions, and come to
+// rest.
 func TestStrangersShareAWitness(t *testing.T) {
 	s := newSite(t)
 	c := s.newHost(t, "c", "pairs: []\n")
@@ -460,8 +462,8 @@ func TestStrangersShareAWitness(t *testing.T) {
 	}
 }
 
-// TestNoConfirmedChangeIsLost compares with a list of what was confirmed, under races, lost answers,
-// restarts, and a witness that is away or loses its data.
+// TestNoConfirmedChangeIsLost compares with a list of what was confirmed, under races, lost
+// answers, restarts, and a witness that is away or loses its data.
 func TestNoConfirmedChangeIsLost(t *testing.T) {
 	need.Time(t)
 	for seed := range uint64(12) {
@@ -546,7 +548,8 @@ func TestOnlyTheLastDiskIsRemoved(t *testing.T) {
 	}
 }
 
-// TestLaterChangeWins: after the witness was restored, the history with more changes is not the newer one.
+// TestLaterChangeWins: after the witness was restored, the history with more changes is not the
+// newer one.
 func TestLaterChangeWins(t *testing.T) {
 	s := newSite(t)
 	backup := s.w.data
@@ -563,7 +566,8 @@ func TestLaterChangeWins(t *testing.T) {
 	}
 }
 
-// TestClocksDoNotOrderOneHistory: a host whose clock is wrong, or was, still replaces what it knows.
+// TestClocksDoNotOrderOneHistory: a host whose clock is wrong, or was, still replaces what it
+// knows.
 func TestClocksDoNotOrderOneHistory(t *testing.T) {
 	var last uint64
 	for _, year := range []int{2027, 1970, 9999, 2027} {

@@ -43,9 +43,10 @@ func (s SpareCards) checkCards(cards []config.Network) error {
 	return nil
 }
 
-// Place returns the entry with this host's taps and bridges. Two hosts' spare.bridge are one network,
-// whatever their names. Any other bridge keeps its name, so that no card gets into a foreign network.
-// If the other host has no spare.bridge, a VM's only card counts as being on that network.
+// Place returns the entry with this host's taps and bridges. Two hosts' spare.bridge are one
+// network, whatever their names. Any other bridge keeps its name, so that no card gets into a
+// foreign network. If the other host has no spare.bridge, a VM's only card counts as being on that
+// network.
 func (s SpareCards) Place(entry *config.Pair) *config.Pair {
 	p, cards := *entry, slices.Clone(entry.Cards())
 	for i := range cards {

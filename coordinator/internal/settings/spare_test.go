@@ -16,7 +16,8 @@ func makeEntryOn(bridges string) *config.Pair {
 	return p
 }
 
-// TestSpareKeepsEachCardInItsNetwork: the spare's own bridge is br7. It takes a VM, whose cards then change.
+// TestSpareKeepsEachCardInItsNetwork: the spare's own bridge is br7. It takes a VM, whose cards
+// then change.
 func TestSpareKeepsEachCardInItsNetwork(t *testing.T) {
 	for _, c := range []struct{ theirs, taken, changed, want string }{
 		{"br0", "br0 dmz", "br0 dmz", "br7 dmz"},

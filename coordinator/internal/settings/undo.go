@@ -8,7 +8,8 @@ import (
 // This file changes the description when a VM has not started with new settings, and goes back to
 // its last working ones. roster/undo.go decides when that happens.
 
-// UndoAuthor is the author of the settings with which a VM has gone back to its last working machine.
+// UndoAuthor is the author of the settings with which a VM has gone back to its last working
+// machine.
 const UndoAuthor = "colod (a start had failed)"
 
 // Undo gives the keys in working their last working values, for a VM that does not run. It returns

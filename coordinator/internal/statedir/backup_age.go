@@ -113,7 +113,8 @@ func (w *BackupWatch) Run(ctx context.Context) {
 }
 
 // ExplainOverdue says since when the VM's nightly backups are missing, whatever the cause; "" if
-// they are not. It goes by the time alone, because a run that hangs or never starts reports nothing.
+// they are not. It goes by the time alone, because a run that hangs or never starts reports
+// nothing.
 func (w *BackupWatch) ExplainOverdue() string {
 	age := w.findAge()
 	if age == nil || !w.IsDue() || time.Since(age.Time) < overdueAfter {

@@ -30,7 +30,8 @@ func LocateInstallation(stateDir string) string { return filepath.Join(stateDir,
 
 func replacedPath(stateDir string) string { return filepath.Join(stateDir, "replaced-hosts") }
 
-// LoadInstallation returns the identity, and makes one if there is none. A damaged file counts as none.
+// LoadInstallation returns the identity, and makes one if there is none. A damaged file counts as
+// none.
 func LoadInstallation(stateDir string) (string, error) {
 	installationMu.Lock()
 	defer installationMu.Unlock()

@@ -13,7 +13,8 @@ func reportGeneration(id string, generation uint64) Report {
 	return Report{Arbiter: id, Records: []arbiter.Record{{Pair: "g", Generation: generation, Speaker: "b"}}}
 }
 
-// lateSite has a host b that wins a swap at the old witness between the first question and its move.
+// lateSite has a host b that wins a swap at the old witness between the first question and its
+// move.
 type lateSite struct{}
 
 func (lateSite) Ask(_ context.Context, node string, move *Move) (Report, error) {

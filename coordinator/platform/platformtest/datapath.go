@@ -10,7 +10,8 @@ import (
 	"colod/proxy"
 )
 
-// DataPath is a data path without frames. It follows the rules of package proxy on which call is possible in which role.
+// DataPath is a data path without frames. It follows the rules of package proxy on which call is
+// possible in which role.
 type DataPath struct {
 	events func(proxy.Event)
 

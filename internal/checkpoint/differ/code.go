@@ -11,18 +11,21 @@ import (
 	"github.com/klauspost/compress/s2"
 )
 
-// Magic begins a coded stream. QEMU's own begins with another byte. Behind it stands the number of pages of the store, 32 bits.
+// Magic begins a coded stream. QEMU's own begins with another byte. Behind it stands the number of
+// pages of the store, 32 bits.
 var Magic = []byte("\xc0colodD2")
 
 // HeaderLen is the length of what a stream begins with.
 const HeaderLen = 12
 
-// A block is the length of its body, the number of bytes that it stands for, and their CRC-32C, 32 bits each in network
-// order, and the body: commands. A command is a varint whose lower two bits are its kind, and the others a number n.
+// A block is the length of its body, the number of bytes that it stands for, and their CRC-32C, 32
+// bits each in network order, and the body: commands. A command is a varint whose lower two bits
+// are its kind, and the others a number n.
 //
-// In a block of bytes as they are, the length has its highest bit set, the other two numbers are 0, and the body is the bytes. The
-// stores do not change, so that neither side has to look at them. With the second highest bit set, the body is compressed (S2), with the third
-// one the block is one of pages sent ahead, see ahead.
+// In a block of bytes as they are, the length has its highest bit set, the other two numbers are 0,
+// and the body is the bytes. The stores do not change, so that neither side has to look at them.
+// With the second highest bit set, the body is compressed (S2), with the third one the block is one
+// of pages sent ahead, see ahead.
 const (
 	BlockHead = 12
 	// MaxRaw is the most that a block stands for, and maxBody the most that its body needs.
@@ -77,8 +80,8 @@ func NewEncoder(pages int) *Encoder {
 	return &Encoder{dir: newDirectory(pages), most: pages}
 }
 
-// Bound lets the store have so many pages from now on, at most those of [NewEncoder]. Fewer than before empties it on both sides, which
-// gives its memory back.
+// Bound lets the store have so many pages from now on, at most those of [NewEncoder]. Fewer than
+// before empties it on both sides, which gives its memory back.
 func (e *Encoder) Bound(pages int) {
 	pages = max(1, min(pages, e.most))
 	if pages >= e.dir.max {
@@ -96,8 +99,8 @@ func (e *Encoder) Bound(pages int) {
 // Close gives the store's memory back. The Encoder must not be used any more.
 func (e *Encoder) Close() { e.pages.release() }
 
-// AsIs writes the head of a block of n bytes, at most MaxRaw, that follow as they are. The Encoder has to be told of them: see
-// Follow and Lose.
+// AsIs writes the head of a block of n bytes, at most MaxRaw, that follow as they are. The Encoder
+// has to be told of them: see Follow and Lose.
 func AsIs(head []byte, n int) {
 	clear(head[:BlockHead])
 	binary.BigEndian.PutUint32(head, asIs|uint32(n))
@@ -112,7 +115,8 @@ func (e *Encoder) Follow(b []byte) {
 	e.lost = true
 }
 
-// Lose tells the Encoder that it has not seen what was sent. It knows pages again from the next section of memory on.
+// Lose tells the Encoder that it has not seen what was sent. It knows pages again from the next
+// section of memory on.
 func (e *Encoder) Lose() {
 	e.p.at, e.p.hi, e.p.lo = outside, 0, 0
 	e.lost = true
@@ -209,7 +213,8 @@ func (e *Encoder) differences(dst, b []byte) []byte {
 	return dst
 }
 
-// equal is the number of bytes at the beginning that a and b, which are equally long, have in common.
+// equal is the number of bytes at the beginning that a and b, which are equally long, have in
+// common.
 func equal(a, b []byte) int {
 	n := 0
 	for len(b)-n >= 256 && bytes.Equal(a[n:n+256], b[n:n+256]) {
@@ -227,8 +232,8 @@ func equal(a, b []byte) int {
 	return n
 }
 
-// unequal is the number of bytes at the beginning, at least one, that are sent before it is worth to look for equal ones again:
-// up to the first two words in a row that are equal.
+// unequal is the number of bytes at the beginning, at least one, that are sent before it is worth
+// to look for equal ones again: up to the first two words in a row that are equal.
 func unequal(a, b []byte) int {
 	last := false // the word before was equal
 	for n := 0; len(b)-n >= 8; n += 8 {
@@ -268,7 +273,8 @@ func NewDecoder(head []byte) (*Decoder, error) {
 // Close gives the store's memory back. The Decoder must not be used any more.
 func (d *Decoder) Close() { d.pages.release() }
 
-// Body is the length of the body behind a block's head. plain says that the body is what the block stands for, and nothing for Decode.
+// Body is the length of the body behind a block's head. plain says that the body is what the block
+// stands for, and nothing for Decode.
 func Body(head []byte) (n int, plain bool, err error) {
 	long := binary.BigEndian.Uint32(head)
 	most := uint32(maxBody)
@@ -311,14 +317,14 @@ func (d *Decoder) Decode(dst, head, body []byte) ([]byte, error) {
 	return dst, checkSum(head, dst[from:])
 }
 
-// Expand and Verify are Decode in two steps, which may run on two cores. Expand puts the block's head and
-// its unchecked bytes into buffer.
+// Expand and Verify are Decode in two steps, which may run on two cores. Expand puts the block's
+// head and its unchecked bytes into buffer.
 func Expand(d *Decoder, buffer, head, body []byte) ([]byte, error) {
 	return d.expand(append(buffer[:0], head...), head, body)
 }
 
-// Verify returns the bytes in a result of Expand if their checksum is right. It also takes a block of
-// bytes as they are, which has none.
+// Verify returns the bytes in a result of Expand if their checksum is right. It also takes a block
+// of bytes as they are, which has none.
 func Verify(expanded []byte) ([]byte, error) {
 	head, raw := expanded[:BlockHead], expanded[BlockHead:]
 	if binary.BigEndian.Uint32(head)&asIs != 0 {

@@ -70,7 +70,8 @@ const (
 	unseen        // as it is, and the Encoder does not
 )
 
-// through sends b through both ends in pieces of the given lengths, again and again, and returns how much was on the wire.
+// through sends b through both ends in pieces of the given lengths, again and again, and returns
+// how much was on the wire.
 func through(t interface{ Fatalf(string, ...any) }, e *Encoder, d *Decoder, b []byte, pieces ...int) (wire int) {
 	return mixed(t, e, d, b, pieces, []int{asDifferences})
 }
@@ -140,8 +141,9 @@ func TestOnlyDifferencesAreSent(t *testing.T) {
 	}
 }
 
-// TestBoundGivesMemoryBack: a smaller store is empty on both sides, what is sent arrives, and later pages are remembered again.
-// TestNewPagesAreCompressed: pages that nobody knows yet take no more room than they must, and none that cannot be compressed takes more.
+// TestBoundGivesMemoryBack: a smaller store is empty on both sides, what is sent arrives, and later
+// pages are remembered again. TestNewPagesAreCompressed: pages that nobody knows yet take no more
+// room than they must, and none that cannot be compressed takes more.
 func TestNewPagesAreCompressed(t *testing.T) {
 	for name, c := range map[string]struct{ least, most float64 }{"random": {1, 1.01}, "text": {0, .1}} {
 		g := newGuest(5, 64)
@@ -203,8 +205,9 @@ func resident(t *testing.T, s *store) (n int) {
 	return n
 }
 
-// TestPagesAreKnownBehindWholeOnes: what was sent as it is in between costs no more than what has changed in it since the last time that
-// it was remembered. Where the Encoder has followed, it goes on in the middle of a section.
+// TestPagesAreKnownBehindWholeOnes: what was sent as it is in between costs no more than what has
+// changed in it since the last time that it was remembered. Where the Encoder has followed, it goes
+// on in the middle of a section.
 func TestPagesAreKnownBehindWholeOnes(t *testing.T) {
 	g := newGuest(1, 100)
 	e, d := ends(t, 1000)
@@ -231,7 +234,8 @@ func TestPagesAreKnownBehindWholeOnes(t *testing.T) {
 	}
 }
 
-// TestAnyStreamArrives: whatever comes, in whatever pieces and ways, with a store of any size, is what goes out.
+// TestAnyStreamArrives: whatever comes, in whatever pieces and ways, with a store of any size, is
+// what goes out.
 func TestAnyStreamArrives(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		g := newGuest(rapid.Uint64().Draw(rt, "seed"), 40)
@@ -304,7 +308,8 @@ func FuzzStream(f *testing.F) {
 	})
 }
 
-// TestBlockLasts: QEMU names a block of memory once, also where checkpoints lie in between, and the state of devices may look like memory.
+// TestBlockLasts: QEMU names a block of memory once, also where checkpoints lie in between, and the
+// state of devices may look like memory.
 func TestBlockLasts(t *testing.T) {
 	g := newGuest(1, 100)
 	e, d := ends(t, 1000)

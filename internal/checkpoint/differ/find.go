@@ -16,9 +16,9 @@ type Gatherer interface {
 	Gather(dst []byte, offsets []int64) error
 }
 
-// With several processors, the two guests put the same content at other addresses. But their kernels
-// had the same free lists at the last checkpoint, so they use nearly the same set of pages. The Finder
-// therefore tries, in this order:
+// With several processors, the two guests put the same content at other addresses. But their
+// kernels had the same free lists at the last checkpoint, so they use nearly the same set of pages.
+// The Finder therefore tries, in this order:
 //
 //  1. the page at the same address,
 //  2. the pages at all other offered addresses,
@@ -29,7 +29,8 @@ const (
 	// regionPages is the size of a region: 256 KiB, about what Linux gives one processor at a time.
 	regionPages = 64
 	// Step 3 counts its work in fingerprints that it reads. One takes about a hundredth of the time
-	// that a page takes at 1 Gbit/s. Each missing page gives it credit, and each page that it finds more.
+	// that a page takes at 1 Gbit/s. Each missing page gives it credit, and each page that it finds
+	// more.
 	creditPerMissing = 4
 	creditLeast      = 8 * regionPages
 	creditPerFound   = 32

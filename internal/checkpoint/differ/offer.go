@@ -12,8 +12,8 @@ import (
 // that a large checkpoint brings. The two sides find them in a round:
 //
 //  1. The Offerer holds a part of the stream back, and sends a digest of each new page in it.
-//  2. The Finder looks for pages with these digests in the secondary's memory, keeps copies of them,
-//     and answers with one bit per page.
+//  2. The Finder looks for pages with these digests in the secondary's memory, keeps copies of
+//     them, and answers with one bit per page.
 //  3. The Offerer encodes what it held back. A page that was found becomes a reference to its copy.
 //
 // The secondary's QEMU gets the same bytes as without a round. [Rounds] lets these steps overlap.
@@ -30,8 +30,9 @@ const (
 	mark         = 4  // no part of a round: see AppendMark
 	early        = 8  // neither: see AppendEarly
 	interim      = 16 // an interim answer is due: see Rounds
-	// The flags from this bit on are the number of an offer. An interim answer begins with it. The last
-	// answer has all offers, but the pages before this one are sent already, and are not searched for.
+	// The flags from this bit on are the number of an offer. An interim answer begins with it. The
+	// last answer has all offers, but the pages before this one are sent already, and are not
+	// searched for.
 	firstShift = 16
 
 	// MaxOffers is the most pages in a round: 32 MiB.
@@ -149,8 +150,8 @@ func (o *Offerer) Begin() {
 	o.next, o.ended = 0, o.parser.ended
 }
 
-// Room is where the caller puts the next bytes of the stream, before it calls Hold. It is empty when
-// the round is complete: the section of memory has ended, or nothing more fits.
+// Room is where the caller puts the next bytes of the stream, before it calls Hold. It is empty
+// when the round is complete: the section of memory has ended, or nothing more fits.
 func (o *Offerer) Room() []byte {
 	if o.parser.ended != o.ended {
 		return nil
@@ -209,9 +210,9 @@ func (o *Offerer) finishBlock(dst []byte, head int, flags uint32) []byte {
 	return dst
 }
 
-// Ask ends the offers, and returns how many there are. It appends the block that asks for the answer,
-// which the caller passes to TakeAnswer. If the pages are too few for a round trip, it appends nothing
-// and returns 0.
+// Ask ends the offers, and returns how many there are. It appends the block that asks for the
+// answer, which the caller passes to TakeAnswer. If the pages are too few for a round trip, it
+// appends nothing and returns 0.
 func (o *Offerer) Ask(dst []byte) (block []byte, offered int) {
 	if len(o.pages) < leastOffers {
 		o.pages, o.next = o.pages[:0], 0

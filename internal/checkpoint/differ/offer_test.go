@@ -13,7 +13,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// sparseMemory is a secondary's memory in which all but some pages are zeros. It counts what is read.
+// sparseMemory is a secondary's memory in which all but some pages are zeros. It counts what is
+// read.
 type sparseMemory struct {
 	size   int64
 	pages  map[int64]*[pageSize]byte
@@ -139,8 +140,8 @@ func (p *roundPair) send(t fataler, stream []byte, pieces ...int) {
 	}
 }
 
-// TestEqualPagesStayOffTheWire: the secondary's pages are found where guests with one and with several
-// processors put them. The first page of a checkpoint is under way before the round begins.
+// TestEqualPagesStayOffTheWire: the secondary's pages are found where guests with one and with
+// several processors put them. The first page of a checkpoint is under way before the round begins.
 func TestEqualPagesStayOffTheWire(t *testing.T) {
 	const pages = 2000
 	shuffled := rand.New(rand.NewPCG(1, 1)).Perm(pages)
@@ -169,7 +170,8 @@ func TestEqualPagesStayOffTheWire(t *testing.T) {
 	}
 }
 
-// TestSearchFollowsTheCheckpoint: what the secondary reads in the pause does not depend on its size.
+// TestSearchFollowsTheCheckpoint: what the secondary reads in the pause does not depend on its
+// size.
 func TestSearchFollowsTheCheckpoint(t *testing.T) {
 	const pages = 1000
 	for _, size := range []int64{64 << 20, 1 << 40} {
@@ -251,7 +253,8 @@ func TestLargeCheckpointTakesSeveralRounds(t *testing.T) {
 	}
 }
 
-// TestAnyStreamArrivesInRounds: whatever the secondary has, and however the stream is cut or damaged.
+// TestAnyStreamArrivesInRounds: whatever the secondary has, and however the stream is cut or
+// damaged.
 func TestAnyStreamArrivesInRounds(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const pages = 80
@@ -271,7 +274,8 @@ func TestAnyStreamArrivesInRounds(t *testing.T) {
 	})
 }
 
-// FuzzOffers: no offers and no references make the secondary's side crash, or read outside the guest.
+// FuzzOffers: no offers and no references make the secondary's side crash, or read outside the
+// guest.
 func FuzzOffers(f *testing.F) {
 	f.Add(append([]byte{2}, make([]byte, 4+digestSize)...), []byte{0, 0}, uint32(firstOfRound|lastOfRound))
 	f.Add([]byte{}, []byte{}, uint32(interim|1<<firstShift))

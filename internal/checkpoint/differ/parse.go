@@ -2,8 +2,9 @@ package differ
 
 import "encoding/binary"
 
-// QEMU's migration stream (migration/savevm.c and migration/ram.c there): a section of memory is a byte for its kind, a number
-// of 32 bits, and records. A record begins with 64 bits, in network order: an offset in a block of memory, and flags in the lower 12.
+// QEMU's migration stream (migration/savevm.c and migration/ram.c there): a section of memory is a
+// byte for its kind, a number of 32 bits, and records. A record begins with 64 bits, in network
+// order: an offset in a block of memory, and flags in the lower 12.
 const (
 	sectionPart = 0x02
 	sectionEnd  = 0x03
@@ -29,7 +30,8 @@ const (
 	inPage
 )
 
-// parser finds the pages in a stream that comes in any pieces. It may be wrong: then it takes other bytes for pages, or none.
+// parser finds the pages in a stream that comes in any pieces. It may be wrong: then it takes other
+// bytes for pages, or none.
 type parser struct {
 	at     place
 	hi, lo uint64 // outside: the newest 16 bytes
@@ -47,14 +49,15 @@ type parser struct {
 	ended uint64 // how many sections
 }
 
-// A first section of memory ends its own header so: the length and text of its name, instance 0 and version 4.
+// A first section of memory ends its own header so: the length and text of its name, instance 0 and
+// version 4.
 const (
 	startName   = 0x03<<24 | 'r'<<16 | 'a'<<8 | 'm'
 	startNumber = 4
 )
 
-// next takes bytes off b up to the next place where a page begins or goes on. It returns how many are no page, and then how many
-// are of the page that is under way.
+// next takes bytes off b up to the next place where a page begins or goes on. It returns how many
+// are no page, and then how many are of the page that is under way.
 func (p *parser) next(b []byte) (plain, page int) {
 	i := 0
 	for i < len(b) {
@@ -145,8 +148,8 @@ func (p *parser) search(b []byte) int {
 	return len(b)
 }
 
-// readable reports whether b may be the name of a block. The first record of a checkpoint may be of the same block as the last one of the
-// checkpoint before, so a wrong name would last.
+// readable reports whether b may be the name of a block. The first record of a checkpoint may be of
+// the same block as the last one of the checkpoint before, so a wrong name would last.
 func readable(b []byte) bool {
 	for _, c := range b {
 		if c <= ' ' || c > '~' {

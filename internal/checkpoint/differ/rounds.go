@@ -3,20 +3,22 @@ package differ
 import "encoding/binary"
 
 // A round that holds everything back until its answer leaves the network and the secondary's QEMU
-// idle. So the primary asks for interim answers while it reads on, and sends each part of the stream
-// when the answer for it has come. An interim answer has the pages that the Finder has copied so far.
-// Only the last answer of a round includes its search. A Finder of an earlier release ignores the
-// question, so its pages wait for the last answer.
+// idle. So the primary asks for interim answers while it reads on, and sends each part of the
+// stream when the answer for it has come. An interim answer has the pages that the Finder has
+// copied so far. Only the last answer of a round includes its search. A Finder of an earlier
+// release ignores the question, so its pages wait for the last answer.
 const (
 	// askEvery is how many bytes of the stream follow an offer before its answer is asked for.
 	askEvery = 512 << 10
 	// MaxAnswers bounds the answers of one round.
 	MaxAnswers = MaxOffers*pageSize/(askEvery-pageSize) + 2
 
-	// With several processors, the secondary has the pages at other addresses, and only the last answer
-	// names them. While that is so, a part waits for it if more than one of fewPart pages is missing.
+	// With several processors, the secondary has the pages at other addresses, and only the last
+	// answer names them. While that is so, a part waits for it if more than one of fewPart pages is
+	// missing.
 	fewPart = 16
-	// fullPatience is how many rounds must have waited in vain before missing pages are sent at once.
+	// fullPatience is how many rounds must have waited in vain before missing pages are sent at
+	// once.
 	fullPatience = 16
 )
 
@@ -40,13 +42,15 @@ type Outcome struct {
 
 // Link is the primary's QEMU and the network, as a round uses them.
 type Link interface {
-	// Read puts the next bytes of the stream into room. more is false if the round must end with them.
+	// Read puts the next bytes of the stream into room. more is false if the round must end with
+	// them.
 	Read(room []byte) (n int, more bool)
 	// Send takes blocks for the secondary, and returns an empty buffer for the next ones.
 	Send(blocks []byte) (next []byte, err error)
 	// HasRoom reports whether Send would return at once.
 	HasRoom() bool
-	// Receive returns the secondary's next answer. Without wait, its Bits are empty if none has come.
+	// Receive returns the secondary's next answer. Without wait, its Bits are empty if none has
+	// come.
 	Receive(wait bool) (Answer, error)
 	// Report is called once, before the bytes that were read last are sent.
 	Report(Outcome)
@@ -105,8 +109,8 @@ func (r *Rounds) Send(link Link) error {
 	return nil
 }
 
-// offerPages reads the round's part of the stream. It does not wait for the network, so that the last
-// answer comes early, before a slow network has carried many pages that the secondary has.
+// offerPages reads the round's part of the stream. It does not wait for the network, so that the
+// last answer comes early, before a slow network has carried many pages that the secondary has.
 func (r *Rounds) offerPages(link Link) error {
 	o := r.offerer
 	for {
@@ -219,8 +223,8 @@ func (r *Rounds) countReady() int {
 	return r.settled
 }
 
-// release encodes the next held bytes before limit, and sends them behind the offers. Where they take
-// little room, it encodes more than was read in one turn, so that the transfer catches up.
+// release encodes the next held bytes before limit, and sends them behind the offers. Where they
+// take little room, it encodes more than was read in one turn, so that the transfer catches up.
 func (r *Rounds) release(link Link, limit int) error {
 	o := r.offerer
 	for end := min(limit, o.sent+askEvery); o.sent < end && len(r.out) < roundPiece/2; {

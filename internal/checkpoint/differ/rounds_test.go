@@ -96,8 +96,8 @@ func (l *testLink) carry(stream []byte) {
 	}
 }
 
-// TestRoundsOverlap: most of a checkpoint has arrived when its end is read, unless waiting finds pages.
-// In each case, the second checkpoint finds as much as a round without overlap does.
+// TestRoundsOverlap: most of a checkpoint has arrived when its end is read, unless waiting finds
+// pages. In each case, the second checkpoint finds as much as a round without overlap does.
 func TestRoundsOverlap(t *testing.T) {
 	const pages = 1000
 	shuffled := rand.New(rand.NewPCG(1, 1)).Perm(pages)
@@ -127,8 +127,8 @@ func TestRoundsOverlap(t *testing.T) {
 	}
 }
 
-// TestPatienceReturns: after missing pages were sent at once, the secondary has them at other addresses.
-// One checkpoint shows that, and one without any does not make it forgotten.
+// TestPatienceReturns: after missing pages were sent at once, the secondary has them at other
+// addresses. One checkpoint shows that, and one without any does not make it forgotten.
 func TestPatienceReturns(t *testing.T) {
 	const pages = 1000
 	g := newGuest(1, pages)
@@ -147,8 +147,8 @@ func TestPatienceReturns(t *testing.T) {
 	}
 }
 
-// TestAnyStreamArrivesWithOverlap: whatever the secondary has, however the stream is cut or damaged, and
-// whenever answers come.
+// TestAnyStreamArrivesWithOverlap: whatever the secondary has, however the stream is cut or
+// damaged, and whenever answers come.
 func TestAnyStreamArrivesWithOverlap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const pages = 400
@@ -177,7 +177,8 @@ func TestAnyStreamArrivesWithOverlap(t *testing.T) {
 	})
 }
 
-// TestFullRoundWithLateAnswers: the most questions that a round can have, and a second round behind it.
+// TestFullRoundWithLateAnswers: the most questions that a round can have, and a second round behind
+// it.
 func TestFullRoundWithLateAnswers(t *testing.T) {
 	const pages = MaxOffers + 300
 	g := newGuest(6, pages)

@@ -6,11 +6,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// hugePage is what a store's memory is aligned to: with large pages it is ready in a tenth of the time.
+// hugePage is what a store's memory is aligned to: with large pages it is ready in a tenth of the
+// time.
 const hugePage = 2 << 20
 
-// store holds pages by number. Its memory is the host's, not Go's, so that all of it goes back when the store is released. A page takes
-// memory from its first use on.
+// store holds pages by number. Its memory is the host's, not Go's, so that all of it goes back when
+// the store is released. A page takes memory from its first use on.
 type store struct {
 	pages  [][pageSize]byte
 	mapped unsafe.Pointer
@@ -49,8 +50,8 @@ func (s *store) release() {
 // key is a page of the guest.
 type key struct{ block, addr uint64 }
 
-// directory says where the guest's pages are in the store. When that is full, the place is taken of a page that was not
-// sent again for long.
+// directory says where the guest's pages are in the store. When that is full, the place is taken of
+// a page that was not sent again for long.
 type directory struct {
 	max   int
 	where map[key]int32

@@ -4,14 +4,16 @@ package runahead
 // behind for the whole epoch, and each file time differs. Level clocks cost a longer pause.
 
 const (
-	// Level clocks must let so many more answers agree between two differences: as a factor, and as a number.
+	// Level clocks must let so many more answers agree between two differences: as a factor, and as
+	// a number.
 	levelFactor, levelAnswers = 1.5, 0.5
 	// The other way is tried after firstTrial checkpoints, and then ever more rarely.
 	firstTrial, lastTrial = 2, 16
 	// weight is that of the newest epoch in a mean.
 	weight = 0.125
 	// Another load has begun after mostEmpty epochs in a row without an equal answer, or after
-	// mostShort with less than shortShare of the higher mean. A third of NFS's epochs are that short.
+	// mostShort with less than shortShare of the higher mean. A third of NFS's epochs are that
+	// short.
 	mostEmpty, mostShort, shortShare = 4, 8, 0.25
 )
 
@@ -39,8 +41,9 @@ func (c *Chooser) Observe(wasLevel bool, agreed uint64) {
 	}
 }
 
-// forgetOtherLoad starts both means again when the epochs have become much shorter. Only the mean of
-// the kind that runs would fall. The other one would look better, and both kinds would take turns.
+// forgetOtherLoad starts both means again when the epochs have become much shorter. Only the mean
+// of the kind that runs would fall. The other one would look better, and both kinds would take
+// turns.
 func (c *Chooser) forgetOtherLoad(agreed float64) {
 	if c.empty++; agreed > 0 {
 		c.empty = 0

@@ -67,7 +67,8 @@ func TestChooserNoticesANewLoad(t *testing.T) {
 	}
 }
 
-// TestChooserForgetsAnotherLoad: after a load whose answers mostly agreed, level clocks gain nothing.
+// TestChooserForgetsAnotherLoad: after a load whose answers mostly agreed, level clocks gain
+// nothing.
 func TestChooserForgetsAnotherLoad(t *testing.T) {
 	for _, load := range []struct {
 		name         string

@@ -1,8 +1,8 @@
 // Package runahead lets a primary resume before its secondary has the checkpoint.
 //
-// QEMU keeps the primary paused until the secondary has answered that it has received the state, and
-// that it has loaded it (migration/colo.c). The primary's relay gives both answers itself, so QEMU
-// resumes when it has written the state into its socket. A [Lead] knows how far the secondary
+// QEMU keeps the primary paused until the secondary has answered that it has received the state,
+// and that it has loaded it (migration/colo.c). The primary's relay gives both answers itself, so
+// QEMU resumes when it has written the state into its socket. A [Lead] knows how far the secondary
 // really is, for those who must still wait for it:
 //
 //   - Output that the checkpoint covers waits until the secondary has received it.
@@ -18,13 +18,15 @@ import (
 	"time"
 )
 
-// Offer is what a host says of itself whose secondary completes a received checkpoint before it takes over.
+// Offer is what a host says of itself whose secondary completes a received checkpoint before it
+// takes over.
 const Offer = "run-ahead-1"
 
 // mostBuffer is what 1 Gbit/s carries in two seconds.
 const mostBuffer = 256 << 20
 
-// SizeBuffer returns how many bytes of state may wait for the network, for a VM with so much memory.
+// SizeBuffer returns how many bytes of state may wait for the network, for a VM with so much
+// memory.
 func SizeBuffer(memory int64) int { return int(min(memory/2, mostBuffer)) }
 
 // Stage is what the secondary has confirmed of a checkpoint.
@@ -72,7 +74,8 @@ func (l *Lead) Allow(isAllowed bool) {
 }
 
 // Level follows Allow. The primary then resumes together with the secondary, and only its output
-// leaves early. received gets a time at which the secondary had the state, and the primary was still paused.
+// leaves early. received gets a time at which the secondary had the state, and the primary was
+// still paused.
 func (l *Lead) Level(received func(at time.Time)) {
 	if l == nil {
 		return
@@ -82,7 +85,8 @@ func (l *Lead) Level(received func(at time.Time)) {
 	l.level = received
 }
 
-// AwaitLevel follows Begin. It reports whether the checkpoint is a level one, and then calls resume at its load.
+// AwaitLevel follows Begin. It reports whether the checkpoint is a level one, and then calls resume
+// at its load.
 func (l *Lead) AwaitLevel(resume func()) bool {
 	l.mu.Lock()
 	received := l.level
@@ -104,8 +108,8 @@ func (l *Lead) AwaitLevel(resume func()) bool {
 	return true
 }
 
-// Begin is called when QEMU has completed its disk requests for a checkpoint. It reports whether the
-// relay may answer in place of the secondary.
+// Begin is called when QEMU has completed its disk requests for a checkpoint. It reports whether
+// the relay may answer in place of the secondary.
 func (l *Lead) Begin() bool {
 	if l == nil {
 		return false
@@ -165,8 +169,8 @@ func (l *Lead) End(cause error) {
 	}
 }
 
-// After calls done when the newest checkpoint has reached a stage, or with an error if it never will.
-// The primary must have resumed from that checkpoint.
+// After calls done when the newest checkpoint has reached a stage, or with an error if it never
+// will. The primary must have resumed from that checkpoint.
 func (l *Lead) After(stage Stage, done func(error)) {
 	if l == nil {
 		done(nil)

@@ -1,5 +1,5 @@
-// Package activitylog keeps an activity log: a file that names the regions of a guest's disks that are
-// being written, and that is synced before a write may begin.
+// Package activitylog keeps an activity log: a file that names the regions of a guest's disks that
+// are being written, and that is synced before a write may begin.
 //
 // The file has one bit for each region, in sectors with a checksum each. It is changed in place. A
 // change sets bits that nobody relies on yet, or clears bits that nobody needs any more, so any mix
@@ -78,8 +78,8 @@ type Log struct {
 	durable bitset           // known to be in the file
 	unsaved map[int]struct{} // sectors
 	growth  growth
-	// openable has the runs of current and durable regions in which a write was reported, by their first
-	// bits. It is emptied with current.
+	// openable has the runs of current and durable regions in which a write was reported, by their
+	// first bits. It is emptied with current.
 	openable map[int]Openable
 	wake     chan struct{} // has a token while openable may have something
 }
@@ -150,8 +150,8 @@ func (l *Log) awaitDurable(from, to int) error {
 	return l.save()
 }
 
-// Openable is a range of a disk that the file has until the DropRetired after the next Rotate. Until that
-// Rotate, writes there need no Mark.
+// Openable is a range of a disk that the file has until the DropRetired after the next Rotate.
+// Until that Rotate, writes there need no Mark.
 type Openable struct {
 	Disk int
 	nbd.Range

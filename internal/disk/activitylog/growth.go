@@ -5,21 +5,22 @@ import (
 	"time"
 )
 
-// A region that is not in the log costs a write a sync, and one that is costs the next resync a read.
-// This file decides what is logged beyond a write.
+// A region that is not in the log costs a write a sync, and one that is costs the next resync a
+// read. This file decides what is logged beyond a write.
 
 const (
-	// MostData is how much data the log names before it has to forget, in bytes. A resync reads that on
-	// both hosts: 30 s at 275 MiB/s.
+	// MostData is how much data the log names before it has to forget, in bytes. A resync reads
+	// that on both hosts: 30 s at 275 MiB/s.
 	MostData = 8 << 30
 
-	// maxAhead regions are logged ahead of a sequential writer, which then waits for one sync in that
-	// many regions.
+	// maxAhead regions are logged ahead of a sequential writer, which then waits for one sync in
+	// that many regions.
 	maxAhead = 32
 
 	// A zone is the largest extent that is logged for a scattered writer, in regions.
 	zoneRegions = 1024
-	// A scattered writer gets extents once it has waited for burstWaits syncs more than usualWaits a second.
+	// A scattered writer gets extents once it has waited for burstWaits syncs more than usualWaits
+	// a second.
 	burstWaits, usualWaits = 48, 4
 )
 
@@ -57,7 +58,8 @@ func (s *shape) findZone(disk, at int) (from, to int) {
 	return from, min(from+zoneRegions, s.first[disk+1])
 }
 
-// chooseExtent returns what to log for a write to regions that the file lacks. The caller holds l.mu.
+// chooseExtent returns what to log for a write to regions that the file lacks. The caller holds
+// l.mu.
 func (l *Log) chooseExtent(disk, from, to int) (begin, end int) {
 	first, last := l.first[disk], l.first[disk+1]
 	run := 0
@@ -68,8 +70,9 @@ func (l *Log) chooseExtent(disk, from, to int) (begin, end int) {
 	if l.growth.countWaits(time.Now()) < burstWaits {
 		return from, end
 	}
-	// The smallest aligned extent that has this write and the others of its zone. So a place that is
-	// written alone stays small, and a table that is written everywhere is logged after a few writes.
+	// The smallest aligned extent that has this write and the others of its zone. So a place that
+	// is written alone stays small, and a table that is written everywhere is logged after a few
+	// writes.
 	low, high := l.findZone(disk, from)
 	apart := 0
 	for i := low; i < high; i++ {

@@ -16,8 +16,8 @@ import (
 
 const gib = 1 << 30
 
-// scatter writes to so many random blocks of a working set that begins at 3 GiB, with a time between two. It
-// returns how many of them had to wait for a sync.
+// scatter writes to so many random blocks of a working set that begins at 3 GiB, with a time
+// between two. It returns how many of them had to wait for a sync.
 func scatter(t *testing.T, l *Log, set int64, writes int, apart time.Duration) (syncs int) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for range writes {

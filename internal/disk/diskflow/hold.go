@@ -7,16 +7,18 @@ import (
 	"time"
 )
 
-// When QEMU stops a VM, it completes every request that the VM has queued. Linux queues hundreds of MiB,
-// which take seconds on the network. Slowing the requests does not help, because the VM then queues
-// the next. So colod holds back their completions: the writes reach both images, and the VM runs but
-// queues no more. They wait in a throttle behind the images, which QEMU opens when it stops the VM.
+// When QEMU stops a VM, it completes every request that the VM has queued. Linux queues hundreds of
+// MiB, which take seconds on the network. Slowing the requests does not help, because the VM then
+// queues the next. So colod holds back their completions: the writes reach both images, and the VM
+// runs but queues no more. They wait in a throttle behind the images, which QEMU opens when it
+// stops the VM.
 
 // HoldGroup is QEMU's throttle group that holds the completions of a primary's writes.
 const HoldGroup = "colod-hold"
 
 const (
-	// heldPerSecond completions pass while they are held. So a VM whose colod dies then is slow, not stuck.
+	// heldPerSecond completions pass while they are held. So a VM whose colod dies then is slow,
+	// not stuck.
 	heldPerSecond = 20
 	// mostHold bounds a hold. Checkpoints wait for its end.
 	mostHold = 3 * time.Second
@@ -44,9 +46,9 @@ func limitCompletions(ctx context.Context, q QMP, perSecond int) error {
 	return q.Run(ctx, "qom-set", map[string]any{"path": "/objects/" + HoldGroup, "property": "limits", "value": map[string]int{"iops-write": perSecond}}, nil)
 }
 
-// Settle lets the queued writes reach the images, and calls writeOut, while the VM runs but queues no
-// more. So whatever stops the VM right afterwards has next to nothing to wait for. isBusy reports whether a
-// request to the other host is under way.
+// Settle lets the queued writes reach the images, and calls writeOut, while the VM runs but queues
+// no more. So whatever stops the VM right afterwards has next to nothing to wait for. isBusy
+// reports whether a request to the other host is under way.
 func Settle(ctx context.Context, q QMP, isBusy func() bool, writeOut func(context.Context) error) (err error) {
 	defer func() { // also after an error: QEMU may have got the command
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), mostHold)

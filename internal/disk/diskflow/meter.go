@@ -1,9 +1,10 @@
 // Package diskflow keeps a VM's disk writes from making its checkpoints long.
 //
-// A checkpoint pays for writes twice. QEMU flushes the images of both hosts when it stops the VM, and the
-// secondary empties its overlays. Every write passes colod on both hosts, on its way to the secondary's
-// image. So a [Meter] there counts the writes, has the images written out as they come, slows a VM that
-// writes faster than the disk, and asks for a checkpoint before the overlays are large.
+// A checkpoint pays for writes twice. QEMU flushes the images of both hosts when it stops the VM,
+// and the secondary empties its overlays. Every write passes colod on both hosts, on its way to the
+// secondary's image. So a [Meter] there counts the writes, has the images written out as they come,
+// slows a VM that writes faster than the disk, and asks for a checkpoint before the overlays are
+// large.
 package diskflow
 
 import (
@@ -15,21 +16,24 @@ import (
 )
 
 const (
-	// blockSize is what the hidden overlay takes for a write of any length. For the disk it stands for a seek.
+	// blockSize is what the hidden overlay takes for a write of any length. For the disk it stands
+	// for a seek.
 	blockSize = 64 << 10
 	// The active overlay takes one more block for each table, which leads to so many blocks.
 	tableBlocks = blockSize / 16
 
-	// The window is what may be waiting for the disk, in bytes. With less than leastWindow, the fixed time of
-	// a sync would bound the rate.
+	// The window is what may be waiting for the disk, in bytes. With less than leastWindow, the
+	// fixed time of a sync would bound the rate.
 	leastWindow, mostWindow = 8 << 20, 256 << 20
-	// Writing the window out takes this part of the longest pause. The two hosts do it one after the other.
+	// Writing the window out takes this part of the longest pause. The two hosts do it one after
+	// the other.
 	windowPart = 5
-	// A write waits for the disk no longer than mostStall. The other host takes 8 s for a failed disk.
+	// A write waits for the disk no longer than mostStall. The other host takes 8 s for a failed
+	// disk.
 	mostStall = 3 * time.Second
 
-	// Emptying both overlays takes up to a millisecond for each 2 MiB that were written, on ext4. It gets
-	// a third of the longest pause.
+	// Emptying both overlays takes up to a millisecond for each 2 MiB that were written, on ext4.
+	// It gets a third of the longest pause.
 	overlaidPerMilli = 2 << 20 / 3
 	// Bounds of what is written between two checkpoints, in bytes.
 	leastOverlaid, mostOverlaid = 16 << 20, 1 << 30
@@ -39,7 +43,8 @@ const (
 type Options struct {
 	// MaxPause returns the longest that a checkpoint should take now; 0: any time.
 	MaxPause func() time.Duration
-	// IsPauseLong, if set, reports whether pauses are beyond MaxPause anyway. Due is then called as without a bound.
+	// IsPauseLong, if set, reports whether pauses are beyond MaxPause anyway. Due is then called as
+	// without a bound.
 	IsPauseLong func() bool
 	// WriteOut returns when what was written to the images here is on the disk.
 	WriteOut func()
@@ -47,8 +52,8 @@ type Options struct {
 	Due func()
 }
 
-// Meter is that of a session on one host. It counts nothing before Start, so that it does not slow the
-// first copy. Its zero value is ready, and its methods may be called concurrently.
+// Meter is that of a session on one host. It counts nothing before Start, so that it does not slow
+// the first copy. Its zero value is ready, and its methods may be called concurrently.
 type Meter struct {
 	mu      sync.Mutex
 	opts    *Options // nil before Start and after Stop
@@ -106,7 +111,8 @@ func (m *Meter) writeOutIfDue() {
 	}()
 }
 
-// sizeWindow returns the window after so many bytes were written out. It shrinks at once, and grows slowly.
+// sizeWindow returns the window after so many bytes were written out. It shrinks at once, and grows
+// slowly.
 func sizeWindow(window, bytes int64, took, maxPause time.Duration) int64 {
 	if maxPause == 0 {
 		return mostWindow
@@ -201,7 +207,8 @@ func limitOverlays(maxPause time.Duration) int64 {
 }
 
 // BoundOverlays returns how many bytes the secondary's own writes may take in its overlays now.
-// That is always more than the primary's writes would take. So only a secondary that is ahead is held.
+// That is always more than the primary's writes would take. So only a secondary that is ahead is
+// held.
 func (m *Meter) BoundOverlays() int64 {
 	m.mu.Lock()
 	o, bytes := m.opts, m.overlaid

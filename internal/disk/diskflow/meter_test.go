@@ -50,7 +50,8 @@ func sendRequest(t *testing.T, to io.Writer, command uint16, off, length int64) 
 	must.OK(t, err)
 }
 
-// startMeter returns a primary's connection to a disk, and the count of the checkpoints that were asked for.
+// startMeter returns a primary's connection to a disk, and the count of the checkpoints that were
+// asked for.
 func startMeter(t *testing.T, d *slowDisk, maxPause time.Duration) (*Meter, net.Conn, *atomic.Int64) {
 	m, due := new(Meter), new(atomic.Int64)
 	conn := m.WatchWrites(d)
@@ -64,7 +65,8 @@ func startMeter(t *testing.T, d *slowDisk, maxPause time.Duration) (*Meter, net.
 	return m, conn, due
 }
 
-// TestNothingPilesUp: a writer that is faster than the disk gets the disk's rate, and a flush at any moment is short.
+// TestNothingPilesUp: a writer that is faster than the disk gets the disk's rate, and a flush at
+// any moment is short.
 func TestNothingPilesUp(t *testing.T) {
 	for _, rate := range []float64{100 * mib, 500 * mib, 3000 * mib} {
 		synctest.Test(t, func(t *testing.T) {
@@ -78,7 +80,8 @@ func TestNothingPilesUp(t *testing.T) {
 			if got := 2000 * mib / time.Since(began).Seconds(); got < 0.95*rate {
 				t.Errorf("%.0f MiB/s on a disk of %.0f", got/mib, rate/mib)
 			}
-			// A request is counted before its data have passed, so some more than the window may wait.
+			// A request is counted before its data have passed, so some more than the window may
+			// wait.
 			if most, want := float64(d.most.Load()), max(0.02*rate, leastWindow)+4*mib; most > want {
 				t.Errorf("disk of %.0f MiB/s: %.0f MiB wait for it, want at most %.0f", rate/mib, most/mib, want/mib)
 			}
@@ -127,8 +130,8 @@ func TestOverlaysAskForACheckpoint(t *testing.T) {
 	})
 }
 
-// TestLongPausesStayRare: a VM that sends its whole heap in each checkpoint gets one for its disks only
-// where it would without a bound.
+// TestLongPausesStayRare: a VM that sends its whole heap in each checkpoint gets one for its disks
+// only where it would without a bound.
 func TestLongPausesStayRare(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, conn, due := startMeter(t, &slowDisk{rate: 1000 * mib}, 100*time.Millisecond)

@@ -26,8 +26,9 @@ type FileSystem struct {
 // images that are fully allocated may fill most of it.
 func (f *FileSystem) low() bool { return f.Free < f.Size/10 && f.Free < f.growth+reserve }
 
-// List returns the file systems of the images and of stateDir. Block devices are left out, and so is
-// what cannot be examined: other checks report that. images has the full size of each image, by path.
+// List returns the file systems of the images and of stateDir. Block devices are left out, and so
+// is what cannot be examined: other checks report that. images has the full size of each image, by
+// path.
 func List(stateDir string, images map[string]int64) []*FileSystem {
 	var all []*FileSystem
 	byDevice := map[uint64]*FileSystem{}

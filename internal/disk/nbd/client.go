@@ -1,7 +1,7 @@
 // Package nbd reads and writes what a QEMU on this host exports, as a client of the NBD protocol.
 //
-// It knows what QEMU's server speaks (fixed newstyle handshake, structured replies). Only zeros are written with several requests
-// under way; to read more at the same time, open more connections.
+// It knows what QEMU's server speaks (fixed newstyle handshake, structured replies). Only zeros are
+// written with several requests under way; to read more at the same time, open more connections.
 package nbd
 
 import (
@@ -59,7 +59,8 @@ const (
 // MaxRead is the most that is read at a time: what every server accepts.
 const MaxRead = 32 << 20
 
-// maxStatus is for how much the server is asked at a time where data are: it looks that up in between its other work.
+// maxStatus is for how much the server is asked at a time where data are: it looks that up in
+// between its other work.
 const maxStatus = 1 << 30
 
 // maxExtents bounds how many extents are taken at a time; QEMU sends an eighth of that.
@@ -71,7 +72,8 @@ const mostZeros = 64
 // maxText bounds what is read of a message that is not data.
 const maxText = 64 << 10
 
-// Error is a request that the server has refused or could not carry out; the connection can be used further.
+// Error is a request that the server has refused or could not carry out; the connection can be used
+// further.
 type Error struct {
 	Errno syscall.Errno
 	Text  string // the server's words; may be empty
@@ -86,7 +88,8 @@ func (e *Error) Error() string {
 
 func (e *Error) Unwrap() error { return e.Errno }
 
-// Client is a connection to one export. Its methods must not be called at the same time, but for Close.
+// Client is a connection to one export. Its methods must not be called at the same time, but for
+// Close.
 type Client struct {
 	conn   net.Conn
 	size   int64
@@ -97,7 +100,8 @@ type Client struct {
 	head   [32]byte
 }
 
-// Dial opens an export of the server on the unix socket sock. Whoever ends a request that hangs closes the client.
+// Dial opens an export of the server on the unix socket sock. Whoever ends a request that hangs
+// closes the client.
 func Dial(ctx context.Context, sock, export string) (*Client, error) {
 	return dial(ctx, sock, export, "")
 }
@@ -233,8 +237,8 @@ func (c *Client) appendRequest(b []byte, command uint16, off int64, n int) []byt
 	return binary.BigEndian.AppendUint32(b, uint32(n))
 }
 
-// Read fills p, at most [MaxRead], with what is at off. It reports whether all of it is a hole: p is left as it was then, and
-// reads as zeros. After an [*Error] what p holds is not known.
+// Read fills p, at most [MaxRead], with what is at off. It reports whether all of it is a hole: p
+// is left as it was then, and reads as zeros. After an [*Error] what p holds is not known.
 func (c *Client) Read(p []byte, off int64) (hole bool, err error) {
 	if err := c.request(cmdRead, off, len(p)); err != nil {
 		return false, err
@@ -356,8 +360,8 @@ func (c *Client) done() (refused, err error) {
 	}
 }
 
-// Data calls do for each part of the export that may hold something else than zeros, in their order. The server looks that up without
-// reading them. Where it does not know, that is all.
+// Data calls do for each part of the export that may hold something else than zeros, in their
+// order. The server looks that up without reading them. Where it does not know, that is all.
 func (c *Client) Data(do func(Range)) error {
 	if !c.zones {
 		do(Range{0, c.size})
@@ -418,7 +422,8 @@ func (c *Client) data(off, n int64, do func(Range)) (got int64, err error) {
 	}
 }
 
-// chunk reads the head of an answer's next part. A simple answer, which has none, is one without content.
+// chunk reads the head of an answer's next part. A simple answer, which has none, is one without
+// content.
 func (c *Client) chunk() (kind uint16, done bool, n uint32, err error) {
 	h, err := c.read(16)
 	if err != nil {

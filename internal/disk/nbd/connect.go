@@ -9,13 +9,13 @@ import (
 	"time"
 )
 
-// QEMU waits for all disk requests to end in each checkpoint, and in each change of its block graph.
-// Since 8.2 it also accepts NBD clients during such a drain, but does not tell them to rest
+// QEMU waits for all disk requests to end in each checkpoint, and in each change of its block
+// graph. Since 8.2 it also accepts NBD clients during such a drain, but does not tell them to rest
 // (nbd_drained_begin in nbd/server.c; seen with 10.0 and 11.1). It then waits for as long as that
 // client is connected, and the VM and the monitor stand still.
 //
-// So a new connection counts only when QEMU's monitor has answered after the handshake. If that takes
-// long, the connection is closed, which ends such a drain, and made again.
+// So a new connection counts only when QEMU's monitor has answered after the handshake. If that
+// takes long, the connection is closed, which ends such a drain, and made again.
 
 // firstPatience is how long the first connection may hold a drain up. It doubles with each attempt,
 // because a busy QEMU is slow to answer anyway.
@@ -24,8 +24,8 @@ const firstPatience = 50 * time.Millisecond
 // Ping returns when a server's main loop has run outside a drain.
 type Ping func(context.Context) error
 
-// pings has a *Ping for each guarded process ID. A connection finds its server here, so that no caller
-// can forget the guard.
+// pings has a *Ping for each guarded process ID. A connection finds its server here, so that no
+// caller can forget the guard.
 var pings sync.Map
 
 // Guard protects the QEMU with this process ID from connections that are made during a drain, until

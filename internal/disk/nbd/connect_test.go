@@ -79,7 +79,8 @@ func TestConnectionInADrainIsMadeAgain(t *testing.T) {
 	}
 }
 
-// TestHandshakeIsRepeatedForAClient: it gets each answer once, and none of its requests is consumed.
+// TestHandshakeIsRepeatedForAClient: it gets each answer once, and none of its requests is
+// consumed.
 func TestHandshakeIsRepeatedForAClient(t *testing.T) {
 	sock, writes := serveDraining(t)
 	said, heard := bytes.NewReader(shakeAsSinkWants()), new(bytes.Buffer)

@@ -45,8 +45,8 @@ func (f *Follower) HasLeft() bool { return f.left }
 // IsLost reports whether the client has sent something that was not understood.
 func (f *Follower) IsLost() bool { return f.lost }
 
-// AnswerFlush returns the reply that confirms b, if b is one whole flush and comes next. Otherwise it
-// returns nil. A client that sends long requests takes only long replies.
+// AnswerFlush returns the reply that confirms b, if b is one whole flush and comes next. Otherwise
+// it returns nil. A client that sends long requests takes only long replies.
 func (f *Follower) AnswerFlush(b []byte) []byte {
 	be := binary.BigEndian
 	if !f.began || f.lost || f.skip > 0 || len(f.head) > 0 || len(b) < requestLen || be.Uint32(b[4:]) != cmdFlush { // with no flags

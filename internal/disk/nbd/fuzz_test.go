@@ -38,7 +38,8 @@ func greeting() []byte {
 	return b
 }
 
-// FuzzClient: whatever a server answers, a client ends with data or an error, within the bytes that it was asked for.
+// FuzzClient: whatever a server answers, a client ends with data or an error, within the bytes that
+// it was asked for.
 func FuzzClient(f *testing.F) {
 	chunk := func(handle uint64, flags, kind uint16, text ...byte) []byte {
 		b := binary.BigEndian.AppendUint32(nil, magicChunk)

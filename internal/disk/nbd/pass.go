@@ -12,16 +12,17 @@ import (
 const (
 	optExportName = 1
 
-	// Lengths in the handshake: the server's greeting, the client's flags, the header of a reply to an
-	// option, the reply to optExportName, and the zeros after that.
+	// Lengths in the handshake: the server's greeting, the client's flags, the header of a reply to
+	// an option, the reply to optExportName, and the zeros after that.
 	greetingLen, flagsLen, replyLen, exportLen, paddingLen = 18, 4, 20, 10, 124
 
 	// maxHandshake bounds what is kept of a client's handshake.
 	maxHandshake = 1 << 20
 )
 
-// ConnectFor is [Connect] for another program's client, whose bytes the caller passes on afterwards.
-// If the connection has to be made again, the client does not notice: its handshake is repeated for it.
+// ConnectFor is [Connect] for another program's client, whose bytes the caller passes on
+// afterwards. If the connection has to be made again, the client does not notice: its handshake is
+// repeated for it.
 func ConnectFor(ctx context.Context, sock string, client io.ReadWriter) (net.Conn, error) {
 	var said bytes.Buffer
 	return Connect(ctx, sock, func(server net.Conn, isGuarded bool) error {

@@ -29,7 +29,8 @@ const (
 // Sink is an export that drops the data written to it, and only reports where it was written.
 type Sink struct {
 	Size int64
-	// Written is called for each write, concurrently. The client gets its reply when Written returns.
+	// Written is called for each write, concurrently. The client gets its reply when Written
+	// returns.
 	Written func(Range) error
 }
 

@@ -12,8 +12,9 @@ import (
 )
 
 // QEMU's nbd-server-stop waits until all clients are gone, in a loop that does not serve handshakes
-// (nbd_server_free in blockdev-nbd.c; seen with 7.2.22). So a client that is in its handshake freezes
-// the VM for good, even if it disconnects afterwards. One that has disconnected before does no harm.
+// (nbd_server_free in blockdev-nbd.c; seen with 7.2.22). So a client that is in its handshake
+// freezes the VM for good, even if it disconnects afterwards. One that has disconnected before does
+// no harm.
 
 // handshakes are those under way in this process.
 var handshakes = struct {
@@ -22,14 +23,15 @@ var handshakes = struct {
 	stopping []int            // the same of the servers that are being stopped
 }{servers: map[net.Conn]int{}}
 
-// A server's process is known only after connecting. So a new connection waits while any server is being
-// stopped, which takes milliseconds. mostStopWait keeps a QEMU that hangs from holding up other VMs.
+// A server's process is known only after connecting. So a new connection waits while any server is
+// being stopped, which takes milliseconds. mostStopWait keeps a QEMU that hangs from holding up
+// other VMs.
 const mostStopWait = time.Second
 
 var errStopping = errors.New("the NBD server is being stopped")
 
-// EndHandshakes closes the connections that are in their handshake with a process. It refuses new ones
-// until stopped is called.
+// EndHandshakes closes the connections that are in their handshake with a process. It refuses new
+// ones until stopped is called.
 func EndHandshakes(pid int) (stopped func()) {
 	h := &handshakes
 	h.Lock()
@@ -48,7 +50,8 @@ func EndHandshakes(pid int) (stopped func()) {
 	}
 }
 
-// beginHandshake returns a connection that EndHandshakes may close, until finishHandshake is called.
+// beginHandshake returns a connection that EndHandshakes may close, until finishHandshake is
+// called.
 func beginHandshake(ctx context.Context, sock string) (conn net.Conn, pid int, err error) {
 	h := &handshakes
 	h.Lock()

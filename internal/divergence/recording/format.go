@@ -13,10 +13,10 @@ import (
 	"colod/internal/frame"
 )
 
-// The file: the line magic, then blocks. A block is the length of its body and the CRC-32C of length and body, four
-// bytes each in network order, and the body. The first block is the Header as JSON, the second the engine's state; the
-// others hold events, each of which begins with its kind. Numbers are varints; times are differences to the
-// event before, nanoseconds.
+// The file: the line magic, then blocks. A block is the length of its body and the CRC-32C of
+// length and body, four bytes each in network order, and the body. The first block is the Header as
+// JSON, the second the engine's state; the others hold events, each of which begins with its kind.
+// Numbers are varints; times are differences to the event before, nanoseconds.
 const (
 	magic    = "colod recording 1\n"
 	maxBlock = 256 << 20
@@ -155,7 +155,8 @@ func readBlock(r io.Reader, b []byte) ([]byte, error) {
 	return b, nil
 }
 
-// outcome is what an engine answered, as far as it is kept: counts and checksums, and all divergences.
+// outcome is what an engine answered, as far as it is kept: counts and checksums, and all
+// divergences.
 type outcome struct {
 	releases, messages, freed, tolerated uint64
 	sum                                  uint32 // of the released bytes and their reasons
@@ -356,7 +357,8 @@ func (r *reader) descriptor(d *compare.Descriptor) {
 	d.Digests = digests
 }
 
-// reader takes numbers and bytes off a block. After the first that is missing, all are zero and err is set.
+// reader takes numbers and bytes off a block. After the first that is missing, all are zero and err
+// is set.
 type reader struct {
 	b   []byte
 	err error

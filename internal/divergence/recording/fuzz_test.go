@@ -11,7 +11,8 @@ import (
 	"colod/compare"
 )
 
-// resealed is a recording whose blocks have right lengths and checksums again: without it, nothing behind them is ever reached.
+// resealed is a recording whose blocks have right lengths and checksums again: without it, nothing
+// behind them is ever reached.
 func resealed(b []byte) []byte {
 	if len(b) < len(magic) {
 		return b
@@ -28,7 +29,8 @@ func resealed(b []byte) []byte {
 	return out
 }
 
-// FuzzReplay: a stranger's recording is replayed, tried with other rules and converted, or refused; nothing else.
+// FuzzReplay: a stranger's recording is replayed, tried with other rules and converted, or refused;
+// nothing else.
 func FuzzReplay(f *testing.F) {
 	for seed := range uint64(3) {
 		rec, _ := recordPair(f, seed, 20, 60, nil)

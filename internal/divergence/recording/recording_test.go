@@ -20,8 +20,9 @@ import (
 	"colod/internal/test/must"
 )
 
-// pair is an engine and a describer with guests that serve HTTP-like answers over many connections, cut differently,
-// some with differing dates, each divergence answered by a checkpoint some time later.
+// pair is an engine and a describer with guests that serve HTTP-like answers over many connections,
+// cut differently, some with differing dates, each divergence answered by a checkpoint some time
+// later.
 type pair struct {
 	e     *compare.Observed
 	d     *compare.Describer
@@ -56,7 +57,8 @@ func (p *pair) frame(buf []byte) *compare.Frame {
 	return f
 }
 
-// act ends a batch, as the data path does: often there is an occasion to tell the other side what was released.
+// act ends a batch, as the data path does: often there is an occasion to tell the other side what
+// was released.
 func (p *pair) act() {
 	if p.acts++; p.acts%3 != 0 {
 		p.e.Notify(p.now)
@@ -246,7 +248,8 @@ func recordPair(t testing.TB, seed uint64, before, steps int, rules []compare.To
 
 var dates = []compare.Tolerance{{Name: "date", Kind: frame.KindTCP, Port: 80, Header: "Date"}}
 
-// TestReplayIsIdentical: every answer of a replay is the recorded one, wherever the recording begins.
+// TestReplayIsIdentical: every answer of a replay is the recorded one, wherever the recording
+// begins.
 func TestReplayIsIdentical(t *testing.T) {
 	for seed := range uint64(12) {
 		rules := dates
@@ -279,10 +282,10 @@ func TestReplayOfSilence(t *testing.T) {
 	}
 }
 
-// TestReplayOfRelease: the recordings of releases are replayed, with the answers of then. In that of
-// 8913c78b, WireGuard's datagrams differ and wait for the whole timeout. In that of 14457e66,
-// evidence ends waits while another client is served. In that of 2edf0223, SACK blocks are removed, and
-// data behind a hole waits for a checkpoint.
+// TestReplayOfRelease: the recordings of releases are replayed, with the answers of then. In that
+// of 8913c78b, WireGuard's datagrams differ and wait for the whole timeout. In that of 14457e66,
+// evidence ends waits while another client is served. In that of 2edf0223, SACK blocks are removed,
+// and data behind a hole waits for a checkpoint.
 func TestReplayOfRelease(t *testing.T) {
 	for release, want := range map[string]Run{
 		"5e641e2": {Releases: 213, Divergences: 14}, "8913c78b": {Releases: 41, Divergences: 5}, "14457e66": {Releases: 110, Divergences: 6},
@@ -328,7 +331,8 @@ func TestReplayNoticesADifference(t *testing.T) {
 	}
 }
 
-// TestTolerancesAreTried: with a rule for the date, the date divergences of a recording are gone and the others stay.
+// TestTolerancesAreTried: with a rule for the date, the date divergences of a recording are gone
+// and the others stay.
 func TestTolerancesAreTried(t *testing.T) {
 	rec, _ := recordPair(t, 8, 50, 500, nil)
 	var left []string
@@ -350,7 +354,8 @@ func TestTolerancesAreTried(t *testing.T) {
 	}
 }
 
-// TestDamagedRecording: no damage makes Replay panic, and a recording that was cut off runs up to there.
+// TestDamagedRecording: no damage makes Replay panic, and a recording that was cut off runs up to
+// there.
 func TestDamagedRecording(t *testing.T) {
 	rec, _ := recordPair(t, 5, 10, 30, nil)
 	for n := 0; n < len(rec); n += 1 + len(rec)/200 {
@@ -369,7 +374,8 @@ func TestDamagedRecording(t *testing.T) {
 	}
 }
 
-// TestSlowDisk: a recording that is not taken in time ends early and says so; the data path does not wait.
+// TestSlowDisk: a recording that is not taken in time ends early and says so; the data path does
+// not wait.
 func TestSlowDisk(t *testing.T) {
 	w := NewWriter(Header{}, compare.Config{}, nil, 0, 0)
 	f := &compare.Frame{Buf: make([]byte, 60000)}
@@ -383,7 +389,8 @@ func TestSlowDisk(t *testing.T) {
 	}
 }
 
-// TestFrames: the frames of a recording are those of the guest and of its clients, whole and in order.
+// TestFrames: the frames of a recording are those of the guest and of its clients, whole and in
+// order.
 func TestFrames(t *testing.T) {
 	data, _ := recordPair(t, 4, 50, 200, nil)
 	h, err := Info(bytes.NewReader(data))

@@ -14,10 +14,12 @@ import (
 
 // Options of a replay.
 type Options struct {
-	// Other replaces the recorded tolerances by Tolerances; the outcome then differs on purpose and is not checked.
+	// Other replaces the recorded tolerances by Tolerances; the outcome then differs on purpose and
+	// is not checked.
 	Other      bool
 	Tolerances []compare.Tolerance
-	// Diverged is called with each divergence of the replay, at the time of the recording. May be nil.
+	// Diverged is called with each divergence of the replay, at the time of the recording. May be
+	// nil.
 	Diverged func(at time.Time, d *compare.Divergence)
 }
 
@@ -71,8 +73,8 @@ func (r *Run) note(id, epoch uint32, reason compare.Reason) {
 	r.diverged, r.epoch = true, epoch
 }
 
-// Replay runs a recording. The error says that the file is no recording that can be used; a difference in the
-// answers is not an error but in the result.
+// Replay runs a recording. The error says that the file is no recording that can be used; a
+// difference in the answers is not an error but in the result.
 func Replay(in io.ReadSeeker, opt Options) (res *Result, err error) {
 	defer func() {
 		if r := recover(); r != nil { // a state that passed its checks and is none: the file was made by hand
@@ -398,7 +400,8 @@ func (p *player) out() {
 		}
 	}
 	p.count(out, rep)
-	// With other tolerances the questions are answered at once: in the recording a checkpoint may have come first.
+	// With other tolerances the questions are answered at once: in the recording a checkpoint may
+	// have come first.
 	for p.opt.Other && len(p.got.asks) > 0 {
 		asks := append([]ask(nil), p.got.asks...)
 		for _, a := range asks {

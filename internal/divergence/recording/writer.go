@@ -13,8 +13,8 @@ import (
 	"colod/internal/frame"
 )
 
-// Writer is a compare.Observer that makes a recording. These methods are called on the data path's thread and
-// never block: when what they write is not taken in time, the recording ends there.
+// Writer is a compare.Observer that makes a recording. These methods are called on the data path's
+// thread and never block: when what they write is not taken in time, the recording ends there.
 type Writer struct {
 	head  []byte // header and state, as blocks
 	cur   []byte // events, belongs to the data path's thread while it listens
@@ -35,8 +35,8 @@ const backlog = 256
 // ErrSlow says that a recording was not written as fast as the traffic came.
 var ErrSlow = errors.New("the recording could not be written fast enough and ends early; write it to a faster disk, or record less traffic")
 
-// NewWriter begins a recording of an engine with the configuration cfg and the state state, at mono by the engine's
-// clock and real by the kernel's, ns.
+// NewWriter begins a recording of an engine with the configuration cfg and the state state, at mono
+// by the engine's clock and real by the kernel's, ns.
 func NewWriter(h Header, cfg compare.Config, state []byte, mono, real int64) *Writer {
 	h.Started, h.Mono, h.Key, h.HoldNS, h.Context = time.Unix(0, real).UTC(), mono, cfg.Key[:], int64(cfg.Hold), cfg.Context
 	h.Tolerances = fromTolerances(cfg.Tolerances)
@@ -198,8 +198,8 @@ func (w *Writer) Out(out *compare.Out) {
 	w.cur = w.o.append(w.cur)
 }
 
-// Stream writes the recording to out until ctx ends. detach ends the listening and says whether the engine was the
-// same all the time.
+// Stream writes the recording to out until ctx ends. detach ends the listening and says whether the
+// engine was the same all the time.
 func (w *Writer) Stream(ctx context.Context, out io.Writer, flush func() error, detach func() (bool, error)) error {
 	_, err := out.Write(w.head)
 	w.head = nil

@@ -53,7 +53,8 @@ const (
 	KindGap           = "stream-gap"
 )
 
-// advice says what an operator can do about each kind. It names only remedies that a test follows (make test-advice).
+// advice says what an operator can do about each kind. It names only remedies that a test follows
+// (make test-advice).
 var advice = map[string]struct{ title, advice string }{
 	KindHTTPDate: {"HTTP Date header",
 		"The two copies answered in different seconds. A tolerance with header: Date for this port removes it; the client gets the primary's date."},

@@ -6,9 +6,9 @@ const (
 	wireGuardData     = 4
 )
 
-// inWireGuard recognizes a message by its type, 1 to 4, and three zero bytes (WireGuard's white paper,
-// section 5.4). A handshake goes on with the sender's random session index, and then a random key. Data
-// are encrypted from byte 16 on, and what differs there cannot be seen.
+// inWireGuard recognizes a message by its type, 1 to 4, and three zero bytes (WireGuard's white
+// paper, section 5.4). A handshake goes on with the sender's random session index, and then a
+// random key. Data are encrypted from byte 16 on, and what differs there cannot be seen.
 func inWireGuard(e *Evidence) (Cause, bool) {
 	b := e.Primary
 	header := e.Stream == uint64(e.At) && len(b) >= 32 && b[0] >= 1 && b[0] <= 4 && b[1]|b[2]|b[3] == 0

@@ -27,7 +27,8 @@ type Evidence struct {
 	At                 int
 }
 
-// Classify names the cause of a divergence. Equal evidence gives equal answers; no evidence makes it panic.
+// Classify names the cause of a divergence. Equal evidence gives equal answers; no evidence makes
+// it panic.
 func Classify(e *Evidence) Cause {
 	switch e.Reason {
 	case compare.ReasonSilenceSecondary.String():
@@ -66,8 +67,8 @@ func (e *Evidence) hasBytes() bool {
 	return e.Exact && e.At >= 0 && e.At < len(e.Primary) && e.At < len(e.Secondary)
 }
 
-// silence names the cause of output that only one copy has sent. A timeout proves nothing: the other
-// copy may be slow, or may never send it.
+// silence names the cause of output that only one copy has sent. A timeout proves nothing: the
+// other copy may be slow, or may never send it.
 func (e *Evidence) silence(otherwise string) Cause {
 	opening := strings.Contains(e.Detail, wiretext.NotOpened)
 	switch {
@@ -106,8 +107,8 @@ func (e *Evidence) withoutBytes() Cause {
 	return cause(KindUnknownData, "", false)
 }
 
-// finder names the cause of a difference in the bytes, if it knows their kind. The cause is sure only
-// if the structure of a protocol shows it. What bytes merely look like is a guess.
+// finder names the cause of a difference in the bytes, if it knows their kind. The cause is sure
+// only if the structure of a protocol shows it. What bytes merely look like is a guess.
 type finder func(*Evidence) (Cause, bool)
 
 // data looks at the bytes, the surest sign first.
@@ -131,7 +132,8 @@ func (e *Evidence) data() Cause {
 	return cause(KindPlainData, "", false)
 }
 
-// inDNS: a DNS message's id are its first two bytes (RFC 1035 section 4.1.1). In TCP its length is in front of it (4.2.2).
+// inDNS: a DNS message's id are its first two bytes (RFC 1035 section 4.1.1). In TCP its length is
+// in front of it (4.2.2).
 func inDNS(e *Evidence) (Cause, bool) {
 	f := &e.Flow
 	if f.Kind == "tcp" && f.Service == "dns" {
@@ -149,8 +151,8 @@ func inDNS(e *Evidence) (Cause, bool) {
 	return cause(KindDNSData, "", true), true
 }
 
-// classifyDNSID names a difference at this offset of the id. A query's id is drawn. A response repeats
-// that of its query, so the copies have answered different queries.
+// classifyDNSID names a difference at this offset of the id. A query's id is drawn. A response
+// repeats that of its query, so the copies have answered different queries.
 func classifyDNSID(e *Evidence, offset int) Cause {
 	flags := e.At - offset + 2
 	if flags < len(e.Primary) && e.Primary[flags]&0x80 != 0 {
@@ -159,7 +161,8 @@ func classifyDNSID(e *Evidence, offset int) Cause {
 	return cause(KindDNSID, "", flags < len(e.Primary))
 }
 
-// inTunnel: an IPv4 packet with TCP inside of what is not parsed: IP in IP, GRE, a fragment, an ICMP error.
+// inTunnel: an IPv4 packet with TCP inside of what is not parsed: IP in IP, GRE, a fragment, an
+// ICMP error.
 func inTunnel(e *Evidence) (Cause, bool) {
 	b := e.Primary
 	for s := 0; s+40 <= len(b) && s <= e.At; s++ {
@@ -195,8 +198,8 @@ func ipv4Sum(h []byte) bool {
 	return s == 0xffff
 }
 
-// inSSH: packets after the version line are length, padding length, message number (RFC 4253 section 6), not encrypted
-// until the keys are exchanged.
+// inSSH: packets after the version line are length, padding length, message number (RFC 4253
+// section 6), not encrypted until the keys are exchanged.
 func inSSH(e *Evidence) (Cause, bool) {
 	b := e.Primary
 	s := 0
@@ -273,7 +276,8 @@ func inHTTP(e *Evidence) (Cause, bool) {
 	return cause(KindHTTPHeader, name, sure), true
 }
 
-// inChunk: a response without a length has one in front of each part, in hexadecimal digits (RFC 9112 section 7.1).
+// inChunk: a response without a length has one in front of each part, in hexadecimal digits (RFC
+// 9112 section 7.1).
 func inChunk(e *Evidence) (Cause, bool) {
 	line := bytes.LastIndexByte(e.Primary[:e.At], '\n') + 1
 	digits, _, ok := bytes.Cut(e.Primary[line:], []byte("\r\n"))
@@ -301,8 +305,8 @@ func inHeaderName(e *Evidence, line int) (Cause, bool) {
 	return cause(KindHTTPHeader, names[0]+" or "+names[1], sure), true
 }
 
-// headAbove says whether the lines above line are those of an HTTP/1 head: plausible when they are header
-// fields as far as they can be seen, sure when the status or request line is there.
+// headAbove says whether the lines above line are those of an HTTP/1 head: plausible when they are
+// header fields as far as they can be seen, sure when the status or request line is there.
 func headAbove(b []byte, line int) (sure, plausible bool) {
 	fields := 0
 	for line > 0 {
@@ -383,8 +387,9 @@ func inNumber(e *Evidence) (Cause, bool) {
 	return cause(KindCounter, neighbours(p, s), false), s != ""
 }
 
-// NeighbouringNumbers is the field of a counter of which each copy gave a number that is close to the other's: both count the same
-// requests, but served them in another order. Threads on several processors do that a little more often.
+// NeighbouringNumbers is the field of a counter of which each copy gave a number that is close to
+// the other's: both count the same requests, but served them in another order. Threads on several
+// processors do that a little more often.
 const NeighbouringNumbers = "neighbouring numbers"
 
 // closeNumbers are apart by no more than the requests that a guest serves at once.
@@ -399,8 +404,9 @@ func neighbours(p, s string) string {
 	return NeighbouringNumbers
 }
 
-// number is the whole number around at. It stands in text or behind its length, so that a binary value
-// with a byte that happens to be a digit is none. Nor is a part of a word or of a decimal fraction.
+// number is the whole number around at. It stands in text or behind its length, so that a binary
+// value with a byte that happens to be a digit is none. Nor is a part of a word or of a decimal
+// fraction.
 func number(b []byte, at int) string {
 	if !digit(b[at]) {
 		return ""

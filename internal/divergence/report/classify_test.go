@@ -26,7 +26,8 @@ func real(t *testing.T, name string) (a, b []byte) {
 	return a, b
 }
 
-// seen is the evidence of two streams as a divergence at their first difference shows it, with context around.
+// seen is the evidence of two streams as a divergence at their first difference shows it, with
+// context around.
 func seen(f Flow, a, b []byte, context int) *Evidence {
 	n := min(len(a), len(b))
 	at := 0
@@ -50,7 +51,8 @@ func outgoing(kind string, port uint16) Flow {
 	return Flow{Kind: kind, Guest: "192.0.2.10", GuestPort: 45678, Peer: "198.51.100.1", PeerPort: port, Service: service(kind, port), Outgoing: true}
 }
 
-// TestRealBytes: what real servers and clients say twice is classified right, at once and by any context.
+// TestRealBytes: what real servers and clients say twice is classified right, at once and by any
+// context.
 func TestRealBytes(t *testing.T) {
 	for _, c := range []struct {
 		name        string

@@ -5,7 +5,8 @@ import (
 	"sync"
 )
 
-// Times as programs write them: of day, with or without a date, fraction and zone; a date alone; the basic form of ISO 8601.
+// Times as programs write them: of day, with or without a date, fraction and zone; a date alone;
+// the basic form of ISO 8601.
 var timeForms = sync.OnceValue(func() []*regexp.Regexp {
 	const (
 		year  = `(?:19|20)\d\d`
@@ -54,8 +55,9 @@ func timeAt(form *regexp.Regexp, b []byte, at int) (begin int, ok bool) {
 	return 0, false
 }
 
-// sinceEpoch tells whether the number at at can be a time since 1970, in seconds with or without a fraction, or in milli-, micro-
-// or nanoseconds: between 2014 and 2033, and not at its first digits, which change too rarely.
+// sinceEpoch tells whether the number at at can be a time since 1970, in seconds with or without a
+// fraction, or in milli-, micro- or nanoseconds: between 2014 and 2033, and not at its first
+// digits, which change too rarely.
 func sinceEpoch(b []byte, at int) bool {
 	if !digit(b[at]) {
 		return false

@@ -17,10 +17,11 @@ type Options struct {
 	Node, Pair string
 	Payload    Payload // default full
 	Limits     Limits
-	// Rate bounds the reports written, per second, with bursts of ten times as many; default 20. What is above is
-	// counted, not written.
+	// Rate bounds the reports written, per second, with bursts of ten times as many; default 20.
+	// What is above is counted, not written.
 	Rate float64
-	// Context is how many bytes of each side are kept before and after the first difference; default MaxContext.
+	// Context is how many bytes of each side are kept before and after the first difference;
+	// default MaxContext.
 	Context int
 	// Tolerances returns those that are in force. May be nil.
 	Tolerances func() []compare.Tolerance
@@ -30,12 +31,13 @@ type Options struct {
 
 const (
 	defaultRate = 20
-	// queueLen bounds what waits for the collector. The data path never waits: what does not fit is counted.
+	// queueLen bounds what waits for the collector. The data path never waits: what does not fit is
+	// counted.
 	queueLen = 512
 	// maxPending bounds the divergences that wait for their bytes or their checkpoint.
 	maxPending = 1024
-	// waitBytes and waitCheckpoint are how long a report waits for its exact position after its checkpoint, and for
-	// the checkpoint.
+	// waitBytes and waitCheckpoint are how long a report waits for its exact position after its
+	// checkpoint, and for the checkpoint.
 	waitBytes      = time.Second
 	waitCheckpoint = 20 * time.Second
 	housekeeping   = 250 * time.Millisecond
@@ -53,7 +55,8 @@ type Stats struct {
 	Full    bool              `json:"full"`     // the last report could not be written
 }
 
-// Collector turns divergences into reports. Its methods but Close never block, and are safe for use by many goroutines.
+// Collector turns divergences into reports. Its methods but Close never block, and are safe for use
+// by many goroutines.
 type Collector struct {
 	opt     Options
 	store   *Store
@@ -131,8 +134,8 @@ const (
 	itemFlush
 )
 
-// NewCollector opens the store and starts the collector. If the store's directory cannot be used, it returns the collector and the error:
-// divergences have no reports until it can.
+// NewCollector opens the store and starts the collector. If the store's directory cannot be used,
+// it returns the collector and the error: divergences have no reports until it can.
 func NewCollector(opt Options) (*Collector, error) {
 	opt.Payload = cmp.Or(opt.Payload, PayloadFull)
 	if err := opt.Payload.valid(); err != nil {
@@ -161,7 +164,8 @@ func (c *Collector) tell(it item) {
 	c.say.Lock()
 	defer c.say.Unlock()
 	if it.kind == itemBegun || it.kind == itemDone && !c.open {
-		// Of checkpoints that heal nothing there may be hundreds a second: the goroutine is not woken for each.
+		// Of checkpoints that heal nothing there may be hundreds a second: the goroutine is not
+		// woken for each.
 		if c.untold = append(c.untold, it); len(c.untold) < maxUntold {
 			return
 		}
@@ -187,8 +191,8 @@ func (c *Collector) pass() {
 	c.untold = c.untold[:0]
 }
 
-// Diverged takes a divergence; the exact one of the same number may follow. v is copied; its bytes are kept. card names the network
-// card of a guest that has several.
+// Diverged takes a divergence; the exact one of the same number may follow. v is copied; its bytes
+// are kept. card names the network card of a guest that has several.
 func (c *Collector) Diverged(v *compare.Divergence, generation uint64, card, request string) {
 	c.tell(item{kind: itemDiverged, v: *v, generation: generation, card: card, request: request})
 }
@@ -201,13 +205,14 @@ func (c *Collector) CheckpointBegun(n uint64, reasons []string) {
 	c.tell(item{kind: itemBegun, n: n, reasons: reasons})
 }
 
-// CheckpointDone says that checkpoint n is complete: the guest stood still for stop, what it covers was released cost
-// after the request, and bytes of state were sent.
+// CheckpointDone says that checkpoint n is complete: the guest stood still for stop, what it covers
+// was released cost after the request, and bytes of state were sent.
 func (c *Collector) CheckpointDone(n uint64, stop, cost time.Duration, bytes uint64) {
 	c.tell(item{kind: itemDone, n: n, stop: stop, cost: cost, bytes: bytes})
 }
 
-// Flush waits until everything told before is taken, or the collector has ended. What still waits for its bytes or its checkpoint is not written by it.
+// Flush waits until everything told before is taken, or the collector has ended. What still waits
+// for its bytes or its checkpoint is not written by it.
 func (c *Collector) Flush() {
 	c.say.Lock()
 	c.pass()

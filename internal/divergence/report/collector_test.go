@@ -77,8 +77,8 @@ func TestReportIsWhole(t *testing.T) {
 	}
 }
 
-// TestFlood: a hundred thousand divergences at once cost bounded space and bounded work, which is the rate of those that are
-// looked at and written, and are all accounted for; nobody waits.
+// TestFlood: a hundred thousand divergences at once cost bounded space and bounded work, which is
+// the rate of those that are looked at and written, and are all accounted for; nobody waits.
 func TestFlood(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "r")
 	const rate = 50
@@ -170,7 +170,8 @@ func TestSessions(t *testing.T) {
 	}
 }
 
-// TestSuggest: rules follow from causes, the one that saves most first, and none is proposed that says too much.
+// TestSuggest: rules follow from causes, the one that saves most first, and none is proposed that
+// says too much.
 func TestSuggest(t *testing.T) {
 	var all []*Report
 	for i := range 10 {
@@ -238,7 +239,8 @@ func TestFlushAfterClose(t *testing.T) {
 	}
 }
 
-// TestDirectoryThatIsRepaired: colod may start while its file system is read-only. Reports begin when it can be written again.
+// TestDirectoryThatIsRepaired: colod may start while its file system is read-only. Reports begin
+// when it can be written again.
 func TestDirectoryThatIsRepaired(t *testing.T) {
 	state := filepath.Join(t.TempDir(), "state")
 	if err := os.WriteFile(state, nil, 0o600); err != nil { // root may write anywhere but below a file

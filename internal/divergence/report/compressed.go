@@ -16,7 +16,8 @@ import (
 const maxUnpacked = 256 << 10
 
 // findCause sets the cause of r, and the unpacked text if the response is compressed.
-// seen is all that is known of both sides. Of the text, context bytes are kept around the difference.
+// seen is all that is known of both sides. Of the text, context bytes are kept around the
+// difference.
 func (r *Report) findCause(seen *Bytes, context int) {
 	r.Cause = Classify(r.evidence())
 	if r.Flow.Kind != "tcp" || r.Bytes == nil {
@@ -77,7 +78,8 @@ func openResponse(b []byte) (encoding string, body io.Reader) {
 	return encoding, resp.Body
 }
 
-// unpack returns the text of a body up to its end, its first fault or the limit. It returns nothing for br and zstd.
+// unpack returns the text of a body up to its end, its first fault or the limit. It returns nothing
+// for br and zstd.
 func unpack(encoding string, body io.Reader, limit int) []byte {
 	if body == nil {
 		return nil
@@ -110,7 +112,8 @@ func classifyText(b *Bytes) Cause {
 	return cause(KindPlainData, "", false)
 }
 
-// chooseAdvice returns the advice of the cause's kind, unless that is a tolerance inside a compressed body.
+// chooseAdvice returns the advice of the cause's kind, unless that is a tolerance inside a
+// compressed body.
 func (c *Cause) chooseAdvice() string {
 	if c.Encoding != "" && (c.Kind == KindClock || c.Kind == KindJSONField && passingMember().MatchString(c.Field)) {
 		return advice[KindCompressed].advice

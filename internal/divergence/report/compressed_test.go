@@ -17,8 +17,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// compressText compresses text. "raw" is deflate without zlib's wrapper, and "stored" is gzip that keeps the text as it is.
-// br and zstd get gzip's bytes, which are as unreadable.
+// compressText compresses text. "raw" is deflate without zlib's wrapper, and "stored" is gzip that
+// keeps the text as it is. br and zstd get gzip's bytes, which are as unreadable.
 func compressText(encoding string, text []byte) (header string, packed []byte) {
 	var out bytes.Buffer
 	var w io.WriteCloser = gzip.NewWriter(&out)
@@ -37,7 +37,8 @@ func compressText(encoding string, text []byte) (header string, packed []byte) {
 	return "Content-Encoding: " + encoding + "\r\n", out.Bytes()
 }
 
-// makeCompressed is makeDivergence for a response with a compressed body. As in the comparison, both sides end with the shorter one.
+// makeCompressed is makeDivergence for a response with a compressed body. As in the comparison,
+// both sides end with the shorter one.
 func makeCompressed(head, body, encoding string, isChunked bool) *compare.Divergence {
 	heads, v := makeDivergence(head, 80), makeDivergence(body, 80)
 	respond := func(head, text []byte) []byte {
@@ -67,7 +68,8 @@ func makeArticles(n int) (page string) {
 	return page
 }
 
-// TestCompressedResponses: the cause is the text that differs, and nothing suggests a tolerance for it.
+// TestCompressedResponses: the cause is the text that differs, and nothing suggests a tolerance for
+// it.
 func TestCompressedResponses(t *testing.T) {
 	page := makeArticles(300)
 	for _, c := range []struct{ text, kind, advice string }{
@@ -91,7 +93,8 @@ func TestCompressedResponses(t *testing.T) {
 	}
 }
 
-// TestCompressedAndUnreadable: where the text cannot be seen, the report still names the compression.
+// TestCompressedAndUnreadable: where the text cannot be seen, the report still names the
+// compression.
 func TestCompressedAndUnreadable(t *testing.T) {
 	page := makeArticles(300) + "10:00:0«1|2»"
 	cutOff, headless, random := makeCompressed(okHead, page, "stored", true), makeCompressed(okHead, page, "gzip", true), makeCompressed(okHead, page, "gzip", false)

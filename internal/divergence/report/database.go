@@ -34,7 +34,8 @@ func inDatabase(e *Evidence) (Cause, bool) {
 	return Cause{}, false
 }
 
-// inPostgres: a message is its type, its length without the type, and its content (PostgreSQL, 55.2, 55.7).
+// inPostgres: a message is its type, its length without the type, and its content (PostgreSQL,
+// 55.2, 55.7).
 func inPostgres(e *Evidence) (Cause, bool) {
 	b := e.Primary
 	at, end, ok := postgresMessage(e)
@@ -65,7 +66,8 @@ func inPostgres(e *Evidence) (Cause, bool) {
 	return Cause{}, false
 }
 
-// postgresMessage finds the message that has the difference: one behind another one, or at the begin of a frame.
+// postgresMessage finds the message that has the difference: one behind another one, or at the
+// begin of a frame.
 func postgresMessage(e *Evidence) (at, end int, ok bool) {
 	const types = "RSKZTDCENAGHWIVtns123pQPBXdcf"
 	b := e.Primary
@@ -111,7 +113,8 @@ func (e *Evidence) plain() (Cause, bool) {
 var uuidForm = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`) })
 
 // classifyValue guesses why a database has answered with another value. Unless it is one that a
-// database makes itself, clients have written it, and the copies ran reads and writes in another order.
+// database makes itself, clients have written it, and the copies ran reads and writes in another
+// order.
 func (e *Evidence) classifyValue() Cause {
 	for _, find := range []finder{inClock, inCiphertext} {
 		if c, ok := find(e); ok {
@@ -127,7 +130,8 @@ func (e *Evidence) classifyValue() Cause {
 	return cause(KindOrder, "", false)
 }
 
-// inMySQLGreeting: the server's greeting has a packet header of four bytes, the number 10 and a random challenge (MySQL, "Protocol::HandshakeV10").
+// inMySQLGreeting: the server's greeting has a packet header of four bytes, the number 10 and a
+// random challenge (MySQL, "Protocol::HandshakeV10").
 func inMySQLGreeting(e *Evidence) (Cause, bool) {
 	s := e.At - int(min(e.Stream, 1<<16))
 	if e.Flow.Outgoing || s < 0 || !e.begins(s) || s+5 > len(e.Primary) || e.Primary[s+4] != 10 {
@@ -137,7 +141,8 @@ func inMySQLGreeting(e *Evidence) (Cause, bool) {
 	return cause(KindLogin, "MySQL", true), e.At < s+4+length
 }
 
-// inRedisInfo finds the answer to INFO: one text of lines name:value, in sections that begin with "# ".
+// inRedisInfo finds the answer to INFO: one text of lines name:value, in sections that begin with
+// "# ".
 func inRedisInfo(e *Evidence) (Cause, bool) {
 	b := e.Primary
 	line := bytes.LastIndexByte(b[:e.At], '\n') + 1

@@ -13,8 +13,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// days are n reports, each of a cause of its own, as when the names of JSON members are identifiers. The older a report, the
-// dearer is its checkpoint.
+// days are n reports, each of a cause of its own, as when the names of JSON members are
+// identifiers. The older a report, the dearer is its checkpoint.
 func days(n int) []*Report {
 	all := make([]*Report, n)
 	for i := range all {
@@ -37,8 +37,8 @@ func processorTime(t *testing.T) time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// TestPageOfManyCauses: summary and page cost no more than there are reports, however many causes they have. With a search among all causes
-// for each report it takes a minute of processor time.
+// TestPageOfManyCauses: summary and page cost no more than there are reports, however many causes
+// they have. With a search among all causes for each report it takes a minute of processor time.
 func TestPageOfManyCauses(t *testing.T) {
 	all := days(60_000)
 	summarize := func(some []*Report) (*Summary, time.Duration) {

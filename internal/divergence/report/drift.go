@@ -5,8 +5,9 @@ import (
 	"strings"
 )
 
-// drifts finds the savings that the reports overstate. Every checkpoint also gives both copies the same random
-// numbers and counters. Once a tolerance saves checkpoints, such values differ in responses in which they agreed.
+// drifts finds the savings that the reports overstate. Every checkpoint also gives both copies the
+// same random numbers and counters. Once a tolerance saves checkpoints, such values differ in
+// responses in which they agreed.
 type drifts map[requestKey]*drift
 
 // requestKey is what the reports of one request to one service have in common.
@@ -18,7 +19,8 @@ type drift struct {
 	isRandom bool           // one had a value that drifts
 }
 
-// doubtfulShare is the part of a saving that may depend on checkpoints before people read "at most".
+// doubtfulShare is the part of a saving that may depend on checkpoints before people read "at
+// most".
 const doubtfulShare = 0.1
 
 func (all drifts) add(r *Report, m *Remedy) {
@@ -68,7 +70,8 @@ func (all drifts) indexPromises() promises {
 	return index
 }
 
-// overstates reports whether these rules may save much less than the recorded responses that they hide.
+// overstates reports whether these rules may save much less than the recorded responses that they
+// hide.
 func (all promises) overstates(entries []string, hidden int) bool {
 	given := map[string]bool{}
 	for _, entry := range entries {

@@ -10,7 +10,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestSavingThatNeedsCheckpoints: twenty responses differ in the date alone, and one more in something else.
+// TestSavingThatNeedsCheckpoints: twenty responses differ in the date alone, and one more in
+// something else.
 func TestSavingThatNeedsCheckpoints(t *testing.T) {
 	const end = "Content-Length: 0\r\n\r\n"
 	const cookie, longer = "Set-Cookie: s=«abc|xyz»\r\n" + end, "Set-Cookie: s=«abc|wxyz»\r\n" + end

@@ -22,7 +22,8 @@ type dumpByte struct {
 	Differs bool
 }
 
-// dump aligns both sides around the differences; lines far from any are left out, and no more than limit are there.
+// dump aligns both sides around the differences; lines far from any are left out, and no more than
+// limit are there.
 func dump(b *Bytes, limit int) []dumpLine {
 	n := max(len(b.Primary), len(b.Secondary))
 	if n == 0 {

@@ -22,7 +22,8 @@ import (
 
 var update = flag.Bool("update", false, "write docs/reference/report-schema.json")
 
-// TestSchema: the documented schema is that of the type, says something of each field, and holds for real reports.
+// TestSchema: the documented schema is that of the type, says something of each field, and holds
+// for real reports.
 func TestSchema(t *testing.T) {
 	path := filepath.Join("..", "..", "..", "docs", "reference", "report-schema.json")
 	if *update {
@@ -217,7 +218,8 @@ func TestHTMLStaysSmall(t *testing.T) {
 	}
 }
 
-// TestTshark: tshark, where it is installed, reads the capture, sees both interfaces, correct checksums and the comments.
+// TestTshark: tshark, where it is installed, reads the capture, sees both interfaces, correct
+// checksums and the comments.
 func TestTshark(t *testing.T) {
 	need.Programs(t, "tshark")
 	all := many(20)

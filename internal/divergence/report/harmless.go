@@ -26,8 +26,8 @@ func (b *Bytes) explainHiding() string {
 	return "not stored, because reports.payload is none"
 }
 
-// The forms of what is harmless. A name consists of short words without digits, which a random secret does not.
-// Only the parts of a header's name may also be abbreviations, as in Content-MD5.
+// The forms of what is harmless. A name consists of short words without digits, which a random
+// secret does not. Only the parts of a header's name may also be abbreviations, as in Content-MD5.
 const (
 	nameForm   = `[A-Za-z][a-z]{0,13}(?:[-_ ][A-Za-z][a-z]{0,13}|[A-Z][a-z]{1,13}){0,4}(?:[-_]?ID)?|[A-Z]{1,8}ID`
 	headerPart = `(?:[A-Za-z][a-z]{0,13}(?:[A-Z][a-z]{1,13})?|[A-Z]{2,4})\d{0,3}`
@@ -92,7 +92,8 @@ func (b *Bytes) conceal() *Bytes {
 	return &shown
 }
 
-// ConcealFields hides the names in the causes that may be secret. It is for a summary that is only encoded afterwards.
+// ConcealFields hides the names in the causes that may be secret. It is for a summary that is only
+// encoded afterwards.
 func (s *Summary) ConcealFields() {
 	for i := range s.Causes {
 		s.Causes[i].Cause.Field = s.Causes[i].Cause.showField()

@@ -55,7 +55,8 @@ func findPart(text, secret string) string {
 	return ""
 }
 
-// TestViewsHideSecrets puts random secrets at random places of many protocols. Half of them are what differs.
+// TestViewsHideSecrets puts random secrets at random places of many protocols. Half of them are
+// what differs.
 func TestViewsHideSecrets(t *testing.T) {
 	type message struct {
 		port     uint16

@@ -22,8 +22,8 @@ const (
 	buckets      = 96 // of the timeline
 )
 
-// WriteHTML writes reports as one page that needs nothing else: no script, no other file, no network.
-// It has the verdict, and for each cause what to do and the newest responses.
+// WriteHTML writes reports as one page that needs nothing else: no script, no other file, no
+// network. It has the verdict, and for each cause what to do and the newest responses.
 func WriteHTML(w io.Writer, all []*Report, s *Summary) error {
 	p := &page{}
 	p.b.WriteString("<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\">\n")

@@ -2,8 +2,9 @@ package report
 
 import "encoding/binary"
 
-// inHTTP2: a frame is its length in three bytes, type, flags, stream and content (RFC 9113 section 4.1). Headers are packed, so
-// that their bytes look like random ones. Another frame in front of one shows that it is one, or one that follows.
+// inHTTP2: a frame is its length in three bytes, type, flags, stream and content (RFC 9113 section
+// 4.1). Headers are packed, so that their bytes look like random ones. Another frame in front of
+// one shows that it is one, or one that follows.
 func inHTTP2(e *Evidence) (Cause, bool) {
 	for s := 0; s <= e.At; s++ {
 		for f, first := s, true; ; first = false {

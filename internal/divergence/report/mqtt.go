@@ -53,8 +53,8 @@ func inMQTT(e *Evidence) (Cause, bool) {
 	return Cause{}, false
 }
 
-// inBroker is for a broker's packets whose header is cut or out of sight. Times and tokens in them are
-// those of its clients, so what the bytes look like says nothing about the cause.
+// inBroker is for a broker's packets whose header is cut or out of sight. Times and tokens in them
+// are those of its clients, so what the bytes look like says nothing about the cause.
 func inBroker(e *Evidence) (Cause, bool) {
 	return cause(KindOrder, "", false), e.Flow.Service == "mqtt" && !e.Flow.Outgoing
 }
@@ -82,8 +82,8 @@ func readMQTT(b []byte, start, at int) (packets []mqttPacket) {
 	return packets
 }
 
-// parseMQTT reads the packet at start: type and flags, the remaining length in groups of seven bits,
-// and for a PUBLISH the topic and the packet identifier.
+// parseMQTT reads the packet at start: type and flags, the remaining length in groups of seven
+// bits, and for a PUBLISH the topic and the packet identifier.
 func parseMQTT(b []byte, start int) (p mqttPacket, ok bool) {
 	length, n := binary.Uvarint(b[start+1 : min(len(b), start+5)])
 	if n <= 0 {

@@ -2,7 +2,8 @@ package report
 
 import "encoding/binary"
 
-// inNFS names a difference in a reply of an NFS server. All of it is words of four bytes (RFC 4506).
+// inNFS names a difference in a reply of an NFS server. All of it is words of four bytes (RFC
+// 4506).
 func inNFS(e *Evidence) (Cause, bool) {
 	if e.Flow.Service != "nfs" {
 		return Cause{}, false
@@ -20,7 +21,8 @@ func inNFS(e *Evidence) (Cause, bool) {
 		if closeTimes(word(p, from), word(s, from)) && word(p, from+4) < 1e9 && word(s, from+4) < 1e9 {
 			return cause(KindFileTime, "", inAttributes3(p, from)), true
 		}
-		// Linux makes the change attribute of version 4 of the file's time, with the seconds from bit 30 on.
+		// Linux makes the change attribute of version 4 of the file's time, with the seconds from
+		// bit 30 on.
 		if closeTimes(int64(binary.BigEndian.Uint64(p[from:])>>30), int64(binary.BigEndian.Uint64(s[from:])>>30)) {
 			return cause(KindFileTime, "", false), true
 		}
@@ -30,14 +32,14 @@ func inNFS(e *Evidence) (Cause, bool) {
 
 func word(b []byte, at int) int64 { return int64(binary.BigEndian.Uint32(b[at:])) }
 
-// isRPCReply reports whether b begins with the mark of a last fragment, a transaction identifier, REPLY
-// and MSG_ACCEPTED (RFC 5531 sections 9 and 11).
+// isRPCReply reports whether b begins with the mark of a last fragment, a transaction identifier,
+// REPLY and MSG_ACCEPTED (RFC 5531 sections 9 and 11).
 func isRPCReply(b []byte) bool {
 	return len(b) >= 16 && b[0] == 0x80 && word(b, 8) == 1 && word(b, 12) == 0
 }
 
-// inAttributes3 reports whether the time at this place is one of the three that end an fattr3, which
-// begins 60 bytes before them with the file's type, mode and number of links.
+// inAttributes3 reports whether the time at this place is one of the three that end an fattr3,
+// which begins 60 bytes before them with the file's type, mode and number of links.
 func inAttributes3(b []byte, at int) bool {
 	for start := at - 60; start >= max(0, at-76); start -= 8 {
 		kind, mode, links := word(b, start), word(b, start+4), word(b, start+8)

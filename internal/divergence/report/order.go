@@ -3,7 +3,8 @@ package report
 import "bytes"
 
 const (
-	// swapWindow bounds the bytes behind the first difference in which swapped messages are looked for.
+	// swapWindow bounds the bytes behind the first difference in which swapped messages are looked
+	// for.
 	swapWindow = 256
 	// leastSwap is the shortest range that counts as two swapped messages: "12" and "21" are none.
 	leastSwap = 8
@@ -19,8 +20,8 @@ func inSwap(e *Evidence) (Cause, bool) {
 	return cause(KindOrder, "", false), endsSwapped(p, s) || followsIn(p, s) && followsIn(s, p)
 }
 
-// endsSwapped reports whether p is u+m+v and s is v+m+u, apart from an equal rest. m is what the two
-// messages have in common, such as their headers.
+// endsSwapped reports whether p is u+m+v and s is v+m+u, apart from an equal rest. m is what the
+// two messages have in common, such as their headers.
 func endsSwapped(p, s []byte) bool {
 	n := len(p)
 	for n > 0 && p[n-1] == s[n-1] {
@@ -42,8 +43,8 @@ func endsSwapped(p, s []byte) bool {
 	return false
 }
 
-// followsIn reports whether the first bytes of a come later in b. Padding, which is everywhere, does
-// not count.
+// followsIn reports whether the first bytes of a come later in b. Padding, which is everywhere,
+// does not count.
 func followsIn(a, b []byte) bool {
 	return len(a) > swapProbe && distinctBytes(a[:swapProbe]) > swapProbe/3 && bytes.Contains(b[1:], a[:swapProbe])
 }

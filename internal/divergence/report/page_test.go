@@ -14,8 +14,9 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestHTMLInChromium: the page opens from a file, with ten and with ten thousand divergences and with hostile ones; it complains of
-// nothing and asks nobody. With COLOD_PICTURES it leaves pictures in that directory.
+// TestHTMLInChromium: the page opens from a file, with ten and with ten thousand divergences and
+// with hostile ones; it complains of nothing and asks nobody. With COLOD_PICTURES it leaves
+// pictures in that directory.
 func TestHTMLInChromium(t *testing.T) {
 	browser.Need(t)
 	dir := t.TempDir()

@@ -30,8 +30,9 @@ const (
 	maxSegment   = 0xffff - 40 // the payload of TCP that the length of an IPv4 packet can count
 )
 
-// WritePcapng writes reports as a capture of two interfaces, primary and secondary. A frame holds the bytes that the
-// report has, behind headers made of the flow's addresses and sequence numbers, and a comment.
+// WritePcapng writes reports as a capture of two interfaces, primary and secondary. A frame holds
+// the bytes that the report has, behind headers made of the flow's addresses and sequence numbers,
+// and a comment.
 func WritePcapng(w io.Writer, all []*Report) error {
 	out := bufio.NewWriter(w)
 	le := binary.LittleEndian
@@ -145,8 +146,8 @@ func capture(r *Report, side int) (at time.Time, frame []byte, missing int, comm
 }
 
 // makeSecondaryAddress moves the VM's address into a reserved range, 240.0.0.0/8 or 100::/8.
-// Wireshark tells connections apart by addresses and ports, and not by interfaces. With the VM's own
-// address, it would take the secondary's bytes for a retransmission, and would not decode them.
+// Wireshark tells connections apart by addresses and ports, and not by interfaces. With the VM's
+// own address, it would take the secondary's bytes for a retransmission, and would not decode them.
 func makeSecondaryAddress(vm netip.Addr) netip.Addr {
 	b := vm.AsSlice()
 	if b[0] = 1; vm.Is4() {
@@ -156,7 +157,8 @@ func makeSecondaryAddress(vm netip.Addr) netip.Addr {
 	return moved
 }
 
-// packet makes a frame around payload, which lies first bytes behind the begin of the compared range.
+// packet makes a frame around payload, which lies first bytes behind the begin of the compared
+// range.
 func packet(r *Report, src netip.Addr, payload []byte, first int) []byte {
 	f := &r.Flow
 	be := binary.BigEndian

@@ -24,8 +24,9 @@ func (f *Filter) admits(r *Report) bool {
 	return (f.Number == 0 || r.Number == f.Number) && !r.Time.Before(f.Since) && (f.Until.IsZero() || r.Time.Before(f.Until))
 }
 
-// Read calls fn with the reports in dir that f admits, oldest first. A torn end is passed over; skipped counts
-// the records that are not reports of a version known here. A directory that is not there has no reports.
+// Read calls fn with the reports in dir that f admits, oldest first. A torn end is passed over;
+// skipped counts the records that are not reports of a version known here. A directory that is not
+// there has no reports.
 func Read(dir string, f Filter, fn func(*Report) error) (skipped int, err error) {
 	if f.Last > 0 {
 		return readLast(dir, f, fn)
@@ -67,8 +68,8 @@ var errEnough = errors.New("enough")
 // mostKept bounds the reports that a reader has in memory. More are read twice.
 const mostKept = 500
 
-// readLast is Read for the newest reports. The web page asks for them every few seconds: no older file than needed is read, and no
-// older record decoded.
+// readLast is Read for the newest reports. The web page asks for them every few seconds: no older
+// file than needed is read, and no older record decoded.
 func readLast(dir string, f Filter, fn func(*Report) error) (skipped int, err error) {
 	var last []*Report // newest first
 	found, oldest := 0, uint64(0)

@@ -9,8 +9,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestReadOnlyWhatIsWanted: who asks for the newest reports, as the web page does all the time, or for one, does not pay for all others.
-// Records of another version show what was decoded.
+// TestReadOnlyWhatIsWanted: who asks for the newest reports, as the web page does all the time, or
+// for one, does not pay for all others. Records of another version show what was decoded.
 func TestReadOnlyWhatIsWanted(t *testing.T) {
 	dir := t.TempDir()
 	fill(t, dir, Limits{MaxSize: 256 << 10}, 100)
@@ -75,7 +75,8 @@ func TestManyLastAreStreamed(t *testing.T) {
 	}
 }
 
-// TestOpenDecodesLittle: a colod that starts opens the reports of all its pairs, and does not decode them all for that.
+// TestOpenDecodesLittle: a colod that starts opens the reports of all its pairs, and does not
+// decode them all for that.
 func TestOpenDecodesLittle(t *testing.T) {
 	dir := t.TempDir()
 	fill(t, dir, Limits{}, 2000)

@@ -8,29 +8,32 @@ import (
 	"colod/compare"
 )
 
-// Payload says what of the guests' payload may leave the memory of the data path: in reports, in the status, and in recordings.
-// Logs never hold any of it. Whoever passes on what a guest has sent asks here.
+// Payload says what of the guests' payload may leave the memory of the data path: in reports, in
+// the status, and in recordings. Logs never hold any of it. Whoever passes on what a guest has sent
+// asks here.
 type Payload string
 
 // What of the payload is written.
 const (
 	// PayloadFull: the bytes as they are.
 	PayloadFull Payload = "full"
-	// PayloadRedact: the shape of the bytes: letters become a or A, digits 0, what is not ASCII a question mark;
-	// punctuation and line ends stay.
+	// PayloadRedact: the shape of the bytes: letters become a or A, digits 0, what is not ASCII a
+	// question mark; punctuation and line ends stay.
 	PayloadRedact Payload = "redact"
 	// PayloadNone: nothing but which offsets differ.
 	PayloadNone Payload = "none"
 )
 
-// Divergence is v as the status may show it. The bytes of v itself stay as they are: its report is made of them.
+// Divergence is v as the status may show it. The bytes of v itself stay as they are: its report is
+// made of them.
 func (p Payload) Divergence(v compare.Divergence) compare.Divergence {
 	v.PrimaryAround, v.SecondaryAround = nil, nil
 	v.Primary, v.Secondary = p.bytes(slices.Clone(v.Primary)), p.bytes(slices.Clone(v.Secondary))
 	return v
 }
 
-// Recording says why no recording may be made, nil if one may: its frames are of no use without their bytes.
+// Recording says why no recording may be made, nil if one may: its frames are of no use without
+// their bytes.
 func (p Payload) Recording() error {
 	if p.full() {
 		return nil
@@ -65,8 +68,9 @@ func (p Payload) Report(r *Report) {
 
 func (p Payload) full() bool { return p == PayloadFull || p == "" }
 
-// names says whether the cause may name its field: that of a header may be, but a member of a document or a cookie may be named
-// after a person, and what only looks like a name may be a part of a value.
+// names says whether the cause may name its field: that of a header may be, but a member of a
+// document or a cookie may be named after a person, and what only looks like a name may be a part
+// of a value.
 func (p Payload) names(c *Cause) bool {
 	switch c.Kind {
 	case KindSession, KindHTTPCookie, KindJSONField:

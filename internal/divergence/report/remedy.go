@@ -48,7 +48,8 @@ const (
 	wordClass   = `[-0-9A-Za-z_+/=.:]+`
 )
 
-// findRemedy adds a rule for one difference after the other, until none is left or no rule hides it.
+// findRemedy adds a rule for one difference after the other, until none is left or no rule hides
+// it.
 func findRemedy(r *Report, v *compare.Divergence, inForce []compare.Tolerance) *Remedy {
 	if rules := propose(r); len(rules) == 1 && rules[0].header+rules[0].pattern == "" { // nothing is compared any more
 		return &Remedy{Rules: rules, Whole: true}
@@ -85,7 +86,8 @@ func findRemedy(r *Report, v *compare.Divergence, inForce []compare.Tolerance) *
 	return m
 }
 
-// guessRemedy is findRemedy for a report that has only its stored bytes, such as one of an earlier release.
+// guessRemedy is findRemedy for a report that has only its stored bytes, such as one of an earlier
+// release.
 func guessRemedy(r *Report) *Remedy {
 	if b := r.Bytes; b != nil && b.Payload == string(PayloadFull) && r.evidence().hasBytes() {
 		m := findRemedy(r, &compare.Divergence{PrimaryAround: b.Primary, SecondaryAround: b.Secondary, Around: b.At}, nil)
@@ -118,8 +120,8 @@ func endsResponse(b []byte, r *Report) bool {
 
 type timePattern struct{ name, pattern string }
 
-// timePatterns hide the time of day. Each needs some bytes outside of its group. None is for seconds
-// since 1970, because many identifiers look like those.
+// timePatterns hide the time of day. Each needs some bytes outside of its group. None is for
+// seconds since 1970, because many identifiers look like those.
 var timePatterns = []timePattern{
 	{"iso-time", `[0-9]{4}-[0-9]{2}-[0-9]{2}[ T]([0-9:.]+)`},
 	{"dated-time", `[A-Z][a-z]{2}[- /][0-9]{4}[ :]([0-9:.]+)`},
@@ -176,8 +178,8 @@ func propose(r *Report) (all []Rule) {
 	return all
 }
 
-// sameLength says whether the line with the difference is as long on both sides, as far as it can be seen: no tolerance hides more
-// bytes on one side.
+// sameLength says whether the line with the difference is as long on both sides, as far as it can
+// be seen: no tolerance hides more bytes on one side.
 func (b *Bytes) sameLength() bool {
 	if b.At >= min(len(b.Primary), len(b.Secondary)) {
 		return true

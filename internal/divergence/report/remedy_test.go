@@ -16,7 +16,8 @@ import (
 	"colod/internal/wiretext"
 )
 
-// makeDivergence makes both sides of a text in which «a|b» is a on the primary and b on the secondary.
+// makeDivergence makes both sides of a text in which «a|b» is a on the primary and b on the
+// secondary.
 func makeDivergence(text string, port uint16) *compare.Divergence {
 	v, either := diverged(1, 0, true), regexp.MustCompile(`«(.*?)\|(.*?)»`)
 	v.PrimaryAround, v.SecondaryAround = either.ReplaceAll([]byte(text), []byte("$1")), either.ReplaceAll([]byte(text), []byte("$2"))
@@ -71,7 +72,8 @@ func TestSavingNeedsTheWholeResponse(t *testing.T) {
 	}
 }
 
-// TestCommandPromisesAllThatItSaves: the command for another header also adds the rule for the date.
+// TestCommandPromisesAllThatItSaves: the command for another header also adds the rule for the
+// date.
 func TestCommandPromisesAllThatItSaves(t *testing.T) {
 	const took, end = "X-Runtime: «1|2»\r\n", "Content-Length: 0\r\n\r\n"
 	var all []*Report
@@ -137,7 +139,8 @@ func TestRulesHaveTheirOwnNames(t *testing.T) {
 	}
 }
 
-// TestRedactedRemedyNamesNoMoreThanItsCause: what only looks like a header's name may be a part of a value.
+// TestRedactedRemedyNamesNoMoreThanItsCause: what only looks like a header's name may be a part of
+// a value.
 func TestRedactedRemedyNamesNoMoreThanItsCause(t *testing.T) {
 	for _, sure := range []bool{true, false} {
 		r := collect(t, Options{}, makeDivergence("HTTP/1.1 204 OK\r\nX-Hunter-Duration: «1|2»\r\n\r\n", 80))

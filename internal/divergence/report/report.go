@@ -12,8 +12,8 @@ import (
 	"colod/internal/frame"
 )
 
-// Version is the version of the schema of Report; it grows when a field changes its meaning or goes. Fields may
-// be added within a version.
+// Version is the version of the schema of Report; it grows when a field changes its meaning or
+// goes. Fields may be added within a version.
 const Version = 1
 
 // Report is one divergence. Its JSON form is documented in docs/reference/report-schema.json.
@@ -37,16 +37,20 @@ type Report struct {
 	Timing     Timing    `json:"timing"`
 	// Unpacked is Bytes for the text of a compressed HTTP response. It is as secret as they are.
 	Unpacked *Bytes `json:"unpacked,omitempty"`
-	// Request is the client's last one, without parameters, such as GET /login; absent if it is not known.
+	// Request is the client's last one, without parameters, such as GET /login; absent if it is not
+	// known.
 	Request string `json:"request,omitempty"`
-	// Remedy says whether tolerances would have hidden the divergence; absent if they were not tried.
+	// Remedy says whether tolerances would have hidden the divergence; absent if they were not
+	// tried.
 	Remedy *Remedy `json:"remedy,omitempty"`
-	// Checkpoint is the one that healed the divergence; absent when none had completed when the report was written.
+	// Checkpoint is the one that healed the divergence; absent when none had completed when the
+	// report was written.
 	Checkpoint *Checkpoint `json:"checkpoint,omitempty"`
-	// Rule is the tolerance that had hidden a difference in the same connection since the last checkpoint.
+	// Rule is the tolerance that had hidden a difference in the same connection since the last
+	// checkpoint.
 	Rule string `json:"rule,omitempty"`
-	// LeftOut counts the divergences between the report before and this one of which there is no report, by the
-	// reason for that: rate, queue, disk.
+	// LeftOut counts the divergences between the report before and this one of which there is no
+	// report, by the reason for that: rate, queue, disk.
 	LeftOut map[string]uint64 `json:"left_out,omitempty"`
 
 	isRevealed   bool
@@ -57,10 +61,12 @@ type Report struct {
 type Cause struct {
 	Kind  string `json:"kind"`  // one of Kinds
 	Title string `json:"title"` // a short phrase
-	// Field names what differs within the protocol, such as a header's or a JSON member's name. It comes from the payload.
+	// Field names what differs within the protocol, such as a header's or a JSON member's name. It
+	// comes from the payload.
 	Field  string `json:"field,omitempty"`
 	Advice string `json:"advice"`
-	// Sure says that the comparison or the structure of a protocol proves it; else it is the likeliest explanation.
+	// Sure says that the comparison or the structure of a protocol proves it; else it is the
+	// likeliest explanation.
 	Sure bool `json:"sure"`
 	// Encoding is set if the difference is in a compressed HTTP body: gzip, deflate, br or zstd.
 	Encoding string `json:"encoding,omitempty"`
@@ -88,8 +94,8 @@ type Flow struct {
 type Position struct {
 	// Exact says that Stream and Frame are valid: the secondary's bytes were there in time.
 	Exact bool `json:"exact"`
-	// Absolute says that Stream counts from the first byte of the connection; else it counts from the first byte that
-	// was compared since the last checkpoint.
+	// Absolute says that Stream counts from the first byte of the connection; else it counts from
+	// the first byte that was compared since the last checkpoint.
 	Absolute bool   `json:"absolute"`
 	Stream   uint64 `json:"stream"`
 	Frame    int    `json:"frame"`  // offset in the primary's Ethernet frame
@@ -104,10 +110,11 @@ type Bytes struct {
 	At        int      `json:"at"`      // offset of the first difference
 	Primary   hexBytes `json:"primary,omitempty"`
 	Secondary hexBytes `json:"secondary,omitempty"`
-	// Different are the ranges [from, to) that differ; computed before anything was redacted. The last one goes on
-	// to the end when there were too many.
+	// Different are the ranges [from, to) that differ; computed before anything was redacted. The
+	// last one goes on to the end when there were too many.
 	Different [][2]int `json:"different,omitempty"`
-	// Secrets are the ranges in which an earlier release has recognised cookies, queries and passwords.
+	// Secrets are the ranges in which an earlier release has recognised cookies, queries and
+	// passwords.
 	Secrets [][2]int `json:"secrets,omitempty"`
 
 	isMasked bool // by Conceal: the store has the bytes themselves
@@ -151,7 +158,8 @@ const (
 	maxRanges = 64  // of Bytes.Different
 	// MaxContext bounds the bytes of each side before and behind the first difference.
 	MaxContext = 4096
-	// CheckedContext is the same for the bytes on which tolerances are tried, or which are unpacked. These are not stored.
+	// CheckedContext is the same for the bytes on which tolerances are tried, or which are
+	// unpacked. These are not stored.
 	CheckedContext = 64 << 10
 )
 
@@ -170,7 +178,8 @@ func fromDivergence(v *compare.Divergence, request string, context int) *Report 
 	return r
 }
 
-// cutAround returns context bytes of each side before and behind the first difference, which is at at.
+// cutAround returns context bytes of each side before and behind the first difference, which is at
+// at.
 func cutAround(primary, secondary []byte, at, context int) *Bytes {
 	from := max(at-context, 0)
 	cut := func(b []byte) []byte { return slices.Clone(b[min(from, len(b)):min(at+context, len(b))]) }
@@ -238,8 +247,8 @@ func differences(a, b []byte) [][2]int {
 	return out
 }
 
-// Clean makes s harmless in a terminal and in any text format: what is not printable, not ASCII, or more than n bytes
-// is escaped or cut.
+// Clean makes s harmless in a terminal and in any text format: what is not printable, not ASCII, or
+// more than n bytes is escaped or cut.
 func Clean(s string, n int) string {
 	out := make([]byte, 0, min(len(s), n))
 	for i := range len(s) {
@@ -255,10 +264,12 @@ func Clean(s string, n int) string {
 	return string(out)
 }
 
-// spellMicro writes the unit of Go's short durations in ASCII, which is all that Clean lets through.
+// spellMicro writes the unit of Go's short durations in ASCII, which is all that Clean lets
+// through.
 func spellMicro(s string) string { return strings.ReplaceAll(s, "µs", "us") }
 
-// Of is the report of a divergence that no collector has seen, such as one of a replay: without checkpoint and number.
+// Of is the report of a divergence that no collector has seen, such as one of a replay: without
+// checkpoint and number.
 func Of(v *compare.Divergence, at time.Time) *Report {
 	r := fromDivergence(v, "", MaxContext)
 	r.Time = at.UTC()

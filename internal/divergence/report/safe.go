@@ -10,14 +10,16 @@ import (
 // A tolerance lets the copies keep different values. That is safe only for one that the VM forgets:
 // after a takeover, clients would otherwise hold an identifier that the VM does not know.
 
-// passingHeader and passingMember match the names of the present time, and of how long a request took.
+// passingHeader and passingMember match the names of the present time, and of how long a request
+// took.
 var (
 	passingHeader = lazyre.New(`(?i)^(date|expires|age|server-timing|x-(runtime|time|now|[a-z-]*(response|process|processing|render|service|execution)-time|[a-z-]*(duration|elapsed)(-ms)?))$`)
 	passingMember = lazyre.New(`(?i)^((server|current|response|render|query)[-_]?)?(now|time|timestamp|ts|generated([-_]?at)?|uptime|took|elapsed|duration)([-_]?(s|ms|us|ns))?$`)
 	ruleTarget    = lazyre.New(`, (?:header: ([\w-]+)|pattern: '"([\w-]+)"\\s.*|pattern: '(.*)'|uncompared: true)}$`)
 )
 
-// isSafe reports whether a rule hides only what the VM does not keep. Earlier releases have stored others.
+// isSafe reports whether a rule hides only what the VM does not keep. Earlier releases have stored
+// others.
 func (r Rule) isSafe() bool {
 	switch m := ruleTarget().FindStringSubmatch(r.Entry); {
 	case m == nil:
@@ -45,7 +47,8 @@ func describeTarget(entry string) string {
 	return "all datagrams"
 }
 
-// mayQuoteStored reports whether a time in the body of a response is probably one that the VM has stored.
+// mayQuoteStored reports whether a time in the body of a response is probably one that the VM has
+// stored.
 func (r *Report) mayQuoteStored() bool {
 	verb, _, _ := strings.Cut(r.Request, " ")
 	return !slices.Contains([]string{"", "GET", "HEAD"}, verb) || slices.Contains([]string{"postgresql", "mysql", "redis"}, r.Flow.Service)

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// Schema is the JSON Schema (draft 2020-12) of a Report; docs/reference/report-schema.json is its copy.
+// Schema is the JSON Schema (draft 2020-12) of a Report; docs/reference/report-schema.json is its
+// copy.
 func Schema() []byte {
 	s := schemaOf(reflect.TypeFor[Report](), "")
 	s["$schema"] = "https://json-schema.org/draft/2020-12/schema"

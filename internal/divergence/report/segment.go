@@ -8,14 +8,15 @@ import (
 	"io"
 )
 
-// A segment is a file: the line segmentMagic, then records. A record is the length of its body and the CRC-32C of
-// length and body, four bytes each in network order, and the body, a JSON object. Records are only ever appended; what
-// follows the last whole record of a segment is a write that was torn by a crash.
+// A segment is a file: the line segmentMagic, then records. A record is the length of its body and
+// the CRC-32C of length and body, four bytes each in network order, and the body, a JSON object.
+// Records are only ever appended; what follows the last whole record of a segment is a write that
+// was torn by a crash.
 const (
 	segmentMagic = "colod reports 1\n"
 	recordHead   = 8
-	// MaxRecord bounds the body of one record, in bytes: two sides of MaxContext bytes before and behind, as
-	// hexadecimal digits, and the rest.
+	// MaxRecord bounds the body of one record, in bytes: two sides of MaxContext bytes before and
+	// behind, as hexadecimal digits, and the rest.
 	MaxRecord = 16*MaxContext + 16<<10
 )
 
@@ -32,8 +33,8 @@ func appendRecord(b, body []byte) []byte {
 // errTorn says that what follows is no whole record.
 var errTorn = errors.New("torn record")
 
-// scanSegment calls fn with each whole record of the file and returns the length up to the last one's end. An error is one
-// of reading, or fn's.
+// scanSegment calls fn with each whole record of the file and returns the length up to the last
+// one's end. An error is one of reading, or fn's.
 func scanSegment(f io.Reader, fn func(body []byte) error) (good int64, err error) {
 	r := bufio.NewReaderSize(f, 1<<16)
 	magic := make([]byte, len(segmentMagic))

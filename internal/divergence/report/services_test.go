@@ -185,7 +185,8 @@ func serviceCases(t testing.TB) []serviceCase {
 	}
 }
 
-// TestServices: messages as their specifications have them get their true cause, and a guess is marked.
+// TestServices: messages as their specifications have them get their true cause, and a guess is
+// marked.
 func TestServices(t *testing.T) {
 	for _, c := range serviceCases(t) {
 		if got := Classify(seen(c.flow, []byte(c.primary), []byte(c.secondary), 256)); got.Kind != c.kind || got.Sure != c.sure {
@@ -194,7 +195,8 @@ func TestServices(t *testing.T) {
 	}
 }
 
-// TestCutMessages: the evidence may begin and end anywhere in a message. No cut makes a wrong cause sure.
+// TestCutMessages: the evidence may begin and end anywhere in a message. No cut makes a wrong cause
+// sure.
 func TestCutMessages(t *testing.T) {
 	for _, c := range serviceCases(t) {
 		whole := seen(c.flow, []byte(c.primary), []byte(c.secondary), 256)

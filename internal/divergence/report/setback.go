@@ -2,8 +2,8 @@ package report
 
 import "time"
 
-// SetBack adds up how far a host's clock was set back between records that followed each other. The time that they cover is longer by it
-// than their times say.
+// SetBack adds up how far a host's clock was set back between records that followed each other. The
+// time that they cover is longer by it than their times say.
 type SetBack struct {
 	By   time.Duration
 	last time.Time

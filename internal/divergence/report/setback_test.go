@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// TestRatesOfAClockSetBack: a report each minute is 60 per hour, wherever in these two hours the clock was set back.
+// TestRatesOfAClockSetBack: a report each minute is 60 per hour, wherever in these two hours the
+// clock was set back.
 func TestRatesOfAClockSetBack(t *testing.T) {
 	begin := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	for _, at := range []int{1, 60, 119} {

@@ -26,12 +26,13 @@ func (b *Bytes) isText() bool {
 	return len(near) > 0 && (10*printable(b.Primary) >= 9*len(b.Primary) || len(near) > 12 && printable(near) == len(near))
 }
 
-// textLine is a line of one side in printable ASCII. marks has a ^ for each byte of a word that differs.
+// textLine is a line of one side in printable ASCII. marks has a ^ for each byte of a word that
+// differs.
 type textLine struct{ text, marks []byte }
 
-// splitSides returns the lines of both sides, pair by pair. Words are compared by their place in the
-// line, so that a longer one does not mark all that follows. Hidden bytes look equal, and there the
-// stored ranges decide.
+// splitSides returns the lines of both sides, pair by pair. Words are compared by their place in
+// the line, so that a longer one does not mark all that follows. Hidden bytes look equal, and there
+// the stored ranges decide.
 func splitSides(b *Bytes) (rows [][2]textLine) {
 	sides := [2][][]byte{slices.Collect(bytes.Lines(b.Primary)), slices.Collect(bytes.Lines(b.Secondary))}
 	var offsets [2]int

@@ -67,8 +67,8 @@ func inSMB(e *Evidence) (Cause, bool) {
 	return cause(KindPlainData, "", false), true
 }
 
-// fileTimesAt reports whether the byte at belongs to a FILETIME on both sides: 100 ns since 1601, least
-// significant byte first (MS-DTYP 2.3.3).
+// fileTimesAt reports whether the byte at belongs to a FILETIME on both sides: 100 ns since 1601,
+// least significant byte first (MS-DTYP 2.3.3).
 func fileTimesAt(p, s []byte, at int) bool {
 	seconds := func(b []byte) int64 { return int64(binary.LittleEndian.Uint64(b)/1e7) - 11_644_473_600 }
 	for from := max(0, at-4); from <= at && from+8 <= min(len(p), len(s)); from++ {
@@ -79,8 +79,8 @@ func fileTimesAt(p, s []byte, at int) bool {
 	return false
 }
 
-// closeTimes reports whether two numbers can be what two copies' clocks showed for the same event, in
-// seconds since 1970: between 2014 and 2049, and at most a minute apart.
+// closeTimes reports whether two numbers can be what two copies' clocks showed for the same event,
+// in seconds since 1970: between 2014 and 2049, and at most a minute apart.
 func closeTimes(a, b int64) bool {
 	return min(a, b) >= 1.4e9 && max(a, b) < 2.5e9 && max(a, b)-min(a, b) <= 60
 }

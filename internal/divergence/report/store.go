@@ -20,7 +20,8 @@ const (
 	defaultMaxSize = 64 << 20
 	leastMaxSize   = 128 << 10
 	defaultMaxAge  = 30 * 24 * time.Hour
-	// A store has about so many segments when it is full: forgetting the oldest loses that part of it.
+	// A store has about so many segments when it is full: forgetting the oldest loses that part of
+	// it.
 	files       = 8
 	largestFile = 16 << 20
 )
@@ -34,8 +35,8 @@ func (l Limits) withDefaults() Limits {
 	return l
 }
 
-// Store keeps the reports of one pair in one directory. One process appends; any may read meanwhile. It is not
-// safe for concurrent use.
+// Store keeps the reports of one pair in one directory. One process appends; any may read
+// meanwhile. It is not safe for concurrent use.
 type Store struct {
 	dir   string
 	lim   Limits
@@ -56,8 +57,9 @@ type StoreStats struct {
 	Failed  uint64 // not written, since the disk was full or failed
 }
 
-// Open makes or opens a store for appending and repairs what a crash has torn. If the directory cannot be used, such as on a file system
-// that is read-only, it returns the store and the error, and each Append tries again.
+// Open makes or opens a store for appending and repairs what a crash has torn. If the directory
+// cannot be used, such as on a file system that is read-only, it returns the store and the error,
+// and each Append tries again.
 func Open(dir string, lim Limits) (*Store, error) {
 	s := &Store{dir: dir, lim: lim.withDefaults(), next: 1}
 	return s, s.open()
@@ -86,8 +88,8 @@ func (s *Store) open() error {
 	return nil
 }
 
-// Append numbers and writes a report. The error says why it is not on the disk; the store stays usable, and later
-// reports are tried again.
+// Append numbers and writes a report. The error says why it is not on the disk; the store stays
+// usable, and later reports are tried again.
 func (s *Store) Append(r *Report) error {
 	if s.log == nil {
 		if err := s.open(); err != nil {

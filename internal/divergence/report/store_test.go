@@ -121,7 +121,8 @@ func TestStoreForgetsByAge(t *testing.T) {
 	must.OK(t, s.Close())
 }
 
-// TestCrash: a segment cut or damaged anywhere loses what is behind, never what is before, and can be written again.
+// TestCrash: a segment cut or damaged anywhere loses what is behind, never what is before, and can
+// be written again.
 func TestCrash(t *testing.T) {
 	src := t.TempDir()
 	fill(t, src, Limits{}, 5)
@@ -163,7 +164,8 @@ func TestCrash(t *testing.T) {
 	}
 }
 
-// TestFailingDisk: a report that cannot be written is counted, and the next one that can be has its number.
+// TestFailingDisk: a report that cannot be written is counted, and the next one that can be has its
+// number.
 func TestFailingDisk(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "gone")
 	s, err := Open(dir, Limits{})
@@ -180,7 +182,8 @@ func TestFailingDisk(t *testing.T) {
 	}
 }
 
-// TestOlderFiles: files that colod wrote before the store had its present form are read whole, and opening them changes nothing.
+// TestOlderFiles: files that colod wrote before the store had its present form are read whole, and
+// opening them changes nothing.
 func TestOlderFiles(t *testing.T) {
 	dir := t.TempDir()
 	must.OK(t, os.CopyFS(dir, os.DirFS("testdata/store")))

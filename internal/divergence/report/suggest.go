@@ -18,16 +18,19 @@ type Suggestion struct {
 	// Rule is the entry for the list tolerances of the configuration, as YAML.
 	Rule string `json:"rule"`
 	Name string `json:"name"`
-	// Saves is what the divergences cost whose whole response would have agreed. Each counts for one suggestion.
+	// Saves is what the divergences cost whose whole response would have agreed. Each counts for
+	// one suggestion.
 	Saves Cost `json:"saves"`
-	// Unchecked counts further ones that it may save, because only a part of their response is known.
+	// Unchecked counts further ones that it may save, because only a part of their response is
+	// known.
 	Unchecked int      `json:"unchecked,omitempty"`
 	Reports   []uint64 `json:"reports"` // their numbers, at most ten
 	// Sure is false if the cause of one of them is a guess.
 	Sure bool `json:"sure"`
 	// Warning says what is risked, "" when nothing is known to be.
 	Warning string `json:"warning,omitempty"`
-	// With are the other tolerances that some of these responses need as well. Command adds them too.
+	// With are the other tolerances that some of these responses need as well. Command adds them
+	// too.
 	With    []Rule `json:"with,omitempty"`
 	Command string `json:"command"`
 	InForce bool   `json:"in_force,omitempty"` // the VM has all of them by now
@@ -49,7 +52,8 @@ func Suggest(all iter.Seq[*Report]) []Suggestion {
 // suggester collects the suggestions, by their rules.
 type suggester map[string]*Suggestion
 
-// add counts a report for the rule with the longest warning, so that a harmless one never needs a risky one.
+// add counts a report for the rule with the longest warning, so that a harmless one never needs a
+// risky one.
 func (all suggester) add(r *Report, m *Remedy) {
 	if len(m.Rules) == 0 {
 		return
@@ -158,7 +162,8 @@ func (s *Summary) MarkInForce(names []string) {
 	}
 }
 
-// describeSaving says what the suggestion is known to bring, which is c, and what it only may bring.
+// describeSaving says what the suggestion is known to bring, which is c, and what it only may
+// bring.
 func (g *Suggestion) describeSaving(c *Cost) string {
 	var parts []string
 	if c.Count > 0 {
@@ -207,7 +212,8 @@ func (s *Summary) countSaved() (together int) {
 	return together
 }
 
-// explainSavings says how the commands' figures relate to those of the causes, or "" without a command.
+// explainSavings says how the commands' figures relate to those of the causes, or "" without a
+// command.
 func (s *Summary) explainSavings() string {
 	if len(s.Suggestions) == 0 {
 		return ""

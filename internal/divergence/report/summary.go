@@ -24,16 +24,18 @@ type Summary struct {
 	Causes      []CauseCost       `json:"causes"` // by pauses plus waiting, the dearest first
 	Rules       []RuleDoubt       `json:"rules"`  // tolerances after whose use the guests diverged
 	Suggestions []Suggestion      `json:"suggestions"`
-	// Verdict says what protection costs in all, and Gaps which hosts' reports are missing. The reports alone show neither.
+	// Verdict says what protection costs in all, and Gaps which hosts' reports are missing. The
+	// reports alone show neither.
 	Verdict string   `json:"verdict,omitempty"`
 	Gaps    []string `json:"gaps,omitempty"`
 
 	overstated bool // what all suggestions save together is only an upper limit; see drifts
 }
 
-// Cost is a sum over divergences; the cost of a checkpoint is shared by those that it healed. WaitMS
-// is the time in which output waited before a checkpoint was requested. Time in which several
-// divergences waited counts once in each Cost, so the causes can add up to more than the total.
+// Cost is a sum over divergences; the cost of a checkpoint is shared by those that it healed.
+// WaitMS is the time in which output waited before a checkpoint was requested. Time in which
+// several divergences waited counts once in each Cost, so the causes can add up to more than the
+// total.
 type Cost struct {
 	Count       int     `json:"count"`
 	Checkpoints float64 `json:"checkpoints"`
@@ -64,7 +66,8 @@ type CauseCost struct {
 	Sample     uint64   `json:"sample"`
 	SampleHost string   `json:"sample_host,omitempty"`
 	Requests   []string `json:"requests,omitempty"` // that led to it, likewise
-	// Hindered counts those whose response has another difference that no tolerance hides. Obstacle names the last one.
+	// Hindered counts those whose response has another difference that no tolerance hides. Obstacle
+	// names the last one.
 	Hindered int    `json:"hindered,omitempty"`
 	Obstacle string `json:"obstacle,omitempty"`
 
@@ -88,12 +91,12 @@ type RuleDoubt struct {
 	Sample   uint64 `json:"sample"`
 }
 
-// RateAfter is how long a guest must have been watched before people read a rate per hour: a burst of a
-// second says nothing about an hour.
+// RateAfter is how long a guest must have been watched before people read a rate per hour: a burst
+// of a second says nothing about an hour.
 const RateAfter = 10 * time.Minute
 
-// Summarize adds up reports, which are in order of time, and keeps one of each cause. from and to bound the time that they cover; zero
-// values mean the first and the last report.
+// Summarize adds up reports, which are in order of time, and keeps one of each cause. from and to
+// bound the time that they cover; zero values mean the first and the last report.
 func Summarize(all iter.Seq[*Report], from, to time.Time) *Summary {
 	s := &Summary{Version: Version, From: from, To: to, LeftOut: map[string]uint64{}, Causes: []CauseCost{}, Rules: []RuleDoubt{}}
 	type group struct {
@@ -195,7 +198,8 @@ func (r *Report) rateAsExample() (rating int) {
 	return rating
 }
 
-// orderShare is the share of the divergences that come from another order of the same requests, as far as it can be seen.
+// orderShare is the share of the divergences that come from another order of the same requests, as
+// far as it can be seen.
 func (s *Summary) orderShare() float64 {
 	n := 0
 	for _, c := range s.Causes {
@@ -229,8 +233,8 @@ func (c *Cost) add(r *Report) {
 	}
 }
 
-// addWait adds the part of r's waiting that is not counted yet. The reports of one checkpoint follow
-// each other, and all of them waited until its request.
+// addWait adds the part of r's waiting that is not counted yet. The reports of one checkpoint
+// follow each other, and all of them waited until its request.
 func (c *Cost) addWait(r *Report) {
 	if r.Reason == compare.ReasonSilencePrimary.String() && r.Timing.HeldUS == 0 {
 		return // the primary had no output
@@ -252,7 +256,8 @@ func (c *Cost) addWait(r *Report) {
 	}
 }
 
-// lostMS is the time in which clients got no response: a checkpoint and waiting for it are the same to them.
+// lostMS is the time in which clients got no response: a checkpoint and waiting for it are the same
+// to them.
 func (c *Cost) lostMS() float64 { return max(c.StopMS, c.CostMS) + c.WaitMS }
 
 func (c *Cost) rate(hours float64) {

@@ -26,7 +26,8 @@ func TestSummaryOfNothing(t *testing.T) {
 	}
 }
 
-// TestSummaryNamesOrder: the share of the divergences that several processors bring is said in words.
+// TestSummaryNamesOrder: the share of the divergences that several processors bring is said in
+// words.
 func TestSummaryNamesOrder(t *testing.T) {
 	of := func(p, s string) *Report {
 		return &Report{Time: time.Unix(1, 0), Cause: Classify(&Evidence{Reason: "payload", Exact: true, Flow: Flow{Kind: "tcp", GuestPort: 6379},
@@ -39,8 +40,9 @@ func TestSummaryNamesOrder(t *testing.T) {
 	}
 }
 
-// TestSummaryCountsWaiting: a cause that holds output is dearer than one that pauses the guest a little
-// longer. Output that waits in three connections at once waits once, and seven seconds are no minute.
+// TestSummaryCountsWaiting: a cause that holds output is dearer than one that pauses the guest a
+// little longer. Output that waits in three connections at once waits once, and seven seconds are
+// no minute.
 func TestSummaryCountsWaiting(t *testing.T) {
 	all := []*Report{sample(0)}
 	all[0].Timing.HeldUS, all[0].Checkpoint.StopMS = 0, 30

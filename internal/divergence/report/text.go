@@ -27,7 +27,8 @@ func WriteList(w io.Writer, all []*Report) error {
 	return tw.Flush()
 }
 
-// WriteDifferences writes reports of captures as a table; packets are the numbers of the packets in both of them.
+// WriteDifferences writes reports of captures as a table; packets are the numbers of the packets in
+// both of them.
 func WriteDifferences(w io.Writer, all []*Report, packets [][2]int) error {
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(tw, "NUMBER\tREASON\tCAUSE\tWHERE\tBYTE\tPACKETS")
@@ -231,7 +232,8 @@ func writeHex(b *strings.Builder, lines []dumpLine) {
 	}
 }
 
-// maxListed bounds what people get to read: causes of a summary, and suggestions. The dearest ones come first.
+// maxListed bounds what people get to read: causes of a summary, and suggestions. The dearest ones
+// come first.
 const maxListed = 20
 
 func (s step) write(w io.Writer, indent string) {

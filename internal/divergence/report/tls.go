@@ -59,8 +59,8 @@ func inTLS(e *Evidence) (Cause, bool) {
 
 // inEncryptedHandshake guesses at the messages that TLS 1.3 encrypts, by where they differ. A
 // NewSessionTicket has 8 fixed bytes, 4 random ones and a counted nonce (RFC 8446 section 4.6.1).
-// OpenSSL's has blocks of 16 random or encrypted bytes from byte 39 on. A CertificateVerify has 8 fixed
-// bytes before its signature.
+// OpenSSL's has blocks of 16 random or encrypted bytes from byte 39 on. A CertificateVerify has 8
+// fixed bytes before its signature.
 func inEncryptedHandshake(e *Evidence, content int) (Cause, bool) {
 	n, offset := min(len(e.Primary), len(e.Secondary)), e.At-content
 	if e.Flow.Outgoing || e.Absolute && e.Stream > handshakeReach || content+23 > n || offset < 8 {
@@ -78,9 +78,9 @@ func inEncryptedHandshake(e *Evidence, content int) (Cause, bool) {
 	return cause(KindTLSHello, "", false), offset == 8 && e.Primary[content-tlsHeaderLen] == tlsApplicationData
 }
 
-// classifyTLSContent guesses why encrypted content differs, from the bytes before end. Under the same
-// keys, the ciphers of TLS leave a difference in its place and keep its bits. So two times show as a
-// few bytes that differ in their low four bits, as digits do.
+// classifyTLSContent guesses why encrypted content differs, from the bytes before end. Under the
+// same keys, the ciphers of TLS leave a difference in its place and keep its bits. So two times
+// show as a few bytes that differ in their low four bits, as digits do.
 func classifyTLSContent(e *Evidence, end int, sameKeys bool) Cause {
 	end = min(end, e.At+32, len(e.Primary), len(e.Secondary))
 	differing, digits := countDiffering(e, e.At, end), true
@@ -126,7 +126,8 @@ func tlsRecordLen(b []byte, s int) (n int, ok bool) {
 	return n, n > 0 && n <= 1<<14+256
 }
 
-// handshakeField names the part of the handshake message that at lies in; messages begin at s (RFC 8446 section 4).
+// handshakeField names the part of the handshake message that at lies in; messages begin at s (RFC
+// 8446 section 4).
 func handshakeField(b []byte, s, at int) string {
 	for s+4 <= len(b) {
 		n := int(b[s+1])<<16 | int(b[s+2])<<8 | int(b[s+3])

@@ -1,5 +1,6 @@
-// Package frametest builds guest frames for tests, byte by byte and independently of package frame: virtio-net
-// header, Ethernet, tags, IP, and TCP, UDP, ICMP or ARP, with complete or partial checksums.
+// Package frametest builds guest frames for tests, byte by byte and independently of package frame:
+// virtio-net header, Ethernet, tags, IP, and TCP, UDP, ICMP or ARP, with complete or partial
+// checksums.
 package frametest
 
 import (
@@ -122,7 +123,8 @@ func ICMP(l Link, src, dst netip.Addr, typ, code uint8, body []byte) []byte {
 	return wrap(l, src, dst, 1, h, -1, false)
 }
 
-// Redirect is the body of an ICMPv6 redirect (type 137) that quotes a packet. An option precedes the quotation.
+// Redirect is the body of an ICMPv6 redirect (type 137) that quotes a packet. An option precedes
+// the quotation.
 func Redirect(target, dst netip.Addr, packet []byte) []byte {
 	b := append(make([]byte, 4), target.AsSlice()...)
 	b = append(b, dst.AsSlice()...)
@@ -186,7 +188,8 @@ func ether(l Link, typ uint16) []byte {
 	return binary.BigEndian.AppendUint16(b, typ)
 }
 
-// wrap puts h, a transport header with payload whose checksum lies at csum (-1 for none), into IP and Ethernet.
+// wrap puts h, a transport header with payload whose checksum lies at csum (-1 for none), into IP
+// and Ethernet.
 func wrap(l Link, src, dst netip.Addr, proto uint8, h []byte, csum int, partial bool) []byte {
 	l = l.filled()
 	h = append([]byte(nil), h...)

@@ -1,8 +1,9 @@
-// Package etcd starts real etcd clusters of one or more members, for tests and the lab: each member in a network
-// namespace of its own choice, with mutual TLS, and removes every trace of them.
+// Package etcd starts real etcd clusters of one or more members, for tests and the lab: each member
+// in a network namespace of its own choice, with mutual TLS, and removes every trace of them.
 //
-// It runs Debian's etcd (package etcd-server, program etcd) and does not link etcd's client. Members survive the
-// process that started them, as the lab's commands are processes of their own; Remove finds them by their directory.
+// It runs Debian's etcd (package etcd-server, program etcd) and does not link etcd's client.
+// Members survive the process that started them, as the lab's commands are processes of their own;
+// Remove finds them by their directory.
 package etcd
 
 import (
@@ -29,18 +30,19 @@ const (
 
 // Config describes a cluster. Dir and Members must be set.
 type Config struct {
-	// Dir is made, and holds everything: data, logs, certificates. It must be an absolute path that does not exist or
-	// is empty.
+	// Dir is made, and holds everything: data, logs, certificates. It must be an absolute path that
+	// does not exist or is empty.
 	Dir     string
 	Members []Member
 	// Binary is the etcd program; empty means etcd in PATH.
 	Binary string
 	// Plain serves HTTP without any check of who asks. Else clients and members need certificates.
 	Plain bool
-	// Authority signs the members' certificates, and clients that it knows are let in. Nil makes one for this cluster.
+	// Authority signs the members' certificates, and clients that it knows are let in. Nil makes
+	// one for this cluster.
 	Authority *certs.Authority
-	// Heartbeat and Election are etcd's --heartbeat-interval and --election-timeout; zero takes 50 ms and 500 ms, half
-	// of etcd's own, for hosts on one network.
+	// Heartbeat and Election are etcd's --heartbeat-interval and --election-timeout; zero takes 50
+	// ms and 500 ms, half of etcd's own, for hosts on one network.
 	Heartbeat, Election time.Duration
 	// Quota is how many bytes the database may have; zero takes etcd's own, 2 GiB.
 	Quota int64
@@ -49,7 +51,8 @@ type Config struct {
 // Member is one member of a cluster.
 type Member struct {
 	Name string // letters, digits and dashes
-	// Namespace is the named network namespace (ip netns) that the member runs in; empty means the caller's.
+	// Namespace is the named network namespace (ip netns) that the member runs in; empty means the
+	// caller's.
 	Namespace string
 	// Address is the IP address on which clients and members reach it; empty means 127.0.0.1.
 	Address string
@@ -57,8 +60,8 @@ type Member struct {
 	ClientPort, PeerPort int
 }
 
-// Cluster is a set of members. Its methods are not safe for use by several goroutines, except for those of different
-// members.
+// Cluster is a set of members. Its methods are not safe for use by several goroutines, except for
+// those of different members.
 type Cluster struct {
 	cfg     Config
 	members []*member
@@ -79,8 +82,8 @@ func Local(namespace string, n int) []Member {
 	return ms
 }
 
-// Start makes the cluster and waits until every member serves. A failure leaves nothing behind; its error holds the
-// end of the member's log.
+// Start makes the cluster and waits until every member serves. A failure leaves nothing behind; its
+// error holds the end of the member's log.
 func Start(ctx context.Context, cfg Config) (*Cluster, error) {
 	c, err := prepare(cfg)
 	if err != nil {
@@ -99,7 +102,8 @@ func Start(ctx context.Context, cfg Config) (*Cluster, error) {
 	return c, nil
 }
 
-// Attach finds a cluster that Start made before, in this process or another. Its members may run or not.
+// Attach finds a cluster that Start made before, in this process or another. Its members may run or
+// not.
 func Attach(cfg Config) (*Cluster, error) {
 	c, err := check(cfg)
 	if err != nil {
@@ -195,7 +199,8 @@ func (c *Cluster) peerURL(m *member) string {
 	return fmt.Sprintf("%s://%s", c.scheme(), net.JoinHostPort(m.Address, fmt.Sprint(m.PeerPort)))
 }
 
-// args are the member's command line. Members always know the whole cluster; etcd ignores that once it has data.
+// args are the member's command line. Members always know the whole cluster; etcd ignores that once
+// it has data.
 func (c *Cluster) args(m *member) []string {
 	var cluster []string
 	for _, o := range c.members {

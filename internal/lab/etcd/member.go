@@ -39,7 +39,8 @@ type member struct {
 	done chan struct{} // closed when proc has ended; nil for an adopted one
 }
 
-// adopt takes over a process that runs already: another's child, whose end is looked for where it matters.
+// adopt takes over a process that runs already: another's child, whose end is looked for where it
+// matters.
 func (m *member) adopt(pid int) {
 	p, err := os.FindProcess(pid)
 	if err != nil {
@@ -105,8 +106,8 @@ func (c *Cluster) PID(i int) int {
 	return m.proc.Pid
 }
 
-// Restart starts a member again that was killed or stopped, with the data that it had. It returns at once: without a
-// majority of members it would not come to serve. See WaitHealthy.
+// Restart starts a member again that was killed or stopped, with the data that it had. It returns
+// at once: without a majority of members it would not come to serve. See WaitHealthy.
 func (c *Cluster) Restart(i int) error { return c.launch(i) }
 
 // Kill ends a member as a crash of its process does. One that does not run is left as it is.

@@ -36,8 +36,8 @@ func Processes(dir string) []int {
 	return pids
 }
 
-// Remove ends the members of the cluster in dir, whoever started them, and removes the directory. It is no error if
-// there is nothing.
+// Remove ends the members of the cluster in dir, whoever started them, and removes the directory.
+// It is no error if there is nothing.
 func Remove(dir string) error {
 	if !filepath.IsAbs(dir) || filepath.Clean(dir) == "/" {
 		return fmt.Errorf("remove etcd: %q is not the directory of a cluster", dir)

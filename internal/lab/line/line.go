@@ -122,7 +122,8 @@ const (
 	tick       = time.Millisecond
 )
 
-// carryFrames runs until Close. It sleeps in ppoll(2), because Go's timers may be a millisecond late.
+// carryFrames runs until Close. It sleeps in ppoll(2), because Go's timers may be a millisecond
+// late.
 func (l *Line) carryFrames() error {
 	start, buf := time.Now(), make([]byte, 128<<10)
 	files := []unix.PollFd{{Fd: int32(l.stop)}, {Fd: int32(l.taps[near])}, {Fd: int32(l.taps[far])}}

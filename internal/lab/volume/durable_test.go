@@ -38,8 +38,8 @@ func cutAfter(t *testing.T, kind string, write func(path string)) []byte {
 	return data
 }
 
-// TestCutKeepsOnlyWhatWasSynced: a cut loses a plain write, and keeps the files that colod relies on
-// after one. A cut at a random moment seldom meets a sync that is missing.
+// TestCutKeepsOnlyWhatWasSynced: a cut loses a plain write, and keeps the files that colod relies
+// on after one. A cut at a random moment seldom meets a sync that is missing.
 func TestCutKeepsOnlyWhatWasSynced(t *testing.T) {
 	for _, kind := range Kinds {
 		t.Run(kind+"/plain write", func(t *testing.T) {

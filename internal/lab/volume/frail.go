@@ -17,10 +17,11 @@ import (
 	"colod/qmp"
 )
 
-// Frail is a volume whose disk can get sick below the page cache, as real ones do. Its File is shown
-// by a qemu-storage-daemon, through FUSE.
+// Frail is a volume whose disk can get sick below the page cache, as real ones do. Its File is
+// shown by a qemu-storage-daemon, through FUSE.
 //
-// Its ext4 has no journal. With one, the first error would leave it read-only until it is mounted again.
+// Its ext4 has no journal. With one, the first error would leave it read-only until it is mounted
+// again.
 type Frail struct{ Volume }
 
 // Make starts the disk, and mounts a new file system on it.

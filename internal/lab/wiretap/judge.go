@@ -173,7 +173,8 @@ func (j *Judge) Frame(node string, at time.Time, buf []byte) {
 func (j *Judge) syn(f *flow, key frame.FlowKey, node string, at time.Time, p *frame.Parsed) {
 	seg := Segment{Node: node, Time: at}
 	answer := p.Flags&frame.ACK != 0
-	// The guest's own connection has no client's number to tell it by: one at a time, the same ports are the same one.
+	// The guest's own connection has no client's number to tell it by: one at a time, the same
+	// ports are the same one.
 	same := f.hasSyn && f.top == 0 && (!answer || f.synAck == p.Ack)
 	if same && f.base != p.Seq+1 {
 		j.conflict(f, key, "syn", 0, seg)

@@ -85,7 +85,8 @@ func (r *Removal) run(ctx context.Context) ([]api.SiteHost, error) {
 		}
 	}
 	var answer *api.SiteAnswer
-	err = retry(ctx, Patience, func() (err error) { // the takeovers of a host that was just lost may be under way
+	// the takeovers of a host that was just lost may be under way
+	err = retry(ctx, Patience, func() (err error) {
 		if answer, err = r.ask(ctx, false); err == nil && answer.Revision == 0 {
 			err = explainObstacles(answer.Hosts[0].Open, api.ConfigConflict, api.ConfigPending)
 		}
@@ -124,7 +125,8 @@ func (r *Removal) checkLost(ctx context.Context) error {
 		if cluster.Problem != "" {
 			return errors.New("the witness does not answer: " + cluster.Problem)
 		}
-		// While the host has a sign of life, each answer has a later time. So no clocks are compared.
+		// While the host has a sign of life, each answer has a later time. So no clocks are
+		// compared.
 		i := slices.IndexFunc(cluster.Nodes, func(n api.ClusterNode) bool { return n.Name == r.Host })
 		if i < 0 || cluster.Nodes[i].Updated.Equal(last) {
 			return nil
@@ -246,7 +248,8 @@ func (r *Removal) moveCopies(ctx context.Context, vms []api.OverviewGuest, up []
 	return nil
 }
 
-// awaitCopies waits until a VM is protected as wanted, and both of its hosts have all its snapshots.
+// awaitCopies waits until a VM is protected as wanted, and both of its hosts have all its
+// snapshots.
 func (r *Removal) awaitCopies(ctx context.Context, vm *api.OverviewGuest, wanted func(*api.PairStatus) bool) error {
 	name, client := vm.Status.Pair, r.daemon.NewClient()
 	var now api.PairStatus

@@ -80,7 +80,8 @@ func makeVMFromView(p *registry.Pair, v *registry.View, h *api.OverviewHost) api
 		Pair: p.Name, Node: v.Node, State: v.State, Role: v.Role, Generation: v.Generation, Reason: v.Reason, Since: v.Since,
 		Standby: p.Record.Standby, Peers: []api.Peer{},
 	}}
-	if v.Role == pair.Speaker.String() && v.Generation >= p.Record.Generation { // without the witness there is no record
+	// without the witness there is no record
+	if v.Role == pair.Speaker.String() && v.Generation >= p.Record.Generation {
 		g.Primary = v.Node
 	}
 	if !p.Record.Ended {

@@ -12,7 +12,8 @@ import (
 	"colod/internal/wiretext"
 )
 
-// TestOlderPrimary: of a VM whose primary has an older colod, the overview has what is known, with a note.
+// TestOlderPrimary: of a VM whose primary has an older colod, the overview has what is known, with
+// a note.
 func TestOlderPrimary(t *testing.T) {
 	const older = "host a has an older colod"
 	cluster := api.Cluster{Pairs: []registry.Pair{{
@@ -77,7 +78,8 @@ func TestVerdictFollowsTheCause(t *testing.T) {
 	}
 }
 
-// TestRefusedImageStaysInTheVerdict: to wait for the next attempt is no advice if a person has to decide.
+// TestRefusedImageStaysInTheVerdict: to wait for the next attempt is no advice if a person has to
+// decide.
 func TestRefusedImageStaysInTheVerdict(t *testing.T) {
 	for _, c := range []struct {
 		state, reason, want string

@@ -24,7 +24,8 @@ func DescribeGuest(now time.Time, st *api.PairStatus, parts []api.SupervisedPart
 	for _, v := range others {
 		reports = append(reports, api.OverviewGuest{Status: api.PairStatus{Pair: st.Pair, Node: v.Node, State: v.State, Role: v.Role, Generation: v.Generation, Reason: v.Reason}})
 		if v.State != pair.Stopped.String() || v.Generation <= st.Generation {
-			reports[len(reports)-1].Status.Speaker = st.Speaker // a view does not say whether the VM was shut down
+			// a view does not say whether the VM was shut down
+			reports[len(reports)-1].Status.Speaker = st.Speaker
 		}
 		hosts, sender = append(hosts, api.OverviewHost{Name: v.Node, Up: true}), min(sender, v.Node)
 	}

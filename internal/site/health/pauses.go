@@ -27,8 +27,8 @@ type PauseMisses struct {
 	Advice    string // the cause of the longest one, and what would help
 }
 
-// MeasurePause returns the pause that a client notices, in milliseconds: from the request to the release,
-// or until the secondary has loaded the state if that is later.
+// MeasurePause returns the pause that a client notices, in milliseconds: from the request to the
+// release, or until the secondary has loaded the state if that is later.
 func MeasurePause(r *api.CheckpointRecord) float64 {
 	return r.RequestMS + max(r.StopMS+r.AheadMS, max(r.StopMS, r.TransferMS)+r.ReleaseMS)
 }

@@ -236,7 +236,8 @@ func findPart(parts []api.SupervisedPart, name string) *api.SupervisedPart {
 	return nil
 }
 
-// sentence ends a text with a full stop. It leaves the first letter alone, which may be that of a name.
+// sentence ends a text with a full stop. It leaves the first letter alone, which may be that of a
+// name.
 func sentence(text string) string {
 	if text == "" || strings.HasSuffix(text, ".") || strings.HasSuffix(text, "?") {
 		return text

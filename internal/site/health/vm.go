@@ -120,7 +120,8 @@ func (m *vm) listStates() []verdict.Issue {
 	cause := pair.FindStatusCause(state, reason, pair.Cause(st.Cause))
 	if i := slices.IndexFunc(st.Peers, func(p api.Peer) bool { return p.Node == m.primary && p.Up && p.State != "" }); i >= 0 &&
 		(state == pair.Standby.String() || state == pair.Fenced.String()) {
-		state, reason, cause = st.Peers[i].State, "", pair.CauseOther // the primary's report is missing, or older
+		// the primary's report is missing, or older
+		state, reason, cause = st.Peers[i].State, "", pair.CauseOther
 	}
 	if idle, ok := m.judgeNotServing(state, reason, cause); ok {
 		return slices.Concat([]verdict.Issue{idle}, m.judgeDisks(), m.judgeMaintenance())
@@ -326,7 +327,8 @@ func (m *vm) listAlerts(code string) (all []verdict.Issue) {
 		for _, i := range h.Verdict.Issues {
 			switch {
 			case i.VM != m.name:
-			case i.Code == alertTwoPrimary && code == verdict.Moving: // the old primary has not learned it yet
+			// the old primary has not learned it yet
+			case i.Code == alertTwoPrimary && code == verdict.Moving:
 			case i.Code == alertNoNetwork && m.lead.Status.Protected() && h.Name == m.lead.Status.Standby:
 			default:
 				all = append(all, i)

@@ -26,18 +26,22 @@ const Copying = "it is being copied to the other host"
 
 // WaitRequest asks whether a command can begin now.
 type WaitRequest struct {
-	// For lists what would be in its way, beside a change of roles: operation, copy, backup, verify.
+	// For lists what would be in its way, beside a change of roles: operation, copy, backup,
+	// verify.
 	For []string `json:"for,omitempty"`
-	// Done says that no command follows. Otherwise other commands wait for the 2 s in which it begins, or until done is sent.
+	// Done says that no command follows. Otherwise other commands wait for the 2 s in which it
+	// begins, or until done is sent.
 	Done bool `json:"done,omitempty"`
 }
 
 // WaitAnswer is the answer to a WaitRequest.
 type WaitAnswer struct {
-	Busy string `json:"busy,omitempty"` // what is under way and ends by itself, for people; absent if the command can begin
+	// what is under way and ends by itself, for people; absent if the command can begin
+	Busy string `json:"busy,omitempty"`
 }
 
-// JobAnswer is one line of the answer of a host that runs a command. The last one has the result or the error.
+// JobAnswer is one line of the answer of a host that runs a command. The last one has the result or
+// the error.
 type JobAnswer struct {
 	Progress *JobStep `json:"progress,omitempty"`
 	Result   *string  `json:"result,omitempty"` // what the command has printed
@@ -53,5 +57,6 @@ type JobStep struct {
 // backup when the file appears. The daemon itself lacks the rights to write a backup.
 const BackupWanted = "backup-wanted."
 
-// OfferRemoval is announced by a host that no longer asks for a host that was removed from the site.
+// OfferRemoval is announced by a host that no longer asks for a host that was removed from the
+// site.
 const OfferRemoval = "host-removal"

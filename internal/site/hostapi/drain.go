@@ -1,6 +1,7 @@
 package hostapi
 
-// This file has what the daemon and the commands share about a host that is emptied for maintenance.
+// This file has what the daemon and the commands share about a host that is emptied for
+// maintenance.
 
 // DrainRoute is the route of the API that reads and replaces the [DrainState].
 const DrainRoute = "/v1/drain"
@@ -13,6 +14,7 @@ type DrainState struct {
 	Primaries []string `json:"primaries,omitempty"`
 	// Secondaries are the VMs whose secondary was on the host.
 	Secondaries []string `json:"secondaries,omitempty"`
-	// Unsaved says why the state is not on the host's disk, so that a restart would lose it. Requests need not have it.
+	// Unsaved says why the state is not on the host's disk, so that a restart would lose it.
+	// Requests need not have it.
 	Unsaved string `json:"unsaved,omitempty"`
 }

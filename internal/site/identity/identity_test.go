@@ -79,7 +79,8 @@ func TestNotesLostInPowerCut(t *testing.T) {
 	}
 }
 
-// TestLostHistory: the only current host names the cause and the way out, so nobody forces the other one.
+// TestLostHistory: the only current host names the cause and the way out, so nobody forces the
+// other one.
 func TestLostHistory(t *testing.T) {
 	s, a, _ := newProtected()
 	a.NoteSaved(a.Report())
@@ -185,8 +186,8 @@ func FuzzMark(f *testing.F) {
 	})
 }
 
-// TestTakeoverWithoutTheLastReport: the secondary reads the record that names it, and never hears of
-// the epoch that began with it. The primary's earlier report is then no other history.
+// TestTakeoverWithoutTheLastReport: the secondary reads the record that names it, and never hears
+// of the epoch that began with it. The primary's earlier report is then no other history.
 func TestTakeoverWithoutTheLastReport(t *testing.T) {
 	s, a, b := newProtected()
 	s.claim(a, Write{HasVM: true})

@@ -67,7 +67,8 @@ const (
 type Images struct {
 	List     []Image `json:"list,omitempty"`
 	Unusable bool    `json:"unusable,omitempty"` // the VM cannot simply be started from them
-	Damaged  string  `json:"damaged,omitempty"`  // the host whose images a comparison has found damaged
+	// the host whose images a comparison has found damaged
+	Damaged string `json:"damaged,omitempty"`
 	// Crosschecks says that the host supports the crosscheck, which proves an image by comparing
 	// its content with another host's. Releases up to bbf56c3f do not.
 	Crosschecks bool `json:"crosschecks,omitempty"`
@@ -102,8 +103,9 @@ func (i *Image) Rejoin(h *History, generation uint64) {
 	}
 }
 
-// findLastCompleteGeneration returns the generation up to which the image has all writes. For an image that a copy
-// has filled, its own epoch does not count, because the source has continued that epoch alone.
+// findLastCompleteGeneration returns the generation up to which the image has all writes. For an
+// image that a copy has filled, its own epoch does not count, because the source has continued that
+// epoch alone.
 func (i *Image) findLastCompleteGeneration() uint64 {
 	if i.Copied {
 		return max(i.Epoch.Generation(), 1) - 1

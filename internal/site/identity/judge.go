@@ -18,8 +18,8 @@ type Verdict struct {
 	Ahead bool
 	// Behind says why the VM should start on the other host instead; "" if there is no reason.
 	Behind string
-	// Unproven has the reason for each disk whose image is not proven to be an ancestor of the other
-	// host's. Such an image is kept when the other host's is copied here.
+	// Unproven has the reason for each disk whose image is not proven to be an ancestor of the
+	// other host's. Such an image is kept when the other host's is copied here.
 	Unproven map[int]string
 }
 
@@ -71,7 +71,8 @@ func isSound(s, other Side) bool {
 	return !s.Images.Unusable && !slices.ContainsFunc(s.Images.List, isDoubted)
 }
 
-// explainBehind returns why the other host's images are the better ones to start the VM from, or "".
+// explainBehind returns why the other host's images are the better ones to start the VM from, or
+// "".
 func explainBehind(own, other Side, shutDown bool) string {
 	switch {
 	case !own.covers(&other.History) && other.contains(own.Head()):

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// newSide returns a host with one image, which was left in the newest of its epochs. Both hosts were
-// together last in epoch 2.
+// newSide returns a host with one image, which was left in the newest of its epochs. Both hosts
+// were together last in epoch 2.
 func newSide(host string, epochs ...Epoch) Side {
 	h := History{Epochs: append([]Epoch{"1.a", "2.ab"}, epochs...)}
 	h.Holders = []Holder{{Machine{Name: "a"}, "2.ab"}, {Machine{Name: "b"}, "2.ab"}}
@@ -222,7 +222,8 @@ func TestEarlierReleaseKeepsNothingForANewDisk(t *testing.T) {
 	s.claim(a, Write{})
 	now := a.Report().Head()
 	added := Image{Disk: 1, Epoch: now, Gaps: []Gap{{Before: now.Generation()}}}
-	for _, added.Made = range []uint64{now.Generation(), 0} { // the second is an image that was given back
+	// the second is an image that was given back
+	for _, added.Made = range []uint64{now.Generation(), 0} {
 		a.NoteImages(&Images{List: []Image{{Epoch: now}, added}})
 		if meet(a, b); a.MayBeBetter("b") != (added.Made == 0) {
 			t.Errorf("made in %d: b keeps its images: %v", added.Made, a.MayBeBetter("b"))

@@ -55,7 +55,8 @@ func TestNewInstallationReplacesTheOld(t *testing.T) {
 	}
 }
 
-// A primary takes its record back from a second machine of its name, unless a person has chosen that.
+// A primary takes its record back from a second machine of its name, unless a person has chosen
+// that.
 func TestOnlyAnUnaskedNamesakeUsurps(t *testing.T) {
 	for _, chosen := range []bool{false, true} {
 		s, a, _ := newProtected()

@@ -194,7 +194,8 @@ func checkDrive(c *check, all, remaining []property) *Refusal {
 		}
 	}
 	for _, p := range all {
-		if p.name == "format" && p.value != "raw" && p.value != "qcow2" { // other drivers open files that the image names
+		// other drivers open files that the image names
+		if p.name == "format" && p.value != "raw" && p.value != "qcow2" {
 			return refuseRemaining([]property{p})
 		}
 	}

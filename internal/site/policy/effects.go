@@ -11,7 +11,8 @@ const (
 	NextCopy When = "next-copy"
 	// NextStart keys are pending until the VM is started again.
 	NextStart When = "next-start"
-	// NewSecondary keys discard the secondary, and the VM is unprotected until it has been copied again.
+	// NewSecondary keys discard the secondary, and the VM is unprotected until it has been copied
+	// again.
 	NewSecondary When = "new-secondary"
 )
 

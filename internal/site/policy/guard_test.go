@@ -40,7 +40,8 @@ func TestOneRowForEachKey(t *testing.T) {
 	}
 }
 
-// TestEveryKey: somebody has decided for each key by which ways it may come, and others are refused.
+// TestEveryKey: somebody has decided for each key by which ways it may come, and others are
+// refused.
 func TestEveryKey(t *testing.T) {
 	p := &config.Pair{Disks: make([]config.Disk, 2), Networks: make([]config.Network, 2)}
 	for key := range p.ListValues() {

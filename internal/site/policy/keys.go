@@ -175,8 +175,8 @@ var rules = map[string]rule{
 // tokenKeys stands for the keys of the API's tokens, which end in the token's name.
 const tokenKeys = "api.tokens.*"
 
-// SiteSections are the keys of a host that belong to the site. An item that ends in a dot stands for
-// all keys that begin with it.
+// SiteSections are the keys of a host that belong to the site. An item that ends in a dot stands
+// for all keys that begin with it.
 var SiteSections = []string{"notify.", "backup.", "copy_rate", "api.listen", "api.tokens."}
 
 // IsOfSite reports whether a key of a host belongs to the site.

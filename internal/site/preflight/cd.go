@@ -30,7 +30,8 @@ func CheckCD(path string) (what, cure string) {
 
 // checkCDFile returns why QEMU would not start with the CD image at path.
 func checkCDFile(path string) (what, cure string) {
-	if st, err := os.Stat(path); err == nil && !st.Mode().IsRegular() { // opening a pipe would block
+	// opening a pipe would block
+	if st, err := os.Stat(path); err == nil && !st.Mode().IsRegular() {
 		return "the CD image " + path + " is not a file", "copy the CD to a file"
 	}
 	e := new(qmp.HostFileError)

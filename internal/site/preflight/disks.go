@@ -51,7 +51,8 @@ func readImage(d config.Disk) (im image) {
 	return im
 }
 
-// checkLimit returns why an image can never have the disk's size on this host, however much space is free.
+// checkLimit returns why an image can never have the disk's size on this host, however much space
+// is free.
 func checkLimit(d config.Disk, im image) (what, cure string) {
 	switch {
 	case im.size >= int64(d.Size):
@@ -107,7 +108,8 @@ func (h Host) checkDisks(was, next *config.Pair) (all []Problem) {
 		case im.size > size:
 			p.What = fmt.Sprintf("%s has %s, and a disk cannot be made smaller", d.Path, config.Size(im.size))
 			p.Cure = fmt.Sprintf("choose %s or more", config.Size(im.size))
-			p.Warning = was == nil || known && was.Disks[i].Size < d.Size // a secondary replaces a file that is not the VM's
+			// a secondary replaces a file that is not the VM's
+			p.Warning = was == nil || known && was.Disks[i].Size < d.Size
 		case was != nil && !known && im.size == 0 && !im.device && unwritable != nil:
 			p.Key, p.What, p.Cure = fmt.Sprintf("disks[%d].path", i), unwritable.Error(), AdviseImageDir(filepath.Dir(d.Path))
 		case isThin && known && im.size > 0 && im.size < size && !h.Thin:

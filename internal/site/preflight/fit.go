@@ -219,7 +219,8 @@ func (h Host) checkMemory(was, next *config.Pair) []Problem {
 	return []Problem{p}
 }
 
-// CheckSite returns the problems of the keys outside the VMs' entries. was is nil, or what next replaces.
+// CheckSite returns the problems of the keys outside the VMs' entries. was is nil, or what next
+// replaces.
 func CheckSite(was, next *config.Config) []Problem {
 	dir := next.Backup.To
 	if dir == "" || was != nil && was.Backup.To == dir || isHiddenFromService(dir) {

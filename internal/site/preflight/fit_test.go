@@ -66,7 +66,8 @@ func TestMachinesThatStart(t *testing.T) {
 	}
 }
 
-// TestMachinesThatDoNot: each slip is refused under its key, and a value that the advice names is accepted.
+// TestMachinesThatDoNot: each slip is refused under its key, and a value that the advice names is
+// accepted.
 func TestMachinesThatDoNot(t *testing.T) {
 	need.QEMU(t)
 	h, was := Host{StateDir: t.TempDir()}, makePair(t)
@@ -84,7 +85,8 @@ func TestMachinesThatDoNot(t *testing.T) {
 		{"vm.accel", "kvm", "vm.accel", `use accel (\w+)`, "vm.accel"},
 		{"vm.args", "[-device, e2000]", "vm.args", "", ""},
 		{"vm.args", "[-devcie, virtio-rng-pci]", "vm.args", "", ""},
-		{"vm.args", "[-device, 'nvme,serial=1']", "vm.args", "", ""}, // starts, and cannot be copied
+		// starts, and cannot be copied
+		{"vm.args", "[-device, 'nvme,serial=1']", "vm.args", "", ""},
 		{"vm.kernel", text, "vm.kernel", "", ""},
 		{"vm.kernel", h.StateDir, "vm.kernel", "", ""},
 		{"cdroms", h.StateDir, "cdroms[0]", "", ""},
@@ -219,7 +221,8 @@ func TestCopyNeedsRoomForTheData(t *testing.T) {
 	on := func(dir string) *config.Pair {
 		return makePair(t, "disks[0].path", dir+"/0", "disks[0].format", "raw", "disks[0].size", "1G", "disks[1].path", dir+"/1", "disks[1].format", "raw", "disks[1].size", "1G")
 	}
-	for data, fits := range map[int]bool{4 << 20: true, 10 << 20: false} { // each of the two disks has that much
+	// each of the two disks has that much
+	for data, fits := range map[int]bool{4 << 20: true, 10 << 20: false} {
 		for _, d := range on(here).Disks {
 			must.OK(t, os.WriteFile(d.Path, slices.Repeat([]byte{1}, data), 0o600))
 			must.OK(t, os.Truncate(d.Path, 1<<30))

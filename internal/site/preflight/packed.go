@@ -27,8 +27,8 @@ var formats = []struct {
 	{"VMA\x00", "a backup of Proxmox", "vma extract %s DIRECTORY", true},
 }
 
-// DescribePacked returns what the file at path is, by its first bytes, and how to get the wanted thing
-// out of it, such as a "disk image". Both are empty for a file that is not packed.
+// DescribePacked returns what the file at path is, by its first bytes, and how to get the wanted
+// thing out of it, such as a "disk image". Both are empty for a file that is not packed.
 func DescribePacked(path string, head []byte, wanted string) (what, cure string) {
 	path = usertext.QuoteWord(path)
 	if IsTar(head) {

@@ -160,7 +160,8 @@ func ListBeside(image string) (all []string) {
 
 // ListTree returns a file, or all files below a directory. It follows no link.
 func ListTree(path string) (all []string) {
-	_ = filepath.WalkDir(path, func(path string, d fs.DirEntry, err error) error { // the function returns no error
+	// the function returns no error
+	_ = filepath.WalkDir(path, func(path string, d fs.DirEntry, err error) error {
 		if err == nil && !d.IsDir() {
 			all = append(all, path)
 		}

@@ -10,14 +10,15 @@ import (
 
 // This file finds the bond that carries an address of this host.
 
-// BondTimeout is a heartbeat timeout that outlasts a pulled cable. Gigabit copper reports the loss after
-// up to 750 ms (IEEE 802.3, clause 40, maxwait_timer), and the bond looks every 100 ms.
+// BondTimeout is a heartbeat timeout that outlasts a pulled cable. Gigabit copper reports the loss
+// after up to 750 ms (IEEE 802.3, clause 40, maxwait_timer), and the bond looks every 100 ms.
 const BondTimeout = 1500 * time.Millisecond
 
 // BondCure is for hosts whose timeout is shorter.
 const BondCure = "set heartbeat.timeout to 1.5s on both hosts and restart colod, or give each host a second network under paths"
 
-// FindBond returns the name of the bond below an address, which may have a port; "" if none is found.
+// FindBond returns the name of the bond below an address, which may have a port; "" if none is
+// found.
 func FindBond(address string) string {
 	if host, _, err := net.SplitHostPort(address); err == nil {
 		address = host

@@ -18,7 +18,8 @@ import (
 // The host remembers the sequence numbers of the VM's connections for five days. They have moved on
 // elsewhere, so Linux calls each packet invalid (tcp_in_window), and many firewalls drop those.
 
-// beLiberal is IP_CT_TCP_FLAG_BE_LIBERAL, which Linux gives to each connection whose beginning it has not seen.
+// beLiberal is IP_CT_TCP_FLAG_BE_LIBERAL, which Linux gives to each connection whose beginning it
+// has not seen.
 const beLiberal = 0x08
 
 // ForgetSequences stops the check of sequence numbers for the TCP connections that pass through the
@@ -86,7 +87,8 @@ func mayBeStale(entry []byte, own map[netip.Addr]bool) bool {
 	return true
 }
 
-// formatUpdate returns the request that sets beLiberal in an entry. Package netlink of vishvananda cannot set TCP's flags.
+// formatUpdate returns the request that sets beLiberal in an entry. Package netlink of vishvananda
+// cannot set TCP's flags.
 func formatUpdate(message []byte) []byte {
 	entry := message[nl.SizeofNfgenmsg:]
 	info := nl.NewRtAttr(unix.NLA_F_NESTED|nl.CTA_PROTOINFO, nil)

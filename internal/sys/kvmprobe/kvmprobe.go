@@ -91,8 +91,9 @@ func runCode(kvm int, code []byte) (exit uint32, err error) {
 		return 0, err
 	}
 	defer func() { _ = unix.Munmap(memory) }()
-	// A processor begins 16 bytes below 4 GiB. Intel's early ones cannot virtualise that state, so KVM
-	// rightly interprets until the first far jump. The page is also at address 0, for that jump.
+	// A processor begins 16 bytes below 4 GiB. Intel's early ones cannot virtualise that state, so
+	// KVM rightly interprets until the first far jump. The page is also at address 0, for that
+	// jump.
 	copy(memory, code)
 	copy(memory[page-16:], []byte{0xea, 0, 0, 0, 0}) // jmp 0:0
 

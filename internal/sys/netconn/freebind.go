@@ -11,8 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// FreeBind lets a socket be bound to an address that this host does not have now (ip(7), IP_FREEBIND). Hosts take the address from
-// an interface without a carrier, as that of a cable to a host that is switched off.
+// FreeBind lets a socket be bound to an address that this host does not have now (ip(7),
+// IP_FREEBIND). Hosts take the address from an interface without a carrier, as that of a cable to a
+// host that is switched off.
 func FreeBind(fd int, v6 bool) error {
 	level, option := unix.IPPROTO_IP, unix.IP_FREEBIND
 	if v6 {

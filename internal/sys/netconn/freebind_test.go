@@ -7,7 +7,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestListenOnAbsentAddress: an address that this host does not have (RFC 5737, RFC 3849) can be listened on.
+// TestListenOnAbsentAddress: an address that this host does not have (RFC 5737, RFC 3849) can be
+// listened on.
 func TestListenOnAbsentAddress(t *testing.T) {
 	for _, ip := range []string{"192.0.2.77", "2001:db8::77"} {
 		l, err := Listen(net.JoinHostPort(ip, "0"))

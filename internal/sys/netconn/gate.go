@@ -9,8 +9,9 @@ import (
 	"sync"
 )
 
-// Gate bounds the connections whose other end has not shown who it is. When there are too many, a new one takes the place of the oldest of
-// the address that has most of them. So whoever only occupies places loses them, and one who shows himself at once is let in.
+// Gate bounds the connections whose other end has not shown who it is. When there are too many, a
+// new one takes the place of the oldest of the address that has most of them. So whoever only
+// occupies places loses them, and one who shows himself at once is let in.
 type Gate struct {
 	most int
 
@@ -28,7 +29,8 @@ type Guest struct {
 // NewGate makes a gate for that many strangers.
 func NewGate(most int) *Gate { return &Gate{most: most} }
 
-// Enter counts a connection as a stranger until Known. closed is the one that had to go for it, or nil.
+// Enter counts a connection as a stranger until Known. closed is the one that had to go for it, or
+// nil.
 func (g *Gate) Enter(conn net.Conn) (guest *Guest, closed net.Conn) {
 	guest = &Guest{gate: g, conn: conn, from: origin(conn.RemoteAddr())}
 	g.mu.Lock()
@@ -57,7 +59,8 @@ func (g *Gate) oldest() net.Conn {
 	return conn
 }
 
-// Known says that the other end has shown who it is, or that the connection has ended. It may be called again, and on nil.
+// Known says that the other end has shown who it is, or that the connection has ended. It may be
+// called again, and on nil.
 func (c *Guest) Known() {
 	if c == nil {
 		return

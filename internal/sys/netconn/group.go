@@ -14,11 +14,12 @@ import (
 // ErrCut is the reason of a group that ended by [Group.Cut].
 var ErrCut = errors.New("cut")
 
-// Group is a set of connections that end together, with the goroutines that serve them. It is the fence between QEMU and
-// another node: Cut frees a QEMU that waits for a node that froze.
+// Group is a set of connections that end together, with the goroutines that serve them. It is the
+// fence between QEMU and another node: Cut frees a QEMU that waits for a node that froze.
 type Group struct {
-	// CloseEnd closes a connection when the group ends, for the given reason. If it returns true, the connection can still be
-	// read, and is closed when all goroutines have returned. The default is CloseHard.
+	// CloseEnd closes a connection when the group ends, for the given reason. If it returns true,
+	// the connection can still be read, and is closed when all goroutines have returned. The
+	// default is CloseHard.
 	CloseEnd func(c net.Conn, why error) (readable bool)
 	// OnEnd, if set, is called once when the group has ended, with the reason.
 	OnEnd func(error)
@@ -43,7 +44,8 @@ func NewGroup() *Group {
 	return g
 }
 
-// Listen listens on a unix socket that only this user can open, until the group ends. A stale socket file is replaced.
+// Listen listens on a unix socket that only this user can open, until the group ends. A stale
+// socket file is replaced.
 func (g *Group) Listen(path string) (*net.UnixListener, error) {
 	switch st, err := os.Lstat(path); {
 	case errors.Is(err, fs.ErrNotExist):
@@ -68,7 +70,8 @@ func (g *Group) Listen(path string) (*net.UnixListener, error) {
 	return l, nil
 }
 
-// Start runs fn in a goroutine. The group ends at the latest when fn and all that it and others gave to Go have returned.
+// Start runs fn in a goroutine. The group ends at the latest when fn and all that it and others
+// gave to Go have returned.
 func (g *Group) Start(fn func()) {
 	g.work.Go(fn)
 	go func() {
@@ -95,7 +98,8 @@ func (g *Group) Go(fn func()) bool {
 	return true
 }
 
-// Own makes the group close c at its end. When the group has ended already, Own closes c and reports false.
+// Own makes the group close c at its end. When the group has ended already, Own closes c and
+// reports false.
 func (g *Group) Own(c net.Conn) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -147,8 +151,9 @@ func (g *Group) End(why error) {
 	clear(g.conns)
 }
 
-// Cut ends the group and returns when everything is closed, dropping what is under way. It does not depend on the other node
-// being alive. It may be called more than once, but not from OnEnd or a goroutine of the group.
+// Cut ends the group and returns when everything is closed, dropping what is under way. It does not
+// depend on the other node being alive. It may be called more than once, but not from OnEnd or a
+// goroutine of the group.
 func (g *Group) Cut() {
 	g.End(ErrCut)
 	<-g.done

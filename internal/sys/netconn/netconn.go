@@ -1,5 +1,6 @@
-// Package netconn closes connections in ways that net.Conn does not offer, alone or in groups that end together, lets unix sockets
-// hold more, and listens on addresses that are not there yet. TLS over TCP counts as the TCP connection below.
+// Package netconn closes connections in ways that net.Conn does not offer, alone or in groups that
+// end together, lets unix sockets hold more, and listens on addresses that are not there yet. TLS
+// over TCP counts as the TCP connection below.
 package netconn
 
 import (
@@ -18,8 +19,8 @@ func Bottom(c net.Conn) net.Conn {
 	}
 }
 
-// CloseHard closes a connection without the courtesies that could block on a frozen peer: TLS's closing alert, unsent
-// data.
+// CloseHard closes a connection without the courtesies that could block on a frozen peer: TLS's
+// closing alert, unsent data.
 func CloseHard(c net.Conn) {
 	b := Bottom(c)
 	if t, ok := b.(*net.TCPConn); ok {

@@ -7,8 +7,9 @@ import (
 	"sync"
 )
 
-// ServePrivate opens a unix socket in a new directory of this user's alone, whose name begins with prefix. Each connection is given to serve,
-// and closed after it. stop waits for those that are open, and removes the directory.
+// ServePrivate opens a unix socket in a new directory of this user's alone, whose name begins with
+// prefix. Each connection is given to serve, and closed after it. stop waits for those that are
+// open, and removes the directory.
 func ServePrivate(prefix string, serve func(net.Conn)) (sock string, stop func(), err error) {
 	dir, err := os.MkdirTemp("", prefix)
 	if err != nil {

@@ -7,11 +7,12 @@ import (
 	"sync"
 )
 
-// Records is a TCP connection below TLS that moves many of TLS's records (16 KiB of data each at most) with one system call: crypto/tls
-// itself writes each record by itself, and gives one record a read. See [Gather].
+// Records is a TCP connection below TLS that moves many of TLS's records (16 KiB of data each at
+// most) with one system call: crypto/tls itself writes each record by itself, and gives one record
+// a read. See [Gather].
 //
-// One goroutine may write and another one read, as with tls.Conn in use by a relay. Hold is for a connection whose handshake is done:
-// what that says must not wait.
+// One goroutine may write and another one read, as with tls.Conn in use by a relay. Hold is for a
+// connection whose handshake is done: what that says must not wait.
 type Records struct {
 	*net.TCPConn
 
@@ -29,7 +30,8 @@ const (
 	recordHeader = 5         // type, version, length: RFC 8446, 5.1
 )
 
-// Gather puts Records below the TLS connection that is made of its result; another kind of connection than TCP is returned as it is.
+// Gather puts Records below the TLS connection that is made of its result; another kind of
+// connection than TCP is returned as it is.
 func Gather(c net.Conn) net.Conn {
 	if t, ok := c.(*net.TCPConn); ok {
 		return &Records{TCPConn: t}

@@ -37,7 +37,8 @@ func secured(t *testing.T) (client, server *tls.Conn) {
 	return client, server
 }
 
-// TestRecordsCarryAll: what goes through gathered writes and reads is the same, in pieces of all sizes.
+// TestRecordsCarryAll: what goes through gathered writes and reads is the same, in pieces of all
+// sizes.
 func TestRecordsCarryAll(t *testing.T) {
 	client, server := secured(t)
 	w, r := RecordsOf(client), RecordsOf(server)

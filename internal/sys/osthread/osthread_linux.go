@@ -1,4 +1,5 @@
-// Package osthread runs functions that change their operating system thread for good, such as its network namespace.
+// Package osthread runs functions that change their operating system thread for good, such as its
+// network namespace.
 package osthread
 
 import (
@@ -14,9 +15,9 @@ import (
 // ErrEnded says that the function ended its goroutine (runtime.Goexit) instead of returning.
 var ErrEnded = errors.New("the function ended its goroutine")
 
-// Throwaway runs f on a thread of its own, which is ended afterwards, and returns f's error. A panic of f goes on in the
-// caller. It is never the process's first thread: that one cannot end, and its properties are what others see in
-// /proc/PID.
+// Throwaway runs f on a thread of its own, which is ended afterwards, and returns f's error. A
+// panic of f goes on in the caller. It is never the process's first thread: that one cannot end,
+// and its properties are what others see in /proc/PID.
 func Throwaway(f func() error) (err error) {
 	returned := false
 	var panicked any
@@ -52,8 +53,9 @@ func Throwaway(f func() error) (err error) {
 	return err
 }
 
-// InNetns is Throwaway in the network namespace that path is a file of (/run/netns/NAME, /proc/PID/ns/net; setns(2)). Sockets and
-// files below /proc/sys/net that f opens are of that namespace and stay so; goroutines that it starts do not run there.
+// InNetns is Throwaway in the network namespace that path is a file of (/run/netns/NAME,
+// /proc/PID/ns/net; setns(2)). Sockets and files below /proc/sys/net that f opens are of that
+// namespace and stay so; goroutines that it starts do not run there.
 func InNetns(path string, f func() error) error {
 	return Throwaway(func() error {
 		ns, err := os.Open(path)
@@ -68,8 +70,8 @@ func InNetns(path string, f func() error) error {
 	})
 }
 
-// Time is the processor time that the calling thread has used (CLOCK_THREAD_CPUTIME_ID). A goroutine that compares two has to be
-// locked to its thread.
+// Time is the processor time that the calling thread has used (CLOCK_THREAD_CPUTIME_ID). A
+// goroutine that compares two has to be locked to its thread.
 func Time() time.Duration {
 	var ts unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &ts); err != nil {

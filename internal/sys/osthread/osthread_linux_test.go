@@ -35,7 +35,8 @@ func TestThrowaway(t *testing.T) {
 	osthread.Throwaway(func() error { panic("boom") })
 }
 
-// TestInNetns: f runs in the namespace of the file, here this process's own (root); a file that is none is named.
+// TestInNetns: f runs in the namespace of the file, here this process's own (root); a file that is
+// none is named.
 func TestInNetns(t *testing.T) {
 	need.Root(t)
 	called := false

@@ -7,7 +7,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestCalls: every call that was taken is run by the goroutine that waits, also those that calls post, until the end.
+// TestCalls: every call that was taken is run by the goroutine that waits, also those that calls
+// post, until the end.
 func TestCalls(t *testing.T) {
 	set := newSet(t)
 	c, err := NewCalls()

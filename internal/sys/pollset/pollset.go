@@ -1,9 +1,10 @@
-// Package pollset waits for some descriptors and a time, as ppoll(2) does, without keeping a thread in the kernel: the
-// descriptors are watched by an epoll(7) set, and that set by the Go runtime.
+// Package pollset waits for some descriptors and a time, as ppoll(2) does, without keeping a thread
+// in the kernel: the descriptors are watched by an epoll(7) set, and that set by the Go runtime.
 //
-// A goroutine that waits in ppoll(2) itself holds one of the runtime's GOMAXPROCS places. The runtime's monitor thread
-// (sysmon, runtime/proc.go) takes such places back, and looks every 20 µs for the next one as long as it finds some:
-// measured, 2,400 wake-ups a second of a process whose data path waits 1,000 times a second, and 5 % of a processor.
+// A goroutine that waits in ppoll(2) itself holds one of the runtime's GOMAXPROCS places. The
+// runtime's monitor thread (sysmon, runtime/proc.go) takes such places back, and looks every 20 µs
+// for the next one as long as it finds some: measured, 2,400 wake-ups a second of a process whose
+// data path waits 1,000 times a second, and 5 % of a processor.
 package pollset
 
 import (
@@ -86,14 +87,15 @@ func (s *Set) Close() error {
 // Clear begins a new list of what to wait for.
 func (s *Set) Clear() { s.want = s.want[:0] }
 
-// Add adds a descriptor to the list, once. Owner is what the descriptor belongs to, and differs from the owner of any
-// descriptor that had the same number before: what is closed leaves an epoll set by itself. It must be comparable.
+// Add adds a descriptor to the list, once. Owner is what the descriptor belongs to, and differs
+// from the owner of any descriptor that had the same number before: what is closed leaves an epoll
+// set by itself. It must be comparable.
 func (s *Set) Add(fd int, events uint32, owner any) {
 	s.want = append(s.want, entry{int32(fd), events, owner})
 }
 
-// Wait waits until something of the list is ready or d has passed; d of 0 only looks, below 0 is for ever. It may return
-// early with nothing ready.
+// Wait waits until something of the list is ready or d has passed; d of 0 only looks, below 0 is
+// for ever. It may return early with nothing ready.
 func (s *Set) Wait(d time.Duration) error {
 	s.ready, s.err = 0, nil
 	if err := s.sync(); err != nil {

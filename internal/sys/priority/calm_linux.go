@@ -8,26 +8,28 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// calmEvery is how long Calm's goroutine sleeps at a time: less than what the monitor lets a goroutine run for before it
-// asks it to make room (forcePreemptNS, runtime/proc.go: 10 ms).
+// calmEvery is how long Calm's goroutine sleeps at a time: less than what the monitor lets a
+// goroutine run for before it asks it to make room (forcePreemptNS, runtime/proc.go: 10 ms).
 const calmEvery = 9 * time.Millisecond
 
 var calm sync.Once
 
-// goyield is runtime.Gosched without its wake-up of another thread, which would be a third of an idle process's wake-ups. The runtime
-// keeps it for other packages (go.dev/issue/67401).
+// goyield is runtime.Gosched without its wake-up of another thread, which would be a third of an
+// idle process's wake-ups. The runtime keeps it for other packages (go.dev/issue/67401).
 //
 //go:linkname goyield runtime.goyield
 func goyield()
 
-// Calm keeps the runtime's monitor thread (sysmon) at its slowest: it looks every 10 ms then. Left alone it sleeps while
-// the process is idle, and whenever a system call ends that sleep, looks every 20 µs for a millisecond and more. In a
-// process that does little, but often, that is most of what it costs: measured 700 wake-ups a second of a daemon
-// with one idle pair, 1,000 of a process of heartbeats, 3 % of a processor each.
+// Calm keeps the runtime's monitor thread (sysmon) at its slowest: it looks every 10 ms then. Left
+// alone it sleeps while the process is idle, and whenever a system call ends that sleep, looks
+// every 20 µs for a millisecond and more. In a process that does little, but often, that is most of
+// what it costs: measured 700 wake-ups a second of a daemon with one idle pair, 1,000 of a process
+// of heartbeats, 3 % of a processor each.
 //
-// It takes one of the GOMAXPROCS places: a goroutine is in a system call of which the runtime does not know, so that the
-// process is never idle. The garbage collector has to stop the goroutine for a moment, and cannot do that in the system call: see giveWay.
-// It keeps that place while other goroutines wait for one, so the caller raises GOMAXPROCS by Spare first.
+// It takes one of the GOMAXPROCS places: a goroutine is in a system call of which the runtime does
+// not know, so that the process is never idle. The garbage collector has to stop the goroutine for
+// a moment, and cannot do that in the system call: see giveWay. It keeps that place while other
+// goroutines wait for one, so the caller raises GOMAXPROCS by Spare first.
 func Calm() {
 	calm.Do(func() {
 		go func() {
@@ -41,9 +43,10 @@ func Calm() {
 	})
 }
 
-// giveWay is a call at which the runtime stops a goroutine that it has asked to: one with a frame that needs a look at the stack. goyield is
-// none, and forgets the request. Without giveWay a collection took up to 50 s on a busy host with two processors, and systemd's watchdog
-// ended colod.
+// giveWay is a call at which the runtime stops a goroutine that it has asked to: one with a frame
+// that needs a look at the stack. goyield is none, and forgets the request. Without giveWay a
+// collection took up to 50 s on a busy host with two processors, and systemd's watchdog ended
+// colod.
 //
 //go:noinline
 func giveWay() byte {

@@ -9,7 +9,8 @@ import (
 	"colod/internal/test/need"
 )
 
-// TestCalmLetsCollect: Calm's goroutine keeps no garbage collection from its end, also while other threads want the processors.
+// TestCalmLetsCollect: Calm's goroutine keeps no garbage collection from its end, also while other
+// threads want the processors.
 func TestCalmLetsCollect(t *testing.T) {
 	need.Time(t)
 	Calm()

@@ -23,8 +23,8 @@ const Niceness = -10
 // that wakes must find a free one. Calm takes one of them.
 const Spare = 4
 
-// Raise gives this process its precedence, and the session that it leads; what it launches inherits the
-// niceness, which Set takes back.
+// Raise gives this process its precedence, and the session that it leads; what it launches inherits
+// the niceness, which Set takes back.
 func Raise() error {
 	if n := runtime.NumCPU() + Spare; runtime.GOMAXPROCS(0) < n {
 		runtime.GOMAXPROCS(n)

@@ -59,7 +59,8 @@ func TestRaise(t *testing.T) {
 	must.OK(t, Set(os.Getpid(), nice))
 }
 
-// The goroutine that Calm makes must be interrupted like any other: the runtime stops all of them to collect garbage.
+// The goroutine that Calm makes must be interrupted like any other: the runtime stops all of them
+// to collect garbage.
 func TestCalm(t *testing.T) {
 	threads := runtime.GOMAXPROCS(0)
 	defer runtime.GOMAXPROCS(threads)

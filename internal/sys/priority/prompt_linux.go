@@ -6,12 +6,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Heirs are the threads of a process that have SCHED_BATCH as its first one has: inherited from it, or chosen for all of them.
-// There are none when the first has another policy.
+// Heirs are the threads of a process that have SCHED_BATCH as its first one has: inherited from it,
+// or chosen for all of them. There are none when the first has another policy.
 //
-// In a QEMU whose main loop was made patient (Batch) these are the threads that it makes later: those that save and load the
-// state of a checkpoint, and those that write to disks. Linux has no way to keep a thread's children from inheriting this
-// policy: SCHED_FLAG_RESET_ON_FORK is for real-time ones (sched(7)).
+// In a QEMU whose main loop was made patient (Batch) these are the threads that it makes later:
+// those that save and load the state of a checkpoint, and those that write to disks. Linux has no
+// way to keep a thread's children from inheriting this policy: SCHED_FLAG_RESET_ON_FORK is for
+// real-time ones (sched(7)).
 func Heirs(pid int) ([]int, error) {
 	var heirs []int
 	err := each(pid, func(tid int, a *unix.SchedAttr) error {
@@ -27,8 +28,8 @@ func Heirs(pid int) ([]int, error) {
 	return heirs, nil
 }
 
-// Prompt makes a heir an ordinary thread with colod's Niceness: it works for as long as a guest waits for it, and virtual CPUs
-// must not keep it waiting.
+// Prompt makes a heir an ordinary thread with colod's Niceness: it works for as long as a guest
+// waits for it, and virtual CPUs must not keep it waiting.
 func Prompt(tid int) error {
 	a, err := unix.SchedGetAttr(tid, 0)
 	if err == nil && a.Policy == unix.SCHED_BATCH {

@@ -10,7 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// onThread runs fn on a thread of its own, which ends with it, and which is not the first of the process.
+// onThread runs fn on a thread of its own, which ends with it, and which is not the first of the
+// process.
 func onThread(fn func()) {
 	done := make(chan struct{})
 	go func() {

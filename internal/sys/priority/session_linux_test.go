@@ -11,7 +11,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// raised is set where the test is its own child, which raises its priority and says what its session's is.
+// raised is set where the test is its own child, which raises its priority and says what its
+// session's is.
 const raised = "COLOD_TEST_RAISED"
 
 func TestSession(t *testing.T) {

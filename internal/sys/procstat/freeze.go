@@ -8,8 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Freeze stops a process with SIGSTOP, and returns when it stands still. Each thread stops when it next gets to the kernel, so some may
-// run on for milliseconds after the signal, and still answer somebody.
+// Freeze stops a process with SIGSTOP, and returns when it stands still. Each thread stops when it
+// next gets to the kernel, so some may run on for milliseconds after the signal, and still answer
+// somebody.
 func Freeze(pid int) error {
 	if err := unix.Kill(pid, unix.SIGSTOP); err != nil {
 		return fmt.Errorf("freeze process %d: %w", pid, err)

@@ -1,7 +1,9 @@
-// Package procstat reads the stat files that the kernel keeps for each process and thread (proc(5)).
+// Package procstat reads the stat files that the kernel keeps for each process and thread
+// (proc(5)).
 //
-// The coordinator reads them for every thread of a silent QEMU five times per second: a reading takes three system calls and
-// allocates only the path. prometheus/procfs takes about twelve calls, and leaves out the exit code.
+// The coordinator reads them for every thread of a silent QEMU five times per second: a reading
+// takes three system calls and allocates only the path. prometheus/procfs takes about twelve calls,
+// and leaves out the exit code.
 package procstat
 
 import (
@@ -30,14 +32,15 @@ func (s Stat) Stopped() bool { return s.State == 'T' || s.State == 't' }
 // Ended reports whether the process has ended. Its parent has not waited for it yet.
 func (s Stat) Ended() bool { return s.State == 'Z' || s.State == 'X' }
 
-// Killed reports whether a signal has ended the process or is ending it. The kernel shows this long before it frees the
-// memory of the process.
+// Killed reports whether a signal has ended the process or is ending it. The kernel shows this long
+// before it frees the memory of the process.
 func (s Stat) Killed() bool { return s.Exit&0x7f != 0 && !s.Stopped() }
 
 // Process reads the stat file of a process.
 func Process(pid int) (Stat, error) { return Dir("/proc/" + strconv.Itoa(pid)) }
 
-// Dir reads the stat file in a directory of a process, /proc/PID, or of a thread, /proc/PID/task/TID.
+// Dir reads the stat file in a directory of a process, /proc/PID, or of a thread,
+// /proc/PID/task/TID.
 func Dir(dir string) (Stat, error) {
 	path := dir + "/stat"
 	var buf [1024]byte
@@ -52,11 +55,12 @@ func Dir(dir string) (Stat, error) {
 	return s, nil
 }
 
-// Ran is the processor time in ns that a thread has used. dir is its directory, as for Dir. Not every kernel has the
-// schedstat file that it comes from.
+// Ran is the processor time in ns that a thread has used. dir is its directory, as for Dir. Not
+// every kernel has the schedstat file that it comes from.
 func Ran(dir string) (uint64, error) { return readSchedstat(dir, 0) }
 
-// Waited is the time in ns that a thread has waited for a processor. It comes from the same file as Ran.
+// Waited is the time in ns that a thread has waited for a processor. It comes from the same file as
+// Ran.
 func Waited(dir string) (uint64, error) { return readSchedstat(dir, 1) }
 
 func readSchedstat(dir string, field int) (uint64, error) {
@@ -77,8 +81,8 @@ func readSchedstat(dir string, field int) (uint64, error) {
 	return n, nil
 }
 
-// read fills buf from a file of /proc. os.ReadFile takes twelve system calls for it, half of them to find that such files
-// cannot be polled.
+// read fills buf from a file of /proc. os.ReadFile takes twelve system calls for it, half of them
+// to find that such files cannot be polled.
 func read(path string, buf []byte) ([]byte, error) {
 	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -92,7 +96,8 @@ func read(path string, buf []byte) ([]byte, error) {
 	return buf[:n], nil
 }
 
-// Boot identifies the host's present boot. With it, number and start tell a process from every other one.
+// Boot identifies the host's present boot. With it, number and start tell a process from every
+// other one.
 func Boot() (string, error) {
 	b, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
@@ -101,8 +106,8 @@ func Boot() (string, error) {
 	return strings.TrimSpace(string(b)), nil
 }
 
-// SinceBoot returns a time of this boot, so whatever is later has not happened in an earlier one. It
-// is when the boot ID was first read, which systemd does at its start.
+// SinceBoot returns a time of this boot, so whatever is later has not happened in an earlier one.
+// It is when the boot ID was first read, which systemd does at its start.
 func SinceBoot() time.Time {
 	if st, err := os.Stat("/proc/sys/kernel/random/boot_id"); err == nil {
 		return st.ModTime()
@@ -120,7 +125,8 @@ const (
 )
 
 func parse(line []byte) (s Stat, err error) {
-	// The second field is the program's name in parentheses. The name may hold spaces and parentheses.
+	// The second field is the program's name in parentheses. The name may hold spaces and
+	// parentheses.
 	i := bytes.LastIndexByte(line, ')')
 	if i < 0 {
 		return s, errors.New("it names no program")

@@ -15,7 +15,8 @@ import (
 	"colod/internal/util/lazyre"
 )
 
-// Files that every QEMU and its libraries use. /etc is not among them as a whole: colod's keys are there.
+// Files that every QEMU and its libraries use. /etc is not among them as a whole: colod's keys are
+// there.
 var (
 	programFiles = []string{"/usr", "/lib", "/lib32", "/lib64", "/libx32", "/bin", "/sbin", "/opt", "/nix/store", "/gnu/store"}
 	readFiles    = []string{
@@ -39,7 +40,8 @@ func MakeSpec(bin string, holdsPrivate func(dir string) bool) sandbox.Spec {
 	return sandbox.Spec{Programs: slices.Concat(programFiles, locateFiles(bin, holdsPrivate)), Read: slices.Clone(readFiles), Forks: isScript(bin)}
 }
 
-// Confine returns the command for a program that reads images. It reaches the files of s, and no others.
+// Confine returns the command for a program that reads images. It reaches the files of s, and no
+// others.
 func Confine(ctx context.Context, program string, s sandbox.Spec, args ...string) (*exec.Cmd, error) {
 	bin, err := exec.LookPath(program)
 	if err != nil {

@@ -6,7 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Bytes of an image that QEMU locks (block/file-posix.c): somebody writes it, or does not want others to.
+// Bytes of an image that QEMU locks (block/file-posix.c): somebody writes it, or does not want
+// others to.
 const (
 	lockWrites   = 101
 	lockNoWrites = 201

@@ -5,7 +5,8 @@ import (
 	"syscall"
 )
 
-// forbidden are system calls that no guest's QEMU needs, by their numbers on x86-64. Their error is EPERM.
+// forbidden are system calls that no guest's QEMU needs, by their numbers on x86-64. Their error is
+// EPERM.
 var forbidden = []uint32{
 	// Files that Landlock knows only when they are opened.
 	76,           // truncate
@@ -46,7 +47,8 @@ const (
 	verdict      = syscall.BPF_RET | syscall.BPF_K
 )
 
-// test looks at the lower half of one argument of a system call: the kernel reads no more of those used here.
+// test looks at the lower half of one argument of a system call: the kernel reads no more of those
+// used here.
 type test struct {
 	arg    uint32
 	only   bool // the values alone are allowed; else they alone are refused
@@ -74,7 +76,8 @@ func arguments(s *Spec, pid uint32) []judged {
 		{16, []test{{1, false, []uint32{0x8901, 0x8902, 0x5412}}}},      // ioctl: FIOSETOWN, SIOCSPGRP do, too; TIOCSTI types at a terminal
 		{160, []test{{0, false, []uint32{markLimit}}}},                  // setrlimit
 		{302, []test{{0, true, self}, {1, false, []uint32{markLimit}}}}, // prlimit64
-		// tkill, which is musl's pthread_kill. The thread may be another program's: only SIGUSR1 and the C library's own signals, which harm none.
+		// tkill, which is musl's pthread_kill. The thread may be another program's: only SIGUSR1
+		// and the C library's own signals, which harm none.
 		{200, []test{{1, true, []uint32{10, 32, 33, 34}}}},
 	}
 	if !s.Forks {
@@ -85,7 +88,8 @@ func arguments(s *Spec, pid uint32) []judged {
 	return all
 }
 
-// filter is the program that decides about each system call (seccomp(2)); none on other processors than x86-64.
+// filter is the program that decides about each system call (seccomp(2)); none on other processors
+// than x86-64.
 func filter(s *Spec, pid int) []syscall.SockFilter {
 	if runtime.GOARCH != "amd64" {
 		return nil

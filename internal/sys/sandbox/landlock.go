@@ -41,7 +41,8 @@ func MayFilter() bool {
 	return runtime.GOARCH == "amd64" && errno == 0
 }
 
-// lock takes from this process what s does not name. The calling thread is the one that becomes the program.
+// lock takes from this process what s does not name. The calling thread is the one that becomes the
+// program.
 func lock(s *Spec) error {
 	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
 		return fmt.Errorf("no new privileges: %w", err)
@@ -54,7 +55,8 @@ func lock(s *Spec) error {
 	rules := filter(s, syscall.Getpid())
 	st.Calls = len(rules) > 0
 	st.Network, st.Signals = st.Calls && !s.Network, st.Calls && !s.Forks || LandlockVersion() >= 6
-	// A host that forbids this, or has a lower limit, has its reasons. The program runs, and is not recognised.
+	// A host that forbids this, or has a lower limit, has its reasons. The program runs, and is not
+	// recognised.
 	_ = syscall.Setrlimit(markLimit, &syscall.Rlimit{Cur: st.mark(), Max: st.mark()})
 	if !st.Calls {
 		return nil

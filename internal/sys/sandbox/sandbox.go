@@ -1,12 +1,15 @@
-// Package sandbox starts a program that reaches only the files, and makes only the system calls, that it needs. colod starts each guest's QEMU
-// like that: who breaks out of a guest finds nothing of other guests, of colod or of other hosts.
+// Package sandbox starts a program that reaches only the files, and makes only the system calls,
+// that it needs. colod starts each guest's QEMU like that: who breaks out of a guest finds nothing
+// of other guests, of colod or of other hosts.
 //
-// A user or a namespace of its own for each guest would need rights that colod does not have. What any process may take away from itself
-// is enough (docs/decisions/0015-a-cell-for-each-guest.md): Landlock for files, and a filter of system calls for what Landlock does not
-// know, such as truncate(2) before Linux 6.2, changes of modes, signals and addresses of sockets.
+// A user or a namespace of its own for each guest would need rights that colod does not have. What
+// any process may take away from itself is enough (docs/decisions/0015-a-cell-for-each-guest.md):
+// Landlock for files, and a filter of system calls for what Landlock does not know, such as
+// truncate(2) before Linux 6.2, changes of modes, signals and addresses of sockets.
 //
-// The limits have to be set between fork and exec, and the filter names its own process. Go runs no code there, so [Command] starts the
-// present program once more, which becomes the other one after it has set them, in this package's init.
+// The limits have to be set between fork and exec, and the filter names its own process. Go runs no
+// code there, so [Command] starts the present program once more, which becomes the other one after
+// it has set them, in this package's init.
 package sandbox
 
 import (
@@ -30,7 +33,8 @@ type Spec struct {
 	Bind     []string `json:",omitempty"` // directories in which sockets are made
 	Network  bool     `json:",omitempty"` // sockets of the internet's protocols
 	IOUring  bool     `json:",omitempty"` // system calls that the filter does not see
-	// Forks says that the program starts others, as a script does: the filter then cannot name the one process that may be signalled.
+	// Forks says that the program starts others, as a script does: the filter then cannot name the
+	// one process that may be signalled.
 	Forks bool `json:",omitempty"`
 	// Unlimited starts the program in no cell, whatever the fields above say.
 	Unlimited bool `json:",omitempty"`
@@ -58,7 +62,8 @@ const enterName = "colod-cell"
 func Command(ctx context.Context, s Spec, env []string, path string, args ...string) (*exec.Cmd, error) {
 	keep := make([]string, 0, len(env))
 	for _, e := range env {
-		// These would already work on the present program. Others stay out of the command line, which everybody may read.
+		// These would already work on the present program. Others stay out of the command line,
+		// which everybody may read.
 		if strings.HasPrefix(e, "LD_") || strings.HasPrefix(e, "GO") || strings.HasPrefix(e, "MALLOC_") {
 			s.Env = append(s.Env, e)
 		} else {
@@ -100,9 +105,10 @@ func become(text, path string, args []string) error {
 	return syscall.Exec(path, args, append(os.Environ(), s.Env...))
 }
 
-// The cell is marked in the kernel, so that colod recognises who is in one, also after a restart, and whatever the program starts: its
-// limit for message queues, which QEMU does not use, has a value that nobody sets by chance. A process can only lower that limit, and the
-// filter keeps those in a cell from it.
+// The cell is marked in the kernel, so that colod recognises who is in one, also after a restart,
+// and whatever the program starts: its limit for message queues, which QEMU does not use, has a
+// value that nobody sets by chance. A process can only lower that limit, and the filter keeps those
+// in a cell from it.
 const (
 	markLimit = 12 // RLIMIT_MSGQUEUE, setrlimit(2)
 	markBase  = 0xce00

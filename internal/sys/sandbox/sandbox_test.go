@@ -148,7 +148,8 @@ func inside(text string) {
 	os.Exit(0)
 }
 
-// TestReach: a program in a cell has what it was given, and the same program without one has all that is tried.
+// TestReach: a program in a cell has what it was given, and the same program without one has all
+// that is tried.
 func TestReach(t *testing.T) {
 	if sandbox.LandlockVersion() < 6 {
 		t.Fatal("this test needs a kernel with Landlock 6 (Linux 6.12)")

@@ -56,8 +56,9 @@ func inspect(pid int) string {
 	return strings.Join(done, " ")
 }
 
-// TestInspectable: a process that is no ancestor, as a restarted colod is none, can inspect a program
-// that allows it. A program in a cell cannot. deploy/test/yama.sh runs this under a real Yama.
+// TestInspectable: a process that is no ancestor, as a restarted colod is none, can inspect a
+// program that allows it. A program in a cell cannot. deploy/test/yama.sh runs this under a real
+// Yama.
 func TestInspectable(t *testing.T) {
 	self, err := os.Executable()
 	must.OK(t, err)

@@ -31,8 +31,8 @@ func Loopback(t testing.TB) (a, b net.Conn) {
 	return a, b
 }
 
-// TLS is a configuration for both ends of a connection, which authenticate each other by one certificate. It is good for
-// two days.
+// TLS is a configuration for both ends of a connection, which authenticate each other by one
+// certificate. It is good for two days.
 func TLS(t testing.TB) *tls.Config {
 	t.Helper()
 	conf, err := NewKeys(t).Config()

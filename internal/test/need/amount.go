@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// This file tells tests with random parts or large matrices how much to do: little in make test, all in make test-long.
+// This file tells tests with random parts or large matrices how much to do: little in make test,
+// all in make test-long.
 
 // Amount is full in a long run, which COLOD_LONG=1 asks for, and else few.
 func Amount[T any](few, full T) T {
@@ -20,7 +21,8 @@ func Amount[T any](few, full T) T {
 // shares is how many samples make up a matrix.
 const shares = 4
 
-// IsSampled reports whether matrices run only in part: with -short, or with COLOD_SAMPLE, which make test sets.
+// IsSampled reports whether matrices run only in part: with -short, or with COLOD_SAMPLE, which
+// make test sets.
 func IsSampled() bool { return Amount(testing.Short() || os.Getenv("COLOD_SAMPLE") != "", false) }
 
 // RunCase is t.Run for a case of a large matrix. A sample has about a quarter of the cases, and

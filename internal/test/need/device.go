@@ -9,7 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Device returns the path of an empty block device in memory. It ends with the test, or with its process.
+// Device returns the path of an empty block device in memory. It ends with the test, or with its
+// process.
 func Device(t testing.TB, size int64) string {
 	t.Helper()
 	Root(t)

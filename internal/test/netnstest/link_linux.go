@@ -10,8 +10,8 @@ import (
 	"github.com/vishvananda/netlink"
 )
 
-// Veth joins two namespaces (or one with itself) by a veth pair with the given device names, both up, without IPv6
-// autoconfiguration.
+// Veth joins two namespaces (or one with itself) by a veth pair with the given device names, both
+// up, without IPv6 autoconfiguration.
 func Veth(a *NS, aName string, b *NS, bName string) {
 	a.t.Helper()
 	v := &netlink.Veth{LinkAttrs: netlink.NewLinkAttrs(), PeerName: bName}
@@ -28,8 +28,8 @@ func Veth(a *NS, aName string, b *NS, bName string) {
 	b.ready(bName)
 }
 
-// ready waits until a device that was set up carries frames: the kernel takes note of its carrier a moment later, and
-// throws away what is sent before.
+// ready waits until a device that was set up carries frames: the kernel takes note of its carrier a
+// moment later, and throws away what is sent before.
 func (n *NS) ready(name string) {
 	n.t.Helper()
 	for end := time.Now().Add(30 * time.Second); n.Device(name).Attrs().OperState != netlink.OperUp; time.Sleep(100 * time.Microsecond) {
@@ -98,7 +98,8 @@ func (n *NS) Delete(name string) {
 	}
 }
 
-// Addr gives a device addresses in CIDR form. IPv6 addresses are usable at once (no duplicate address detection).
+// Addr gives a device addresses in CIDR form. IPv6 addresses are usable at once (no duplicate
+// address detection).
 func (n *NS) Addr(name string, cidrs ...string) {
 	n.t.Helper()
 	for _, c := range cidrs {
@@ -151,7 +152,8 @@ func (n *NS) sysctl(key, value string) {
 	})
 }
 
-// Dump returns what stands in the namespace: links with their statistics and tc rules. For failure messages.
+// Dump returns what stands in the namespace: links with their statistics and tc rules. For failure
+// messages.
 func (n *NS) Dump() string {
 	var b strings.Builder
 	links, err := n.nl.LinkList()

@@ -1,8 +1,10 @@
-// Package netnstest gives tests and benchmarks network namespaces of their own on a real kernel: hosts that are joined
-// by veth pairs and bridges, a stand-in for a virtual machine behind a tap, and commands and functions that run inside.
+// Package netnstest gives tests and benchmarks network namespaces of their own on a real kernel:
+// hosts that are joined by veth pairs and bridges, a stand-in for a virtual machine behind a tap,
+// and commands and functions that run inside.
 //
-// Everything is named colodtest-<pid>-<n>-<name>, is taken away when the test ends however it ends, and what is left
-// over is an error of the test. What a killed test process left is taken away by the next one (Reap). It needs root.
+// Everything is named colodtest-<pid>-<n>-<name>, is taken away when the test ends however it ends,
+// and what is left over is an error of the test. What a killed test process left is taken away by
+// the next one (Reap). It needs root.
 package netnstest
 
 import (
@@ -52,8 +54,8 @@ type NS struct {
 	commands []*exec.Cmd
 }
 
-// New makes a namespace with its loopback device up. It ends with the test: processes that still run in it are killed,
-// and the test fails if there were any which Command did not start.
+// New makes a namespace with its loopback device up. It ends with the test: processes that still
+// run in it are killed, and the test fails if there were any which Command did not start.
 func New(t testing.TB, name string) *NS {
 	t.Helper()
 	need.Root(t)
@@ -85,8 +87,9 @@ func New(t testing.TB, name string) *NS {
 	return n
 }
 
-// mountDir makes the directory of namespaces a mount of its own, as the first "ip netns add" after a boot does. If that came while
-// there are namespaces, the mount would cover them, and nobody could remove their files.
+// mountDir makes the directory of namespaces a mount of its own, as the first "ip netns add" after
+// a boot does. If that came while there are namespaces, the mount would cover them, and nobody
+// could remove their files.
 func mountDir() error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return fmt.Errorf("make directory of namespaces: %w", err)
@@ -120,9 +123,9 @@ func (n *NS) Path() string { return filepath.Join(dir, n.name) }
 // Netlink is a route netlink handle inside the namespace.
 func (n *NS) Netlink() *netlink.Handle { return n.nl }
 
-// Do runs f in the namespace, on an operating system thread that is thrown away afterwards, and returns its error.
-// Sockets and files that f opens stay in the namespace. Goroutines that f starts do not run there. f may end the test
-// as the test's goroutine may.
+// Do runs f in the namespace, on an operating system thread that is thrown away afterwards, and
+// returns its error. Sockets and files that f opens stay in the namespace. Goroutines that f starts
+// do not run there. f may end the test as the test's goroutine may.
 func (n *NS) Do(f func() error) error {
 	err := osthread.Throwaway(func() error {
 		if err := netns.Set(n.handle); err != nil {
@@ -144,8 +147,8 @@ func (n *NS) Must(f func() error) {
 	}
 }
 
-// Command prepares a command that runs in the namespace; start it with Start or Run of NS, not of exec.Cmd. It is
-// killed with its process group when the context or the test ends.
+// Command prepares a command that runs in the namespace; start it with Start or Run of NS, not of
+// exec.Cmd. It is killed with its process group when the context or the test ends.
 func (n *NS) Command(ctx context.Context, name string, args ...string) *exec.Cmd {
 	c := exec.CommandContext(ctx, name, args...)
 	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -153,8 +156,8 @@ func (n *NS) Command(ctx context.Context, name string, args ...string) *exec.Cmd
 	return c
 }
 
-// Start starts a command of Command in the namespace. The caller waits for it with c.Wait, or leaves it to the test's
-// end.
+// Start starts a command of Command in the namespace. The caller waits for it with c.Wait, or
+// leaves it to the test's end.
 func (n *NS) Start(c *exec.Cmd) error {
 	if err := n.Do(c.Start); err != nil {
 		return err
@@ -165,7 +168,8 @@ func (n *NS) Start(c *exec.Cmd) error {
 	return nil
 }
 
-// Run runs a program in the namespace to its end and returns what it wrote. A failure's error holds that text too.
+// Run runs a program in the namespace to its end and returns what it wrote. A failure's error holds
+// that text too.
 func (n *NS) Run(name string, args ...string) (string, error) {
 	c := n.Command(context.Background(), name, args...)
 	var out strings.Builder
@@ -261,8 +265,8 @@ func processesIn(inode uint64) []process {
 	return out
 }
 
-// Leftovers lists the namespaces of this package that exist, by name: those of this process, and those of processes
-// that have ended. A TestMain calls it after the tests: it must be empty.
+// Leftovers lists the namespaces of this package that exist, by name: those of this process, and
+// those of processes that have ended. A TestMain calls it after the tests: it must be empty.
 func Leftovers() ([]string, error) {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, os.ErrNotExist) {
@@ -295,8 +299,8 @@ func owner(name string) (pid int, ok bool) {
 	return pid, err == nil && pid > 0
 }
 
-// Reap takes away the namespaces of test processes that have ended without cleaning up, with the processes in them,
-// and returns their names. New calls it once.
+// Reap takes away the namespaces of test processes that have ended without cleaning up, with the
+// processes in them, and returns their names. New calls it once.
 func Reap() ([]string, error) {
 	names, err := Leftovers()
 	if err != nil {

@@ -27,7 +27,8 @@ const childKey = "NETNSTEST_CHILD"
 
 func TestMain(m *testing.M) {
 	if os.Getenv(childKey) != "" {
-		// A test process which is killed before it cleans up: it makes a namespace, starts a program in it and waits.
+		// A test process which is killed before it cleans up: it makes a namespace, starts a
+		// program in it and waits.
 		testing.Main(func(_, _ string) (bool, error) { return true, nil }, []testing.InternalTest{{Name: "T", F: func(t *testing.T) {
 			n := New(t, "orphan")
 			c := n.Command(context.Background(), "sleep", "600")
@@ -161,7 +162,8 @@ func TestNetworkOfThree(t *testing.T) {
 	}
 }
 
-// TestReap kills a test process that holds a namespace with a program in it; the next process takes both away.
+// TestReap kills a test process that holds a namespace with a program in it; the next process takes
+// both away.
 func TestReap(t *testing.T) {
 	need.Root(t)
 	child := exec.Command("/proc/self/exe")
@@ -209,7 +211,8 @@ func TestOwner(t *testing.T) {
 	}
 }
 
-// TestFirstUseOfIP: a namespace can be removed although "ip netns add" was used for the first time since the boot meanwhile.
+// TestFirstUseOfIP: a namespace can be removed although "ip netns add" was used for the first time
+// since the boot meanwhile.
 func TestFirstUseOfIP(t *testing.T) {
 	need.Root(t)
 	err := osthread.Throwaway(func() error {

@@ -14,9 +14,9 @@ import (
 	"colod/proxy/afpacket"
 )
 
-// VM stands in for a virtual machine: it reads and writes a tap of a host as QEMU does, with the virtio-net header
-// and every offload, and its "guest" is the network stack of a namespace of its own, behind device eth0. TCP with 64 KiB
-// segments and partial checksums is therefore real.
+// VM stands in for a virtual machine: it reads and writes a tap of a host as QEMU does, with the
+// virtio-net header and every offload, and its "guest" is the network stack of a namespace of its
+// own, behind device eth0. TCP with 64 KiB segments and partial checksums is therefore real.
 type VM struct {
 	host, guest *os.File
 	tags        []uint32
@@ -38,18 +38,21 @@ type VMConfig struct {
 	// Device is the guest's network device: GuestDevice, or another one for a further network card.
 	Device string
 	Addrs  []string // addresses of the guest, CIDR
-	// Tags are VLAN tags (tag protocol identifier << 16 | tag control information), outermost first, which every frame
-	// of the guest carries on the host's side: a guest that tags its frames itself. The guest's MTU is lowered for them.
+	// Tags are VLAN tags (tag protocol identifier << 16 | tag control information), outermost
+	// first, which every frame of the guest carries on the host's side: a guest that tags its
+	// frames itself. The guest's MTU is lowered for them.
 	Tags []uint32
 }
 
-// NewVM attaches a stand-in to a tap of host; its guest lives in the namespace guest. It is detached when the test ends.
+// NewVM attaches a stand-in to a tap of host; its guest lives in the namespace guest. It is
+// detached when the test ends.
 func NewVM(host, guest *NS, c VMConfig) *VM {
 	host.t.Helper()
 	device := cmp.Or(c.Device, GuestDevice)
 	v := &VM{tags: c.Tags}
 	host.Must(func() (err error) {
-		// Who made the tap has closed it, but a program that this process started at the same moment has a copy until its exec.
+		// Who made the tap has closed it, but a program that this process started at the same
+		// moment has a copy until its exec.
 		for end := time.Now().Add(10 * time.Second); ; time.Sleep(time.Millisecond) {
 			if v.host, err = afpacket.OpenTap(c.Tap, afpacket.OffloadTSO); !errors.Is(err, unix.EBUSY) || time.Now().After(end) {
 				return err
@@ -72,8 +75,8 @@ func NewVM(host, guest *NS, c VMConfig) *VM {
 // File is the descriptor by which the stand-in holds the host's tap.
 func (v *VM) File() *os.File { return v.host }
 
-// Freeze stops the stand-in, as SIGSTOP stops QEMU: frames for it pile up in the tap. Thaw lets it go on; it must be
-// called before Close.
+// Freeze stops the stand-in, as SIGSTOP stops QEMU: frames for it pile up in the tap. Thaw lets it
+// go on; it must be called before Close.
 func (v *VM) Freeze() { v.mu.Lock() }
 
 // Thaw ends Freeze.
@@ -94,7 +97,8 @@ func (v *VM) tag(buf []byte, n int) (int, bool) {
 	return n, true
 }
 
-// untag takes the VM's tags out of a frame; a frame which does not carry them is not for this guest.
+// untag takes the VM's tags out of a frame; a frame which does not carry them is not for this
+// guest.
 func (v *VM) untag(buf []byte, n int) (int, bool) {
 	const at = afpacket.VnetLen + 12
 	for _, tag := range v.tags {

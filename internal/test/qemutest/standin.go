@@ -39,7 +39,8 @@ func UseBuild(t *testing.T, b Build) {
 }
 
 // UseProxmox puts the QEMU of Proxmox VE in front of the installed one for the rest of the test. It
-// takes no out-of-band commands, and its qemu-img info ends with status 0 if it cannot open the image.
+// takes no out-of-band commands, and its qemu-img info ends with status 0 if it cannot open the
+// image.
 func UseProxmox(t *testing.T) {
 	t.Helper()
 	need.QEMU(t)

@@ -1,4 +1,5 @@
-// Package released keeps what scripts rely on: flags, keys, routes, fields and metrics of releases stay in later versions.
+// Package released keeps what scripts rely on: flags, keys, routes, fields and metrics of releases
+// stay in later versions.
 package released
 
 import (
@@ -38,7 +39,8 @@ func Keep(t *testing.T, present []string) {
 	}
 }
 
-// Lines has one line for each value of a decoded JSON or YAML document, without the texts for people.
+// Lines has one line for each value of a decoded JSON or YAML document, without the texts for
+// people.
 func Lines(document any) []string { return lines("", document) }
 
 func lines(at string, v any) []string {

@@ -27,7 +27,8 @@ type Watcher struct {
 	hook atomic.Pointer[func(path string) bool]
 }
 
-// Run runs the body of a top-level test in a process of its own, because a filter cannot be removed.
+// Run runs the body of a top-level test in a process of its own, because a filter cannot be
+// removed.
 func Run(t *testing.T, body func(*Watcher)) {
 	t.Helper()
 	const inside = "COLOD_TEST_WATCHES_SYNCS"

@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// Code is a block of code in a document. One whose language is sh is a recipe: commands without their output, which a test finds by Name.
+// Code is a block of code in a document. One whose language is sh is a recipe: commands without
+// their output, which a test finds by Name.
 type Code struct {
 	Line     int    // of the document, where it begins
 	Language string // empty for an indented block

@@ -1,4 +1,5 @@
-// Package atomicfile replaces files in one step: after a crash at any moment there is the old content or the new one.
+// Package atomicfile replaces files in one step: after a crash at any moment there is the old
+// content or the new one.
 package atomicfile
 
 import (
@@ -10,7 +11,8 @@ import (
 	"syscall"
 )
 
-// ErrUnsynced says that a file was replaced, but that a crash of the host may bring the old content back.
+// ErrUnsynced says that a file was replaced, but that a crash of the host may bring the old content
+// back.
 var ErrUnsynced = errors.New("the file was replaced, its directory not synced")
 
 // Replace replaces the file at path, which only its owner can read. Its directory must exist.
@@ -40,7 +42,8 @@ func replaceSynced(path string, data []byte, like fs.FileInfo) error {
 	return nil
 }
 
-// ReplaceQuick is Replace without waiting for the disk: it is safe against the end of the process, not of the host.
+// ReplaceQuick is Replace without waiting for the disk: it is safe against the end of the process,
+// not of the host.
 func ReplaceQuick(path string, data []byte) error { return replace(path, data, false, nil) }
 
 // replace gives the new file the owner and mode of like, unless that is nil.
@@ -67,7 +70,8 @@ func replace(path string, data []byte, sync bool, like fs.FileInfo) error {
 	return nil
 }
 
-// named is the error with the name of the file in place of the new one's, which is another one at each try: a cause that stays has one text.
+// named is the error with the name of the file in place of the new one's, which is another one at
+// each try: a cause that stays has one text.
 func named(path string, err error) error {
 	if p := (*fs.PathError)(nil); errors.As(err, &p) {
 		return &fs.PathError{Op: "replace", Path: path, Err: p.Err}

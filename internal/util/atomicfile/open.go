@@ -8,8 +8,10 @@ import (
 	"syscall"
 )
 
-// Open opens a file that a person has named for writing, and makes it if it is not there. What is in it stays. Whoever may write to the directory could have put a
-// link or a file of his own there, to have root change another file or to read what is written. So a name that belongs to somebody else is refused.
+// Open opens a file that a person has named for writing, and makes it if it is not there. What is
+// in it stays. Whoever may write to the directory could have put a link or a file of his own there,
+// to have root change another file or to read what is written. So a name that belongs to somebody
+// else is refused.
 func Open(path string, mode fs.FileMode) (f *os.File, made bool, err error) {
 	f, err = os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if !errors.Is(err, fs.ErrExist) {

@@ -10,7 +10,8 @@ import (
 	"colod/internal/test/need"
 )
 
-// TestOpen: root writes to no file that somebody else has chosen, and to a person's own ones as before.
+// TestOpen: root writes to no file that somebody else has chosen, and to a person's own ones as
+// before.
 func TestOpen(t *testing.T) {
 	need.Root(t)
 	const other = 12345 // tests run as root

@@ -1,4 +1,5 @@
-// Package bounded limits the wait for calls that nothing can interrupt, such as those to a disk that hangs.
+// Package bounded limits the wait for calls that nothing can interrupt, such as those to a disk
+// that hangs.
 package bounded
 
 import (
@@ -7,7 +8,8 @@ import (
 	"time"
 )
 
-// Await returns the result of do, or the cause of ctx if that ends first. do then goes on by itself.
+// Await returns the result of do, or the cause of ctx if that ends first. do then goes on by
+// itself.
 func Await[T any](ctx context.Context, do func() (T, error)) (none T, _ error) {
 	var result T
 	done := make(chan error, 1)

@@ -20,9 +20,9 @@ type LineError struct {
 func (e *LineError) Error() string { return fmt.Sprintf("line %d: %v", e.Line, e.Err) }
 func (e *LineError) Unwrap() error { return e.Err }
 
-// Read returns the records in r. A line may have up to most bytes, its end included. A line without a record gives a
-// [LineError]: it is no JSON, it is too long, or it was cut off by a crash. Every other error is one of reading r and ends
-// the records.
+// Read returns the records in r. A line may have up to most bytes, its end included. A line without
+// a record gives a [LineError]: it is no JSON, it is too long, or it was cut off by a crash. Every
+// other error is one of reading r and ends the records.
 func Read[T any](r io.Reader, most int) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
 		in := bufio.NewReaderSize(r, most)
@@ -58,7 +58,8 @@ func Read[T any](r io.Reader, most int) iter.Seq2[T, error] {
 	}
 }
 
-// Whole returns the records in a file that a crash or a person may have damaged: lines without a record are left out.
+// Whole returns the records in a file that a crash or a person may have damaged: lines without a
+// record are left out.
 func Whole[T any](r io.Reader, most int) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
 		for v, err := range Read[T](r, most) {

@@ -1,7 +1,8 @@
-// Package segments keeps records in a directory, in files of bounded size and number: new records go to the newest file, and
-// the oldest file is removed when there is too much.
+// Package segments keeps records in a directory, in files of bounded size and number: new records
+// go to the newest file, and the oldest file is removed when there is too much.
 //
-// What a record is belongs to its users. They write whole records, and find the end of the last one after a crash.
+// What a record is belongs to its users. They write whole records, and find the end of the last one
+// after a crash.
 package segments
 
 import (
@@ -20,7 +21,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Dir is a directory of files, each with a number in its name. Files with other names are left alone.
+// Dir is a directory of files, each with a number in its name. Files with other names are left
+// alone.
 type Dir struct {
 	Path   string
 	Digits int    // of a number, with zeros in front
@@ -47,8 +49,9 @@ func (d Dir) numbers() ([]uint64, error) {
 	return all, nil
 }
 
-// Files returns the files, oldest first, each open for reading until the next one is asked for. It begins with the file that a
-// record numbered from is in, if files have the numbers of their first records. Another process may write meanwhile.
+// Files returns the files, oldest first, each open for reading until the next one is asked for. It
+// begins with the file that a record numbered from is in, if files have the numbers of their first
+// records. Another process may write meanwhile.
 func (d Dir) Files(from uint64) iter.Seq2[*os.File, error] {
 	return d.open(func(numbers []uint64) []uint64 {
 		for len(numbers) > 1 && numbers[1] <= from {
@@ -95,12 +98,14 @@ type Options struct {
 	Files    int           // kept at most; 0 is any number
 	Size     int64         // of all files; 0 is any size
 	Age      time.Duration // of the newest record of a file; 0 is any age
-	// Scan returns the length of f up to the end of its last whole record, and the time of that record, if it is known. It is
-	// called for each file at Open, oldest first. A length below that of Head means that f is no file of ours.
+	// Scan returns the length of f up to the end of its last whole record, and the time of that
+	// record, if it is known. It is called for each file at Open, oldest first. A length below that
+	// of Head means that f is no file of ours.
 	Scan func(f *os.File) (size int64, newest time.Time, err error)
 }
 
-// Log writes a directory of files. One process may write a directory. A Log is not safe for concurrent use.
+// Log writes a directory of files. One process may write a directory. A Log is not safe for
+// concurrent use.
 type Log struct {
 	dir   Dir
 	opt   Options
@@ -186,8 +191,8 @@ func (l *Log) Last() uint64 {
 	return l.files[len(l.files)-1].number
 }
 
-// Append writes whole records, the newest of which is of time at. If they begin a file, it gets the number next. After an
-// error nothing of b is in the log, and it can be used again.
+// Append writes whole records, the newest of which is of time at. If they begin a file, it gets the
+// number next. After an error nothing of b is in the log, and it can be used again.
 func (l *Log) Append(b []byte, next uint64, at time.Time) error {
 	if err := l.room(int64(len(b)), next, at); err != nil {
 		return err

@@ -131,7 +131,8 @@ func TestTorn(t *testing.T) {
 	}
 }
 
-// TestFullDisk: a write that fails leaves nothing behind, also where the file cannot be cut, and the log goes on.
+// TestFullDisk: a write that fails leaves nothing behind, also where the file cannot be cut, and
+// the log goes on.
 func TestFullDisk(t *testing.T) {
 	for _, cut := range []bool{true, false} {
 		d := in(t)

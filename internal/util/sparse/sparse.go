@@ -1,4 +1,5 @@
-// Package sparse carries files with holes over a connection: the holes cost nothing there, and are holes again on the other side.
+// Package sparse carries files with holes over a connection: the holes cost nothing there, and are
+// holes again on the other side.
 package sparse
 
 import (
@@ -11,13 +12,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A file is its length and then its data, in the order of the file: place and length of a piece, and the piece. An empty piece ends it.
-// Numbers are unsigned and big endian.
+// A file is its length and then its data, in the order of the file: place and length of a piece,
+// and the piece. An empty piece ends it. Numbers are unsigned and big endian.
 
 // maxPiece bounds a piece, in bytes.
 const maxPiece = 1 << 20
 
-// Send writes a file from its beginning. sent, which may be nil, is told how much data of it was written.
+// Send writes a file from its beginning. sent, which may be nil, is told how much data of it was
+// written.
 func Send(w io.Writer, f *os.File, sent func(bytes int64)) error {
 	st, err := f.Stat()
 	if err != nil {

@@ -55,11 +55,12 @@ func Line(s string) string {
 // Longest is the length in bytes to which Foreign cuts.
 const Longest = 1000
 
-// Foreign is what another party has said, such as a guest's agent, QEMU or another node, as a part of a sentence of ours: on one line, and
-// no longer than Longest.
+// Foreign is what another party has said, such as a guest's agent, QEMU or another node, as a part
+// of a sentence of ours: on one line, and no longer than Longest.
 func Foreign(s string) string { return short(Line(short(s, Longest)), Longest) }
 
-// Text is Line for text that may have several lines, such as errors that commands print. What is beyond 64 KiB is cut.
+// Text is Line for text that may have several lines, such as errors that commands print. What is
+// beyond 64 KiB is cut.
 func Text(s string) string {
 	lines := strings.Split(short(s, 64<<10), "\n")
 	for i, l := range lines {

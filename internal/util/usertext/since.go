@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// This file reads how far back a list goes, as people write it: in queries of the API and on the command line.
+// This file reads how far back a list goes, as people write it: in queries of the API and on the
+// command line.
 
 // SinceForms names what Parse reads, for help texts.
 const SinceForms = "a duration such as 90m or 7d, a time, yesterday, or all"
@@ -16,7 +17,8 @@ const longestAgo = 100 * 365 * 24 * time.Hour
 // layouts are the forms of a time. A time that names no zone is in the local one.
 var layouts = []string{time.RFC3339Nano, "2006-01-02 15:04:05", "2006-01-02 15:04", time.DateOnly}
 
-// ParseSince returns the time that text means. A duration counts back from now, and "all" is the zero time.
+// ParseSince returns the time that text means. A duration counts back from now, and "all" is the
+// zero time.
 func ParseSince(text string, now time.Time) (time.Time, error) {
 	s := strings.TrimSpace(text)
 	if strings.EqualFold(s, "all") {

@@ -29,8 +29,9 @@ func (e *Error) Error() string {
 
 const cure = "save the file as UTF-8"
 
-// Decode returns the text as UTF-8 without a byte order mark, with \n at the end of lines. The error is an *Error.
-// With some bytes of another character set there is a text and an error: for who reads only ASCII of it, the text will do.
+// Decode returns the text as UTF-8 without a byte order mark, with \n at the end of lines. The
+// error is an *Error. With some bytes of another character set there is a text and an error: for
+// who reads only ASCII of it, the text will do.
 func Decode(data []byte) ([]byte, error) {
 	text, _, err := transform.Bytes(unicode.BOMOverride(encoding.Nop.NewDecoder()), data)
 	if err != nil {

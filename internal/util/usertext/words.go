@@ -41,8 +41,8 @@ func SplitList(text string) (items []string) {
 	return items
 }
 
-// SplitPaths is SplitList for absolute paths. A file's name may have a comma, so only a comma before
-// a slash ends an item.
+// SplitPaths is SplitList for absolute paths. A file's name may have a comma, so only a comma
+// before a slash ends an item.
 func SplitPaths(text string) (items []string) {
 	for part := range strings.SplitSeq(text, ",") {
 		if last := len(items) - 1; last < 0 {

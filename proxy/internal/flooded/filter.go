@@ -11,8 +11,9 @@ import (
 	"colod/internal/frame"
 )
 
-// maxAddresses bounds the MAC addresses of one filter. While the kernel replaces a filter, both count
-// against net.core.optmem_max. With its older default of 20,480 bytes, 43 addresses are too many.
+// maxAddresses bounds the MAC addresses of one filter. While the kernel replaces a filter, both
+// count against net.core.optmem_max. With its older default of 20,480 bytes, 43 addresses are too
+// many.
 const maxAddresses = 32
 
 // buildFilter returns a classic BPF program that accepts TCP for the given MAC addresses. The

@@ -17,8 +17,8 @@ type segment struct {
 type ring struct {
 	mem   []byte
 	slots []slot
-	// Segments and bytes are counted from the ring's start. The slots from first to next are in use,
-	// and end is the position after the newest frame.
+	// Segments and bytes are counted from the ring's start. The slots from first to next are in
+	// use, and end is the position after the newest frame.
 	first, next, end uint64
 }
 

@@ -55,8 +55,8 @@ func TestSelectSegments(t *testing.T) {
 	}
 }
 
-// FuzzKeep fills a ring with frames of any size. It must hold the newest ones unchanged, and as many
-// as its limits allow. Only TCP is selected from them.
+// FuzzKeep fills a ring with frames of any size. It must hold the newest ones unchanged, and as
+// many as its limits allow. Only TCP is selected from them.
 func FuzzKeep(f *testing.F) {
 	f.Add(makeRequest(cardMAC, "a"), []byte{0}, uint16(3*maxSegments))
 	f.Add(makeRequest(cardMAC, "a", 5, 6), []byte{255, 0, 77, 3}, uint16(900))

@@ -16,7 +16,8 @@ const (
 	headSize = 128
 )
 
-// Memory has one slot for each hash of a connection. A connection that has lost its slot has no request.
+// Memory has one slot for each hash of a connection. A connection that has lost its slot has no
+// request.
 type Memory struct {
 	slots [1 << slotBits]slot
 }
@@ -86,7 +87,8 @@ func findProtocol(b []byte) protocol {
 var (
 	httpForm  = lazyre.New(`^([A-Z]{3,9}) (/[-\w./~%+@]*)?`)
 	redisForm = lazyre.New(`^\*\d+\r\n\$\d+\r\n([A-Za-z]{3,16})\r\n`)
-	// The table is looked for only up to the first quote, comment or operator, behind which values stand.
+	// The table is looked for only up to the first quote, comment or operator, behind which values
+	// stand.
 	sqlForm = lazyre.New(`(?i)^[\s\x00\x01]*(?:(UPDATE)\s+"?([\w.]+)|(SELECT|INSERT|DELETE)\b(?:[\w\s,.*():]*?\b(FROM|INTO)\s+"?([a-z_][\w.]*))?|` +
 		`(UPDATE|BEGIN|START|COMMIT|END|ROLLBACK|WITH|CALL|SHOW|SET|COPY|CREATE|ALTER|DROP)\b)`)
 )

@@ -1,5 +1,5 @@
-// Package agenttest is a fake guest agent for unit tests: a unix socket that speaks as much of the protocol of qemu-ga as a client
-// needs. What a real one does is tested with a real one.
+// Package agenttest is a fake guest agent for unit tests: a unix socket that speaks as much of the
+// protocol of qemu-ga as a client needs. What a real one does is tested with a real one.
 package agenttest
 
 import (
@@ -13,14 +13,16 @@ import (
 	"colod/internal/test/conntest"
 )
 
-// Agent answers commands. A nil answer with a nil error is an empty object; [Silent] is none at all.
+// Agent answers commands. A nil answer with a nil error is an empty object; [Silent] is none at
+// all.
 type Agent func(name string, args json.RawMessage) (any, error)
 
 // Silent is the answer of an agent that does not answer.
 type Silent struct{}
 
-// Serve listens on a new unix socket until the end of the test and returns its path. As behind QEMU's port there is one agent,
-// however often a client connects: what it has read of a command stays.
+// Serve listens on a new unix socket until the end of the test and returns its path. As behind
+// QEMU's port there is one agent, however often a client connects: what it has read of a command
+// stays.
 func Serve(t testing.TB, answer Agent) string {
 	t.Helper()
 	var rest []byte

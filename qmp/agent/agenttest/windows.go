@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// Windows is a guest whose agent answers as QEMU's does in Windows: it starts none of Linux's programs, sets the clock at once, and its file
-// systems stay frozen for ten seconds at most (qga/commands-win32.c, qga/vss-win32/requester.cpp).
+// Windows is a guest whose agent answers as QEMU's does in Windows: it starts none of Linux's
+// programs, sets the clock at once, and its file systems stay frozen for ten seconds at most
+// (qga/commands-win32.c, qga/vss-win32/requester.cpp).
 type Windows struct {
 	Off func() // called when the guest is to shut down
 
@@ -26,7 +27,8 @@ func (w *Windows) Lag(behind time.Duration) (was time.Duration) {
 	return was
 }
 
-// Lapse is what Windows does after ten seconds with frozen file systems: it lets its programs write again.
+// Lapse is what Windows does after ten seconds with frozen file systems: it lets its programs write
+// again.
 func (w *Windows) Lapse() {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -1,5 +1,5 @@
-// Package backup writes a running guest into image files, and reads them for a restore. It uses qemu-img, as the user
-// who asks for it.
+// Package backup writes a running guest into image files, and reads them for a restore. It uses
+// qemu-img, as the user who asks for it.
 package backup
 
 import (
@@ -80,8 +80,8 @@ type File struct {
 	Base  string `json:"base,omitempty"` // image that the file needs
 }
 
-// Take makes a backup. Files get their names when all of them are complete and checked; what was begun is removed if it cannot be
-// finished.
+// Take makes a backup. Files get their names when all of them are complete and checked; what was
+// begun is removed if it cannot be finished.
 func Take(ctx context.Context, c *api.Client, o Options) (*Result, error) {
 	if o.Keep > 0 {
 		dir, err := openSeries(o.To, o.Pair)
@@ -135,8 +135,8 @@ func (o *Options) describe(ctx context.Context, c *api.Client, s *api.BackupSnap
 	return err
 }
 
-// writeMember adds a backup to the series in o.To, and makes o.To the backup's directory. colod allows
-// one backup of a VM at a time, and this is it.
+// writeMember adds a backup to the series in o.To, and makes o.To the backup's directory. colod
+// allows one backup of a VM at a time, and this is it.
 func (o *Options) writeMember(ctx context.Context, c *api.Client, s *api.BackupSnapshot) (_ *Result, err error) {
 	series := o.To
 	sweepSeries(series, o.vm)
@@ -319,7 +319,8 @@ func (o *Options) write(ctx context.Context, c *api.Client, s *api.BackupSnapsho
 	return res, nil
 }
 
-// room compares what all disks need with what is free, before anything is copied. Nobody knows before how much differs from a base.
+// room compares what all disks need with what is free, before anything is copied. Nobody knows
+// before how much differs from a base.
 func (o *Options) room(ctx context.Context, s *api.BackupSnapshot, paths []string, source func(api.BackupDisk) string) error {
 	if o.Base != "" {
 		return nil

@@ -11,7 +11,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestPlaces: where the images go, for each way to name the place; what is there already is only replaced if that was asked for.
+// TestPlaces: where the images go, for each way to name the place; what is there already is only
+// replaced if that was asked for.
 func TestPlaces(t *testing.T) {
 	one := &api.BackupSnapshot{Pair: "web1", Disks: []api.BackupDisk{{Disk: 0}}}
 	two := &api.BackupSnapshot{Pair: "web1", Disks: []api.BackupDisk{{Disk: 0}, {Disk: 2}}}

@@ -12,8 +12,8 @@ import (
 	"colod/coordinator/api"
 )
 
-// bases are the earlier backups that this one is based on, one for each disk; nil for a whole backup. It fails if a file that is to be
-// replaced is still needed.
+// bases are the earlier backups that this one is based on, one for each disk; nil for a whole
+// backup. It fails if a file that is to be replaced is still needed.
 func (o *Options) bases(ctx context.Context, s *api.BackupSnapshot, paths []string) ([]*vmimport.Image, error) {
 	all := make([]*vmimport.Image, len(s.Disks))
 	for i, d := range s.Disks {

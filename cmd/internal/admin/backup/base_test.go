@@ -88,8 +88,8 @@ func stored(t *testing.T, path string) (data, zeros int64) {
 	return data, zeros
 }
 
-// TestIncrements: each backup of a week holds what differs from the one before, in whole clusters, and reads as the disk did on its day,
-// also in another directory.
+// TestIncrements: each backup of a week holds what differs from the one before, in whole clusters,
+// and reads as the disk did on its day, also in another directory.
 func TestIncrements(t *testing.T) {
 	fill := func(disk []byte, v byte, at, n int) { copy(disk[at:], bytes.Repeat([]byte{v}, n)) }
 	disk := make([]byte, 8*mib+512) // the last cluster is not whole
@@ -168,7 +168,8 @@ func TestIncrements(t *testing.T) {
 	restores(t, in(7), was[7])
 }
 
-// TestBases: what cannot be a base is refused, and says why; so is a name that an earlier backup needs.
+// TestBases: what cannot be a base is refused, and says why; so is a name that an earlier backup
+// needs.
 func TestBases(t *testing.T) {
 	dir := t.TempDir()
 	in := func(name string) string { return filepath.Join(dir, name) }

@@ -119,8 +119,8 @@ func nearby(path string) (all []string) {
 	return all
 }
 
-// findBase looks for the base of top by its ID; nil if there is none. Of several copies it takes the
-// longest, because the others may have been cut off.
+// findBase looks for the base of top by its ID; nil if there is none. Of several copies it takes
+// the longest, because the others may have been cut off.
 func findBase(top *layer) (base *layer) {
 	if top.manifest == nil || top.manifest.Base == "" {
 		return nil
@@ -136,8 +136,8 @@ func findBase(top *layer) (base *layer) {
 // chain is an image and its bases, the newest first.
 type chain struct {
 	layers []*layer
-	// stranger says that a base is not the one from which the next backup was made. It may still have
-	// the right content, after backups were merged with qemu-img: the checksum decides.
+	// stranger says that a base is not the one from which the next backup was made. It may still
+	// have the right content, after backups were merged with qemu-img: the checksum decides.
 	stranger error
 }
 

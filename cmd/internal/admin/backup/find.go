@@ -129,12 +129,12 @@ func (p place) findNewest(vm *Owner) (newest *member, c choice, err error) {
 	return newest, c, err
 }
 
-// chooseNewest returns the newest backup that the VM would want. Without a VM, or if none is its own,
-// it fails unless all are of one VM.
+// chooseNewest returns the newest backup that the VM would want. Without a VM, or if none is its
+// own, it fails unless all are of one VM.
 func (p place) chooseNewest(all []member, vm *Owner) (*member, error) {
 	if vm != nil {
-		// A VM that was set up again from its old files has a new ID. Backups of earlier releases then
-		// look like its own, although they are older than those with its former ID.
+		// A VM that was set up again from its old files has a new ID. Backups of earlier releases
+		// then look like its own, although they are older than those with its former ID.
 		known := slices.ContainsFunc(all, func(m member) bool { return vm.Identity.IsSameVM(m.owner.Identity) })
 		for _, least := range []relation{ancestor, uncertain} {
 			for i, m := range slices.Backward(all) {

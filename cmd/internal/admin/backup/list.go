@@ -11,8 +11,8 @@ import (
 	"colod/internal/site/health/timeline"
 )
 
-// List returns the backups of a VM, the oldest first: those that its events name, and those among which
-// a restore chooses in each of roots, and in the series of the last regular backup.
+// List returns the backups of a VM, the oldest first: those that its events name, and those among
+// which a restore chooses in each of roots, and in the series of the last regular backup.
 func List(vm *api.PairStatus, events []timeline.Entry, roots []string) ([]api.BackupOutcome, error) {
 	all := []api.BackupOutcome{}
 	for _, e := range events {

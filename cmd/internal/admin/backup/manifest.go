@@ -30,7 +30,8 @@ type manifest struct {
 	Disks  []int     `json:"disks"`  // all of the backup
 	Digest string    `json:"sha256"` // of what the guest sees, with the bases; see digester
 
-	// Order is the place in the series: Time, or later if the clock has gone back since the backup before.
+	// Order is the place in the series: Time, or later if the clock has gone back since the backup
+	// before.
 	Order time.Time `json:"order,omitzero"`
 
 	Machine *api.BackupMachine `json:"machine,omitempty"`

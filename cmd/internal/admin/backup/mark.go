@@ -9,8 +9,8 @@ import (
 	"colod/coordinator/api"
 )
 
-// A backup says in its header whose disk it is, in an extension as QEMU's docs/interop/qcow2.txt describes them. QEMU keeps those that it
-// does not know, and takes no notice of them.
+// A backup says in its header whose disk it is, in an extension as QEMU's docs/interop/qcow2.txt
+// describes them. QEMU keeps those that it does not know, and takes no notice of them.
 const (
 	markKind   = 0x636f6c6f // "colo"
 	headerSize = 64 << 10   // the first cluster of an image that qemu-img makes

@@ -44,7 +44,8 @@ func (r *Runner) TakeNightly(ctx context.Context, file string) ([]Outcome, error
 	return r.takeEach(ctx, st.Pairs, Options{To: n.to, Keep: cfg.Backup.Keep, Compress: cfg.Backup.Compress, stateDir: cfg.StateDir}, n.explainSkip), nil
 }
 
-// loadSettings also follows the links of backup.to, which the daemon leaves alone. The host's own file may name any directory.
+// loadSettings also follows the links of backup.to, which the daemon leaves alone. The host's own
+// file may name any directory.
 func loadSettings(file string) (*config.Config, error) {
 	cfg, err := siteconfig.Load(file)
 	if err != nil {

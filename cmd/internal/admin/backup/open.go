@@ -30,7 +30,8 @@ type Backup struct {
 	Machine *api.BackupMachine `json:"-"`
 	VMID    string             `json:"vm_id,omitempty"` // of the VM; earlier releases do not say
 	Owner   Owner              `json:"-"`
-	// Partial says that it is one image without a description, beside images of the VM's other disks.
+	// Partial says that it is one image without a description, beside images of the VM's other
+	// disks.
 	Partial bool `json:"-"`
 	// IsChosen says that colod has chosen it as the newest in a directory.
 	IsChosen bool `json:"-"`
@@ -129,8 +130,8 @@ func listNamedImages(dir string) map[string][]string {
 	return byPair
 }
 
-// findImages returns the newest backup of a VM in a directory. Images without a manifest, as earlier
-// releases wrote them, are found by their names.
+// findImages returns the newest backup of a VM in a directory. Images without a manifest, as
+// earlier releases wrote them, are found by their names.
 func findImages(dir, pair string, vm *Owner) (choice, error) {
 	p, err := newPlace(dir, pair)
 	if err != nil {
@@ -169,7 +170,8 @@ func findSiblings(one *layer) (paths []string, err error) {
 	m := one.manifest
 	for _, disk := range m.Disks {
 		path := filepath.Join(filepath.Dir(one.path), imageName(&api.BackupSnapshot{Pair: m.Pair}, api.BackupDisk{Disk: disk}))
-		// Images are complete before the first one gets its name. A power cut may have come in between.
+		// Images are complete before the first one gets its name. A power cut may have come in
+		// between.
 		for _, try := range []string{one.path, path, part(path)} {
 			if l, bad := readLayer(try); bad == nil && l.manifest != nil && l.manifest.ID == m.ID && l.manifest.Disk == disk {
 				paths = append(paths, try)
@@ -234,7 +236,8 @@ func (d *Disk) check(ctx context.Context, progress func(done int64)) (err error)
 	return DamageError{cause}
 }
 
-// checkStructure finds wrong tables, and files that were cut off: QEMU reads zeros for what is missing.
+// checkStructure finds wrong tables, and files that were cut off: QEMU reads zeros for what is
+// missing.
 func (l *layer) checkStructure(ctx context.Context) error {
 	const onlyLeaks = 3 // exit status of qemu-img check
 	node := qcow2Node(l.path)

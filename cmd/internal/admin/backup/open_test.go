@@ -70,7 +70,8 @@ func qemuImg(t *testing.T, args ...string) {
 	}
 }
 
-// TestReplacedBase: whatever happens to the name of a base, its increment keeps its content or is refused.
+// TestReplacedBase: whatever happens to the name of a base, its increment keeps its content or is
+// refused.
 func TestReplacedBase(t *testing.T) {
 	monday, tuesday, sunday := days()
 	for _, place := range []string{"full/tuesday", "far/away/tuesday"} {
@@ -105,8 +106,8 @@ func TestReplacedBase(t *testing.T) {
 	}
 }
 
-// TestDamage: damage of a backup or of its base is found, also in backups of older releases as far as
-// their structure shows it.
+// TestDamage: damage of a backup or of its base is found, also in backups of older releases as far
+// as their structure shows it.
 func TestDamage(t *testing.T) {
 	monday, tuesday, _ := days()
 	dir := t.TempDir()
@@ -211,7 +212,8 @@ func emptyHeader() []byte {
 	return head
 }
 
-// TestSeries: retention deletes only the oldest complete backups that colod has made and nothing needs.
+// TestSeries: retention deletes only the oldest complete backups that colod has made and nothing
+// needs.
 func TestSeries(t *testing.T) {
 	root := t.TempDir()
 	day := func(n int) (string, time.Time) {

@@ -15,8 +15,8 @@ import (
 	"colod/internal/site/vmfiles"
 )
 
-// originalSilence is how long the original of a restored VM must have made no backup before it counts
-// as lost. Until then the restore may have been a drill, and the original needs its backups.
+// originalSilence is how long the original of a restored VM must have made no backup before it
+// counts as lost. Until then the restore may have been a drill, and the original needs its backups.
 const originalSilence = 48 * time.Hour
 
 // listRotating returns the backups that retention counts and may delete, the oldest first.
@@ -45,8 +45,9 @@ func listExcess(all []member, keep int) []member {
 	return slices.DeleteFunc(slices.Clone(all[:max(len(all)-keep, 0)]), member.isBase)
 }
 
-// deleteMembers returns the directories of those that it has deleted. A backup stays while a VM uses
-// it as a disk or a backing file, or a QEMU has it open. Without stateDir, the usual one is asked.
+// deleteMembers returns the directories of those that it has deleted. A backup stays while a VM
+// uses it as a disk or a backing file, or a QEMU has it open. Without stateDir, the usual one is
+// asked.
 func deleteMembers(all []member, stateDir string) (deleted []string, err error) {
 	files, err := vmfiles.Load(cmp.Or(stateDir, "/var/lib/colod"), "")
 	if err != nil && len(all) > 0 && !errors.Is(err, fs.ErrPermission) { // only root and colod may read it
@@ -68,8 +69,8 @@ func deleteMembers(all []member, stateDir string) (deleted []string, err error) 
 	return deleted, nil
 }
 
-// pruneSeries deletes the VM's oldest backups until keep are left. The one in newest stays, whatever
-// the clock says.
+// pruneSeries deletes the VM's oldest backups until keep are left. The one in newest stays,
+// whatever the clock says.
 func pruneSeries(newest string, vm Owner, keep int, stateDir string) (deleted []string, err error) {
 	older := slices.DeleteFunc(listRotating(filepath.Dir(newest), vm, time.Now()), func(m member) bool { return m.dir == newest })
 	return deleteMembers(listExcess(older, keep-1), stateDir)
@@ -99,8 +100,8 @@ func (o *Options) pruneBefore(ctx context.Context, series string) (deleted []str
 	return nil, ctx.Err()
 }
 
-// describeOthers tells of the backups in a series that take space and that the VM's retention leaves
-// alone; "" if there are none.
+// describeOthers tells of the backups in a series that take space and that the VM's retention
+// leaves alone; "" if there are none.
 func describeOthers(series string, vm Owner) string {
 	others := slices.DeleteFunc(listSeries(series), func(m member) bool { return m.relateTo(vm) >= ancestor })
 	if len(others) == 0 {

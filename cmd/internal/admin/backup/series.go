@@ -149,7 +149,8 @@ func addMember(series string, vm Owner, now time.Time) (string, error) {
 	}
 }
 
-// closeMember removes the writer's name from the directory of a backup, and the directory if it is empty.
+// closeMember removes the writer's name from the directory of a backup, and the directory if it is
+// empty.
 func closeMember(dir string) {
 	files, _ := os.ReadDir(dir) // what cannot be listed stays
 	for _, f := range files {

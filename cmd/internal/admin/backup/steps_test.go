@@ -20,7 +20,8 @@ import (
 	"colod/internal/test/syncwatch"
 )
 
-// serveSnapshot is a daemon that joins each reader of a snapshot with the NBD server that pick names.
+// serveSnapshot is a daemon that joins each reader of a snapshot with the NBD server that pick
+// names.
 func serveSnapshot(t *testing.T, pick func() (sock string)) *api.Client {
 	sock := filepath.Join(t.TempDir(), "api")
 	listener, err := net.Listen("unix", sock)

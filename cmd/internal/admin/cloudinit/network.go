@@ -15,14 +15,15 @@ const (
 
 // formatNetwork returns network-config in version 2. Without addresses it asks for DHCP.
 //
-// It names no MAC address, because a restored copy has another one. Only netplan can match a card by
-// anything else: cloud-init's other renderers take the entry's key for the card's name. So there is
-// an entry for each name, and the system skips the one whose card it does not find.
+// It names no MAC address, because a restored copy has another one. Only netplan can match a card
+// by anything else: cloud-init's other renderers take the entry's key for the card's name. So there
+// is an entry for each name, and the system skips the one whose card it does not find.
 func formatNetwork(addresses []fixedAddress, nameServers []netip.Addr) []byte {
 	type object = map[string]any
 	card := object{}
 	if len(addresses) == 0 {
-		// netplan's default identifier comes from the disk, so a copy would get the original's lease.
+		// netplan's default identifier comes from the disk, so a copy would get the original's
+		// lease.
 		card = object{"dhcp4": true, "dhcp-identifier": "mac"}
 	}
 	var prefixes []netip.Prefix
@@ -44,8 +45,8 @@ func formatNetwork(addresses []fixedAddress, nameServers []netip.Addr) []byte {
 			route["on-link"] = true
 		}
 		other := maps.Clone(route)
-		// netplan warns of two default routes with one metric. With a metric for IPv6 beside an IPv4
-		// address, the NetworkManager renderer of cloud-init 25.1 crashes.
+		// netplan warns of two default routes with one metric. With a metric for IPv6 beside an
+		// IPv4 address, the NetworkManager renderer of cloud-init 25.1 crashes.
 		if a.gateway.Is4() {
 			other["metric"] = 1
 		}

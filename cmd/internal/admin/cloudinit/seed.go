@@ -1,4 +1,5 @@
-// Package cloudinit writes the CD from which cloud-init configures a new VM (its data source NoCloud).
+// Package cloudinit writes the CD from which cloud-init configures a new VM (its data source
+// NoCloud).
 //
 // cloud-init drops what it cannot read, and says so only inside a VM that nobody can then enter. So
 // this package first reads the user's files as cloud-init will.

@@ -109,7 +109,8 @@ func AddPair(ctx context.Context, file, entry, replace string, check bool) (*Cha
 	return change, nil
 }
 
-// checkGiven refuses the devices of VMs that the host has from other hosts. The file's own were compared.
+// checkGiven refuses the devices of VMs that the host has from other hosts. The file's own were
+// compared.
 func checkGiven(file *config.Config, p *config.Pair) error {
 	running, err := siteconfig.LayOver(file)
 	if err != nil {
@@ -128,7 +129,8 @@ func checkGiven(file *config.Config, p *config.Pair) error {
 	return nil
 }
 
-// blameEntry rewords the problems of an entry behind those of others. Their lines are those of a text that no file has.
+// blameEntry rewords the problems of an entry behind those of others. Their lines are those of a
+// text that no file has.
 func blameEntry(err error, others []config.Pair) error {
 	var problems config.Problems
 	if !errors.As(err, &problems) {
@@ -148,8 +150,8 @@ func blameEntry(err error, others []config.Pair) error {
 	return problems
 }
 
-// liftRemoval tells the daemon that the file's entry of a removed pair is a new guest. An entry that is
-// unchanged, as after a restore, would not show that.
+// liftRemoval tells the daemon that the file's entry of a removed pair is a new guest. An entry
+// that is unchanged, as after a restore, would not show that.
 func liftRemoval(ctx context.Context, file *config.Config, name string) error {
 	_, err := api.NewClient(file.API.Socket).ChangeSite(ctx, api.SiteChange{Pair: name, Keep: true})
 	if err != nil {

@@ -15,9 +15,8 @@ import (
 
 var copyRateLine = lazyre.New(`(?m)^copy_rate: +[^\s#].*\n?`)
 
-// DropNewerKeys takes the keys that the previous release refuses, and the entries of removed VMs, out of a file,
-// and returns the VMs
-// whose entries had some.
+// DropNewerKeys takes the keys that the previous release refuses, and the entries of removed VMs,
+// out of a file, and returns the VMs whose entries had some.
 func DropNewerKeys(file string) (change *Change, changed []string, err error) {
 	unlock, err := atomicfile.Lock(file)
 	if err != nil {

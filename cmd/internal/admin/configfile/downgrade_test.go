@@ -39,7 +39,8 @@ pairs:
 	}
 }
 
-// TestPackageGoesBackOneRelease has apt replace a package with colod's scripts, in a directory of its own.
+// TestPackageGoesBackOneRelease has apt replace a package with colod's scripts, in a directory of
+// its own.
 func TestPackageGoesBackOneRelease(t *testing.T) {
 	need.Root(t)
 	need.Programs(t, "apt-get")

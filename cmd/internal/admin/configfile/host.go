@@ -49,7 +49,8 @@ func Check(ctx context.Context, path string) (cfg *config.Config, warnings confi
 			running = file
 		}
 		next := 0
-		// Package config asks for each VM of this host in turn, and knows the lines of the keys below vm.
+		// Package config asks for each VM of this host in turn, and knows the lines of the keys
+		// below vm.
 		host.Guest = func(vm *config.VM) (key, what, cure string) {
 			for i := next; i < len(file.Pairs); i++ {
 				p := file.Pairs[i]

@@ -11,7 +11,8 @@ import (
 	"colod/internal/test/need"
 )
 
-// TestCheckAsksTheHost: what this host cannot carry is found by config check, not when the VM is to start.
+// TestCheckAsksTheHost: what this host cannot carry is found by config check, not when the VM is to
+// start.
 func TestCheckAsksTheHost(t *testing.T) {
 	need.QEMU(t)
 	dir := t.TempDir()

@@ -8,8 +8,9 @@ import (
 	"colod/internal/certs"
 )
 
-// Authority says that clients of the API could write to etcd, and the cure; both are "" if they cannot. etcd takes every certificate of
-// its authority, so one with the role read could decide which node is the primary.
+// Authority says that clients of the API could write to etcd, and the cure; both are "" if they
+// cannot. etcd takes every certificate of its authority, so one with the role read could decide
+// which node is the primary.
 func Authority(c *config.Config) (what, cure string) {
 	e := c.Arbiter.Etcd
 	if e == nil || c.API.Listen == "" || !certs.Shared(c.API.ClientCA, e.CA) {

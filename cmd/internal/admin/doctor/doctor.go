@@ -120,7 +120,8 @@ func Run(ctx context.Context, opt Options) []Finding {
 
 type adder func(check string, level Level, cure, format string, a ...any)
 
-// capabilities that colod needs, with what for (capabilities(7)): those of deploy/systemd/colod.service, and of docs/reference/installation.md.
+// capabilities that colod needs, with what for (capabilities(7)): those of
+// deploy/systemd/colod.service, and of docs/reference/installation.md.
 var capabilities = []struct {
 	bit  int
 	name string
@@ -222,7 +223,8 @@ func cells(add adder) {
 	}
 }
 
-// qemuImg looks for the program that makes, copies and repairs disks, which is in a package of its own.
+// qemuImg looks for the program that makes, copies and repairs disks, which is in a package of its
+// own.
 func qemuImg(add adder, c *config.Config) {
 	if _, err := exec.LookPath("qemu-img"); err == nil {
 		return
@@ -298,7 +300,8 @@ func configured(add adder, c *config.Config) {
 	}
 }
 
-// size compares the guest's memory and processors with the configuration, and returns the memory (bytes) that the guest may need here.
+// size compares the guest's memory and processors with the configuration, and returns the memory
+// (bytes) that the guest may need here.
 func size(add adder, p *config.Pair, c *config.Config) int64 {
 	own := guest.SizeOf(p)
 	last, err := guest.ReadLast(c.StateDir, p.Name)
@@ -369,7 +372,8 @@ func firewall(add adder, bridge string) {
 	}
 }
 
-// listen looks at what the name in listen means here: Debian gives a host's own name the address 127.0.1.1.
+// listen looks at what the name in listen means here: Debian gives a host's own name the address
+// 127.0.1.1.
 func listen(add adder, c *config.Config) {
 	host, _, err := net.SplitHostPort(c.Listen)
 	if err != nil || host == "" {

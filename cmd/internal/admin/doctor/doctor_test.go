@@ -89,7 +89,8 @@ func TestWhatIsMissing(t *testing.T) {
 	}
 }
 
-// TestPrograms: a host without KVM protects no guest, and one without qemu-img has no disks. Both are said before anything is set up.
+// TestPrograms: a host without KVM protects no guest, and one without qemu-img has no disks. Both
+// are said before anything is set up.
 func TestPrograms(t *testing.T) {
 	var fs []Finding
 	add := func(check string, level Level, cure, format string, a ...any) {
@@ -105,7 +106,8 @@ func TestPrograms(t *testing.T) {
 	}
 }
 
-// TestBridge: a firewall that drops guests' packets and a bridge that makes them wait are named, with the cure.
+// TestBridge: a firewall that drops guests' packets and a bridge that makes them wait are named,
+// with the cure.
 func TestBridge(t *testing.T) {
 	host := netnstest.New(t, "host")
 	host.Bridge("br0")
@@ -149,7 +151,8 @@ func TestBridge(t *testing.T) {
 	}
 }
 
-// TestCardFault: a VLAN on a bridge without VLANs is found before the guest is to start there, a bridge of later is no fault.
+// TestCardFault: a VLAN on a bridge without VLANs is found before the guest is to start there, a
+// bridge of later is no fault.
 func TestCardFault(t *testing.T) {
 	host := netnstest.New(t, "host")
 	host.Bridge("br0")

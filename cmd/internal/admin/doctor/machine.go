@@ -11,7 +11,8 @@ import (
 	"colod/qmp"
 )
 
-// machines looks whether QEMU here knows the guests' machine types and CPU models, and what of the models the processor cannot give.
+// machines looks whether QEMU here knows the guests' machine types and CPU models, and what of the
+// models the processor cannot give.
 func machines(ctx context.Context, add adder, c *config.Config) {
 	kvm := kvmprobe.Check() == nil
 	type key struct {
@@ -46,7 +47,8 @@ func machine(add adder, p *config.Pair, a *qmp.Abilities, kvm bool) {
 		return // colod takes one that all nodes have
 	}
 	lacks, ok := a.Lacking(model)
-	// Of models with AMD's virtualisation a guest on Intel's processors misses only that, and the other way round: no guest gets either.
+	// Of models with AMD's virtualisation a guest on Intel's processors misses only that, and the
+	// other way round: no guest gets either.
 	lacks = slices.DeleteFunc(slices.Clone(lacks), func(f string) bool { return f == "svm" || f == "vmx" })
 	switch {
 	case !ok:

@@ -19,8 +19,8 @@ const CheckCOLO = "colo"
 const updateQEMU = "update QEMU on all hosts (Proxmox VE: apt install --no-remove pve-qemu-kvm), or use a system with " + qmp.Works +
 	`; see "Systems and QEMU versions" in install.md`
 
-// qemu asks a QEMU what it is, and then tries it. A version says little about a faulty QEMU, because
-// distributions add repairs and leave out drivers.
+// qemu asks a QEMU what it is, and then tries it. A version says little about a faulty QEMU,
+// because distributions add repairs and leave out drivers.
 func qemu(ctx context.Context, add adder, binary string, withDisk bool) {
 	info, err := qmp.Probe(ctx, binary)
 	switch {

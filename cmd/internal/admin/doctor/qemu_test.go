@@ -78,7 +78,8 @@ func TestProofInterrupted(t *testing.T) {
 	}
 }
 
-// TestProofWithoutPairs: a host is tried before it has its first pair, with the QEMU that guests will get.
+// TestProofWithoutPairs: a host is tried before it has its first pair, with the QEMU that guests
+// will get.
 func TestProofWithoutPairs(t *testing.T) {
 	qemutest.UseBuild(t, qemutest.NoReplication)
 	cfg := parse(t, t.TempDir(), "", "")

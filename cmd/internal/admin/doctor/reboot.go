@@ -15,8 +15,8 @@ const (
 	unprotectedEnd = "protect it (colod protect), or move it, before you reboot"
 )
 
-// daemon says what the daemon of this host knows, if it runs: what is wrong with the arbiter, and what becomes of the guests that run
-// here when the host is shut down.
+// daemon says what the daemon of this host knows, if it runs: what is wrong with the arbiter, and
+// what becomes of the guests that run here when the host is shut down.
 func daemon(ctx context.Context, add adder, socket string) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()

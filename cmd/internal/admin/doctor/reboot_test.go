@@ -8,7 +8,8 @@ import (
 	"colod/coordinator/api"
 )
 
-// TestReboot: doctor names each guest that would end with this host, and a handover that would not take place.
+// TestReboot: doctor names each guest that would end with this host, and a handover that would not
+// take place.
 func TestReboot(t *testing.T) {
 	alone := api.PairStatus{Pair: "g", Reason: "host b does not answer", EndsWithHost: true}
 	for _, c := range []struct {

@@ -17,8 +17,8 @@ import (
 // inService is set in the process that has the rights of the service.
 const inService = "COLOD_TEST_DOCTOR_IN_SERVICE"
 
-// TestRightsOfTheService: the rights that the unit gives are those that doctor wants and that docs/reference/installation.md names, and with
-// them alone nothing is missing.
+// TestRightsOfTheService: the rights that the unit gives are those that doctor wants and that
+// docs/reference/installation.md names, and with them alone nothing is missing.
 func TestRightsOfTheService(t *testing.T) {
 	if os.Getenv(inService) != "" {
 		must.OK(t, json.NewEncoder(os.Stdout).Encode(Run(context.Background(), Options{})))

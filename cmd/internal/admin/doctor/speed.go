@@ -21,8 +21,8 @@ import (
 
 const (
 	slowWitness = 50 * time.Millisecond // for one write; see docs/reference/witness.md
-	// A takeover during a large write has so many requests and bytes for state_dir, with one disk and
-	// the defaults. docs/reference/disks.md has the formula.
+	// A takeover during a large write has so many requests and bytes for state_dir, with one disk
+	// and the defaults. docs/reference/disks.md has the formula.
 	takeoverRequests, takeoverBytes = 40, 150 << 20
 	slowTakeover                    = time.Second
 

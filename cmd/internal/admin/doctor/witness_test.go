@@ -16,7 +16,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestWitness: an etcd that answers is fine, and one that does not is worth a note, because guests run without it.
+// TestWitness: an etcd that answers is fine, and one that does not is worth a note, because guests
+// run without it.
 func TestWitness(t *testing.T) {
 	dir := t.TempDir()
 	a, err := setup.MakeAuthority(dir, "etcd")

@@ -1,4 +1,5 @@
-// Package hypervisor asks libvirt and Proxmox VE for the VMs of this host: it finds them, shuts them down and starts them, with the programs virsh and qm.
+// Package hypervisor asks libvirt and Proxmox VE for the VMs of this host: it finds them, shuts
+// them down and starts them, with the programs virsh and qm.
 package hypervisor
 
 import (
@@ -45,7 +46,8 @@ func (v *VM) Word() string {
 	return Libvirt + ":" + v.Name
 }
 
-// Find returns the VMs of this host that have the name, or of Proxmox VE the number. A program that is not installed has none.
+// Find returns the VMs of this host that have the name, or of Proxmox VE the number. A program that
+// is not installed has none.
 func Find(ctx context.Context, name string) ([]VM, error) {
 	var all []VM
 	program, rest, only := strings.Cut(name, ":")
@@ -80,7 +82,8 @@ func Find(ctx context.Context, name string) ([]VM, error) {
 	return all, nil
 }
 
-// Description is the VM as it starts the next time: a domain of libvirt, or the configuration of Proxmox VE.
+// Description is the VM as it starts the next time: a domain of libvirt, or the configuration of
+// Proxmox VE.
 func (v *VM) Description(ctx context.Context) (string, error) {
 	if v.Program == Proxmox {
 		return run(ctx, "qm", "config", v.id)
@@ -169,7 +172,8 @@ func (v *VM) SetAutostart(ctx context.Context, on bool) error {
 	return err
 }
 
-// The script that Proxmox VE runs before it starts a VM. Only a refusal of colod stops a start: where colod is not installed, the VM starts.
+// The script that Proxmox VE runs before it starts a VM. Only a refusal of colod stops a start:
+// where colod is not installed, the VM starts.
 const (
 	hookVolume = "local:snippets/colod"
 	hookScript = "#!/bin/sh\n# Keeps Proxmox VE from starting a VM whose guest colod runs.\ncolod hook \"$@\"\n[ $? -ne 1 ]\n"

@@ -101,8 +101,8 @@ func (j *Job) checkResources(self, other *api.ClusterNode, cfg *config.Config) {
 	}
 }
 
-// checkOtherHost checks that the guest can be placed there. An older colod has not tried its QEMU, which
-// is then judged by its version. This host's proof counts for the same version there.
+// checkOtherHost checks that the guest can be placed there. An older colod has not tried its QEMU,
+// which is then judged by its version. This host's proof counts for the same version there.
 func (j *Job) checkOtherHost(self, other *api.ClusterNode, there *api.SiteHost) {
 	needs := placement.Needs{QEMU: self.QEMU, Machine: j.Machine.Type, CPU: j.Machine.CPU}
 	facts := placement.Facts{Name: other.Name, QEMU: other.QEMU, Maintenance: other.Maintenance, Machines: other.Machines, CPUs: other.Models, MemFree: math.MaxUint64}
@@ -119,8 +119,8 @@ func (j *Job) checkOtherHost(self, other *api.ClusterNode, there *api.SiteHost) 
 	j.Notes = append(j.Notes, fmt.Sprintf("COLO was not tried on host %s: run 'colod doctor' of this release there first", other.Name))
 }
 
-// checkHosts runs the doctor on this host, compares both hosts' free space with the disks, and estimates
-// the downtime.
+// checkHosts runs the doctor on this host, compares both hosts' free space with the disks, and
+// estimates the downtime.
 func (j *Job) checkHosts(ctx context.Context, there *api.SiteHost) error {
 	bare, _, _ := strings.Cut(j.Entry, "    cdroms:\n") // the CD images are not copied yet
 	here, err := configfile.AddPair(ctx, j.Options.Config, bare, "", true)
@@ -147,7 +147,8 @@ func (j *Job) checkHosts(ctx context.Context, there *api.SiteHost) error {
 	return nil
 }
 
-// JudgeHosts returns the obstacles in both hosts' trials of an entry, and their notes. need is the disks' data in bytes.
+// JudgeHosts returns the obstacles in both hosts' trials of an entry, and their notes. need is the
+// disks' data in bytes.
 func JudgeHosts(here *configfile.Change, there *api.SiteHost, need int64) (problems, notes []string) {
 	add := func(to *[]string, node, what string) {
 		*to = append(*to, "host "+node+": "+strings.TrimSuffix(what, "; "))

@@ -95,9 +95,9 @@ func (in *Installer) FindNodes(ctx context.Context) (self, other *api.ClusterNod
 // maxNames bounds the search for a name of the files.
 const maxNames = 100
 
-// Describe finds a name that no file has on either host, because an image there may be all that is left
-// of another VM. describe makes Entry with that name, and returns the CD images that are not to be
-// copied. The result is the other host's trial of the entry.
+// Describe finds a name that no file has on either host, because an image there may be all that is
+// left of another VM. describe makes Entry with that name, and returns the CD images that are not
+// to be copied. The result is the other host's trial of the entry.
 func (in *Installer) Describe(ctx context.Context, describe func(files string) (kept []string, err error)) (*api.SiteHost, error) {
 	for i := 1; i <= maxNames; i++ {
 		name := in.Name
@@ -132,7 +132,8 @@ func hasFiles(dir, name string) bool {
 // formatMapping returns the entry as a mapping of its own, and not as an item of a list.
 func (in *Installer) formatMapping() string { return strings.Replace(in.Entry, "  - ", "    ", 1) }
 
-// sendEntry sends the entry with the flags of q, and returns the answer of the one host that they mean.
+// sendEntry sends the entry with the flags of q, and returns the answer of the one host that they
+// mean.
 func (in *Installer) sendEntry(ctx context.Context, q api.SiteChange) (*api.SiteHost, error) {
 	q.Pair, q.Entry = in.Name, in.formatMapping()
 	answer, err := in.Options.Daemon.NewClient().ChangeSite(ctx, q)
@@ -184,8 +185,9 @@ func (in *Installer) TakeBack(ctx context.Context) error {
 	return nil
 }
 
-// NeedsRestart reports whether this host's daemon is restarted for the new pair, which interrupts the
-// protection of other guests. Only a restart gives the service a directory that was added to its unit.
+// NeedsRestart reports whether this host's daemon is restarted for the new pair, which interrupts
+// the protection of other guests. Only a restart gives the service a directory that was added to
+// its unit.
 func (in *Installer) NeedsRestart() bool { return !vmimport.IsServiceDir(in.Options.To) }
 
 // PrepareService restarts this host's daemon if the VM needs that.
@@ -196,8 +198,8 @@ func (in *Installer) PrepareService(ctx context.Context) error {
 	return daemon.Restart(ctx)
 }
 
-// AddHere gives this host its entry, so that colod starts the VM. After an error it may still do so,
-// until TakeBack has succeeded.
+// AddHere gives this host its entry, so that colod starts the VM. After an error it may still do
+// so, until TakeBack has succeeded.
 func (in *Installer) AddHere(ctx context.Context) error {
 	in.noteEarlierFrames()
 	in.isSent = true
@@ -239,8 +241,8 @@ func (in *Installer) AwaitGuest(ctx context.Context, offSince time.Time) error {
 			if p.State != "stopped" && p.Loses == "" {
 				break
 			}
-			// An earlier pair of this name may have been shut down. colod refuses the start until it
-			// has read that record.
+			// An earlier pair of this name may have been shut down. colod refuses the start until
+			// it has read that record.
 			if asked++; asked > 3 {
 				if refusal != nil {
 					return fmt.Errorf("%w (%w); if an earlier VM had this name, choose another one", last, refusal)

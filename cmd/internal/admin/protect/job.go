@@ -216,8 +216,8 @@ func (j *Job) keepCopies() error {
 	return err
 }
 
-// undoAddHere takes the VM from the site again, unless it has run. colod may start it until then, so
-// the images are looked at before and after that.
+// undoAddHere takes the VM from the site again, unless it has run. colod may start it until then,
+// so the images are looked at before and after that.
 func (j *Job) undoAddHere(ctx context.Context) error {
 	if j.hasGuestRun(ctx) {
 		return ErrGuestRuns

@@ -23,8 +23,8 @@ var LifeTimeout = 30 * time.Second
 
 // Life is what a new VM has shown of itself.
 type Life struct {
-	// Frames is how many network frames it has sent. Only they count as a sign of life: a boot loader
-	// writes to the console even if no kernel follows.
+	// Frames is how many network frames it has sent. Only they count as a sign of life: a boot
+	// loader writes to the console even if no kernel follows.
 	Frames    uint64
 	Addresses []string      // that it has used
 	Console   string        // the last line on its console
@@ -53,8 +53,9 @@ func (in *Installer) CheckOn(p *api.PairStatus) error {
 	return &SwitchedOffError{Name: in.Name, Reason: p.Reason}
 }
 
-// CountFrames returns how many frames the VM has sent. colod counts only those that pass through it,
-// which those of an unprotected VM do not. So the counters of the VM's taps on this host are read too.
+// CountFrames returns how many frames the VM has sent. colod counts only those that pass through
+// it, which those of an unprotected VM do not. So the counters of the VM's taps on this host are
+// read too.
 func (in *Installer) CountFrames(p *api.PairStatus) uint64 {
 	var sent uint64
 	for tap, count := range in.readTaps() {

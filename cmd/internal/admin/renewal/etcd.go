@@ -32,7 +32,8 @@ type site struct {
 	prefix string
 }
 
-// connect fails unless a member of etcd completes a handshake. etcd's client would only report a timeout.
+// connect fails unless a member of etcd completes a handshake. etcd's client would only report a
+// timeout.
 func (h *Host) connect(ctx context.Context) (*site, error) {
 	e := h.Config.Arbiter.Etcd
 	if e == nil {
@@ -48,8 +49,8 @@ func (h *Host) connect(ctx context.Context) (*site, error) {
 	for _, endpoint := range e.Endpoints {
 		_, failure := s.fetchCertificate(ctx, endpoint)
 		if start, early := findLaterStart(failure); early {
-			// The member must be reached to get a new certificate. Its present one is verified as of its
-			// start, so one that has expired is still refused.
+			// The member must be reached to get a new certificate. Its present one is verified as
+			// of its start, so one that has expired is still refused.
 			conf.Time = func() time.Time { return start }
 			_, failure = s.fetchCertificate(ctx, endpoint)
 		}
@@ -71,7 +72,8 @@ func findLaterStart(err error) (start time.Time, early bool) {
 	return invalid.Cert.NotBefore, true
 }
 
-// loadTLS returns a configuration that shows the certificate which the files hold at each handshake.
+// loadTLS returns a configuration that shows the certificate which the files hold at each
+// handshake.
 func loadTLS(paths certs.Paths) (*tls.Config, error) {
 	files, err := certs.Open(paths.CA, paths.Cert, paths.Key)
 	if err != nil {

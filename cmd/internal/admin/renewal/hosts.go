@@ -61,7 +61,8 @@ func (s *site) answer(ctx context.Context, results []Result) error {
 	return s.put(ctx, certs.RenewalKey(s.prefix, s.Config.Node), string(text))
 }
 
-// awaitAnswers collects what the hosts have done. It does not wait for one that etcd knows to be off.
+// awaitAnswers collects what the hosts have done. It does not wait for one that etcd knows to be
+// off.
 func (s *site) awaitAnswers(ctx context.Context, hosts []string) (results []Result) {
 	deadline := time.Now().Add(s.Wait)
 	for _, host := range hosts {

@@ -18,8 +18,8 @@ import (
 	"colod/internal/certs"
 )
 
-// Margin is how long before its end a certificate is renewed automatically. A witness may be off for
-// that long, and still catch up.
+// Margin is how long before its end a certificate is renewed automatically. A witness may be off
+// for that long, and still catch up.
 const Margin = 180 * 24 * time.Hour
 
 // State is what has become of a certificate.

@@ -62,7 +62,8 @@ func TestRenewDue(t *testing.T) {
 	}
 }
 
-// TestLeftAlone: the timer is quiet about certificates that are not its own, and the command says why.
+// TestLeftAlone: the timer is quiet about certificates that are not its own, and the command says
+// why.
 func TestLeftAlone(t *testing.T) {
 	for want, change := range map[string]func(*Host){
 		"rotate-certificates.yml": func(h *Host) { must.OK(t, os.WriteFile(h.Config.File, []byte("# Ansible managed\nnode: a\n"), 0o600)) },

@@ -23,7 +23,8 @@ func isOfSetup(c *x509.Certificate) bool {
 }
 
 // CheckSharing says that the authorities of colod setup may be on one host only, and how to fix
-// that. Both are "" if all is well, if the certificates come from elsewhere, or if this is not root.
+// that. Both are "" if all is well, if the certificates come from elsewhere, or if this is not
+// root.
 func CheckSharing(cfg *config.Config) (what, fix string) {
 	dir, err := setup.FindCADir()
 	if err != nil || os.Geteuid() != 0 || cfg.Arbiter.Etcd == nil || isManaged(cfg) {

@@ -29,7 +29,8 @@ func setEnd(t *testing.T, a *certs.Authority, files certs.Paths, end time.Time) 
 	must.OK(t, os.WriteFile(files.Cert, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), 0o600))
 }
 
-// The timer follows another host's request, and renews the witness when that is due and not expired.
+// The timer follows another host's request, and renews the witness when that is due and not
+// expired.
 func TestTimerWithWitness(t *testing.T) {
 	if !runsInNamespace(t) {
 		return

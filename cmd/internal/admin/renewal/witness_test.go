@@ -23,8 +23,8 @@ func TestMain(m *testing.M) {
 	netnstest.Main(m)
 }
 
-// runsInNamespace reports whether this process has a network of its own. If not, it runs the test in
-// one that has. The renewal dials from any thread, so the whole process must be inside.
+// runsInNamespace reports whether this process has a network of its own. If not, it runs the test
+// in one that has. The renewal dials from any thread, so the whole process must be inside.
 func runsInNamespace(t *testing.T) bool {
 	if os.Getenv("COLOD_TEST_IN_NAMESPACE") != "" {
 		return true
@@ -37,7 +37,8 @@ func runsInNamespace(t *testing.T) bool {
 	return false
 }
 
-// TestRenewEarlyWitness: a host reaches an etcd whose certificate is not valid yet, and has it replaced.
+// TestRenewEarlyWitness: a host reaches an etcd whose certificate is not valid yet, and has it
+// replaced.
 func TestRenewEarlyWitness(t *testing.T) {
 	if !runsInNamespace(t) {
 		return
@@ -52,7 +53,8 @@ func TestRenewEarlyWitness(t *testing.T) {
 	defer cluster.Close()
 	h.Wait, h.Config.Arbiter.Etcd = time.Minute, &config.EtcdArbiter{Endpoints: cluster.Endpoints(), CA: own.CA, Cert: own.Cert, Key: own.Key}
 
-	// colod-witness reads the offers within its process. This connection, made before, stands for that.
+	// colod-witness reads the offers within its process. This connection, made before, stands for
+	// that.
 	inside, err := h.connect(t.Context())
 	must.OK(t, err)
 	defer inside.Close()

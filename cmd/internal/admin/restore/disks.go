@@ -15,8 +15,8 @@ import (
 const nowhere = -2
 
 // placeDisks returns the index in the VM for each disk of the backup, and notes the disks that were
-// added or removed since. now is nil if the VM's host does not describe it. The disks of another VM's
-// backup keep their indices, and the host refuses those that the VM lacks.
+// added or removed since. now is nil if the VM's host does not describe it. The disks of another
+// VM's backup keep their indices, and the host refuses those that the VM lacks.
 func (r *Job) placeDisks(now *config.Pair, foreign bool) (places []int, err error) {
 	then := r.Backup.Owner.Config
 	for _, d := range r.Backup.Disks {
@@ -56,7 +56,8 @@ func listPaths(p *config.Pair) (paths []string) {
 	return paths
 }
 
-// selectDisks returns the backup as the VM gets it: with the disks that have a place, at that place.
+// selectDisks returns the backup as the VM gets it: with the disks that have a place, at that
+// place.
 func (r *Job) selectDisks(places []int) *backup.Backup {
 	b := *r.Backup
 	b.Disks = nil

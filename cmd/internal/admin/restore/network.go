@@ -63,7 +63,8 @@ func (n *newPair) placeCards(ctx context.Context, cfg *config.Config) error {
 	return nil
 }
 
-// findHolder returns the VM of this host with which one of the cards would share its MAC address, or "".
+// findHolder returns the VM of this host with which one of the cards would share its MAC address,
+// or "".
 func findHolder(cfg *config.Config, cards []config.Network) string {
 	scope := func(c config.Network) string { return hardware.ScopeMAC(c.Bridge, c.HardwareAddr()) }
 	for i := range cfg.Pairs {
@@ -76,7 +77,8 @@ func findHolder(cfg *config.Config, cards []config.Network) string {
 	return ""
 }
 
-// siteHasOriginal reports whether any host has the backup's VM under another name than the restored one.
+// siteHasOriginal reports whether any host has the backup's VM under another name than the restored
+// one.
 func (n *newPair) siteHasOriginal() bool {
 	return n.Backup.Pair != n.Pair && slices.ContainsFunc(n.hosts.Pairs, func(p registry.Pair) bool {
 		return p.Name == n.Backup.Pair && p.Record.Exists() && !pair.IsDeleted(p.Record)
@@ -87,8 +89,8 @@ func isCutOff(cards []config.Network) bool {
 	return !slices.ContainsFunc(cards, func(c config.Network) bool { return c.Bridge != hardware.TestBridge })
 }
 
-// explainNewMACs says why a VM beside its original cannot keep its MAC addresses, or returns "". Many
-// systems bind their network settings to them. They are kept only where they cannot meet the
+// explainNewMACs says why a VM beside its original cannot keep its MAC addresses, or returns "".
+// Many systems bind their network settings to them. They are kept only where they cannot meet the
 // original's: a host that has both VMs also refuses to move the copy to another bridge with them.
 func (n *newPair) explainNewMACs(ctx context.Context, cfg *config.Config, cards []config.Network, isOriginalHere bool) (string, error) {
 	switch holder := findHolder(cfg, cards); {

@@ -143,8 +143,9 @@ func (n *newPair) describe(ctx context.Context) (err error) {
 	return err
 }
 
-// guardEntry holds the description to the rules for all that a host gets from elsewhere. Whoever can
-// write to the backups must not choose a program or a file of the hosts, so --force does not skip it.
+// guardEntry holds the description to the rules for all that a host gets from elsewhere. Whoever
+// can write to the backups must not choose a program or a file of the hosts, so --force does not
+// skip it.
 func (n *newPair) guardEntry(cfg *config.Config) error {
 	p := n.pair
 	if own := cfg.OwnQEMU(); p.VM.QEMU != own {

@@ -118,7 +118,8 @@ func (r *Job) noteLaterBackups(known ...api.PairStatus) {
 	for _, dir := range b.Unfinished {
 		r.note("a later backup, %s, is not finished", dir)
 	}
-	// The directories above a backup's own differ if the series was copied, or is mounted elsewhere.
+	// The directories above a backup's own differ if the series was copied, or is mounted
+	// elsewhere.
 	shorten := func(path string) string { return filepath.Join(filepath.Base(filepath.Dir(path)), filepath.Base(path)) }
 	for _, vm := range known {
 		last := vm.NewestBackup
@@ -129,8 +130,8 @@ func (r *Job) noteLaterBackups(known ...api.PairStatus) {
 	}
 }
 
-// inheritIdentity makes the VM the one that the backup is of, so that it continues that one's series.
-// The VM is restored whether this works or not.
+// inheritIdentity makes the VM the one that the backup is of, so that it continues that one's
+// series. The VM is restored whether this works or not.
 func (r *Job) inheritIdentity(ctx context.Context) {
 	if r.Backup.Pair != r.Pair { // under another name, it is a new VM beside the original
 		return
@@ -209,8 +210,8 @@ func (r *Job) restoreExisting(ctx context.Context, path string, st *api.PairStat
 	if err != nil {
 		return unchanged(err)
 	}
-	// The first question spares the reading of a backup that does not fit. The second knows its size.
-	// A check is to tell of the backup in any case.
+	// The first question spares the reading of a backup that does not fit. The second knows its
+	// size. A check is to tell of the backup in any case.
 	if _, err := r.o.Daemon.NewClient().CheckRestore(ctx, r.Pair, r.selectDisks(places).Request()); err != nil && !r.o.Check {
 		return unchanged(err)
 	}
@@ -256,9 +257,9 @@ func (r *Job) describeVM(ctx context.Context, req api.RestoreRequest) *api.Backu
 	return present
 }
 
-// checkOwner refuses the backup of another VM, unless that is forced. After a total loss, hosts that
-// were set up from their old files have a VM with a new ID, the old MAC address and no images. That
-// VM inherits the identity in the backup.
+// checkOwner refuses the backup of another VM, unless that is forced. After a total loss, hosts
+// that were set up from their old files have a VM with a new ID, the old MAC address and no images.
+// That VM inherits the identity in the backup.
 func (r *Job) checkOwner(vm backup.Owner, noImages bool) (foreign, inherits bool, err error) {
 	b := r.Backup
 	var whose string

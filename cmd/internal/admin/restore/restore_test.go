@@ -71,7 +71,8 @@ func TestBackupOfAnotherVMNeedsForce(t *testing.T) {
 	}
 }
 
-// A disk that was added later keeps its content. One that the backup has beside this image must not.
+// A disk that was added later keeps its content. One that the backup has beside this image must
+// not.
 func TestOneImageIsNoWholeBackup(t *testing.T) {
 	for _, partial := range []bool{false, true} {
 		r := NewJob("web1", Options{}, nil)
@@ -82,7 +83,8 @@ func TestOneImageIsNoWholeBackup(t *testing.T) {
 	}
 }
 
-// TestLaterBackupElsewhere: with a directory on each host, the newest backup may be on the other one.
+// TestLaterBackupElsewhere: with a directory on each host, the newest backup may be on the other
+// one.
 func TestLaterBackupElsewhere(t *testing.T) {
 	made := time.Now()
 	for path, wantsNote := range map[string]bool{

@@ -28,7 +28,8 @@ type Cluster struct {
 	Timeout time.Duration // see Grant
 	// Connected are the names of hosts that run; nil if there is none yet.
 	Connected func() []string
-	// Lost are the IP addresses of known hosts that do not answer, by name; nil if there is none yet.
+	// Lost are the IP addresses of known hosts that do not answer, by name; nil if there is none
+	// yet.
 	Lost func() map[string]string
 
 	mu        sync.Mutex
@@ -42,7 +43,8 @@ func NewCluster(first string) *Cluster {
 	return &Cluster{First: first, Group: first, names: map[string]Role{}, ready: make(chan struct{})}
 }
 
-// Ready says where etcd answers. own sets up the first host. Then hosts that wait for that get their grants.
+// Ready says where etcd answers. own sets up the first host. Then hosts that wait for that get
+// their grants.
 func (c *Cluster) Ready(endpoints []string, own func(*Grant) error) error {
 	c.endpoints = endpoints
 	g, err := c.host(c.First)

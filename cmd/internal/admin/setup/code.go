@@ -1,5 +1,5 @@
-// Package setup takes hosts to a running colod: the first host makes the authorities, and the other hosts get their certificates and
-// the common settings from it for a code that is typed there.
+// Package setup takes hosts to a running colod: the first host makes the authorities, and the other
+// hosts get their certificates and the common settings from it for a code that is typed there.
 package setup
 
 import (

@@ -28,7 +28,8 @@ type File struct {
 	Mode  fs.FileMode
 	User  string
 	Group string
-	// Renewed says that an older one may be replaced if it is of the same authority: a certificate, or its key.
+	// Renewed says that an older one may be replaced if it is of the same authority: a certificate,
+	// or its key.
 	Renewed bool
 }
 
@@ -38,7 +39,8 @@ type Node struct {
 	Timeout               time.Duration // that its bond needs of heartbeats; 0 without one
 }
 
-// HostFiles are the files of a host that runs guests. The configuration is the last one: without it nothing uses the others.
+// HostFiles are the files of a host that runs guests. The configuration is the last one: without it
+// nothing uses the others.
 func HostFiles(n Node, g *Grant) []File {
 	var endpoints []string
 	for _, e := range g.Endpoints {
@@ -109,7 +111,8 @@ ETCD_AUTO_COMPACTION_RETENTION=1h
 	}
 }
 
-// Conflict names a file below root that another setup has written. What an interrupted run of this one has left is no conflict.
+// Conflict names a file below root that another setup has written. What an interrupted run of this
+// one has left is no conflict.
 func Conflict(root string, files []File) error {
 	ours := map[string]bool{} // directories with an authority of this setup
 	for _, f := range files {

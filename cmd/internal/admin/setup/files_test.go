@@ -29,7 +29,8 @@ func written(t *testing.T, file string) string {
 	return text
 }
 
-// TestAsByHand: colod setup writes what docs/reference/installation.md writes by hand. deploy/test/setup.sh compares owners and modes.
+// TestAsByHand: colod setup writes what docs/reference/installation.md writes by hand.
+// deploy/test/setup.sh compares owners and modes.
 func TestAsByHand(t *testing.T) {
 	g := &Grant{Endpoints: []string{Request{Address: "198.51.100.3"}.Endpoint()}}
 	for _, c := range []struct {
@@ -46,7 +47,8 @@ func TestAsByHand(t *testing.T) {
 	}
 }
 
-// TestWrite: all files or none, and none of another setup is replaced. A second try continues after an interrupted one.
+// TestWrite: all files or none, and none of another setup is replaced. A second try continues after
+// an interrupted one.
 func TestWrite(t *testing.T) {
 	need.Root(t)
 	authority, err := MakeAuthority(filepath.Join(t.TempDir(), "ca"), "test")
@@ -130,7 +132,8 @@ func TestWrite(t *testing.T) {
 	}
 }
 
-// TestAuthorityOnce: a second run uses the authority of the first one, and one that was cut off is made again.
+// TestAuthorityOnce: a second run uses the authority of the first one, and one that was cut off is
+// made again.
 func TestAuthorityOnce(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "ca.key"), []byte("half"), 0o600); err != nil {
@@ -188,7 +191,8 @@ br0	00000000	010200C0	0003	0	0	0	00000000	0	0	0
 	}
 }
 
-// TestUndo removes what setup has written, and nothing else. A configuration of somebody else is kept with its keys.
+// TestUndo removes what setup has written, and nothing else. A configuration of somebody else is
+// kept with its keys.
 func TestUndo(t *testing.T) {
 	n, at := Node{"b", "198.51.100.2", "br0", 0}, []string{"https://198.51.100.3:2379"}
 	for _, changed := range []bool{false, true} {

@@ -2,7 +2,8 @@ package setup
 
 import "testing"
 
-// FuzzParseCode: what a person has typed is refused, or it is a code that is shown and read again as the same one.
+// FuzzParseCode: what a person has typed is refused, or it is a code that is shown and read again
+// as the same one.
 func FuzzParseCode(f *testing.F) {
 	f.Add(Code{Role: Host, Address: "192.0.2.1:7419"}.String())
 	f.Add(Code{Role: Witness, Address: "[2001:db8::1]:7500"}.String())

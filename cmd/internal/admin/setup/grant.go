@@ -28,8 +28,8 @@ type Grant struct {
 	Endpoints []string `json:"endpoints,omitempty"` // of etcd
 	Node      Identity `json:"node"`                // towards other nodes; a witness has none
 	Etcd      Identity `json:"etcd"`                // towards etcd, or that of its member
-	// Port is where a witness runs etcd. It may choose another one, and the first host learns that. With 0, as of earlier releases, it
-	// may not.
+	// Port is where a witness runs etcd. It may choose another one, and the first host learns that.
+	// With 0, as of earlier releases, it may not.
 	Port int `json:"port,omitempty"`
 	// Timeout is the first host's heartbeat.timeout, if it was chosen for a bond.
 	Timeout time.Duration `json:"heartbeat_timeout,omitempty"`

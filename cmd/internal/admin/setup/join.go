@@ -36,7 +36,8 @@ func Dial(ctx context.Context, c Code) (net.Conn, error) {
 	return conn, err
 }
 
-// Join gets a grant on conn, which leads to the first host, and has apply carry it out. Waits reports what the first host waits for.
+// Join gets a grant on conn, which leads to the first host, and has apply carry it out. Waits
+// reports what the first host waits for.
 func Join(ctx context.Context, conn net.Conn, c Code, r Request, waits func(what string), apply func(*Grant) error) error {
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()

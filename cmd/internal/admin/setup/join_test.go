@@ -14,7 +14,8 @@ import (
 	"time"
 )
 
-// first is a first host that listens on a socket, with a cluster that is ready unless a test makes it wait.
+// first is a first host that listens on a socket, with a cluster that is ready unless a test makes
+// it wait.
 type first struct {
 	*Server
 	cluster *Cluster
@@ -154,7 +155,8 @@ func TestJoin(t *testing.T) {
 	}
 }
 
-// TestCodeIsValidOnce: not for another role, not after its time, not twice, and not if it is wrong. A refusal does not say which.
+// TestCodeIsValidOnce: not for another role, not after its time, not twice, and not if it is wrong.
+// A refusal does not say which.
 func TestCodeIsValidOnce(t *testing.T) {
 	f := newFirst(t, true)
 	good := f.code(t, Host, time.Hour)
@@ -180,7 +182,8 @@ func TestCodeIsValidOnce(t *testing.T) {
 	}
 }
 
-// TestCutWhileWaiting: a host whose connection broke before it got anything uses the same code again.
+// TestCutWhileWaiting: a host whose connection broke before it got anything uses the same code
+// again.
 func TestCutWhileWaiting(t *testing.T) {
 	f := newFirst(t, false)
 	c := f.code(t, Host, time.Hour)
@@ -302,7 +305,8 @@ type from struct {
 func (f *from) RemoteAddr() net.Addr { return &net.TCPAddr{IP: f.at} }
 func (f *from) Close() error         { f.closed = true; return nil }
 
-// TestNames: no host gets a certificate that is good for another one. Hosts that were installed from one image have one name.
+// TestNames: no host gets a certificate that is good for another one. Hosts that were installed
+// from one image have one name.
 func TestNames(t *testing.T) {
 	f := newFirst(t, true)
 	f.cluster.Connected = func() []string { return []string{"twin"} }

@@ -210,7 +210,8 @@ func (s *Server) answer(ctx context.Context, raw net.Conn) {
 
 var errTaken = errors.New("another host has used this code")
 
-// take finds the code that the proof belongs to. Who proves it last may use it, so that a host whose connection broke can try again.
+// take finds the code that the proof belongs to. Who proves it last may use it, so that a host
+// whose connection broke can try again.
 func (s *Server) take(proof, bound []byte, using context.CancelCauseFunc) *ticket {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -15,8 +15,9 @@ const (
 	EtcdData     = "/var/lib/etcd/colod"
 )
 
-// UndoHost removes what [HostFiles] of n has written below root. Another configuration is kept under the name that it returns, with the
-// certificates and keys: who wrote it may have made them too, and have no others.
+// UndoHost removes what [HostFiles] of n has written below root. Another configuration is kept
+// under the name that it returns, with the certificates and keys: who wrote it may have made them
+// too, and have no others.
 func UndoHost(root string, n Node, endpoints []string) (kept string, err error) {
 	files := HostFiles(n, &Grant{Endpoints: endpoints})
 	last := files[len(files)-1]
@@ -32,7 +33,8 @@ func UndoHost(root string, n Node, endpoints []string) (kept string, err error) 
 	return "", remove(root, files)
 }
 
-// UndoWitness removes what [WitnessFiles] has written below root, and reports whether there was anything. etcd then has its own defaults.
+// UndoWitness removes what [WitnessFiles] has written below root, and reports whether there was
+// anything. etcd then has its own defaults.
 func UndoWitness(root string) (done bool, err error) {
 	text, err := os.ReadFile(filepath.Join(root, etcdSettings))
 	if errors.Is(err, fs.ErrNotExist) {

@@ -21,7 +21,8 @@ type Cost struct {
 	ProtectedMS   float64 `json:"protected_ms"`
 }
 
-// probe is a kind of request. Only the last of its requests is timed. The time of day differs between the copies.
+// probe is a kind of request. Only the last of its requests is timed. The time of day differs
+// between the copies.
 type probe struct {
 	name, what string
 	requests   []string
@@ -35,7 +36,8 @@ var probes = []probe{
 	{"disk-write", "one that waits for a synced disk write", []string{"POST /blocks/vda/scattered?set=1m&places=16&count=1&jobs=1"}},
 }
 
-// timeProbes returns the median of each probe in ms. It is 0 for one that the VM from an earlier release lacks.
+// timeProbes returns the median of each probe in ms. It is 0 for one that the VM from an earlier
+// release lacks.
 func (r *run) timeProbes(ctx context.Context, target string) (medians []float64, err error) {
 	web := &http.Client{Timeout: client.Stretch(40 * time.Second), Transport: &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {

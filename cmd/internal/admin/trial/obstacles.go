@@ -14,7 +14,8 @@ import (
 // Obstacle is something that keeps a site from what it could do.
 type Obstacle struct {
 	Name string `json:"name"`
-	// Bad says that a guest would not survive the loss of a host, or its clients would notice. Else it only costs time.
+	// Bad says that a guest would not survive the loss of a host, or its clients would notice. Else
+	// it only costs time.
 	Bad  bool   `json:"bad"`
 	What string `json:"what"`
 	Cure string `json:"cure"`
@@ -97,7 +98,8 @@ func onHardware(nodes []api.TrialNode) (all []Obstacle) {
 // unreachable reports whether nothing is known of a node but that it could not be asked.
 func unreachable(n api.TrialNode) bool { return n.Colod == "" && n.Pair.Problem != "" }
 
-// onNetwork are the obstacles between the guest and its clients, by what both nodes see of the guest while it is active on one of them.
+// onNetwork are the obstacles between the guest and its clients, by what both nodes see of the
+// guest while it is active on one of them.
 func onNetwork(t *api.Trial, active string) []Obstacle {
 	i := slices.IndexFunc(t.Nodes, func(n api.TrialNode) bool { return n.Node == active })
 	if i < 0 || len(t.Nodes) != 2 || t.Nodes[0].Sight == nil || t.Nodes[1].Sight == nil {

@@ -77,7 +77,8 @@ func TestOnHosts(t *testing.T) {
 	}
 }
 
-// TestCountFrom: heartbeats that were lost before the trial do not count, unless colod was restarted, which counts anew.
+// TestCountFrom: heartbeats that were lost before the trial do not count, unless colod was
+// restarted, which counts anew.
 func TestCountFrom(t *testing.T) {
 	node := func(sent, lost uint64) []api.TrialNode {
 		return []api.TrialNode{{Paths: []api.PeerPath{{Sent: sent, Lost: lost}}}}

@@ -1,5 +1,5 @@
-// Package trial tries a site with a temporary guest: protected, loaded, and with its primary killed, on the real hosts and
-// networks. It says what the site does and what stands in its way.
+// Package trial tries a site with a temporary guest: protected, loaded, and with its primary
+// killed, on the real hosts and networks. It says what the site does and what stands in its way.
 package trial
 
 import (
@@ -209,7 +209,8 @@ func (r *run) runUnprotected(ctx context.Context, t *api.Trial) ([]float64, erro
 	return r.timeProbes(ctx, t.Target)
 }
 
-// travel takes the guest there and back, so that its address moves to the switch port of either host.
+// travel takes the guest there and back, so that its address moves to the switch port of either
+// host.
 func (r *run) travel(ctx context.Context, first api.TrialNode, second string) error {
 	f, hosts := &r.report.Figures, []string{first.Node, second}
 	steps := []string{"", ""}
@@ -385,7 +386,8 @@ func (r *run) answers(ctx context.Context, active string, limit time.Duration) e
 		if len(all) == 0 {
 			return nil
 		}
-		// While the guest boots it answers nobody. What only one host sees counts when it is seen again.
+		// While the guest boots it answers nobody. What only one host sees counts when it is seen
+		// again.
 		if all[0].Name != "host" {
 			again++
 		}
@@ -400,7 +402,8 @@ func (r *run) answers(ctx context.Context, active string, limit time.Duration) e
 	}
 }
 
-// services waits until the guest has all services that the clients use: they do not start in one moment.
+// services waits until the guest has all services that the clients use: they do not start in one
+// moment.
 func services(ctx context.Context, target string) error {
 	ctx, cancel := context.WithTimeout(ctx, bootLimit)
 	defer cancel()
@@ -460,7 +463,8 @@ func (r *run) load(ctx context.Context, target string) error {
 	return nil
 }
 
-// trialPoll is how often the nodes hear that the trial goes on: well within their lease of a minute.
+// trialPoll is how often the nodes hear that the trial goes on: well within their lease of a
+// minute.
 const trialPoll = 5 * time.Second
 
 func (r *run) measure(before, after *api.Trial, took time.Duration) {
@@ -478,7 +482,8 @@ func (r *run) measure(before, after *api.Trial, took time.Duration) {
 	f.RecordMS = after.Nodes[0].RecordMS
 }
 
-// leave takes the primary from its host by a step, or else kills it. It returns the clients' longest wait.
+// leave takes the primary from its host by a step, or else kills it. It returns the clients'
+// longest wait.
 func (r *run) leave(ctx context.Context, how api.TrialLook, to string) (float64, error) {
 	_, err := r.clients.Mark()
 	switch {
@@ -496,7 +501,8 @@ func (r *run) leave(ctx context.Context, how api.TrialLook, to string) (float64,
 	return r.goOn(ctx, to)
 }
 
-// goOn waits until the guest is active on a node and each client has got more from it there. It returns the longest time that one waited.
+// goOn waits until the guest is active on a node and each client has got more from it there. It
+// returns the longest time that one waited.
 func (r *run) goOn(ctx context.Context, active string) (float64, error) {
 	var before []client.Report // when the guest was active there
 	for end := time.Now().Add(moveLimit); ; {

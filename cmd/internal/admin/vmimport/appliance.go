@@ -29,7 +29,8 @@ import (
 // maxMembers bounds the files of an appliance. Those with most disks in chunks have some thousands.
 const maxMembers = 100_000
 
-// maxSparse bounds the sparse files of an archive, because each is searched from the archive's beginning.
+// maxSparse bounds the sparse files of an archive, because each is searched from the archive's
+// beginning.
 const maxSparse = 64
 
 // member is a file of an appliance: in its archive, or beside its description.
@@ -51,8 +52,8 @@ type appliance struct {
 	unreadSums int
 }
 
-// openOVA lists what an archive holds. Its names are only compared with those of the description: nothing is ever written to a file that
-// is called so.
+// openOVA lists what an archive holds. Its names are only compared with those of the description:
+// nothing is ever written to a file that is called so.
 func openOVA(name string) (*appliance, error) {
 	f, err := os.Open(name)
 	if err != nil {
@@ -122,7 +123,8 @@ func (a *appliance) close() {
 	}
 }
 
-// find is the file that the description calls name. Beside a description it may be a link, but not out of the directory.
+// find is the file that the description calls name. Beside a description it may be a link, but not
+// out of the directory.
 func (a *appliance) find(name string) (member, error) {
 	name = strings.ReplaceAll(name, `\`, "/")
 	if a.dir == nil {

@@ -36,7 +36,8 @@ var unpackers = []struct {
 	{"\x89LZO\x00", unpackLZO},
 }
 
-// unpackLZO leaves the work to lzop: there is no library of this format with a licence that colod can take.
+// unpackLZO leaves the work to lzop: there is no library of this format with a licence that colod
+// can take.
 func unpackLZO(ctx context.Context, r io.Reader) (io.ReadCloser, error) {
 	bin, err := exec.LookPath("lzop")
 	if err != nil {

@@ -62,7 +62,8 @@ func partitionsOf(b []byte) partitions {
 	return is
 }
 
-// endOfPartitions is the byte behind the last partition, by the first sectors of a disk; 0 if there is no table.
+// endOfPartitions is the byte behind the last partition, by the first sectors of a disk; 0 if there
+// is no table.
 func endOfPartitions(b []byte) (end uint64) {
 	if len(b) < 1024 || b[510] != 0x55 || b[511] != 0xaa {
 		return 0
@@ -168,7 +169,8 @@ func (r *imageReader) read(at int64) ([]byte, error) {
 	return b, err
 }
 
-// volumesOf are where partitions begin that may be those of Windows, by the first sectors of a disk; in bytes.
+// volumesOf are where partitions begin that may be those of Windows, by the first sectors of a
+// disk; in bytes.
 func volumesOf(b []byte) (starts []int64) {
 	const ntfs = 7
 	if len(b) < 1024 || b[510] != 0x55 || b[511] != 0xaa {

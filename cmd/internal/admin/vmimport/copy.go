@@ -17,8 +17,9 @@ import (
 	"colod/internal/util/atomicfile"
 )
 
-// Copy writes a whole copy of the image as qcow2 to a new file. The image and its backing files are only read. progress is told
-// the share that is done. What was begun is removed if it cannot be finished.
+// Copy writes a whole copy of the image as qcow2 to a new file. The image and its backing files are
+// only read. progress is told the share that is done. What was begun is removed if it cannot be
+// finished.
 func Copy(ctx context.Context, img *Image, to string, progress func(share float64)) error {
 	c, err := copyAs(ctx, "qcow2", img, to, progress)
 	if err != nil {
@@ -31,7 +32,8 @@ func Copy(ctx context.Context, img *Image, to string, progress func(share float6
 	return nil
 }
 
-// copied is a whole copy. Until it is kept it has the name of an unfinished one, so that nobody takes it for the disk of a guest.
+// copied is a whole copy. Until it is kept it has the name of an unfinished one, so that nobody
+// takes it for the disk of a guest.
 type copied struct {
 	part, to string
 	file     *os.File // locked: no other import removes it
@@ -138,8 +140,8 @@ func moveNew(from, to string) error {
 	return nil
 }
 
-// holds is whether a name in the file system is that of the open file. The directory may belong to a user who is trusted less than this
-// one.
+// holds is whether a name in the file system is that of the open file. The directory may belong to
+// a user who is trusted less than this one.
 func holds(path string, f *os.File) bool {
 	is, err1 := os.Lstat(path)
 	want, err2 := f.Stat()
@@ -149,9 +151,9 @@ func holds(path string, f *os.File) bool {
 // unfinished ends the name of a copy that is not to be used, or not yet.
 const unfinished = ".part"
 
-// claim makes the file of an unfinished copy, in place of that of an import that was killed. Nobody else copies to it until it is closed.
-// No link is followed:
-// the directory belongs to the user that guests run as, and this one is root.
+// claim makes the file of an unfinished copy, in place of that of an import that was killed. Nobody
+// else copies to it until it is closed. No link is followed: the directory belongs to the user that
+// guests run as, and this one is root.
 func claim(part string) (*os.File, error) {
 	for range 10 { // a file may come or go in between
 		f, err := os.OpenFile(part, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600) // nobody else reads a guest's disk
@@ -176,7 +178,8 @@ func busy(part string) error {
 	return fmt.Errorf("%s is being written by another import: wait for it, or end it", strings.TrimSuffix(part, unfinished))
 }
 
-// left opens what an import that was killed has left of a copy, and locks it; nil: there is nothing.
+// left opens what an import that was killed has left of a copy, and locks it; nil: there is
+// nothing.
 func left(part string) (*os.File, error) {
 	f, err := os.OpenFile(part, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
 	switch {
@@ -209,7 +212,8 @@ func removeLeft(part string) error {
 	return nil
 }
 
-// giveTo makes the owner of dir that of file, if the user may: the service that runs the guest is not root.
+// giveTo makes the owner of dir that of file, if the user may: the service that runs the guest is
+// not root.
 func giveTo(file *os.File, dir string) error {
 	st, err := os.Stat(dir)
 	if err != nil {
@@ -238,8 +242,8 @@ func fits(need, free int64, what, dir string) error {
 	return fmt.Errorf("%s has %s free, and %s needs %s: choose another directory (--to)", dir, megabytes(free), what, megabytes(need))
 }
 
-// Room is what a qcow2 copy of an image needs, which a VM may use, and what a directory's file system has free, in bytes. files are
-// those of the image.
+// Room is what a qcow2 copy of an image needs, which a VM may use, and what a directory's file
+// system has free, in bytes. files are those of the image.
 func Room(ctx context.Context, format, path, dir string, files ...string) (need, free int64, err error) {
 	return (&Image{Path: path, Format: format, files: files}).room(ctx, dir)
 }

@@ -26,7 +26,8 @@ type Place struct {
 	Env  map[string]string
 }
 
-// Describe writes the entry for pairs in colod.yaml, and checks it as colod does when it reads the file.
+// Describe writes the entry for pairs in colod.yaml, and checks it as colod does when it reads the
+// file.
 func (m *Machine) Describe(at Place) (string, error) {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }

@@ -19,8 +19,8 @@ import (
 	"colod/qmp/disk"
 )
 
-// FromDomain reads a libvirt domain (virsh dumpxml). What colod cannot protect is an error that names the element and what to do;
-// what differs is listed in the machine.
+// FromDomain reads a libvirt domain (virsh dumpxml). What colod cannot protect is an error that
+// names the element and what to do; what differs is listed in the machine.
 func FromDomain(text []byte) (*Machine, error) {
 	text, err := usertext.Decode(text)
 	if text == nil {
@@ -87,7 +87,8 @@ func (m *Machine) system(d *libvirtxml.Domain) error {
 	return nil
 }
 
-// machineType chooses the type that stands for the source's one. base is that without what only its distribution adds.
+// machineType chooses the type that stands for the source's one. base is that without what only its
+// distribution adds.
 func (m *Machine) machineType(named, base string) {
 	m.Type = "pc"
 	switch {
@@ -251,7 +252,8 @@ func imageOf(k *libvirtxml.DomainDisk, name string) (string, error) {
 	return path, nil
 }
 
-// insert puts a disk where libvirt has it: behind the others, and on the same bus in the order of the names.
+// insert puts a disk where libvirt has it: behind the others, and on the same bus in the order of
+// the names.
 func insert(all []source, k source) []source {
 	later := func(a, b string) bool { return len(a) > len(b) || len(a) == len(b) && a > b } // sdaa comes after sdz
 	at := len(all)
@@ -264,7 +266,8 @@ func insert(all []source, k source) []source {
 	return slices.Insert(all, at, k)
 }
 
-// bootFirst moves the disk that the guest boots from to the front: a pair's guest boots from its first one.
+// bootFirst moves the disk that the guest boots from to the front: a pair's guest boots from its
+// first one.
 func bootFirst(all []source) []source {
 	first := -1
 	for i, k := range all {
@@ -278,8 +281,9 @@ func bootFirst(all []source) []source {
 	return slices.Concat(all[first:first+1], all[:first], all[first+1:])
 }
 
-// bus takes the disks over, and decides what they are connected to. A guest whose disks are all called sda, sdb and so on keeps these names. same is
-// whether its SCSI controller is the one that colod has, too.
+// bus takes the disks over, and decides what they are connected to. A guest whose disks are all
+// called sda, sdb and so on keeps these names. same is whether its SCSI controller is the one that
+// colod has, too.
 func (m *Machine) bus(all []source, same bool) {
 	virtio := func(k source) bool { return k.bus == "virtio" || k.bus == "" }
 	letters := "vd"
@@ -412,7 +416,8 @@ func vlans(v *libvirtxml.DomainInterfaceVLan) string {
 	return "[" + strings.Join(all, ", ") + "]"
 }
 
-// place is where a card stays on the bus, as the guest names its interface after that; "" if it cannot.
+// place is where a card stays on the bus, as the guest names its interface after that; "" if it
+// cannot.
 func (m *Machine) place(i *libvirtxml.DomainInterface) string {
 	number := func(p *uint) uint {
 		if p == nil {

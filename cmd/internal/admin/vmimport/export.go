@@ -17,7 +17,8 @@ import (
 	"colod/qmp/disk"
 )
 
-// Newest refuses images of this node that the guest has gone on without elsewhere, or whose newest writes are in overlays.
+// Newest refuses images of this node that the guest has gone on without elsewhere, or whose newest
+// writes are in overlays.
 func Newest(stateDir string, p *config.Pair) error {
 	l := guest.Disks(p, stateDir)
 	if !l.Replicates() {
@@ -36,8 +37,8 @@ func Newest(stateDir string, p *config.Pair) error {
 	return nil
 }
 
-// ToDomain is the way back: the domain for virsh define that runs a pair's guest, with its disks, CDs and UEFI variables at the given paths. firmware is what boots a
-// guest by UEFI, nil for BIOS.
+// ToDomain is the way back: the domain for virsh define that runs a pair's guest, with its disks,
+// CDs and UEFI variables at the given paths. firmware is what boots a guest by UEFI, nil for BIOS.
 func ToDomain(p *config.Pair, disks, cdroms []string, firmware *qmp.Firmware) (string, error) {
 	machine, options := hardware.SplitMachine(p.VM.Machine)
 	d := &libvirtxml.Domain{
@@ -133,8 +134,8 @@ func ToDomain(p *config.Pair, disks, cdroms []string, firmware *qmp.Firmware) (s
 	return text + "\n", err
 }
 
-// unknownToLibvirt are flags against speculation attacks that colod gives a VM, and with which Debian
-// 12's libvirt would refuse to start the domain.
+// unknownToLibvirt are flags against speculation attacks that colod gives a VM, and with which
+// Debian 12's libvirt would refuse to start the domain.
 var unknownToLibvirt = strings.Fields(`flush-l1d bhi-ctrl sbdr-ssdp-no fbsdp-no psdp-no fb-clear bhi-no pbrsb-no
 	gds-no rfds-no rfds-clear its-no`)
 

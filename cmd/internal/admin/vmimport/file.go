@@ -9,9 +9,9 @@ import (
 	"strings"
 )
 
-// FromFile reads a VM that another program has written to a file, or to one with its disks beside it: an appliance (OVA or OVF), one of
-// VMware's VMs (VMX), or a backup of
-// Proxmox VE (VMA). It is nil for anything else, such as a disk image.
+// FromFile reads a VM that another program has written to a file, or to one with its disks beside
+// it: an appliance (OVA or OVF), one of VMware's VMs (VMX), or a backup of Proxmox VE (VMA). It is
+// nil for anything else, such as a disk image.
 func FromFile(ctx context.Context, name string) (*Machine, error) {
 	name, err := filepath.Abs(name)
 	if err != nil {

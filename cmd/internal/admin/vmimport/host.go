@@ -14,7 +14,8 @@ func Host(ctx context.Context) placement.Facts {
 	return placement.Facts{QEMU: "here", Guests: qmp.GuestCPUs(qmp.HostAbilities(ctx, "qemu-system-x86_64"), placement.CPUs)}
 }
 
-// FitHost gives the guest another machine type or CPU model if this host's QEMU does not have that of the source, as of a newer release.
+// FitHost gives the guest another machine type or CPU model if this host's QEMU does not have that
+// of the source, as of a newer release.
 func (m *Machine) FitHost(ctx context.Context) {
 	m.fitCPU(ctx)
 	kind, _, versioned := strings.Cut(strings.TrimPrefix(m.Type, "pc-"), "-")
@@ -32,7 +33,8 @@ func (m *Machine) FitHost(ctx context.Context) {
 	m.differs("machine type %s is not in this host's QEMU, whose release is older or much newer: the VM gets %s", had, m.Type)
 }
 
-// fitCPU leaves the choice of the CPU model to colod if this host's QEMU does not know that of the source.
+// fitCPU leaves the choice of the CPU model to colod if this host's QEMU does not know that of the
+// source.
 func (m *Machine) fitCPU(ctx context.Context) {
 	if m.CPU == "" {
 		return

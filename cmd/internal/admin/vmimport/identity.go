@@ -45,8 +45,8 @@ const generationDevice = "vmgenid,guid="
 // otherwise. From 6.2 on they are the cores of one socket.
 var prefersSockets = lazyre.New(`-([0-5]\.\d+|6\.[01])$`)
 
-// setTopology groups the processors as the source does. The number of cores is left to QEMU, so that
-// vm.smp can be changed.
+// setTopology groups the processors as the source does. The number of cores is left to QEMU, so
+// that vm.smp can be changed.
 func (m *Machine) setTopology(sockets, threads int) {
 	switch {
 	case m.SMP == 1 || sockets == 1 && threads == 1 && !prefersSockets().MatchString(m.Type):
@@ -58,8 +58,9 @@ func (m *Machine) setTopology(sockets, threads int) {
 }
 
 // levels are the features that each level of the x86-64 psABI adds to qemu64. Proxmox VE offers the
-// levels as models, and has AES in those after the first. Every processor with AVX2 has xsaveopt, and
-// without it an emulated VM hangs when it turns XSAVE on (cr4_reserved_bits in target/i386/cpu.h).
+// levels as models, and has AES in those after the first. Every processor with AVX2 has xsaveopt,
+// and without it an emulated VM hangs when it turns XSAVE on (cr4_reserved_bits in
+// target/i386/cpu.h).
 var levels = [][2]string{
 	{"x86-64-v2", "pni ssse3 sse4.1 sse4.2 popcnt"},
 	{"x86-64-v2-AES", "aes"},
@@ -81,8 +82,8 @@ func (m *Machine) setLevel(model string) bool {
 	return false
 }
 
-// addFeature adds an instruction set to the VM's model or takes it away, and reports whether name is
-// one. Other features describe the old host, or would keep the VM from being copied.
+// addFeature adds an instruction set to the VM's model or takes it away, and reports whether name
+// is one. Other features describe the old host, or would keep the VM from being copied.
 func (m *Machine) addFeature(sign, name string) bool {
 	known := "pclmulqdq pclmuldq pdpe1gb pcid sha-ni"
 	for _, level := range levels {
@@ -99,7 +100,8 @@ func (m *Machine) addFeature(sign, name string) bool {
 	return true
 }
 
-// leaveCPU says what a VM gets that had its host's processor, or one that only its hypervisor knows.
+// leaveCPU says what a VM gets that had its host's processor, or one that only its hypervisor
+// knows.
 func (m *Machine) leaveCPU(had string) {
 	m.differs("cpu %s: the VM gets the best model that both hosts have, without RDRAND. --cpu names another", had)
 }
@@ -206,7 +208,8 @@ func (m *Machine) readVMXIdentity(v vmx) {
 		v.get("uuid.bios")
 		m.addSMBIOS(1, "serial", cmp.Or(v.get("serialnumber"), fmt.Sprintf("VMware-% x-% x", id[:8], id[8:])))
 		// These are the bytes of the SMBIOS table. Windows always takes its first three fields for
-		// little-endian, and others do if the table's version says so, as from hardware version 13 on.
+		// little-endian, and others do if the table's version says so, as from hardware version 13
+		// on.
 		if version, _ := number(v.get("virtualhw.version")); version >= 13 || m.Windows {
 			swapFields(id)
 		}
@@ -241,7 +244,8 @@ var (
 	worldWideName = lazyre.New(`^0x[0-9a-f]{16}$`)
 )
 
-// numberDisk gives a disk its serial number and its WWN, as far as the keys of a disk can hold them.
+// numberDisk gives a disk its serial number and its WWN, as far as the keys of a disk can hold
+// them.
 func (m *Machine) numberDisk(d *Disk, serial, wwn string) {
 	if wwn != "" {
 		wwn = "0x" + strings.TrimPrefix(strings.ToLower(wwn), "0x")
@@ -282,7 +286,8 @@ func (m *Machine) fitDiskNumbers() {
 	}
 }
 
-// exportIdentity writes an option of vm.args into a domain, and reports whether libvirt has a place for it.
+// exportIdentity writes an option of vm.args into a domain, and reports whether libvirt has a place
+// for it.
 func exportIdentity(d *libvirtxml.Domain, option, value string) bool {
 	o := optionsOf(strings.ReplaceAll(value, ",,", "\x00"), "driver")
 	switch {

@@ -22,7 +22,8 @@ type Image struct {
 	Format  string // qcow2, raw, vmdk, ...
 	Size    int64  // that the guest sees, bytes
 	Backing string // file that it needs for what it does not hold itself; "" if there is none
-	// Others are all files besides Path that its content comes from, because a header names them: backing files and theirs, extents, a data file.
+	// Others are all files besides Path that its content comes from, because a header names them:
+	// backing files and theirs, extents, a data file.
 	Others    []string
 	Snapshots []string // within it
 	files     []string // all that its content comes from
@@ -74,7 +75,8 @@ func inspect(ctx context.Context, path string, p *part, format string, inUse boo
 		return nil, errExtents(p, path)
 	}
 	args := []string{"info", "--output=json"}
-	// Which files it needs is the question, so all may be read, and those of other hosts if a person says that there is a header.
+	// Which files it needs is the question, so all may be read, and those of other hosts if a
+	// person says that there is a header.
 	may := sandbox.Spec{Read: []string{"/"}, Network: format != ""}
 	if p == nil {
 		args = append(args, "--backing-chain")
@@ -109,7 +111,8 @@ func inspect(ctx context.Context, path string, p *part, format string, inUse boo
 		return nil, fmt.Errorf("image %s in %s needs another file, %s: export the VM without snapshots", p.name, path,
 			info.Backing+info.Specific.Data.DataFile)
 	case p != nil && slices.ContainsFunc(info.named(), func(f string) bool { return !strings.HasPrefix(f, "json:") }):
-		// The image's own range of the archive is named so, see named. QEMU makes a path of any other extent.
+		// The image's own range of the archive is named so, see named. QEMU makes a path of any
+		// other extent.
 		return nil, errExtents(p, path)
 	}
 	img.Format, img.Size, img.Backing, img.chain = info.Format, info.Size, info.Backing, chain
@@ -145,7 +148,8 @@ func (i *Image) isDescriptor() bool {
 	return bytes.Contains(text, []byte("createType"))
 }
 
-// errExtents refuses a disk in an archive that has its data in other files, which would be the host's.
+// errExtents refuses a disk in an archive that has its data in other files, which would be the
+// host's.
 func errExtents(p *part, archive string) error {
 	return fmt.Errorf("image %s in %s has its data in other files: if the archive holds them, unpack it (tar -xf %[2]s), and import the description in it", p.name, archive)
 }
@@ -173,7 +177,8 @@ type imageInfo struct {
 	} `json:"format-specific"`
 }
 
-// isCD looks for the volume descriptor of ISO 9660. An image that boots as a disk too has a partition table.
+// isCD looks for the volume descriptor of ISO 9660. An image that boots as a disk too has a
+// partition table.
 func (i *Image) isCD() bool {
 	r, done, err := i.content()
 	if err != nil {
@@ -187,8 +192,9 @@ func (i *Image) isCD() bool {
 	return err1 == nil && err2 == nil && string(mark[:]) == "CD001" && table != [2]byte{0x55, 0xaa}
 }
 
-// hyperV finds out whether the image is a VHD, and refuses one that needs another file. qemu-img takes one of fixed size for a raw disk with
-// a sector more. Of others it has to know the format to ask for their whole size, see named.
+// hyperV finds out whether the image is a VHD, and refuses one that needs another file. qemu-img
+// takes one of fixed size for a raw disk with a sector more. Of others it has to know the format to
+// ask for their whole size, see named.
 func (i *Image) hyperV() (format string, err error) {
 	if i.part != nil && i.part.blank {
 		return "", nil

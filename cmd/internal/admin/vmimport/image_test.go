@@ -10,7 +10,8 @@ import (
 	"colod/internal/test/need"
 )
 
-// TestPlantedLink: the directory of the images belongs to the user that guests run as. Nothing there makes root write to a file of the host.
+// TestPlantedLink: the directory of the images belongs to the user that guests run as. Nothing
+// there makes root write to a file of the host.
 func TestPlantedLink(t *testing.T) {
 	need.Root(t)
 	dir := images(t)
@@ -63,7 +64,8 @@ func TestPlantedLink(t *testing.T) {
 	}
 }
 
-// TestOwnerReads: nobody but its owner reads the copy of a disk, also if an import that was killed has left one that all may read.
+// TestOwnerReads: nobody but its owner reads the copy of a disk, also if an import that was killed
+// has left one that all may read.
 func TestOwnerReads(t *testing.T) {
 	need.Root(t)
 	dir := images(t)
@@ -87,8 +89,9 @@ func TestOwnerReads(t *testing.T) {
 	}
 }
 
-// TestNamedFiles: the guest of a raw disk can write a header that names a file of the host. Such a file gets to the disk only if a person has said that the image
-// has a header, and then it is listed.
+// TestNamedFiles: the guest of a raw disk can write a header that names a file of the host. Such a
+// file gets to the disk only if a person has said that the image has a header, and then it is
+// listed.
 func TestNamedFiles(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	dir := t.TempDir()
@@ -133,8 +136,8 @@ func TestInnerSnapshots(t *testing.T) {
 	}
 }
 
-// TestInterruptedCopies: what is left when the host fails before the guest runs from its copies is no disk of a guest, and makes room for the
-// next attempt.
+// TestInterruptedCopies: what is left when the host fails before the guest runs from its copies is
+// no disk of a guest, and makes room for the next attempt.
 func TestInterruptedCopies(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	dir := images(t)

@@ -18,8 +18,8 @@ import (
 	"colod/qmp/disk"
 )
 
-// Fill looks at the source of each disk and CD, and chooses where its copy goes: DIR/NAME.qcow2, DIR/NAME-vdb.qcow2 and so on. Nothing is
-// written.
+// Fill looks at the source of each disk and CD, and chooses where its copy goes: DIR/NAME.qcow2,
+// DIR/NAME-vdb.qcow2 and so on. Nothing is written.
 func (m *Machine) Fill(ctx context.Context, dir string) error {
 	if len(m.Disks) > disk.MaxDisks {
 		return errManyDisks
@@ -122,7 +122,8 @@ func (m *Machine) compareCapacity(d *Disk, img *Image) error {
 
 func (m *Machine) files() string { return cmp.Or(m.Files, m.Name) }
 
-// there says how to make the source appear, if that is known. A volume of LVM is not there while no VM uses it.
+// there says how to make the source appear, if that is known. A volume of LVM is not there while no
+// VM uses it.
 func (d *Disk) there() error {
 	if _, err := os.Stat(d.Source); d.Wake != "" && errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("disk %s: %s is not active: %s", d.Target, d.Source, d.Wake)
@@ -130,8 +131,8 @@ func (d *Disk) there() error {
 	return nil
 }
 
-// fillCDROMs is Fill for the CDs: DIR/NAME-cdrom.iso, DIR/NAME-cdrom2.iso and so on. One whose image is gone, as that of an
-// installation may be, is left out.
+// fillCDROMs is Fill for the CDs: DIR/NAME-cdrom.iso, DIR/NAME-cdrom2.iso and so on. One whose
+// image is gone, as that of an installation may be, is left out.
 func (m *Machine) fillCDROMs(ctx context.Context, dir string) error {
 	var there []Disk
 	for _, d := range m.CDROMs {
@@ -160,7 +161,8 @@ func (m *Machine) fillCDROMs(ctx context.Context, dir string) error {
 	return nil
 }
 
-// fillCD looks at the image of one CD. The guest gets a raw copy, so an image in another format is converted.
+// fillCD looks at the image of one CD. The guest gets a raw copy, so an image in another format is
+// converted.
 func (m *Machine) fillCD(ctx context.Context, d *Disk) error {
 	if d.Format != "raw" {
 		img, err := inspect(ctx, d.Source, nil, d.Format, true) // VMs only read it
@@ -184,7 +186,8 @@ func (m *Machine) fillCD(ctx context.Context, d *Disk) error {
 	return refuseCD(preflight.CheckCD(d.Source))
 }
 
-// fillFirmware is Fill for the UEFI variables, which go to DIR/NAME-vars.fd. Those of a guest that was never started are not there yet.
+// fillFirmware is Fill for the UEFI variables, which go to DIR/NAME-vars.fd. Those of a guest that
+// was never started are not there yet.
 func (m *Machine) fillFirmware(ctx context.Context, dir string) error {
 	var size int64
 	for i := range m.NVRAM {
@@ -224,7 +227,8 @@ func (m *Machine) fillFirmware(ctx context.Context, dir string) error {
 	return nil
 }
 
-// CopyDisks copies all disks and CDs, which Fill has looked at. If one cannot be copied, none of the copies stays.
+// CopyDisks copies all disks and CDs, which Fill has looked at. If one cannot be copied, none of
+// the copies stays.
 func (m *Machine) CopyDisks(ctx context.Context, progress Progress) error {
 	if err := m.BeginCopies(ctx, progress); err != nil {
 		return err
@@ -232,8 +236,8 @@ func (m *Machine) CopyDisks(ctx context.Context, progress Progress) error {
 	return m.KeepCopies()
 }
 
-// BeginCopies is CopyDisks up to the names of the copies: KeepCopies gives them theirs. What is left of them when the host fails before is
-// removed by the next attempt.
+// BeginCopies is CopyDisks up to the names of the copies: KeepCopies gives them theirs. What is
+// left of them when the host fails before is removed by the next attempt.
 func (m *Machine) BeginCopies(ctx context.Context, progress Progress) error {
 	for _, d := range m.all() {
 		if err := removeLeft(d.Path + unfinished); err != nil {
@@ -289,7 +293,8 @@ func (m *Machine) KeepCopies() error {
 // all are the disks, CDs and UEFI variables.
 func (m *Machine) all() []Disk { return slices.Concat(m.Disks, m.CDROMs, m.NVRAM) }
 
-// Left is the room that interrupted attempts to make these copies take, and which BeginCopies gives back, in bytes.
+// Left is the room that interrupted attempts to make these copies take, and which BeginCopies gives
+// back, in bytes.
 func (m *Machine) Left() (bytes int64) {
 	for _, d := range m.all() {
 		if f, _ := left(d.Path + unfinished); f != nil {

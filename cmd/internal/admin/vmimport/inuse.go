@@ -80,7 +80,8 @@ func (m *Machine) rejectRunning(ctx context.Context) error {
 	return rejectWriters(files)
 }
 
-// savedDomains is where libvirt keeps the memory of domains after virsh managedsave; tests have another place.
+// savedDomains is where libvirt keeps the memory of domains after virsh managedsave; tests have
+// another place.
 var savedDomains = "/var/lib/libvirt/qemu/save"
 
 // rejectSavedDomain refuses a domain that only looks shut off. Its XML does not show that.

@@ -30,8 +30,8 @@ func (i *Image) Check(ctx context.Context) error {
 // Files are all that the content of the image comes from.
 func (i *Image) Files() []string { return i.files }
 
-// Layer writes to f an image with the content of source, a raw disk of this size, that holds only what differs from base. The name of base
-// in it is a whole path, see NameBase.
+// Layer writes to f an image with the content of source, a raw disk of this size, that holds only
+// what differs from base. The name of base in it is a whole path, see NameBase.
 func Layer(ctx context.Context, f *os.File, source string, size int64, base *Image, compress bool, progress func(share float64)) error {
 	if !compress {
 		return layer(ctx, f, source, size, base, progress)
@@ -48,7 +48,8 @@ func Layer(ctx context.Context, f *os.File, source string, size int64, base *Ima
 		"convert", "-c", "-f", "qcow2", "-O", "qcow2", "-B", base.Path, "-F", base.Format, Input, Output)
 }
 
-// layer begins with an empty layer on source. A change of its backing file then has qemu-img write to it what is different in the two.
+// layer begins with an empty layer on source. A change of its backing file then has qemu-img write
+// to it what is different in the two.
 func layer(ctx context.Context, f *os.File, source string, size int64, base *Image, progress func(share float64)) error {
 	err := WorkOn(ctx, f, nil, nil, "create", "-q", "-u", "-f", "qcow2", "-b", source, "-F", "raw", Output, strconv.FormatInt(size, 10))
 	if err != nil {
@@ -58,7 +59,8 @@ func layer(ctx context.Context, f *os.File, source string, size int64, base *Ima
 		"driver=qcow2,detect-zeroes=on,file.filename="+Output) // zeros take no space
 }
 
-// NameBase writes into the layer f, which is to have the name path, how base is found from there: also when both are moved together.
+// NameBase writes into the layer f, which is to have the name path, how base is found from there:
+// also when both are moved together.
 func NameBase(ctx context.Context, f *os.File, path string, base *Image) error {
 	dir, err := filepath.EvalSymlinks(filepath.Dir(path))
 	if err != nil {

@@ -1,4 +1,5 @@
-// Package vmimport turns disk images and libvirt domains into descriptions of pairs, and pairs into libvirt domains.
+// Package vmimport turns disk images and libvirt domains into descriptions of pairs, and pairs into
+// libvirt domains.
 package vmimport
 
 import (
@@ -64,7 +65,8 @@ type Machine struct {
 	prepare func(ctx context.Context, dir string, progress Progress) error
 }
 
-// Progress is told the share that is done of a disk's step. The disk's size is that of what the step reads or writes: its holes are not copied.
+// Progress is told the share that is done of a disk's step. The disk's size is that of what the
+// step reads or writes: its holes are not copied.
 type Progress = func(d Disk, share float64)
 
 // Card is one network card of the guest.
@@ -147,8 +149,8 @@ func ForImage(name, path, format string) *Machine {
 	return m
 }
 
-// ForNew is the machine of a new VM. Its disk has the content of image, or is empty without one. diskSize
-// may be 0 with an image. The CDs' images are copied, and belong to the VM.
+// ForNew is the machine of a new VM. Its disk has the content of image, or is empty without one.
+// diskSize may be 0 with an image. The CDs' images are copied, and belong to the VM.
 func ForNew(name, image string, diskSize int64, cds []string) *Machine {
 	m := ForImage(name, image, "")
 	m.Name, m.Differs, m.isNew, m.Disks[0].wanted = name, nil, true, (diskSize+1023)&^1023
@@ -163,8 +165,9 @@ func ForNew(name, image string, diskSize int64, cds []string) *Machine {
 
 var notInNames = lazyre.New(`[^A-Za-z0-9._-]+`)
 
-// nameOf makes a pair's name of any text: letters, digits, dot, dash and underscore, at most 48. If it has to leave out letters, a number that belongs to the text keeps the
-// names of several VMs apart.
+// nameOf makes a pair's name of any text: letters, digits, dot, dash and underscore, at most 48. If
+// it has to leave out letters, a number that belongs to the text keeps the names of several VMs
+// apart.
 func nameOf(s string) string {
 	plain, _, err := transform.String(transform.Chain(norm.NFD, runes.Remove(runes.In(unicode.Mn)), norm.NFC), s) // Büro: Buro
 	if err != nil {

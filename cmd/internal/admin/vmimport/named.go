@@ -60,7 +60,8 @@ var flatExtent = lazyre.New(`(?i)-(flat|f\d{3})\.vmdk$`)
 // imageEndings are those of files that an overlay may be based on without a confirmation.
 var imageEndings = []string{"qcow2", "qcow", "qed", "img", "raw", "vmdk", "vdi", "vhd", "vhdx"}
 
-// mayName reports whether the image's name ends with its format, and file is an image in its directory.
+// mayName reports whether the image's name ends with its format, and file is an image in its
+// directory.
 func (info *imageInfo) mayName(file string) bool {
 	if ending(info.Path) != info.Format || flatExtent().MatchString(info.Path) {
 		return false

@@ -6,7 +6,8 @@ import (
 	"colod/internal/site/preflight"
 )
 
-// smallestDisk is less than any disk that a system is installed on, and the least that a pair's disk may have.
+// smallestDisk is less than any disk that a system is installed on, and the least that a pair's
+// disk may have.
 const smallestDisk = 1 << 20
 
 // noDisk is why a file that qemu-img takes for a raw disk is none.

@@ -12,8 +12,8 @@ import (
 	"unicode/utf16"
 )
 
-// volume is an NTFS file system, of which only the names of files are read. Everything in it comes from a guest, so nothing is believed
-// without a look at its bounds.
+// volume is an NTFS file system, of which only the names of files are read. Everything in it comes
+// from a guest, so nothing is believed without a look at its bounds.
 type volume struct {
 	disk    io.ReaderAt
 	start   int64 // on the disk, bytes
@@ -22,10 +22,12 @@ type volume struct {
 	records []extent
 }
 
-// extent is a piece of a file: so many clusters from the first one on, which is below 0 if the piece was never written.
+// extent is a piece of a file: so many clusters from the first one on, which is below 0 if the
+// piece was never written.
 type extent struct{ first, count int64 }
 
-// attribute is what a file's record says of one kind of content: the content itself, or where a piece of it is.
+// attribute is what a file's record says of one kind of content: the content itself, or where a
+// piece of it is.
 type attribute struct {
 	content []byte
 	from    int64 // cluster of the content with which the piece begins
@@ -116,7 +118,8 @@ func (v *volume) read(where []extent, at, n int64) ([]byte, error) {
 	return nil, errDamaged
 }
 
-// mended checks a record or a part of an index, and puts the last bytes of each sector back: on the disk a number is in their place.
+// mended checks a record or a part of an index, and puts the last bytes of each sector back: on the
+// disk a number is in their place.
 func mended(b []byte, magic string) ([]byte, error) {
 	if len(b) < 48 || string(b[:4]) != magic {
 		return nil, errDamaged
@@ -221,8 +224,8 @@ func attributesOf(b []byte, kind uint32) iter.Seq[attribute] {
 	}
 }
 
-// extents reads a list of places. Each says in its first byte how long its two numbers are: its clusters, and how far they are from those
-// before.
+// extents reads a list of places. Each says in its first byte how long its two numbers are: its
+// clusters, and how far they are from those before.
 func extents(b []byte) (all []extent) {
 	var at int64
 	for len(b) > 0 && b[0] != 0 {
@@ -311,7 +314,8 @@ func addNames(all map[string]int64, b []byte) {
 	}
 }
 
-// folder are the names in a directory, nil if it is not there or cannot be read. path is in small letters, from the top.
+// folder are the names in a directory, nil if it is not there or cannot be read. path is in small
+// letters, from the top.
 func (v *volume) folder(path ...string) map[string]int64 {
 	all, err := v.names(rootFolder)
 	for _, name := range path {

@@ -18,13 +18,15 @@ type ovf struct {
 	envelope *element
 	system   *element // the VirtualSystem
 	hardware *element // its VirtualHardwareSection
-	// scopes are the envelope, the collections that hold the system, and the system. Each has sections.
+	// scopes are the envelope, the collections that hold the system, and the system. Each has
+	// sections.
 	scopes []*element
 	choice string // the deployment option that the guest gets
 	images []diskFiles
 }
 
-// FromOVF reads the description of an appliance, whose disks are among files. otherwise is the VM's name if the description has none.
+// FromOVF reads the description of an appliance, whose disks are among files. otherwise is the VM's
+// name if the description has none.
 func FromOVF(text []byte, files *appliance, otherwise string) (*Machine, error) {
 	envelope, err := parseEnvelope(text)
 	if err != nil {
@@ -176,7 +178,8 @@ func (o *ovf) readFirmware() {
 	firmware, secure := "", false
 	vbox := o.system.first("Machine")
 	if hardware := vbox.first("Hardware"); len(hardware.Elements) > 0 {
-		// VirtualBox leaves its defaults out: BIOS and local time. Since 7.1 the clock is in Platform.
+		// VirtualBox leaves its defaults out: BIOS and local time. Since 7.1 the clock is in
+		// Platform.
 		o.otherBoot = false
 		o.Local = cmp.Or(hardware.first("RTC").attribute("localOrUTC"), vbox.first("Platform", "RTC").attribute("localOrUTC")) != "UTC"
 	}

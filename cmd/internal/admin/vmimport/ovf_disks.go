@@ -195,7 +195,8 @@ func (o *ovf) reference(d *Disk, id string) error {
 	return fmt.Errorf("disk %s: its file %q is not among the files of the appliance (References)", d.Target, id)
 }
 
-// find looks where the files of a disk are. In place of one that is split or compressed, qemu-img gets one that was unpacked.
+// find looks where the files of a disk are. In place of one that is split or compressed, qemu-img
+// gets one that was unpacked.
 func (o *ovf) find(d *Disk, file *element) error {
 	name, compression, chunk := file.attribute("href"), file.attribute("compression"), file.attribute("chunkSize")
 	if strings.Contains(name, "://") {

@@ -231,7 +231,8 @@ func (m *Machine) plug(address, network string) {
 	m.Cards = append(m.Cards, k)
 }
 
-// unitWords are the factors of units that are written as words. Tools mean powers of two by all of them.
+// unitWords are the factors of units that are written as words. Tools mean powers of two by all of
+// them.
 var unitWords = map[string]int64{
 	"": 1, "byte": 1, "bytes": 1, "kilobyte": 1 << 10, "kilobytes": 1 << 10, "kb": 1 << 10, "kib": 1 << 10,
 	"megabyte": 1 << 20, "megabytes": 1 << 20, "mb": 1 << 20, "mib": 1 << 20,

@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// What the import does not read of an appliance is listed, also what a later standard or a vendor adds.
+// What the import does not read of an appliance is listed, also what a later standard or a vendor
+// adds.
 
 // Each list has what is read, or only describes or places something.
 var (
@@ -58,7 +59,8 @@ func (o *ovf) nameVendorRest() {
 	}
 }
 
-// checkDisk refuses a disk that is shared or not persistent, and lists its other attributes. entry may be nil.
+// checkDisk refuses a disk that is shared or not persistent, and lists its other attributes. entry
+// may be nil.
 func (o *ovf) checkDisk(target string, i item, items []item, entry *element) error {
 	settings := maps.Clone(i)
 	if at := slices.IndexFunc(items, func(c item) bool { return i["parent"] != "" && c.id() == i["parent"] }); at >= 0 {

@@ -11,7 +11,8 @@ import (
 	"colod/internal/test/need"
 )
 
-// standard is an appliance with two disks. Tests put their elements in place of the words in capitals.
+// standard is an appliance with two disks. Tests put their elements in place of the words in
+// capitals.
 const standard = `<Envelope>
 <References><File id="f1" href="one"/><File id="f2" href="two"/></References>
 <DiskSection><Disk diskId="d1" fileRef="f1" capacity="1048576"/><Disk diskId="d2" fileRef="f2" capacity="2097152"/></DiskSection>
@@ -35,7 +36,8 @@ func summary(text string) string {
 	return fmt.Sprintf("%s, card %s\n%s", s, m.Cards[0].MAC, strings.Join(m.Differs, "\n"))
 }
 
-// TestOVFStandard goes through DSP0243 and the vendors' extensions: each is carried over, named or refused.
+// TestOVFStandard goes through DSP0243 and the vendors' extensions: each is carried over, named or
+// refused.
 func TestOVFStandard(t *testing.T) {
 	item := func(attributes, id, kind, rest string) string {
 		return fmt.Sprintf("<Item %s><InstanceID>%s</InstanceID><ResourceType>%s</ResourceType>%s</Item>", attributes, id, kind, rest)
@@ -107,7 +109,8 @@ func TestOVFStandard(t *testing.T) {
 	}
 }
 
-// TestManyDevices: a description with thousands of disks is refused before each is compared with all others.
+// TestManyDevices: a description with thousands of disks is refused before each is compared with
+// all others.
 func TestManyDevices(t *testing.T) {
 	repeat := func(format string) string {
 		var b strings.Builder
@@ -132,7 +135,8 @@ func TestManyDevices(t *testing.T) {
 	}
 }
 
-// TestChangedWhileCopied: a VM on another host shows only by what it writes. Its torn copy is not kept.
+// TestChangedWhileCopied: a VM on another host shows only by what it writes. Its torn copy is not
+// kept.
 func TestChangedWhileCopied(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	dir := t.TempDir()

@@ -19,7 +19,8 @@ import (
 	"colod/internal/test/need"
 )
 
-// ofVMware is what ovftool writes for a VM with UEFI, two disks on SCSI and one card. FILE has the attributes of the first disk's file.
+// ofVMware is what ovftool writes for a VM with UEFI, two disks on SCSI and one card. FILE has the
+// attributes of the first disk's file.
 const ofVMware = `<?xml version="1.0" encoding="UTF-8"?>
 <Envelope vmw:buildId="build-17" xmlns="http://schemas.dmtf.org/ovf/envelope/1" xmlns:ovf="http://schemas.dmtf.org/ovf/envelope/1" xmlns:vmw="http://www.vmware.com/schema/ovf" xmlns:rasd="http://schemas.dmtf.org/wbem/wscim/1/cim-schema/2/CIM_ResourceAllocationSettingData">
   <References><File ovf:href="web1-disk1.vmdk" ovf:id="file1" ovf:size="66048"FILE /></References>
@@ -151,7 +152,8 @@ func bring(t *testing.T, ctx context.Context, name string, progress Progress) (*
 
 func nothing(Disk, float64) {}
 
-// TestAppliance: all disks of an appliance come over, whatever tool has packed it, and in whatever form.
+// TestAppliance: all disks of an appliance come over, whatever tool has packed it, and in whatever
+// form.
 func TestAppliance(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	dir := t.TempDir()
@@ -253,7 +255,8 @@ func TestAppliance(t *testing.T) {
 	})
 }
 
-// TestApplianceRefused: a damaged appliance, and one whose names lead elsewhere, is refused with its cause, and leaves nothing.
+// TestApplianceRefused: a damaged appliance, and one whose names lead elsewhere, is refused with
+// its cause, and leaves nothing.
 func TestApplianceRefused(t *testing.T) {
 	dir := t.TempDir()
 	at := func(name string) string { return filepath.Join(dir, name) }
@@ -315,7 +318,8 @@ func TestApplianceRefused(t *testing.T) {
 	}
 }
 
-// TestLargeMembers: an archive may hold files of more than 8 GiB, for which tools write the size in two ways.
+// TestLargeMembers: an archive may hold files of more than 8 GiB, for which tools write the size in
+// two ways.
 func TestLargeMembers(t *testing.T) {
 	for _, format := range []tar.Format{tar.FormatGNU, tar.FormatPAX} {
 		name := filepath.Join(t.TempDir(), "large.ova")

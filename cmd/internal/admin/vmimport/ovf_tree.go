@@ -31,7 +31,8 @@ func parseEnvelope(data []byte) (*element, error) {
 	return &envelope, nil
 }
 
-// decodeText reads a text as UTF-8 or UTF-16, or else in the code page that Windows has for western languages.
+// decodeText reads a text as UTF-8 or UTF-16, or else in the code page that Windows has for western
+// languages.
 func decodeText(data []byte) ([]byte, error) {
 	text, err := usertext.Decode(data)
 	if text == nil || err == nil {

@@ -135,7 +135,8 @@ func unnamed(dir string) (*os.File, error) {
 // spare is what unpacking leaves free: a guest whose image cannot grow is paused.
 const spare = 1 << 30
 
-// filler writes what is unpacked to a file without a name, and stops before its file system is full.
+// filler writes what is unpacked to a file without a name, and stops before its file system is
+// full.
 type filler struct {
 	ctx   context.Context
 	file  *os.File
@@ -171,7 +172,8 @@ func (w *filler) Write(data []byte) (int, error) {
 	return n, err
 }
 
-// freeRoom is what a directory's file system has free, or that of the nearest directory above which is there.
+// freeRoom is what a directory's file system has free, or that of the nearest directory above which
+// is there.
 func freeRoom(dir string) (int64, error) {
 	var st syscall.Statfs_t
 	err := syscall.Statfs(dir, &st)

@@ -35,8 +35,9 @@ func (o *Options) fitProcessor(ctx context.Context, m *Machine, listed []config.
 	}
 }
 
-// describeHosts returns the models of the listed hosts, and the flags against speculation attacks that
-// each host has which may carry the VM. While the daemon does not run, only this host's models count.
+// describeHosts returns the models of the listed hosts, and the flags against speculation attacks
+// that each host has which may carry the VM. While the daemon does not run, only this host's models
+// count.
 func (o *Options) describeHosts(ctx context.Context, listed []config.PairNode) (facts []placement.Facts, flags []string) {
 	var site []api.ClusterNode
 	if cl, err := o.Daemon.FetchCluster(ctx); err == nil {

@@ -24,7 +24,8 @@ const ProxmoxStorages = "/etc/pve/storage.cfg"
 // setting is a line of a VM's configuration, or of a storage's.
 var setting = lazyre.New(`^([a-z][a-z0-9_-]*):\s*(.*)$`)
 
-// proxmoxOnly are keys that a VM of Proxmox VE has, and other files have not. VMware writes scsi0:0.fileName.
+// proxmoxOnly are keys that a VM of Proxmox VE has, and other files have not. VMware writes
+// scsi0:0.fileName.
 var proxmoxOnly = lazyre.New(`(?m)^[ \t]*((smbios1|vmgenid|ostype|scsihw|bootdisk|net[0-9]+):\s*\S|(scsi|virtio|sata|ide)[0-9]+:(\s+\S|[^0-9\s]))`)
 
 // IsProxmox tells the configuration of a VM of Proxmox VE from a disk image by its first bytes.
@@ -33,7 +34,8 @@ func IsProxmox(head []byte) bool {
 	return text != nil && proxmoxOnly().Match(text)
 }
 
-// options are the parts of a value: "virtio=52:54:00:12:34:56,bridge=vmbr0". The first one may have no name.
+// options are the parts of a value: "virtio=52:54:00:12:34:56,bridge=vmbr0". The first one may have
+// no name.
 type options map[string]string
 
 func optionsOf(text, first string) options {
@@ -65,7 +67,8 @@ func (o options) String() string {
 	return strings.Join(all, ",")
 }
 
-// proxmox is a VM of Proxmox VE while it is read. What nobody has taken at the end is not carried over.
+// proxmox is a VM of Proxmox VE while it is read. What nobody has taken at the end is not carried
+// over.
 type proxmox struct {
 	*Machine
 	left     options
@@ -73,8 +76,9 @@ type proxmox struct {
 	backup   func(drive string) *Disk // what a backup holds; nil for a VM whose disks are on the storages
 }
 
-// FromProxmox reads the configuration of a VM of Proxmox VE (/etc/pve/qemu-server/100.conf, or qm config 100), with the storages of its host. id is the VM's number, "" if
-// it is not known. What colod cannot protect is an error that says what to do; what differs is listed in the machine.
+// FromProxmox reads the configuration of a VM of Proxmox VE (/etc/pve/qemu-server/100.conf, or qm
+// config 100), with the storages of its host. id is the VM's number, "" if it is not known. What
+// colod cannot protect is an error that says what to do; what differs is listed in the machine.
 func FromProxmox(text, storages []byte, id string) (*Machine, error) {
 	return fromProxmox(text, storages, id, nil)
 }
@@ -221,7 +225,8 @@ func (p *proxmox) system() error {
 	if vars["pre-enrolled-keys"] == "1" {
 		p.differs("secure boot is not carried over: the firmware does not check what it boots")
 	}
-	// A volume may have more room than the variables, and the firmware takes only a file of their size.
+	// A volume may have more room than the variables, and the firmware takes only a file of their
+	// size.
 	if d.Only = 128 << 10; vars["efitype"] == "4m" {
 		d.Only = 528 << 10
 	}
@@ -348,7 +353,8 @@ func (p *proxmox) disks() error {
 	return nil
 }
 
-// bootOrder are the devices that the VM boots from: "order=scsi0;net0", or the older letters with the disk in bootdisk.
+// bootOrder are the devices that the VM boots from: "order=scsi0;net0", or the older letters with
+// the disk in bootdisk.
 func (p *proxmox) bootOrder() []string {
 	first := p.left.take("bootdisk")
 	if order := optionsOf(p.left.take("boot"), "legacy")["order"]; order != "" {
@@ -405,7 +411,8 @@ func (p *proxmox) cards() error {
 		if k.Bridge == "" {
 			p.differs("network card %s is behind the NAT of its host: it joins a bridge instead, so its address must be one of that network", name)
 		}
-		// Proxmox VE puts the first cards there. With q35 they are behind a bridge that this guest has not.
+		// Proxmox VE puts the first cards there. With q35 they are behind a bridge that this guest
+		// has not.
 		if n, _ := strconv.Atoi(m[1]); n < 6 && !strings.Contains(p.Type, "q35") {
 			k.PCI = fmt.Sprintf("%02x.0", 0x12+n)
 		} else {

@@ -9,7 +9,8 @@ import (
 	"colod/internal/util/usertext"
 )
 
-// storagesOf reads the storages: "TYPE: NAME", and their settings in the lines below, which are indented.
+// storagesOf reads the storages: "TYPE: NAME", and their settings in the lines below, which are
+// indented.
 func storagesOf(text []byte) (map[string]options, error) {
 	all := map[string]options{}
 	text, err := usertext.Decode(text)

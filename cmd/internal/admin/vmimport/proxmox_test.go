@@ -42,7 +42,8 @@ snaptime: 1748933042
 
 const proxmoxStores = "dir: store\n\tpath DIR\n\tcontent images,iso\n\nlvmthin: local-lvm\n\tthinpool data\n\tvgname pve\n\nzfspool: tank\n\tpool rpool/data\n\nrbd: ceph\n\tpool p\n"
 
-// TestProxmox: a VM of Proxmox VE is read as Proxmox VE starts it, and every setting that is not carried over is listed.
+// TestProxmox: a VM of Proxmox VE is read as Proxmox VE starts it, and every setting that is not
+// carried over is listed.
 func TestProxmox(t *testing.T) {
 	wide := []byte{0xff, 0xfe}
 	for _, b := range []byte(proxmoxVM) {
@@ -136,7 +137,8 @@ func TestProxmoxVolumes(t *testing.T) {
 	}
 }
 
-// TestProxmoxVariables: the volume of the UEFI variables may have more room than they need, and the firmware takes only their size.
+// TestProxmoxVariables: the volume of the UEFI variables may have more room than they need, and the
+// firmware takes only their size.
 func TestProxmoxVariables(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	dir := t.TempDir()
@@ -184,7 +186,8 @@ func TestNames(t *testing.T) {
 	}
 }
 
-// TestLeftOut: each element and attribute of a domain is carried over or listed, also one that nobody knows yet.
+// TestLeftOut: each element and attribute of a domain is carried over or listed, also one that
+// nobody knows yet.
 func TestLeftOut(t *testing.T) {
 	for _, c := range []struct{ from, to, want string }{
 		{"offset='localtime'/>", "offset='variable' adjustment='7200'/>", "not carried over: clock offset='variable' adjustment='7200'"},

@@ -22,9 +22,9 @@ import (
 // Output stands in the arguments of WorkOn for the file that qemu-img writes.
 const Output = "/proc/self/fd/3"
 
-// WorkOn runs qemu-img for something long, with an open file, which the arguments call Output, and others that are only read. What the
-// name of f leads to meanwhile does not matter. progress, which may be nil, is told the share that is done if the arguments ask for it
-// (-p).
+// WorkOn runs qemu-img for something long, with an open file, which the arguments call Output, and
+// others that are only read. What the name of f leads to meanwhile does not matter. progress, which
+// may be nil, is told the share that is done if the arguments ask for it (-p).
 func WorkOn(ctx context.Context, f *os.File, read []string, progress func(share float64), args ...string) error {
 	return workOn(ctx, f, nil, reading(read), progress, args...)
 }
@@ -78,7 +78,8 @@ func steps(data []byte, atEOF bool) (int, []byte, error) {
 	return 0, nil, nil
 }
 
-// reading is what qemu-img needs to read images. A name such as nbd://host/x is that of one on another host.
+// reading is what qemu-img needs to read images. A name such as nbd://host/x is that of one on
+// another host.
 func reading(files []string) sandbox.Spec {
 	return sandbox.Spec{Read: files, Network: slices.ContainsFunc(files, func(f string) bool {
 		return strings.Contains(f, ":") &&

@@ -9,8 +9,8 @@ import (
 // that needs IDE, may have no driver for it.
 func (m *Machine) getsEntropyDevice() bool { return !m.Windows && m.Bus != disk.IDE }
 
-// hideRDRAND lets both copies draw the same random numbers. A guest without the entropy device keeps
-// the instruction, so that it does not lose a source of entropy.
+// hideRDRAND lets both copies draw the same random numbers. A guest without the entropy device
+// keeps the instruction, so that it does not lose a source of entropy.
 func (m *Machine) hideRDRAND() {
 	if m.CPU == "" || !m.getsEntropyDevice() || !qmp.HasRDRAND(m.CPU) {
 		return

@@ -59,7 +59,8 @@ func vmwConfig(key, value string) string {
 	return `<vmw:Config vmw:key="` + key + `" vmw:value="` + value + `"/>`
 }
 
-// TestAllReaders: each refuses what the others refuse, and names a setting that nobody has heard of.
+// TestAllReaders: each refuses what the others refuse, and names a setting that nobody has heard
+// of.
 func TestAllReaders(t *testing.T) {
 	dir := makeReaderDir(t)
 	for _, c := range []struct {
@@ -111,8 +112,8 @@ func TestAllReaders(t *testing.T) {
 	}
 }
 
-// TestKeepsIdentity: what the VM's system and licences know the machine by is in its entry, passes the
-// guard, is taken by QEMU, and survives an export.
+// TestKeepsIdentity: what the VM's system and licences know the machine by is in its entry, passes
+// the guard, is taken by QEMU, and survives an export.
 func TestKeepsIdentity(t *testing.T) {
 	need.QEMU(t)
 	const id = "c773c261-d800-4348-9f5d-167fadd53cf8"

@@ -10,8 +10,10 @@ import (
 	"sync"
 )
 
-// read are the elements of a libvirt domain that the import reads, each with the attributes that it reads. Everything else is listed as not carried over, so what libvirt
-// adds one day is, too. ATTRIBUTE=A|B means that only these values are carried over, and =A|B those of the text. /** stands for all that is in the element.
+// read are the elements of a libvirt domain that the import reads, each with the attributes that it
+// reads. Everything else is listed as not carried over, so what libvirt adds one day is, too.
+// ATTRIBUTE=A|B means that only these values are carried over, and =A|B those of the text. /**
+// stands for all that is in the element.
 const read = `
 domain type id
 domain/name
@@ -99,7 +101,8 @@ domain/devices/watchdog domain/devices/shmem domain/devices/parallel domain/devi
 domain/devices/interface/virtualport domain/devices/interface/filterref domain/devices/interface/bandwidth
 `
 
-// hosts are elements that are no settings of the guest: libvirt makes them itself for the host that it runs on, or they place a device that the guest has elsewhere.
+// hosts are elements that are no settings of the guest: libvirt makes them itself for the host that
+// it runs on, or they place a device that the guest has elsewhere.
 const hosts = `
 domain/resource domain/seclabel domain/devices/emulator domain/devices/audio domain/devices/disk/backingStore domain/devices/disk/address domain/devices/controller/address
 domain/devices/controller/target domain/devices/serial/address domain/devices/input/address domain/devices/memballoon/address

@@ -38,13 +38,14 @@ func (d *Disk) rejectOldState() error {
 	return nil
 }
 
-// anyExtent is the end of the name of a file with data of a VMDK whose descriptor is a file of its own.
+// anyExtent is the end of the name of a file with data of a VMDK whose descriptor is a file of its
+// own.
 var anyExtent = lazyre.New(`(?i)-(flat|[fs]\d{3}|delta|sesparse)\.vmdk$`)
 
 var extentLine = lazyre.New(`(?m)^\s*(?:RW|RDONLY)\s+\d+\s`)
 
-// rejectVMDKPart refuses one of the files of a split disk, and the data file of a snapshot. qemu-img
-// takes them for whole disks, or fails without a cause.
+// rejectVMDKPart refuses one of the files of a split disk, and the data file of a snapshot.
+// qemu-img takes them for whole disks, or fails without a cause.
 func rejectVMDKPart(image string) error {
 	whole := anyExtent().ReplaceAllString(image, ".vmdk")
 	if whole == image {
@@ -58,7 +59,8 @@ func rejectVMDKPart(image string) error {
 	return nil
 }
 
-// snapshotTest returns how the image's hypervisor marks a snapshot file of it, and what to do about one.
+// snapshotTest returns how the image's hypervisor marks a snapshot file of it, and what to do about
+// one.
 func (d *Disk) snapshotTest(image string) (isNewer func(file string) bool, cure string) {
 	switch {
 	case d.Format == "vmdk" || flatExtent().MatchString(image):
@@ -132,12 +134,14 @@ func vmdkSnapshotOf(image string) func(string) bool {
 		if strings.Trim(id, "0-") != "" && keys["ddb.uuid.parent"] == id {
 			return true
 		}
-		// ESXi has the data in a file of their own, which may have been copied without its descriptor.
+		// ESXi has the data in a file of their own, which may have been copied without its
+		// descriptor.
 		return numbered.MatchString(strings.TrimSuffix(strings.TrimSuffix(stem(file), "-delta"), "-sesparse")) && !hasOwnDescriptor(file)
 	}
 }
 
-// hasOwnDescriptor reports whether the descriptor of a snapshot's data file is there to name its parent.
+// hasOwnDescriptor reports whether the descriptor of a snapshot's data file is there to name its
+// parent.
 func hasOwnDescriptor(file string) bool {
 	name := strings.TrimSuffix(strings.TrimSuffix(stem(file), "-delta"), "-sesparse")
 	return descriptorOf(filepath.Join(filepath.Dir(file), name+".vmdk"))["parentFileNameHint"] != ""

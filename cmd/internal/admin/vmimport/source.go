@@ -74,7 +74,8 @@ func readSourceFile(ctx context.Context, source, format string) (*Machine, error
 	return ForImage(strings.TrimSuffix(base, filepath.Ext(base)), path, format), nil
 }
 
-// readDescription reads a domain of libvirt or a VM of Proxmox VE. Both name their disks by whole paths.
+// readDescription reads a domain of libvirt or a VM of Proxmox VE. Both name their disks by whole
+// paths.
 func readDescription(r io.Reader, source string) (*Machine, error) {
 	text, err := io.ReadAll(io.LimitReader(r, MaxDescription+1))
 	kind := KindOf(text)

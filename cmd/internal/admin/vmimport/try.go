@@ -9,9 +9,9 @@ import (
 	"colod/internal/site/preflight"
 )
 
-// TryEntry runs this host's checks on the entry that [Options.MakeEntry] has returned, before anything
-// is copied, and returns what they find. Nothing is refused, because the entry can still be edited.
-// A machine without colod's configuration will not run the VM, and is not checked.
+// TryEntry runs this host's checks on the entry that [Options.MakeEntry] has returned, before
+// anything is copied, and returns what they find. Nothing is refused, because the entry can still
+// be edited. A machine without colod's configuration will not run the VM, and is not checked.
 func (o *Options) TryEntry(ctx context.Context, entry string) (notes []string) {
 	cfg, err := siteconfig.Load(o.Config)
 	if err != nil {

@@ -11,9 +11,9 @@ import (
 	"strings"
 )
 
-// A backup of Proxmox VE (VMA) is a header with the VM's configuration and the names of its disks, and then extents: a table of up to 59
-// clusters of 64 KiB, and those of
-// their 4-KiB blocks that are not zero. Numbers are big-endian, but for the lengths of texts.
+// A backup of Proxmox VE (VMA) is a header with the VM's configuration and the names of its disks,
+// and then extents: a table of up to 59 clusters of 64 KiB, and those of their 4-KiB blocks that
+// are not zero. Numbers are big-endian, but for the lengths of texts.
 const (
 	vmaFixed    = 4096 + 256*32 // header without its texts
 	vmaHeader   = 8 << 20       // limit of ours for all of it
@@ -137,7 +137,8 @@ func (v *vma) unpack(r io.Reader, write func(d *vmaDevice, data []byte, at int64
 	return nil
 }
 
-// cluster reads one cluster, whose entry has the blocks that are there, the disk and the cluster's number.
+// cluster reads one cluster, whose entry has the blocks that are there, the disk and the cluster's
+// number.
 func (v *vma) cluster(r io.Reader, entry uint64, data []byte, write func(d *vmaDevice, data []byte, at int64) error) error {
 	blocks, id, n := uint16(entry>>48), byte(entry>>32), int64(uint32(entry))
 	if id == 0 { // not used

@@ -31,7 +31,8 @@ scsihw: virtio-scsi-single
 #qmdump#map:scsi0:drive-scsi0:store:raw:
 `
 
-// writeVMA makes a backup as the format's description has it. The disks are those of the devices 1, 2 and so on.
+// writeVMA makes a backup as the format's description has it. The disks are those of the devices 1,
+// 2 and so on.
 func writeVMA(config string, names []string, disks ...[]byte) []byte {
 	big := binary.BigEndian
 	texts := []byte{0}
@@ -92,7 +93,8 @@ func writeVMA(config string, names []string, disks ...[]byte) []byte {
 	return out
 }
 
-// backedUpDisks are the UEFI variables and a disk with data at its beginning, in its midst, and in its last block.
+// backedUpDisks are the UEFI variables and a disk with data at its beginning, in its midst, and in
+// its last block.
 func backedUpDisks() (vars, disk []byte) {
 	vars, disk = bytes.Repeat([]byte("Boot0007"), 540672/8), make([]byte, 5<<20)
 	copy(disk, "the beginning")

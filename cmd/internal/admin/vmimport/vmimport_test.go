@@ -80,7 +80,8 @@ func images(t *testing.T) (dir string) {
 	return dir
 }
 
-// TestThereAndBack imports a libvirt domain with its disks, reads the description as colod does, and makes a domain of it again.
+// TestThereAndBack imports a libvirt domain with its disks, reads the description as colod does,
+// and makes a domain of it again.
 func TestThereAndBack(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	dir := images(t)
@@ -169,7 +170,8 @@ func TestThereAndBack(t *testing.T) {
 	}
 }
 
-// TestExported: a guest keeps its processor and its screen on the way back, and what libvirt cannot take over is named.
+// TestExported: a guest keeps its processor and its screen on the way back, and what libvirt cannot
+// take over is named.
 func TestExported(t *testing.T) {
 	c, err := config.Parse("/etc/colod/colod.yaml", []byte(node+`  - name: web1
     nodes: [{name: a, address: "198.51.100.1:7420"}, {name: b, address: "198.51.100.2:7420"}]
@@ -227,7 +229,8 @@ func TestNewest(t *testing.T) {
 	}
 }
 
-// TestDiskBus: a guest whose disks are called sda, sdb and so on keeps these names, and is told of the driver that it needs.
+// TestDiskBus: a guest whose disks are called sda, sdb and so on keeps these names, and is told of
+// the driver that it needs.
 func TestDiskBus(t *testing.T) {
 	const controller = "<controller type='scsi' index='0' model='virtio-scsi'/>"
 	for _, c := range []struct {
@@ -285,7 +288,8 @@ func TestDiskBus(t *testing.T) {
 	}
 }
 
-// TestSeveralCards: each network card keeps its address, its bridge and its place on the bus, there and back.
+// TestSeveralCards: each network card keeps its address, its bridge and its place on the bus, there
+// and back.
 func TestSeveralCards(t *testing.T) {
 	second := `<interface type='network'><mac address='52:54:00:aa:bb:cd'/><source network='default'/><mtu size='9000'/><model type='e1000'/><address type='pci' domain='0x0000' bus='0x03' slot='0x00' function='0x0'/></interface>`
 	text := strings.Replace(domain, "<channel", second+"<channel", 1)
@@ -330,7 +334,8 @@ func TestSeveralCards(t *testing.T) {
 	}
 }
 
-// TestBootDisk: a pair's guest boots from its first disk, and has the others in the order of their names, as libvirt has them.
+// TestBootDisk: a pair's guest boots from its first disk, and has the others in the order of their
+// names, as libvirt has them.
 func TestBootDisk(t *testing.T) {
 	disk := func(name, bus, more string) string {
 		return fmt.Sprintf("<disk type='file' device='disk'><source file='/d/%s'/><target dev='%[1]s' bus='%s'/>%s</disk>", name, bus, more)
@@ -394,7 +399,8 @@ func TestNamesWhatIsLost(t *testing.T) {
 	}
 }
 
-// TestBridges: a card stays isolated from its neighbours, and leaves a bridge of Open vSwitch, which colod cannot use.
+// TestBridges: a card stays isolated from its neighbours, and leaves a bridge of Open vSwitch,
+// which colod cannot use.
 func TestBridges(t *testing.T) {
 	text := strings.Replace(domain, "<vlan><tag id='42'/></vlan>", "<port isolated='yes'/>", 1)
 	m, err := FromDomain([]byte(text))
@@ -448,7 +454,8 @@ func TestTexts(t *testing.T) {
 	}
 }
 
-// TestInUse: what an import would do can be seen while the VM runs. It is shut down for the import itself.
+// TestInUse: what an import would do can be seen while the VM runs. It is shut down for the import
+// itself.
 func TestInUse(t *testing.T) {
 	dir := images(t)
 	image := filepath.Join(dir, "web.qcow2")
@@ -693,7 +700,8 @@ func TestUEFI(t *testing.T) {
 	}
 }
 
-// TestMediaLeftOut: an import does not fail for the CD of an installation that is long over, or an empty drive, and says so.
+// TestMediaLeftOut: an import does not fail for the CD of an installation that is long over, or an
+// empty drive, and says so.
 func TestMediaLeftOut(t *testing.T) {
 	drive := func(source string) string {
 		return "<disk type='file' device='cdrom'>" + source + "<target dev='sdc' bus='sata'/></disk>"

@@ -16,8 +16,8 @@ import (
 // vmxLine is a setting: memsize = "2048". VMware writes quotes, and people leave them out.
 var vmxLine = lazyre.New(`^\s*([A-Za-z0-9_.:+-]+)\s*=\s*(?:"([^"]*)"|([^"#]*?))\s*(?:#.*)?$`)
 
-// vmx are the settings of one of VMware's VMs, by their names in small letters. What nobody has read
-// at the end is not carried over.
+// vmx are the settings of one of VMware's VMs, by their names in small letters. What nobody has
+// read at the end is not carried over.
 type vmx struct {
 	values map[string]string
 	read   map[string]bool
@@ -77,7 +77,8 @@ func isYes(value string) bool {
 	return slices.Contains([]string{"true", "yes", "on", "1"}, strings.ToLower(value))
 }
 
-// address is the MAC address of a network card. The file may still have that of another addressType.
+// address is the MAC address of a network card. The file may still have that of another
+// addressType.
 func (v vmx) address(card string) string {
 	if kind := strings.ToLower(v.get(card + "addresstype")); kind == "generated" || kind == "vpx" {
 		return cmp.Or(v.get(card+"generatedaddress"), v.get(card+"address"))
@@ -88,7 +89,8 @@ func (v vmx) address(card string) string {
 // vmxDevice is a disk or CD: scsi0:1.filename.
 var vmxDevice = lazyre.New(`^(scsi|sata|ide|nvme)([0-9]+):([0-9]+)\.filename$`)
 
-// FromVMX reads the settings of one of VMware's VMs (.vmx), whose disks are beside them. otherwise is the VM's name if they have none.
+// FromVMX reads the settings of one of VMware's VMs (.vmx), whose disks are beside them. otherwise
+// is the VM's name if they have none.
 func FromVMX(text []byte, files *appliance, otherwise string) (*Machine, error) {
 	v, err := parseVMX(text)
 	if err != nil {
@@ -162,15 +164,15 @@ func (m *Machine) fromVMX(v vmx, files *appliance) error {
 	return nil
 }
 
-// vmxBookkeeping matches settings that say nothing of the VM: what VMware notes for itself, and where
-// it has put devices.
+// vmxBookkeeping matches settings that say nothing of the VM: what VMware notes for itself, and
+// where it has put devices.
 var vmxBookkeeping = lazyre.New(`^(\.encoding|config\.version|virtualhw\.|annotation|nvram|extendedconfigfile|uuid\.location|vc\.uuid|vm\.createdate|` +
 	`cleanshutdown|softpoweroff|pcibridge\d|vmci0\.|hpet0\.|migrate\.|vmotion\.|toolsinstallmanager\.|guestos\.detailed|guestinfo\.detailed|` +
 	`gui\.|monitor\.phys_bits_used|sched\.swap\.derivedname|numa\.autosize\.|vmxstats\.)|\.(pcislotnumber|generatedaddressoffset|redo)$|` +
 	`^(scsi|sata|ide|nvme)\d+\.(present|virtualdev)$`)
 
-// nameVMXRest lists the settings that nobody has read, one line for each device or group. Those of a
-// device that is absent do not count.
+// nameVMXRest lists the settings that nobody has read, one line for each device or group. Those of
+// a device that is absent do not count.
 func (m *Machine) nameVMXRest(v vmx) {
 	groups := map[string]options{}
 	for key, value := range v.values {
@@ -267,7 +269,8 @@ func (m *Machine) vmxDisks(v vmx, files *appliance) error {
 	return nil
 }
 
-// twice refuses two disks with one file: on their old host they had the same name on different datastores.
+// twice refuses two disks with one file: on their old host they had the same name on different
+// datastores.
 func twice(name, target, other, otherTarget, file string) error {
 	if !strings.ContainsAny(other, `/\`) { // that is the one which is there
 		name, target, other, otherTarget = other, otherTarget, name, target
@@ -276,8 +279,8 @@ func twice(name, target, other, otherTarget, file string) error {
 		"name into the VMX file", otherTarget, other, file, target, name)
 }
 
-// beside finds the disk that a VM names. A VM that was copied names disks where they were on its old host, so those are looked for beside
-// it.
+// beside finds the disk that a VM names. A VM that was copied names disks where they were on its
+// old host, so those are looked for beside it.
 func (m *Machine) beside(files *appliance, name, target string) (string, error) {
 	short := path.Base(strings.ReplaceAll(name, `\`, "/"))
 	if f, err := files.find(name); err == nil {

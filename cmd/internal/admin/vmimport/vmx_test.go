@@ -35,7 +35,8 @@ uuid.bios = "56 4d 12 34 56 78 9a bc-de f0 12 34 56 78 9a bc"
 firmware = efi # as people add it
 `
 
-// TestVMX: a VM of VMware comes over with all its disks, in the order of its controller. One that has snapshots does not.
+// TestVMX: a VM of VMware comes over with all its disks, in the order of its controller. One that
+// has snapshots does not.
 func TestVMX(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	dir := t.TempDir()
@@ -90,7 +91,8 @@ func TestVMX(t *testing.T) {
 	}
 }
 
-// TestTwoDatastores: the disks of a VM may have the same name on different datastores. None is taken for the other one.
+// TestTwoDatastores: the disks of a VM may have the same name on different datastores. None is
+// taken for the other one.
 func TestTwoDatastores(t *testing.T) {
 	a := &appliance{members: map[string]member{"web.vmdk": {path: "/here/web.vmdk"}}}
 	const far = "/vmfs/volumes/DATA/web/web.vmdk"
@@ -139,8 +141,8 @@ func TestHyperV(t *testing.T) {
 	}
 }
 
-// byVirtualBox makes both footers of a dynamic VHD with 9 MiB say what those of VirtualBox do. qemu-img believes their geometry, which lacks
-// some sectors.
+// byVirtualBox makes both footers of a dynamic VHD with 9 MiB say what those of VirtualBox do.
+// qemu-img believes their geometry, which lacks some sectors.
 func byVirtualBox(t *testing.T, image string) {
 	t.Helper()
 	b, err := os.ReadFile(image)
@@ -162,8 +164,8 @@ func byVirtualBox(t *testing.T, image string) {
 	}
 }
 
-// TestPartitions: a disk that has only a loader for UEFI, as of a VM of Hyper-V's second generation, boots by that. Images for clouds
-// have both loaders.
+// TestPartitions: a disk that has only a loader for UEFI, as of a VM of Hyper-V's second
+// generation, boots by that. Images for clouds have both loaders.
 func TestPartitions(t *testing.T) {
 	need.Programs(t, "sfdisk")
 	dir := t.TempDir()

@@ -10,8 +10,8 @@ import (
 	"colod/internal/util/lazyre"
 )
 
-// whole refuses an image that was cut off, as when the connection ended over which it was copied. qemu-img reads zeros in place of what is
-// missing, and reports nothing.
+// whole refuses an image that was cut off, as when the connection ended over which it was copied.
+// qemu-img reads zeros in place of what is missing, and reports nothing.
 func (i *Image) whole(ctx context.Context) error {
 	if i.part != nil && i.part.blank {
 		return nil
@@ -37,8 +37,9 @@ func (i *Image) whole(ctx context.Context) error {
 // behindEnd is how qemu-img says that an image refers to what its file does not have.
 var behindEnd = lazyre.New(`exceeding the end of the file|points after EOF`)
 
-// check has qemu-img follow all references within the image. Other damage is not refused: wrong counts, as a VM leaves them that was
-// killed, do not matter to who only reads, and neither can an image be checked that a VM uses.
+// check has qemu-img follow all references within the image. Other damage is not refused: wrong
+// counts, as a VM leaves them that was killed, do not matter to who only reads, and neither can an
+// image be checked that a VM uses.
 func (i *Image) check(ctx context.Context) error {
 	options, name := i.named()
 	cmd, err := command(ctx, i.reading(), append(append([]string{"check"}, options...), name)...)
@@ -53,7 +54,8 @@ func (i *Image) check(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// longEnough compares the length of the image's files with what its header or its partition table says.
+// longEnough compares the length of the image's files with what its header or its partition table
+// says.
 func (i *Image) longEnough(info *imageInfo) error {
 	for _, e := range info.Specific.Data.Extents {
 		if e.Format != "FLAT" && e.Format != "VMFS" {

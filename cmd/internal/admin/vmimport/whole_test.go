@@ -10,7 +10,8 @@ import (
 	"colod/internal/test/need"
 )
 
-// TestCutOff: of an image that has come in part, qemu-img reads the rest as zeros. An import refuses it, whatever its format.
+// TestCutOff: of an image that has come in part, qemu-img reads the rest as zeros. An import
+// refuses it, whatever its format.
 func TestCutOff(t *testing.T) {
 	need.Programs(t, "sfdisk")
 	dir := t.TempDir()

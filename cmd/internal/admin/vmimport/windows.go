@@ -10,9 +10,11 @@ import (
 	"colod/qmp/disk"
 )
 
-// hyperV are the flags of a CPU model by which Windows knows that it runs in a VM. It then needs less time for its clock, timers, locks and
-// interrupts. Only KVM has them. Each is in the state that a checkpoint carries, or the same on all hosts. hv_reenlightenment is not among
-// them: QEMU refuses the state of a guest that uses it, unless both hosts' time stamp counters have one frequency.
+// hyperV are the flags of a CPU model by which Windows knows that it runs in a VM. It then needs
+// less time for its clock, timers, locks and interrupts. Only KVM has them. Each is in the state
+// that a checkpoint carries, or the same on all hosts. hv_reenlightenment is not among them: QEMU
+// refuses the state of a guest that uses it, unless both hosts' time stamp counters have one
+// frequency.
 const hyperV = ",hv_relaxed,hv_vapic,hv_spinlocks=0x1fff,hv_vpindex,hv_runtime,hv_time,hv_synic,hv_stimer,hv_frequencies,hv_tlbflush,hv_ipi"
 
 // windowsGrace is how long Windows may take to shut itself down: it installs updates then.
@@ -35,7 +37,8 @@ func findWindows(d io.ReaderAt, volumes []int64) (is windowsFiles) {
 		if err != nil {
 			continue
 		}
-		// Windows puts a driver there when it has found its device, and virt-v2v when it prepares a guest for KVM.
+		// Windows puts a driver there when it has found its device, and virt-v2v when it prepares a
+		// guest for KVM.
 		drivers := v.folder("windows", "system32", "drivers")
 		if drivers == nil {
 			continue
@@ -47,7 +50,8 @@ func findWindows(d io.ReaderAt, volumes []int64) (is windowsFiles) {
 		case v.holds(drivers, "viostor.sys"):
 			is.disk = disk.Virtio
 		}
-		// A driver for the card may come later: Windows takes it from its store, or from virt-v2v's directory.
+		// A driver for the card may come later: Windows takes it from its store, or from virt-v2v's
+		// directory.
 		is.card = v.holds(drivers, "netkvm.sys") || v.holds(v.folder("windows", "drivers", "virtio"), "netkvm.inf")
 		for name := range v.folder("windows", "system32", "driverstore", "filerepository") {
 			is.card = is.card || strings.HasPrefix(name, "netkvm.inf_")
@@ -58,7 +62,8 @@ func findWindows(d io.ReaderAt, volumes []int64) (is windowsFiles) {
 	return is
 }
 
-// lookInside finds out from the first disk what the guest needs, as far as its source does not say it.
+// lookInside finds out from the first disk what the guest needs, as far as its source does not say
+// it.
 func (m *Machine) lookInside(ctx context.Context) {
 	if len(m.Disks) == 0 || !m.otherBoot && !m.onlyImage && !m.foreign && !m.Windows {
 		return

@@ -15,7 +15,8 @@ import (
 	"colod/qmp/disk"
 )
 
-// The volume of the tests: clusters of 4 KiB, the records of files from cluster 4 on, and names of directories from cluster 256 on.
+// The volume of the tests: clusters of 4 KiB, the records of files from cluster 4 on, and names of
+// directories from cluster 256 on.
 const (
 	testCluster = 4096
 	testRecords = 4
@@ -23,8 +24,8 @@ const (
 	testVolume  = 4 << 20
 )
 
-// ntfsWith makes an NTFS file system with these files, which are empty. The names of each directory are in clusters of their own, and those
-// of every second one in two pieces.
+// ntfsWith makes an NTFS file system with these files, which are empty. The names of each directory
+// are in clusters of their own, and those of every second one in two pieces.
 func ntfsWith(files ...string) []byte {
 	b := make([]byte, testVolume)
 	copy(b[3:], "NTFS    ")
@@ -173,7 +174,8 @@ func windowsDisk(t *testing.T, format string, files ...string) string {
 	return image
 }
 
-// TestWindows: Windows gets the machine that it needs, and devices for which it has drivers, wherever it comes from.
+// TestWindows: Windows gets the machine that it needs, and devices for which it has drivers,
+// wherever it comes from.
 func TestWindows(t *testing.T) {
 	const vmx = "virtualHW.version = \"19\"\nguestOS = \"windows2019srv-64\"\nmemsize = \"4096\"\nscsi0:0.fileName = \"win.vmdk\"\nethernet0.present = \"TRUE\"\n"
 	const proxmox = "ostype: win10\nmemory: 4096\n%s: %s,format=qcow2\nnet0: %s,bridge=vmbr0\n"

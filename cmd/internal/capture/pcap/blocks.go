@@ -6,7 +6,8 @@ import (
 	"fmt"
 )
 
-// maxPacket is the most that a packet in a capture may have, in bytes. tcpdump's own limit is 256 KiB for networks.
+// maxPacket is the most that a packet in a capture may have, in bytes. tcpdump's own limit is 256
+// KiB for networks.
 const maxPacket = 16 << 20
 
 // The blocks of pcapng that have packets.
@@ -17,7 +18,8 @@ const (
 	blockSection  = 0x0a0d0d0a
 )
 
-// blocks passes on a file in the format pcapng, and refuses what its reader would reserve memory for without end: that believes every length.
+// blocks passes on a file in the format pcapng, and refuses what its reader would reserve memory
+// for without end: that believes every length.
 type blocks struct {
 	in   *bufio.Reader
 	left int // of the present block

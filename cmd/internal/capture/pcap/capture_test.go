@@ -23,8 +23,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// dialog is one connection of a test: what the client and the server send in turns, the client first. The zero dialog is
-// a pause of two seconds.
+// dialog is one connection of a test: what the client and the server send in turns, the client
+// first. The zero dialog is a pause of two seconds.
 type dialog struct {
 	from  string // the client
 	port  uint16
@@ -166,7 +166,8 @@ func TestSequenceWraps(t *testing.T) {
 	}
 }
 
-// TestRequestsOfOtherNames: two machines with names of their own get other requests, of whose answers nothing can be said.
+// TestRequestsOfOtherNames: two machines with names of their own get other requests, of whose
+// answers nothing can be said.
 func TestRequestsOfOtherNames(t *testing.T) {
 	get := func(host string) []dialog {
 		return []dialog{{"10.0.0.9:4000", 80, []string{"GET / HTTP/1.1\r\nHost: " + host + "\r\nAccept: */*\r\n\r\n", "x"}, endFIN}}

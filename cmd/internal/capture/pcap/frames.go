@@ -19,13 +19,15 @@ var (
 	peerMAC  = net.HardwareAddr{0x02, 0, 0, 0, 0, 2}
 )
 
-// maker makes the frames of one connection, as both machines would send and receive them with the same client.
+// maker makes the frames of one connection, as both machines would send and receive them with the
+// same client.
 type maker struct {
 	guest, peer netip.AddrPort
 	out         gopacket.SerializeBuffer
 }
 
-// segment makes a frame that the guest sends, or one that it receives; at and ack are places in the two streams.
+// segment makes a frame that the guest sends, or one that it receives; at and ack are places in the
+// two streams.
 func (m *maker) segment(fromGuest bool, at, ack int, flags uint8, data []byte) []byte {
 	src, dst, srcMAC, dstMAC := m.peer, m.guest, peerMAC, guestMAC
 	if fromGuest {

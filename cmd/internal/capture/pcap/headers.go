@@ -12,8 +12,9 @@ func init() {
 	layers.EthernetTypeMetadata[0x9100] = layers.EthernetTypeMetadata[layers.EthernetTypeQinQ]
 }
 
-// Packets of tcpdump -i any have a header that gopacket does not know: the protocol, and 18 bytes of which nothing is needed. Its number is 276.
-// gopacket's have 8 bits, and no other number ends on these.
+// Packets of tcpdump -i any have a header that gopacket does not know: the protocol, and 18 bytes
+// of which nothing is needed. Its number is 276. gopacket's have 8 bits, and no other number ends
+// on these.
 const (
 	sll2     = layers.LinkType(276 & 0xff)
 	sll2Size = 20
@@ -30,8 +31,8 @@ func take(data []byte, lt layers.LinkType) (gopacket.Decoder, []byte) {
 // way is one direction of a connection.
 type way struct{ network, transport gopacket.Flow }
 
-// first is where sequence numbers begin for the assembler. It loses a byte where they start again from 0, and so many captured ones do not
-// get there.
+// first is where sequence numbers begin for the assembler. It loses a byte where they start again
+// from 0, and so many captured ones do not get there.
 const first = 1 << 31
 
 // numbers has the sequence numbers of each way begin at first.

@@ -5,8 +5,8 @@ import (
 	"net/netip"
 )
 
-// guestOf finds the machine that a capture was made of: the address that most connections have, as a server if they
-// all have both. The zero address says that there is no connection.
+// guestOf finds the machine that a capture was made of: the address that most connections have, as
+// a server if they all have both. The zero address says that there is no connection.
 func guestOf(f *File) netip.Addr {
 	seen := map[netip.Addr][2]int{} // connections, of them as the server
 	var best netip.Addr
@@ -24,7 +24,8 @@ func guestOf(f *File) netip.Addr {
 	return best
 }
 
-// service is what a connection was for: connections of both machines with the same one can be counterparts.
+// service is what a connection was for: connections of both machines with the same one can be
+// counterparts.
 type service struct {
 	outgoing bool
 	port     uint16     // the server's
@@ -63,8 +64,9 @@ func (t *twin) size() int64 {
 	return int64(len(t.a.sides[guest].data))
 }
 
-// match finds the counterparts: for each connection the first one left of the same service whose peer sent the same,
-// else the first one left whose peer began with the same bytes, else the first one left.
+// match finds the counterparts: for each connection the first one left of the same service whose
+// peer sent the same, else the first one left whose peer began with the same bytes, else the first
+// one left.
 func match(a, b *File, guestA, guestB netip.Addr) (twins []twin, onlyA, onlyB int) {
 	left := pool{seed: maphash.MakeSeed(), waiting: map[trait][]*Conn{}, taken: map[*Conn]bool{}}
 	for _, c := range b.Conns {
@@ -155,11 +157,12 @@ func (p *pool) take(s service, c *Conn, how likeness) *Conn {
 	return all[0]
 }
 
-// turn is a part of a connection that begins with what the peer sent: ranges of what the peer and the two machines sent.
+// turn is a part of a connection that begins with what the peer sent: ranges of what the peer and
+// the two machines sent.
 type turn struct{ in, a, b [2]int }
 
-// turns cuts a connection and its counterpart where both peers went on at the same place. same is how many bytes of the
-// peers are equal: nothing can be said of what follows.
+// turns cuts a connection and its counterpart where both peers went on at the same place. same is
+// how many bytes of the peers are equal: nothing can be said of what follows.
 func (t *twin) turns() (all []turn, same int) {
 	peer, guest := t.sides()
 	inA, inB := t.a.sides[peer].data, t.b.sides[peer].data

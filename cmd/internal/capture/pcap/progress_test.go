@@ -12,7 +12,8 @@ import (
 
 func silent(capture.Progress) {}
 
-// TestTeller: what takes less than a second says nothing, and what takes longer is not told more often than people can read.
+// TestTeller: what takes less than a second says nothing, and what takes longer is not told more
+// often than people can read.
 func TestTeller(t *testing.T) {
 	var out bytes.Buffer
 	now := time.Unix(0, 0)

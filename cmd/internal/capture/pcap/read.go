@@ -18,10 +18,12 @@ import (
 	"colod/cmd/internal/capture"
 )
 
-// MaxPayload bounds the bytes of TCP payload that are taken out of one capture: they are kept in memory.
+// MaxPayload bounds the bytes of TCP payload that are taken out of one capture: they are kept in
+// memory.
 const MaxPayload = 1 << 30
 
-// maxGap is how many packets of one direction of a connection wait for one that is missing before the capture counts as incomplete there.
+// maxGap is how many packets of one direction of a connection wait for one that is missing before
+// the capture counts as incomplete there.
 const maxGap = 4096
 
 // Conn is one TCP connection of a capture.
@@ -32,7 +34,8 @@ type Conn struct {
 	Whole bool
 	// sides are what the client and the server sent.
 	sides [2]side
-	// marks are the places at which the client went on after the server had sent something, and the other way round.
+	// marks are the places at which the client went on after the server had sent something, and the
+	// other way round.
 	marks [2][]mark
 }
 
@@ -89,13 +92,14 @@ type File struct {
 // patience is how long a machine may be silent before the comparison calls it a difference.
 const patience = time.Second
 
-// cutShort says that a machine had no time to send everything: the capture ended while the connection was in use, or the
-// machine's peer reset the connection.
+// cutShort says that a machine had no time to send everything: the capture ended while the
+// connection was in use, or the machine's peer reset the connection.
 func (f *File) cutShort(c *Conn, peer, guest int) bool {
 	return c.sides[peer].end == endRST || c.sides[guest].end == endOpen && f.last.Sub(c.last) < patience
 }
 
-// Read reads a capture in the format pcap or pcapng, compressed or not. It calls show again and again.
+// Read reads a capture in the format pcap or pcapng, compressed or not. It calls show again and
+// again.
 func Read(path string, show func(capture.Progress)) (*File, error) {
 	in, err := os.Open(path)
 	if err != nil {
@@ -230,7 +234,8 @@ type collector struct {
 	payload int
 }
 
-// parse finds the TCP segment in a packet, nil when there is none, and notes in a who sent it to whom.
+// parse finds the TCP segment in a packet, nil when there is none, and notes in a who sent it to
+// whom.
 func (c *collector) parse(data []byte, lt layers.LinkType, a *arrival) *layers.TCP {
 	decoder, data := take(data, lt)
 	p := gopacket.NewPacket(data, decoder, gopacket.DecodeOptions{Lazy: true, NoCopy: true})

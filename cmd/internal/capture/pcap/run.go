@@ -15,7 +15,8 @@ import (
 	"colod/internal/frame"
 )
 
-// Compare says what would diverge if the two machines were copies of one guest. It calls show for each connection.
+// Compare says what would diverge if the two machines were copies of one guest. It calls show for
+// each connection.
 func Compare(a, b *File, opt capture.Options, show func(capture.Progress)) (*capture.Result, error) {
 	for _, x := range []struct {
 		addr *netip.Addr
@@ -86,7 +87,8 @@ func incomparable(a, b *File, r *capture.Result) error {
 	return fmt.Errorf("%s: both have to hold whole connections to the same ports; begin both captures before the clients", none)
 }
 
-// chunk is how far the primary's output goes ahead of the secondary's, and segment the payload of a frame.
+// chunk is how far the primary's output goes ahead of the secondary's, and segment the payload of a
+// frame.
 const (
 	chunk   = 64 << 10
 	segment = 1460
@@ -156,7 +158,8 @@ func run(r *capture.Result, t *twin, tolerances []compare.Tolerance) {
 	}
 }
 
-// differentLines are the lines of two requests that hold their first difference, nil when they are no text.
+// differentLines are the lines of two requests that hold their first difference, nil when they are
+// no text.
 func differentLines(a, b []byte, at int) []string {
 	var out []string
 	for _, data := range [][]byte{a, b} {
@@ -224,7 +227,8 @@ func (l *lab) both(at, ack int, flags uint8) {
 	l.settle()
 }
 
-// receive gives data of the peer to both guests; acked is how much of the guest's output the peer has.
+// receive gives data of the peer to both guests; acked is how much of the guest's output the peer
+// has.
 func (l *lab) receive(data []byte, at, acked int) {
 	for len(data) > 0 {
 		n := min(len(data), segment)
@@ -235,7 +239,8 @@ func (l *lab) receive(data []byte, at, acked int) {
 	l.settle()
 }
 
-// acknowledge lets the peer acknowledge the guest's output up to acked: until then both nodes keep it for a loss, within limits.
+// acknowledge lets the peer acknowledge the guest's output up to acked: until then both nodes keep
+// it for a loss, within limits.
 func (l *lab) acknowledge(acked, at int) {
 	l.input(l.segment(false, at, acked, frame.ACK, nil))
 	l.settle()

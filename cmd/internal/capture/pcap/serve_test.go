@@ -14,7 +14,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestInterruptedConversion: a conversion that is interrupted leaves no half of a file; one that is not writes all frames.
+// TestInterruptedConversion: a conversion that is interrupted leaves no half of a file; one that is
+// not writes all frames.
 func TestInterruptedConversion(t *testing.T) {
 	dir := t.TempDir()
 	from, to := filepath.Join(dir, "x.rec"), filepath.Join(dir, "x.pcapng")

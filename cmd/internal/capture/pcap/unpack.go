@@ -11,7 +11,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// packing is a way to compress files: its first bytes, and what reads it. Without a reader, the command unpacks.
+// packing is a way to compress files: its first bytes, and what reads it. Without a reader, the
+// command unpacks.
 type packing struct {
 	magic  string
 	reader func(io.Reader) (io.Reader, error)

@@ -18,11 +18,13 @@ type use struct {
 	isn    uint32 // sequence number of its SYN
 }
 
-// uses tells connections apart that follow each other between the same ends: load generators and health checks take a port
-// again. The assembler takes all that has the same addresses for one connection.
+// uses tells connections apart that follow each other between the same ends: load generators and
+// health checks take a port again. The assembler takes all that has the same addresses for one
+// connection.
 type uses map[ends]use
 
-// flow names the connection of a segment for the assembler. packet is the segment's number in the capture.
+// flow names the connection of a segment for the assembler. packet is the segment's number in the
+// capture.
 func (u uses) flow(src, dst netip.AddrPort, tcp *layers.TCP, packet int) gopacket.Flow {
 	both, from, to := ends{src, dst}, byte(0), byte(1)
 	if dst.Compare(src) < 0 {

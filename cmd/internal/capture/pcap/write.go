@@ -9,8 +9,8 @@ import (
 	"github.com/google/gopacket/pcapgo"
 )
 
-// Writer writes a guest's frames in the format pcapng, as Wireshark reads it. What the guest sent and what it received
-// are on two interfaces.
+// Writer writes a guest's frames in the format pcapng, as Wireshark reads it. What the guest sent
+// and what it received are on two interfaces.
 type Writer struct {
 	ng *pcapgo.NgWriter
 }

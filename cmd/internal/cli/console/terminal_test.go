@@ -2,7 +2,8 @@ package console
 
 import "testing"
 
-// TestStripControls: what a guest printed earlier does not control the terminal that shows it, in no encoding of a control character.
+// TestStripControls: what a guest printed earlier does not control the terminal that shows it, in
+// no encoding of a control character.
 func TestStripControls(t *testing.T) {
 	for in, want := range map[string]string{
 		"grüße 日本 €\r\n\tx\b":                     "grüße 日本 €\r\n\tx\b",

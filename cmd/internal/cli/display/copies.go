@@ -8,7 +8,8 @@ import (
 	"colod/internal/util/usertext"
 )
 
-// FormatCopies returns one line for each long copy of a VM that is under way: disks, memory and backup.
+// FormatCopies returns one line for each long copy of a VM that is under way: disks, memory and
+// backup.
 func FormatCopies(p *api.PairStatus) []string {
 	var lines []string
 	if q := p.Queue; q != nil {

@@ -29,13 +29,15 @@ func FindSecondary(p *api.PairStatus) string {
 	return p.Standby
 }
 
-// Attention is something that needs attention, with the VMs, the host or the witness that it concerns.
+// Attention is something that needs attention, with the VMs, the host or the witness that it
+// concerns.
 type Attention struct {
 	Subject string
 	verdict.Issue
 }
 
-// ListAttention returns what needs attention, the worst first. VMs with the same trouble share an entry.
+// ListAttention returns what needs attention, the worst first. VMs with the same trouble share an
+// entry.
 func ListAttention(site *api.Overview) (all []Attention) {
 	add := func(subject string, v *verdict.Verdict) {
 		issues := v.Issues

@@ -100,7 +100,8 @@ func TestTopShows(t *testing.T) {
 	}
 }
 
-// TestTopKeepsWhatItSaw: while the daemon does not answer, the last picture stays, with a word on it.
+// TestTopKeepsWhatItSaw: while the daemon does not answer, the last picture stays, with a word on
+// it.
 func TestTopKeepsWhatItSaw(t *testing.T) {
 	m := sampleModel(clitest.NewStatus("guest1"), 80, 24)
 	m.applyUpdate(update{err: api.ErrUnreachable})
@@ -131,7 +132,8 @@ func TestHostileStringsOnTheTerminal(t *testing.T) {
 	}
 }
 
-// TestTopShowsDetails: top shows maintenance, the present mode and the cost of a copy, as status does.
+// TestTopShowsDetails: top shows maintenance, the present mode and the cost of a copy, as status
+// does.
 func TestTopShowsDetails(t *testing.T) {
 	st := clitest.NewStatus("g", "h")
 	p := &st.Pairs[0]

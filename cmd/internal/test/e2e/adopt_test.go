@@ -139,8 +139,8 @@ func TestAdopt(t *testing.T) {
 		check("its VM killed")
 	}
 
-	// Connections that were made since the last checkpoint before the takeover are rewritten for as long as they live:
-	// those here are older.
+	// Connections that were made since the last checkpoint before the takeover are rewritten for as
+	// long as they live: those here are older.
 	start = time.Now()
 	after, err := on(st.Speaker).Release(ctx, name, api.ReleaseRequest{})
 	if err != nil {
@@ -189,8 +189,8 @@ func patient(t *testing.T, pid int, want bool) {
 	}
 }
 
-// prompt waits until no thread but the main loop of a VM has its policy, and those that it has made since the VM is protected
-// have precedence; or, if want is false, none.
+// prompt waits until no thread but the main loop of a VM has its policy, and those that it has made
+// since the VM is protected have precedence; or, if want is false, none.
 func prompt(t *testing.T, pid int, want bool) {
 	t.Helper()
 	look := func() error {

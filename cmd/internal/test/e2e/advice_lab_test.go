@@ -34,7 +34,8 @@ const (
 	provokeLimit = 3 * time.Minute
 )
 
-// adviceLab is a pair in which advice is followed. Its field began is the start of the present case.
+// adviceLab is a pair in which advice is followed. Its field began is the start of the present
+// case.
 type adviceLab struct {
 	reportLab
 	shell []string // runs a script with the clients' programs
@@ -75,7 +76,8 @@ func (a *adviceLab) runCase(c adviceCase) {
 			after, _ = a.provoke(remedy, remedy.shows, 1)
 		} else {
 			after, _ = a.measure(remedy, func(rounds int, _ tally) bool { return rounds == n })
-			// All kinds count, because a remedy that only changes the name of the cause does not help.
+			// All kinds count, because a remedy that only changes the name of the cause does not
+			// help.
 			if 2*after.sum() > before.sum() {
 				t.Errorf("%s: %d divergences after %d, want at most half", remedy.name, after.sum(), before.sum())
 			}
@@ -118,7 +120,8 @@ func (a *adviceLab) measure(tr trial, done func(rounds int, got tally) bool) (go
 	return got, rounds
 }
 
-// countDivergences makes the copies equal, and returns all divergences so far when their reports are written.
+// countDivergences makes the copies equal, and returns all divergences so far when their reports
+// are written.
 func (a *adviceLab) countDivergences() tally {
 	must.OK(a.t, a.Checkpoint(a.t.Context()))
 	c, st := a.speaker()
@@ -175,7 +178,8 @@ func (a *adviceLab) setHold(least time.Duration) {
 	a.restartDaemons()
 }
 
-// tolerateSuggested configures some rules, and those that colod report suggest prints for the present case.
+// tolerateSuggested configures some rules, and those that colod report suggest prints for the
+// present case.
 func (a *adviceLab) tolerateSuggested(rules ...string) {
 	st := status(a.t, a.Lab)
 	out := runProgram(a.t, program, "report", "suggest", st.Pair, "--since", a.began.UTC().Format(time.RFC3339Nano),
@@ -201,7 +205,8 @@ func runProgram(t *testing.T, name string, args ...string) string {
 
 // startAdviceLab also starts the proxy that ends TLS in front of the pair.
 func startAdviceLab(t *testing.T, name string, opt lab.Options, shell ...string) *adviceLab {
-	// Without Unaided, a Hold of 0 would not be colod's default. The timeout of heartbeats is for a busy machine.
+	// Without Unaided, a Hold of 0 would not be colod's default. The timeout of heartbeats is for a
+	// busy machine.
 	opt.Hold, opt.Unaided, opt.Timeout = longHold, true, 3*time.Second
 	a := &adviceLab{reportLab{t: t, Lab: up(t, name, opt)}, shell}
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: image.GuestIPv4})
@@ -222,7 +227,8 @@ func (a *adviceLab) listen(address string) (l net.Listener) {
 	return l
 }
 
-// startSmallForAdvice gives the lab's guest a web application, and an echo server and a name server on the client's host.
+// startSmallForAdvice gives the lab's guest a web application, and an echo server and a name server
+// on the client's host.
 func startSmallForAdvice(t *testing.T) *adviceLab {
 	a := startAdviceLab(t, "adv", lab.Options{})
 	a.shell = []string{"env", "SSH_ARGS=" + strings.Join(client.SSHArgs(a.SSHKey(), a.KnownHosts()), " ")}
@@ -262,7 +268,8 @@ func serveEcho(l net.Listener) {
 	}
 }
 
-// serveNames answers that each name has the address 127.0.0.1, and no other records (RFC 1035 section 4.1).
+// serveNames answers that each name has the address 127.0.0.1, and no other records (RFC 1035
+// section 4.1).
 func serveNames(c net.PacketConn) {
 	const headerLen, typeA = 12, 1
 	buf := make([]byte, 512)
@@ -281,8 +288,8 @@ func serveNames(c net.PacketConn) {
 	}
 }
 
-// startDebianForAdvice boots a copy of the services' disk with another init program. The clients are those of that disk.
-// more are commands for debugfs in /usr/sbin.
+// startDebianForAdvice boots a copy of the services' disk with another init program. The clients
+// are those of that disk. more are commands for debugfs in /usr/sbin.
 func startDebianForAdvice(t *testing.T, more ...string) *adviceLab {
 	dir, disk := ordinaryDisk(t, "services"), filepath.Join(t.TempDir(), "disk.raw")
 	runProgram(t, "qemu-img", "convert", "-O", "raw", filepath.Join(dir, "disk.qcow2"), disk)
@@ -296,7 +303,8 @@ func startDebianForAdvice(t *testing.T, more ...string) *adviceLab {
 	return a
 }
 
-// prepareDebianClients waits for the server that starts last, and makes the clients' ends of the tunnels. They end with the lab.
+// prepareDebianClients waits for the server that starts last, and makes the clients' ends of the
+// tunnels. They end with the lab.
 const prepareDebianClients = `
 until get $guest/page 2>/dev/null; do sleep 0.2; done
 psql --command "CREATE ROLE app LOGIN PASSWORD 'app'"

@@ -29,8 +29,8 @@ var (
 	promisedTogether = regexp.MustCompile(`All commands together would have saved (\d+) `)
 )
 
-// followPromises types the commands that the report on the secondary's host prints. The same work then
-// diverges as much less as the report has promised, within a fifth.
+// followPromises types the commands that the report on the secondary's host prints. The same work
+// then diverges as much less as the report has promised, within a fifth.
 func followPromises(t *testing.T) {
 	a := startDebianForAdvice(t, "write "+packDjango(t)+" site.tar")
 	a.runScript(`until get $guest:8000/admin/login/ 2>/dev/null; do sleep 1; done`, 0)

@@ -15,7 +15,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// customers use testdata/advice-shop.py, and remember what it has confirmed. Like browsers, they ask for gzip.
+// customers use testdata/advice-shop.py, and remember what it has confirmed. Like browsers, they
+// ask for gzip.
 type customers struct {
 	t        *testing.T
 	client   *http.Client
@@ -68,7 +69,8 @@ func (c *customers) findLost() (lost []string) {
 	return lost
 }
 
-// followAdviceInShop adds every proposed tolerance to a shop behind nginx, and kills the primary. No confirmed login or order is lost.
+// followAdviceInShop adds every proposed tolerance to a shop behind nginx, and kills the primary.
+// No confirmed login or order is lost.
 func followAdviceInShop(t *testing.T) {
 	a := startDebianForAdvice(t, "write testdata/advice-shop.py shop.py")
 	a.runScript(`until get $guest:8000/status 2>/dev/null; do sleep 1; done`, 0)
@@ -112,7 +114,8 @@ func followAdviceInShop(t *testing.T) {
 	if after := countPlain("after"); before < enoughReports || 2*after > before {
 		t.Errorf("%d divergences with the tolerances, and %d without", after, before)
 	}
-	// Each has its own takeover, because the checkpoint for an order would save the logins before it too.
+	// Each has its own takeover, because the checkpoint for an order would save the logins before
+	// it too.
 	for _, work := range []func(){c.logIn, c.order} {
 		st := a.protected()
 		must.OK(t, a.Checkpoint(t.Context())) // so that no timer brings one before the kill

@@ -22,13 +22,15 @@ type trial struct {
 	prepare func(*adviceLab)
 	// work is one round of the clients, a script that can use clientPrelude.
 	work string
-	// starve is for how long the secondary gets next to no processor in each round, unless the copies diverge earlier.
+	// starve is for how long the secondary gets next to no processor in each round, unless the
+	// copies diverge earlier.
 	starve time.Duration
 	// shows is set if the advice promises no fewer reports, but reports of these kinds instead.
 	shows []string
 }
 
-// clientPrelude comes before each trial's work. "front" is a proxy that ends TLS in front of the pair.
+// clientPrelude comes before each trial's work. "front" is a proxy that ends TLS in front of the
+// pair.
 const clientPrelude = `
 guest=192.0.2.10 front=https://127.0.0.1:8443
 get() { curl --no-progress-meter --fail --fail-early --insecure "$@" >/dev/null; }
@@ -50,7 +52,8 @@ update() {
 smb() { smbclient "//$guest/$1" --user bench%bench --command "$2"; }
 `
 
-// smallCases run in the lab's guest, with testdata/advice-app.sh. Those that add tolerances come late, because the rules stay.
+// smallCases run in the lab's guest, with testdata/advice-app.sh. Those that add tolerances come
+// late, because the rules stay.
 var smallCases = []adviceCase{
 	{
 		[]string{report.KindHTTPCookie},
@@ -127,8 +130,8 @@ var smallCases = []adviceCase{
 
 const askForValues = `get "$guest/time?[1-12]"`
 
-// debianCases run Debian's servers and clients, with testdata/advice-init.sh. Where a tunnel ends in front of the pair, the guest
-// gets the inner packets, so those remedies ask it directly.
+// debianCases run Debian's servers and clients, with testdata/advice-init.sh. Where a tunnel ends
+// in front of the pair, the guest gets the inner packets, so those remedies ask it directly.
 var debianCases = []adviceCase{
 	{
 		[]string{report.KindTLSHello, report.KindTLSTicket},
@@ -157,7 +160,8 @@ var debianCases = []adviceCase{
 		trial{work: `truncate -s 4K small; smb files "$(for i in $(seq 48); do echo -n "put small $RANDOM-$i;"; done)"`},
 		[]trial{{name: "one large file", work: `truncate -s $((48 * 4))K large; smb files "put large $RANDOM"`}},
 	}, {
-		// One write in thirty diverges. There are so many that they outweigh the login and the file's times.
+		// One write in thirty diverges. There are so many that they outweigh the login and the
+		// file's times.
 		[]string{report.KindSMBInterim},
 		trial{work: `truncate -s 48M large; smb files "iosize 65536; put large"`},
 		[]trial{{name: "aio sizes of 0", work: `truncate -s 48M large; smb without-aio "iosize 65536; put large"`}},
@@ -179,14 +183,16 @@ var debianCases = []adviceCase{
 // followedElsewhere are the kinds whose advice another test follows.
 var followedElsewhere = map[string]func(*testing.T){report.KindHTTPDate: TestReports, report.KindCompressed: followAdviceInShop}
 
-// withoutRemedy are the kinds whose advice only explains, says where to look, or says that nothing is to do.
+// withoutRemedy are the kinds whose advice only explains, says where to look, or says that nothing
+// is to do.
 var withoutRemedy = []string{
 	report.KindHTTPStatus, report.KindSSHPacket, report.KindDNSData, report.KindTCPOptions, report.KindUnknownData,
 	report.KindLength, report.KindClose, report.KindAhead, report.KindHeader, report.KindProtocol, report.KindLost, report.KindManual,
 	report.KindTimer, report.KindJSONField, report.KindGap,
 }
 
-// TestEachAdviceIsFollowed: a kind of divergence has a test that follows its advice, or it has no remedy. This test needs no VM.
+// TestEachAdviceIsFollowed: a kind of divergence has a test that follows its advice, or it has no
+// remedy. This test needs no VM.
 func TestEachAdviceIsFollowed(t *testing.T) {
 	cases := slices.Concat(smallCases, debianCases)
 	for _, kind := range report.Kinds() {
@@ -201,7 +207,8 @@ func TestEachAdviceIsFollowed(t *testing.T) {
 	}
 }
 
-// TestAdvice: an operator who follows the advice of a report gets at most half as many divergences for the same work.
+// TestAdvice: an operator who follows the advice of a report gets at most half as many divergences
+// for the same work.
 func TestAdvice(t *testing.T) {
 	needLab(t)
 	t.Run("promises", followPromises)

@@ -10,7 +10,8 @@ import (
 )
 
 // TestAgentAfterReboot: the guest agent answers after a reboot and a takeover. That is where the
-// fault strikes that packed queues prevent (see qmp.AgentArgs). qmp.TestRealPortHasPackedQueues checks the setting.
+// fault strikes that packed queues prevent (see qmp.AgentArgs). qmp.TestRealPortHasPackedQueues
+// checks the setting.
 //
 // The fault needs a secondary that knows the queues from before the reboot, and that takes over
 // between the kernel's reset of the device and the loading of its driver. So a checkpoint must take
@@ -24,7 +25,8 @@ func TestAgentAfterReboot(t *testing.T) {
 		st, err := l.Status(ctx)
 		return st, err == nil && st.Clock != nil && st.Clock.LagMS != nil
 	}
-	// answers has the guest load the port's driver, and waits until the agent has told the guest's clock.
+	// answers has the guest load the port's driver, and waits until the agent has told the guest's
+	// clock.
 	answers := func(when string) *lab.Status {
 		t.Helper()
 		if out, err := l.Command(ctx, lab.Client, "curl", "-sSf", "-d", "", "http://"+image.GuestIPv4+"/agent").CombinedOutput(); err != nil {

@@ -25,8 +25,8 @@ var changingCommands = [][]string{
 	{"access create t{n}", "access delete t{n}"}, {"report suggest guest --apply"},
 }
 
-// TestBackToBack types these commands without pauses, on alternating hosts, in seeded orders. None is
-// refused, and the events tell of no fault.
+// TestBackToBack types these commands without pauses, on alternating hosts, in seeded orders. None
+// is refused, and the events tell of no fault.
 func TestBackToBack(t *testing.T) {
 	besideEarly(t)
 	l := up(t, "backtob", lab.Options{Disk: "32M", Arbiter: "etcd", Members: 1, Timeout: 3 * time.Second, Wire: "400mbit"})
@@ -58,7 +58,8 @@ func TestBackToBack(t *testing.T) {
 	t.Logf("%d commands", a.typed)
 }
 
-// TestEitherHost: both hosts give the same true answers, and a wrong question gets no answer with status 0.
+// TestEitherHost: both hosts give the same true answers, and a wrong question gets no answer with
+// status 0.
 func TestEitherHost(t *testing.T) {
 	beside(t)
 	l := up(t, "either", lab.Options{Disk: "32M", Arbiter: "etcd", Members: 1, Timeout: 3 * time.Second, Wire: "200mbit"})

@@ -11,8 +11,9 @@ import (
 	"colod/internal/lab/workload/client"
 )
 
-// TestTwoCards: a guest with two network cards and clients on both, some of whose answers differ on the second one, loses its machine.
-// No client on any card loses a byte, and the reports say on which card the differences were. In the end it is let go and adopted again.
+// TestTwoCards: a guest with two network cards and clients on both, some of whose answers differ on
+// the second one, loses its machine. No client on any card loses a byte, and the reports say on
+// which card the differences were. In the end it is let go and adopted again.
 func TestTwoCards(t *testing.T) {
 	beside(t)
 	l := up(t, "cards", lab.Options{Cards: 2})

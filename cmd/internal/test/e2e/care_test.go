@@ -21,13 +21,15 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestCare: what an administrator does with a running pair, in one lab: backups that are read back, one that is interrupted, and
-// one in whose middle the guest is taken over. Each that succeeds is based on the one before, also after the takeover. Then the guest's
-// screen and keyboard are used from the web page.
+// TestCare: what an administrator does with a running pair, in one lab: backups that are read back,
+// one that is interrupted, and one in whose middle the guest is taken over. Each that succeeds is
+// based on the one before, also after the takeover. Then the guest's screen and keyboard are used
+// from the web page.
 func TestCare(t *testing.T) {
 	beside(t)
 	l := up(t, "care", lab.Options{Disk: "64M", NoRestart: true, Screen: true, MoreDisks: []lab.Disk{{Size: "32M", Kind: "replicated"}}})
-	// Each number is on the first disk before it is on the second, and on the second before the next one is on the first.
+	// Each number is on the first disk before it is on the second, and on the second before the
+	// next one is on the first.
 	inGuest(t, l, "mkdir -p /mnt && mount /dev/vdb /mnt && touch /data/log /mnt/log && dd if=/dev/urandom of=/mnt/bulk bs=64k count=128 && sync")
 	inGuest(t, l, "(n=0; while :; do n=$((n+1)); echo $n >> /data/log; sync; echo $n >> /mnt/log; sync; done) </dev/null >/dev/null 2>&1 & echo $! > /writer")
 	inGuest(t, l, "while [ $(wc -l < /mnt/log) -lt 2 ]; do sleep 0.1; done")

@@ -7,7 +7,8 @@ import (
 	"colod/coordinator/clock"
 )
 
-// clockUses are the ways in which a guest loses time: one checkpoint for each new connection, or a checkpoint after each epoch.
+// clockUses are the ways in which a guest loses time: one checkpoint for each new connection, or a
+// checkpoint after each epoch.
 var clockUses = []struct {
 	name, mode string
 	every      time.Duration // between two requests, 0: one after the other
@@ -31,8 +32,9 @@ func clocks(t *testing.T) {
 	}
 }
 
-// watchClock has the VM's database tell the time for a while. The guest reads its clock between question and answer, so it is known
-// how far away from the host's clock that is at least. It must be within the bound, and must not be set back.
+// watchClock has the VM's database tell the time for a while. The guest reads its clock between
+// question and answer, so it is known how far away from the host's clock that is at least. It must
+// be within the bound, and must not be set back.
 func (vm ordinaryVM) watchClock(t *testing.T, d, every time.Duration) {
 	t.Helper()
 	db := database(t, vm.Lab)

@@ -16,12 +16,14 @@ import (
 	"colod/internal/test/must"
 )
 
-// stepLimit is how long a command, a boot or a copy may take. It only tells a hang from a slow machine.
+// stepLimit is how long a command, a boot or a copy may take. It only tells a hang from a slow
+// machine.
 const stepLimit = 4 * time.Minute
 
-// TestRandomCommands types right and wrong commands at both hosts, in one situation after the other.
-// After each command the VM serves clients, unless it was stopped or paused on purpose, and it has the
-// last write that it confirmed. When the situation is over, at most one command protects it again.
+// TestRandomCommands types right and wrong commands at both hosts, in one situation after the
+// other. After each command the VM serves clients, unless it was stopped or paused on purpose, and
+// it has the last write that it confirmed. When the situation is over, at most one command protects
+// it again.
 func TestRandomCommands(t *testing.T) {
 	beside(t)
 	l := up(t, "commands", lab.Options{Disk: "32M", Arbiter: "etcd", Members: 1, Timeout: 3 * time.Second})
@@ -193,7 +195,8 @@ func (a *admin) await(what string, holds func(*lab.Status) bool) {
 }
 
 // restoreProtection waits until the VM is protected. If that was stopped or paused on purpose, it
-// types the one command that is needed. A host refuses that while it misses the other one or the witness.
+// types the one command that is needed. A host refuses that while it misses the other one or the
+// witness.
 func (a *admin) restoreProtection() {
 	typed, tries := false, 0
 	a.await("protection", func(st *lab.Status) bool {

@@ -8,7 +8,8 @@ import (
 	"colod/internal/lab"
 )
 
-// TestRebootAfterCrash: colod reboots a protected guest whose kernel panics. A long run also hangs it.
+// TestRebootAfterCrash: colod reboots a protected guest whose kernel panics. A long run also hangs
+// it.
 func TestRebootAfterCrash(t *testing.T) {
 	beside(t)
 	l := up(t, "crash", lab.Options{Crashes: true})
@@ -21,8 +22,8 @@ func TestRebootAfterCrash(t *testing.T) {
 	crash(ctx, t, l, "panic", panics, id)
 }
 
-// crash has a protected guest crash by a command in it, and waits until it serves clients and is protected again, without a person.
-// ID is that of the crash before.
+// crash has a protected guest crash by a command in it, and waits until it serves clients and is
+// protected again, without a person. ID is that of the crash before.
 func crash(ctx context.Context, t *testing.T, l *lab.Lab, kind, command, id string) string {
 	t.Helper()
 	before := status(t, l)

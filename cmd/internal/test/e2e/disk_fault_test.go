@@ -25,8 +25,9 @@ import (
 	"colod/internal/test/must"
 )
 
-// badDisk is the place of a node's image that can be made full, and can be made to fail: a file system of its
-// own, and on it a file that qemu-storage-daemon shows with FUSE and answers as it is told.
+// badDisk is the place of a node's image that can be made full, and can be made to fail: a file
+// system of its own, and on it a file that qemu-storage-daemon shows with FUSE and answers as it is
+// told.
 type badDisk struct {
 	t    *testing.T
 	dir  string
@@ -290,9 +291,10 @@ func containsAll(s string, words []string) bool {
 	return true
 }
 
-// TestDiskFaults: everything that can be wrong with the disk of a node. Each ends in a state of which status and events
-// tell the reason; the guest lives, its clients miss nothing, and once the cause is mended the pair is protected by
-// itself. In the end every write that was answered is on both images.
+// TestDiskFaults: everything that can be wrong with the disk of a node. Each ends in a state of
+// which status and events tell the reason; the guest lives, its clients miss nothing, and once the
+// cause is mended the pair is protected by itself. In the end every write that was answered is on
+// both images.
 func TestDiskFaults(t *testing.T) {
 	beside(t)
 	f := faultUp(t)
@@ -354,7 +356,8 @@ func (f *faultLab) brokenSecondary(t *testing.T, speaker, secondary string, hurt
 	}
 }
 
-// brokenSpeaker: the node whose guest is heard cannot write: the other one, which has everything, takes over.
+// brokenSpeaker: the node whose guest is heard cannot write: the other one, which has everything,
+// takes over.
 func (f *faultLab) brokenSpeaker(t *testing.T, speaker, secondary string, hurt, mend func(), says string) {
 	t.Helper()
 	before, since := status(t, f.Lab), time.Now()
@@ -379,8 +382,8 @@ func (f *faultLab) lostConnection(t *testing.T, speaker, secondary string) {
 	if err := f.AwaitState(t.Context(), "protected"); err != nil {
 		t.Fatal(err)
 	}
-	// The synchronisation may have taken several tries, each with a connection of its own, and what was captured may
-	// come late: one that is open is needed.
+	// The synchronisation may have taken several tries, each with a connection of its own, and what
+	// was captured may come late: one that is open is needed.
 	since, broken := time.Now(), 0
 	for start := time.Now(); broken == 0; time.Sleep(50 * time.Millisecond) {
 		if ports := c.ports(peer.ClassDisk); len(ports) > 0 {
@@ -423,7 +426,8 @@ func (f *faultLab) aloneAndFull(t *testing.T, speaker, secondary string) {
 	fault(t, f.Lab, lab.Heal, "")
 }
 
-// uselessImages: the other node comes back, and its image is in use, or of another size. The speaker says so.
+// uselessImages: the other node comes back, and its image is in use, or of another size. The
+// speaker says so.
 func (f *faultLab) uselessImages(t *testing.T, speaker, secondary string) {
 	t.Helper()
 	bad := f.bad[secondary]
@@ -442,7 +446,8 @@ func (f *faultLab) uselessImages(t *testing.T, speaker, secondary string) {
 		_ = user.Wait()
 	}
 	defer release()
-	// qemu-io locks the image too, and a QEMU that starts just then exits. QEMU answers when it has its devices.
+	// qemu-io locks the image too, and a QEMU that starts just then exits. QEMU answers when it has
+	// its devices.
 	_, err = fmt.Fprintln(commands, `{"execute": "qmp_capabilities"}`)
 	must.OK(t, err)
 	awaitText(t, answers, `"return"`)

@@ -19,8 +19,9 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestDiskKillsInCheckpoints kills the QEMU, the daemon and the host of each side, at random moments of
-// checkpoints. The same connections and the same chain of synced writes last through all of it.
+// TestDiskKillsInCheckpoints kills the QEMU, the daemon and the host of each side, at random
+// moments of checkpoints. The same connections and the same chain of synced writes last through all
+// of it.
 func TestDiskKillsInCheckpoints(t *testing.T) {
 	for i, mode := range []string{"lockstep", "epoch"} {
 		t.Run(mode, func(t *testing.T) {
@@ -85,7 +86,8 @@ func awaitReplication(t *testing.T, l *lab.Lab) {
 	}
 }
 
-// prepareKill returns a fault that hits at once. A host is frozen first, because its end takes a while.
+// prepareKill returns a fault that hits at once. A host is frozen first, because its end takes a
+// while.
 func prepareKill(t *testing.T, l *lab.Lab, kind, node string) func() {
 	vm, err := l.VM(node)
 	must.OK(t, err)
@@ -105,8 +107,8 @@ func prepareKill(t *testing.T, l *lab.Lab, kind, node string) func() {
 	}
 }
 
-// awaitMomentInCheckpoint returns at a random moment of a checkpoint, with the time since its request.
-// If the checkpoint ends before that moment, it takes the next one.
+// awaitMomentInCheckpoint returns at a random moment of a checkpoint, with the time since its
+// request. If the checkpoint ends before that moment, it takes the next one.
 func awaitMomentInCheckpoint(t *testing.T, l *lab.Lab, primary string, rng *rand.Rand) time.Duration {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -139,8 +141,8 @@ func awaitMomentInCheckpoint(t *testing.T, l *lab.Lab, primary string, rng *rand
 	}
 }
 
-// startChain runs testdata/chain.c on the VM's second disk, and checks each line of it. The result waits
-// for some more writes, and returns how many there were in all.
+// startChain runs testdata/chain.c on the VM's second disk, and checks each line of it. The result
+// waits for some more writes, and returns how many there were in all.
 func startChain(t *testing.T, l *lab.Lab) (awaitWrites func() int64) {
 	path := filepath.Join(t.TempDir(), "chain")
 	imageTool(t, "cc", "-O2", "-static", "-s", "-o", path, "testdata/chain.c")

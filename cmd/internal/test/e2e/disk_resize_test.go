@@ -15,9 +15,10 @@ import (
 	"colod/qmp/disk"
 )
 
-// TestDiskResize: an administrator writes larger disks into the configuration of both nodes and restarts colod there, one node after the
-// other. The guest runs on, has the larger disks, and is protected with them. The file of one node also says more memory. The guest has it from its
-// next start there on, and on the other node as well.
+// TestDiskResize: an administrator writes larger disks into the configuration of both nodes and
+// restarts colod there, one node after the other. The guest runs on, has the larger disks, and is
+// protected with them. The file of one node also says more memory. The guest has it from its next
+// start there on, and on the other node as well.
 func TestDiskResize(t *testing.T) {
 	beside(t)
 	l := up(t, "resize", lab.Options{Disk: "64M", MoreDisks: []lab.Disk{{Size: "32M", Kind: "replicated"}}})
@@ -108,8 +109,9 @@ func TestDiskResize(t *testing.T) {
 	larger("taken over", true)
 }
 
-// TestDiskResizeAlone: the other host is switched off, and an administrator enlarges the disk of the running guest all the same. When the host is
-// back with the same configuration, the guest is protected again. Then colod is killed while it enlarges a disk.
+// TestDiskResizeAlone: the other host is switched off, and an administrator enlarges the disk of
+// the running guest all the same. When the host is back with the same configuration, the guest is
+// protected again. Then colod is killed while it enlarges a disk.
 func TestDiskResizeAlone(t *testing.T) {
 	beside(t)
 	l := up(t, "alone", lab.Options{Disk: "64M", NoRestart: true})
@@ -161,7 +163,8 @@ func TestDiskResizeAlone(t *testing.T) {
 	resizeInterrupted(t, l, here, away)
 }
 
-// resizeInterrupted: colod is killed while it has the guest paused to enlarge a disk. The next one lets the guest run, with its disk, and protects it.
+// resizeInterrupted: colod is killed while it has the guest paused to enlarge a disk. The next one
+// lets the guest run, with its disk, and protects it.
 func resizeInterrupted(t *testing.T, l *lab.Lab, here, away string) {
 	fault(t, l, lab.KillNode, away)
 	if err := l.AwaitState(t.Context(), "solo"); err != nil {

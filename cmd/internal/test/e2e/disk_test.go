@@ -16,11 +16,12 @@ import (
 	"colod/internal/lab/workload/client"
 )
 
-// TestDisk: a guest whose redis has each write on a replicated disk before it answers, with a second replicated disk and
-// one that both nodes share and only read, and a CD that it reads all the time. Machines are lost under load; each time the clients miss nothing, and
-// protection comes back with the disks. In the end the images of both nodes, as a sudden death leaves them, have clean
-// file systems with every write that was answered. In full the first twenty losses are all the speaker's: the roles
-// alternate.
+// TestDisk: a guest whose redis has each write on a replicated disk before it answers, with a
+// second replicated disk and one that both nodes share and only read, and a CD that it reads all
+// the time. Machines are lost under load; each time the clients miss nothing, and protection comes
+// back with the disks. In the end the images of both nodes, as a sudden death leaves them, have
+// clean file systems with every write that was answered. In full the first twenty losses are all
+// the speaker's: the roles alternate.
 func TestDisk(t *testing.T) {
 	beside(t)
 	pool := filepath.Join(t.TempDir(), "shared.raw")
@@ -62,7 +63,8 @@ func TestDisk(t *testing.T) {
 			}
 			protect = append(protect, time.Since(start).Seconds())
 		})
-		// Of the disks only what differs was copied; after the loss of a secondary the primary knows what that is.
+		// Of the disks only what differs was copied; after the loss of a secondary the primary
+		// knows what that is.
 		if c := status(t, l).Disks.Copied; c == nil || !c.Changes || c.Compared != (victim == before.Speaker) || c.Bytes > 16<<20 {
 			t.Errorf("round %d: the disks were copied like this: %+v", i, c)
 		} else {
@@ -166,7 +168,8 @@ func fileOn(t *testing.T, from, name string) string {
 	return readFile(out)
 }
 
-// onImage checks the file system on a copy of an image, and counts the increments of each key in redis' file.
+// onImage checks the file system on a copy of an image, and counts the increments of each key in
+// redis' file.
 func onImage(t *testing.T, name string) map[string]int64 {
 	t.Helper()
 	dir := t.TempDir()

@@ -2,8 +2,8 @@
 // network namespaces, real clients, and faults at random instants. They need
 // root and what 'make setup' installs.
 //
-// Two tests run at once (lanes_test.go). One protected pair serves all tests that can share it. They stand in files
-// named shared_*, and follow each other.
+// Two tests run at once (lanes_test.go). One protected pair serves all tests that can share it.
+// They stand in files named shared_*, and follow each other.
 //
 // By default each campaign runs a few rounds; with COLOD_LONG=1 ('make
 // test-long') it runs in full and prints its figures.

@@ -19,7 +19,8 @@ import (
 
 const pageOfDongles = "../../../../docs/reference/import.md"
 
-// dongle is a licence dongle: what is behind a serial port on USB has a secret, and answers each line with what only it can say.
+// dongle is a licence dongle: what is behind a serial port on USB has a secret, and answers each
+// line with what only it can say.
 type dongle struct {
 	mu      sync.Mutex
 	asked   int
@@ -60,7 +61,8 @@ func (d *dongle) seen() (asked int, silence time.Duration) {
 	return d.asked, silence
 }
 
-// await waits until the dongle has been asked n times more, and returns the longest silence meanwhile.
+// await waits until the dongle has been asked n times more, and returns the longest silence
+// meanwhile.
 func (d *dongle) await(t *testing.T, n int) (longest time.Duration) {
 	t.Helper()
 	first, _ := d.seen()
@@ -78,7 +80,8 @@ func (d *dongle) await(t *testing.T, n int) (longest time.Duration) {
 	}
 }
 
-// plugIn starts a machine with the dongle on the client's host: the same Debian, which offers the dongle on port 3240.
+// plugIn starts a machine with the dongle on the client's host: the same Debian, which offers the
+// dongle on port 3240.
 func plugIn(t *testing.T, vm ordinaryVM) *dongle {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "colod-dongle-") // the path of a socket is short
@@ -120,8 +123,8 @@ func plugIn(t *testing.T, vm ordinaryVM) *dongle {
 	}
 }
 
-// licensed is a program that asks the dongle before it does something. What it asks is a number or random, as $1 says, and $2 is how
-// long it works in between.
+// licensed is a program that asks the dongle before it does something. What it asks is a number or
+// random, as $1 says, and $2 is how long it works in between.
 const licensed = `stty -F /dev/ttyUSB0 raw -echo
 exec 3<>/dev/ttyUSB0
 for ((n = 1;; n++)); do
@@ -133,8 +136,9 @@ for ((n = 1;; n++)); do
 	sleep "$2"
 done`
 
-// dongles has the VM ask a licence dongle that another machine has, over USB/IP. The VM's QEMU dies while it asks each second, and again
-// while it asks nothing. Then 1,000 questions of each kind are counted.
+// dongles has the VM ask a licence dongle that another machine has, over USB/IP. The VM's QEMU dies
+// while it asks each second, and again while it asks nothing. Then 1,000 questions of each kind are
+// counted.
 func dongles(t *testing.T) {
 	dir := ordinaryDisk(t, "usb")
 	vm := ordinaryVM{up(t, "dongle", lab.Options{Memory: "512M", Own: &lab.Own{Image: filepath.Join(dir, "disk.qcow2")}}), dir}

@@ -14,8 +14,9 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestClientsNeedNoRetransmission: the primary's host dies. On each network card, a client then sends
-// one request and one SYN, and none of its later frames reaches the VM. The VM answers them all.
+// TestClientsNeedNoRetransmission: the primary's host dies. On each network card, a client then
+// sends one request and one SYN, and none of its later frames reaches the VM. The VM answers them
+// all.
 func TestClientsNeedNoRetransmission(t *testing.T) {
 	beside(t)
 	l := up(t, "flooded", lab.Options{Cards: 2})

@@ -17,8 +17,8 @@ import (
 )
 
 // TestNothingGrows watches both QEMUs and both daemons through many checkpoints of one protection,
-// under a client whose responses differ and one that writes to the disk. Caches fill at first, so it
-// compares the last quarter of the run with the second.
+// under a client whose responses differ and one that writes to the disk. Caches fill at first, so
+// it compares the last quarter of the run with the second.
 func TestNothingGrows(t *testing.T) {
 	beside(t)
 	const guestMiB, looks = 256, 100
@@ -45,8 +45,8 @@ func TestNothingGrows(t *testing.T) {
 	}
 	finished(t, s)
 
-	// What may still grow between the two quarters, which are half of the checkpoints apart. In full,
-	// that is 0.16 KiB per checkpoint for QEMU.
+	// What may still grow between the two quarters, which are half of the checkpoints apart. In
+	// full, that is 0.16 KiB per checkpoint for QEMU.
 	allowed := map[string]int{"QEMU, KiB": 8 << 10, "daemon, KiB": 32 << 10, "descriptors": 2, "threads": 4, "files": 2}
 	if !long {
 		allowed["QEMU, KiB"] = 32 << 10 // its allocator and its tables of translated code are still filling
@@ -84,8 +84,8 @@ func awaitCheckpoints(t *testing.T, l *lab.Lab, first *lab.Status, n uint64) *la
 	}
 }
 
-// measureHeap returns the KiB of anonymous memory that a process uses, in RAM or swap. It leaves out
-// translated code, and mappings of guestKiB, such as the guest's memory.
+// measureHeap returns the KiB of anonymous memory that a process uses, in RAM or swap. It leaves
+// out translated code, and mappings of guestKiB, such as the guest's memory.
 func measureHeap(t *testing.T, pid, guestKiB int) (kib int) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/smaps", pid))
 	must.OK(t, err)

@@ -12,7 +12,8 @@ import (
 )
 
 // TestDiskHalfCopyIsKept: a copy to b is interrupted, and a's image is then restored from an older
-// backup. What the guest wrote since is only in b's unfinished copy, so the next copy must keep that.
+// backup. What the guest wrote since is only in b's unfinished copy, so the next copy must keep
+// that.
 func TestDiskHalfCopyIsKept(t *testing.T) {
 	beside(t)
 	const a, b, marker = lab.NodeA, lab.NodeB, "WRITTEN-AFTER-THE-BACKUP"

@@ -17,8 +17,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// inGuest runs a command in the guest, and returns what it said. A login costs an emulated guest seconds, so the commands of a lab share one
-// for as long as the guest knows it.
+// inGuest runs a command in the guest, and returns what it said. A login costs an emulated guest
+// seconds, so the commands of a lab share one for as long as the guest knows it.
 func inGuest(t *testing.T, l *lab.Lab, command string) string {
 	t.Helper()
 	link := filepath.Join(l.Dir(), "ssh") // to the socket of the newest login
@@ -27,12 +27,14 @@ func inGuest(t *testing.T, l *lab.Lab, command string) string {
 	}
 	const root, noLogin = "root@" + image.GuestIPv4, "-oProxyCommand=false"
 
-	// A guest that has booted refuses the old connection. One that was rolled back does not answer on it.
+	// A guest that has booted refuses the old connection. One that was rolled back does not answer
+	// on it.
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
 	if ssh(ctx, link, noLogin, root, "true").Run() != nil {
 		_ = ssh(t.Context(), link, "-O", "exit", root).Run() // it may have ended
-		// A socket of its own, because the old login removes its one when it ends. The lab's end ends the last one.
+		// A socket of its own, because the old login removes its one when it ends. The lab's end
+		// ends the last one.
 		socket := fmt.Sprint(link, time.Now().UnixMilli())
 		if out, err := ssh(t.Context(), socket, "-M", "-N", "-oControlPersist=yes", root).CombinedOutput(); err != nil {
 			t.Fatalf("log in for %s: %v: %s", command, err, out)

@@ -12,8 +12,9 @@ import (
 // lanes are the labs that run at once. While one test waits, another one uses the processors.
 var lanes chan struct{}
 
-// beginLanes makes as many lanes as -parallel says, but at most four, because each needs memory. Campaigns measure times, so they get one.
-// The testing package starts all tests at once, because it does not know which of them wait for the shared lab.
+// beginLanes makes as many lanes as -parallel says, but at most four, because each needs memory.
+// Campaigns measure times, so they get one. The testing package starts all tests at once, because
+// it does not know which of them wait for the shared lab.
 func beginLanes() {
 	flag.Parse()
 	n := min(4, flag.Lookup("test.parallel").Value.(flag.Getter).Get().(int), runtime.NumCPU())
@@ -37,7 +38,8 @@ func beside(t *testing.T) {
 	takeLane(t)
 }
 
-// besideEarly is beside for a test that takes minutes. If it began last, it would keep the run going while the other lanes are empty.
+// besideEarly is beside for a test that takes minutes. If it began last, it would keep the run
+// going while the other lanes are empty.
 func besideEarly(t *testing.T) {
 	needLab(t)
 	lengthy.Add(1)
@@ -63,8 +65,9 @@ var (
 	sharers    atomic.Int32 // tests that use it now or later
 )
 
-// sharing runs the test beside others, but alone in the shared lab. Such tests follow each other in one lane, from the beginning, because no
-// test gets past Parallel before all have come there. The last one takes the shared lab down.
+// sharing runs the test beside others, but alone in the shared lab. Such tests follow each other in
+// one lane, from the beginning, because no test gets past Parallel before all have come there. The
+// last one takes the shared lab down.
 func sharing(t *testing.T) {
 	needLab(t)
 	if sharers.Add(1) == 1 {

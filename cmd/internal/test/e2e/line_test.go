@@ -115,7 +115,8 @@ func TestLineLosses(t *testing.T) {
 		counts := sendOverLine(t, l, plainLine+",loss=2%", transfer.Spec{Kind: transfer.Upload}, 2<<20)
 		kept, blanked := countSACKs()
 		t.Logf("%d acknowledgements have SACK blocks, and %d have lost some; line %+v", kept, blanked, counts)
-		// Each lost segment is reported several times, but some of the lost frames were acknowledgements.
+		// Each lost segment is reported several times, but some of the lost frames were
+		// acknowledgements.
 		if blanked > 0 || kept < counts.Lost || counts.Lost < 15 {
 			t.Errorf("after %d lost frames, %d acknowledgements have SACK blocks, and %d have lost some", counts.Lost, kept, blanked)
 		}

@@ -18,12 +18,14 @@ import (
 	"colod/internal/lab/workload/image"
 )
 
-// TestLives gives two hosts random lives: power, disks, cables, bridges and etcd are lost and come back in any order, and operators type commands
-// at the wrong time. No write that the guest has answered is lost, no two nodes say different things in the guest's name, and soon after the last
+// TestLives gives two hosts random lives: power, disks, cables, bridges and etcd are lost and come
+// back in any order, and operators type commands at the wrong time. No write that the guest has
+// answered is lost, no two nodes say different things in the guest's name, and soon after the last
 // repair the guest is in service again.
 func TestLives(t *testing.T) {
 	beside(t)
-	// The troubles are short, and have to be noticed. A host that is taken for lost is one more of them.
+	// The troubles are short, and have to be noticed. A host that is taken for lost is one more of
+	// them.
 	l := up(t, "lives", lab.Options{Disk: "32M", Arbiter: "etcd", Members: 1, Timeout: shippedTimeout})
 	w, err := l.Witness()
 	if err != nil {
@@ -103,8 +105,9 @@ func (f *life) live() {
 	fault(f.t, f.l, lab.Heal, "") // etcd too
 }
 
-// want is called for each second without the guest. Whoever shut it down types start until it is back: it may still be ending, and start is
-// refused for that. If the copy died just before the primary's host, colod cannot know whether the primary went on alone, and leaves it to a person.
+// want is called for each second without the guest. Whoever shut it down types start until it is
+// back: it may still be ending, and start is refused for that. If the copy died just before the
+// primary's host, colod cannot know whether the primary went on alone, and leaves it to a person.
 func (f *life) want() {
 	f.silent++
 	if f.off {

@@ -16,8 +16,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestMachineIsChosenAtBoot: a VM on a narrow bridge is told its MTU, so its large responses arrive.
-// Its later copies get the same machine, although the bridges have changed by then.
+// TestMachineIsChosenAtBoot: a VM on a narrow bridge is told its MTU, so its large responses
+// arrive. Its later copies get the same machine, although the bridges have changed by then.
 func TestMachineIsChosenAtBoot(t *testing.T) {
 	beside(t)
 	l := up(t, "machine", lab.Options{})

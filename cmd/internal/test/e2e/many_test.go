@@ -44,7 +44,8 @@ func awaitAnswers(t *testing.T, s *client.Session, what string) {
 	}
 }
 
-// TestEightVMs: stalls cost nothing, a broken link moves no VM, and the copies after a host's return wait in order.
+// TestEightVMs: stalls cost nothing, a broken link moves no VM, and the copies after a host's
+// return wait in order.
 func TestEightVMs(t *testing.T) {
 	needLab(t) // and no other lab beside it
 	const timeout = 500 * time.Millisecond
@@ -100,7 +101,8 @@ func TestEightVMs(t *testing.T) {
 	finished(t, s)
 }
 
-// TestWhoCanServeWins: a host loses the card for its clients and the other host, and still reaches the witness.
+// TestWhoCanServeWins: a host loses the card for its clients and the other host, and still reaches
+// the witness.
 func TestWhoCanServeWins(t *testing.T) {
 	beside(t)
 	l := up(t, "serve", lab.Options{Arbiter: "etcd"})

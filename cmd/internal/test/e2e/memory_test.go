@@ -19,8 +19,9 @@ import (
 // changing is how many MiB of memory the guest changes all the time.
 const changing = 16
 
-// TestChangingMemory: a guest checks and changes its memory all the time, and each checkpoint sends only the differences. Its machine is
-// lost again and again, also within a checkpoint, and it never finds anything wrong. COLOD_QEMU names another QEMU.
+// TestChangingMemory: a guest checks and changes its memory all the time, and each checkpoint sends
+// only the differences. Its machine is lost again and again, also within a checkpoint, and it never
+// finds anything wrong. COLOD_QEMU names another QEMU.
 func TestChangingMemory(t *testing.T) {
 	beside(t)
 	// A bound on pauses would cut the checkpoints that this test looks at into smaller ones.
@@ -59,8 +60,9 @@ func TestChangingMemory(t *testing.T) {
 	t.Logf("%d takeovers: silence of clients, ms: %s; protected again, ms after the new record: %s; of %d MiB of state %d were sent", n, gaps, agains, sent>>20, wire>>20)
 }
 
-// differences asks for checkpoints until one sends only what differs. That takes two or more: a page is known once it was sent, and a
-// guest that got little time between two checkpoints has not changed all of its pages yet.
+// differences asks for checkpoints until one sends only what differs. That takes two or more: a
+// page is known once it was sent, and a guest that got little time between two checkpoints has not
+// changed all of its pages yet.
 func differences(t *testing.T, l *lab.Lab, s *lab.Status) *api.CheckpointRecord {
 	t.Helper()
 	var all []string

@@ -21,9 +21,10 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestMessages: a node dies, its guest is taken over, the node comes back, and then its network fails for some seconds. Mail, a webhook and
-// a command get the takeover and the new protection once each, and nothing else. A receiver that was down gets its message later.
-// At last both hosts lose power, which the webhook and the banner report.
+// TestMessages: a node dies, its guest is taken over, the node comes back, and then its network
+// fails for some seconds. Mail, a webhook and a command get the takeover and the new protection
+// once each, and nothing else. A receiver that was down gets its message later. At last both hosts
+// lose power, which the webhook and the banner report.
 func TestMessages(t *testing.T) {
 	beside(t)
 	l := up(t, "messages", lab.Options{Arbiter: "etcd", Timeout: 3 * time.Second})
@@ -134,8 +135,8 @@ func checkPowerFailureIsReported(t *testing.T, l *lab.Lab, r *receivers) {
 	}
 }
 
-// receivers get the messages of a lab's nodes in the three ways that colod has: a mail server and a web server beside the clients, and a
-// command that writes a file.
+// receivers get the messages of a lab's nodes in the three ways that colod has: a mail server and a
+// web server beside the clients, and a command that writes a file.
 type receivers struct {
 	t         *testing.T
 	l         *lab.Lab
@@ -169,7 +170,8 @@ notify:
   command: [sh, -c, 'printf "%%s\n" "$COLOD_JSON" >>"$0"', %[4]q]
 `, lab.ClientIPv4, receiverPorts["mail"], receiverPorts["webhook"], r.file)
 	for i, node := range lab.Nodes {
-		// The nodes reach the receivers as hosts reach a site's servers: with an address on the bridge.
+		// The nodes reach the receivers as hosts reach a site's servers: with an address on the
+		// bridge.
 		if out, err := l.Command(t.Context(), node, "ip", "addr", "add", fmt.Sprintf("192.0.2.%d/24", 201+i), "dev", lab.Bridge).CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}

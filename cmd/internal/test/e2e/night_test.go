@@ -29,8 +29,8 @@ func readEvents(t *testing.T, l *lab.Lab, host string) (all []timeline.Entry) {
 	return all
 }
 
-// nightSteps are faults of the lab and commands, with the events that follow, as kind/cause. P and S are
-// the hosts of the primary and the secondary at the beginning of the row.
+// nightSteps are faults of the lab and commands, with the events that follow, as kind/cause. P and
+// S are the hosts of the primary and the secondary at the beginning of the row.
 var nightSteps = [][]struct{ do, events string }{
 	{{"kill-vm P", "moved/qemu-ended protected"}},
 	{{"kill-vm S", "unprotected/qemu-ended protected"}},
@@ -95,7 +95,8 @@ func TestNight(t *testing.T) {
 				t.Fatalf("want the events %v", want)
 			}
 			for _, e := range events {
-				// After a host has died, the other one may keep its image, and colod compares the disks.
+				// After a host has died, the other one may keep its image, and colod compares the
+				// disks.
 				if e.Kind != timeline.Note || !strings.Contains(e.What, ".undamaged") && !strings.Contains(e.What, " are equal: ") {
 					got = append(got, strings.TrimSuffix(fmt.Sprint(e.Kind, "/", e.Cause), "/"))
 				}

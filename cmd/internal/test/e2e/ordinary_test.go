@@ -27,14 +27,17 @@ type ordinaryVM struct {
 	dir string // of its disk, key and certificate
 }
 
-// TestOrdinaryVM: an administrator's own Debian, with two network cards, is imported and protected. Its QEMU dies while its web server
-// and database are in use, it is restarted from inside, and its QEMU dies again. Each time its agent answers afterwards. It is backed
-// up and shut down from inside, and the backup boots. In full it boots by UEFI, and there are twenty takeovers, each after the
-// secondary has followed for two minutes under use of the agent, with a restart after each fifth, too. Then its clock is watched in
-// each mode, it gets several processors, and it uses a licence dongle.
+// TestOrdinaryVM: an administrator's own Debian, with two network cards, is imported and protected.
+// Its QEMU dies while its web server and database are in use, it is restarted from inside, and its
+// QEMU dies again. Each time its agent answers afterwards. It is backed up and shut down from
+// inside, and the backup boots. In full it boots by UEFI, and there are twenty takeovers, each
+// after the secondary has followed for two minutes under use of the agent, with a restart after
+// each fifth, too. Then its clock is watched in each mode, it gets several processors, and it uses
+// a licence dongle.
 func TestOrdinaryVM(t *testing.T) {
 	needLab(t)
-	// Alone: its two copies keep two processors busy, and beside another lab they need too long for a reboot.
+	// Alone: its two copies keep two processors busy, and beside another lab they need too long for
+	// a reboot.
 	backups := t.TempDir()
 	var last ordinaryBackup
 	t.Run("takeovers", func(t *testing.T) { last = takeovers(t, backups) })
@@ -107,7 +110,8 @@ func (vm ordinaryVM) backUp(t *testing.T, v *visitors, to string) ordinaryBackup
 	return ordinaryBackup{res.Files[0].Path, vm.dir, counted}
 }
 
-// domain is the VM as virsh dumpxml writes it, with its firmware and the path of its disk. colod lab has the second card's address.
+// domain is the VM as virsh dumpxml writes it, with its firmware and the path of its disk. colod
+// lab has the second card's address.
 const domain = `<domain type='kvm'>
   <name>web1</name>
   <memory unit='MiB'>512</memory>
@@ -121,7 +125,8 @@ const domain = `<domain type='kvm'>
   </devices>
 </domain>`
 
-// ordinaryDisk returns the directory with the VM's disk. kind is what deploy/test/disk.sh can be asked for.
+// ordinaryDisk returns the directory with the VM's disk. kind is what deploy/test/disk.sh can be
+// asked for.
 func ordinaryDisk(t *testing.T, kind ...string) (dir string) {
 	t.Helper()
 	began := time.Now()
@@ -223,8 +228,9 @@ func (vm ordinaryVM) ssh(ctx context.Context, command string, options ...string)
 	return strings.TrimSpace(string(out)), err
 }
 
-// takeOver lets the primary's QEMU die under visitors, after the secondary has followed for some time under use of the agent: each
-// backup has it freeze the file systems, and each new connection costs a checkpoint, for which it sets the clock.
+// takeOver lets the primary's QEMU die under visitors, after the secondary has followed for some
+// time under use of the agent: each backup has it freeze the file systems, and each new connection
+// costs a checkpoint, for which it sets the clock.
 func (vm ordinaryVM) takeOver(t *testing.T, follow time.Duration) {
 	t.Helper()
 	if err := vm.AwaitState(t.Context(), "protected"); err != nil {
@@ -253,8 +259,8 @@ func (vm ordinaryVM) takeOver(t *testing.T, follow time.Duration) {
 	v.leave(t)
 }
 
-// precedes waits until the guest runs its agent, and the program that sets its clock, before other programs. Each new connection costs a
-// checkpoint, for which the clock is set.
+// precedes waits until the guest runs its agent, and the program that sets its clock, before other
+// programs. Each new connection costs a checkpoint, for which the clock is set.
 func (vm ordinaryVM) precedes(t *testing.T) {
 	t.Helper()
 	for start := time.Now(); ; {
@@ -304,7 +310,8 @@ func (vm ordinaryVM) reboot(t *testing.T) {
 func (vm ordinaryVM) serving(t *testing.T, right func(id string) bool) {
 	t.Helper()
 	for start := time.Now(); ; time.Sleep(time.Second) {
-		// A login costs an emulated guest seconds, which its boot needs. So none is tried before the database listens.
+		// A login costs an emulated guest seconds, which its boot needs. So none is tried before
+		// the database listens.
 		id, err := "", vm.In(lab.Client, func() error {
 			conn, err := net.DialTimeout("tcp", image.GuestIPv4+":5432", 5*time.Second)
 			if err != nil {

@@ -13,7 +13,8 @@ import (
 	"colod/internal/lab"
 )
 
-// TestOwnThatCannotStart: an administrator learns at once why a VM does not start, and after Ctrl-C that nothing is left.
+// TestOwnThatCannotStart: an administrator learns at once why a VM does not start, and after Ctrl-C
+// that nothing is left.
 func TestOwnThatCannotStart(t *testing.T) {
 	beside(t)
 	image := filepath.Join(t.TempDir(), "web1.img")

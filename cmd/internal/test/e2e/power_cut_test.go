@@ -27,8 +27,9 @@ import (
 	"colod/qmp/disk"
 )
 
-// TestPowerCuts cuts the power of hosts with ext4 and XFS, so that they lose what they had not synced.
-// Redis writes to the first disk. In the random rounds, a database's scattered writes go to the second.
+// TestPowerCuts cuts the power of hosts with ext4 and XFS, so that they lose what they had not
+// synced. Redis writes to the first disk. In the random rounds, a database's scattered writes go to
+// the second.
 func TestPowerCuts(t *testing.T) {
 	besideEarly(t)
 	timeout := max(500*time.Millisecond, heartbeatTimeout)

@@ -13,8 +13,9 @@ import (
 	"colod/internal/lab"
 )
 
-// TestPowerFailure walks through the tables of "Both hosts lost power" in docs/troubleshooting.md: whichever host comes back, the guest goes on from
-// the last state that a client has seen, or a person decides.
+// TestPowerFailure walks through the tables of "Both hosts lost power" in docs/troubleshooting.md:
+// whichever host comes back, the guest goes on from the last state that a client has seen, or a
+// person decides.
 func TestPowerFailure(t *testing.T) {
 	besideEarly(t)
 	l := up(t, "power", lab.Options{Disk: "32M", NoRestart: true})
@@ -109,8 +110,8 @@ func powerOff(t *testing.T, l *lab.Lab, hosts []string) {
 	}
 }
 
-// stopDaemons stops colod on hosts that are about to lose power together. On a loaded machine the cuts
-// may be more than a heartbeat timeout apart, and the later host would go on alone.
+// stopDaemons stops colod on hosts that are about to lose power together. On a loaded machine the
+// cuts may be more than a heartbeat timeout apart, and the later host would go on alone.
 func stopDaemons(l *lab.Lab, hosts []string) {
 	var pids []int
 	for _, node := range hosts {
@@ -133,7 +134,8 @@ func newDisk(t *testing.T, l *lab.Lab, node string) {
 	}
 }
 
-// typed runs a command of colod on a node until it says what is wanted: a daemon that has just started knows little.
+// typed runs a command of colod on a node until it says what is wanted: a daemon that has just
+// started knows little.
 func typed(t *testing.T, l *lab.Lab, node, command, want string) {
 	t.Helper()
 	args := append(strings.Fields(command), "--socket", l.Socket(node))

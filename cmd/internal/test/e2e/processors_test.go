@@ -16,8 +16,9 @@ import (
 	"colod/internal/lab/workload/image"
 )
 
-// service is a way to use a guest over some connections at once. Threads on several processors take turns in another order in each copy
-// of the guest, which is seen where an answer depends on what other connections asked before.
+// service is a way to use a guest over some connections at once. Threads on several processors take
+// turns in another order in each copy of the guest, which is seen where an answer depends on what
+// other connections asked before.
 type service struct {
 	name string
 	open func(t *testing.T, l *lab.Lab, connection int) (ask func() error)
@@ -40,7 +41,8 @@ var (
 	}
 )
 
-// processors counts what several processors cost a Debian with nginx and PostgreSQL; TestSizes does so for the lab's guest.
+// processors counts what several processors cost a Debian with nginx and PostgreSQL; TestSizes does
+// so for the lab's guest.
 func processors(t *testing.T) {
 	for _, smp := range []int{1, 2, 4} {
 		t.Run(fmt.Sprintf("smp=%d", smp), func(t *testing.T) {

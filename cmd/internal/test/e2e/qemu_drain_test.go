@@ -14,8 +14,8 @@ import (
 	"colod/qmp"
 )
 
-// TestNBDClientDuringADrain: a connection whose handshake ends while QEMU waits for a slow disk does
-// not freeze the VM. See package nbd.
+// TestNBDClientDuringADrain: a connection whose handshake ends while QEMU waits for a slow disk
+// does not freeze the VM. See package nbd.
 func TestNBDClientDuringADrain(t *testing.T) {
 	needLab(t)
 	const (

@@ -67,7 +67,8 @@ func reprotect(t *testing.T, l *lab.Lab, before *lab.Status) *lab.Status {
 	return awaitPrimaryStatus(t, l, "new protection", func(st *lab.Status) bool { return st.Generation > before.Generation && replicating(st) })
 }
 
-// needsShutdown returns why the status says that the installed QEMU cannot take the VM; "" if it does not.
+// needsShutdown returns why the status says that the installed QEMU cannot take the VM; "" if it
+// does not.
 func needsShutdown(st *lab.Status) string {
 	for _, f := range st.Fallbacks {
 		if f.Name == "needs-shutdown" {
@@ -77,8 +78,8 @@ func needsShutdown(st *lab.Status) string {
 	return ""
 }
 
-// TestQEMUUpgrade follows "Upgrade QEMU" in docs/operations.md, from 7.2 to 10.0 to 11, with one checked
-// connection and a file on the disk.
+// TestQEMUUpgrade follows "Upgrade QEMU" in docs/operations.md, from 7.2 to 10.0 to 11, with one
+// checked connection and a file on the disk.
 func TestQEMUUpgrade(t *testing.T) {
 	beside(t)
 	l, link := upWithQEMU(t, "qemu", qemuSuites[0])
@@ -116,8 +117,9 @@ func TestQEMUUpgrade(t *testing.T) {
 	}
 }
 
-// TestQEMUThatNeedsAShutdown: QEMU 11.1 cannot take a VM that has booted in 10.0.13. The status says so while the VM is
-// still protected. An administrator who goes on anyway is told the versions, and the advice cures it.
+// TestQEMUThatNeedsAShutdown: QEMU 11.1 cannot take a VM that has booted in 10.0.13. The status
+// says so while the VM is still protected. An administrator who goes on anyway is told the
+// versions, and the advice cures it.
 func TestQEMUThatNeedsAShutdown(t *testing.T) {
 	beside(t)
 	l, link := upWithQEMU(t, "wide", qemuSuites[1])
@@ -140,8 +142,8 @@ func TestQEMUThatNeedsAShutdown(t *testing.T) {
 	}
 }
 
-// TestReboots reboots a VM that has been through a takeover and a switchover, from inside and by its
-// reset button, on each QEMU. It never gets another secondary, and the last one can take over.
+// TestReboots reboots a VM that has been through a takeover and a switchover, from inside and by
+// its reset button, on each QEMU. It never gets another secondary, and the last one can take over.
 func TestReboots(t *testing.T) {
 	beside(t)
 	for _, suite := range qemuSuites {

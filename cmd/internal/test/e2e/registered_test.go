@@ -15,8 +15,9 @@ import (
 	"colod/qmp"
 )
 
-// TestRegisteredSpare has a third node that is in no pair's list: only the registry in etcd knows it. It takes the place of a
-// secondary that is lost, and then the speaker moves to it, as a planned act, under the eyes of the same clients.
+// TestRegisteredSpare has a third node that is in no pair's list: only the registry in etcd knows
+// it. It takes the place of a secondary that is lost, and then the speaker moves to it, as a
+// planned act, under the eyes of the same clients.
 func TestRegisteredSpare(t *testing.T) {
 	beside(t)
 	l := up(t, "registered", lab.Options{Nodes: 3, Registered: true, Arbiter: "etcd", Members: 3, Paths: 2})
@@ -48,8 +49,9 @@ func TestRegisteredSpare(t *testing.T) {
 	finished(t, s)
 }
 
-// TestForeignMigration lets somebody else migrate the guest away at QEMU's own monitor while colod does not run: the next
-// colod finds what remained, takes it for no failure, and no node starts the guest a second time.
+// TestForeignMigration lets somebody else migrate the guest away at QEMU's own monitor while colod
+// does not run: the next colod finds what remained, takes it for no failure, and no node starts the
+// guest a second time.
 func TestForeignMigration(t *testing.T) {
 	beside(t)
 	l := up(t, "foreign", lab.Options{NoRestart: true, Arbiter: "etcd", Members: 1})
@@ -62,7 +64,8 @@ func TestForeignMigration(t *testing.T) {
 	fault(t, l, lab.KillNode, before.Standby) // the guest is to be alone: one that is being copied cannot be migrated
 	awaitSpeaker(t, l, before)
 	awaitNode(t, l, before.Speaker, "solo") // before that it is still being freed from its copy
-	// Its VM forgets COLO right after that, and nobody waits for it; what is asked of the VM now waits behind it.
+	// Its VM forgets COLO right after that, and nobody waits for it; what is asked of the VM now
+	// waits behind it.
 	for _, what := range []string{"stop", "cont"} {
 		if err := l.Operate(t.Context(), before.Speaker, "vm", what, before.Pair); err != nil {
 			t.Fatal(err)
@@ -107,7 +110,8 @@ func awaitNode(t *testing.T, l *lab.Lab, node, state string) {
 	}
 }
 
-// migrateAway tells the QEMU at the monitor to migrate its guest to the unix socket at, where it is swallowed.
+// migrateAway tells the QEMU at the monitor to migrate its guest to the unix socket at, where it is
+// swallowed.
 func migrateAway(monitor, at string) error {
 	ln, err := net.Listen("unix", at)
 	if err != nil {
@@ -166,7 +170,8 @@ func migrateAway(monitor, at string) error {
 	if _, err := ask("qmp_capabilities", map[string]any{}); err != nil {
 		return err
 	}
-	// The guest was protected before, and QEMU keeps what a migration of it is to do: colod has to have taken it back.
+	// The guest was protected before, and QEMU keeps what a migration of it is to do: colod has to
+	// have taken it back.
 	have, err := ask("query-migrate-capabilities", map[string]any{})
 	if err != nil {
 		return err

@@ -24,8 +24,8 @@ func reloadWith(t *testing.T, l *lab.Lab, node string, edit func(string) string)
 	return l.Operate(t.Context(), node, "reload")
 }
 
-// awaitPairProtected waits until node says that it has the primary of a pair, which is protected in a
-// generation after the given one.
+// awaitPairProtected waits until node says that it has the primary of a pair, which is protected in
+// a generation after the given one.
 func awaitPairProtected(t *testing.T, l *lab.Lab, node, name string, after uint64) api.PairStatus {
 	t.Helper()
 	for deadline := time.Now().Add(4 * time.Minute); ; time.Sleep(100 * time.Millisecond) {
@@ -42,8 +42,9 @@ func awaitPairProtected(t *testing.T, l *lab.Lab, node, name string, after uint6
 	}
 }
 
-// TestReload adds, changes and removes a second guest while clients use the first one, which keeps its
-// generation. Then the first guest's own entry needs a new secondary, before and after a takeover, and its clients go on.
+// TestReload adds, changes and removes a second guest while clients use the first one, which keeps
+// its generation. Then the first guest's own entry needs a new secondary, before and after a
+// takeover, and its clients go on.
 func TestReload(t *testing.T) {
 	beside(t)
 	l := up(t, "reload", lab.Options{Disk: "32M", Timeout: 2 * time.Second})

@@ -18,16 +18,18 @@ import (
 	"colod/internal/lab/workload/image"
 )
 
-// headers are the lengths, in bytes, of what is before the stream's bytes in an Ethernet frame of an established connection
-// over IPv4: TCP has its time stamps.
+// headers are the lengths, in bytes, of what is before the stream's bytes in an Ethernet frame of
+// an established connection over IPv4: TCP has its time stamps.
 const headers = 14 + 20 + 32
 
-// causes are seven differences of real software, each told by its name, with the exact place where bytes differ.
+// causes are seven differences of real software, each told by its name, with the exact place where
+// bytes differ.
 func (r *reportLab) causes(t *testing.T) {
 	is := func(kind string) func(*report.Report) bool {
 		return func(x *report.Report) bool { return x.Cause.Kind == kind && (x.Bytes == nil || x.Position.Exact) }
 	}
-	// What the client gets beside the head of the answer is the primary's: so it is known independently of the report.
+	// What the client gets beside the head of the answer is the primary's: so it is known
+	// independently of the report.
 	answers := map[string]bool{}
 	ask := func(path string) func() {
 		return func() { answers[string(r.curl(path, 5))] = true }
@@ -70,7 +72,8 @@ func (r *reportLab) causes(t *testing.T) {
 		t.Errorf("cookie: checkpoint %+v, timing %+v", c, cookie.Timing)
 	}
 
-	// The server's first record: 5 bytes of its head, 4 of the message's, 2 of the version, then 32 random bytes (RFC 8446).
+	// The server's first record: 5 bytes of its head, 4 of the message's, 2 of the version, then 32
+	// random bytes (RFC 8446).
 	hello := r.until("TLS handshake", func() {
 		r.reseed()
 		for range 5 {
@@ -85,7 +88,8 @@ func (r *reportLab) causes(t *testing.T) {
 		t.Errorf("TLS: %+v", p)
 	}
 
-	// After the version line a packet: length, padding, message number, then 16 bytes of cookie (RFC 4253).
+	// After the version line a packet: length, padding, message number, then 16 bytes of cookie
+	// (RFC 4253).
 	kex := r.until("ssh key exchange", func() {
 		r.reseed()
 		argv := append(append([]string{"ssh"}, client.SSHArgs(r.SSHKey(), r.KnownHosts())...), "root@"+image.GuestIPv4, "true")
@@ -109,8 +113,8 @@ func (r *reportLab) causes(t *testing.T) {
 		r.ephemeralPort(is(report.KindEphemeralPort))
 	}
 
-	// Eight ask at the same time: who is counted first is decided by each copy's threads. Each connection carries one
-	// answer, so that its stream is that answer; those of all are kept.
+	// Eight ask at the same time: who is counted first is decided by each copy's threads. Each
+	// connection carries one answer, so that its stream is that answer; those of all are kept.
 	counter := r.until("counter race", func() {
 		out, err := r.client("curl", "-s", "-i", "--parallel", "--parallel-immediate", "--parallel-max", "8", "-H", "Connection: close", "http://"+image.GuestIPv4+"/counter?[1-16]")
 		if err != nil {
@@ -122,8 +126,8 @@ func (r *reportLab) causes(t *testing.T) {
 	}, func(x *report.Report) bool { return is(report.KindCounter)(x) && x.Position.Absolute })
 	position(counter)
 
-	// The secondary gets next to no processor; it does not stand still, as a hung one would. A small
-	// answer would still be in time, so the client asks for work.
+	// The secondary gets next to no processor; it does not stand still, as a hung one would. A
+	// small answer would still be in time, so the client asks for work.
 	job := r.findLongJob(500 * time.Millisecond)
 	lag := r.until("lagging secondary", func() {
 		st := r.protected()
@@ -155,7 +159,8 @@ func (r *reportLab) causes(t *testing.T) {
 	}
 }
 
-// reseed makes the random numbers of the two copies differ. Straight after a checkpoint they draw the same.
+// reseed makes the random numbers of the two copies differ. Straight after a checkpoint they draw
+// the same.
 func (r *reportLab) reseed() {
 	r.t.Helper()
 	if out, err := r.client("curl", "-s", "-m", "30", "-d", "", "http://"+image.GuestIPv4+"/reseed"); err != nil || string(out) != "seeded\n" {
@@ -163,7 +168,8 @@ func (r *reportLab) reseed() {
 	}
 }
 
-// ephemeralPort: a server at the client's side, which the guest asks: each copy opens the connection from a port of its own.
+// ephemeralPort: a server at the client's side, which the guest asks: each copy opens the
+// connection from a port of its own.
 func (r *reportLab) ephemeralPort(ok func(*report.Report) bool) {
 	t := r.t
 	t.Helper()

@@ -20,8 +20,8 @@ import (
 	"colod/internal/test/browser"
 )
 
-// reportLab is a protected pair whose differences are told by their bytes: a slower copy is waited for so long that its silence
-// does not come first.
+// reportLab is a protected pair whose differences are told by their bytes: a slower copy is waited
+// for so long that its silence does not come first.
 type reportLab struct {
 	t *testing.T
 	*lab.Lab
@@ -29,8 +29,8 @@ type reportLab struct {
 	seen  []*report.Report // chosen ones, for the exports
 }
 
-// TestReports: what an operator is told of divergences, on a real pair: causes, formats, a recording and its replay, a
-// tolerance, and the page.
+// TestReports: what an operator is told of divergences, on a real pair: causes, formats, a
+// recording and its replay, a tolerance, and the page.
 func TestReports(t *testing.T) {
 	beside(t)
 	r := &reportLab{t: t, Lab: up(t, "report", lab.Options{Hold: 3 * time.Second}), began: time.Now().Add(-time.Second)}
@@ -59,16 +59,16 @@ func (r *reportLab) protected() *lab.Status {
 	return status(r.t, r.Lab)
 }
 
-// client runs a command on the client's host and returns what it said. It may fail: a client that asks a guest whose
-// host dies is not the matter here.
+// client runs a command on the client's host and returns what it said. It may fail: a client that
+// asks a guest whose host dies is not the matter here.
 func (r *reportLab) client(argv ...string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(r.t.Context(), time.Minute)
 	defer cancel()
 	return r.Command(ctx, lab.Client, argv...).Output()
 }
 
-// curl gets a page with its head; one like /x?[1-9] as many times, over one connection, for some seconds at most. What
-// is there by then counts.
+// curl gets a page with its head; one like /x?[1-9] as many times, over one connection, for some
+// seconds at most. What is there by then counts.
 func (r *reportLab) curl(path string, seconds int) []byte {
 	r.t.Helper()
 	out, err := r.client("timeout", fmt.Sprint(seconds), "curl", "-s", "-S", "-N", "-i", "http://"+image.GuestIPv4+path)
@@ -109,7 +109,8 @@ func (r *reportLab) until(what string, provoke func(), ok func(*report.Report) b
 	for tries := 1; time.Since(began) < 5*time.Minute; tries++ {
 		r.protected()
 		provoke()
-		// A report is written when its checkpoint is over and its bytes are here, or a second later.
+		// A report is written when its checkpoint is over and its bytes are here, or a second
+		// later.
 		for asked := time.Now(); time.Since(asked) < 2500*time.Millisecond; time.Sleep(100 * time.Millisecond) {
 			all := r.reports(began.Add(-time.Second), func(x *report.Report) bool { return x.Checkpoint != nil && ok(x) })
 			if len(all) > 0 {
@@ -137,7 +138,8 @@ func (r *reportLab) export(format, path string) {
 	}
 }
 
-// formats: each of the divergences that were seen is in all four formats, with its cause and its place.
+// formats: each of the divergences that were seen is in all four formats, with its cause and its
+// place.
 func (r *reportLab) formats(t *testing.T) {
 	dir := t.TempDir()
 	if pictures := os.Getenv("COLOD_PICTURES"); pictures != "" {

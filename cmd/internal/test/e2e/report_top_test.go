@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// top: colod top in a real terminal shows the live pair and why its copies diverged, and gives the terminal back.
+// top: colod top in a real terminal shows the live pair and why its copies diverged, and gives the
+// terminal back.
 func (r *reportLab) top(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "tmux")
 	tmux := func(args ...string) string {

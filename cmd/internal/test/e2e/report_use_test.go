@@ -19,7 +19,8 @@ import (
 	"colod/internal/test/browser"
 )
 
-// mixture is what a busy guest does: streams both ways, small answers, encrypted ones, and some that cannot agree.
+// mixture is what a busy guest does: streams both ways, small answers, encrypted ones, and some
+// that cannot agree.
 func (r *reportLab) mixture() []client.Load {
 	return []client.Load{
 		{Kind: client.Echo, Rate: 64 << 10},
@@ -71,7 +72,8 @@ func (r *reportLab) replay(t *testing.T) {
 		"frames": res.Replayed.Releases, "divergences": res.Replayed.Divergences, "same": res.Same})
 }
 
-// page: Chromium shows both nodes' pages of the live pair, its reports, and a failover as it happens.
+// page: Chromium shows both nodes' pages of the live pair, its reports, and a failover as it
+// happens.
 func (r *reportLab) page(t *testing.T) {
 	st := r.protected()
 	s := begin(t, r.Lab, nil, client.Load{Kind: client.Echo, Rate: 32 << 10}, client.Load{Kind: client.Counter, Rate: 10})
@@ -96,8 +98,8 @@ func (r *reportLab) page(t *testing.T) {
 	finished(t, s)
 }
 
-// dates asks for the date for some seconds over one connection, and returns how often it was answered and how many divergences of
-// what kind there were.
+// dates asks for the date for some seconds over one connection, and returns how often it was
+// answered and how many divergences of what kind there were.
 func (r *reportLab) dates(seconds int) (answers int, got map[string]int) {
 	r.t.Helper()
 	since := time.Now()

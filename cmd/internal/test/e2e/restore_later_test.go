@@ -10,8 +10,9 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestRestoreAfterChanges: a VM that is shut down gets one backup. Backups and snapshots are restored
-// after a disk was added. A VM that follows a deleted one neither uses nor deletes what that has left.
+// TestRestoreAfterChanges: a VM that is shut down gets one backup. Backups and snapshots are
+// restored after a disk was added. A VM that follows a deleted one neither uses nor deletes what
+// that has left.
 func TestRestoreAfterChanges(t *testing.T) {
 	beside(t)
 	l := up(t, "later", lab.Options{Disk: "64M"})

@@ -12,8 +12,9 @@ import (
 )
 
 // TestResync loses VMs and hosts while the guest writes all over a disk without syncing. Protection
-// must come back without reading the disk's data, and a full comparison must then find no difference.
-// Further cases add a database's scattered writes, of which no confirmed one may be lost.
+// must come back without reading the disk's data, and a full comparison must then find no
+// difference. Further cases add a database's scattered writes, of which no confirmed one may be
+// lost.
 func TestResync(t *testing.T) {
 	besideEarly(t)
 	const data = 192 << 20
@@ -30,7 +31,8 @@ func TestResync(t *testing.T) {
 	for _, node := range l.Nodes() { // faster than an emulated guest
 		writeImage(t, l.MoreImage(node, 0), 0, content)
 	}
-	// The guest changes the pages of a file while its kernel writes them out, and never writes them again.
+	// The guest changes the pages of a file while its kernel writes them out, and never writes them
+	// again.
 	inGuest(t, l, `cd $(awk '/vda/{print $2}' /proc/mounts); yes A | head -c 2097152 > /tmp/A; yes B | head -c 2097152 > /tmp/B
 		for n in 1 2 3; do cp /tmp/A busy$n
 			(while ! [ -e /tmp/stop$n ]; do for f in A B; do dd if=/tmp/$f of=busy$n bs=64k conv=notrunc; done; done 2> /dev/null) &

@@ -27,7 +27,8 @@ const (
 )
 
 // scatterer writes to a scatteredDisk as a database does: synced blocks of 4 KiB all over it. It
-// rests from check until the next start, so that no new write covers a difference between the images.
+// rests from check until the next start, so that no new write covers a difference between the
+// images.
 type scatterer struct {
 	blocks    client.Blocks
 	confirmed atomic.Int64

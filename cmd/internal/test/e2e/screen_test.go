@@ -9,8 +9,8 @@ import (
 	"colod/internal/test/browser"
 )
 
-// screens: Chromium shows the guest's screen in the pages of both nodes, and what is typed there reaches the guest, before and after a
-// takeover.
+// screens: Chromium shows the guest's screen in the pages of both nodes, and what is typed there
+// reaches the guest, before and after a takeover.
 func screens(t *testing.T, l *lab.Lab) {
 	before := status(t, l)
 	guest := func(command string) (string, error) { return strings.TrimSpace(inGuest(t, l, command)), nil }
@@ -26,7 +26,8 @@ func screens(t *testing.T, l *lab.Lab) {
 				return guest(fmt.Sprintf(`printf '\033[%dm\033[2J' > /dev/tty1`, code))
 			},
 			"listen": func(string) (string, error) {
-				// It is open before a key comes. A subshell opens it, or it would be the session's terminal, which hangs up at its end.
+				// It is open before a key comes. A subshell opens it, or it would be the session's
+				// terminal, which hangs up at its end.
 				return guest("rm -f /tmp/typed; (exec 3< /dev/tty1; (head -n 1 <&3 > /tmp/line; mv /tmp/line /tmp/typed) > /dev/null 2>&1 &); true")
 			},
 			"typed": func(string) (string, error) {

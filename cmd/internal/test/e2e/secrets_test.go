@@ -21,10 +21,11 @@ import (
 	"colod/internal/lab/workload/image"
 )
 
-// TestSecrets: with the default encryption nothing that the guest has in memory or on disk, or says, can be read on the
-// wire between the nodes; asked for "plain", it can, which shows that the test would see it (in full only; that the
-// capture records what is said is also seen by the preambles, which are in clear). Nobody gets in without a
-// certificate of the authority, on any class of connection.
+// TestSecrets: with the default encryption nothing that the guest has in memory or on disk, or
+// says, can be read on the wire between the nodes; asked for "plain", it can, which shows that the
+// test would see it (in full only; that the capture records what is said is also seen by the
+// preambles, which are in clear). Nobody gets in without a certificate of the authority, on any
+// class of connection.
 func TestSecrets(t *testing.T) {
 	beside(t)
 	encryptions := []string{"tls"}
@@ -73,7 +74,8 @@ func TestSecrets(t *testing.T) {
 	}
 }
 
-// strangers tries every class of connection without a certificate, with one of another authority, and in clear.
+// strangers tries every class of connection without a certificate, with one of another authority,
+// and in clear.
 func strangers(t *testing.T, l *lab.Lab, before *lab.Status) {
 	t.Helper()
 	var addr string

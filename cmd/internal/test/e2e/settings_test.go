@@ -75,9 +75,9 @@ func prepareEveryKey(t *testing.T, l *lab.Lab, own *config.Config) (dir, kernel 
 	return dir, kernel, hasVLANs
 }
 
-// TestEveryKey sets each key of colod set on a protected VM, on the two hosts in turn, while clients
-// check their connections. The generation changes exactly if the key's class says so, and the
-// command then warns. At the end the secondary takes over.
+// TestEveryKey sets each key of colod set on a protected VM, on the two hosts in turn, while
+// clients check their connections. The generation changes exactly if the key's class says so, and
+// the command then warns. At the end the secondary takes over.
 func TestEveryKey(t *testing.T) {
 	beside(t)
 	l := up(t, "keys", lab.Options{Disk: "32M"})
@@ -142,7 +142,8 @@ func TestEveryKey(t *testing.T) {
 	t.Logf("%d keys; clients waited %.0f ms at most", len(keys), silence(finished(t, s)))
 }
 
-// awaitCheckpoint waits until the primary has taken a checkpoint since a status, or has another secondary.
+// awaitCheckpoint waits until the primary has taken a checkpoint since a status, or has another
+// secondary.
 func awaitCheckpoint(t *testing.T, l *lab.Lab, name string, since api.PairStatus) (now api.PairStatus) {
 	t.Helper()
 	must.Come(t, "a checkpoint", func() bool {

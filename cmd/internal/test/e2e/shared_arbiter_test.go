@@ -74,7 +74,8 @@ func etcdRoot(t *testing.T, l *lab.Lab) *clientv3.Client {
 	return c
 }
 
-// unready are the states of etcd in which no takeover is possible, each with what mends it: what the status says.
+// unready are the states of etcd in which no takeover is possible, each with what mends it: what
+// the status says.
 var unready = []struct {
 	name, says string
 	every      bool // also in the short run
@@ -163,8 +164,9 @@ func signalMembers(l *lab.Lab, sig syscall.Signal) error {
 	return nil
 }
 
-// TestArbiterNotReady: etcd can carry out no takeover. The status of both nodes says so, and how to mend it. The speaker's VM that
-// dies just then is not lost: once etcd is mended the other one goes on, and no client has lost a byte.
+// TestArbiterNotReady: etcd can carry out no takeover. The status of both nodes says so, and how to
+// mend it. The speaker's VM that dies just then is not lost: once etcd is mended the other one goes
+// on, and no client has lost a byte.
 func TestArbiterNotReady(t *testing.T) {
 	sharing(t)
 	for _, c := range unready {

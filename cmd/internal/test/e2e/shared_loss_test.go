@@ -90,7 +90,8 @@ func status(t *testing.T, l *lab.Lab) *lab.Status {
 	return st
 }
 
-// replicating reports whether the pair is protected. A single status may be read during a checkpoint.
+// replicating reports whether the pair is protected. A single status may be read during a
+// checkpoint.
 func replicating(st *lab.Status) bool {
 	return st.State == "protected" || st.State == "checkpointing"
 }

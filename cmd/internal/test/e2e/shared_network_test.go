@@ -13,8 +13,9 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestClientsNetwork: the host's bridge is made again, and then the cable to the clients is pulled. Clients keep their connections, and
-// hear nothing for a moment only: colod puts the guest's port back, and gives the guest to the node that clients reach.
+// TestClientsNetwork: the host's bridge is made again, and then the cable to the clients is pulled.
+// Clients keep their connections, and hear nothing for a moment only: colod puts the guest's port
+// back, and gives the guest to the node that clients reach.
 func TestClientsNetwork(t *testing.T) {
 	sharing(t)
 	l := protected(t)
@@ -76,7 +77,8 @@ func TestClientsNetwork(t *testing.T) {
 	finished(t, s)
 }
 
-// hasLostNetwork reports whether a host's network counts as lost. That outlasts its repair, which the status shows at once.
+// hasLostNetwork reports whether a host's network counts as lost. That outlasts its repair, which
+// the status shows at once.
 func hasLostNetwork(l *lab.Lab) bool {
 	return slices.ContainsFunc(l.Nodes(), func(node string) bool {
 		log := readFile(filepath.Join(l.Dir(), node, "colod.log"))
@@ -90,7 +92,8 @@ func awaitNetworks(t *testing.T, l *lab.Lab) {
 	must.Come(t, "the return of the clients' network", func() bool { return !hasLostNetwork(l) })
 }
 
-// pause waits until every client is served again, and returns the longest time (ms) that one has waited since the last mark.
+// pause waits until every client is served again, and returns the longest time (ms) that one has
+// waited since the last mark.
 func pause(t *testing.T, s *client.Session) float64 {
 	t.Helper()
 	reports, err := s.Report()

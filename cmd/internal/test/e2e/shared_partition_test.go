@@ -187,7 +187,8 @@ func quiet(t *testing.T, l *lab.Lab, w *wiretap.Witness) {
 			t.Fatalf("a node goes on without its peer and without the arbiter:%s", speaking)
 		}
 	}
-	// What was let out before may still be on its way through the switch, and the witness be behind with its reading.
+	// What was let out before may still be on its way through the switch, and the witness be behind
+	// with its reading.
 	before := said(t, w)
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); {
 		time.Sleep(500 * time.Millisecond)
@@ -261,7 +262,8 @@ func TestBlips(t *testing.T) {
 					if after.Speaker != before.Speaker {
 						changed++
 					}
-					// One lost path is a warning. The connections may have gone over it; then they are made anew over the other one.
+					// One lost path is a warning. The connections may have gone over it; then they
+					// are made anew over the other one.
 					if path != lab.AllPaths && sharedOptions.Paths > 1 && after.Speaker != before.Speaker {
 						t.Errorf("the loss of one path of several changed the roles: %s", after.Reason)
 					}

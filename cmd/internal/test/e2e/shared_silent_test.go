@@ -10,8 +10,9 @@ import (
 	"colod/internal/lab"
 )
 
-// TestMuteSecondary takes the device of the secondary's guest down. Its VM runs on, and checkpoints complete, so that
-// nothing fails: it only says no more what the speaker's guest says. It is found out by that, and made anew.
+// TestMuteSecondary takes the device of the secondary's guest down. Its VM runs on, and checkpoints
+// complete, so that nothing fails: it only says no more what the speaker's guest says. It is found
+// out by that, and made anew.
 func TestMuteSecondary(t *testing.T) {
 	sharing(t)
 	l := protected(t)
@@ -64,8 +65,9 @@ func reasonOf(t *testing.T, l *lab.Lab, before *lab.Status) (reason string) {
 	return reason
 }
 
-// TestFrozenColod stops the process of colod, of either side, for longer than anybody waits for it: the other node goes on
-// alone, the record decides when it wakes up, and the pair is protected again.
+// TestFrozenColod stops the process of colod, of either side, for longer than anybody waits for it:
+// the other node goes on alone, the record decides when it wakes up, and the pair is protected
+// again.
 func TestFrozenColod(t *testing.T) {
 	sharing(t)
 	for _, secondary := range []bool{false, true} {

@@ -8,8 +8,9 @@ import (
 	"colod/internal/lab"
 )
 
-// TestSlowCopy: the only copy of the guest does not answer for longer than any of colod's limits, at a takeover and when it runs
-// alone, also while colod is restarted. It goes on as it was. Where both copies are lost the guest is started again.
+// TestSlowCopy: the only copy of the guest does not answer for longer than any of colod's limits,
+// at a takeover and when it runs alone, also while colod is restarted. It goes on as it was. Where
+// both copies are lost the guest is started again.
 func TestSlowCopy(t *testing.T) {
 	sharing(t)
 	l := protected(t)

@@ -14,7 +14,8 @@ import (
 	"colod/internal/lab/workload/image"
 )
 
-// serveTime answers on a UDP port of the client host as a time server does (RFC 5905), and counts the questions.
+// serveTime answers on a UDP port of the client host as a time server does (RFC 5905), and counts
+// the questions.
 func serveTime(t *testing.T, l *lab.Lab, port int) *atomic.Int64 {
 	t.Helper()
 	var c net.PacketConn
@@ -52,8 +53,8 @@ func serveTime(t *testing.T, l *lab.Lab, port int) *atomic.Int64 {
 	return asked
 }
 
-// TestTimeService: a guest's questions to a time server cost no checkpoints, although no copy asks as the other. The same datagrams to another
-// port do.
+// TestTimeService: a guest's questions to a time server cost no checkpoints, although no copy asks
+// as the other. The same datagrams to another port do.
 func TestTimeService(t *testing.T) {
 	sharing(t)
 	l := protected(t)

@@ -19,7 +19,8 @@ func TestDiskBusyOnBothHosts(t *testing.T) {
 	conn, err := s.DialGuest(t.Context(), 7)
 	must.OK(t, err)
 	defer conn.Close()
-	// The subject here is not the judge. A change of settings costs a checkpoint, so it comes first.
+	// The subject here is not the judge. A change of settings costs a checkpoint, so it comes
+	// first.
 	s.typeCommand(t, "set", "guest", "keep_slow_secondary=true")
 	s.load.start()
 	s.load.measureFor(t, sickWindow) // an emulator translates the load's code first

@@ -120,8 +120,8 @@ func (s *sickLab) makeSick(t *testing.T, c sickCase) {
 	}
 }
 
-// isNeeded reports whether an unprotected VM would need the sick part too. After a takeover it has the
-// secondary's, whose state_dir holds a part of its disks at first.
+// isNeeded reports whether an unprotected VM would need the sick part too. After a takeover it has
+// the secondary's, whose state_dir holds a part of its disks at first.
 func (c sickCase) isNeeded() bool {
 	host := map[bool]string{false: "primary", true: "secondary"}[c.state == "taking-over"]
 	return (c.part != lab.StateDisk || c.state == "taking-over") && (c.host == host || c.host == "both")
@@ -344,7 +344,8 @@ func (s *sickLab) followAdvice(t *testing.T) {
 	s.load.start()
 }
 
-// TestDiskSpinning: a secondary whose disk takes 10 ms for a request keeps protecting under bulk writes.
+// TestDiskSpinning: a secondary whose disk takes 10 ms for a request keeps protecting under bulk
+// writes.
 func TestDiskSpinning(t *testing.T) {
 	needLab(t)
 	s := upSickLab(t)

@@ -15,8 +15,8 @@ import (
 )
 
 // TestSitePage: Chromium opens the page on the secondary's host, sees the primary's figures,
-// operates the VM, and follows the loss of the primary's host without a reload. Afterwards both hosts
-// print the same events.
+// operates the VM, and follows the loss of the primary's host without a reload. Afterwards both
+// hosts print the same events.
 func TestSitePage(t *testing.T) {
 	beside(t)
 	l := up(t, "page", lab.Options{Disk: "64M", Agent: true, Arbiter: "etcd", Nodes: 3, Registered: true})

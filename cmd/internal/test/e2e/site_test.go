@@ -13,7 +13,8 @@ import (
 )
 
 // TestChangeAGuest follows "Change a VM" in docs/operations.md, from the secondary's node: a guest
-// without disks gets one, more memory and a larger disk, survives a takeover, and is deleted with its images.
+// without disks gets one, more memory and a larger disk, survives a takeover, and is deleted with
+// its images.
 func TestChangeAGuest(t *testing.T) {
 	beside(t)
 	l := up(t, "change", lab.Options{Timeout: 2 * time.Second})

@@ -49,7 +49,8 @@ func TestSpare(t *testing.T) {
 	first := status(t, l)
 	spare := thirdNode(first)
 
-	// A node whose QEMU is of an older major version cannot take the guest: it is refused, and told why.
+	// A node whose QEMU is of an older major version cannot take the guest: it is refused, and told
+	// why.
 	mend := foreignQEMU(t, l, spare)
 	fault(t, l, lab.KillNode, first.Standby)
 	var told string
@@ -73,7 +74,8 @@ func TestSpare(t *testing.T) {
 	t.Logf("node %s took the place of %s %v after it fitted: %s", spare, first.Standby, time.Since(start).Round(time.Millisecond), st.Reason)
 	check("the spare taken")
 
-	// The speaker goes too: the former spare has the guest now, and the first one that comes back protects it.
+	// The speaker goes too: the former spare has the guest now, and the first one that comes back
+	// protects it.
 	fault(t, l, lab.KillNode, first.Speaker)
 	awaitSpeaker(t, l, st)
 	check("the speaker's node lost")
@@ -127,7 +129,8 @@ func foreignQEMU(t *testing.T, l *lab.Lab, node string) (mend func()) {
 	return func() { write(original) }
 }
 
-// awaitPeers waits until a node that was started again stands by for the pair, and the speaker knows.
+// awaitPeers waits until a node that was started again stands by for the pair, and the speaker
+// knows.
 func awaitPeers(t *testing.T, l *lab.Lab, node string) {
 	t.Helper()
 	for deadline := time.Now().Add(2 * time.Minute); ; time.Sleep(50 * time.Millisecond) {

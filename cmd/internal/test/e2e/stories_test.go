@@ -21,7 +21,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestDiskStories plays 30 seeded stories of package stories with real VMs, or COLOD_STORIES of them.
+// TestDiskStories plays 30 seeded stories of package stories with real VMs, or COLOD_STORIES of
+// them.
 func TestDiskStories(t *testing.T) {
 	needLab(t)
 	t.Parallel()
@@ -117,7 +118,8 @@ func (s *storyLab) Cache(_ string, n int, marker string) {
 	s.tryInGuest(fmt.Sprintf("echo %s >/data/%d", marker, n))
 }
 
-// tryInGuest reports whether a command has succeeded. The VM may be booting, or have its output blocked.
+// tryInGuest reports whether a command has succeeded. The VM may be booting, or have its output
+// blocked.
 func (s *storyLab) tryInGuest(command string) bool {
 	ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
 	defer cancel()

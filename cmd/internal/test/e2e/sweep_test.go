@@ -19,8 +19,9 @@ import (
 // sweeperEnv makes this program the sweeper of the run with that process number.
 const sweeperEnv = "COLOD_TEST_SWEEPER"
 
-// startSweeper starts a process that takes this run's labs down when the run has ended. The run cannot do that itself after
-// SIGKILL, a panic, or the end of its output's reader. The sweeper stays in the process group, so the gate waits for it.
+// startSweeper starts a process that takes this run's labs down when the run has ended. The run
+// cannot do that itself after SIGKILL, a panic, or the end of its output's reader. The sweeper
+// stays in the process group, so the gate waits for it.
 func startSweeper(env []string) (end func(), err error) {
 	cmd := exec.Command("/proc/self/exe")
 	cmd.Env, cmd.Stderr = append(env, fmt.Sprint(sweeperEnv, "=", os.Getpid())), os.Stderr

@@ -15,8 +15,8 @@ import (
 const tortureSeed = 3
 
 // TestTorture makes random faults under random load, on two nodes with two paths
-// and three members of etcd, in lock-step and in epochs. In the long run it lasts an hour and a quarter and begins with
-// the seed of the run.
+// and three members of etcd, in lock-step and in epochs. In the long run it lasts an hour and a
+// quarter and begins with the seed of the run.
 func TestTorture(t *testing.T) {
 	needLab(t)
 	timed(t) // alone: its guest is always busy, and its clients wait for a minute at most
@@ -42,8 +42,9 @@ func TestTorture(t *testing.T) {
 	}
 }
 
-// TestTortureRareSteps makes three steps of the same schedule that the short run does not reach. In the second one the primary is cut off
-// while the arbiter is away, for long enough to be given up, and a second fault follows.
+// TestTortureRareSteps makes three steps of the same schedule that the short run does not reach. In
+// the second one the primary is cut off while the arbiter is away, for long enough to be given up,
+// and a second fault follows.
 func TestTortureRareSteps(t *testing.T) {
 	needLab(t)
 	timed(t) // alone, as TestTorture

@@ -37,7 +37,8 @@ func TestTranscripts(t *testing.T) {
 	l := up(t, "pages", lab.Options{Arbiter: "etcd", Members: 1})
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	// The pages show a guest that is used: a recording of an idle one may have a single frame, or none.
+	// The pages show a guest that is used: a recording of an idle one may have a single frame, or
+	// none.
 	begin(t, l, working, ordinary()...)
 	st, err := l.Status(ctx)
 	if err != nil {

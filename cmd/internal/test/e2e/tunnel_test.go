@@ -9,7 +9,8 @@ import (
 	"colod/internal/lab"
 )
 
-// tunnel is what ssh -L does: a port of this machine leads to a node's socket. It ends with the test.
+// tunnel is what ssh -L does: a port of this machine leads to a node's socket. It ends with the
+// test.
 func tunnel(t *testing.T, l *lab.Lab, node string) (url string) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")

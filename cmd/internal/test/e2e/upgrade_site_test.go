@@ -12,8 +12,9 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestUpgradeOfSite upgrades a site of the newest release under load, and takes it back. Each version
-// stores a setting, a snapshot, a backup, events and reports, which the other one must open.
+// TestUpgradeOfSite upgrades a site of the newest release under load, and takes it back. Each
+// version stores a setting, a snapshot, a backup, events and reports, which the other one must
+// open.
 func TestUpgradeOfSite(t *testing.T) {
 	needLab(t) // and no other lab beside it
 	base, dir := newestRelease(t), t.TempDir()
@@ -115,7 +116,8 @@ func TestUpgradeOfSite(t *testing.T) {
 	finished(t, s)
 }
 
-// findFirstTime returns the first time in a command's JSON, which tells one report or event from the others.
+// findFirstTime returns the first time in a command's JSON, which tells one report or event from
+// the others.
 func findFirstTime(t *testing.T, text string) string {
 	t.Helper()
 	_, rest, _ := strings.Cut(text, `"time":`)

@@ -84,8 +84,9 @@ func install(t *testing.T, from, to string) {
 	}
 }
 
-// TestUpgrade brings a pair from the newest release to this version, one node after the other, and in full one back.
-// Between the steps each of the two is primary of the other one, and loses its VM.
+// TestUpgrade brings a pair from the newest release to this version, one node after the other, and
+// in full one back. Between the steps each of the two is primary of the other one, and loses its
+// VM.
 func TestUpgrade(t *testing.T) {
 	beside(t)
 	base := newestRelease(t)

@@ -23,8 +23,8 @@ import (
 	"colod/internal/lab/workload/image"
 )
 
-// visitors use an ordinary VM's web server, on each of its network cards, and its database over one connection each, and check every
-// answer. Others come to the web server anew all the time.
+// visitors use an ordinary VM's web server, on each of its network cards, and its database over one
+// connection each, and check every answer. Others come to the web server anew all the time.
 type visitors struct {
 	kinds  []*visitor
 	last   atomic.Int64 // number in the database that was answered last
@@ -111,7 +111,8 @@ func visit(t *testing.T, l *lab.Lab, cert string, addresses ...string) *visitors
 			DialContext: d.DialContext, TLSClientConfig: &tls.Config{RootCAs: trusted}, DisableKeepAlives: !keep,
 		}}, d
 	}
-	// page gets a page; last says that the server ends the connection behind it, as nginx does after 1000.
+	// page gets a page; last says that the server ends the connection behind it, as nginx does
+	// after 1000.
 	page := func(c *http.Client, address string) (last bool, err error) {
 		resp, err := c.Get("https://" + address + "/numbers")
 		if err != nil {
@@ -189,7 +190,8 @@ func visit(t *testing.T, l *lab.Lab, cert string, addresses ...string) *visitors
 	return v
 }
 
-// goOn returns when each visitor has got two more answers: the first may have been on its way before.
+// goOn returns when each visitor has got two more answers: the first may have been on its way
+// before.
 func (v *visitors) goOn(t *testing.T, when string) {
 	t.Helper()
 	want := make([]int64, len(v.kinds))

@@ -15,7 +15,8 @@ import (
 	"colod/internal/lab"
 )
 
-// preamblesOnly is a filter of tcpdump's for segments that begin as a connection between nodes does ("COLO").
+// preamblesOnly is a filter of tcpdump's for segments that begin as a connection between nodes does
+// ("COLO").
 const preamblesOnly = "tcp dst port 7420 and tcp[((tcp[12] & 0xf0) >> 2):4] = 0x434f4c4f"
 
 // capture is tcpdump at work on a node.
@@ -100,8 +101,8 @@ func (c *capture) ports(class peer.Class) (all []uint16) {
 	return all
 }
 
-// breakConnections ends a node's TCP connections from the given ports of its own, as a middlebox does that forgets
-// them: both ends get a reset. It returns how many there were.
+// breakConnections ends a node's TCP connections from the given ports of its own, as a middlebox
+// does that forgets them: both ends get a reset. It returns how many there were.
 func breakConnections(t *testing.T, l *lab.Lab, node string, ports []uint16) int {
 	t.Helper()
 	var which []string

@@ -15,11 +15,13 @@ import (
 	"sync"
 )
 
-// unknownToStandIn in a host's log fails the story: colod needs something that the stand-in has to learn.
+// unknownToStandIn in a host's log fails the story: colod needs something that the stand-in has to
+// learn.
 const unknownToStandIn = "the stand-in does not know this"
 
 // blockLayer stands in for that of QEMU. It knows nodes by colod's names, and does not follow their
-// graph. Copies and replicated writes are real: they pass colod's streams into the other host's images.
+// graph. Copies and replicated writes are real: they pass colod's streams into the other host's
+// images.
 type blockLayer struct {
 	mu      sync.Mutex
 	images  []image

@@ -56,7 +56,8 @@ func notePrefix(machine string) string {
 	return "state/"
 }
 
-// listNotes returns the files of a host's state_dir or of the witness, also those that only the backup has.
+// listNotes returns the files of a host's state_dir or of the witness, also those that only the
+// backup has.
 func (p *player) listNotes(machine string) (notes []string) {
 	all := readTree(storage(p.site, machine))
 	maps.Copy(all, p.backups[machine])
@@ -76,17 +77,19 @@ func (p *player) backUp(machine string) {
 	if v, ok := p.site.(Volumes); ok && machine != Witness {
 		v.CopyStorage(machine, false)
 	}
-	// A host that loses only the writes within colod's lease looks like one after a power cut: see docs/dev/resync.md.
+	// A host that loses only the writes within colod's lease looks like one after a power cut: see
+	// docs/dev/resync.md.
 	if strings.Contains(p.steps, "restore "+machine+" fs") && !p.off[machine] {
 		time.Sleep(4 * time.Second)
 	}
 }
 
-// restore sets a machine back to its backup. A host stays off. How is tar, cp or fs, and then all, images or notes.
+// restore sets a machine back to its backup. A host stays off. How is tar, cp or fs, and then all,
+// images or notes.
 //
-// tar makes new files with the old times, and cp writes into the present ones. fs restores the whole
-// file system. On a site without volumes it sets the contents and mtimes back, but cannot do that with
-// the ctimes, or bring a deleted inode back.
+// tar makes new files with the old times, and cp writes into the present ones. fs restores the
+// whole file system. On a site without volumes it sets the contents and mtimes back, but cannot do
+// that with the ctimes, or bring a deleted inode back.
 func (p *player) restore(machine string, how []string) bool {
 	if p.backups[machine] == nil {
 		return false
@@ -172,8 +175,8 @@ func (p *player) damage(machine, note, how string) {
 	}
 }
 
-// rot spoils the markers in the secondary's first image, or the primary's, and has colod disk verify find that.
-// Damage that colod was not able to find is taken back.
+// rot spoils the markers in the secondary's first image, or the primary's, and has colod disk
+// verify find that. Damage that colod was not able to find is taken back.
 func (p *player) rot(onPrimary bool) {
 	primary, _ := p.findPrimary()
 	if !p.isProtected() || primary == "" {

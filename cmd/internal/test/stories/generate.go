@@ -21,8 +21,9 @@ type Expectation string
 const (
 	// Current means that a VM which runs has all markers itself.
 	Current Expectation = "current"
-	// Ordinary means that too, and that the VM is protected, nobody is asked and nothing is kept. Only a
-	// power cut in the middle of a change of roles may leave a kept image, or a VM that a person resumes.
+	// Ordinary means that too, and that the VM is protected, nobody is asked and nothing is kept.
+	// Only a power cut in the middle of a change of roles may leave a kept image, or a VM that a
+	// person resumes.
 	Ordinary Expectation = "ordinary"
 )
 
@@ -73,11 +74,12 @@ const onDevices = "devices"
 // Damages are what can happen to a note.
 var Damages = []string{"missing", "empty", "cut-off", "unreadable", "old"}
 
-// stepsVariable is the environment variable with the only story to play, and expectVariable has its expectation.
+// stepsVariable is the environment variable with the only story to play, and expectVariable has its
+// expectation.
 const stepsVariable, expectVariable = "COLOD_STORY", "COLOD_EXPECT"
 
-// Choose returns the stories to play by their names: the one in the environment, or else count stories
-// of a seed, each with at most so many phrases.
+// Choose returns the stories to play by their names: the one in the environment, or else count
+// stories of a seed, each with at most so many phrases.
 func Choose(seed uint64, count, phrases int) map[string]Story {
 	if steps := os.Getenv(stepsVariable); steps != "" {
 		return map[string]Story{"given": {Steps: steps, Expect: Expectation(os.Getenv(expectVariable))}}

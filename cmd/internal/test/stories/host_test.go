@@ -24,8 +24,8 @@ import (
 	"colod/qmp"
 )
 
-// A host is a process with the daemon and the stand-in for QEMU. So SIGKILL is a power cut after which
-// no clean-up runs, and each boot has its own ID, on which colod's trust in an image depends.
+// A host is a process with the daemon and the stand-in for QEMU. So SIGKILL is a power cut after
+// which no clean-up runs, and each boot has its own ID, on which colod's trust in an image depends.
 
 // hostVariable has the directory of the host that this process is to be.
 const hostVariable = "COLOD_STORY_HOST"
@@ -105,7 +105,8 @@ func (h *hostPlatform) obey(o order) (answer []string) {
 	case o.What == "cache":
 		v.lastWords.Store(&o)
 	case o.What == "write" && v.save(o):
-		// The answer to a client leaves if the secondary has the write too, or the VM may run alone.
+		// The answer to a client leaves if the secondary has the write too, or the VM may run
+		// alone.
 		v.mu.Lock()
 		replica := v.nodes["colod-remote0"]
 		replicated := replica != nil && replica.attached

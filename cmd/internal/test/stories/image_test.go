@@ -20,7 +20,8 @@ import (
 // blockSize is what a bit of QEMU's bitmaps stands for.
 const blockSize = 64 << 10
 
-// image is a file. The stand-in's qcow2 has a header of one block with what colod reads of it, and is raw after that.
+// image is a file. The stand-in's qcow2 has a header of one block with what colod reads of it, and
+// is raw after that.
 type image struct {
 	*os.File
 	start int64

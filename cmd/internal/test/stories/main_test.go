@@ -83,7 +83,8 @@ func playAll(t *testing.T, all map[string]Story) {
 	t.Logf("COLOD_SEED=%d: the stories end as %v", seed, ends)
 }
 
-// needHosts: each host has a mount namespace. Most systems let any user make one, within a user namespace.
+// needHosts: each host has a mount namespace. Most systems let any user make one, within a user
+// namespace.
 func needHosts(t *testing.T) {
 	t.Helper()
 	need.Time(t)

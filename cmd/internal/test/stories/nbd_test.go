@@ -42,7 +42,8 @@ type export interface {
 	isDirty(block int64) bool
 }
 
-// serveNBD serves one client, whose requests are for whole blocks. find returns nil for an unknown name.
+// serveNBD serves one client, whose requests are for whole blocks. find returns nil for an unknown
+// name.
 func serveNBD(conn net.Conn, find func(name string) export) {
 	defer conn.Close()
 	conn.Write(pack([]byte("NBDMAGIC"), uint64(nbdOption), uint16(3)))
@@ -146,7 +147,8 @@ func (r *remote) disconnect() {
 	r.Close()
 }
 
-// accept serves each connection of a listener on a goroutine of its own, until the listener is closed.
+// accept serves each connection of a listener on a goroutine of its own, until the listener is
+// closed.
 func accept(l net.Listener, serve func(net.Conn)) {
 	for {
 		conn, err := l.Accept()

@@ -34,10 +34,11 @@ var situations = map[string]string{
 // returns are the orders in which the hosts come back. The start is typed where it does most harm.
 var returns = []string{"on w; on b; start b; write; on a", "on w; on a; write; on b; start b"}
 
-// TestNotes damages each note of each machine in each way, in each situation, while both hosts are off.
+// TestNotes damages each note of each machine in each way, in each situation, while both hosts are
+// off.
 //
-// It plays a sample of COLOD_STORIES cases, and all of them in a long run. COLOD_NOTES is a pattern for
-// the cases. COLOD_NOTES_AT_ONCE=2 adds a second note, to find the combinations that cost data.
+// It plays a sample of COLOD_STORIES cases, and all of them in a long run. COLOD_NOTES is a pattern
+// for the cases. COLOD_NOTES_AT_ONCE=2 adds a second note, to find the combinations that cost data.
 func TestNotes(t *testing.T) {
 	needHosts(t)
 	t.Parallel()
@@ -86,7 +87,8 @@ func combine(damages []string, n int) (pairs []string) {
 	return pairs
 }
 
-// findNotes plays each situation, and returns the files that the machines then have, or had last week.
+// findNotes plays each situation, and returns the files that the machines then have, or had last
+// week.
 func findNotes(t *testing.T, names []string) map[string][]string {
 	var mu sync.Mutex
 	var playing sync.WaitGroup

@@ -15,8 +15,9 @@ import (
 	"colod/qmp/disk"
 )
 
-// A marker is its prefix, its number and the number of its disk. No write replaces an earlier marker,
-// so all of them are owed: after a start from an old image, the newest one alone would prove nothing.
+// A marker is its prefix, its number and the number of its disk. No write replaces an earlier
+// marker, so all of them are owed: after a start from an old image, the newest one alone would
+// prove nothing.
 const (
 	markerPrefix = "MARKER"
 	markerFormat = markerPrefix + "%03d-%d"
@@ -100,8 +101,9 @@ func (p *player) checkDisks(host string, images []string) {
 	}
 }
 
-// expectLastWords gives the VM a marker that it saves when it shuts down. The returned function makes
-// that owed if the VM is off and has saved it, unless a secondary may have taken over without it.
+// expectLastWords gives the VM a marker that it saves when it shuts down. The returned function
+// makes that owed if the VM is off and has saved it, unless a secondary may have taken over without
+// it.
 func (p *player) expectLastWords() func() {
 	host, _ := p.findPrimary()
 	if host == "" {
@@ -142,8 +144,9 @@ func (p *player) listOnlyOn(host string) (markers []string) {
 	return markers
 }
 
-// excuseOwnDamage is called before the story changes a machine's files. The returned function excuses
-// the markers whose last copy that has destroyed. A snapshot is no copy: it cannot keep the VM current.
+// excuseOwnDamage is called before the story changes a machine's files. The returned function
+// excuses the markers whose last copy that has destroyed. A snapshot is no copy: it cannot keep the
+// VM current.
 func (p *player) excuseOwnDamage(machine string) func() {
 	p.touched[machine] = true
 	if machine == Witness {
@@ -163,10 +166,12 @@ func (p *player) excuseOwnDamage(machine string) func() {
 	}
 }
 
-// isReplaced reports whether a file has the disk that a person has replaced, by a rollback or a restore.
+// isReplaced reports whether a file has the disk that a person has replaced, by a rollback or a
+// restore.
 func isReplaced(path string) bool { return strings.Contains(path, ".snapshots/"+disk.ReplacedPrefix) }
 
-// listKept returns the kept images that the status names. The previous release names them only in an event.
+// listKept returns the kept images that the status names. The previous release names them only in
+// an event.
 func (p *player) listKept() (paths []string) {
 	for _, host := range Hosts {
 		for _, k := range p.seen[host].Disks.Kept {
@@ -188,8 +193,8 @@ func isSameFile(path, other string) bool {
 	return errA == nil && errB == nil && os.SameFile(a, b)
 }
 
-// judge fails the story unless each owed marker is where a person finds it. colod may be renaming an
-// image just now, so it waits for that. A marker that is lost does not come back.
+// judge fails the story unless each owed marker is where a person finds it. colod may be renaming
+// an image just now, so it waits for that. A marker that is lost does not come back.
 func (p *player) judge(end string) {
 	var faults []string
 	p.poll(10*time.Second, func() bool { faults = p.findFaults(end); return faults == nil })

@@ -11,8 +11,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// The steps here let the path of a host's first image lead to other bytes. Each begins with a protected
-// VM, so that the other host has all markers.
+// The steps here let the path of a host's first image lead to other bytes. Each begins with a
+// protected VM, so that the other host has all markers.
 
 // Paths is a Site whose first disk has no file system, so that a story may write to it.
 type Paths interface {
@@ -92,7 +92,8 @@ func (p *player) showForeignDevice(host, image, foreign string) {
 	}
 }
 
-// mountLate has a host boot without its image, which then covers the new one that the VM has moved to.
+// mountLate has a host boot without its image, which then covers the new one that the VM has moved
+// to.
 func (p *player) mountLate(host, image string) {
 	p.rebootWith(host, func() error { return os.Rename(image, image+".away") })
 	p.typeCommand([]string{"migrate", other(host)}, false)

@@ -12,10 +12,11 @@ import (
 )
 
 const (
-	// patience bounds a wait for a condition. It is longer than colod's longest pause between two attempts.
+	// patience bounds a wait for a condition. It is longer than colod's longest pause between two
+	// attempts.
 	patience = 2 * time.Minute
-	// quietTime is how long nothing has to change before the next step, if the state may be a passing
-	// one. It only decides which story is played: no verdict depends on it.
+	// quietTime is how long nothing has to change before the next step, if the state may be a
+	// passing one. It only decides which story is played: no verdict depends on it.
 	quietTime = 2500 * time.Millisecond
 )
 
@@ -36,7 +37,8 @@ type player struct {
 	commands
 }
 
-// Play plays a story, heals the site and judges its images. It returns a word for how the story has ended.
+// Play plays a story, heals the site and judges its images. It returns a word for how the story has
+// ended.
 func Play(t *testing.T, site Site, s Story) string {
 	p := newPlayer(t, site)
 	p.steps, p.expect = s.Steps, s.Expect
@@ -136,10 +138,11 @@ func (p *player) switchOff(machine string, how func(string)) bool {
 	return true
 }
 
-// cutPower takes a machine or "all", and notes whether that may have come in the middle of a change of roles.
+// cutPower takes a machine or "all", and notes whether that may have come in the middle of a change
+// of roles.
 func (p *player) cutPower(machine string) (changed bool) {
-	// colod notes a write within 200 ms. An earlier cut leaves no note by which the other host could be
-	// found to be set back.
+	// colod notes a write within 200 ms. An earlier cut leaves no note by which the other host
+	// could be found to be set back.
 	if strings.Contains(p.steps, " fs ") {
 		time.Sleep(600 * time.Millisecond)
 	}

@@ -29,7 +29,8 @@ type Site interface {
 	ShutDown(host string)
 	// ListImages returns the images that QEMU has open on a host.
 	ListImages(host string) []string
-	// Write has the VM on a host save one marker on each disk, and reports whether a client was told so.
+	// Write has the VM on a host save one marker on each disk, and reports whether a client was
+	// told so.
 	Write(host string, n int, markers []string) bool
 	// Cache gives the VM a marker that it saves on its first disk when it shuts down.
 	Cache(host string, n int, marker string)
@@ -88,7 +89,8 @@ func (p *player) isProtected() bool {
 
 func (p *player) isParted() bool { return p.seen["a"].Disks.Parted+p.seen["b"].Disks.Parted != "" }
 
-// cannotKeep reports whether the status asks a person about an image that can neither be kept nor overwritten.
+// cannotKeep reports whether the status asks a person about an image that can neither be kept nor
+// overwritten.
 func (p *player) cannotKeep() bool {
 	return strings.Contains(p.seen["a"].Reason, wiretext.CannotKeep) && strings.Contains(p.seen["b"].Reason, wiretext.CannotKeep)
 }

@@ -111,7 +111,8 @@ func (s *standInSite) close() {
 func (s *standInSite) VM() string                { return "g" }
 func (s *standInSite) Dir(machine string) string { return filepath.Join(s.dir, machine) }
 
-// deadWitness is a directory that colod can open. Every request fails there, because its identity cannot be read.
+// deadWitness is a directory that colod can open. Every request fails there, because its identity
+// cannot be read.
 const deadWitness = "dead"
 
 // plugWitness makes the link by which the hosts reach the witness lead to a directory.

@@ -32,7 +32,8 @@ func TestKnownLosses(t *testing.T) {
 	})
 }
 
-// TestOrdinaryLosses: after each usual kind of loss the VM is protected again, nobody is asked and nothing is kept.
+// TestOrdinaryLosses: after each usual kind of loss the VM is protected again, nobody is asked and
+// nothing is kept.
 func TestOrdinaryLosses(t *testing.T) {
 	t.Parallel()
 	playAll(t, map[string]Story{
@@ -41,7 +42,8 @@ func TestOrdinaryLosses(t *testing.T) {
 	})
 }
 
-// TestProofByContent: what differs without a record stays, and what is equal needs no person and no room.
+// TestProofByContent: what differs without a record stays, and what is equal needs no person and no
+// room.
 func TestProofByContent(t *testing.T) {
 	t.Parallel()
 	playAll(t, map[string]Story{
@@ -52,7 +54,8 @@ func TestProofByContent(t *testing.T) {
 	})
 }
 
-// TestRepairEndsTheQuestion: the command that the status names works, whichever device has differed.
+// TestRepairEndsTheQuestion: the command that the status names works, whichever device has
+// differed.
 func TestRepairEndsTheQuestion(t *testing.T) {
 	t.Parallel()
 	for name, steps := range map[string]string{"set-back": "backup a; write; set-back a; start a", "taken-over": "write; rot primary; cut a; on a"} {
@@ -71,7 +74,8 @@ func TestRepairEndsTheQuestion(t *testing.T) {
 	}
 }
 
-// TestPowerCutInATakeover: the second host loses power when it has won the VM. Its image is still proven.
+// TestPowerCutInATakeover: the second host loses power when it has won the VM. Its image is still
+// proven.
 func TestPowerCutInATakeover(t *testing.T) {
 	t.Parallel()
 	needHosts(t)
@@ -106,7 +110,8 @@ func TestLostTargetOfAMove(t *testing.T) {
 	}
 }
 
-// TestEditedImageIsNotPassedOver: an administrator repairs an image while the VM is off, and starts it on that host.
+// TestEditedImageIsNotPassedOver: an administrator repairs an image while the VM is off, and starts
+// it on that host.
 func TestEditedImageIsNotPassedOver(t *testing.T) {
 	t.Parallel()
 	site := newStandInSite(t)

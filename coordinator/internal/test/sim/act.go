@@ -242,8 +242,8 @@ func errIf(bad bool) string {
 	return ""
 }
 
-// onQEMU runs fn on QEMU's lane, after a delay between lo and hi ns. The machine gets the event that
-// fn returns.
+// onQEMU runs fn on QEMU's lane, after a delay between lo and hi ns. The machine gets the event
+// that fn returns.
 func (n *node) onQEMU(lo, hi int64, fn func() pair.Event) {
 	n.qemuLane.do(func(done func()) {
 		n.colod(n.w.between(lo, hi), func() {
@@ -546,7 +546,8 @@ func (n *node) hold(a pair.Hold) {
 		n.colod(3*sec, func() { reply(errSim) })
 		if s.relay, s.transfer = n.planCheckpoint(a), nil; s.relay.await != 0 {
 			n.px.BeginEarly(a.N)
-			if w := n.w; n.pipe != nil && w.chance(4) { // a segment of the link is lost, so the state overtakes a mark
+			// a segment of the link is lost, so the state overtakes a mark
+			if w := n.w; n.pipe != nil && w.chance(4) {
 				n.pipe.p.end[w.rnd(2)].out.put(w.between(ms, 80*ms), func() {})
 			}
 		}

@@ -141,7 +141,8 @@ func (n *node) fromLAN(b []byte) {
 	}
 }
 
-// copyFrame returns a copy of b, because the VM's device and the socket may each change their frame.
+// copyFrame returns a copy of b, because the VM's device and the socket may each change their
+// frame.
 func copyFrame(n *node, b []byte) []byte { return n.w.mem.copy(b) }
 
 // toGuest puts a frame into the tap.

@@ -11,22 +11,28 @@
 // the copies differ, and which faults come when. After every step, the invariants of
 // docs/dev/architecture.md are checked:
 //
-//   - output leaves a host without comparison only while the ownership record names that host as primary, and no secondary but one that
-//     has ended its copy and confirmed that it will not take over; or while the record says that the VM runs there without colod;
+//   - output leaves a host without comparison only while the ownership record names that host as
+//     primary, and no secondary but one that has ended its copy and confirmed that it will not take
+//     over; or while the record says that the VM runs there without colod;
 //   - no host starts the VM while it runs without colod;
-//   - what leaves a protected primary has been sent by the secondary too, or is covered by a checkpoint that the secondary has received;
+//   - what leaves a protected primary has been sent by the secondary too, or is covered by a
+//     checkpoint that the secondary has received;
 //   - no acknowledgement of client bytes leaves while the secondary's host has not got them;
-//   - each byte of a stream, its beginning and its end are decided once, whichever copy sends them and however often;
+//   - each byte of a stream, its beginning and its end are decided once, whichever copy sends them
+//     and however often;
 //   - a datagram is not sent again by a host to which its release was reported;
 //   - a guest reads from its disk what it has written, also after a checkpoint or a takeover;
 //   - guests get the bytes that clients sent, and no living connection is reset;
-//   - histories of the disks do not part unless something was forced or restored from a backup, and then no copy overwrites the only disk with a confirmed write;
-//   - once faults have stopped, the VM is protected again within bounded time and every client is served.
+//   - histories of the disks do not part unless something was forced or restored from a backup, and
+//     then no copy overwrites the only disk with a confirmed write;
+//   - once faults have stopped, the VM is protected again within bounded time and every client is
+//     served.
 //
 // The models promise no more than the real things do. A write to the witness may time out, and be
 // applied late or never. A connection delivers in order or breaks. The clients' network loses,
 // repeats and reorders frames.
 //
-// A failing seed is run again with a story of what happened: go test ./coordinator/internal/test/sim -run TestSeeds -seed N -v.
-// Mutations are deliberate faults; TestMutations shows that the checks find each of them.
+// A failing seed is run again with a story of what happened: go test
+// ./coordinator/internal/test/sim -run TestSeeds -seed N -v. Mutations are deliberate faults;
+// TestMutations shows that the checks find each of them.
 package sim

@@ -7,7 +7,8 @@ import (
 	"colod/coordinator/pair"
 )
 
-// faults are what may happen in a story: something goes wrong, or an operator asks for something. What is here twice comes twice as often.
+// faults are what may happen in a story: something goes wrong, or an operator asks for something.
+// What is here twice comes twice as often.
 var faults = []string{
 	"kill vm", "kill vm", "kill colod", "kill colod", "kill node", "kill node", "partition", "partition", "half a partition", "isolation", "own arbiter away",
 	"arbiter away", "standstill", "standstill", "colod stands still", "freeze", "hang", "net link", "state stream", "ctl link", "clock", "false alarm", "failover",
@@ -28,7 +29,8 @@ func (w *world) fault() {
 	w.strike(faults[w.rnd(len(faults))], n, later)
 }
 
-// anyMoment may begin a checkpoint, and lets up to 60 ms pass: what follows comes at any moment of it.
+// anyMoment may begin a checkpoint, and lets up to 60 ms pass: what follows comes at any moment of
+// it.
 func (w *world) anyMoment() {
 	if w.rnd(2) == 0 {
 		for _, n := range w.nodes {

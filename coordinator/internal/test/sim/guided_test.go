@@ -11,11 +11,12 @@ import (
 	"colod/internal/test/need"
 )
 
-// The stories here begin with a protected VM, to which one thing happens, or a fault in the middle of an operation. Where a VM is
-// lost, or a person is needed, the story says so.
+// The stories here begin with a protected VM, to which one thing happens, or a fault in the middle
+// of an operation. Where a VM is lost, or a person is needed, the story says so.
 
-// eachKind tells stories of each kind, or with -seed those of one seed. COLOD_SIM_FIRST and COLOD_SIM_KIND set with which seed they begin,
-// and how many there are of a kind. One that fails is told again, with its end, or with -seed the whole of it.
+// eachKind tells stories of each kind, or with -seed those of one seed. COLOD_SIM_FIRST and
+// COLOD_SIM_KIND set with which seed they begin, and how many there are of a kind. One that fails
+// is told again, with its end, or with -seed the whole of it.
 func eachKind(t *testing.T, kinds []string, story func(w *world, kind string)) {
 	t.Helper()
 	r := NewRunner()
@@ -54,7 +55,8 @@ func (w *world) protected(after string, d int64) {
 	}
 }
 
-// lives waits until the VM is protected again, and clients are served. The VM has to be the one that it was.
+// lives waits until the VM is protected again, and clients are served. The VM has to be the one
+// that it was.
 func (w *world) lives(kind string, mayDie ...string) {
 	w.run(w.now+10*sec, nil)
 	w.protected(kind, 120*sec)
@@ -101,8 +103,9 @@ func TestOneFault(t *testing.T) {
 	})
 }
 
-// TestSlowIsNotLost: the last copy of the VM answers late, ten times as late as any limit allows for, and with it the witness
-// at times. It is never ended for that, whatever has become of the other copy.
+// TestSlowIsNotLost: the last copy of the VM answers late, ten times as late as any limit allows
+// for, and with it the witness at times. It is never ended for that, whatever has become of the
+// other copy.
 func TestSlowIsNotLost(t *testing.T) {
 	kinds := []string{"kill vm", "kill node", "node returns", "both slow", "kill colod", "alone", "alone, colod returns", "in a copy"}
 	eachKind(t, kinds, func(w *world, kind string) {
@@ -155,8 +158,9 @@ func TestSlowIsNotLost(t *testing.T) {
 
 var inTheMiddle = []string{"none", "kill vm", "kill node", "kill colod", "partition", "standstill", "arbiter away", "net link", "state stream", "quit"}
 
-// TestOneFaultInSwitchover: a single fault in the middle of a switchover never leaves the VM paused, and none but the death of
-// the QEMU or the host that is about to become primary can lose it.
+// TestOneFaultInSwitchover: a single fault in the middle of a switchover never leaves the VM
+// paused, and none but the death of the QEMU or the host that is about to become primary can lose
+// it.
 func TestOneFaultInSwitchover(t *testing.T) {
 	eachKind(t, inTheMiddle, func(w *world, kind string) {
 		w.protect()
@@ -173,8 +177,9 @@ func TestOneFaultInSwitchover(t *testing.T) {
 	})
 }
 
-// TestTargetLost: a host that has won the record in a switchover is lost before, or right after, its output is released. The VM is started from
-// disks only if clients have heard it there; see begun.
+// TestTargetLost: a host that has won the record in a switchover is lost before, or right after,
+// its output is released. The VM is started from disks only if clients have heard it there; see
+// begun.
 func TestTargetLost(t *testing.T) {
 	var sum Stats
 	eachKind(t, []string{"kill vm", "kill node", "kill node", "kill colod", "standstill", "partition"}, func(w *world, kind string) {
@@ -203,8 +208,8 @@ func (w *world) ended() bool {
 	return w.arb.rec.Ended
 }
 
-// TestOneFaultInRelease: a single fault in the middle of a release leaves the VM running once, with colod or without it, as the record
-// says. Taken back, it is protected again.
+// TestOneFaultInRelease: a single fault in the middle of a release leaves the VM running once, with
+// colod or without it, as the record says. Taken back, it is protected again.
 func TestOneFaultInRelease(t *testing.T) {
 	outcomes := map[string]int{}
 	eachKind(t, append(inTheMiddle, "switchover", "protect", "stop"), func(w *world, kind string) {
@@ -244,7 +249,8 @@ func TestOneFaultInRelease(t *testing.T) {
 	}
 }
 
-// TestOneFaultInAdoption: a QEMU that runs without colod is taken, with a single fault in the middle of it. It is never started a second time.
+// TestOneFaultInAdoption: a QEMU that runs without colod is taken, with a single fault in the
+// middle of it. It is never started a second time.
 func TestOneFaultInAdoption(t *testing.T) {
 	eachKind(t, append(inTheMiddle, "release", "start"), func(w *world, kind string) {
 		w.protect()
@@ -278,8 +284,10 @@ func TestPlannedEnd(t *testing.T) {
 		if elsewhere {
 			n = w.anyNode()
 		}
-		w.run(w.now+sec, func() bool { return n.qemu == nil || n.qemu.running() }) // only then it can power itself off
-		w.strike(op, n, 1000*sec)                                                  // it is started by the operator of the peace
+		// only then it can power itself off
+		w.run(w.now+sec, func() bool { return n.qemu == nil || n.qemu.running() })
+		// it is started by the operator of the peace
+		w.strike(op, n, 1000*sec)
 		if !w.run(w.now+30*sec, w.ended) {
 			w.fail("progress", "the guest is not ended: %s", w.states())
 		}
@@ -297,8 +305,8 @@ func TestPlannedEnd(t *testing.T) {
 	})
 }
 
-// TestHostEndKeepsTheGuest: a protected VM survives the end of either host if that is announced, whatever else happens at the time.
-// Given time, colod leaves nothing of the VM on that host.
+// TestHostEndKeepsTheGuest: a protected VM survives the end of either host if that is announced,
+// whatever else happens at the time. Given time, colod leaves nothing of the VM on that host.
 func TestHostEndKeepsTheGuest(t *testing.T) {
 	eachKind(t, []string{"none", "arbiter away", "no time", "pause", "maintenance", "not protected", "net link"}, func(w *world, kind string) {
 		w.protect()
@@ -335,7 +343,8 @@ func TestHostEndKeepsTheGuest(t *testing.T) {
 	})
 }
 
-// TestBothHostsEnd: hosts that are shut down at about the same time leave no VM to be killed, and it is started again when they are back.
+// TestBothHostsEnd: hosts that are shut down at about the same time leave no VM to be killed, and
+// it is started again when they are back.
 func TestBothHostsEnd(t *testing.T) {
 	eachKind(t, []string{"none"}, func(w *world, _ string) {
 		w.protect()
@@ -369,13 +378,15 @@ func TestBothHostsEnd(t *testing.T) {
 	})
 }
 
-// TestTwoArbiters: b asks another witness than a, whose record may name it. It never runs the VM beside a for longer than it takes
-// to hear of a, whatever single fault comes, and they do not protect it together. Once both ask the same one they do.
+// TestTwoArbiters: b asks another witness than a, whose record may name it. It never runs the VM
+// beside a for longer than it takes to hear of a, whatever single fault comes, and they do not
+// protect it together. Once both ask the same one they do.
 func TestTwoArbiters(t *testing.T) {
 	kinds := []string{"none", "kill vm", "kill colod", "restart b", "partition", "standstill", "arbiter away", "freeze", "start b", "switchover", "failover", "protect", "quit"}
 	records := []arbiter.Record{{}, {Speaker: "b"}, {Speaker: "a"}, {Speaker: "a", Standby: "b"}, {Speaker: "b", Standby: "a"}}
 	eachKind(t, kinds, func(w *world, kind string) {
-		w.plan.nodes, w.plan.clients, w.plan.fencing, w.rest = 2, 0, 0, 6*sec // clients would reach two copies
+		// clients would reach two copies
+		w.plan.nodes, w.plan.clients, w.plan.fencing, w.rest = 2, 0, 0, 6*sec
 		w.begin()
 		a, b := w.nodes[0], w.nodes[1]
 		a.arbiter, b.arbiter, b.image = rightArbiter, wrongArbiter, a.image

@@ -219,8 +219,8 @@ func TestHostAndWitnessSetBack(t *testing.T) {
 	})
 }
 
-// TestGenerationGivenTwice: after it and the witness are restored, the primary writes a record whose
-// generation the other host knows with another content. That host follows it all the same.
+// TestGenerationGivenTwice: after it and the witness are restored, the primary writes a record
+// whose generation the other host knows with another content. That host follows it all the same.
 func TestGenerationGivenTwice(t *testing.T) {
 	eachKind(t, []string{"shut down"}, func(w *world, kind string) {
 		a, b := w.guideSetBack(2)

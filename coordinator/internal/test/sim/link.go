@@ -7,7 +7,8 @@ import (
 // This file models the control connections between hosts, and how a host notices that another one
 // is lost or back.
 
-// ctl is the connection of two colods that carries their messages: TCP, so it delivers in order or breaks.
+// ctl is the connection of two colods that carries their messages: TCP, so it delivers in order or
+// breaks.
 type ctl struct {
 	dir [2]stream // from the host with the lower number, and to it
 	ok  bool

@@ -1,6 +1,7 @@
 package sim
 
-// Mutation is a deliberate fault of the simulated system, never of the product. The checks have to find each.
+// Mutation is a deliberate fault of the simulated system, never of the product. The checks have to
+// find each.
 type Mutation uint8
 
 // The mutations.
@@ -27,7 +28,8 @@ const (
 	LoadUntold
 	// InputDropped: the secondary does not get some of its input. That alone must be harmless.
 	InputDropped
-	// RequestUnguarded: the request of an early checkpoint reaches the secondary's QEMU before its data path knows of it.
+	// RequestUnguarded: the request of an early checkpoint reaches the secondary's QEMU before its
+	// data path knows of it.
 	RequestUnguarded
 	// NamesOnly: hosts have no identities and disks no histories, as with an earlier release.
 	NamesOnly

@@ -7,7 +7,8 @@ import (
 	"colod/internal/test/need"
 )
 
-// TestMutations: each deliberate fault is found, by the check that it belongs to and within few stories.
+// TestMutations: each deliberate fault is found, by the check that it belongs to and within few
+// stories.
 func TestMutations(t *testing.T) {
 	need.Time(t)
 	const limit = 3000

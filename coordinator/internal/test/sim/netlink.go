@@ -8,7 +8,8 @@ import (
 	"colod/proxy"
 )
 
-// pipe is the connection between two data paths: TCP, so each direction is in order until it breaks.
+// pipe is the connection between two data paths: TCP, so each direction is in order until it
+// breaks.
 type pipe struct {
 	w       *world
 	session string

@@ -64,11 +64,13 @@ type node struct {
 	image        image
 	identity     *identity.Tracker
 	queued       *identity.Report // the last one that is being saved
-	restored     *pair.Newest     // the note that the next run of colod finds, if not that of the last run
-	naming       arbiter.Record   // the last record that was to be replaced by one with a secondary
+	// the note that the next run of colod finds, if not that of the last run
+	restored *pair.Newest
+	naming   arbiter.Record // the last record that was to be replaced by one with a secondary
 	// another machine has its place, so it reaches only the witness and clients
-	namesake   bool
-	isCopy     bool           // it is a namesake, and a system backup of the machine that has its place
+	namesake bool
+	// it is a namesake, and a system backup of the machine that has its place
+	isCopy     bool
 	bootEpoch  identity.Epoch // the head of a namesake's history when it was switched on
 	found      arbiter.Record // the first record that a namesake has replaced
 	linkSess   string
@@ -137,7 +139,8 @@ func (n *node) colodRun(run int, d int64, fn func()) {
 	n.w.after(d, func() { n.runInColod(run, fn) })
 }
 
-// runInColod runs fn if the given run of colod is alive, and defers it while colod or the host is paused.
+// runInColod runs fn if the given run of colod is alive, and defers it while colod or the host is
+// paused.
 func (n *node) runInColod(run int, fn func()) {
 	switch {
 	case n.run != run || !n.up || !n.powered:
@@ -289,7 +292,8 @@ func (n *node) saveAdjusted(b []byte) {
 	})
 }
 
-// tear notes that connections which were to be rewritten after a takeover end with this run of colod.
+// tear notes that connections which were to be rewritten after a takeover end with this run of
+// colod.
 func (n *node) tear() {
 	if v := n.qemu; v != nil && v.alive && (n.role() == "secondary" || v.unsaved) {
 		v.torn = true

@@ -86,7 +86,8 @@ func (v *qemu) kill(tell bool) {
 		return
 	}
 	n := v.n
-	if v.sending == nil || v.ckpt != nil { // else the relay sends its buffer until the session is cut
+	// else the relay sends its buffer until the session is cut
+	if v.sending == nil || v.ckpt != nil {
 		v.breakColo()
 	}
 	v.alive = false

@@ -87,5 +87,6 @@ func (w *world) loose() *node {
 
 // letsGo reports whether the ownership record says that the VM runs on n without colod.
 func (w *world) letsGo(n *node) bool {
-	return w.arb.rec.Ended && strings.Contains(w.arb.rec.Reason, pair.ReleasedOn(n.name)) // also if it was deleted there since
+	// also if it was deleted there since
+	return w.arb.rec.Ended && strings.Contains(w.arb.rec.Reason, pair.ReleasedOn(n.name))
 }

@@ -2,7 +2,8 @@ package sim
 
 import "testing"
 
-// TestBrokenLink: a stall changes nothing, and after a longer break the host that can serve has the VM.
+// TestBrokenLink: a stall changes nothing, and after a longer break the host that can serve has the
+// VM.
 func TestBrokenLink(t *testing.T) {
 	kinds := []string{"stall", "break", "secondary without clients", "primary without clients", "primary dies in the break"}
 	eachKind(t, kinds, func(w *world, kind string) {

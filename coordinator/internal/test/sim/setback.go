@@ -228,7 +228,8 @@ func (w *world) sortOut() {
 		w.stats.Parted++
 		w.past.decided = true
 		w.ask(w.nodes[w.rnd(len(w.nodes))], pair.Ask{ID: 1, Op: identity.OpChoose, Target: n.name})
-	case n.m.State() == pair.Protected && wentBack && w.rnd(2) == 0: // for a third host that knows another record of this generation
+	// for a third host that knows another record of this generation
+	case n.m.State() == pair.Protected && wentBack && w.rnd(2) == 0:
 		w.ask(n, pair.Ask{ID: 1, Op: pair.OpSwitchover})
 	case n.m.HasVM() && (n.keeps() || strings.Contains(n.m.Reason(), "--force") || n.m.Role() == pair.Speaker && wentBack):
 		w.past.decided = true

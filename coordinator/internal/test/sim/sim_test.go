@@ -17,8 +17,8 @@ var (
 	skipFlag    = flag.Uint64("skip", 0, "with -seed: leave out the faults whose bit is set")
 )
 
-// stories tells the stories of many seeds, or with -seed of one, with all that happens. name is the variable that sets how many there are;
-// COLOD_SIM_FIRST sets with which seed they begin.
+// stories tells the stories of many seeds, or with -seed of one, with all that happens. name is the
+// variable that sets how many there are; COLOD_SIM_FIRST sets with which seed they begin.
 func stories(t *testing.T, name string, seeds uint64, opt Options) Stats {
 	t.Helper()
 	r := NewRunner()
@@ -61,8 +61,8 @@ func stories(t *testing.T, name string, seeds uint64, opt Options) Stats {
 // TestSeeds runs some thousand stories with faults of all kinds.
 func TestSeeds(t *testing.T) { stories(t, "COLOD_SIM_SEEDS", 2000, Options{}) }
 
-// TestPowerCuts: whatever the order in which all hosts lose power and come back, some with a new disk, the VM goes on from the last
-// state that a client has seen, and from no other one.
+// TestPowerCuts: whatever the order in which all hosts lose power and come back, some with a new
+// disk, the VM goes on from the last state that a client has seen, and from no other one.
 func TestPowerCuts(t *testing.T) {
 	sum := stories(t, "COLOD_SIM_POWER", 1000, Options{Power: true})
 	if sum.Decided*65 > sum.Faults { // as many as 5 % of stories with 3.25 power cuts each
@@ -73,8 +73,9 @@ func TestPowerCuts(t *testing.T) {
 // TestClocks: wall clocks that are set in the worst of all moments change nothing.
 func TestClocks(t *testing.T) { stories(t, "COLOD_SIM_CLOCKS", 200, Options{Busy: true, Clocks: true}) }
 
-// TestDeafWhileStopping: what QEMU throws away while it stops the primary is given to both copies, and clients need not
-// send it again. Some do all the same: the faults of their stories delay the copies.
+// TestDeafWhileStopping: what QEMU throws away while it stops the primary is given to both copies,
+// and clients need not send it again. Some do all the same: the faults of their stories delay the
+// copies.
 func TestDeafWhileStopping(t *testing.T) {
 	sum := stories(t, "COLOD_SIM_DEAF", 200, Options{Busy: true, Deaf: true})
 	if sum.Thrown < 50 || sum.Missed > sum.Thrown/4 {
@@ -82,25 +83,28 @@ func TestDeafWhileStopping(t *testing.T) {
 	}
 }
 
-// TestCables: a VM whose host loses its cable to the clients goes to a host that has one, and no connection breaks by that.
+// TestCables: a VM whose host loses its cable to the clients goes to a host that has one, and no
+// connection breaks by that.
 func TestCables(t *testing.T) { stories(t, "COLOD_SIM_CABLES", 400, Options{Cables: true}) }
 
-// TestCrashes: a VM that crashes on both hosts is rebooted, and one that crashes on one host goes on, without a person, unless it
-// crashes again and again.
+// TestCrashes: a VM that crashes on both hosts is rebooted, and one that crashes on one host goes
+// on, without a person, unless it crashes again and again.
 func TestCrashes(t *testing.T) {
 	if sum := stories(t, "COLOD_SIM_CRASHES", 400, Options{Crashes: true}); sum.Rebooted > 0 {
 		t.Errorf("an operator had to reboot the guest %d times", sum.Rebooted)
 	}
 }
 
-// TestCrashedSecondaryIsAdopted: both copies hang, the primary's host dies, and the other colod is restarted.
+// TestCrashedSecondaryIsAdopted: both copies hang, the primary's host dies, and the other colod is
+// restarted.
 func TestCrashedSecondaryIsAdopted(t *testing.T) {
 	if res := NewRunner().Run(11441, Options{Crashes: true}); res.Failed != "" || res.Stats.Rebooted > 0 {
 		t.Errorf("an operator had to reboot the guest %d times; %s", res.Stats.Rebooted, res.Failed)
 	}
 }
 
-// TestLostInput: a secondary that misses some of its input costs checkpoints, and no client anything.
+// TestLostInput: a secondary that misses some of its input costs checkpoints, and no client
+// anything.
 func TestLostInput(t *testing.T) { stories(t, "COLOD_SIM_INPUT", 200, Options{Mutation: InputDropped}) }
 
 func number(t *testing.T, name string, def uint64) uint64 {
@@ -144,7 +148,8 @@ func TestReleases(t *testing.T) {
 	stories(t, "COLOD_SIM_RELEASES", 300, Options{Power: true, Releases: true})
 }
 
-// TestYields: a winner that cannot run the VM gives way, and no write that a client has seen is lost by that.
+// TestYields: a winner that cannot run the VM gives way, and no write that a client has seen is
+// lost by that.
 func TestYields(t *testing.T) {
 	need.Time(t)
 	for _, opt := range []Options{{BadDisks: true}, {BadDisks: true, Power: true}} {

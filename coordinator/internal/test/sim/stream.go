@@ -1,6 +1,7 @@
 package sim
 
-// stream is one direction of a TCP connection: what is put in comes out in order, as long as it can.
+// stream is one direction of a TCP connection: what is put in comes out in order, as long as it
+// can.
 type stream struct {
 	w      *world
 	q      []parcel

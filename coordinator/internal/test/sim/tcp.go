@@ -63,8 +63,8 @@ func (t *tcp) acked(now int64, ack uint32) bool {
 	return true
 }
 
-// receive takes the range [seq, seq+n) and a FIN behind it. It reports what is new and whether an acknowledgement has to
-// go at once.
+// receive takes the range [seq, seq+n) and a FIN behind it. It reports what is new and whether an
+// acknowledgement has to go at once.
 func (t *tcp) receive(now int64, seq, n uint32, fin bool) (fresh, ackNow bool) {
 	if fin {
 		t.finAt, t.finSeen = seq+n, true
@@ -107,7 +107,8 @@ func (t *tcp) receive(now int64, seq, n uint32, fin bool) (fresh, ackNow bool) {
 	return t.rcv != before, ackNow
 }
 
-// next is the next segment that may go: [seq, seq+n), with a FIN behind it. cut is the most that it may have.
+// next is the next segment that may go: [seq, seq+n), with a FIN behind it. cut is the most that it
+// may have.
 func (t *tcp) next(now int64, cut uint32) (seq, n uint32, fin, ok bool) {
 	fly := t.nxt - t.una
 	if t.nxt == t.end() || fly >= t.cwnd {

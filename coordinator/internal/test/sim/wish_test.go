@@ -9,7 +9,8 @@ import (
 )
 
 // TestInterruptedChoice: the chosen host fails while the VM is shut down for its disks. A restarted
-// colod completes the choice. Without that host, the VM runs again where it ran. The chosen disks stay.
+// colod completes the choice. Without that host, the VM runs again where it ran. The chosen disks
+// stay.
 func TestInterruptedChoice(t *testing.T) {
 	eachKind(t, []string{"asked, colod", "asked, host", "ended, colod", "ended, host"}, func(w *world, kind string) {
 		a, b := w.guideSetBack(2)

@@ -35,7 +35,8 @@ type Options struct {
 	Cables bool
 	// Crashes lets the guest operating system crash now and then, in one copy or in both.
 	Crashes bool
-	// SetBack restores hosts and the witness from backups, replaces hosts, and switches replaced ones on.
+	// SetBack restores hosts and the witness from backups, replaces hosts, and switches replaced
+	// ones on.
 	SetBack bool
 	// Releases decides by chance whether each run of colod is of this release, or of one without
 	// identities.
@@ -44,7 +45,8 @@ type Options struct {
 	BadDisks bool
 	// Trace keeps a log of the story. Verbose adds the frames to that log.
 	Trace, Verbose bool
-	// Skip leaves out the faults whose bit is set (the first fault is bit 0): for finding those that matter.
+	// Skip leaves out the faults whose bit is set (the first fault is bit 0): for finding those
+	// that matter.
 	Skip uint64
 }
 
@@ -67,7 +69,8 @@ type Stats struct {
 	Ahead uint64
 	// Writes are the guests' disk writes, and Gated those that found the gate shut.
 	Writes, Gated uint64
-	// AwaitedLoads is how often FreeVM had to wait for a load, and FailedLoads how often a load failed.
+	// AwaitedLoads is how often FreeVM had to wait for a load, and FailedLoads how often a load
+	// failed.
 	AwaitedLoads, FailedLoads uint64
 	// Lost is how often the VM booted from its disks, not counting the first start.
 	Lost uint64
@@ -83,10 +86,12 @@ type Stats struct {
 	Continued uint64
 	// Rebooted is how often an operator had to reboot a VM whose crash colod had not noticed.
 	Rebooted uint64
-	// Parted is how often an operator had to choose between histories, and Kept how often a host kept
-	// its disk because of a doubt. Namesakes is how often a second machine of one name was switched on.
+	// Parted is how often an operator had to choose between histories, and Kept how often a host
+	// kept its disk because of a doubt. Namesakes is how often a second machine of one name was
+	// switched on.
 	Parted, Kept, Namesakes uint64
-	// How often two primaries ran for a while: beside a system backup, and after the witness was restored.
+	// How often two primaries ran for a while: beside a system backup, and after the witness was
+	// restored.
 	TwiceByCopy, TwiceByWitness uint64
 	// Thrown are the segments that QEMU dropped (see Options.Deaf), and Missed those of them that a
 	// client had to send again.

@@ -45,7 +45,8 @@ func New(pair, self string, wait time.Duration, owner *ownership.Tracker) Disks 
 	return Disks{pair: pair, self: self, wait: wait, owner: owner}
 }
 
-// Judge returns the state of the images. Whatever the files look like, another host may have better ones.
+// Judge returns the state of the images. Whatever the files look like, another host may have better
+// ones.
 func (d *Disks) Judge() Images {
 	id := d.owner.Identity
 	switch {

@@ -11,8 +11,8 @@ import (
 type Blocks struct {
 	Dial DialFunc
 	Disk string // as the guest names it: "vdb"
-	// Scattered writes go to Places blocks of 4 KiB, spread evenly over the first Set bytes. Places is
-	// a power of two. Write n+Places replaces write n.
+	// Scattered writes go to Places blocks of 4 KiB, spread evenly over the first Set bytes. Places
+	// is a power of two. Write n+Places replaces write n.
 	Set, Places int64
 }
 

@@ -32,7 +32,8 @@ func (c Files) Write(ctx context.Context, f File, size, rate int64) error {
 	return c.Dial.transfer(ctx, http.MethodPost, fmt.Sprintf("/files/%s?size=%d&rate=%d", f, size, rate), nil, size)
 }
 
-// WriteDiffering is Write with other bytes in each copy of the guest. Check fails while the file exists.
+// WriteDiffering is Write with other bytes in each copy of the guest. Check fails while the file
+// exists.
 func (c Files) WriteDiffering(ctx context.Context, f File, size, rate int64) error {
 	return c.Dial.transfer(ctx, http.MethodPost, fmt.Sprintf("/files/%s?size=%d&rate=%d&differ=1", f, size, rate), nil, size)
 }

@@ -42,10 +42,12 @@ func fileLoad(ctx context.Context, l Load, m *meter) error {
 	return checkAndRemove(ctx, files, earlier, nil, size)
 }
 
-// filesPatience bounds a step of fileLoad, which may span a loss and a first copy on emulated hosts.
+// filesPatience bounds a step of fileLoad, which may span a loss and a first copy on emulated
+// hosts.
 const filesPatience = 10 * time.Minute
 
-// changeFiles makes files with the numbers from first on, and reads the disk's file of the round before.
+// changeFiles makes files with the numbers from first on, and reads the disk's file of the round
+// before.
 func changeFiles(ctx context.Context, files Files, disk bool, first uint64, size, rate int64) ([]File, error) {
 	ctx, cancel := context.WithTimeout(ctx, filesPatience)
 	defer cancel()

@@ -147,7 +147,8 @@ func rounds(ctx context.Context, l Load, m *meter, one func(i int) (int64, error
 	return nil
 }
 
-// over calls one with a connection again and again, until the client is told to end or has done its count.
+// over calls one with a connection again and again, until the client is told to end or has done its
+// count.
 func over(ctx context.Context, l Load, m *meter, open func(context.Context, Load) (*oneConn, error), one func(h *oneConn) (int64, error)) error {
 	h, err := open(ctx, l)
 	if err != nil {

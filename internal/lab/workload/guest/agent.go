@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// agentPort is the agent's device; "" while the driver has not made it. Without udev its name has the number of the virtio device.
+// agentPort is the agent's device; "" while the driver has not made it. Without udev its name has
+// the number of the virtio device.
 func agentPort() string {
 	ports, _ := filepath.Glob("/dev/vport*p1")
 	if len(ports) == 0 {
@@ -37,8 +38,8 @@ var (
 	askAgent   = sync.OnceFunc(func() { close(agentAsked) })
 )
 
-// runAgent loads the port's driver and keeps the agent running. On a system with udev the driver comes seconds after the device was
-// found. A late agent stays in that state until it is asked for.
+// runAgent loads the port's driver and keeps the agent running. On a system with udev the driver
+// comes seconds after the device was found. A late agent stays in that state until it is asked for.
 func runAgent(ctx context.Context, late bool) {
 	if late {
 		<-agentAsked

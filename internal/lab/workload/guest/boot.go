@@ -137,9 +137,9 @@ var sysctls = []struct{ key, value string }{
 	{"kernel/printk", "4 4 1 7"},
 }
 
-// quietSysctls, which colod.network=usual leaves out, keep the machine from sending unasked: no router
-// solicitation, no duplicate address detection, and neighbours that are not
-// probed again every half minute at a moment that each guest draws by itself.
+// quietSysctls, which colod.network=usual leaves out, keep the machine from sending unasked: no
+// router solicitation, no duplicate address detection, and neighbours that are not probed again
+// every half minute at a moment that each guest draws by itself.
 var quietSysctls = []struct{ key, value string }{
 	{"net/ipv4/neigh/default/base_reachable_time_ms", "86400000"},
 	{"net/ipv6/neigh/default/base_reachable_time_ms", "86400000"},

@@ -9,9 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// dirty keeps text MiB of memory changing, as "colod.dirty=MIB" on the kernel's command line asks for: each pass writes a number to
-// every page, having checked that the page holds that of the pass before. A page that is wrong, which a checkpoint would have
-// missed, is told on the console, once.
+// dirty keeps text MiB of memory changing, as "colod.dirty=MIB" on the kernel's command line asks
+// for: each pass writes a number to every page, having checked that the page holds that of the pass
+// before. A page that is wrong, which a checkpoint would have missed, is told on the console, once.
 func dirty(text string) {
 	mem := toChange(text)
 	if mem == nil {

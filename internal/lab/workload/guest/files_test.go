@@ -52,7 +52,8 @@ func TestFilesAreCheckedByteByByte(t *testing.T) {
 	}
 }
 
-// TestDifferingFilesShareNoChunk: two copies of a guest that get the same request write other bytes.
+// TestDifferingFilesShareNoChunk: two copies of a guest that get the same request write other
+// bytes.
 func TestDifferingFilesShareNoChunk(t *testing.T) {
 	const size = 2*fileChunk + 13
 	var copies [2][]byte

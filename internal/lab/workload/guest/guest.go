@@ -113,7 +113,8 @@ var daemons = []daemon{
 	{"iperf3", []string{"/usr/bin/iperf3", "-s", "-p", "5201"}, 5201},
 }
 
-// dataDir is where the servers keep what they keep: in memory, or on the disk that the guest was given.
+// dataDir is where the servers keep what they keep: in memory, or on the disk that the guest was
+// given.
 const dataDir = "/data"
 
 // onDisk makes redis keep its data on the disk, with each write there before it is answered.

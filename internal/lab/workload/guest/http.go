@@ -187,8 +187,8 @@ func random(w http.ResponseWriter, r *http.Request) {
 	w.Write(body)
 }
 
-// reseed has the kernel mix the present moment into its random numbers, as it does by itself once a minute. After a checkpoint, both copies
-// of a guest draw the same ones until then.
+// reseed has the kernel mix the present moment into its random numbers, as it does by itself once a
+// minute. After a checkpoint, both copies of a guest draw the same ones until then.
 func reseed(w http.ResponseWriter, _ *http.Request) {
 	f, err := os.Open("/dev/urandom")
 	if err != nil {

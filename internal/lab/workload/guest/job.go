@@ -14,10 +14,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// jobs are fixed amounts of work inside the guest, asked for with GET /job/NAME?n=N. The answer is the same whoever did
-// the work and however long it took, so that both guests of a pair say the same; the client measures the time.
+// jobs are fixed amounts of work inside the guest, asked for with GET /job/NAME?n=N. The answer is
+// the same whoever did the work and however long it took, so that both guests of a pair say the
+// same; the client measures the time.
 //
-// All but compile are the single tests of a system benchmark of the UnixBench kind, each bound by one thing.
+// All but compile are the single tests of a system benchmark of the UnixBench kind, each bound by
+// one thing.
 var jobs = map[string]func(n int) error{
 	"compile": compileJob, // n C files by a C compiler, one process each
 	"integer": integerJob, // n passes of a sieve over 8,190 flags
@@ -161,7 +163,8 @@ func pipe() (p pipeEnds, err error) { return p, unix.Pipe2(p[:], unix.O_CLOEXEC)
 
 func (p pipeEnds) close() { unix.Close(p[0]); unix.Close(p[1]) }
 
-// switchJob keeps both ends on threads of their own, so that each exchange is two switches by the kernel.
+// switchJob keeps both ends on threads of their own, so that each exchange is two switches by the
+// kernel.
 func switchJob(n int) error {
 	there, err := pipe()
 	if err != nil {

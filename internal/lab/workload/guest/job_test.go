@@ -11,7 +11,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestJobs: each job that needs nothing of the guest's own runs here too, and its answer does not depend on who did it.
+// TestJobs: each job that needs nothing of the guest's own runs here too, and its answer does not
+// depend on who did it.
 func TestJobs(t *testing.T) {
 	srv := httptest.NewServer(handler())
 	defer srv.Close()

@@ -51,8 +51,8 @@ func transacting(round func()) {
 	fmt.Println("colod-guest: PostgreSQL:", err)
 }
 
-// pgbench makes a database in dir, and has four clients change it until that fails. It calls round for each second in which they did.
-// The programs are in the directory of a pattern.
+// pgbench makes a database in dir, and has four clients change it until that fails. It calls round
+// for each second in which they did. The programs are in the directory of a pattern.
 func pgbench(dir, programs string, user *syscall.Credential, round func()) error {
 	found, err := filepath.Glob(programs)
 	if err != nil || len(found) == 0 {

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Registers of the watchdog device i6300esb (Intel 6300ESB I/O Controller Hub Datasheet, chapter 16). The kernel for virtual machines has
-// no driver for it.
+// Registers of the watchdog device i6300esb (Intel 6300ESB I/O Controller Hub Datasheet, chapter
+// 16). The kernel for virtual machines has no driver for it.
 const (
 	esbConfig  = 0x60 // in the PCI configuration: what follows the first and the second stage
 	esbLock    = 0x68 // ... and whether it runs
@@ -24,7 +24,8 @@ const (
 	esbSeconds = 1 << 10 // of a timer's value, about
 )
 
-// startWatchdog starts the machine's watchdog, which nobody feeds: what follows is what follows a guest that hangs.
+// startWatchdog starts the machine's watchdog, which nobody feeds: what follows is what follows a
+// guest that hangs.
 func startWatchdog(w http.ResponseWriter, _ *http.Request) {
 	if err := armWatchdog(2 * time.Second); err != nil {
 		http.Error(w, err.Error(), http.StatusConflict)

@@ -12,7 +12,8 @@ import (
 	"time"
 )
 
-// Work is something that a guest can be kept busy with: it changes memory in the way of a kind of program.
+// Work is something that a guest can be kept busy with: it changes memory in the way of a kind of
+// program.
 type Work struct {
 	Name string // "colod.work=NAME" on the kernel's command line asks for it
 	What string

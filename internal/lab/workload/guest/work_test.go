@@ -44,8 +44,8 @@ func TestCompile(t *testing.T) {
 	}
 }
 
-// TestPgbench: with stand-ins for PostgreSQL's programs, the steps come in order, only seconds with transactions count, and what a
-// program says of its failure is passed on.
+// TestPgbench: with stand-ins for PostgreSQL's programs, the steps come in order, only seconds with
+// transactions count, and what a program says of its failure is passed on.
 func TestPgbench(t *testing.T) {
 	programs := t.TempDir()
 	write := func(name, script string) {

@@ -56,7 +56,8 @@ func (p testPackage) deb(t *testing.T) []byte {
 	return fmt.Appendf(nil, "!<arch>\n%-48s%-10d`\n2.0\n%-48s%-10d`\n%-48s%-10d`\n%s", "debian-binary", 4, "control.tar", 0, "data.tar", data.Len(), data.Bytes())
 }
 
-// useSystem makes the real apt see only these packages, without lists of them yet, on a system of this name.
+// useSystem makes the real apt see only these packages, without lists of them yet, on a system of
+// this name.
 func useSystem(t *testing.T, name string, packages map[string]testPackage) {
 	dir := t.TempDir()
 	write := func(name string, data []byte) {

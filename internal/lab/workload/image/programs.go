@@ -76,7 +76,8 @@ func (p program) find(tree map[string]file) (string, error) {
 	return "", fmt.Errorf("the package %s holds no program %s", strings.Join(p.packages, " or "), p.names[0])
 }
 
-// collectPrograms returns the programs with their helpers and libraries, by their path in the guest.
+// collectPrograms returns the programs with their helpers and libraries, by their path in the
+// guest.
 func collectPrograms(tree map[string]file) (map[string][]byte, error) {
 	files := map[string][]byte{}
 	var sources []string

@@ -103,7 +103,8 @@ func (b Builder) MakeRouter(ctx context.Context, initrd, out string) (kernel str
 }
 
 // fetchRouterKernel returns the path of a kernel and an archive of all its drivers, from the cache
-// if they are there. It cannot take the ordinary guest's kernel, whose package apt may have replaced.
+// if they are there. It cannot take the ordinary guest's kernel, whose package apt may have
+// replaced.
 func (b Builder) fetchRouterKernel(ctx context.Context) (kernel string, drivers []byte, err error) {
 	unlock, err := b.lockCache()
 	if err != nil {

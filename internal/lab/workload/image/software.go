@@ -14,7 +14,8 @@ import (
 	"strings"
 )
 
-// software is what only some guests have: programs of further Debian packages, in an archive that follows the initial file system.
+// software is what only some guests have: programs of further Debian packages, in an archive that
+// follows the initial file system.
 type software struct {
 	packages []string // followed to the packages of a version ("gcc" to "gcc-12") and to libraries
 	without  []string // beginnings of the names of packages that are not followed to
@@ -50,7 +51,8 @@ var additions = map[string]software{
 	},
 }
 
-// Extend writes to the file out the initial file system initrd with more software in it. The software is downloaded once.
+// Extend writes to the file out the initial file system initrd with more software in it. The
+// software is downloaded once.
 func (b Builder) Extend(ctx context.Context, initrd, name, out string) error {
 	archive, err := b.software(ctx, name)
 	if err != nil {

@@ -70,7 +70,8 @@ func TestFind(t *testing.T) {
 		{"the disks of g have parted", func(_ *S, p *P) { p.Status.Disks = &api.DiskStatus{Parted: "a and b"} }},
 		{"the storage of a is nearly full", failParts("storage")},
 		{"a cannot reach host b", func(s *S, _ *P) { s.Peers[0].Up, s.Peers[0].Paths[0].Up = false, false }},
-		{"", func(s *S, p *P) { s.Peers[0].Up, p.Status.State = false, "solo" }}, // it is unprotected
+		// it is unprotected
+		{"", func(s *S, p *P) { s.Peers[0].Up, p.Status.State = false, "solo" }},
 		{"path 1 from a to b is silent", func(s *S, _ *P) { s.Peers[0].Paths[1].Up = false }},
 		{"g changes its roles again and again", func(_ *S, p *P) { p.Status.Generation++; p.Faults++ }},
 		{"", func(_ *S, p *P) { p.Status.Generation++ }}, // on request
@@ -85,7 +86,8 @@ func TestFind(t *testing.T) {
 		{"", func(_ *S, p *P) { p.Traffic.InputLost = 1 }}, // long ago
 		{"g has been in maintenance for hours", func(_ *S, p *P) { p.Status.Maintenance = &api.MaintenanceInfo{} }},
 		{"the certificate of a expires in 20 days", func(s *S, p *P) { s.CertExpires = start.AddDate(0, 0, 20); failParts("certificate")(s, p) }},
-		{"", func(s *S, _ *P) { s.CertExpires = start.AddDate(0, 0, 1) }}, // of one that lives for a day
+		// of one that lives for a day
+		{"", func(s *S, _ *P) { s.CertExpires = start.AddDate(0, 0, 1) }},
 		{"the certificate of the etcd member w:2379 expires in 0 days", func(s *S, _ *P) { s.EtcdExpires["w:2379"] = start.AddDate(0, 0, -3) }},
 		{"the clock of g has lost 17s", func(_ *S, p *P) { p.Status.TimeLostMS = 17200 }},
 		{"the backup of g on a has failed", func(_ *S, p *P) { p.Status.LastBackup = &api.BackupOutcome{Error: "no room"} }},

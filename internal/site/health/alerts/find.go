@@ -16,7 +16,8 @@ import (
 
 // This file has the longer Find functions of the rows in table.go, and their helpers.
 
-// Supervised parts that have rows of their own, and the state of a failed one, as the API names them.
+// Supervised parts that have rows of their own, and the state of a failed one, as the API names
+// them.
 const (
 	partWitness     = "arbiter"
 	partCertificate = "certificate"

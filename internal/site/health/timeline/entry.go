@@ -9,24 +9,36 @@ const Route = "/v1/timeline"
 
 // Entry is one thing that happened. Its sentence is what, followed by rest.
 type Entry struct {
-	ID    string    `json:"id"`
-	Order int64     `json:"order"` // sorts the entries; an effect follows its cause even if the hosts' clocks differ
+	ID string `json:"id"`
+	// sorts the entries; an effect follows its cause even if the hosts' clocks differ
+	Order int64     `json:"order"`
 	Time  time.Time `json:"time"`
-	Host  string    `json:"host"`         // that wrote the entry
-	VM    string    `json:"vm,omitempty"` // absent for hosts, the witness, and settings of the whole site
-	// About is the host that has gone or returned, or "the witness". For a start or a move, it is the host that had the VM.
+	Host  string    `json:"host"` // that wrote the entry
+	// absent for hosts, the witness, and settings of the whole site
+	VM string `json:"vm,omitempty"`
+	// About is the host that has gone or returned, or "the witness". For a start or a move, it is
+	// the host that had the VM.
 	About string `json:"about,omitempty"`
-	// Kind is moved, recovered, started, restarted, protected, unprotected, stopped, note, and so on. More may be added.
-	Kind     Kind     `json:"kind"`
-	Cause    Cause    `json:"cause,omitempty"`     // such as request, host-lost or qemu-ended; absent if it is not known
-	Level    string   `json:"level"`               // info, or warning for what a fault has caused
-	WaitedMS int64    `json:"waited_ms,omitempty"` // for how long no output left the VM; absent if that was not measured
-	DownMS   int64    `json:"down_ms,omitempty"`   // for how long the VM, the host or the witness was gone, with a VM's shutdown and without its boot
-	Path     string   `json:"path,omitempty"`      // of a backup, on the host that wrote the entry
-	Pruned   []string `json:"pruned,omitempty"`    // directories of older backups that were deleted for it
-	What     string   `json:"what"`                // such as "web1 moved to b"; a reader may add the time, in its own zone
-	Rest     string   `json:"rest"`                // such as ", because a stopped answering. Clients waited 0.4 s."
-	Replaces []string `json:"replaces,omitempty"`  // IDs of the steps that this entry sums up; they are not listed any more
+	// Kind is moved, recovered, started, restarted, protected, unprotected, stopped, note, and so
+	// on. More may be added.
+	Kind Kind `json:"kind"`
+	// such as request, host-lost or qemu-ended; absent if it is not known
+	Cause Cause  `json:"cause,omitempty"`
+	Level string `json:"level"` // info, or warning for what a fault has caused
+	// for how long no output left the VM; absent if that was not measured
+	WaitedMS int64 `json:"waited_ms,omitempty"`
+	// for how long the VM, the host or the witness was gone, with a VM's shutdown and without its
+	// boot
+	DownMS int64  `json:"down_ms,omitempty"`
+	Path   string `json:"path,omitempty"` // of a backup, on the host that wrote the entry
+	// directories of older backups that were deleted for it
+	Pruned []string `json:"pruned,omitempty"`
+	// such as "web1 moved to b"; a reader may add the time, in its own zone
+	What string `json:"what"`
+	// such as ", because a stopped answering. Clients waited 0.4 s."
+	Rest string `json:"rest"`
+	// IDs of the steps that this entry sums up; they are not listed any more
+	Replaces []string `json:"replaces,omitempty"`
 }
 
 // Witness stands for the witness in Entry.About. No host can have this name.
@@ -49,11 +61,14 @@ const (
 type List struct {
 	Digest  string  `json:"digest"`  // changes with every new entry
 	Entries []Entry `json:"entries"` // oldest first
-	// LastTakeover is the newest entry in which a VM went to another host because of a fault, however old it is.
+	// LastTakeover is the newest entry in which a VM went to another host because of a fault,
+	// however old it is.
 	LastTakeover *Entry `json:"last_takeover,omitempty"`
-	// MovedAlong are the takeovers of other VMs by the same host in the minute before that, oldest first.
+	// MovedAlong are the takeovers of other VMs by the same host in the minute before that, oldest
+	// first.
 	MovedAlong []Entry `json:"moved_along,omitempty"`
-	// LastOutage is the newest entry in which a fault interrupted a VM, after those of other VMs in the minute before.
+	// LastOutage is the newest entry in which a fault interrupted a VM, after those of other VMs in
+	// the minute before.
 	LastOutage []Entry `json:"last_outage,omitempty"`
 }
 

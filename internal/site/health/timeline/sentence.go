@@ -17,10 +17,11 @@ type Kind string
 
 // The kinds.
 const (
-	Started         Kind = "started"
-	StartFailed     Kind = "start-failed"
-	Restarted       Kind = "restarted"
-	Recovered       Kind = "recovered" // booted from the disks of another host than the last primary's
+	Started     Kind = "started"
+	StartFailed Kind = "start-failed"
+	Restarted   Kind = "restarted"
+	// booted from the disks of another host than the last primary's
+	Recovered       Kind = "recovered"
 	Adopted         Kind = "adopted"
 	Released        Kind = "released"
 	Protected       Kind = "protected"
@@ -99,7 +100,8 @@ type Fact struct {
 	Backup    BackupNote
 }
 
-// phrase is the wording of a kind or a cause. {vm}, {host} and {detail} stand for the fact's values.
+// phrase is the wording of a kind or a cause. {vm}, {host} and {detail} stand for the fact's
+// values.
 type phrase struct {
 	text    string
 	isFault bool

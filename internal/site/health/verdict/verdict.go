@@ -13,17 +13,19 @@ type Verdict struct {
 	Code  string `json:"code"`  // stable; see docs/reference/verdicts.md
 	Level Level  `json:"level"` // ok, off, notice, warning or critical
 	// Word is a short label, such as "protected" or "unprotected, maintenance".
-	Word   string    `json:"word"`
-	Why    string    `json:"why"`              // whole sentences
-	Advice string    `json:"advice,omitempty"` // whole sentences; absent if the code needs no action
-	Since  time.Time `json:"since,omitzero"`   // when the state began, if that is known
+	Word string `json:"word"`
+	Why  string `json:"why"` // whole sentences
+	// whole sentences; absent if the code needs no action
+	Advice string    `json:"advice,omitempty"`
+	Since  time.Time `json:"since,omitzero"` // when the state began, if that is known
 	// Issues are the other things that need attention, the worst first.
 	Issues []Issue `json:"issues,omitempty"`
 }
 
 // Issue is one thing that needs attention.
 type Issue struct {
-	Code   string `json:"code"`  // stable: the code of a verdict, the name of an alert, or see docs/reference/verdicts.md
+	// stable: the code of a verdict, the name of an alert, or see docs/reference/verdicts.md
+	Code   string `json:"code"`
 	Level  Level  `json:"level"` // notice, warning or critical
 	Why    string `json:"why"`
 	Advice string `json:"advice,omitempty"`

@@ -2,9 +2,9 @@
 // VM can move to the new version.
 //
 // The two differ only in how COLO begins (migration/migration.c and migration/colo.c). The older
-// primary announces it with a command that QEMU 11 refuses. QEMU 11 wants the command that opens the
-// return path in its place, and sends messages of that path which the older primary cannot read.
-// Memory, devices and checkpoints have the format of an ordinary migration, which is stable.
+// primary announces it with a command that QEMU 11 refuses. QEMU 11 wants the command that opens
+// the return path in its place, and sends messages of that path which the older primary cannot
+// read. Memory, devices and checkpoints have the format of an ordinary migration, which is stable.
 //
 // The translation never guesses: a stream that begins in any other way stays as it is.
 package dialect
@@ -23,7 +23,8 @@ const Since = 11
 // The parts of QEMU's migration stream: migration/savevm.c and migration/savevm.h.
 const (
 	fileHeader = "QEVM\x00\x00\x00\x03\x07" // with the kind of the configuration section
-	// uuidPart begins the subsection that the capability validate-uuid adds. An adopted VM may have it.
+	// uuidPart begins the subsection that the capability validate-uuid adds. An adopted VM may have
+	// it.
 	uuidPart = "\x05\x12configuration/uuid\x00\x00\x00\x01"
 	uuidSize = 16
 	// enableCOLO is the kind of section and the command's number. Its length follows, and is 0.
@@ -48,8 +49,8 @@ type Translator struct {
 // Done reports whether the rest of the forward stream stays as it is.
 func (t *Translator) Done() bool { return t == nil || t.done }
 
-// Forward returns the next bytes of the forward stream as the secondary needs them. It keeps no byte
-// back, and does not write to b.
+// Forward returns the next bytes of the forward stream as the secondary needs them. It keeps no
+// byte back, and does not write to b.
 func (t *Translator) Forward(b []byte) []byte {
 	if t.Done() {
 		return b
@@ -70,8 +71,8 @@ func (t *Translator) Forward(b []byte) []byte {
 	return b
 }
 
-// findEnableCOLO returns the place of the last byte of the command's number, or -1 if the stream has
-// no such command behind its configuration. known is false while head is too short to tell.
+// findEnableCOLO returns the place of the last byte of the command's number, or -1 if the stream
+// has no such command behind its configuration. known is false while head is too short to tell.
 func findEnableCOLO(head []byte) (at int, known bool) {
 	// match reports whether head has all of part at the place, and whether it still may.
 	match := func(at int, part string) (has, may bool) {
@@ -110,8 +111,8 @@ func (t *Translator) Back(qemu io.Reader) io.Reader {
 	return &backReader{from: qemu, changed: &t.changed}
 }
 
-// backReader leaves the messages of the return path out, if the primary has not opened one. QEMU sends
-// nothing before it has read the command, so that is known by the first byte.
+// backReader leaves the messages of the return path out, if the primary has not opened one. QEMU
+// sends nothing before it has read the command, so that is known by the first byte.
 type backReader struct {
 	from    io.Reader
 	changed *atomic.Bool

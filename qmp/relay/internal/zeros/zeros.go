@@ -1,12 +1,13 @@
 // Package zeros removes pages of zeros from the first copy of a guest, where the new VM has zeros
 // already.
 //
-// QEMU sends nine bytes for such a page, but the secondary's QEMU then writes 4 KiB into its checkpoint
-// cache (ram_load_precopy in migration/ram.c). That makes the whole cache resident. It also builds up
-// seconds of work in a few MiB of socket buffers, for which the paused guest waits at the end of the copy.
+// QEMU sends nine bytes for such a page, but the secondary's QEMU then writes 4 KiB into its
+// checkpoint cache (ram_load_precopy in migration/ram.c). That makes the whole cache resident. It
+// also builds up seconds of work in a few MiB of socket buffers, for which the paused guest waits
+// at the end of the copy.
 //
-// The filter changes the stream, so it never guesses. It follows the stream from its first byte, and
-// from the first thing that it does not know, it passes everything on. The package does no I/O.
+// The filter changes the stream, so it never guesses. It follows the stream from its first byte,
+// and from the first thing that it does not know, it passes everything on. The package does no I/O.
 package zeros
 
 import (
@@ -35,8 +36,9 @@ const (
 	commandSwitchoverStart = 11
 
 	ramSection = "\x03ram\x00\x00\x00\x00\x00\x00\x00\x04" // its name, instance 0 and version 4
-	// Proxmox VE's QEMU adds this section to the first migration of each process (its patch "Migrate dirty
-	// bitmap state via savevm"). It has one part: a length of 64 bits, and so many bytes.
+	// Proxmox VE's QEMU adds this section to the first migration of each process (its patch
+	// "Migrate dirty bitmap state via savevm"). It has one part: a length of 64 bits, and so many
+	// bytes.
 	proxmoxSection = "\x09pbs-state\x00\x00\x00\x00\x00\x00\x00\x01"
 
 	flagZero     = 0x02
@@ -80,8 +82,9 @@ type Filter struct {
 	unknown  string // the part of the stream at which the filter gave up
 }
 
-// New returns a filter for the block of memory with this name. touched has a bit set for each page that
-// is not known to be zero in the new VM, and belongs to the filter. Pages beyond it are left alone.
+// New returns a filter for the block of memory with this name. touched has a bit set for each page
+// that is not known to be zero in the new VM, and belongs to the filter. Pages beyond it are left
+// alone.
 func New(block string, touched []uint64) *Filter { return &Filter{block: block, touched: touched} }
 
 // Done reports whether the rest of the stream stays as it is. A nil Filter is done.

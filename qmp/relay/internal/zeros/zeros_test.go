@@ -71,8 +71,9 @@ func filterInPieces(f *Filter, stream []byte, pieces ...int) (out []byte) {
 	return out
 }
 
-// TestOnlyNeedlessZerosAreDropped compares the filter with a model that knows the records: a page of zeros
-// goes only if the new VM never had anything else there, and nothing goes after the first copy.
+// TestOnlyNeedlessZerosAreDropped compares the filter with a model that knows the records: a page
+// of zeros goes only if the new VM never had anything else there, and nothing goes after the first
+// copy.
 func TestOnlyNeedlessZerosAreDropped(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		touched := rapid.Uint64().Draw(t, "touched") & rapid.Uint64().Draw(t, "and")
@@ -107,8 +108,8 @@ func TestOnlyNeedlessZerosAreDropped(t *testing.T) {
 	})
 }
 
-// TestUnknownStreamsPassUnchanged: other versions and settings of QEMU lose the gain, and nothing else.
-// The filter names what it does not know.
+// TestUnknownStreamsPassUnchanged: other versions and settings of QEMU lose the gain, and nothing
+// else. The filter names what it does not know.
 func TestUnknownStreamsPassUnchanged(t *testing.T) {
 	zeros := appendSection(nil, sectionPart, record{block: "pc.ram", named: true}, record{page: 1}, record{page: 2})
 	replace := func(old, now string) []byte { return bytes.Replace(opening(), []byte(old), []byte(now), 1) }
@@ -133,7 +134,8 @@ func TestUnknownStreamsPassUnchanged(t *testing.T) {
 	}
 }
 
-// FuzzFilter: the result does not depend on the pieces, and only whole records of zeros are missing.
+// FuzzFilter: the result does not depend on the pieces, and only whole records of zeros are
+// missing.
 func FuzzFilter(f *testing.F) {
 	f.Add(appendSection(opening(), sectionPart, record{block: "pc.ram", named: true}, record{page: 1}), uint8(3))
 	f.Add(appendSection(appendProxmox(opening(), []byte("state")), sectionEnd, record{block: "pc.ram", named: true}, record{page: 1}), uint8(0))

@@ -178,7 +178,8 @@ func (w *Wizard) resumeFirstHost(ctx context.Context) error {
 	return w.awaitMachines(ctx, cluster, n, []setup.Role{setup.Host})
 }
 
-// isConnected reports whether a destination of ssh is another host that is up, by its name or address.
+// isConnected reports whether a destination of ssh is another host that is up, by its name or
+// address.
 func isConnected(ctx context.Context, cl *api.Cluster, destination string) bool {
 	host := destination[strings.LastIndex(destination, "@")+1:]
 	short, _, _ := strings.Cut(host, ".")

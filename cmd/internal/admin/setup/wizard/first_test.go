@@ -8,7 +8,8 @@ import (
 	"colod/coordinator/registry"
 )
 
-// TestSetupOfConnectedHost: the command may be repeated for a host, but is no success for another one.
+// TestSetupOfConnectedHost: the command may be repeated for a host, but is no success for another
+// one.
 func TestSetupOfConnectedHost(t *testing.T) {
 	usual := lookUpHost
 	t.Cleanup(func() { lookUpHost = usual })

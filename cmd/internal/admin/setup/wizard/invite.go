@@ -125,7 +125,8 @@ func (w *Wizard) freeName(ctx context.Context, r setup.Request) error {
 	return nil
 }
 
-// reportRenewal reports a witness with a new certificate, and gives the hosts its address if that is new.
+// reportRenewal reports a witness with a new certificate, and gives the hosts its address if that
+// is new.
 func (w *Wizard) reportRenewal(ctx context.Context, r setup.Request, endpoints []string) error {
 	var req api.WitnessRequest
 	if !slices.Contains(endpoints, r.Endpoint()) {
@@ -203,7 +204,8 @@ func formatAddress(address string) string {
 	return " --address " + address
 }
 
-// formatName returns the argument that gives a new host its name. CheckName has found it safe for a shell.
+// formatName returns the argument that gives a new host its name. CheckName has found it safe for a
+// shell.
 func (w *Wizard) formatName() string {
 	if w.HostName == "" {
 		return ""

@@ -29,7 +29,8 @@ func useHome(t *testing.T) string {
 	return dir
 }
 
-// TestGroupIsNotGuessed: a copy of the authorities of an earlier release does not say who made them.
+// TestGroupIsNotGuessed: a copy of the authorities of an earlier release does not say who made
+// them.
 func TestGroupIsNotGuessed(t *testing.T) {
 	own := useHome(t)
 	if group := (&Wizard{}).findGroup("a"); group != "a" {

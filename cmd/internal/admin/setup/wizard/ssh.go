@@ -16,8 +16,8 @@ import (
 
 // Commands for the shell of a machine that is set up over ssh. The code is the first line of its
 // input, because every user of both machines can read arguments. Only earlier releases get it as
-// one. The witness needs no package of colod: the rest of the input is colod-witness, which installs
-// itself, or this program, for as long as it runs.
+// one. The witness needs no package of colod: the rest of the input is colod-witness, which
+// installs itself, or this program, for as long as it runs.
 const (
 	readCodeScript = `read -r code; join() { p=$1; shift; if "$p" setup --help 2>&1 </dev/null | grep -q -e '` + wiretext.CodeOnStdin + `'; ` +
 		`then echo "$code" | "$p" setup - "$@"; else "$p" setup "$code" "$@"; fi; }; `

@@ -25,7 +25,8 @@ To replace a witness that colod setup made, or if it has another address, run: c
 Add --witness-ssh HOST and --witness-program FILE to do it over ssh.
 If the new witness is set up already, run: colod witness accept`
 
-// renewalWait is how long colod gets to connect again to a witness that was restarted. Tests change it.
+// renewalWait is how long colod gets to connect again to a witness that was restarted. Tests change
+// it.
 var renewalWait = 20 * time.Second
 
 // witnessError says why colod on this host cannot use the witness.
@@ -89,7 +90,8 @@ func addWitnessAdvice(err error) error {
 }
 
 // acceptWitness makes the hosts use the witness that was just set up, and waits until colod here
-// can. One that only has a new certificate needs nothing. Without a daemon here there is nothing to do.
+// can. One that only has a new certificate needs nothing. Without a daemon here there is nothing to
+// do.
 func (w *Wizard) acceptWitness(ctx context.Context, req api.WitnessRequest) error {
 	accepted := false
 	for end := time.Now().Add(renewalWait); ; {

@@ -29,7 +29,8 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// serveDaemon returns the socket of a daemon that answers with cl, and whose arbiter is as part says.
+// serveDaemon returns the socket of a daemon that answers with cl, and whose arbiter is as part
+// says.
 func serveDaemon(t *testing.T, cl *api.Cluster, part api.SupervisedPart) daemon.Socket {
 	part.Part = "arbiter"
 	answers := map[string]any{"/v1/cluster": cl, "/v1/status": api.NodeStatus{Supervision: []api.SupervisedPart{part}}}

@@ -23,8 +23,8 @@ import (
 	"colod/internal/util/termsafe"
 )
 
-// Options are the user's choices. Most are flags of colod setup; the wizard asks for a missing name,
-// address or bridge.
+// Options are the user's choices. Most are flags of colod setup; the wizard asks for a missing
+// name, address or bridge.
 type Options struct {
 	Daemon daemon.Socket
 

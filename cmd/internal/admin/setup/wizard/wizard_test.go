@@ -15,7 +15,8 @@ import (
 	"colod/internal/site/exitcode"
 )
 
-// TestAsk: an Enter takes the default, Ctrl-C ends the question, and without a terminal nobody is asked.
+// TestAsk: an Enter takes the default, Ctrl-C ends the question, and without a terminal nobody is
+// asked.
 func TestAsk(t *testing.T) {
 	var shown bytes.Buffer
 	w := &Wizard{Out: &shown, In: bufio.NewReader(strings.NewReader("\n other \n")), Interactive: true}
@@ -41,7 +42,8 @@ func TestAsk(t *testing.T) {
 	}
 }
 
-// TestWitnessAddress: a new certificate is for the address that the hosts use, which the witness may not know.
+// TestWitnessAddress: a new certificate is for the address that the hosts use, which the witness
+// may not know.
 func TestWitnessAddress(t *testing.T) {
 	var shown bytes.Buffer
 	code := setup.Code{Role: setup.Witness, Address: "198.51.100.1:7419"}
