@@ -114,7 +114,7 @@ func mergeVMReports(all []api.OverviewGuest, self string, hosts map[string]api.O
 		// A host that is merely ready does not know the VM's state. The primary's host does, even
 		// if its colod is too old to give a share.
 		if st.Node == g.Primary && !o.Stale && g.Status.State == pair.Standby.String() && st.Generation >= g.Status.Generation {
-			g.Status.State, g.Status.Reason, g.Status.Since = st.State, st.Reason, st.Since
+			g.Status.State, g.Status.Reason, g.Status.Cause, g.Status.Since = st.State, st.Reason, st.Cause, st.Since
 		}
 		if b := st.LastBackup; b != nil && (g.Status.LastBackup == nil || b.Time.After(g.Status.LastBackup.Time)) {
 			g.Status.LastBackup = b
