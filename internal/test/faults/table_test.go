@@ -656,7 +656,7 @@ var pages = []page{
 			{"site-forged-setting", "TestEnvelopeOpensOnlyWithItsKey", "the witness cannot forge a setting",
 				"err == nil && unpack(packed, &part) == nil", "err == nil && unpack(packed, &part) == nil || unpack(sealed, &part) == nil"},
 		}},
-		{"coordinator/internal/settings/remove.go", []fault{
+		{"coordinator/internal/settings/remove_vm.go", []fault{
 			{"site-cleans-later-removal", "TestImagesAreDeletedOncePerRemoval", "a deletion settles only its own removal",
 				"is && e.Revision == r.Revision", "is && e.Revision > 0"},
 		}},
@@ -718,11 +718,11 @@ var pages = []page{
 			{"vm-with-record-taken-back", "TestOnlyAVMThatFailsToStartIsTakenBack", "only a VM that fails to start is taken back",
 				"return !record.Exists()\n", "return true\n"},
 		}},
-		{"coordinator/internal/roster/join.go", []fault{
+		{"coordinator/internal/roster/add_host.go", []fault{
 			{"member-joins-over-a-file", "TestMemberJoinsOverNoFile", "a member joins no VM whose images would replace its files",
 				"checkVacant(resolved, r.cfg.StateDir), ", ""},
 		}},
-		{"coordinator/internal/roster/leave.go", []fault{
+		{"coordinator/internal/roster/remove_host.go", []fault{
 			{"host-removed-despite-vm", "TestObstacleKeepsAHost", "a host on which a VM depends is not removed",
 				"(len(obstacles) == 0 || q.Force)", "true"},
 			{"primary-is-no-obstacle", "TestHostStaysWhileAVMDependsOnIt", "a VM depends on the host of its primary",

@@ -9,7 +9,7 @@ import (
 
 // This file records in the description that a VM was removed. Each host has its own Removal, so a
 // host that was off carries it out later. roster/delete.go deletes the images. For the removal of a
-// host, see retire.go.
+// host, see remove_host.go.
 
 // Removal is what a host has to do for a VM that was removed.
 type Removal struct {
