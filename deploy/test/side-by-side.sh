@@ -1,6 +1,6 @@
 #!/bin/bash
 # Uses commands and playbooks on one site of deploy/test/hosts.sh. A VM of colod create, with a CD and two cards, outlives site.yml. Then
-# the inventory's first host leaves, and a spare protects that VM.
+# the inventory's first host leaves, and a spare protects that VM. At last a new machine gets that host's name.
 #
 #   deploy/test/side-by-side.sh BINARY [stay|leave]
 #
@@ -62,6 +62,7 @@ hosts_up a b m c
 deb=$(hosts_deb 1.0.0)
 "$top/deploy/witness.sh" 1.0.0 "$(go env GOARCH)" "$HOSTS_DIR/witness"
 for n in a b m c; do on "$n" apt-get -q update >"$HOSTS_DIR/apt.log"; done
+hosts_keep a
 mkdir -p "$HOSTS_DIR/inv/group_vars"
 inventory 'a b c' guest1 guest2
 play site.yml
@@ -107,6 +108,14 @@ leave() {
 	[[ $(on m ls /var/lib/colod-witness/ /etc/colod-witness | grep -vc '^/\|^$\|^a$') == 0 ]] || die "the witness has a second group of hosts"
 	for vm in guest1 app1; do hosts_wait 120 "$vm is not protected" protected c "$vm"; done
 	passes c "ls $images/app1*.iso; colod migrate app1 c; colod snapshot create app1 s1; colod backup app1 /root/app1.qcow2; colod list"
+
+	step "a new machine gets the name of the removed host"
+	passes b 'colod host remove a'
+	hosts_wipe a
+	inventory 'b c a' guest1
+	play site.yml
+	is_back() { holds b 'host list' "any(n['name'] == 'a' and n['up'] for n in j['nodes'])"; }
+	hosts_wait 60 "the new host a is cut off" is_back
 }
 
 [[ $part == leave ]] || stay

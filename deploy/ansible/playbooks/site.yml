@@ -52,6 +52,11 @@
   gather_facts: false
   any_errors_fatal: true
   tasks:
+    - name: Free the name of a removed host
+      ansible.builtin.import_role:
+        name: node
+        tasks_from: readmit.yml
+      when: not ansible_check_mode
     - name: Start colod
       ansible.builtin.import_role:
         name: node
