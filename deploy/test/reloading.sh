@@ -12,6 +12,7 @@ cat >"$tmp/play.yml" <<'END'
   hosts: all
   gather_facts: false
   any_errors_fatal: false
+  vars: {colod_pairs: [{name: g}]}
   environment: {CASE: "{{ playbook_dir }}/{{ inventory_hostname }}"}
   tasks:
     - ansible.builtin.include_role: {name: node, tasks_from: stale.yml}
@@ -48,6 +49,8 @@ unknown='{"error": {"message": "reload: /etc/colod/colod.yaml:7:1: new_key: unkn
 given upgrade "/usr/bin/colod\n$file" 1 "$unknown" 'restart=True changed=False asked=True'
 runs='{"pair": "app1", "kind": "removed", "applied": false, "reason": "it runs here"}'
 given runs $file 1 "{\"changes\": [$runs]}" 'colod reload refuses[^:]*: removed: app1: it runs here'
+given foreign $file 1 "{\"changes\": [${runs/removed/added}]}" 'restart=False changed=False asked=True'
+given own $file 1 '{"changes": [{"pair": "g", "kind": "added", "applied": false, "reason": "no bridge"}]}' 'colod reload refuses[^:]*: added: g'
 given undriven $file 1 "{\"changes\": [${runs/it runs here/$restart}]}" 'colod reload refuses[^:]*: removed: app1'
 given mixed "/usr/bin/colod\n$file" 1 "{\"changes\": [{\"kind\": \"changed\", \"applied\": false, \"reason\": \"$restart\"}, $runs]}" \
 	'colod reload refuses[^:]*: removed: app1: it runs here'
@@ -60,7 +63,7 @@ failed=0
 for name in "${!want[@]}"; do
 	tr -s ' \n' ' ' <"$tmp/log" | grep -E "$name:? ${want[$name]}" >/dev/null || { echo "reloading.sh: $name: want ${want[$name]}" >&2; failed=1; }
 done
-for name in conflict runs undriven mixed unfit; do
+for name in conflict runs own undriven mixed unfit; do
 	grep -Eq "^$name .*failed=1" "$tmp/log" || { echo "reloading.sh: $name: the play continues after a refusal" >&2; failed=1; }
 done
 ((failed == 0)) || sed 's/^/    /' "$tmp/log" >&2

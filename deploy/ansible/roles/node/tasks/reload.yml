@@ -22,7 +22,10 @@
     colod_unapplied: "{{ colod_outcome.changes | default([]) | rejectattr('applied') | list }}"
     # A restart never cures a refused removal: the VM would run on, and no command would know it.
     colod_curable: "{{ colod_unapplied | rejectattr('kind', 'equalto', 'removed') | selectattr('reason', 'search', 'needs systemctl restart colod$') | list }}"
-    colod_refused: "{{ colod_unapplied | reject('in', colod_curable) | list }}"
+    # A VM that comes from the site, and not from the inventory, may wait for this host. That is no refusal of the file.
+    colod_foreign: "{{ colod_unapplied | selectattr('kind', 'equalto', 'added')
+      | rejectattr('pair', 'in', colod_pairs | default([]) | map(attribute='name') | list) | list }}"
+    colod_refused: "{{ colod_unapplied | reject('in', colod_curable + colod_foreign) | list }}"
     colod_error: "{{ colod_outcome.error.message | default(colod_reload.stderr | default('') or colod_reload.msg | default('')) }}"
     # The daemon cannot reload, or does not know a key that the new program has accepted.
     colod_is_older: "{{ colod_reload.rc | default(1) == 2 or colod_error is search('is older than this command')
@@ -33,4 +36,7 @@
 
 - name: See whether a restart is still due
   ansible.builtin.set_fact:
-    colod_restart_due: "{{ colod_stale.stdout_lines | difference(['/etc/colod/colod.yaml']) | length > 0 or colod_reload.rc | default(0) != 0 }}"
+    colod_restart_due: "{{ colod_stale.stdout_lines | difference(['/etc/colod/colod.yaml']) | length > 0 or colod_is_asked or colod_cannot_reload }}"
+  vars:
+    colod_is_asked: "{{ colod_reload.stdout | default('') is search('needs systemctl restart colod\"') }}"
+    colod_cannot_reload: "{{ colod_reload.rc | default(0) != 0 and colod_reload.stdout | default('') is not search('\"applied\":\\s*false') }}"
