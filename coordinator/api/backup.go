@@ -12,52 +12,52 @@ import (
 	"colod/internal/util/jsonl"
 )
 
-// BackupRequest asks for a snapshot of a guest's disks, to be read while the guest runs.
+// BackupRequest asks for a snapshot of a VM's disks, to be read while the VM runs.
 type BackupRequest struct {
-	// NoFreeze takes it without asking the guest's agent to freeze the file systems for a moment.
+	// Take the snapshot without asking the guest agent to freeze the file systems for a moment.
 	NoFreeze bool `json:"no_freeze,omitempty"`
 }
 
-// BackupSnapshot is what the disks of a guest held at one instant. It lives as long as the answer
-// that tells of it.
+// BackupSnapshot is what the disks of a VM held at one instant. The snapshot exists as long as the
+// HTTP response that announced it stays open.
 type BackupSnapshot struct {
 	ID     string       `json:"id"`
-	Pair   string       `json:"pair"`
-	Node   string       `json:"node"`           // that runs the guest
-	Time   time.Time    `json:"time"`           // of the snapshot
-	Frozen bool         `json:"frozen"`         // the guest's agent had frozen its file systems
-	Note   string       `json:"note,omitempty"` // why not
+	Pair   string       `json:"pair"`           // name of the VM
+	Node   string       `json:"node"`           // host that runs the VM
+	Time   time.Time    `json:"time"`           // when the snapshot was taken
+	Frozen bool         `json:"frozen"`         // the guest agent had frozen the VM's file systems
+	Note   string       `json:"note,omitempty"` // why the file systems were not frozen
 	Disks  []BackupDisk `json:"disks"`
-	// Machine says that the node gives the guest's description and UEFI variables for this
-	// snapshot.
+	// The host can also supply the VM's description and UEFI variables for this snapshot.
 	Machine bool `json:"machine,omitempty"`
-	// Stopped is present if the guest is shut down. It is equal in two snapshots if the disks have
-	// not changed between them.
+	// Present if the VM is shut down; two snapshots have the same value if the disks have not
+	// changed between them.
 	Stopped string `json:"stopped,omitempty"`
 }
 
 // BackupDisk is one disk of a snapshot.
 type BackupDisk struct {
-	Disk   int    `json:"disk"`   // its index
-	Size   int64  `json:"size"`   // that the guest sees, bytes
-	Export string `json:"export"` // its name in the NBD connection
+	Disk   int    `json:"disk"`   // index of the disk
+	Size   int64  `json:"size"`   // size that the VM sees, in bytes
+	Export string `json:"export"` // name of the disk in the NBD connection
 }
 
-// BackupAnswer is one line of the answer to a BackupRequest: first the snapshot, then, if it ends
-// before the reader, why.
+// BackupAnswer is one line of the answer to a BackupRequest. The first line has the snapshot. If
+// the snapshot ends before its reader has finished, another line has the reason.
 type BackupAnswer struct {
 	Snapshot *BackupSnapshot `json:"snapshot,omitempty"`
 	Error    string          `json:"error,omitempty"`
-	Code     string          `json:"code,omitempty"` // of the error: temporary, or none
+	Code     string          `json:"code,omitempty"` // code of the error: temporary, or absent
 }
 
-// BackupProgress is what the reader of a snapshot says of itself, for the status.
+// BackupProgress is the progress that the reader of a snapshot reports, for the VM's status.
 type BackupProgress struct {
-	Disk  int    `json:"disk"`  // its index
-	Phase string `json:"phase"` // copying or checking; at the end complete or failed, for the audit log
+	Disk int `json:"disk"` // index of the disk
+	// Copying or checking; at the end complete or failed, for the audit log.
+	Phase string `json:"phase"`
 	Done  int64  `json:"done"`  // bytes
 	Total int64  `json:"total"` // bytes
-	// Error is why the backup has failed.
+	// Why the backup has failed.
 	Error string `json:"error,omitempty"`
 }
 

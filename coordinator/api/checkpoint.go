@@ -4,40 +4,46 @@ import (
 	"time"
 )
 
-// CheckpointRecord is one checkpoint that was taken here as speaker. Times are in milliseconds.
+// CheckpointRecord is one checkpoint that this host took as the primary. Times are in milliseconds.
 type CheckpointRecord struct {
-	N       uint64    `json:"n"`       // number within this run of colod
-	Time    time.Time `json:"time"`    // of the request
-	Reasons []string  `json:"reasons"` // all that asked for it
+	N       uint64    `json:"n"`       // number of the checkpoint since colod started
+	Time    time.Time `json:"time"`    // when the checkpoint was requested
+	Reasons []string  `json:"reasons"` // all reasons for which it was requested
 
-	BufferMS   float64 `json:"buffer_ms"`   // wait of the oldest output before the request
-	RequestMS  float64 `json:"request_ms"`  // from the request until the guest stands still
-	TransferMS float64 `json:"transfer_ms"` // from there until the other side has all of the state
-	LoadMS     float64 `json:"load_ms"`     // from there until the guest runs again; 0 if it runs already
-	ReleaseMS  float64 `json:"release_ms"`  // from there until the output is sent
-	StopMS     float64 `json:"stop_ms"`     // the guest stood still: transfer and load, unless it ran ahead
-	DelayMS    float64 `json:"delay_ms"`    // all five: the wait of output that was there at the request
-	LongestMS  float64 `json:"longest_ms"`  // wait of the frame that waited longest; 0: no frame waited
-	// AheadMS is for how long the guest ran before the secondary had loaded the state. Its new
-	// output and its disk writes waited meanwhile.
+	// How long the oldest output had waited before the request.
+	BufferMS  float64 `json:"buffer_ms"`
+	RequestMS float64 `json:"request_ms"` // time from the request until the VM is paused
+	// Time from the pause until the secondary's host has all of the VM's state.
+	TransferMS float64 `json:"transfer_ms"`
+	// Time from the end of the transfer until the VM resumes; 0 if it has resumed already.
+	LoadMS float64 `json:"load_ms"`
+	// Time from the end of the load phase until the waiting output is sent.
+	ReleaseMS float64 `json:"release_ms"`
+	// How long the VM was paused: transfer_ms plus load_ms, unless it ran ahead (see ahead_ms).
+	StopMS float64 `json:"stop_ms"`
+	// Sum of the five phases from buffer_ms to release_ms: how long output waited that was already
+	// held at the request.
+	DelayMS   float64 `json:"delay_ms"`
+	LongestMS float64 `json:"longest_ms"` // the longest wait of any frame; 0 if no frame waited
+	// How long the VM ran before the secondary had loaded the state; its new output and its disk
+	// writes waited meanwhile.
 	AheadMS float64 `json:"ahead_ms,omitempty"`
 
-	Frames uint64 `json:"frames"` // of the guest, that it let out
-	Output uint64 `json:"output"` // bytes, of the same
-	Bytes  uint64 `json:"bytes"`  // state sent
-	// WireBytes is what that took between the nodes, where state.differences is set; else it is
-	// absent.
+	Frames uint64 `json:"frames"` // frames of the VM's output that the checkpoint released
+	Output uint64 `json:"output"` // size of these frames, in bytes
+	Bytes  uint64 `json:"bytes"`  // bytes of the VM's state that were sent
+	// Bytes that the state took on the network between the hosts; absent unless state.differences
+	// is set.
 	WireBytes uint64 `json:"wire_bytes,omitempty"`
-	// EqualBytes is the part of the state that was not sent, because the secondary's guest had the
-	// same pages already.
+	// Bytes of the state that were not sent, because the secondary had the same pages already.
 	EqualBytes uint64 `json:"equal_bytes,omitempty"`
-	// ZeroPages is the number of its pages that hold zeros. Each is only nine bytes of the state,
-	// but takes time. With state.encryption plain they may not be counted.
+	// Number of pages in the state that hold only zeros. Each is only nine bytes of the state, but
+	// takes time. If state.encryption is plain, these pages may not be counted.
 	ZeroPages uint64 `json:"zero_pages,omitempty"`
-	// Slowed says that the guest changed memory so fast that checkpoint.max_pause decided the time
-	// since the checkpoint before.
+	// The VM changed its memory so fast that checkpoint.max_pause decided the interval since the
+	// previous checkpoint.
 	Slowed bool `json:"slowed,omitempty"`
-	// Relaxed says that this time was longer than checkpoint.max_pause asked for, because of
-	// checkpoint.max_slowdown_percent.
+	// The interval since the previous checkpoint was longer than checkpoint.max_pause required,
+	// because of checkpoint.max_slowdown_percent.
 	Relaxed bool `json:"relaxed,omitempty"`
 }

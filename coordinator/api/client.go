@@ -219,7 +219,10 @@ func (c *Client) do(ctx context.Context, method, path string, req, answer any) e
 // MaxBody bounds a request's body.
 const MaxBody = 64 << 10
 
+// Error is the body of an answer that reports a failure.
 type Error struct {
 	Error string `json:"error"`
-	Code  string `json:"code,omitempty"` // temporary or no_disks, in some refusals of a backup; wrong_change
+	// Kind of the error, for programs: temporary or no_disks in some refusals of a backup, or
+	// wrong_change for a mistake in a SiteChange.
+	Code string `json:"code,omitempty"`
 }

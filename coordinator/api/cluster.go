@@ -4,24 +4,25 @@ import (
 	"colod/coordinator/registry"
 )
 
-// Cluster is what one node knows of all nodes and pairs.
+// Cluster is what one host knows of all hosts and VMs.
 type Cluster struct {
-	Node string `json:"node"` // who says it
-	// Source is "registry" for what all nodes have written in etcd, or "links"
-	// for what the connected nodes have told.
+	Node string `json:"node"` // host that answers
+	// "registry" if the data are what all hosts have written to etcd, or "links" if they are what
+	// the connected hosts have reported.
 	Source string          `json:"source"`
 	Nodes  []ClusterNode   `json:"nodes"`
 	Pairs  []registry.Pair `json:"pairs"`
-	// Problem says why Source is not the registry although there is one.
+	// Why the source is not the registry, although the site has a registry.
 	Problem string `json:"problem,omitempty"`
 }
 
-// ClusterNode is a node in the view of another one.
+// ClusterNode is one host, as the answering host sees it.
 type ClusterNode struct {
 	registry.Node
-	// Linked says that this node may connect with the answering one, Up that it
-	// does.
-	Linked bool       `json:"linked"`
-	Up     bool       `json:"up"`
-	Paths  []PeerPath `json:"link_paths,omitempty"`
+	// This host may connect with the answering host.
+	Linked bool `json:"linked"`
+	// This host is the answering host, or is connected with it.
+	Up bool `json:"up"`
+	// Network paths from the answering host to this host.
+	Paths []PeerPath `json:"link_paths,omitempty"`
 }

@@ -8,15 +8,17 @@ import (
 	"time"
 )
 
-// Crash is a crash of a guest, of which a node keeps the end of the console's log and, for a guest
-// with a screen, a picture of that.
+// Crash is a crash of a VM's operating system. The host keeps the end of the console's log and, if
+// the VM has a screen, a screenshot.
 type Crash struct {
-	ID     string    `json:"id"`
-	Time   time.Time `json:"time"`
-	Kind   string    `json:"kind"` // panic, dump (a panic with a dump of the guest's memory), hang
-	What   string    `json:"what"` // kind as a sentence
-	Dir    string    `json:"dir"`  // on the node, with console.log and screen.png
-	Screen bool      `json:"screen,omitempty"`
+	ID   string    `json:"id"`
+	Time time.Time `json:"time"`
+	// panic, dump (a panic with a dump of the VM's memory) or hang.
+	Kind string `json:"kind"`
+	What string `json:"what"` // the kind of crash, as a sentence
+	// Directory on the host that has console.log and screen.png.
+	Dir    string `json:"dir"`
+	Screen bool   `json:"screen,omitempty"` // there is a screenshot
 }
 
 // CrashFile writes to w a file that the host keeps of a VM's crash. name is console.log or

@@ -6,11 +6,11 @@ import (
 	"net/url"
 )
 
-// DiskResized is a disk that was enlarged while the guest runs. Sizes are in bytes.
+// DiskResized is a disk that was enlarged while the VM runs. Sizes are in bytes.
 type DiskResized struct {
-	Disk int   `json:"disk"` // its place in the configuration, from 0
-	From int64 `json:"from"`
-	To   int64 `json:"to"`
+	Disk int   `json:"disk"` // index of the disk in the configuration, from 0
+	From int64 `json:"from"` // former size
+	To   int64 `json:"to"`   // new size
 }
 
 // ResizeDisks gives the disks of a running, unprotected VM their configured sizes, and returns the

@@ -8,40 +8,39 @@ import (
 	"time"
 )
 
-// DisksVerified is what a comparison of both nodes' disks has found while the guest was protected.
-// Sizes and places are in bytes.
+// DisksVerified is the result of comparing a protected VM's disks on both hosts. Sizes and offsets
+// are in bytes.
 type DisksVerified struct {
-	Time      time.Time `json:"time"`      // of its end
+	Time      time.Time `json:"time"`      // when the comparison ended
 	Took      int64     `json:"took_ms"`   // milliseconds
-	Primary   string    `json:"primary"`   // the node that ran the guest
-	Secondary string    `json:"secondary"` // the node whose disks were compared with its
-	Compared  int64     `json:"compared"`
+	Primary   string    `json:"primary"`   // host that ran the primary
+	Secondary string    `json:"secondary"` // host whose disks were compared with the primary's
+	Compared  int64     `json:"compared"`  // bytes that were compared
 	Equal     bool      `json:"equal"`
-	// Differs is how much differs, in blocks of 64 KiB, and Parts the first such parts.
+	// Bytes that differ, counted in whole blocks of 64 KiB.
 	Differs int64      `json:"differs,omitempty"`
-	Parts   []DiskPart `json:"parts,omitempty"`
-	// Busy could not be judged: the guest wrote it whenever it was looked at. Unread cannot be read
-	// on the primary's node.
+	Parts   []DiskPart `json:"parts,omitempty"` // the first parts that differ
+	// Bytes that could not be compared, because the VM was writing them at each attempt.
 	Busy   int64 `json:"busy,omitempty"`
-	Unread int64 `json:"unread,omitempty"`
-	// Partly says that a disk differs in so many places that the rest of it was not compared.
+	Unread int64 `json:"unread,omitempty"` // bytes that cannot be read on the primary's host
+	// A disk differs in so many places that the rest of it was not compared.
 	Partly bool `json:"partly,omitempty"`
 }
 
 // DiskPart is a part of a disk.
 type DiskPart struct {
-	Disk   int   `json:"disk"` // its place in the configuration, from 0
+	Disk   int   `json:"disk"` // index of the disk in the configuration, from 0
 	Offset int64 `json:"offset"`
 	Length int64 `json:"length"`
 }
 
-// VerifyRequest asks for a comparison of both nodes' disks.
+// VerifyRequest asks for a comparison of a VM's disks on both hosts.
 type VerifyRequest struct {
-	Rate int64 `json:"rate,omitempty"` // bytes per second that each node reads; 0: as configured
+	Rate int64 `json:"rate,omitempty"` // bytes per second that each host reads; 0: as configured
 }
 
-// VerifyAnswer is one line of the answer to a VerifyRequest: how far it is, and at the end the
-// result or why there is none.
+// VerifyAnswer is one line of the answer to a VerifyRequest. The lines report the progress, and the
+// last line has the result or an error.
 type VerifyAnswer struct {
 	Progress *DiskCopy      `json:"progress,omitempty"`
 	Result   *DisksVerified `json:"result,omitempty"`

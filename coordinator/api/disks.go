@@ -4,26 +4,27 @@ import (
 	"time"
 )
 
-// DiskStatus is how the disks are, and how replicated ones are carried to the other node.
+// DiskStatus is the condition of a VM's disks, and of their replication to the other host.
 type DiskStatus struct {
-	Out     uint64    `json:"out"`               // bytes from the speaker's QEMU to the other one
-	In      uint64    `json:"in"`                // bytes back
-	Copying *DiskCopy `json:"copying,omitempty"` // under way on the speaker's node
-	// Copied is the last copy from this node to another one, since colod started.
+	Out uint64 `json:"out"` // bytes from the primary's QEMU to the secondary's
+	In  uint64 `json:"in"`  // bytes from the secondary's QEMU to the primary's
+	// Copy of the disks that is under way on the primary's host.
+	Copying *DiskCopy `json:"copying,omitempty"`
+	// The last copy of the disks from this host to another host, since colod started.
 	Copied *DiskCopied `json:"copied,omitempty"`
-	Fault  *DiskFault  `json:"fault,omitempty"` // the newest that QEMU here told of, since colod started
-	// Verifying is how far a comparison of both nodes' disks is, and Verified what the last one on
-	// this node has found.
-	Verifying *DiskCopy      `json:"verifying,omitempty"`
-	Verified  *DisksVerified `json:"verified,omitempty"`
-	// Damaged says which node's disks are damaged, and how; "" if nothing is known of it.
+	// The newest disk error that QEMU has reported on this host, since colod started.
+	Fault *DiskFault `json:"fault,omitempty"`
+	// Progress of a comparison of the disks on both hosts.
+	Verifying *DiskCopy `json:"verifying,omitempty"`
+	// Result of the last such comparison on this host.
+	Verified *DisksVerified `json:"verified,omitempty"`
+	// Which host's disks are damaged, and how; absent if no damage is known.
 	Damaged string `json:"damaged,omitempty"`
-	// Parted says which hosts have disks with writes that the others lack, and how to choose
-	// between them.
+	// Which hosts have disks with writes that the other hosts lack, and how to choose between them.
 	Parted string `json:"parted,omitempty"`
-	// OneCopy says that only one host has the disks of a VM that is shut down.
+	// A text that is present if the VM is shut down and only one host has its disks.
 	OneCopy string `json:"one_copy,omitempty"`
-	// Kept are the images that this node has renamed, because a copy would have overwritten them.
+	// Images that this host has renamed, because a copy would have overwritten them.
 	Kept []KeptImage `json:"kept,omitempty"`
 }
 
@@ -32,51 +33,56 @@ type DiskStatus struct {
 type KeptImage struct {
 	Host    string    `json:"host"`
 	Disk    int       `json:"disk"`
-	Path    string    `json:"path"`
-	Image   string    `json:"image"` // the path that it had
-	Reason  string    `json:"reason"`
-	Written time.Time `json:"written"`        // when it was changed last
+	Path    string    `json:"path"`           // present path of the image
+	Image   string    `json:"image"`          // path of the image before it was renamed
+	Reason  string    `json:"reason"`         // why the image was kept
+	Written time.Time `json:"written"`        // when the image was last changed
 	Since   time.Time `json:"since,omitzero"` // when it was renamed, if that is known
 }
 
-// DiskCopied is what it took to make the other node's disks equal.
+// DiskCopied describes a completed copy of a VM's disks to the other host.
 type DiskCopied struct {
-	Bytes    uint64 `json:"bytes"`    // sent
-	Took     int64  `json:"took_ms"`  // milliseconds
-	Changes  bool   `json:"changes"`  // only what had changed, or differed
-	Compared bool   `json:"compared"` // the disks were compared to find that out
-	// Partly says that only the regions were compared that may have changed. The full comparison
-	// follows in the background.
+	Bytes uint64 `json:"bytes"`   // bytes sent
+	Took  int64  `json:"took_ms"` // milliseconds
+	// Only the parts that had changed, or that differed, were copied.
+	Changes  bool `json:"changes"`
+	Compared bool `json:"compared"` // the disks were compared to find these parts
+	// Only the regions that may have changed were compared; the full comparison follows in the
+	// background.
 	Partly bool `json:"partly,omitempty"`
-	// Read is how much of its disks the primary's node has read to compare and to copy them, in
-	// bytes. The other node reads the compared part too.
+	// Bytes of its disks that the primary's host has read to compare and to copy them; the other
+	// host reads the compared part too.
 	Read uint64 `json:"read_bytes,omitempty"`
 }
 
-// DiskCopy is how far the copy of a disk is.
+// DiskCopy is the progress of copying or comparing a disk.
 type DiskCopy struct {
-	Disk    int   `json:"disk"`    // its index
+	Disk    int   `json:"disk"`    // index of the disk
 	Done    int64 `json:"done"`    // bytes
-	Total   int64 `json:"total"`   // bytes; grows while the guest writes
+	Total   int64 `json:"total"`   // bytes; grows while the VM writes
 	Changes bool  `json:"changes"` // only what has changed is copied
-	// Comparing says that nothing is copied yet: both nodes find out what differs.
+	// Nothing is copied yet, because both hosts are still finding out what differs.
 	Comparing bool `json:"comparing,omitempty"`
 	Pace
 }
 
-// Pace is how fast a long copy is. Both are absent while they are not known.
+// Pace is the speed of a long copy. The rate and the remaining time are absent while they are not
+// known.
 type Pace struct {
-	Rate    int64 `json:"rate,omitempty"`      // bytes per second, over the last half minute
-	Left    int64 `json:"left_s,omitempty"`    // seconds that the rest takes at that rate
-	Stalled int64 `json:"stalled_s,omitempty"` // seconds without progress, if they are ten or more; then there is no rate
+	Rate int64 `json:"rate,omitempty"` // bytes per second, over the last half minute
+	// Seconds that the rest of the copy takes at the present rate.
+	Left int64 `json:"left_s,omitempty"`
+	// Seconds without progress, if there are ten or more; rate is then absent.
+	Stalled int64 `json:"stalled_s,omitempty"`
 }
 
-// DiskFault is the newest error of a disk that QEMU on this node has told of.
+// DiskFault is the newest disk error that QEMU has reported on this host.
 type DiskFault struct {
-	Disk  int       `json:"disk"`  // its index; -1 if it is not known
-	Write bool      `json:"write"` // else a read or a flush
+	Disk  int       `json:"disk"`  // index of the disk; -1 if it is not known
+	Write bool      `json:"write"` // true if a write failed, false if a read or a flush failed
 	Text  string    `json:"text"`
 	At    time.Time `json:"at"`
-	// Stopped says that the guest stands still because of it, and what lets it go on; "" = it runs.
+	// A text that says that the VM is paused because of the error, and how to resume it; absent if
+	// the VM runs.
 	Stopped string `json:"stopped,omitempty"`
 }

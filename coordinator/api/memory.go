@@ -1,27 +1,32 @@
 package api
 
-// MemoryStatus is how the guest's memory gets to the other node for the first time, and what that
-// costs the guest.
+// MemoryStatus describes the first copy of a VM's memory to the other host, and how much that copy
+// slows the VM.
 type MemoryStatus struct {
-	Copying *MemoryCopy   `json:"copying,omitempty"` // under way on the speaker's node
-	Copied  *MemoryCopied `json:"copied,omitempty"`  // the last copy from this node to another one, since colod started
+	// Copy of the memory that is under way on the primary's host.
+	Copying *MemoryCopy `json:"copying,omitempty"`
+	// The last copy of the memory from this host to another host, since colod started.
+	Copied *MemoryCopied `json:"copied,omitempty"`
 }
 
-// MemoryCopy is how far the copy is.
+// MemoryCopy is the progress of copying a VM's memory. The remaining time (left_s) is absent while
+// the VM changes its memory as fast as the memory is sent.
 type MemoryCopy struct {
-	Done  int64 `json:"done"`  // bytes that the other node has; fewer again when the guest changes them
+	// Bytes that the other host has; the number falls when the VM changes them again.
+	Done  int64 `json:"done"`
 	Total int64 `json:"total"` // bytes
-	Pace        // the time is absent while the guest changes memory as fast as it is sent
+	Pace
 
-	Changes int64 `json:"changes,omitempty"` // bytes per second that the guest changes
-	// Slowed is the share of its processor time that is taken from the guest until the copy ends:
-	// it changes memory faster than the network carries it.
+	Changes int64 `json:"changes,omitempty"` // bytes per second that the VM changes
+	// Share of the VM's processor time that is withheld until the copy ends, because the VM changes
+	// its memory faster than the network carries it.
 	Slowed int `json:"slowed_percent,omitempty"`
 }
 
-// MemoryCopied is what it took to copy the memory.
+// MemoryCopied describes a completed copy of a VM's memory.
 type MemoryCopied struct {
-	Bytes uint64 `json:"bytes"`     // sent
-	Took  int64  `json:"took_ms"`   // milliseconds
-	Lost  int64  `json:"slowed_ms"` // milliseconds of processor time that were taken from the guest, of each of its processors
+	Bytes uint64 `json:"bytes"`   // bytes sent
+	Took  int64  `json:"took_ms"` // milliseconds
+	// Milliseconds of processor time that were withheld from each of the VM's processors.
+	Lost int64 `json:"slowed_ms"`
 }

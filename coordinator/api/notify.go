@@ -5,16 +5,16 @@ import (
 	"net/http"
 )
 
-// NotifyAnswer is what came of a test message.
+// NotifyAnswer is the result of sending a test message.
 type NotifyAnswer struct {
-	Tried []NotifyTry `json:"tried"` // one for each way that is configured
+	Tried []NotifyTry `json:"tried"` // one item for each configured way of delivery
 }
 
-// NotifyTry is one way that a test message took.
+// NotifyTry is one attempt to deliver a test message.
 type NotifyTry struct {
 	Way    string `json:"way"` // mail, webhook, command
 	OK     bool   `json:"ok"`
-	Answer string `json:"answer"` // of the receiver, or why there is none
+	Answer string `json:"answer"` // the receiver's answer, or why there is no answer
 }
 
 // TestNotify sends a test message to everyone who gets messages about the VMs.

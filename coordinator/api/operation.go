@@ -1,19 +1,29 @@
 package api
 
-// OpRequest is the body of an operation on a pair.
+// OpRequest is the body of an operation on a VM. Each field applies only to the operations that its
+// description names.
 type OpRequest struct {
-	Grace  string `json:"grace,omitempty"`  // stop, delete: how long the guest may take to shut itself down; default vm.grace
-	Target string `json:"target,omitempty"` // migrate: the node
-	Role   string `json:"role,omitempty"`   // migrate: speaker, secondary, or "" for what it is not yet
-	On     bool   `json:"on,omitempty"`     // maintenance: on or off; start: a deleted guest too
-	Force  bool   `json:"force,omitempty"`  // start: also from older disks, or a guest that was released on another node, where it may still run; switchover, migrate: also to a node that clients cannot reach, or whose disks are damaged
-	Why    string `json:"why,omitempty"`    // maintenance: a sentence for the status
-	// Orderly is for restart: a VM that does not shut down within grace is not killed, and the
-	// request fails.
+	// For stop and delete: how long the VM may take to shut itself down; the default is vm.grace.
+	Grace  string `json:"grace,omitempty"`
+	Target string `json:"target,omitempty"` // for migrate: the destination host
+	// For migrate: the role that the destination gets, speaker (the primary) or secondary. If it is
+	// empty, a host that already runs the secondary becomes the primary, and any other host gets
+	// the secondary.
+	Role string `json:"role,omitempty"`
+	// For maintenance: true turns it on, and false turns it off. For start: start even a deleted
+	// VM.
+	On bool `json:"on,omitempty"`
+	// For start: start even from older disks, or start a VM that was released on another host,
+	// where it may still run. For switchover and migrate: move even to a host that clients cannot
+	// reach, or whose disks are damaged.
+	Force bool   `json:"force,omitempty"`
+	Why   string `json:"why,omitempty"` // for maintenance: the reason, as a sentence for the status
+	// For restart: if the VM does not shut down within grace, it is not killed, and the request
+	// fails.
 	Orderly bool `json:"orderly,omitempty"`
 }
 
-// HandoverRequest asks a node to prepare for the end of its host.
+// HandoverRequest asks colod to prepare for the shutdown of its host.
 type HandoverRequest struct {
-	Within string `json:"within"` // how long it may take, such as 5m
+	Within string `json:"within"` // how long the preparation may take, such as 5m
 }

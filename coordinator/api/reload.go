@@ -7,22 +7,21 @@ import (
 
 // ReloadAnswer is the result of reading the configuration file again.
 type ReloadAnswer struct {
-	File    string         `json:"file"`    // that was read
+	File    string         `json:"file"`    // path of the file that was read
 	Changes []ConfigChange `json:"changes"` // empty if the daemon already runs with all of the file
-	// Warnings are what the hosts have found in their trials of the changes, and is no reason to
-	// refuse them.
+	// Problems that the hosts found when they tried the changes, but that are no reason to refuse
+	// the changes.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
 // ConfigChange is one difference between the configuration file and the running daemon.
 type ConfigChange struct {
-	Pair    string   `json:"pair,omitempty"` // absent for keys of the node
+	Pair    string   `json:"pair,omitempty"` // name of the VM; absent for keys of the host
 	Kind    string   `json:"kind"`           // added, changed, removed, pending, conflict
-	Keys    []string `json:"keys,omitempty"` // that have changed
+	Keys    []string `json:"keys,omitempty"` // keys that have changed
 	Applied bool     `json:"applied"`
-	Reason  string   `json:"reason,omitempty"` // why it is not applied, and what to do
-	// NewSecondary says why the VM is unprotected until it has been copied again; absent if it
-	// keeps its protection.
+	Reason  string   `json:"reason,omitempty"` // why the change is not applied, and what to do
+	// Why the VM is unprotected until it has been copied again; absent if it keeps its protection.
 	NewSecondary string `json:"new_secondary,omitempty"`
 }
 

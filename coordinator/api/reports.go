@@ -4,16 +4,18 @@ import (
 	"colod/internal/divergence/report"
 )
 
-// ReportStats is what GET /v1/pairs/{name}/reports/stats answers.
+// ReportStats is what GET /v1/VMs/{name}/reports/stats answers.
 type ReportStats struct {
 	Reports    report.Stats    `json:"reports"`
-	Tolerances []ToleranceUses `json:"tolerances"` // since colod started
+	Tolerances []ToleranceUses `json:"tolerances"` // uses of each tolerance since colod started
 }
 
-// ToleranceUses counts the uses of one rule.
+// ToleranceUses counts the uses of one tolerance, which is a rule that declares a difference
+// between the output of the two copies harmless.
 type ToleranceUses struct {
-	Name     string `json:"name"`
-	Uses     uint64 `json:"uses"`
-	Bytes    uint64 `json:"bytes"`    // that differed and were hidden
-	Followed uint64 `json:"followed"` // divergences in connections in which it had hidden something
+	Name  string `json:"name"`
+	Uses  uint64 `json:"uses"`
+	Bytes uint64 `json:"bytes"` // bytes that differed, and that the tolerance has hidden
+	// Divergences in connections in which the tolerance had hidden a difference.
+	Followed uint64 `json:"followed"`
 }

@@ -10,38 +10,40 @@ import (
 	"time"
 )
 
-// BackupMachine is what a backup holds of a guest besides its disks.
+// BackupMachine is what a backup holds of a VM besides its disks.
 type BackupMachine struct {
-	Config    string `json:"config"`              // the pair's description: JSON with the keys of colod.yaml
-	Variables []byte `json:"variables,omitempty"` // the guest's UEFI variables
-	// NoImages says, in the answer to a check, that the guest does not run and its images are
-	// missing or empty.
+	// The VM's description: JSON with the keys of colod.yaml.
+	Config    string `json:"config"`
+	Variables []byte `json:"variables,omitempty"` // the VM's UEFI variables
+	// In the answer to a check: the VM does not run, and its images are missing or empty.
 	NoImages bool `json:"no_images,omitempty"`
 }
 
 // MaxVariables bounds the UEFI variables of a VM, in bytes. Those of OVMF have 528 KiB.
 const MaxVariables = 8 << 20
 
-// RestoreRequest describes the backup that a guest is to be restored from.
+// RestoreRequest describes the backup that a VM is to be restored from.
 type RestoreRequest struct {
-	Time      time.Time     `json:"time"` // of the backup
-	Disks     []RestoreDisk `json:"disks"`
-	Variables []byte        `json:"variables,omitempty"` // the guest's UEFI variables; none: it keeps those that it has
+	Time  time.Time     `json:"time"` // when the backup was made
+	Disks []RestoreDisk `json:"disks"`
+	// The VM's UEFI variables; if absent, the VM keeps its present variables.
+	Variables []byte `json:"variables,omitempty"`
 }
 
 // RestoreDisk is one disk of a backup.
 type RestoreDisk struct {
-	Disk  int   `json:"disk"`  // its index; -1: the guest's only replicated disk
-	Size  int64 `json:"size"`  // that the guest sees, bytes
-	Bytes int64 `json:"bytes"` // that are not zeros
+	Disk  int   `json:"disk"`  // index of the disk; -1 stands for the VM's only replicated disk
+	Size  int64 `json:"size"`  // size that the VM sees, in bytes
+	Bytes int64 `json:"bytes"` // number of bytes that are not zeros
 }
 
-// BackupOutcome is how a regular backup of a guest has ended.
+// BackupOutcome is how a regular backup of a VM has ended.
 type BackupOutcome struct {
-	Time  time.Time `json:"time"`            // of its end
-	Path  string    `json:"path"`            // of the backup, or the directory in which it was to be made
-	Error string    `json:"error,omitempty"` // why it has failed
-	Node  string    `json:"node,omitempty"`  // on which it was made; colod fills this in
+	Time time.Time `json:"time"` // when the backup ended
+	// Path of the backup, or of the directory in which it was to be made.
+	Path  string `json:"path"`
+	Error string `json:"error,omitempty"` // why the backup has failed
+	Node  string `json:"node,omitempty"`  // host on which the backup was made; colod fills this in
 }
 
 func pairPath(pair string) string { return "/v1/pairs/" + url.PathEscape(pair) }

@@ -2,36 +2,47 @@ package api
 
 import "time"
 
-// SeriesAnswer is what a pair did lately.
+// SeriesAnswer is a time series of a VM's recent activity.
 type SeriesAnswer struct {
-	Pair    string  `json:"pair"`
+	Pair    string  `json:"pair"`     // name of the VM
 	EveryMS int64   `json:"every_ms"` // time between two points
 	Points  []Point `json:"points"`
 }
 
-// Point is what a pair did in one interval of the series. Rates are per second.
+// Point is a VM's activity in one interval of the series. Rates are per second.
 type Point struct {
-	ID    uint64    `json:"id"`   // grows by one
+	ID    uint64    `json:"id"`   // grows by one from point to point
 	Time  time.Time `json:"time"` // end of the interval
 	State string    `json:"state"`
 	Role  string    `json:"role"`
 
-	Frames    float64 `json:"frames"` // released, per second
-	Bytes     float64 `json:"bytes"`  // released, per second
-	Mirrored  float64 `json:"mirrored"`
-	LinkIn    float64 `json:"link_in"`     // bytes per second
-	LinkOut   float64 `json:"link_out"`    // bytes per second
-	StateRate float64 `json:"state_bytes"` // of checkpoints, bytes per second
+	Frames float64 `json:"frames"` // released frames of the VM's output, per second
+	Bytes  float64 `json:"bytes"`  // released bytes of the VM's output, per second
+	// Input frames passed to or received from the other host, per second.
+	Mirrored float64 `json:"mirrored"`
+	// Bytes per second that the data path received from the other host.
+	LinkIn float64 `json:"link_in"`
+	// Bytes per second that the data path sent to the other host.
+	LinkOut   float64 `json:"link_out"`
+	StateRate float64 `json:"state_bytes"` // bytes per second of the VM's state in checkpoints
 
-	DelayP50 float64 `json:"delay_p50_us"` // of frames released in the interval, microseconds; 0: none
+	// Median wait, for any reason, of the frames released in the interval, in microseconds; 0 if
+	// there were no frames.
+	DelayP50 float64 `json:"delay_p50_us"`
+	// 99th percentile of the wait that delay_p50_us describes.
 	DelayP99 float64 `json:"delay_p99_us"`
-	HoldP50  float64 `json:"hold_p50_us"`
-	HoldP99  float64 `json:"hold_p99_us"`
-	StopP50  float64 `json:"stop_p50_ms"` // of checkpoints in the interval, milliseconds; 0: none
-	StopMax  float64 `json:"stop_max_ms"`
+	// Median time that frames waited until the other copy had sent the same, in microseconds.
+	HoldP50 float64 `json:"hold_p50_us"`
+	HoldP99 float64 `json:"hold_p99_us"` // 99th percentile of the wait that hold_p50_us describes
+	// Median pause of the VM in the interval's checkpoints, in milliseconds; 0 if there was no
+	// checkpoint.
+	StopP50 float64 `json:"stop_p50_ms"`
+	// Longest pause of the VM in the interval's checkpoints, in milliseconds.
+	StopMax float64 `json:"stop_max_ms"`
 
-	Held        int               `json:"held"` // frames held at the end
-	Checkpoints uint64            `json:"checkpoints"`
-	Divergences uint64            `json:"divergences"`
-	ByReason    map[string]uint64 `json:"by_reason,omitempty"` // divergences of the interval
+	Held        int    `json:"held"` // frames that were held at the end of the interval
+	Checkpoints uint64 `json:"checkpoints"`
+	Divergences uint64 `json:"divergences"`
+	// Number of the interval's divergences, by reason.
+	ByReason map[string]uint64 `json:"by_reason,omitempty"`
 }

@@ -10,123 +10,133 @@ import (
 // CodeWrongChange is the code of an error in a SiteChange itself.
 const CodeWrongChange = "wrong_change"
 
-// Site is the description that all hosts share, as one host has it.
+// Site is the description of the site, which all hosts share, as one host has it.
 type Site struct {
-	Node     string    `json:"node"`
-	Revision uint64    `json:"revision"` // grows with every change
-	Pairs    []string  `json:"pairs"`
-	Settings []Setting `json:"settings"` // what the hosts' files do not say
-	// Differences are keys without a setting in which the hosts' files differ. Each host uses its
-	// own value.
+	Node     string   `json:"node"`     // host that answers
+	Revision uint64   `json:"revision"` // grows with every change
+	Pairs    []string `json:"pairs"`    // names of the VMs
+	// Values that apply instead of those in the hosts' configuration files.
+	Settings []Setting `json:"settings"`
+	// Keys that have no setting, and in which the hosts' configuration files differ; each host uses
+	// its own value.
 	Differences []Difference `json:"differences"`
 	Hosts       []SiteHost   `json:"hosts"`
-	// Problem says why this may not be the newest description.
+	// Why this may not be the newest description.
 	Problem string `json:"problem,omitempty"`
 }
 
-// Setting is a key that has one value on all hosts, whatever their files say.
+// Setting is a key that has one value on all hosts, regardless of their configuration files.
 type Setting struct {
-	Pair    string    `json:"pair,omitempty"` // absent for keys of the whole site
+	Pair    string    `json:"pair,omitempty"` // name of the VM; absent for keys of the whole site
 	Key     string    `json:"key"`
-	Value   string    `json:"value"`             // without secrets
-	Pending bool      `json:"pending,omitempty"` // it waits for the guest's next start
-	Time    time.Time `json:"time,omitzero"`     // of the change
-	Node    string    `json:"node,omitempty"`    // on which it was made
-	By      string    `json:"by,omitempty"`
-	// Effect is in the answer to a change: at-once, next-copy, next-start or new-secondary.
+	Value   string    `json:"value"`             // the value, without secrets
+	Pending bool      `json:"pending,omitempty"` // the value takes effect at the VM's next start
+	Time    time.Time `json:"time,omitzero"`     // when the setting was changed
+	Node    string    `json:"node,omitempty"`    // host on which the change was made
+	By      string    `json:"by,omitempty"`      // who made the change
+	// In the answer to a change, when the change takes effect: at-once, next-copy, next-start or
+	// new-secondary.
 	Effect string `json:"effect,omitempty"`
 }
 
-// Difference is a key in which the files of hosts differ.
+// Difference is a key in which the hosts' configuration files differ.
 type Difference struct {
-	Pair   string            `json:"pair,omitempty"`
+	Pair   string            `json:"pair,omitempty"` // name of the VM
 	Key    string            `json:"key"`
-	Values map[string]string `json:"values"` // by node
+	Values map[string]string `json:"values"` // the key's value, by host
 }
 
-// SiteHost is what one host has made of the description.
+// SiteHost says how far one host has applied the site's description.
 type SiteHost struct {
-	Node     string `json:"node"`
-	Revision uint64 `json:"revision"` // that it has; 0 if it was not reached
-	// Unreached says why the host was not reached. It catches up when it is back.
+	Node string `json:"node"` // name of the host
+	// Revision of the description that the host has; 0 if the host was not reached.
+	Revision uint64 `json:"revision"`
+	// Why the host was not reached; it catches up when it is reachable again.
 	Unreached string `json:"unreached,omitempty"`
-	// Open are conflicts, and changes that the host has not applied. It keeps trying the latter.
+	// Conflicts, and changes that the host has not applied; the host keeps retrying these changes.
 	Open []ConfigChange `json:"open,omitempty"`
-	// Warnings are what the host has found in its trial of this change, and is no reason to refuse
-	// it.
+	// Problems that the host found when it tried this change, but that are no reason to refuse the
+	// change.
 	Warnings []string `json:"warnings,omitempty"`
-	// NewSecondary says, in the answer to a trial, why the change would cost the VM its secondary.
+	// If the change was only tried: why it would cost the VM its secondary.
 	NewSecondary string `json:"new_secondary,omitempty"`
-	// Deleted are the files that the host has deleted for this change.
+	// Files that the host has deleted for this change.
 	Deleted []string `json:"deleted,omitempty"`
-	// Kept are the files of a removed VM that stay on the host, each with the reason.
+	// Files of a removed VM that stay on the host, each with the reason.
 	Kept map[string]string `json:"kept,omitempty"`
-	// Entry and Free are, in the answer to a new entry, the host's form of it and the bytes that
-	// are free for its images.
+	// In the answer to a new VM's entry: this host's form of that entry.
 	Entry string `json:"entry,omitempty"`
-	Free  int64  `json:"free,omitempty"`
-	// Files tells, in the answer to a trial, which of the VM's new files the host has.
+	// In the answer to a new VM's entry: the bytes that are free on this host for the VM's images.
+	Free int64 `json:"free,omitempty"`
+	// If the change was only tried: which of the VM's new files the host has.
 	Files map[string]bool `json:"files,omitempty"`
-	// Fetching says how far the host is with a CD image that it gets from another one.
+	// Progress of a CD image that the host is fetching from another host.
 	Fetching string `json:"fetching,omitempty"`
 }
 
-// SiteChange changes one guest, or the keys of the whole site. All of it is done, or nothing.
+// SiteChange changes one VM, or the keys of the whole site. The change is applied completely or not
+// at all.
 type SiteChange struct {
-	Pair string `json:"pair,omitempty"` // absent for notify, backup and api.listen
-	// Set has values by key, such as "vm.memory": "4G". Lists are written as in YAML. For a key of
-	// the site that names a file, the value is the file's content.
-	Set     map[string]string `json:"set,omitempty"`
-	Append  map[string]string `json:"append,omitempty"`   // items for the end of lists
-	Unset   []string          `json:"unset,omitempty"`    // keys that get the value of the file again
-	AddDisk string            `json:"add_disk,omitempty"` // size of a new, empty disk
-	Remove  bool              `json:"remove,omitempty"`   // takes a deleted guest from all hosts
-	Images  bool              `json:"images,omitempty"`   // with remove: its images are deleted too
-	// RemoveDisk is the number of the last disk, which the VM loses at its next start. Its images
-	// stay.
+	// Name of the VM; absent for the site's keys notify, backup and api.listen.
+	Pair string `json:"pair,omitempty"`
+	// New values by key, such as "vm.memory": "4G". Lists are written as in YAML. For a key of the
+	// site that names a file, the value is the file's content.
+	Set map[string]string `json:"set,omitempty"`
+	// Items to add to the end of lists, by key.
+	Append map[string]string `json:"append,omitempty"`
+	// Keys that return to their value in the configuration file.
+	Unset   []string `json:"unset,omitempty"`
+	AddDisk string   `json:"add_disk,omitempty"` // size of a new, empty disk
+	Remove  bool     `json:"remove,omitempty"`   // remove a deleted VM from all hosts
+	Images  bool     `json:"images,omitempty"`   // with remove: delete the VM's images too
+	// Number of the VM's last disk, which the VM loses at its next start; the disk's images stay.
 	RemoveDisk *int `json:"remove_disk,omitempty"`
-	// AddCard has keys of network for a card that the VM gets at its next start. RemoveCard is like
-	// RemoveDisk; -1 is the last card.
-	AddCard    map[string]string `json:"add_card,omitzero"`
-	RemoveCard *int              `json:"remove_card,omitempty"`
-	// Once makes Set and Append last for one start. Then the former values are pending.
+	// A network card that the VM gets at its next start, described by the keys that the
+	// configuration has under network. The object may be empty.
+	AddCard map[string]string `json:"add_card,omitzero"`
+	// Number of the VM's last network card, which the VM loses at its next start; -1 stands for
+	// that number.
+	RemoveCard *int `json:"remove_card,omitempty"`
+	// The values of set and append last for one start of the VM; then the former values are
+	// pending.
 	Once bool `json:"once,omitempty"`
-	// Entry is a new VM's, as a mapping in YAML. Its other hosts try it, and get it unless Check is
-	// set. It goes with no other change, and only over the socket.
+	// The entry of a new VM, as a mapping in YAML. The VM's other hosts try the entry, and get it
+	// unless check is set. It cannot be combined with another change, and is accepted only over the
+	// API's socket.
 	Entry string `json:"entry,omitempty"`
-	Check bool   `json:"check,omitempty"`
-	// Here gives Entry to this host instead, which then starts the VM. With Check, all hosts try
-	// it.
+	// With entry or remove_host: only try the request, and change nothing.
+	Check bool `json:"check,omitempty"`
+	// Give the entry to this host instead of the VM's other hosts. This host then starts the VM.
+	// With check, all hosts try the entry.
 	Here bool `json:"here,omitempty"`
-	// Thin allows a disk to be enlarged beyond the free space of a host.
+	// Allow a disk to be enlarged beyond the free space of a host.
 	Thin bool `json:"thin,omitempty"`
-	// Keep says that the entry in this host's file is a new guest, although it equals that of a
-	// removed one.
+	// The entry in this host's configuration file is a new VM, although it equals the entry of a
+	// removed VM.
 	Keep bool `json:"keep,omitempty"`
-	// AddHost names a connected host that is to carry every VM. It goes with no other change, and
-	// only over the socket.
+	// Name of a connected host that is to become a host of every VM. It cannot be combined with
+	// another change, and is accepted only over the API's socket.
 	AddHost string `json:"add_host,omitempty"`
-	// HostAddress is, with AddHost, the IP address of a machine that is being set up under that
-	// name. The request then only frees the name, if it is that of a removed host.
+	// With add_host: the IP address of a machine that is being set up under that name. The request
+	// then only frees the name, if a removed host had it.
 	HostAddress string `json:"host_address,omitempty"`
-	// RemoveHost names a host to take out of the site, like AddHost. If VMs depend on it, or with
-	// Check, nothing is changed: the answer has no revision, and the VMs are that host's open
-	// changes.
+	// Name of a host to remove from the site, with the same restrictions as add_host. If VMs depend
+	// on the host, or if check is set, nothing is changed. The answer then has no revision, and
+	// lists those VMs as that host's open changes.
 	RemoveHost string `json:"remove_host,omitempty"`
-	// Force removes a lost host although VMs depend on it.
+	// With remove_host: remove a lost host although VMs depend on it.
 	Force bool `json:"force,omitempty"`
-	// RestoredID gives the VM the ID of the one whose backup it was restored from. It goes with no
-	// other change.
+	// Give the VM this ID, which is that of the VM from whose backup it was restored; cannot be
+	// combined with another change.
 	RestoredID string `json:"restored_id,omitempty"`
 }
 
-// SiteAnswer confirms a change: the witness and this host's disk have it.
+// SiteAnswer confirms that a change is stored in the witness and on this host's disk.
 type SiteAnswer struct {
 	Revision uint64     `json:"revision"`
 	Changed  []Setting  `json:"changed"` // the keys of the request, with their values now
 	Hosts    []SiteHost `json:"hosts"`
-	// NewSecondary says why the VM is unprotected until it has been copied again; absent if it
-	// keeps its protection.
+	// Why the VM is unprotected until it has been copied again; absent if it keeps its protection.
 	NewSecondary string `json:"new_secondary,omitempty"`
 }
 

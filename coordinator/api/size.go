@@ -6,15 +6,16 @@ import (
 	"colod/coordinator/config"
 )
 
-// GuestSize is how much memory and how many processors the guest has, or had last, and what this
-// node's configuration says. The node that starts a guest decides.
+// GuestSize is how much memory and how many processors the VM has, or had last, and what this
+// host's configuration says. The host that starts a VM decides.
 type GuestSize struct {
-	Memory       int64 `json:"memory"` // bytes
-	SMP          int   `json:"smp"`    // processors
-	ConfigMemory int64 `json:"config_memory"`
-	ConfigSMP    int   `json:"config_smp"`
-	NextMemory   int64 `json:"next_memory"` // when this node starts the guest
-	NextSMP      int   `json:"next_smp"`
+	Memory       int64 `json:"memory"`        // bytes
+	SMP          int   `json:"smp"`           // processors
+	ConfigMemory int64 `json:"config_memory"` // memory in this host's configuration, in bytes
+	ConfigSMP    int   `json:"config_smp"`    // processors in this host's configuration
+	// Bytes of memory that the VM gets if this host starts it.
+	NextMemory int64 `json:"next_memory"`
+	NextSMP    int   `json:"next_smp"` // processors that the VM gets if this host starts it
 }
 
 // Differences returns one sentence for each size of the VM (memory, processors) that differs from

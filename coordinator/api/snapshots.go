@@ -12,66 +12,68 @@ import (
 	"colod/internal/util/sparse"
 )
 
-// Snapshot is what the disks of a guest held at one moment, and perhaps its memory. It is kept
-// until it is deleted.
+// Snapshot is what the disks of a VM held at one moment, and perhaps its memory. It is kept until
+// it is deleted.
 type Snapshot struct {
 	Name   string    `json:"name"`
-	Time   time.Time `json:"time"`           // that the disks are of
-	Frozen bool      `json:"frozen"`         // the guest's agent had frozen its file systems
-	Note   string    `json:"note,omitempty"` // why not
-	Memory bool      `json:"memory"`         // it has the guest's memory as well
-	Bytes  int64     `json:"bytes"`          // that it takes on a node
-	Nodes  []string  `json:"nodes"`          // that have it
-	// Foreign says that it is of a deleted VM with the same name and the same paths.
+	Time   time.Time `json:"time"`           // the moment whose disk content the snapshot has
+	Frozen bool      `json:"frozen"`         // the guest agent had frozen the VM's file systems
+	Note   string    `json:"note,omitempty"` // why the file systems were not frozen
+	Memory bool      `json:"memory"`         // the snapshot has the VM's memory as well
+	Bytes  int64     `json:"bytes"`          // space that the snapshot takes on one host
+	Nodes  []string  `json:"nodes"`          // hosts that have the snapshot
+	// The snapshot belongs to a deleted VM that had the same name and the same paths.
 	Foreign bool `json:"foreign,omitempty"`
-	// Missing is why the other node does not have it yet, in the answer to the request for it.
+	// In the answer to the request for the snapshot: why the other host does not have it yet.
 	Missing string `json:"missing,omitempty"`
-	// Killed is, in the answer to a rollback or a restore, why colod had to kill the VM instead of
-	// shutting it down.
+	// In the answer to a rollback or a restore: why colod had to kill the VM instead of shutting it
+	// down.
 	Killed string `json:"killed,omitempty"`
-	// Booted is, in the answer to a rollback, why the guest has not gone on with the memory of the
-	// snapshot.
+	// In the answer to a rollback: why the VM booted instead of resuming from the snapshot's
+	// memory.
 	Booted string         `json:"booted,omitempty"`
 	Disks  []SnapshotDisk `json:"disks"`
 }
 
 // SnapshotDisk is one disk of a snapshot.
 type SnapshotDisk struct {
-	Disk   int    `json:"disk"`           // its place in the configuration, from 0
-	Size   int64  `json:"size"`           // that the guest sees, bytes
-	Format string `json:"format"`         // of its image: qcow2 or raw
-	Path   string `json:"path,omitempty"` // of its image on the primary's node; empty if it is not there
+	Disk   int    `json:"disk"`   // index of the disk in the configuration, from 0
+	Size   int64  `json:"size"`   // size that the VM sees, in bytes
+	Format string `json:"format"` // format of the disk's image: qcow2 or raw
+	// Path of the disk's image on the primary's host; absent if the image is not there.
+	Path string `json:"path,omitempty"`
 }
 
 // SnapshotRequest asks for a snapshot.
 type SnapshotRequest struct {
-	Name string `json:"name,omitempty"` // empty: made of the time
-	// NoFreeze takes it without asking the guest's agent to freeze the file systems for a moment.
+	// Name of the snapshot; if empty, colod makes a name from the time.
+	Name string `json:"name,omitempty"`
+	// Take the snapshot without asking the guest agent to freeze the file systems for a moment.
 	NoFreeze bool `json:"no_freeze,omitempty"`
-	// Memory saves the guest's memory as well. The guest is not protected meanwhile.
+	// Save the VM's memory as well; the VM is unprotected meanwhile.
 	Memory bool `json:"memory,omitempty"`
 }
 
-// RollbackRequest asks for a rollback.
+// RollbackRequest asks to return a VM to a snapshot.
 type RollbackRequest struct {
-	// Boot starts the guest from the disks of the snapshot, also if the snapshot has its memory.
+	// Boot the VM from the snapshot's disks, even if the snapshot has the VM's memory.
 	Boot bool `json:"boot,omitempty"`
-	// Force accepts a foreign snapshot.
+	// Accept a foreign snapshot, which belongs to a deleted VM with the same name and paths.
 	Force bool `json:"force,omitempty"`
 }
 
-// SnapshotProgress is how far something is that takes long.
+// SnapshotProgress is the progress of one long step of a snapshot, a rollback or a restore.
 type SnapshotProgress struct {
-	What  string `json:"what"`
+	What  string `json:"what"`  // the step
 	Done  int64  `json:"done"`  // bytes
-	Total int64  `json:"total"` // bytes; 0: it has no size
+	Total int64  `json:"total"` // bytes; 0 if the step has no size
 }
 
-// SnapshotAnswer is one line of the answer to a SnapshotRequest or a rollback: how far it is, and
-// at the end the result or why there is none.
+// SnapshotAnswer is one line of the answer to a SnapshotRequest or a rollback. The lines report the
+// progress, and the last line has the result or an error.
 type SnapshotAnswer struct {
 	Progress *SnapshotProgress `json:"progress,omitempty"`
-	// Result is the snapshot. Of a rollback it is that of the replaced disks.
+	// The new snapshot; after a rollback, the snapshot of the disks that were replaced.
 	Result *Snapshot `json:"result,omitempty"`
 	Error  string    `json:"error,omitempty"`
 }

@@ -8,43 +8,51 @@ import (
 	"net/http"
 )
 
-// TrialRequest begins a trial: a guest that belongs to no configuration runs on this node and
-// another one for as long as somebody asks for it. The request is one line; the guest's kernel and
-// its initial file system follow it in the body.
+// TrialRequest begins a trial: a test VM that belongs to no configuration runs on this host and on
+// another host, as long as a client keeps asking about it. The request is one line. The VM's kernel
+// and its initial file system follow that line in the body.
 type TrialRequest struct {
-	With    string `json:"with,omitempty"`    // the other node; default: the only one that is connected
-	Bridge  string `json:"bridge,omitempty"`  // that the guest is on, on both nodes; default: that of the node's own guests
-	Address string `json:"address,omitempty"` // free IPv4 address with prefix length for the guest; default: link-local ones
-	Full    bool   `json:"full,omitempty"`    // the guest has several processors and a disk, and is protected only by a step
-	Kernel  int64  `json:"kernel"`            // bytes
-	Initrd  int64  `json:"initrd"`            // bytes
+	// The other host; by default the only host that is connected.
+	With string `json:"with,omitempty"`
+	// Bridge for the test VM on both hosts; by default the bridge of the host's own VMs.
+	Bridge string `json:"bridge,omitempty"`
+	// Free IPv4 address with prefix length for the test VM; by default it uses link-local
+	// addresses.
+	Address string `json:"address,omitempty"`
+	// The test VM has several processors and a disk, and is protected only by the step protect.
+	Full   bool  `json:"full,omitempty"`
+	Kernel int64 `json:"kernel"` // size of the kernel, in bytes
+	Initrd int64 `json:"initrd"` // size of the initial file system, in bytes
 }
 
-// TrialLook asks how the guest of a trial is, which also lets it run for another minute.
+// TrialLook asks for the state of a trial's VM. The request also keeps that VM running for another
+// minute.
 type TrialLook struct {
-	Sight bool `json:"sight,omitempty"` // find out whether the guest answers both nodes; takes some seconds if it does not
-	// Step is protect, move or silence. The node On, which runs the primary of a full trial, does
-	// that first.
+	// Find out whether the VM answers both hosts; this takes some seconds if it does not.
+	Sight bool `json:"sight,omitempty"`
+	// A step of a full trial to perform first: protect, move or silence.
 	Step string `json:"step,omitempty"`
-	On   string `json:"on,omitempty"`
-	// Client lets the other node keep a connection to the guest.
+	// Host that performs the step; it is the host that runs the primary.
+	On string `json:"on,omitempty"`
+	// Make the other host keep a connection to the VM.
 	Client bool `json:"client,omitempty"`
 }
 
-// Trial is the guest of a trial.
+// Trial is the test VM of a trial.
 type Trial struct {
-	Pair   string      `json:"pair"`
-	MAC    string      `json:"mac"`
-	IPv4   string      `json:"ipv4"`
-	IPv6   string      `json:"ipv6"`
-	Target string      `json:"target"`         // address for clients on this host
-	Full   bool        `json:"full,omitempty"` // as requested, unless the other node has an earlier release
-	Nodes  []TrialNode `json:"nodes"`          // the asked one first
+	Pair   string `json:"pair"` // name of the VM
+	MAC    string `json:"mac"`
+	IPv4   string `json:"ipv4"`
+	IPv6   string `json:"ipv6"`
+	Target string `json:"target"` // the VM's address for clients on this host
+	// This is a full trial: as requested, unless the other host has an earlier release.
+	Full  bool        `json:"full,omitempty"`
+	Nodes []TrialNode `json:"nodes"` // the two hosts, beginning with the host that was asked
 }
 
-// TrialNode is one of the two nodes of a trial, with what its host can do.
+// TrialNode is one of the two hosts of a trial, with its capabilities.
 type TrialNode struct {
-	Node    string `json:"node"`
+	Node    string `json:"node"` // name of the host
 	Colod   string `json:"colod"`
 	QEMU    string `json:"qemu"`
 	Linux   string `json:"linux"`
@@ -52,37 +60,41 @@ type TrialNode struct {
 	CPUs    int    `json:"cpus"`
 	MemFree uint64 `json:"mem_free"` // bytes
 	Bridge  string `json:"bridge"`
-	Address string `json:"address"`       // link-local one of the bridge
-	KVM     *bool  `json:"kvm,omitempty"` // the guest's VM there uses it; absent: no VM there
-	// RecordMS is how long the arbiter takes to write; RecordProblem says why it would not, and
-	// RecordCure what helps.
-	RecordMS      float64          `json:"record_ms"`
-	RecordProblem string           `json:"record_problem,omitempty"`
-	RecordCure    string           `json:"record_cure,omitempty"`
-	Paths         []PeerPath       `json:"paths"` // to the other node
-	Faults        []SupervisedPart `json:"faults,omitempty"`
-	Sight         *TrialSight      `json:"sight,omitempty"`
-	Pair          PairStatus       `json:"pair"`
+	Address string `json:"address"` // link-local address of the bridge
+	// The VM's QEMU on this host uses KVM; absent if no QEMU of the VM runs there.
+	KVM *bool `json:"kvm,omitempty"`
+	// How long the witness takes to write a record.
+	RecordMS float64 `json:"record_ms"`
+	// Why the witness did not write the record.
+	RecordProblem string `json:"record_problem,omitempty"`
+	RecordCure    string `json:"record_cure,omitempty"` // how to fix record_problem
+	// Network paths to the other host.
+	Paths  []PeerPath       `json:"paths"`
+	Faults []SupervisedPart `json:"faults,omitempty"`
+	Sight  *TrialSight      `json:"sight,omitempty"`
+	Pair   PairStatus       `json:"pair"` // status of the test VM on this host
 
-	MTU       int    `json:"mtu,omitempty"`        // of the bridge
-	Bond      string `json:"bond,omitempty"`       // that carries its first path
-	TimeoutMS int64  `json:"timeout_ms,omitempty"` // heartbeat.timeout
-	// Firewall is the worst that its firewall may do to the guest's packets, and FirewallCure what
-	// helps.
-	Firewall      string `json:"firewall,omitempty"`
-	FirewallCure  string `json:"firewall_cure,omitempty"`
-	FirewallDrops bool   `json:"firewall_drops,omitempty"` // it is certain
-	// Echoes counts the answers to its own client, and ClientProblem says why that has ended.
+	MTU int `json:"mtu,omitempty"` // MTU of the bridge
+	// Bond that carries the host's first network path.
+	Bond      string `json:"bond,omitempty"`
+	TimeoutMS int64  `json:"timeout_ms,omitempty"` // the value of heartbeat.timeout
+	// The worst that the host's firewall may do to the VM's packets.
+	Firewall     string `json:"firewall,omitempty"`
+	FirewallCure string `json:"firewall_cure,omitempty"` // how to fix the firewall
+	// It is certain that the firewall drops the VM's packets.
+	FirewallDrops bool `json:"firewall_drops,omitempty"`
+	// Number of the VM's answers to this host's own test client.
 	Echoes        int64  `json:"echoes,omitempty"`
-	ClientProblem string `json:"client_problem,omitempty"`
+	ClientProblem string `json:"client_problem,omitempty"` // why that test client has ended
 }
 
-// TrialSight is what of the guest can be seen from a host. Times below 0 mean that no answer came.
+// TrialSight says whether and how fast a trial's VM answers one host. A negative time means that no
+// answer came.
 type TrialSight struct {
 	TCPMS float64 `json:"tcp_ms"`
 	ARPMS float64 `json:"arp_ms"`
-	// DirectMS is for ARP that is sent to the guest's MAC address alone. A switch may deliver
-	// broadcasts, but not this.
+	// Time for an ARP request that is sent only to the VM's MAC address. A switch may deliver
+	// broadcasts, but not such a request.
 	DirectMS float64 `json:"direct_ms"`
 	Host     bool    `json:"host"` // the other host itself answers on the network of the bridge
 	Error    string  `json:"error,omitempty"`

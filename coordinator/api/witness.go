@@ -5,20 +5,21 @@ import (
 	"net/http"
 )
 
-// WitnessRequest asks that all nodes use the etcd which answers at their endpoints now.
+// WitnessRequest asks all hosts to accept as their witness the etcd that now answers at their
+// configured endpoints.
 type WitnessRequest struct {
-	// Force continues without nodes that do not answer, and against records that contradict.
+	// Continue even if hosts do not answer, or if ownership records contradict each other.
 	Force bool `json:"force,omitempty"`
-	// Endpoint is the witness's new address, if it has one.
+	// The witness's new address, if the address has changed.
 	Endpoint string `json:"endpoint,omitempty"`
 }
 
 // WitnessAnswer is the result of a WitnessRequest.
 type WitnessAnswer struct {
-	Identity string   `json:"identity"` // of the etcd that the nodes use now
-	Moved    []string `json:"moved"`    // nodes that used another one before
-	Pairs    []string `json:"pairs"`    // those of which it has an ownership record
-	Missing  []string `json:"missing"`  // nodes that could not be asked
+	Identity string   `json:"identity"` // identity of the etcd that the hosts use now
+	Moved    []string `json:"moved"`    // hosts that used another etcd before
+	Pairs    []string `json:"pairs"`    // VMs for which the witness has an ownership record
+	Missing  []string `json:"missing"`  // hosts that could not be asked
 }
 
 // AcceptWitness makes all hosts use a new, empty etcd as their witness, and fills it with the

@@ -7,10 +7,11 @@ import (
 
 // Problem is one thing that is wrong with a configuration file.
 type Problem struct {
-	File   string `json:"file"`
-	Line   int    `json:"line"`   // from 1; 0 when the problem has no place, such as an empty file
-	Column int    `json:"column"` // from 1
-	Key    string `json:"key"`    // path of the key, such as pairs[0].vm.memory
+	File string `json:"file"`
+	// Line number, from 1; 0 if the problem has no place, as in an empty file.
+	Line   int    `json:"line"`
+	Column int    `json:"column"` // column number, from 1
+	Key    string `json:"key"`    // path of the key, such as VMs[0].vm.memory
 	What   string `json:"what"`   // what is wrong, with the value
 	Cure   string `json:"cure"`   // what to write instead
 }

@@ -2796,134 +2796,134 @@ components:
   schemas:
     AdoptAnswer:
       type: object
-      description: "AdoptAnswer says whether a running VM fits its pair, and what became of it."
+      description: "AdoptAnswer says whether a running QEMU fits the VM's settings, and whether colod has adopted it."
       required: [pair, pid, qemu, tap, fits, misfits, adopted]
       properties:
-        pair: {type: string}
-        pid: {type: integer}
-        qemu: {type: string}
-        tap: {type: string}
-        more_taps: {type: array, items: {type: string}, description: "MoreTaps are those of further network cards."}
-        fits: {type: boolean}
-        misfits: {type: [array, "null"], items: {$ref: "#/components/schemas/Misfit"}}
+        pair: {type: string, description: "name of the VM"}
+        pid: {type: integer, description: "process ID of QEMU"}
+        qemu: {type: string, description: "version of QEMU"}
+        tap: {type: string, description: "tap device of the first network card"}
+        more_taps: {type: array, items: {type: string}, description: "Tap devices of further network cards."}
+        fits: {type: boolean, description: "the QEMU can be adopted"}
+        misfits: {type: [array, "null"], items: {$ref: "#/components/schemas/Misfit"}, description: "what prevents the adoption"}
         adopted: {type: boolean}
-        warnings: {type: array, items: {type: string}, description: "Warnings are what is not as good as in a VM that colod starts."}
-        arguments: {type: array, items: {type: string}, description: "Arguments are those of the pair's VM, without network device, monitors and name."}
-        status: {$ref: "#/components/schemas/PairStatus", description: "after the adoption"}
+        warnings: {type: array, items: {type: string}, description: "What works less well than in a QEMU that colod starts."}
+        arguments: {type: array, items: {type: string}, description: "QEMU's command-line arguments for this VM, without network device, monitors and name."}
+        status: {$ref: "#/components/schemas/PairStatus", description: "the VM's status after the adoption"}
     AdoptRequest:
       type: object
-      description: "AdoptRequest asks for the adoption of a running VM."
+      description: "AdoptRequest asks colod to adopt a running QEMU, which colod has not started, as a VM's primary."
       properties:
-        monitor: {type: string, description: "QMP socket of the VM that nobody else uses; \"\": that of the VM that was let go here"}
-        oob: {type: string, description: "a second one, for emergencies"}
+        monitor: {type: string, description: "Path of a QMP socket of that QEMU, which no other program uses; if empty, the socket of the QEMU that colod has released on this host."}
+        oob: {type: string, description: "path of a second QMP socket, for emergencies"}
         log: {type: string, description: "file with QEMU's messages"}
-        check: {type: boolean, description: "only say whether it fits"}
-        arguments: {type: boolean, description: "Arguments asks only for those with which QEMU makes the devices that fit."}
+        check: {type: boolean, description: "only report whether the QEMU fits, and do not adopt it"}
+        arguments: {type: boolean, description: "Only return the command-line arguments with which QEMU creates devices that fit."}
     AuditEntry:
       type: object
-      description: "AuditEntry says who asked for what, and what came of it. The audit log holds one as a JSON object a line, in the order of their ends."
+      description: "AuditEntry says who asked for an operation, and how it ended. The audit log has one entry per line, as a JSON object, in the order in which the operations ended."
       required: [time, node, what, who, outcome, took_ms]
       properties:
-        time: {type: string, format: date-time, description: "of the entry; what it tells of began TookMS earlier"}
-        node: {type: string}
-        pair: {type: string}
+        time: {type: string, format: date-time, description: "When the entry was written; the operation began took_ms earlier."}
+        node: {type: string, description: "host that wrote the entry"}
+        pair: {type: string, description: "name of the VM"}
         what: {type: string, description: "the operation"}
         who: {$ref: "#/components/schemas/AuditWho"}
-        args: {type: object, additionalProperties: {}}
+        args: {type: object, additionalProperties: {}, description: "arguments of the operation"}
         outcome: {type: string, description: "begun, done, failed"}
         error: {type: string}
         took_ms: {type: integer}
     AuditWho:
       type: object
-      description: "AuditWho is whoever asked."
+      description: "AuditWho identifies who asked for an operation."
       required: [name]
       properties:
-        uid: {type: integer, minimum: 0, description: "of the process at the API's socket, as the kernel knows it"}
-        pid: {type: integer}
-        name: {type: string, description: "of the user, of the certificate or token, or colod for what it did by itself"}
+        uid: {type: integer, minimum: 0, description: "User ID of the process that connected to the API's socket, as the kernel reports it."}
+        pid: {type: integer, description: "ID of that process"}
+        name: {type: string, description: "Name of the user, the certificate or the token; \"colod\" for what colod did automatically."}
     BackupAnswer:
       type: object
-      description: "BackupAnswer is one line of the answer to a BackupRequest: first the snapshot, then, if it ends before the reader, why."
+      description: "BackupAnswer is one line of the answer to a BackupRequest. The first line has the snapshot. If the snapshot ends before its reader has finished, another line has the reason."
       properties:
         snapshot: {$ref: "#/components/schemas/BackupSnapshot"}
         error: {type: string}
-        code: {type: string, description: "of the error: temporary, or none"}
+        code: {type: string, description: "code of the error: temporary, or absent"}
     BackupDisk:
       type: object
       description: "BackupDisk is one disk of a snapshot."
       required: [disk, size, export]
       properties:
-        disk: {type: integer, description: "its index"}
-        size: {type: integer, description: "that the guest sees, bytes"}
-        export: {type: string, description: "its name in the NBD connection"}
+        disk: {type: integer, description: "index of the disk"}
+        size: {type: integer, description: "size that the VM sees, in bytes"}
+        export: {type: string, description: "name of the disk in the NBD connection"}
     BackupMachine:
       type: object
-      description: "BackupMachine is what a backup holds of a guest besides its disks."
+      description: "BackupMachine is what a backup holds of a VM besides its disks."
       required: [config]
       properties:
-        config: {type: string, description: "the pair's description: JSON with the keys of colod.yaml"}
-        variables: {type: string, contentEncoding: base64, description: "the guest's UEFI variables"}
-        no_images: {type: boolean, description: "NoImages says, in the answer to a check, that the guest does not run and its images are missing or empty."}
+        config: {type: string, description: "The VM's description: JSON with the keys of colod.yaml."}
+        variables: {type: string, contentEncoding: base64, description: "the VM's UEFI variables"}
+        no_images: {type: boolean, description: "In the answer to a check: the VM does not run, and its images are missing or empty."}
     BackupNote:
       type: object
       description: "BackupNote is how a backup has ended, as its command reports it for the timeline."
       required: [path]
       properties:
-        path: {type: string, description: "of its first image, or where it was to go"}
-        error: {type: string, description: "why it has failed"}
-        pruned: {type: array, items: {type: string}, description: "see Entry"}
+        path: {type: string, description: "Path of the backup's first image, or where the backup was to be stored."}
+        error: {type: string, description: "why the backup has failed"}
+        pruned: {type: array, items: {type: string}, description: "Directories of older backups that were deleted for this backup."}
     BackupOutcome:
       type: object
-      description: "BackupOutcome is how a regular backup of a guest has ended."
+      description: "BackupOutcome is how a regular backup of a VM has ended."
       required: [time, path]
       properties:
-        time: {type: string, format: date-time, description: "of its end"}
-        path: {type: string, description: "of the backup, or the directory in which it was to be made"}
-        error: {type: string, description: "why it has failed"}
-        node: {type: string, description: "on which it was made; colod fills this in"}
+        time: {type: string, format: date-time, description: "when the backup ended"}
+        path: {type: string, description: "Path of the backup, or of the directory in which it was to be made."}
+        error: {type: string, description: "why the backup has failed"}
+        node: {type: string, description: "host on which the backup was made; colod fills this in"}
     BackupProgress:
       type: object
-      description: "BackupProgress is what the reader of a snapshot says of itself, for the status."
+      description: "BackupProgress is the progress that the reader of a snapshot reports, for the VM's status."
       required: [disk, phase, done, total]
       properties:
-        disk: {type: integer, description: "its index"}
-        phase: {type: string, description: "copying or checking; at the end complete or failed, for the audit log"}
+        disk: {type: integer, description: "index of the disk"}
+        phase: {type: string, description: "Copying or checking; at the end complete or failed, for the audit log."}
         done: {type: integer, description: "bytes"}
         total: {type: integer, description: "bytes"}
-        error: {type: string, description: "Error is why the backup has failed."}
+        error: {type: string, description: "Why the backup has failed."}
     BackupRequest:
       type: object
-      description: "BackupRequest asks for a snapshot of a guest's disks, to be read while the guest runs."
+      description: "BackupRequest asks for a snapshot of a VM's disks, to be read while the VM runs."
       properties:
-        no_freeze: {type: boolean, description: "NoFreeze takes it without asking the guest's agent to freeze the file systems for a moment."}
+        no_freeze: {type: boolean, description: "Take the snapshot without asking the guest agent to freeze the file systems for a moment."}
     BackupSnapshot:
       type: object
-      description: "BackupSnapshot is what the disks of a guest held at one instant. It lives as long as the answer that tells of it."
+      description: "BackupSnapshot is what the disks of a VM held at one instant. The snapshot exists as long as the HTTP response that announced it stays open."
       required: [id, pair, node, time, frozen, disks]
       properties:
         id: {type: string}
-        pair: {type: string}
-        node: {type: string, description: "that runs the guest"}
-        time: {type: string, format: date-time, description: "of the snapshot"}
-        frozen: {type: boolean, description: "the guest's agent had frozen its file systems"}
-        note: {type: string, description: "why not"}
+        pair: {type: string, description: "name of the VM"}
+        node: {type: string, description: "host that runs the VM"}
+        time: {type: string, format: date-time, description: "when the snapshot was taken"}
+        frozen: {type: boolean, description: "the guest agent had frozen the VM's file systems"}
+        note: {type: string, description: "why the file systems were not frozen"}
         disks: {type: [array, "null"], items: {$ref: "#/components/schemas/BackupDisk"}}
-        machine: {type: boolean, description: "Machine says that the node gives the guest's description and UEFI variables for this snapshot."}
-        stopped: {type: string, description: "Stopped is present if the guest is shut down. It is equal in two snapshots if the disks have not changed between them."}
+        machine: {type: boolean, description: "The host can also supply the VM's description and UEFI variables for this snapshot."}
+        stopped: {type: string, description: "Present if the VM is shut down; two snapshots have the same value if the disks have not changed between them."}
     BackupStatus:
       type: object
       description: "BackupStatus is a backup under way."
       required: [since, disk, phase, done, total]
       properties:
         since: {type: string, format: date-time}
-        disk: {type: integer, description: "its index"}
-        phase: {type: string, description: "copying or checking; at the end complete or failed, for the audit log"}
+        disk: {type: integer, description: "index of the disk"}
+        phase: {type: string, description: "Copying or checking; at the end complete or failed, for the audit log."}
         done: {type: integer, description: "bytes"}
         total: {type: integer, description: "bytes"}
-        error: {type: string, description: "Error is why the backup has failed."}
+        error: {type: string, description: "Why the backup has failed."}
         rate: {type: integer, description: "bytes per second, over the last half minute"}
-        left_s: {type: integer, description: "seconds that the rest takes at that rate"}
-        stalled_s: {type: integer, description: "seconds without progress, if they are ten or more; then there is no rate"}
+        left_s: {type: integer, description: "Seconds that the rest of the copy takes at the present rate."}
+        stalled_s: {type: integer, description: "Seconds without progress, if there are ten or more; rate is then absent."}
     Bytes:
       type: object
       description: "Bytes are both sides' bytes around the first difference."
@@ -2937,7 +2937,7 @@ components:
         secrets: {type: array, items: {type: array, minItems: 2, maxItems: 2, items: {type: integer}}, description: "Secrets are the ranges in which an earlier release has recognised cookies, queries and passwords."}
     CardStatus:
       type: object
-      description: "CardStatus is one of several network cards of a guest."
+      description: "CardStatus is one of several network cards of a VM."
       required: [mac, tap, bridge, released, divergences, path]
       properties:
         mac: {type: string}
@@ -2971,70 +2971,70 @@ components:
         shared_by: {type: integer, description: "divergences that it healed; the cost is shared by them"}
     CheckpointRecord:
       type: object
-      description: "CheckpointRecord is one checkpoint that was taken here as speaker. Times are in milliseconds."
+      description: "CheckpointRecord is one checkpoint that this host took as the primary. Times are in milliseconds."
       required: [n, time, reasons, buffer_ms, request_ms, transfer_ms, load_ms, release_ms, stop_ms, delay_ms, longest_ms, frames, output, bytes]
       properties:
-        n: {type: integer, minimum: 0, description: "number within this run of colod"}
-        time: {type: string, format: date-time, description: "of the request"}
-        reasons: {type: [array, "null"], items: {type: string}, description: "all that asked for it"}
-        buffer_ms: {type: number, description: "wait of the oldest output before the request"}
-        request_ms: {type: number, description: "from the request until the guest stands still"}
-        transfer_ms: {type: number, description: "from there until the other side has all of the state"}
-        load_ms: {type: number, description: "from there until the guest runs again; 0 if it runs already"}
-        release_ms: {type: number, description: "from there until the output is sent"}
-        stop_ms: {type: number, description: "the guest stood still: transfer and load, unless it ran ahead"}
-        delay_ms: {type: number, description: "all five: the wait of output that was there at the request"}
-        longest_ms: {type: number, description: "wait of the frame that waited longest; 0: no frame waited"}
-        ahead_ms: {type: number, description: "AheadMS is for how long the guest ran before the secondary had loaded the state. Its new output and its disk writes waited meanwhile."}
-        frames: {type: integer, minimum: 0, description: "of the guest, that it let out"}
-        output: {type: integer, minimum: 0, description: "bytes, of the same"}
-        bytes: {type: integer, minimum: 0, description: "state sent"}
-        wire_bytes: {type: integer, minimum: 0, description: "WireBytes is what that took between the nodes, where state.differences is set; else it is absent."}
-        equal_bytes: {type: integer, minimum: 0, description: "EqualBytes is the part of the state that was not sent, because the secondary's guest had the same pages already."}
-        zero_pages: {type: integer, minimum: 0, description: "ZeroPages is the number of its pages that hold zeros. Each is only nine bytes of the state, but takes time. With state.encryption plain they may not be counted."}
-        slowed: {type: boolean, description: "Slowed says that the guest changed memory so fast that checkpoint.max_pause decided the time since the checkpoint before."}
-        relaxed: {type: boolean, description: "Relaxed says that this time was longer than checkpoint.max_pause asked for, because of checkpoint.max_slowdown_percent."}
+        n: {type: integer, minimum: 0, description: "number of the checkpoint since colod started"}
+        time: {type: string, format: date-time, description: "when the checkpoint was requested"}
+        reasons: {type: [array, "null"], items: {type: string}, description: "all reasons for which it was requested"}
+        buffer_ms: {type: number, description: "How long the oldest output had waited before the request."}
+        request_ms: {type: number, description: "time from the request until the VM is paused"}
+        transfer_ms: {type: number, description: "Time from the pause until the secondary's host has all of the VM's state."}
+        load_ms: {type: number, description: "Time from the end of the transfer until the VM resumes; 0 if it has resumed already."}
+        release_ms: {type: number, description: "Time from the end of the load phase until the waiting output is sent."}
+        stop_ms: {type: number, description: "How long the VM was paused: transfer_ms plus load_ms, unless it ran ahead (see ahead_ms)."}
+        delay_ms: {type: number, description: "Sum of the five phases from buffer_ms to release_ms: how long output waited that was already held at the request."}
+        longest_ms: {type: number, description: "the longest wait of any frame; 0 if no frame waited"}
+        ahead_ms: {type: number, description: "How long the VM ran before the secondary had loaded the state; its new output and its disk writes waited meanwhile."}
+        frames: {type: integer, minimum: 0, description: "frames of the VM's output that the checkpoint released"}
+        output: {type: integer, minimum: 0, description: "size of these frames, in bytes"}
+        bytes: {type: integer, minimum: 0, description: "bytes of the VM's state that were sent"}
+        wire_bytes: {type: integer, minimum: 0, description: "Bytes that the state took on the network between the hosts; absent unless state.differences is set."}
+        equal_bytes: {type: integer, minimum: 0, description: "Bytes of the state that were not sent, because the secondary had the same pages already."}
+        zero_pages: {type: integer, minimum: 0, description: "Number of pages in the state that hold only zeros. Each is only nine bytes of the state, but takes time. If state.encryption is plain, these pages may not be counted."}
+        slowed: {type: boolean, description: "The VM changed its memory so fast that checkpoint.max_pause decided the interval since the previous checkpoint."}
+        relaxed: {type: boolean, description: "The interval since the previous checkpoint was longer than checkpoint.max_pause required, because of checkpoint.max_slowdown_percent."}
     Checkpoints:
       type: object
-      description: "Checkpoints counts the checkpoints taken here as speaker, since colod started."
+      description: "Checkpoints counts the checkpoints that this host has taken as the primary, since colod started."
       required: [count, reasons, pause_ms, cost_ms, bytes]
       properties:
         count: {type: integer, minimum: 0}
-        reasons: {type: [object, "null"], additionalProperties: {type: integer, minimum: 0}, description: "a checkpoint may have several"}
-        pause_ms: {$ref: "#/components/schemas/Quantiles", description: "as clients notice it: from the request to the release of output, of the last 4096"}
-        cost_ms: {type: number, description: "moving average from the request to the release"}
-        bytes: {type: integer, minimum: 0, description: "state sent, without the first copy"}
-        stop_ms: {$ref: "#/components/schemas/Quantiles", description: "StopMS is for how long the VM itself was paused, since colod started."}
-        phases_ms: {type: object, additionalProperties: {$ref: "#/components/schemas/Quantiles"}, description: "PhasesMS are buffer, request, transfer, load and release, which follow each other, and delay, their sum; since colod started."}
+        reasons: {type: [object, "null"], additionalProperties: {type: integer, minimum: 0}, description: "Number of checkpoints by reason; a checkpoint may have several reasons."}
+        pause_ms: {$ref: "#/components/schemas/Quantiles", description: "The pause as clients notice it, from the request of a checkpoint to the release of output, over the last 4096 checkpoints."}
+        cost_ms: {type: number, description: "Moving average of the time from the request of a checkpoint to the release of output."}
+        bytes: {type: integer, minimum: 0, description: "bytes of the VM's state that were sent, without the first copy"}
+        stop_ms: {$ref: "#/components/schemas/Quantiles", description: "How long checkpoints paused the VM itself, since colod started."}
+        phases_ms: {type: object, additionalProperties: {$ref: "#/components/schemas/Quantiles"}, description: "Durations of the consecutive phases buffer, request, transfer, load and release, and of their sum, delay; since colod started."}
         last: {$ref: "#/components/schemas/CheckpointRecord"}
-        max_pause_ms: {type: number, description: "MaxPauseMS is checkpoint.max_pause. SlowedPercent is the share of time that checkpoints take at present, if the guest changes memory so fast that this bound decides their interval."}
-        slowed_percent: {type: integer}
-        recent: {type: integer, description: "Recent is the number of checkpoints in the last minute: at least the newest one, and at most 1024. It is absent unless the VM is protected."}
-        missed: {type: integer, description: "Missed is how many of the recent checkpoints took longer than checkpoint.max_pause, from the request until output flows again."}
-        missed_longest_ms: {type: number, description: "MissedLongestMS is the longest of these pauses."}
-        missed_advice: {type: string, description: "MissedAdvice names its cause, and what would help. It is a text for people."}
+        max_pause_ms: {type: number, description: "The value of checkpoint.max_pause."}
+        slowed_percent: {type: integer, description: "Share of the time that checkpoints take at present, if the VM changes its memory so fast that checkpoint.max_pause decides their interval."}
+        recent: {type: integer, description: "Number of checkpoints in the last minute, counting at least the newest checkpoint and at most 1024; absent unless the VM is protected."}
+        missed: {type: integer, description: "How many of the recent checkpoints took longer than checkpoint.max_pause, from the request until output flowed again."}
+        missed_longest_ms: {type: number, description: "The longest pause of the checkpoints that missed counts."}
+        missed_advice: {type: string, description: "The cause of that longest pause, and what would help, as a text for people."}
     Cluster:
       type: object
-      description: "Cluster is what one node knows of all nodes and pairs."
+      description: "Cluster is what one host knows of all hosts and VMs."
       required: [node, source, nodes, pairs]
       properties:
-        node: {type: string, description: "who says it"}
-        source: {type: string, description: "Source is \"registry\" for what all nodes have written in etcd, or \"links\" for what the connected nodes have told."}
+        node: {type: string, description: "host that answers"}
+        source: {type: string, description: "\"registry\" if the data are what all hosts have written to etcd, or \"links\" if they are what the connected hosts have reported."}
         nodes: {type: [array, "null"], items: {$ref: "#/components/schemas/ClusterNode"}}
         pairs: {type: [array, "null"], items: {$ref: "#/components/schemas/Pair"}}
-        problem: {type: string, description: "Problem says why Source is not the registry although there is one."}
+        problem: {type: string, description: "Why the source is not the registry, although the site has a registry."}
     ClusterNode:
       type: object
-      description: "ClusterNode is a node in the view of another one."
+      description: "ClusterNode is one host, as the answering host sees it."
       required: [name, address, boot, updated, linked, up]
       properties:
         name: {type: string}
-        address: {type: string, description: "where other nodes reach it, host:port"}
+        address: {type: string, description: "where other hosts reach it, host:port"}
         paths: {type: array, items: {type: string}, description: "its addresses on further networks"}
-        boot: {type: integer, minimum: 0, description: "run of colod"}
+        boot: {type: integer, minimum: 0, description: "identifies this run of colod"}
         updated: {type: string, format: date-time}
         colod: {type: string, description: "version"}
-        domain: {type: string, description: "failure domain: nodes with the same one may fail together"}
+        domain: {type: string, description: "failure domain: hosts with the same one may fail together"}
         qemu: {type: string, description: "version"}
         accel: {type: array, items: {type: string}, description: "kvm, tcg"}
         cpu: {type: string, description: "model name of the host"}
@@ -3042,160 +3042,160 @@ components:
         cpu_flags: {type: array, items: {type: string}, description: "as in /proc/cpuinfo"}
         machines: {type: array, items: {type: string}, description: "QEMU machine types"}
         models: {type: array, items: {type: string}, description: "QEMU CPU models"}
-        guest_cpus: {type: array, items: {type: string}, description: "CPU models that colod chooses from and guests can have there"}
+        guest_cpus: {type: array, items: {type: string}, description: "CPU models, of those that colod chooses from, that VMs can have there"}
         mem_total: {type: integer, minimum: 0, description: "bytes"}
-        mem_free: {type: integer, minimum: 0, description: "bytes available for guests"}
+        mem_free: {type: integer, minimum: 0, description: "bytes available for VMs"}
         mem_short: {type: boolean, description: "programs there wait for memory, or soon will"}
-        pairs: {type: array, items: {type: string}, description: "in which it takes part"}
-        running: {type: integer, description: "VMs there"}
-        spare: {type: boolean, description: "takes secondaries of pairs that do not list it"}
-        spare_env: {type: array, items: {type: string}, description: "names of the variables that a spare node sets for the QEMU of other nodes' guests"}
+        pairs: {type: array, items: {type: string}, description: "the VMs in which the host takes part"}
+        running: {type: integer, description: "number of QEMUs there"}
+        spare: {type: boolean, description: "takes secondaries of VMs that do not list it"}
+        spare_env: {type: array, items: {type: string}, description: "names of the variables that a spare host sets for the QEMU of other hosts' VMs"}
         guest_cpu_flags: {type: array, items: {type: string}, description: "GuestFlags are QEMU's flags against speculation attacks that a VM can have there."}
-        maintenance: {type: string, description: "Maintenance is why the node wants no guests at present; \"\" = it does."}
-        answers: {type: array, items: {type: string}, description: "Answers are what it knows that the first release did not: kinds of requests that other nodes may pass on to it, and \"differences-2\", in which its relay can read the state."}
-        linked: {type: boolean, description: "Linked says that this node may connect with the answering one, Up that it does."}
-        up: {type: boolean}
-        link_paths: {type: array, items: {$ref: "#/components/schemas/PeerPath"}}
+        maintenance: {type: string, description: "Maintenance is why the host takes no VMs at present; \"\" = it takes VMs."}
+        answers: {type: array, items: {type: string}, description: "Answers lists the host's abilities that the first release lacked. These are the kinds of requests that other hosts may pass on to it, and \"differences-2\", a format in which its relay can read the state."}
+        linked: {type: boolean, description: "This host may connect with the answering host."}
+        up: {type: boolean, description: "This host is the answering host, or is connected with it."}
+        link_paths: {type: array, items: {$ref: "#/components/schemas/PeerPath"}, description: "Network paths from the answering host to this host."}
     ConfigChange:
       type: object
       description: "ConfigChange is one difference between the configuration file and the running daemon."
       required: [kind, applied]
       properties:
-        pair: {type: string, description: "absent for keys of the node"}
+        pair: {type: string, description: "name of the VM; absent for keys of the host"}
         kind: {type: string, description: "added, changed, removed, pending, conflict"}
-        keys: {type: array, items: {type: string}, description: "that have changed"}
+        keys: {type: array, items: {type: string}, description: "keys that have changed"}
         applied: {type: boolean}
-        reason: {type: string, description: "why it is not applied, and what to do"}
-        new_secondary: {type: string, description: "NewSecondary says why the VM is unprotected until it has been copied again; absent if it keeps its protection."}
+        reason: {type: string, description: "why the change is not applied, and what to do"}
+        new_secondary: {type: string, description: "Why the VM is unprotected until it has been copied again; absent if it keeps its protection."}
     Cost:
       type: object
-      description: "Cost is what protection has cost a guest lately, on average."
+      description: "Cost is what protection has cost a VM lately, on average."
       required: [seconds, paused, waiting, checkpoints, wire]
       properties:
-        seconds: {type: integer, description: "that were measured, at most 60"}
-        paused: {type: number, description: "share of the time in which checkpoints paused the guest, from 0 to 1"}
-        waiting: {type: number, description: "share of the time from the request of a checkpoint to the release of the output; includes the pause"}
+        seconds: {type: integer, description: "length of the measured period, at most 60"}
+        paused: {type: number, description: "Share of the time in which checkpoints paused the VM, from 0 to 1."}
+        waiting: {type: number, description: "Share of the time from the request of a checkpoint to the release of the output; includes the pause."}
         checkpoints: {type: number, description: "per second"}
-        wire: {type: number, description: "bytes per second between the hosts: memory, disk writes, input and comparison"}
-        memory: {type: integer, minimum: 0, description: "Memory is what the secondary may need on its host, in bytes: its own, and that of a checkpoint on its way."}
+        wire: {type: number, description: "Bytes per second between the hosts: memory, disk writes, input and comparison."}
+        memory: {type: integer, minimum: 0, description: "Bytes that the secondary may need on its host: the VM's memory, and room for a checkpoint that is being received."}
     Crash:
       type: object
-      description: "Crash is a crash of a guest, of which a node keeps the end of the console's log and, for a guest with a screen, a picture of that."
+      description: "Crash is a crash of a VM's operating system. The host keeps the end of the console's log and, if the VM has a screen, a screenshot."
       required: [id, time, kind, what, dir]
       properties:
         id: {type: string}
         time: {type: string, format: date-time}
-        kind: {type: string, description: "panic, dump (a panic with a dump of the guest's memory), hang"}
-        what: {type: string, description: "kind as a sentence"}
-        dir: {type: string, description: "on the node, with console.log and screen.png"}
-        screen: {type: boolean}
+        kind: {type: string, description: "panic, dump (a panic with a dump of the VM's memory) or hang."}
+        what: {type: string, description: "the kind of crash, as a sentence"}
+        dir: {type: string, description: "Directory on the host that has console.log and screen.png."}
+        screen: {type: boolean, description: "there is a screenshot"}
     Difference:
       type: object
-      description: "Difference is a key in which the files of hosts differ."
+      description: "Difference is a key in which the hosts' configuration files differ."
       required: [key, values]
       properties:
-        pair: {type: string}
+        pair: {type: string, description: "name of the VM"}
         key: {type: string}
-        values: {type: [object, "null"], additionalProperties: {type: string}, description: "by node"}
+        values: {type: [object, "null"], additionalProperties: {type: string}, description: "the key's value, by host"}
     DiskCopied:
       type: object
-      description: "DiskCopied is what it took to make the other node's disks equal."
+      description: "DiskCopied describes a completed copy of a VM's disks to the other host."
       required: [bytes, took_ms, changes, compared]
       properties:
-        bytes: {type: integer, minimum: 0, description: "sent"}
+        bytes: {type: integer, minimum: 0, description: "bytes sent"}
         took_ms: {type: integer, description: "milliseconds"}
-        changes: {type: boolean, description: "only what had changed, or differed"}
-        compared: {type: boolean, description: "the disks were compared to find that out"}
-        partly: {type: boolean, description: "Partly says that only the regions were compared that may have changed. The full comparison follows in the background."}
-        read_bytes: {type: integer, minimum: 0, description: "Read is how much of its disks the primary's node has read to compare and to copy them, in bytes. The other node reads the compared part too."}
+        changes: {type: boolean, description: "Only the parts that had changed, or that differed, were copied."}
+        compared: {type: boolean, description: "the disks were compared to find these parts"}
+        partly: {type: boolean, description: "Only the regions that may have changed were compared; the full comparison follows in the background."}
+        read_bytes: {type: integer, minimum: 0, description: "Bytes of its disks that the primary's host has read to compare and to copy them; the other host reads the compared part too."}
     DiskCopy:
       type: object
-      description: "DiskCopy is how far the copy of a disk is."
+      description: "DiskCopy is the progress of copying or comparing a disk."
       required: [disk, done, total, changes]
       properties:
-        disk: {type: integer, description: "its index"}
+        disk: {type: integer, description: "index of the disk"}
         done: {type: integer, description: "bytes"}
-        total: {type: integer, description: "bytes; grows while the guest writes"}
+        total: {type: integer, description: "bytes; grows while the VM writes"}
         changes: {type: boolean, description: "only what has changed is copied"}
-        comparing: {type: boolean, description: "Comparing says that nothing is copied yet: both nodes find out what differs."}
+        comparing: {type: boolean, description: "Nothing is copied yet, because both hosts are still finding out what differs."}
         rate: {type: integer, description: "bytes per second, over the last half minute"}
-        left_s: {type: integer, description: "seconds that the rest takes at that rate"}
-        stalled_s: {type: integer, description: "seconds without progress, if they are ten or more; then there is no rate"}
+        left_s: {type: integer, description: "Seconds that the rest of the copy takes at the present rate."}
+        stalled_s: {type: integer, description: "Seconds without progress, if there are ten or more; rate is then absent."}
     DiskFault:
       type: object
-      description: "DiskFault is the newest error of a disk that QEMU on this node has told of."
+      description: "DiskFault is the newest disk error that QEMU has reported on this host."
       required: [disk, write, text, at]
       properties:
-        disk: {type: integer, description: "its index; -1 if it is not known"}
-        write: {type: boolean, description: "else a read or a flush"}
+        disk: {type: integer, description: "index of the disk; -1 if it is not known"}
+        write: {type: boolean, description: "true if a write failed, false if a read or a flush failed"}
         text: {type: string}
         at: {type: string, format: date-time}
-        stopped: {type: string, description: "Stopped says that the guest stands still because of it, and what lets it go on; \"\" = it runs."}
+        stopped: {type: string, description: "A text that says that the VM is paused because of the error, and how to resume it; absent if the VM runs."}
     DiskPart:
       type: object
       description: "DiskPart is a part of a disk."
       required: [disk, offset, length]
       properties:
-        disk: {type: integer, description: "its place in the configuration, from 0"}
+        disk: {type: integer, description: "index of the disk in the configuration, from 0"}
         offset: {type: integer}
         length: {type: integer}
     DiskResized:
       type: object
-      description: "DiskResized is a disk that was enlarged while the guest runs. Sizes are in bytes."
+      description: "DiskResized is a disk that was enlarged while the VM runs. Sizes are in bytes."
       required: [disk, from, to]
       properties:
-        disk: {type: integer, description: "its place in the configuration, from 0"}
-        from: {type: integer}
-        to: {type: integer}
+        disk: {type: integer, description: "index of the disk in the configuration, from 0"}
+        from: {type: integer, description: "former size"}
+        to: {type: integer, description: "new size"}
     DiskStatus:
       type: object
-      description: "DiskStatus is how the disks are, and how replicated ones are carried to the other node."
+      description: "DiskStatus is the condition of a VM's disks, and of their replication to the other host."
       required: [out, in]
       properties:
-        out: {type: integer, minimum: 0, description: "bytes from the speaker's QEMU to the other one"}
-        in: {type: integer, minimum: 0, description: "bytes back"}
-        copying: {$ref: "#/components/schemas/DiskCopy", description: "under way on the speaker's node"}
-        copied: {$ref: "#/components/schemas/DiskCopied", description: "Copied is the last copy from this node to another one, since colod started."}
-        fault: {$ref: "#/components/schemas/DiskFault", description: "the newest that QEMU here told of, since colod started"}
-        verifying: {$ref: "#/components/schemas/DiskCopy", description: "Verifying is how far a comparison of both nodes' disks is, and Verified what the last one on this node has found."}
-        verified: {$ref: "#/components/schemas/DisksVerified"}
-        damaged: {type: string, description: "Damaged says which node's disks are damaged, and how; \"\" if nothing is known of it."}
-        parted: {type: string, description: "Parted says which hosts have disks with writes that the others lack, and how to choose between them."}
-        one_copy: {type: string, description: "OneCopy says that only one host has the disks of a VM that is shut down."}
-        kept: {type: array, items: {$ref: "#/components/schemas/KeptImage"}, description: "Kept are the images that this node has renamed, because a copy would have overwritten them."}
+        out: {type: integer, minimum: 0, description: "bytes from the primary's QEMU to the secondary's"}
+        in: {type: integer, minimum: 0, description: "bytes from the secondary's QEMU to the primary's"}
+        copying: {$ref: "#/components/schemas/DiskCopy", description: "Copy of the disks that is under way on the primary's host."}
+        copied: {$ref: "#/components/schemas/DiskCopied", description: "The last copy of the disks from this host to another host, since colod started."}
+        fault: {$ref: "#/components/schemas/DiskFault", description: "The newest disk error that QEMU has reported on this host, since colod started."}
+        verifying: {$ref: "#/components/schemas/DiskCopy", description: "Progress of a comparison of the disks on both hosts."}
+        verified: {$ref: "#/components/schemas/DisksVerified", description: "Result of the last such comparison on this host."}
+        damaged: {type: string, description: "Which host's disks are damaged, and how; absent if no damage is known."}
+        parted: {type: string, description: "Which hosts have disks with writes that the other hosts lack, and how to choose between them."}
+        one_copy: {type: string, description: "A text that is present if the VM is shut down and only one host has its disks."}
+        kept: {type: array, items: {$ref: "#/components/schemas/KeptImage"}, description: "Images that this host has renamed, because a copy would have overwritten them."}
     DisksVerified:
       type: object
-      description: "DisksVerified is what a comparison of both nodes' disks has found while the guest was protected. Sizes and places are in bytes."
+      description: "DisksVerified is the result of comparing a protected VM's disks on both hosts. Sizes and offsets are in bytes."
       required: [time, took_ms, primary, secondary, compared, equal]
       properties:
-        time: {type: string, format: date-time, description: "of its end"}
+        time: {type: string, format: date-time, description: "when the comparison ended"}
         took_ms: {type: integer, description: "milliseconds"}
-        primary: {type: string, description: "the node that ran the guest"}
-        secondary: {type: string, description: "the node whose disks were compared with its"}
-        compared: {type: integer}
+        primary: {type: string, description: "host that ran the primary"}
+        secondary: {type: string, description: "host whose disks were compared with the primary's"}
+        compared: {type: integer, description: "bytes that were compared"}
         equal: {type: boolean}
-        differs: {type: integer, description: "Differs is how much differs, in blocks of 64 KiB, and Parts the first such parts."}
-        parts: {type: array, items: {$ref: "#/components/schemas/DiskPart"}}
-        busy: {type: integer, description: "Busy could not be judged: the guest wrote it whenever it was looked at. Unread cannot be read on the primary's node."}
-        unread: {type: integer}
-        partly: {type: boolean, description: "Partly says that a disk differs in so many places that the rest of it was not compared."}
+        differs: {type: integer, description: "Bytes that differ, counted in whole blocks of 64 KiB."}
+        parts: {type: array, items: {$ref: "#/components/schemas/DiskPart"}, description: "the first parts that differ"}
+        busy: {type: integer, description: "Bytes that could not be compared, because the VM was writing them at each attempt."}
+        unread: {type: integer, description: "bytes that cannot be read on the primary's host"}
+        partly: {type: boolean, description: "A disk differs in so many places that the rest of it was not compared."}
     DivergenceInfo:
       type: object
-      description: "DivergenceInfo is one divergence."
+      description: "DivergenceInfo is one divergence: the first difference between the output of a VM's two copies."
       required: [reason, flow, epoch, exact, position, frame_offset]
       properties:
         reason: {type: string}
         flow: {type: string}
         epoch: {type: integer, minimum: 0}
         exact: {type: boolean, description: "position and frame_offset are valid"}
-        position: {type: integer, minimum: 0}
-        frame_offset: {type: integer}
-        primary: {type: string, description: "bytes from the position on, hexadecimal"}
-        secondary: {type: string, description: "the same of the other side"}
+        position: {type: integer, minimum: 0, description: "Position of the first difference in the stream; for a datagram, its offset within the compared bytes."}
+        frame_offset: {type: integer, description: "Offset of the first differing byte in the primary's Ethernet frame."}
+        primary: {type: string, description: "The primary's bytes from position on, in hexadecimal."}
+        secondary: {type: string, description: "The secondary's bytes from position on, in hexadecimal."}
         detail: {type: string}
     Divergences:
       type: object
-      description: "Divergences counts the differences between the two guests' output."
+      description: "Divergences counts the differences between the output of the primary and that of the secondary."
       required: [count, by_reason]
       properties:
         count: {type: integer, minimum: 0}
@@ -3203,7 +3203,7 @@ components:
         last: {$ref: "#/components/schemas/DivergenceInfo"}
     Drain:
       type: object
-      description: "State is what a host keeps from colod host drain until colod host resume has finished."
+      description: "DrainState is what a host keeps from colod host drain until colod host resume has finished."
       required: [drained]
       properties:
         drained: {type: boolean, description: "Drained says that the host takes no VM and no secondary."}
@@ -3212,45 +3212,46 @@ components:
         unsaved: {type: string, description: "Unsaved says why the state is not on the host's disk, so that a restart would lose it. Requests need not have it."}
     Entry:
       type: object
-      description: "Entry is one thing that happened. Its sentence is what, followed by rest."
+      description: "Entry is one thing that happened at the site. Its sentence consists of the field what, followed by the field rest."
       required: [id, order, time, host, kind, level, what, rest]
       properties:
         id: {type: string}
-        order: {type: integer, description: "sorts the entries; an effect follows its cause even if the hosts' clocks differ"}
+        order: {type: integer, description: "Number by which entries are sorted; an effect follows its cause even if the hosts' clocks differ."}
         time: {type: string, format: date-time}
-        host: {type: string, description: "that wrote the entry"}
-        vm: {type: string, description: "absent for hosts, the witness, and settings of the whole site"}
-        about: {type: string, description: "About is the host that has gone or returned, or \"the witness\". For a start or a move, it is the host that had the VM."}
-        kind: {type: string, description: "Kind is moved, recovered, started, restarted, protected, unprotected, stopped, note, and so on. More may be added."}
-        cause: {type: string, description: "such as request, host-lost or qemu-ended; absent if it is not known"}
-        level: {type: string, description: "info, or warning for what a fault has caused"}
-        waited_ms: {type: integer, description: "for how long no output left the VM; absent if that was not measured"}
-        down_ms: {type: integer, description: "for how long the VM, the host or the witness was gone, with a VM's shutdown and without its boot"}
-        path: {type: string, description: "of a backup, on the host that wrote the entry"}
-        pruned: {type: array, items: {type: string}, description: "directories of older backups that were deleted for it"}
-        what: {type: string, description: "such as \"web1 moved to b\"; a reader may add the time, in its own zone"}
-        rest: {type: string, description: "such as \", because a stopped answering. Clients waited 0.4 s.\""}
-        replaces: {type: array, items: {type: string}, description: "IDs of the steps that this entry sums up; they are not listed any more"}
+        host: {type: string, description: "host that wrote the entry"}
+        vm: {type: string, description: "Name of the VM; absent in entries about hosts, the witness, and settings of the whole site."}
+        about: {type: string, description: "The host that became unreachable or has returned, or \"the witness\". For a start or a move, the host that had the VM."}
+        kind: {type: string, description: "What happened: moved, recovered, started, restarted, protected, unprotected, stopped, note, and so on. More kinds may be added."}
+        cause: {type: string, description: "Why it happened, such as request, host-lost or qemu-ended; absent if that is not known."}
+        level: {type: string, description: "info, or warning if a fault caused what happened"}
+        waited_ms: {type: integer, description: "How long no output left the VM; absent if that was not measured."}
+        down_ms: {type: integer, description: "How long the VM, the host or the witness was unavailable; for a VM, this includes its shutdown but not its boot."}
+        path: {type: string, description: "path of a backup, on the host that wrote the entry"}
+        pruned: {type: array, items: {type: string}, description: "Directories of older backups that were deleted for this backup."}
+        what: {type: string, description: "First part of the sentence, such as \"web1 moved to b\"; a reader may add the time, in its own zone."}
+        rest: {type: string, description: "Rest of the sentence, such as \", because a stopped answering. Clients waited 0.4 s.\""}
+        replaces: {type: array, items: {type: string}, description: "IDs of the entries for single steps that this entry sums up; those entries are no longer listed."}
     Error:
       type: object
+      description: "Error is the body of an answer that reports a failure."
       required: [error]
       properties:
         error: {type: string}
-        code: {type: string, description: "temporary or no_disks, in some refusals of a backup; wrong_change"}
+        code: {type: string, description: "Kind of the error, for programs: temporary or no_disks in some refusals of a backup, or wrong_change for a mistake in a SiteChange."}
     Event:
       type: object
-      description: "Event is one change of a pair's state on this node."
+      description: "Event is one change of a VM's state on this host."
       required: [id, time, pair, from, state, role, generation, reason]
       properties:
-        id: {type: integer, minimum: 0, description: "grows, also over restarts of colod"}
+        id: {type: integer, minimum: 0, description: "grows with each event, even across restarts of colod"}
         time: {type: string, format: date-time}
-        pair: {type: string}
-        from: {type: string}
-        state: {type: string}
+        pair: {type: string, description: "name of the VM"}
+        from: {type: string, description: "the VM's former state"}
+        state: {type: string, description: "the VM's new state"}
         role: {type: string}
         generation: {type: integer, minimum: 0}
         reason: {type: string}
-        routine: {type: boolean, description: "begin or end of a checkpoint; not kept"}
+        routine: {type: boolean, description: "The event is the begin or end of a checkpoint; such events are not stored."}
     Fallback:
       type: object
       description: "Fallback is a way in which colod works slower or weaker at present than its manual says."
@@ -3267,7 +3268,7 @@ components:
       description: "FileSystem is the space on one file system of a host."
       required: [path, size, free]
       properties:
-        path: {type: string, description: "of a directory on it"}
+        path: {type: string, description: "path of a directory on the file system"}
         size: {type: integer, minimum: 0, description: "bytes"}
         free: {type: integer, minimum: 0, description: "bytes"}
     Flow:
@@ -3288,62 +3289,62 @@ components:
         text: {type: string}
     GuestClock:
       type: object
-      description: "GuestClock is the guest's clock compared with its host's."
+      description: "GuestClock is the VM's clock compared with its host's."
       required: [set]
       properties:
-        lag_ms: {type: number, description: "how far it is behind, below 0 if it is ahead; nil: unknown"}
-        set: {type: integer, minimum: 0, description: "how often colod has set it forward"}
-        problem: {type: string, description: "why it cannot be read or set"}
-        answered: {type: string, format: date-time, description: "Answered is when the guest's agent last told the time."}
+        lag_ms: {type: number, description: "How far the VM's clock is behind; negative if it is ahead, and absent if that is not known."}
+        set: {type: integer, minimum: 0, description: "how often colod has set the clock forward"}
+        problem: {type: string, description: "why the clock cannot be read or set"}
+        answered: {type: string, format: date-time, description: "When the guest agent last reported the time."}
     GuestDetails:
       type: object
-      description: "GuestDetails is what one node keeps on disk about a guest."
+      description: "GuestDetails is what one host keeps on disk about a VM."
       required: [node, reports, causes, snapshots]
       properties:
-        node: {type: string}
-        reports: {type: [array, "null"], items: {$ref: "#/components/schemas/Report"}, description: "the last 50, oldest first, without the guest's bytes"}
-        causes: {type: [object, "null"], additionalProperties: {type: integer, minimum: 0}, description: "of divergences, since colod started"}
+        node: {type: string, description: "name of the host"}
+        reports: {type: [array, "null"], items: {$ref: "#/components/schemas/Report"}, description: "The last 50 divergence reports, oldest first, without the bytes that the VM sent."}
+        causes: {type: [object, "null"], additionalProperties: {type: integer, minimum: 0}, description: "Number of divergences by cause, since colod started."}
         snapshots: {type: [array, "null"], items: {$ref: "#/components/schemas/Snapshot"}}
-        no_snapshots: {type: string, description: "NoSnapshots says why snapshots cannot be listed."}
-        settings: {type: object, additionalProperties: {type: string}, description: "Settings are all keys of the VM with the values in force on this host. Those of vm.env and fencing.command are hidden."}
+        no_snapshots: {type: string, description: "Why the snapshots cannot be listed."}
+        settings: {type: object, additionalProperties: {type: string}, description: "All keys of the VM, with the values in force on this host; the values of vm.env and fencing.command are hidden."}
     GuestMachine:
       type: object
-      description: "GuestMachine is the virtual hardware of a guest."
+      description: "GuestMachine is the virtual hardware of a VM."
       required: [nodes, memory, smp, disks, cards]
       properties:
-        nodes: {type: [array, "null"], items: {type: string}, description: "that its description lists"}
+        nodes: {type: [array, "null"], items: {type: string}, description: "hosts that the VM's description lists"}
         memory: {type: integer, minimum: 0, description: "bytes"}
         smp: {type: integer, description: "processors"}
         disks: {type: [array, "null"], items: {$ref: "#/components/schemas/MachineDisk"}}
         cards: {type: [array, "null"], items: {$ref: "#/components/schemas/MachineCard"}}
     GuestSize:
       type: object
-      description: "GuestSize is how much memory and how many processors the guest has, or had last, and what this node's configuration says. The node that starts a guest decides."
+      description: "GuestSize is how much memory and how many processors the VM has, or had last, and what this host's configuration says. The host that starts a VM decides."
       required: [memory, smp, config_memory, config_smp, next_memory, next_smp]
       properties:
         memory: {type: integer, description: "bytes"}
         smp: {type: integer, description: "processors"}
-        config_memory: {type: integer}
-        config_smp: {type: integer}
-        next_memory: {type: integer, description: "when this node starts the guest"}
-        next_smp: {type: integer}
+        config_memory: {type: integer, description: "memory in this host's configuration, in bytes"}
+        config_smp: {type: integer, description: "processors in this host's configuration"}
+        next_memory: {type: integer, description: "Bytes of memory that the VM gets if this host starts it."}
+        next_smp: {type: integer, description: "processors that the VM gets if this host starts it"}
     HandoverRequest:
       type: object
-      description: "HandoverRequest asks a node to prepare for the end of its host."
+      description: "HandoverRequest asks colod to prepare for the shutdown of its host."
       properties:
-        within: {type: string, description: "how long it may take, such as 5m"}
+        within: {type: string, description: "how long the preparation may take, such as 5m"}
     Issue:
       type: object
       description: "Issue is one thing that needs attention."
       required: [code, level, why]
       properties:
-        code: {type: string, description: "stable: the code of a verdict, the name of an alert, or see docs/reference/verdicts.md"}
+        code: {type: string, description: "Stable name of the issue: the code of a verdict, the name of an alert, or another code from docs/reference/verdicts.md."}
         level: {type: string, description: "notice, warning or critical"}
         why: {type: string}
         advice: {type: string}
-        vm: {type: string, description: "that it concerns"}
-        host: {type: string, description: "that has found it"}
-        key: {type: string, description: "tells issues with the same code apart"}
+        vm: {type: string, description: "VM that the issue concerns"}
+        host: {type: string, description: "host that has found the issue"}
+        key: {type: string, description: "distinguishes issues with the same code"}
     JobAnswer:
       type: object
       description: "JobAnswer is one line of the answer of a host that runs a command. The last one has the result or the error."
@@ -3364,278 +3365,278 @@ components:
       properties:
         host: {type: string}
         disk: {type: integer}
-        path: {type: string}
-        image: {type: string, description: "the path that it had"}
-        reason: {type: string}
-        written: {type: string, format: date-time, description: "when it was changed last"}
+        path: {type: string, description: "present path of the image"}
+        image: {type: string, description: "path of the image before it was renamed"}
+        reason: {type: string, description: "why the image was kept"}
+        written: {type: string, format: date-time, description: "when the image was last changed"}
         since: {type: string, format: date-time, description: "when it was renamed, if that is known"}
     MachineCard:
       type: object
-      description: "MachineCard is a network card of a guest."
+      description: "MachineCard is a network card of a VM."
       required: [mac, bridge]
       properties:
         mac: {type: string}
         bridge: {type: string}
-        ips: {type: array, items: {type: string}, description: "seen in the guest's traffic, or reported by its agent"}
+        ips: {type: array, items: {type: string}, description: "Addresses seen in the VM's traffic, or reported by the guest agent."}
     MachineDisk:
       type: object
-      description: "MachineDisk is a disk of a guest."
+      description: "MachineDisk is a disk of a VM."
       required: [path, size, kind]
       properties:
         path: {type: string}
-        size: {type: integer, description: "that the guest sees, bytes"}
+        size: {type: integer, description: "size that the VM sees, in bytes"}
         kind: {type: string, description: "replicated or shared"}
     MaintenanceInfo:
       type: object
-      description: "MaintenanceInfo is a pair's maintenance mode."
+      description: "MaintenanceInfo says why and since when a VM is in maintenance."
       required: [why, since]
       properties:
         why: {type: string}
         since: {type: string, format: date-time}
     MemoryCopied:
       type: object
-      description: "MemoryCopied is what it took to copy the memory."
+      description: "MemoryCopied describes a completed copy of a VM's memory."
       required: [bytes, took_ms, slowed_ms]
       properties:
-        bytes: {type: integer, minimum: 0, description: "sent"}
+        bytes: {type: integer, minimum: 0, description: "bytes sent"}
         took_ms: {type: integer, description: "milliseconds"}
-        slowed_ms: {type: integer, description: "milliseconds of processor time that were taken from the guest, of each of its processors"}
+        slowed_ms: {type: integer, description: "Milliseconds of processor time that were withheld from each of the VM's processors."}
     MemoryCopy:
       type: object
-      description: "MemoryCopy is how far the copy is."
+      description: "MemoryCopy is the progress of copying a VM's memory. The remaining time (left_s) is absent while the VM changes its memory as fast as the memory is sent."
       required: [done, total]
       properties:
-        done: {type: integer, description: "bytes that the other node has; fewer again when the guest changes them"}
+        done: {type: integer, description: "Bytes that the other host has; the number falls when the VM changes them again."}
         total: {type: integer, description: "bytes"}
         rate: {type: integer, description: "bytes per second, over the last half minute"}
-        left_s: {type: integer, description: "seconds that the rest takes at that rate"}
-        stalled_s: {type: integer, description: "seconds without progress, if they are ten or more; then there is no rate"}
-        changes: {type: integer, description: "bytes per second that the guest changes"}
-        slowed_percent: {type: integer, description: "Slowed is the share of its processor time that is taken from the guest until the copy ends: it changes memory faster than the network carries it."}
+        left_s: {type: integer, description: "Seconds that the rest of the copy takes at the present rate."}
+        stalled_s: {type: integer, description: "Seconds without progress, if there are ten or more; rate is then absent."}
+        changes: {type: integer, description: "bytes per second that the VM changes"}
+        slowed_percent: {type: integer, description: "Share of the VM's processor time that is withheld until the copy ends, because the VM changes its memory faster than the network carries it."}
     MemoryStatus:
       type: object
-      description: "MemoryStatus is how the guest's memory gets to the other node for the first time, and what that costs the guest."
+      description: "MemoryStatus describes the first copy of a VM's memory to the other host, and how much that copy slows the VM."
       properties:
-        copying: {$ref: "#/components/schemas/MemoryCopy", description: "under way on the speaker's node"}
-        copied: {$ref: "#/components/schemas/MemoryCopied", description: "the last copy from this node to another one, since colod started"}
+        copying: {$ref: "#/components/schemas/MemoryCopy", description: "Copy of the memory that is under way on the primary's host."}
+        copied: {$ref: "#/components/schemas/MemoryCopied", description: "The last copy of the memory from this host to another host, since colod started."}
     Misfit:
       type: object
-      description: "Misfit is one thing that keeps a running VM from being adopted."
+      description: "Misfit is one thing that prevents the adoption of a running QEMU."
       required: [what, read, cure]
       properties:
         what: {type: string, description: "what does not fit"}
-        read: {type: string, description: "where it was read"}
-        cure: {type: string}
+        read: {type: string, description: "where colod has found this"}
+        cure: {type: string, description: "how to fix it"}
     NodeStatus:
       type: object
-      description: "NodeStatus is what a node says of itself and its pairs."
+      description: "NodeStatus is the status of one host and its VMs."
       required: [node, version, since, pairs, supervision]
       properties:
-        node: {type: string}
-        version: {type: string}
-        since: {type: string, format: date-time, description: "start of this colod"}
-        pairs: {type: [array, "null"], items: {$ref: "#/components/schemas/PairStatus"}}
-        supervision: {type: [array, "null"], items: {$ref: "#/components/schemas/SupervisedPart"}, description: "Supervision are the parts of the node that are watched, by name."}
-        warnings: {type: array, items: {$ref: "#/components/schemas/Problem"}, description: "Warnings are mistakes in the configuration with which colod runs, but is not safe; colod config check refuses them."}
-        fallbacks: {type: array, items: {$ref: "#/components/schemas/Fallback"}, description: "Fallbacks are the ways in which this host works slower or weaker than the manual says, for all its VMs."}
+        node: {type: string, description: "name of the host"}
+        version: {type: string, description: "version of colod"}
+        since: {type: string, format: date-time, description: "when colod started on this host"}
+        pairs: {type: [array, "null"], items: {$ref: "#/components/schemas/PairStatus"}, description: "the host's VMs"}
+        supervision: {type: [array, "null"], items: {$ref: "#/components/schemas/SupervisedPart"}, description: "The parts that this host's colod supervises, by name."}
+        warnings: {type: array, items: {$ref: "#/components/schemas/Problem"}, description: "Mistakes in the configuration with which colod runs, but is not safe; the command colod config check refuses them."}
+        fallbacks: {type: array, items: {$ref: "#/components/schemas/Fallback"}, description: "The ways in which this host works slower or weaker than the manual says, for all its VMs."}
     NotifyAnswer:
       type: object
-      description: "NotifyAnswer is what came of a test message."
+      description: "NotifyAnswer is the result of sending a test message."
       required: [tried]
       properties:
-        tried: {type: [array, "null"], items: {$ref: "#/components/schemas/NotifyTry"}, description: "one for each way that is configured"}
+        tried: {type: [array, "null"], items: {$ref: "#/components/schemas/NotifyTry"}, description: "one item for each configured way of delivery"}
     NotifyTry:
       type: object
-      description: "NotifyTry is one way that a test message took."
+      description: "NotifyTry is one attempt to deliver a test message."
       required: [way, ok, answer]
       properties:
         way: {type: string, description: "mail, webhook, command"}
         ok: {type: boolean}
-        answer: {type: string, description: "of the receiver, or why there is none"}
+        answer: {type: string, description: "the receiver's answer, or why there is no answer"}
     OpRequest:
       type: object
-      description: "OpRequest is the body of an operation on a pair."
+      description: "OpRequest is the body of an operation on a VM. Each field applies only to the operations that its description names."
       properties:
-        grace: {type: string, description: "stop, delete: how long the guest may take to shut itself down; default vm.grace"}
-        target: {type: string, description: "migrate: the node"}
-        role: {type: string, description: "migrate: speaker, secondary, or \"\" for what it is not yet"}
-        on: {type: boolean, description: "maintenance: on or off; start: a deleted guest too"}
-        force: {type: boolean, description: "start: also from older disks, or a guest that was released on another node, where it may still run; switchover, migrate: also to a node that clients cannot reach, or whose disks are damaged"}
-        why: {type: string, description: "maintenance: a sentence for the status"}
-        orderly: {type: boolean, description: "Orderly is for restart: a VM that does not shut down within grace is not killed, and the request fails."}
+        grace: {type: string, description: "For stop and delete: how long the VM may take to shut itself down; the default is vm.grace."}
+        target: {type: string, description: "for migrate: the destination host"}
+        role: {type: string, description: "For migrate: the role that the destination gets, speaker (the primary) or secondary. If it is empty, a host that already runs the secondary becomes the primary, and any other host gets the secondary."}
+        on: {type: boolean, description: "For maintenance: true turns it on, and false turns it off. For start: start even a deleted VM."}
+        force: {type: boolean, description: "For start: start even from older disks, or start a VM that was released on another host, where it may still run. For switchover and migrate: move even to a host that clients cannot reach, or whose disks are damaged."}
+        why: {type: string, description: "for maintenance: the reason, as a sentence for the status"}
+        orderly: {type: boolean, description: "For restart: if the VM does not shut down within grace, it is not killed, and the request fails."}
     Overview:
       type: object
-      description: "Overview is the whole site as one node finds it: all hosts, the witness, and each guest with the figures of its primary."
+      description: "Overview is the whole site as one host sees it: all hosts, the witness, and each VM with the figures of its primary."
       required: [node, witness, hosts, guests]
       properties:
-        node: {type: string, description: "that answers"}
-        witness: {type: [array, "null"], items: {type: string}, description: "addresses of etcd; none with the arbiter file"}
+        node: {type: string, description: "host that answers"}
+        witness: {type: [array, "null"], items: {type: string}, description: "Addresses of the witness (etcd); empty if a file serves as the witness."}
         hosts: {type: [array, "null"], items: {$ref: "#/components/schemas/OverviewHost"}}
-        guests: {type: [array, "null"], items: {$ref: "#/components/schemas/OverviewGuest"}}
-        witness_verdict: {$ref: "#/components/schemas/Verdict", description: "WitnessVerdict says whether the hosts can use the witness."}
+        guests: {type: [array, "null"], items: {$ref: "#/components/schemas/OverviewGuest"}, description: "the VMs"}
+        witness_verdict: {$ref: "#/components/schemas/Verdict", description: "Whether the hosts can use the witness."}
     OverviewGuest:
       type: object
-      description: "OverviewGuest is one guest of the site."
+      description: "OverviewGuest is one VM of the site."
       required: [status, primary, here]
       properties:
-        status: {$ref: "#/components/schemas/PairStatus", description: "Status is that of the primary's node, unless there is a note. Its last_backup is the newest of all hosts."}
-        primary: {type: string, description: "node that runs the guest, or ran it last"}
-        note: {type: string, description: "Note says why the figures are not the primary's."}
-        stale: {type: boolean, description: "Stale says that no host of the guest can be reached: the state is the last known."}
-        here: {type: boolean, description: "Here says that the answering node has a part in the guest, and so accepts operations on it."}
+        status: {$ref: "#/components/schemas/PairStatus", description: "The VM's status on the primary's host, unless note is present. Its last_backup is the newest of all hosts."}
+        primary: {type: string, description: "host that runs the VM, or ran it last"}
+        note: {type: string, description: "Why the figures are not those of the primary."}
+        stale: {type: boolean, description: "No host of the VM can be reached, so the state is the last known state."}
+        here: {type: boolean, description: "The answering host is one of the VM's hosts, and so accepts operations on the VM."}
         machine: {$ref: "#/components/schemas/GuestMachine"}
         cost: {$ref: "#/components/schemas/Cost"}
-        crash: {$ref: "#/components/schemas/Crash", description: "Crash is the newest that any host keeps, and CrashNode is that host."}
-        crash_node: {type: string}
-        kept: {type: array, items: {$ref: "#/components/schemas/KeptImage"}, description: "Kept are the kept images of all hosts that answer."}
+        crash: {$ref: "#/components/schemas/Crash", description: "The VM's newest crash that any host keeps."}
+        crash_node: {type: string, description: "host that keeps that crash"}
+        kept: {type: array, items: {$ref: "#/components/schemas/KeptImage"}, description: "The VM's kept images on all hosts that answer."}
     OverviewHost:
       type: object
       description: "OverviewHost is one host of the site."
       required: [name, up]
       properties:
         name: {type: string}
-        up: {type: boolean, description: "it is the answering node, or connected with it"}
-        problem: {type: string, description: "Problem says why the host could not be asked. Its other values are then the last known, or absent."}
+        up: {type: boolean, description: "this host is the answering host, or is connected with it"}
+        problem: {type: string, description: "Why the host could not be asked; its other values are then the last known values, or absent."}
         version: {type: string}
-        since: {type: string, format: date-time, description: "start of colod there"}
+        since: {type: string, format: date-time, description: "when colod started on this host"}
         cpus: {type: integer}
         mem_total: {type: integer, minimum: 0, description: "bytes"}
-        mem_free: {type: integer, minimum: 0, description: "bytes available for guests"}
-        storage: {type: array, items: {$ref: "#/components/schemas/FileSystem"}, description: "of the images and of state_dir"}
+        mem_free: {type: integer, minimum: 0, description: "bytes available for VMs"}
+        storage: {type: array, items: {$ref: "#/components/schemas/FileSystem"}, description: "File systems that hold the images and state_dir."}
         supervision: {type: array, items: {$ref: "#/components/schemas/SupervisedPart"}}
         warnings: {type: array, items: {$ref: "#/components/schemas/Problem"}}
-        page: {type: string, description: "Page is the URL of the host's web page; absent without api.listen."}
-        verdict: {$ref: "#/components/schemas/Verdict", description: "Verdict says how the host is. What concerns a VM or the witness is in their verdicts."}
+        page: {type: string, description: "URL of the host's web page; absent if api.listen is not set."}
+        verdict: {$ref: "#/components/schemas/Verdict", description: "Condition of the host; what concerns a VM or the witness is in their own verdicts."}
     Pair:
       type: object
-      description: "Pair is a pair's record together with what its nodes see."
+      description: "Pair is a VM's ownership record together with its hosts' views."
       required: [name, record, views]
       properties:
         name: {type: string}
         record: {$ref: "#/components/schemas/Record", description: "does not exist if there is none yet"}
         broken: {type: string, description: "why the record cannot be read"}
-        views: {type: [array, "null"], items: {$ref: "#/components/schemas/View"}, description: "ordered by node"}
+        views: {type: [array, "null"], items: {$ref: "#/components/schemas/View"}, description: "ordered by host"}
     PairStatus:
       type: object
-      description: "PairStatus is where a node stands with one pair."
+      description: "PairStatus is the status of one VM, as one host sees it."
       required: [pair, node, state, role, speaker, standby, generation, mode, peer, peers, checkpoints, divergences, released, hold_us, path, reason, since]
       properties:
-        pair: {type: string}
-        node: {type: string}
+        pair: {type: string, description: "name of the VM"}
+        node: {type: string, description: "host that reports this status"}
         state: {type: string, description: "see docs/reference/states.md"}
-        role: {type: string, description: "none, speaker, secondary"}
-        speaker: {type: string}
-        standby: {type: string}
-        generation: {type: integer, minimum: 0}
+        role: {type: string, description: "this host's role: none, speaker (the primary) or secondary"}
+        speaker: {type: string, description: "the primary's host"}
+        standby: {type: string, description: "the secondary's host"}
+        generation: {type: integer, minimum: 0, description: "Number in the ownership record that grows at every change of roles."}
         mode: {type: string}
-        peer: {$ref: "#/components/schemas/Peer", description: "the other node of the session or the record, else the first of the list"}
-        peers: {type: [array, "null"], items: {$ref: "#/components/schemas/Peer"}, description: "all other nodes that have to do with the pair"}
-        identity: {$ref: "#/components/schemas/VMIdentity", description: "Identity tells the VM from others with its name. It is absent until the host has reached the witness once."}
-        maintenance: {$ref: "#/components/schemas/MaintenanceInfo", description: "Maintenance says why what happens by itself is held; nil = it is not."}
-        paused: {type: boolean, description: "Paused says that the guest stands still by its operator's wish."}
-        halted: {type: string, description: "Halted says why the VM has stopped by itself, such as after a crash of the guest's system, or on a full disk."}
-        grace_ms: {type: integer, description: "GraceMS is how long the VM may take to shut itself down."}
-        killed: {type: string, description: "Killed says why colod had to kill the VM instead of shutting it down. It is set while the VM is stopped, and in the answer to a restart."}
-        crashes: {type: array, items: {$ref: "#/components/schemas/Crash"}, description: "Crashes are those of the guest of which this node keeps the last moment, the latest first."}
-        loses: {type: string, description: "Loses says what would be lost if the guest was started from this node's disks; \"\" while it runs, or may run, on some node."}
-        unreachable: {type: string, description: "Unreachable says why clients cannot reach the guest on this node, such as a bridge without a carrier; \"\" if nothing is known of it."}
-        ends_with_host: {type: boolean, description: "EndsWithHost says that the guest runs on this node and no other node has a copy: a reboot of this host shuts it down."}
+        peer: {$ref: "#/components/schemas/Peer", description: "The host that runs the VM's other copy, or that the ownership record names; otherwise the first item of peers."}
+        peers: {type: [array, "null"], items: {$ref: "#/components/schemas/Peer"}, description: "all other hosts that are involved with the VM"}
+        identity: {$ref: "#/components/schemas/VMIdentity", description: "Distinguishes the VM from other VMs with the same name; absent until the host has reached the witness once."}
+        maintenance: {$ref: "#/components/schemas/MaintenanceInfo", description: "Why and since when colod takes no automatic action for the VM; absent unless the VM is in maintenance."}
+        paused: {type: boolean, description: "An operator has paused the VM."}
+        halted: {type: string, description: "Why the VM has stopped without a request, such as after a crash of its operating system, or on a full disk."}
+        grace_ms: {type: integer, description: "How long the VM may take to shut itself down."}
+        killed: {type: string, description: "Why colod had to kill the VM instead of shutting it down; present while the VM is stopped, and in the answer to a restart."}
+        crashes: {type: array, items: {$ref: "#/components/schemas/Crash"}, description: "The VM's crashes of which this host keeps the last moment, the newest first."}
+        loses: {type: string, description: "What would be lost if the VM were started from this host's disks; absent while the VM runs, or may run, on some host."}
+        unreachable: {type: string, description: "Why clients cannot reach the VM on this host, such as a bridge without a carrier; absent if no such problem is known."}
+        ends_with_host: {type: boolean, description: "The VM runs on this host and no other host has a copy, so a reboot of this host shuts the VM down."}
         checkpoints: {$ref: "#/components/schemas/Checkpoints"}
         divergences: {$ref: "#/components/schemas/Divergences"}
         released: {$ref: "#/components/schemas/Released"}
-        hold_us: {$ref: "#/components/schemas/Quantiles", description: "from the kernel's receipt to the release, microseconds"}
-        pending: {type: array, items: {type: string}, description: "Pending are settings that wait for the next start of the guest, each as KEY=VALUE."}
-        undone: {type: string, description: "Undone names the settings that were taken back because the VM did not start with them, and why."}
-        fallbacks: {type: array, items: {$ref: "#/components/schemas/Fallback"}, description: "Fallbacks are the ways in which this VM runs or is protected slower or weaker than the manual says, here or on its other host."}
-        screen: {type: boolean, description: "Screen says that the guest has a screen."}
-        clock: {$ref: "#/components/schemas/GuestClock", description: "Clock is that of the guest, on the node of the primary; nil for a guest without an agent of which colod knows."}
-        time_lost_ms: {type: integer, description: "TimeLostMS is how long pauses have stopped the guest's clock at least, on the node of the primary, while colod cannot set the clock."}
-        vm: {$ref: "#/components/schemas/VMStatus"}
-        size: {$ref: "#/components/schemas/GuestSize", description: "where it differs from this node's configuration"}
-        queue: {$ref: "#/components/schemas/QueuePlace", description: "while its copy waits for those of other VMs"}
-        memory: {$ref: "#/components/schemas/MemoryStatus", description: "copied from here, or being copied"}
-        disks: {$ref: "#/components/schemas/DiskStatus", description: "of a guest with replicated ones in a session, or with a fault"}
-        backup: {$ref: "#/components/schemas/BackupStatus", description: "of the disks, under way on this node"}
+        hold_us: {$ref: "#/components/schemas/Quantiles", description: "Time from the kernel's receipt of a frame of the VM's output until its release, in microseconds."}
+        pending: {type: array, items: {type: string}, description: "Settings that wait for the VM's next start, each as KEY=VALUE."}
+        undone: {type: string, description: "Which settings were reverted because the VM did not start with them, and why."}
+        fallbacks: {type: array, items: {$ref: "#/components/schemas/Fallback"}, description: "The ways in which this VM runs or is protected slower or weaker than the manual says, on this host or on its other host."}
+        screen: {type: boolean, description: "The VM has a screen."}
+        clock: {$ref: "#/components/schemas/GuestClock", description: "The VM's clock, on the primary's host; absent if colod knows of no guest agent in the VM."}
+        time_lost_ms: {type: integer, description: "The least time that the VM's clock has lost in pauses; reported by the primary's host while colod cannot set the clock."}
+        vm: {$ref: "#/components/schemas/VMStatus", description: "the VM's QEMU process on this host"}
+        size: {$ref: "#/components/schemas/GuestSize", description: "Present if the VM's memory or processors differ from this host's configuration."}
+        queue: {$ref: "#/components/schemas/QueuePlace", description: "Present while the copy of this VM waits for the copies of other VMs."}
+        memory: {$ref: "#/components/schemas/MemoryStatus", description: "Present if this host has copied the VM's memory, or is copying it."}
+        disks: {$ref: "#/components/schemas/DiskStatus", description: "Present while the VM's disks are replicated to another host, or if there is something else to report about them, such as an error or a kept image."}
+        backup: {$ref: "#/components/schemas/BackupStatus", description: "Backup of the VM's disks that is under way on this host."}
         path: {$ref: "#/components/schemas/PathInfo"}
-        last_backup: {$ref: "#/components/schemas/BackupOutcome", description: "LastBackup is the last regular backup that has failed on this node, or succeeded on any."}
-        newest_backup: {$ref: "#/components/schemas/BackupOutcome", description: "NewestBackup is the newest backup that has succeeded on any host, whoever made it."}
-        backup_overdue: {type: string, description: "BackupOverdue says, on the host that is to make them, that two nightly backups are missing."}
-        stopped_on: {type: string, description: "StoppedOn is the host that ran the guest last, if it is shut down and neither deleted nor released."}
-        starts_after: {type: string, description: "StartsAfter says why a guest that is off is to run again, such as \"a reboot\". colod starts it as soon as it can."}
-        cards: {type: array, items: {$ref: "#/components/schemas/CardStatus"}, description: "Cards are the guest's network cards if it has several; path and released are of all of them."}
-        reason: {type: string, description: "why it is in this state"}
-        cause: {type: string, description: "Cause is the kind of Reason, for programs: drained, must-keep-image, start-failed, unusable-image or other. Earlier releases leave it out, and later ones may add values."}
-        since: {type: string, format: date-time, description: "of this state; a checkpoint does not count as a change"}
-        problem: {type: string, description: "Problem says which part of the pair does not answer; the values are those that were known last."}
-        ended: {type: string, description: "Ended says why no host is to run the VM: stopped, deleted or released."}
-        verdict: {$ref: "#/components/schemas/Verdict", description: "Verdict says how the VM is as a whole, and is the same on every host. What other hosts contribute may be a second old. It is absent in the answer to an operation."}
+        last_backup: {$ref: "#/components/schemas/BackupOutcome", description: "The last regular backup that has failed on this host, or has succeeded on any host."}
+        newest_backup: {$ref: "#/components/schemas/BackupOutcome", description: "The newest backup that has succeeded on any host, whoever made it."}
+        backup_overdue: {type: string, description: "A text that is present if two nightly backups are missing, on the host that is to make them."}
+        stopped_on: {type: string, description: "Host that ran the VM last, if the VM is shut down and neither deleted nor released."}
+        starts_after: {type: string, description: "Why a VM that is off is to run again, such as \"a reboot\"; colod starts the VM as soon as it can."}
+        cards: {type: array, items: {$ref: "#/components/schemas/CardStatus"}, description: "The VM's network cards, if it has several; path and released then cover all cards together."}
+        reason: {type: string, description: "why the VM is in this state"}
+        cause: {type: string, description: "The kind of reason, for programs: drained, must-keep-image, start-failed, unusable-image or other. Earlier releases leave it out, and later releases may add values."}
+        since: {type: string, format: date-time, description: "When this state began; a checkpoint does not count as a change of state."}
+        problem: {type: string, description: "Which of the parts that run the VM does not answer; the other values are then the last known values."}
+        ended: {type: string, description: "Why no host is to run the VM: stopped, deleted or released."}
+        verdict: {$ref: "#/components/schemas/Verdict", description: "The VM's overall condition, which is the same on every host. What other hosts contribute may be a second old. It is absent in the answer to an operation."}
     PathInfo:
       type: object
-      description: "PathInfo is what the data path does."
+      description: "PathInfo describes the data path, which carries the VM's network frames on this host."
       required: [role, mode, held, budget_ms, mirrored, rewritten, link_in, link_out]
       properties:
-        role: {type: string, description: "idle, muted, solo, primary, secondary"}
+        role: {type: string, description: "idle, muted (output is blocked), solo (unprotected), primary or secondary."}
         mode: {type: string, description: "pass, steal, steal-both, mute"}
         held: {type: integer, description: "frames held now"}
-        budget_ms: {type: number}
-        mirrored: {type: integer, minimum: 0, description: "input frames"}
-        rewritten: {type: integer, description: "connections that lived through a takeover"}
-        link_in: {type: integer, minimum: 0, description: "bytes"}
-        link_out: {type: integer, minimum: 0}
+        budget_ms: {type: number, description: "the present comparison timeout"}
+        mirrored: {type: integer, minimum: 0, description: "input frames passed to or received from the other host"}
+        rewritten: {type: integer, description: "connections that have survived a takeover"}
+        link_in: {type: integer, minimum: 0, description: "bytes received from the other host"}
+        link_out: {type: integer, minimum: 0, description: "bytes sent to the other host"}
     Peer:
       type: object
-      description: "Peer is another node as seen from here."
+      description: "Peer is another host, as this host sees it."
       required: [node, up, rtt_us]
       properties:
-        node: {type: string}
+        node: {type: string, description: "name of the host"}
         up: {type: boolean}
-        rtt_us: {type: number, description: "of heartbeats, microseconds"}
+        rtt_us: {type: number, description: "round-trip time of heartbeats, in microseconds"}
         version: {type: string}
-        error: {type: string, description: "Error is why there is no connection, such as a certificate that does not fit."}
-        state: {type: string, description: "of the pair there, as it said last"}
-        ready: {type: boolean, description: "would run a secondary"}
+        error: {type: string, description: "Why there is no connection, such as a certificate that does not fit."}
+        state: {type: string, description: "The VM's state on that host, as the host last reported it."}
+        ready: {type: boolean, description: "that host is ready to run the VM's secondary"}
         paths: {type: array, items: {$ref: "#/components/schemas/PeerPath"}}
     PeerPath:
       type: object
-      description: "PeerPath is one path to another node, as the heartbeats see it."
+      description: "PeerPath is one network path to another host, as the heartbeats measure it."
       required: [path, local, addr, up, rtt_p50_us, rtt_p99_us, sent, lost, heard_ms]
       properties:
-        path: {type: integer, description: "0 is that of the node's address"}
-        local: {type: string}
-        addr: {type: string}
+        path: {type: integer, description: "number of the path; 0 is the path to the host's own address"}
+        local: {type: string, description: "this host's address on the path"}
+        addr: {type: string, description: "the other host's address on the path"}
         up: {type: boolean}
-        rtt_p50_us: {type: number, description: "of the last 512, microseconds"}
-        rtt_p99_us: {type: number}
-        sent: {type: integer, minimum: 0}
-        lost: {type: integer, minimum: 0}
-        heard_ms: {type: number, description: "ago; below 0: never"}
-        trouble: {type: string, description: "full or lossy, by the last 512 round trips"}
+        rtt_p50_us: {type: number, description: "median of the last 512 round-trip times, in microseconds"}
+        rtt_p99_us: {type: number, description: "99th percentile of these round-trip times"}
+        sent: {type: integer, minimum: 0, description: "heartbeats sent"}
+        lost: {type: integer, minimum: 0, description: "heartbeats lost"}
+        heard_ms: {type: number, description: "Milliseconds since the last heartbeat arrived; negative if none has ever arrived."}
+        trouble: {type: string, description: "full or lossy, judged by the last 512 round trips"}
         error: {type: string}
     Point:
       type: object
-      description: "Point is what a pair did in one interval of the series. Rates are per second."
+      description: "Point is a VM's activity in one interval of the series. Rates are per second."
       required: [id, time, state, role, frames, bytes, mirrored, link_in, link_out, state_bytes, delay_p50_us, delay_p99_us, hold_p50_us, hold_p99_us, stop_p50_ms, stop_max_ms, held, checkpoints, divergences]
       properties:
-        id: {type: integer, minimum: 0, description: "grows by one"}
+        id: {type: integer, minimum: 0, description: "grows by one from point to point"}
         time: {type: string, format: date-time, description: "end of the interval"}
         state: {type: string}
         role: {type: string}
-        frames: {type: number, description: "released, per second"}
-        bytes: {type: number, description: "released, per second"}
-        mirrored: {type: number}
-        link_in: {type: number, description: "bytes per second"}
-        link_out: {type: number, description: "bytes per second"}
-        state_bytes: {type: number, description: "of checkpoints, bytes per second"}
-        delay_p50_us: {type: number, description: "of frames released in the interval, microseconds; 0: none"}
-        delay_p99_us: {type: number}
-        hold_p50_us: {type: number}
-        hold_p99_us: {type: number}
-        stop_p50_ms: {type: number, description: "of checkpoints in the interval, milliseconds; 0: none"}
-        stop_max_ms: {type: number}
-        held: {type: integer, description: "frames held at the end"}
+        frames: {type: number, description: "released frames of the VM's output, per second"}
+        bytes: {type: number, description: "released bytes of the VM's output, per second"}
+        mirrored: {type: number, description: "Input frames passed to or received from the other host, per second."}
+        link_in: {type: number, description: "Bytes per second that the data path received from the other host."}
+        link_out: {type: number, description: "Bytes per second that the data path sent to the other host."}
+        state_bytes: {type: number, description: "bytes per second of the VM's state in checkpoints"}
+        delay_p50_us: {type: number, description: "Median wait, for any reason, of the frames released in the interval, in microseconds; 0 if there were no frames."}
+        delay_p99_us: {type: number, description: "99th percentile of the wait that delay_p50_us describes."}
+        hold_p50_us: {type: number, description: "Median time that frames waited until the other copy had sent the same, in microseconds."}
+        hold_p99_us: {type: number, description: "99th percentile of the wait that hold_p50_us describes"}
+        stop_p50_ms: {type: number, description: "Median pause of the VM in the interval's checkpoints, in milliseconds; 0 if there was no checkpoint."}
+        stop_max_ms: {type: number, description: "Longest pause of the VM in the interval's checkpoints, in milliseconds."}
+        held: {type: integer, description: "frames that were held at the end of the interval"}
         checkpoints: {type: integer, minimum: 0}
         divergences: {type: integer, minimum: 0}
-        by_reason: {type: object, additionalProperties: {type: integer, minimum: 0}, description: "divergences of the interval"}
+        by_reason: {type: object, additionalProperties: {type: integer, minimum: 0}, description: "Number of the interval's divergences, by reason."}
     Position:
       type: object
       description: "Position says where the first difference is."
@@ -3654,9 +3655,9 @@ components:
       required: [file, line, column, key, what, cure]
       properties:
         file: {type: string}
-        line: {type: integer, description: "from 1; 0 when the problem has no place, such as an empty file"}
-        column: {type: integer, description: "from 1"}
-        key: {type: string, description: "path of the key, such as pairs[0].vm.memory"}
+        line: {type: integer, description: "Line number, from 1; 0 if the problem has no place, as in an empty file."}
+        column: {type: integer, description: "column number, from 1"}
+        key: {type: string, description: "path of the key, such as VMs[0].vm.memory"}
         what: {type: string, description: "what is wrong, with the value"}
         cure: {type: string, description: "what to write instead"}
     Quantiles:
@@ -3669,11 +3670,11 @@ components:
         max: {type: number}
     QueuePlace:
       type: object
-      description: "QueuePlace is where a VM stands among the copies that wait on its host."
+      description: "QueuePlace is a VM's place among the VMs that wait on their host to be copied."
       required: [place]
       properties:
         place: {type: integer, description: "1 is the next"}
-        left_s: {type: integer, description: "seconds until all VMs of this host are protected, without disks that are not being copied yet"}
+        left_s: {type: integer, description: "Seconds until all VMs of this host are protected, not counting disks whose copy has not begun."}
     Record:
       type: object
       required: [pair, generation, speaker, standby, ended, reason]
@@ -3691,27 +3692,27 @@ components:
         card: {type: string}
     ReleaseRequest:
       type: object
-      description: "ReleaseRequest asks colod to let a guest go."
+      description: "ReleaseRequest asks colod to stop managing a VM, and to leave its QEMU running."
       properties:
-        force: {type: boolean, description: "Force lets it go although connections end with that: those that lived through a takeover and that colod has to rewrite."}
+        force: {type: boolean, description: "Release the VM even if that ends connections; this concerns the connections that have survived a takeover, because colod has to rewrite their packets."}
     Released:
       type: object
-      description: "Released counts what was let out, since colod started."
+      description: "Released counts the VM's output that was sent to the network, since colod started."
       required: [frames, bytes, agreed, covered, alone]
       properties:
         frames: {type: integer, minimum: 0}
         bytes: {type: integer, minimum: 0}
-        agreed: {type: integer, minimum: 0, description: "frames, since both guests said them"}
-        covered: {type: integer, minimum: 0, description: "frames, by a checkpoint"}
-        alone: {type: integer, minimum: 0, description: "frames, by the record's authority"}
+        agreed: {type: integer, minimum: 0, description: "frames released because both copies sent them"}
+        covered: {type: integer, minimum: 0, description: "frames released by a checkpoint"}
+        alone: {type: integer, minimum: 0, description: "Frames released while the VM was unprotected, as the ownership record allowed."}
     ReloadAnswer:
       type: object
       description: "ReloadAnswer is the result of reading the configuration file again."
       required: [file, changes]
       properties:
-        file: {type: string, description: "that was read"}
+        file: {type: string, description: "path of the file that was read"}
         changes: {type: [array, "null"], items: {$ref: "#/components/schemas/ConfigChange"}, description: "empty if the daemon already runs with all of the file"}
-        warnings: {type: array, items: {type: string}, description: "Warnings are what the hosts have found in their trials of the changes, and is no reason to refuse them."}
+        warnings: {type: array, items: {type: string}, description: "Problems that the hosts found when they tried the changes, but that are no reason to refuse the changes."}
     Remedy:
       type: object
       description: "Remedy is the result of trying tolerances on a response, with the code that would apply them."
@@ -3749,32 +3750,32 @@ components:
         left_out: {type: object, additionalProperties: {type: integer, minimum: 0}, description: "LeftOut counts the divergences between the report before and this one of which there is no report, by the reason for that: rate, queue, disk."}
     ReportStats:
       type: object
-      description: "ReportStats is what GET /v1/pairs/{name}/reports/stats answers."
+      description: "ReportStats is what GET /v1/VMs/{name}/reports/stats answers."
       required: [reports, tolerances]
       properties:
         reports: {$ref: "#/components/schemas/Stats"}
-        tolerances: {type: [array, "null"], items: {$ref: "#/components/schemas/ToleranceUses"}, description: "since colod started"}
+        tolerances: {type: [array, "null"], items: {$ref: "#/components/schemas/ToleranceUses"}, description: "uses of each tolerance since colod started"}
     RestoreDisk:
       type: object
       description: "RestoreDisk is one disk of a backup."
       required: [disk, size, bytes]
       properties:
-        disk: {type: integer, description: "its index; -1: the guest's only replicated disk"}
-        size: {type: integer, description: "that the guest sees, bytes"}
-        bytes: {type: integer, description: "that are not zeros"}
+        disk: {type: integer, description: "index of the disk; -1 stands for the VM's only replicated disk"}
+        size: {type: integer, description: "size that the VM sees, in bytes"}
+        bytes: {type: integer, description: "number of bytes that are not zeros"}
     RestoreRequest:
       type: object
-      description: "RestoreRequest describes the backup that a guest is to be restored from."
+      description: "RestoreRequest describes the backup that a VM is to be restored from."
       properties:
-        time: {type: string, format: date-time, description: "of the backup"}
+        time: {type: string, format: date-time, description: "when the backup was made"}
         disks: {type: [array, "null"], items: {$ref: "#/components/schemas/RestoreDisk"}}
-        variables: {type: string, contentEncoding: base64, description: "the guest's UEFI variables; none: it keeps those that it has"}
+        variables: {type: string, contentEncoding: base64, description: "The VM's UEFI variables; if absent, the VM keeps its present variables."}
     RollbackRequest:
       type: object
-      description: "RollbackRequest asks for a rollback."
+      description: "RollbackRequest asks to return a VM to a snapshot."
       properties:
-        boot: {type: boolean, description: "Boot starts the guest from the disks of the snapshot, also if the snapshot has its memory."}
-        force: {type: boolean, description: "Force accepts a foreign snapshot."}
+        boot: {type: boolean, description: "Boot the VM from the snapshot's disks, even if the snapshot has the VM's memory."}
+        force: {type: boolean, description: "Accept a foreign snapshot, which belongs to a deleted VM with the same name and paths."}
     Rule:
       type: object
       description: "Rule is a proposed tolerance."
@@ -3785,10 +3786,10 @@ components:
         warning: {type: string, description: "what it risks"}
     SeriesAnswer:
       type: object
-      description: "SeriesAnswer is what a pair did lately."
+      description: "SeriesAnswer is a time series of a VM's recent activity."
       required: [pair, every_ms, points]
       properties:
-        pair: {type: string}
+        pair: {type: string, description: "name of the VM"}
         every_ms: {type: integer, description: "time between two points"}
         points: {type: [array, "null"], items: {$ref: "#/components/schemas/Point"}}
     Session:
@@ -3799,17 +3800,17 @@ components:
         role: {type: string}
     Setting:
       type: object
-      description: "Setting is a key that has one value on all hosts, whatever their files say."
+      description: "Setting is a key that has one value on all hosts, regardless of their configuration files."
       required: [key, value]
       properties:
-        pair: {type: string, description: "absent for keys of the whole site"}
+        pair: {type: string, description: "name of the VM; absent for keys of the whole site"}
         key: {type: string}
-        value: {type: string, description: "without secrets"}
-        pending: {type: boolean, description: "it waits for the guest's next start"}
-        time: {type: string, format: date-time, description: "of the change"}
-        node: {type: string, description: "on which it was made"}
-        by: {type: string}
-        effect: {type: string, description: "Effect is in the answer to a change: at-once, next-copy, next-start or new-secondary."}
+        value: {type: string, description: "the value, without secrets"}
+        pending: {type: boolean, description: "the value takes effect at the VM's next start"}
+        time: {type: string, format: date-time, description: "when the setting was changed"}
+        node: {type: string, description: "host on which the change was made"}
+        by: {type: string, description: "who made the change"}
+        effect: {type: string, description: "In the answer to a change, when the change takes effect: at-once, next-copy, next-start or new-secondary."}
     SignIn:
       type: object
       required: [token]
@@ -3817,115 +3818,115 @@ components:
         token: {type: string}
     Site:
       type: object
-      description: "Site is the description that all hosts share, as one host has it."
+      description: "Site is the description of the site, which all hosts share, as one host has it."
       required: [node, revision, pairs, settings, differences, hosts]
       properties:
-        node: {type: string}
+        node: {type: string, description: "host that answers"}
         revision: {type: integer, minimum: 0, description: "grows with every change"}
-        pairs: {type: [array, "null"], items: {type: string}}
-        settings: {type: [array, "null"], items: {$ref: "#/components/schemas/Setting"}, description: "what the hosts' files do not say"}
-        differences: {type: [array, "null"], items: {$ref: "#/components/schemas/Difference"}, description: "Differences are keys without a setting in which the hosts' files differ. Each host uses its own value."}
+        pairs: {type: [array, "null"], items: {type: string}, description: "names of the VMs"}
+        settings: {type: [array, "null"], items: {$ref: "#/components/schemas/Setting"}, description: "Values that apply instead of those in the hosts' configuration files."}
+        differences: {type: [array, "null"], items: {$ref: "#/components/schemas/Difference"}, description: "Keys that have no setting, and in which the hosts' configuration files differ; each host uses its own value."}
         hosts: {type: [array, "null"], items: {$ref: "#/components/schemas/SiteHost"}}
-        problem: {type: string, description: "Problem says why this may not be the newest description."}
+        problem: {type: string, description: "Why this may not be the newest description."}
     SiteAnswer:
       type: object
-      description: "SiteAnswer confirms a change: the witness and this host's disk have it."
+      description: "SiteAnswer confirms that a change is stored in the witness and on this host's disk."
       required: [revision, changed, hosts]
       properties:
         revision: {type: integer, minimum: 0}
         changed: {type: [array, "null"], items: {$ref: "#/components/schemas/Setting"}, description: "the keys of the request, with their values now"}
         hosts: {type: [array, "null"], items: {$ref: "#/components/schemas/SiteHost"}}
-        new_secondary: {type: string, description: "NewSecondary says why the VM is unprotected until it has been copied again; absent if it keeps its protection."}
+        new_secondary: {type: string, description: "Why the VM is unprotected until it has been copied again; absent if it keeps its protection."}
     SiteChange:
       type: object
-      description: "SiteChange changes one guest, or the keys of the whole site. All of it is done, or nothing."
+      description: "SiteChange changes one VM, or the keys of the whole site. The change is applied completely or not at all."
       properties:
-        pair: {type: string, description: "absent for notify, backup and api.listen"}
-        set: {type: object, additionalProperties: {type: string}, description: "Set has values by key, such as \"vm.memory\": \"4G\". Lists are written as in YAML. For a key of the site that names a file, the value is the file's content."}
-        append: {type: object, additionalProperties: {type: string}, description: "items for the end of lists"}
-        unset: {type: array, items: {type: string}, description: "keys that get the value of the file again"}
+        pair: {type: string, description: "Name of the VM; absent for the site's keys notify, backup and api.listen."}
+        set: {type: object, additionalProperties: {type: string}, description: "New values by key, such as \"vm.memory\": \"4G\". Lists are written as in YAML. For a key of the site that names a file, the value is the file's content."}
+        append: {type: object, additionalProperties: {type: string}, description: "Items to add to the end of lists, by key."}
+        unset: {type: array, items: {type: string}, description: "Keys that return to their value in the configuration file."}
         add_disk: {type: string, description: "size of a new, empty disk"}
-        remove: {type: boolean, description: "takes a deleted guest from all hosts"}
-        images: {type: boolean, description: "with remove: its images are deleted too"}
-        remove_disk: {type: integer, description: "RemoveDisk is the number of the last disk, which the VM loses at its next start. Its images stay."}
-        add_card: {type: object, additionalProperties: {type: string}, description: "AddCard has keys of network for a card that the VM gets at its next start. It may be empty."}
-        remove_card: {type: integer, description: "RemoveCard is the number of the last network card, which the VM loses at its next start. -1 stands for that number."}
-        once: {type: boolean, description: "Once makes set and append last for one start. Then the former values are pending."}
-        entry: {type: string, description: "Entry is a new VM's, as a mapping in YAML. Its other hosts try it, and get it unless check is set. It goes with no other change, and only over the socket."}
-        check: {type: boolean, description: "with entry: nothing is changed"}
-        here: {type: boolean, description: "Here gives Entry to this host instead, which then starts the VM. With Check, all hosts try it."}
-        thin: {type: boolean, description: "Thin allows a disk to be enlarged beyond the free space of a host."}
-        keep: {type: boolean, description: "Keep says that the entry in this host's file is a new guest, although it equals that of a removed one."}
-        add_host: {type: string, description: "AddHost names a connected host that is to carry every VM. It goes with no other change, and only over the socket."}
-        host_address: {type: string, description: "HostAddress is, with AddHost, the IP address of a machine that is being set up under that name. The request then only frees the name, if it is that of a removed host."}
-        remove_host: {type: string, description: "RemoveHost names a host to take out of the site, like AddHost. If VMs depend on it, or with Check, nothing is changed: the answer has no revision, and the VMs are that host's open changes."}
-        force: {type: boolean, description: "Force removes a lost host although VMs depend on it."}
-        restored_id: {type: string, description: "RestoredID gives the VM the ID of the one whose backup it was restored from. It goes with no other change."}
+        remove: {type: boolean, description: "remove a deleted VM from all hosts"}
+        images: {type: boolean, description: "with remove: delete the VM's images too"}
+        remove_disk: {type: integer, description: "Number of the VM's last disk, which the VM loses at its next start; the disk's images stay."}
+        add_card: {type: object, additionalProperties: {type: string}, description: "A network card that the VM gets at its next start, described by the keys that the configuration has under network. The object may be empty."}
+        remove_card: {type: integer, description: "Number of the VM's last network card, which the VM loses at its next start; -1 stands for that number."}
+        once: {type: boolean, description: "The values of set and append last for one start of the VM; then the former values are pending."}
+        entry: {type: string, description: "The entry of a new VM, as a mapping in YAML. The VM's other hosts try the entry, and get it unless check is set. It cannot be combined with another change, and is accepted only over the API's socket."}
+        check: {type: boolean, description: "With entry or remove_host: only try the request, and change nothing."}
+        here: {type: boolean, description: "Give the entry to this host instead of the VM's other hosts. This host then starts the VM. With check, all hosts try the entry."}
+        thin: {type: boolean, description: "Allow a disk to be enlarged beyond the free space of a host."}
+        keep: {type: boolean, description: "The entry in this host's configuration file is a new VM, although it equals the entry of a removed VM."}
+        add_host: {type: string, description: "Name of a connected host that is to become a host of every VM. It cannot be combined with another change, and is accepted only over the API's socket."}
+        host_address: {type: string, description: "With add_host: the IP address of a machine that is being set up under that name. The request then only frees the name, if a removed host had it."}
+        remove_host: {type: string, description: "Name of a host to remove from the site, with the same restrictions as add_host. If VMs depend on the host, or if check is set, nothing is changed. The answer then has no revision, and lists those VMs as that host's open changes."}
+        force: {type: boolean, description: "With remove_host: remove a lost host although VMs depend on it."}
+        restored_id: {type: string, description: "Give the VM this ID, which is that of the VM from whose backup it was restored; cannot be combined with another change."}
     SiteHost:
       type: object
-      description: "SiteHost is what one host has made of the description."
+      description: "SiteHost says how far one host has applied the site's description."
       required: [node, revision]
       properties:
-        node: {type: string}
-        revision: {type: integer, minimum: 0, description: "that it has; 0 if it was not reached"}
-        unreached: {type: string, description: "Unreached says why the host was not reached. It catches up when it is back."}
-        open: {type: array, items: {$ref: "#/components/schemas/ConfigChange"}, description: "Open are conflicts, and changes that the host has not applied. It keeps trying the latter."}
-        warnings: {type: array, items: {type: string}, description: "Warnings are what the host has found in its trial of this change, and is no reason to refuse it."}
-        new_secondary: {type: string, description: "NewSecondary says, in the answer to a trial, why the change would cost the VM its secondary."}
-        deleted: {type: array, items: {type: string}, description: "Deleted are the files that the host has deleted for this change."}
-        kept: {type: object, additionalProperties: {type: string}, description: "Kept are the files of a removed VM that stay on the host, each with the reason."}
-        entry: {type: string, description: "Entry is, in the answer to a new entry, the host's form of it."}
-        free: {type: integer, description: "Free is, in that answer, the bytes that are free for its images."}
-        files: {type: object, additionalProperties: {type: boolean}, description: "Files tells, in the answer to a trial, which of the VM's new files the host has."}
-        fetching: {type: string, description: "Fetching says how far the host is with a CD image that it gets from another one."}
+        node: {type: string, description: "name of the host"}
+        revision: {type: integer, minimum: 0, description: "Revision of the description that the host has; 0 if the host was not reached."}
+        unreached: {type: string, description: "Why the host was not reached; it catches up when it is reachable again."}
+        open: {type: array, items: {$ref: "#/components/schemas/ConfigChange"}, description: "Conflicts, and changes that the host has not applied; the host keeps retrying these changes."}
+        warnings: {type: array, items: {type: string}, description: "Problems that the host found when it tried this change, but that are no reason to refuse the change."}
+        new_secondary: {type: string, description: "If the change was only tried: why it would cost the VM its secondary."}
+        deleted: {type: array, items: {type: string}, description: "Files that the host has deleted for this change."}
+        kept: {type: object, additionalProperties: {type: string}, description: "Files of a removed VM that stay on the host, each with the reason."}
+        entry: {type: string, description: "In the answer to a new VM's entry: this host's form of that entry."}
+        free: {type: integer, description: "In the answer to a new VM's entry: the bytes that are free on this host for the VM's images."}
+        files: {type: object, additionalProperties: {type: boolean}, description: "If the change was only tried: which of the VM's new files the host has."}
+        fetching: {type: string, description: "Progress of a CD image that the host is fetching from another host."}
     Snapshot:
       type: object
-      description: "Snapshot is what the disks of a guest held at one moment, and perhaps its memory. It is kept until it is deleted."
+      description: "Snapshot is what the disks of a VM held at one moment, and perhaps its memory. It is kept until it is deleted."
       required: [name, time, frozen, memory, bytes, nodes, disks]
       properties:
         name: {type: string}
-        time: {type: string, format: date-time, description: "that the disks are of"}
-        frozen: {type: boolean, description: "the guest's agent had frozen its file systems"}
-        note: {type: string, description: "why not"}
-        memory: {type: boolean, description: "it has the guest's memory as well"}
-        bytes: {type: integer, description: "that it takes on a node"}
-        nodes: {type: [array, "null"], items: {type: string}, description: "that have it"}
-        foreign: {type: boolean, description: "Foreign says that it is of a deleted VM with the same name and the same paths."}
-        missing: {type: string, description: "Missing is why the other node does not have it yet, in the answer to the request for it."}
-        killed: {type: string, description: "Killed is, in the answer to a rollback or a restore, why colod had to kill the VM instead of shutting it down."}
-        booted: {type: string, description: "Booted is, in the answer to a rollback, why the guest has not gone on with the memory of the snapshot."}
+        time: {type: string, format: date-time, description: "the moment whose disk content the snapshot has"}
+        frozen: {type: boolean, description: "the guest agent had frozen the VM's file systems"}
+        note: {type: string, description: "why the file systems were not frozen"}
+        memory: {type: boolean, description: "the snapshot has the VM's memory as well"}
+        bytes: {type: integer, description: "space that the snapshot takes on one host"}
+        nodes: {type: [array, "null"], items: {type: string}, description: "hosts that have the snapshot"}
+        foreign: {type: boolean, description: "The snapshot belongs to a deleted VM that had the same name and the same paths."}
+        missing: {type: string, description: "In the answer to the request for the snapshot: why the other host does not have it yet."}
+        killed: {type: string, description: "In the answer to a rollback or a restore: why colod had to kill the VM instead of shutting it down."}
+        booted: {type: string, description: "In the answer to a rollback: why the VM booted instead of resuming from the snapshot's memory."}
         disks: {type: [array, "null"], items: {$ref: "#/components/schemas/SnapshotDisk"}}
     SnapshotAnswer:
       type: object
-      description: "SnapshotAnswer is one line of the answer to a SnapshotRequest or a rollback: how far it is, and at the end the result or why there is none."
+      description: "SnapshotAnswer is one line of the answer to a SnapshotRequest or a rollback. The lines report the progress, and the last line has the result or an error."
       properties:
         progress: {$ref: "#/components/schemas/SnapshotProgress"}
-        result: {$ref: "#/components/schemas/Snapshot", description: "Result is the snapshot. Of a rollback it is that of the replaced disks."}
+        result: {$ref: "#/components/schemas/Snapshot", description: "The new snapshot; after a rollback, the snapshot of the disks that were replaced."}
         error: {type: string}
     SnapshotDisk:
       type: object
       description: "SnapshotDisk is one disk of a snapshot."
       required: [disk, size, format]
       properties:
-        disk: {type: integer, description: "its place in the configuration, from 0"}
-        size: {type: integer, description: "that the guest sees, bytes"}
-        format: {type: string, description: "of its image: qcow2 or raw"}
-        path: {type: string, description: "of its image on the primary's node; empty if it is not there"}
+        disk: {type: integer, description: "index of the disk in the configuration, from 0"}
+        size: {type: integer, description: "size that the VM sees, in bytes"}
+        format: {type: string, description: "format of the disk's image: qcow2 or raw"}
+        path: {type: string, description: "Path of the disk's image on the primary's host; absent if the image is not there."}
     SnapshotProgress:
       type: object
-      description: "SnapshotProgress is how far something is that takes long."
+      description: "SnapshotProgress is the progress of one long step of a snapshot, a rollback or a restore."
       required: [what, done, total]
       properties:
-        what: {type: string}
+        what: {type: string, description: "the step"}
         done: {type: integer, description: "bytes"}
-        total: {type: integer, description: "bytes; 0: it has no size"}
+        total: {type: integer, description: "bytes; 0 if the step has no size"}
     SnapshotRequest:
       type: object
       description: "SnapshotRequest asks for a snapshot."
       properties:
-        name: {type: string, description: "empty: made of the time"}
-        no_freeze: {type: boolean, description: "NoFreeze takes it without asking the guest's agent to freeze the file systems for a moment."}
-        memory: {type: boolean, description: "Memory saves the guest's memory as well. The guest is not protected meanwhile."}
+        name: {type: string, description: "Name of the snapshot; if empty, colod makes a name from the time."}
+        no_freeze: {type: boolean, description: "Take the snapshot without asking the guest agent to freeze the file systems for a moment."}
+        memory: {type: boolean, description: "Save the VM's memory as well; the VM is unprotected meanwhile."}
     Stats:
       type: object
       description: "Stats are a collector's counters since it began."
@@ -3945,25 +3946,25 @@ components:
         with_guests: {type: boolean}
     SupervisedPart:
       type: object
-      description: "SupervisedPart is how a part of the node is."
+      description: "SupervisedPart is the condition of one part that the host's colod supervises."
       required: [part, state, since, actions]
       properties:
-        part: {type: string, description: "pair/NAME/loop, .../proxy, .../vm, .../pace, .../guest, .../output, node/NAME, node/NAME/path/N, arbiter, arbiter/PART, heartbeats"}
+        part: {type: string, description: "Name of the part: pair/NAME/loop, .../proxy, .../vm, .../pace, .../guest, .../output, node/NAME, node/NAME/path/N, arbiter, arbiter/PART or heartbeats. In these names, pair is a VM, vm is its QEMU, node is a host, and arbiter is the witness."}
         state: {type: string, description: "new, ok, suspect, failed"}
         since: {type: string, format: date-time}
         reason: {type: string}
-        actions: {type: integer, minimum: 0, description: "taken, since the part is watched"}
-        last_action: {type: string, description: "and its outcome"}
+        actions: {type: integer, minimum: 0, description: "Number of actions that colod has taken since it began to supervise the part."}
+        last_action: {type: string, description: "the last such action, and its outcome"}
     Timeline:
       type: object
-      description: "List is what happened, as all hosts know it."
+      description: "List is the timeline: what happened at the site, as all hosts know it."
       required: [digest, entries]
       properties:
         digest: {type: string, description: "changes with every new entry"}
         entries: {type: [array, "null"], items: {$ref: "#/components/schemas/Entry"}, description: "oldest first"}
-        last_takeover: {$ref: "#/components/schemas/Entry", description: "LastTakeover is the newest entry in which a VM went to another host because of a fault, however old it is."}
-        moved_along: {type: array, items: {$ref: "#/components/schemas/Entry"}, description: "MovedAlong are the takeovers of other VMs by the same host in the minute before that, oldest first."}
-        last_outage: {type: array, items: {$ref: "#/components/schemas/Entry"}, description: "LastOutage is the newest entry in which a fault interrupted a VM, after those of other VMs in the minute before."}
+        last_takeover: {$ref: "#/components/schemas/Entry", description: "The newest entry in which a VM moved to another host because of a fault, however old that entry is."}
+        moved_along: {type: array, items: {$ref: "#/components/schemas/Entry"}, description: "Takeovers of other VMs by the same host in the minute before last_takeover, oldest first."}
+        last_outage: {type: array, items: {$ref: "#/components/schemas/Entry"}, description: "The newest entry in which a fault interrupted a VM, preceded by such entries of other VMs from the minute before."}
     Timing:
       type: object
       description: "Timing says when the two sides spoke, each by its own host's clock."
@@ -3974,39 +3975,39 @@ components:
         held_us: {type: integer, description: "how long the primary's frame had waited"}
     ToleranceUses:
       type: object
-      description: "ToleranceUses counts the uses of one rule."
+      description: "ToleranceUses counts the uses of one tolerance, which is a rule that declares a difference between the output of the two copies harmless."
       required: [name, uses, bytes, followed]
       properties:
         name: {type: string}
         uses: {type: integer, minimum: 0}
-        bytes: {type: integer, minimum: 0, description: "that differed and were hidden"}
-        followed: {type: integer, minimum: 0, description: "divergences in connections in which it had hidden something"}
+        bytes: {type: integer, minimum: 0, description: "bytes that differed, and that the tolerance has hidden"}
+        followed: {type: integer, minimum: 0, description: "Divergences in connections in which the tolerance had hidden a difference."}
     Trial:
       type: object
-      description: "Trial is the guest of a trial."
+      description: "Trial is the test VM of a trial."
       required: [pair, mac, ipv4, ipv6, target, nodes]
       properties:
-        pair: {type: string}
+        pair: {type: string, description: "name of the VM"}
         mac: {type: string}
         ipv4: {type: string}
         ipv6: {type: string}
-        target: {type: string, description: "address for clients on this host"}
-        full: {type: boolean, description: "as requested, unless the other node has an earlier release"}
-        nodes: {type: [array, "null"], items: {$ref: "#/components/schemas/TrialNode"}, description: "the asked one first"}
+        target: {type: string, description: "the VM's address for clients on this host"}
+        full: {type: boolean, description: "This is a full trial: as requested, unless the other host has an earlier release."}
+        nodes: {type: [array, "null"], items: {$ref: "#/components/schemas/TrialNode"}, description: "the two hosts, beginning with the host that was asked"}
     TrialLook:
       type: object
-      description: "TrialLook asks how the guest of a trial is, which also lets it run for another minute."
+      description: "TrialLook asks for the state of a trial's VM. The request also keeps that VM running for another minute."
       properties:
-        sight: {type: boolean, description: "find out whether the guest answers both nodes; takes some seconds if it does not"}
-        step: {type: string, description: "Step is protect, move or silence. The node On, which runs the primary of a full trial, does that first."}
-        on: {type: string}
-        client: {type: boolean, description: "Client lets the other node keep a connection to the guest."}
+        sight: {type: boolean, description: "Find out whether the VM answers both hosts; this takes some seconds if it does not."}
+        step: {type: string, description: "A step of a full trial to perform first: protect, move or silence."}
+        on: {type: string, description: "Host that performs the step; it is the host that runs the primary."}
+        client: {type: boolean, description: "Make the other host keep a connection to the VM."}
     TrialNode:
       type: object
-      description: "TrialNode is one of the two nodes of a trial, with what its host can do."
+      description: "TrialNode is one of the two hosts of a trial, with its capabilities."
       required: [node, colod, qemu, linux, cpu, cpus, mem_free, bridge, address, record_ms, paths, pair]
       properties:
-        node: {type: string}
+        node: {type: string, description: "name of the host"}
         colod: {type: string}
         qemu: {type: string}
         linux: {type: string}
@@ -4014,41 +4015,41 @@ components:
         cpus: {type: integer}
         mem_free: {type: integer, minimum: 0, description: "bytes"}
         bridge: {type: string}
-        address: {type: string, description: "link-local one of the bridge"}
-        kvm: {type: boolean, description: "the guest's VM there uses it; absent: no VM there"}
-        record_ms: {type: number, description: "RecordMS is how long the arbiter takes to write; RecordProblem says why it would not, and RecordCure what helps."}
-        record_problem: {type: string}
-        record_cure: {type: string}
-        paths: {type: [array, "null"], items: {$ref: "#/components/schemas/PeerPath"}, description: "to the other node"}
+        address: {type: string, description: "link-local address of the bridge"}
+        kvm: {type: boolean, description: "The VM's QEMU on this host uses KVM; absent if no QEMU of the VM runs there."}
+        record_ms: {type: number, description: "How long the witness takes to write a record."}
+        record_problem: {type: string, description: "Why the witness did not write the record."}
+        record_cure: {type: string, description: "how to fix record_problem"}
+        paths: {type: [array, "null"], items: {$ref: "#/components/schemas/PeerPath"}, description: "Network paths to the other host."}
         faults: {type: array, items: {$ref: "#/components/schemas/SupervisedPart"}}
         sight: {$ref: "#/components/schemas/TrialSight"}
-        pair: {$ref: "#/components/schemas/PairStatus"}
-        mtu: {type: integer, description: "of the bridge"}
-        bond: {type: string, description: "that carries its first path"}
-        timeout_ms: {type: integer, description: "heartbeat.timeout"}
-        firewall: {type: string, description: "Firewall is the worst that its firewall may do to the guest's packets, and FirewallCure what helps."}
-        firewall_cure: {type: string}
-        firewall_drops: {type: boolean, description: "it is certain"}
-        echoes: {type: integer, description: "Echoes counts the answers to its own client, and ClientProblem says why that has ended."}
-        client_problem: {type: string}
+        pair: {$ref: "#/components/schemas/PairStatus", description: "status of the test VM on this host"}
+        mtu: {type: integer, description: "MTU of the bridge"}
+        bond: {type: string, description: "Bond that carries the host's first network path."}
+        timeout_ms: {type: integer, description: "the value of heartbeat.timeout"}
+        firewall: {type: string, description: "The worst that the host's firewall may do to the VM's packets."}
+        firewall_cure: {type: string, description: "how to fix the firewall"}
+        firewall_drops: {type: boolean, description: "It is certain that the firewall drops the VM's packets."}
+        echoes: {type: integer, description: "Number of the VM's answers to this host's own test client."}
+        client_problem: {type: string, description: "why that test client has ended"}
     TrialRequest:
       type: object
-      description: "TrialRequest begins a trial: a guest that belongs to no configuration runs on this node and another one for as long as somebody asks for it. The request is one line; the guest's kernel and its initial file system follow it in the body."
+      description: "TrialRequest begins a trial: a test VM that belongs to no configuration runs on this host and on another host, as long as a client keeps asking about it. The request is one line. The VM's kernel and its initial file system follow that line in the body."
       properties:
-        with: {type: string, description: "the other node; default: the only one that is connected"}
-        bridge: {type: string, description: "that the guest is on, on both nodes; default: that of the node's own guests"}
-        address: {type: string, description: "free IPv4 address with prefix length for the guest; default: link-local ones"}
-        full: {type: boolean, description: "the guest has several processors and a disk, and is protected only by a step"}
-        kernel: {type: integer, description: "bytes"}
-        initrd: {type: integer, description: "bytes"}
+        with: {type: string, description: "The other host; by default the only host that is connected."}
+        bridge: {type: string, description: "Bridge for the test VM on both hosts; by default the bridge of the host's own VMs."}
+        address: {type: string, description: "Free IPv4 address with prefix length for the test VM; by default it uses link-local addresses."}
+        full: {type: boolean, description: "The test VM has several processors and a disk, and is protected only by the step protect."}
+        kernel: {type: integer, description: "size of the kernel, in bytes"}
+        initrd: {type: integer, description: "size of the initial file system, in bytes"}
     TrialSight:
       type: object
-      description: "TrialSight is what of the guest can be seen from a host. Times below 0 mean that no answer came."
+      description: "TrialSight says whether and how fast a trial's VM answers one host. A negative time means that no answer came."
       required: [tcp_ms, arp_ms, direct_ms, host]
       properties:
         tcp_ms: {type: number}
         arp_ms: {type: number}
-        direct_ms: {type: number, description: "DirectMS is for ARP that is sent to the guest's MAC address alone. A switch may deliver broadcasts, but not this."}
+        direct_ms: {type: number, description: "Time for an ARP request that is sent only to the VM's MAC address. A switch may deliver broadcasts, but not such a request."}
         host: {type: boolean, description: "the other host itself answers on the network of the bridge"}
         error: {type: string}
     VMIdentity:
@@ -4062,51 +4063,51 @@ components:
         restored: {type: string, format: date-time, description: "Restored is when this site got the VM from a backup."}
     VMStatus:
       type: object
-      description: "VMStatus is the VM that runs here."
+      description: "VMStatus describes the QEMU process that runs the VM's copy on this host."
       required: [pid, qemu]
       properties:
         pid: {type: integer}
-        qemu: {type: string}
-        accel: {type: string, description: "Accel is kvm, or tcg for an emulated guest, which is slow; empty for a VM that colod did not start."}
-        memory: {type: integer, minimum: 0, description: "of the guest, bytes"}
-        smp: {type: integer, description: "processors of the guest"}
-        late_timers: {type: boolean, description: "LateTimers says that timers of the guest may be late after a takeover, see [LateTimers]."}
-        confined: {type: string, description: "Confined says whether QEMU reaches only what the guest needs: yes, partly or no."}
-        confined_why: {type: string, description: "why not wholly"}
+        qemu: {type: string, description: "version of QEMU"}
+        accel: {type: string, description: "kvm, or tcg for an emulated VM, which is slow; absent for a QEMU that colod did not start."}
+        memory: {type: integer, minimum: 0, description: "the VM's memory, in bytes"}
+        smp: {type: integer, description: "number of the VM's processors"}
+        late_timers: {type: boolean, description: "The VM's timers may be late after a takeover, because this release of colod did not start its QEMU. To fix that, shut the VM down and start it again."}
+        confined: {type: string, description: "Whether QEMU can access only what the VM needs: yes, partly or no."}
+        confined_why: {type: string, description: "why QEMU is not fully confined"}
     Verdict:
       type: object
-      description: "Verdict says how a VM, a host or the witness is, why, and what to do. Programs decide by code and level. The texts are for people, and may change."
+      description: "Verdict gives the condition of a VM, a host or the witness, its reason, and what to do. Programs decide by code and level. The texts are for people, and may change."
       required: [code, level, word, why]
       properties:
-        code: {type: string, description: "stable; see docs/reference/verdicts.md"}
+        code: {type: string, description: "stable name of the condition; see docs/reference/verdicts.md"}
         level: {type: string, description: "ok, off, notice, warning or critical"}
-        word: {type: string, description: "Word is a short label, such as \"protected\" or \"unprotected, maintenance\"."}
-        why: {type: string, description: "whole sentences"}
-        advice: {type: string, description: "whole sentences; absent if the code needs no action"}
+        word: {type: string, description: "A short label, such as \"protected\" or \"unprotected, maintenance\"."}
+        why: {type: string, description: "the reason, in whole sentences"}
+        advice: {type: string, description: "What to do, in whole sentences; absent if the condition needs no action."}
         since: {type: string, format: date-time, description: "when the state began, if that is known"}
-        issues: {type: array, items: {$ref: "#/components/schemas/Issue"}, description: "Issues are the other things that need attention, the worst first."}
+        issues: {type: array, items: {$ref: "#/components/schemas/Issue"}, description: "Other things that need attention, the worst first."}
     VerifyAnswer:
       type: object
-      description: "VerifyAnswer is one line of the answer to a VerifyRequest: how far it is, and at the end the result or why there is none."
+      description: "VerifyAnswer is one line of the answer to a VerifyRequest. The lines report the progress, and the last line has the result or an error."
       properties:
         progress: {$ref: "#/components/schemas/DiskCopy"}
         result: {$ref: "#/components/schemas/DisksVerified"}
         error: {type: string}
     VerifyRequest:
       type: object
-      description: "VerifyRequest asks for a comparison of both nodes' disks."
+      description: "VerifyRequest asks for a comparison of a VM's disks on both hosts."
       properties:
-        rate: {type: integer, description: "bytes per second that each node reads; 0: as configured"}
+        rate: {type: integer, description: "bytes per second that each host reads; 0: as configured"}
     View:
       type: object
-      description: "View is what one node sees of one pair."
+      description: "View is what one host sees of one VM."
       required: [pair, node, state, role, generation, protected, since, updated]
       properties:
         pair: {type: string}
         node: {type: string}
         state: {type: string}
         role: {type: string}
-        generation: {type: integer, minimum: 0, description: "of the record that the node knows"}
+        generation: {type: integer, minimum: 0, description: "of the ownership record that the host knows"}
         protected: {type: boolean}
         reason: {type: string}
         since: {type: string, format: date-time, description: "of State"}
@@ -4127,13 +4128,13 @@ components:
       description: "WitnessAnswer is the result of a WitnessRequest."
       required: [identity, moved, pairs, missing]
       properties:
-        identity: {type: string, description: "of the etcd that the nodes use now"}
-        moved: {type: [array, "null"], items: {type: string}, description: "nodes that used another one before"}
-        pairs: {type: [array, "null"], items: {type: string}, description: "those of which it has an ownership record"}
-        missing: {type: [array, "null"], items: {type: string}, description: "nodes that could not be asked"}
+        identity: {type: string, description: "identity of the etcd that the hosts use now"}
+        moved: {type: [array, "null"], items: {type: string}, description: "hosts that used another etcd before"}
+        pairs: {type: [array, "null"], items: {type: string}, description: "VMs for which the witness has an ownership record"}
+        missing: {type: [array, "null"], items: {type: string}, description: "hosts that could not be asked"}
     WitnessRequest:
       type: object
-      description: "WitnessRequest asks that all nodes use the etcd which answers at their endpoints now."
+      description: "WitnessRequest asks all hosts to accept as their witness the etcd that now answers at their configured endpoints."
       properties:
-        force: {type: boolean, description: "Force continues without nodes that do not answer, and against records that contradict."}
-        endpoint: {type: string, description: "Endpoint is the witness's new address, if it has one."}
+        force: {type: boolean, description: "Continue even if hosts do not answer, or if ownership records contradict each other."}
+        endpoint: {type: string, description: "The witness's new address, if the address has changed."}

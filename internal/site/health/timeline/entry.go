@@ -7,37 +7,41 @@ import "time"
 // Route is where the API serves the timeline.
 const Route = "/v1/timeline"
 
-// Entry is one thing that happened. Its sentence is what, followed by rest.
+// Entry is one thing that happened at the site. Its sentence consists of the field what, followed
+// by the field rest.
 type Entry struct {
 	ID string `json:"id"`
-	// sorts the entries; an effect follows its cause even if the hosts' clocks differ
+	// Number by which entries are sorted; an effect follows its cause even if the hosts' clocks
+	// differ.
 	Order int64     `json:"order"`
 	Time  time.Time `json:"time"`
-	Host  string    `json:"host"` // that wrote the entry
-	// absent for hosts, the witness, and settings of the whole site
+	Host  string    `json:"host"` // host that wrote the entry
+	// Name of the VM; absent in entries about hosts, the witness, and settings of the whole site.
 	VM string `json:"vm,omitempty"`
-	// About is the host that has gone or returned, or "the witness". For a start or a move, it is
+	// The host that became unreachable or has returned, or "the witness". For a start or a move,
 	// the host that had the VM.
 	About string `json:"about,omitempty"`
-	// Kind is moved, recovered, started, restarted, protected, unprotected, stopped, note, and so
-	// on. More may be added.
+	// What happened: moved, recovered, started, restarted, protected, unprotected, stopped, note,
+	// and so on. More kinds may be added.
 	Kind Kind `json:"kind"`
-	// such as request, host-lost or qemu-ended; absent if it is not known
+	// Why it happened, such as request, host-lost or qemu-ended; absent if that is not known.
 	Cause Cause  `json:"cause,omitempty"`
-	Level string `json:"level"` // info, or warning for what a fault has caused
-	// for how long no output left the VM; absent if that was not measured
+	Level string `json:"level"` // info, or warning if a fault caused what happened
+	// How long no output left the VM; absent if that was not measured.
 	WaitedMS int64 `json:"waited_ms,omitempty"`
-	// for how long the VM, the host or the witness was gone, with a VM's shutdown and without its
-	// boot
+	// How long the VM, the host or the witness was unavailable; for a VM, this includes its
+	// shutdown but not its boot.
 	DownMS int64  `json:"down_ms,omitempty"`
-	Path   string `json:"path,omitempty"` // of a backup, on the host that wrote the entry
-	// directories of older backups that were deleted for it
+	Path   string `json:"path,omitempty"` // path of a backup, on the host that wrote the entry
+	// Directories of older backups that were deleted for this backup.
 	Pruned []string `json:"pruned,omitempty"`
-	// such as "web1 moved to b"; a reader may add the time, in its own zone
+	// First part of the sentence, such as "web1 moved to b"; a reader may add the time, in its own
+	// zone.
 	What string `json:"what"`
-	// such as ", because a stopped answering. Clients waited 0.4 s."
+	// Rest of the sentence, such as ", because a stopped answering. Clients waited 0.4 s."
 	Rest string `json:"rest"`
-	// IDs of the steps that this entry sums up; they are not listed any more
+	// IDs of the entries for single steps that this entry sums up; those entries are no longer
+	// listed.
 	Replaces []string `json:"replaces,omitempty"`
 }
 
@@ -46,9 +50,11 @@ const Witness = "the witness"
 
 // BackupNote is how a backup has ended, as its command reports it for the timeline.
 type BackupNote struct {
-	Path   string   `json:"path"`             // of its first image, or where it was to go
-	Error  string   `json:"error,omitempty"`  // why it has failed
-	Pruned []string `json:"pruned,omitempty"` // see Entry
+	// Path of the backup's first image, or where the backup was to be stored.
+	Path  string `json:"path"`
+	Error string `json:"error,omitempty"` // why the backup has failed
+	// Directories of older backups that were deleted for this backup.
+	Pruned []string `json:"pruned,omitempty"`
 }
 
 // Levels of an entry.
@@ -57,18 +63,17 @@ const (
 	Warning = "warning"
 )
 
-// List is what happened, as all hosts know it.
+// List is the timeline: what happened at the site, as all hosts know it.
 type List struct {
 	Digest  string  `json:"digest"`  // changes with every new entry
 	Entries []Entry `json:"entries"` // oldest first
-	// LastTakeover is the newest entry in which a VM went to another host because of a fault,
-	// however old it is.
+	// The newest entry in which a VM moved to another host because of a fault, however old that
+	// entry is.
 	LastTakeover *Entry `json:"last_takeover,omitempty"`
-	// MovedAlong are the takeovers of other VMs by the same host in the minute before that, oldest
-	// first.
+	// Takeovers of other VMs by the same host in the minute before last_takeover, oldest first.
 	MovedAlong []Entry `json:"moved_along,omitempty"`
-	// LastOutage is the newest entry in which a fault interrupted a VM, after those of other VMs in
-	// the minute before.
+	// The newest entry in which a fault interrupted a VM, preceded by such entries of other VMs
+	// from the minute before.
 	LastOutage []Entry `json:"last_outage,omitempty"`
 }
 

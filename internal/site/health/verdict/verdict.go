@@ -7,31 +7,32 @@ import (
 	"time"
 )
 
-// Verdict says how a VM, a host or the witness is, why, and what to do. Programs decide by code
-// and level. The texts are for people, and may change.
+// Verdict gives the condition of a VM, a host or the witness, its reason, and what to do. Programs
+// decide by code and level. The texts are for people, and may change.
 type Verdict struct {
-	Code  string `json:"code"`  // stable; see docs/reference/verdicts.md
+	Code  string `json:"code"`  // stable name of the condition; see docs/reference/verdicts.md
 	Level Level  `json:"level"` // ok, off, notice, warning or critical
-	// Word is a short label, such as "protected" or "unprotected, maintenance".
+	// A short label, such as "protected" or "unprotected, maintenance".
 	Word string `json:"word"`
-	Why  string `json:"why"` // whole sentences
-	// whole sentences; absent if the code needs no action
+	Why  string `json:"why"` // the reason, in whole sentences
+	// What to do, in whole sentences; absent if the condition needs no action.
 	Advice string    `json:"advice,omitempty"`
 	Since  time.Time `json:"since,omitzero"` // when the state began, if that is known
-	// Issues are the other things that need attention, the worst first.
+	// Other things that need attention, the worst first.
 	Issues []Issue `json:"issues,omitempty"`
 }
 
 // Issue is one thing that needs attention.
 type Issue struct {
-	// stable: the code of a verdict, the name of an alert, or see docs/reference/verdicts.md
+	// Stable name of the issue: the code of a verdict, the name of an alert, or another code from
+	// docs/reference/verdicts.md.
 	Code   string `json:"code"`
 	Level  Level  `json:"level"` // notice, warning or critical
 	Why    string `json:"why"`
 	Advice string `json:"advice,omitempty"`
-	VM     string `json:"vm,omitempty"`   // that it concerns
-	Host   string `json:"host,omitempty"` // that has found it
-	Key    string `json:"key,omitempty"`  // tells issues with the same code apart
+	VM     string `json:"vm,omitempty"`   // VM that the issue concerns
+	Host   string `json:"host,omitempty"` // host that has found the issue
+	Key    string `json:"key,omitempty"`  // distinguishes issues with the same code
 }
 
 // Level says how urgent a verdict or an issue is.
