@@ -14,14 +14,16 @@ import (
 // refuses. A request that only the primary can fulfil is passed on to the primary's host. The
 // result says whether the present state is to see the event too, and is always false.
 func (m *Machine) admit(a Ask) bool {
-	m.wish.override(a)
+	m.wish.override(a) // a request to end the VM cancels a stored restart (wish.go)
+	// The start of a stored restart is forced if an operator has chosen the images here.
 	a.Force = a.Force || a.Op == OpStart && a.Wished && m.wish.isChosen()
 	refusal := "this operation is not known"
 	if o := operationOf(a.Op); o != nil {
 		refusal = o.ask(m, a)
 	}
 	if refusal != "" {
-		// Only this host knows that no shutdown has begun for a choice.
+		// An operator's choice of disks begins with a shutdown (selection.go). Only this host knows
+		// that it has refused that shutdown, so it ends the stored restart.
 		if a.Op == OpStop && a.Wished {
 			m.wish.finish()
 		}
@@ -77,6 +79,7 @@ func (m *Machine) askFailover(a Ask) string {
 	case m.state != Protected && m.state != Checkpointing:
 		return "there is no secondary that could take over; " + m.state.Describe(m.reason)
 	case m.secondary.heldTakeover != "":
+		// The primary is lost, and only maintenance has kept this secondary from taking over.
 		m.requests.add(a)
 		m.toClaiming(claim{how: TakeOver}, "takeover asked for by an operator: "+m.secondary.heldTakeover)
 	case !m.peers.isUp(m.Partner()):
@@ -113,12 +116,14 @@ func (m *Machine) askStart(a Ask) string {
 	if m.drain.on && !a.Wished && (m.state == Stopped || m.state == Standby) {
 		return wiretext.ExplainDrained(m.cfg.Self)
 	}
-	if m.clock.isSet(timerGrace) {
+	if m.clock.isSet(timerGrace) { // the grace period of a shutdown runs
 		return beingShutDown + "; start it when it has stopped"
 	}
+	// A host that uses another witness may run the VM (stranger.go).
 	if why := m.peers.explainRival(); why != "" && (m.state == Idle || m.state == Stopped) {
 		return why
 	}
+	// The VM would boot from its disks, to which its settings may object (hold.go).
 	if m.qemu.id == 0 && m.peers.explainRunningVM() == "" {
 		if why := m.hold.admit(a); why != "" {
 			return why
@@ -126,13 +131,16 @@ func (m *Machine) askStart(a Ask) string {
 	}
 	switch m.state {
 	case Idle:
+		// This host has no QEMU, and waits while the record names another host that may have a
+		// copy. The operator's start ends that wait.
 		if m.owner.Known && m.qemu.id == 0 && m.qemu.ending == 0 && m.owner.OtherCopy() != "" && (m.idle.wait == waitHeld || m.idle.wait == waitTakeover) {
 			return m.startFromLocalDisks(a)
 		}
+		// With --force, do not wait for the other hosts' records of a replaced witness.
 		if m.idle.wait == waitFormer && a.Force && !m.owner.Record.Exists() {
 			return m.startFromLocalDisks(a)
 		}
-		if m.idle.wait == waitLinks {
+		if m.idle.wait == waitLinks { // the VM starts in a moment anyway
 			m.requests.add(a)
 			return ""
 		}

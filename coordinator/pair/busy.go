@@ -27,7 +27,9 @@ func (st *syncingState) isExpected() bool {
 	if m.state != Solo {
 		return m.state == Syncing
 	}
+	// A host is being chosen, or the VM has not been unprotected for long and few attempts failed.
 	isDue := m.choice.op != 0 || m.choice.failures <= copyExpectedTill && m.clock.now-m.soloAt < copyExpectedFor
+	// A copy also needs a connected host that is not known to be shutting down or drained.
 	return m.autoProtects() && !m.qemu.paused && isDue &&
 		slices.ContainsFunc(m.peers.order, func(name string) bool {
 			s := m.peers.lastStatus(name)
@@ -49,10 +51,13 @@ func (p *planner) changesRoles() bool {
 	case Promoting:
 		return !m.Cause().IsStartFailure()
 	case Idle:
+		// A held start and a replaced witness may need an operator. The other waits end
+		// automatically if the witness and the other host answer.
 		return m.idle.wait != waitHeld && m.idle.wait != waitFormer && !m.owner.ArbiterDown && m.peers.isUp(m.Partner())
 	case Stopped:
 		return !m.stopped.settled && !m.owner.ArbiterDown
 	case Protected, Checkpointing:
+		// The session is broken, colod is stopping, or a planned change of roles is under way.
 		return m.unusable != "" || m.quit || m.planner.step != planNone
 	}
 	return false

@@ -3,7 +3,8 @@ package pair
 import "time"
 
 // cadence times the periodic checkpoints, which no divergence and no operator asks for. In epoch
-// mode, a VM with network traffic needs them more often than a quiet VM.
+// mode, output is not compared, and waits for the next checkpoint. A VM with network traffic then
+// needs checkpoints more often than a quiet VM.
 type cadence struct {
 	talking time.Duration // longest interval while the VM has traffic; 0 = as for a quiet VM
 	covered time.Duration // when the last checkpoint ended
@@ -40,9 +41,12 @@ func (c *checkpointer) noteTraffic(ev Talks) {
 	cad := &c.cadence
 	cad.talk.Sent, cad.talk.Heard = cad.talk.Sent || ev.Sent, cad.talk.Heard || ev.Heard
 	at := c.clock.deadlines[timerIdle]
+	// Nothing changes if traffic sets no interval, no checkpoint is scheduled, or the VM is quiet.
 	if cad.talking == 0 || at == 0 || !cad.talk.Sent && !cad.talk.Heard {
 		return
 	}
+	// For input alone, the interval counts from now. Output is waiting, so for output the interval
+	// counts from the last checkpoint.
 	next := c.clock.now + cad.talking
 	if cad.talk.Sent {
 		next = max(cad.covered+cad.talking, c.clock.now)

@@ -55,6 +55,8 @@ func (m *Machine) checkpointNow() {
 	// A checkpoint would resume a VM that somebody has paused. And the STOP and RESUME of a VM that
 	// is being resumed would be taken for those of the checkpoint.
 	isPausedOrResuming := m.qemu.paused || m.qemu.pausing != 0 || m.qemu.resuming != 0 || m.planner.step == planPause
+	// Only a protected primary with an intact session (unusable is "") begins a checkpoint. While a
+	// crash is being judged, a checkpoint would copy the crash to the secondary.
 	if m.state != Protected || m.role != Speaker || m.unusable != "" || m.ckpt.pending.empty() ||
 		isPausedOrResuming || m.crash.judging {
 		return

@@ -30,7 +30,7 @@ const (
 // checkpoint is the checkpoint under way, if phase is not 0.
 type checkpoint struct {
 	phase   ckptPhase
-	limit   time.Duration
+	limit   time.Duration // how long the checkpoint may take without progress
 	reasons reasons
 }
 

@@ -20,6 +20,8 @@ func (m *Machine) handleChosen(ev Chosen) {
 	}
 	switch {
 	case ev.Err != "" && m.cfg.Identity.ExplainParted() != "":
+		// The hosts' disks have parted: each has writes that the other lacks, and an operator has
+		// to choose. That explains the failure better than the driver's error.
 		m.retryChoiceLater(m.cfg.Identity.ExplainParted())
 	case ev.Err != "" && ev.HadNoHost && len(m.peers.listReady()) == 0:
 		m.retryChoiceLater(m.peers.explainNoneReady())
@@ -31,9 +33,10 @@ func (m *Machine) handleChosen(ev Chosen) {
 		m.retryChoiceLater(m.explainCannotProtect())
 	case !m.peers.isUp(ev.Peer) || ev.Peer == m.cfg.Self:
 		m.retryChoiceLater("host " + ev.Peer + " was chosen to run a secondary and does not answer")
-	case m.peers.isStranger(ev.Peer):
+	case m.peers.isStranger(ev.Peer): // that host uses another witness
 		m.retryChoiceLater(m.peers.explainStranger(ev.Peer))
 	case m.cfg.Identity.CheckTarget(ev.Peer) != "":
+		// The history of that host's disks forbids overwriting them.
 		m.choice.demote(ev.Peer)
 		m.retryChoiceLater(m.cfg.Identity.CheckTarget(ev.Peer))
 	case m.choice.asked:

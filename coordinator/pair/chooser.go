@@ -86,10 +86,11 @@ func (c *chooser) forgive(node string) {
 // failure. how is the way in which this host became the only primary.
 func (c *chooser) backoff(how How) time.Duration {
 	isUntried := func(node string) bool { return !slices.Contains(c.failed, node) }
+	// A slow secondary is left out for its whole rest, unless another host is ready to be tried.
 	if rest := c.restsUntil - c.clock.now; rest > 0 && !slices.ContainsFunc(c.peers.listReady(), isUntried) {
 		return rest
 	}
-	n := c.failures
+	n := c.failures // or the number of silent secondaries, if that is higher and recent
 	if c.clock.now-c.silentAt <= restartMemory {
 		n = max(n, c.silent)
 	}
@@ -97,7 +98,7 @@ func (c *chooser) backoff(how How) time.Duration {
 		return doubled(c.cfg.RetryMin, c.cfg.RetryMax, n-1)
 	}
 	if how == TakeOver || how == Released {
-		return c.cfg.SettleWait
+		return c.cfg.SettleWait // clients are served first
 	}
 	return 0
 }

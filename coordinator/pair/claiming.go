@@ -12,6 +12,10 @@ import (
 // secondary. The witness lets only one host succeed. The winner fences the other host if that is
 // configured, and goes on to Promoting. The loser goes to Fenced, and ends its QEMU. A primary may
 // also continue before it has won, if its secondary has promised not to take over (see waived.go).
+//
+// A swap is a compare-and-swap of the record at the witness. To fence a host is to run the
+// configured command that stops all its output, as by cutting its power. A waiver is the
+// secondary's promise not to take over.
 
 // claimingState handles Claiming.
 type claimingState struct {
@@ -44,7 +48,7 @@ type claim struct {
 	fencing uint64 // operation of the Fence under way; 0 = none
 	failed  int    // fencings in a row that failed
 	tries   int    // swaps and reads that did not help
-	rival   rival
+	rival   rival  // the host that gets the VM if QEMU cannot be launched here; see yield.go
 }
 
 // toClaiming enters Claiming, and tries to write this host into the ownership record as the
@@ -75,11 +79,11 @@ func (m *Machine) toClaiming(c claim, reason string) {
 	}
 	m.cutSession()
 	if role == Speaker && m.qemu.id != 0 {
-		m.cfg.Identity.Cut()
+		m.cfg.Identity.Cut() // notes that no client learns of the disk writes from now on
 	}
 	m.become(Claiming, role, reason)
 	if m.qemu.id != 0 && !c.still {
-		m.qemu.free()
+		m.qemu.free() // QEMU leaves COLO
 	}
 	if role == Speaker && c.session != "" {
 		m.claiming.isWaived = m.claiming.hasWaiver()
@@ -132,6 +136,9 @@ func (c *claim) stage() promoteStage {
 // writeClaim writes this host alone into the record.
 func (st *claimingState) writeClaim() {
 	m := st.m
+	// Another host knows a newer record, so read that first. The exceptions are a primary that runs
+	// without the record already (forced), an operator who overrules the record (against), and a
+	// record that another machine with this host's name has overwritten (usurped).
 	if m.peers.knowsNewerRecord() && !m.forced && st.against == 0 && !m.owner.IsUsurped() {
 		m.readRecord() // nothing follows from an old record
 		m.clock.set(timerRetry, m.cfg.RecordPoll)
@@ -139,6 +146,7 @@ func (st *claimingState) writeClaim() {
 	}
 	reason := st.reason
 	if m.qemu.resumeWhenFreed {
+		// The mark tells the next colod that the pause is not an operator's.
 		reason = ownership.FormatResume(reason)
 	}
 	m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, reason)
@@ -174,6 +182,7 @@ func (st *claimingState) handleEvent(ev Event) {
 		case timerRetry:
 			switch {
 			case st.won && !m.owner.MayChange():
+				// The record is won, and no write is open. What remains is the fencing.
 				st.finish()
 			default:
 				if m.qemu.id != 0 {
@@ -243,9 +252,13 @@ func (st *claimingState) evaluateRecord() {
 	case m.owner.OwnsAlone():
 		st.finish()
 	case st.waits && m.owner.Record.Standby == m.cfg.Self:
+		// The local QEMU has not left COLO yet. stopWaiting writes the claim.
 	case m.owner.IsClaimable(), st.overrulesRecord():
+		// The record is missing, still names this host in either role, or is overruled.
 		st.writeClaim()
 	case st.still && m.hasHandedOverQEMU():
+		// This host tried to take a switchover back, but the other host had won. The paused QEMU
+		// stays until that host serves clients (kept.go).
 		m.keepHandedOverQEMU()
 	default:
 		m.toFenced("another host has taken over: " + m.owner.Record.String())
@@ -296,7 +309,8 @@ func (st *claimingState) giveBack(why string) {
 }
 
 // mustFence reports whether fencing is configured and the other host may still send output: that
-// host does not answer, and is not known to have given up.
+// host does not answer, and is not known to have given up. A claim with Alone is for a start or for
+// a QEMU that was found, and fences only a host that may have the VM (missing).
 func (st *claimingState) mustFence() bool {
 	return st.m.cfg.Fencing && !st.gaveUp && st.node != "" && (st.how != Alone || st.missing) && !st.m.peers.isUp(st.node)
 }

@@ -3,6 +3,11 @@ package pair
 // This file connects the machine to package coldstart, which decides whether this host may boot the
 // VM from its own disks when no running copy is left. It saves and withdraws the note that those
 // disks are current, and handles an operator's start from them.
+//
+// The note that the disks are current is also called the heir's note. A secondary stores it for one
+// generation of the ownership record (Disks.Generation; 0 = no note). Disks.Judge returns the state
+// of the local images: Lost is why they may be outdated, and Useless says that nothing can boot
+// from them. A waiver is a secondary's promise not to take over (waived.go).
 
 // MissesSpeaker reports whether the present reason is that the primary does not answer, and how the
 // VM can be started here.
@@ -46,11 +51,12 @@ func (m *Machine) handleNoteSaved(ev Noted) {
 			m.sendStatus() // the waiver may be sent now
 		}
 	case m.disks.Generation == 0:
+		// The note could not be withdrawn.
 		if !m.secondary.waived.isNoteKept {
 			m.out.warn("cannot record that this host's copy of the VM is no longer current: " + ev.Err)
 		}
 		m.secondary.waived.isNoteKept = true
-	default:
+	default: // the note could not be saved
 		m.disks.Generation = 0
 		m.out.warn("if both hosts lose power, this host will not start the VM automatically: " + ev.Err)
 	}
@@ -76,28 +82,29 @@ func (m *Machine) forceStartHint() string { return m.disks.FormatForceHint(m.Los
 func (m *Machine) startFromLocalDisks(a Ask) string {
 	// The start is sure to lose nothing if the images are in order, and this host is the primary,
 	// or is a secondary with current disks whose primary does not answer.
-	sure := m.disks.Judge().Lost == "" && (m.owner.Record.Speaker == m.cfg.Self || m.disks.AreCurrent() && !m.peers.isUp(m.owner.Record.Speaker))
+	losesNothing := m.disks.Judge().Lost == "" && (m.owner.Record.Speaker == m.cfg.Self || m.disks.AreCurrent() && !m.peers.isUp(m.owner.Record.Speaker))
 	// Another host has handed the VM over to this host, and may still keep its paused QEMU.
-	handed := m.owner.Record.Speaker == m.cfg.Self && m.owner.HandedOverBy() != ""
+	wasHandedOver := m.owner.Record.Speaker == m.cfg.Self && m.owner.HandedOverBy() != ""
 	switch {
-	case m.peers.explainRunningVM() != "" && !handed:
+	case m.peers.explainRunningVM() != "" && !wasHandedOver:
 		return m.peers.explainRunningVM()
 	case m.peers.explainRunningVM() != "" && !a.Force:
 		why, _ := m.idle.explainWait()
 		return why
 	case m.disks.Judge().Useless:
 		return m.disks.Judge().Lost
-	case sure, a.Force, a.Op == OpForce:
+	case losesNothing, a.Force, a.Op == OpForce: // the start goes ahead
 	case m.state == Standby && m.peers.isUp(m.owner.Record.Speaker) && m.peers.lastStatus(m.owner.Record.Speaker) != nil && m.peers.lastStatus(m.owner.Record.Speaker).Images == "":
+		// The primary's host answers, and reports nothing against its own images.
 		return m.explainBusy() // the primary's host starts the VM, or reports why not
 	default:
 		return m.forceStartHint()
 	}
 	m.requests.add(a)
-	m.startRequested, m.disks.Forced = true, !sure
+	m.startRequested, m.disks.Forced = true, !losesNothing
 	c := claim{how: Alone, missing: true}
-	if !sure || m.owner.IsStale() {
-		c.against = m.owner.Record.Generation
+	if !losesNothing || m.owner.IsStale() {
+		c.against = m.owner.Record.Generation // the operator overrules this record
 	}
 	reason := "started by an operator from the disks of host " + m.cfg.Self
 	m.toClaiming(c, reason)

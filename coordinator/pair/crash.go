@@ -49,8 +49,8 @@ const reasonCrash = "the secondary has crashed"
 
 // crash is what is known about a crash of the copy on this host.
 type crash struct {
-	kind CrashKind // the crash since the last reset; "" = none
-	at   time.Duration
+	kind CrashKind     // the crash since the last reset; "" = none
+	at   time.Duration // when the crash became known
 	// it is not decided yet which copy continues, and a checkpoint would copy the crash to the
 	// secondary
 	judging  bool
@@ -94,10 +94,12 @@ func (m *Machine) judgeSoon() {
 func (m *Machine) judgeCrash() {
 	c := &m.crash
 	protected := m.state == Protected
+	secondarySeemsHealthy := protected && !c.copied && !m.hasSecondaryCrashed()
 	switch {
 	case m.role != Speaker || !m.qemu.isActive() || m.clock.isSet(timerGrace):
 		return
 	case c.kind == "":
+		// This copy is healthy, so a checkpoint repairs a crashed secondary.
 		if m.hasSecondaryCrashed() && (protected || m.state == Checkpointing) {
 			m.requestCheckpoint(reasonCrash)
 		}
@@ -109,16 +111,21 @@ func (m *Machine) judgeCrash() {
 		m.clock.set(timerCrash, haltWait) // a checkpoint, or a change of roles, is over soon
 		return
 	case m.maint.on:
+		// Maintenance forbids a reset and a takeover, so look again later.
 		m.clock.set(timerCrash, haltAgain)
-	case protected && !c.copied && !m.hasSecondaryCrashed() && m.clock.now < c.at+crashWait:
+	case secondarySeemsHealthy && m.clock.now < c.at+crashWait:
+		// The secondary may still crash too.
 		m.clock.set(timerCrash, c.at+crashWait-m.clock.now)
 		return
-	case protected && !c.copied && !m.hasSecondaryCrashed() && !c.mustStay && m.canOfferTakeover() && m.unusable == "":
+	case secondarySeemsHealthy && !c.mustStay && m.canOfferTakeover() && m.unusable == "":
+		// Only this copy has crashed, the session is intact, and the secondary's host may be able
+		// to take over.
 		why := c.kind.String() + " on host " + m.cfg.Self + ", and not on host " + m.partner
 		m.remedy.offerTakeover(takeoverOffer{crashedOS, why, why})
 		m.clock.set(timerCrash, haltAgain) // another remedy may replace the offer
 		return
 	case c.kind == CrashDump && m.clock.now < c.at+dumpWait:
+		// A reset would interrupt the dump.
 		m.clock.set(timerCrash, c.at+dumpWait-m.clock.now)
 	case m.rebootCrashed():
 		return
@@ -197,6 +204,7 @@ func (m *Machine) noteReportedCrash(from string, kind CrashKind, reboots int) {
 	}
 	switch {
 	case kind == "" || from != m.partner || m.crash.kind != "":
+		// The session's other host reports no crash, or this host knows of one already.
 	case m.role == Speaker && !m.clock.isSet(timerCrash):
 		m.judgeSoon()
 	case m.role == Secondary:

@@ -39,6 +39,8 @@ func (d *draining) explainNeededSecondary() string {
 		return m.explainBusy()
 	case !m.peers.isUp(m.partner), primary == nil, primary.Role != Speaker, !primary.HasVM, primary.HostEnds,
 		m.secondary.heldTakeover != "", m.secondary.suspicion != "":
+		// The primary is not known to run the VM, or its host is shutting down. Or this secondary
+		// has lost the primary or its stream of state already.
 		return "the secondary here may be the VM's last copy; see colod status"
 	case m.owner.ArbiterDown:
 		return "the witness does not answer, and the VM needs it to continue without its secondary"

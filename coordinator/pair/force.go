@@ -14,16 +14,19 @@ import "colod/coordinator/arbiter"
 func (m *Machine) askForce(a Ask) string {
 	switch {
 	case m.forced && (m.state == Promoting || m.state == Solo):
+		// This host is the primary without the record already.
 		m.requests.add(a)
 		m.answerForce()
 		return ""
 	case m.state == Claiming && m.claiming.won:
+		// The record is won, so the force only skips the fencing.
 		m.requests.add(a)
 		m.out.warn("forced by an operator: host " + m.claiming.node + " is not fenced")
 		m.claiming.gaveUp = true
 		m.claiming.finish()
 		return ""
 	case m.state == Claiming && !m.owner.MustReread && m.owner.SwapOp != 0 && m.claiming.tries < 2:
+		// A write is in flight, and the witness has not failed often enough to count as lost.
 		return "the ownership record is being written; --force is only for a witness that does not answer"
 	case m.state == Claiming:
 		how, reason := m.claiming.how, "forced by an operator: "+m.claiming.reason
@@ -35,8 +38,10 @@ func (m *Machine) askForce(a Ask) string {
 		m.force(m.claiming.stage(), how, reason)
 		return ""
 	case m.state == Idle && m.hasHandedOverQEMU():
+		// The QEMU here is the paused former primary of a switchover (kept.go).
 		return m.continueKept(a)
 	case m.state == Idle && m.qemu.isActive() && m.qemu.finding == 0:
+		// colod has found a running QEMU at its start, and the record has not let it continue.
 		for _, name := range m.peers.order {
 			// A host that answers prevents the force, unless the record cannot decide and that host
 			// is known not to act as the primary.
@@ -54,8 +59,11 @@ func (m *Machine) askForce(a Ask) string {
 		m.force(promoteFree, Alone, "forced by an operator: the copy on this host becomes the primary")
 		return ""
 	case (m.state == Idle || m.state == Standby) && m.qemu.id == 0 && m.qemu.ending == 0 && m.qemu.finding == 0:
+		// This host is known to have no QEMU, so the VM has to boot.
 		return m.startFromLocalDisks(a)
 	case m.role == Speaker && (m.state == Solo || m.state == Protected || m.state == Checkpointing) && m.owner.SwapOp == 0:
+		// The VM runs here. If the read shows that the witness went back to an older record,
+		// rewriteStaleRecord writes the newest one again.
 		m.requests.add(a)
 		m.owner.RewriteRequested = true
 		m.rereadRecord()

@@ -24,11 +24,13 @@ func (st *idleState) restoreFormerRecord() {
 		switch s := m.peers.lastStatus(name); {
 		case name == "" || name == m.cfg.Self:
 		case s == nil || s.Waives && s.Arbiter != m.owner.Arbiter:
-			// The first releases name no witness.
+			// That host has not reported, or has not reached the new witness yet. The first
+			// releases name no witness, and are recognised by the missing Waives.
 			m.reportWait(fmt.Sprintf("the new witness has no ownership record; waiting for host %[1]s, which may know a newer one. "+
 				"If host %[1]s is lost, start the VM from the disks here: colod start %[2]s --force", name, m.cfg.Pair), true)
 			return
 		case s.Former != 0 && former.Exists() && s.FormerArbiter != m.owner.FormerArbiter():
+			// Generations of different witnesses cannot be compared, so an operator decides.
 			m.reportWait(fmt.Sprintf("the new witness has no ownership record, and hosts %s and %s have used different witnesses before. "+
 				"Start the VM on the host that ran it last: colod start %s --force", m.cfg.Self, name, m.cfg.Pair), true)
 			return
@@ -55,7 +57,8 @@ func (ps *peerSet) knowsFormerRecord() bool {
 }
 
 // findUnplacedRecord returns a connected host that has saved a record and does not know its witness
-// yet, or "". That record may be of a replaced witness.
+// yet, or "". That record may be of a replaced witness. Waives excludes the first releases, which
+// never name a witness.
 func (ps *peerSet) findUnplacedRecord() string {
 	for _, name := range ps.order {
 		if s := ps.lastStatus(name); s != nil && s.Generation != 0 && s.Waives && s.Arbiter == "" && ps.owner.Arbiter != "" {

@@ -38,6 +38,7 @@ func (m *Machine) handleUnexplainedStop() {
 
 // askRunState asks the primary's QEMU why the VM is paused, if it still is.
 func (m *Machine) askRunState() {
+	// In ckptStopped, a checkpoint explains the pause.
 	if !m.qemu.isActive() || m.role != Speaker || m.ckpt.phase == ckptStopped {
 		return
 	}

@@ -2,18 +2,25 @@ package pair
 
 import "time"
 
+// This file moves the VM away when its host shuts down. A switchover pauses the VM, and keeps the
+// QEMU here until the secondary serves clients. A failover ends the QEMU here first. planned.go has
+// both. beginSwitchover and beginFailover return why they refuse, or "" if they have begun.
+// timerGrace is set while the VM is being shut down.
+
 // handover moves the VM away before this host shuts down. Another host takes the VM over. If none
 // can, the VM is shut down, and the ownership record keeps naming this host, so that the next colod
 // here starts the VM again.
 type handover struct {
 	m *Machine
 
-	on    bool
-	began time.Duration
+	on    bool          // the host's shutdown is announced
+	began time.Duration // when the host's shutdown was announced
 	until time.Duration // until when a copy of the VM to another host is waited for
 	grace time.Duration // how long the VM may take to shut itself down
 	next  time.Duration // when to try again what was refused
-	// since when only the other host or the witness keeps the VM here; 0 = neither does
+	// stuck is since when the state has been neither Solo nor Syncing; 0 while it is one of them.
+	// In the other states no copy has to be made first, so a long stay means that the other host or
+	// the witness does not respond as it should.
 	stuck  time.Duration
 	copies int  // attempts to protect the VM
 	down   bool // the VM is shutting itself down
@@ -78,60 +85,70 @@ func (h *handover) expire() {
 // do.
 func (h *handover) takeNextStep() bool {
 	m := h.m
-	late := m.clock.now >= h.until
-	long := h.stuck != 0 && m.clock.now-h.stuck >= m.cfg.TakeoverWait
-	here := m.qemu.id != 0 || m.qemu.ending != 0 || m.qemu.launching != 0 || m.qemu.finding != 0
+	isTooLateToCopy := m.clock.now >= h.until
+	isStuckTooLong := h.stuck != 0 && m.clock.now-h.stuck >= m.cfg.TakeoverWait
+	mayHaveQEMU := m.qemu.id != 0 || m.qemu.ending != 0 || m.qemu.launching != 0 || m.qemu.finding != 0
 	switch m.state {
 	case Syncing, Solo:
 		h.stuck = 0
 	default:
 		if h.stuck == 0 {
-			h.stuck = max(m.clock.now, 1)
+			h.stuck = max(m.clock.now, 1) // 0 means not stuck
 		}
 	}
 	switch m.state {
 	case Protected, Checkpointing:
 		if m.role == Speaker {
-			h.moveVM(long || m.clock.now >= h.until+h.grace/2)
+			// A VM that moves need not shut down, so the move may use half of the time that is
+			// reserved for the shutdown.
+			h.moveVM(isStuckTooLong || m.clock.now >= h.until+h.grace/2)
 		}
 	case Syncing:
-		if m.role == Speaker && late && m.syncing.step != syncRecording {
+		// In syncRecording the copy is complete, and only the record remains to be written.
+		if m.role == Speaker && isTooLateToCopy && m.syncing.step != syncRecording {
 			m.syncing.abort(hostEnds + ", and there is no time to copy the VM")
 		}
 	case Solo:
-		if !m.clock.isSet(timerGrace) && (late || !h.awaitProtection()) {
+		if !m.clock.isSet(timerGrace) && (isTooLateToCopy || !h.awaitProtection()) {
 			h.shutDownGuest()
 		}
 	case Promoting:
-		if !here {
-			m.toHeld("the VM does not run")
+		if !mayHaveQEMU {
+			m.toHeld("the VM does not run") // wait in Idle, and launch no QEMU
 		}
 	case Idle, Claiming: // these states need the witness
-		if m.qemu.isActive() && !m.clock.isSet(timerGrace) && (long || late) {
+		if m.qemu.isActive() && !m.clock.isSet(timerGrace) && (isStuckTooLong || isTooLateToCopy) {
 			h.shutDownGuest()
 		}
 	}
-	return !here || m.role == Secondary && m.state != Claiming // a secondary ends with colod
+	return !mayHaveQEMU || m.role == Secondary && m.state != Claiming // a secondary ends with colod
 }
 
-// moveVM exchanges roles with the secondary. If that has failed for a long time (long), the
-// local QEMU is ended anyway, and the secondary takes over as soon as it reaches the witness.
-func (h *handover) moveVM(long bool) {
+// moveVM exchanges roles with the secondary. isOverdue says that there is no time for further
+// attempts. The local QEMU is then ended anyway, and the secondary takes over as soon as it reaches
+// the witness.
+func (h *handover) moveVM(isOverdue bool) {
 	m := h.m
 	s := m.peers.lastStatus(m.partner)
 	switch {
 	case m.remedy.isDropping():
-		if long { // the VM is then shut down, as in any claim that lasts too long
+		// The secondary is being given up, so the VM cannot move there. If the witness does not
+		// record that in time, this host enters Claiming, in which takeNextStep shuts the VM down.
+		if isOverdue {
 			m.toClaiming(claim{how: Released}, m.remedy.dropWhy)
 		}
-	case m.planner.step != planNone, m.unusable != "", m.clock.isSet(timerGrace), m.saving && !long:
-		// Wait, because each of these operations ends without the handover's help.
+	case m.planner.step != planNone, m.unusable != "", m.clock.isSet(timerGrace), m.saving && !isOverdue:
+		// Wait for what ends without the handover's help: a planned change of roles, the decision
+		// which copy continues after a broken session (unusable), a shutdown of the VM, or the
+		// saving of its memory for a snapshot.
 	case s != nil && s.HostEnds:
+		// In this case and the next, the secondary's host is no place for the VM. Without that
+		// secondary, the VM is copied again or shut down.
 		m.remedy.dropSecondary("host " + m.partner + " is being shut down as well")
 	case m.explainDamage(m.partner) != "":
 		m.remedy.dropSecondary("the VM is not moved to host " + m.partner + ": " + m.explainDamage(m.partner))
-	case long:
-		m.failover()
+	case isOverdue:
+		m.failover() // ends QEMU at once, without asking the secondary's host first
 	case m.clock.now >= h.next:
 		h.next = m.clock.now + m.cfg.SwitchWait
 		if m.planner.beginSwitchover(Ask{Op: OpSwitchover, Force: true}, m.partner) != "" {
@@ -144,14 +161,14 @@ func (h *handover) moveVM(long bool) {
 func (h *handover) awaitProtection() bool {
 	m := h.m
 	switch {
-	case m.choice.op != 0, m.planner.step != planNone:
+	case m.choice.op != 0, m.planner.step != planNone: // a choice of a host, or a plan, is open
 		return true
 	case !m.autoProtects(), h.copies == 3:
 		return false
 	case m.clock.now < h.next, m.saving:
 		return true
 	}
-	if m.protectAgain(); m.choice.op != 0 {
+	if m.protectAgain(); m.choice.op != 0 { // the driver now chooses a host
 		h.copies++
 		h.next = m.clock.now + m.cfg.RetryMin
 		return true

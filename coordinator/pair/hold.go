@@ -5,7 +5,7 @@ package pair
 // copy ignores them.
 type startHold struct {
 	settings  string // why the VM's settings may be wrong; only --force overrules it
-	overruled bool
+	overruled bool   // an operator has started the VM with --force despite settings
 	order     string // for which other VM this VM waits after a power cut
 	isPast    bool   // order no longer matters: a QEMU has run here, or an operator starts the VM
 }

@@ -3,6 +3,11 @@ package pair
 // This file handles a copy of the VM that has become useless although its QEMU still exists: QEMU
 // does not answer, a disk has failed, KVM cannot run the VM, or the secondary sends no output. The
 // remedy depends on the role, and on whether another copy can continue.
+//
+// The event VMHung has three cases: QEMU waits for the other host's disk (Disk), QEMU does not
+// answer (Slow), or the local copy is broken, as by a failed disk (neither). timerGrace is set
+// while the VM is being shut down, which ends QEMU anyway. remedy.go gives a secondary up ("drops"
+// it), or offers it a takeover.
 
 // handleHungQEMU handles the driver's report that the local QEMU is of no use any more, although
 // nobody paused it.
@@ -12,7 +17,7 @@ func (m *Machine) handleHungQEMU(ev VMHung) {
 		m.dropSickSecondary(HeldBack{By: OtherDisk, Reason: ev.Reason, IsSilent: true})
 	case m.role == Speaker && !ev.Slow:
 		m.leaveFailedDisk(ev.Reason)
-	case m.qemu.paused:
+	case m.qemu.paused: // nothing is done while the VM is paused
 	case ev.Slow:
 		m.handleSlowQEMU(ev.Reason)
 	default:
@@ -23,7 +28,8 @@ func (m *Machine) handleHungQEMU(ev VMHung) {
 // leaveFailedDisk ends the session of a primary whose image has failed a write, even if no takeover
 // is allowed. QEMU pauses the VM in that write request, and would abort at a checkpoint.
 func (m *Machine) leaveFailedDisk(reason string) {
-	// mustStay is true if the secondary may not or cannot take over.
+	// The secondary may not take over in maintenance, during an operator's pause or during a
+	// shutdown. It cannot if its host is lost, its disks are damaged, or it is being given up.
 	mustStay := m.maint.on || m.qemu.keepPaused || m.clock.isSet(timerGrace) || !m.peers.isUp(m.partner) || m.explainDamage(m.partner) != "" ||
 		m.remedy.isDropping()
 	switch {
@@ -33,7 +39,7 @@ func (m *Machine) leaveFailedDisk(reason string) {
 	case m.state != Protected && m.state != Checkpointing:
 	case mustStay:
 		m.toClaiming(claim{how: Released}, reason)
-	case m.remedy.offer.fault != failedWrite:
+	case m.remedy.offer.fault != failedWrite: // no takeover was offered for this fault yet
 		m.breakSession(reason)
 		m.remedy.offerTakeover(takeoverOffer{failedWrite, reason, reason})
 	}
@@ -86,7 +92,7 @@ func (m *Machine) endUselessQEMU(reason string) {
 			return
 		}
 		if !m.peers.isUp(m.partner) {
-			return
+			return // no host could take over now
 		}
 		m.endQEMU()
 		m.handOver(reason, reason)
@@ -98,6 +104,7 @@ func (m *Machine) endUselessQEMU(reason string) {
 		}
 		m.endQEMU()
 		if m.syncing.step == syncRecording {
+			// The record may already name the secondary, which has a complete copy.
 			m.handOver(reason, reason)
 			return
 		}
@@ -118,6 +125,8 @@ func (m *Machine) endUselessQEMU(reason string) {
 func (m *Machine) handleSilentSecondary(reason string) {
 	switch {
 	case m.role != Speaker || m.state != Protected && m.state != Checkpointing || m.unusable != "" || m.qemu.paused:
+		// Only a protected primary acts. A broken session (unusable) is being handled already, and
+		// a paused VM sends nothing anyway.
 	case m.remedy.isDropping():
 	case m.maint.on:
 		m.out.warn("the secondary does not respond: " + reason + "; maintenance prevents the repair")

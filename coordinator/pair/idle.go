@@ -11,6 +11,11 @@ import (
 // here, and a primary's host returns here when it has lost its QEMU. Idle reads the ownership
 // record and looks for a running QEMU. chooseState then decides from both facts whether this host
 // starts the VM, adopts it, claims it, waits, or leaves it to another host.
+//
+// "The record" is the ownership record. Its field Speaker names the primary's host, and Standby the
+// secondary's. Its generation grows with each write. To claim the VM is to write this host alone
+// into the record (claiming.go). A start is held while something forbids it, such as maintenance or
+// outdated images (see explainHeldStart).
 
 // waiting says what Idle waits for.
 type waiting uint8
@@ -122,59 +127,70 @@ func (st *idleState) remindIfSecondary() {
 // nothing while one of the two is unknown or about to change.
 func (st *idleState) chooseState() {
 	m := st.m
+	// Wait for a valid read of the record, for the search for a QEMU, for a write of the record and
+	// for the end of a QEMU. A colod that is stopping decides nothing.
 	if !m.owner.Known || m.owner.MustReread || m.qemu.finding != 0 || m.owner.SwapOp != 0 || m.qemu.ending != 0 || m.quit {
 		return
 	}
 	if m.peers.knowsNewerRecord() {
 		return // the record is being read again: see catchUpRecord
 	}
-	if m.namesakes.yield() {
+	if m.namesakes.yield() { // the record means another machine with this host's name
 		return
 	}
-	have := m.qemu.id != 0
-	if m.qemu.migratedAway && have && m.owner.Record.Exists() && m.owner.Record.Speaker == m.cfg.Self && !m.owner.Record.Ended {
+	hasQEMU := m.qemu.id != 0
+	// The record says that the VM runs here, but another program has migrated it away.
+	if m.qemu.migratedAway && hasQEMU && m.owner.Record.Exists() && m.owner.Record.Speaker == m.cfg.Self && !m.owner.Record.Ended {
 		m.stopAfterMigration()
 		return
 	}
+	// A missing record is written by the VM's first host, or by a host that runs the VM.
+	mayCreateRecord := m.cfg.First || hasQEMU && !m.qemu.foundAsSecondary
 	switch {
-	case !m.owner.Record.Exists() && (m.cfg.First || have && !m.qemu.foundAsSecondary) && m.peers.explainRival() != "":
+	case !m.owner.Record.Exists() && mayCreateRecord && m.peers.explainRival() != "":
+		// A host that uses another witness may run the VM (stranger.go).
 		if st.wait != waitHeld {
 			m.toHeld("the VM is not started")
 		}
 		st.schedulePoll()
-	case !m.owner.Record.Exists() && !have && m.peers.findHostWithQEMU() != "":
+	case !m.owner.Record.Exists() && !hasQEMU && m.peers.findHostWithQEMU() != "":
 		// The record is gone, as when etcd was replaced. The host that has the VM must write a new
 		// one.
 		m.reason = "the VM has no ownership record; waiting for host " + m.peers.findHostWithQEMU() + ", which has a running copy"
 		st.schedulePoll()
-	case !m.owner.Record.Exists() && !have && m.peers.knowsFormerRecord():
+	case !m.owner.Record.Exists() && !hasQEMU && m.peers.knowsFormerRecord():
+		// The witness was replaced, and a host has saved the old witness's record.
 		st.restoreFormerRecord()
-	case !m.owner.Record.Exists() && !have && m.cfg.First && m.peers.findUnplacedRecord() != "":
+	case !m.owner.Record.Exists() && !hasQEMU && m.cfg.First && m.peers.findUnplacedRecord() != "":
+		// Another host has saved a record, and cannot tell yet of which witness.
 		m.setReason("the VM has no ownership record; waiting for " + m.peers.findUnplacedRecord() + ", which has run it before")
 		st.schedulePoll()
-	case !m.owner.Record.Exists() && !have && m.cfg.First && !st.statusMissed && m.peers.anyOwesStatus():
-		// The wait is limited, because a host that does not know the VM sends no status.
+	case !m.owner.Record.Exists() && !hasQEMU && m.cfg.First && !st.statusMissed && m.peers.anyOwesStatus():
+		// A connected host may still report a QEMU or a saved record. The wait is limited, because
+		// a host that does not know the VM sends no status.
 		if st.wait != waitStatus {
 			st.wait = waitStatus
 			m.clock.set(timerPhase, m.cfg.RecordPoll)
 		}
-	case !m.owner.Record.Exists() && (m.cfg.First || have && !m.qemu.foundAsSecondary):
+	case !m.owner.Record.Exists() && mayCreateRecord:
 		st.wait = waitCreate
 		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, "new VM")
-	case !m.owner.Record.Exists() && have:
+	case !m.owner.Record.Exists() && hasQEMU:
 		m.toFenced("a secondary was found here, but the VM has no ownership record")
 	case !m.owner.Record.Exists():
 		m.toStandby("waiting for host " + m.cfg.firstNode() + " to start the VM")
-	case have && m.owner.RestartedAfterEnd():
+	case hasQEMU && m.owner.RestartedAfterEnd():
+		// The witness's record says that the VM has ended, but the VM was started here since.
 		st.wait = waitCreate
 		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, "written again: the witness had an older record")
 	case m.owner.Record.Ended:
 		m.toStopped(m.owner.Record.Reason, stopKeep)
 	case m.owner.Record.Speaker == m.cfg.Self:
-		st.chooseAsPrimary(have)
-	case !have:
+		st.chooseAsPrimary(hasQEMU)
+	case !hasQEMU:
 		m.toStandby("the VM runs on host " + m.owner.Record.Speaker)
 	case m.hasHandedOverQEMU():
+		// The QEMU here is the paused former primary of a switchover (kept.go).
 		st.awaitHandover()
 	case m.ranUnderFormerArbiter():
 		st.awaitNewPrimary()
@@ -193,17 +209,21 @@ func (st *idleState) schedulePoll() {
 	}
 }
 
-// chooseAsPrimary is chooseState for a host that the record names as primary. have is true if a
-// QEMU runs here.
-func (st *idleState) chooseAsPrimary(have bool) {
+// chooseAsPrimary is chooseState for a host that the record names as primary.
+func (st *idleState) chooseAsPrimary(hasQEMU bool) {
 	m := st.m
-	if !have && m.wish.isChoiceRecorded(m.wish.dropVoid(m.wish.Wish)) && m.cfg.Identity.ObjectToStart() == "" {
+	// An operator has chosen the images here, and the record has the start already, but the VM has
+	// not booted. The stored choice (wish.go) lets it boot even from outdated images.
+	if !hasQEMU && m.wish.isChoiceRecorded(m.wish.dropVoid(m.wish.Wish)) && m.cfg.Identity.ObjectToStart() == "" {
 		m.disks.AcceptImages(true)
 	}
 	switch {
-	case m.wish.isOff() && !have && !m.qemu.unmanaged && !m.startRequested && m.peers.findHostWithQEMU() == "":
+	case m.wish.isOff() && !hasQEMU && !m.qemu.unmanaged && !m.startRequested && m.peers.findHostWithQEMU() == "":
+		// The VM was shut down while the witness did not answer. It runs nowhere, and nobody has
+		// asked for a start since, so the shutdown is recorded now.
 		m.toStopped(unrecordedEnd, stopRecord)
-	case m.owner.Record.Standby == "" && have:
+	case m.owner.Record.Standby == "" && hasQEMU:
+		// The mark Resume in the record says that colod paused the VM, and not an operator.
 		if m.qemu.paused && ownership.ParseReason(m.owner.Record.Reason).Resume {
 			m.qemu.keepPaused, m.qemu.resumeWhenFreed = false, true
 		}
@@ -220,13 +240,16 @@ func (st *idleState) chooseAsPrimary(have bool) {
 		m.setReason("the VM starts when the other hosts have reported, or in " + m.cfg.AdoptWait.String())
 		st.schedulePoll()
 	case m.owner.OtherCopy() == "":
+		// The record names no secondary and no handover, so no other host can have the VM.
 		m.toPromoting(promoteLaunch, Alone, "the VM is started")
-	case have:
+	case hasQEMU:
 		// colod died here while the VM was protected, so the session is gone. If the VM is paused,
 		// colod may have paused it for a switchover.
 		m.qemu.keepPaused, m.qemu.resumeWhenFreed = false, m.qemu.paused
 		m.toClaiming(claim{how: Alone}, "the VM already runs here; its protection ended when colod stopped")
 	case m.disks.BlockStart(), m.hold.explain() != "" && m.peers.hasNoQEMU(m.owner.OtherCopy()):
+		// The images here may not be used. Or the VM's settings or the order of starts hold the
+		// start back (hold.go), and the other host has no copy that could take over.
 		if st.wait != waitHeld {
 			m.toHeld("the VM does not run")
 		}

@@ -63,6 +63,8 @@ func (m *Machine) continueKept(a Ask) string {
 	m.requests.add(a)
 	m.qemu.keepPaused, m.qemu.resumeWhenFreed = false, true
 	reason := "resumed by an operator: host " + m.owner.Record.Speaker + " should have taken over, but was lost"
+	// The claim overrules the record that names the other host, and QEMU stays paused until the
+	// claim is won.
 	m.toClaiming(claim{how: Released, still: true, against: m.owner.Record.Generation}, reason)
 	if m.owner.ArbiterDown && m.state == Claiming {
 		m.force(promoteFree, Released, reason)
@@ -71,8 +73,8 @@ func (m *Machine) continueKept(a Ask) string {
 }
 
 // confirmHandover runs on the new primary. If the host that handed the VM over is unreachable,
-// confirm writes the record again without the mark of the handover. That host then learns from the
-// record that the VM runs here.
+// confirmHandover writes the record again without the mark of the handover. That host then learns
+// from the record that the VM runs here.
 func (m *Machine) confirmHandover() {
 	if from := m.owner.HandedOverBy(); from != "" && !m.peers.isUp(from) && !m.forced && m.owner.SwapOp == 0 {
 		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, "the VM runs on host "+m.cfg.Self)
@@ -84,6 +86,7 @@ func (m *Machine) confirmHandover() {
 func (st *idleState) explainWait() (why string, needsOperator bool) {
 	m := st.m
 	other := m.owner.OtherCopy()
+	// Without a secondary in the record, the other host is the one that handed the VM over.
 	if s := m.peers.lastStatus(other); m.owner.Record.Standby == "" && s != nil && s.HasVM {
 		return "host " + other + " has the VM, paused as it was handed over. To resume it: colod failover " + m.cfg.Pair + " --force on host " + other +
 			". To start it from the disks of host " + m.cfg.Self + " instead: colod start " + m.cfg.Pair + " --force", true

@@ -12,10 +12,10 @@ type localQEMU struct {
 	// Operations whose results are awaited; 0 = none.
 	finding, launching, ending, checking, freeing, pausing, resuming, resetting uint64
 
-	paused          bool // the VM is paused, and not for a checkpoint
-	keepPaused      bool // an operator wants the VM paused, on whichever host it runs
-	resumeWhenFreed bool // colod paused the VM, and resumes it once QEMU has left COLO
-	halt            halting
+	paused          bool    // the VM is paused, and not for a checkpoint
+	keepPaused      bool    // an operator wants the VM paused, on whichever host it runs
+	resumeWhenFreed bool    // colod paused the VM, and resumes it once QEMU has left COLO
+	halt            halting // why QEMU has paused the VM without being asked
 
 	foundAsSecondary bool // the previous colod left this QEMU behind as a secondary
 	// no QEMU of colod's was found at the start, but a QEMU runs the VM here without colod
@@ -25,7 +25,7 @@ type localQEMU struct {
 
 	// the guest has powered off and may still be reset; the field VM is 0 if not
 	poweredOff  VMShutdown
-	slow        slowness
+	slow        slowness      // the failed attempts to make QEMU leave COLO
 	slowAt      time.Duration // when QEMU was last reported not to answer
 	coldStartAt time.Duration // when the VM was booted here; 0 if it was found, adopted or copied
 }
@@ -36,7 +36,8 @@ func (vm *localQEMU) isActive() bool { return vm.id != 0 && vm.ending == 0 }
 // isGone reports whether there is no QEMU, and none is being launched or ended.
 func (vm *localQEMU) isGone() bool { return vm.id == 0 && vm.ending == 0 && vm.launching == 0 }
 
-// longAge is reported as the age of a VM whose start time is unknown.
+// longAge is reported as the age of a VM whose start time is unknown. Such a VM then counts as
+// older than one that has just booted, which matters if two hosts run it (see yieldToStranger).
 const longAge = 24 * time.Hour
 
 // slowReportGap is how long the driver must not have reported QEMU as slow for QEMU to count as
@@ -71,7 +72,7 @@ func (vm *localQEMU) warnSlow(text string) {
 	if vm.slowAt == 0 || vm.clock.now-vm.slowAt > slowReportGap {
 		vm.out.warn(text)
 	}
-	vm.slowAt = max(vm.clock.now, 1)
+	vm.slowAt = max(vm.clock.now, 1) // 0 means never
 }
 
 // resume resumes the paused VM.

@@ -10,6 +10,17 @@
 // primary and no host as secondary. Everything else, heartbeats and messages included, only decides
 // how soon something happens.
 //
+// Words that all files of the package use:
+//
+//   - The record is the ownership record. A swap is a compare-and-swap of it at the witness, and
+//     each write raises its generation.
+//   - A session is one copy of the VM to a secondary, and the protection that follows. The partner
+//     is the session's other host.
+//   - To free QEMU is to make it leave COLO, so that it runs without its peer.
+//   - The data path carries the VM's network frames, and can compare, hold or block its output.
+//   - A reason is the sentence that explains a state to people. A function that can refuse returns
+//     why it refuses, and "" if it does not.
+//
 // Released names use older words: Speaker is the primary, Standby the secondary's host or a host
 // that is ready to become it, Solo is unprotected, Node a host, and Arbiter the witness.
 package pair
@@ -82,7 +93,8 @@ type Machine struct {
 	session  string
 	partner  string // the other host of the session
 	sessions uint32 // how many sessions this run of colod has begun
-	// (primary) why the secondary is given up, while the local QEMU is being checked
+	// (primary) why the session is broken, while it is not decided yet which copy continues; "" if
+	// the session is intact
 	unusable string
 
 	fence          fencing
@@ -92,7 +104,7 @@ type Machine struct {
 	restarts       int           // how often in a row QEMU has died without a secondary
 	soloAt         time.Duration // when Solo was last entered
 
-	quit, exited bool
+	quit, exited bool   // Quit has come; Exit was emitted
 	quitWhy      string // set with quit
 }
 
@@ -243,7 +255,8 @@ func (m *Machine) settle() {
 	if !m.quit || m.exited {
 		return
 	}
-	away := m.owner.ArbiterDown && !m.clock.isSet(timerQuit)
+	// The witness does not answer, and the time to wait for it (QuitWait) is over.
+	hasGivenUpOnWitness := m.owner.ArbiterDown && !m.clock.isSet(timerQuit)
 	switch m.state {
 	case Standby:
 		if m.disks.SaveOp != 0 {
@@ -257,13 +270,15 @@ func (m *Machine) settle() {
 	case Stopped:
 		switch {
 		case m.stopped.settled:
-		case away && m.qemu.isGone():
+		case hasGivenUpOnWitness && m.qemu.isGone():
 			m.out.warn("colod is stopping and the witness does not answer, so the VM's shutdown is not recorded. The next colod here records it. Until then, another host that does not know of it may start the VM again")
 		default:
 			return
 		}
 	case Protected, Checkpointing, Claiming:
-		if m.role != Speaker && m.state != Claiming || !away {
+		// A protected secondary leaves these states without the witness. A primary and a claiming
+		// host need the witness, and end here only once they have waited for it in vain.
+		if m.role != Speaker && m.state != Claiming || !hasGivenUpOnWitness {
 			return
 		}
 		// Whoever reaches the witness first continues with the VM: the other host, or the next
@@ -307,14 +322,14 @@ func (m *Machine) become(s State, r Role, reason string) {
 	}
 	m.qemu.checking = 0
 	if m.planner.step != planChoose {
-		m.choice.op = 0
+		m.choice.op = 0 // a choice of a host that the old state asked for no longer counts
 	}
 	switch s {
 	case Standby, Stopped, Fenced:
 		m.qemu.keepPaused, m.qemu.resumeWhenFreed, m.qemu.unmanaged = false, false, false
 		m.forced, m.startRequested, m.choice.restore, m.disks.Forced = false, false, false, false
 		m.clock.clear(timerForce)
-		m.cfg.Identity.Leave()
+		m.cfg.Identity.Leave() // this host no longer has the VM
 	}
 	m.out.emit(Moved{From: from, To: s, Role: r, Reason: reason})
 	m.planner.followTransition(s)

@@ -6,8 +6,8 @@ package pair
 // statuses, and the higher revision counts.
 type maintenance struct {
 	on  bool
-	why string
-	rev uint64
+	why string // the operator's sentence
+	rev uint64 // revision: grows with each request to turn maintenance on or off
 }
 
 // Maintenance reports whether the VM is in maintenance, and why.
@@ -63,7 +63,9 @@ func (m *Machine) adoptMaintenance(n maintenance) {
 	}
 }
 
-// explainHeldStart returns why the VM is not started on this host now, or "".
+// explainHeldStart returns why the VM is not started on this host now, or "". The causes are the
+// host's shutdown, maintenance, an objection of hold.go, a shutdown that is not recorded yet,
+// images that may be outdated, and a host with another witness that may run the VM.
 func (m *Machine) explainHeldStart() string {
 	switch {
 	case m.handover.on:

@@ -16,9 +16,9 @@ type namesakes struct{ m *Machine }
 // machine by this host's name. It reports whether it did.
 func (n namesakes) yield() bool {
 	m := n.m
-	holds := m.qemu.isActive() || m.state == Claiming || m.state == Promoting
+	hasOrWantsVM := m.qemu.isActive() || m.state == Claiming || m.state == Promoting
 	hasGivenUp := m.state == Fenced || m.state == Stopped || m.state == Standby
-	if !holds || hasGivenUp || m.claiming.overrulesRecord() ||
+	if !hasOrWantsVM || hasGivenUp || m.claiming.overrulesRecord() ||
 		!m.cfg.Identity.NamesAnotherMachine(m.qemu.id != 0) {
 		return false
 	}
@@ -48,6 +48,7 @@ func (n namesakes) refuseIfReplaced(a Ask) bool {
 // would show the primary that a namesake runs the VM too.
 func (n namesakes) pollProtected() {
 	m := n.m
+	// Without a report, this host has no identity by which a namesake could be told from it.
 	if m.role != Speaker || m.state != Protected && m.state != Checkpointing || m.cfg.Identity.Report() == nil {
 		return
 	}

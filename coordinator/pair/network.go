@@ -65,9 +65,12 @@ func (m *Machine) moveIfUnreachable() {
 	s := m.peers.lastStatus(m.partner)
 	switch {
 	case m.net.lost == 0 || m.net.now < m.net.lost, m.role != Speaker, m.state != Protected && m.state != Checkpointing:
+		// Clients reach the VM here, the network is recovering, or this is no protected primary.
 	case s == nil || !s.NetworkKnown || s.NetworkLost >= m.net.lost || s.HostEnds:
-		// An earlier release does not report its network.
+		// The other host is not known to be better, or is shutting down. An earlier release does
+		// not report its network.
 	case m.handover.on, m.maint.on, m.clock.isSet(timerNetTry), m.planner.explainObstacle() != "":
+		// The VM is being moved anyway, may not be moved now, or the last attempt was too recent.
 	default:
 		m.net.refused++
 		m.clock.set(timerNetTry, doubled(m.cfg.SwitchWait, m.cfg.RetryMax, m.net.refused))

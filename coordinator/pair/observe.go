@@ -40,6 +40,8 @@ func (m *Machine) observe(ev Event) bool {
 			m.idle.changeHold(ev)
 			return false
 		}
+		// The first of the three that takes the request ends the chain. admit takes all that are
+		// left, so no state's handler sees an Ask.
 		return !m.namesakes.refuseIfReplaced(ev) && !m.selection.forwardStart(ev) && m.admit(ev)
 	case expired:
 		return m.observeTimer(ev.t)
@@ -47,6 +49,7 @@ func (m *Machine) observe(ev Event) bool {
 		m.setArbiter(ev.Arbiter)
 		return false
 	case RecordRead:
+		// yield ends the QEMU here if the record means another machine with this host's name.
 		return m.observeRead(ev) && !m.namesakes.yield()
 	case Swapped:
 		return m.observeSwap(ev) && !m.namesakes.yield()

@@ -47,7 +47,7 @@ func (m *Machine) observeQEMUEvent(ev Event) bool {
 		m.qemu.clearHalt()
 		return true
 	case VMShutdown:
-		return !m.awaitReset(ev)
+		return !m.awaitReset(ev) // the power-off may be the first half of a reboot
 	case VMDied:
 		m.qemu.id = 0
 		m.qemu.clearSlowness()
@@ -126,6 +126,8 @@ func (m *Machine) observeQEMUResult(ev Event) bool {
 		if !takeResult(&m.qemu.freeing, ev.Op) {
 			return false
 		}
+		// Try again unless the copy is known to be lost. Also try again if the VM has switched
+		// itself off and may still be reset (see awaitReset).
 		if ev.Err != "" && (!ev.Lost || m.qemu.poweredOff.VM == m.qemu.id && m.qemu.id != 0) {
 			m.retryFree(ev.Err)
 			return false

@@ -14,6 +14,7 @@ func (m *Machine) askPause(a Ask) string {
 		case m.clock.isSet(timerGrace):
 			return beingShutDown
 		case m.qemu.paused && !m.syncing.mayPauseVM():
+			// The VM is paused already, and not by a copy, which would resume it.
 			m.qemu.keepPaused = true
 			m.requests.reply(a, "")
 			m.sendStatus()
@@ -37,6 +38,8 @@ func (m *Machine) askPause(a Ask) string {
 // pauseNow pauses the VM if an operator wants it paused. It does so only in a state in which
 // nothing else would resume the VM.
 func (m *Machine) pauseNow() {
+	// A copy, a checkpoint, a planned change of roles and the end of COLO after a broken session
+	// (unusable) may all resume the VM.
 	if m.qemu.keepPaused && !m.qemu.paused && m.qemu.pausing == 0 && m.role == Speaker && m.unusable == "" &&
 		(m.state == Solo || m.state == Protected && m.planner.step == planNone) {
 		m.qemu.pausing = m.out.newOp()
@@ -100,6 +103,8 @@ func (m *Machine) resumed() {
 		return
 	}
 	m.qemu.paused = false
+	// Whoever resumes the VM ends an operator's pause. Only QEMU's own resume during a copy does
+	// not.
 	m.qemu.keepPaused = m.qemu.keepPaused && m.syncing.mayPauseVM()
 	switch {
 	case m.role != Speaker:
@@ -207,6 +212,8 @@ const offWait = 10 * time.Second
 // for the reset. libvirt reboots a VM by pressing its power button. When the VM has switched itself
 // off, QEMU keeps running, and libvirt resets the VM.
 func (m *Machine) awaitReset(ev VMShutdown) bool {
+	// It is no reboot if QEMU ends, if nobody wanted the power-off, if this is not the primary, or
+	// if colod is shutting the VM down. A second power-off without a reset is none either.
 	if !ev.Stays || !ev.Planned || m.role != Speaker || m.clock.isSet(timerGrace) || m.qemu.poweredOff.VM == ev.VM {
 		return false
 	}

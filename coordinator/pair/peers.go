@@ -65,7 +65,7 @@ func (m *Machine) observeMessage(ev Received) bool {
 		m.peers.refuse(ev.From, msg.Session, "host "+m.cfg.Self+" is "+m.state.Word()+": "+m.reason)
 		return false
 	case Prepare:
-		m.cfg.Identity.Hear(ev.From, msg.Identity)
+		m.cfg.Identity.Hear(ev.From, msg.Identity) // stores the history of that host's disks
 		m.standby.receiveOffer(ev.From, msg)
 		return false
 	case Abort:
@@ -90,7 +90,7 @@ func (restarted) isEvent() {}
 func (m *Machine) observeStatus(from string, msg Status) {
 	change := m.peers.storeStatus(from, &msg)
 	if from == m.partner && m.role == Secondary && (m.state == Protected || m.state == Checkpointing) {
-		m.cfg.Identity.Follow()
+		m.cfg.Identity.Follow() // the disks here take the history of the primary's
 	}
 	if change.restarted {
 		m.handleRestartedHost(from)
@@ -99,12 +99,14 @@ func (m *Machine) observeStatus(from string, msg Status) {
 		m.handleReadyHost(from)
 	}
 	m.adoptMaintenance(maintenance{on: msg.Maintenance, why: msg.MaintenanceWhy, rev: msg.MaintenanceRev})
-	m.wish.learn(msg.Wish)
+	m.wish.learn(msg.Wish) // a stored request to restart the VM
 	if change.restartedWhileUp {
 		m.dispatch(restarted{from})
 	}
 	m.noteReportedCrash(from, CrashKind(msg.CopyCrashed), msg.Reboots)
 	m.catchUpRecord()
+	// The primary has left the session that is being synchronised. If it is claiming, the record is
+	// about to change, and a later status follows.
 	if m.state == Syncing && m.role == Secondary && from == m.partner && msg.Session != m.session && msg.State != Claiming {
 		m.syncing.handlePrimaryLoss("host " + m.partner + " has ended the session")
 	}

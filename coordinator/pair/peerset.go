@@ -11,6 +11,10 @@ import (
 	"colod/internal/wiretext"
 )
 
+// A stranger is a host that uses another witness. A rival is a stranger that runs the VM or may
+// start it (stranger.go). A generation is the number of an ownership record, which grows with each
+// write.
+
 // peerSet tracks the other hosts: those of the VM's list, and others that the ownership record or
 // the choice of a secondary has named. It is in this package because it reads Status, whose
 // declaration is released here.
@@ -24,14 +28,14 @@ type peerSet struct {
 	by    map[string]*peerHost
 
 	// What this host's last status has reported about its own disks.
-	toldLost       string
-	toldGeneration uint64
-	toldIdentity   *identity.Report
+	toldLost       string           // why the VM would not start from them; "" if it would
+	toldGeneration uint64           // of the record by which they were judged
+	toldIdentity   *identity.Report // their history
 }
 
 // peerHost is what is known about one other host.
 type peerHost struct {
-	up     bool
+	up     bool          // the host is connected
 	status *Status       // the last status on the present connection; nil before the first
 	at     time.Duration // when the status arrived
 	boot   uint64        // identifies the run of its colod; kept between connections
@@ -74,6 +78,7 @@ func (ps *peerSet) storeStatus(name string, s *Status) statusChange {
 	// A colod that is starting does not know its witness, ownership record or QEMU yet, so its host
 	// stays a rival.
 	starting := s.Arbiter == "" || s.State == Idle && s.Generation == 0 && !s.HasVM
+	// Waives excludes the first releases, which never name a witness.
 	p.rival = wasRival && starting && s.Waives && s.Arbiter != ps.owner.Arbiter
 	if !wasStranger && ps.isStranger(name) {
 		ps.out.warn(ps.explainStranger(name))
@@ -227,7 +232,8 @@ func (ps *peerSet) explainRunningVM() string {
 	return ""
 }
 
-// listReady returns the hosts that would run a secondary, in the order of the VM's list.
+// listReady returns the hosts that would run a secondary, in the order of the VM's list. A stranger
+// is left out, and so is a host whose disks must not be overwritten (CheckTarget).
 func (ps *peerSet) listReady() []string {
 	var names []string
 	for _, name := range ps.order {
@@ -289,7 +295,9 @@ func (ps *peerSet) reportedCrash(node string) CrashKind {
 	return ""
 }
 
-// listOtherCopies returns the connected hosts on which a stopped VM would start.
+// listOtherCopies returns the connected hosts on which a stopped VM would start. Such a host keeps
+// a history of its disks, is in Stopped, and has found nothing against its images under the present
+// record.
 func (ps *peerSet) listOtherCopies() (hosts []string) {
 	for _, name := range ps.order {
 		if s := ps.lastStatus(name); s != nil && s.Identity != nil && s.State == Stopped && s.Images == "" && s.Generation == ps.owner.Record.Generation {

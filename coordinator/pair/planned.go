@@ -13,6 +13,10 @@ import (
 // failover takes only planCheck, and then ends the primary's QEMU. A move to a third host takes
 // planChoose, planReach, planLetGo, planFree and planSync, and a switchover follows if that host is
 // to be the primary. release.go describes the steps of a release.
+//
+// "The record" is the ownership record, and a swap is a compare-and-swap of it at the witness.
+// timerGrace is set while the VM is being shut down. Machine.unusable is set while the session is
+// broken, and it is not decided yet which copy continues.
 
 // planStep is the step that a planned change of roles has reached on the primary.
 type planStep uint8
@@ -175,7 +179,7 @@ func (p *planner) handleTimeout() {
 		p.abort("the witness has not answered both hosts within " + m.cfg.SwitchWait.String() + ", and without it no host can take over")
 	case planReach:
 		p.abort("the VM stays where it is: the witness has not answered within " + m.cfg.SwitchWait.String())
-	case planLetGo:
+	case planLetGo: // the swap's outcome is unknown, so it is repeated
 		p.dropSecondary()
 	case planPause:
 		p.abortAndResume("the VM could not be paused within " + m.cfg.SwitchWait.String())
@@ -222,9 +226,10 @@ func (m *Machine) askMigrate(a Ask) string {
 	case a.Target == m.cfg.Self && m.state == Solo:
 		return "there is no secondary that could take over; " + m.state.Describe(m.reason)
 	case a.Target == m.cfg.Self:
+		// The primary's host is to become the secondary.
 		return m.planner.beginSwitchover(a, m.partner)
 	case m.state != Solo && a.Target == m.partner && a.Role == Secondary:
-		m.requests.reply(a, "")
+		m.requests.reply(a, "") // the target runs the secondary already
 		return ""
 	case m.state != Solo && a.Target == m.partner:
 		return m.planner.beginSwitchover(a, m.partner)
@@ -241,11 +246,13 @@ func (p *planner) beginMove(a Ask) string {
 	if m.qemu.migrating {
 		return "another program is migrating the VM"
 	}
-	known := m.peers.by[a.Target]
+	// With Config.Outside, the driver may find a host that is not in the VM's list, so its choice
+	// judges the target.
+	targetHost := m.peers.by[a.Target]
 	switch {
-	case known == nil && !m.cfg.Outside:
+	case targetHost == nil && !m.cfg.Outside:
 		return "host " + a.Target + " is not a host of this VM; its hosts are " + m.peers.listHosts()
-	case known != nil && !slices.Contains(m.peers.listReady(), a.Target) && !m.cfg.Outside:
+	case targetHost != nil && !slices.Contains(m.peers.listReady(), a.Target) && !m.cfg.Outside:
 		return m.peers.explainNotReady(a.Target)
 	}
 	if why := m.explainUnreachable(a.Target, "--force"); why != "" && a.Role == Speaker && !a.Force {
@@ -332,9 +339,11 @@ func (p *planner) continueUnprotected() {
 // outcome.
 func (p *planner) handleSwap(ev Swapped) {
 	m := p.m
-	alone := m.owner.Record.Speaker == m.cfg.Self && m.owner.Record.Standby == "" && !m.owner.Record.Ended && !m.owner.HasUnconfirmedWrite()
+	// A lost swap is as good as a won one if the record names only this host, as after an earlier
+	// swap with an unknown outcome, and no late write can change that.
+	isDropRecorded := m.owner.Record.Speaker == m.cfg.Self && m.owner.Record.Standby == "" && !m.owner.Record.Ended && !m.owner.HasUnconfirmedWrite()
 	switch {
-	case ev.Outcome == SwapWon, ev.Outcome == SwapLost && alone:
+	case ev.Outcome == SwapWon, ev.Outcome == SwapLost && isDropRecorded:
 		reason := p.explainDrop()
 		m.clock.clear(timerSwitch)
 		p.step = planFree
@@ -443,34 +452,35 @@ func (p *planner) abort(why string) {
 // present step takes place.
 func (p *planner) followTransition(s State) {
 	m := p.m
-	var within []State
+	var stepStates []State
 	switch p.step {
 	case planNone:
 		return
 	case planChoose, planReach, planLetGo, planCheck, planCover, planPause:
-		within = []State{Protected, Checkpointing}
+		stepStates = []State{Protected, Checkpointing}
 		if p.step == planChoose {
-			within = append(within, Solo)
+			stepStates = append(stepStates, Solo)
 		}
 	case planFree:
-		within = []State{Claiming, Promoting, Solo, Syncing}
+		stepStates = []State{Claiming, Promoting, Solo, Syncing}
 	case planSync:
-		within = []State{Syncing, Protected}
+		stepStates = []State{Syncing, Protected}
 	case planUnbind, planRecord:
-		within = []State{Solo}
+		stepStates = []State{Solo}
 		if s == Stopped && m.stopped.letGo { // the request is answered when QEMU is released
 			p.plan = plan{}
 			m.clock.clear(timerSwitch)
 			return
 		}
 	case planGive:
+		// The target has taken over, so the switchover has succeeded.
 		if s == Fenced && m.owner.Record.Speaker == p.target && !m.owner.Record.Ended {
 			p.finish()
 			return
 		}
-		within = []State{Switching}
+		stepStates = []State{Switching}
 	}
-	if slices.Contains(within, s) {
+	if slices.Contains(stepStates, s) {
 		return
 	}
 	if p.step == planPause && p.pausing != 0 {

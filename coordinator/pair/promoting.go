@@ -4,6 +4,9 @@ import "colod/internal/wiretext"
 
 // This file handles Promoting, in which a host that may run the VM alone makes it serve clients.
 // The host launches QEMU or frees the running QEMU from COLO, opens the data path, and enters Solo.
+//
+// To free QEMU is to make it leave COLO. To open the data path is to let the VM's output reach
+// clients without comparison.
 
 // promoteStage is the step with which Promoting begins.
 type promoteStage uint8
@@ -22,7 +25,7 @@ type promotingState struct {
 
 // promotion is the progress of one stay in Promoting.
 type promotion struct {
-	how How
+	how How // what the data path does with the output that it holds
 	// why is why the VM runs unprotected. The state's reason may name a failed launch meanwhile.
 	why       string
 	launching bool  // QEMU is being launched, or will be once the former QEMU is gone
@@ -44,9 +47,11 @@ func (m *Machine) toPromoting(stage promoteStage, how How, reason string) {
 		m.toClaiming(claim{how: how}, reason)
 		return
 	}
+	// A data path that is still connected to the other host's cannot be opened with Alone.
 	if m.path.linked && how == Alone {
 		how = Released
 	}
+	// The history of the disks notes that they get writes from now on that no other host has.
 	m.cfg.Identity.BeginAlone()
 	m.promoting.promotion, m.startRequested = promotion{how: how, why: reason}, false
 	m.become(Promoting, Speaker, reason)
@@ -96,7 +101,7 @@ func (st *promotingState) handleEvent(ev Event) {
 			st.retryLaunch(ev)
 			return
 		}
-		st.launching, st.rival = false, rival{}
+		st.launching, st.rival = false, rival{} // QEMU runs, so this host no longer yields
 		st.openDataPath()
 		st.finishIfReady()
 	case VMFreed:
@@ -178,7 +183,7 @@ func (st *promotingState) retryLaunch(ev VMLaunched) {
 	m.reason = wiretext.CannotStart + ": " + why
 	m.out.warn(m.reason + "; tried again in " + wait.String())
 	m.requests.answerStart(m.reason)
-	if st.yield(why) {
+	if st.yield(why) { // the other host gets the VM instead
 		return
 	}
 	m.clock.set(timerRetry, wait)
@@ -195,6 +200,8 @@ func (st *promotingState) awaitsRetry() bool {
 // The host gives the VM up if the VM was shut down, or if another host is the primary.
 func (m *Machine) checkRecordUnprotected(ev RecordRead) {
 	if ev.Err != "" {
+		// The witness went back to an older record, so only another host's status can show that the
+		// VM has moved.
 		if by := m.peers.findNewerPrimary(); by != "" && m.owner.IsStale() {
 			m.toFenced("the VM runs on host " + by + " under a newer record than the witness has")
 		}

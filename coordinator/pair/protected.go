@@ -3,6 +3,13 @@ package pair
 // This file handles Protected and Checkpointing on the primary: it asks for checkpoints, and
 // decides what follows when the secondary or the local QEMU fails. secondary.go has the secondary's
 // side.
+//
+// A session is one copy of the VM to a secondary and the protection that follows, and the partner
+// is its other host. The planner (planned.go) changes roles on request. The remedy (remedy.go)
+// gives up ("drops") a faulty secondary, or offers it a takeover. Machine.unusable is set while the
+// session is broken, and it is not decided yet which copy continues. A claim with Released lets
+// this host continue unprotected, and releases its held output, once it has won the ownership
+// record.
 
 // toProtectedPrimary enters Protected as the primary, once the ownership record names the
 // secondary.
@@ -39,6 +46,8 @@ func (m *Machine) stepProtectedPrimary(ev Event) {
 	case Received:
 		switch msg := ev.Msg.(type) {
 		case Prepared:
+			// The secondary's host confirms that it could take over, for the remedy's offer or for
+			// the planner's check.
 			switch {
 			case msg.Session != m.session:
 			case m.remedy.offer.fault != noFault:
@@ -59,6 +68,7 @@ func (m *Machine) stepProtectedPrimary(ev Event) {
 				m.toClaiming(claim{how: Released, gaveUp: true}, "QEMU on host "+m.partner+" ended: "+msg.Reason)
 			}
 		case Status:
+			// The secondary that is being dropped has promised not to take over (waived.go).
 			if ev.From == m.partner && msg.Waived == m.session && m.remedy.isDropping() {
 				m.toClaiming(claim{how: Released, gaveUp: true}, m.remedy.dropWhy)
 			}
@@ -104,6 +114,8 @@ func (m *Machine) stepProtectedPrimary(ev Event) {
 			m.planner.read = true
 			m.planner.continueIfChecked()
 		case m.planner.step == planCheck && m.planner.why == "":
+			// An operator's request fails at once. A plan that colod began itself does not: see
+			// moveIfUnreachable.
 			m.planner.abort("the witness cannot be read, and without it no host can take over: " + ev.Err)
 		}
 	case Quit:
@@ -115,6 +127,7 @@ func (m *Machine) stepProtectedPrimary(ev Event) {
 	case Moment:
 		switch {
 		case !m.ckpt.cadence.late:
+			// No checkpoint waits for a good moment.
 		case ev.IsDiskSlow: // the driver repeats the event while the disk is slow
 			m.clock.set(timerIdle, longestLate)
 		default: // the checkpoint was postponed until now
@@ -204,8 +217,9 @@ func (m *Machine) handleQEMUCheck(ev VMChecked) {
 		m.remedy.offerTakeover(takeoverOffer{hungQEMU, "QEMU on this host does not answer: " + ev.Err, "its QEMU does not answer: " + ev.Err})
 		return
 	}
-	m.choice.demote(m.partner)
+	m.choice.demote(m.partner) // other hosts are tried first for the next secondary
 	s := m.peers.lastStatus(m.partner)
+	// If clients reach the other host better, that host gets a head start for the record.
 	m.toClaiming(claim{how: Released, defers: s != nil && s.NetworkLost < m.net.now}, m.unusable)
 }
 
@@ -235,6 +249,7 @@ func (m *Machine) handlePrimaryShutdown(ev VMShutdown) {
 // record that names it as the secondary.
 func (m *Machine) toProtectedSecondary() {
 	m.become(Protected, Secondary, "secondary of host "+m.partner)
-	m.cfg.Identity.Follow()
+	m.cfg.Identity.Follow() // the disks here take the history of the primary's
+	// With this note, the VM may boot here if both hosts lose power (coldstart.go).
 	m.saveDisksCurrent(m.owner.Record.Generation)
 }

@@ -36,7 +36,7 @@ func (m *Machine) relistPeers(ev Reconfigured) {
 		hasPart := name == m.partner || !r.Ended && (name == r.Speaker || name == r.Standby)
 		switch p := ps.by[name]; {
 		case slices.Contains(ev.Peers, name):
-		case p.up || p.rival || hasPart:
+		case p.up || p.rival || hasPart: // a rival may run the VM under another witness
 			order = append(order, name)
 		default:
 			delete(ps.by, name)

@@ -10,6 +10,10 @@ import (
 // This file reads and writes the ownership record for all states. A swap is a compare-and-swap at
 // the witness. A stale record is one that went back, as after the witness was restored from a
 // backup, or that a namesake has written over this host's record. Package ownership keeps the data.
+//
+// A namesake is another machine with this host's name. The record's generation grows with each
+// write. Machine.forced is set while this host is the primary without having won the record
+// (force.go).
 
 // swapRecord asks the witness to replace the ownership record with next.
 func (m *Machine) swapRecord(next arbiter.Record, reason string) {
@@ -20,6 +24,8 @@ func (m *Machine) swapRecord(next arbiter.Record, reason string) {
 	} else {
 		a.Prev, a.Next = m.owner.BeginSwap(a.Op, next)
 	}
+	// An operator has forced outdated images, has overruled the record, or creates a deleted VM
+	// again. Stamp adds this machine's mark to the record's reason (package identity).
 	overrules := m.disks.Forced || m.claiming.overrulesRecord() || m.owner.IsDeleted() && !next.Ended
 	a.Next = m.owner.Stamp(identity.Write{Overrules: overrules, HasVM: m.qemu.id != 0})
 	m.out.emit(a)
@@ -31,6 +37,8 @@ func (m *Machine) rejectStaleRecord(ev Event) Event {
 	switch ev := ev.(type) {
 	case RecordRead:
 		m.owner.DetectNewArbiter(ev.Arbiter)
+		// This host has no QEMU, and the awaited read shows a record of the known generation, under
+		// which its primary serves clients. That record may differ from the known one.
 		if ev.Op == m.owner.ReadOp && ev.Err == "" && m.qemu.id == 0 && ev.Record.Generation == m.owner.Record.Generation && m.peers.isPrimaryServing(ev.Record) {
 			// A restored witness has given this generation out twice. The primary cannot see that,
 			// so this host gives way. The histories decide whether its disks may be overwritten.
@@ -132,9 +140,10 @@ func (m *Machine) catchUpRecord() {
 // mayRewriteRecord reports whether this host may overwrite a stale record. Either the newest known
 // record or an operator's decision has to allow that.
 func (m *Machine) mayRewriteRecord() bool {
-	mine := m.owner.MayRewrite(m.peers.newestGeneration())
-	mine = mine || m.stopped.hasEndedLastCopy()
-	return mine || m.forced || m.owner.RewriteRequested || m.state == Claiming && m.claiming.against != 0 || m.state == Stopped && m.stopped.starting
+	isOwner := m.owner.MayRewrite(m.peers.newestGeneration()) || m.stopped.hasEndedLastCopy()
+	claimOverrules := m.state == Claiming && m.claiming.against != 0
+	isStarting := m.state == Stopped && m.stopped.starting
+	return isOwner || m.forced || m.owner.RewriteRequested || claimOverrules || isStarting
 }
 
 // hasEndedLastCopy reports whether the VM was shut down here, which is still to be recorded, and

@@ -104,6 +104,7 @@ func (p *planner) handleReleaseEvent(ev Event) bool {
 		case ev.Outcome == SwapFailed:
 			p.abortRelease("the ownership record cannot be written: " + ev.Err)
 		case m.owner.Record.Speaker == m.cfg.Self && m.owner.Record.Standby == "" && !m.owner.Record.Ended:
+			// The swap was lost, but the record still names only this host, so try again.
 			p.recordRelease()
 		default:
 			m.checkRecordUnprotected(RecordRead{})

@@ -6,6 +6,11 @@ import (
 	"colod/coordinator/arbiter"
 )
 
+// To drop the secondary is to write the ownership record without it. If the witness does not
+// answer, the primary asks for a waiver instead: the secondary ends its copy, and promises not to
+// take over (waived.go). An offer asks the secondary's host whether it could take over. It ends
+// with leave if that host agrees, and with stay otherwise.
+
 // remedy takes the two steps that a protected primary chooses because a part of a host is faulty or
 // slow: it gives its secondary up, or it lets that secondary take over. It takes each step only
 // when it knows that the VM can serve clients afterwards, because a slow VM is better than an
@@ -52,7 +57,7 @@ func (r *remedy) dropSecondary(why string) {
 	if r.isDropping() {
 		return
 	}
-	// The secondary is the only healthy copy.
+	// The secondary is the only healthy copy, so the drop waits for the outcome of the offer.
 	if r.offer.fault == failedWrite || r.offer.fault == crashedOS {
 		r.nextDrop = why
 		return
@@ -100,6 +105,7 @@ func (r *remedy) handleTimer() {
 	case r.offer.fault != noFault:
 		r.stay("it has not answered within " + m.cfg.SwitchWait.String())
 	case m.unusable != "":
+		// The session is broken, and no offer is open. Check the local QEMU again.
 		m.qemu.check()
 	}
 }
@@ -108,6 +114,7 @@ func (r *remedy) handleTimer() {
 // host could not serve clients after a takeover.
 func (r *remedy) offerTakeover(offer takeoverOffer) {
 	m := r.m
+	// Only a failed write replaces an open offer.
 	if r.offer.fault != noFault && offer.fault != failedWrite {
 		return
 	}

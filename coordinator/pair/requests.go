@@ -8,6 +8,10 @@ import (
 	"colod/internal/wiretext"
 )
 
+// A request's field from names the host that has forwarded it here, and its field to names the host
+// to which this host has passed it on. Both are "" for a request that is made and handled here. An
+// answer of "" means success.
+
 // requestQueue holds operators' requests until they are answered.
 type requestQueue struct {
 	cfg   *Config
@@ -141,12 +145,12 @@ func (q *requestQueue) answerTransition(s State, reason string, how How) {
 		}
 	}
 	switch {
-	case s == Solo && how == TakeOver:
+	case s == Solo && how == TakeOver: // this host was the secondary, and has taken over
 		q.answer(OpFailover, "")
 		q.answer(OpSwitchover, "")
-	case s == Solo:
+	case s == Solo: // the VM has stayed here
 		q.answer(OpFailover, why)
-	case s == Standby && q.owner.Record.Speaker != q.cfg.Self:
+	case s == Standby && q.owner.Record.Speaker != q.cfg.Self: // the other host has taken over
 		q.answer(OpFailover, "")
 	}
 }

@@ -2,6 +2,12 @@ package pair
 
 import "colod/coordinator/pair/internal/ownership"
 
+// This file handles a protected VM on its secondary's host. The partner is the primary's host. To
+// claim is to try to win the ownership record for a takeover (claiming.go). While the secondary
+// follows the primary, its host keeps a stored note that its disks are current (the heir's note),
+// with which it may boot the VM after a power cut. A waiver is this host's promise not to take over
+// (waived.go).
+
 // secondaryState handles Protected and Checkpointing on the secondary.
 type secondaryState struct {
 	m            *Machine
@@ -26,6 +32,7 @@ func (st *secondaryState) handleEvent(ev Event) {
 		if m.state == Checkpointing {
 			st.followCheckpoint(Protected, "secondary of host "+m.partner)
 		}
+		// The checkpoint has overwritten this copy, which now has only a crash that came with it.
 		m.resetCrash(m.peers.reportedCrash(m.partner))
 	case PeerDown:
 		st.takeOver(claim{how: TakeOver}, "host "+m.partner+" is lost: "+ev.Reason)
@@ -42,6 +49,8 @@ func (st *secondaryState) handleEvent(ev Event) {
 				st.takeOver(claim{how: TakeOver, gaveUp: true}, m.partner+": "+msg.Reason)
 			}
 		case HandOver:
+			// Check only asks whether this host could take over. The question has a reason only
+			// after a fault, and a host that is drained or shutting down does not refuse it then.
 			isPlanned := msg.Check && msg.Reason == ""
 			switch {
 			case msg.Session != m.session:
@@ -59,7 +68,7 @@ func (st *secondaryState) handleEvent(ev Event) {
 				m.toClaiming(claim{how: TakeOver, gaveUp: true, planned: true}, ownership.FormatHandover(m.partner, msg.Reason))
 			}
 		case Status:
-			m.qemu.keepPaused = msg.Paused
+			m.qemu.keepPaused = msg.Paused // an operator's pause outlasts a takeover
 		case PeerEnded:
 			if msg.Generation == m.owner.Record.Generation {
 				m.toStopped("ended on host "+m.partner+": "+msg.Reason, stopEnd)
@@ -100,6 +109,8 @@ func (st *secondaryState) handleEvent(ev Event) {
 			m.peers.send(m.partner, COLOBroken{Session: m.session, Reason: clip(st.suspicion), Cause: CauseOther})
 			m.clock.set(timerSuspect, m.cfg.SuspectWait)
 		}
+		// While maintenance holds the takeover back, poll the record, which may cease to name this
+		// host.
 		if ev.t == timerPoll && st.heldTakeover != "" {
 			m.readRecord()
 			m.clock.set(timerPoll, m.cfg.RecordPoll)

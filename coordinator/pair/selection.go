@@ -8,6 +8,12 @@ import (
 	"colod/internal/site/identity"
 )
 
+// Each host keeps a history of its disks (package identity). Two histories have parted if each host
+// has writes that the other lacks. An ownership record is stale if the witness went back to an
+// older one. A wish is a stored request to restart the VM (wish.go). Disks.Judge returns the state
+// of the local images: Lost is why they may be outdated, and Useless says that nothing can boot
+// from them.
+
 // selection decides on which host's disks the VM continues. There are two cases. After the
 // histories of the hosts' disks have parted, an operator chooses a host (identity.OpChoose). That
 // host has the VM shut down where it runs, and starts it from its own disks. And if a stopped VM is
@@ -32,23 +38,23 @@ const (
 // or "".
 func (s *selection) begin(a Ask) string {
 	m := s.m
-	switch there := m.peers.lastStatus(a.Target); {
+	switch targetStatus := m.peers.lastStatus(a.Target); {
 	case a.Target == m.cfg.Self:
 	case m.peers.by[a.Target] == nil:
 		return "name the host whose disks are to be kept: one of " + m.peers.listHosts()
-	case there == nil || !m.peers.isUp(a.Target) || a.from != "":
+	case targetStatus == nil || !m.peers.isUp(a.Target) || a.from != "":
 		return "host " + a.Target + " does not answer, so its disks cannot be used"
-	case there.Identity == nil:
+	case targetStatus.Identity == nil:
 		return "host " + a.Target + " has an earlier release of colod, which keeps no history of its disks"
 	default:
 		m.requests.passOn(a.Target, a)
 		return ""
 	}
 	switch {
-	case s.step != selectNone:
+	case s.step != selectNone: // this request shares the answer of the choice under way
 	case !m.cfg.Identity.NeedsChoice():
 		return "there is nothing to choose: the disks of host " + m.cfg.Self + " have not parted from those of another host"
-	case m.qemu.id != 0 && m.role == Speaker:
+	case m.qemu.id != 0 && m.role == Speaker: // the VM runs from the chosen disks already
 		m.requests.add(a)
 		s.finish("")
 		return ""
@@ -116,6 +122,8 @@ func (s *selection) advance() {
 		s.step, s.deadline = selectStopped, m.clock.now+m.cfg.StepTimeout
 		m.rereadRecord()
 	case m.state == Stopped && m.stopped.settled, m.owner.IsStale() && m.peers.findHostWithQEMU() == "":
+		// The record shows the shutdown. A stale record cannot, so it is then enough that no
+		// connected host has a QEMU.
 		s.startHere()
 	case m.clock.now > s.deadline:
 		s.finish("the VM was shut down, and is not started here: " + m.reason)
@@ -139,7 +147,7 @@ func (s *selection) finish(err string) {
 	if m.wish.Why == restart.Choice { // an earlier choice of another host may still be open
 		m.wish.finish()
 	}
-	m.cfg.Identity.Prevail()
+	m.cfg.Identity.Prevail() // gives up the writes that only other hosts have
 	m.out.emit(Note{Text: "an operator has chosen the disks of host " + m.cfg.Self + "; those of the other hosts will be overwritten"})
 	// Another host knows a higher generation, which no longer counts.
 	if m.owner.IsStale() && m.owner.SwapOp == 0 {

@@ -16,8 +16,8 @@ type shutdown struct {
 	grace  time.Duration // the grace period of the shutdown under way
 	repeat time.Duration // the wait before the next press; 0 = the button was not pressed yet
 
-	held      []Ask // requests that wait until it is decided which host has the VM
-	heldUntil time.Duration
+	held      []Ask         // requests that wait until it is decided which host has the VM
+	heldUntil time.Duration // when those requests are refused if it is still not decided
 }
 
 // The power button is pressed repeatedly, because an operating system that is still booting does
@@ -72,6 +72,8 @@ func (s *shutdown) isPrimary() bool {
 	case Solo, Syncing, Protected, Checkpointing, Promoting:
 		return m.role == Speaker
 	case Claiming:
+		// Nor may a primary that is taking a switchover back (still), because the other host may
+		// have won.
 		return m.role == Speaker && m.qemu.isActive() && !m.claiming.still && m.owner.Record.Speaker == m.cfg.Self
 	}
 	return false
@@ -127,7 +129,9 @@ func (s *shutdown) advance() {
 	case m.state == Promoting && m.promoting.launching && m.qemu.launching == 0:
 		m.stopVM(endedByOperator) // there is no QEMU, and none is about to run
 	case m.state == Syncing, m.state == Switching, !m.qemu.isActive(), m.qemu.launching != 0:
+		// Wait for the end of the copy or the change of roles, or for a QEMU.
 	case m.qemu.isBeingFreed(), m.qemu.pausing != 0, m.qemu.resetting != 0, m.saving:
+		// Wait until QEMU has left COLO, or has finished a pause, a reset or the saving of memory.
 	case s.hasCrashed():
 		m.stopVM(endedByOperator + "; " + wiretext.KilledCrashed)
 	case !m.clock.isSet(timerPress):
@@ -137,7 +141,8 @@ func (s *shutdown) advance() {
 
 const beingShutDown = "the VM is being shut down"
 
-// hasCrashed reports whether the VM is known to be unable to react to its power button.
+// hasCrashed reports whether the VM is known to be unable to react to its power button. That is so
+// after a panic, and if QEMU has halted the VM for another cause than a suspend.
 func (s *shutdown) hasCrashed() bool {
 	m := s.m
 	return m.crash.kind == CrashPanic || m.qemu.paused && m.qemu.halt.why != "" && m.qemu.halt.why != suspendedToRAM

@@ -21,7 +21,7 @@ const starvedRest = 20 * time.Second
 // sickPart is what a secondary's host has found out about itself.
 type sickPart struct {
 	session, text string
-	at            time.Duration
+	at            time.Duration // when the report arrived
 }
 
 // handleHeldBack acts on the driver's verdict that a part of a host holds the VM back.
@@ -70,8 +70,8 @@ func (m *Machine) noteSickPart(msg COLOBroken) {
 
 // findSickPart returns what the secondary's host has lately reported of itself, or "".
 func (m *Machine) findSickPart() string {
-	if told := m.choice.sickPart; told.session == m.session && m.clock.now-told.at < starvedRest {
-		return told.text
+	if report := m.choice.sickPart; report.session == m.session && m.clock.now-report.at < starvedRest {
+		return report.text
 	}
 	return ""
 }
@@ -80,12 +80,14 @@ func (m *Machine) findSickPart() string {
 // VM back. It does so in maintenance too, because the VM waits for that part.
 func (m *Machine) dropSickSecondary(ev HeldBack) {
 	isProtected := m.state == Protected || m.state == Checkpointing
+	// Only a primary acts, and only if it has a secondary that is not being given up yet, or a copy
+	// that can still be ended.
 	if m.role != Speaker || m.remedy.isDropping() || !isProtected && !m.syncing.mayAbort() {
 		return
 	}
 	part, how := "QEMU on host "+m.partner, ev.Reason
-	if told := m.findSickPart(); told != "" {
-		part, how = "host "+m.partner, told+"; "+how
+	if report := m.findSickPart(); report != "" {
+		part, how = "host "+m.partner, report+"; "+how
 	} else if ev.By == OtherDisk {
 		part = "the disk of host " + m.partner
 	}

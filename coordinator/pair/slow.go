@@ -2,10 +2,14 @@ package pair
 
 import "time"
 
+// This file handles a local QEMU that does not answer when it is told to leave COLO (to be
+// "freed"). sick.go handles a host that is slow, and hung.go a QEMU that stops answering at other
+// times.
+
 // slowness describes a local QEMU that has to be freed from COLO, and does not answer.
 type slowness struct {
 	why   string // the explanation for people; "" if QEMU answers
-	tries int
+	tries int    // attempts in a row that failed
 }
 
 // freeAgain is the longest wait before such a QEMU is asked again.

@@ -22,7 +22,7 @@ func (m *Machine) toSolo(reason string) {
 	if m.crash.kind != "" {
 		m.judgeSoon()
 	}
-	if m.planner.step == planFree {
+	if m.planner.step == planFree { // a move or a release has dropped the secondary
 		m.planner.continueUnprotected()
 	}
 }
@@ -91,11 +91,13 @@ func (m *Machine) protectAgain() {
 	switch {
 	case !m.autoProtects(), m.planner.step != planNone, m.explainCannotProtect() != "":
 	case m.clock.now < m.choice.starvedUntil && !m.handover.on:
+		// This host gives QEMU too little time, and a copy would slow the VM further (sick.go). A
+		// host that shuts down copies anyway, because the VM has to leave.
 		m.replaceReason(wiretext.NotProtected + m.choice.starved)
 		m.sendStatus()
 		m.clock.set(timerRetry, m.choice.starvedUntil-m.clock.now)
 	default:
-		m.choice.begin(false)
+		m.choice.begin(false) // asks the driver for a host; false = no operator has asked
 	}
 }
 

@@ -2,6 +2,9 @@ package pair
 
 import "colod/coordinator/pair/internal/coldstart"
 
+// This file is about a host without a copy of the VM, which the manual calls ready. Once the host
+// has accepted a request for a secondary, syncing.go and then secondary.go take its events.
+
 // standbyState handles Standby, in which this host has no copy of the VM and is ready to run a
 // secondary. It also handles a primary's requests for a secondary in any state.
 type standbyState struct {
@@ -62,6 +65,8 @@ func (st *standbyState) followRecord() {
 	switch {
 	case !m.owner.Known || m.quit:
 	case !m.owner.Record.Exists() && m.cfg.First, m.owner.Record.Exists() && !m.owner.Record.Ended && m.owner.Record.Speaker == m.cfg.Self:
+		// This host is to write the first record, or the record names it as the primary of a VM
+		// that has not ended. Idle decides how the VM starts.
 		m.become(Idle, NoRole, "the ownership record names this host as the primary")
 		m.idle.wait = waitFacts
 		m.idle.chooseState()
@@ -91,6 +96,7 @@ func (st *standbyState) receiveOffer(from string, p Prepare) {
 		st.offer = offer{from, p}
 		st.answerOffer()
 	case m.session == p.Session && from == m.partner:
+		// The request is a repetition, so the answer may have been lost.
 		if m.state == Syncing && m.syncing.step == syncWaiting {
 			m.peers.send(from, Prepared{Session: m.session})
 		}
@@ -159,7 +165,7 @@ func (st *standbyState) answerOffer() {
 	case from != m.owner.Record.Speaker:
 		refuse("the ownership record does not name host " + from + " as the primary: " + m.owner.Record.String())
 		m.rereadRecord()
-	case m.cfg.Identity.CheckSource(from) != "":
+	case m.cfg.Identity.CheckSource(from) != "": // the disks here must not be overwritten
 		refuse(m.cfg.Identity.CheckSource(from))
 	default:
 		st.offer = offer{}
@@ -174,31 +180,33 @@ func (st *standbyState) answerOffer() {
 // watchPrimary starts the VM here if the primary will not, and the local disks allow it.
 func (st *standbyState) watchPrimary() {
 	m := st.m
+	// A held start (explainHeldStart) ends the watch, with two exceptions that are reported below:
+	// an objection of hold.go, and local images that may be outdated.
 	if m.quit || !m.owner.Record.Exists() || m.qemu.id != 0 || m.explainHeldStart() != "" && m.explainHeldStart() != m.hold.explain() && m.disks.Judge().Lost == "" {
 		return
 	}
-	speaker, s := m.owner.Record.Speaker, m.peers.lastStatus(m.owner.Record.Speaker)
-	diskless := s != nil && s.Images != "" && !s.HasVM
-	verdict := m.disks.WatchPrimary(m.clock.now, m.peers.isUp(speaker), diskless)
+	primary, s := m.owner.Record.Speaker, m.peers.lastStatus(m.owner.Record.Speaker)
+	primaryLacksDisks := s != nil && s.Images != "" && !s.HasVM
+	verdict := m.disks.WatchPrimary(m.clock.now, m.peers.isUp(primary), primaryLacksDisks)
 	if why := m.hold.explain(); why != "" && (verdict == coldstart.StartNow || verdict == coldstart.StartOverdue) {
-		m.setReason("host " + speaker + " does not start the VM, and neither does this host; " + why)
+		m.setReason("host " + primary + " does not start the VM, and neither does this host; " + why)
 		return
 	}
 	switch verdict {
 	case coldstart.PrimaryReturned:
-		m.setReason("the VM runs on host " + speaker)
+		m.setReason("the VM runs on host " + primary)
 	case coldstart.StartScheduled:
-		m.setReason("host " + speaker + " ran the VM last and does not answer; the disks here are current, so the VM starts here in " +
+		m.setReason("host " + primary + " ran the VM last and does not answer; the disks here are current, so the VM starts here in " +
 			m.cfg.TakeoverWait.String() + ", or at once with colod start " + m.cfg.Pair)
 	case coldstart.StartNow:
-		m.toClaiming(claim{how: Alone}, "host "+speaker+" no longer has the VM's disks, so the VM is started from those of host "+m.cfg.Self)
+		m.toClaiming(claim{how: Alone}, "host "+primary+" no longer has the VM's disks, so the VM is started from those of host "+m.cfg.Self)
 	case coldstart.StartOverdue:
-		m.toClaiming(claim{how: Alone, missing: true}, "host "+speaker+" did not come back in "+m.cfg.TakeoverWait.String()+": the VM is started here")
+		m.toClaiming(claim{how: Alone, missing: true}, "host "+primary+" did not come back in "+m.cfg.TakeoverWait.String()+": the VM is started here")
 	case coldstart.NeedsOperator:
-		if diskless {
-			m.setReason("host " + speaker + " ran the VM last and no longer has its disks. " + m.forceStartHint())
+		if primaryLacksDisks {
+			m.setReason("host " + primary + " ran the VM last and no longer has its disks. " + m.forceStartHint())
 		} else {
-			m.setReason("host " + speaker + " ran the VM last and does not answer. " + m.forceStartHint())
+			m.setReason("host " + primary + " ran the VM last and does not answer. " + m.forceStartHint())
 		}
 	}
 }

@@ -37,7 +37,9 @@ func (m *Machine) sendStatus() {
 	}
 }
 
-// isReady reports whether this host would accept a request for a secondary.
+// isReady reports whether this host would accept a request for a secondary. It has no QEMU and its
+// output is blocked. It is not stopping, shutting down or drained, and no other machine has
+// replaced it.
 func (m *Machine) isReady() bool {
 	return m.state == Standby && m.qemu.id == 0 && m.path.muted && !m.quit && !m.handover.on && !m.drain.on && !m.cfg.Identity.IsReplaced()
 }
@@ -70,6 +72,8 @@ func (m *Machine) explainLostImages() string {
 // announceIdentity runs after every event. It sends the status again if its report on the local
 // disks has changed. It also forgets the disks' history once the VM is deleted.
 func (m *Machine) announceIdentity() {
+	// forgot says that the deleted VM's files were removed. The fields named told... hold what the
+	// last status has reported.
 	if m.stopped.forgot && m.owner.IsDeleted() {
 		m.cfg.Identity.Forget()
 	}

@@ -8,6 +8,10 @@ import (
 // This file handles Stopped. The host blocks the VM's output, ends or releases QEMU, and writes the
 // VM's end into the ownership record. It then polls the record, and carries out an operator's
 // start.
+//
+// To release a VM is to let its QEMU keep running without colod (release.go). A swap is a
+// compare-and-swap of the record, and each write raises the record's generation by one. A wish is a
+// stored request to restart the VM (wish.go).
 
 // stopMode is what has to be done on the way to Stopped.
 type stopMode uint8
@@ -55,7 +59,7 @@ func (m *Machine) toStopped(reason string, mode stopMode) {
 		if m.state == Claiming {
 			m.cfg.Identity.Cut()
 		}
-		m.cfg.Identity.End()
+		m.cfg.Identity.End() // notes the shutdown in the history of the disks
 	}
 	if m.role == Speaker && m.session != "" && m.qemu.id != 0 {
 		m.out.emit(HoldAll{}) // after the cut, the VM confirms writes that the other host lacks
@@ -64,6 +68,8 @@ func (m *Machine) toStopped(reason string, mode stopMode) {
 	if m.stopped.deleting {
 		reason, mode = ownership.FormatDeleted(reason), stopRecord
 	}
+	// With stopEnd, this host waits for the record to show the end, unless it does already. QEMU is
+	// let go only if the record says that this host has released it, and no end is to be written.
 	m.stopped.stopping = stopping{record: mode == stopRecord, await: mode == stopEnd && !m.owner.Record.Ended, letGo: mode != stopRecord && m.owner.IsReleasedHere(), gen: m.owner.Record.Generation}
 	if mode != stopKeep {
 		m.stopped.restart = restart
@@ -87,6 +93,7 @@ func (st *stoppedState) recordEnd() {
 	if r := m.owner.Record; r.Exists() && !r.Ended && r.Speaker != m.cfg.Self && r.Standby != m.cfg.Self {
 		return // the VM has moved to another host, and still runs there: see reconcileRecord
 	}
+	// After a failed swap (MustReread), the next poll has to show the record first.
 	if st.record && m.owner.SwapOp == 0 && !m.owner.MustReread && st.isOutputBlocked() {
 		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self, Ended: true}, m.wish.markEnd(m.reason))
 	}
@@ -213,7 +220,8 @@ func (st *stoppedState) reconcileRecord() {
 	case m.owner.Record.Ended && st.deleting && !m.owner.IsDeleted():
 		st.recordEnd()
 	case m.owner.Record.Ended && m.owner.Record.Generation > st.gen+1 && m.owner.Record.Speaker != m.cfg.Self && m.qemu.id == 0 && m.qemu.ending == 0:
-		// The disks here are older now. The change of state causes that to be noted.
+		// The record is at least two writes further, so another host has started and ended the VM
+		// since. The disks here are older now. The change of state causes that to be noted.
 		m.toStandby("the VM has run on host " + m.owner.Record.Speaker + " since it was stopped here")
 	case m.owner.Record.Ended:
 		st.record, st.deleting, st.gen, st.restart = false, false, m.owner.Record.Generation, ""
@@ -237,6 +245,8 @@ func (st *stoppedState) answerIfSettled() {
 	if m.owner.Record.Ended {
 		st.await = false
 	}
+	// Settled: no QEMU exists, is being launched or is being ended, and no write of the record is
+	// in flight, due here, or expected from the other host.
 	st.settled = !st.await && m.qemu.ending == 0 && m.qemu.launching == 0 && m.owner.SwapOp == 0 && !st.record && !st.starting && m.qemu.id == 0
 	if !st.settled {
 		return
@@ -275,6 +285,7 @@ func (st *stoppedState) startVM(a Ask) string {
 	case m.checkLocalImages(a) != "":
 		return m.checkLocalImages(a)
 	case m.owner.Record.Speaker == m.cfg.Self && !m.owner.Record.Ended:
+		// No end was recorded, as when QEMU kept dying, so the record needs no change.
 		m.restarts = 0
 		m.toPromoting(promoteLaunch, Alone, "started by an operator")
 	case !m.owner.Record.Ended:

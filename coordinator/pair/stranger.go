@@ -73,6 +73,8 @@ func (m *Machine) yieldToStranger() {
 		if !m.peers.isStranger(name) || p.status.AgeMS == 0 {
 			continue
 		}
+		// How much longer the VM has run on the stranger than here. The stranger's figure is as old
+		// as its status.
 		older := time.Duration(p.status.AgeMS)*time.Millisecond + m.clock.now - p.at - m.qemu.age(m.role)
 		if older > time.Second || m.cfg.Self > name && older > -1200*time.Millisecond {
 			m.toFenced("the VM was started here and runs on host " + name + " already; " + m.peers.explainStranger(name))

@@ -37,6 +37,8 @@ func (st *switchingState) handleEvent(ev Event) {
 	case PeerUp:
 		st.requestTakeover()
 	case PeerDown:
+		// A faulty copy is not taken back at once, because the other host may still take over.
+		// timerPhase ends that wait.
 		if st.fault == "" {
 			st.takeBack("host " + m.partner + " is lost: " + ev.Reason)
 		}
@@ -95,13 +97,17 @@ func (st *switchingState) followRecord() {
 		m.cutSession()
 		m.toPromoting(promoteFree, Released, reason)
 	case m.owner.Record.Speaker == m.cfg.Self:
+		// The other host has not won the record yet.
 	case m.owner.Record.Speaker != m.partner || !m.peers.isUp(m.partner) && !m.hasHandedOverQEMU():
+		// A third host is the primary. Or the other host has won and is lost, and this host has no
+		// handed-over QEMU to keep.
 		m.toFenced("the VM runs on host " + m.owner.Record.Speaker)
 	case !m.peers.isUp(m.partner):
+		// The other host has won and is lost, perhaps before it served clients (kept.go).
 		m.keepHandedOverQEMU()
 	default:
 		// The other host's status may have come before the record was read.
-		if said := m.peers.lastStatus(m.partner); said != nil && m.peers.isServing(*said) {
+		if status := m.peers.lastStatus(m.partner); status != nil && m.peers.isServing(*status) {
 			m.toFenced("the VM runs on host " + m.partner)
 			return
 		}

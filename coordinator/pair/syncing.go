@@ -14,6 +14,10 @@ import (
 // other host launches a QEMU, the primary copies the VM into it, and a first checkpoint follows.
 // Only then does the primary write the secondary into the ownership record, which allows a
 // takeover.
+//
+// Each synchronisation begins a session, whose ID the messages carry, so that those of an earlier
+// attempt are ignored. The partner is the session's other host. A swap is a compare-and-swap of the
+// record at the witness.
 
 // syncStep is the step that a synchronisation has reached.
 type syncStep uint8
@@ -322,11 +326,12 @@ func (st *syncingState) handleRead(ev RecordRead) {
 	case m.owner.Record.Speaker != m.cfg.Self || m.owner.Record.Ended:
 		m.handleChangedRecord()
 	case st.step != syncRecording || !st.reread:
+		// No swap waits for this read.
 	case ev.Err != "" && st.mayAwaitWitness():
 		m.clock.set(timerRetry, m.cfg.RecordPoll)
 	case ev.Err != "":
 		st.abort("the ownership record cannot be written: " + ev.Err)
-	case m.owner.Record == m.owner.Proposed:
+	case m.owner.Record == m.owner.Proposed: // the swap was applied
 		m.toProtectedPrimary()
 	default:
 		st.reread = false
@@ -364,7 +369,7 @@ func (st *syncingState) abort(reason string) {
 	m.choice.broken = brokenStream{m.session, reason}
 	m.choice.failures++
 	m.choice.none = true
-	m.choice.demote(m.partner)
+	m.choice.demote(m.partner) // other hosts are tried first
 	st.giveUp(reason)
 }
 
@@ -378,7 +383,7 @@ func (st *syncingState) giveUp(reason string) {
 		// The record may already name the secondary, so this host has to win it before it continues
 		// alone.
 		m.toClaiming(claim{how: Released}, reason)
-	case step == syncPreparing:
+	case step == syncPreparing: // QEMU and the data path are unchanged
 		m.cutSession()
 		m.toSolo(wiretext.NotProtected + reason)
 	default:
@@ -435,7 +440,8 @@ func (st *syncingState) handleAsSecondary(ev Event) {
 			}
 		}
 	case RecordRead:
-		// A restored witness will never name this copy.
+		// A failed read is repeated, unless the witness went back to an older record. Such a
+		// witness will never name this copy.
 		if st.isPrimaryLost && ev.Err != "" && !m.owner.IsStale() {
 			m.clock.set(timerRetry, m.cfg.RecordPoll)
 			return
@@ -477,7 +483,7 @@ func (st *syncingState) extendDeadline() {
 func (st *syncingState) handlePrimaryLoss(reason string) {
 	m := st.m
 	m.reason = reason
-	if st.step == syncLaunching {
+	if st.step == syncLaunching { // there is no copy yet, so the record cannot name it
 		m.toFenced(reason)
 		return
 	}
@@ -493,6 +499,7 @@ func (st *syncingState) takeOverOrEnd() {
 	case m.owner.Record.Ended:
 		m.toStopped(m.owner.Record.Reason, stopEnd)
 	case m.owner.Record.Exists() && m.owner.Record.Standby == m.cfg.Self:
+		// Maintenance holds the takeover back, and only a protected secondary can wait for its end.
 		if m.maint.on {
 			reason := m.reason
 			m.toProtectedSecondary()

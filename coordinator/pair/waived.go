@@ -21,6 +21,7 @@ type waiver struct {
 // waive notes that the session ends here without a claim. It is called before the session is
 // forgotten.
 func (m *Machine) waive() {
+	// A secondary in Claiming may have sent its claim already, so it can promise nothing.
 	if m.session != "" && m.role == Secondary && m.state != Claiming && m.secondary.waived.session != m.session {
 		m.secondary.waived.session = m.session
 		m.saveDisksCurrent(0)

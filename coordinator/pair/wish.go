@@ -9,6 +9,13 @@ import (
 	"colod/internal/site/identity"
 )
 
+// This file carries out restarts. A wish goes through the stages ShutDown (the primary's host shuts
+// the VM down), Await (the VM is started again if it ends) and Over, or is Cancelled. It is open in
+// the first two. Its Why is a reboot, a restart, a rollback to a snapshot or backup, or a choice,
+// which is an operator's decision for one host's disks (selection.go). The view is what this host
+// reports to its driver about the restart. Here a host "claims" the start by announcing in its
+// status that it will start the VM, which has nothing to do with the state Claiming.
+
 // Wished carries a wish, which is a stored request to restart the VM (see package restart). It is
 // both an event and an action. As an event, it brings a wish that an operator has made, or that the
 // driver has stored or aged. As an action, it reports that the view has changed: the driver stores
@@ -80,6 +87,7 @@ func (w *wishing) dropVoid(x restart.Wish) restart.Wish {
 	if w.isChoiceRecorded(x) && x.Generation+2 == w.m.owner.Record.Generation {
 		return x
 	}
+	// The wish is two generations behind the record, or too far ahead of every known record.
 	if m := w.m; m.owner.Known && (x.Generation+1 < m.owner.Record.Generation || x.Generation > m.peers.newestGeneration()+1) {
 		return restart.Wish{}
 	}
@@ -126,6 +134,8 @@ func (w *wishing) noteBoot() {
 	if w.isStoredShutdown() {
 		w.Rev, w.Stage = w.Rev+1, restart.Over
 	}
+	// A boot does not fulfil a wish for other settings or disks (Changes) whose shutdown is still
+	// to come. advance ends a recorded choice once its QEMU runs.
 	if (!w.Changes || w.Stage == restart.Await) && !w.isChoiceRecorded(w.Wish) {
 		w.finish()
 	}
@@ -220,19 +230,23 @@ const unrecordedEnd = "the VM was shut down while the witness did not answer"
 func (w *wishing) advance() {
 	m, r := w.m, &w.m.owner.Record
 	cannotRecord := m.stopped.record && m.owner.ArbiterDown
+	// The VM is off, no start is to follow, and the witness cannot record that. A cancelled wish
+	// keeps the VM off instead, unless there is such a wish already.
 	if isForGood := m.stopped.restart == ""; w.isEndUnrecorded() && cannotRecord && isForGood && !w.isOff() {
 		w.Wish = restart.Wish{Rev: w.Rev + 1, Stage: restart.Cancelled, Generation: r.Generation, Why: restart.Shutdown, Host: m.cfg.Self}
 	}
 	if w.Stage == 0 && w.told == (restart.View{}) && m.owner.RestartsAfter() == "" {
-		return
+		return // there is no wish, none was reported, and the record has no restart mark
 	}
 	m.clock.clear(timerWish)
 	w.Wish = w.dropVoid(w.Wish)
+	// While the VM has not ended, the wish follows the record's generation, so that a takeover or a
+	// new secondary does not make the wish void.
 	if hasCopy := !r.Ended && (w.isNamed() || r.Standby == m.cfg.Self); w.IsOpen() && m.owner.Known && hasCopy {
 		w.Generation = max(w.Generation, r.Generation)
 	}
 	if w.isChoiceRecorded(w.Wish) {
-		if m.qemu.id != 0 { // the launch has saved the choice in the ledger
+		if m.qemu.id != 0 { // the launch has saved the choice in the ledger of the images
 			w.finish()
 		}
 	} else if wasDue := w.told.Phase == restart.Due && w.Rev == w.told.Wish.Rev; wasDue && !r.Ended && w.findStart() == "" {
@@ -240,6 +254,7 @@ func (w *wishing) advance() {
 	}
 	w.amendRecord()
 	w.publishView()
+	// The primary's host shuts the VM down, unless it is leaving or a shutdown is under way.
 	if w.isEnding() && m.shutdown.isPrimary() && !w.isLeaving() && !m.clock.isSet(timerGrace) {
 		w.advanceShutdown()
 		w.publishView()
@@ -255,17 +270,19 @@ func (w *wishing) advanceShutdown() {
 	}
 	switch {
 	case restart.IsRollback(w.Why) && w.Host != m.cfg.Self:
+		// Only the host that took the request has the disks for the rollback.
 		w.Stage = restart.Await
 		m.out.emit(Note{Text: "the VM has left host " + w.Host + " during " + w.Why + ", and keeps its present disks"})
 		return
-	// as after a power cut: the VM need not boot only to shut down
 	case !w.Orderly && m.qemu.id == 0:
+		// There is no QEMU, as after a power cut. The VM need not boot only to shut down.
 		m.stopVM("ended for " + w.Why)
 		return
 	case !w.Orderly:
 		m.shutdown.end(w.Grace, "ended for "+w.Why)
 		return
 	case now >= w.press && m.qemu.isActive() && !m.qemu.isBeingFreed():
+		// An orderly restart only presses the power button, and never kills the VM.
 		w.repeat = min(max(2*w.repeat, firstPressRepeat), lastPressRepeat)
 		w.press = now + w.repeat
 		m.out.emit(PowerDown{})
@@ -346,15 +363,17 @@ func (w *wishing) chooseHost() (claims, due bool) {
 		w.unclaimed, w.failures = 0, 0
 		return w.Stage != 0 && m.selection.step != selectNone, false
 	}
+	// A person has named the images here, by a rollback or a choice, so they may be outdated.
 	hasNamedImages := w.isNamed() && restart.IsRollback(why) || w.isChosen()
 	mayStart := !w.isLeaving() && !m.owner.ArbiterDown && (w.isNamed() || !m.maint.on)
-	able := mayStart && (hasNamedImages || w.hasImages())
+	canStart := mayStart && (hasNamedImages || w.hasImages())
 	isFirst := w.isNamed() && !m.drain.on && why != restart.Choice
-	claims = able && (hasNamedImages || isFirst)
+	claims = canStart && (hasNamedImages || isFirst)
+	// The wait begins again for as long as another host announces the start.
 	if w.unclaimed == 0 || slices.ContainsFunc(m.peers.order, func(name string) bool { s := m.peers.lastStatus(name); return s != nil && s.Restarts }) {
 		w.unclaimed = max(now, 1)
 	}
-	at := w.unclaimed + m.cfg.SwitchWait
+	at := w.unclaimed + m.cfg.SwitchWait // from when this host may start the VM
 	switch {
 	case claims && m.peers.haveAllReported():
 		at = 0
@@ -363,10 +382,10 @@ func (w *wishing) chooseHost() (claims, due bool) {
 	case restart.IsRollback(why):
 		// A start here undoes the rollback, so wait longer for the other host's colod.
 		at = w.unclaimed + m.cfg.TakeoverWait
-	case m.drain.on:
+	case m.drain.on: // a drained host lets the others go first
 		at += m.cfg.SwitchWait
 	}
 	// No timer is set, because the polls of the record advance the clock. A host that keeps failing
 	// withdraws its claim, so that the other hosts can try.
-	return claims && w.failures < yieldAfter, able && now >= at && (w.isAtRest() || !m.owner.Record.Ended)
+	return claims && w.failures < yieldAfter, canStart && now >= at && (w.isAtRest() || !m.owner.Record.Ended)
 }

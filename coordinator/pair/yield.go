@@ -27,6 +27,9 @@ func (st *claimingState) findRival() rival {
 	r := m.owner.Record
 	switch {
 	case r.Standby == "" || st.planned || st.against != 0 || m.forced || m.disks.Forced || m.cfg.Identity.IsAlone():
+		// The other host's disks are not known to be as good as those here: the record names no
+		// secondary, the VM was handed over, an operator has forced something, or the disks here
+		// have writes of their own already.
 		return rival{}
 	case r.Standby == m.cfg.Self:
 		return rival{node: r.Speaker, generation: r.Generation}
@@ -57,10 +60,11 @@ func (st *promotingState) yield(why string) bool {
 	if s := m.peers.lastStatus(to.node); s == nil || !s.Ready {
 		return false
 	}
-	var heir uint64
+	var heir uint64 // the generation for which the rival's disks were current as a secondary's
 	if to.wasStandby {
 		heir = to.generation
 	}
+	// The offer goes into the record. It is nil if the rival would not accept it and start the VM.
 	offer := m.cfg.Identity.OfferYield(to.node, heir)
 	if offer == nil {
 		return false
