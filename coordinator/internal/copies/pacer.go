@@ -15,6 +15,9 @@ import (
 // that queue. So all bulk streams share one budget for their send buffers, the window, which is
 // just large enough to keep the link busy. Other streams have no such limit, and so displace the
 // bulk streams.
+//
+// A first copy sends a VM's memory and disks to a new secondary. The Pacer polls each stream's
+// socket, to measure the rate and to set the send buffer.
 
 const (
 	bulkQueueTime = 3 * time.Millisecond // of the link's time that bulk data may occupy in queues
@@ -49,12 +52,12 @@ type Pacer struct {
 	streams  map[*socket]bool // nil while nothing watches
 	peak     float64          // bytes per second
 	rate     float64          // recent average, in bytes per second
-	activeAt time.Time
-	slackAt  time.Time
+	activeAt time.Time        // when a stream was last active
+	slackAt  time.Time        // when the link was last judged underused
 	// fullLooks rises with each poll that finds the link full, and falls with each other poll. It
 	// stays between -busyLooks and busyLooks.
 	fullLooks int
-	busyAt    time.Time
+	busyAt    time.Time // when the link was last judged full
 }
 
 // Admit makes a connection a bulk stream until release is called, or it is closed.
@@ -104,6 +107,7 @@ func chooseWindow(peak float64, leastRTT time.Duration) int {
 	return int(min(max(peak*(2*leastRTT+bulkQueueTime).Seconds(), leastWindow), mostWindow))
 }
 
+// watch polls the streams until none is left.
 func (l *Pacer) watch() {
 	for last, wait := time.Now(), pacerPoll; wait > 0; {
 		time.Sleep(wait)
@@ -123,6 +127,7 @@ func (l *Pacer) share(last time.Time) (wait time.Duration, now time.Time) {
 			delete(l.streams, s)
 		}
 		isAnyFull = isAnyFull || isFull && acked > 0
+		// A stream is active if it has carried leastBulk, or if it moves at all with a full window.
 		if carried += acked; acked >= leastBulk || isFull && acked > 0 {
 			active++
 		}

@@ -13,6 +13,9 @@ import (
 // A copy needs two permissions. After its admission, the other host reserves room and launches its
 // QEMU. When the copy then gets the link, data flows. So the next secondary is ready when the link
 // becomes free.
+//
+// A first copy sends a VM's memory and disks to a new secondary. Copies that share the network link
+// slow each other down, so the queue lets only a few send at once.
 
 const (
 	queuePoll = 20 * time.Millisecond
@@ -49,7 +52,7 @@ type Queue struct {
 
 // Request describes a copy. Its functions must not block, or call the queue.
 type Request struct {
-	Order   int                       // start.order
+	Order   int                       // start.order; lower numbers go first, and 0 goes last
 	Measure func() (done, left int64) // bytes; for done, only changes matter
 	Admit   func()                    // is called when the secondary may be launched
 }
@@ -58,9 +61,12 @@ type Request struct {
 type stage uint8
 
 const (
-	waiting stage = iota
+	waiting stage = iota // for its admission
+	// launching: the copy is admitted, and the other host launches its QEMU.
 	launching
+	// ready: the secondary is ready, and the copy waits for the link.
 	ready
+	// copying: the copy has the link.
 	copying
 )
 
@@ -68,11 +74,11 @@ const (
 type Ticket struct {
 	queue   *Queue
 	request Request
-	turn    chan struct{}
+	turn    chan struct{} // is closed when the copy gets the link
 
 	stage          stage
-	since, movedAt time.Time
-	done           int64
+	since, movedAt time.Time // when the stage began, and when the copy last made progress
+	done           int64     // the last result of Request.Measure
 }
 
 // Join adds a copy. Leave must follow.
@@ -161,6 +167,7 @@ func (q *Queue) admitNext(now time.Time) {
 			t.enter(launching, now)
 			t.request.Admit()
 		}
+		// A copy that sends is no longer in front, and neither is one whose launch is stuck.
 		if t.stage != copying && (t.stage != launching || !t.isStuck(now)) {
 			ahead++
 		}
@@ -181,6 +188,8 @@ func (q *Queue) hasRoomOnLink(now time.Time, next *Ticket) bool {
 		if done, _ := t.request.Measure(); done != t.done {
 			t.done, t.movedAt = done, now
 		}
+		// A copy that has just begun gets a head start if the link is full, or if it is more
+		// important than next.
 		if (wasFull || t.request.Order < next.request.Order) && now.Sub(t.since) < starting {
 			return false
 		}
@@ -191,6 +200,9 @@ func (q *Queue) hasRoomOnLink(now time.Time, next *Ticket) bool {
 	if len(ages) == 0 {
 		return true
 	}
+	// next may join one running copy after 30 s, two after 2 minutes, and more after 8 minutes,
+	// counted from the start of the youngest. Before that, it needs a free place and room on the
+	// link.
 	hasWaitedLong := slices.Min(ages) >= long<<(2*min(len(ages)-1, 2))
 	return hasWaitedLong || len(ages) < q.Width && (!wasFull || hadSlack)
 }
@@ -198,6 +210,8 @@ func (q *Queue) hasRoomOnLink(now time.Time, next *Ticket) bool {
 // findNext returns the ready copy whose turn is next, or nil. A copy may overtake one whose QEMU is
 // slower to start only if both have the same order.
 func (q *Queue) findNext(now time.Time) *Ticket {
+	// awaited is the order of an earlier copy that is not ready yet. Higher orders wait for that
+	// copy.
 	awaited := math.MaxInt
 	for _, t := range q.tickets {
 		switch {

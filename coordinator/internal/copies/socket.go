@@ -15,12 +15,12 @@ type socket struct {
 	raw           syscall.RawConn
 	buffer, locks int // SO_SNDBUF and SO_BUF_LOCK before the pacer changed them
 
-	acked    uint64
-	segment  int
-	leastRTT time.Duration
+	acked    uint64        // bytes that the receiver had acknowledged at the last measure
+	segment  int           // the size of a TCP segment, in bytes
+	leastRTT time.Duration // the shortest round trip
 
-	window int
-	limit  int64
+	window int   // the send buffer that restrict has set, in bytes
+	limit  int64 // the rate limit that restrict has set, in bytes per second; 0: none
 }
 
 // openSocket returns nil if c is not a TCP connection, or if its send buffer could not be returned
@@ -52,6 +52,7 @@ func (s *socket) measure() (acked uint64, isFull, isOpen bool) {
 		}
 		acked, s.acked, s.segment = info.Bytes_acked-s.acked, info.Bytes_acked, int(info.Snd_mss)
 		s.leastRTT = time.Duration(min(info.Min_rtt, info.Rtt)) * time.Microsecond
+		// The window counts as full if unsent and unacknowledged data take more than a third of it.
 		isFull = int(info.Notsent_bytes)+int(info.Unacked)*s.segment > s.window/3
 	})
 	return acked, isFull, isOpen
@@ -66,12 +67,13 @@ func (s *socket) restrict(window int, limit int64) {
 	}
 	if limit != s.limit {
 		if s.limit = limit; limit == 0 || limit > math.MaxUint32 {
-			limit = -1
+			limit = -1 // the kernel's value for no limit
 		}
 		s.set(unix.SO_MAX_PACING_RATE, int(limit))
 	}
 }
 
+// restore lifts the rate limit, and returns the send buffer to the kernel's automatic tuning.
 func (s *socket) restore() {
 	s.restrict(max(s.buffer, s.window), 0)
 	s.set(unix.SO_BUF_LOCK, s.locks)

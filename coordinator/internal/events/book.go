@@ -18,6 +18,10 @@ import (
 
 // This file keeps a host's copy of the timeline. Entries never change, and each host keeps the
 // newest ones of all hosts, so hosts that have exchanged their entries have the same list.
+//
+// The timeline is the list of events that colod events shows. An entry may sum up earlier ones, as
+// "restarted" sums up "stopped" and "started". The earlier entries stay in the book, and are only
+// left out of the list for people.
 
 const (
 	// MessageKind is the name of the message in which a host sends a new entry to the others.
@@ -37,9 +41,9 @@ type Book struct {
 	send func(timeline.Entry) // to the connected hosts
 
 	mu      sync.Mutex
-	store   *history.Store[timeline.Entry] // nil after Close
+	store   *history.Store[timeline.Entry] // nil after Close; its methods accept nil
 	entries []timeline.Entry               // sorted by compareEntries
-	digest  uint64
+	digest  uint64                         // the XOR of the hashes of all entries' IDs
 }
 
 // OpenBook reads the book in dir. The book works even after an error, but its entries may then be
@@ -78,6 +82,7 @@ func checkEntry(e timeline.Entry) error {
 	for _, id := range slices.Concat(e.Replaces, e.Pruned) {
 		size += len(id) + 1
 	}
+	// An entry needs an ID and a text, an order and a year that JSON can carry, and a bounded size.
 	if e.ID == "" || e.What == "" || e.Order <= 0 || e.Order > maxOrder || e.Time.Year() < 0 || e.Time.Year() > 9999 || size > maxText {
 		return errors.New("an entry of the timeline is incomplete or too large")
 	}
@@ -110,16 +115,20 @@ func (b *Book) insert(e timeline.Entry) {
 	b.store.Add(e)
 }
 
-// Record writes the sentence for something that this host has done, and sends it to the others.
-func (b *Book) Record(now time.Time, f timeline.Fact) {
+// Record makes an entry of something that this host has done or noticed, and sends it to the other
+// hosts. at is when it happened, which may be in the past.
+func (b *Book) Record(at time.Time, f timeline.Fact) {
 	e := timeline.Describe(f)
-	e.ID, e.Host, e.Time, e.Order = rand.Text()[:16], b.host, now.UTC(), max(now.UnixMicro(), 1)
+	e.ID, e.Host, e.Time, e.Order = rand.Text()[:16], b.host, at.UTC(), max(at.UnixMicro(), 1)
 	e.What = termsafe.Line(e.What)
 	e.Path = termsafe.Cut(e.Path, maxText/3)
+	// Pruned lists the old backups that were deleted. Shorten that list until the entry fits.
 	for checkEntry(e) != nil && len(e.Pruned) > 0 {
 		e.Pruned = e.Pruned[1:]
 	}
 	b.mu.Lock()
+	// before gets the VM's last two entries, newest first. SumUp needs no more, because its longest
+	// sequence is stopped, rolled back, started. A note between these steps must not break it.
 	var before []timeline.Entry
 	for i := len(b.entries) - 1; i >= 0 && len(before) < 2; i-- {
 		if b.entries[i].VM == e.VM && b.entries[i].Kind != timeline.Note {
@@ -127,14 +136,19 @@ func (b *Book) Record(now time.Time, f timeline.Fact) {
 		}
 	}
 	// The loss of a host or of the witness is noticed only some time later. Its entry is sorted in
-	// at the time of the loss, so it need not follow the newest entry.
-	isLate := e.VM == "" && e.About != "" && e.Kind != timeline.HostStopped
+	// at the time of the loss, so it need not follow the newest entry. About names the host or the
+	// witness that has gone or returned.
+	isBackdated := e.VM == "" && e.About != "" && e.Kind != timeline.HostStopped
+	// Find the newest entry that e must follow, whatever the hosts' clocks say. Usually that is the
+	// newest of all. A backdated entry must follow only the last loss or return of the same host or
+	// witness, and any entry from a clock that is ahead, whose time says nothing about the order.
 	for _, last := range slices.Backward(b.entries) {
-		if !isLate || last.About == e.About && last.VM == "" || last.Time.After(time.Now()) {
+		if !isBackdated || last.About == e.About && last.VM == "" || last.Time.After(time.Now()) {
 			e.Order = min(max(e.Order, last.Order+1), maxOrder)
 			break
 		}
 	}
+	// If e ends a restart, a rollback or a deletion, it gets the IDs of the steps that it sums up.
 	e = timeline.SumUp(e, before)
 	b.insert(e)
 	b.mu.Unlock()
@@ -188,6 +202,7 @@ func (b *Book) All() timeline.List {
 // Select returns the entries for people: those since a time, of one VM if it is named.
 func (b *Book) Select(vm string, since time.Time) timeline.List {
 	list := b.All()
+	// Complete adds the lengths of outages, and merges what several hosts have noticed.
 	list.Entries = append(list.Entries[:0], timeline.Complete(list.Entries)...)
 	list.LastOutage = timeline.FindLastOutage(list.Entries, vm)
 	for _, e := range list.Entries {
@@ -195,6 +210,7 @@ func (b *Book) Select(vm string, since time.Time) timeline.List {
 			list.LastTakeover = &e
 		}
 	}
+	// The same host's takeovers of other VMs within a minute count as part of the last takeover.
 	if last := list.LastTakeover; last != nil && vm == "" {
 		for _, e := range list.Entries {
 			if e.IsTakeover() && e.VM != last.VM && e.Host == last.Host && last.Time.Sub(e.Time).Abs() < time.Minute {

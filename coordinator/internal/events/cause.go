@@ -10,7 +10,12 @@ import (
 
 // This file finds the cause of a change for the narrator. Often only one host knows the cause and
 // the other host writes the entry, so causes are also sent between the hosts.
+//
+// The Narrator (narrator.go) turns the steps of a VM's pair machine into facts for the timeline. A
+// "change" ends with the VM running unprotected on this host, as after a takeover or the loss of
+// the secondary. A session is the life of one secondary, and the partner is its other host.
 
+// isRequest reports whether an event is an operator's request, made on this or on another host.
 func isRequest(ev pair.Event) bool {
 	switch ev := ev.(type) {
 	case pair.Ask:
@@ -41,17 +46,20 @@ func (n *Narrator) ExplainLoss(m *pair.Machine, ev pair.Event, msg pair.Message)
 		}
 	case pair.HandOver:
 		session, cause = msg.Session, n.findLocalCause(m, ev)
+		// A check only asks whether the other host could take over. Keep the cause for the
+		// hand-over that may follow.
 		if msg.Check {
 			n.offered = cause
 			return "", ""
 		}
 		switch {
 		case m.State() == pair.Switching && n.offered != "":
+			// This hand-over follows a check, whose event had the cause.
 			cause = n.offered
-		case cause != "":
+		case cause != "": // findLocalCause has found it
 		case m.State() == pair.Switching && !msg.Paused:
 			cause = timeline.Crashed // the only fault that a timer or a status decides
-		case m.Unreachable() != "":
+		case m.Unreachable() != "": // clients cannot reach the VM on this host
 			cause = timeline.NetworkLost
 		case n.drained:
 			cause = timeline.Drained
@@ -144,12 +152,16 @@ func (n *Narrator) findCause(m *pair.Machine, ev pair.Event, a pair.Moved) (time
 	_, swapped := ev.(pair.Swapped)
 	switch local := n.findLocalCause(m, ev); {
 	case n.from != "":
+		// This host takes over from another host. The cases below are for a primary that stays
+		// here.
 		return "", ""
 	case local != "":
 		return local, n.Self
 	case a.From == pair.Switching:
+		// The VM was to move to the partner, and stays here.
 		return timeline.MoveFailed, n.partner
 	case a.From == pair.Idle:
+		// This host starts the VM again, without a request.
 		return timeline.QEMUEnded, n.Self
 	case swapped:
 		return timeline.Request, n.Self
@@ -157,11 +169,13 @@ func (n *Narrator) findCause(m *pair.Machine, ev pair.Event, a pair.Moved) (time
 	return "", ""
 }
 
-// TakeCause takes the result of the other host's ExplainLoss.
+// TakeCause takes the cause that the host from has sent, which is the result of its ExplainLoss.
 func (n *Narrator) TakeCause(now time.Time, from, session string, cause timeline.Cause) {
 	if n.copying.protection == (protection{session, from}) && !cause.IsFault() {
 		n.copying.isCancelled = true
 	}
+	// Ignore a cause that is not about the present secondary's session. The first cause that was
+	// sent stays, and so does that of an operation on this host.
 	if from != n.partner || session != n.session || n.isTold || n.asked != "" {
 		return
 	}
@@ -189,6 +203,8 @@ func (n *Narrator) TakeSilence(host string, since time.Time) (f timeline.Fact, a
 	if host == n.partner || n.partner == "" {
 		n.awaitsSilence = false
 	}
+	// The takeover is still to come. Keep the time for endChange, unless the partner has sent a
+	// cause, or the time is known already.
 	if host == n.partner && n.session != "" && n.since.IsZero() && !n.isTold {
 		n.since = since
 	}

@@ -15,6 +15,12 @@ import (
 // clock and no I/O, and decides by states and types of events, not by the wording of reasons.
 //
 // Each fact has one author: the host that runs the VM afterwards, or that ran it last.
+//
+// The pair machine (package pair) decides what this host does with the VM. In its names, Speaker is
+// the primary, a record's Standby is the secondary's host, and Solo is unprotected. A host becomes
+// an unprotected primary in three states: Claiming (it asks the witness for the ownership record),
+// Promoting, and Solo. This file calls that a "change". A session is the life of one secondary, and
+// the partner is the other host of that session.
 
 // Narrator follows one VM on one host.
 type Narrator struct {
@@ -27,7 +33,7 @@ type Narrator struct {
 
 	role    pair.Role      // before the current step
 	record  arbiter.Record // the ownership record before the current step
-	deleted bool
+	deleted bool           // the VM was deleted before the current step
 
 	protection
 	change
@@ -37,22 +43,24 @@ type Narrator struct {
 	given    timeline.Cause // why this host last gave up its copy
 	offered  timeline.Cause // why this host last asked whether the other can take over
 	givenIn  string         // the session of the copy that given is about
-	quitting bool
-	drained  bool
-	saving   bool // the VM's memory is being saved for a snapshot
+	quitting bool           // the VM's driver is ending, as when colod stops
+	drained  bool           // this host is drained
+	saving   bool           // the VM's memory is being saved for a snapshot
 	// lostOn is the host that was to run the VM when this colod started. It is cleared when the VM
 	// is seen to run or to be off.
 	lostOn       string
-	reconfigured bool   // colod quits because the VM's settings have changed
-	failedCopies int    // in a row
-	startFailed  bool   // a failed start was reported, and no start has succeeded since
-	stopping     bool   // the power button was pressed
-	restart      string // why the VM is being restarted; "" if it is not
-	paused       bool
-	pressedAt    time.Time
-	resetAt      time.Time
-	resetKind    timeline.Kind // of the reset that colod has ordered; Note if it is due to a crash
-	facts        []timeline.Fact
+	reconfigured bool      // colod quits because the VM's settings have changed
+	failedCopies int       // in a row
+	startFailed  bool      // a failed start was reported, and no start has succeeded since
+	stopping     bool      // the power button was pressed
+	restart      string    // why the VM is being restarted; "" if it is not
+	paused       bool      // an operator's pause is known, and needs no further fact
+	pressedAt    time.Time // when the power button was pressed
+	resetAt      time.Time // when the VM was last reset or booted
+	// resetKind says why the next reset is expected: Reset for a request, Note for a crash, and ""
+	// if none is expected.
+	resetKind timeline.Kind
+	facts     []timeline.Fact // of the current step
 
 	// The fact in held waits for TakeSilence, which adds how long clients have waited.
 	awaitsSilence bool
@@ -73,12 +81,12 @@ type attempt struct {
 // unprotected on this host.
 type change struct {
 	cause     timeline.Cause
-	causeHost string
-	isTold    bool      // the host where the cause arose has sent it
-	since     time.Time // since when no output has left the VM; zero if that is not known
-	from      string    // the former primary's host, if it is another one
-	booted    bool
-	adopted   bool
+	causeHost string         // the host on which the cause arose
+	isTold    bool           // the host where the cause arose has sent it
+	since     time.Time      // since when no output has left the VM; zero if that is not known
+	from      string         // the former primary's host, if it is another one
+	booted    bool           // a new QEMU was launched as primary, so the VM's memory is new
+	adopted   bool           // another program has started that QEMU
 	asked     timeline.Cause // of the operation that has asked to give the secondary up
 	blocked   bool           // it was reported that the change waits for the witness
 }
@@ -92,7 +100,7 @@ const sameReset = 5 * time.Second
 func (n *Narrator) Step(now time.Time, m *pair.Machine, ev pair.Event, actions []pair.Action) []timeline.Fact {
 	n.facts = n.facts[:0]
 	n.observe(now, m, ev)
-	noted := false
+	hasNote := false
 	for _, a := range actions {
 		switch a := a.(type) {
 		case pair.Moved:
@@ -118,17 +126,20 @@ func (n *Narrator) Step(now time.Time, m *pair.Machine, ev pair.Event, actions [
 			n.stopping, n.restart = n.stopping && isAwaited, a.View.Why
 			n.copying.isCancelled = n.copying.isCancelled || a.View.Phase == restart.Ending
 		case pair.Note:
-			noted = true
+			hasNote = true
 		case pair.KeepCrash:
 			if n.role == pair.Speaker { // after a dump, the VM resets itself
 				n.resetKind = timeline.Note
 			}
 		case pair.ResetVM:
 			n.resetKind = timeline.Reset
-			if noted {
+			// A reset that follows a note in the same step is due to a crash, and not to a request.
+			if hasNote {
 				n.resetKind = timeline.Note
 			}
 		case pair.Maintained:
+			// Report only an operator's request on this host, which has Rev 0. Any other Rev is a
+			// stored state that the driver gives back after a restart.
 			if ask, ok := ev.(pair.Ask); ok && ask.Rev == 0 && a.On {
 				n.tell(timeline.Fact{Kind: timeline.TakeoversOff})
 			} else if ok && ask.Rev == 0 {
@@ -141,6 +152,7 @@ func (n *Narrator) Step(now time.Time, m *pair.Machine, ev pair.Event, actions [
 	return n.facts
 }
 
+// tell adds a fact to the result of the current step.
 func (n *Narrator) tell(f timeline.Fact) {
 	f.VM, f.Host = n.VM, cmp.Or(f.Host, n.Self)
 	n.facts = append(n.facts, f)
@@ -155,10 +167,14 @@ func (n *Narrator) observe(now time.Time, m *pair.Machine, ev pair.Event) {
 		if ev.Peer == n.partner && n.cause == "" {
 			n.cause, n.causeHost, n.awaitsSilence = timeline.HostLost, ev.Peer, true
 		}
+		// The lost host ran the VM unprotected, so no secondary can take over. The VM is not
+		// missing if only colod was stopped, here or there.
 		if r := m.Record(); r.Speaker == ev.Peer && !r.Ended && r.Standby == "" && !n.quitting && !n.HasLeft(ev.Peer) {
 			n.tell(timeline.Fact{Kind: timeline.Missing, Cause: timeline.HostLost, CauseHost: ev.Peer})
 		}
 	case pair.Swapped:
+		// A protected VM's change waits, because the witness has not confirmed the new ownership
+		// record. Report that once.
 		if m.State() == pair.Claiming && n.session != "" && !n.blocked && (ev.Outcome == pair.SwapFailed || ev.Outcome == pair.SwapUnknown) {
 			n.blocked = true
 			n.tell(timeline.Fact{Kind: timeline.Blocked, Cause: n.cause, CauseHost: n.causeHost})
@@ -170,6 +186,8 @@ func (n *Narrator) observe(now time.Time, m *pair.Machine, ev pair.Event) {
 		case ev.Op == wiretext.OpDrain:
 			n.drained = ev.On
 		case ev.Op != pair.OpAlone || n.session == "" || n.role != pair.Speaker:
+			// Only a request that a primary give up its secondary (OpAlone) is the cause of a
+			// change.
 		case n.saving:
 			n.asked = timeline.Snapshot
 		default:
@@ -197,6 +215,7 @@ func (n *Narrator) observe(now time.Time, m *pair.Machine, ev pair.Event) {
 
 // follow handles a change of the pair machine's state.
 func (n *Narrator) follow(now time.Time, m *pair.Machine, ev pair.Event, a pair.Moved) {
+	// The primary's copy to a new secondary has ended without protecting the VM.
 	if a.From == pair.Syncing && n.role == pair.Speaker && a.Role == pair.Speaker && a.To != pair.Protected {
 		n.endCopy(m, ev)
 	}
@@ -204,6 +223,7 @@ func (n *Narrator) follow(now time.Time, m *pair.Machine, ev pair.Event, a pair.
 	case pair.Syncing:
 		n.copying, n.lostOn = attempt{protection: protection{m.Session(), m.Partner()}}, ""
 	case pair.Protected:
+		// Protection begins only with the end of a copy. Each checkpoint returns to this state too.
 		if a.From != pair.Syncing {
 			return
 		}
@@ -220,7 +240,7 @@ func (n *Narrator) follow(now time.Time, m *pair.Machine, ev pair.Event, a pair.
 	case pair.Stopped:
 		if n.role == pair.Speaker {
 			f := n.describeStop(ev, a.Reason)
-			// a VM that ignores the button keeps serving
+			// The shutdown counts as downtime, unless the VM ignored the button and kept serving.
 			if n.stopping && f.Cause != timeline.KilledLate {
 				f.Ending = now.Sub(n.pressedAt)
 			}
@@ -241,6 +261,7 @@ func (n *Narrator) follow(now time.Time, m *pair.Machine, ev pair.Event, a pair.
 	}
 }
 
+// forget drops what is known of the VM's last run on this host.
 func (n *Narrator) forget() {
 	n.protection, n.change, n.stopping, n.paused, n.resetKind = protection{}, change{}, false, false, ""
 	n.failedCopies = 0
@@ -268,6 +289,8 @@ func (n *Narrator) beginChange(m *pair.Machine, ev pair.Event, a pair.Moved) {
 	if a.To == pair.Claiming && r.Speaker != n.Self && !r.Ended {
 		n.from = r.Speaker
 	}
+	// A new colod has found its primary's QEMU running, and the ownership record still names a
+	// secondary. That secondary is lost through the restart of colod.
 	if a.From == pair.Idle && n.session == "" && n.from == "" && r.Standby != "" && m.HasVM() {
 		n.partner, n.cause, n.causeHost = r.Standby, timeline.DaemonRestarted, n.Self
 	}
@@ -279,33 +302,39 @@ func (n *Narrator) beginChange(m *pair.Machine, ev pair.Event, a pair.Moved) {
 // endChange reports how the VM came to run unprotected on this host.
 func (n *Narrator) endChange(now time.Time, m *pair.Machine) {
 	other := cmp.Or(n.from, n.partner)
+	// If the other host is gone by now, its loss explains a broken stream, or an unknown cause.
 	if other != "" && !m.PeerUp(other) && (n.cause == "" || n.cause == timeline.ReplicationLost) {
 		n.cause, n.causeHost = timeline.HostLost, other
 	}
 	f := timeline.Fact{Cause: n.cause, CauseHost: n.causeHost}
+	// The clients' wait counts only if the VM has kept running. HeldStill says that an operator
+	// wants the VM paused.
 	if !n.booted && !n.since.IsZero() && !m.HeldStill() {
 		f.Waited = now.Sub(n.since)
 	}
 	switch {
 	case n.booted && n.adopted:
 		f = timeline.Fact{Kind: timeline.Adopted}
-	case n.booted && n.from != "":
+	case n.booted && n.from != "": // booted here, after another host had run it
 		f.Kind = timeline.Recovered
-	case n.booted && n.cause != "" && n.cause != timeline.Request:
+	case n.booted && n.cause != "" && n.cause != timeline.Request: // booted again after a fault
 		f.Kind = timeline.Restarted
 	case n.booted:
 		f = timeline.Fact{Kind: timeline.Started}
-	case n.from != "":
+	case n.from != "": // the secondary has taken over
 		f.Kind, f.About = timeline.Moved, n.from
 	case n.stopping && (n.cause == timeline.QEMUEnded || n.cause == timeline.ReplicationLost):
 		// Both copies shut down, and the secondary may be the first.
-	case n.partner != "":
+	case n.partner != "": // the primary has stayed here, and has lost its secondary
 		f.Kind = timeline.Unprotected
 	}
+	// Name the host that had the VM before this boot, unless another fault explains the boot.
 	if n.booted && (n.cause == "" || n.cause == timeline.HostLost || n.cause == timeline.Request) {
 		f.About = cmp.Or(n.from, n.lostOn)
 	}
 	n.lostOn = ""
+	// After the loss of a host, hold the fact back until TakeSilence knows how long clients have
+	// waited. A booted or paused VM has no such wait.
 	if f.Kind != "" && n.awaitsSilence && f.Cause == timeline.HostLost && !n.booted && !m.HeldStill() {
 		f.VM, f.Host = n.VM, n.Self
 		n.held, n.heldAt = f, now
@@ -326,7 +355,7 @@ func (n *Narrator) describeStop(ev pair.Event, reason string) timeline.Fact {
 	_, migrated := ev.(pair.VMMigration)
 	_, poweredOff := ev.(pair.VMShutdown)
 	switch kill := wiretext.FindKill(reason); {
-	// as it will be stored
+	// IsReleased needs an ownership record, so it gets the one that will be stored.
 	case pair.IsReleased(arbiter.Record{Speaker: n.Self, Ended: true, Reason: reason}):
 		f.Kind = timeline.Released
 	case kill == wiretext.KilledLate:
@@ -375,16 +404,18 @@ func (n *Narrator) followRecord(m *pair.Machine, ev pair.Event) {
 	if r.Ended {
 		n.lostOn = ""
 	} else if !old.Exists() && !swapped {
+		// This is the first record that this colod sees, and this host has not written it.
 		n.lostOn = r.Speaker
 	}
-	silent := old.Exists() && r.Exists() && r.Speaker != n.Self && n.IsSilent(r.Speaker)
+	// The primary is on a host whose release has no timeline, so this host writes its facts.
+	writesForPrimary := old.Exists() && r.Exists() && r.Speaker != n.Self && n.IsSilent(r.Speaker)
 	switch {
-	case m.Deleted() && !n.deleted && (silent || swapped && r.Speaker == n.Self):
+	case m.Deleted() && !n.deleted && (writesForPrimary || swapped && r.Speaker == n.Self):
 		n.tell(timeline.Fact{Kind: timeline.Deleted})
-	case !silent:
+	case !writesForPrimary:
 	case r.Ended && !old.Ended:
 		n.tell(timeline.Fact{Kind: timeline.Stopped})
-	case r.Ended:
+	case r.Ended: // the VM was off, and still is
 	case old.Ended:
 		n.tell(timeline.Fact{Kind: timeline.Started, Host: r.Speaker})
 	case old.Speaker != r.Speaker:
@@ -392,7 +423,7 @@ func (n *Narrator) followRecord(m *pair.Machine, ev pair.Event) {
 	case old.Standby == n.Self && r.Standby == "":
 		n.tell(timeline.Fact{Kind: timeline.Unprotected})
 	}
-	if silent && r.Standby == n.Self && (old.Standby != n.Self || old.Speaker != r.Speaker) {
+	if writesForPrimary && r.Standby == n.Self && (old.Standby != n.Self || old.Speaker != r.Speaker) {
 		n.tell(timeline.Fact{Kind: timeline.Protected})
 	}
 	n.record, n.deleted = r, m.Deleted()

@@ -19,6 +19,9 @@ import (
 // This file is the daemon's part of colod host add. That command makes a host a member of the site.
 // A member "joins" each VM: it writes its own entry of the VM into the description, and so becomes
 // one of the VM's hosts. See "Members" in docs/dev/site.md.
+//
+// The description is the data that all hosts of the site share, and an entry is a VM's
+// configuration. A spare is a host that runs secondaries of VMs which do not list it.
 
 // addHost makes a connected host a member, and has it join the VMs. The other spares become members
 // too, because VMs that are made on the new host would otherwise not list them.
@@ -37,6 +40,7 @@ func (r *Roster) addHost(ctx context.Context, name, by string) (*api.SiteAnswer,
 			hosts = append(hosts, other)
 		}
 	}
+	// An empty exchange only merges the hosts' descriptions.
 	r.askHosts(ctx, r.daemon.ListPeers(), settings.Exchange{})
 	err := r.commitSite(ctx, settings.Edit{By: by, Do: func(_ *settings.Host, c *settings.Change) error {
 		if c.IsRemoved(name) {
@@ -50,6 +54,7 @@ func (r *Roster) addHost(ctx context.Context, name, by string) (*api.SiteAnswer,
 	if err != nil {
 		return nil, err
 	}
+	// First each host records its file, so that the members find an entry of every VM to copy.
 	r.askAllHosts(ctx, settings.Exchange{Records: true})
 	joined := r.askAllHosts(ctx, settings.Exchange{Joins: true, Apply: true})
 	r.askAllHosts(ctx, settings.Exchange{Apply: true}) // each host now lists the new members
@@ -104,9 +109,12 @@ func (r *Roster) joinVMs(ctx context.Context) {
 // mayBeTakenBack reports whether the command that has added a VM still waits for the VM's first
 // start. A member's entry would keep that command from undoing its work: see failsToStart.
 func (r *Roster) mayBeTakenBack(ctx context.Context, d settings.Description, record arbiter.Record) bool {
+	// A VM that was shut down, or has a secondary, has started. A VM from a file has no such
+	// command.
 	if record.Ended || record.Standby != "" || !d.IsWrittenBy(record.Speaker, record.Pair) {
 		return false
 	}
+	// Otherwise ask the primary's host. Held has no generation for a VM that has not started there.
 	return r.exchangeWith(ctx, []string{record.Speaker}, settings.Exchange{ListsHeld: true})[0].Held[record.Pair] == 0
 }
 

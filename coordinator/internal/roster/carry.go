@@ -38,12 +38,14 @@ func (r *Roster) ListUncarried() map[string]string {
 
 // watchCarrying keeps ListUncarried up to date, until the daemon ends.
 func (r *Roster) watchCarrying() {
-	var checked string
+	var lastInputs string
 	var due time.Time
 	for r.pause(time.Second) {
 		hosts := r.listCandidateVMs()
-		site := fmt.Sprint(r.site.Digest(), hosts)
-		if site == checked && time.Now().Before(due) || r.daemon.Own().Starting {
+		inputs := fmt.Sprint(r.site.Digest(), hosts)
+		// Check only if the description or the VMs' hosts have changed, or if the next check is
+		// due. Do not check while this host is still starting.
+		if inputs == lastInputs && time.Now().Before(due) || r.daemon.Own().Starting {
 			continue
 		}
 		uncarried := map[string]string{}
@@ -55,10 +57,10 @@ func (r *Roster) watchCarrying() {
 		r.uncarried.Store(&uncarried)
 		wait := recheckWithout
 		// Check again soon after a change too, because the other hosts may not have applied it yet.
-		if len(uncarried) > 0 || site != checked {
+		if len(uncarried) > 0 || inputs != lastInputs {
 			wait = recheckObstacle
 		}
-		checked, due = site, time.Now().Add(wait)
+		lastInputs, due = inputs, time.Now().Add(wait)
 	}
 }
 
@@ -71,6 +73,8 @@ func (r *Roster) listCandidateVMs() map[string][]string {
 		if d := r.Driver(name); d != nil {
 			return len(peers) > 1 && d.Role() == pair.NoRole && d.VM() == nil
 		}
+		// Without a driver, only a spare can get a copy. It takes neither the VM of colod trial nor
+		// a VM of its own configuration.
 		return r.cfg.Spare.Bridge != "" && !trial.Is(name) && findPair(r.applied.Load().Pairs, name) == nil
 	}
 	for _, host := range slices.Sorted(slices.Values(peers)) {
@@ -95,6 +99,7 @@ func (r *Roster) explainUncarried(name string, hosts []string) string {
 	if d := r.Driver(name); d != nil {
 		return strings.Join(demand.ListObstacles(d.Config(), r.daemon.Own(), r.cfg.StateDir), ". ")
 	}
+	// Make the entry that this host would use as a spare. That stores nothing.
 	_, p, err := r.admitTaken(demand.Spec)
 	if err != nil {
 		return strings.ReplaceAll(err.Error(), "\n", ". ")

@@ -60,6 +60,8 @@ func (r *Roster) removeFetchedCDs(g *takenPair) (err error) {
 		return nil
 	}
 	_, own := r.site.Look()
+	// Keep the images if the VM has left the site, or if this host has become one of the VM's
+	// hosts.
 	if len(own.Description.ListHosts(g.Spec.Pair)) == 0 || slices.Contains(own.Description.ListHosts(g.Spec.Pair), r.cfg.Node) {
 		return nil
 	}

@@ -22,6 +22,9 @@ import (
 // This file tries a change on this host before it is made, so that a mistake is refused while the
 // VM still runs. Package preflight has the checks themselves, which include the start of a trial
 // QEMU. See "The trial" in docs/dev/site.md.
+//
+// The description is the data that all hosts of the site share, and an entry is a VM's
+// configuration. Pending settings wait for the VM's next start.
 
 // trySite returns why this host could not run the VM q.Pair with the unconfirmed description q.Try.
 // If q.Pair is "", it checks the keys of the whole site. It puts its warnings into host.
@@ -34,6 +37,8 @@ func (r *Roster) trySite(ctx context.Context, q settings.Exchange, host *api.Sit
 		}
 		return err
 	}
+	// running and now are the entries for the running VM, without and with the change. was and next
+	// are the entries for its next start, without and with the change.
 	running, was, _ := r.resolvePair(h, own.Description, q.Pair)
 	now, next, err := r.resolvePair(h, q.Try, q.Pair)
 	if err != nil || was == nil || next == nil {
@@ -92,6 +97,7 @@ func (r *Roster) CheckRestart(ctx context.Context, name string) error {
 	}
 	h, own := r.site.Look()
 	_, next, err := r.resolvePair(h, own.Description, name)
+	// Settings that do not fit this host prevent the restart only if some are pending.
 	if _, waiting := own.Description.HasSettings(name); !waiting {
 		err = nil
 	} else if err == nil {

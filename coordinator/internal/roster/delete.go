@@ -22,6 +22,9 @@ import (
 
 // This file deletes this host's images of VMs that were deleted with their disks. It also keeps the
 // list of the files that VMs need, because a deletion must leave the files of other VMs alone.
+//
+// A "removal" is a mark in the site's shared description. It tells one host that a VM is gone, and
+// whether the host is to delete the VM's images. A host that was off finds the mark later.
 
 // cleanRemoved carries out the removals that the description has for this host. It deletes a VM's
 // images if the removal asks for that, and otherwise only notes which images stay. It returns the
@@ -50,6 +53,7 @@ func (r *Roster) cleanRemoved(h *settings.Host, d settings.Description, v *setti
 			continue
 		}
 		var err error
+		// due is false if this host has deleted the images already, and has only to report that.
 		if due, done := r.site.BeginCleaning(name, removal); due {
 			if err = r.confirmRemoval(name, removal); err == nil && p != nil {
 				r.site.deleted[name], err = r.deleteImages(h.AddDisks(p, removal), vms)

@@ -18,6 +18,10 @@ import (
 // This file adds a new VM to the site. The host on which the command runs "gives" the other hosts
 // their entries, by writing those into the description. It writes its own entry last, when it has
 // the VM's images. See "A new VM" in docs/dev/site.md.
+//
+// The description is the data that all hosts of the site share, and an entry is a VM's
+// configuration. In an ownership record, Speaker is the primary's host, and Standby the
+// secondary's.
 
 // giveEntry has the other hosts of a new VM try its entry, and then serve the VM. With q.Check they
 // only try it. This host gets its own entry by a second request, with q.Here, when it has the VM's
@@ -44,6 +48,7 @@ func (r *Roster) giveEntry(ctx context.Context, q *api.SiteChange, by string) (*
 		return nil
 	}
 	text, err := config.EncodePair(p)
+	// An empty edit only catches up with the witness.
 	if err = cmp.Or(err, r.commitSite(ctx, settings.Edit{})); err != nil {
 		return nil, err
 	}
@@ -139,13 +144,17 @@ func (r *Roster) failsToStart(d settings.Description, record arbiter.Record, nam
 	driver := r.Driver(name)
 	switch {
 	case !d.IsWrittenBy(r.cfg.Node, name):
+		// The VM comes from a file, or from a command on another host.
 		return false
 	case driver == nil:
 		return !record.Exists()
 	case driver.VM() != nil || record.Ended || record.Speaker != r.cfg.Node || record.Standby != "":
+		// The VM runs here, has run and was shut down, or another host may have a copy.
 		return false
 	}
 	st, _ := driver.Status()
+	// QEMU does not start, the VM has stopped at once, or it waits because a start from this host's
+	// disks would lose data (Loses).
 	return findStartFailure(driver) != "" || st.State == pair.Stopped.String() || st.State == pair.Idle.String() && st.Loses != ""
 }
 

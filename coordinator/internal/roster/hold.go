@@ -13,6 +13,10 @@ import (
 // This file holds a VM's start back until this host knows the VM's present settings, because the
 // host's copy of the description may be lost or old. See "A copy that is lost or old" in
 // docs/dev/site.md.
+//
+// The description is the data that all hosts of the site share. Its settings override the host's
+// file, so a start without them could give the VM the wrong machine, or leave out a disk. The
+// witness holds the description encrypted, and only the hosts have the key.
 
 // catchUp merges the witness's description into this host's copy. It writes nothing to the witness.
 func (r *Roster) catchUp(ctx context.Context) error {
@@ -40,8 +44,8 @@ func (r *Roster) recoverSite() {
 // call then never waits for the witness.
 func (r *Roster) ExplainUnknownSettings(ctx context.Context, p *config.Pair, hasQEMU bool) string {
 	_, confirmed := r.confirmed.Load(p.Name)
-	checks := !confirmed && !hasQEMU
-	if checks {
+	asksWitness := !confirmed && !hasQEMU
+	if asksWitness {
 		if err := r.catchUp(ctx); errors.Is(err, errNoSite) {
 			return ""
 		} else if err != nil {
@@ -57,7 +61,7 @@ func (r *Roster) ExplainUnknownSettings(ctx context.Context, p *config.Pair, has
 		return fmt.Sprintf("host %s has lost the VM's settings (%s), and the key to the witness's copy. "+
 			"Turn on another host of the VM, and it starts automatically. %s", r.cfg.Node, settings.StateFile(r.cfg), anyway)
 	}
-	if checks {
+	if asksWitness {
 		if r.awaitsApply(p) {
 			r.Wake()
 			return "it waits until this host has applied its present settings; see colod site"

@@ -163,6 +163,7 @@ func (r *Roster) serve(p *idlePair, boot uint64) error {
 	})
 	r.unpark(p)
 	for _, node := range p.cfg.Nodes {
+		// Tell lets the new pair machine know that the host is connected, if it is.
 		d.Peers.Tell(node.Name)
 	}
 	for _, from := range heard {

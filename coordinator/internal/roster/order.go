@@ -28,6 +28,7 @@ type startOrder struct {
 
 // ExplainStartOrder says for which VM the automatic start of p waits, or returns "".
 func (r *Roster) ExplainStartOrder(p *config.Pair) string {
+	// A VM without start.order starts after all VMs that have one.
 	rank := func(p *config.Pair) int { return cmp.Or(p.Start.Order, math.MaxInt) }
 	var earlier []*config.Pair
 	limit, pairs := OrderPatience, r.Applied().Pairs

@@ -21,12 +21,16 @@ func (r *Roster) explainLoss(old, next *config.Pair, shared bool) string {
 	st, _ := r.daemon.PairStatus(old.Name)
 	hasCopy := st.Protected() || st.State == pair.Syncing.String()
 	peerIsProtected := st.Peer.State == pair.Protected.String() || st.Peer.State == pair.Checkpointing.String()
+	// There is a secondary to lose if this host's status shows one. A change that reaches the other
+	// hosts also counts if only the other host reports that the VM is protected.
 	if !hasCopy && (!shared || !peerIsProtected) {
 		return ""
 	}
 	if why := settings.ExplainNewSecondary(old, next); why != "" {
 		return why
 	}
+	// This host could follow the change. But the primary's or the secondary's host may run a
+	// release that takes settings (Offer), and cannot change them in a running driver (OfferLive).
 	for _, host := range []string{st.Speaker, st.Standby} {
 		if peer := r.daemon.Peer(host); shared && peer != nil && r.daemon.Offers(host, settings.Offer) && !r.daemon.Offers(host, settings.OfferLive) {
 			return fmt.Sprintf("host %s has colod %s, which needs one for every changed setting", host, peer.Colod)

@@ -29,6 +29,11 @@ import (
 // settings.ExplainNewSecondary), the VM gets a new driver, which adopts the running QEMU as after a
 // restart of colod. The new driver has a boot number of its own, from which the other hosts learn
 // that the old driver's session has ended. No other VM is affected.
+//
+// An entry is the configuration of one VM, and a driver runs one VM on this host. Settings are
+// values in the description, the data that all hosts of the site share. A VM is "taken" if this
+// host serves it as a spare (spare.go), and "idle" if it has no driver (idle.go). A change is
+// "open" while it is not applied.
 
 // errStopping refuses a change while colod or its host is stopping.
 var errStopping = errors.New("colod or its host is stopping; colod reads the file at its next start")
@@ -44,7 +49,9 @@ func (r *Roster) Reload(by string) (api.ReloadAnswer, error) {
 	if err != nil {
 		return answer, err
 	}
+	// An empty exchange only merges the hosts' descriptions.
 	r.askHosts(r.ctx, r.daemon.ListPeers(), settings.Exchange{})
+	// The file's edits become settings only if every connected host runs a release that knows them.
 	edit := settings.Edit{By: by, File: file, Share: !slices.ContainsFunc(r.daemon.ListPeers(), func(name string) bool {
 		return r.daemon.Peer(name) != nil && !r.daemon.Offers(name, settings.Offer)
 	})}
@@ -64,6 +71,8 @@ func (r *Roster) Reload(by string) (api.ReloadAnswer, error) {
 	}
 	h, own := r.site.Look()
 	before := h.Resolve(own.Description)
+	// A change for other hosts needs the witness. A change for this host alone is applied without
+	// it.
 	if err := r.commitSite(r.ctx, edit); err != nil && shared && !errors.Is(err, errNoSite) {
 		return answer, fmt.Errorf("%w; systemctl restart colod applies the file to this host alone", err)
 	}
@@ -82,6 +91,7 @@ func (r *Roster) Reload(by string) (api.ReloadAnswer, error) {
 			answer.Changes[i].NewSecondary = losses[c.Pair]
 		}
 	}
+	// Report the settings that this reload has made pending.
 	pending := r.site.outcome.Load().pending
 	for _, name := range slices.Sorted(maps.Keys(pending)) {
 		if keys := slices.DeleteFunc(slices.Clone(pending[name]), func(s string) bool { return slices.Contains(before.Pending[name], s) }); len(keys) > 0 {
@@ -122,8 +132,8 @@ func (r *Roster) tryReload(edit settings.Edit) (touched []string, warnings []str
 			}
 		}
 	}
-	here, err := r.tryFile(r.ctx, before, after)
-	return touched, append(here, warnings...), err
+	ownWarnings, err := r.tryFile(r.ctx, before, after)
+	return touched, append(ownWarnings, warnings...), err
 }
 
 func (r *Roster) loadFile() (*config.Config, error) {
@@ -149,15 +159,17 @@ func (r *Roster) Apply(patience time.Duration) {
 func (r *Roster) applyLocked(patience time.Duration) (changes []api.ConfigChange) {
 	digest := r.site.Digest()
 	h, own := r.site.Look()
-	v, held := r.resolve(h, own.Description)
+	// heldBack reports the values that this host does not use: those with which a VM did not start,
+	// and sizes that its images cannot have.
+	v, heldBack := r.resolve(h, own.Description)
 	for i := range v.Config.Pairs {
-		held = append(held, keepSizes(&v.Config.Pairs[i], r.cfg.StateDir)...)
+		heldBack = append(heldBack, keepSizes(&v.Config.Pairs[i], r.cfg.StateDir)...)
 	}
 	if host, ok := r.platform.(interface{ AddPrivateFiles(*config.Config) }); ok {
 		host.AddPrivateFiles(v.Config)
 	}
 	r.patience = patience
-	changes = slices.Concat(r.reloadPairs(v.Config), r.reloadTaken(h, own.Description, v), r.cleanRemoved(h, own.Description, v), r.reloadNode(v), held)
+	changes = slices.Concat(r.reloadPairs(v.Config), r.reloadTaken(h, own.Description, v), r.cleanRemoved(h, own.Description, v), r.reloadNode(v), heldBack)
 	r.forgetRemoved()
 	served := r.applied.Load().Pairs
 	v.Inherited = slices.DeleteFunc(v.Inherited, func(name string) bool { return findPair(served, name) == nil })
@@ -182,7 +194,7 @@ func (r *Roster) applyLocked(patience time.Duration) (changes []api.ConfigChange
 		}
 	}
 	r.site.outcome.Store(now)
-	if len(changes) > len(now.open) {
+	if len(changes) > len(now.open) { // something was applied
 		r.daemon.WakeRegistry()
 	}
 	if slices.ContainsFunc(v.Inherited, func(name string) bool { return h.Sources[name] == "" }) {
@@ -195,14 +207,16 @@ func (r *Roster) applyLocked(patience time.Duration) (changes []api.ConfigChange
 // daemon can.
 func (r *Roster) reloadNode(v *settings.View) (changes []api.ConfigChange) {
 	file, next := v.Config, *r.applied.Load()
-	live := slices.DeleteFunc(listChangedKeys(&next, file), func(key string) bool {
+	appliedKeys := slices.DeleteFunc(listChangedKeys(&next, file), func(key string) bool {
 		return key != "notify" && key != "backup" && key != "accept" && key != "copy_rate"
 	})
 	if next.API.Listen != file.API.Listen {
-		live = append(live, "api.listen")
+		appliedKeys = append(appliedKeys, "api.listen")
 	}
 	next.Notify, next.Backup, next.API.Listen, next.Warnings = file.Notify, file.Backup, file.API.Listen, file.Warnings
 	next.Accept, next.CopyRate = file.Accept, file.CopyRate
+	// Follow gives the witness's address that the host really uses. An edit that leads to the same
+	// address needs no restart.
 	if !reflect.DeepEqual(next.Arbiter, file.Arbiter) && reflect.DeepEqual(witnessaddr.Follow(&next).Arbiter, witnessaddr.Follow(file).Arbiter) {
 		next.Arbiter = file.Arbiter // the file has caught up with the witness's address
 	}
@@ -211,12 +225,12 @@ func (r *Roster) reloadNode(v *settings.View) (changes []api.ConfigChange) {
 	if err != nil {
 		v.Problems[""] = err
 	}
-	if slices.Contains(live, "notify") || slices.ContainsFunc(written, settings.TakesContent) {
+	if slices.Contains(appliedKeys, "notify") || slices.ContainsFunc(written, settings.TakesContent) {
 		r.daemon.RestartNotify()
 	}
 	r.daemon.SetListen(next.API.Listen)
-	if len(live) > 0 {
-		changes = append(changes, api.ConfigChange{Kind: api.ConfigChanged, Keys: live, Applied: true})
+	if len(appliedKeys) > 0 {
+		changes = append(changes, api.ConfigChange{Kind: api.ConfigChanged, Keys: appliedKeys, Applied: true})
 	}
 	if keys := slices.DeleteFunc(listChangedKeys(&next, file), func(key string) bool { return key == "pairs" }); len(keys) > 0 {
 		changes = append(changes, api.ConfigChange{Kind: api.ConfigChanged, Keys: keys, Reason: needsRestart})
@@ -306,6 +320,8 @@ func (r *Roster) addPair(p *config.Pair) error {
 	if err := cmp.Or(r.findFailure(p), r.checkFit(p)); err != nil {
 		return err
 	}
+	// Another host has chosen the paths of this entry, and this host has never run the VM. So files
+	// at these paths are not the VM's, and must not be overwritten.
 	if h, own := r.site.Look(); h.Sources[p.Name] == "" && own.Description.IsGiven(r.cfg.Node, p.Name) && !own.Description.IsServed(r.cfg.Node, p.Name) {
 		if err := checkVacant(p, r.cfg.StateDir); err != nil {
 			return err
@@ -372,13 +388,13 @@ func (r *Roster) changePair(old, p *config.Pair) error {
 	if err := r.checkUndisturbed(p.Name); err != nil {
 		return err
 	}
-	has := *old
+	present := *old
 	// If QEMU was started with the network cards of p, the VM has never had the cards of old.
 	if r.Driver(p.Name) == nil && len(old.Cards()) == len(p.Cards()) && r.hasWorkingCards(p) {
-		has.Network, has.Networks = p.Network, p.Networks
+		present.Network, present.Networks = p.Network, p.Networks
 	}
 	idle, err := r.closePair(old, func(role pair.Role) error {
-		if role != pair.NoRole && !hasSameDevices(&has, p) {
+		if role != pair.NoRole && !hasSameDevices(&present, p) {
 			return fmt.Errorf("a running VM keeps its network cards and disks: it gets the change after colod shutdown %s", p.Name)
 		}
 		return nil
@@ -475,12 +491,12 @@ func (r *Roster) closePair(p *config.Pair, allow func(pair.Role) error) (*idlePa
 // restPair brings a VM's driver to rest (see driver.Driver.RestIf), unless that could interrupt the
 // VM's service or end its last copy. It retries for r.patience while the VM is busy.
 func (r *Roster) restPair(d *driver.Driver, allow func(pair.Role) error) error {
-	_, unread := r.readRecord(r.ctx, d.Name())
+	_, witnessErr := r.readRecord(r.ctx, d.Name())
 	for end := time.Now().Add(r.patience); !r.daemon.Departs(); time.Sleep(50 * time.Millisecond) {
 		err := d.RestIf(r.ctx, func(role pair.Role) error {
 			// A new driver blocks the VM's output until it has read the ownership record.
-			if role != pair.NoRole && unread != nil {
-				return fmt.Errorf("a running VM's entry changes only while the witness answers: %w", unread)
+			if role != pair.NoRole && witnessErr != nil {
+				return fmt.Errorf("a running VM's entry changes only while the witness answers: %w", witnessErr)
 			}
 			return allow(role)
 		})
@@ -496,6 +512,8 @@ func (r *Roster) restPair(d *driver.Driver, allow func(pair.Role) error) error {
 // applied.
 func (r *Roster) checkFit(p *config.Pair) error {
 	own, now := p.NodeOf(r.cfg.Node), r.Self()
+	// The host's network paths never change while colod runs. Its address is compared only if it
+	// has a VM, because Self otherwise may know nothing but the address on which colod listens.
 	if own.Name != "" && (!slices.Equal(own.Paths, now.Paths) || own.Address != now.Address && len(r.applied.Load().Pairs) > 0) {
 		return errors.New("the addresses of this host have changed, which needs systemctl restart colod")
 	}

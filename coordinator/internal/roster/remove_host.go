@@ -17,6 +17,9 @@ import (
 // This file is the daemon's part of colod host remove. The command first moves the VMs' copies
 // away. The daemon moves nothing: it only marks the host as removed, if no VM depends on it. It
 // neither ends a primary nor deletes an image for that. See "A removed host" in docs/dev/site.md.
+//
+// In an ownership record, Speaker is the primary's host, Standby is the secondary's, and Ended says
+// that the VM was shut down. A host "holds" a VM if it has the VM's present disks: see listHeld.
 
 // IsRemoved reports whether a host was removed from the site. It takes no lock.
 func (r *Roster) IsRemoved(host string) bool { return r.site.Description().IsRemoved(host) }
@@ -133,6 +136,7 @@ func (r *Roster) listObstacles(ctx context.Context, d settings.Description, host
 // api.ConfigConflict: see removeHost. holders is the result of listHolders.
 func judgeDependence(d settings.Description, record arbiter.Record, name, host string, holders map[string]map[string]uint64) (kind, why string) {
 	hosts := d.ListHosts(name)
+	// Another host's disks count only if that host has judged them by the present ownership record.
 	isHeldElsewhere := false
 	for other, held := range holders {
 		isHeldElsewhere = isHeldElsewhere || other != host && held[name] == record.Generation
@@ -140,9 +144,10 @@ func judgeDependence(d settings.Description, record arbiter.Record, name, host s
 	// Older disks and disks in doubt count too, because they may be all that is left of the VM.
 	mayHold := holders[host][name] != 0 || slices.Contains(hosts, host) || record.Standby == host
 	ofPrimary, hasAnswered := holders[record.Speaker]
+	// A host of an earlier release lists no VMs (nil), so its answer alone must do.
 	isRunning := hasAnswered && (ofPrimary == nil || ofPrimary[name] != 0)
 	switch {
-	case pair.IsDeleted(record):
+	case pair.IsDeleted(record): // a deleted VM depends on no host
 	case !record.Exists() && d.IsFirstHost(host, name):
 		// The next host of the list would start the VM, from disks that it has never received.
 		return api.ConfigConflict, fmt.Sprintf("it has never run, and is to start on host %s: start it or delete it first", host)

@@ -22,6 +22,11 @@ import (
 // This file keeps this host's copy of the site's description equal to those of the witness and the
 // other hosts. It also carries out the commands that change the description: see ChangeSite, and "A
 // change" in docs/dev/site.md.
+//
+// The description is the data that all hosts of the site share (package settings). Its settings
+// override each host's file. In an "exchange", two hosts merge their descriptions, and the receiver
+// may be asked to try or to apply a change. A "draft" is a description with a change that the
+// witness has not confirmed. A change is "open" on a host that has not applied it.
 
 // siteCopy is this host's copy of the site's description, and the results of applying it.
 type siteCopy struct {
@@ -101,6 +106,8 @@ func (r *Roster) keepSite() {
 		if err == nil {
 			r.joinVMs(r.ctx)
 		}
+		// Apply if the description is new, a change is still open, or a removed host is still in
+		// use.
 		if o := r.site.outcome.Load(); o.digest != r.site.Digest() || len(o.open) > 0 || r.hasRemovedPeer() {
 			r.Apply(0)
 		}
@@ -276,7 +283,7 @@ func (r *Roster) ChangeSite(ctx context.Context, q *api.SiteChange, by string, a
 		return nil, errors.New("a host can be added or removed only on a host itself")
 	case q.RemoveHost != "":
 		return r.removeHost(ctx, q, by)
-	case q.AddHost != "" && q.HostAddress != "":
+	case q.AddHost != "" && q.HostAddress != "": // from a machine that is being set up
 		return r.readmitHost(ctx, q, by)
 	case q.AddHost != "":
 		return r.addHost(ctx, q.AddHost, by)
@@ -297,6 +304,7 @@ func (r *Roster) ChangeSite(ctx context.Context, q *api.SiteChange, by string, a
 	if err := r.commitSite(ctx, settings.Edit{}); err != nil {
 		return nil, err
 	}
+	// offer is the capability that the hosts' releases need for this change.
 	offer := settings.Offer
 	if q.RemoveDisk != nil {
 		offer = settings.OfferDiskRemoval
@@ -339,10 +347,13 @@ func (r *Roster) ChangeSite(ctx context.Context, q *api.SiteChange, by string, a
 	for i := range answer.Hosts {
 		h := &answer.Hosts[i]
 		if at := slices.IndexFunc(tried, func(t api.SiteHost) bool { return t.Node == h.Node }); at >= 0 {
+			// The warning of a host that was not reached is about carrying the VM. It does not
+			// apply to a removal, or to the site's keys.
 			if h.Warnings = listWarnings(tried[at]); q.Remove || q.Pair == "" {
 				h.Warnings = tried[at].Warnings
 			}
 		}
+		// Report only what is open of this VM, and not the keys that wait for a restart of colod.
 		h.Open = slices.DeleteFunc(slices.Clone(h.Open), func(c api.ConfigChange) bool { return c.Pair != q.Pair || c.Reason == needsRestart })
 	}
 	return answer, nil
@@ -390,6 +401,8 @@ func (r *Roster) checkVersions(ctx context.Context, name, offer string) error {
 		concerned = d.Config().Peers(r.cfg.Node)
 	}
 	for _, node := range r.daemon.Cluster(ctx).Nodes {
+		// A host matters if the VM lists it, even while it is off. A host that is up also matters
+		// if it serves the VM, or if the change is for the whole site.
 		isPart := slices.Contains(concerned, node.Name) || node.Up && (name == "" || slices.Contains(node.Pairs, name))
 		if isPart && node.Colod != "" && !slices.Contains(node.Answers, settings.Offer) {
 			return fmt.Errorf("host %s has colod %s, which reads only its own file: upgrade it, or edit colod.yaml on each host", node.Name, node.Colod)
@@ -416,6 +429,7 @@ func (r *Roster) draftRemoval(ctx context.Context, c *settings.Change, q *api.Si
 	if err != nil {
 		return err
 	}
+	// The spares that have a part in the VM need the removal too, although its entry lacks them.
 	var spares []string
 	for _, node := range append(r.daemon.ListPeers(), r.cfg.Node) {
 		if d := r.Driver(q.Pair); d != nil && d.Config().NodeOf(node).Name == "" && (node == r.cfg.Node || d.HasPart(node)) {

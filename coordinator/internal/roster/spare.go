@@ -27,6 +27,9 @@ import (
 // This file lets a spare host run the secondary of a VM that does not list the host. When a primary
 // asks, the spare fetches the VM's entry, stores it, and makes a driver. Such a VM is called
 // "taken". The driver ends when the VM no longer needs this host.
+//
+// A spare is a host with the key spare.bridge in its file. An entry is the configuration of one VM,
+// and a driver runs one VM on this host. The message pair.Prepare is the request for a secondary.
 
 // takenPair is what a spare stores about a taken VM, for as long as it serves the VM. Spec has the
 // entry as another host has described it, and Tap is the tap of the first network card here.
@@ -82,14 +85,14 @@ func (r *Roster) HandleUnknown(from, name, kind string, body []byte) {
 	if trial.Is(name) {
 		return // the trial VM was removed here, and the sender is about to remove it too
 	}
-	spare := r.cfg.Spare.Bridge != "" && r.daemon.Registry() != nil && !r.IsRemoved(r.cfg.Node)
-	if !spare || kind != (pair.Prepare{}).Kind() {
+	isSpare := r.cfg.Spare.Bridge != "" && r.daemon.Registry() != nil && !r.IsRemoved(r.cfg.Node)
+	if !isSpare || kind != (pair.Prepare{}).Kind() {
 		// The primary may have seen this host as ready before a reload removed the VM here.
 		if msg, err := pair.DecodeMessage(kind, body); err == nil && kind == (pair.Prepare{}).Kind() {
 			refusal := pair.Refused{Session: msg.(pair.Prepare).Session, Reason: "the configuration of host " + r.cfg.Node + " has no such VM", Cause: pair.CauseOther}
 			r.daemon.Send(from, name, refusal.Kind(), refusal)
 		}
-		if !spare && kind != (pair.Status{}).Kind() {
+		if !isSpare && kind != (pair.Status{}).Kind() {
 			r.log.Warn().Str("peer", from).Str("pair", name).Str("kind", kind).Msg("message about a VM that the two hosts do not share; compare the configurations")
 		}
 		return
@@ -172,11 +175,14 @@ func (r *Roster) admitTaken(spec registry.Spec) (*takenPair, *config.Pair, error
 	if err != nil {
 		return nil, nil, err
 	}
+	// Settle decides which of the other host's bridges is this host's spare.bridge. Place then
+	// gives the cards this host's taps and bridges.
 	if g.Spec.SpareBridge, err = r.describeCards(g).Settle(p); err != nil {
 		return nil, nil, err
 	}
 	p = r.describeCards(g).Place(p)
 	g.OwnCDs = slices.DeleteFunc(listLackingCDs(p), func(path string) bool { return !vmfiles.IsOwnCD(path) })
+	// MakeOwn gives p this host's QEMU, environment and fencing, and applies the rules for a spare.
 	return g, p, errors.Join(r.applied.Load().MakeOwn(p, r.listServed()...), checkVacant(p, r.cfg.StateDir))
 }
 
@@ -314,7 +320,7 @@ const restWait = time.Minute
 func (r *Roster) retireTaken() {
 	t := time.NewTicker(restWait / 4)
 	defer t.Stop()
-	idle := map[string]time.Time{}
+	needlessSince := map[string]time.Time{}
 	for {
 		select {
 		case <-r.ctx.Done():
@@ -324,19 +330,21 @@ func (r *Roster) retireTaken() {
 		for _, d := range r.Drivers() {
 			name := d.Name()
 			taken, _ := r.findTaken(name)
+			// No host describes the VM any more. That means nothing if this host has lost its
+			// description.
 			isGone := taken != nil && len(r.site.Description().ListHosts(name)) == 0 && !r.site.IsLost()
 			if d.Config().NodeOf(r.cfg.Node).Name != "" && !isGone {
 				continue
 			}
 			if !d.Needless() {
-				delete(idle, name)
+				delete(needlessSince, name)
 				continue
 			}
-			if idle[name].IsZero() {
-				idle[name] = time.Now()
+			if needlessSince[name].IsZero() {
+				needlessSince[name] = time.Now()
 			}
-			if time.Since(idle[name]) >= restWait {
-				delete(idle, name)
+			if time.Since(needlessSince[name]) >= restWait {
+				delete(needlessSince, name)
 				r.work.Go(func() { r.Retire(d) }) // it may take long, and must not delay other VMs
 			}
 		}

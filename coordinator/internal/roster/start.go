@@ -19,6 +19,9 @@ import (
 // This file prepares the start of a stopped VM. Settings that change the VM's machine are pending
 // while it runs, because both copies must have the same machine. They take effect here. See
 // "Pending settings" in docs/dev/site.md.
+//
+// Settings are values in the description, the data that all hosts of the site share. They override
+// the hosts' files. An entry is a VM's configuration with these settings.
 
 // PrepareStart makes the pending settings of a stopped VM take effect on all connected hosts. Only
 // the host that is asked to start the VM does that, so no VM is started with settings that the
@@ -39,30 +42,35 @@ func (r *Roster) PrepareStart(ctx context.Context, name, by string) error {
 	endsOnce := false // some settings last for this start only
 	err := r.commitSite(ctx, settings.Edit{By: by, Do: func(h *settings.Host, c *settings.Change) error {
 		r.renewDeleted(ctx, c, name)
-		some, waiting := c.HasSettings(name)
-		noted := c.ListUndone()[name] != ""
-		if !some && !noted || isRetry || !r.isVMOff(ctx, name) {
+		hasSettings, hasPending := c.HasSettings(name)
+		hasUndoNote := c.ListUndone()[name] != ""
+		// There is nothing to do for a VM without settings and without a note of an earlier undo.
+		// While any host may run the VM, its machine must stay as it is.
+		if !hasSettings && !hasUndoNote || isRetry || !r.isVMOff(ctx, name) {
 			return nil
 		}
-		depends = some
+		depends = hasSettings
 		c.NoteUndone(name, "")
 		now, next, unfit := r.resolvePair(h, c.Description, name)
 		if now != nil && settings.LacksAddedDisk(c.Description, now) {
 			return fmt.Errorf("the VM is not started without one of its disks: %w", unfit)
 		}
-		if next == nil || unfit != nil || waiting && r.checkVersions(ctx, name, settings.Offer) != nil {
+		// The VM starts as it was if this host has no entry of it, if the settings do not fit this
+		// host, or if a host of an earlier release would ignore them.
+		if next == nil || unfit != nil || hasPending && r.checkVersions(ctx, name, settings.Offer) != nil {
 			return nil // the status shows that the settings are still pending
 		}
-		if lacking := listLackingCDs(next); waiting && len(lacking) > 0 && r.cds.IsBusy(lacking[0]) {
+		if lacking := listLackingCDs(next); hasPending && len(lacking) > 0 && r.cds.IsBusy(lacking[0]) {
 			return fmt.Errorf("the VM is not started while %s is being copied to host %s: try again soon", lacking[0], r.cfg.Node)
 		}
-		if waiting {
+		if hasPending {
 			if err := statedir.NoteFirstWorking(r.cfg.StateDir, now); err != nil {
 				r.log.Warn().Err(err).Str("pair", name).Msg("the VM's present settings cannot be kept for an undo")
 			}
 		}
 		err := r.makeAddedImages(ctx, c.Description, next)
-		if err != nil && waiting && ctx.Err() == nil {
+		// An added disk cannot be made. Take the pending settings back, and start without them.
+		if err != nil && hasPending && ctx.Err() == nil {
 			c.NoteUndone(name, describeUndo(c.UndoPending(name), err.Error()))
 			err = r.makeAddedImages(ctx, c.Description, now)
 		}
@@ -79,9 +87,12 @@ func (r *Roster) PrepareStart(ctx context.Context, name, by string) error {
 	if errors.Is(err, errNoSite) || errors.As(err, new(*settings.ArbiterError)) && !depends {
 		return nil // the start itself reports a witness that fails
 	}
+	// Return after an error, or if this host has applied all of the description already.
 	if o := r.site.outcome.Load(); err != nil || o.digest == r.site.Digest() && len(o.open) == 0 {
 		return err
 	}
+	// All hosts apply the settings, and the first answer is this host's. If it cannot apply them to
+	// this VM, the VM starts only if they can be taken back.
 	for _, c := range r.askAllHosts(ctx, settings.Exchange{Apply: true, Starts: name})[0].Open {
 		if depends && c.Pair == name && c.Kind == api.ConfigChanged && !r.undoUnserved(ctx, name, c.Reason) {
 			return fmt.Errorf("the VM is not started, because its settings cannot be applied: %s", c.Reason)

@@ -28,6 +28,9 @@ import (
 // changed back in the site's description, so that the secondary gets the same machine. A failed
 // value that only this host's file decides is "held back": resolve replaces it by the working
 // value, on this host alone. See "The undo" in docs/dev/site.md.
+//
+// The description is the data that all hosts of the site share, and its settings override their
+// files. An entry is a VM's configuration with these settings.
 
 const (
 	watchEvery = 500 * time.Millisecond
@@ -66,24 +69,28 @@ var BridgeWait = 30 * time.Second
 func (r *Roster) undoBridges(p *config.Pair) {
 	r.mu.RLock()
 	idle := r.findIdle(p.Name)
-	due := idle != nil && idle.why != beingReloaded
-	late := due && time.Since(idle.since) > BridgeWait
+	hasFailed := idle != nil && idle.why != beingReloaded
+	hasWaited := hasFailed && time.Since(idle.since) > BridgeWait
 	r.mu.RUnlock()
-	if _, alive := qmp.RegisteredTaps(platform.VMDir(r.cfg.RunDir, p.Name)); !due || !alive && !late {
+	// Act only after an attempt to make a driver has failed. A stopped VM first waits BridgeWait
+	// for the bridge. A VM whose QEMU runs does not wait.
+	if _, alive := qmp.RegisteredTaps(platform.VMDir(r.cfg.RunDir, p.Name)); !hasFailed || !alive && !hasWaited {
 		return
 	}
-	m, values, held := statedir.ReadWorking(r.cfg.StateDir, p.Name), p.ListValues(), false
+	working, values, held := statedir.ReadWorking(r.cfg.StateDir, p.Name), p.ListValues(), false
 	_, own := r.site.Look()
-	m.Failed, m.Why = cloneMap(m.Failed), r.explainIdle(p.Name)
-	for key, old := range m.ListChanged(p) {
+	working.Failed, working.Why = cloneMap(working.Failed), r.explainIdle(p.Name)
+	for key, old := range working.ListChanged(p) {
+		// Hold a bridge back only if the file alone has changed it, and the former bridge is
+		// usable.
 		if strings.HasSuffix(key, ".bridge") && !own.Description.HasSetting(p.Name, key) && preflight.CheckBridge(old) == nil {
-			m.Failed[key], held = values[key], true
+			working.Failed[key], held = values[key], true
 		}
 	}
 	if !held {
 		return
 	}
-	if err := statedir.WriteWorking(r.cfg.StateDir, p.Name, m); err != nil {
+	if err := statedir.WriteWorking(r.cfg.StateDir, p.Name, working); err != nil {
 		r.log.Warn().Err(err).Str("pair", p.Name).Msg("the VM cannot go back to its last working bridge")
 	}
 	r.Apply(0)
@@ -128,6 +135,7 @@ func (r *Roster) RecoverStart(ctx context.Context, d *driver.Driver) *driver.Dri
 	defer r.lockStart(name)()
 	switch why, cause := readStartFailure(d); {
 	case why == "" || r.Driver(name) != d:
+		// No start has failed, or d was replaced while this call waited for the lock.
 	case cause == pair.CauseUnusableImage:
 		// Other settings would not help, but Apply may give the disk the size that its image has.
 		r.Apply(SettleWait)
@@ -153,13 +161,15 @@ func (r *Roster) undo(ctx context.Context, failed *config.Pair, cause string) er
 		return errNothingToUndo
 	}
 	_, own := r.site.Look()
-	changed, tried, last := m.ListChanged(failed), failed.ListValues(), *failed
-	var words []string
+	// changed has the working value of each key that differs, and tried has the values that failed.
+	// reverted becomes the entry to which the VM goes back.
+	changed, tried, reverted := m.ListChanged(failed), failed.ListValues(), *failed
+	var undoneTexts []string
 	for _, key := range slices.Sorted(maps.Keys(changed)) {
-		if err := last.SetValue(key, changed[key]); err != nil {
+		if err := reverted.SetValue(key, changed[key]); err != nil {
 			return err
 		}
-		words = append(words, formatSetting(key, tried[key]))
+		undoneTexts = append(undoneTexts, formatSetting(key, tried[key]))
 	}
 	// An added disk is taken back only while it is empty, because the VM may have used it on
 	// another host.
@@ -168,30 +178,31 @@ func (r *Roster) undo(ctx context.Context, failed *config.Pair, cause string) er
 		if blank, _ := guest.Disks(failed, r.cfg.StateDir).Disks[i].Blank(); !blank {
 			break
 		}
-		last.Disks, words = last.Disks[:i], append(words, fmt.Sprintf("the new disk %d", i))
+		reverted.Disks, undoneTexts = reverted.Disks[:i], append(undoneTexts, fmt.Sprintf("the new disk %d", i))
 	}
+	// Take back the last network cards, if a command has added them since the last working start.
 	var newCards []string
 	for i := len(failed.Networks) - 1; i > 0; i-- {
 		key := fmt.Sprintf("networks[%d].tap", i)
 		if m.Values[key] != "" || !own.Description.HasSetting(name, key) {
 			break
 		}
-		last.Networks, newCards, words = last.Networks[:i], append(newCards, key), append(words, fmt.Sprintf("the new network card %d", i))
+		reverted.Networks, newCards, undoneTexts = reverted.Networks[:i], append(newCards, key), append(undoneTexts, fmt.Sprintf("the new network card %d", i))
 	}
-	if len(words) == 0 {
+	if len(undoneTexts) == 0 {
 		return errNothingToUndo
 	}
-	if err := preflight.FindFault(r.checkMachine(ctx, &last)); err != nil {
+	if err := preflight.FindFault(r.checkMachine(ctx, &reverted)); err != nil {
 		return err // the old machine fails too, and the new settings may be meant to fix that
 	}
-	text := describeUndo(words, cause)
+	text := describeUndo(undoneTexts, cause)
 	var ownKeys []string
 	err := r.commitSite(ctx, settings.Edit{By: settings.UndoAuthor, Do: func(h *settings.Host, c *settings.Change) error {
 		if now, _, _ := r.resolvePair(h, c.Description, name); now == nil || !maps.Equal(m.ListChanged(now), changed) || len(now.Disks) != len(failed.Disks) {
 			return errNothingToUndo // the settings have changed since the failed start
 		}
 		ownKeys = h.Undo(c, name, changed)
-		for i := len(last.Disks); i < len(failed.Disks); i++ {
+		for i := len(reverted.Disks); i < len(failed.Disks); i++ {
 			c.UndoDisk(name, i)
 		}
 		for _, key := range newCards {
@@ -242,6 +253,9 @@ func (r *Roster) resolve(h *settings.Host, d settings.Description) (v *settings.
 		p := &v.Config.Pairs[i]
 		m := statedir.ReadWorking(h.File.StateDir, p.Name)
 		for _, key := range slices.Sorted(maps.Keys(m.Failed)) {
+			// Nothing is held back if the file has another value by now, if a setting decides the
+			// key, or if the entry refuses the working value. Otherwise SetValue has put that value
+			// in.
 			if p.ListValues()[key] != m.Failed[key] || d.HasSetting(p.Name, key) || p.SetValue(key, m.Values[key]) != nil {
 				continue
 			}

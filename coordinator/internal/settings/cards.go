@@ -15,11 +15,17 @@ import (
 
 // This file makes the pending settings that add a network card to a VM, or remove one. The
 // parameter hosts has the VM's values on each of its hosts: see listOnHosts.
+//
+// A pending setting takes effect at the VM's next start. Settings address a card by its place in
+// the list, as in networks[1].bridge. The tap is the card's device on the host, and tells the card
+// from the others.
 
 // addedTap matches the tap of an added network card. The name has a random part, so that it is not
 // the name of an existing device on any host.
 var addedTap = lazyre.New(`^card[a-z2-7]{6}$`)
 
+// isAddedCard reports whether a setting names the tap of a card that addCard has made. identity is
+// the setting's key, such as networks[1].tap, and tap is its value.
 func isAddedCard(identity, tap string) bool {
 	return strings.HasPrefix(identity, "networks[") && addedTap().MatchString(tap)
 }
@@ -68,6 +74,7 @@ func (c *Change) addCard(pair string, given values, hosts []values) (keys []stri
 // findFreePlace returns a place on the PCI bus at which a card moves none of the VM's other
 // devices.
 func findFreePlace(entry values) string {
+	// A place is a slot of the root bus, from 0x10 on. On a q35 machine it is a bus, from 1 on.
 	format, n := "%02x.0", 0x10
 	if strings.Contains(entry["vm.machine"], "q35") {
 		format, n = "%02x:00.0", 1

@@ -1,6 +1,7 @@
 // Package settings is the description that all hosts of a site share. The description has the
-// settings that were changed by command, and what each host's file (colod.yaml) says. A host runs
-// its file with the settings laid over it.
+// settings, and what each host's file (colod.yaml) says. A setting is a value for one key that
+// overrides the files of all hosts, such as the value that colod set has given. A host runs its
+// file with the settings laid over it.
 //
 // A Description is a map that two hosts can merge in any order. A Keeper stores this host's copy,
 // and changes it through the witness. Host.Record writes a file into the description, Host.Apply
@@ -31,8 +32,8 @@ type Entry struct {
 	Gone     bool      `json:"gone,omitempty"`
 	Revision uint64    `json:"revision"` // of the change that wrote it
 	Time     time.Time `json:"time"`
-	Node     string    `json:"node"` // the host that made the change
-	By       string    `json:"by,omitempty"`
+	Node     string    `json:"node"`         // the host that made the change
+	By       string    `json:"by,omitempty"` // the author; "" if colod itself made the change
 }
 
 // makeRevision returns the revision of a change that follows the revision after. The result is also
@@ -103,11 +104,11 @@ func (d Description) listOwners(name *string, kinds ...string) []string {
 	owners := map[string]bool{}
 	for path, e := range d {
 		kind, rest, _ := strings.Cut(path, "/")
-		owner, is, _ := strings.Cut(rest, "/")
+		owner, entryName, _ := strings.Cut(rest, "/")
 		if kind == newer+active || kind == newer+pending {
 			kind = strings.TrimPrefix(kind, newer)
 		}
-		if !e.Gone && slices.Contains(kinds, kind) && (name == nil || *name == is) {
+		if !e.Gone && slices.Contains(kinds, kind) && (name == nil || *name == entryName) {
 			owners[owner] = true
 		}
 	}
@@ -152,7 +153,9 @@ func (d Description) Revision() (newest uint64) {
 // Change is a description with writes that are not confirmed yet.
 type Change struct {
 	Description
-	base  Description
+	// base is the description before the change. The embedded Description is base with the writes.
+	base Description
+	// stamp has the revision, time, host and author that each write of this change gets.
 	stamp Entry
 }
 
@@ -172,8 +175,10 @@ func (c *Change) drop(kind, owner, name string) { c.write(joinPath(kind, owner, 
 func (c *Change) write(path, value string, gone bool) {
 	switch old, had := c.base[path]; {
 	case had && old.Gone == gone && old.Value == value:
+		// Nothing changes. A new revision would let the old value win over another host's change.
 		c.Description[path] = old
 	case !had && gone:
+		// The base has never had this entry, so no Gone entry is needed.
 		delete(c.Description, path)
 	default:
 		e := c.stamp

@@ -15,6 +15,10 @@ import (
 // This file makes the pending settings that add a disk to a VM, or remove one. It also has what
 // disks and network cards share. An "item" is a device's place in its list, such as disks[1]. The
 // parameter hosts has the VM's values on each of its hosts: see listOnHosts.
+//
+// A pending setting takes effect at the VM's next start, and is active from then on. A device's
+// "identity" is the key that tells it from the others: a disk's path, or a card's tap. If that key
+// has a setting, a command has added or removed the device.
 
 // removedItem is the setting of disks[N].path or networks[N].tap for a removed device. Only the
 // last devices of a list can be removed, because settings, notes, snapshots and backups know a
@@ -85,9 +89,12 @@ func (c *Change) removeDisk(pair string, number int, hosts []values) ([]string, 
 	item := fmt.Sprintf("disks[%d]", number)
 	c.dropItem(pending, pair, item)
 	name, added := c.get(active, pair, item+".path")
+	// The disk was removed at an earlier start, or it was only pending: no active setting and no
+	// file has it.
 	if added && name.Value == removedItem || !added && !c.isInFile(pair, item+".path") {
 		return nil, nil // the VM does not have this disk now, so no removal is needed
 	}
+	// Without vm.kernel the VM boots from disk 0, unless a command has added that disk later.
 	if number == 0 && hosts[0]["vm.kernel"] == "" && !added {
 		return nil, fmt.Errorf("%s boots from disk 0, which is its only one", pair)
 	}
@@ -117,7 +124,7 @@ func cutRemoved(p *config.Pair, settings values) (*config.Pair, values, error) {
 		item, _, _ := strings.Cut(key, ".")
 		maps.DeleteFunc(rest, func(key, _ string) bool { return strings.HasPrefix(key, item+".") })
 		switch _, has := out.ListValues()[key]; {
-		case !has:
+		case !has: // the entry no longer lists the device
 		case item == fmt.Sprintf("disks[%d]", len(out.Disks)-1):
 			out.Disks = out.Disks[:len(out.Disks)-1]
 		case item == fmt.Sprintf("networks[%d]", len(out.Networks)-1):
@@ -130,7 +137,7 @@ func cutRemoved(p *config.Pair, settings values) (*config.Pair, values, error) {
 		out.Disks = nil // as in a file without disks
 	}
 	if len(out.Networks) == 1 {
-		out.Networks = nil
+		out.Networks = nil // a single card is in out.Network alone
 	}
 	return &out, rest, err
 }

@@ -15,6 +15,14 @@ import (
 // This file records a host's colod.yaml in the description, and finds out what was edited since the
 // last time. It compares three values of each key: what the file said last, what the file says now,
 // and the site's setting. "Files and settings" in docs/dev/site.md has the table of results.
+//
+// The description is the data that all hosts of the site share. A setting is a value in it that
+// overrides the files of all hosts. A setting is "active" if it applies now, and "pending" if it
+// waits for the VM's next start. A key's "target" is its pending setting, or else its active one.
+// The description also has each host's last recorded file (the kind filed), and a mark for each VM
+// that a host is no longer to serve (the kind removed).
+//
+// The parameter pair is a VM's name, or "" for the keys of the whole site. node is a host's name.
 
 // Source says from where a host has a VM's entry.
 type Source string
@@ -33,7 +41,7 @@ type Host struct {
 	File     *config.Config
 	Contents map[string]string // of the files that File names, by key; absent if unreadable
 	Sources  map[string]Source // by VM
-	Accepted []string          // see listTakenBefore
+	Accepted []string          // values that stay allowed because an earlier release took them
 	// HasBridge reports whether this host has a bridge.
 	HasBridge func(name string) bool
 }
@@ -60,7 +68,7 @@ func (h *Host) listNodeValues(last values) values {
 
 // edits are the differences between what a host's file said last and what it says now.
 type edits struct {
-	was, now  values
+	was, now  values   // by key; was is nil if there is no recorded file to compare with
 	plain     []string // edited keys that have no setting
 	followers []string // edited keys whose setting follows the edit
 	conflicts []Conflict
@@ -70,35 +78,45 @@ type edits struct {
 // the edited keys by what the edit means for the site's settings.
 func (h *Host) findEdits(d Description, pair string, now values) edits {
 	e := edits{now: now}
+	// If the recorded entry did not come from this host's file, a difference is no edit.
 	if h.Sources[pair] != FromFile {
 		return e
 	}
 	e.was = d.readFile(h.File.Node, pair)
-	targets, running := d.listTargets(pair), d.list(active, pair)
+	targets, actives := d.listTargets(pair), d.list(active, pair)
 	for _, key := range sortKeys(now) {
-		was, had := e.was[key]
-		target, set := targets[key]
-		current, runs := running[key]
+		was, wasInFile := e.was[key]
+		target, hasTarget := targets[key]
+		current, hasActive := actives[key]
 		identity, _ := findIdentity(key)
+		// identity is the key that tells a disk or card from the others: its path or its tap. If
+		// its value is unchanged, key still belongs to the same device. For a key of no device,
+		// identity is "", and the two values are always equal.
 		switch r := ruleOf(pair, key); {
-		case e.was == nil || had && was == now[key]: // not edited
-		case set && agrees(key, now[key], target): // the file now has the setting's value
-			if had && r&atStart != 0 && !runs && e.was[identity] == now[identity] {
-				e.followers = append(e.followers, key) // the running VM keeps the file's old value
+		case e.was == nil || wasInFile && was == now[key]: // not edited
+		case hasTarget && agrees(key, now[key], target): // the file now has the setting's value
+			// The key changes the VM's machine, and its setting is only pending. So the running VM
+			// has had its value from the file, which no longer says it. As a follower, the key gets
+			// the old value as its active setting (see shareEdits), and the running VM keeps it.
+			if wasInFile && r&atStart != 0 && !hasActive && e.was[identity] == now[identity] {
+				e.followers = append(e.followers, key)
 			}
-		case runs && agrees(key, now[key], current):
+		case hasActive && agrees(key, now[key], current):
 			// colod config save has written the present setting, while another value is pending.
-		case set && had && (was == target || d.isUndo(pair, key)) && r&(local|perHost) == 0 && e.was[identity] == now[identity]:
+		case hasTarget && wasInFile && (was == target || d.isUndo(pair, key)) && r&(local|perHost) == 0 && e.was[identity] == now[identity]:
 			// The file had the setting's value, or an undo has made the setting. The key is common
 			// to all hosts, and still belongs to the same device.
 			e.followers = append(e.followers, key)
-		case set:
+		case hasTarget:
+			// The edit and the setting disagree, and colod cannot know which of them is wanted.
 			e.conflicts = append(e.conflicts, h.explainConflict(d, pair, key, now[key]))
-		case had && e.was[identity] == now[identity]:
+		case wasInFile && e.was[identity] == now[identity]:
+			// The key has no setting. The keys of a new or replaced device match no case, so such
+			// an edit stays in this host's file.
 			e.plain = append(e.plain, key)
 		}
 	}
-	moved := slices.ContainsFunc(sortKeys(e.was), func(key string) bool { return isDiskPath(key) && e.was[key] != now[key] })
+	diskPathsChanged := slices.ContainsFunc(sortKeys(e.was), func(key string) bool { return isDiskPath(key) && e.was[key] != now[key] })
 	for _, key := range sortKeys(targets) {
 		// Settings know a device by its place in the list. So it is a conflict if the edit gives a
 		// setting to another device, or if an added disk would lose its place or its directory.
@@ -108,7 +126,10 @@ func (h *Host) findEdits(d Description, pair string, now values) edits {
 			// A file may drop a removed disk. The loop above reports another disk at its place.
 			continue
 		}
-		movesAddedDisk := added && now[identity] == "" && moved && isDiskPath(identity)
+		// added says that colod disk add or colod network add has made the device. If the file does
+		// not list an added disk, the disk's place and directory follow from the file's disks.
+		movesAddedDisk := added && now[identity] == "" && diskPathsChanged && isDiskPath(identity)
+		// The setting is for a device of the file, and the file now has another device there.
 		replacesDevice := !added && e.was != nil && e.was[identity] != now[identity]
 		if (movesAddedDisk || replacesDevice) &&
 			!slices.ContainsFunc(e.conflicts, func(c Conflict) bool { return c.Key == identity }) {
@@ -129,6 +150,7 @@ func (h *Host) explainConflict(d Description, pair, key, file string) Conflict {
 	if isDiskPath(key) {
 		cure = "undo the edit, run colod config save on all hosts, and edit again"
 	}
+	// ReplaceAll removes the second space that an empty pair leaves in the command.
 	return Conflict{pair, key, fmt.Sprintf("the file says %s=%s, but %s set it to %s on host %s at %s: %s", key, FormatValue(pair, key, file), cmp.Or(e.By, "colod"),
 		FormatValue(pair, key, e.Value), e.Node, e.Time.UTC().Format(time.DateTime+" UTC"), strings.ReplaceAll(cure, "  ", " "))}
 }
@@ -155,7 +177,8 @@ func (h *Host) undoConflicts(d Description, p *config.Pair, conflicts []Conflict
 
 // Record writes what the host's file says into the description. If the file agreed with a key's
 // setting, an edit of that key changes the setting. With share, other edits of keys that all hosts
-// have in common become settings too.
+// have in common become settings too. A reload passes share, unless a connected host runs a release
+// without the description.
 func (h *Host) Record(c *Change, share bool) error {
 	node := h.File.Node
 	if c.IsRemoved(node) {
@@ -163,9 +186,11 @@ func (h *Host) Record(c *Change, share bool) error {
 	}
 	for i := range h.File.Pairs {
 		p := &h.File.Pairs[i]
+		// Skip a leftover: the entry of a removed VM whose name a new VM has now.
 		if h.findOwn(c.Description, p.Name) == nil {
 			continue
 		}
+		// If the file has a new VM under a removed VM's name, the host serves that name again.
 		if _, is := c.get(removed, node, p.Name); is && !h.isRemoved(c.Description, p) {
 			c.drop(removed, node, p.Name)
 		}
@@ -177,7 +202,9 @@ func (h *Host) Record(c *Change, share bool) error {
 		}
 		c.shareEdits(node, p.Name, e, share)
 		if last, _ := c.get(filed, node, p.Name); share && last.Value != string(text) {
-			c.NoteUndone(p.Name, "") // the edit may be the correction
+			// The status may say that settings were taken back after a failed start. Drop that
+			// note, because this edit may correct the value that failed.
+			c.NoteUndone(p.Name, "")
 		}
 		c.put(filed, node, p.Name, string(text))
 		c.fileNewerKeys(node, used)
@@ -192,15 +219,20 @@ func (h *Host) Record(c *Change, share bool) error {
 			c.drop(removed, node, pair)
 		}
 	}
+	// A leftover's mark ends when the file's entry has become that of the new VM. It also ends when
+	// the file has lost the entry, and h.Sources no longer names the file as the source.
 	for pair := range c.list(leftover, node) {
 		if h.findOwn(c.Description, pair) != nil || findPair(h.File, pair) == nil && h.Sources[pair] != FromFile {
 			c.drop(leftover, node, pair)
 		}
 	}
+	// Record the VMs that this host runs without an entry in its file.
 	if err := h.recordServed(c); err != nil {
 		return err
 	}
+	// Record this host's spare.bridge and its directory of images.
 	h.recordPlaces(c)
+	// The keys of the whole site take the same steps as those of a VM.
 	now := h.listNodeValues(c.readFile(node, ""))
 	e := h.findEdits(c.Description, "", now)
 	c.shareEdits(node, "", e, share)
@@ -217,6 +249,8 @@ func (h *Host) Record(c *Change, share bool) error {
 func (c *Change) shareEdits(node, pair string, e edits, share bool) {
 	keys := e.followers
 	for _, key := range e.plain {
+		// colod does not enlarge a shared disk, so its size never becomes a setting: see
+		// CheckResult.
 		sharedDisk := e.now[strings.TrimSuffix(key, "size")+"kind"] == "shared"
 		if share && !sharedDisk && ruleOf(pair, key)&(local|perHost) == 0 && c.isCommon(node, pair, key, e) {
 			keys = append(keys, key)
@@ -247,7 +281,7 @@ func (c *Change) isCommon(node, pair, key string, e edits) (common bool) {
 		}
 		file := c.readFile(other, pair)
 		if pair == "" && !hasSection(file, sectionOf(key)) {
-			continue // a host without the section follows another host's file anyway
+			continue // that host takes the section from another host's file: see resolveNode
 		}
 		if file[key] != e.was[key] && file[key] != e.now[key] {
 			return false
@@ -286,6 +320,7 @@ func (c *Change) Tidy() {
 		for i, node := range hosts {
 			files[i] = c.readFile(node, pair)
 		}
+		// Keep all settings while a host of the VM has not recorded its file, which may differ.
 		if pair != "" && len(hosts) > 0 && !c.hasAllHosts(pair) {
 			continue
 		}
@@ -296,20 +331,23 @@ func (c *Change) Tidy() {
 			})
 		}
 		c.tidyRemoved(pair)
-		running := c.list(active, pair)
+		actives := c.list(active, pair)
 		for key, value := range c.list(pending, pair) {
-			if now, set := running[key]; set && now == value || !set && inAllFiles(key, value) {
+			// A pending setting is needless if the VM has that value already, from the active
+			// setting or from all files.
+			if now, set := actives[key]; set && now == value || !set && inAllFiles(key, value) {
 				c.drop(pending, pair, key)
 			}
 		}
-		for key, value := range running {
+		for key, value := range actives {
 			// The api keys always stay, because a new host gets its API address and tokens only
 			// from the site. The settings of an added disk stay until all files list its image.
 			identity, _ := findIdentity(key)
-			name, added := running[identity]
+			name, added := actives[identity]
 			_, waits := c.get(pending, pair, key)
 			mustStay := waits || strings.HasPrefix(key, "api.")
 			filesHaveIt := !mustStay && inAllFiles(key, value) && (!added || inAllFiles(identity, name))
+			// A VM without hosts loses its settings. The site's keys stay until a file is recorded.
 			if filesHaveIt && (pair != "" || len(hosts) > 0) {
 				c.drop(active, pair, key)
 			}

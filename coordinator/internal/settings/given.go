@@ -18,6 +18,9 @@ import (
 // description. Those hosts use a given entry as a new machine uses the entries of the host that it
 // replaces. Any host can write the description, so each host checks such an entry by the rules for
 // a spare. See "A new VM" in docs/dev/site.md.
+//
+// The description is the data that all hosts of the site share. A spare is a host that runs
+// secondaries of VMs which do not list it. The parameter pair is a VM's name, and node is a host's.
 
 // served is the kind served/NODE/PAIR. That host runs the VM by its entry in the description, so
 // the images at the entry's paths are the VM's. A host that has lost its state_dir learns that from
@@ -53,11 +56,13 @@ func (h *Host) CheckOwn(p *config.Pair, others []*config.Pair) error {
 func (h *Host) recordServed(c *Change) error {
 	node := h.File.Node
 	for pair := range c.list(served, node) {
+		// The mark ends if the VM has left this host, or if the host's file has the VM by now.
 		if !slices.Contains(c.ListHosts(pair), node) || h.findOwn(c.Description, pair) != nil {
 			c.drop(served, node, pair)
 		}
 	}
 	for pair, source := range h.Sources {
+		// Mark only VMs that came from the description, and for which neither has happened.
 		if source != FromSite || !slices.Contains(c.ListHosts(pair), node) || h.findOwn(c.Description, pair) != nil {
 			continue
 		}
@@ -151,6 +156,8 @@ func (d Description) IsWrittenBy(by, pair string) bool {
 	hosts := d.ListHosts(pair)
 	return len(hosts) > 0 && !slices.ContainsFunc(hosts, func(node string) bool {
 		e, _ := d.get(filed, node, pair)
+		// The host by also writes its own entry when it merely records its file. Such an entry is
+		// not marked as served.
 		return e.Node != by || node == by && !d.IsServed(node, pair)
 	})
 }
@@ -159,6 +166,8 @@ func (d Description) IsWrittenBy(by, pair string) bool {
 // the host by has given to other hosts do not count.
 func (d Description) HasOtherVM(by string, p *config.Pair) bool {
 	hosts := d.ListHosts(p.Name)
+	// The name is taken if somebody else has written an entry. It is also taken if an entry cannot
+	// be read, or has another MAC address, as when two commands on the host by use one name.
 	return len(hosts) > 0 && !d.IsOnlyGiven(by, p.Name) || slices.ContainsFunc(hosts, func(node string) bool {
 		given := d.readPair(node, p.Name)
 		return given == nil || given.Network.MAC != p.Network.MAC
@@ -172,6 +181,7 @@ func (c *Change) Give(node string, p *config.Pair) error {
 	}
 	_, isRemoved := c.get(removed, node, p.Name)
 	_, isMarked := c.get(leftover, node, p.Name)
+	// The new entry replaces that of a removed VM, which the host's file may still have.
 	if last, is := c.get(filed, node, p.Name); is && isRemoved && !isMarked {
 		// That host drops the leftover if its file no longer has the removed VM's entry.
 		c.put(leftover, node, p.Name, last.Value)

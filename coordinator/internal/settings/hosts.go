@@ -42,6 +42,8 @@ func (d Description) ListNodes(p *config.Pair) []config.PairNode {
 	joined := slices.DeleteFunc(d.listOwners(nil, membership), func(node string) bool {
 		_, has := d.get(filed, node, p.Name)
 		_, gone := d.get(removed, node, p.Name)
+		// Leave out a host that has no entry of the VM, that no longer serves it, that is no
+		// member, or that p lists already.
 		return !has || gone || !d.IsMember(node) || p.NodeOf(node).Name != ""
 	})
 	slices.SortStableFunc(joined, func(a, b string) int {
@@ -78,6 +80,8 @@ func (h *Host) ListUnjoined(d Description) []string {
 		// Do not join a VM that was taken out of this host's file. The administrator is probably
 		// removing it from the files, one host after the other.
 		last, theirs := d[joinPath(filed, node, pair)], d.readPair(hosts[0], pair)
+		// That is so if this host has dropped its own entry, while another host's entry still lists
+		// this host.
 		return last.Gone && last.Node == node && theirs != nil && theirs.NodeOf(node).Name != ""
 	})
 }
@@ -111,6 +115,7 @@ func (h *Host) Join(d Description, pair string, j Joiner) (entry, resolved *conf
 	images, _ := d.get(ownImages, model, "")
 	err = h.chooseBridges(d, p, model)
 	if j.Taken != nil {
+		// The spare's copy keeps its paths. With "", Place moves no file to another directory.
 		images.Value, err = "", keepPlaces(p, j.Taken)
 	}
 	if err = cmp.Or(err, h.Place(p, images.Value, j.Others)); err != nil {

@@ -19,6 +19,11 @@ import (
 	"colod/internal/vmid"
 )
 
+// This file has the Keeper. The description is the data that all hosts of the site share: see
+// description.go. The witness holds it "sealed", which means encrypted. In this file, "keys" are
+// the secret keys for that, and not the keys of the configuration. A host's "sources" say for each
+// VM whether its entry came from the host's file or from the description.
+
 // Keeper holds a host's copy of the description, stores it on the disk, and changes it through the
 // witness. The witness orders the changes of all hosts by compare-and-swap: see Commit. A Keeper is
 // safe for use by many goroutines.
@@ -31,7 +36,7 @@ type Keeper struct {
 	state  state // its maps are replaced, never changed
 	digest atomic.Pointer[string]
 
-	unread  bool // see WasUnread
+	unread  bool // Open found the stored description missing or damaged
 	unsaved bool // the disk lacks something that was learned; guarded by mu
 	copied  int  // how many keys the second file has (see lost.go); guarded by mu
 
@@ -99,6 +104,7 @@ func (k *Keeper) change(edit func(*state), mustSave bool) error {
 	s.Keys, s.Sources, s.Cleaned = cloneMap(s.Keys), cloneMap(s.Sources), cloneMap(s.Cleaned)
 	edit(&s)
 	was := &k.state
+	// same says that the edit has changed nothing. Keys are only ever added, so their count tells.
 	same := Equal(s.Description, was.Description) && len(s.Keys) == len(was.Keys) && maps.Equal(s.Sources, was.Sources) && maps.Equal(s.Cleaned, was.Cleaned) && s.Lost == was.Lost
 	if same && !k.unsaved {
 		k.copyKeys()
@@ -108,6 +114,7 @@ func (k *Keeper) change(edit func(*state), mustSave bool) error {
 	if err == nil {
 		err = statefile.Write(StateFile(k.file), stateKind, packed)
 	}
+	// If the write was only the retry of an earlier one, its failure is not this caller's error.
 	if err != nil && mustSave && !same {
 		return fmt.Errorf("keep the description of the site: %w", err)
 	}
@@ -178,6 +185,8 @@ func (k *Keeper) Draft(e Edit, base Description, revision uint64) (*Host, *Chang
 	h, _ := k.Look()
 	now := time.Now().UTC()
 	c := BeginChange(base, Entry{Revision: makeRevision(max(revision, base.Revision()), now), Time: now, Node: h.File.Node, By: e.By})
+	// Record the file that the host has run with, and then the file that was read again, if any.
+	// Only the differences between these two are shared as edits.
 	for _, file := range []*config.Config{h.File, e.File} {
 		if file == nil {
 			continue
@@ -186,6 +195,7 @@ func (k *Keeper) Draft(e Edit, base Description, revision uint64) (*Host, *Chang
 		if err := h.Record(c, e.Share && file == e.File); err != nil {
 			return nil, nil, err
 		}
+		// Update the sources: forget the VMs without a recorded entry, and note those of this file.
 		h.Sources = cloneMap(h.Sources)
 		maps.DeleteFunc(h.Sources, func(pair string, _ Source) bool {
 			_, is := c.get(filed, file.Node, pair)
@@ -247,12 +257,14 @@ func (k *Keeper) Commit(ctx context.Context, a arbiter.SiteKeeper, limit time.Du
 		if e.Do == nil && e.File == nil && now == k.settled {
 			return k.update(func(*state) {}) // retry a write to the disk that has failed
 		}
-		held, rest := k.learnEnvelope(data, own.Keys)
-		h, c, err := k.Draft(e, Merge(own.Description, held), rest.Revision)
+		// atWitness is the description that the witness has. rest has the parts of the witness's
+		// data for which this host has no key. They are written back unchanged.
+		atWitness, rest := k.learnEnvelope(data, own.Keys)
+		h, c, err := k.Draft(e, Merge(own.Description, atWitness), rest.Revision)
 		if err != nil {
 			return err
 		}
-		if !Equal(c.Description, held) {
+		if !Equal(c.Description, atWitness) {
 			if err := k.saveKeys(); err != nil {
 				return err
 			}
@@ -266,6 +278,8 @@ func (k *Keeper) Commit(ctx context.Context, a arbiter.SiteKeeper, limit time.Du
 			if err != nil {
 				return &ArbiterError{fmt.Errorf("%w: %w", errSwap, err)}
 			}
+			// SwapSite has returned what the witness holds now. The swap has succeeded if that is
+			// next, or if it contains this change.
 			if after, _ := openEnvelope(data, own.Keys); !bytes.Equal(data, next) && !c.isIn(after) {
 				continue // another host was faster: make the change again on top of its change
 			}
@@ -274,7 +288,8 @@ func (k *Keeper) Commit(ctx context.Context, a arbiter.SiteKeeper, limit time.Du
 			s.Description = Merge(s.Description, c.Description)
 			for pair, source := range s.Sources {
 				if _, is := s.Description.get(filed, h.File.Node, pair); is && h.Sources[pair] == "" && source == FromSite {
-					h.Sources[pair] = source // inherited meanwhile
+					// NoteInherited has added this VM since Draft read the sources.
+					h.Sources[pair] = source
 				}
 			}
 			s.Sources = h.Sources
@@ -283,7 +298,9 @@ func (k *Keeper) Commit(ctx context.Context, a arbiter.SiteKeeper, limit time.Du
 		if e.File != nil {
 			k.UseFile(e.File)
 		}
-		if err == nil && e.Do == nil && Equal(c.Description, held) && Equal(own.Description, held) {
+		// Neither the witness nor this host had anything to learn, so the next call can return
+		// early.
+		if err == nil && e.Do == nil && Equal(c.Description, atWitness) && Equal(own.Description, atWitness) {
 			k.settled = now
 		}
 		return err

@@ -90,6 +90,7 @@ func ExplainNewSecondary(old, next *config.Pair) string {
 	for _, key := range slices.Sorted(maps.Keys(now)) {
 		switch effect := policy.FindEffect(key); {
 		case was[key] == now[key], effect.When == policy.AtOnce, effect.When == policy.NextCopy:
+			// The key is unchanged, or the driver takes it: at once, or with the VM's next copy.
 		case effect.When == policy.NewSecondary:
 			return key + " has changed, and " + effect.Why
 		default: // only a host's own file changes such a key of a running VM

@@ -25,6 +25,7 @@ func makeKeysPath(c *config.Config) string { return filepath.Join(c.StateDir, "s
 // a description, and could not read it.
 func (s *state) recoverKeys(c *config.Config, unread error) (wasLost bool) {
 	pairs, _ := os.ReadDir(filepath.Join(c.StateDir, "pairs")) // a new host has none
+	// A state without keys was missing. That is a loss only if the host has had VMs.
 	wasLost = unread != nil || len(s.Keys) == 0 && len(pairs) > 0
 	var copied map[string][]byte
 	if statefile.Read(makeKeysPath(c), keysKind, &copied) == nil {
@@ -40,6 +41,7 @@ func (s *state) recoverKeys(c *config.Config, unread error) (wasLost bool) {
 // copyKeys writes the second file, unless it is up to date. A key that was made after a loss is not
 // copied, because the next start would mistake it for the lost key. The caller holds k.mu.
 func (k *Keeper) copyKeys() {
+	// A state without sources has never sealed anything (see saveKeys), so its key needs no copy.
 	if keys := k.state.Keys; !k.state.Lost && len(k.state.Sources) > 0 && k.copied != len(keys) && statefile.Write(makeKeysPath(k.file), keysKind, keys) == nil {
 		k.copied = len(keys)
 	}

@@ -23,6 +23,7 @@ func acceptsSize(key, spelling string) bool {
 // text unchanged. hosts has, for each host, the values that the VM gets at its next start.
 func resolveRelative(key, text string, hosts []values) (string, error) {
 	trimmed := strings.TrimSpace(text)
+	// Only a text with a sign is relative, and only for a key that is a size or a rate.
 	if trimmed == "" || trimmed[0] != '+' && trimmed[0] != '-' || !acceptsSize(key, "1024K") {
 		return text, nil
 	}

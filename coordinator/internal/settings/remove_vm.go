@@ -27,6 +27,7 @@ func (c *Change) Remove(pair string, images bool, spares []string) error {
 			hosts = append(hosts, p.Peers(node)...)
 		}
 	}
+	// hosts has nothing but the spares if no host has an entry of the VM.
 	if len(hosts) == len(spares) {
 		return refusef("the site has no VM %q", pair)
 	}
@@ -77,7 +78,7 @@ func (d Description) awaitsCleaning(node, pair string) bool { return d.ListRemov
 // MarkCleaned records that a host has dealt with the images of a removed VM.
 func (c *Change) MarkCleaned(node, pair string, r Removal) {
 	if e, is := c.get(removed, node, pair); is && e.Revision == r.Revision {
-		c.put(removed, node, pair, "{}")
+		c.put(removed, node, pair, "{}") // a Removal with nothing left to delete
 	}
 }
 

@@ -11,6 +11,9 @@ import (
 
 // This file says how the description treats each key of the configuration: who may set it, and when
 // it takes effect. The facts come from the table in package policy.
+//
+// The description is the data that all hosts of the site share. A setting is a value in it that
+// overrides the hosts' files (colod.yaml).
 
 // rule is a set of flags that say how the description treats a key.
 type rule uint8
@@ -41,23 +44,26 @@ var indexed = lazyre.New(`^(disks|network)s?\[(\d{1,2})\]\.`)
 // ruleOf returns the rule of a key of a VM, or of the site for "". It only reads the key's row in
 // the table of package policy.
 func ruleOf(pair, key string) rule {
+	// A key is local if it is a host's key that the site does not share, or if no setting may have
+	// it.
 	if pair == "" && !policy.IsOfSite(key) || !policy.Allows(policy.Setting, key) {
 		return local
 	}
-	var who rule
+	var flags rule
+	// policy.Operator stands for a client of the API over TLS.
 	if !policy.Allows(policy.Operator, key) {
-		who = socketOnly
+		flags = socketOnly
 	}
 	if policy.FindEffect(key).When == policy.NextStart {
-		who |= atStart
+		flags |= atStart
 	}
 	if policy.IsPerHost(key) {
-		who |= perHost
+		flags |= perHost
 	}
 	if policy.TakesContent(key) {
-		who |= content
+		flags |= content
 	}
-	return who
+	return flags
 }
 
 // TakesContent reports whether the value of a key of the site is the content of a file.

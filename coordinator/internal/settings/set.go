@@ -19,6 +19,11 @@ import (
 
 // This file turns a request, such as that of colod set, into settings, and checks the result for
 // each host's entry. It also lists the settings for people.
+//
+// A setting is a value in the site's shared description that overrides the hosts' files. It is
+// "active" if it applies now, and "pending" if it waits for the VM's next start. listTargets
+// returns the pending settings laid over the active ones. ruleOf returns a key's flags, which
+// rules.go explains. The parameter pair is a VM's name, or "" for the keys of the whole site.
 
 // Refusal is an error in the request itself, so a retry would fail too.
 type Refusal struct{ error }
@@ -42,6 +47,7 @@ func (h *Host) Apply(c *Change, q *api.SiteChange, atSocket bool) (keys []string
 	// set it.
 	find := func(word string) (string, error) {
 		key := word
+		// The key of a token has a name that the user chooses, so it is not among the known keys.
 		if q.Pair != "" || !strings.HasPrefix(word, tokenPrefix) {
 			if key, err = config.FindKey(word, known); err != nil {
 				if _, other := config.FindKey(word, sortKeys(new(config.Pair).ListValues())); q.Pair == "" && other == nil {
@@ -100,11 +106,16 @@ func (h *Host) Apply(c *Change, q *api.SiteChange, atSocket bool) (keys []string
 				value, err = h.normalize(c.Description, q.Pair, key, value)
 			}
 			if appends && err == nil {
+				// With q.Once, an added CD image goes to the end of the list, even if the list has
+				// it.
 				value, err = h.appendItems(c.Description, q.Pair, key, before[0][key], value, q.Once && key == "cdroms")
 			}
 			if err != nil {
 				return nil, Refusal{err}
 			}
+			// A setting for one start also stores the value to which the key goes back afterwards.
+			// If such a value is stored already, it stays, because before has the earlier one-time
+			// value.
 			if c.set(q.Pair, key, value); q.Once {
 				back, isKept := c.base.get(once, q.Pair, key)
 				if !isKept {
@@ -149,6 +160,7 @@ func (h *Host) Apply(c *Change, q *api.SiteChange, atSocket bool) (keys []string
 	if err := h.CheckResult(c, q.Pair); err != nil {
 		return nil, Refusal{err}
 	}
+	// A new change ends the status's note on settings that were taken back after a failed start.
 	c.NoteUndone(q.Pair, "")
 	if !atSocket && q.Pair == "" {
 		err = checkSecrets(before[0], keys)
@@ -258,6 +270,8 @@ func (h *Host) unset(c *Change, pair, key string) error {
 	if _, is := c.listTargets(pair)[key]; !is {
 		return refusef("%s has no setting: see colod site", key)
 	}
+	// The setting is simply dropped for a key of the site, and for a key in which the files may
+	// differ and that a running VM can take.
 	if pair == "" || ruleOf(pair, key)&(perHost|atStart) == perHost {
 		c.drop(active, pair, key)
 		return nil
@@ -404,6 +418,8 @@ func (d Description) ListDifferences() []api.Difference {
 		for _, node := range d.ListHosts(pair) {
 			file := d.readFile(node, pair)
 			for key, value := range file {
+				// It is no difference if a setting overrides the files, if the files may differ in
+				// the key, or if this file does not use the key's section.
 				if _, set := d.get(active, pair, key); set || ruleOf(pair, key)&(local|perHost) != 0 || pair == "" && !hasSection(file, sectionOf(key)) {
 					continue
 				}

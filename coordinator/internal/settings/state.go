@@ -44,6 +44,7 @@ type Shared struct {
 // state is what a host keeps on its disk.
 type state struct {
 	Shared
+	// Sources says, by VM, whether this host has the entry from its file or from the description.
 	Sources map[string]Source `json:"sources"`
 	// Cleaned has, by VM, the revision of the removal for which this host has deleted the images.
 	Cleaned map[string]uint64 `json:"cleaned"`

@@ -25,8 +25,11 @@ func (h *Host) Undo(c *Change, pair string, working map[string]string) (own []st
 		inFile, has := file[key]
 		switch r := ruleOf(pair, key); {
 		case r&local != 0, r&perHost != 0 && !set:
+			// No setting may have this key, or the files may differ in it and it has no setting.
 			own = append(own, key)
 		case r&perHost != 0 && has && inFile == working[key]:
+			// A setting has failed, and the file has the working value. Each host uses its file
+			// again.
 			c.drop(active, pair, key)
 		default:
 			c.put(active, pair, key, working[key])

@@ -16,6 +16,9 @@ import (
 
 // This file reads a host's recorded values from the description, and lays settings over a VM's
 // entry (layOver) or over the host's own keys (layOverNode).
+//
+// A setting is a value in the site's shared description that overrides the hosts' files. To "lay it
+// over" an entry is to return a copy of the entry with that value.
 
 // values holds the values of one VM on one host, or of the site's keys there, by key.
 type values map[string]string
@@ -123,17 +126,24 @@ func layOver(p *config.Pair, settings values, images string) (*config.Pair, erro
 	for _, key := range sortKeys(settings) {
 		value := settings[key]
 		identity, _ := findIdentity(key)
+		// For a key of a disk or card, identity is the key of its path or tap. added says that a
+		// command has added the device, as name. has says that p itself has a device at that place.
 		name, added := settings[identity]
 		path, has := own[identity]
 		var err error
 		switch {
 		case added && !isAddedCard(identity, name) && (!isDiskPath(identity) || !isImageName(p.Name, name)):
+			// Only names of the form that colod makes are allowed, so that no setting can give the
+			// VM another file or device of the host.
 			err = fmt.Errorf("%s: %q is not the name of an added image or card", identity, name)
 		case added && has && !agrees(identity, path, name):
+			// The entry has another device at the added device's place.
 			err = fmt.Errorf("%s: the file has %s there, and a command has added %s there", identity, path, name)
 		case added && key == identity && isDiskPath(key):
+			// The setting has only the image's name. The entry's own path wins, if it has one.
 			err = out.SetValue(key, cmp.Or(path, filepath.Join(findImageDir(p, images), name)))
 		case added && key == identity:
+			// This is the tap of an added card, which the loop above has set.
 		case ruleOf(p.Name, key)&local != 0:
 			err = fmt.Errorf("%s: only the host's own file can say this", key)
 		case identity != "" && !added && !has:
@@ -174,6 +184,7 @@ func layOverNode(c *config.Config, settings values, place func(key, content stri
 		value := settings[key]
 		at := slices.IndexFunc(refused, func(r *policy.Refusal) bool { return r.Key == key })
 		switch r := ruleOf("", key); {
+		// A token is no key of the configuration. resolveNode puts the tokens into a file.
 		case strings.HasPrefix(key, tokenPrefix):
 			continue
 		case r&local != 0:

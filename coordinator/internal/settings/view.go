@@ -15,6 +15,10 @@ import (
 
 // This file computes what a host is to run, from its file and the description: see Host.Resolve. It
 // changes nothing. Package roster applies the result.
+//
+// The description is the data that all hosts of the site share. Its settings override the host's
+// file (colod.yaml), and pending settings do so from the VM's next start on. The description also
+// has each host's entry of each VM. A host "inherits" such an entry if its file lacks the VM.
 
 // View is what one host is to run. Its maps are by VM, except for Files.
 type View struct {
@@ -26,6 +30,7 @@ type View struct {
 	Inherited []string                     // VMs whose entry comes from the description
 	Removed   map[string]*config.Pair      // VMs that are no longer served, with their last entry
 	Leftovers []string                     // removed VMs in the file whose names new VMs have
+	// Conflicts are the edits of the file that are not used, because they contradict a setting.
 	Conflicts []Conflict
 	Problems  map[string]error // settings that do not fit this host
 
@@ -99,9 +104,11 @@ func (h *Host) inherit(d Description, name string, others []*config.Pair, v *Vie
 	_, gone := d.get(removed, h.File.Node, name)
 	// Only a spare inherits the VMs that a former host of its name had in its file. If its bridges
 	// or addresses differ from the entry's, it remains a mere spare.
-	isMeant := d.IsGiven(h.File.Node, name) || d.IsServed(h.File.Node, name)
+	isGivenOrServed := d.IsGiven(h.File.Node, name) || d.IsServed(h.File.Node, name)
 	unwelcome := h.checkWelcome(p)
-	fits := unwelcome == nil && (isMeant || h.File.Spare.Bridge != "" && len(d.ListHosts(name)) > 1)
+	fits := unwelcome == nil && (isGivenOrServed || h.File.Spare.Bridge != "" && len(d.ListHosts(name)) > 1)
+	// Do not inherit a VM that somebody has taken out of this host's file, or one that is new to
+	// this host and does not fit. A removed VM passes, because v.Removed needs its last entry.
 	if source := h.findSource(d, name); !gone && (source == FromFile || source == "" && !fits) {
 		// This host has served the VM, but has lost its state_dir. The problem makes it try again.
 		if source == "" && d.IsServed(h.File.Node, name) {
@@ -226,6 +233,8 @@ func (h *Host) resolveNode(d Description, v *View) *config.Config {
 			continue
 		}
 		for key, value := range d.findSection(h.File.Node, section) {
+			// Take the section's keys, except those in which hosts may differ. The sender of mail
+			// is taken all the same.
 			if sectionOf(key) == section && ruleOf("", key)&perHost == 0 || key == "notify.mail.from" && section == "notify" {
 				settings[key] = value
 			}

@@ -22,7 +22,7 @@ const ageKind = "colod-backup-age-1"
 
 // savedAge is the time from which the wait for the next backup counts.
 type savedAge struct {
-	VM   string    `json:"vm"`
+	VM   string    `json:"vm"` // the VM's ID, because a later VM may have the same name
 	Time time.Time `json:"time"`
 	// Made says that a backup succeeded at Time. Otherwise the first backup has been due since
 	// then.
@@ -66,8 +66,9 @@ func (w *BackupWatch) Note(o api.BackupOutcome) {
 	defer w.noting.Unlock()
 	if o.Error == "" {
 		w.saveAge(&savedAge{VM: w.Identity().String(), Time: o.Time, Made: true})
-		// the time may be only in the outcome that is replaced
 	} else if age := w.findAge(); age != nil {
+		// This backup has failed. Save the time of the last good one, because it may be only in the
+		// outcome that is about to be replaced.
 		w.saveAge(age)
 	}
 }
@@ -83,6 +84,7 @@ func (w *BackupWatch) saveAge(age *savedAge) {
 // has no backup, and none has been due yet.
 func (w *BackupWatch) findAge() *savedAge {
 	id, age := w.Identity(), w.age.Load()
+	// Ignore a time that was stored for an earlier VM with this name.
 	if age != nil && id.Disowns(age.VM, age.Time) {
 		age = nil
 	}

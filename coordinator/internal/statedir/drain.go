@@ -12,6 +12,9 @@ import (
 )
 
 // This file keeps the state of a drained host over restarts of colod and of the host.
+//
+// A host is drained when an operator has had its VMs moved away, as for maintenance. It then starts
+// no VM until the drain is ended.
 
 const (
 	drainFile = "drain"

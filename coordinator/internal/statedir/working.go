@@ -16,7 +16,7 @@ import (
 // WorkingMachine has the settings with which a VM last started on this host.
 type WorkingMachine struct {
 	Values map[string]string `json:"values"` // by key
-	Disks  int               `json:"disks"`
+	Disks  int               `json:"disks"`  // how many disks the VM had
 	// Failed are the values in this host's configuration with which the VM did not start. While the
 	// configuration has them, the host uses those of Values instead.
 	Failed map[string]string `json:"failed,omitempty"`
@@ -54,6 +54,7 @@ func NoteWorking(stateDir string, p *config.Pair) error {
 	if maps.Equal(was.Values, now.Values) && was.Disks == now.Disks {
 		return nil
 	}
+	// Forget the failed value of each key with which QEMU has now started in another way.
 	maps.DeleteFunc(now.Failed, func(key, _ string) bool { return now.Values[key] != was.Values[key] })
 	return WriteWorking(stateDir, p.Name, now)
 }

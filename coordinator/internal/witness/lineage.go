@@ -23,6 +23,8 @@ func cutToken(id string) string {
 	return token
 }
 
+// findFamily returns the beginning of the token, which all witnesses of a lineage have in common. A
+// short token is filled up with zeros.
 func findFamily(id string) string {
 	return (cutToken(id) + strings.Repeat("0", partLength))[:partLength]
 }

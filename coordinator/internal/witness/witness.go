@@ -15,6 +15,11 @@ import (
 	"colod/coordinator/arbiter/etcd"
 )
 
+// This file has the steps of colod witness accept. Each witness has an identity, and a host uses
+// only the witness whose identity it has stored. To "move" a host is to give it the identity of the
+// new witness. The new witness is an "heir" once it was filled with the ownership records that the
+// hosts know: see lineage.go. A record's generation rises with each change of that record.
+
 // Report is what a host knows of its witness.
 type Report struct {
 	Arbiter string           `json:"arbiter"` // identity of the witness that it uses; "": none yet
@@ -31,7 +36,7 @@ type Report struct {
 // Move asks a host to use the etcd with the identity To, or else the one at Endpoint.
 type Move struct {
 	To       string `json:"to"`
-	Force    bool   `json:"force,omitempty"`
+	Force    bool   `json:"force,omitempty"` // also if the host knows a newer ownership record
 	Endpoint string `json:"endpoint,omitempty"`
 }
 
@@ -67,13 +72,15 @@ func Accept(ctx context.Context, site Site, self string, c *etcd.Candidate, forc
 		return answer, err
 	}
 	for _, name := range s.listNodes() {
+		// All hosts must move to a witness without an identity. Otherwise only those must that have
+		// used another witness.
 		if id := s.reports[name].Arbiter; c.ID == "" || id != c.ID && id != "" {
 			answer.Moved = append(answer.Moved, name)
 		}
 	}
 	switch {
-	case len(answer.Moved) == 0:
-	case c.IsHeir():
+	case len(answer.Moved) == 0: // no host uses another witness
+	case c.IsHeir(): // an earlier run has filled the witness without these hosts
 		err = s.moveAll(ctx, site, answer.Moved, Move{To: c.ID, Force: force})
 	case len(c.Pairs) > 0:
 		err = fmt.Errorf("%s used another witness, and this one is not empty: it has records of %s. Set up an empty one, or %s",
@@ -148,6 +155,7 @@ func (s *survey) fill(ctx context.Context, site Site, c *etcd.Candidate, force b
 	if _, err := s.mergeRecords(force); err != nil { // a check, while nothing has changed yet
 		return err
 	}
+	// Reserve notes the identity that c is to get. If an earlier run has noted one, that one stays.
 	if err := c.Reserve(ctx, MakeHeir(last)); err != nil {
 		return err
 	}
@@ -209,6 +217,8 @@ func (s *survey) mergeRecords(force bool) ([]arbiter.Record, error) {
 		report := s.reports[name]
 		for _, r := range report.Records {
 			known := newest[r.Pair]
+			// Of two records with one generation, that of a host which runs the VM unprotected
+			// wins.
 			if r.Generation > known.Generation || r.Generation == known.Generation && slices.Contains(report.Alone, r.Pair) {
 				newest[r.Pair] = r
 			}
@@ -217,12 +227,15 @@ func (s *survey) mergeRecords(force bool) ([]arbiter.Record, error) {
 	for _, name := range s.listNodes() {
 		report := s.reports[name]
 		for _, r := range report.Records {
-			n := newest[r.Pair]
-			differs := r.Generation == n.Generation && r.String() != n.String()
-			wouldEnd := r.Generation < n.Generation && slices.Contains(report.Alone, r.Pair) && (n.Ended || n.Speaker != name && n.Standby != name)
+			chosen := newest[r.Pair]
+			// Two hosts know different records under one generation.
+			differs := r.Generation == chosen.Generation && r.String() != chosen.String()
+			// This host runs the VM unprotected by an older record. The chosen record would end
+			// that copy, because it says that the VM is shut down, or does not name this host.
+			wouldEnd := r.Generation < chosen.Generation && slices.Contains(report.Alone, r.Pair) && (chosen.Ended || chosen.Speaker != name && chosen.Standby != name)
 			if (differs || wouldEnd) && !force {
 				return nil, fmt.Errorf("the hosts disagree about %s: host %s knows %q, and another host %q. Compare colod status on them. "+
-					"To use the second record, and end a VM that it does not name: colod witness accept --force", r.Pair, name, r, n)
+					"To use the second record, and end a VM that it does not name: colod witness accept --force", r.Pair, name, r, chosen)
 			}
 		}
 	}
@@ -236,13 +249,17 @@ func CheckMove(r Report, c *etcd.Candidate, move Move) error {
 	case c.Reserved != move.To:
 		return errors.New("it reaches another etcd: compare the arbiter section of colod.yaml on all hosts")
 	case r.Arbiter == move.To, len(r.Records) == 0:
+		// The host has moved already, or knows no record that the move could lose.
 		return nil
 	case !IsSameLineage(r.Arbiter, move.To) || RankInLineage(move.To) <= RankInLineage(r.Arbiter):
 		return errors.New("this etcd is not a successor of the one that it has used. A witness that was replaced must stay off; otherwise " + manualWay)
 	case !c.IsHeir():
+		// The new witness is not filled yet, so it will get this host's records too.
 		return nil
 	}
 	for _, record := range r.Records {
+		// The witness was filled without this host. That matters only for a VM of which the witness
+		// has a record, and inherited an older one than this host knows.
 		if record.Generation <= c.Inherited[record.Pair] || !slices.Contains(c.Pairs, record.Pair) {
 			continue
 		}
