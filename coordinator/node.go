@@ -72,7 +72,7 @@ type Node struct {
 	cfg   *config.Config
 	log   zerolog.Logger
 	start time.Time
-	boot  uint64
+	boot  uint64 // the number of this run of colod
 
 	roster *roster.Roster // which VMs this host serves, and with which settings
 
@@ -92,8 +92,8 @@ type Node struct {
 	audit *audit.Log
 
 	timeline *sharedTimeline
-	fencing  fencing.Gate
-	link     sharedLink
+	fencing  fencing.Gate // decides for all VMs whether a lost host is switched off
+	link     sharedLink   // paces and orders the copies to other hosts
 
 	fallbacks *fallback.Set // the host's fallbacks; ctx carries the set too
 
@@ -162,6 +162,8 @@ func (n *Node) Run(ctx context.Context) error {
 	if err := n.open(); err != nil {
 		return errors.Join(err, n.close())
 	}
+	// The start counts as successful after startedAfter, or if the daemon ends in order before that
+	// (node_starts.go).
 	defer start.succeeded()
 	defer time.AfterFunc(startedAfter, start.succeeded).Stop()
 	n.opt.Notify("READY=1")
@@ -413,6 +415,7 @@ func (n *Node) statusOf(d *driver.Driver) (api.PairStatus, bool) {
 	if st.Halted == "" {
 		st.Halted = pausedByDisk(&st)
 	}
+	// If the lag of the guest's clock has not been measured, show the sum of the VM's pauses.
 	if lost, _ := d.TimeLost(); st.VM != nil && (st.Clock == nil || st.Clock.LagMS == nil) {
 		st.TimeLostMS = lost.Milliseconds()
 	}

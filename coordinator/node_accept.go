@@ -38,7 +38,7 @@ func (n *Node) acceptTLS(ctx context.Context, raw net.Conn) (*tls.Conn, string, 
 		raw.Close()
 		return nil, "", err
 	}
-	netconn.Known(ctx)
+	netconn.Known(ctx) // tells the listener that the other end has shown who it is
 	return conn, name, nil
 }
 
@@ -59,12 +59,12 @@ func (n *Node) noteRefusal(class peer.Class, raw net.Conn, err error) {
 	if n.refusedAt == nil || len(n.refusedAt) > 1000 {
 		n.refusedAt = map[string]time.Time{}
 	}
-	fresh := time.Since(last) > refusedAgain
-	if fresh {
+	isDue := time.Since(last) > refusedAgain
+	if isDue {
 		n.refusedAt[key] = time.Now()
 	}
 	n.mu.Unlock()
-	if !fresh {
+	if !isDue {
 		return
 	}
 	n.log.Warn().Err(err).Stringer("class", class).Stringer("from", raw.RemoteAddr()).Msg("connection refused")

@@ -25,6 +25,10 @@ import (
 
 // This file opens the client of the witness, and checks regularly that the witness would accept a
 // takeover. Go names and the configuration call the witness "arbiter".
+//
+// A witness has an identity, which each host stores so that it notices another witness at the same
+// address. colod witness accept gives a new witness an identity of the same lineage as its
+// predecessor's, with a higher rank.
 
 // keptArbiter is the file in state_dir that holds the witness's identity. It is not called
 // "arbiter", because state_dir may have a directory of ownership records with that name.
@@ -62,28 +66,31 @@ func repairKept(cfg *config.Config, log zerolog.Logger) arbiter.Kept {
 	if errors.Is(err, fs.ErrNotExist) {
 		return kept
 	}
-	was, _ := kept.Read() // "" if it is damaged
+	stored, _ := kept.Read() // "" if it is damaged
+	// A file without its last newline was cut short, and counts as damaged.
 	if !bytes.HasSuffix(text, []byte("\n")) {
-		was = ""
+		stored = ""
 	}
-	id := was
+	id := stored
 	// Without saved records, the hosts still compare their witnesses with each other.
 	notes, _ := driver.ListSavedRecords(cfg.StateDir)
 	for _, note := range notes {
+		// Take the identity of a successor of the witness. If no identity is known, take that from
+		// the record of any VM that is still configured.
 		isHeir := witness.IsSameLineage(id, note.Arbiter) && witness.RankInLineage(note.Arbiter) > witness.RankInLineage(id)
 		if isHeir || id == "" && slices.ContainsFunc(cfg.Pairs, func(p config.Pair) bool { return p.Name == note.Record.Pair }) {
 			id = note.Arbiter
 		}
 	}
-	if id == was && id != "" {
+	if id == stored && id != "" {
 		return kept
 	}
-	if was == "" {
+	if stored == "" {
 		_ = os.Remove(path) // Write reports what is in the way
 	}
 	err = kept.Write(id)
 	log.Warn().AnErr("write", err).Str("witness", id).Msg(path + " is damaged or old; colod uses the witness of its last ownership records")
-	if err != nil && was == "" {
+	if err != nil && stored == "" {
 		return ""
 	}
 	return kept
@@ -125,6 +132,8 @@ func (n *Node) superviseArbiter() {
 			if errors.As(err, &why) && why.Refused {
 				err = supervise.Certain(err)
 			}
+			// One quick failure stays out of the timeline. A refusal, a second failure in a row and
+			// a timeout are recorded, with the time of the first failure.
 			if why.Refused || !firstFailure.IsZero() || time.Since(began) >= limit {
 				n.timeline.recordWitness(cmp.Or(firstFailure, began), why.Problem)
 			}

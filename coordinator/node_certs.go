@@ -40,15 +40,15 @@ func (n *Node) watchCertificates() {
 	t := time.NewTicker(certificatesEvery)
 	defer t.Stop()
 	var errs certErrors
-	var told time.Time
-	etcdTold := map[string]time.Time{}
+	var warnedAt time.Time
+	etcdWarnedAt := map[string]time.Time{}
 	if _, err := n.id.Reload(); errs.report(err, true) {
 		n.badFiles.Store(&err)
 		n.log.Error().Err(err).Msg("colod has started with the last certificates that could be used, because those of the configuration cannot be")
 	}
 	for {
-		if left := time.Until(n.id.Expires()); left < soonExpired && time.Since(told) > tellExpiry {
-			told = time.Now()
+		if left := time.Until(n.id.Expires()); left < soonExpired && time.Since(warnedAt) > tellExpiry {
+			warnedAt = time.Now()
 			ev := n.log.Warn().Time("expires", n.id.Expires())
 			if left < 0 {
 				ev.Msg("this host's certificate has expired: no other host will connect; run colod cert renew")
@@ -57,8 +57,8 @@ func (n *Node) watchCertificates() {
 			}
 		}
 		for member, end := range n.ArbiterCertificates() {
-			if time.Until(end) < soonExpired && time.Since(etcdTold[member]) > tellExpiry {
-				etcdTold[member] = time.Now()
+			if time.Until(end) < soonExpired && time.Since(etcdWarnedAt[member]) > tellExpiry {
+				etcdWarnedAt[member] = time.Now()
 				n.log.Warn().Str("member", member).Time("expires", end).Msg("the certificate of this etcd member expires soon, and no takeover is possible without etcd: run colod cert renew")
 			}
 		}
@@ -80,8 +80,10 @@ func (n *Node) watchCertificates() {
 			n.badFiles.Store(&err)
 			n.log.Error().Err(err).Msg("the new certificates cannot be used; colod keeps the old ones")
 		case err != nil:
+			// The files may be only half replaced, or this error was logged already (see
+			// certErrors).
 		case changed:
-			told = time.Time{}
+			warnedAt = time.Time{}
 			n.log.Info().Time("expires", n.id.Expires()).Msg("new certificates are in use; connections continue")
 		case asked:
 			n.log.Info().Time("expires", n.id.Expires()).Msg("the certificates have not changed")

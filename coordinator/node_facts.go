@@ -60,17 +60,17 @@ func (n *Node) entry() registry.Node {
 	e.MemTotal, e.MemFree, _ = procstat.HostMemory() // unknown memory counts as no memory
 	e.MemShort = relay.MemoryIsShort()
 	e.MemFree = driver.Unreserved(e.MemFree, n.Drivers())
-	held := 0
+	inMaintenance := 0
 	for _, d := range n.Drivers() {
 		e.Pairs = append(e.Pairs, d.Name())
 		if d.VM() != nil {
 			e.Running++
 		}
 		if d.Maintained() {
-			held++
+			inMaintenance++
 		}
 	}
-	if held > 0 && held == len(e.Pairs) {
+	if inMaintenance > 0 && inMaintenance == len(e.Pairs) {
 		e.Maintenance = "all VMs of this host are in maintenance"
 	}
 	return e
@@ -81,6 +81,7 @@ func factsOf(e *registry.Node) placement.Facts {
 	return placement.Facts{
 		Name: e.Name, Domain: e.Domain, QEMU: e.QEMU, Machines: e.Machines, CPUs: e.Models, Guests: e.Guests, Accel: e.Accel,
 		CPUFlags: e.CPUFlags, CPUCount: e.CPUs, MemTotal: e.MemTotal, MemFree: e.MemFree, Maintenance: e.Maintenance,
+		// A host that lists no accelerator has not finished learnFacts yet.
 		Pairs: e.Running, Spare: e.Spare, Env: e.Env, Starting: len(e.Accel) == 0,
 	}
 }

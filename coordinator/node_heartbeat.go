@@ -18,6 +18,9 @@ import (
 // This file connects the daemon to package heartbeat, which exchanges UDP heartbeats with each
 // other host over every network path. It gives the heartbeats their keys, reacts when a host or a
 // path falls silent, and steers connections to the paths that work.
+//
+// The ctl connection is the TLS connection that carries the messages between two hosts. A roll call
+// asks the witness whether a host whose heartbeats are late is still alive (node_rollcall.go).
 
 // minBeat is the shortest interval that package heartbeat serves.
 const minBeat = 5 * time.Millisecond
@@ -41,6 +44,8 @@ func (n *Node) openHeartbeats() {
 		fallback.NoHeartbeats.Report(n.ctx, err.Error())
 		return
 	}
+	// Scheduling returns the heartbeats' scheduling policy. If their memory is not locked, the
+	// reason follows after "; ".
 	how, unlocked, _ := strings.Cut(hb.Scheduling(), "; ")
 	if unlocked != "" {
 		fallback.HeartbeatMemory.Report(n.ctx, unlocked)
@@ -117,6 +122,7 @@ func (n *Node) onHeartbeat(e heartbeat.Event) {
 		n.setBeating(e.Peer, true)
 	case heartbeat.PeerDown:
 		n.setBeating(e.Peer, false)
+		// An open roll call decides when the host counts as lost. Without one, it is lost at once.
 		if c := n.findCall(e.Peer); c != nil {
 			c.takeTimeout(e.Reason)
 		} else if o := n.otherNode(e.Peer); o != nil {
@@ -143,6 +149,8 @@ func (n *Node) onHeartbeat(e heartbeat.Event) {
 		} else {
 			ev.Msg("no heartbeats over this path; others work: " + e.Reason)
 		}
+		// e.Alone says that no other path works. During a roll call the host is not lost yet, and
+		// another path may come back.
 		if !e.Alone || n.findCall(e.Peer) != nil {
 			go n.leavePath(e.Peer, e.Path)
 		}
@@ -166,6 +174,7 @@ func (n *Node) leavePath(name string, path int) {
 		if path >= len(all) || all[path].Up {
 			return
 		}
+		// Wait while the host is in doubt, or while there is no working path to change to.
 		if n.findCall(name) != nil || !slices.ContainsFunc(all, func(p heartbeat.PathStatus) bool { return p.Up }) {
 			continue
 		}

@@ -46,9 +46,9 @@ func (n *Node) TestNotify(ctx context.Context) ([]api.NotifyTry, error) {
 
 // noticeBoard caches what lookAtGuests has last read from the registry and the timeline.
 type noticeBoard struct {
-	asked  time.Time
+	asked  time.Time // when pairs was read from the registry
 	pairs  []registry.Pair
-	digest string
+	digest string                      // of the timeline from which events was made
 	events map[string][]timeline.Entry // that this host has written, by VM
 }
 
@@ -102,6 +102,7 @@ func (n *Node) lookAtGuests(board *noticeBoard) []notify.Guest {
 // pause from an operator's. Only the primary counts, because a secondary's host may still show the
 // fault of a QEMU that has ended.
 func pausedByDisk(st *api.PairStatus) string {
+	// Fault.Stopped is set if the fault of a disk has paused the VM.
 	if d := st.Disks; d != nil && d.Fault != nil && d.Fault.Stopped != "" && st.VM != nil && st.Role == pair.Speaker.String() {
 		return d.Fault.Text + "; " + d.Fault.Stopped
 	}

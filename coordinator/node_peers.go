@@ -36,12 +36,12 @@ type otherHost struct {
 	// stalledAt is when the last hold (see rollcall.Hold) began. Only the heartbeats' goroutine
 	// uses it.
 	stalledAt time.Time
-	up        bool
-	entry     *registry.Node // the host's last description of itself
-	tries     bool           // the host's release supports trials
-	views     []registry.View
-	fallbacks map[string]pairFallbacks
-	site      string // digest of its description of the site
+	up        bool                     // the link is connected
+	entry     *registry.Node           // the host's last description of itself
+	tries     bool                     // the host's release supports trials
+	views     []registry.View          // the state of each VM as that host last reported it
+	fallbacks map[string]pairFallbacks // that host's fallbacks, by VM
+	site      string                   // digest of its description of the site
 	// statuses has the host's newest status of each VM on the present connection. A host sends a
 	// status only when it connects or when the status changes. So a driver that is made later gets
 	// the status from here.
@@ -57,8 +57,8 @@ const factsKind = "facts"
 // facts is the message in which a host describes itself and its VMs.
 type facts struct {
 	Node  registry.Node   `json:"node"`
-	Views []registry.View `json:"views"` // null: not included in this message
-	Tries bool            `json:"tries,omitempty"`
+	Views []registry.View `json:"views"`           // null: not included in this message
+	Tries bool            `json:"tries,omitempty"` // the sender supports colod trial
 	// Told is what administrators were notified of, by VM.
 	Told map[string]notify.Told `json:"told,omitempty"`
 	// TimeLost is the time that each VM's clock has lost, for the VMs whose primary is on the
@@ -295,6 +295,7 @@ func (n *Node) handleHostMessage(from, kind string, body []byte) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if o := n.others[from]; o != nil {
+		// If the two hosts have different settings of the site, the roster has to exchange them.
 		if o.entry, o.tries, o.site = &f.Node, f.Tries, f.Site; f.Site != "" && f.Site != n.roster.Digest() {
 			n.roster.Wake()
 		}
@@ -378,6 +379,7 @@ func (n *Node) Candidates(ready []string, only bool) []placement.Facts {
 		return all
 	}
 	for _, name := range slices.Sorted(maps.Keys(n.others)) {
+		// A spare counts if it is connected, is not listed above, and still belongs to the site.
 		if o := n.others[name]; o.up && o.entry != nil && o.entry.Spare && !slices.Contains(ready, name) && !n.IsCutOff(name) {
 			all = append(all, factsOf(o.entry))
 		}

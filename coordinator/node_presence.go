@@ -110,6 +110,7 @@ func (t *sharedTimeline) recordWitness(at time.Time, problem string) {
 	if problem != "" {
 		f.Kind, f.Detail = timeline.WitnessDown, problem
 	}
+	// Record only a change, and nothing while the daemon ends, which cancels its requests.
 	if (last.Kind == timeline.WitnessDown) != (problem != "") && t.node.ctx.Err() == nil {
 		t.book.Record(at, f)
 	}

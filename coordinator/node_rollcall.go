@@ -15,6 +15,10 @@ import (
 // write signs of life to the witness, and so learn whether the other host is dead or only cut off.
 // Package rollcall decides when each VM gives the host up. This file gives it the clock and the
 // witness, and passes its decisions to the drivers.
+//
+// The core is the rollcall.Call, which does no I/O. The board is the place at the witness where the
+// signs of life are written. A hold is the time for which a VM keeps its session with a silent host
+// that is still alive (rollcall.Hold).
 
 // callLook is how often an open roll call is evaluated when no event arrives.
 const callLook = 4 * time.Millisecond
@@ -160,6 +164,8 @@ func (c *rollCall) step(event func(now time.Duration)) {
 // tellVMs reports the host's loss to each driver whose wait is over. It returns whether that is
 // true of all drivers.
 func (c *rollCall) tellVMs(now time.Duration, reason string) bool {
+	// The empty stake stands for a VM of which this host has nothing, so a host without drivers
+	// waits too.
 	areAllDue := c.core.ShouldGiveUp(now, rollcall.Stake{})
 	for _, d := range c.node.Drivers() {
 		if !c.core.ShouldGiveUp(now, d.Peers.Stake()) {

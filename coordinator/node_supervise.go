@@ -13,6 +13,10 @@ import (
 
 // This file registers the host's regular checks with package supervise, whose results appear in the
 // status. It also feeds systemd's watchdog.
+//
+// The numbers in a call of Check are the check's interval, its time limit, and how many checks in a
+// row must fail before the part counts as failed. An error that is marked with supervise.Certain
+// counts at once. With a count of 0, only such an error counts.
 
 // lookEvery is the interval of the checks whose result seldom changes. Tests shorten it.
 var lookEvery = 10 * time.Second

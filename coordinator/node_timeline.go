@@ -104,6 +104,7 @@ func (t *sharedTimeline) recordReload(changes []api.ConfigChange) {
 // findNewestBackup returns a VM's newest successful backup, or nil. Besides the timeline it uses
 // the VM's status, which has the regular backups of an earlier release.
 func (t *sharedTimeline) findNewestBackup(st *api.PairStatus) *api.BackupOutcome {
+	// A backup from before a deletion belongs to an earlier VM of this name.
 	e := t.book.FindLast(func(e *timeline.Entry) bool {
 		return e.VM == st.Pair && (e.Kind == timeline.BackedUp || e.Kind == timeline.Deleted)
 	})

@@ -94,8 +94,9 @@ func (n *Node) reportRecords(a *etcd.Arbiter) (witness.Report, error) {
 	}
 	newest := map[string]arbiter.Record{}
 	add := func(r arbiter.Record) {
-		over := trial.Is(r.Pair) && n.Driver(r.Pair) == nil // a finished trial's record was removed
-		if r.Generation > newest[r.Pair].Generation && !over {
+		// The record of a finished trial was removed.
+		isFinishedTrial := trial.Is(r.Pair) && n.Driver(r.Pair) == nil
+		if r.Generation > newest[r.Pair].Generation && !isFinishedTrial {
 			newest[r.Pair] = r
 		}
 	}
@@ -104,6 +105,7 @@ func (n *Node) reportRecords(a *etcd.Arbiter) (witness.Report, error) {
 		report.Learned = append(report.Learned, r.Pair)
 	}
 	for _, note := range saved {
+		// Only records from this witness, its predecessors and its successors count.
 		if witness.IsSameLineage(note.Arbiter, report.Arbiter) {
 			add(note.Record)
 		}

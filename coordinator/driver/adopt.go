@@ -27,6 +27,8 @@ func isInCheckpoint(st qmp.Status) bool { return st.Status == "colo" || st.Statu
 // that the load never began. Any other error means that the answer is not known yet.
 func (d *Driver) checkIntact(ctx context.Context, qemu platform.VM) error {
 	for began := time.Now(); time.Since(began) < adoptedLoad; time.Sleep(adoptedLoad / 100) {
+		// Only a secondary loads checkpoints. IsUnloaded finds the note that the state connection
+		// ended before the last checkpoint had arrived, so QEMU has loaded none of it.
 		if c, err := qemu.QueryColo(ctx); err != nil || c.Mode != "secondary" || statedir.IsUnloaded(d.dir) {
 			return err
 		}
@@ -50,6 +52,7 @@ func (d *Driver) adoptIntactQEMU(ctx context.Context) (platform.VM, error) {
 		return qemu, nil
 	}
 	d.log.Warn().Err(err).Int("pid", qemu.PID()).Msg("the QEMU that was found cannot take over, and is ended")
+	// Adopted and Left note which image files this QEMU had, and how it has left them.
 	d.disks.Adopted()
 	if err := qemu.Kill(ctx); err != nil {
 		return nil, fmt.Errorf("end QEMU (process %d): %w", qemu.PID(), err)

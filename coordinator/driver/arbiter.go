@@ -49,6 +49,8 @@ func (d *Driver) readRecord(a pair.ReadRecord) {
 // swapRecord changes the ownership record by compare-and-swap, and posts the result. It first waits
 // until the notes that must precede the new record are in the state directory.
 func (d *Driver) swapRecord(a pair.Swap) {
+	// If the new record names a secondary, that host may take over, and this host must remember
+	// that across a restart. kept is closed when the write of that note has ended.
 	kept := d.notes.Named(d.loop.machine.Record(), a.Next)
 	d.workers.arbiter.do(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), d.arbiterLimit)

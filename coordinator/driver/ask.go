@@ -44,6 +44,8 @@ func (r *requests) drop(id uint64) { delete(r.open, id) }
 // Ask passes a request to the pair machine, and waits for its outcome.
 func (d *Driver) Ask(ctx context.Context, a pair.Ask) error {
 	return d.askIf(ctx, a, func() error {
+		// Only a forced drain ends the secondary here. It is refused while the primary's host may
+		// be dead, because this secondary would then have to take over.
 		if a.Op == wiretext.OpDrain && a.Force && d.loop.machine.Role() == pair.Secondary && d.doubtsPartner() {
 			return errors.New("the secondary here may be the VM's last copy; see colod status")
 		}
@@ -59,13 +61,19 @@ func (d *Driver) askIf(ctx context.Context, a pair.Ask, may func() error) error 
 		// A start that wins the ownership record with outdated images keeps the VM from the host
 		// that has the current images. So the jobs that the last change of state has queued must
 		// finish first. If a worker hangs, the launch reports that.
+		// An empty job is done when all jobs before it are. The timeout of a request to the witness
+		// also serves as the limit of these waits.
 		if d.hasDeadQEMU() {
 			_ = d.workers.qemu.queue(func() {}).await(d.arbiterLimit)
 		}
 		_ = d.workers.disk.queue(func() {}).await(d.arbiterLimit)
-		d.tellWorth(d.LastRecord()) // the images may have just been replaced
+		// Tell the pair machine whether the images here are current. They may have just been
+		// replaced.
+		d.tellWorth(d.LastRecord())
 	}
 	if launches {
+		// Free only checks. It returns an error if a QEMU that colod has released may still run the
+		// VM here.
 		if err := d.Custody.Free(); err != nil {
 			return err
 		}
@@ -81,6 +89,9 @@ func (d *Driver) askIf(ctx context.Context, a pair.Ask, may func() error) error 
 		d.step(pair.Tick{Now: d.loop.now()})
 		a.ID = id
 		if launches {
+			// Start permits the launch of a QEMU, and then calls the function. It takes the
+			// permission back if the pair machine has answered at once, because nothing was
+			// launched then.
 			d.Custody.Start(a.ID, func() bool { d.step(a); return d.requests.waits(a.ID) })
 		} else {
 			d.step(a)

@@ -38,6 +38,7 @@ func (d *Driver) beforeLoad(ctx context.Context) (func(context.Context) error, e
 func (d *Driver) watchDevices(ctx context.Context, h *qemuHandle) {
 	w := qemucheck.DeviceWatch{
 		VM: h, Resetter: &h.resetter,
+		// The first copy is complete when this QEMU is not the primary and has resumed once.
 		Copied: func() bool { return !d.speaking.Load() && h.ran.Load() != 0 },
 		Repairing: func(reason string) {
 			d.log.Info().Msg(reason + "; the next checkpoint repairs it")

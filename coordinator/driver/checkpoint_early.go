@@ -36,6 +36,10 @@ import (
 // In a session without a Lead, the primary stays paused until the secondary has stopped. That wait
 // is short only if the secondary has just answered. So in such a session, a checkpoint begins early
 // only if a difference has caused it.
+//
+// A Lead lets the primary resume before the secondary has the state (checkpoint_lead.go). runsAhead
+// says that this checkpoint is to use it. isBuffered says that the output of the epoch was held for
+// the checkpoint, and not compared.
 func (d *Driver) beginEarly(s *protection, a pair.Hold, runsAhead, isBuffered bool) {
 	lead := s.findLead()
 	// The primary does not run ahead in a switchover, because whatever it does after that
@@ -44,13 +48,16 @@ func (d *Driver) beginEarly(s *protection, a pair.Hold, runsAhead, isBuffered bo
 	r, ok := s.Relay().(platform.EarlyRelay)
 	switch {
 	case !ok, lead == nil && !slices.ContainsFunc(a.Reasons, proxy.IsDifference):
-	// The checkpoint must not overtake the notice of the reboot.
+		// The checkpoint does not begin early: the relay cannot reply, or there is neither a Lead
+		// nor a difference.
 	case lead != nil && slices.Contains(a.Reasons, "reset"):
+		// The VM has rebooted. An early checkpoint could overtake the notice of that reboot.
 	case lead != nil && isBuffered:
 		// In a buffered epoch the data paths exchange no marks, or they complete the exchange
 		// before QEMU is asked.
 		r.ReplyEarly(0)
 	case r.ReplyEarly(a.N):
+		// The relay will reply early, so the data paths must not wait for their round trip either.
 		for _, card := range d.cards.Each() {
 			card.BeginEarly(a.N)
 		}

@@ -23,13 +23,13 @@ type release struct {
 	n          uint64
 	isStopped  bool      // the pair machine knows that the primary is paused for the checkpoint
 	receivedAt time.Time // in a level checkpoint, when the secondary had the state
-	hasBegun   bool
+	hasBegun   bool      // the data path was asked to release the output
 
 	// mu guards the fields below, because the data path answers on its own thread.
 	mu     sync.Mutex
 	isDone bool
-	err    string
-	told   func(err string)
+	err    string           // why the release has failed, or ""
+	told   func(err string) // gets err once; nil before releaseOutput, and after the call
 }
 
 // clocks decides for a session whether both copies resume with the same clock.
@@ -52,7 +52,10 @@ func (d *Driver) planRelease(s *protection, a pair.Hold, mayBeLevel bool) (level
 	r, c := &release{n: a.N}, &s.clocks
 	s.release, s.gathering.wait = r, nil
 	isShort := d.loop.now()-c.endedAt <= levelEpoch && c.cost <= cmp.Or(d.Config().Checkpoint.MaxPause.D()/2, levelPause)
-	mayBeLevel = mayBeLevel && isShort && s.findLead() != nil && !slices.ContainsFunc(a.Reasons, func(r string) bool { return !proxy.IsDifference(r) })
+	isOtherReason := func(reason string) bool { return !proxy.IsDifference(reason) }
+	// There is a choice only if the primary could run ahead (it has a Lead), and if differences in
+	// the output are the checkpoint's only reasons. The chooser then decides (see observeEpoch).
+	mayBeLevel = mayBeLevel && isShort && s.findLead() != nil && !slices.ContainsFunc(a.Reasons, isOtherReason)
 	if c.wasLevel, c.isLevel = c.isLevel, mayBeLevel && c.Choose(); !c.isLevel {
 		return nil
 	}

@@ -29,6 +29,8 @@ const (
 func (d *Driver) watchTransfers(s *protection, stats func() relay.Stats) {
 	ctx, cancel := d.untilEndOf(s)
 	defer cancel()
+	// Rerun starts the function again whenever the VM's settings change. Each pair.CopyMoved
+	// restarts the checkpoint's time limit.
 	d.entry.Rerun(ctx, func(ctx context.Context) {
 		reportProgress(ctx, max(d.Config().Checkpoint.Timeout.D()/4, time.Millisecond), stats, func() { d.post(pair.CopyMoved{Session: s.Name}) })
 	})
@@ -47,8 +49,10 @@ func reportProgress(ctx context.Context, every time.Duration, stats func() relay
 		case <-tick.C:
 		}
 		now := stats()
+		// Bytes of state that were sent, plus the memory that the pages of zeros stand for.
 		carried := now.Forward - was.Forward + (now.Zeros-was.Zeros)*pageSize
-		if now.Phase > relay.Idle && now.Checkpoints == was.Checkpoints && float64(carried) >= leastTransferRate*every.Seconds() {
+		isSameCheckpoint := now.Phase > relay.Idle && now.Checkpoints == was.Checkpoints
+		if isSameCheckpoint && float64(carried) >= leastTransferRate*every.Seconds() {
 			moved()
 		}
 		was = now
@@ -60,6 +64,8 @@ func reportProgress(ctx context.Context, every time.Duration, stats func() relay
 // send that memory again.
 func (d *Driver) isPauseLongAnyway() bool {
 	last := d.stats.LastRecord()
+	// Relaxed says that checkpoint.max_slowdown_percent keeps the interval between checkpoints
+	// longer than checkpoint.max_pause asks for.
 	return d.cadence.Relaxed.Load() && last.StopMS+last.AheadMS > tally.MS(d.Config().Checkpoint.MaxPause.D())
 }
 

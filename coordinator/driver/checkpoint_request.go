@@ -28,8 +28,10 @@ type gathering struct {
 func (d *Driver) requestCover(reason string) {
 	switch s := d.Sessions.present; {
 	case s == nil || s.release == nil || reason == compare.ReasonLost.String():
+		// The session has had no checkpoint yet, there is no session, or frames were lost.
 		d.requestCheckpoint(reason)
 	case !s.release.hasBegun, s.gathering.wait != nil:
+		// A checkpoint that covers this output is running already, or is about to be requested.
 	default:
 		work := d.measureWork(s)
 		// A checkpoint hardly delays a VM that does not write, so a wait would gain nothing.
@@ -57,6 +59,8 @@ func (d *Driver) continueGathering(s *protection, wait *gatherWait) {
 	}
 }
 
+// requestCheckpoint asks the pair machine for a checkpoint now. The event is pair.Diverged even if
+// the reason is not a difference.
 func (d *Driver) requestCheckpoint(reason string) {
 	d.step(pair.Tick{Now: d.loop.now()})
 	d.step(pair.Diverged{Reason: reason})

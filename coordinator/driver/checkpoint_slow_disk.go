@@ -60,6 +60,8 @@ func (d *Driver) isWaitingForDisk() bool {
 		return true
 	}
 	process, _ := supervise.ReadProcess(h.PID())
+	// A thread of QEMU that waits in the kernel is taken to wait for this host's disk. That counts
+	// until the disk is overdue, or without a limit while no takeover is possible.
 	return process.Blocked && (!d.stall.isOverdue(time.Now(), backlog.Answers) || d.isWitnessOff())
 }
 
@@ -72,7 +74,8 @@ func (d *Driver) excuseSilence() bool {
 		answers = s.disks.Backlog().Answers
 	}
 	before := d.stall.excused.Swap(answers)
-	return answers > before && answers <= before+few || d.isWaitingForDisk()
+	isProgressSlow := answers > before && answers <= before+few
+	return isProgressSlow || d.isWaitingForDisk()
 }
 
 // isWitnessOff reports whether the witness is not ready, so that no host could take over now. It is
@@ -94,8 +97,12 @@ func (d *Driver) findMoment() {
 	}
 	previous, due := d.stats.Began(), time.Now()
 	d.watchers.Go(func() {
+		// quick counts the successive polls in which the other host has answered a disk request,
+		// and idle those that have found no request open.
 		answers, quick, idle := s.disks.Backlog().Answers, 0, 0
 		for polls := 1; quick < quickPolls && (time.Since(due) < mostPostponed || d.isWitnessOff()); polls++ {
+			// The moment is no longer needed if the session or the driver has ended, or if another
+			// checkpoint has begun.
 			if time.Sleep(diskPoll); s.Ctx.Err() != nil || d.ctx.Err() != nil || !d.stats.Began().Equal(previous) {
 				return
 			}
@@ -108,6 +115,7 @@ func (d *Driver) findMoment() {
 			if answers, quick = s.disks.Backlog().Answers, quick+1; answers == before {
 				quick = 0
 			}
+			// Tell the pair machine regularly that the moment is still to come.
 			if quick < quickPolls && polls%quickPolls == 0 {
 				d.post(pair.Moment{IsDiskSlow: true})
 			}

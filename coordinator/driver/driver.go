@@ -75,7 +75,7 @@ type Driver struct {
 	// with the keys that change while the driver runs.
 	cfg      *config.Pair
 	entry    settings.LiveEntry
-	node     string
+	node     string // the name of this host
 	domain   string // the host's failure domain
 	dir      string // the VM's directory for files of its running QEMU
 	state    string // the VM's directory for files that must survive a reboot
@@ -111,36 +111,36 @@ type Driver struct {
 	// isUnchecked is set while the adopted QEMU has not answered checkIntact yet. For QEMU's worker
 	// only.
 	isUnchecked bool
-	clock       clock.Guest
-	clients     guestnet.Watch
+	clock       clock.Guest    // keeps the guest's clock right in spite of pauses
+	clients     guestnet.Watch // checks that clients could reach the VM on this host
 
 	speaking atomic.Bool   // this host has the primary
 	revived  atomic.Uint64 // crashed secondaries that a checkpoint has overwritten
 
 	disks  storage.Requests
-	memory session.Memory
-	sizes  *guest.Sizes
+	memory session.Memory // the first copy of the memory to a secondary
+	sizes  *guest.Sizes   // the VM's memory and number of processors, now and at its next start
 	cards  *guestnet.Cards
 	data   platform.GuestPath // the data paths of all network cards, as one
 
 	backups  backup.Backups
 	notes    *notes.Notes
-	history  history
+	history  history // which host wrote the disks in which period
 	cds      carry.CDFetcher
-	place    copyPlace
+	place    copyPlace   // in the host's queue of copies
 	reserved reservation // for the secondary that is being made here
 
 	stats       tally.Tally
 	views       views
 	fallbacks   *fallback.Set // attached to the contexts of the driver and of its sessions
 	supervision *supervise.Pair
-	supervisor  *supervise.Supervisor // of the host; may be nil
-	waits       waits
-	stall       diskStall
+	supervisor  *supervise.Supervisor  // of the host; may be nil
+	waits       waits                  // how long the VM has waited for the other host
+	stall       diskStall              // how long the disk here has completed no write
 	versions    qemucheck.VersionJudge // loop only
 	partner     string                 // see partnerKind; loop only
-	teller      teller
-	wisher      wisher
+	teller      teller                 // writes the timeline
+	wisher      wisher                 // carries out a stored request to restart the VM
 
 	// Parts that the host's daemon uses as well. They are set before New returns.
 	Peers    Peers
@@ -159,8 +159,8 @@ const (
 	freeTimeout    = 10 * time.Second
 	toldTimeout    = 10 * time.Second // for an event of QEMU that was read already to be posted
 	launchTimeout  = 90 * time.Second // the first launch includes the test of KVM
-	// machineTimeout limits the questions to a new QEMU about its emulated machine.
 	dialTimeout    = 5 * time.Second
+	// machineTimeout limits the questions to a new QEMU about its emulated machine.
 	machineTimeout = 5 * time.Second
 )
 
@@ -264,8 +264,10 @@ func (d *Driver) step(ev pair.Event) {
 	if r, ok := ev.(pair.Received); ok {
 		switch msg := r.Msg.(type) {
 		case pair.Prepare:
-			smaller := d.sizes.Agree(&msg)
-			if !d.offer(r.From, msg, smaller) {
+			// Agree accepts a VM that differs from the entry here only in its sizes. It returns the
+			// sizes of the disks if they are not those configured here.
+			diskSizes := d.sizes.Agree(&msg)
+			if !d.offer(r.From, msg, diskSizes) {
 				return
 			}
 			ev = pair.Received{From: r.From, Msg: msg}
@@ -274,10 +276,13 @@ func (d *Driver) step(ev pair.Event) {
 		case pair.Refused:
 			d.disks.NoteRefusal(r.From, msg)
 		case pair.HandOver:
+			// A switchover moves the VM here, and the primary is paused, so its disks change no
+			// more.
 			if s := d.Sessions.named(msg.Session); s != nil && msg.Paused {
 				s.disks.Given.Store(true)
 			}
 		case pair.Status:
+			// The primary's status has the VM's size, and says whether the images here are damaged.
 			d.sizes.Heard(d.loop.machine, msg)
 			d.disks.Heard(d.loop.machine, msg)
 		}
@@ -291,6 +296,8 @@ func (d *Driver) step(ev pair.Event) {
 	d.saveHistory()
 	takeYield(d)
 	tendPlace(d, ev)
+	// No secondary is expected here any more, so give up the memory and disk space that were
+	// reserved for it.
 	if d.reserved.bytes.Load() > 0 && !d.loop.machine.ExpectsCopy() {
 		defer d.reserved.drop()
 	}
@@ -298,6 +305,7 @@ func (d *Driver) step(ev pair.Event) {
 	for _, a := range actions {
 		d.act(a)
 	}
+	// Save the newest ownership record, for the next run of colod.
 	d.notes.Keep(d.loop.machine.Record(), d.loop.machine.Arbiter())
 }
 
@@ -381,21 +389,23 @@ func (d *Driver) act(a pair.Action) {
 	case pair.Mute:
 		d.workers.path.do(func() { d.post(pair.Muted{Op: a.Op, Err: pair.Why(mute(d.cards, a.LetGo))}) })
 	case pair.Speak:
+		// This host becomes the unprotected primary, and lets the VM's output reach clients. In a
+		// takeover, QEMU leaves COLO meanwhile on its own worker, and freed tracks that attempt.
 		s, freed := d.Sessions.present, d.loop.freed
 		d.workers.path.do(func() {
 			isFreedForTakeover := a.How == pair.TakeOver && freed != nil
 			// If a checkpoint was under way, the state from which the VM continues is known only
 			// when QEMU has left COLO, so the output waits for that. If QEMU never leaves COLO, the
 			// next run of colod finds it so.
-			waits := isFreedForTakeover && s != nil && !s.Quiet()
-			if !waits && isFreedForTakeover && d.disks.Replicates() {
+			mustAwaitQEMU := isFreedForTakeover && s != nil && !s.Quiet()
+			if !mustAwaitQEMU && isFreedForTakeover && d.disks.Replicates() {
 				// The output may confirm writes that are only in the overlays.
 				if !d.workers.qemu.await(freed.saved) {
 					return
 				}
-				waits = !freed.isSaved
+				mustAwaitQEMU = !freed.isSaved
 			}
-			if waits {
+			if mustAwaitQEMU {
 				if !d.workers.qemu.await(freed.done) {
 					return
 				}
@@ -408,6 +418,7 @@ func (d *Driver) act(a pair.Action) {
 			d.post(pair.Speaking{Op: a.Op, Err: pair.Why(speak(d.data, a.How, d.log))})
 		})
 		if a.How == pair.TakeOver {
+			// The console's log here continues that of the former primary.
 			d.Console.Taken()
 		}
 	case pair.Unbind:
@@ -423,6 +434,8 @@ func (d *Driver) act(a pair.Action) {
 	case pair.MarkStopped:
 		d.stats.Stopped(a.At)
 		if d.Sessions.present != nil {
+			// QEMU discards frames that it reads while it pauses the VM. Deaf gives the data path
+			// that interval, so that it can inject the lost TCP segments again.
 			d.data.Deaf(d.stats.Began(), a.At)
 		}
 		d.data.Stopped(a.N, a.At)
@@ -467,6 +480,7 @@ func (d *Driver) moved(a pair.Moved) {
 	}
 	d.log.WithLevel(level).Stringer("from", a.From).Stringer("state", a.To).Stringer("role", a.Role).
 		Uint64("generation", d.loop.machine.Record().Generation).Msg(a.Reason)
+	// A switchover has moved the paused VM to the other host, so both hosts have equal disks.
 	if s := d.Sessions.present; s != nil && s.disks.Given.Load() && a.From == pair.Switching && a.To == pair.Fenced {
 		d.disks.Gave(s.disks)
 	}
@@ -505,14 +519,18 @@ func (d *Driver) send(a pair.Send) {
 			return
 		}
 		s.Ctx = d.entry.Attach(d.fallbacks.Attach(s.Ctx))
-		now := protect(s)
-		now.disks.Dial = func(ctx context.Context) (net.Conn, error) { return d.Sessions.streams.Dial(ctx, s, peer.ClassDisk) }
-		d.Sessions.set(now)
+		present := protect(s)
+		present.disks.Dial = func(ctx context.Context) (net.Conn, error) { return d.Sessions.streams.Dial(ctx, s, peer.ClassDisk) }
+		d.Sessions.set(present)
 		p.Secret = s.Secret()
 		if d.disks.Replicates() { // the other host judges its images by the newest records
 			d.history.NoteImages(d.disks.Book.Report())
 			p.Identity = d.history.Report()
 		}
+		// The copy replaces the other host's images. That host is to keep its former images if the
+		// disks here may be damaged (KeepFormer), or at least until the copy is complete
+		// (Doubtful). Both apply if its images may be better than those here, unless an operator
+		// has allowed that they are overwritten.
 		p.KeepFormer, p.Doubtful = d.disks.Keeps(a.To)
 		if p.Overwrite = d.disks.MayOverwrite(a.To); !p.Overwrite && d.history.MayBeBetter(a.To) {
 			p.KeepFormer, p.Doubtful = true, true
@@ -537,6 +555,7 @@ func (d *Driver) offer(from string, p pair.Prepare, disks []int64) bool {
 		d.log.Warn().Err(err).Str("peer", from).Msg("request for a secondary without a usable secret")
 		return false
 	}
+	// The machine type goes into QEMU's command line, where these characters could add options.
 	if strings.ContainsAny(p.Machine, ",= \n") {
 		d.log.Warn().Str("peer", from).Str("machine", termsafe.Foreign(p.Machine)).Msg("request for a secondary with a machine type that is none")
 		return false
@@ -613,6 +632,8 @@ func (d *Driver) onProxy(card int, ev proxy.Event) {
 		// The code below passes the divergence on to others, so the setting for payloads applies
 		// from here on.
 		ev.Divergence = d.Reports.Payload.Divergence(ev.Divergence)
+		// A divergence is reported again when its exact position is known. Only the first report
+		// asks for a checkpoint.
 		if d.stats.Diverged(ev.Divergence) {
 			d.Reports.Tolerances.Blamed(ev.Rule)
 			d.waits.takeDivergence(&ev.Divergence)
@@ -636,6 +657,7 @@ func (d *Driver) onProxy(card int, ev proxy.Event) {
 		d.stats.Covered(ev)
 		d.waits.takeCheckpoint(ev.Longest - time.Since(d.stats.Began()))
 	case proxy.Talks:
+		// In epoch mode, the VM has sent or received something.
 		d.loop.box.post(func() {
 			d.cadence.Talked()
 			d.step(pair.Tick{Now: d.loop.now()})

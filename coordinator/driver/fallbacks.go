@@ -26,6 +26,8 @@ func (d *Driver) reportQEMUFallbacks(h *qemuHandle) (end func()) {
 		}
 		fallback.NoKVM.Report(ctx, cause)
 	}
+	// With this fallback, the first checkpoint of a new secondary takes as long as a copy of the
+	// whole memory.
 	if h.Accel() == "kvm" && !sandbox.MayFilter() {
 		fallback.FullDirtyLog.Report(ctx, "colod cannot filter QEMU's system calls")
 	}
@@ -36,9 +38,12 @@ func (d *Driver) reportQEMUFallbacks(h *qemuHandle) (end func()) {
 	if h.confinedWhy != "" {
 		fallback.NotConfined.Report(ctx, h.confinedWhy)
 	}
+	// OwnAgent says that colod makes the port of the guest agent, and vm.args does not.
 	if d.cfg.VM.OwnAgent() && h.agent == nil {
 		fallback.NoAgentPort.Report(ctx, "its QEMU has no port for the guest agent")
 	}
+	// From version 10 on, QEMU gives free memory back to the kernel after each checkpoint, and
+	// takes it again page by page. jemalloc avoids that cost.
 	if d.cfg.VM.Allocator == "auto" && !h.Version().Less(10, 0, 0) && lacksJemalloc(h.PID()) {
 		cause := "it was started without it"
 		if qmp.Jemalloc() == "" {
@@ -56,7 +61,7 @@ func lacksJemalloc(pid int) bool {
 }
 
 // reportOlderHost reports a fallback if the session's other host lacks one of the state relay's
-// features.
+// features. The state relay carries the checkpoints between the two QEMUs.
 func (d *Driver) reportOlderHost(s *protection) {
 	for _, feature := range []string{session.OffersDifferences, session.OffersEqualPages, session.OffersEarly, runahead.Offer} {
 		if !d.network.Offers(s.With, feature) {

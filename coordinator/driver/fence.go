@@ -45,6 +45,7 @@ func (d *Driver) fence(node string) (failed string) {
 	} else {
 		err = run()
 	}
+	// The judge has decided to leave the host on. That is no failure of the command.
 	if errors.Is(err, fencing.ErrSpared) {
 		d.log.Warn().Str("node", node).Msg("the lost host is not fenced: " + err.Error())
 		return ""
@@ -68,14 +69,15 @@ func runFencing(ctx context.Context, cfg *config.Pair, node string, args []strin
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.WaitDelay = time.Second // a child that keeps the output open must not block colod
 	// A program on a mount that hangs cannot be killed.
-	late, giveUp := context.WithTimeout(context.Background(), limit.D()+2*cmd.WaitDelay)
+	waitCtx, giveUp := context.WithTimeout(context.Background(), limit.D()+2*cmd.WaitDelay)
 	defer giveUp()
-	out, err := bounded.Await(late, cmd.CombinedOutput)
+	out, err := bounded.Await(waitCtx, cmd.CombinedOutput)
 	if err != nil && ctx.Err() != nil {
 		err = fmt.Errorf("no end within %s: %w", limit, err)
 	}
-	said := audit.Hide(string(out), args, node, cfg.Name)
-	if text := strings.TrimSpace(said[max(0, len(said)-fenceOutput):]); err != nil && text != "" {
+	// The output may repeat a password from the arguments.
+	output := audit.Hide(string(out), args, node, cfg.Name)
+	if text := strings.TrimSpace(output[max(0, len(output)-fenceOutput):]); err != nil && text != "" {
 		return fmt.Errorf("%w; its output: %s", err, text)
 	}
 	return err

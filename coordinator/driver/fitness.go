@@ -54,6 +54,7 @@ func listMTUs(cfg *config.Pair, t hardware.Traits) (all []int) {
 func checkMTU(d *Driver, i int) error {
 	card, h := d.cfg.Cards()[i], d.qemu.Load()
 	need := int(readTraits(h).MTUs[card.HardwareAddr().String()])
+	// This host runs the secondary, and the primary's host has sent an MTU for this card.
 	if s := d.Sessions.shared.Load(); h != nil && s != nil && !d.speaking.Load() && i < len(s.asked.MTUs) {
 		need = s.asked.MTUs[i]
 	}

@@ -24,14 +24,15 @@ import (
 func (d *Driver) watchChanges(s *protection, ram *qmp.RAM) {
 	ctx, cancel := d.untilEndOf(s)
 	defer cancel()
-	due := func(still func() bool) {
+	due := func(isStillDue func() bool) {
 		d.loop.box.post(func() {
-			if still() {
+			if isStillDue() {
 				d.step(pair.Tick{Now: d.loop.now()})
 				d.step(pair.MemoryChanged{})
 			}
 		})
 	}
+	// Rerun starts the sampler again whenever the VM's settings change.
 	d.entry.Rerun(ctx, func(ctx context.Context) { d.cadence.WatchMemory(ctx, ram, due) })
 }
 

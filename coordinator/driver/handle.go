@@ -65,12 +65,12 @@ func (h *qemuHandle) isForeignMigration(status string) bool {
 	if status == "setup" && !h.colo.Load() {
 		h.leaving = true
 	}
-	was := h.leaving
+	isForeign := h.leaving
 	switch status {
 	case "completed", "failed", "cancelled":
 		h.leaving = false
 	}
-	return was
+	return isForeign
 }
 
 // running returns this QEMU as other packages know it, or nil if h is nil.
@@ -136,7 +136,7 @@ func (h *qemuHandle) letGo() {
 // was a SHUTDOWN. died is called when QEMU has died. watch adds no delay of its own, because the
 // death of the primary's QEMU starts a takeover.
 func (h *qemuHandle) watch(events <-chan qmp.Event, on func(qmp.Event) bool, died func()) {
-	ended := false
+	sawShutdown := false
 	for {
 		select {
 		case e, ok := <-events:
@@ -144,9 +144,9 @@ func (h *qemuHandle) watch(events <-chan qmp.Event, on func(qmp.Event) bool, die
 				events = nil
 				continue
 			}
-			ended = on(e) || ended
+			sawShutdown = on(e) || sawShutdown
 		case <-h.Died():
-			if !ended {
+			if !sawShutdown {
 				h.awaitShutdownEvent(events, on)
 			}
 			died()
@@ -211,6 +211,7 @@ func (h *qemuHandle) check(a pair.CheckVM) pair.VMChecked {
 	switch {
 	case h == nil:
 		return pair.VMChecked{Op: a.Op, Err: "there is none"}
+	// With a.Now, the check must not wait for other commands.
 	case a.Now && h.Unanswered() > 0:
 		return pair.VMChecked{Op: a.Op, Err: "the monitor has not answered an earlier command yet"}
 	}

@@ -22,6 +22,8 @@ func renewHold(ctx context.Context, d *Driver) {
 	if !is {
 		return
 	}
+	// An empty Why lets the VM start. On says that the VM only waits for its turn in the start
+	// order.
 	hold := pair.Ask{Op: wiretext.OpHoldStart, Why: judge.ExplainUnknownSettings(ctx, d.Config(), d.VM() != nil)}
 	if hold.Why == "" && d.VM() == nil {
 		hold.Why, hold.On = judge.ExplainStartOrder(d.Config()), true

@@ -24,6 +24,10 @@ import (
 // This file loads and saves the history of the VM's disks: which host wrote them in which period.
 // From the histories, the hosts decide whose images are current (package identity, and
 // docs/dev/identity.md).
+//
+// An installation ID tells this host from another machine that had the same name. The Book (package
+// images) has a record of each image file. The floor of a history is the last generation in which a
+// release without histories had the disks.
 
 const (
 	historyKind = "colod-history-1"
@@ -84,6 +88,7 @@ func (d *Driver) saveHistory() {
 			d.workers.disk.do(d.disks.Book.Save)
 		}
 	}()
+	// Nothing has changed since the last report that was queued for saving.
 	if r == h.queued || h.queued != nil && r.Equals(&h.queued.History) {
 		return
 	}
@@ -136,14 +141,17 @@ func (d *Driver) explainOneCopy() string {
 	if !isOff || !d.disks.Replicates() || d.history.IsReplaced() {
 		return ""
 	}
+	// holders are the hosts from whose disks the VM could start without a loss.
 	var holders []string
 	if m.Loses() == "" {
 		holders = append(holders, d.node)
 	}
 	for _, name := range m.Peers() {
 		switch s := m.PeerStatus(name); {
+		// A listed host has sent no status, or a host still has a QEMU.
 		case s == nil && slices.Contains(d.Config().Peers(d.node), name), s != nil && s.HasVM:
 			return "" // which disks that host has is not known
+		// That host reports nothing against its images.
 		case s != nil && s.Images == "":
 			holders = append(holders, name)
 		}

@@ -89,6 +89,7 @@ func (d *Driver) readModel(raw json.RawMessage) (*model, error) {
 	}
 	m := &model{size: guest.SizeOf(d.sizes.Asked(&s.Prepare)), asked: s.Prepare}
 	m.sizes = d.sizes.Agree(&s.Prepare)
+	// Agree has put this host's fingerprint into s if the two machines differ only in their sizes.
 	if s.Guest != d.sizes.Fingerprint() {
 		return nil, errors.New("the VM's configuration describes a different machine than the snapshot does")
 	}
@@ -109,13 +110,14 @@ func (d *Driver) readModel(raw json.RawMessage) (*model, error) {
 // findSavedModel returns the model of the snapshot from whose memory the VM resumes if it is
 // launched now. It returns nil if the VM boots.
 func (d *Driver) findSavedModel() *model {
+	// GoesOn returns the snapshot's description of the VM, and the file with its memory.
 	raw, file := d.disks.GoesOn()
 	if raw == nil {
 		return nil
 	}
 	m, err := d.readModel(raw)
 	if err != nil {
-		d.disks.Boots(err)
+		d.disks.Boots(err) // notes why the VM boots instead
 		return nil
 	}
 	m.state = file

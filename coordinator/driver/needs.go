@@ -38,6 +38,8 @@ func needs(cfg *config.Pair, domain string, h *qemuHandle, size guest.Size) plac
 	if h != nil {
 		n.QEMU, n.Machine, n.Accel = h.Version().String(), cmp.Or(h.machine, n.Machine), cmp.Or(h.processor.Accel, n.Accel)
 	}
+	// With KVM, the models host and max give the VM the features of this host's processor, so the
+	// secondary's host needs them too.
 	if model, _, _ := strings.Cut(vm.CPU, ","); slices.Contains([]string{"host", "max"}, model) && n.Accel != "tcg" {
 		info, _ := os.ReadFile("/proc/cpuinfo")
 		_, n.CPUFeatures = platform.CPUInfo(info)

@@ -18,6 +18,9 @@ import (
 // This file has the driver's dealings with the site's other hosts, which the code calls nodes: the
 // choice of a host for a new secondary, and the Network interface. It also cleans up after a
 // deleted VM.
+//
+// A spare is a host that may run a secondary although the VM's entry does not list it. The partner
+// is the host that last had the VM's other copy (partner.go).
 
 // factsWait is how long a host that has just started may take to find out what it can run. Until
 // then there is no known reason against that host, although the VM might not work there. After this
@@ -37,6 +40,8 @@ func (d *Driver) choose(a pair.Choose, latest time.Duration) {
 	}
 	needs := needs(d.Config(), d.domain, h, h.sizeOr(d.sizes))
 	needs.Last, needs.Partner = a.Last, d.partner
+	// The partner is preferred, so try again shortly if it is about to become ready. That does not
+	// apply if the choice is limited to certain hosts (a.Only).
 	if m := d.loop.machine; !a.Only && d.loop.now() < latest && d.awaitsPartner() {
 		time.AfterFunc(20*time.Millisecond, func() {
 			d.loop.box.post(func() {
@@ -55,6 +60,7 @@ func (d *Driver) choose(a pair.Choose, latest time.Duration) {
 	all = dropOlderHosts(readTraits(h), all, d.network, otherVersions)
 	node, reason, refused := placement.Choose(needs, all)
 	maps.Copy(refused, otherVersions)
+	// The chosen host does not know yet what it can run (see factsWait), so try again shortly.
 	if d.loop.now() < latest && slices.ContainsFunc(all, func(f placement.Facts) bool { return f.Name == node && f.Starting }) {
 		time.AfterFunc(20*time.Millisecond, func() { d.loop.box.post(func() { d.choose(a, latest) }) })
 		return
@@ -66,6 +72,7 @@ func (d *Driver) choose(a pair.Choose, latest time.Duration) {
 	case node == "":
 		ev.Err = placement.Refusals(refused)
 	case joinQueue(d, a):
+		// Other VMs may be copied first. choose is called again when it is this VM's turn.
 		return
 	default:
 		d.Peers.Meet(node)

@@ -31,6 +31,8 @@ func (d *Driver) takeNotice(from string, body []byte) error {
 		d.loop.box.post(func() { d.teller.narrator.TakeCause(now, from, n.Session, n.Cause) })
 	}
 	s, h := d.Sessions.shared.Load(), d.qemu.Load()
+	// The rest of a notice counts only for the present session, from its other host, and while a
+	// QEMU runs here.
 	if err != nil || s == nil || h == nil || s.With != from || s.Name != n.Session {
 		return err
 	}
@@ -67,6 +69,8 @@ func (d *Driver) judgeVersions(ev pair.Event) {
 			session, cause = msg.Session, msg.Reason
 		}
 	}
+	// Only a failure of the present session counts, after QEMU was asked to copy the memory and
+	// before the VM is protected.
 	if cause == "" || s == nil || s.Name != session || !s.copying.Load() || d.loop.machine.State() != pair.Syncing {
 		return
 	}

@@ -40,5 +40,6 @@ func (d *Driver) notePartner() {
 // again.
 func (d *Driver) awaitsPartner() bool {
 	s := d.loop.machine.PeerStatus(d.partner)
-	return s != nil && !s.Ready && s.Generation < d.loop.machine.Record().Generation && (s.State == pair.Stopped || s.State == pair.Idle)
+	isBehind := s != nil && !s.Ready && s.Generation < d.loop.machine.Record().Generation
+	return isBehind && (s.State == pair.Stopped || s.State == pair.Idle)
 }

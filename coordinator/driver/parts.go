@@ -113,6 +113,8 @@ func (d *Driver) checkGuest(ctx context.Context) error {
 	if a := d.Agent(); a != nil {
 		return a.Ping(ctx)
 	}
+	// colod has no connection of its own to the agent. The configuration may name a socket at which
+	// the agent can be asked.
 	path := d.cfg.VM.AgentSocket()
 	if path == "" || d.qemu.Load() == nil {
 		return nil

@@ -67,10 +67,10 @@ func (p *pause) await(limit time.Duration) {
 	if over == nil || left <= 0 {
 		return
 	}
-	late := time.NewTimer(left)
-	defer late.Stop()
+	timeout := time.NewTimer(left)
+	defer timeout.Stop()
 	select {
 	case <-over:
-	case <-late.C:
+	case <-timeout.C:
 	}
 }

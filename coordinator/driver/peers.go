@@ -17,7 +17,7 @@ type Peers struct {
 
 	mu    sync.Mutex
 	names []string
-	stake rollcall.Stake
+	stake rollcall.Stake // this host's role, copy and cards, for a roll call (package rollcall)
 
 	lost sync.Map // the names of the hosts whose last report was Down
 }

@@ -32,6 +32,9 @@ import (
 // means this QEMU process.
 //
 // The functions here run on QEMU's worker unless they say otherwise.
+//
+// To free a QEMU is to make it leave COLO. Overlays are the temporary layers that hold a
+// secondary's own disk writes. A takeover commits them into the images.
 
 // turn returns the right to work on QEMU. Only QEMU's worker may call it.
 func (d *Driver) turn() platform.Turn { return platform.Turn{VM: d.qemu.Load().running()} }
@@ -54,6 +57,7 @@ func (d *Driver) take(qemu platform.VM, id uint64, want guest.Size) *qemuHandle 
 	}
 	endFallbacks := d.reportQEMUFallbacks(h)
 	d.qemu.Store(h)
+	// Read the sizes of the disks, and how QEMU writes them.
 	d.disks.Look(d.turn())
 	if path := guest.Variables(d.cfg, d.stateDir); path != "" {
 		d.watchers.Go(func() { guest.SyncVariables(path, h.quit) })
@@ -94,17 +98,18 @@ func (d *Driver) onQEMUEvent(h *qemuHandle, e qmp.Event) bool {
 			d.revived.Add(1)
 			d.Crashes.Over()
 		}
+		// colod has paused the VM for its own work, which the pair machine does not see.
 		if h.aside.stopped() {
 			return false
 		}
 		d.post(pair.VMStopped{VM: h.id, At: e.Time})
 	case qmp.EventResume:
 		d.stats.Resumed(e.Time)
-		if stood := e.Time.Sub(h.stopped); !h.stopped.IsZero() && stood > 0 {
+		if pausedFor := e.Time.Sub(h.stopped); !h.stopped.IsZero() && pausedFor > 0 {
 			if d.speaking.Load() { // before the measurement that Lost may cause
-				d.clock.Loss.Add(stood)
+				d.clock.Loss.Add(pausedFor)
 			}
-			d.clock.Lost(stood)
+			d.clock.Lost(pausedFor)
 		} else if h.stopped.IsZero() && d.speaking.Load() {
 			// The VM was paused before this run of colod adopted it.
 			d.clock.Resume()
@@ -112,6 +117,7 @@ func (d *Driver) onQEMUEvent(h *qemuHandle, e qmp.Event) bool {
 		h.stopped = time.Time{}
 		h.paused.end()
 		if !h.aside.resumed() {
+			// Other work on QEMU may continue once the secondary has loaded the checkpoint.
 			d.Sessions.shared.Load().findLead().After(runahead.Loaded, func(error) { d.barrier.open() })
 			d.post(pair.VMResumed{VM: h.id, At: e.Time})
 		}
@@ -129,6 +135,7 @@ func (d *Driver) onQEMUEvent(h *qemuHandle, e qmp.Event) bool {
 		d.post(pair.COLOExit{VM: h.id, Reason: reason})
 		markExpendable(d.ctx, h, false) // maintenance may hold the takeover back
 	case qmp.EventReset:
+		// colod has asked for this reset itself, to repair a secondary's devices.
 		if h.resetter.ClaimResetEvent() {
 			return false
 		}
@@ -188,7 +195,9 @@ func (d *Driver) findQEMU(a pair.FindVM) {
 		return
 	}
 	ev := pair.VMFound{Op: a.Op}
-	if _, gone := qmp.Identity(d.dir); !errors.Is(err, qmp.ErrNoVM) && !errors.Is(gone, qmp.ErrNoVM) {
+	// The adoption has failed. The process that QEMU's directory names may still exist, or may have
+	// ended and left its files.
+	if _, idErr := qmp.Identity(d.dir); !errors.Is(err, qmp.ErrNoVM) && !errors.Is(idErr, qmp.ErrNoVM) {
 		// This QEMU may be the only copy of the VM. freeQEMU tries again to adopt it.
 		d.log.Warn().Err(err).Msg("QEMU runs here and does not answer; colod tries to adopt it until it does")
 		d.unadopted, ev.Found = a.Op, true
@@ -208,6 +217,8 @@ func (d *Driver) findQEMU(a pair.FindVM) {
 // adopted takes a QEMU that was found running. tell gets the event for the pair machine.
 func (d *Driver) adopted(ctx context.Context, qemu platform.VM, id uint64, tell func(pair.VMFound)) {
 	d.log.Info().Int("pid", qemu.PID()).Stringer("qemu", qemu.Version()).Msg("a running QEMU was found and is adopted")
+	// Settle ends an interrupted enlargement or commit of the disks. It comes before the query of
+	// the run state, because the earlier colod may have paused the VM for that operation.
 	settled := d.disks.Settle(ctx, qemu)
 	ev := pair.VMFound{Op: id, Found: true}
 	if c, err := qemu.QueryColo(ctx); err == nil {
@@ -221,6 +232,7 @@ func (d *Driver) adopted(ctx context.Context, qemu platform.VM, id uint64, tell 
 		// Earlier releases pause a secondary in epoch mode, although no operator has asked for it.
 		ev.Paused = !ev.Copy
 	case st.Status == "postmigrate":
+		// The VM was migrated away from this QEMU.
 		ev.Left = true
 	}
 	d.Console.Begins()
@@ -236,9 +248,9 @@ func (d *Driver) adopted(ctx context.Context, qemu platform.VM, id uint64, tell 
 	if kind := d.Crashes.Present(); kind != "" {
 		d.guestCrashed(h, kind)
 	}
-	d.disks.Found(h.run, st.Status)
-	d.backups.Drop(d.turn()) // a backup may have ended with the earlier colod
-	d.backups.Release(h.agent)
+	d.disks.Found(h.run, st.Status) // handles a pause at a disk error
+	d.backups.Drop(d.turn())        // a backup may have ended with the earlier colod
+	d.backups.Release(h.agent)      // thaws the file systems that such a backup has frozen
 }
 
 // adoptLate adopts the QEMU that did not answer when colod started.
@@ -290,17 +302,19 @@ func (d *Driver) launchQEMU(a pair.LaunchVM, s *protection) error {
 		}
 	}
 	began := time.Now()
-	cfg, like := guest.WithSize(d.cfg, d.sizes.Next()), (*model)(nil)
+	// original is the machine whose memory the new QEMU continues from: the primary, or the VM in a
+	// snapshot. It stays nil if the VM boots.
+	cfg, original := guest.WithSize(d.cfg, d.sizes.Next()), (*model)(nil)
 	if a.Incoming {
-		like = &s.model
+		original = &s.model
 		if s.sizes != nil {
 			d.disks.Smaller(s.sizes)
 		}
 	} else {
-		like = d.findSavedModel()
+		original = d.findSavedModel()
 	}
-	if like != nil {
-		cfg = like.pair(d.cfg)
+	if original != nil {
+		cfg = original.pair(d.cfg)
 	} else {
 		cfg.Nodes = d.Config().Nodes
 		cfg.VM.Traits = chooseTraits(cfg, d.network)
@@ -318,24 +332,24 @@ func (d *Driver) launchQEMU(a pair.LaunchVM, s *protection) error {
 			return err
 		}
 	}
-	loads := cfg.VM.State != ""
-	if loads {
-		ctx, cancel = context.WithTimeout(parent, launchTimeout+readTime(like.size.Memory))
+	loadsSnapshot := cfg.VM.State != ""
+	if loadsSnapshot {
+		ctx, cancel = context.WithTimeout(parent, launchTimeout+readTime(original.size.Memory))
 		defer cancel()
 	}
 	qemu, err := d.startQEMU(ctx, cfg, a.Incoming)
 	if err != nil {
 		d.disks.NotOpened()
 	}
-	if err != nil && loads {
-		d.disks.Boots(err)
+	if err != nil && loadsSnapshot {
+		d.disks.Boots(err) // notes why the VM boots instead
 		return d.launchQEMU(a, s)
 	}
 	if err != nil {
 		return err
 	}
 	d.disks.Opened()
-	if !loads {
+	if !loadsSnapshot {
 		d.noteWorking(statedir.NoteWorking)
 	}
 	h := d.take(qemu, a.Op, guest.SizeOf(cfg))
@@ -345,7 +359,7 @@ func (d *Driver) launchQEMU(a pair.LaunchVM, s *protection) error {
 	switch {
 	case a.Incoming:
 		d.sizes.Follow(h.size())
-	case loads:
+	case loadsSnapshot:
 		d.clock.Resume()
 		d.sizes.Found(h.size())
 	default:
@@ -364,12 +378,13 @@ func (d *Driver) launchQEMU(a pair.LaunchVM, s *protection) error {
 	d.log.Info().Int("pid", qemu.PID()).Stringer("qemu", qemu.Version()).Bool("incoming", a.Incoming).
 		Dur("took_ms", time.Since(began)).Msg("VM launched")
 	if !a.Incoming {
-		if !loads {
+		if !loadsSnapshot {
 			d.supervision.Guest.Boots.Add(1)
 		}
 	} else {
 		d.qemu.Load().colo.Store(true)
 		d.sendNotice(s, qemucheck.Notice{QEMU: qemu.Version().String()})
+		// Export the images here to the primary's host, which copies its disks into them.
 		err := d.disks.Offer(ctx, d.turn(), s.disks)
 		if err == nil {
 			d.openCopyMemory(ctx, qemu, s)
@@ -528,6 +543,8 @@ func (d *Driver) powerDown() {
 	}
 	if a := d.Agent(); a != nil {
 		d.watchers.Go(func() {
+			// For an orderly restart, the agent shuts any guest down. Otherwise the agent is used
+			// only for Windows.
 			if p := ReadWish(d); p.Phase == restart.Ending && p.Wish.Orderly {
 				// Only the VM's state shows whether the agent or the button has worked.
 				_ = a.Shutdown(d.ctx, "powerdown")
@@ -627,6 +644,7 @@ func (d *Driver) freeQEMU(s *protection, secondary bool, saved func()) error {
 	if h == nil {
 		return qmp.ErrNoVM
 	}
+	// An adopted QEMU may hold half of a checkpoint, and must not take over then (adopt.go).
 	if d.isUnchecked && s == nil {
 		if err := d.checkIntact(ctx, h); err != nil {
 			return err
@@ -652,8 +670,9 @@ func (d *Driver) freeQEMU(s *protection, secondary bool, saved func()) error {
 	if !secondary || areOverlaysSaved(d) {
 		saved()
 	}
-	ran := d.stats.LastResume()
+	lastResume := d.stats.LastResume()
 	began := time.Now()
+	// LostHeartbeat is QEMU's name for leaving COLO. It returns when the VM runs.
 	resumed, err := h.LostHeartbeat(ctx)
 	if err != nil {
 		return err
@@ -663,6 +682,8 @@ func (d *Driver) freeQEMU(s *protection, secondary bool, saved func()) error {
 	if s == nil || !secondary {
 		return nil
 	}
+	// n counts the checkpoints that QEMU has received, but whose end the data path does not know
+	// of. toldAt is the newest RESUME that the data path does know of.
 	n, toldAt := s.Untold()
 	if n == 0 {
 		return nil
@@ -670,8 +691,8 @@ func (d *Driver) freeQEMU(s *protection, secondary bool, saved func()) error {
 	// The last checkpoint arrived completely, so this copy has the state that the primary had then.
 	// The data path has to know that before it releases output.
 	at := resumed
-	if n == 1 && ran.After(toldAt) {
-		at = ran // the VM had resumed before QEMU was freed
+	if n == 1 && lastResume.After(toldAt) {
+		at = lastResume // the VM had resumed before QEMU was freed
 	}
 	d.log.Info().Msg("the last checkpoint arrived completely: the VM continues from it")
 	d.data.SecondaryStopped(at)
@@ -754,6 +775,7 @@ func (d *Driver) startColo(s *protection) error {
 	if c := d.place.Load(); c != nil {
 		c.haveDisks()
 	}
+	// Give both hosts the same snapshots, in the background.
 	d.watchers.Go(func() { d.disks.ShareLater(s.disks) })
 	if d.network.Offers(s.With, runahead.Offer) {
 		s.openLead(h.size().Memory)

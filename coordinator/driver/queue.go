@@ -49,6 +49,8 @@ func (p *copyPlace) leave() {
 // choice is made again, because the hosts may have changed.
 func joinQueue(d *Driver, a pair.Choose) bool {
 	m := d.loop.machine
+	// A choice that is limited to certain hosts (a.Only) does not wait. Nor does a choice that the
+	// pair machine has given up, or one that has its place in the queue already.
 	if c := d.place.Load(); a.Only || !m.AwaitsChoice(a.Op) || c != nil && c.choice == a.Op {
 		return false
 	}
@@ -105,7 +107,9 @@ func tendPlace(d *Driver, ev pair.Event) {
 		return
 	}
 	_, isPaused := ev.(pair.VMStopped)
-	if m.State() != pair.Syncing && !m.AwaitsChoice(c.choice) || isPaused && c.disks.Err() != nil {
+	isCopyOver := m.State() != pair.Syncing && !m.AwaitsChoice(c.choice)
+	// c.disks has ended when the disks are copied, so a pause after that is the copy's final one.
+	if isCopyOver || isPaused && c.disks.Err() != nil {
 		d.place.leave()
 	}
 }

@@ -93,6 +93,8 @@ func (d *Driver) checkSettled(alive bool) error {
 		isBetweenLaunches := m.Cause().IsStartFailure() && d.workers.qemu.doIfIdle(func() {})
 		settled = isBetweenLaunches && !alive && d.VM() == nil
 	case pair.Solo, pair.Syncing, pair.Protected, pair.Checkpointing:
+		// A primary keeps running without its driver. A secondary ends with its driver, so the
+		// other host must be known to run the primary.
 		primary := m.PeerStatus(m.Partner())
 		if d.doubtsPartner() {
 			primary = nil
@@ -133,7 +135,7 @@ func (d *Driver) close(open bool, before func() error) error {
 	d.workers.qemu.close()
 	d.workers.arbiter.close()
 	d.workers.disk.close()
-	ended := before()
+	beforeErr := before()
 	h := d.qemu.Load()
 	if h != nil {
 		d.disks.Close(d.turn())
@@ -150,21 +152,22 @@ func (d *Driver) close(open bool, before func() error) error {
 	}
 	d.writeHistory(d.history.Report()) // the closed worker may have dropped this write
 	if h == nil {
-		return errors.Join(ended, d.data.Close(), d.cards.Remove())
+		return errors.Join(beforeErr, d.data.Close(), d.cards.Remove())
 	}
-	errs := []error{ended}
-	alone := d.loop.machine.State() == pair.Solo
-	if alone {
+	errs := []error{beforeErr}
+	staysReachable := d.loop.machine.State() == pair.Solo
+	if staysReachable {
 		ctx, cancel := context.WithTimeout(context.Background(), pathTimeout)
 		defer cancel()
 		errs = append(errs, d.data.Solo(ctx))
 		if n := d.data.Stats().Rewritten; n > 0 && !open {
-			alone = false
+			staysReachable = false
 			d.log.Warn().Int("connections", n).Msg("connections that survived a takeover are kept, so the VM is unreachable until colod runs again; with colod host stop it would stay reachable, and only these connections would pause")
 		}
 	}
 	errs = append(errs, d.data.Close())
-	if alone {
+	if staysReachable {
+		// From here on the kernel carries the VM's traffic, without colod.
 		errs = append(errs, d.cards.SetMode(proxy.Pass))
 	}
 	return errors.Join(append(errs, d.cards.Detach())...)

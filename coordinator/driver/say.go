@@ -13,6 +13,9 @@ import (
 
 // This file writes what happens to the VM into the host's timeline, in sentences for people. It
 // also publishes the events that are not changes of state.
+//
+// The timeline is the list that colod events shows. The narrator (package events) watches the pair
+// machine's steps, and turns them into facts, from which the timeline's sentences are made.
 
 // timelineKeeper is a Network that keeps a timeline.
 type timelineKeeper interface {

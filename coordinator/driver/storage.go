@@ -80,6 +80,7 @@ func (d *Driver) tellWorth(r arbiter.Record) {
 		if r.Ended && d.disks.Replicates() {
 			d.disks.Book.NoteShutdown()
 		}
+		// The argument says whether the VM has run before. A new VM may begin with any image.
 		d.post(d.disks.Worth(r.Generation > 1))
 	}
 }

@@ -32,6 +32,7 @@ func readTraits(h *qemuHandle) hardware.Traits {
 func chooseTraits(cfg *config.Pair, network Network) hardware.Traits {
 	for _, n := range cfg.Nodes {
 		// A host that has not described itself yet offers nothing.
+		// So OffersDifferences serves as the sign that a host has described itself.
 		if network.Offers(n.Name, session.OffersDifferences) && !network.Offers(n.Name, hardware.Offer) {
 			return hardware.Traits{}
 		}

@@ -28,7 +28,7 @@ type view struct {
 	role   pair.Role
 	reason string
 	cause  pair.Cause // of reason
-	since  time.Time
+	since  time.Time  // when the VM entered this state
 	record arbiter.Record
 	peer   api.Peer   // the other host of the session or the record, or else the first peer
 	peers  []api.Peer // all other hosts of the VM
@@ -95,6 +95,8 @@ func (d *Driver) look() view {
 		strangers: m.Strangers(), loses: m.Loses(), killed: findKill(m),
 		parted: d.history.ExplainParted(), oneCopy: d.explainOneCopy(),
 	}
+	// A change of roles no longer counts as under way when it has lasted for changeLimit, and the
+	// state has not changed for that long either.
 	if v.changes, v.copies = m.FindWork(); !v.changes {
 		d.views.settled = time.Now()
 	} else {
@@ -103,8 +105,8 @@ func (d *Driver) look() view {
 	partner := m.Partner()
 	for i, name := range m.Peers() {
 		p := api.Peer{Node: name, Up: m.PeerUp(name)}
-		if said := m.PeerStatus(name); said != nil {
-			p.State, p.Ready = said.State.String(), said.Ready
+		if status := m.PeerStatus(name); status != nil {
+			p.State, p.Ready = status.State.String(), status.Ready
 		}
 		v.peers = append(v.peers, p)
 		if name == partner || i == 0 && partner == "" {
@@ -209,7 +211,7 @@ const recentCheckpoints = 8
 // Status returns the VM's present status. For a part that does not answer, it has the last known
 // values. The second result is false if the driver has ended.
 func (d *Driver) Status() (api.PairStatus, bool) {
-	v, silent := d.views.pair.ask()
+	v, loopSilentSince := d.views.pair.ask()
 	if d.loop.hasEnded() {
 		return api.PairStatus{Pair: d.cfg.Name, Node: d.node}, false
 	}
@@ -223,7 +225,7 @@ func (d *Driver) Status() (api.PairStatus, bool) {
 		st.Speaker = ""
 	}
 	if v.loses != "" {
-		st.Loses = v.loses + d.disks.Written()
+		st.Loses = v.loses + d.disks.Written() // adds when the images were last written
 	}
 	if m := d.notes.Maintenance(); m != nil {
 		st.Maintenance = &api.MaintenanceInfo{Why: m.Why, Since: api.Moment(m.Since)}
@@ -255,6 +257,7 @@ func (d *Driver) Status() (api.PairStatus, bool) {
 	default:
 		st.Ended, st.StoppedOn = verdict.Stopped, r.Speaker
 	}
+	// The VM is off for a restart and is to run again, or that is not known yet.
 	if p := progress; p.Phase == restart.Off || p.Phase == restart.Due || p.Phase == restart.Unknown {
 		if st.StartsAfter = p.Why; p.Failure != "" {
 			st.Reason += "; its start has failed: " + p.Failure
@@ -272,7 +275,7 @@ func (d *Driver) Status() (api.PairStatus, bool) {
 		}
 		fillMisses(&st.Checkpoints, records, time.Now())
 	}
-	p, still := d.views.traffic.ask()
+	p, pathSilentSince := d.views.traffic.ask()
 	st.Released = released(&p.Stats)
 	st.HoldUS = api.Quantiles{P50: tally.US(p.HoldP50), P99: tally.US(p.HoldP99)}
 	st.Path = pathInfo(&p.Stats)
@@ -283,10 +286,10 @@ func (d *Driver) Status() (api.PairStatus, bool) {
 		})
 	}
 	switch {
-	case !silent.IsZero():
-		st.Problem = unanswered("loop", silent)
-	case !still.IsZero():
-		st.Problem = unanswered("data path", still)
+	case !loopSilentSince.IsZero():
+		st.Problem = unanswered("loop", loopSilentSince)
+	case !pathSilentSince.IsZero():
+		st.Problem = unanswered("data path", pathSilentSince)
 	}
 	return st, true
 }

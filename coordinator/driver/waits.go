@@ -74,7 +74,8 @@ func (w *waits) readCounters() pace.Session {
 	return s
 }
 
-// readWaits tells the supervision what the VM waits for now.
+// readWaits tells the supervision what the VM waits for now. onState says that QEMU may be waiting
+// for the other host on the state connection, so that its monitor does not answer.
 func (d *Driver) readWaits(h *qemuHandle) (onState bool, a supervise.Awaits) {
 	a.KeepSlow = d.Config().KeepSlow
 	s := d.Sessions.shared.Load()
@@ -92,8 +93,12 @@ func (d *Driver) readWaits(h *qemuHandle) (onState bool, a supervise.Awaits) {
 		}
 		switch {
 		case st.Phase == relay.Loading, st.Phase == relay.Transferring && (st.Unread || !a.Pause && s.findLead().IsAhead()):
+			// The secondary has to act: it loads the state, has not read all that was sent, or
+			// still lacks a checkpoint from which the primary has already resumed.
 			a.Session.Turn = pace.OtherTurn
 		case st.Phase == relay.Transferring, st.Phase == relay.Idle && d.barrier.isClosed():
+			// The state is being sent, or a checkpoint was triggered and has no reply yet. Either
+			// QEMU may be the slow one.
 			a.Session.Turn = pace.EitherTurn
 		}
 	}

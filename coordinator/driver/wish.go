@@ -88,6 +88,7 @@ func (w *wisher) update(change func(*restart.Progress)) {
 // runs on the loop.
 func StoreWish(ctx context.Context, d *Driver, x restart.Wish, may func(*pair.Machine) error) (refused error) {
 	w, now := &d.wisher, time.Now()
+	// The revision must exceed that of the present wish, even if this host's clock is behind.
 	x.Rev, x.Host, x.Generation = max(ReadWish(d).Wish.Rev+1, uint64(now.UnixMilli())), d.node, d.LastRecord().Generation
 	// The error is ignored, because a disk that hangs must not prevent a restart.
 	_ = d.workers.disk.queue(func() { w.write(keptWish{x, now}) }).await(d.arbiterLimit)
@@ -96,15 +97,15 @@ func StoreWish(ctx context.Context, d *Driver, x restart.Wish, may func(*pair.Ma
 		k := w.kept
 		d.workers.disk.do(func() { w.write(k) })
 	})
-	if late := d.loop.callIn(ctx, func() {
+	if loopErr := d.loop.callIn(ctx, func() {
 		if err = may(d.loop.machine); err == nil {
 			x.Generation = d.loop.machine.Record().Generation
 			w.update(func(p *restart.Progress) { p.Failure = "" })
 			d.step(pair.Tick{Now: d.loop.now()})
 			d.step(pair.Wished{View: restart.View{Wish: x}})
 		}
-	}); late != nil {
-		return late
+	}); loopErr != nil {
+		return loopErr
 	}
 	return err
 }
@@ -152,6 +153,8 @@ func (w *wisher) run() {
 				wake, retry = nil, time.After(startRetry)
 				d.post(pair.Wished{View: restart.View{HasFailed: true}})
 			}
+			// Report each new reason for a failure once, and only while the restart is still
+			// wanted.
 			if retry != nil && failure != before.Failure && ReadWish(d).Phase != restart.None {
 				d.loop.box.post(func() { d.say("the VM is off after " + before.Why + ", and colod keeps trying: " + failure) })
 			}
@@ -170,5 +173,7 @@ func (w *wisher) start(why string) error {
 	if w.startVM != nil && !restart.IsRollback(why) {
 		return w.startVM(w.d.ctx)
 	}
+	// After a rollback, ExchangeImages gives the VM the rollback's images. The start is then
+	// forced, because a person has chosen those images and their history does not count.
 	return w.d.Ask(w.d.ctx, pair.Ask{Op: pair.OpStart, Wished: true, Force: storage.ExchangeImages(&w.d.disks, why)})
 }

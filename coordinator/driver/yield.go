@@ -2,6 +2,9 @@ package driver
 
 // This file supports a yield. If a takeover fails before any client has seen the new primary's
 // output, that host gives the VM back to the former primary's host.
+//
+// Overlays hold a secondary's own disk writes, and a takeover commits them into the images. The
+// ledger is a small file (disk.Ledger) that says what this host knows of its images.
 
 // areOverlaysSaved reports whether a takeover's overlays have reached the disk. If they have not,
 // QEMU is likely to die when it commits them. Output then waits for that commit to begin, so that
@@ -11,6 +14,8 @@ func areOverlaysSaved(d *Driver) bool {
 		return true
 	}
 	g, err := d.disks.Layout().Ledger()
+	// Promoted says that the VM has taken over here, and Synced that the overlays were on the disk
+	// before their commit began.
 	return err == nil && (!g.Promoted || g.Synced)
 }
 

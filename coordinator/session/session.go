@@ -1,6 +1,10 @@
 // Package session holds what two hosts share while one of them runs the secondary of the other's
 // VM: a secret, the connections for state, disks and network, and the state relay. A session lasts
 // for one first copy and the protection that follows.
+//
+// The state relay (package relay) carries the VM's memory and checkpoints between the two QEMUs,
+// and sees from their messages which phase a checkpoint is in. A data path (package proxy) holds
+// and compares the output of one network card. A link connects the two hosts' data paths.
 package session
 
 import (
@@ -38,7 +42,7 @@ type Session struct {
 	copyMemory atomic.Pointer[qmp.RAM] // the secondary's; nil if it cannot be read
 
 	mu    sync.Mutex
-	cut   bool
+	cut   bool // End was called
 	relay platform.Relay
 	conns []*wire
 	// Only on the secondary's side: stopped says that the secondary is paused for a checkpoint.
@@ -226,6 +230,7 @@ func (s *Session) TellStopped() {
 	if s.relay == nil {
 		return
 	}
+	// Begin plus Stop is the time of the secondary's reply in the relay's last checkpoint.
 	if st := s.relay.Stats(); !st.Last.Begin.Add(st.Last.Stop).After(s.toldAt) {
 		s.told = st.Checkpoints
 	}

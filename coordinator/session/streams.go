@@ -25,6 +25,10 @@ import (
 	"colod/qmp/relay"
 )
 
+// This file makes and accepts a session's connections, and starts the state relay on each host. The
+// constants Offers* name features of the relay. Each host announces those that it has, so that a
+// newer release uses only what the other host understands.
+
 // OffersAhead is announced by a host whose relay accepts memory that is sent ahead of a checkpoint.
 const OffersAhead = "differences-ahead-1"
 
@@ -95,6 +99,8 @@ func (o *Streams) options(s *Session) relay.Options {
 		if err != nil && !errors.Is(err, relay.ErrCut) {
 			o.Log.Info().Err(err).Msg("state relay ended")
 		}
+		// The secondary's stream has ended within a checkpoint, so QEMU loads none of it. The note
+		// lets a later run of colod adopt that QEMU.
 		if r := s.Relay(); r != nil && !r.Stats().Primary && r.Stats().Phase == relay.Transferring {
 			statedir.NoteUnloaded(o.Dir)
 		}
