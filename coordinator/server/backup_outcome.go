@@ -89,6 +89,8 @@ func (s *Server) noteOtherBackup(w http.ResponseWriter, r *http.Request, d *driv
 	}
 	own := d.Backups().Outcome()
 	hasFailedHere := own != nil && own.Error != "" && own.Path != ""
+	// A failure here has the directory of all backups as its Path. A success has the backup's own
+	// path, which is below DIRECTORY/VM.
 	if !hasFailedHere || strings.HasPrefix(o.Path, filepath.Join(own.Path, d.Name())+"/") {
 		d.Backups().NoteOutcome(o)
 	}

@@ -73,7 +73,7 @@ func (h *ckptHistory) keep(drivers []*driver.Driver) {
 func (h *ckptHistory) read(pair string, inMemory func() []api.CheckpointRecord, since time.Time, fn func(api.CheckpointRecord) bool) error {
 	var newest api.CheckpointRecord // on disk
 	more := true
-	one := func(r api.CheckpointRecord) {
+	offer := func(r api.CheckpointRecord) {
 		if more && !r.Time.Before(since) {
 			more = fn(r)
 		}
@@ -82,12 +82,13 @@ func (h *ckptHistory) read(pair string, inMemory func() []api.CheckpointRecord, 
 		if l.Pair != pair || len(l.List) == 0 {
 			return true
 		}
+		// Before the VM's first line on disk come the older records that only memory still has.
 		if newest.Time.IsZero() {
 			list := inMemory()
 			l.List = slices.Concat(list[:max(findRecord(list, l.List[0]), 0)], l.List)
 		}
 		for _, newest = range l.List {
-			one(newest)
+			offer(newest)
 		}
 		return more
 	})
@@ -95,8 +96,9 @@ func (h *ckptHistory) read(pair string, inMemory func() []api.CheckpointRecord, 
 		return err
 	}
 	list := inMemory()
+	// Last come the records that are not on disk yet.
 	for _, r := range list[findRecord(list, newest)+1:] {
-		one(r)
+		offer(r)
 	}
 	return nil
 }

@@ -20,6 +20,8 @@ import (
 
 // A spare has no entry of a VM until it is asked for a copy. This file lets it fetch the VM's
 // description (its entry), and what a copy needs, from a host that has the VM.
+//
+// A spare is a host that the VM does not list, but that may be asked to run its secondary.
 
 // description is announced (see PassedOn) by a host that gives other hosts the descriptions of its
 // VMs.

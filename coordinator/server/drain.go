@@ -58,12 +58,14 @@ func (s *Server) changeDrain(w http.ResponseWriter, r *http.Request) {
 			s.log.Warn().Bool("drained", state.Drained).Str("error", state.Unsaved).Msg("this will not survive a restart of colod")
 		}
 		drivers := s.node.Drivers()
+		// A driver whose status is not known counts as running a primary.
 		runsVM := slices.ContainsFunc(drivers, func(d *driver.Driver) bool {
 			st, known := d.Status()
 			return !known || st.Role == pair.Speaker.String()
 		})
 		var errs []error
 		for _, d := range drivers {
+			// Force lets the pair machine end its secondary here.
 			if err := d.Ask(r.Context(), pair.Ask{Op: wiretext.OpDrain, On: state.Drained, Force: !runsVM}); err != nil {
 				errs = append(errs, fmt.Errorf("%s: %w", d.Name(), err))
 			}

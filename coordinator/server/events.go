@@ -53,7 +53,7 @@ func (s *Server) events(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	w.Header().Set("Cache-Control", "no-store")
 	enc := json.NewEncoder(w)
-	var last uint64
+	var lastID uint64
 	// Once live is set, events are new. They are then sent whatever their time is, because the
 	// clock may have been set back.
 	live := false
@@ -62,20 +62,22 @@ func (s *Server) events(w http.ResponseWriter, r *http.Request) {
 		return http.NewResponseController(w).Flush()
 	}
 	send := func(e api.Event) bool {
-		if e.ID <= last {
+		if e.ID <= lastID {
 			return true // sent already: an event may be both on disk and in memory
 		}
-		last = e.ID
+		lastID = e.ID
+		// The event is of another VM, is routine although the client wants none, or is a past one
+		// from before the query's time.
 		isUnwanted := q.Pair != "" && e.Pair != q.Pair || e.Routine && !q.Routine || !live && e.Time.Before(q.Since)
 		if isUnwanted {
 			return true
 		}
 		return enc.Encode(e) == nil
 	}
-	for old := q.All || !q.Since.IsZero(); s.follow(r.Context(), old, q.NoFollow, send, flush); old = true {
+	for fromDisk := q.All || !q.Since.IsZero(); s.follow(r.Context(), fromDisk, q.NoFollow, send, flush); fromDisk = true {
 		// The client has read too slowly, and continues from the stored events. Routine events are
 		// not stored, so a client that wants them is informed of the gap.
-		if q.Routine && enc.Encode(api.Event{ID: last, Time: time.Now(), Pair: q.Pair, Routine: true, Reason: tooSlow}) != nil {
+		if q.Routine && enc.Encode(api.Event{ID: lastID, Time: time.Now(), Pair: q.Pair, Routine: true, Reason: tooSlow}) != nil {
 			return
 		}
 	}

@@ -44,7 +44,7 @@ func (s *Server) hostRoutes(register func(pattern string, h func(http.ResponseWr
 func (s *Server) atHost(here http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		host, drivers := r.PathValue("host"), s.node.Drivers()
-		from, passed := r.Context().Value(fromNode{}).(string)
+		from, isFromHost := r.Context().Value(fromNode{}).(string)
 		vm := r.PathValue("name")
 		if r.Method == http.MethodGet {
 			vm = cmp.Or(vm, r.URL.Query().Get("pair"))
@@ -52,11 +52,14 @@ func (s *Server) atHost(here http.HandlerFunc) http.HandlerFunc {
 		if s.node.Driver(vm) == nil {
 			vm = ""
 		}
+		// isForeign reports whether the request concerns d's VM, and the sender has no part in that
+		// VM. A request without a VM concerns all of them.
 		isForeign := func(d *driver.Driver) bool {
 			return d.Name() == cmp.Or(vm, d.Name()) && !d.HasPart(from)
 		}
 		switch peer := s.node.Peer(host); {
-		case passed && (host != s.cfg.Node || slices.ContainsFunc(drivers, isForeign)):
+		// A request from another host is never passed on again, so it must be meant for this host.
+		case isFromHost && (host != s.cfg.Node || slices.ContainsFunc(drivers, isForeign)):
 			refuse(w, http.StatusForbidden, fmt.Sprintf("host %s has a VM that it does not share with host %s: run the command on host %[1]s", host, from))
 		case host == s.cfg.Node:
 			here(w, r)
@@ -143,6 +146,8 @@ func (s *Server) runCommand(ctx context.Context, tell func(hostapi.JobStep), arg
 	// The command has inherited the daemon's scheduling priority, which is above that of the VMs.
 	_ = priority.Set(cmd.Process.Pid, 0)
 	for lines := bufio.NewScanner(steps); lines.Scan(); {
+		// The command's error begins with "colod: ", and takes all further lines. The lines before
+		// it are progress.
 		if text, isError := strings.CutPrefix(lines.Text(), "colod: "); isError || problem.Len() > 0 {
 			problem.WriteString(text + " ")
 		} else {

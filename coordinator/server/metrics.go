@@ -22,6 +22,8 @@ func stateNames() []string {
 
 // snapshot collects the metrics of this host, and of each VM in status that has a driver.
 func (s *Server) snapshot(status api.NodeStatus) metrics.Snapshot {
+	// EtcdExpires has the certificates of the witness, and EventsLost counts the events that could
+	// not be stored.
 	snap := metrics.Snapshot{Node: s.cfg.Node, Version: s.version, Since: api.Moment(s.since), CertExpires: s.id.Expires(), EtcdExpires: s.node.ArbiterCertificates(), EventsLost: s.kept.Lost(),
 		Supervision: s.sup.Sample()}
 	snap.Parts = status.Supervision

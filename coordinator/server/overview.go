@@ -148,6 +148,7 @@ func listOtherNodes(own *api.Overview, cluster *api.Cluster) []string {
 		names[n.Name] = true
 	}
 	for _, p := range own.Hosts[0].Supervision {
+		// The supervised part node/NAME is another host, and node/NAME/PATH a network path to it.
 		if name, ok := strings.CutPrefix(p.Part, "node/"); ok && !strings.Contains(name, "/") {
 			names[name] = true
 		}

@@ -25,6 +25,10 @@ import (
 // that was asked has already authorised the caller, and names the caller in a header.
 //
 // The second half of the file is the receiving side: the HTTP server for requests from other hosts.
+//
+// The ownership record (LastRecord) names the primary's host in its field Speaker. A host "has a
+// part" in a VM if the VM lists it, or if it has or is getting a copy. Only such a host may ask
+// about that VM.
 
 // PassedOn are the kinds of requests that this colod answers for other hosts. Each host announces
 // its list (registry.Node.Answers), so that the others can tell what an earlier release lacks.
@@ -61,17 +65,19 @@ func (s *Server) primaryRoutes(register func(pattern string, h func(http.Respons
 func (s *Server) atPrimary(what string, here func(http.ResponseWriter, *http.Request, *driver.Driver)) http.HandlerFunc {
 	return s.ofPair(func(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 		rec := d.LastRecord()
-		from, passed := r.Context().Value(fromNode{}).(string)
+		from, isFromHost := r.Context().Value(fromNode{}).(string)
 		switch {
-		case passed && !d.HasPart(from):
+		case isFromHost && !d.HasPart(from):
 			s.refuseStranger(w, from, d)
 		case !rec.Exists():
 			refuse(w, http.StatusServiceUnavailable, fmt.Sprintf("VM %s has no primary yet", d.Name()))
+		// A console or a screen needs a running VM. A backup's reader upgrades its connection too,
+		// but can read a VM that is off.
 		case rec.Ended && r.Header.Get("Upgrade") != "" && what != "backup":
 			refuse(w, http.StatusGone, fmt.Sprintf("VM %s is shut down; colod start %s starts it", d.Name(), d.Name()))
 		case rec.Speaker == s.cfg.Node:
 			here(w, r, d)
-		case passed:
+		case isFromHost:
 			refuse(w, http.StatusServiceUnavailable, fmt.Sprintf("the primary of %s is no longer on host %s, but on host %s", d.Name(), s.cfg.Node, rec.Speaker))
 		default:
 			s.passOn(w, r, d, rec.Speaker, what)
@@ -83,6 +89,8 @@ func (s *Server) atPrimary(what string, here func(http.ResponseWriter, *http.Req
 func (s *Server) preferPrimary(here http.HandlerFunc) http.HandlerFunc {
 	there := s.atPrimary(hostapi.Offer, func(w http.ResponseWriter, r *http.Request, _ *driver.Driver) { here(w, r) })
 	return s.ofPair(func(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
+		// A client's request is passed on only if the primary's host is connected and takes such
+		// requests. Another host's request always gets the checks of atPrimary.
 		if peer := s.node.Peer(d.LastRecord().Speaker); isFromNode(r) || peer != nil && slices.Contains(peer.Answers, hostapi.Offer) {
 			there(w, r)
 		} else {

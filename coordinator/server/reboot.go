@@ -64,6 +64,7 @@ func (s *Server) restart(w http.ResponseWriter, r *http.Request, d *driver.Drive
 // request.
 func checkShutdown(m *pair.Machine, name string, orderly bool) error {
 	switch {
+	// A restart may power the VM off, so it needs no VM that reacts.
 	case !orderly && (m.Role() == pair.Speaker || m.State() == pair.Stopped):
 	case m.State() == pair.Stopped:
 		return fmt.Errorf("the VM is off; colod start %s starts it", name)
@@ -80,39 +81,46 @@ func checkShutdown(m *pair.Machine, name string, orderly bool) error {
 // restartVM stores the wish x, and polls until the restart has succeeded, failed or taken too long.
 // If the VM did not shut itself down and was powered off, killed says why.
 func (s *Server) restartVM(ctx context.Context, d *driver.Driver, x restart.Wish, who api.AuditWho) (killed string, err error) {
-	name, o := d.Name(), s.findOperations(d.Name())
+	name, ops := d.Name(), s.findOperations(d.Name())
 	st, _ := s.node.PairStatus(name)
 	x.Changes = len(st.Pending) > 0
-	o.asker.Store(&who)
-	defer o.asker.Store(nil)
-	earlier := o.attempt.Load()
+	ops.asker.Store(&who)
+	defer ops.asker.Store(nil)
+	// Only a start attempt other than this one belongs to the new wish.
+	earlier := ops.attempt.Load()
 	if err := driver.StoreWish(s.ctx, d, x, func(m *pair.Machine) error { return checkShutdown(m, name, x.Orderly) }); err != nil {
 		return "", err
 	}
-	for ran := time.Now(); ; time.Sleep(lookEvery / 5) {
-		d = cmp.Or(s.node.Driver(name), d)
-		p, record := driver.ReadWish(d), d.LastRecord()
-		switch a, peer := o.attempt.Load(), s.node.Peer(record.Speaker); {
+	for lastSeenUp := time.Now(); ; time.Sleep(lookEvery / 5) {
+		d = cmp.Or(s.node.Driver(name), d) // new settings may have replaced the driver
+		progress, record := driver.ReadWish(d), d.LastRecord()
+		switch attempt, peer := ops.attempt.Load(), s.node.Peer(record.Speaker); {
 		case s.ctx.Err() != nil || ctx.Err() != nil:
 			return "", errors.New("the wait has ended, but the restart continues; see colod status")
-		case a != earlier && a.isRunning(): // this host is starting the VM: keep waiting
-		case p.Wish.Stage == restart.Cancelled, p.Phase == restart.None && record.Ended && driver.ReadWish(d) == p:
+		// This host is starting the VM, so keep waiting.
+		case attempt != earlier && attempt.isRunning():
+		// The wish was cancelled, or is gone while the VM is off. The wish is read again, because
+		// it may have changed while the ownership record was read.
+		case progress.Wish.Stage == restart.Cancelled, progress.Phase == restart.None && record.Ended && driver.ReadWish(d) == progress:
 			return "", errors.New("the VM was shut down on purpose meanwhile, and stays off")
-		case a != earlier && (a.err == nil || record.Speaker == s.cfg.Node):
-			if a.err != nil && record.Ended {
-				return "", fmt.Errorf("the VM is off, and colod keeps trying to start it: %w", a.err)
+		// This host's attempt is over. Its failure is the result only if the VM is still this
+		// host's.
+		case attempt != earlier && (attempt.err == nil || record.Speaker == s.cfg.Node):
+			if attempt.err != nil && record.Ended {
+				return "", fmt.Errorf("the VM is off, and colod keeps trying to start it: %w", attempt.err)
 			}
-			return a.killed, a.err
+			return attempt.killed, attempt.err
+		// The VM has moved to a host with an earlier release, which does not complete restarts.
 		case peer != nil && !slices.Contains(peer.Answers, keepsTurns):
 			return "", fmt.Errorf("the VM has moved to host %s meanwhile. If it shuts down there, run colod start %s", record.Speaker, name)
-		case p.Phase == restart.None && !record.Ended: // another host has started the VM
+		case progress.Phase == restart.None && !record.Ended: // another host has started the VM
 			return "", nil
-		case p.Phase == restart.Late:
+		case progress.Phase == restart.Late:
 			return "", fmt.Errorf("the VM has not shut down within %s, and was not powered off. If it shuts down in the next %.0f minutes, colod starts it again. "+
 				"--grace gives it more time, and colod reset %s resets it", x.Grace, restart.Patience.Minutes(), name)
-		case p.Phase == restart.Ending:
-			ran = time.Now()
-		case time.Since(ran) > startWait:
+		case progress.Phase == restart.Ending: // startWait counts from the end of the shutdown
+			lastSeenUp = time.Now()
+		case time.Since(lastSeenUp) > startWait:
 			return "", errors.New("the VM is off, and colod starts it as soon as it can; colod status shows the obstacle")
 		}
 	}

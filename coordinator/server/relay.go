@@ -46,6 +46,7 @@ func (s *Server) refuseStranger(w http.ResponseWriter, host string, d *driver.Dr
 // addRelay wraps the handler of a route about a VM, so that the request is relayed if this host
 // does not have that VM. It returns the handlers of other routes unchanged.
 func (s *Server) addRelay(pattern string, here http.HandlerFunc) http.HandlerFunc {
+	// noteRoute names a VM too, but must be answered by the host that was asked.
 	if _, path, _ := strings.Cut(pattern, " "); !strings.HasPrefix(path, vmPattern) || pattern == noteRoute {
 		return here
 	}
@@ -71,8 +72,8 @@ func (s *Server) hasVM(name string) bool {
 	if s.node.Driver(name) != nil {
 		return true
 	}
-	_, isIdle := s.node.PairStatus(name)
-	return isIdle
+	_, hasEntry := s.node.PairStatus(name)
+	return hasEntry
 }
 
 // findHostFor returns the host to which a checkpoint or a failover must be relayed, if this host
@@ -100,6 +101,7 @@ func (s *Server) findRecordOfOthers(r *http.Request) (arbiter.Record, bool) {
 		return arbiter.Record{}, false
 	}
 	record := d.LastRecord()
+	// The record's Speaker is the primary's host, and its Standby the secondary's.
 	runsElsewhere := record.Exists() && !record.Ended && record.Standby != s.cfg.Node && record.Speaker != s.cfg.Node
 	return record, runsElsewhere
 }
@@ -153,7 +155,8 @@ func (s *Server) findHostOf(ctx context.Context, name string) string {
 	return ""
 }
 
-// collectShares gets the shares of several hosts at once.
+// collectShares gets the shares of several hosts at once. A share is a host's overview of itself
+// and its VMs, see overview.go.
 func collectShares(hosts []string, get func(host string) api.Overview) []api.Overview {
 	shares := make([]api.Overview, len(hosts))
 	var wg sync.WaitGroup

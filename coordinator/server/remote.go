@@ -107,8 +107,8 @@ func (r *remote) listen() *web.Server {
 	defer r.mu.Unlock()
 	// The server at an earlier address must be closed first, because it may have the same port.
 	if r.web == nil && r.opt.Listen != "" && len(r.left) == 0 && !r.closed {
-		first := r.err == nil
-		if r.web, r.err = web.Listen(r.opt); r.err != nil && first {
+		isFirstFailure := r.err == nil
+		if r.web, r.err = web.Listen(r.opt); r.err != nil && isFirstFailure {
 			r.opt.Log.Error().Err(r.err).Msg("colod runs without the API over TLS, and tries again")
 		}
 	}

@@ -49,6 +49,7 @@ type servedNode interface {
 	Driver(pair string) *driver.Driver
 	PairNames() []string
 	Connected(node string) bool
+	// IsCutOff reports whether this host or the named one was removed from the site.
 	IsCutOff(node string) bool
 	Registry() registry.Registry
 	// ArbiterCertificates returns when the certificate of each member of the witness expires, by
@@ -94,8 +95,8 @@ type Server struct {
 	hub    *hub
 	kept   *history.Store[api.Event] // the events on disk
 	ckpts  *ckptHistory
-	series *metrics.Series
-	latest atomic.Pointer[metrics.Snapshot]
+	series *metrics.Series                  // the points of the charts
+	latest atomic.Pointer[metrics.Snapshot] // the newest sample of the metrics
 	trends atomic.Pointer[[]alerts.Finding] // lasting problems, as of the latest sample
 	cache  overviewCache
 

@@ -42,6 +42,8 @@ func (s *Server) changeSite(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	who := caller(r)
+	// On this route, only a request from the unix socket has a caller in its context. Some changes,
+	// such as adding a host, are allowed only from there.
 	_, atSocket := r.Context().Value(callerKey{}).(api.AuditWho)
 	var answer *api.SiteAnswer
 	err := s.audited(api.AuditEntry{Pair: q.Pair, What: "set", Who: who}, func(e *api.AuditEntry) (err error) {

@@ -50,6 +50,8 @@ func takeSocket(path string, log zerolog.Logger) (*socket, error) {
 		lock.Close()
 		return nil, fmt.Errorf("protect the API socket: %w", err)
 	}
+	// unconfinedListener accepts only callers outside a VM's sandbox, so that no QEMU can use the
+	// API. callerContext notes the calling process for the audit log.
 	return &socket{path: path, ln: &unconfinedListener{Listener: ln, log: log}, lock: lock, http: &http.Server{
 		ReadHeaderTimeout: 10 * time.Second, MaxHeaderBytes: 64 << 10, ConnContext: callerContext,
 	}}, nil

@@ -15,6 +15,7 @@ import (
 // exported methods of coordinator.Node.
 type guardedNode interface {
 	CheckRestart(ctx context.Context, pair string) error
+	// IsNextCD reports whether path is a CD image that the VM gets at its next start.
 	IsNextCD(pair, path string) bool
 	// RecoverStart returns the driver with the last working settings that has replaced d, or nil.
 	RecoverStart(ctx context.Context, d *driver.Driver) *driver.Driver
@@ -31,20 +32,20 @@ func (s *Server) checkRestart(ctx context.Context, name string) error {
 // startVM starts a VM with its pending settings. If that start fails, it tries the last settings
 // that worked.
 func (s *Server) startVM(ctx context.Context, d *driver.Driver, a pair.Ask, req *api.OpRequest, who api.AuditWho) error {
-	start := func() (carried bool, err error) {
+	start := func() (wasAttempted bool, err error) {
 		if err := s.node.PrepareStart(ctx, d.Name(), who.Name); err != nil {
 			return false, err
 		}
 		d = cmp.Or(s.node.Driver(d.Name()), d)
 		return true, s.carryOut(ctx, d, a, req, who)
 	}
-	carried, err := start()
+	wasAttempted, err := start()
 	if errors.Is(err, driver.ErrResultUnknown) {
 		// The start was passed on to another host, and the new settings have replaced the driver
 		// there too. So ask the new driver.
-		carried, err = start()
+		wasAttempted, err = start()
 	}
-	if !carried {
+	if !wasAttempted {
 		return err
 	}
 	if node, is := s.node.(guardedNode); is && err != nil && ctx.Err() == nil {

@@ -22,6 +22,10 @@ import (
 //
 // A shutdown takes no turn, because it overrides the other operations. Nor does a move to another
 // host, because a host must always be able to get rid of its VMs.
+//
+// A restart is stored as a "wish" (package restart), and continues without its request.
+// driver.ReadWish returns its progress: in the phase Ending the VM is being shut down, and in Due
+// this host is to start it.
 
 // keepsTurns is announced (see PassedOn) by a host that keeps turns, and completes restarts.
 const keepsTurns = "turns"
@@ -140,6 +144,8 @@ func (s *Server) takeRemoteTurn(ctx context.Context, d *driver.Driver, host stri
 	waiting, stopWatch := context.WithCancel(ctx)
 	var watch sync.WaitGroup
 	watch.Go(func() {
+		// Give up the wait if the host is lost or the primary moves. Once the turn is granted, this
+		// watch ends, and the request stays open until release.
 		if s.whileConnected(waiting, host, func() bool { return d.LastRecord().Speaker == host }); waiting.Err() == nil {
 			cancel()
 		}

@@ -67,6 +67,7 @@ func (s *Server) recallShare(node string) api.Overview {
 	if isUp {
 		c, _ := s.cache.shares.LoadOrStore(node, new(cached[dated]))
 		share := c.(*cached[dated]).getWithin(shareAge, shareAge, shareWait, func() dated { return dated{s.fetchShare(s.ctx, node), time.Now()} })
+		// The cache returns an old share if the host is slow. Such a share counts as no answer.
 		if time.Since(share.at) <= 2*shareAge+shareWait && share.Hosts[0].Up {
 			return share.Overview
 		}

@@ -24,17 +24,21 @@ const beginWithin = 2 * time.Second
 func (s *Server) serveWait(w http.ResponseWriter, r *http.Request) {
 	var q hostapi.WaitRequest
 	s.onPair(w, r, &q, func(ctx context.Context, d *driver.Driver) (any, error) {
-		if from, passed := r.Context().Value(fromNode{}).(string); passed && !d.HasPart(from) {
+		if from, isFromHost := r.Context().Value(fromNode{}).(string); isFromHost && !d.HasPart(from) {
 			return hostapi.WaitAnswer{}, nil
 		}
 		a, o := hostapi.WaitAnswer{Busy: s.explainBusy(d, q.For)}, s.findOperations(d.Name())
-		switch primary, last, now := d.LastRecord().Speaker, o.letGo.Load(), time.Now(); {
+		switch primary, lastLetGo, now := d.LastRecord().Speaker, o.letGo.Load(), time.Now(); {
+		// The VM is busy here, so the command waits. Done means that no command follows.
 		case a.Busy != "" && !q.Done:
 		case primary != s.cfg.Node && !isFromNode(r):
 			_, _ = s.askNode(ctx, primary, r.URL.RequestURI(), q, &a)
+		// The next waiting command need not wait for beginWithin.
 		case q.Done:
 			o.letGo.Store(nil)
-		case last != nil && now.Sub(*last) < beginWithin, !o.letGo.CompareAndSwap(last, &now):
+		// Another command was told to begin a moment ago, or at this very moment. Otherwise the
+		// swap has noted that this command is told to.
+		case lastLetGo != nil && now.Sub(*lastLetGo) < beginWithin, !o.letGo.CompareAndSwap(lastLetGo, &now):
 			a.Busy = "another command has just begun"
 		}
 		return a, nil
@@ -44,24 +48,26 @@ func (s *Server) serveWait(w http.ResponseWriter, r *http.Request) {
 // explainBusy returns why the VM is busy on this host, or "". obstacles are the kinds of work that
 // the command has to wait for. A change of roles or of settings always counts.
 func (s *Server) explainBusy(d *driver.Driver, obstacles []string) string {
-	minds := func(what string) bool { return slices.Contains(obstacles, what) }
-	changes, copies := driver.FindWork(d)
+	waitsFor := func(what string) bool { return slices.Contains(obstacles, what) }
+	changesRoles, isCopying := driver.FindWork(d)
 	st, known := d.Status()
 	o, p := s.findOperations(d.Name()), driver.ReadWish(d)
 	switch {
 	case !known:
 		return "its settings are being changed"
-	case minds(hostapi.Operation) && (o.attempt.Load().isRunning() || isRestarting(p)):
+	case waitsFor(hostapi.Operation) && (o.attempt.Load().isRunning() || isRestarting(p)):
 		return "it is being restarted"
-	case minds(hostapi.Operation) && len(o.turn) > 0 && (p.Failure == "" || p.Phase != restart.Due):
+	// An operation holds the VM's turn (turn.go). A restart whose start keeps failing does not
+	// count, because the command may fix the cause.
+	case waitsFor(hostapi.Operation) && len(o.turn) > 0 && (p.Failure == "" || p.Phase != restart.Due):
 		return "another operation is under way"
-	case changes:
+	case changesRoles:
 		return "its hosts are changing roles"
-	case minds(hostapi.Copy) && copies:
+	case waitsFor(hostapi.Copy) && isCopying:
 		return hostapi.Copying
-	case minds(hostapi.Backup) && st.Backup != nil:
+	case waitsFor(hostapi.Backup) && st.Backup != nil:
 		return "a backup is under way"
-	case minds(hostapi.Verify) && st.Disks != nil && st.Disks.Verifying != nil:
+	case waitsFor(hostapi.Verify) && st.Disks != nil && st.Disks.Verifying != nil:
 		return "its disks are being compared"
 	}
 	return ""

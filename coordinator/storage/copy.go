@@ -21,6 +21,14 @@ import (
 // This file begins and ends the replication of the disks. The driver calls Offer on the secondary's
 // host and Copy on the primary's. When a QEMU is to continue without the other copy, the driver
 // calls BeforeFree and AfterFree. link.go has the messages that the hosts exchange during a copy.
+//
+// A copy sends as little as it can prove to be enough:
+//   - only the changes, if QEMU's bitmaps have recorded every write since the images were equal;
+//   - else what differs by digests, within the regions that the trails leave open (trail.go);
+//   - else what differs by digests anywhere, or everything if the other host offers no digests.
+//
+// The "talk" is the hosts' exchange of messages about their images. The overlays hold what a
+// secondary has written, and a takeover commits them into its images.
 
 // Offer exports this host's images to the primary's host. The QEMU here has been launched as a
 // secondary, and waits for the VM's state.
@@ -87,14 +95,18 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 	if err := talk.listen(); err != nil {
 		return fmt.Errorf("exchange the state of the disks: %w", err)
 	}
+	// Refuse the copy if the other host's images may be newer than those that the VM booted from.
 	if err := k.checkOrigin(s.With, talk.trail, talk.written); err != nil {
 		return err
 	}
 	if _, err := k.enlarge(ctx, t.VM, q, talk.offer.Sizes); err != nil {
 		return err
 	}
+	// announceCopy lets the other host note that its images are being overwritten. With a
+	// crosscheck, it is called only once that has passed. It sets since to the session from which
+	// on QEMU's bitmaps have all changes, or to "" if there is none.
 	var since string
-	begin := func() (err error) {
+	announceCopy := func() (err error) {
 		since, err = talk.begin(func(base string) (bool, error) {
 			// No bitmap shows damage, so the copy cannot be limited to changes if there may be any.
 			if known := k.known(); talk.terms != nil || known.Node == s.With || known.Unknown != "" {
@@ -107,9 +119,9 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 		}
 		return nil
 	}
-	crosscheck := k.planCrosscheck(talk, begin)
+	crosscheck := k.planCrosscheck(talk, announceCopy)
 	if crosscheck == nil {
-		if err := begin(); err != nil {
+		if err := announceCopy(); err != nil {
 			return err
 		}
 	}
@@ -139,17 +151,21 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 		_ = awaitSync(ctx)
 	}
 	k.mayFilterWrites.Store(true)
+	// Start makes the copy, and returns when the images are equal and both take every write.
 	done, err := k.layout.Start(ctx, q, disk.Sync{
 		Sock: k.sock(s), Session: s.Name, Since: since, Compare: compare, Changes: changes, Given: k.givenBy(&talk.offer), Attach: s.noteAttached,
 		Crosscheck: crosscheck, WriteOut: writeOut, Progress: k.noteProgress(),
 	})
 	k.progress.Store(nil)
 	if damage := (*disk.DamageError)(nil); errors.As(err, &damage) {
-		talk.spare()
+		// After a switchover, more differs than the VM has written here: these images are damaged.
+		talk.spare() // reports that the other host's images were not written
 		k.damagedHere(s.With, damage)
 	} else if errors.Is(err, disk.ErrUnexplained) && crosscheck != nil {
 		err = talk.failCrosscheck(s.With)
 	} else if errors.Is(err, disk.ErrUnexplained) {
+		// The images differ where the trail of the VM's boot says that they cannot. Those here get
+		// a gap, so the other host keeps its own in the next attempt.
 		talk.spare()
 		k.Book.Distrust()
 		err = errors.Join(err, k.noteUnchecked())
@@ -157,6 +173,8 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 		k.reportFullResync(done.Whole)
 	}
 	if err == nil {
+		// After a rollback, the other host keeps its former images until it has the snapshot of the
+		// replaced disks.
 		talk.keep, talk.origin = k.layout.Replaced(), k.findUncheckedOrigin(s.With)
 		err = talk.equal()
 	}
@@ -167,7 +185,9 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 		stream.Cut()
 		return errors.Join(err, k.leaveReplication(t))
 	}
-	// The pair machine cuts a broken stream at once, see streamEnded.
+	// If the stream breaks, QEMU must not see that before the VM's output is held, or the VM would
+	// confirm a write that only this host has. The pair machine cuts a broken stream at once, see
+	// streamEnded.
 	stream.HideBreak(5 * time.Second)
 	// Start has waited for AwaitCommit, so what a takeover had left in the overlays is in the
 	// images.
@@ -177,6 +197,8 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 	k.limitPrimaryWrites(s, t.VM, talk.rounds)
 	k.Go(k.Book.Measure)
 	k.learn(func(f *findings) { f.Origin = talk.origin })
+	// A comparison of some regions leaves a full one owed. A copy of everything that differs ends
+	// all findings of damage.
 	if done.Partly {
 		k.copiedChanges(s.With, changes.Moved())
 	} else if since == "" {
@@ -276,6 +298,8 @@ func (k *Disks) BeforeFree(ctx context.Context, t platform.Turn, s *Session) err
 		return err
 	}
 	removed := k.recordTakeover(ctx, q, s)
+	// Promote makes the disks durable, and with them the removal of the trail. If it fails, that
+	// removal has to be synced here.
 	if err = k.layout.Promote(ctx, q); err != nil && removed != nil {
 		k.endTrailFile(removed, func() error { return atomicfile.SyncDir(k.layout.Dir) })
 	}
@@ -305,6 +329,7 @@ func (k *Disks) AfterFree(t platform.Turn) {
 	}
 	k.Loop(func(m *pair.Machine) { // runs after the errors that QEMU has reported until now
 		// A later retry would have to wait for all of the next copy.
+		// The VM may be paused if this QEMU has had a disk fault, or the log of an earlier colod.
 		if f := k.last.Load(); k.orphaned.Swap(false) || f != nil && f.vm == t.VM.ID {
 			k.tryAgain(m, t.VM)
 		}

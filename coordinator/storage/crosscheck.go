@@ -11,6 +11,9 @@ import (
 // A crosscheck compares the content of two hosts' images, where their records alone cannot prove
 // that the secondary's may be overwritten. It comes between the offer and the beginning of a copy.
 // Until it has passed, the secondary's host notes no copy, so its images stay whole.
+//
+// A difference is "excused" where the VM is known to have written, for example by an activity log
+// (rounds.go). Any other difference fails the crosscheck.
 
 // planCrosscheck returns the crosscheck that the other host has asked for, or nil. begin is called
 // when the crosscheck has passed.
@@ -21,6 +24,8 @@ func (k *Disks) planCrosscheck(talk *talker, begin func() error) *activitylog.Cr
 	a := &activitylog.Crosscheck{Terms: talk.terms, Passed: begin}
 	// A log excuses the writes that a crash has cut off. After a shutdown it would only hide an
 	// image that was set back.
+	// So the logs count unless the VM was booted from a trail whose QEMU colod saw end (Until is
+	// 0).
 	if from := k.known().Origin; from == (origin{}) || from.Until != 0 {
 		own, _ := k.layout.ReadActivity() // only the session's primary has a log
 		a.Logs = [][]byte{talk.activity, own}

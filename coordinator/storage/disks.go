@@ -11,6 +11,10 @@
 //   - The activity log says where the primary has written lately (rounds.go).
 //   - The findings say whose images are damaged (verify.go).
 //
+// A secondary keeps what its own copy of the VM writes in "overlays" above its images. Each
+// checkpoint empties them, and a takeover commits them into the images. A "lease" is a saved time
+// up to which a change of an image counts as the VM's own, see [images.Lease].
+//
 // A "turn" is the right to work on QEMU between two checkpoints, see [platform.Turns]. Fields and
 // variables named VM or vm stand for the QEMU process here.
 package storage
@@ -40,7 +44,7 @@ import (
 // Options are what the disks need from the VM's driver.
 type Options struct {
 	Pair     *config.Pair
-	Node     string
+	Node     string // this host's name
 	StateDir string // of this host
 	VMDir    string // holds QEMU's sockets
 	Log      zerolog.Logger
@@ -77,6 +81,8 @@ type Disks struct {
 	// only in a turn.
 	launching *bool
 
+	// layout describes the VM's images, and carries out the steps on them in QEMU and in the
+	// ledger.
 	layout   *disk.Layout
 	progress atomic.Pointer[disk.Progress]  // of the copy under way; nil if there is none
 	rate     tally.Rate                     // of that copy
@@ -187,6 +193,7 @@ func (k *Disks) Moved(m *pair.Machine, to pair.State) {
 	if pair.IsDeleted(rec) {
 		k.wasDeleted.Store(true)
 	}
+	// Only in these states may the VM run elsewhere without writing the images here.
 	switch to {
 	case pair.Standby, pair.Stopped, pair.Fenced, pair.Idle:
 	default:
@@ -210,18 +217,20 @@ func (k *Disks) Moved(m *pair.Machine, to pair.State) {
 	})
 }
 
-// moveLease keeps a lease while the VM runs here unprotected. The lease begins as soon as this host
-// claims the VM, because the trail ends there, and the power cut that has hit the other host may be
-// about to hit this one.
+// moveLease keeps a lease while the VM runs here unprotected. After a power cut, the lease shows
+// that only the VM has written the images. It begins as soon as this host claims the VM, because
+// the trail ends there, and the power cut that has hit the other host may be about to hit this one.
 func (k *Disks) moveLease(to pair.State) {
 	from := k.state
 	k.state = to
+	// cut has the images as of the trail's last round, if a protected VM is being claimed now.
 	var cut []images.File
 	if t := k.trail.Load(); t != nil && to == pair.Claiming && (from == pair.Protected || from == pair.Checkpointing) {
 		cut = t.Files
 	}
-	goesOn := to == from || to == pair.Syncing || to == pair.Solo || to == pair.Promoting && from == pair.Claiming
-	if k.endLease != nil && !goesOn {
+	// The lease lasts from the claim through the takeover, and until a new copy is complete.
+	keepsLease := to == from || to == pair.Syncing || to == pair.Solo || to == pair.Promoting && from == pair.Claiming
+	if k.endLease != nil && !keepsLease {
 		k.endLease()
 		k.endLease = nil
 	}

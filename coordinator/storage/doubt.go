@@ -16,6 +16,10 @@ import (
 // cut loses, not even by a comparison. So unless the images are exactly as the last QEMU left them,
 // or their trail vouches for them, their records get a gap: a note that they may lack writes. The
 // other host then keeps its own images.
+//
+// A trail is a host's note of the session and the round in which its images were last equal to
+// another host's (trail.go). A round is a numbered moment at which both hosts have flushed their
+// images. A trail's lease is the time up to which a change of an image counts as the VM's own.
 
 // InDoubt reports whether the images here may hold something other than what the VM has written. No
 // record of the VM's writes then shows where they differ from another host's.
@@ -26,6 +30,8 @@ func (k *Disks) InDoubt() bool {
 // doubtImages has the other host keep its images, if a rollback is about to replace ones that may
 // have changed.
 func (k *Disks) doubtImages() error {
+	// Replace notes the gaps of the images that are about to go, and reports whether they may have
+	// changed.
 	if k.Book.Replace() {
 		return k.noteUnchecked()
 	}
@@ -82,8 +88,9 @@ func (k *Disks) checkOrigin(node string, other *disk.Trail, written int64) error
 	if own.Primary { // the secondary notes a round first
 		newest++
 	}
-	// A write that both hosts got is within the lease here, unless this host was set back to before
-	// it.
+	// The trails fit if they are of one session, and the other host has neither a later round nor a
+	// later write. A write that both hosts got is within the lease here, unless this host was set
+	// back to before it.
 	if other.Session == own.Session && other.Round <= newest && (own.Until == 0 || written <= own.Until) {
 		return nil
 	}

@@ -16,6 +16,14 @@ import (
 
 // This file handles the disk errors that QEMU reports. It ends the session in favour of the healthy
 // host, keeps the error for the status, and regularly tries to resume a VM that is paused at it.
+//
+// A fault is in one of three places (disk.Where):
+//   - Local: the image on this host has failed a request.
+//   - Remote: the other host's image has, or the connection to it.
+//   - Guest: the error has reached the VM's disk device, and QEMU has paused the VM.
+//
+// The field Stopped of a kept fault is the text that explains such a pause, and "" while the VM
+// runs.
 
 // qemuFault is a disk fault, with the pair machine's number for the QEMU that has it.
 type qemuFault struct {
@@ -195,42 +203,46 @@ func (k *Disks) fault(m *pair.Machine, vm *platform.Running, f disk.Fault) {
 		k.Post(pair.COLOExit{VM: vm.ID, Reason: notReplicated(err)})
 		return
 	}
+	// The pause follows from a fault of the same disk's image here, which QEMU has just reported.
 	hasCause := f.Where == disk.Guest && f.Disk == k.cause.Disk && f.At.Sub(k.cause.At).Abs() < calmAfter
 	if f.Where == disk.Local {
 		k.cause = f
 	} else if hasCause {
-		f.Text = cmp.Or(k.cause.Text, f.Text) // the quorum may pass on the error of its other child
+		// QEMU's quorum node, which writes to both images, may pass on the other image's error.
+		f.Text = cmp.Or(k.cause.Text, f.Text)
 	}
-	stopped := ""
+	pauseText := ""
 	if f.Where == disk.Guest && m.Role() != pair.Secondary {
-		stopped = k.explainPause()
+		pauseText = k.explainPause()
 	}
-	was := k.last.Load()
-	isNew := k.note(vm, f, stopped)
+	previous := k.last.Load()
+	isNew := k.note(vm, f, pauseText)
 	if isNew {
 		k.Log.Error().Int("disk", f.Disk).Bool("write", f.Write).Msg(f.String())
 	}
 	hasSession := m.State() == pair.Syncing || m.State() == pair.Protected || m.State() == pair.Checkpointing
 	switch {
-	case f.Where == disk.Remote:
+	case f.Where == disk.Remote: // the VM continues here, without the other host
 		k.Post(pair.COLOExit{VM: vm.ID, Reason: f.String()})
-	case f.Where == disk.Local && !f.Write:
+	case f.Where == disk.Local && !f.Write: // a failed read leaves the images equal
 		if isNew && s.Replicates() {
 			k.Say(f.String() + "; read from the other host's image instead: replace the disk here after a switchover")
 		}
-	// A copy of changes also pauses the VM if the other host fails.
-	case hasSession && stopped != "" && !hasCause:
+	// The last two cases report this QEMU as unable to continue. The first does not blame this
+	// host's disks, because a copy of changes also pauses the VM if the other host fails.
+	case hasSession && pauseText != "" && !hasCause:
 		k.Post(pair.VMHung{VM: vm.ID, Reason: f.String()})
 	case hasSession:
 		k.Post(pair.VMHung{VM: vm.ID, Reason: "the disks of host " + k.Node + " have failed: " + f.String()})
 	}
-	if stopped == "" {
+	if pauseText == "" {
 		return
 	}
 	if isNew && m.State() != pair.Switching {
-		k.Say(f.String() + "; " + stopped)
+		k.Say(f.String() + "; " + pauseText)
 	}
-	if was == nil || was.Stopped == "" || was.vm != vm.ID {
+	// Only the first fault of a pause starts the retries.
+	if previous == nil || previous.Stopped == "" || previous.vm != vm.ID {
 		k.Go(func() { k.retry(vm) })
 	}
 }
@@ -239,6 +251,7 @@ func (k *Disks) fault(m *pair.Machine, vm *platform.Running, f disk.Fault) {
 // write has failed as if it were written, so a comparison would find it equal, and ext4 may lose
 // the next write to it.
 func (k *Disks) dropFailedPages() {
+	// At its first launch, this colod cannot know whether an earlier one has seen a fault.
 	if k.hasLaunched.Swap(true) && k.last.Load() == nil {
 		return
 	}

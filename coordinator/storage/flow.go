@@ -20,6 +20,9 @@ import (
 // This file limits how many disk writes pile up between two checkpoints. A checkpoint has to wait
 // for them while the VM is paused, and a takeover has to write out the secondary's overlays.
 // Package diskflow measures the writes; this file applies its limits on each host.
+//
+// The overlays hold what the secondary's copy of the VM has written since the last checkpoint. A
+// "hold" makes that QEMU's writes wait until there is room again.
 
 // connectData makes one of the primary's NBD connections.
 func (s *Session) connectData(ctx context.Context) (net.Conn, error) {
@@ -64,6 +67,8 @@ func (k *Disks) boundOverlays(s *Session, vm *platform.Running) {
 	var failure error // of the last step, which QEMU may have carried out all the same
 	for ctx.Err() == nil && s.Replicates() {
 		room := s.flow.BoundOverlays() - k.layout.MeasureOverlays()
+		// Begin or end the hold if that is due. After a failure QEMU's state is unknown, so the
+		// step is repeated.
 		if isFull := room <= 0; isFull != isHeld || failure != nil {
 			isHeld = isFull
 			hadFailed := failure != nil
@@ -91,7 +96,9 @@ func (k *Disks) endHold(ctx context.Context, q disk.QMP) {
 }
 
 // limitPrimaryWrites is limitWrites for the primary's host. It also asks for a checkpoint whenever
-// the secondary's overlays are large enough.
+// the secondary's overlays are large enough. Before that, it has both hosts write their images out,
+// so that the checkpoint's pause is short. That needs answersRounds: the other host flushes on
+// request, which an earlier release does not.
 func (k *Disks) limitPrimaryWrites(s *Session, vm *platform.Running, answersRounds bool) {
 	due := make(chan struct{}, 1)
 	k.limitWrites(s, func() {
@@ -120,7 +127,7 @@ func (k *Disks) limitPrimaryWrites(s *Session, vm *platform.Running, answersRoun
 				k.Log.Debug().Err(err).Msg("cannot write the disks out before a checkpoint")
 			}
 			if s.flow.IsDue() { // no other checkpoint has come meanwhile
-				k.Post(pair.MemoryChanged{})
+				k.Post(pair.MemoryChanged{}) // this event asks for a checkpoint
 			}
 		}
 	})

@@ -18,6 +18,14 @@ import (
 // This file has the protocol between the two hosts of a session for their disks. The primary's host
 // makes all connections, and the secondary's host serves them. Around each copy they hold a "talk":
 // a short exchange of JSON messages about their images.
+//
+// The messages use these terms:
+//   - A trail says when a host's images were last equal to another host's (trail.go).
+//   - The activity log says where a primary has written since the last round, which is a flush of
+//     both hosts' images (rounds.go).
+//   - A crosscheck compares images whose records cannot prove that they may be overwritten
+//     (crosscheck.go).
+//   - Former images are those that the secondary's host has renamed to make way for the copy.
 
 // A connection for the disks begins with one byte that says what it carries.
 const (
@@ -77,20 +85,22 @@ type word struct {
 	// Rounds is sent by the secondary, with the offer: it answers forRound.
 	Rounds   bool        `json:"rounds,omitempty"`
 	Trail    *disk.Trail `json:"trail,omitempty"`     // secondary, with the offer
-	WantsLog bool        `json:"wants_log,omitempty"` // primary, with Copy
+	WantsLog bool        `json:"wants_log,omitempty"` // primary, with Copy: send Activity
 	// Activity is sent by the secondary, in reply: the file of its trail's activity log.
 	Activity []byte `json:"activity,omitempty"`
-	Round    uint64 `json:"round,omitempty"` // primary, on forRound
+	// Round is sent by the primary, on forRound: the round to note after the flush, or 0 for none.
+	Round uint64 `json:"round,omitempty"`
 	// Unlogged is sent by the primary, on forRound: its activity log has failed.
 	Unlogged bool `json:"unlogged,omitempty"`
 	// Origin is sent by the primary, with Equal: see findUncheckedOrigin.
 	Origin origin `json:"origin,omitzero"`
 
-	// Crosscheck is sent by the secondary, with the offer and its Activity.
+	// Crosscheck is sent by the secondary, with the offer and its Activity: the disks that must
+	// pass a crosscheck, and where each may differ.
 	Crosscheck activitylog.Terms `json:"crosscheck,omitempty"`
 	// Crosschecked is sent by the primary, with Copy: the crosscheck has passed.
 	Crosschecked bool `json:"crosschecked,omitempty"`
-	// Differs is sent by the primary, in place of Copy: it has failed.
+	// Differs is sent by the primary, in place of Copy: the crosscheck has failed.
 	Differs bool `json:"differs,omitempty"`
 
 	Clock   int64 `json:"clock_ns,omitempty"`   // both, on forRound: the sender's wall clock
@@ -108,7 +118,7 @@ type talker struct {
 	conn net.Conn
 	in   *json.Decoder
 	out  *json.Encoder
-	stop func() bool
+	stop func() bool // keeps the session's end from closing conn
 
 	offer  disk.Offer // what the other side has offered; set by listen
 	keep   bool       // the other host is to keep its former images for longer than the copy takes
@@ -193,6 +203,7 @@ func (t *talker) begin(knows func(base string) (bool, error)) (since string, err
 	} else if yes {
 		what, since = "changes", t.offer.Base
 	}
+	// Only the primary of the trail's session has an activity log.
 	if err := t.send(word{Copy: what, Crosschecked: t.terms != nil, WantsLog: t.trail != nil && t.trail.Primary}); err != nil {
 		return "", err
 	}
@@ -302,11 +313,13 @@ func (k *Disks) answer(ctx context.Context, conn net.Conn, s *Session) error {
 	if w.Copy == "" {
 		return fail(errors.New("unexpected message from the primary's host"))
 	}
+	// The images are about to be overwritten. The trail ends, and the copy is noted before the
+	// reply lets it begin, so that no VM starts from half a copy after a crash.
 	k.removeTrail()
 	if err := k.layout.BeginCopy(s.Name, s.With); err != nil {
 		return fail(err)
 	}
-	spare := k.Book.BeginCopy(s.Source)
+	undoCopy := k.Book.BeginCopy(s.Source)
 	k.lastTrail.Store(nil)
 	k.forgetOrigin()
 	reply := word{Done: true}
@@ -317,14 +330,14 @@ func (k *Disks) answer(ctx context.Context, conn net.Conn, s *Session) error {
 		return err
 	}
 	flushed := k.keepFlushed(ctx, s)
-	w, err = t.receive(0)
+	w, err = t.receive(0) // waits for as long as the copy takes
 	if err != nil {
 		_ = flushed()
 		return fmt.Errorf("the disks were not copied to the end: %w", err)
 	}
 	if w.Spare {
 		_ = flushed()
-		spare()
+		undoCopy()
 		if err := k.layout.Spared(s.Name); err != nil {
 			return fail(err)
 		}
@@ -341,6 +354,7 @@ func (k *Disks) answer(ctx context.Context, conn net.Conn, s *Session) error {
 	}
 	k.limitSecondaryWrites(s)
 	k.learn(func(f *findings) { f.Origin = w.Origin })
+	// Follow notes in the ledger that the copy is whole, so the VM may now start from these images.
 	if err = k.layout.Follow(s.Name); err == nil && !w.Keep {
 		err = k.Book.DropFormer()
 	}

@@ -32,11 +32,11 @@ func (k *Disks) findNeeded(s disk.Saved) (rest disk.Saved, first, err error) {
 
 // refuseNeeded fails if a VM depends on a file that has the name of one of a snapshot's images.
 func (k *Disks) refuseNeeded(s disk.Saved) error {
-	_, first, err := k.findNeeded(s)
+	_, refusal, err := k.findNeeded(s)
 	if err != nil {
 		return err
 	}
-	return first
+	return refusal
 }
 
 // deleteUnneeded deletes a snapshot that the other host has deleted. Nobody can be asked here, so

@@ -41,6 +41,7 @@ type Requests struct {
 
 // RequestOptions are what Requests needs from the VM's driver, in addition to [Options].
 type RequestOptions struct {
+	// Where returns the pair machine's state, this host's role, and the reason for the state.
 	Where func() (state pair.State, role pair.Role, why string)
 	// Record returns the ownership record as the pair machine knows it.
 	Record func() arbiter.Record
@@ -117,6 +118,8 @@ func (r *Requests) Repair(ctx context.Context) error {
 		return errors.New("the VM has no replicated disks")
 	}
 	state, role, why := r.Where()
+	// If a host has refused a secondary because it cannot keep an image, the repair is the
+	// operator's permission to overwrite that image. A protected VM needs no such permission.
 	blocked := r.blocked.Load()
 	if state == pair.Protected || state == pair.Checkpointing {
 		blocked = nil
@@ -128,20 +131,27 @@ func (r *Requests) Repair(ctx context.Context) error {
 		return fmt.Errorf("the VM does not run on host %s; %s", r.Node, state.Describe(why))
 	case r.known().Node == r.Node && blocked == nil:
 		return errors.New("the VM runs on the damaged disks, so there are no better ones to copy; the other host keeps its undamaged ones: see colod events there")
+	// The findings could not be read. The operator declares the images here intact, and the other
+	// host keeps its own until the copy is whole.
 	case r.known().Unknown != "":
 		r.learn(func(f *findings) { f.damaged("", "") })
 		r.keepOther.Store(true)
 		return r.askWithRetries(ctx, pair.OpProtect, always)
+	// No damage is known, but the VM was started from images that may have changed. The operator
+	// vouches for them.
 	case r.known().Node == "" && r.layout.Unchecked():
 		if err := r.layout.NoteChecked(); err != nil {
 			return err
 		}
 		return r.askWithRetries(ctx, pair.OpProtect, always)
-	case blocked != nil:
+	case blocked != nil: // the permission to overwrite was all that the other host lacked
 		return r.askWithRetries(ctx, pair.OpProtect, always)
 	case r.known().Node == "":
 		return fmt.Errorf("no damage of the disks is known; colod disk verify %s looks for it", r.Pair.Name)
 	}
+	// The other host's images are damaged. End its secondary, and protect the VM again, first with
+	// those images kept. Keeps clears repair when it asks for that. So a failure with repair
+	// cleared came after that request, and the last attempt overwrites the images in place.
 	r.repair.Store(true)
 	defer r.repair.Store(false)
 	r.chosen.Add(1)
@@ -212,7 +222,9 @@ func (k *Disks) Keeps(node string) (former, doubtful bool) {
 		return false, false
 	}
 	known := k.known()
-	// A comparison cannot tell which images are the damaged ones.
+	// A comparison cannot tell which images are the damaged ones. So the other host's are kept
+	// unless an operator's repair has decided against them. They are kept even then if the VM has
+	// used them before, and they were not compared in full since (findings.Elder).
 	isUndecided := known.Node == node && (k.chosen.Load() == 0 || known.Elder == node)
 	former = known.worse(k.Node) || isUndecided || k.layout.Unchecked()
 	return former, former || k.layout.Doubtful() || k.takeRepairRequest(node) || k.keepOther.CompareAndSwap(true, false)

@@ -13,6 +13,9 @@ import (
 	"colod/qmp/disk"
 )
 
+// A restore is a rollback (rollback.go) whose new images come from a backup in the request, and not
+// from a snapshot on this host.
+
 // CheckRestore returns why the VM cannot be restored now from the backup that req describes.
 func (r *Requests) CheckRestore(req api.RestoreRequest) error {
 	if !r.Replicates() {
@@ -49,6 +52,7 @@ func (r *Requests) RestoreBackup(ctx context.Context, req api.RestoreRequest, co
 	if err := r.CheckRestore(req); err != nil {
 		return nil, err
 	}
+	// beginSaving takes the lock for all work on the VM's snapshots.
 	if err := r.beginSaving(); err != nil {
 		return nil, err
 	}
@@ -57,12 +61,12 @@ func (r *Requests) RestoreBackup(ctx context.Context, req api.RestoreRequest, co
 	if path := r.layout.VariablesPath; path != "" && len(req.Variables) > 0 {
 		variables = &disk.Variables{Path: path, Data: req.Variables}
 	}
-	left := len(req.Disks)
+	disksLeft := len(req.Disks)
 	receive := func(d disk.SavedDisk, f *os.File) error {
 		if err := sparse.Receive(content, f, d.Size); err != nil {
 			return err
 		}
-		if left--; left > 0 {
+		if disksLeft--; disksLeft > 0 {
 			return nil
 		}
 		if n, err := io.CopyN(io.Discard, content, 1); n > 0 || !errors.Is(err, io.EOF) {

@@ -33,6 +33,10 @@ import (
 //
 // The shutdown and the start are those of any restart: a stored request, or "wish", of package
 // restart. So they outlive this colod. Only the exchange of the images between them is done here.
+//
+// A rollback's file has its stage. RollbackReady means that the copies are complete and the VM
+// still has its old images. RollbackDone means that the images are exchanged. The lock "saving"
+// admits one operation on the VM's snapshots at a time.
 
 // Rollback gives the VM the disks of a snapshot. If the snapshot includes the memory, the VM
 // resumes from that, unless req asks for a boot. The result is the snapshot that the VM's present
@@ -74,7 +78,8 @@ func (r *Requests) Rollback(ctx context.Context, name string, req api.RollbackRe
 	})
 }
 
-// replaceDisks gives the VM the copies that prepare makes. The caller has locked saving.
+// replaceDisks gives the VM the copies that prepare makes. kept describes the snapshot that the
+// present disks become. The caller has locked saving.
 func (r *Requests) replaceDisks(ctx context.Context, tell func(api.SnapshotProgress), prepare func(kept disk.Saved) (*disk.Rollback, error),
 ) (*api.Snapshot, error) {
 	r.rollback.busy.Store(true)
@@ -113,6 +118,7 @@ func (r *Requests) replaceDisks(ctx context.Context, tell func(api.SnapshotProgr
 	if err != nil {
 		return nil, err
 	}
+	// A VM that had a secondary before the rollback, or was getting one, is protected again.
 	if state == pair.Protected || state == pair.Checkpointing || state == pair.Syncing {
 		tell(api.SnapshotProgress{What: "the VM runs; its disks are being copied to the other host"})
 		if err := r.askWithRetries(ctx, pair.OpProtect, always); err != nil {
@@ -187,25 +193,25 @@ func (r *Requests) wishFor(back *disk.Rollback) restart.Wish {
 // did not shut itself down, killed says why.
 func (r *Requests) setBack(ctx context.Context, back *disk.Rollback, tell func(api.SnapshotProgress)) (killed string, err error) {
 	state, _, _ := r.Where()
-	lost, ran, w := r.waitsForImages(state), false, r.wishFor(back)
-	if !lost {
-		tell(api.SnapshotProgress{What: "shutting the VM down, which may take up to " + w.Grace.String()})
+	areImagesLost, wasRunning, wish := r.waitsForImages(state), false, r.wishFor(back)
+	if !areImagesLost {
+		tell(api.SnapshotProgress{What: "shutting the VM down, which may take up to " + wish.Grace.String()})
 	}
 	// Much may have changed while the snapshot was copied.
 	err = r.checkStart(ctx)
 	if err == nil {
 		r.announceEnd(ctx)
 		r.rollback.begin(back)
-		err = r.StoreWish(ctx, w, func(m *pair.Machine) error {
-			ran = m.HasVM()
-			return r.checkMayEnd(m, lost)
+		err = r.StoreWish(ctx, wish, func(m *pair.Machine) error {
+			wasRunning = m.HasVM()
+			return r.checkMayEnd(m, areImagesLost)
 		})
 	}
 	if err != nil {
 		r.rollback.begin(nil)
 		return "", errors.Join(keepsDisks(err), r.layout.EndRollback())
 	}
-	if killed, err = r.awaitRollback(back, tell); !ran {
+	if killed, err = r.awaitRollback(back, tell); !wasRunning {
 		killed = ""
 	}
 	return killed, err
@@ -262,29 +268,32 @@ func ExchangeImages(r *Requests, why string) (chosen bool) {
 // awaitRollback waits until the restart for a rollback is over or has left this host, and then
 // removes what is left of the rollback.
 func (r *Requests) awaitRollback(back *disk.Rollback, tell func(api.SnapshotProgress)) (killed string, err error) {
-	s, why, told := &r.rollback, restart.Rollback+back.Origin(), ""
-	var p restart.Progress
-	for over := false; !over; {
+	s, why, lastStep := &r.rollback, restart.Rollback+back.Origin(), ""
+	var progress restart.Progress
+	for isOver := false; !isOver; {
 		select {
 		case <-r.Ctx.Done():
 			return "", errors.New("colod is being stopped; the next one completes the rollback")
 		case <-time.After(lookEvery):
 		}
-		p = r.ReadWish()
-		over = p.Phase != restart.Unknown && !p.Starting && (p.Why != why || p.Phase == restart.Late || r.Record().Speaker != r.Node)
+		progress = r.ReadWish()
+		// Nothing is decided before the ownership record is read, or during a start. Otherwise the
+		// wait ends if the wish is no longer this rollback's, the VM has not shut down in time, or
+		// it has moved to another host.
+		isOver = progress.Phase != restart.Unknown && !progress.Starting && (progress.Why != why || progress.Phase == restart.Late || r.Record().Speaker != r.Node)
 		s.mu.Lock()
 		// The VM has not got the rollback's images, and does not start with the present ones. A
 		// person has to act.
-		over = over || s.err != nil && p.Failure != "" && !p.Starting
-		step := told
-		if p.Failure != "" && !over {
-			step = "the VM is off, and colod tries again: " + p.Failure
-		} else if told == "" && back.Stage == disk.RollbackDone {
+		isOver = isOver || s.err != nil && progress.Failure != "" && !progress.Starting
+		step := lastStep
+		if progress.Failure != "" && !isOver {
+			step = "the VM is off, and colod tries again: " + progress.Failure
+		} else if lastStep == "" && back.Stage == disk.RollbackDone {
 			step = "starting the VM"
 		}
 		s.mu.Unlock()
-		if step != told {
-			told = step
+		if step != lastStep {
+			lastStep = step
 			tell(api.SnapshotProgress{What: step})
 		}
 	}
@@ -300,8 +309,8 @@ func (r *Requests) awaitRollback(back *disk.Rollback, tell func(api.SnapshotProg
 		err = keepsDisks(errors.New("it was shut down on purpose or started meanwhile: see colod status"))
 	case rec.Ended:
 		err = fmt.Errorf("the VM has the disks of %s on host %s, but was shut down on purpose meanwhile", back.Origin(), r.Node)
-	case p.Failure != "":
-		err = errors.New("start the VM: " + p.Failure)
+	case progress.Failure != "":
+		err = errors.New("start the VM: " + progress.Failure)
 	}
 	return s.killed, errors.Join(err, r.layout.EndRollback())
 }
@@ -310,6 +319,7 @@ func (r *Requests) awaitRollback(back *disk.Rollback, tell func(api.SnapshotProg
 func (r *Requests) exchange(ctx context.Context, back *disk.Rollback) (err error) {
 	stopped := r.Turns(0, func(t platform.Turn) {
 		rec := r.Record()
+		// The VM must be this host's, have no QEMU, and be shut down or waiting for lost images.
 		if state, _, why := r.Where(); t.VM != nil || rec.Speaker != r.Node || state != pair.Stopped && !r.waitsForImages(state) {
 			err = fmt.Errorf("the VM keeps its disks: somebody has started it meanwhile; %s", state.Describe(why))
 			return
@@ -328,6 +338,8 @@ func (r *Requests) exchange(ctx context.Context, back *disk.Rollback) (err error
 		if err = r.layout.Exchange(ctx, back); err == nil {
 			r.Opened()
 			r.keepOther.Store(true)
+			// The pair machine learns whether the VM may start from the new images. From the
+			// record's second generation on, the VM counts as having run before.
 			r.Post(r.Worth(rec.Generation > 1))
 		}
 	})
@@ -346,8 +358,8 @@ func (r *Requests) exchange(ctx context.Context, back *disk.Rollback) (err error
 func (k *Disks) completeRollback() {
 	_, gone := qmp.Identity(k.VMDir)
 	k.ranOn = !errors.Is(gone, qmp.ErrNoVM)
-	k.layout.Sweep()
-	done, err := k.layout.Resume()
+	k.layout.Sweep()               // removes unfinished copies
+	done, err := k.layout.Resume() // done: there was an exchange to complete
 	if err != nil {
 		k.Log.Error().Err(err).Msg("a rollback cannot be completed, and the VM cannot be started on this host")
 	} else if done {
@@ -372,14 +384,16 @@ func (r *Requests) resumeRollback() {
 		return
 	}
 	r.rollback.busy.Store(true)
-	isOld, isDone, loads := !back.Wished, back.Stage == disk.RollbackDone, back.Loads
+	isOfEarlierRelease, isDone, loadsMemory := !back.Wished, back.Stage == disk.RollbackDone, back.Loads
 	r.rollback.begin(back)
 	r.Go(func() {
 		defer r.saving.Unlock()
 		defer r.rollback.busy.Store(false)
 		// The launch must still find the note of the saved memory, so the rollback waits for it.
+		// That concerns only exchanged images with memory to load. The wait ends if the record says
+		// that the VM is shut down, a QEMU runs, or the time is up.
 		mayProceed := func(end time.Time) bool {
-			return !isDone || !loads || r.Record().Ended || r.VM() != nil || time.Now().After(end)
+			return !isDone || !loadsMemory || r.Record().Ended || r.VM() != nil || time.Now().After(end)
 		}
 		for end := time.Now().Add(readyWait); r.Ctx.Err() == nil; time.Sleep(lookEvery) {
 			if r.ReadWish().Phase != restart.Unknown && mayProceed(end) {
@@ -387,8 +401,9 @@ func (r *Requests) resumeRollback() {
 			}
 		}
 		rec := r.Record()
-		// An earlier release has stored no wish, only the rollback's file.
-		needsWish := isOld && rec.Speaker == r.Node && (rec.Ended || r.ranOn && !isDone)
+		// An earlier release has stored no wish, only the rollback's file. A wish is made for it if
+		// the VM is still this host's, and is either off, or was running with its old images.
+		needsWish := isOfEarlierRelease && rec.Speaker == r.Node && (rec.Ended || r.ranOn && !isDone)
 		if needsWish {
 			report(r.StoreWish(r.Ctx, r.wishFor(back), func(*pair.Machine) error { return nil }))
 		}

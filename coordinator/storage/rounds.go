@@ -19,6 +19,10 @@ import (
 // The primary's host keeps an activity log of the regions that the VM writes. After a failure, only
 // those regions have to be compared. This file starts the log and keeps it small, by rounds.
 // docs/dev/resync.md has the steps.
+//
+// A "trap" is a block node through which QEMU reports a write to colod before it carries the write
+// out (package disk, activity.go). Each host notes the last round in its trail (trail.go). Without
+// a trail, the next copy compares everything.
 
 // A round makes the images of both hosts durably equal up to a moment, so that the activity log and
 // the bitmaps can forget what was written before it.
@@ -96,9 +100,9 @@ func (k *Disks) runRounds(vm *platform.Running, s *Session, log *disk.Activity) 
 	ctx, cancel := context.WithCancel(s.Ctx)
 	defer cancel()
 	defer context.AfterFunc(k.Ctx, cancel)()
-	round, last, sent := uint64(1), time.Now(), s.Stream().Stats().Out
+	round, lastRoundAt, sentAtLastRound := uint64(1), time.Now(), s.Stream().Stats().Out
 	for sleep(ctx, roundPoll) == nil && !s.faulted.Load() {
-		if !isRoundDue(log.Size(), s.Stream().Stats().Out-sent, time.Since(last)) {
+		if !isRoundDue(log.Size(), s.Stream().Stats().Out-sentAtLastRound, time.Since(lastRoundAt)) {
 			continue
 		}
 		err := k.stepper(vm)(ctx, func(ctx context.Context, q disk.QMP) error {
@@ -106,7 +110,7 @@ func (k *Disks) runRounds(vm *platform.Running, s *Session, log *disk.Activity) 
 			if err := k.settleWrites(ctx, s, q); err != nil {
 				return err
 			}
-			round, last, sent = round+1, time.Now(), s.Stream().Stats().Out
+			round, lastRoundAt, sentAtLastRound = round+1, time.Now(), s.Stream().Stats().Out
 			return log.BeginRound(ctx, q, round)
 		})
 		if err == nil {
@@ -216,12 +220,14 @@ func (k *Disks) answerRound(ctx context.Context, conn net.Conn, s *Session) erro
 		return err
 	}
 	s.noteClock(w.Clock)
+	// The primary is about to write without a log, so the trail here would no longer be true.
 	if w.Unlogged {
 		s.faulted.Store(true)
 		k.removeTrail()
 		return t.send(word{Done: true})
 	}
 	files := k.images()
+	// A round is noted only after the flush has succeeded.
 	if err = k.writeOut(s.Ctx, s); err == nil && w.Round > 0 {
 		err = k.saveRound(s, w.Round, false, files)
 	}

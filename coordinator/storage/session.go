@@ -20,7 +20,7 @@ import (
 // Session is the disks' part of a session: one period in which this host and another one replicate
 // the VM, from the first copy on.
 type Session struct {
-	Name string
+	Name string                                 // the same on both hosts
 	With string                                 // the other host
 	Ctx  context.Context                        // ends with the session
 	Key  func(purpose string) [sha256.Size]byte // derives a key that only the two hosts know
@@ -41,7 +41,7 @@ type Session struct {
 	// faulted says that an image here has failed a request, or the activity log has: no more
 	// rounds.
 	faulted     atomic.Bool
-	isUnlogging atomic.Bool // a write waits for endTrails
+	isUnlogging atomic.Bool // a write that could not be logged waits for endTrails
 	leasing     sync.Once   // starts renewLease
 
 	attached atomic.Pointer[time.Time] // the time just before replicas became true
@@ -53,8 +53,8 @@ type Session struct {
 	flow diskflow.Meter // measures the writes that pass the stream
 
 	mu     sync.Mutex
-	cut    bool
-	stream *disk.Stream
+	cut    bool         // Cut was called
+	stream *disk.Stream // carries the primary's disk requests to the other host; nil before Carry
 }
 
 // Carry gives the session its disk stream. If the session was cut meanwhile, the stream is cut at
@@ -163,5 +163,8 @@ func (s *Session) isBeforeAttach(at time.Time) bool {
 	if attached == nil || at.IsZero() {
 		return !s.replicas.Load()
 	}
+	// Round(0) drops the monotonic reading. The first comparison uses the wall clock alone. The
+	// second compares the event's age by the wall clock with the attachment's by the monotonic
+	// clock.
 	return at.Before(attached.Round(0)) && time.Now().Round(0).Sub(at) > time.Since(*attached)
 }

@@ -25,6 +25,10 @@ import (
 // copies or deletes what differs. Each request has a connection of the session to itself, and is a
 // line of JSON. Images follow in the format of package sparse. "Saved" in a name means a snapshot,
 // as in [disk.Saved].
+//
+// A deleted snapshot stays in a host's list with Deleted set, so that the deletion reaches the
+// other host. "Former" images are those that a host has renamed to make way for a copy of the
+// disks. After a rollback they stay until that host has the snapshot of the replaced disks.
 
 // savedRequest is what the primary's host asks of the other one.
 type savedRequest struct {
@@ -111,7 +115,7 @@ func (r *Requests) shareOne(ctx context.Context, s *Session, mine, theirs *disk.
 		return err
 	case theirs != nil && theirs.Deleted:
 		return r.deleteUnneeded(mine.ID)
-	case missing != nil && theirs != nil:
+	case missing != nil && theirs != nil: // the images here are lost, and the other host has them
 		return r.fetch(ctx, s, theirs, tell)
 	case missing != nil:
 		return missing
@@ -120,6 +124,7 @@ func (r *Requests) shareOne(ctx context.Context, s *Session, mine, theirs *disk.
 			return err
 		}
 	}
+	// Both hosts have the snapshot now. Save that in its description, unless it is there already.
 	if slices.Equal(mine.Nodes, []string{s.With}) {
 		return nil
 	}
@@ -220,9 +225,11 @@ func (k *Disks) answerSaved(ctx context.Context, conn net.Conn, s *Session) erro
 	switch req.Op {
 	case "list":
 		return answer(k.savedHere())
-	case "same":
+	case "same": // both hosts have the same snapshots, so the former images may go
 		return answer(nil, k.Book.DropFormer())
-	case "restart": // a primary of this release sends its own wish too, which has a higher revision
+	// The VM is shut down for a rollback, and is to start again. That is stored as a wish (package
+	// restart). A primary of this release sends its own wish too, which has a higher revision.
+	case "restart":
 		k.Loop(func(m *pair.Machine) {
 			w := restart.Wish{Rev: 1, Stage: restart.Await, Generation: m.Record().Generation, Why: restart.Restart, Grace: settings.ReadLive(k.Ctx, k.Pair).VM.Grace.D()}
 			k.Post(pair.Wished{View: restart.View{Wish: w}})

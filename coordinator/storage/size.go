@@ -32,7 +32,7 @@ func (k *Disks) enlarge(ctx context.Context, vm *platform.Running, q *qmp.Monito
 	}
 	grown, err := k.layout.Enlarge(ctx, q, sizes, func() {
 		k.Enlarging()
-		vm.Aside()
+		vm.Aside() // the short pause that follows is not reported to the pair machine
 	})
 	for _, g := range grown {
 		// Released scripts look for these words in colod events.
@@ -100,6 +100,8 @@ func (k *Disks) Look(t platform.Turn) {
 	}
 	k.followTrail(ctx, q)
 	k.endHold(ctx, q)
+	// The rest is for a QEMU that still has the activity log or the copy of an earlier colod. Its
+	// writes cannot pass those any more, so they are removed.
 	if !k.orphaned.Load() {
 		return
 	}

@@ -121,9 +121,10 @@ func (r *Requests) Take(ctx context.Context, req api.SnapshotRequest, tell func(
 	if r.VM() == nil && req.Memory {
 		return nil, errors.New("the VM does not run, so it has no memory to save: leave --memory out")
 	}
-	was := r.findProtectedSession()
+	protectedBefore := r.findProtectedSession()
 	err := r.take(ctx, &s, req, tell)
 	if err == nil {
+		// Keep turns the copied files into a listed snapshot.
 		err = r.layout.Keep(&s)
 	}
 	if err != nil {
@@ -131,7 +132,8 @@ func (r *Requests) Take(ctx context.Context, req api.SnapshotRequest, tell func(
 		return nil, err
 	}
 	missing := ""
-	if was != nil && req.Memory {
+	// Saving the memory has ended the protection, see memory.go.
+	if protectedBefore != nil && req.Memory {
 		tell(api.SnapshotProgress{What: "waiting until the VM is protected again"})
 		if err := r.askWithRetries(ctx, pair.OpProtect, always); err != nil {
 			r.Log.Warn().Err(err).Msg("the VM is not protected yet")
@@ -146,11 +148,11 @@ func (r *Requests) Take(ctx context.Context, req api.SnapshotRequest, tell func(
 		r.Go(func() { r.ShareLater(r.findProtectedSession()) })
 	}
 	timeline.Tell(r.Ctx, timeline.Fact{Kind: timeline.SnapshotTaken, Detail: s.Name}, "snapshot "+s.Name+" of the "+describeContent(&s)+" was taken")
-	now, err := r.layout.Find(s.Name)
+	stored, err := r.layout.Find(s.Name)
 	if err != nil {
 		return nil, err
 	}
-	a := r.describe(now)
+	a := r.describe(stored)
 	// If both hosts have this snapshot, the error was about another one.
 	if a.Missing = missing; len(a.Nodes) > 1 {
 		a.Missing = ""
@@ -161,6 +163,8 @@ func (r *Requests) Take(ctx context.Context, req api.SnapshotRequest, tell func(
 // take copies the VM's disks as they are at one moment, and its memory if req asks for that.
 func (r *Requests) take(ctx context.Context, s *disk.Saved, req api.SnapshotRequest, tell func(api.SnapshotProgress)) (err error) {
 	var memory *memoryFile
+	// at, if set, chooses the moment at which the disks are captured: the pause that ends the
+	// saving of the memory.
 	var at platform.Moment
 	if req.Memory {
 		var end func()

@@ -14,6 +14,10 @@ import (
 
 // This file reports to package images what happens to the images, from the launch of a QEMU to its
 // end. Before each launch, it finds out whether anything else has touched them.
+//
+// Book has the records of the images. The ledger is the host's note of an unfinished copy or
+// takeover. The trail says when the images were last equal to another host's (trail.go). Images
+// that may have changed are noted as "unchecked", so that the other host keeps its own (doubt.go).
 
 // openBook reads the records of the images. It is called before this host stores anything else for
 // the VM, because it looks for the directory of the VM's reports. A release that kept no records
@@ -55,8 +59,10 @@ func (k *Disks) BeforeLaunch(_ platform.Turn, incoming, doubtful, chosen bool) e
 	k.Book.BeginLaunch()
 	err := k.inspect(k.checkTrail(incoming, chosen))
 	switch {
-	case incoming && err == nil:
+	case incoming && err == nil: // a secondary is launched
 		return k.makeWay(doubtful)
+	// The operator's choice overrides the ledger, and no trail vouches for the images. Book.Boot
+	// registers the boot, and reports whether the images may have changed.
 	case !incoming && chosen:
 		if err := k.choose(); err != nil {
 			return err
@@ -67,8 +73,11 @@ func (k *Disks) BeforeLaunch(_ platform.Turn, incoming, doubtful, chosen bool) e
 			}
 		}
 		return k.finishTakeover()
+	// An ordinary boot, which this condition registers, from images that may have changed.
 	case !incoming && err == nil && k.Book.Boot(k.bootTrail.Load() != nil):
 		return k.noteUnchecked()
+	// No times vouch for the images, so a crosscheck follows. It needs a record of the VM's writes
+	// from now on, even without a trail.
 	case !incoming && err == nil && k.Book.IsBootBlind():
 		k.bootTrail.CompareAndSwap(nil, noTrail)
 	}
@@ -79,7 +88,7 @@ func (k *Disks) BeforeLaunch(_ platform.Turn, incoming, doubtful, chosen bool) e
 // that must be kept. It is called before a secondary is launched on them. hold is
 // [images.Copy.Hold].
 func (k *Disks) makeWay(hold bool) error {
-	unfinished := k.finishTakeover()
+	commitErr := k.finishTakeover()
 	k.Book.NoteOwnWrites()
 	c := images.Copy{Hold: hold}
 	s := k.Session()
@@ -88,11 +97,11 @@ func (k *Disks) makeWay(hold bool) error {
 	}
 	v := k.Book.Judge(c)
 	switch {
-	case unfinished == nil:
+	case commitErr == nil:
 	case !v.IsProven() && !c.Overwrite: // the launch would drop the overlays
-		return fmt.Errorf("%w whole. To overwrite it anyway, run colod disk repair %s: %w", images.ErrMustKeep, k.Pair.Name, unfinished)
+		return fmt.Errorf("%w whole. To overwrite it anyway, run colod disk repair %s: %w", images.ErrMustKeep, k.Pair.Name, commitErr)
 	default: // the copy repairs the images
-		k.Log.Warn().Err(unfinished).Msg("the former disks of this host are incomplete")
+		k.Log.Warn().Err(commitErr).Msg("the former disks of this host are incomplete")
 	}
 	if err := k.Book.MakeWay(c, v); err != nil || v.IsProven() {
 		return err
@@ -126,7 +135,10 @@ func (k *Disks) Opened() {
 	k.launching = nil
 	k.wasDeleted.Store(false)
 	back, _ := k.layout.Unfinished() // a rollback whose note cannot be read counts as not done
-	k.Book.NoteOpened(incoming != nil && *incoming, incoming != nil || back == nil || back.Stage != disk.RollbackDone)
+	receivesCopy := incoming != nil && *incoming
+	// Without a launch, the files of a finished rollback are in place but not open.
+	isOpen := incoming != nil || back == nil || back.Stage != disk.RollbackDone
+	k.Book.NoteOpened(receivesCopy, isOpen)
 }
 
 // NotOpened is called after a launch that has failed.

@@ -22,17 +22,23 @@ import (
 // trail on its disk for as long as its images have no writes other than those that the session's
 // primary has recorded. The trail is removed before any other write. docs/dev/resync.md has the
 // argument, and trailfile.go stores the trail.
+//
+// A round is a numbered moment at which both hosts have flushed their images (rounds.go). The
+// trail's lease is the time up to which a change of an image counts as the VM's own. The ledger is
+// the host's note of an unfinished copy or takeover. In this file, incoming says that the QEMU to
+// be launched is a secondary, and chosen that an operator has forced the start from the images
+// here.
 
 // trail is a [disk.Trail] with what shows that nobody else has written the images.
 type trail struct {
 	disk.Trail
 	With  string        `json:"with,omitempty"` // the session's other host
-	Sizes []int64       `json:"sizes"`
-	Files []images.File `json:"files"` // as they were synced in the round
+	Sizes []int64       `json:"sizes"`          // of the disks in that round, in bytes
+	Files []images.File `json:"files"`          // as they were synced in the round
 	// The lease is exact once QEMU has Ended. [statefile.Renew] needs the lease near the end of the
 	// file.
 	images.Lease
-	Ended bool `json:"ended,omitempty"`
+	Ended bool `json:"ended,omitempty"` // colod has seen the QEMU end
 	// Lead is at most by how many ns this host's clock is ahead of the other one's; nil if that is
 	// not known.
 	Lead *int64 `json:"lead_ns,omitempty"`
@@ -126,6 +132,8 @@ func (k *Disks) renewLease(s *Session) {
 		err := k.changeTrailBy(statefile.Renew, func(t *trail) bool {
 			noted := t.Written
 			t.noteWrite(last)
+			// Only the trail of this session's running QEMU is saved, and only if the lease is due
+			// or Written has advanced by more than a second.
 			return t.Session == s.Name && !t.Ended && (t.Renew(last) || time.Duration(t.Written-noted) > time.Second)
 		})
 		if err != nil {
@@ -162,10 +170,12 @@ func (k *Disks) checkTrail(incoming, chosen bool) (doubted bool) {
 		return false
 	}
 	err := k.doubtTrail(t, incoming)
-	// A rollback and a new VM bring other files.
+	// A rollback and a new VM bring other files. The full comparison is then expected, and is not
+	// reported.
 	if isRequested := k.keepOther.Load() || k.wasDeleted.Load(); err != nil && !isRequested {
 		k.reportFullResync(err)
 	}
+	// A VM that boots writes without an activity log, so even a good trail ends before that.
 	if err != nil || !incoming {
 		k.removeTrail()
 	}
@@ -185,7 +195,8 @@ func (k *Disks) doubtTrail(t *trail, incoming bool) error {
 	if err != nil {
 		return err
 	}
-	// The lease alone is too little to let the other images be overwritten.
+	// For a boot, the lease alone is too little to let the other host's images be overwritten. It
+	// counts only after a restart of this host, which explains why colod missed QEMU's end.
 	if !incoming && !t.Ended && boot == t.Boot {
 		return errors.New("colod did not see the VM's QEMU end")
 	}
@@ -251,6 +262,7 @@ func (k *Disks) followTrail(ctx context.Context, q disk.QMP) {
 		}
 		k.learn(func(f *findings) { f.Origin = from })
 	}
+	// The trail says nothing about disks of another size.
 	if !slices.Equal(t.Sizes, k.layout.Sizes()) {
 		t = noTrail
 	}
@@ -267,8 +279,10 @@ func (k *Disks) recordTakeover(ctx context.Context, q disk.QMP, s *Session) *tra
 	g, err := k.layout.Ledger()
 	switch {
 	case g.Promoted: // by an earlier attempt, so the commit may have begun
+	// The trail is that of the secondary which takes over now.
 	case t != nil && !t.Primary && !t.Ended && (s == nil || s.Name == t.Session):
 		err = k.layout.Record(ctx, q, t.Trail)
+	// A switchover has left both hosts' images equal, so the changes count from the session's end.
 	case s != nil && s.Given.Load():
 		err = k.layout.Taken(ctx, q, s.Name)
 	}
@@ -305,6 +319,8 @@ func (k *Disks) findChanges(ctx context.Context, q disk.QMP, talk *talker) *disk
 		k.reportFullResync(err)
 		return nil
 	}
+	// If only a trail vouches for the images that the VM booted from, a difference outside the
+	// changes fails the copy, and the other host's images stay as they are.
 	changes.Strict = k.known().Origin != origin{}
 	return changes
 }

@@ -17,6 +17,10 @@ import (
 
 // This file stores and removes the trail of trail.go. The trail changes in memory first, and its
 // file follows. So a state_dir that hangs delays only the callers that need the file.
+//
+// The trail claims that the images have no unrecorded write, so it must be void before such a
+// write. It holds only while no image has changed after its lease, a time that is at most a few
+// seconds ahead. So a file that cannot be removed is made void by a change after that time.
 
 const trailKind = "colod-trail-1"
 
@@ -70,6 +74,8 @@ func (k *Disks) storeTrail(write noteWriter, remove func(path string) error) err
 // removed, the lease in it still runs out.
 func (k *Disks) removeTrail() *trail { return k.removeTrailBy(statefile.Remove) }
 
+// removeTrailBy is removeTrail with the function that removes the file. It also waits for a removal
+// that another caller has begun, because each caller is about to let the images be written.
 func (k *Disks) removeTrailBy(remove func(path string) error) *trail {
 	k.trailing.Lock()
 	t := k.trail.Swap(nil)
@@ -107,6 +113,7 @@ func (k *Disks) outlastLease(t *trail) error {
 	if bounded.Limit(max(left(t), images.LeasePoll), func() error { return statefile.Read(k.trailPath(), trailKind, &saved) }) == nil {
 		t = &saved
 	}
+	// If time is still left after the sleep, the wall clock has gone back.
 	if time.Sleep(left(t)); left(t) > tick {
 		return errors.New("the clock was set back, so the note would still hold after a power cut")
 	}

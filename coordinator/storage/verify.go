@@ -41,8 +41,8 @@ type findings struct {
 	// Elder is the host whose images were not compared in full since the VM began to use those
 	// here. If they differ, either may be the damaged ones.
 	Elder string `json:"elder,omitempty"`
-	// Origin is set from the VM's start here until the next copy, if only a trail says that its
-	// images are good.
+	// Origin is set from the VM's start here until the next copy, if only a trail (trail.go) says
+	// that its images are good. See checkOrigin.
 	Origin origin `json:"origin,omitzero"`
 }
 
@@ -295,7 +295,7 @@ var verifySlot = make(chan struct{}, 1)
 func (r *Requests) keepVerified() {
 	t := time.NewTicker(dueEvery)
 	defer t.Stop()
-	var failed time.Time
+	var failedAt time.Time
 	// A comparison that ended with its session says nothing about the next one.
 	var failedIn *Session
 	for {
@@ -309,9 +309,9 @@ func (r *Requests) keepVerified() {
 		known, every := r.known(), settings.ReadLive(r.Ctx, r.Pair).Verify.Every.D()
 		wanted := known.Owed || every != 0 && isVerifyDue(known.Last, every, time.Now())
 		session := r.Session()
-		resting := session == failedIn && time.Since(failed) < verifyLate
+		hasJustFailed := session == failedIn && time.Since(failedAt) < verifyLate
 		cannotVerify := role != pair.Speaker || state != pair.Protected && state != pair.Checkpointing
-		if cannotVerify || !wanted || resting {
+		if cannotVerify || !wanted || hasJustFailed {
 			continue
 		}
 		select {
@@ -321,8 +321,10 @@ func (r *Requests) keepVerified() {
 		}
 		_, err := r.verify(r.Ctx, api.VerifyRequest{}, &verification{tell: func(api.DiskCopy) {}, background: true})
 		<-verifySlot
+		// It is no failure if colod ends, the protection ends, or an operator's comparison runs
+		// instead.
 		if err != nil && r.Ctx.Err() == nil && !errors.Is(err, errNotProtected) && !errors.Is(err, errSuperseded) && !errors.Is(err, errVerifying) {
-			failed, failedIn = time.Now(), session
+			failedAt, failedIn = time.Now(), session
 			r.Log.Warn().Err(err).Msg("the regular comparison of the disks has failed; it is tried again in an hour, or when the VM is protected again")
 		}
 	}
@@ -363,6 +365,7 @@ const tellEvery = 500 * time.Millisecond
 func (v *verification) note(p disk.Progress) {
 	now := time.Now()
 	was := v.now.Load()
+	// A disk's first and last progress are always reported, and the others every tellEvery.
 	if was != nil && was.Disk == p.Disk && now.Sub(v.last) < tellEvery && p.Done < p.Total {
 		return
 	}

@@ -13,6 +13,9 @@ import (
 // This file has two judges, which only compute. HangJudge decides whether a QEMU hangs or is held
 // back, from the checks in vm.go. DeafJudge decides whether the secondary has stopped sending, from
 // the counters that pair.go reads.
+//
+// A QEMU "hangs" if it does nothing at all. The VM is "held back" if it runs, but a slow processor
+// or disk of either host keeps it waiting. The monitor is QEMU's control connection (QMP).
 
 // HangLook is the interval at which a QEMU is checked.
 const HangLook = 200 * time.Millisecond
@@ -42,7 +45,7 @@ type vitals struct {
 	// opened its disks.
 	IsSent bool
 	Awaits
-	usage usage
+	usage usage // what QEMU has got of this host; read only every strainLook
 }
 
 // Awaits describes how a QEMU depends on the other host at the moment.
@@ -57,7 +60,7 @@ type Awaits struct {
 	Copying bool
 	// Backlog tells a slow disk from a busy one.
 	Backlog diskflow.Backlog
-	// KeepSlow is the setting keep_slow_secondary.
+	// KeepSlow is the setting keep_slow_secondary: a secondary is kept although it is slow.
 	KeepSlow bool
 	// IsSecondary says that the other host's QEMU depends on this one instead.
 	IsSecondary bool
@@ -112,7 +115,8 @@ func (j *HangJudge) Look(now time.Duration, v vitals) (reason string, by Blame) 
 	j.verdict = j.judgePace(step, v)
 	reason, isHung := j.judgeSilence(step, v)
 	switch {
-	// The primary decides whether that harms the VM.
+	// A secondary that waits for its own disk is reported as slow, and not as hung. The primary
+	// decides whether that harms the VM.
 	case isHung && v.IsSecondary && v.Blocked && !v.Stopped:
 		j.verdict = pace.Verdict{Part: pace.OwnDisk, Reason: "its disk " + wiretext.TooSlow + ": QEMU waits for its images or overlays, and " + reason}
 	case isHung:
@@ -132,9 +136,12 @@ func (j *HangJudge) Look(now time.Duration, v vitals) (reason string, by Blame) 
 func (j *HangJudge) judgePace(step time.Duration, v vitals) pace.Verdict {
 	s := pace.Sample{Session: v.Session, Disks: v.Backlog, IsPaused: v.Pause, IsCopying: v.Copying, IsOpening: v.IsSent && v.Copying, KeepSlow: v.KeepSlow}
 	s.Disks.Oldest, s.IsStarved = v.Request, j.strain.processor >= secondaryStrain
+	// The flush has no number in Request, so a number that no request has stands in for it.
 	if v.isAwaitingCopyFlush() {
 		s.Disks.Oldest = math.MaxUint64
 	}
+	// Turn says which QEMU a checkpoint waits for. If the driver cannot tell, this QEMU's threads
+	// do: if they neither work nor wait for this host, they wait for the other one.
 	switch {
 	case s.Turn != pace.EitherTurn:
 	case v.Stopped, v.Runnable:
@@ -144,6 +151,7 @@ func (j *HangJudge) judgePace(step time.Duration, v vitals) pace.Verdict {
 	default:
 		s.Turn = pace.OtherTurn
 	}
+	// Time spent waiting for the other host is not held against this host's disk.
 	if v.Request != 0 || v.Waits {
 		j.strain.remote += step
 	}
@@ -185,8 +193,11 @@ func (j *HangJudge) judgeSilence(step time.Duration, v vitals) (reason string, i
 	isWaiting := v.Waits || v.Request != 0 || v.isAwaitingCopyFlush()
 	count(&j.silent, true)
 	count(&j.stopped, v.Stopped)
+	// Idleness does not count in a checkpoint, or while a write waits for both hosts to give up the
+	// activity log.
 	count(&j.still, v.CPU == j.cpu && !v.Runnable && !v.Waits && !v.Backlog.IsUnlogging)
 	j.cpu = v.CPU
+	// QEMU waits in the kernel, but writes have been completed within hangBlocked.
 	isDiskOnlySlow := v.Blocked && j.answers > 0 && j.quiet < hangBlocked
 	switch {
 	case j.stopped >= hangStopped:
@@ -205,6 +216,8 @@ func roundDuration(d time.Duration) time.Duration { return d.Round(100 * time.Mi
 
 // Limits of DeafJudge.
 const (
+	// The secondary counts as silent after this many checkpoints for its missing output, over at
+	// least this time.
 	silenceCheckpoints = 5
 	silenceTime        = 3 * time.Second
 
@@ -256,6 +269,8 @@ func (j *DeafJudge) Look(now time.Duration, o Outputs) (reason string, isSilent 
 		j.booted = now + bootTime
 	}
 	restarted := o.Session != last.Session || o.Silences < last.Silences || o.Unanswered < last.Unanswered
+	// Counting begins again while the guest boots, without a session, with new counters, and
+	// whenever the secondary has sent a frame.
 	if now < j.booted || o.Session == "" || restarted || o.Heard != last.Heard {
 		j.row, j.waits = 0, 0
 		return "", false

@@ -22,6 +22,9 @@ const (
 )
 
 // Part describes something to supervise.
+//
+// A part is anything whose health a periodic check can tell, such as the witness, a certificate or
+// a VM's QEMU. The status lists each part with its State.
 type Part struct {
 	Name string // unique within the Supervisor
 
@@ -132,14 +135,14 @@ func (s *Supervisor) watchPart(ctx context.Context, p *part) {
 		case <-wake:
 		case <-time.After(wait):
 		}
-		limit, cancel := context.WithTimeout(s.ctx, p.Limit)
+		checkCtx, cancel := context.WithTimeout(s.ctx, p.Limit)
 		result := make(chan error, 1)
 		s.work.Go(func() {
 			defer cancel()
-			result <- p.Check(limit)
+			result <- p.Check(checkCtx)
 		})
-		late := p.Limit + p.Limit/10 // a check that obeys its context returns by then
-		for waiting := true; waiting; late = p.Every {
+		overdueAfter := p.Limit + p.Limit/10 // a check that obeys its context returns by then
+		for waiting := true; waiting; overdueAfter = p.Every {
 			select {
 			case <-ctx.Done():
 				return
@@ -148,7 +151,7 @@ func (s *Supervisor) watchPart(ctx context.Context, p *part) {
 				if waiting, wait, wake = false, p.Every, p.wake; err != nil {
 					wait, wake = cmp.Or(p.Retry, p.Every), nil // its own failure must not wake it
 				}
-			case <-time.After(late):
+			case <-time.After(overdueAfter):
 				s.handleResult(p, fmt.Errorf("its check has not returned for %s", p.Limit))
 			}
 		}
@@ -180,6 +183,7 @@ func (s *Supervisor) updatePart(p *part, now time.Time, err error) bool {
 		p.reason = err.Error()
 	case p.FailAfter > 0 && p.bad >= p.FailAfter || errors.As(err, new(certain)):
 		p.due = now
+		// A part that fails again and again is not reported at once each time.
 		if !p.failed.IsZero() && now.Sub(p.failed) <= memory {
 			p.due = now.Add(p.Again)
 		}

@@ -30,6 +30,7 @@ func ReadProcess(pid int) (v vitals, ok bool) {
 			ran += n
 		}
 	}
+	// If no thread's run time could be read, use the coarser clock ticks of the process.
 	if v.CPU = ran; ran == 0 {
 		v.CPU = s.User + s.System
 	}

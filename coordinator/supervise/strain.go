@@ -69,6 +69,7 @@ func (s *strain) addUsage(u usage) {
 	span := min(u.span, 2*strainLook) // a pause of colod is not held against the host
 	add := func(sum *time.Duration, waited time.Duration) {
 		// The cap lets a verdict last for some looks, but end soon after its cause.
+		// 2*waited-span is the time waited minus the rest of the span.
 		*sum = min(max(*sum+2*waited-span, 0), primaryStrain+5*strainLook)
 	}
 	var queued time.Duration
@@ -78,11 +79,15 @@ func (s *strain) addUsage(u usage) {
 		queued, s.isStopped = min(u.queued, span), false
 	}
 	add(&s.processor, queued)
+	// Requests overlap, so their total time counts for at most the span. But if a single one took
+	// longer on average, the rest of that time is owed to the next looks.
 	if u.disk.requests > 0 {
 		s.owed = max(min(u.disk.took, span), min(u.disk.took/time.Duration(u.disk.requests), pace.MostLag/2))
 	}
 	waited := min(s.owed, span)
 	s.owed -= waited
+	// Waits for the other host or for a processor are not the disk's fault, nor is the time that a
+	// healthy disk would need.
 	excess := waited - max(s.remote, queued) - diskflow.Allow(u.disk.requests, u.disk.bytes)
 	// QEMU does not count the flushes of checkpoints, so a quarter of the time is enough.
 	add(&s.disk, excess+span/4)

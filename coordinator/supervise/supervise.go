@@ -113,8 +113,8 @@ const (
 // restart of colod would only make clients wait longer.
 func (s *Supervisor) Vital(long time.Duration) (dead []string) {
 	for _, p := range s.Status() {
-		own := strings.HasPrefix(p.Part, "pair/") && (strings.HasSuffix(p.Part, "/"+PartLoop) || strings.HasSuffix(p.Part, "/"+PartProxy))
-		if own && p.State == string(Failed) && time.Since(p.Since) >= long {
+		isVital := strings.HasPrefix(p.Part, "pair/") && (strings.HasSuffix(p.Part, "/"+PartLoop) || strings.HasSuffix(p.Part, "/"+PartProxy))
+		if isVital && p.State == string(Failed) && time.Since(p.Since) >= long {
 			dead = append(dead, p.Part)
 		}
 	}

@@ -77,7 +77,8 @@ func (m *usageMeter) readDisks(ctx context.Context, vm platform.Monitored) diskW
 		writes = writes.add(diskWork{s.WriteTime + s.FlushTime, s.Writes + s.Flushes, s.Written})
 	}
 	work, read := writes.subtract(m.writes), reads.subtract(m.reads)
-	// Quick reads excuse no slow write.
+	// Reads count only if they were slow themselves. Otherwise many quick reads would raise the
+	// time that the disk is allowed, and hide a slow write.
 	if m.reads, m.writes = reads, writes; read.took > diskflow.Allow(read.requests, read.bytes) {
 		work = work.add(read)
 	}

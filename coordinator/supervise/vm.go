@@ -86,8 +86,9 @@ func (w *qemuWatch) checkQEMU(ctx context.Context) error {
 	// ended.
 	waits, awaits := w.waits()
 	var v vitals
-	isInDoubt := awaits.Session.Turn == pace.EitherTurn
-	if isInDoubt {
+	// In a checkpoint, only this QEMU's threads may show which of the two QEMUs is waited for.
+	isTurnUnknown := awaits.Session.Turn == pace.EitherTurn
+	if isTurnUnknown {
 		v, _ = ReadProcess(w.vm.PID())
 	}
 	var used usage
@@ -97,24 +98,26 @@ func (w *qemuWatch) checkQEMU(ctx context.Context) error {
 	state, isAnswered := w.pingMonitor(ctx)
 	if isAnswered {
 		w.tendThreads(ctx)
-	} else if !isInDoubt {
+	} else if !isTurnUnknown {
 		var alive bool
 		if v, alive = ReadProcess(w.vm.PID()); !alive {
 			return nil // the end of the process is reported elsewhere
 		}
 	}
+	// The disks are measured together with the processor time, but only if the monitor responds and
+	// the session has carried a write or a flush.
 	if used.span != 0 && isAnswered && awaits.Backlog.Answers > 0 {
 		used.disk = w.meter.readDisks(ctx, w.vm)
 	}
 	v.Answered, v.IsSent, v.Waits, v.Awaits, v.usage = isAnswered, state == "finish-migrate", waits, awaits, used
-	reason, by := w.judge.Look(time.Since(w.start), v)
-	if by == Nothing || by == ThisVM {
+	reason, blame := w.judge.Look(time.Since(w.start), v)
+	if blame == Nothing || blame == ThisVM {
 		w.verdict.Store(nil)
 	}
 	switch {
-	case by == ThisVM:
+	case blame == ThisVM:
 		return Certain(errors.New(reason))
-	case by != Nothing:
+	case blame != Nothing:
 		held := &paceError{w.judge.verdict}
 		w.verdict.Store(held)
 		w.fail(held)

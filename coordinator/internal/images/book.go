@@ -9,10 +9,12 @@
 //   - An epoch is an [identity.Epoch]: a time in which one host wrote the VM's disks, unprotected
 //     or with one secondary. It is not the time between two checkpoints.
 //   - An ancestor is an image from which the source of a copy descends, so it may be overwritten.
+//   - A generation is the number by which epochs are ordered.
 //   - A gap names epochs whose writes an image may lack.
 //   - A doubt is a reason why a file may not be what its record describes.
 //   - A former image is one that was renamed to PATH.former to make way for a copy.
 //   - The ledger is [disk.Ledger], the host's note of an unfinished copy or takeover.
+//   - The overlays hold what a secondary has written. A takeover commits them into the images.
 package images
 
 import (
@@ -55,13 +57,13 @@ type record struct {
 // rest when they write the note.
 type note struct {
 	Files []record `json:"files"` // by disk; nil if this host has never had the VM
-	Ended bool     `json:"ended"`
+	Ended bool     `json:"ended"` // there are records, and none of them is Open
 	// Removed has the records of images that the VM no longer has, the newest first.
 	Removed []record `json:"removed,omitempty"`
 	// Overlaid says that the VM has taken over here, as the ledger does: see
 	// [Book.restoreTakeover].
 	Overlaid bool       `json:"overlaid,omitempty"`
-	Kept     []keptNote `json:"kept,omitempty"`
+	Kept     []keptNote `json:"kept,omitempty"` // why renamed images are kept, the newest first
 }
 
 const (
@@ -104,7 +106,7 @@ type Book struct {
 	inUse    bool              // a QEMU of this colod has the images
 	labeled  identity.History  // the last history that the records have followed
 	sound    []File            // the images that were as recorded when the present launch began
-	terms    activitylog.Terms // of the present launch
+	terms    activitylog.Terms // of the crosscheck that follows the present launch, or nil
 	vanished File              // the last image whose loss has made an event
 	spare    []File            // the former images that are proven to be ancestors
 }
@@ -128,12 +130,16 @@ func Open(o Options) *Book {
 				b.note.Files[i].Path, b.note.Files[i].Image = o.Layout.Disks[i].Path, identity.Image{Disk: i, Epoch: head, Open: !b.note.Ended}
 			}
 		}
+	// The history shows that this host has had the VM, so the note was lost. Records without a file
+	// make each image count as unknown.
 	case head != "" && o.Layout.Replicates():
 		b.Log.Warn().Err(err).Msg("the record of the images here is lost, so the next copy keeps the images that it replaces")
 		b.note = note{}
 		for i, d := range o.Layout.Disks {
 			b.note.Files = append(b.note.Files, record{Path: d.Path, Image: identity.Image{Disk: i, Epoch: head, Open: true}})
 		}
+	// An earlier release has served the VM without a note. The files that are here now are taken to
+	// be its images.
 	case errors.Is(err, fs.ErrNotExist) && o.HadVM:
 		for i, f := range measureFiles(o.Layout) {
 			b.note.Files = append(b.note.Files, record{File: f, Path: o.Layout.Disks[i].Path, Image: identity.Image{Disk: i, Open: true}})
@@ -150,10 +156,10 @@ func Open(o Options) *Book {
 // that note, a launch would drop the overlays, which hold confirmed writes until they are
 // committed.
 func (b *Book) restoreTakeover() {
-	if g, err := b.Layout.Ledger(); err != nil && !errors.Is(err, disk.ErrLedger) || g.Promoted || !b.note.Overlaid {
+	if ledger, err := b.Layout.Ledger(); err != nil && !errors.Is(err, disk.ErrLedger) || ledger.Promoted || !b.note.Overlaid {
 		return
 	}
-	if busy, _ := b.Layout.Uncommitted(); busy {
+	if isUncommitted, _ := b.Layout.Uncommitted(); isUncommitted {
 		b.Log.Err(b.Layout.Promoting()).Msg("the ledger gets its lost note that the overlays are not in the images yet")
 	}
 }
@@ -210,10 +216,12 @@ func (b *Book) followHistory() {
 		if isNewEpoch && h.Head() != "" {
 			r.Epoch, r.Unheard, r.Copied, r.Over = h.Head(), h.Unheard, false, ""
 		}
-		// The pair machine may learn of QEMU's end last.
+		// The pair machine may learn of QEMU's end last. So Unheard, the writes that no client saw,
+		// follows the history also while no QEMU has the image open.
 		if r.Epoch == h.Head() && h.Unheard != b.labeled.Unheard {
 			r.Unheard = h.Unheard
 		}
+		// A damaged image may lack writes of any earlier epoch.
 		if b.inUse && *b.damaged.Load() == b.Host {
 			r.AddGap(identity.Gap{Before: r.Epoch.Generation()})
 		}

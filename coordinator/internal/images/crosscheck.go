@@ -11,6 +11,10 @@ import (
 // records are true. But a block device has no times, and a file that was moved is another file.
 // Then the content is the proof: a crosscheck compares it with the source of the copy. This file
 // decides which images get a crosscheck, and which differences it excuses.
+//
+// An "excuse" names the regions in which the two images may differ, because the VM is known to have
+// written there. A boot is "blind" if the image's times could not show that it was unchanged.
+// book.go defines ancestor and doubt.
 
 // crosscheckState is the progress of the crosscheck of one image. A copy or a boot resets it.
 type crosscheckState string
@@ -37,6 +41,7 @@ func (f *finding) isBlindSince(source identity.Side) bool {
 // notes say.
 func (f *finding) needsCrosscheck(source identity.Side) bool {
 	switch {
+	// An earlier crosscheck has not passed, or the file was moved.
 	case f.record.Crosscheck != crosscheckNone, f.state == fileMoved:
 		return true
 	case !canCrosscheck(source):
@@ -57,12 +62,15 @@ func (f *finding) hasFailedCrosscheck() bool {
 // because keeping the file costs only space.
 func (f *finding) chooseExcuse(c Copy) activitylog.Excuse {
 	switch {
+	// A crosscheck is impossible, has failed already, or the source or an operator has said what
+	// becomes of the image.
 	case !canCrosscheck(c.From), c.Hold, c.Overwrite, f.hasFailedCrosscheck():
 		return ""
 	case f.now.isDevice() && f.doubt == "":
 		return activitylog.Logged
 	case f.now.isDevice():
 		return activitylog.Written
+	// The regular file has had its one crosscheck, or is plainly spoiled.
 	case f.record.Crosscheck != crosscheckNone, findSpoil(f) != "":
 		return ""
 	case f.doubt == doubtChanged: // a person may have written what the VM writes too

@@ -19,10 +19,17 @@ import (
 // image, and again before the former image is deleted. Both steps need a proof that the image is an
 // ancestor, or an operator's permission. The proof that a former image is worthless is kept only in
 // memory, so no note on the disk can fake it.
+//
+// An ancestor is an image from which the source's image descends, so it holds nothing that the copy
+// would lose. An image without that proof is "precious". It is renamed to PATH.former (a former
+// image), and stays as PATH.undamaged after the copy. A crosscheck can supply the proof by
+// comparing the content, see crosscheck.go.
+//
+// A copy calls Judge, MakeWay, BeginCopy, EndCopy and DropFormer, in this order.
 
 // Copy describes a copy that is about to be made to this host.
 type Copy struct {
-	From identity.Side
+	From identity.Side // the source host, with its report; the report is nil if it has sent none
 	// Keep says that the source itself doubts its images. Hold asks to keep the images here at
 	// least until the copy is whole.
 	Keep, Hold bool
@@ -57,6 +64,8 @@ func (b *Book) Judge(c Copy) Verdict {
 	precious, terms := map[int]string{}, activitylog.Terms{}
 	for i, f := range all {
 		why := b.explainUnproven(&f, f.describe(), c)
+		// The notes prove the image, but a file may not be what they describe. That no longer
+		// matters once an operator has given the images here up.
 		if why == "" && f.needsCrosscheck(c.From) && !b.isGivenUp(c.From) {
 			why = f.explainUnchecked(c.From.Host)
 		}
@@ -64,6 +73,8 @@ func (b *Book) Judge(c Copy) Verdict {
 			continue
 		}
 		precious[i] = why
+		// A crosscheck helps only if the notes would prove the image, were it not for the doubts
+		// about its file.
 		if excuse := f.chooseExcuse(c); excuse != "" && b.explainUnproven(&f, f.describeNotes(), c) == "" {
 			terms[i] = excuse
 		}
@@ -71,7 +82,7 @@ func (b *Book) Judge(c Copy) Verdict {
 	switch len(precious) {
 	case 0:
 		return Verdict{}
-	case len(terms):
+	case len(terms): // each precious image can get a crosscheck
 		return Verdict{Terms: terms}
 	}
 	return Verdict{Precious: precious}
@@ -86,6 +97,8 @@ func (f *finding) describeNotes() identity.Image {
 	return image
 }
 
+// isUnfinished reports whether the ledger has a copy that has begun and not ended, or images that
+// were set aside for one.
 func isUnfinished(g disk.Ledger) bool { return g.Copying != "" || g.Aside }
 
 // explainUnproven returns why the notes do not prove an image to be an ancestor of the source's, or
@@ -93,7 +106,11 @@ func isUnfinished(g disk.Ledger) bool { return g.Copying != "" || g.Aside }
 func (b *Book) explainUnproven(f *finding, image identity.Image, c Copy) (why string) {
 	r := &f.record
 	g, _ := b.Layout.Ledger() // a ledger that cannot be read proves nothing
+	// The record and the ledger must both say that the file is an unfinished copy, so that one
+	// wrong note costs no data.
 	isHalfCopy := r.Partial && r.MayBe(f.now) && isUnfinished(g)
+	// A copy has filled the image, and this host has had no new epoch since. Such an image is not
+	// kept merely because the source doubts its own.
 	hasOnlyCopiedData := r.Copied && r.Over == b.own.Load().Head()
 	if isHalfCopy { // the data that the file had before has passed this check already
 		hasOnlyCopiedData = hasOnlyCopiedData || r.Doubt == doubtEmpty
@@ -134,6 +151,8 @@ func (b *Book) MakeWay(c Copy, v Verdict) error {
 		b.beginCrosscheck(v.Terms)
 	}
 	precious := v.Precious
+	// A source that may be damaged cannot stand in for the former images, so their proofs are
+	// dropped.
 	if c.isDoubted() {
 		b.mu.Lock()
 		b.spare = nil
@@ -145,11 +164,13 @@ func (b *Book) MakeWay(c Copy, v Verdict) error {
 	g, _ := b.Layout.Ledger() // SetAside reports an error
 	// SetAside skips an image that the ledger calls an unfinished copy, because its former image is
 	// kept instead. The ledger alone must not decide that for a precious image.
+	// So strange stays set for a precious image that is not the recorded file, and is set for all
+	// images if one is precious while the ledger has an unfinished copy.
 	strange, before := b.ListStrange(), Stat(b.Layout)
 	for i := range strange {
 		strange[i] = precious[i] != "" && strange[i] || precious != nil && g.Copying != ""
 	}
-	err := b.DropFormer()
+	err := b.DropFormer() // those of an earlier copy, which have the names that are needed now
 	defer b.announceKept(b.ListKept())
 	if precious != nil { // an unfinished copy still has former images
 		_, unkept := b.Layout.KeepAside()
@@ -158,6 +179,7 @@ func (b *Book) MakeWay(c Copy, v Verdict) error {
 	if err == nil {
 		err = b.Layout.SetAside(strange, true)
 	}
+	// If not all images can be set aside, try the precious ones alone.
 	if precious != nil && errors.Is(err, disk.ErrCannotKeep) {
 		err = nil
 		// The other images are proven, and may be overwritten.
@@ -167,6 +189,7 @@ func (b *Book) MakeWay(c Copy, v Verdict) error {
 	}
 	b.noteAside(before, precious)
 	switch {
+	// Only a precious image that cannot be kept is left to the operator's decision.
 	case precious == nil, !errors.Is(err, disk.ErrCannotKeep):
 		return err
 	case c.Overwrite:
@@ -177,7 +200,9 @@ func (b *Book) MakeWay(c Copy, v Verdict) error {
 	return fmt.Errorf("%w, because %s. To overwrite it anyway, run colod disk repair %s: %w", ErrMustKeep, precious[first], b.VM, err)
 }
 
-// noteAside registers the images that have been renamed, and what has taken their place.
+// noteAside registers the images that have been renamed, and what has taken their place. before has
+// the files from before the renaming. If none is precious, the renamed images are proven ancestors,
+// and may be deleted after the copy.
 func (b *Book) noteAside(before []File, precious map[int]string) {
 	b.change(func() {
 		all, moved := b.examine(), false
@@ -233,10 +258,10 @@ func (b *Book) EndCopy(from identity.Side) error {
 		return err
 	}
 	b.change(func() {
-		own := b.own.Load().Head()
+		ownHead := b.own.Load().Head()
 		for i := range b.note.Files {
 			r := &b.note.Files[i]
-			r.Image = identity.Image{Disk: i, Epoch: own, Copied: true, Over: own, Open: r.Open}
+			r.Image = identity.Image{Disk: i, Epoch: ownHead, Copied: true, Over: ownHead, Open: r.Open}
 			r.Partial, r.PartOf = false, ""
 			if from.Report == nil {
 				continue
@@ -245,7 +270,8 @@ func (b *Book) EndCopy(from identity.Side) error {
 			if source := from.Images.Find(i); source != nil {
 				r.Gaps, r.Made, r.Booted, r.Blind = source.Gaps, source.Made, source.Booted, source.Blind
 				if differing := from.Images.Damaged; differing != "" && differing != b.Host && differing != from.Host {
-					// That host may have the right data.
+					// A comparison has found that a third host's images differ from the source's.
+					// That host may have the right data, so the copy may lack writes.
 					r.AddGap(identity.Gap{Before: from.Head().Generation()})
 				}
 			}

@@ -13,6 +13,10 @@ import (
 
 // This file compares each image file with its record. The result says whether the VM may start from
 // the image, and which doubts other hosts are to learn of.
+//
+// A doubt is a reason why a file may not be what its record describes. A record is Open if colod
+// has not seen the end of the QEMU that last had the image. A seal is a checksum of the beginning
+// of a block device, which has no times that would show a write.
 
 // fileState is what the file at a disk's path is, compared with its record.
 type fileState uint8
@@ -85,16 +89,19 @@ func (b *Book) findRecord(i int, now File) record {
 	others := slices.Concat(files, b.note.Removed)
 	at := slices.IndexFunc(others, isOf)
 	switch {
+	// The record in the disk's own place counts, unless the file belongs to another record.
 	case i < len(files) && (isOf(files[i]) || at < 0):
 		r := files[i]
 		if !isOf(r) && r.isDevice() {
 			r.File = File{Inode: r.Inode, Modified: 1} // so that no other device passes for it
 		}
 		return r
+	// The disk was removed from the VM, and is back in the same place.
 	case i >= len(files) && at >= 0 && others[at].Disk == i:
 		r := others[at]
 		r.Use = identity.Returned
 		return r
+	// This host has had the VM, but without this disk.
 	case files != nil && i >= len(files):
 		return record{Image: identity.Image{Disk: i, Use: identity.Added}}
 	}
@@ -106,6 +113,8 @@ func (r *record) hasRecordedTime(now File) bool {
 	return !r.Open && now.Modified == r.Modified && now.Length >= r.Length
 }
 
+// classifyFile compares the file at a disk's path with its record. No QEMU of this colod has the
+// file open.
 func (b *Book) classifyFile(f *finding) fileState {
 	r, now := &f.record, f.now
 	isElsewhere := r.Path != f.disk.Path || r.Device != now.Device
@@ -124,12 +133,17 @@ func (b *Book) classifyFile(f *finding) fileState {
 		return b.classifyDevice(f)
 	case r.hasRecordedTime(now):
 		return fileAsLeft
+	// The file was touched after its QEMU had ended, was set back to an older state, or was written
+	// later than a QEMU whose end colod missed can have written it.
 	case !r.Open, now.Modified < r.Modified, b.WasChanged():
 		return fileChanged
 	}
 	return fileUnseen
 }
 
+// classifyDevice is classifyFile for a block device. A changed seal proves a write. An equal seal
+// covers only the device's beginning, so it is trusted only within one boot of the host, and for
+// the same device node.
 func (b *Book) classifyDevice(f *finding) fileState {
 	switch r := &f.record; {
 	case r.Seal == "":
@@ -157,9 +171,12 @@ func (b *Book) judgeFile(f *finding) {
 		}
 	case f.state == fileReplaced:
 		f.doubt, f.strange = doubtReplaced, replaced
+	// The file is the recorded one, but the record says that it does not hold the VM's disk.
 	case r.Doubt == doubtEmpty, r.Doubt == doubtReplaced:
 		f.strange = replaced
 	case f.state != fileAsLeft:
+		// A QEMU that an earlier colod has left running still writes the image. That change is the
+		// VM's own, and raises no doubt.
 		isLeftRunning := func() bool { return r.Open && b.Layout.InUse() }
 		if f.strange = findSpoil(f); f.strange != "" || f.state == fileChanged && !isLeftRunning() {
 			f.doubt = doubtChanged
@@ -188,9 +205,9 @@ func findSpoil(f *finding) string {
 // Worth holds the objections to a start from the images that follow from the files alone. It
 // converts to pair.Images, which explains the fields.
 type Worth struct {
-	Lost     string
-	Restored bool
-	Useless  bool
+	Lost     string // why these are not the images on which the VM ran last; "" if they are
+	Restored bool   // they hold data, but are other files or spoiled
+	Useless  bool   // nothing can be started from them
 }
 
 // Examine looks at the images again, and publishes what it finds. ran says that the VM has run
@@ -211,6 +228,8 @@ func (b *Book) Examine(ran bool) Worth {
 	return b.findWorth(all)
 }
 
+// findWorth returns the gravest objection: that of the ledger, then a missing, unreadable or empty
+// image, and then any other strange one.
 func (b *Book) findWorth(all []finding) (w Worth) {
 	if err := b.Layout.Usable(); err != nil {
 		return Worth{Lost: toSentence(err), Useless: errors.Is(err, disk.ErrUnfinished) && !b.Layout.KeepsFormer()}

@@ -32,6 +32,7 @@ func (f File) Is(now File) bool {
 	return f.Inode != 0 && f.Inode == now.Inode && (f.Born == 0 || now.Born == 0 || f.Born == now.Born)
 }
 
+// isDevice reports whether f is a block device, or anything else that is no regular file.
 func (f File) isDevice() bool { return f.Inode != 0 && f.Modified == 0 }
 
 // MayBe is like Is, but takes any two block devices for the same, because device nodes are made

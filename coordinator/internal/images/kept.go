@@ -70,6 +70,7 @@ func (b *Book) findKept() (all []Kept, err error) {
 		}
 		for _, e := range entries {
 			suffix, isBeside := strings.CutPrefix(e.Name(), filepath.Base(image)+".")
+			// Accept PATH.former, PATH.undamaged and PATH.undamaged.ANYTHING.
 			if kind, _, _ := strings.Cut(suffix, "."); !isBeside || suffix != "former" && kind != "undamaged" {
 				continue
 			}
@@ -94,6 +95,7 @@ func (b *Book) ListKept() (all []api.KeptImage) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, k := range found {
+		// A former image that is proven worthless goes after the copy, and needs no decision.
 		if !k.isFormer || !slices.ContainsFunc(b.spare, k.file.Is) {
 			all = append(all, k.KeptImage)
 		}

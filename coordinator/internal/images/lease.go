@@ -20,12 +20,13 @@ import (
 type Lease struct {
 	// Until is the latest time at which the VM may have changed an image, in ns since 1970.
 	Until int64  `json:"until_ns"`
-	Boot  string `json:"boot"`
+	Boot  string `json:"boot"` // identifies the host's boot in which the lease was saved
 }
 
 const (
 	// LeaseTime is too short to start another system on a host that has lost power.
 	LeaseTime = 3 * time.Second
+	// LeasePoll is how often the holder of a lease checks whether to renew it.
 	LeasePoll = 200 * time.Millisecond
 )
 
@@ -45,17 +46,19 @@ func FindLastChange(l *disk.Layout) (last int64) {
 // to save the lease. The lease must not run out while the VM writes nothing, because the power may
 // fail just after the next write. last is the time of the last change, or 0 if no image has times.
 func (l *Lease) Renew(last int64) (isDue bool) {
-	now, was := time.Now().UnixNano(), l.Until
+	now, oldUntil := time.Now().UnixNano(), l.Until
 	l.Until = max(last, now) + int64(LeaseTime)
-	runsOut := last != 0 && time.Duration(was-now) < LeaseTime/3
-	// With the last condition, the clock was set back.
-	return time.Duration(was-last) < LeaseTime*2/3 || runsOut || l.Until < was
+	runsOut := last != 0 && time.Duration(oldUntil-now) < LeaseTime/3
+	// Saving is due if a write has used a third of the old lease, if that lease is about to run
+	// out, or if the clock was set back.
+	return time.Duration(oldUntil-last) < LeaseTime*2/3 || runsOut || l.Until < oldUntil
 }
 
 var sinceBoot = procstat.SinceBoot // a variable, because tests cannot reboot the host
 
 // Covers reports whether the VM may have made the last change. boot identifies the host's present
-// boot.
+// boot. If the lease is from an earlier boot, the change must also be from before the present one,
+// because the VM's QEMU ended with its boot.
 func (l *Lease) Covers(last int64, boot string) bool {
 	return last <= l.Until && (boot == l.Boot || last < sinceBoot().UnixNano())
 }
@@ -63,7 +66,7 @@ func (l *Lease) Covers(last int64, boot string) bool {
 // aloneLease is the lease of an unprotected VM. A protected VM has its lease in the trail of
 // package storage.
 type aloneLease struct {
-	Epoch identity.Epoch `json:"epoch"`
+	Epoch identity.Epoch `json:"epoch"` // the host's newest epoch when the lease began
 	// Cut has the images as they were synced last, if the lease began when the replication was cut.
 	// It then holds for the rest of Epoch, and for the next one.
 	Cut []File `json:"cut,omitempty"`
@@ -75,7 +78,7 @@ const leaseKind = "colod-lease-1"
 
 func (b *Book) locateLease() string { return filepath.Join(b.Layout.Dir, "lease.json") }
 
-// KeepLease renews the lease of an unprotected VM, until ctx ends.
+// KeepLease renews the lease of an unprotected VM, until ctx ends. cut is aloneLease.Cut, or nil.
 func (b *Book) KeepLease(ctx context.Context, cut []File) {
 	tick := time.NewTicker(LeasePoll)
 	defer tick.Stop()
@@ -110,13 +113,14 @@ func (b *Book) isLeased(f *finding) bool {
 // that epoch after the lease began.
 func (b *Book) hasLeasedEpoch(lease aloneLease, e identity.Epoch) bool {
 	h := b.own.Load()
+	// Another host holds the disks as of e, so it has received writes of that epoch.
 	isShared := slices.ContainsFunc(h.Holders, func(o identity.Holder) bool { return o.Name != b.Host && o.Epoch == e })
 	switch at := slices.Index(h.Epochs, lease.Epoch); {
-	case at < 0:
+	case at < 0: // the history does not have the lease's epoch
 		return false
-	case e == lease.Epoch:
+	case e == lease.Epoch: // after a cut, the other host has got no more writes
 		return lease.Cut != nil || !isShared
-	default:
+	default: // a lease from a cut also covers the unprotected epoch that follows
 		return lease.Cut != nil && !isShared && slices.Index(h.Epochs, e) == at+1
 	}
 }

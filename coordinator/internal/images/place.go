@@ -35,6 +35,8 @@ func (b *Book) CheckMounts() error {
 		}
 		// leadsThere is false if the path was a link that has been removed.
 		leadsThere := realpath.IsWithin(realpath.Resolve(d.Path), r.Mount)
+		// The path now lies on a file system above the recorded mount point, so that mount is
+		// missing.
 		if now := findMount(d.Path); leadsThere && now != r.Mount && realpath.IsWithin(r.Mount, now) {
 			return fmt.Errorf("%s does not exist, because nothing is mounted on %s: mount it. To do without that file system, run qemu-img create -f %s %[1]s %[4]d",
 				d.Path, r.Mount, d.Format, d.Size)

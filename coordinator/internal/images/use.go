@@ -10,6 +10,11 @@ import (
 
 // This file updates the records through the life of a QEMU: its launch or adoption, the VM's boot,
 // and its end.
+//
+// A gap names epochs whose writes an image may lack, and a generation is the number by which epochs
+// are ordered. A record is Open until colod has seen its QEMU end. If colod has missed that end,
+// only a trail (package storage) or a lease (lease.go) can vouch that nothing else has written the
+// image since.
 
 // rewrite makes the records those of the VM's present disks, after edit has changed each one.
 func (b *Book) rewrite(all []finding, edit func(r *record, f *finding)) {
@@ -33,6 +38,7 @@ func (b *Book) BeginLaunch() {
 			switch {
 			case f.doubt == "":
 				b.sound = append(b.sound, f.now)
+			// Only the trail may show this change, so the record has to keep the doubt.
 			case f.doubt == doubtChanged && f.record.Open && f.record.Use == identity.InUse:
 				b.note.Files[i].Doubt = f.doubt
 			}
@@ -45,6 +51,8 @@ func (b *Book) BeginLaunch() {
 func (b *Book) NoteOwnWrites() {
 	b.change(func() {
 		for i, f := range b.examine() {
+			// Only an image that was as recorded at the launch gets the new time. Otherwise colod's
+			// write would hide somebody else's.
 			if i < len(b.note.Files) && !f.record.Open && f.record.Is(f.now) && slices.ContainsFunc(b.sound, f.now.Is) {
 				closeRecord(&b.note.Files[i], f.now)
 			}
@@ -59,7 +67,8 @@ func (b *Book) Boot(isVouched bool) (changed bool) {
 	return b.noteGaps(b.own.Load().Head().Generation(), isVouched)
 }
 
-// IsBootBlind reports whether the last boot has to be followed by a crosscheck.
+// IsBootBlind reports whether the last boot has to be followed by a crosscheck. That is so if it
+// was "blind": no times could show that an image was unchanged, as for a block device.
 func (b *Book) IsBootBlind() bool {
 	return slices.ContainsFunc(b.Report().List, func(i identity.Image) bool { return i.Blind != 0 && i.Blind == i.Booted })
 }
@@ -71,13 +80,18 @@ func (b *Book) Replace() (changed bool) {
 }
 
 // noteGaps registers what the images may lack when the VM begins to use them in a generation.
+// isVouched and changed are as for [Book.Boot].
 func (b *Book) noteGaps(generation uint64, isVouched bool) (changed bool) {
 	b.change(func() {
 		// After an orderly end, only a host that was set back can have images that are still open.
+		// So the trail does not count then. A QEMU that still has the images locked vouches for
+		// them too.
 		isVouched = isVouched && !b.shutDown.Load() || b.Layout.InUse()
 		all := b.examine()
 		for i, f := range all {
 			r := &all[i].record
+			// colod has missed the end of the image's QEMU, and nothing shows that the image was
+			// left alone since.
 			isUnaccounted := r.Open && !isVouched && !b.isLeased(&f)
 			isUnsure := f.isReplicated() && (f.doubt != "" || isUnaccounted)
 			if isUnsure || r.Use == identity.Added {
@@ -86,7 +100,10 @@ func (b *Book) noteGaps(generation uint64, isVouched bool) (changed bool) {
 			if r.Use == identity.Added && f.disk.IsEmpty() {
 				r.Made = generation
 			}
+			// The epochs in which the image was out of use become a gap.
 			r.Rejoin(&b.own.Load().History, generation)
+			// The boot is blind if the file's times cannot vouch for it, or a crosscheck has not
+			// passed.
 			if r.Booted = generation; f.now.isDevice() || f.state == fileMoved || r.Crosscheck != crosscheckNone {
 				r.Blind = generation
 			}
@@ -116,9 +133,10 @@ func (b *Book) NoteOpened(incoming, isOpen bool) {
 		head := b.own.Load().Head()
 		b.rewrite(b.examine(), func(r *record, f *finding) {
 			switch now := files[r.Disk]; {
-			case !incoming:
+			case !incoming: // the file is the VM's disk now, so all doubts about it end
 				*r = record{Path: r.Path, Image: identity.Image{Disk: r.Disk, Epoch: head, Gaps: r.Gaps, Made: r.Made, Booted: r.Booted, Blind: r.Blind}}
 			case b.terms[r.Disk] != "": // a crosscheck follows, so the record keeps its doubts
+			// The file is new or was in doubt, so it counts as empty until the copy has filled it.
 			case !slices.ContainsFunc(b.sound, now.Is) || r.Use == identity.Added:
 				r.Image, r.Crosscheck = identity.Image{Disk: r.Disk, Doubt: doubtEmpty}, crosscheckNone
 			}
@@ -137,6 +155,8 @@ func (b *Book) NoteAdopted() {
 			isRecorded := r.MayBe(files[r.Disk])
 			isLost := !r.Open || !isRecorded // the record of this launch is lost
 			if isLost {
+				// Nothing says what the image held at the launch, so it may lack any epoch up to
+				// the present one.
 				r.AddGap(identity.Gap{Before: b.own.Load().Head().Generation() + 1})
 			}
 			if !isRecorded && r.Inode != 0 && !isHeld(f.disk) {
