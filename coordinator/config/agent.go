@@ -9,6 +9,10 @@ import (
 	"colod/qmp/agent"
 )
 
+// The guest agent is QEMU's program inside the VM. The key vm.agent is true if colod makes the
+// agent's port, a socket's path if vm.args make the port, and false or empty if the VM has no
+// agent.
+
 // OwnAgent reports whether colod makes the port of the guest agent.
 func (vm *VM) OwnAgent() bool {
 	on, _ := usertext.ParseBool(vm.Agent) // a path counts as false

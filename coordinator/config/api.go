@@ -18,6 +18,7 @@ type API struct {
 
 // api checks the API's keys.
 func (ck checker) api(a *API) {
+	// The path of a unix socket has at most 107 bytes (unix(7)).
 	if s := a.Socket; s != "" && (!filepath.IsAbs(s) || len(s) > 107) {
 		ck.bad("api.socket", fmt.Sprintf("%q is not an absolute path of at most 107 characters", s), "write such a path or leave the key out")
 	}

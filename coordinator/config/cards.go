@@ -65,7 +65,8 @@ func (p *Pair) CardKey(i int) string {
 	return "network"
 }
 
-// cards checks each network card by itself, and all of them against each other.
+// cards checks each network card by itself, and all of them against each other. devices and macs
+// map the device names and MAC addresses in use, also by other VMs, to the keys that have them.
 func (ck checker) cards(p *Pair, key string, devices, macs map[string]string) {
 	list := key + ".networks"
 	switch n := len(p.Networks); {

@@ -25,6 +25,12 @@ import (
 //
 // The tags are the reference: doc is the sentence shown in the example, the
 // schema and the manual, default is the value of an absent key.
+//
+// The other tags: required says that the key must be given, and unless names a key that may stand
+// in its place. other marks a key that the example shows as a further choice. enum, min and max
+// limit the value, and refused explains a value that colod does not offer. unit is a suffix that
+// may follow the value. list says how a list may be written in one line (see splitItems).
+// encode:"set" keeps a key with its default out of EncodePair, for older hosts.
 type Config struct {
 	Node      string    `yaml:"node" required:"true" example:"a" doc:"Name of this host. Its certificate and the VMs' lists of hosts must have the same name."`
 	Listen    string    `yaml:"listen" required:"true" example:"198.51.100.1:7420" doc:"Address and port at which the other hosts reach this one."`
@@ -348,6 +354,7 @@ func parse(path string, data []byte) (*Config, *decoder) {
 	if !d.broken {
 		validate(c, d)
 	}
+	// Mistakes below notify become warnings, because they must not keep a VM from starting.
 	d.forgive(&c.Notify)
 	c.Warnings = sorted(d.warnings)
 	if len(d.problems) == 0 {

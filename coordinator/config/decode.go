@@ -31,6 +31,7 @@ type decoder struct {
 	broken   bool             // the tree could not be read at all
 }
 
+// place is a position in the file. Both numbers begin at 1, and 0 means that it is not known.
 type place struct{ line, column int }
 
 var (
@@ -129,6 +130,7 @@ func firstLine(s string) string {
 	return s
 }
 
+// at returns the position of a YAML node.
 func at(n ast.Node) place {
 	if n == nil {
 		return place{}
@@ -222,6 +224,8 @@ func (d *decoder) entries(n ast.Node, key, want string) ([]*ast.MappingValueNode
 	return nil, false
 }
 
+// mapping reads a YAML mapping into the struct v. It reports keys that are unknown, given twice,
+// empty or missing.
 func (d *decoder) mapping(n ast.Node, v reflect.Value, key string) {
 	fields := fieldsOf(v.Type())
 	names := make([]string, 0, len(fields))
@@ -259,6 +263,7 @@ func (d *decoder) mapping(n ast.Node, v reflect.Value, key string) {
 	}
 	for _, f := range fields {
 		if f.sf.Tag.Get("required") == "true" {
+			// The tag unless names a key that may be given in place of this one.
 			if _, other := seen[f.sf.Tag.Get("unless")]; other {
 				continue
 			}
@@ -361,6 +366,7 @@ func (d *decoder) scalar(n ast.Node, v reflect.Value, key string, sf reflect.Str
 		d.addWrongKind(n, key, "a single value", "write it on the same line as the key")
 		return
 	}
+	// The tag unit is a suffix, such as /s or %, that a person may write or leave out.
 	if bare, has := strings.CutSuffix(strings.TrimSpace(text), sf.Tag.Get("unit")); has && v.Kind() != reflect.String {
 		text = bare
 	}
@@ -394,6 +400,7 @@ func (d *decoder) scalar(n ast.Node, v reflect.Value, key string, sf reflect.Str
 	}
 }
 
+// bounds returns the range that the tags min and max give a number. ok is false without them.
 func bounds(sf reflect.StructField) (lo, hi int64, ok bool) {
 	lo, err1 := strconv.ParseInt(sf.Tag.Get("min"), 10, 64)
 	hi, err2 := strconv.ParseInt(sf.Tag.Get("max"), 10, 64)
@@ -462,6 +469,7 @@ func setText(v reflect.Value, text string) error {
 	return nil
 }
 
+// describe names a YAML node in a message.
 func describe(n ast.Node) string {
 	switch n.(type) {
 	case *ast.MappingNode, *ast.MappingValueNode:
@@ -478,6 +486,7 @@ func describe(n ast.Node) string {
 	return "this"
 }
 
+// join returns the key path of name below parent.
 func join(parent, name string) string {
 	if parent == "" {
 		return name

@@ -67,10 +67,11 @@ func readEntry(entry string) ([]string, error) {
 		return nil, fmt.Errorf("read the entry: %w", err)
 	}
 	lines := strings.Split(strings.TrimRight(string(text), " \t\n"), "\n")
-	indent, items, cut := -1, 0, false
+	indent, items, isCutOff := -1, 0, false
 	for i, line := range lines {
 		plain := strings.TrimSpace(line)
-		cut = plain == endFollows || cut && plain != endOfEntry
+		// The entry counts as cut off from the comment endFollows on, until endOfEntry comes.
+		isCutOff = plain == endFollows || isCutOff && plain != endOfEntry
 		if plain == "" || plain[0] == '#' || plain == "---" {
 			continue
 		}
@@ -90,7 +91,7 @@ func readEntry(entry string) ([]string, error) {
 		return nil, errors.New("the entry is empty: if colod import has failed, run it again")
 	case items > 1:
 		return nil, fmt.Errorf("there are %d entries: add one at a time", items)
-	case cut:
+	case isCutOff:
 		return nil, fmt.Errorf("the entry is cut off, because its last line %q is missing: copy it again, or add that line if you have removed it", endOfEntry)
 	}
 	for i, line := range lines {
@@ -136,8 +137,11 @@ type list struct {
 	end    int    // line after the last item
 }
 
+// listIn finds the list pairs in the text of the file at path. If the text lacks that key, listIn
+// adds it to the lines.
 func listIn(path string, text []byte) (*list, error) {
 	l := &list{was: &Config{}, crlf: strings.Contains(string(text), "\r\n"), head: -1, indent: 2}
+	// Other problems do not prevent an edit, but it must be known which VMs the file has.
 	if d := decode(path, text, l.was); d.broken || len(l.was.Pairs) == 0 && d.hasIn("pairs[") {
 		return nil, d.sorted()
 	}
@@ -161,6 +165,8 @@ func listIn(path string, text []byte) (*list, error) {
 	default:
 		return nil, errByHand
 	}
+	// The list ends before the next top-level key: a line that is neither indented, nor a comment,
+	// nor an item.
 	next := slices.IndexFunc(l.lines[l.head+1:], func(s string) bool { return s != "" && !strings.ContainsRune(" \t#-", rune(s[0])) })
 	if next < 0 {
 		next = len(l.lines) - l.head - 1
@@ -169,6 +175,7 @@ func listIn(path string, text []byte) (*list, error) {
 	for i := l.head + 1; i < l.end; i++ {
 		plain := strings.TrimLeft(l.lines[i], " ")
 		indent := len(l.lines[i]) - len(plain)
+		// A dash at another depth than the first item's belongs to a list within an entry.
 		if !strings.HasPrefix(plain, "-") || len(l.items) > 0 && indent != l.indent {
 			continue
 		}

@@ -15,12 +15,12 @@ import (
 // can read it with DecodePair. It omits the fencing command, because each host has its own, and the
 // values of the environment. Both may hold passwords, and other hosts use neither.
 func EncodePair(p *Pair) ([]byte, error) {
-	told := *p
-	told.VM.Env = maps.Clone(p.VM.Env)
-	for name := range told.VM.Env {
-		told.VM.Env[name] = ""
+	described := *p
+	described.VM.Env = maps.Clone(p.VM.Env)
+	for name := range described.VM.Env {
+		described.VM.Env[name] = ""
 	}
-	out := plain(reflect.ValueOf(told))
+	out := plain(reflect.ValueOf(described))
 	if keys, ok := out.(map[string]any); ok {
 		delete(keys, "fencing")
 		delete(keys, "start")               // release 0011e8a6 refuses this key
@@ -104,6 +104,8 @@ func CheckPair(name string, data []byte) (*Pair, error) {
 	return decodePair(name, data, func(*Pair) error { return nil })
 }
 
+// decodePair decodes and checks one VM's entry. Between the two steps it calls place, which may
+// adapt the entry to this host.
 func decodePair(name string, data []byte, place func(*Pair) error) (*Pair, error) {
 	p := &Pair{}
 	d := decode(name, data, p)

@@ -27,7 +27,9 @@ func formatKeys(v reflect.Value) (lines []string) {
 		kind := fv.Kind()
 		switch mapping := isMapping(value); {
 		case reflect.DeepEqual(fv.Interface(), defaults.Field(f.index).Interface()):
+			// The key has its default, and is left out.
 		case (kind == reflect.Slice || kind == reflect.Map) && fv.Len() == 0, kind == reflect.Struct && mapping && fv.IsZero():
+			// So is an empty list or map, and a section in which nothing is set.
 		case kind == reflect.Struct && mapping:
 			if keys := formatKeys(fv); len(keys) > 0 {
 				lines = slices.Concat(lines, []string{f.name + ":"}, indented(keys))
@@ -60,6 +62,7 @@ func indented(lines []string) []string {
 	return lines
 }
 
+// asItem turns the lines of a mapping into an item of a list, with a dash before the first line.
 func asItem(lines []string) []string {
 	if lines = indented(lines); len(lines) > 0 {
 		lines[0] = "-" + lines[0][1:]

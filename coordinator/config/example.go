@@ -20,7 +20,8 @@ func Example() string {
 }
 
 // writeExample writes the keys of a type. off is the prefix of optional keys. It is empty within a
-// block that is commented out as a whole.
+// block that is commented out as a whole. depth is the level of indentation. item says that the
+// keys form an item of a list, so the first one gets the dash.
 func writeExample(b *strings.Builder, t reflect.Type, depth int, item bool, off string) {
 	for i, f := range fieldsOf(t) {
 		pad := strings.Repeat("  ", depth)
@@ -59,6 +60,8 @@ func writeExample(b *strings.Builder, t reflect.Type, depth int, item bool, off 
 				b.WriteString(pad + "## " + strings.TrimPrefix(line, pad))
 			}
 		case ft.Kind() == reflect.Struct:
+			// An optional section is commented out as a whole. A pointer is a kind of witness, and
+			// the example needs one.
 			if f.sf.Tag.Get("required") != "true" && f.sf.Type.Kind() != reflect.Pointer {
 				fmt.Fprintf(b, "%s# %s:\n", lead, f.name)
 				var in strings.Builder
@@ -73,6 +76,7 @@ func writeExample(b *strings.Builder, t reflect.Type, depth int, item bool, off 
 		case ft.Kind() == reflect.Slice && ft.Elem().Kind() == reflect.Struct:
 			fmt.Fprintf(b, "%s%s:\n", lead, f.name)
 			writeExample(b, ft.Elem(), depth+2, true, off)
+			// A VM needs two hosts, and the tags have the example of the first only.
 			if ft.Elem() == reflect.TypeFor[PairNode]() {
 				p := strings.Repeat("  ", depth+1)
 				fmt.Fprintf(b, "%s- name: b\n%s  address: 198.51.100.2:7420\n", p, p)
@@ -113,6 +117,8 @@ func Schema() []byte {
 	return append(out, '\n')
 }
 
+// schemaOf returns the schema of a value of type t. sf is the struct field whose tags describe the
+// value, or the zero value for the whole file and for a list's items.
 func schemaOf(t reflect.Type, sf reflect.StructField) map[string]any {
 	s := map[string]any{}
 	if doc := sf.Tag.Get("doc"); doc != "" {

@@ -29,6 +29,7 @@ const (
 	hintCard  = "a network card has the keys bridge, mac, model and vlan"
 )
 
+// usualTasks maps those words to their hints.
 var usualTasks = map[string]string{
 	"onboot": hintStart, "autostart": hintStart, "startup": "start.order and start.delay decide in which order VMs start after a power cut",
 	"disk": hintDisk, "scsi": hintDisk, "virtio": hintDisk, "sata": hintDisk, "ide": hintDisk + "; the key for CD images is cdroms",
@@ -50,8 +51,10 @@ func suggestKey(word string, names []string) string {
 		return "did you mean " + word + "?"
 	case slices.Contains(names, usualNames[stem]):
 		return "did you mean " + usualNames[stem] + "?"
+	// The key exists, but one level further down.
 	case slices.Contains(names, "vm") && isKeyOfVM(cmp.Or(usualNames[stem], word)):
 		return "write " + cmp.Or(usualNames[stem], word) + " below vm"
+	// If the word only lacks its s, as disk for disks, the next case suggests that key.
 	case usualTasks[stem] != "" && !slices.Contains(names, word+"s"):
 		return usualTasks[stem]
 	case nearest(word, names) != "":

@@ -46,6 +46,8 @@ func ListDefaults() map[string]string {
 	return p.ListValues()
 }
 
+// listValues adds the value of v, whose path is key, to values. For a struct or the disks it adds
+// each key below. It skips the witness (the pointers), and the lists of cards and of VMs.
 func listValues(v reflect.Value, key string, values map[string]string) {
 	switch {
 	case v.Kind() == reflect.Pointer, v.Type() == reflect.TypeFor[[]Network](), v.Type() == reflect.TypeFor[[]Pair]():
@@ -62,6 +64,8 @@ func listValues(v reflect.Value, key string, values map[string]string) {
 	}
 }
 
+// formatValue returns a key's value as text. An empty list or map is "". In a list of mappings,
+// keys that have their default are left out.
 func formatValue(v reflect.Value) string {
 	if kind := v.Kind(); kind != reflect.Slice && kind != reflect.Map {
 		return fmt.Sprint(plain(v))
@@ -118,6 +122,7 @@ func (c *Config) SetValue(key, text string) error {
 
 var errUnknownKey = errors.New("there is no such key")
 
+// setValue follows the key's path from the struct v down, and sets the value there from text.
 func setValue(v reflect.Value, key, text string) error {
 	var sf reflect.StructField
 	for step := range strings.SplitSeq(key, ".") {
@@ -134,6 +139,7 @@ func setValue(v reflect.Value, key, text string) error {
 			continue
 		}
 		i, err := strconv.Atoi(strings.TrimSuffix(index, "]"))
+		// The index after the last disk adds a disk.
 		if disks, ok := v.Interface().([]Disk); ok && err == nil && i == len(disks) && i < disk.MaxDisks {
 			v.Set(reflect.Append(v, reflect.Zero(v.Type().Elem())))
 			setDefaults(v.Index(i))
@@ -149,20 +155,22 @@ func setValue(v reflect.Value, key, text string) error {
 // readValue replaces v with the value that text describes. A list with one item may be written as
 // just that item, and most lists of strings may be written with commas.
 func readValue(v reflect.Value, sf reflect.StructField, text string) error {
+	// source is the YAML that the file's decoder gets. It is text in quotes, unless a case below
+	// knows better.
 	quoted, _ := json.Marshal(text) // never fails
 	source := string(quoted)
 	switch kind, trimmed := v.Kind(), strings.TrimSpace(text); {
-	case kind == reflect.Struct, kind == reflect.Pointer:
+	case kind == reflect.Struct, kind == reflect.Pointer: // a section has no value
 		return errUnknownKey
-	case kind != reflect.Slice && kind != reflect.Map:
+	case kind != reflect.Slice && kind != reflect.Map: // a scalar
 	case trimmed == "":
 		v.SetZero()
 		return nil
-	case kind == reflect.Map, v.Type() == vlansType, strings.HasPrefix(trimmed, "["):
+	case kind == reflect.Map, v.Type() == vlansType, strings.HasPrefix(trimmed, "["): // YAML
 		source = text
-	case v.Type().Elem().Kind() == reflect.Struct:
+	case v.Type().Elem().Kind() == reflect.Struct: // mappings without the list's brackets
 		source = "[" + text + "]"
-	case sf.Tag.Get("list") == "verbatim":
+	case sf.Tag.Get("list") == "verbatim": // one item, whatever commas it has
 		source = "[" + source + "]"
 	}
 	d := &decoder{pos: map[string]place{}}
@@ -217,6 +225,8 @@ func formatProblems(d *decoder, rename func(key string) string) (lines []string)
 func FindKey(word string, keys []string) (string, error) {
 	word = strings.ReplaceAll(strings.ToLower(word), "-", "_")
 	word = strings.Replace(word, "networks[0].", "network.", 1)
+	// ends are the keys that end in word, and below those in the section that word names. names are
+	// all keys and their last parts, for a suggestion.
 	var ends, below, names []string
 	for _, key := range slices.Sorted(slices.Values(keys)) {
 		switch {

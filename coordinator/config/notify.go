@@ -86,7 +86,8 @@ func (ck checker) notify(n *Notify) {
 	if n.After.D() < time.Second || n.After.D() > 24*time.Hour {
 		ck.bad("notify.after", fmt.Sprintf("%s is out of range", n.After), "use 1s to 24h")
 	}
-	plain := func(key, address string) {
+	// Only a bare address is accepted, without a person's name or angle brackets.
+	checkMailAddress := func(key, address string) {
 		a, err := mail.ParseAddress(address)
 		if ck.has(key) && (err != nil || a.Address != address || strings.ContainsAny(address, "<>\r\n")) {
 			ck.bad(key, fmt.Sprintf("%q is not a mail address", address), "write for example admin@example.org")
@@ -96,10 +97,10 @@ func (ck checker) notify(n *Notify) {
 		ck.bad("notify.mail.to", "there is no recipient", "write for example [admin@example.org]")
 	}
 	for i, a := range n.Mail.To {
-		plain(fmt.Sprintf("notify.mail.to[%d]", i), a)
+		checkMailAddress(fmt.Sprintf("notify.mail.to[%d]", i), a)
 	}
 	if n.Mail.From != "" {
-		plain("notify.mail.from", n.Mail.From)
+		checkMailAddress("notify.mail.from", n.Mail.From)
 	}
 	ck.address("notify.mail.server", n.Mail.Server)
 	if (n.Mail.User == "") != (n.Mail.PasswordFile == "") {
@@ -152,23 +153,23 @@ func isBelowNotify(key string) bool { return key == "notify" || strings.HasPrefi
 // forgive turns mistakes below notify into warnings, and switches off the affected kind of message.
 // A wrong mail address must not keep a VM from starting.
 func (d *decoder) forgive(n *Notify) {
-	var left Problems
+	var remaining Problems
 	for _, p := range d.problems {
 		if !isBelowNotify(p.Key) {
-			left = append(left, p)
+			remaining = append(remaining, p)
 			continue
 		}
-		switch way, _, _ := strings.Cut(strings.TrimPrefix(p.Key, "notify."), "."); {
-		case way == "mail":
+		switch subkey, _, _ := strings.Cut(strings.TrimPrefix(p.Key, "notify."), "."); {
+		case subkey == "mail":
 			n.Mail = Mail{}
-		case way == "webhook":
+		case subkey == "webhook":
 			n.Webhook = Webhook{}
-		case strings.HasPrefix(way, "command"):
+		case strings.HasPrefix(subkey, "command"):
 			n.Command = nil
-		case way == "after":
+		case subkey == "after":
 			n.After = Duration(5 * time.Minute)
 		}
 		d.warnings = append(d.warnings, p)
 	}
-	d.problems = left
+	d.problems = remaining
 }

@@ -112,6 +112,7 @@ func sections(s Section, t reflect.Type) []Section {
 		} else if f.sf.Tag.Get("required") == "true" {
 			below.Doc += " Required."
 		}
+		// Two sections in a row with the same keys, such as network and networks, list them once.
 		if i > 0 && inner(blocks[i-1].sf.Type) == inner(f.sf.Type) {
 			all = append(all, below)
 			continue

@@ -48,6 +48,8 @@ func ReplaceNotify(text []byte, n *Notify) []byte {
 	if below := formatKeys(reflect.ValueOf(*n)); len(below) > 0 {
 		keys = append([]string{"notify:"}, indented(below)...)
 	}
+	// The lines from l.head up to l.end are replaced. They reach from the key notify to the next
+	// top-level key, without the comments and blank lines before that key.
 	l.head, l.end = len(l.lines), len(l.lines)
 	if at := slices.IndexFunc(l.lines, func(s string) bool { return strings.HasPrefix(s, "notify:") }); at >= 0 {
 		l.head = at

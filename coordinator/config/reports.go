@@ -9,6 +9,10 @@ import (
 	"colod/internal/frame"
 )
 
+// This file has two parts of the configuration about divergences, which are differences between the
+// output of a VM's two copies: the limits of their reports, and the tolerances, which declare a
+// difference harmless.
+
 // Reports configures the reports of divergences.
 type Reports struct {
 	Payload      string   `yaml:"payload" default:"full" enum:"full,redact,none" doc:"What reports and the status contain of the VM's data. full means the bytes, redact only their shape (letters and digits are replaced), and none nothing. colod record needs full."`
@@ -60,6 +64,8 @@ const (
 // checked.
 func (p *Pair) Compared() []compare.Tolerance { return compileAll(p.Tolerances) }
 
+// compileAll compiles tolerances that have been checked. It would skip an invalid rule, but the
+// check has refused those.
 func compileAll(all []Tolerance) []compare.Tolerance {
 	var out []compare.Tolerance
 	for i := range all {
@@ -70,7 +76,8 @@ func compileAll(all []Tolerance) []compare.Tolerance {
 	return out
 }
 
-// ParseTolerances reads a file that holds nothing but the key tolerances. The error is a Problems.
+// ParseTolerances reads a file that holds nothing but the key tolerances. The error is of type
+// [Problems].
 func ParseTolerances(path string, data []byte) ([]compare.Tolerance, error) {
 	var f struct {
 		Tolerances []Tolerance `yaml:"tolerances" required:"true" doc:"Differences that are no divergences."`
@@ -85,6 +92,7 @@ func ParseTolerances(path string, data []byte) ([]compare.Tolerance, error) {
 	return compileAll(f.Tolerances), nil
 }
 
+// tolerances checks the rules of one VM. Their names must differ, and have the form of a VM's name.
 func (ck checker) tolerances(all []Tolerance, key string) {
 	if len(all) > maxTolerances {
 		ck.bad(key, fmt.Sprintf("%d rules are listed", len(all)), fmt.Sprintf("use at most %d", maxTolerances))

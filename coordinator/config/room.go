@@ -11,7 +11,8 @@ type Room int64 // in bytes; 0 is auto, and a negative value is none
 
 const (
 	autoRoom = "auto"
-	noRoom   = Room(-1)
+	// noRoom is 0M in the file. It cannot be 0, because the zero value means auto.
+	noRoom = Room(-1)
 
 	// With auto, colod uses 1/roomPart of the VM's memory, within the bounds below.
 	roomPart  = 16

@@ -58,11 +58,13 @@ func (p *Pair) ForeignFile() string {
 }
 
 // listRefusals returns what this host refuses in a VM's description, apart from the keys that
-// MakeOwn replaces.
+// MakeOwn replaces. Package policy has the rules. others are the VMs whose files p must not use.
 func (c *Config) listRefusals(p *Pair, others []*Pair) policy.Refusals {
 	given, unset := *p, &Pair{}
 	given.VM.QEMU, given.VM.Env, given.Fencing = "", nil, Fencing{}
 	setDefaults(reflect.ValueOf(unset).Elem())
+	// policy.Check skips the values that own has too: the defaults, and the timeout of the fencing
+	// that was cleared above.
 	own := policy.Values(unset.ListValues())
 	own["fencing.timeout"] = given.Fencing.Timeout.String()
 	return policy.Check(c, policy.Description, &given, own, others)

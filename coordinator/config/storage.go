@@ -26,6 +26,7 @@ type storage struct {
 func written(machine string, args []string) []storage {
 	var found []storage
 	nodes := map[string]storage{} // block nodes, by the name that a device uses
+	// use is a block node that a device or the machine attaches to the VM.
 	type use struct {
 		name  string
 		flash bool
@@ -51,6 +52,7 @@ func written(machine string, args []string) []storage {
 				s.format = o["driver"]
 			}
 			s.readOnly = isOn(o["readonly"]) || isOn(o["read-only"]) || o["media"] == "cdrom"
+			// With if=none, the VM sees the drive only if a -device uses it.
 			if o["if"] != "none" {
 				found = append(found, s)
 			}
@@ -66,6 +68,7 @@ func written(machine string, args []string) []storage {
 			o := options(value, "driver")
 			kind := o["driver"]
 			switch {
+			// These devices get their storage from outside QEMU, so no argument names a file.
 			case strings.HasPrefix(kind, "vhost-user-blk"), strings.HasPrefix(kind, "vhost-user-scsi"), strings.HasPrefix(kind, "vhost-scsi"):
 				s.file = kind
 				found = append(found, s)
@@ -98,6 +101,7 @@ func written(machine string, args []string) []storage {
 			}
 		}
 	}
+	// An argument is reported once, even if several devices use its block node.
 	slices.SortStableFunc(found, func(a, b storage) int { return a.arg - b.arg })
 	found = slices.CompactFunc(found, func(a, b storage) bool { return a.arg == b.arg })
 	return slices.DeleteFunc(found, storage.harmless)

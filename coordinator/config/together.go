@@ -110,14 +110,15 @@ func (ck checker) listens(c *Config) {
 			ck.warn("listen", fmt.Sprintf("other hosts cannot reach %q", c.Listen), "write this host's IP address on the network between the hosts")
 			return
 		}
-		toldHost, toldPort, err := net.SplitHostPort(n.Address)
+		listedHost, listedPort, err := net.SplitHostPort(n.Address)
 		if err != nil || slices.Contains(n.Paths, n.Address) {
 			continue
 		}
-		told, all := net.ParseIP(toldHost), host == "" || ip.IsUnspecified()
-		listensOnOtherIP := !all && ip != nil && told != nil && !ip.Equal(told) &&
-			!told.IsUnspecified() && !told.IsLoopback()
-		if port != toldPort || listensOnOtherIP {
+		listedIP, listensOnAll := net.ParseIP(listedHost), host == "" || ip.IsUnspecified()
+		// Two IP addresses are compared only if both are specific. A name is not resolved.
+		listensOnOtherIP := !listensOnAll && ip != nil && listedIP != nil && !ip.Equal(listedIP) &&
+			!listedIP.IsUnspecified() && !listedIP.IsLoopback()
+		if port != listedPort || listensOnOtherIP {
 			ck.warn("listen", fmt.Sprintf("%q is not the address at which other hosts reach this one: %q (pairs[%d])", c.Listen, n.Address, i),
 				"write the same address in both places")
 			return

@@ -17,6 +17,10 @@ import (
 	"colod/qmp"
 )
 
+// This file checks a decoded configuration. Most methods of checker are named for the keys that
+// they check. A finding has the key's path, what is wrong, and a cure, which says what to write
+// instead. A case "!ck.has(key)" skips a key that is missing or has a problem already.
+
 // Bounds of what one colod serves.
 const (
 	maxNodes = 16 // hosts of a VM
@@ -37,6 +41,7 @@ type checker struct {
 	d *decoder
 }
 
+// bad adds a problem, with which the file cannot be used.
 func (c checker) bad(key, what, cure string) {
 	c.d.add(c.place(key), key, what, cure)
 }
@@ -243,6 +248,8 @@ func (ck checker) fencing(f *Fencing, key string) {
 
 var placeholder = lazyre.New(`\{[a-z]*\}`)
 
+// pairs checks each VM. Its maps collect what two VMs must not share: names, network devices, MAC
+// addresses and images.
 func (ck checker) pairs(c *Config) {
 	names := map[string]int{}
 	devices := map[string]string{}
@@ -353,13 +360,15 @@ const MaxMTU = 65521
 // minMTU is the smallest MTU that every host of an IPv4 network accepts (RFC 791).
 const minMTU = 576
 
+// network checks one network card of p, whose key path is k. devices and macs map the device names
+// and MAC addresses in use to their keys, and get those of this card.
 func (ck checker) network(p *Pair, n *Network, k string, devices, macs map[string]string) {
 	uplink := n.Uplink
-	derived := uplink == ""
-	if derived && n.Tap != "" {
+	isUplinkDerived := uplink == ""
+	if isUplinkDerived && n.Tap != "" {
 		uplink = n.Tap + "up"
 	}
-	own := []struct{ key, name, note string }{
+	madeByColod := []struct{ key, name, note string }{
 		{k + ".tap", n.Tap, ""},
 		{k + ".uplink", uplink, ""},
 		{k + ".uplink", uplink + "br", " (the bridge port of the uplink)"},
@@ -367,8 +376,10 @@ func (ck checker) network(p *Pair, n *Network, k string, devices, macs map[strin
 	if ck.has(k + ".bridge") {
 		ck.ifname(k+".bridge", n.Bridge, "", 15)
 	}
-	for _, o := range own {
-		if o.name == "" || o.name == "br" || (!derived && !ck.has(o.key)) {
+	for _, o := range madeByColod {
+		// Skip a name that is empty or made from an empty one, and a key that has a problem
+		// already.
+		if o.name == "" || o.name == "br" || (!isUplinkDerived && !ck.has(o.key)) {
 			continue
 		}
 		if !ck.ifname(o.key, o.name, o.note, 15) {
@@ -396,6 +407,7 @@ func (ck checker) network(p *Pair, n *Network, k string, devices, macs map[strin
 	}
 	if ck.has(k + ".mac") {
 		mac, err := net.ParseMAC(n.MAC)
+		// The address must be unique on all bridges together. Only the test bridge counts apart.
 		scoped := hardware.ScopeMAC(n.Bridge, mac)
 		switch {
 		case err != nil || len(mac) != 6:
@@ -440,6 +452,7 @@ func (ck checker) vm(p *Pair, key string) {
 		if strings.HasPrefix(name, "--") {
 			name = name[1:]
 		}
+		// -smp is the one exception, if its value only groups the processors.
 		if slices.Contains(reservedArgs, name) && !(name == "-smp" && i+1 < len(vm.Args) && ck.topology(vm, vm.Args[i+1], k)) {
 			ck.bad(fmt.Sprintf("%s.args[%d]", k, i), fmt.Sprintf("%s is set by colod", a), "remove it and use the key that stands for it")
 		}

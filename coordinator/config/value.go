@@ -21,6 +21,7 @@ func ParseDuration(s string) (Duration, error) {
 // D is the value as a time.Duration.
 func (d Duration) D() time.Duration { return time.Duration(d) }
 
+// String leaves out zero units at the end, so that 1h0m0s becomes 1h.
 func (d Duration) String() string {
 	s := time.Duration(d).String()
 	if strings.HasSuffix(s, "m0s") {
@@ -48,9 +49,12 @@ func ParseSize(s string) (Size, error) {
 // Bytes is the value in bytes.
 func (s Size) Bytes() uint64 { return uint64(s) }
 
+// String uses the largest unit that divides the size. A size that is no multiple of 1K is written
+// as a bare number of bytes.
 func (s Size) String() string {
 	if s == 0 {
-		return "0M" // a file must have a unit
+		// The configuration file refuses a size without a unit.
+		return "0M"
 	}
 	for power := 4; power > 0; power-- {
 		if unit := uint64(1) << (10 * power); uint64(s)%unit == 0 {

@@ -98,11 +98,11 @@ func (r VLANRange) MarshalText() ([]byte, error) { return []byte(r.String()), ni
 
 // vlans reads a number or a list.
 func (d *decoder) vlans(n ast.Node, v reflect.Value, key string) {
-	items, several := []ast.Node{n}, false
+	items, isList := []ast.Node{n}, false
 	if s, ok := n.(*ast.SequenceNode); ok {
-		items, several = s.Values, true
+		items, isList = s.Values, true
 	} else if text, _ := scalarText(n); len(usertext.SplitList(text)) > 1 {
-		items, several = nil, true
+		items, isList = nil, true
 		for _, item := range usertext.SplitList(text) {
 			items = append(items, &ast.StringNode{Token: n.GetToken(), Value: item})
 		}
@@ -110,7 +110,7 @@ func (d *decoder) vlans(n ast.Node, v reflect.Value, key string) {
 	var out VLANs
 	for i, item := range items {
 		path := key
-		if several {
+		if isList {
 			path = fmt.Sprintf("%s[%d]", key, i)
 		}
 		text, ok := scalarText(item)
@@ -119,7 +119,7 @@ func (d *decoder) vlans(n ast.Node, v reflect.Value, key string) {
 			continue
 		}
 		r, err := ParseVLAN(text)
-		if err == nil && !several && (r.First != r.Last || r.Untagged) {
+		if err == nil && !isList && (r.First != r.Last || r.Untagged) {
 			err = fmt.Errorf("%q is an item of a list; write [%s]", text, text)
 		}
 		for _, o := range out {
@@ -136,7 +136,8 @@ func (d *decoder) vlans(n ast.Node, v reflect.Value, key string) {
 			d.add(at(item), path, what, cure)
 			continue
 		}
-		r.Untagged = r.Untagged || !several
+		// A single number is for a VM that sends no tags.
+		r.Untagged = r.Untagged || !isList
 		out = append(out, r)
 	}
 	v.Set(reflect.ValueOf(out))

@@ -18,6 +18,8 @@ import (
 // colod can adopt the VM only if a secondary that is made from the configuration fits it. Each
 // difference is reported with where it was read, and how to fix it.
 
+// misfit describes one difference: what differs, the query or file from which that was read, and
+// the cure, which is how to fix it.
 func misfit(what, read, cure string) api.Misfit {
 	return api.Misfit{What: what, Read: read, Cure: cure}
 }
@@ -154,6 +156,7 @@ func onOff(b bool) string {
 // that differ.
 func compareDevices(got, want []qmp.Device) []api.Misfit {
 	const read = "qom-list and qom-get below /machine"
+	// A place that begins with # is only a number, which needs the device's type to be unique.
 	key := func(d qmp.Device) string {
 		if strings.HasPrefix(d.At, "#") {
 			return d.Type + " " + d.At
@@ -231,19 +234,19 @@ func compareBlocks(got, want []qmp.RAMBlock) []api.Misfit {
 }
 
 // compareDisks checks that the VM has the configured disks, and that it writes to no disk that is
-// not replicated.
+// not replicated. variables is the configured file of the UEFI variables, or "".
 func compareDisks(p *config.Pair, got []foreignDisk, variables string) []api.Misfit {
 	const read = "query-block"
 	var all []api.Misfit
-	on := map[string]foreignDisk{}
+	byNode := map[string]foreignDisk{}
 	for _, d := range got {
-		on[d.Node] = d
+		byNode[d.Node] = d
 	}
-	known := map[string]bool{}
+	isConfigured := map[string]bool{}
 	for i, d := range p.Disks {
 		node := disk.Name(i)
-		known[node] = true
-		h, there := on[node]
+		isConfigured[node] = true
+		h, there := byNode[node]
 		switch {
 		case !there:
 			all = append(all, misfit(fmt.Sprintf("disk %d (%s) of the configuration is not there: no device is on the block node %s", i, d.Path, node), read,
@@ -257,7 +260,7 @@ func compareDisks(p *config.Pair, got []foreignDisk, variables string) []api.Mis
 		}
 	}
 	for _, h := range got {
-		if known[h.Node] || !h.Writable {
+		if isConfigured[h.Node] || !h.Writable {
 			continue
 		}
 		if strings.HasPrefix(h.Device, flash) { // its content is a part of the VM's memory
@@ -321,6 +324,7 @@ func compareProcess(p *config.Pair, got *Running) []api.Misfit {
 		bad(proc, "run QEMU and colod as the same user, or give colod CAP_KILL, CAP_SYS_PTRACE and CAP_DAC_READ_SEARCH (docs/reference/adoption.md)",
 			"colod may not %s", why)
 	}
+	// The checks of the taps need access to the process, whose lack was reported above.
 	if len(got.Process.Deny) == 0 {
 		switch cards := len(p.Cards()); {
 		case cards > 1 && len(got.Process.Taps) != cards:

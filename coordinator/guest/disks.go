@@ -14,7 +14,8 @@ import (
 )
 
 // Disks returns the layout of a VM's disks on this host. Their overlays and ledger are stored below
-// stateDir.
+// stateDir. An overlay keeps a secondary's writes since the last checkpoint apart from its image.
+// The ledger notes an unfinished copy or takeover.
 func Disks(p *config.Pair, stateDir string) *disk.Layout {
 	l := &disk.Layout{Dir: filepath.Join(stateDir, "disks", p.Name), Bus: disk.Bus(p.VM.DiskBus), FollowsCD: p.VM.BootCD}
 	l.Backing = qmp.BackingList(filepath.Join(stateDir, "backing"))
@@ -52,9 +53,9 @@ func Resized(p *config.Pair, sizes []int64) *config.Pair {
 // Limits and intervals.
 const (
 	recoverTimeout = 10 * time.Minute // for writing a dead QEMU's overlays into the images
-	RenewInterval  = 30 * time.Second // between two renewals of the record of what is written
-	LeaveTimeout   = 30 * time.Second
-	ProgressEvery  = 5 * time.Second
+	RenewInterval  = 30 * time.Second // between two renewals of QEMU's bitmaps of written blocks
+	LeaveTimeout   = 30 * time.Second // for taking the replication out of QEMU's block graph
+	ProgressEvery  = 5 * time.Second  // between two log lines on the progress of a copy
 )
 
 // PrepareDisks makes this host's images ready for a QEMU that is about to be launched, and returns
@@ -66,6 +67,8 @@ func PrepareDisks(ctx context.Context, l *disk.Layout, incoming bool) ([]string,
 	if err := l.Validate(); err != nil {
 		return nil, err
 	}
+	// Resume completes an interrupted restore of the images. It must come before all other
+	// use of the disks.
 	if _, err := l.Resume(); err != nil {
 		return nil, err
 	}

@@ -34,6 +34,8 @@ func (f Files) Fingerprint(p *config.Pair) string {
 	} {
 		fmt.Fprintf(h, "%v\x00", v)
 	}
+	// Each of the following counts only if the VM has it. So a VM without it has the same
+	// fingerprint as in a release that lacks the feature.
 	if p.Network.PCI != "" {
 		io.WriteString(h, "pci\x00"+p.Network.PCI+"\x00")
 	}

@@ -80,16 +80,18 @@ func prepareFirmware(p *config.Pair, stateDir string) (*qmp.Firmware, error) {
 	if f == nil || err != nil {
 		return nil, err
 	}
-	empty, path := f.Variables, Variables(p, stateDir)
+	template, path := f.Variables, Variables(p, stateDir)
 	f.Variables = path
 	st, err := os.Stat(path)
 	switch {
+	// The file exists, and can stay. Only for a secondary is p.VM.Variables set: its file must have
+	// the size of the primary's, and is otherwise replaced by the template.
 	case err == nil && (p.VM.Variables == 0 || st.Size() == p.VM.Variables):
 		return f, nil
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return nil, fmt.Errorf("UEFI variables: %w", err)
 	}
-	data, err := os.ReadFile(empty)
+	data, err := os.ReadFile(template)
 	if err == nil {
 		err = atomicfile.MkdirAll(filepath.Dir(path), 0o700)
 	}

@@ -35,6 +35,7 @@ func Inspect(ctx context.Context, vm *qmp.VM) (*Running, error) {
 	if err := q.Run(ctx, "qom-list", map[string]string{"path": "/objects"}, &objects); err != nil {
 		return nil, err
 	}
+	// qom-list gives the type of an object as child<TYPE>.
 	for _, o := range objects {
 		if len(o.Type) > len("child<>") && o.Type[:len("child<")] == "child<" {
 			f.Objects = append(f.Objects, o.Type[len("child<"):len(o.Type)-1])
@@ -57,6 +58,7 @@ func Inspect(ctx context.Context, vm *qmp.VM) (*Running, error) {
 		return nil, err
 	}
 	for _, b := range blocks {
+		// a drive without a medium
 		if b.Inserted == nil {
 			continue
 		}

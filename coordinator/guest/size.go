@@ -32,6 +32,7 @@ func WithSize(p *config.Pair, s Size) *config.Pair {
 // The other hosts give the VM the same size when they start it later, unless their own
 // configuration has been changed since.
 type Last struct {
+	// Size is the size with which the VM last ran, on any host. It is zero if none is known.
 	Size Size `json:"size"`
 	// Config is the size in this host's configuration at the time when the VM got its size. A value
 	// that has been changed in the configuration since is 0 here, and the configuration then
@@ -40,7 +41,8 @@ type Last struct {
 }
 
 // Next returns the size that the VM gets when it is started on this host. own is the configured
-// size.
+// size. For example, this host has 2G configured, and another host has started the VM with 4G. The
+// VM then gets 4G here too. If this host's value is changed to 3G afterwards, the VM gets 3G.
 func (l Last) Next(own Size) Size {
 	if l.Config.Memory == own.Memory {
 		own.Memory = cmp.Or(l.Size.Memory, own.Memory)
@@ -52,6 +54,8 @@ func (l Last) Next(own Size) Size {
 }
 
 // Read returns what to remember after the configuration has been read. own is the configured size.
+// It marks each value that was changed in the configuration, so that the configured value applies
+// at the next start.
 func (l Last) Read(own Size) Last {
 	if l.Config.Memory != own.Memory {
 		l.Config.Memory = 0

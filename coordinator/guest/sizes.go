@@ -16,10 +16,15 @@ import (
 	"colod/coordinator/statefile"
 )
 
+// A VM's size is its memory and its number of processors. Its fingerprint is a digest of its
+// virtual hardware, including that size and the sizes of its disks (see fingerprint.go). The
+// primary's host sends both in pair.Prepare, its request for a secondary: Propose fills that
+// request in, and Agree and Asked read it on the other host.
+
 // SizesOptions are what Sizes needs from the VM's driver.
 type SizesOptions struct {
 	Pair     *config.Pair
-	Node     string
+	Node     string // this host's name
 	StateDir string // the host's state_dir
 	Log      zerolog.Logger
 	Save     func(func())   // runs a function that writes to the host's disk
@@ -32,12 +37,12 @@ type SizesOptions struct {
 // remember it for when they start the VM themselves. Safe for use by many goroutines.
 type Sizes struct {
 	SizesOptions
-	own         Size // the size in this host's configuration
-	files       Files
+	own         Size   // the size in this host's configuration
+	files       Files  // sizes of kernel and initrd, for the fingerprints
 	fingerprint string // of the VM as it is configured here
 
 	mu   sync.Mutex
-	last Last
+	last Last // the remembered size
 
 	told []string // differences that have had their event; for the pair machine's goroutine
 }
@@ -88,6 +93,7 @@ func (s *Sizes) Follow(now Size) { s.learn(func(l Last) Last { return l.Follow(n
 // Heard takes the VM's size from another host's status, if that host is the current primary. It is
 // called on the pair machine's goroutine.
 func (s *Sizes) Heard(m *pair.Machine, st pair.Status) {
+	// An earlier release sends no size. A status of an older generation is from a former primary.
 	fromPrimary := st.Role == pair.Speaker && st.Memory != 0 && m.Role() != pair.Speaker &&
 		st.Generation >= m.Record().Generation
 	if fromPrimary {
@@ -156,15 +162,17 @@ func (s *Sizes) Asked(p *pair.Prepare) *config.Pair {
 }
 
 // Propose completes a request to the other host for a secondary. It adds the sizes of the running
-// VM (now) and of its disks, and the fingerprints that result from them.
+// VM (now) and of its disks, and the fingerprints that result from them. p.Guest is the fingerprint
+// with the configured sizes of the disks. p.GuestNow is that with their present sizes, and is set
+// only if the two differ.
 func (s *Sizes) Propose(p *pair.Prepare, now Size) {
-	here := s.Pair
+	running := s.Pair
 	if now != s.own {
-		here = WithSize(s.Pair, now)
-		p.Guest = s.files.Fingerprint(here)
+		running = WithSize(s.Pair, now)
+		p.Guest = s.files.Fingerprint(running)
 	}
 	p.Memory, p.SMP, p.Disks = now.Memory, now.SMP, s.Disks()
-	if resized := Resized(here, p.Disks); resized != nil && p.Disks != nil {
+	if resized := Resized(running, p.Disks); resized != nil && p.Disks != nil {
 		if g := s.files.Fingerprint(resized); g != p.Guest {
 			p.GuestNow = g
 		}
@@ -178,12 +186,14 @@ func (s *Sizes) Agree(p *pair.Prepare) (disks []int64) {
 	if p.Guest == s.fingerprint {
 		return nil
 	}
-	here := s.Asked(p)
-	if s.files.Fingerprint(here) == p.Guest {
+	asked := s.Asked(p)
+	// Only memory or processors differ.
+	if s.files.Fingerprint(asked) == p.Guest {
 		p.Guest = s.fingerprint
 		return nil
 	}
-	if now := Resized(here, p.Disks); now != nil && s.Disks() != nil && s.files.Fingerprint(now) == cmp.Or(p.GuestNow, p.Guest) {
+	// The primary's replicated disks may also be smaller than those configured here.
+	if resized := Resized(asked, p.Disks); resized != nil && s.Disks() != nil && s.files.Fingerprint(resized) == cmp.Or(p.GuestNow, p.Guest) {
 		p.Guest = s.fingerprint
 		return p.Disks
 	}

@@ -10,10 +10,12 @@ import (
 
 // ChooseTraits returns the hardware traits of a VM that boots on this host now. The usual MTU is
 // not advertised to the VM, because Linux would refuse to raise it later. Nor is a bridge's larger
-// MTU, because it says nothing about the VM's neighbours.
+// MTU, because it says nothing about the VM's neighbours. Traits are details of the hardware that
+// are no keys of the configuration. They are fixed at the boot, and each secondary gets the same.
 func ChooseTraits(p *config.Pair) hardware.Traits {
 	t := hardware.Traits{NoVAPIC: true}
 	for _, card := range p.Cards() {
+		// Only a virtio card can advertise an MTU to the VM.
 		if mtu := min(FindMTU(card), cmp.Or(card.MTU, hardware.UsualMTU)); mtu != hardware.UsualMTU && card.Model != "e1000e" {
 			t.TellMTU(card.HardwareAddr().String(), uint16(mtu))
 		}

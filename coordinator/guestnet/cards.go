@@ -109,6 +109,7 @@ func (c *Cards) Open(on func(card int, own string) (tap string, running bool)) e
 			continue
 		}
 		if err := w.Open(tap, running); err != nil {
+			// Close the cards that were opened before this one.
 			for _, w := range c.all[:i] {
 				err = errors.Join(err, w.Close(), w.Detach())
 			}
@@ -137,6 +138,7 @@ func (c *Cards) UseForeign(taps []string) error {
 }
 
 // Join calls [Network.Join] for each card, and reports whether all taps are ready for HandOver.
+// That makes the taps wait on their bridges, which with STP take a while to accept a new port.
 func (c *Cards) Join() (ready bool, err error) {
 	ready = true
 	err = c.do(func(w *Network) error {

@@ -33,7 +33,9 @@ type Network struct {
 	Pair     *config.Pair
 	Log      zerolog.Logger
 	Events   func(proxy.Event)
-	// IsWaitingForDisk, if set before Open, is for [proxy.Proxy.ExcuseSilence].
+	// IsWaitingForDisk reports whether the primary waits for a disk. Output that only the secondary
+	// has sent is then no divergence (see [proxy.Proxy.ExcuseSilence]). It may be nil, and must be
+	// set before Open.
 	IsWaitingForDisk func() bool
 
 	mu   sync.RWMutex // held for as long as an operation on path or data takes
@@ -43,9 +45,9 @@ type Network struct {
 
 	// guards the fields below; never held during a wait, because the driver's loop takes it
 	moment   sync.Mutex
-	now      platform.DataPath // the same as data
-	buffered bool
-	changed  *config.Pair // see Cards.Reconfigure; nil before
+	now      platform.DataPath // the same as data, for callers that cannot wait for mu
+	buffered bool              // the last value of SetBuffered, for the next data path
+	changed  *config.Pair      // from the last Cards.Reconfigure; nil before
 }
 
 // errNoPath is the error of an operation that needs the VM's network while colod does not manage
@@ -55,16 +57,16 @@ var errNoPath = errors.New("colod does not manage the VM's network now")
 // Open opens the path and the data path on a tap. running says that a running QEMU uses the tap,
 // which may then be a port of the bridge. The caller holds w.mu, or is the only user of w.
 func (w *Network) Open(tap string, running bool) error {
-	on := w.configureTap(tap)
+	withTap := w.configureTap(tap)
 	open := w.Platform.OpenPath
 	if running {
 		open = w.Platform.TakePath
 	}
-	path, err := open(on)
+	path, err := open(withTap)
 	if err != nil {
 		return fmt.Errorf("open network of VM %s: %w", w.Pair.Name, err)
 	}
-	data, err := w.Platform.OpenDataPath(on, path, w.Log, w.Events)
+	data, err := w.Platform.OpenDataPath(withTap, path, w.Log, w.Events)
 	if err != nil {
 		return errors.Join(fmt.Errorf("open data path of VM %s: %w", w.Pair.Name, err), path.Detach())
 	}
@@ -79,7 +81,7 @@ func (w *Network) Open(tap string, running bool) error {
 			if f.Certain {
 				level = zerolog.WarnLevel
 			}
-			w.Log.WithLevel(level).Str("bridge", on.Network.Bridge).Str("cure", f.Cure).Msg(f.String())
+			w.Log.WithLevel(level).Str("bridge", withTap.Network.Bridge).Str("cure", f.Cure).Msg(f.String())
 		}
 	}
 	return nil
@@ -185,6 +187,7 @@ func (w *Network) HandOver() error {
 	if err := w.data.Close(); err != nil {
 		return err
 	}
+	// In the mode pass, the kernel carries the VM's frames without the data path.
 	if err := w.path.SetMode(proxy.Pass); err != nil {
 		return err
 	}
@@ -249,7 +252,8 @@ func (w *Network) Mute(ctx context.Context) error {
 	case tap == w.Pair.Network.Tap:
 		return err
 	default:
-		if _, gone := net.InterfaceByName(tap); gone == nil {
+		// An adopted QEMU's tap that still exists could not be blocked.
+		if _, lookupErr := net.InterfaceByName(tap); lookupErr == nil {
 			return err
 		}
 		w.Log.Info().Str("tap", tap).Msg("the VM's tap disappeared with its QEMU")
@@ -257,37 +261,49 @@ func (w *Network) Mute(ctx context.Context) error {
 	}
 }
 
+// The methods from here on pass their call to the present data path. [proxy.Proxy] has the details
+// of each. Without a data path, those that can fail report errNoPath, and the others do nothing,
+// unless their comment says otherwise.
+
+// Solo lets the traffic of an unprotected VM flow.
 func (w *Network) Solo(ctx context.Context) error {
 	return w.withDataPath(func(d platform.DataPath) error { return d.Solo(ctx) })
 }
+
+// GoSolo makes a primary unprotected, and releases all output that it holds.
 func (w *Network) GoSolo(ctx context.Context) error {
 	return w.withDataPath(func(d platform.DataPath) error { return d.GoSolo(ctx) })
 }
 
+// Promote lets a secondary's output reach the clients, in a takeover.
 func (w *Network) Promote(ctx context.Context) error {
 	return w.withDataPath(func(d platform.DataPath) error { return d.Promote(ctx) })
 }
 
+// StartPrimary makes the data path the primary's, with the other host at the end of l.
 func (w *Network) StartPrimary(ctx context.Context, l platform.NetLink, s proxy.Session) error {
 	return w.withDataPath(func(d platform.DataPath) error { return d.StartPrimary(ctx, l, s) })
 }
 
+// StartSecondary makes the data path the secondary's, with the other host at the end of l.
 func (w *Network) StartSecondary(ctx context.Context, l platform.NetLink, s proxy.Session) error {
 	return w.withDataPath(func(d platform.DataPath) error { return d.StartSecondary(ctx, l, s) })
 }
 
+// Moment calls found when no client waits for a response, which may be never.
 func (w *Network) Moment(found func()) {
 	w.withoutWaiting(func(d platform.DataPath) { d.Moment(found) })
 }
 
+// Hold holds all output back for checkpoint n, and calls done when the other host is ready for it.
 func (w *Network) Hold(n uint64, done func(error)) {
 	if !w.withoutWaiting(func(d platform.DataPath) { d.Hold(n, done) }) {
 		done(errNoPath)
 	}
 }
 
-// BeginEarly calls the method of [platform.EarlyPath]. Any other data path waits for its peer as
-// usual.
+// BeginEarly calls the method of [platform.EarlyPath]: the next Hold of checkpoint n completes
+// without waiting for the other host. Any other data path waits for its peer as usual.
 func (w *Network) BeginEarly(n uint64) {
 	w.withoutWaiting(func(d platform.DataPath) {
 		if e, ok := d.(platform.EarlyPath); ok {
@@ -317,29 +333,44 @@ func (w *Network) AwaitBegin(n uint64, begun func()) {
 	})
 }
 
+// Cover ends checkpoint n. It releases the output from before at, when the primary has resumed.
 func (w *Network) Cover(n uint64, at time.Time, done func(error)) {
 	if !w.withoutWaiting(func(d platform.DataPath) { d.Cover(n, at, done) }) {
 		done(errNoPath)
 	}
 }
 
+// Stopped sends the other host the time at which the primary was paused for checkpoint n.
 func (w *Network) Stopped(n uint64, at time.Time) {
 	w.withoutWaiting(func(d platform.DataPath) { d.Stopped(n, at) })
 }
+
+// Deaf reports a time in which QEMU may have dropped the VM's input. The data path injects the
+// unacknowledged segments of that time again.
 func (w *Network) Deaf(from, to time.Time) {
 	w.withoutWaiting(func(d platform.DataPath) { d.Deaf(from, to) })
 }
+
+// SecondaryStopped reports that the secondary's QEMU was paused for a checkpoint.
 func (w *Network) SecondaryStopped(at time.Time) {
 	w.withoutWaiting(func(d platform.DataPath) { d.SecondaryStopped(at) })
 }
+
+// SecondaryResumed reports that the secondary has loaded the checkpoint, and runs again.
 func (w *Network) SecondaryResumed(at time.Time) {
 	w.withoutWaiting(func(d platform.DataPath) { d.SecondaryResumed(at) })
 }
+
+// SetCheckpointCost reports how long a checkpoint takes. The comparison timeout follows from that.
 func (w *Network) SetCheckpointCost(c time.Duration) {
 	w.withoutWaiting(func(d platform.DataPath) { d.SetCheckpointCost(c) })
 }
+
+// Announce announces the VM's MAC addresses, so that switches send its frames to this host.
 func (w *Network) Announce() { w.withoutWaiting(func(d platform.DataPath) { d.Announce() }) }
 
+// SetBuffered sets whether output waits for the next checkpoint, without comparison. The value also
+// applies to data paths that are opened later.
 func (w *Network) SetBuffered(on bool) {
 	w.moment.Lock()
 	defer w.moment.Unlock()
@@ -356,16 +387,20 @@ func (w *Network) Stats() proxy.Stats {
 	return st
 }
 
+// WarmUp returns the longest wait for the secondary shortly after a checkpoint, since the last
+// call.
 func (w *Network) WarmUp() (d time.Duration) {
 	w.withoutWaiting(func(p platform.DataPath) { d = p.WarmUp() })
 	return d
 }
 
+// Waits returns how many frames with data were released, and how long they have waited in all.
 func (w *Network) Waits() (frames uint64, sum time.Duration) {
 	w.withoutWaiting(func(d platform.DataPath) { frames, sum = d.Waits() })
 	return frames, sum
 }
 
+// Observe attaches the observer that begin makes to the comparison, for a recording.
 func (w *Network) Observe(ctx context.Context, begin func(compare.Config, []byte, int64, int64) compare.Observer) error {
 	return w.withDataPath(func(d platform.DataPath) error {
 		if l, ok := d.(platform.Observable); ok {
@@ -375,6 +410,7 @@ func (w *Network) Observe(ctx context.Context, begin func(compare.Config, []byte
 	})
 }
 
+// Unobserve detaches obs, and reports whether obs has seen everything up to now.
 func (w *Network) Unobserve(ctx context.Context, obs compare.Observer) (was bool, err error) {
 	err = w.withDataPath(func(d platform.DataPath) error {
 		l, ok := d.(platform.Observable)
@@ -387,6 +423,7 @@ func (w *Network) Unobserve(ctx context.Context, obs compare.Observer) (was bool
 	return was, err
 }
 
+// Close closes the data path, if there is one. The path stays.
 func (w *Network) Close() error {
 	err := w.withDataPath(platform.DataPath.Close)
 	if errors.Is(err, errNoPath) {
@@ -395,6 +432,8 @@ func (w *Network) Close() error {
 	return err
 }
 
+// SetMode changes what the kernel does with the VM's frames. Like Detach and Remove, it goes to the
+// path, and does nothing if none is open.
 func (w *Network) SetMode(m proxy.Mode) error {
 	w.mu.RLock()
 	defer w.mu.RUnlock()
@@ -404,6 +443,7 @@ func (w *Network) SetMode(m proxy.Mode) error {
 	return w.path.SetMode(m)
 }
 
+// Detach lets go of the path, and leaves its devices and filters in the kernel.
 func (w *Network) Detach() error {
 	w.mu.RLock()
 	defer w.mu.RUnlock()
@@ -413,6 +453,7 @@ func (w *Network) Detach() error {
 	return w.path.Detach()
 }
 
+// Remove takes the path out of the kernel.
 func (w *Network) Remove() error {
 	w.mu.RLock()
 	defer w.mu.RUnlock()

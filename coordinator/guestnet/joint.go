@@ -68,6 +68,8 @@ func (j *joint) event(card int, ev proxy.Event) {
 	j.events(card, ev)
 }
 
+// diverged passes a card's divergence on under a number that is unique among all cards. An event
+// with Again adds details to an earlier divergence, and gets that one's number.
 func (j *joint) diverged(card int, ev proxy.Diverged) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -146,16 +148,17 @@ func (j *joint) Mute(ctx context.Context) error {
 // error, or when all have succeeded.
 func (j *joint) gather(done func(error)) func(error) {
 	var mu sync.Mutex
-	left := len(j.cards)
+	awaited := len(j.cards)
 	return func(err error) {
 		mu.Lock()
-		tell := left > 0
-		if left--; err != nil {
-			left = 0
+		mustCallDone := awaited > 0
+		// An error ends the wait. Later calls find nothing awaited, so done is called only once.
+		if awaited--; err != nil {
+			awaited = 0
 		}
-		tell = tell && left == 0
+		mustCallDone = mustCallDone && awaited == 0
 		mu.Unlock()
-		if tell {
+		if mustCallDone {
 			done(err)
 		}
 	}
@@ -177,6 +180,8 @@ func (j *joint) Hold(n uint64, done func(error)) {
 	}
 }
 
+// Cover ends checkpoint n on all cards. Meanwhile event adds up in j.covered what each card
+// releases.
 func (j *joint) Cover(n uint64, at time.Time, done func(error)) {
 	j.mu.Lock()
 	j.covered = proxy.Covered{N: n}

@@ -37,16 +37,17 @@ func (w *Network) Keep() (gone bool, err error) {
 	if !ok {
 		return false, nil
 	}
-	did, fresh, err := k.Repair()
-	if fresh {
+	repairs, isNewUplink, err := k.Repair()
+	// The data path's sockets are bound to the former uplink, and must be opened again.
+	if isNewUplink {
 		if r, ok := w.data.(interface{ Replug(context.Context) error }); ok {
 			ctx, cancel := context.WithTimeout(context.Background(), replugLimit)
 			defer cancel()
 			err = errors.Join(err, r.Replug(ctx))
 		}
 	}
-	if did != "" {
-		w.Log.Warn().Str("bridge", w.Pair.Network.Bridge).Msg("somebody has changed the VM's network devices, and colod has repaired them: " + did)
+	if repairs != "" {
+		w.Log.Warn().Str("bridge", w.Pair.Network.Bridge).Msg("somebody has changed the VM's network devices, and colod has repaired them: " + repairs)
 		w.data.Announce()
 	}
 	if err != nil {
@@ -88,5 +89,6 @@ func (w *Network) Renew() error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), replugLimit)
 	defer cancel()
+	// The output of the next QEMU stays blocked until the pair machine releases it.
 	return w.data.Mute(ctx)
 }

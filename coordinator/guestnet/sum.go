@@ -43,6 +43,7 @@ func Sum(all []proxy.Stats) proxy.Stats {
 			s.Tolerated[k].Bytes += t.Bytes
 			s.Tolerated[k].Followed += t.Followed
 		}
+		// s began as a copy of the first card's counters, so those are not added again.
 		if i == 0 {
 			continue
 		}

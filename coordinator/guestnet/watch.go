@@ -54,15 +54,17 @@ func (w *Watch) Run(ctx context.Context) {
 	}
 	t := time.NewTicker(watchEvery)
 	defer t.Stop()
-	said := pair.Network{Lost: -1}
+	// Lost counts the cards by which no client reaches the VM. No check finds -1, so the first
+	// result is always reported.
+	reported := pair.Network{Lost: -1}
 	for {
 		began := time.Now()
 		now, err := w.repairPaths()
 		switch {
-		case err != nil:
+		case err != nil: // a path is being replaced: check again soon
 			time.AfterFunc(100*time.Millisecond, notice)
-		case now != said:
-			said = now
+		case now != reported:
+			reported = now
 			w.lost.Store(nil)
 			if now.Lost > 0 {
 				w.lost.Store(&now.Why)
@@ -73,7 +75,7 @@ func (w *Watch) Run(ctx context.Context) {
 		// of the time at most. While a path is broken they are more frequent, because the missing
 		// part may be back at any moment.
 		pause := min(100*time.Since(began), time.Second)
-		if said.Lost > 0 {
+		if reported.Lost > 0 {
 			pause = min(pause, 50*time.Millisecond)
 		}
 		if bounded.Sleep(ctx, pause) != nil {
@@ -93,6 +95,8 @@ func (w *Watch) Run(ctx context.Context) {
 func (w *Watch) repairPaths() (now pair.Network, err error) {
 	var why []string
 	for i, card := range w.Cards.all {
+		// Keep repairs the card's path. gone says that its tap was deleted, which Keep cannot
+		// repair.
 		gone, err := card.Keep()
 		if err == nil && w.Check != nil {
 			err = w.Check(i)

@@ -22,12 +22,15 @@ const aliveFor = 30 * time.Second
 
 func (a *Arbiter) aliveKey(node string) string { return a.cfg.Prefix + "/alive/" + node }
 
-// own is what this Arbiter has written to the registry for one host.
+// own is what this Arbiter has written to the registry for one host: the host's entry, and its
+// views. A view is what the host reports of one VM. An entry that has not changed is not written
+// again.
 type own struct {
-	lease     int64 // of the sign of life; 0 = none
-	node      registry.Node
-	views     map[string]registry.View // by VM
-	revisions map[string]int64         // of the keys of host and views
+	lease int64                    // ID of the sign of life's lease; 0 = none
+	node  registry.Node            // the host's entry
+	views map[string]registry.View // by VM
+	// by key: the revision at which the entry or view was written; a missing key must be written
+	revisions map[string]int64
 }
 
 // own returns what was written for a host, and creates the entry if needed. The caller holds
@@ -46,10 +49,10 @@ func (a *Arbiter) own(node string) *own {
 // that they are written again.
 func (a *Arbiter) renewSignOfLife(ctx context.Context, node string, o *own) error {
 	type found struct {
-		alive     bool
+		alive     bool // the sign of life still had o.lease, which is renewed now
 		revisions map[string]int64
 	}
-	now, _, err := ask(ctx, a, func(ctx context.Context, e *endpoint) (f found, err error) {
+	inEtcd, _, err := ask(ctx, a, func(ctx context.Context, e *endpoint) (f found, err error) {
 		// The sign of life is read with its value, because etcd 3.7 omits the lease if only keys
 		// are asked for.
 		res, err := e.kv.Txn(ctx).Then(clientv3.OpGet(a.aliveKey(node)), clientv3.OpGet(a.nodeKey(node), clientv3.WithKeysOnly()),
@@ -71,10 +74,11 @@ func (a *Arbiter) renewSignOfLife(ctx context.Context, node string, o *own) erro
 	if err != nil {
 		return err
 	}
-	maps.DeleteFunc(o.revisions, func(key string, revision int64) bool { return now.revisions[key] != revision })
-	if now.alive {
+	maps.DeleteFunc(o.revisions, func(key string, revision int64) bool { return inEtcd.revisions[key] != revision })
+	if inEtcd.alive {
 		return nil
 	}
+	// The host has no sign of life yet, or its lease has expired: make both.
 	lease, _, err := ask(ctx, a, func(ctx context.Context, e *endpoint) (int64, error) {
 		res, err := pb.NewLeaseClient(e.client.ActiveConnection()).LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: int64(aliveFor / time.Second)})
 		return res.GetID(), err
@@ -115,12 +119,12 @@ func (a *Arbiter) seenAlive(kvs []*mvccpb.KeyValue) map[string]time.Time {
 	return maps.Clone(a.alive)
 }
 
-// lastSeen returns when a host was last known to be alive. told is the time in the host's own
+// lastSeen returns when a host was last known to be alive. reported is the time in the host's own
 // entry, and seen is when its sign of life was last seen from here. A time in the future does not
 // count if the host was seen, so a clock that is ahead does not make a dead host look alive.
-func lastSeen(told, seen time.Time) time.Time {
-	if seen.After(told) || !seen.IsZero() && told.After(time.Now()) {
+func lastSeen(reported, seen time.Time) time.Time {
+	if seen.After(reported) || !seen.IsZero() && reported.After(time.Now()) {
 		return seen
 	}
-	return told
+	return reported
 }

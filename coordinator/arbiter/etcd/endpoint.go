@@ -40,12 +40,14 @@ const (
 // endpoint is one etcd member, with a client of its own. So ask, and not gRPC's balancer, decides
 // which member is asked and when the next one is.
 type endpoint struct {
-	index  int
-	place  *place
+	index  int    // in Arbiter.endpoints
+	place  *place // the member's present URL
 	client *clientv3.Client
 	kv     clientv3.KV
 }
 
+// checkEndpoint refuses a URL that has more or less than scheme, host and port, or whose scheme
+// does not fit plain, which is Config.Plain.
 func checkEndpoint(e string, plain bool) error {
 	u, err := url.Parse(e)
 	switch {
@@ -71,12 +73,15 @@ func (c *Config) openTLS() (*certs.Files, error) {
 	if c.TLS.CA == "" || c.TLS.Cert == "" || c.TLS.Key == "" {
 		return nil, errors.New("tls: ca, cert and key are all needed")
 	}
+	// Unusable files are no error then: see TLS.Kept.
 	if c.TLS.Kept != "" {
 		return certs.Await(c.TLS.CA, c.TLS.Cert, c.TLS.Key, c.TLS.Kept), nil
 	}
 	return certs.Open(c.TLS.CA, c.TLS.Cert, c.TLS.Key)
 }
 
+// newEndpoint makes the client of one member, and begins to connect without waiting. files is nil
+// without TLS. cluster refuses the answers of other clusters.
 func newEndpoint(ctx context.Context, index int, url string, cfg Config, files *certs.Files, cluster *number, log *zap.Logger) (*endpoint, error) {
 	opts := []grpc.DialOption{
 		grpc.WithConnectParams(grpc.ConnectParams{
@@ -115,7 +120,7 @@ func newEndpoint(ctx context.Context, index int, url string, cfg Config, files *
 type freshTLS struct {
 	credentials.TransportCredentials // made from what the files held at the start
 	files                            *certs.Files
-	// in the certificate of every member; "" is the endpoint's host
+	// the name that every member's certificate must hold; "" is the endpoint's host
 	name  string
 	place *place
 }
@@ -175,8 +180,8 @@ type departureKey struct{}
 
 // withDeparture returns a context whose requests set the flag once they are on the wire.
 func withDeparture(ctx context.Context) (context.Context, *atomic.Bool) {
-	left := new(atomic.Bool)
-	return context.WithValue(ctx, departureKey{}, left), left
+	isSent := new(atomic.Bool)
+	return context.WithValue(ctx, departureKey{}, isSent), isSent
 }
 
 func (departures) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Context { return ctx }
@@ -184,8 +189,8 @@ func (departures) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Conte
 func (departures) HandleRPC(ctx context.Context, s stats.RPCStats) {
 	switch s.(type) {
 	case *stats.OutHeader, *stats.OutPayload:
-		if left, ok := ctx.Value(departureKey{}).(*atomic.Bool); ok {
-			left.Store(true)
+		if isSent, ok := ctx.Value(departureKey{}).(*atomic.Bool); ok {
+			isSent.Store(true)
 		}
 	}
 }

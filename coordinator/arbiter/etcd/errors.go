@@ -13,6 +13,11 @@ import (
 	"colod/coordinator/arbiter"
 )
 
+// This file has the package's errors, and classifies those of etcd and gRPC: whether another
+// endpoint is worth asking (final), and whether a write may have happened (harmless). A cure is the
+// advice to the operator that follows an error's text. identity.go says what a cluster's identity
+// is.
+
 var errClosed = errors.New("the connection to etcd was closed")
 
 // Error says why an operation failed, for each endpoint that was asked.
@@ -121,7 +126,8 @@ func (e *FewError) Error() string {
 	return "its cluster " + e.Have + " is not known to have more than half of the endpoints"
 }
 
-// failure makes an *Error from the endpoints' errors, which failures has by endpoint index.
+// failure makes an *Error from the endpoints' errors, which failures has by endpoint index. cause
+// is why the operation was given up, and may be nil.
 func (a *Arbiter) failure(failures []error, cause error) error {
 	e := &Error{ended: cause}
 	for i, err := range failures {

@@ -160,6 +160,7 @@ func Open(ctx context.Context, cfg Config) (*Arbiter, error) {
 // connect is Open for a configuration that is complete.
 func connect(ctx context.Context, cfg Config, files *certs.Files) (*Arbiter, error) {
 	a := &Arbiter{cfg: cfg, files: files, seen: map[string]state{}, alive: map[string]time.Time{}, ends: map[string]time.Time{}, owns: map[string]*own{}}
+	// Load the identity of the cluster that this host has used before, if it has used one.
 	if err := a.remember(); err != nil {
 		return nil, err
 	}
@@ -223,7 +224,8 @@ func (a *Arbiter) Close() error {
 	return errors.Join(errs...)
 }
 
-// begin counts a goroutine that Close waits for; it reports false after Close.
+// begin counts a goroutine that Close waits for; it reports false after Close. After true, the
+// caller must call a.work.Done.
 func (a *Arbiter) begin() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()

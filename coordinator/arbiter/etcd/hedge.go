@@ -37,7 +37,7 @@ func ask[T any](ctx context.Context, a *Arbiter, question func(context.Context, 
 	results := make(chan outcome[T])
 	running, began := 0, time.Now()
 	failures := make([]error, len(a.endpoints))
-	take := func(o outcome[T]) {
+	noteOutcome := func(o outcome[T]) {
 		running--
 		left = left || (o.left && !harmless(o.err))
 		// A timeout, such as that of an attempt that ends with the operation, says less than the
@@ -50,12 +50,13 @@ func ask[T any](ctx context.Context, a *Arbiter, question func(context.Context, 
 		cancel()
 		for running > 0 {
 			o := <-results
-			if take(o); o.err == nil && err != nil {
+			if noteOutcome(o); o.err == nil && err != nil {
 				v, err = o.v, nil // an answer arrived just as the operation ended
 			}
 		}
 		if err != nil {
-			// A request that had only the rest of its caller's time proves nothing.
+			// Config.Doubt learns of a timeout only if etcd had at least half the usual time. A
+			// request that had only the rest of its caller's time proves nothing.
 			isSilent := errors.Is(err, context.DeadlineExceeded) && time.Since(began) >= a.cfg.Timeout/2
 			if err = a.failure(failures, err); isSilent && a.cfg.Doubt != nil {
 				a.cfg.Doubt(a.notReady(err))
@@ -80,13 +81,13 @@ func ask[T any](ctx context.Context, a *Arbiter, question func(context.Context, 
 		}()
 	}
 	attempt()
-	pause, failed := a.cfg.Hedge, 0 // failed counts since the last pause
+	pause, failedInRound := a.cfg.Hedge, 0 // a round lasts until the timer fires
 	timer := time.NewTimer(pause)
 	defer timer.Stop()
 	for {
 		select {
 		case o := <-results:
-			take(o)
+			noteOutcome(o)
 			if o.err == nil {
 				a.preferred.Store(uint32(o.e.index))
 				return o.v, left, nil
@@ -94,11 +95,14 @@ func ask[T any](ctx context.Context, a *Arbiter, question func(context.Context, 
 			if final(o.err) {
 				return v, left, o.err
 			}
-			if failed++; failed < len(a.endpoints) {
+			// After a failure the next endpoint is asked at once. When as many attempts have failed
+			// as there are endpoints, only the timer begins the next one, so that the loop does not
+			// spin.
+			if failedInRound++; failedInRound < len(a.endpoints) {
 				attempt()
 			}
 		case <-timer.C:
-			failed = 0
+			failedInRound = 0
 			attempt()
 			pause = min(2*pause, max(hedgeMax, a.cfg.Hedge))
 			timer.Reset(pause)

@@ -103,10 +103,12 @@ func (a *Arbiter) keep() error {
 	return nil
 }
 
-// number refuses the answers of other clusters than the one with this number; 0 = none is known
-// yet.
+// number holds etcd's own number of the cluster in use (identity.cluster); 0 = none is known yet.
+// Its methods refuse the answers of other clusters.
 type number struct{ atomic.Uint64 }
 
+// check returns an error if an answer's header has the number of another cluster. It accepts the
+// answer while either number is not known.
 func (n *number) check(h *pb.ResponseHeader) error {
 	if want := n.Load(); want != 0 && h != nil && h.ClusterId != 0 && h.ClusterId != want {
 		return &OtherClusterError{Want: fmt.Sprintf("%x", want), Have: fmt.Sprintf("%x", h.ClusterId)}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
-	"slices"
 	"strings"
 	"time"
 
@@ -78,13 +77,13 @@ func (a *Arbiter) checkMember(ctx context.Context, e *endpoint) error {
 	if err == nil {
 		return nil
 	}
-	var known *EndpointError
-	if errors.As(err, &known) {
-		return known
+	var explained *EndpointError
+	if errors.As(err, &explained) {
+		return explained
 	}
 	ep := a.explain(e.place.getURL(), err)
-	if now := a.moved(ctx, e); now != nil && !errors.As(err, new(*OtherClusterError)) {
-		ep.Cure = "no member of the cluster has this address: correct the endpoints, the members are " + strings.Join(now, ", ")
+	if memberURLs := a.moved(ctx, e); memberURLs != nil && !errors.As(err, new(*OtherClusterError)) {
+		ep.Cure = "no member of the cluster has this address: correct the endpoints, the members are " + strings.Join(memberURLs, ", ")
 	}
 	return &ep
 }
@@ -123,7 +122,8 @@ func (a *Arbiter) probeMember(ctx context.Context, e *endpoint) error {
 }
 
 // moved returns the client URLs of the cluster's members if this endpoint is none of them, as after
-// a member was replaced.
+// a member was replaced. It asks the other endpoints for the list, and returns nil if it cannot
+// tell.
 func (a *Arbiter) moved(ctx context.Context, e *endpoint) []string {
 	for _, o := range a.endpoints {
 		if o == e {
@@ -133,9 +133,10 @@ func (a *Arbiter) moved(ctx context.Context, e *endpoint) []string {
 		if urls == nil {
 			continue
 		}
-		// The configuration may have host names where the members report addresses. Then the two
-		// cannot be compared.
-		if slices.ContainsFunc(urls, func(u string) bool { return sameHost(u, e.place.getURL()) }) || !slices.ContainsFunc(urls, func(u string) bool { return sameHost(u, o.place.getURL()) }) {
+		// If the list has e, then e has not moved. If it lacks even o, which has just answered, the
+		// configuration has host names where the members report addresses. Then the two cannot be
+		// compared.
+		if lists(urls, e.place.getURL()) || !lists(urls, o.place.getURL()) {
 			return nil
 		}
 		return urls

@@ -43,6 +43,7 @@ func (p *place) connect(ctx context.Context, _ string) (conn net.Conn, err error
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	// Relocate has changed the URL during the dial, and could not close this connection.
 	if p.url != url {
 		return nil, errors.Join(errors.New("the witness has just got another address"), conn.Close())
 	}
@@ -70,6 +71,7 @@ func (a *Arbiter) Relocate(ctx context.Context, url string, save func(from, to s
 	if err := checkEndpoint(url, a.cfg.Plain); err != nil || url == from {
 		return err
 	}
+	// The connection only proves that a cluster answers at url, and is closed at once.
 	c, err := a.inspect(ctx, []string{url})
 	if err == nil {
 		err = errors.Join(c.Close(), save(from, url))

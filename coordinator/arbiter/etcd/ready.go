@@ -13,6 +13,8 @@ import (
 	"colod/coordinator/arbiter"
 )
 
+// This file checks whether etcd could decide a takeover now, without changing anything.
+
 // Ready asks for a swap of each VM's record under a condition that is never true. etcd treats it as
 // any other write: a majority puts it into its logs, and rights, alarms and quota are checked. Then
 // nothing is changed, so the database does not grow.
@@ -41,6 +43,8 @@ func (a *Arbiter) Ready(ctx context.Context, pairs ...string) error {
 // to its VM, or to "". tryWrite also checks that the VMs' records are valid, and not older than
 // those seen before.
 func (a *Arbiter) tryWrite(ctx context.Context, pairs map[string]string) error {
+	// pin returns the identity of this host's cluster, and chooses that cluster at the first
+	// contact.
 	identity, err := a.pin(ctx)
 	if err != nil {
 		return err
@@ -53,7 +57,7 @@ func (a *Arbiter) tryWrite(ctx context.Context, pairs map[string]string) error {
 		known, _ := a.newest(pair)
 		before[pair] = known.record
 	}
-	now, _, err := ask(ctx, a, func(ctx context.Context, e *endpoint) (map[string]state, error) {
+	inEtcd, _, err := ask(ctx, a, func(ctx context.Context, e *endpoint) (map[string]state, error) {
 		res, err := e.kv.Txn(ctx).If(never).Then(puts...).Else(gets...).Commit()
 		if err != nil {
 			return nil, err
@@ -64,31 +68,32 @@ func (a *Arbiter) tryWrite(ctx context.Context, pairs map[string]string) error {
 		if err := sameIdentity(identity, only(res.Responses[0].GetResponseRange())); err != nil {
 			return nil, err
 		}
-		now := map[string]state{}
+		inEtcd := map[string]state{}
 		for _, r := range res.Responses[1:] {
 			kv := only(r.GetResponseRange())
 			if kv == nil || pairs[string(kv.Key)] == "" {
 				continue
 			}
 			pair := pairs[string(kv.Key)]
-			if now[pair], err = stateOf(kv, string(kv.Key), pair); err != nil {
+			if inEtcd[pair], err = stateOf(kv, string(kv.Key), pair); err != nil {
 				return nil, err
 			}
 		}
-		return now, nil
+		return inEtcd, nil
 	})
 	if err != nil {
 		return err
 	}
 	for pair, known := range before {
-		if s := now[pair]; pair != "" && s.record.Generation < known.Generation {
+		if s := inEtcd[pair]; pair != "" && s.record.Generation < known.Generation {
 			err = errors.Join(err, &WentBackError{Pair: pair, Seen: known, Now: s.record})
 		}
 	}
 	return err
 }
 
-// notReady turns an error of Ready into an arbiter.NotReadyError, if a fix is known.
+// notReady turns an error of Ready into an arbiter.NotReadyError, if a fix is known. Refused stays
+// set if etcd has answered with a refusal, and is cleared if answers are missing.
 func (a *Arbiter) notReady(err error) error {
 	n := &arbiter.NotReadyError{Err: err, Refused: true}
 	var e *Error
@@ -118,19 +123,19 @@ func (a *Arbiter) notReady(err error) error {
 // cures says what to do about each endpoint. Those with the same trouble are named together.
 func (e *Error) cures() string {
 	var cures []string
-	at := map[string][]string{}
+	endpointsByCure := map[string][]string{}
 	for _, ep := range e.Endpoints {
 		cure := ep.Cure
 		if cure == "" {
 			cure = tidy(ep.Cause)
 		}
-		if at[cure] == nil {
+		if endpointsByCure[cure] == nil {
 			cures = append(cures, cure)
 		}
-		at[cure] = append(at[cure], ep.Endpoint)
+		endpointsByCure[cure] = append(endpointsByCure[cure], ep.Endpoint)
 	}
 	for i, cure := range cures {
-		cures[i] = strings.Join(at[cure], " and ") + ": " + cure
+		cures[i] = strings.Join(endpointsByCure[cure], " and ") + ": " + cure
 	}
 	return strings.Join(cures, "; ")
 }

@@ -13,7 +13,9 @@ import (
 	"colod/coordinator/registry"
 )
 
-// This file implements registry.Registry in etcd.
+// This file implements registry.Registry in etcd. The registry lists the site's hosts and VMs. A
+// view is what one host reports of one VM, and a spec is a VM's description, from which a spare
+// host can run the VM.
 
 // Keys of the registry:
 //
@@ -51,6 +53,7 @@ func (a *Arbiter) RegisterNode(ctx context.Context, n registry.Node) error {
 		return named(op, false, err)
 	}
 	key := a.nodeKey(n.Name)
+	// etcd still has the entry as it was written from here, and nothing in it has changed.
 	if o.revisions[key] != 0 && n.Same(o.node) {
 		return nil
 	}
@@ -263,7 +266,7 @@ func (a *Arbiter) Pairs(ctx context.Context) ([]registry.Pair, error) {
 	}
 	seen := a.seenAlive(kvs[2])
 	pairs := map[string]*registry.Pair{}
-	at := func(name string) *registry.Pair {
+	entryOf := func(name string) *registry.Pair {
 		if pairs[name] == nil {
 			pairs[name] = &registry.Pair{Name: name}
 		}
@@ -275,7 +278,7 @@ func (a *Arbiter) Pairs(ctx context.Context) ([]registry.Pair, error) {
 			continue
 		}
 		st, why := decodeRecord(kv.Value, name)
-		p := at(name)
+		p := entryOf(name)
 		if p.Broken = why; why == "" {
 			p.Record = st.Record
 		}
@@ -290,7 +293,7 @@ func (a *Arbiter) Pairs(ctx context.Context) ([]registry.Pair, error) {
 			v = registry.View{Pair: pair, Node: node, Reason: "its entry cannot be read"}
 		}
 		v.Updated = lastSeen(v.Updated, seen[node])
-		at(pair).Views = append(at(pair).Views, v) // in the keys' order: by host
+		entryOf(pair).Views = append(entryOf(pair).Views, v) // in the keys' order: by host
 	}
 	var all []registry.Pair
 	for _, p := range pairs {

@@ -21,9 +21,12 @@ import (
 //  2. Each host moves to that identity (Arbiter.MoveTo). No cluster has it yet, so none answers.
 //  3. Candidate.Fill writes the hosts' records and the identity in one transaction.
 
-// inheritance is the value of the key <prefix>/inheritance.
+// inheritance is the value of the key <prefix>/inheritance. The new cluster is called the heir,
+// because it inherits the records of the lost one.
 type inheritance struct {
-	Token       string            `json:"token"`
+	// the token of the heir's identity (see identity.go)
+	Token string `json:"token"`
+	// by VM: the generation of the record that Fill wrote; empty before Fill
 	Generations map[string]uint64 `json:"generations,omitempty"`
 }
 
@@ -36,10 +39,10 @@ type Candidate struct {
 	Pairs     []string          // the VMs of which it has a record
 	Inherited map[string]uint64 // by VM: the generation that Fill wrote
 
-	probe    *Arbiter // has no identity, so it refuses no cluster
-	at       *endpoint
-	token    string // of Reserved
-	revision int64  // of the inheritance
+	probe    *Arbiter  // has no identity, so it refuses no cluster
+	at       *endpoint // the member to which all requests go
+	token    string    // the token in Reserved
+	revision int64     // of the key inheritance, as last read; 0 = no key
 }
 
 // IsHeir reports whether the cluster was filled with the records of another cluster.
@@ -64,6 +67,7 @@ func (a *Arbiter) inspect(ctx context.Context, urls []string) (*Candidate, error
 	}
 	c := &Candidate{probe: probe}
 	if c.at, err = probe.findMajority(ctx); err == nil {
+		// Without writes, commit only reads the cluster's state into c.
 		err = c.commit(ctx, nil)
 	}
 	if err != nil {
@@ -78,6 +82,7 @@ func (a *Arbiter) findMajority(ctx context.Context) (*endpoint, error) {
 	defer cancel()
 	for {
 		s := a.survey(ctx)
+		// The majority's cluster counts whether it has a token already, or none yet.
 		if i := max(s.leading(true), s.nameless()); i >= 0 {
 			return a.endpoints[i], nil
 		}

@@ -24,7 +24,9 @@ func (a *Arbiter) Identity(ctx context.Context) (string, error) {
 	return id.String(), nil
 }
 
-// pin returns the identity of the cluster, which is found out at the first contact.
+// pin returns the identity of the cluster. At the first contact it chooses the cluster, and stores
+// its identity. For that it asks all endpoints in rounds, until their answers decide, or cannot
+// decide, or ctx ends.
 func (a *Arbiter) pin(ctx context.Context) (identity, error) {
 	if id := a.settled(); id.known() {
 		return id, nil
@@ -56,6 +58,7 @@ func (a *Arbiter) pin(ctx context.Context) (identity, error) {
 		if s.divided() {
 			return identity{}, a.failure(failures, nil)
 		}
+		// The majority's cluster is new. Give it a token, which the next round reads.
 		if i := s.nameless(); i >= 0 {
 			err := a.assignToken(ctx, a.endpoints[i])
 			if err == nil {
@@ -101,10 +104,12 @@ func (a *Arbiter) survey(ctx context.Context) *survey {
 		}()
 	}
 	s := &survey{ids: make([]identity, len(a.endpoints)), errs: make([]error, len(a.endpoints)), members: make([][]string, len(a.endpoints)), urls: a.listURLs()}
+	// An endpoint counts as silent until its answer comes.
 	for i := range s.errs {
 		s.errs[i] = context.DeadlineExceeded
 	}
 	for range a.endpoints {
+		// An error after the cancellation says nothing about the endpoint.
 		if r := <-answers; ctx.Err() == nil || r.err == nil {
 			s.ids[r.e.index], s.errs[r.e.index] = r.id, r.err
 		}
@@ -174,6 +179,7 @@ func (s *survey) leading(known bool) int {
 	return -1
 }
 
+// lists reports whether one of the members' URLs has the host and port of endpoint.
 func lists(members []string, endpoint string) bool {
 	return slices.ContainsFunc(members, func(m string) bool { return sameHost(m, endpoint) })
 }

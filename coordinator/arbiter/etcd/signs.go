@@ -8,6 +8,9 @@ import (
 	"colod/coordinator/internal/rollcall"
 )
 
+// This file stores the signs of the roll call (package rollcall), by which a host asks through the
+// witness whether a silent host is alive. They are not the registry's signs of life of alive.go.
+
 var _ rollcall.Board = (*Arbiter)(nil)
 
 func (a *Arbiter) signKey(from, to string) string { return a.cfg.Prefix + "/signs/" + from + "/" + to }

@@ -9,6 +9,9 @@ import (
 	"colod/coordinator/arbiter"
 )
 
+// This file stores the site's description, which has the settings that all hosts share, in one key.
+// This package does not interpret the bytes.
+
 var _ arbiter.SiteKeeper = (*Arbiter)(nil)
 
 func (a *Arbiter) siteKey() string { return a.cfg.Prefix + "/site" }
@@ -29,8 +32,9 @@ func (a *Arbiter) SwapSite(ctx context.Context, prev, next []byte) ([]byte, erro
 	return now, named("write the description of the site", left, err)
 }
 
-// writeAndRead carries out writes if the conditions hold in this host's cluster, and then reads a
-// key. left is that of ask.
+// writeAndRead carries out writes if the conditions hold in this host's cluster. In either case it
+// then reads a key: now is its value, or nil if it does not exist. left reports whether a request
+// without a good answer may have been, or may still be, carried out.
 func (a *Arbiter) writeAndRead(ctx context.Context, key string, conditions []clientv3.Cmp, writes ...clientv3.Op) (now []byte, left bool, err error) {
 	ctx, cancel := a.bounded(ctx)
 	defer cancel()

@@ -45,6 +45,7 @@ func (a *Arbiter) Swap(ctx context.Context, prev, next arbiter.Record) (arbiter.
 		if base.record != prev {
 			return base.record, arbiter.ErrLost
 		}
+		// The token is stored with the record. If etcd has it afterwards, this swap has won.
 		writer := newToken()
 		value, err := encodeRecord(next, writer)
 		if err != nil {
@@ -69,6 +70,7 @@ func (a *Arbiter) Swap(ctx context.Context, prev, next arbiter.Record) (arbiter.
 // afterwards. left reports whether a write without a good answer may have been, or may still be,
 // carried out.
 func (a *Arbiter) put(ctx context.Context, base state, value []byte, pair string) (now state, left bool, err error) {
+	// pin returns the identity of this host's cluster. The write must reach no other cluster.
 	identity, err := a.pin(ctx)
 	if err != nil {
 		return state{}, false, err
@@ -175,6 +177,7 @@ func only(r *pb.RangeResponse) *mvccpb.KeyValue {
 	return r.Kvs[0]
 }
 
+// stateOf decodes what etcd holds under a VM's key. kv is nil if the key does not exist.
 func stateOf(kv *mvccpb.KeyValue, key, pair string) (state, error) {
 	if kv == nil {
 		return state{}, nil

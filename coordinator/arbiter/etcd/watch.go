@@ -49,7 +49,7 @@ type watch struct {
 	a    *Arbiter
 	pair string
 	out  chan arbiter.Record
-	last arbiter.Record
+	last arbiter.Record // the newest record that was offered
 }
 
 // follow watches at one endpoint until its stream ends. It uses etcd's stream directly, and not
@@ -61,8 +61,8 @@ func (w *watch) follow(ctx context.Context, e *endpoint) {
 	e.wake()
 	// A frozen member does not answer at all, so the creation of the watch has a timeout. After the
 	// creation, the connection's keepalive detects such a member.
-	created := time.AfterFunc(w.a.cfg.Attempt, cancel)
-	defer created.Stop()
+	creationTimer := time.AfterFunc(w.a.cfg.Attempt, cancel)
+	defer creationTimer.Stop()
 	stream, err := pb.NewWatchClient(e.client.ActiveConnection()).Watch(ctx)
 	if err != nil {
 		return
@@ -76,7 +76,7 @@ func (w *watch) follow(ctx context.Context, e *endpoint) {
 		if err != nil || res.Canceled {
 			return
 		}
-		wasCreatedLate := !created.Stop() && res.Created
+		wasCreatedLate := !creationTimer.Stop() && res.Created
 		if wasCreatedLate || w.a.number.check(res.Header) != nil {
 			return
 		}

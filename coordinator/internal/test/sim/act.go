@@ -14,6 +14,11 @@ import (
 
 // This file models the driver: it carries out the actions of the pair machine on the simulated QEMU
 // and the real data path, with random delays and failures.
+//
+// A lane is a queue of jobs that run one after the other: the driver has one for QEMU, one for the
+// data path and one for the witness. A session is one attempt to protect the VM with one other
+// host, and is cut when it ends. A loose QEMU runs without colod. n.colod(d, fn) runs fn after d ns
+// unless colod has ended by then, and w.chance(n) is a random failure, once in n times.
 
 // show logs an event or action in the story, except those that come all the time.
 func (n *node) show(dir string, x any) {
@@ -85,13 +90,15 @@ func (n *node) act(a pair.Action) {
 				return pair.VMFound{Op: a.Op, Outside: v != nil && v.alive}
 			}
 			v.id = a.Op
-			// colod has kept a note of the crash
+			// The machine learns of a crash again if colod has kept a note of it, or if the crashed
+			// copy is not a secondary.
 			if v.noted || v.g.crashed && (v.peer == nil || v.primary) {
 				defer v.event(0, func(id uint64, _ time.Time) pair.Event { return pair.GuestCrashed{VM: id, Kind: pair.CrashPanic} })
 			}
 			return pair.VMFound{Op: a.Op, Found: true, Paused: v.paused}
 		})
 	case pair.LaunchVM:
+		// A new secondary ends the host's promise not to take over.
 		n.waived = n.waived && !a.Incoming
 		n.launch(a)
 	case pair.EndVM:
@@ -143,6 +150,7 @@ func (n *node) act(a pair.Action) {
 				reply(errSim)
 				return
 			}
+			// A VM that is released from colod keeps its network, and is not blocked.
 			if v := n.qemu; v != nil && v.alive && (v.loose || a.LetGo) {
 				// QEMU's end must not overtake the handover
 				n.colod(w.between(0, 20*ms), func() { n.handOver(reply) })
@@ -298,10 +306,11 @@ func (n *node) launch(a pair.LaunchVM) {
 	w := n.w
 	s := n.sess
 	n.onQEMU(30*ms, 200*ms, func() pair.Event {
+		// l is the host on which the VM runs without colod, or nil.
 		switch l := w.loose(); {
 		case l == n && (a.Incoming || w.chance(5)):
 			return pair.VMLaunched{Op: a.Op, Err: "the guest runs here without colod", Outside: true}
-		case l == n:
+		case l == n: // the launch adopts that QEMU
 			l.qemu.loose, l.qemu.id = false, a.Op
 			w.stats.Adopted++
 			return pair.VMLaunched{Op: a.Op, Outside: true}
@@ -309,6 +318,7 @@ func (n *node) launch(a pair.LaunchVM) {
 			w.fail("twice", "%s starts the guest, which runs on %s without colod", n.name, l.name)
 		case a.Incoming && (s == nil || s.cut || s.name != a.Session):
 			return pair.VMLaunched{Op: a.Op, Err: "the session is over"}
+		// Any launch may fail. With bad disks, two of three boots fail too.
 		case w.chance(20), w.opt.BadDisks && w.faults && !a.Incoming && w.rnd(3) != 0:
 			return pair.VMLaunched{Op: a.Op, Err: "no room"}
 		case a.Incoming && (n.role() == "solo" || n.role() == "primary"):
@@ -327,6 +337,7 @@ func (n *node) launch(a pair.LaunchVM) {
 			if n.px.RoleName() == "secondary" { // left over from the previous copy on this host
 				n.px.Do(nil, func(ctx context.Context, p *proxy.Proxy) error { return p.Mute(ctx) })
 			}
+			// begun checks that this host's image has all confirmed writes.
 			w.begun(n, a.Chosen)
 			w.incarnation++
 			if w.incarnation > 1 {
@@ -377,6 +388,7 @@ func (n *node) free(a pair.FreeVM) {
 	w := n.w
 	s := n.sess
 	n.freed, n.freeing = false, true
+	// With bad disks, half of the secondaries cannot write their overlays.
 	n.unsynced = w.opt.BadDisks && w.faults && n.m.Role() == pair.Secondary && w.rnd(2) == 0
 	if n.mustAwaitLoad() {
 		w.stats.AwaitedLoads++
@@ -387,24 +399,25 @@ func (n *node) free(a pair.FreeVM) {
 		if n.unsynced && v != nil && w.rnd(4) != 0 { // QEMU aborts when it cannot open its overlays
 			v.kill(true)
 		}
-		bad := v == nil || !v.alive || v.frozen || !v.loaded || n.mustAwaitLoad()
-		if !bad {
+		hasFailed := v == nil || !v.alive || v.frozen || !v.loaded || n.mustAwaitLoad()
+		if !hasFailed {
 			at := n.wallTime()
 			secondary := v.peer != nil && !v.primary
 			v.free()
+			// QEMU has loaded a checkpoint of which the data path has not learned yet.
 			if secondary && s != nil && v.loads > s.told && w.opt.Mutation != LoadUntold {
 				s.told = v.loads
 				n.px.SecondaryStopped(at)
 				n.px.SecondaryResumed(at)
 			}
 		}
-		n.freed, n.freeing = !bad, false
+		n.freed, n.freeing = !hasFailed, false
 		for _, fn := range n.onFreed {
 			fn()
 		}
 		n.onFreed = nil
 		n.turnSoon()
-		return pair.VMFreed{Op: a.Op, Err: errIf(bad), Lost: v == nil || !v.alive || !v.loaded}
+		return pair.VMFreed{Op: a.Op, Err: errIf(hasFailed), Lost: v == nil || !v.alive || !v.loaded}
 	})
 }
 
@@ -419,6 +432,7 @@ func (n *node) quietCOLO(s *session) bool {
 func (n *node) speak(a pair.Speak) {
 	w := n.w
 	s := n.sess
+	// isUntouched says that the takeover has failed before it changed the data path.
 	isUntouched := false
 	n.onPath(func(reply func(error)) {
 		try := func() {
@@ -427,10 +441,14 @@ func (n *node) speak(a pair.Speak) {
 				reply(errors.New("QEMU on this host has not left COLO"))
 				return
 			}
+			// Besides failing by chance, a takeover fails if QEMU is still in COLO, and could load
+			// a checkpoint of which the data path does not know.
 			if w.chance(30) || a.How == pair.TakeOver && s != nil && !n.freed && n.qemu != nil && !n.quietCOLO(s) {
 				reply(errSim)
 				return
 			}
+			// Clients give up the connections whose rewriting was lost with an earlier run of
+			// colod.
 			n.mend()
 			n.emitting = n.px.RoleName() == "secondary"
 			n.speaking = true
@@ -457,6 +475,7 @@ func (n *node) speak(a pair.Speak) {
 			n.speaking, n.emitting = false, false
 			reply(err)
 		}
+		// A takeover that would fail in try waits for the FreeVM that is under way.
 		if a.How == pair.TakeOver && s != nil && n.freeing && (n.unsynced || !n.quietCOLO(s)) {
 			n.onFreed = append(n.onFreed, try)
 			return
@@ -497,6 +516,7 @@ func (n *node) connectPath(a pair.Link) {
 	n.onPath(func(reply func(error)) {
 		n.colod(w.between(200*us, 4*ms), func() {
 			o := n.partnerNode()
+			// The link needs the same living session on both hosts, and a connection between them.
 			if s == nil || s.cut || s.name != a.Session || o == nil || !n.reachable(o) || o.sess == nil || o.sess.name != a.Session || o.sess.cut ||
 				w.chance(20) {
 				reply(errSim)
@@ -564,6 +584,9 @@ func (n *node) copyVM(a pair.Copy) {
 			done()
 			n.step(pair.Copied{Session: a.Session, Err: err})
 		}
+		// ready returns the other host's QEMU if the copy can go on, else nil. Both hosts must be
+		// in the same living session and reach each other. Both QEMUs must respond, and the other
+		// one must still wait for its guest.
 		ready := func() *qemu {
 			if s == nil || s.cut || s.name != a.Session || s.with == nil {
 				return nil
@@ -581,15 +604,16 @@ func (n *node) copyVM(a pair.Copy) {
 				finish("cannot copy")
 				return
 			}
+			// The disk is copied first. The primary is paused only for the last part of the memory.
 			n.copying(sec.n, s.name)
 			v := n.qemu
-			was := v.halted
+			wasHalted := v.halted
 			v.halt()
 			v.copies = true
 			n.colod(w.between(ms, 30*ms), func() {
 				v.copies = false
 				if ready() != sec || n.qemu != v {
-					if !was && v.alive {
+					if !wasHalted && v.alive {
 						v.resume()
 					}
 					finish("cannot copy")
@@ -617,7 +641,8 @@ func (n *node) trigger(a pair.Trigger) {
 		switch {
 		case v == nil || !v.alive:
 			return pair.Triggered{N: a.N, Err: "no VM"}
-		case v.frozen || w.chance(40): // swallowed
+		// QEMU accepts the request, but begins no checkpoint.
+		case v.frozen || w.chance(40):
 		case v.peer == nil || v.broken:
 			v.coloError()
 		case n.sess != nil && n.sess.relay.early:
@@ -721,9 +746,11 @@ func (w *world) guestLost() {
 	w.logf("a new guest: number %d", w.incarnation)
 }
 
-// wishedStart is the ID of the request that completes a stored wish.
+// wishedStart is the ID of the request that completes a wish. A wish is a request to restart the
+// VM. It is stored, and so outlives colod.
 const wishedStart = 1 << 60
 
+// startWished asks the machine to start the VM, if the stored wish says that the start is due.
 func (n *node) startWished() {
 	if n.isStartDue {
 		n.post(pair.Ask{ID: wishedStart, Op: pair.OpStart, Wished: true})

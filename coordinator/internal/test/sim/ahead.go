@@ -12,6 +12,10 @@ import (
 // secondary has loaded the state. The relay, through which colod passes QEMU's state stream,
 // answers in the secondary's place. Until the secondary's true answer, a gate holds the primary's
 // disk writes back.
+//
+// QEMU's COLO has two answers of the secondary: RECEIVED when it has the whole checkpoint, and
+// LOADED when it has loaded it. Output is covered by a checkpoint if the primary sent it before
+// that checkpoint.
 
 // relayPlan is how the primary's relay handles the next checkpoint.
 type relayPlan struct {
@@ -28,7 +32,8 @@ type transfer struct {
 }
 
 // planCheckpoint chooses as the driver does. Now and then it is wrong about whether the epoch is
-// buffered, as the driver may be.
+// buffered, as the driver may be. In a buffered epoch, output is not compared but waits for the
+// checkpoint, so the secondary's relay need not wait for its data path.
 func (n *node) planCheckpoint(a pair.Hold) relayPlan {
 	w := n.w
 	if w.plan.oldRelay {
@@ -106,12 +111,13 @@ func (v *qemu) breakRelay() {
 // machine at LOADED.
 func (n *node) coverAhead(a pair.Cover, s *session) {
 	w, t := n.w, s.transfer
-	var asked, covered bool
+	var isEndAsked, covered bool
 	var err error
 	t.wake = func() {
 		switch {
-		case !asked && !s.cut && (t.received || w.opt.Mutation == CoverAtResume):
-			asked = true
+		// The secondary has the checkpoint, so the data path may end it and release its output.
+		case !isEndAsked && !s.cut && (t.received || w.opt.Mutation == CoverAtResume):
+			isEndAsked = true
 			if w.opt.Mutation == CoverUntilReceived {
 				a.At = n.wallTime()
 			}

@@ -13,6 +13,7 @@ type arbiterModel struct {
 	down  int64          // unreachable for all hosts until this time
 	cut   [maxNodes]bool // unreachable for one host
 
+	// the last signs of life of the roll call (see rollcall.go)
 	signs   [maxNodes][maxNodes]rollcall.Sign // from one host to another
 	isExact bool                              // no write is lost or late by chance
 }
@@ -35,6 +36,7 @@ func (n *node) record() *arbiter.Record {
 
 func (w *world) arbiterReaches(n *node) bool { return w.now >= w.arb.down && !w.arb.cut[n.i] }
 
+// readRecord reads the ownership record, which may be outdated when the machine gets it.
 func (n *node) readRecord(a pair.ReadRecord) {
 	w := n.w
 	n.arbLane.do(func(done func()) {
@@ -60,6 +62,7 @@ func (n *node) readRecord(a pair.ReadRecord) {
 // may be lost. But it is applied at most once.
 func (n *node) swap(a pair.Swap) {
 	w := n.w
+	// A swap raises the generation by one. It may skip some only in stories that restore backups.
 	if a.Next.Generation <= a.Prev.Generation || a.Next.Generation > a.Prev.Generation+1 && !w.opt.SetBack {
 		w.fail("model", "%s asks for a swap from generation %d to %d", n.name, a.Prev.Generation, a.Next.Generation)
 	}
@@ -78,6 +81,8 @@ func (n *node) swap(a pair.Swap) {
 		if w.opt.SetBack {
 			w.past.noteRecord(*rec, a.Next)
 		}
+		// A namesake is a second machine with a host's name. fitsRecord needs the first record that
+		// it replaces.
 		if n.namesake && !n.found.Exists() {
 			n.found = *rec
 		}

@@ -8,6 +8,11 @@ import (
 )
 
 // This file checks the invariants about the VM's output, which doc.go lists.
+//
+// A host releases output alone if no secondary has confirmed that output. The opposite is armed:
+// the data path compares. A waiver is the promise of a secondary's host that it has ended its copy.
+// Several checks are off while w.forced or w.past.doubtful is set, because an operator has then
+// overridden the ownership record, or restored a backup.
 
 // released checks a frame that leaves a host, and delivers it to its client. byKernel says that the
 // frame has bypassed the data path.
@@ -27,6 +32,7 @@ func (w *world) released(n *node, b []byte, byKernel bool) {
 		w.checkAuthority(n)
 	}
 	if p.Src[15] == guestHost && w.tellsNew(b, &p) {
+		// Clients now rely on the VM's disk writes so far: see image.go.
 		w.saved(n, alone)
 	}
 	client := int(p.Dst[15]) - clientHost
@@ -71,6 +77,8 @@ func (w *world) checkAuthority(n *node) {
 	r := n.record()
 	s := w.byName(r.Standby)
 	waived := s != nil && s.waived && (s.qemu == nil || !s.qemu.alive)
+	// A record that says that the VM has ended allows output only if the VM was released to run on
+	// n without colod.
 	if r.Speaker != n.name || r.Standby != "" && !waived || r.Ended && !w.letsGo(n) {
 		if w.forced || w.past.doubtful {
 			return // an operator has taken that risk
@@ -88,15 +96,17 @@ func (w *world) checkAlone() {
 	if w.opt.SetBack {
 		w.checkOnePrimary()
 	}
-	alone := 0
+	hostsAlone := 0
 	for _, n := range w.nodes {
+		// Output leaves without comparison if the kernel carries it, if the VM is unprotected, or
+		// if a primary has not had its first checkpoint yet.
 		if v := n.qemu; v != nil && v.alive && (n.mode == proxy.Pass || n.role() == "solo" || n.role() == "primary" && !n.px.Armed()) {
 			w.checkAuthority(n)
-			alone++
+			hostsAlone++
 		}
 	}
 	switch {
-	case alone < 2 || w.forced || w.past.doubtful:
+	case hostsAlone < 2 || w.forced || w.past.doubtful:
 		w.both = 0
 	case w.both == 0:
 		w.both = w.now
@@ -112,15 +122,20 @@ func (w *world) standby(n *node) *node {
 		return nil
 	}
 	s := w.byName(r.Standby)
+	// The secondary needs a living QEMU with a guest, and must not have left COLO.
 	if s == nil || s.qemu == nil || !s.qemu.alive || !s.qemu.loaded || s.qemu.peer == nil && s.qemu.broken {
 		return nil
 	}
+	// A secondary with the guest of another boot cannot continue this guest's connections.
 	if n.qemu == nil || s.qemu.findSuccessor().incarnation != n.qemu.g.incarnation {
 		return nil
 	}
 	return s
 }
 
+// checkSegment checks a TCP segment that n releases. The segment must agree with all that was
+// released of its stream before. If a secondary could take over, the segment must also be safe for
+// that: see the two commit rules below. Offsets count from the first byte after the SYN.
 func (w *world) checkSegment(n *node, b []byte, p *frame.Parsed, alone bool) {
 	f := w.flows[p.DstPort]
 	// A forced start may use an old copy, of which the operator was warned.
@@ -167,6 +182,8 @@ func (w *world) checkSegment(n *node, b []byte, p *frame.Parsed, alone bool) {
 	if c == nil && f.c.flow != f {
 		return // the connection is over, and the secondary has forgotten it
 	}
+	// Output commit: the secondary must have the same bytes. Those that the client has already
+	// (f.t.rcv), or has acknowledged to the secondary (c.t.una), are skipped.
 	if len(pay) > 0 && int32(off+uint32(len(pay))-f.t.rcv) > 0 {
 		var own [2048]byte
 		skip := uint32(0)
@@ -186,6 +203,8 @@ func (w *world) checkSegment(n *node, b []byte, p *frame.Parsed, alone bool) {
 			w.fail("output commit", "%s releases bytes of port %d at %d that %s's guest has not said", n.name, f.port, off+skip, s.name)
 		}
 	}
+	// Input commit: the secondary's host must have all client bytes that the segment acknowledges,
+	// in its guest or in its input log.
 	if p.Flags&frame.ACK != 0 && p.Flags&frame.SYN == 0 {
 		ack := uint32(p.Ack) - f.t.iss - 1
 		have := uint32(0)
@@ -249,6 +268,7 @@ func (w *world) ackAtOnce(n *node, b []byte) {
 	w.released(n, a, false)
 }
 
+// role returns the role of the host's data path, or "down" while colod does not run.
 func (n *node) role() string {
 	if !n.up || n.px == nil {
 		return "down"

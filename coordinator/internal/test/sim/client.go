@@ -15,8 +15,8 @@ type client struct {
 	flow *flow
 	at   int64 // when the newest frame to the VM arrives, to keep frames in order
 
-	timerAt int64
-	served  int // answers in all
+	timerAt int64 // when its next timer fires; 0: none is set
+	served  int   // answers in all
 }
 
 // flow is one connection, with its whole history.
@@ -26,9 +26,9 @@ type flow struct {
 	t    tcp
 	open bool // the SYN+ACK has come
 
-	requests int // that the client will send
-	sent     int
-	answered int
+	requests int      // that the client will send
+	sent     int      // requests written so far
+	answered int      // requests whose whole answer has come
 	answerAt uint32   // where the answer that is read begins
 	askAt    int64    // when the next request is written
 	lost     bool     // given up, because the VM state that it knew is gone
@@ -37,15 +37,16 @@ type flow struct {
 	// What was released so far, and must never change: the bytes, the beginning and the end of the
 	// stream.
 	hist   []byte
-	known  []bool
+	known  []bool // by offset: hist has that byte
 	issSet bool
-	iss    uint32
-	fin    int64 // place, -1: none yet
+	iss    uint32 // the VM's initial sequence number, if issSet
+	fin    int64  // offset of the VM's FIN; -1: none yet
 
 	// client bytes that reached each host over the data paths' link, in this session
 	got [maxNodes][]span
 }
 
+// synTries is the time after which a client first repeats its SYN, in ns.
 const synTries = 200 * ms
 
 // talk opens a connection.
@@ -93,6 +94,7 @@ func (c *client) arm() {
 	})
 }
 
+// timers runs what is due: a retransmission, the next request, and a delayed acknowledgement.
 func (c *client) timers() {
 	f := c.flow
 	if f == nil {
@@ -104,7 +106,7 @@ func (c *client) timers() {
 		case !f.open:
 			f.again(t.iss)
 			f.syn()
-		case t.una == t.top:
+		case t.una == t.top: // all that was sent is acknowledged
 			t.rtoAt = 0
 		default:
 			f.again(t.iss + 1 + t.una)
@@ -125,7 +127,8 @@ func (c *client) timers() {
 	c.arm()
 }
 
-// again notes that the client has to repeat what begins at seq.
+// again notes that the client has to repeat what begins at seq. It counts the segments among those
+// that QEMU has dropped (see Options.Deaf).
 func (f *flow) again(seq uint32) {
 	if i := slices.Index(f.thrown, seq); i >= 0 {
 		f.thrown = slices.Delete(f.thrown, i, i+1)
@@ -148,6 +151,7 @@ func (f *flow) ask() {
 	f.output()
 }
 
+// output sends the segments that the window allows. Now and then it makes a short one.
 func (f *flow) output() {
 	w := f.c.w
 	if !f.open {
@@ -304,7 +308,8 @@ func (c *client) receive(b []byte) {
 // over reports whether only retransmissions can still come.
 func (f *flow) over() bool { return f.t.done() }
 
-// read takes whole answers.
+// read takes whole answers. Each answer begins with its length in two bytes. The content comes from
+// f.hist, because tcp keeps only offsets.
 func (f *flow) read() {
 	w := f.c.w
 	got := f.t.rcv
@@ -352,6 +357,7 @@ func (f *flow) arrived(i int, seq, n uint32) {
 		return
 	}
 	g := f.got[i]
+	// Bytes that begin within the last span, or right after it, extend that span.
 	if k := len(g); k > 0 && int32(seq-g[k-1].b) <= 0 && int32(seq-g[k-1].a) >= 0 {
 		if int32(seq+n-g[k-1].b) > 0 {
 			g[k-1].b = seq + n

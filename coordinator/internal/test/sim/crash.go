@@ -10,7 +10,8 @@ import (
 // slightly different times.
 func (w *world) crashGuest() {
 	kind := []pair.CrashKind{pair.CrashPanic, pair.CrashHang}[w.rnd(2)]
-	only := w.rnd(2 * len(w.nodes)) // or none
+	// the host whose copy alone crashes; a number beyond the hosts stands for all copies
+	only := w.rnd(2 * len(w.nodes))
 	w.crashedAt = w.now
 	for i, n := range w.nodes {
 		if v := n.qemu; v != nil && (only >= len(w.nodes) || only == i) {

@@ -8,6 +8,7 @@ import (
 	"colod/proxy"
 )
 
+// isRole reports whether the data path has refused a call because it is in another role.
 func isRole(err error) bool { return errors.Is(err, proxy.ErrRole) }
 
 // describe is a frame in words.

@@ -11,8 +11,8 @@ import (
 // capture is a frame in a packet socket.
 type capture struct {
 	buf      []byte
-	ktime    int64
-	outgoing bool
+	ktime    int64 // when the kernel saw it, by the wall clock
+	outgoing bool  // the host has sent it into the device
 }
 
 // sock is a receiving packet socket.
@@ -38,7 +38,7 @@ func (s *sock) Close() error           { s.q = nil; return nil }
 type devices struct {
 	n   *node
 	tap *sock
-	up  *sock
+	up  *sock // on the uplink, which leads to the clients
 }
 
 func (d *devices) OpenRX(dev string, o afpacket.Options) (proxy.Receiver, error) {
@@ -75,7 +75,7 @@ const (
 // outlet sends frames out of a device.
 type outlet struct {
 	n   *node
-	tap bool
+	tap bool // the device is the tap, and not the uplink
 }
 
 func (o *outlet) Send(msgs []afpacket.Msg) (int, error) {
@@ -136,6 +136,8 @@ func (n *node) fromLAN(b []byte) {
 		n.dev.up.q = append(n.dev.up.q, capture{b, n.wall(), false})
 		n.turnSoon()
 	}
+	// In these modes the kernel passes the clients' frames to the VM. In the others only the data
+	// path does.
 	if n.mode == proxy.Pass || n.mode == proxy.Steal {
 		n.toGuest(copyFrame(n, b))
 	}
@@ -176,6 +178,8 @@ func (n *node) turnSoon() {
 	n.colod(2*us+n.w.rng.Int64N(30*us), n.turn)
 }
 
+// turn lets the data path work until nothing waits in its sockets or on its link, 1000 times at
+// most.
 func (n *node) turn() {
 	n.turning = false
 	for range 1000 {

@@ -14,6 +14,9 @@ func (b blocks) overlay(top blocks) blocks {
 }
 
 // disk models QEMU's block replication, for the life of one QEMU. What outlives QEMU is in [image].
+// A secondary has two overlays above its image, base. The primary's writes reach base at any time,
+// so hidden keeps what they overwrite. The secondary thus reads the disk as it was at the last
+// checkpoint, with its own writes on top.
 type disk struct {
 	base   blocks
 	hidden blocks // secondary: what the primary has overwritten since the last checkpoint

@@ -7,6 +7,11 @@
 // a guest is the state of the operating system inside that copy. Times are in nanoseconds. Read
 // world.go and story.go first.
 //
+// Three calls schedule nearly everything. world.after runs a function later in any case.
+// node.kernel runs it only if the host has power, and node.colod only if the same run of colod is
+// still alive. These two wait while the host is paused. world.chance(n) is a failure that occurs
+// once in n times while faults are on.
+//
 // One seed is one story. Everything that happens follows from the seed: what clients ask for, how
 // the copies differ, and which faults come when. After every step, the invariants of
 // docs/dev/architecture.md are checked:

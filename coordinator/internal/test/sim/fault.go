@@ -7,6 +7,9 @@ import (
 	"colod/coordinator/pair"
 )
 
+// This file causes the faults of a story, and repairs each after a while. w.mendedAt is when the
+// last of them is over. w.links lets the hosts notice that they have lost or regained each other.
+
 // faults are what may happen in a story: something goes wrong, or an operator asks for something.
 // What is here twice comes twice as often.
 var faults = []string{
@@ -19,14 +22,15 @@ var faults = []string{
 // fault makes one thing happen at any moment.
 func (w *world) fault() {
 	n := w.nodes[w.rnd(len(w.nodes))]
-	later := w.between(5*ms, 4*sec)
+	duration := w.between(5*ms, 4*sec)
 	w.anyMoment()
+	// In one story of five, the operator sometimes releases the VM from colod.
 	if w.seed%5 == 0 && w.rnd(4) == 0 {
 		w.stats.Faults++
-		w.release(later)
+		w.release(duration)
 		return
 	}
-	w.strike(faults[w.rnd(len(faults))], n, later)
+	w.strike(faults[w.rnd(len(faults))], n, duration)
 }
 
 // anyMoment may begin a checkpoint, and lets up to 60 ms pass: what follows comes at any moment of
@@ -42,13 +46,14 @@ func (w *world) anyMoment() {
 	}
 }
 
-// strike causes a fault at n, and repairs it after later ns. Any kind without a case of its own is
-// an operation that an operator asks of n.
-func (w *world) strike(kind string, n *node, later int64) {
+// strike causes a fault at n, and repairs it after duration ns. A fault that needs a second host
+// uses a random one, o. Any kind without a case of its own is an operation that an operator asks of
+// n.
+func (w *world) strike(kind string, n *node, duration int64) {
 	o := w.nodes[(n.i+1+w.rnd(w.plan.nodes-1))%w.plan.nodes]
 	w.stats.Faults++
-	w.mendedAt = max(w.mendedAt, w.now+later)
-	w.logf("FAULT: %s at %s, with %s, for %v", kind, n.name, o.name, time.Duration(later))
+	w.mendedAt = max(w.mendedAt, w.now+duration)
+	w.logf("FAULT: %s at %s, with %s, for %v", kind, n.name, o.name, time.Duration(duration))
 	ask := func(a pair.Ask) { w.ask(n, a) }
 	switch kind {
 	case "none":
@@ -58,54 +63,54 @@ func (w *world) strike(kind string, n *node, later int64) {
 		}
 	case "kill colod":
 		n.die()
-		w.after(later, n.start)
+		w.after(duration, n.start)
 	case "kill node":
 		n.crash()
-		w.after(later, n.boot)
+		w.after(duration, n.boot)
 	case "partition":
-		w.part(n, o, true, true, later)
+		w.part(n, o, true, true, duration)
 	case "half a partition":
-		w.part(n, o, true, false, later)
+		w.part(n, o, true, false, duration)
 	case "isolation":
 		for _, x := range w.nodes {
 			if x != n {
-				w.part(n, x, true, true, later)
+				w.part(n, x, true, true, duration)
 			}
 		}
 		fallthrough
 	case "own arbiter away":
 		w.arb.cut[n.i] = true
-		w.after(later, func() { w.arb.cut[n.i] = false })
+		w.after(duration, func() { w.arb.cut[n.i] = false })
 	case "arbiter away":
-		w.arb.down = w.now + later
-	case "standstill":
-		n.pause(later)
+		w.arb.down = w.now + duration
+	case "standstill": // the whole host is paused
+		n.pause(duration)
 	case "colod stands still":
 		if n.up && !n.asleep {
 			n.asleep = true
 			run := n.run
 			w.links()
-			w.after(later, func() {
+			w.after(duration, func() {
 				if n.run == run {
 					n.wakeColod()
 				}
 			})
 		}
-	case "freeze":
-		n.freeze(later, w.rnd(2) == 0)
-	case "hang":
+	case "freeze": // QEMU hangs
+		n.freeze(duration, w.rnd(2) == 0)
+	case "hang": // QEMU is only reported as hung
 		if v := n.qemu; v != nil && v.alive && v.loaded && n.awake() {
 			n.step(pair.VMHung{VM: v.id, Reason: "simulated", Slow: w.rnd(2) == 0, Disk: w.rnd(4) == 0})
 		}
-	case "net link":
+	case "net link": // between the data paths
 		if e := n.pipe; e != nil {
 			e.p.cut()
 		}
-	case "state stream":
+	case "state stream": // between the QEMUs
 		if v := n.qemu; v != nil {
 			v.breakColo()
 		}
-	case "ctl link":
+	case "ctl link": // between the pair machines
 		w.ctlBreak(n.i, o.i)
 	case "clock":
 		d := w.between(-3*sec, 3*sec)
@@ -117,7 +122,7 @@ func (w *world) strike(kind string, n *node, later int64) {
 		default:
 			n.setClock = d // right after its QEMU resumes the next time
 		}
-	case "false alarm":
+	case "false alarm": // n declares o lost without a reason
 		if n.peers[o.i].up && n.awake() {
 			n.lose(o)
 		}
@@ -125,43 +130,43 @@ func (w *world) strike(kind string, n *node, later int64) {
 		ask(pair.Ask{ID: 1, Op: pair.OpMigrate, Target: o.name, Role: pair.Role(w.rnd(3))})
 	case "power off":
 		n.powerOff()
-		w.after(later, func() { ask(pair.Ask{ID: 2, Op: pair.OpStart}) })
+		w.after(duration, func() { ask(pair.Ask{ID: 2, Op: pair.OpStart}) })
 	case "stop", "delete":
 		ask(pair.Ask{ID: 1, Op: pair.Op(kind), Grace: time.Duration(w.rnd(2)) * time.Second})
 		w.mendedAt = max(w.mendedAt, w.now+2*sec)
-		w.after(later, func() { ask(pair.Ask{ID: 2, Op: pair.OpStart}) })
+		w.after(duration, func() { ask(pair.Ask{ID: 2, Op: pair.OpStart}) })
 	case "pause":
 		w.pausedOnPurpose = true
 		ask(pair.Ask{ID: 1, Op: pair.OpPause})
-		w.after(later, func() {
+		w.after(duration, func() {
 			for _, x := range w.nodes {
 				w.ask(x, pair.Ask{ID: 2, Op: pair.OpCont})
 			}
 		})
 	case "maintenance":
 		ask(pair.Ask{ID: 1, Op: pair.OpMaintenance, On: true, Why: "work"})
-		w.after(later, func() { ask(pair.Ask{ID: 2, Op: pair.OpMaintenance}) })
+		w.after(duration, func() { ask(pair.Ask{ID: 2, Op: pair.OpMaintenance}) })
 	case "quit":
-		n.quit(later)
+		n.quit(duration)
 	case "host ends":
 		ask(pair.Ask{ID: 1, Op: pair.OpHandover, Grace: time.Second, Within: 10 * time.Second})
-		w.mendedAt = max(w.mendedAt, w.now+later+20*sec)
-		w.after(later+10*sec, n.endHost)
-		w.after(later+20*sec, n.boot)
-	case "deaf secondary":
+		w.mendedAt = max(w.mendedAt, w.now+duration+20*sec)
+		w.after(duration+10*sec, n.endHost)
+		w.after(duration+20*sec, n.boot)
+	case "deaf secondary": // the secondary is reported to send no output any more
 		if n.awake() {
 			n.step(pair.SecondaryDeaf{Reason: "simulated"})
 		}
 	case "foreign migration":
-		w.migration(n, later)
+		w.migration(n, duration)
 	case "save memory":
-		w.saveMemory(n, later)
+		w.saveMemory(n, duration)
 	case "arbiter and node away":
-		w.arb.down = w.now + later
+		w.arb.down = w.now + duration
 		o.crash()
-		w.after(later, o.boot)
+		w.after(duration, o.boot)
 		if w.rnd(2) == 0 { // an operator sees that o has no power, and forces n to take over
-			w.after(later/2, func() {
+			w.after(duration/2, func() {
 				if !o.powered && n.awake() && w.off(n) && n.m.State() == pair.Claiming {
 					w.forced = true
 					ask(pair.Ask{ID: 1, Op: pair.OpForce})
@@ -169,7 +174,7 @@ func (w *world) strike(kind string, n *node, later int64) {
 			})
 		}
 	case "standstill and failover":
-		n.pause(later)
+		n.pause(duration)
 		w.ask(o, pair.Ask{ID: 1, Op: pair.OpFailover})
 	default:
 		ask(pair.Ask{ID: 1, Op: pair.Op(kind)})

@@ -8,8 +8,8 @@ import (
 
 // Addresses of the simulated network: the VM is 192.0.2.10, client i is 192.0.2.(100+i).
 const (
-	guestHost  = 10
-	clientHost = 100
+	guestHost  = 10  // last byte of the VM's address
+	clientHost = 100 // last byte of the address of client 0
 	tcpPort    = 80
 	udpPort    = 53
 
@@ -26,7 +26,7 @@ type packet struct {
 	seq, ack  uint32
 	flags     uint8
 	win       uint16
-	ts        bool
+	ts        bool // it has TCP's timestamp option, with the next two values
 	tsVal     uint32
 	tsEcr     uint32
 	payload   []byte
@@ -69,7 +69,7 @@ func (p *packet) build(b []byte) {
 	copy(ip[12:], []byte{192, 0, 2, src, 192, 0, 2, dst})
 	binary.BigEndian.PutUint16(ip[10:], ^fold(sum(ip[:20])))
 	l4 := b[headLen:]
-	at, hdr := 16, 20
+	checksumAt, hdr := 16, 20
 	sport, dport := p.port, uint16(tcpPort)
 	switch p.proto {
 	case frame.ProtoTCP:
@@ -89,7 +89,7 @@ func (p *packet) build(b []byte) {
 		}
 		l4[12] = byte(hdr/4) << 4
 	case frame.ProtoUDP:
-		at, hdr, dport = 6, 8, udpPort
+		checksumAt, hdr, dport = 6, 8, udpPort
 		binary.BigEndian.PutUint16(l4[4:], uint16(len(l4)))
 	default: // ICMP echo
 		l4[0] = 8
@@ -111,15 +111,15 @@ func (p *packet) build(b []byte) {
 	if p.partial {
 		b[0] = 1 // the device completes the checksum
 		binary.LittleEndian.PutUint16(b[6:], headLen-frame.VnetLen)
-		binary.LittleEndian.PutUint16(b[8:], uint16(at))
-		binary.BigEndian.PutUint16(l4[at:], fold(c))
+		binary.LittleEndian.PutUint16(b[8:], uint16(checksumAt))
+		binary.BigEndian.PutUint16(l4[checksumAt:], fold(c))
 		return
 	}
 	s := ^fold(c + sum(l4))
 	if s == 0 && p.proto == frame.ProtoUDP {
 		s = 0xffff
 	}
-	binary.BigEndian.PutUint16(l4[at:], s)
+	binary.BigEndian.PutUint16(l4[checksumAt:], s)
 }
 
 // arp returns a client's ARP request for the VM's address, or the VM's reply.
@@ -146,6 +146,7 @@ func arp(w *world, client int, reply bool) []byte {
 	return b
 }
 
+// sum adds up the 16-bit words of b, and fold reduces that sum to 16 bits (RFC 1071).
 func sum(b []byte) (s uint64) {
 	for len(b) >= 2 {
 		s += uint64(b[0])<<8 | uint64(b[1])
@@ -177,6 +178,7 @@ var noise = func() (t [2 << 16]byte) {
 	return t
 }()
 
+// mix hashes two numbers. It uses no random source, so both copies and the client get the same.
 func mix(a, b uint32) uint32 {
 	x := a*0x9e3779b1 ^ b*0x85ebca77
 	x ^= x >> 15

@@ -6,6 +6,11 @@ import (
 	"colod/internal/frame"
 )
 
+// This file models the operating system inside one copy of the VM, with a TCP server and servers
+// for datagrams. Lengths and contents follow from the client's port and the request's number, so
+// both copies answer alike. They differ in timing and in initial sequence numbers, and also in
+// content if plan.volatile is set.
+
 const (
 	maxConns   = 6
 	maxChunks  = 12
@@ -30,10 +35,10 @@ type guest struct {
 type conn struct {
 	t     tcp
 	used  bool
-	peer  int8
-	port  uint16
-	state uint8
-	last  int64 // last use
+	peer  int8   // number of the client
+	port  uint16 // the client's port
+	state uint8  // connSYN or connOpen
+	last  int64  // last use
 
 	chunks [maxChunks]chunk // of the answers, from the oldest that is not acknowledged
 	nchunk int8
@@ -127,6 +132,7 @@ func (v *qemu) answerDatagram(proto uint8, client int, port uint16, q []byte, co
 // ether is a byte of the Ethernet frame in buf.
 func ether(buf []byte, at int) byte { return buf[frame.VnetLen+at] }
 
+// find returns the connection from a client's port, or nil.
 func (g *guest) find(client int, port uint16) *conn {
 	for i := range g.conns {
 		if c := &g.conns[i]; c.used && c.port == port && int(c.peer) == client {
@@ -136,6 +142,7 @@ func (g *guest) find(client int, port uint16) *conn {
 	return nil
 }
 
+// segment handles a TCP segment of a client.
 func (v *qemu) segment(client int, buf []byte, p *frame.Parsed) {
 	w := v.n.w
 	c := v.g.find(client, p.SrcPort)
@@ -146,6 +153,7 @@ func (v *qemu) segment(client int, buf []byte, p *frame.Parsed) {
 			c.used = false
 		}
 		return
+	// A new connection begins, possibly on the port of an old one.
 	case c == nil && syn || c != nil && syn && uint32(p.Seq) != c.t.irs:
 		if c == nil {
 			c = v.slot()
@@ -187,12 +195,15 @@ func (v *qemu) segment(client int, buf []byte, p *frame.Parsed) {
 	_, ackNow := t.receive(w.now, seq, n, p.Flags&frame.FIN != 0)
 	v.application(c)
 	v.output(c)
+	// The output above may have carried the acknowledgement. A segment with data, a FIN or an old
+	// sequence number gets a separate one all the same.
 	if ackNow && (t.pending > 0 || n > 0 || p.Flags&frame.FIN != 0 || int32(seq-t.rcv) < 0) {
 		v.ack(c)
 	}
 }
 
-// slot is room for a new connection.
+// slot returns room for a new connection. If none is free, it takes that of a finished connection,
+// or else of the one that was unused for the longest time.
 func (v *qemu) slot() *conn {
 	best := &v.g.conns[0]
 	for i := range v.g.conns {
@@ -255,6 +266,7 @@ func (v *qemu) application(c *conn) {
 		c.served++
 		c.reqEnd += reqLen(c.port, int(c.served))
 	}
+	// The application closes once the client has closed, and no whole request waits for its answer.
 	if t.finSeen && int32(t.rcv-t.finAt) > 0 && c.appAt == 0 && !t.closed && int32(got-c.reqEnd) < 0 {
 		t.closed = true
 	}
@@ -272,6 +284,7 @@ func (c *conn) content(b []byte, off uint32) bool {
 				continue
 			}
 			n := copy(b, noise[uint32(k.at)+d:][:min(k.n-d, uint32(len(b)))])
+			// The first two bytes of an answer are its length.
 			for j := d; j < 2 && j-d < uint32(n); j++ {
 				b[j-d] = byte(k.n >> (8 - 8*j))
 			}

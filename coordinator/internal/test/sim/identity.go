@@ -7,6 +7,10 @@ import (
 	"colod/internal/site/identity"
 )
 
+// This file connects the real identity.Tracker with the simulated disks. An installation is the ID
+// that tells a machine from another one with the same name. A history lists the periods in which a
+// host's disk was written. Two histories have parted if each has writes that the other lacks.
+
 // newestNote returns the saved note about the newest ownership record, as a starting colod finds
 // it.
 func (n *node) newestNote() pair.Newest {
@@ -40,6 +44,7 @@ func (n *node) openIdentity() *identity.Tracker {
 // saveHistory writes a changed history to the disk, in one queue with the other notes.
 func (n *node) saveHistory() {
 	r, i := n.identity.Report(), &n.image
+	// The winner of a takeover has given the VM back, and this disk has all that clients have seen.
 	if n.identity.TakesYield() && i.behind {
 		i.behind = false
 		n.w.stats.Yielded++
@@ -58,6 +63,7 @@ func (n *node) saveHistory() {
 // checkNotParted checks that failures and power cuts alone never make histories part.
 func (n *node) checkNotParted() {
 	w := n.w
+	// Force, a restore, a mutation or a second witness may make histories part.
 	if w.overruled || w.opt.SetBack || w.opt.Mutation != None || w.arb.stray.Exists() {
 		return
 	}

@@ -33,7 +33,7 @@ type notes struct {
 	installation string // "" until colod has made one
 	history      identity.History
 	unsaved      bool   // a newer history is on its way to the disk
-	heir         uint64 // of the last pair.Inherit
+	heir         uint64 // generation for which the image is noted as current; 0: none
 	noting       int64  // when the last note will be on the disk
 }
 
@@ -52,7 +52,7 @@ const replicaLag = 100 * ms
 // saved registers that an answer leaves n, so that clients assume that all earlier writes are
 // saved. If the secondary sent the same answer, both images have those writes, because a write
 // completes only when both have it. The exception is a connection of the disks that had been cut by
-// then.
+// then. alone says that the answer leaves without comparison.
 func (w *world) saved(n *node, alone bool) {
 	// What a former primary releases late, both copies had sent, so clients have it already.
 	if w.forced || !alone && w.arb.rec.Speaker != n.name {
@@ -67,8 +67,8 @@ func (w *world) saved(n *node, alone bool) {
 			o.image.agreed = w.answer
 		}
 		switch {
-		case o.image.session != s.name || o.image.unfinished:
-		case !n.cutLong(s.name, alone) && !o.cutLong(s.name, alone):
+		case o.image.session != s.name || o.image.unfinished: // o's image is no whole copy
+		case !n.cutLong(s.name, alone) && !o.cutLong(s.name, alone): // still replicated
 			o.image.has = w.answer
 		case !alone && o.m.State() != pair.Fenced:
 			o.image.over = w.answer // the secondary has agreed, so it had written the same
@@ -100,8 +100,9 @@ func (n *node) tellImage() {
 	n.step(ev)
 }
 
-// inherit saves the heir's note, which takes a while. A write that reports a failure may still have
-// reached the disk.
+// inherit saves the note that this host's image is current for a generation of the ownership record
+// (see pair.Inherit), which takes a while. A write that reports a failure may still have reached
+// the disk.
 func (n *node) inherit(a pair.Inherit) {
 	w := n.w
 	n.image.noting = max(n.image.noting, w.now) + w.rng.Int64N(20*ms)
@@ -124,6 +125,8 @@ func (w *world) begun(n *node, chosen bool) {
 		return
 	}
 	for _, o := range w.nodes {
+		// o has handed the VM over, and still has its QEMU. n must not boot the VM while it can
+		// reach o, unless n has served clients since.
 		if o.keeps() && w.alone != n && n.peers[o.i].up {
 			w.fail("guest lost", "%s starts the guest from a disk, and %s still has it", n.name, o.name)
 		}
@@ -158,6 +161,8 @@ func (n *node) leftBehind(to pair.State) {
 	}
 	switch to {
 	case pair.Standby, pair.Stopped, pair.Fenced, pair.Idle:
+		// There are two exceptions: an idle host that still has the VM's QEMU, and an image that
+		// had all confirmed writes when the VM was shut down.
 		if r := n.m.Record(); r.Exists() && r.Speaker != n.name && r.Standby != n.name && !(to == pair.Idle && n.m.HasVM()) && !n.identity.HasLastState() {
 			n.image.behind = true
 		}
@@ -186,20 +191,21 @@ func (w *world) powerCut() {
 		w.after(w.between(0, gap), n.crash)
 	}
 	w.run(w.now+gap+ms, nil)
-	left := 0 // disks with all writes that clients saw confirmed
+	currentDisks := 0 // disks with all writes that clients saw confirmed
 	for _, n := range w.nodes {
 		if n.powered { // another host's fencing has switched it on again
 			n.crash()
 		}
 		if n.image.holdsAllUpTo(w.answer) {
-			left++
+			currentDisks++
 		}
 	}
 	for _, n := range w.nodes {
-		last := n.image.holdsAllUpTo(w.answer)
-		if w.rnd(3) == 0 && (!last || left > 1) {
-			if last {
-				left--
+		isCurrent := n.image.holdsAllUpTo(w.answer)
+		// The last disk with all confirmed writes is never replaced.
+		if w.rnd(3) == 0 && (!isCurrent || currentDisks > 1) {
+			if isCurrent {
+				currentDisks--
 			}
 			n.exchange(w.rnd(2) == 0)
 			w.logf("%s has a new disk", n.name)

@@ -11,15 +11,15 @@ import (
 // breaks.
 type ctl struct {
 	dir [2]stream // from the host with the lower number, and to it
-	ok  bool
+	ok  bool      // it has not broken
 }
 
 // peerView is what a host knows of its connection to another host.
 type peerView struct {
-	up      bool // the machine got PeerUp, and no PeerDown since
-	conn    *ctl // the connection for which it got PeerUp
-	silent  int64
-	waiting bool // a change is being looked at
+	up      bool  // the machine got PeerUp, and no PeerDown since
+	conn    *ctl  // the connection for which it got PeerUp
+	silent  int64 // since when heartbeats or the connection are missing; 0: they are not
+	waiting bool  // a change is being looked at
 
 	isCalling bool // a roll call is open
 }
@@ -66,12 +66,15 @@ func (n *node) look(o *node) {
 	}
 	heard := n.beats(o)
 	switch {
-	case v.up && heard && v.conn.ok:
+	case v.up && heard && v.conn.ok: // all is well
 		v.silent = 0
+	// The heartbeats have stopped, and the roll call decides whether o is lost (see rollcall.go).
 	case v.up && !heard && w.plan.pingPong:
 		if !v.isCalling {
 			n.callRoll(o)
 		}
+	// Heartbeats or the connection are missing. n looks again and again, until they are back or the
+	// limit has passed.
 	case v.up && (!heard || !v.conn.ok):
 		v.waiting = true
 		limit := w.between(230*ms, 330*ms)
@@ -81,8 +84,8 @@ func (n *node) look(o *node) {
 		if v.silent == 0 {
 			v.silent = w.now
 		}
-		try := min(limit, w.between(20*ms, 120*ms))
-		n.colod(try, func() {
+		interval := min(limit, w.between(20*ms, 120*ms))
+		n.colod(interval, func() {
 			v.waiting = false
 			if !v.up {
 				return
@@ -97,12 +100,12 @@ func (n *node) look(o *node) {
 					return
 				}
 			}
-			if w.now-v.silent >= limit-try/2 || w.now-v.silent >= 2*sec {
+			if w.now-v.silent >= limit-interval/2 || w.now-v.silent >= 2*sec {
 				n.lose(o)
 			}
 			n.look(o)
 		})
-	case !v.up && heard && n.reachable(o):
+	case !v.up && heard && n.reachable(o): // o is new, or back
 		v.waiting = true
 		n.colod(w.between(5*ms, 120*ms), func() {
 			v.waiting = false

@@ -1,5 +1,8 @@
 package sim
 
+// ahead.go explains the terms of the later mutations: a primary that runs ahead, the gate for its
+// disk writes, and the secondary's answers RECEIVED and LOADED.
+
 // Mutation is a deliberate fault of the simulated system, never of the product. The checks have to
 // find each.
 type Mutation uint8

@@ -8,6 +8,10 @@ import (
 	"colod/proxy"
 )
 
+// This file models the link between the two hosts' data paths. It also reads the real messages on
+// that link, so that the checks know what has reached the secondary's host: client bytes for its
+// input log, and watermarks, which say how far the primary has released a flow's output.
+
 // pipe is the connection between two data paths: TCP, so each direction is in order until it
 // breaks.
 type pipe struct {
@@ -16,10 +20,11 @@ type pipe struct {
 	end     [2]*pipeEnd
 }
 
+// pipeEnd is the end of a pipe on one host.
 type pipeEnd struct {
 	p      *pipe
 	n      *node
-	run    int
+	run    int // the run of colod that has opened it
 	other  *pipeEnd
 	link   *proxy.Link
 	closed bool
@@ -142,6 +147,7 @@ func (e *pipeEnd) toldBy(b []byte) int {
 	return told
 }
 
+// withoutWatermarks returns a batch without the watermarks of datagrams, for WatermarkIgnored.
 func withoutWatermarks(w *world, b []byte) []byte {
 	out := w.mem.get(len(b))[:0]
 	messages(b, func(kind byte, body, whole []byte) {
@@ -163,6 +169,7 @@ func (w *world) reached(n *node, b []byte) {
 			return
 		}
 		var p frame.Parsed
+		// The client's frame follows a header of 8 bytes.
 		frame.Parse(body[8:], &p)
 		if p.Kind != frame.KindTCP {
 			return

@@ -22,44 +22,44 @@ type node struct {
 	paused    bool       // the whole host is paused
 	late      []deferred // what came while the host or colod was paused
 	rate      int64      // of its clock, in 1/1024
-	bootAt    int64
-	offset    int64 // of its wall clock
-	setClock  int64 // the wall clock is set by this much right after QEMU resumes
+	bootAt    int64      // when it was switched on, by the world's clock
+	offset    int64      // of its wall clock
+	setClock  int64      // the wall clock is set by this much right after QEMU resumes
 
 	// The host's kernel and QEMU.
-	mode     proxy.Mode
-	tapq     [][]byte // frames that the guest has not read
+	mode     proxy.Mode // what the kernel does with the VM's frames
+	tapq     [][]byte   // frames that the guest has not read
 	qemu     *qemu
-	wallLast int64
+	wallLast int64 // wall clock at the VM's last frame
 
 	// colod.
-	up     bool
+	up     bool // its process exists
 	exited bool // it has ended in order
 	// it has confirmed that it will not take over, and has not started a secondary since
 	waived  bool
-	run     int // number of its run: what belongs to an earlier one is dropped
-	boots   uint64
-	asleep  bool // the process is paused, but the rest of the host runs
+	run     int    // number of its run: what belongs to an earlier one is dropped
+	boots   uint64 // how often it was started
+	asleep  bool   // the process is paused, but the rest of the host runs
 	m       *pair.Machine
-	started int64 // mono
-	tickAt  time.Duration
+	started int64         // when this run began, by the monotonic clock
+	tickAt  time.Duration // the machine's deadline for which a tick is scheduled; 0: none
 	kept    struct {
 		on   bool
 		why  string
 		rev  uint64
 		wish restart.Wish
 	} // maintenance and the wish, over a restart
-	px           *proxy.Direct
+	px           *proxy.Direct // the real data path
 	dev          *devices
-	buffers      bool // the driver has asked for buffered epochs
-	turning      bool
-	pathAt       int64
-	adjustedTurn int
+	buffers      bool  // the driver has asked for buffered epochs
+	turning      bool  // a turn of the data path is scheduled
+	pathAt       int64 // the data path's timer for which a turn is scheduled; 0: none
+	adjustedTurn int   // counts the calls of saveAdjusted; only the last one counts
 	qemuLane     lane
 	pathLane     lane
 	arbLane      lane
-	sess         *session
-	cutSession   string // the last session that this host has ended; cutAt is when
+	sess         *session // the newest session, which may be cut; nil: none yet
+	cutSession   string   // the last session that this host has ended; cutAt is when
 	cutAt        int64
 	image        image
 	identity     *identity.Tracker
@@ -67,14 +67,14 @@ type node struct {
 	// the note that the next run of colod finds, if not that of the last run
 	restored *pair.Newest
 	naming   arbiter.Record // the last record that was to be replaced by one with a secondary
-	// another machine has its place, so it reaches only the witness and clients
+	// it is a second machine with the name of a host; it reaches only the witness and clients
 	namesake bool
 	// it is a namesake, and a system backup of the machine that has its place
 	isCopy     bool
-	bootEpoch  identity.Epoch // the head of a namesake's history when it was switched on
-	found      arbiter.Record // the first record that a namesake has replaced
-	linkSess   string
-	pipe       *pipeEnd
+	bootEpoch  identity.Epoch    // the head of a namesake's history when it was switched on
+	found      arbiter.Record    // the first record that a namesake has replaced
+	linkSess   string            // the session to which pipe belongs
+	pipe       *pipeEnd          // this host's end of the link between the data paths
 	speaking   bool              // Speak is being carried out: the record was won
 	emitting   bool              // Promote is sending what was not released
 	own        bool              // the VM has its network without colod
@@ -86,26 +86,27 @@ type node struct {
 	freed      bool              // QEMU has left COLO, as far as it was asked to
 	freeing    bool              // QEMU is being asked to leave COLO
 	unsynced   bool              // QEMU's overlays could not be written then
-	onFreed    []func()
+	onFreed    []func()          // to be called when freeing ends
 
 	peers [maxNodes]peerView
 	told  []bool // datagrams whose release was reported to this host
 }
 
+// deferred is a function that became due while the host or colod was paused.
 type deferred struct {
 	run int // of colod; 0: of the kernel
 	fn  func()
 }
 
-// session is what colod's driver holds of one synchronisation.
+// session is what colod's driver holds of one attempt to protect the VM with one other host.
 type session struct {
 	name     string
-	with     *node
-	cut      bool
+	with     *node  // the other host
+	cut      bool   // it has ended, and its connections are closed
 	told     uint64 // checkpoints whose end was reported to the data path
 	relay    relayPlan
 	transfer *transfer // of the newest checkpoint, if the primary runs ahead of it
-	onCut    []func()
+	onCut    []func()  // to be called when it is cut
 }
 
 // mono returns the host's monotonic clock. local converts a duration of the world to that clock,
@@ -254,6 +255,7 @@ func (n *node) die() {
 	}
 	w := n.w
 	w.logf("%s: colod dies", n.name)
+	// If colod was needed to rewrite the VM's connections, they are lost now.
 	n.tear()
 	if v := n.qemu; v != nil && v.copies {
 		v.copies = false // QEMU gives up a migration that loses its stream, and resumes the VM
@@ -276,7 +278,9 @@ func (n *node) toggle() {
 	})
 }
 
-// saveAdjusted saves the table of rewritten connections, after a delay for the disk.
+// saveAdjusted saves the table of rewritten connections, after a delay for the disk. A connection
+// that has survived a takeover needs its sequence numbers rewritten, because the client and the new
+// primary count differently.
 func (n *node) saveAdjusted(b []byte) {
 	v := n.qemu
 	if v == nil {
@@ -364,7 +368,8 @@ func (n *node) endHost() {
 // post gives the machine an event a little later.
 func (n *node) post(ev pair.Event) { n.colod(n.w.between(us, 100*us), func() { n.step(ev) }) }
 
-// step gives the machine an event and carries out what it wants done.
+// step gives the machine an event and carries out what it wants done. Like the driver, it first
+// gives the machine the time, and at the end schedules a tick for the machine's next deadline.
 func (n *node) step(ev pair.Event) {
 	if !n.up || n.exited {
 		return
@@ -379,6 +384,7 @@ func (n *node) step(ev pair.Event) {
 	}
 	if _, tick := ev.(pair.Tick); !tick {
 		if r, ok := ev.(pair.Received); ok {
+			// A request for a secondary begins a session on a host that is ready.
 			if p, ok := r.Msg.(pair.Prepare); ok && n.m.State() == pair.Standby {
 				n.begin(p.Session, w.byName(r.From))
 			}

@@ -7,6 +7,10 @@ import (
 	"colod/internal/frame"
 )
 
+// This file models QEMU with COLO: the first copy, checkpoints, and the end of COLO. The state
+// stream between the two QEMUs passes through a relay in each colod. ahead.go has the checkpoints
+// in which the primary resumes before the secondary has loaded the state.
+
 // qemu is the QEMU process of one copy of the VM, with its guest.
 type qemu struct {
 	n      *node
@@ -39,16 +43,16 @@ type qemu struct {
 	loads    uint64 // checkpoints that it has taken
 	adjusted []byte // the rewritten connections, as its host keeps them on disk
 	unsaved  bool   // adjusted is outdated; saving has the newest table
-	saving   []byte
-	torn     bool // the table of its rewritten connections was lost with a run of colod
+	saving   []byte // the table that is on its way to the disk
+	torn     bool   // the table of its rewritten connections was lost with a run of colod
 }
 
 // ckpt is a checkpoint under way between two QEMUs.
 type ckpt struct {
 	state    guest
-	stopped  bool // the primary is paused, and state is set
-	received bool // the secondary has all of it
-	done     bool
+	stopped  bool      // the primary is paused, and state is set
+	received bool      // the secondary has all of it
+	done     bool      // the secondary has loaded it, or has failed to
 	corrupt  bool      // the secondary cannot load it
 	transfer *transfer // nil unless the primary runs ahead
 }
@@ -86,7 +90,8 @@ func (v *qemu) kill(tell bool) {
 		return
 	}
 	n := v.n
-	// else the relay sends its buffer until the session is cut
+	// The stream breaks with QEMU, unless QEMU had run ahead of a checkpoint. Then the relay has
+	// the whole state, and sends its buffer until the session is cut.
 	if v.sending == nil || v.ckpt != nil {
 		v.breakColo()
 	}
@@ -135,6 +140,7 @@ func (v *qemu) event(d int64, make func(id uint64, at time.Time) pair.Event) {
 func vmStopped(id uint64, at time.Time) pair.Event { return pair.VMStopped{VM: id, At: at} }
 func vmResumed(id uint64, at time.Time) pair.Event { return pair.VMResumed{VM: id, At: at} }
 
+// halt pauses the guest. A colod that sees the STOP event drops its note of a crash.
 func (v *qemu) halt() {
 	if !v.halted {
 		v.halted, v.noted = true, v.noted && (!v.n.up || v.n.exited)
@@ -247,6 +253,8 @@ func (v *qemu) beginCheckpoint() (c *ckpt, after func(d int64, next func())) {
 	}
 	s, c := v.peer, &ckpt{corrupt: v.n.w.chance(300)}
 	v.ckpt, s.ckpt = c, c
+	// The checkpoint is valid while QEMU or its relay still works on it, over an intact stream to
+	// the same secondary.
 	valid := func() bool { return (v.ckpt == c && v.alive || v.sending == c) && !v.broken && v.peer == s }
 	reach := func() bool { return s.ckpt == c && v.reachesSecondary(s) }
 	return c, func(d int64, next func()) { v.n.w.after(d, func() { v.step(s, valid, reach, next) }) }
@@ -257,6 +265,7 @@ func (v *qemu) reachesSecondary(s *qemu) bool {
 	return s.alive && !s.broken && s.peer == v && v.n.hears(s.n) && s.n.hears(v.n)
 }
 
+// stopPrimary pauses the primary, and takes its guest's state into the checkpoint.
 func (v *qemu) stopPrimary(c *ckpt) {
 	v.halt()
 	v.sendWrites()
@@ -276,7 +285,9 @@ func (v *qemu) receive(p *qemu, c *ckpt) {
 	v.n.kernel(w.between(100*us, w.plan.load), func() { v.load(p, c) })
 }
 
-// throwAway is what QEMU does with frames that it reads from the tap while it stops the guest.
+// throwAway is what QEMU does with frames that it reads from the tap while it stops the guest. It
+// drops the frames that have come since the stop began, and notes their TCP segments in
+// flow.thrown.
 func (v *qemu) throwAway() {
 	w, q := v.n.w, v.n.tapq
 	keep := len(q) - min(len(q), v.came)
@@ -292,6 +303,8 @@ func (v *qemu) throwAway() {
 }
 
 // step continues a checkpoint if both sides still can. It waits while one side hangs or is paused.
+// v is the primary, and s the secondary. A hanging primary does not matter once it has run ahead,
+// because its relay has the state.
 func (v *qemu) step(s *qemu, valid, reach func() bool, next func()) {
 	w := v.n.w
 	switch {

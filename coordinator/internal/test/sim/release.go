@@ -8,25 +8,28 @@ import (
 	"colod/proxy"
 )
 
+// This file models colod release, after which QEMU runs on without colod, and colod adopt, which
+// takes such a QEMU back. The code calls that QEMU loose.
+
 // release lets an operator release the VM from colod, and adopt it again some time later. colod may
-// die in the middle of either.
-func (w *world) release(later int64) {
+// die in the middle of either, and then starts again after downtime ns.
+func (w *world) release(downtime int64) {
 	for _, n := range w.nodes {
 		if !n.up || n.exited || n.m.Role() != pair.Speaker {
 			continue
 		}
 		w.ask(n, pair.Ask{ID: 15, Op: pair.OpRelease})
-		back := w.between(0, 6*sec)
-		w.after(back, func() { n.bring(pair.Ask{ID: 16}) })
-		if dies := w.between(0, 3*sec); w.rnd(3) != 0 {
+		adoptAfter := w.between(0, 6*sec)
+		w.after(adoptAfter, func() { n.bring(pair.Ask{ID: 16}) })
+		if diesAfter := w.between(0, 3*sec); w.rnd(3) != 0 {
 			if w.rnd(2) == 0 {
-				dies = back + dies/30
+				diesAfter = adoptAfter + diesAfter/30
 			}
-			w.after(dies, func() {
+			w.after(diesAfter, func() {
 				n.die()
-				w.after(later, n.start)
+				w.after(downtime, n.start)
 			})
-			w.mendedAt = max(w.mendedAt, w.now+dies+later)
+			w.mendedAt = max(w.mendedAt, w.now+diesAfter+downtime)
 		}
 		return
 	}
@@ -40,7 +43,8 @@ func (n *node) bring(a pair.Ask) {
 	n.w.ask(n, a)
 }
 
-// unbind waits until the kernel alone can carry the VM's connections.
+// unbind waits until the kernel alone can carry the VM's connections. That is so when no connection
+// needs rewriting after a takeover. unbind gives up at the time until, or at once if fails is set.
 func (n *node) unbind(a pair.Unbind, until int64, fails bool) {
 	n.colod(n.w.between(ms, 50*ms), func() {
 		switch {

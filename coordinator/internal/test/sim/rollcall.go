@@ -19,12 +19,15 @@ func (n *node) callRoll(o *node) {
 	look = func() {
 		const every = 10 * ms
 		now := time.Duration(n.mono())
+		// The call ends if heartbeats are back, or a new connection was made. After o was declared
+		// lost, the call goes on only while it finds o alive, and is not over.
 		if n.beats(o) || v.conn != conn || !v.up && (call == nil || !call.IsAlive() || call.IsOver(now)) {
 			v.isCalling = false
 			n.look(o)
 			return
 		}
 		n.colod(every, look)
+		// The call opens after half the heartbeat timeout.
 		if silence += every; silence < heartbeatTimeout/2 {
 			return
 		}
@@ -45,6 +48,8 @@ func (n *node) callRoll(o *node) {
 	n.colod(0, look)
 }
 
+// exchangeSigns writes n's sign of life to the witness, and gives the call the last sign of o. A
+// sign also says whether the host has a copy of the VM, and how many of its cards have no network.
 func (n *node) exchangeSigns(o *node, call *rollcall.Call) {
 	w := n.w
 	if !w.arbiterReaches(n) || n.arbiter == wrongArbiter {

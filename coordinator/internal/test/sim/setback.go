@@ -11,12 +11,16 @@ import (
 
 // This file has the stories of Options.SetBack, in which an administrator restores hosts and the
 // witness from backups, and replaces hosts.
+//
+// An answer is a number that stands for a disk's content (see image.go). An epoch is here a period
+// in the history of a disk, not the time between checkpoints. A namesake is a second machine with
+// the name of a host: the machine that the host has replaced, or a restored backup of the host.
 
 // past is the extra state of the stories of Options.SetBack. Their answers form a tree, because the
 // VM can start from an older disk.
 type past struct {
-	parent  []uint64 // of each answer, from the first
-	records []arbiter.Record
+	parent  []uint64         // parent[a-1] is the answer that the disk had before answer a
+	records []arbiter.Record // the witness's backups, in the same order as each host's
 	backups [maxNodes][]backup
 	retired [maxNodes]*backup // the last machine that was replaced
 	kept    []uint64          // the newest answer of each image that was kept because of a doubt
@@ -30,7 +34,7 @@ type past struct {
 	before   map[arbiter.Record]arbiter.Record // the record that each one has replaced
 	twice    map[[2]*qemu]int64                // since when two QEMUs are both primaries
 	decided  bool                              // a person has chosen, or forced
-	peaceAt  int64
+	peaceAt  int64                             // when the administrator stopped meddling
 }
 
 // backup is all that is on the disks of a host.
@@ -82,7 +86,9 @@ func (w *world) checkOverwrite(o *node) {
 		}
 	}
 	switch {
+	// Another disk has all that this one has.
 	case slices.ContainsFunc(others, func(has uint64) bool { return p.descends(has, i.has) }):
+	// The real host would keep its image under another name: see noteStart.
 	case slices.Contains(p.torn, i.history.Head()):
 		w.stats.Kept++
 		p.kept = append(p.kept, i.has)
@@ -172,7 +178,7 @@ func (w *world) meddle(n *node) {
 		p.retired[n.i] = &old
 		n.restore(backup{image: image{strange: true}})
 		w.after(w.between(sec, 10*sec), n.boot)
-	case "old one instead":
+	case "old one instead": // the replaced machine takes the place of its successor
 		if old := p.retired[n.i]; old != nil {
 			n.crash()
 			now := n.takeBackup()
@@ -180,18 +186,20 @@ func (w *world) meddle(n *node) {
 			p.retired[n.i] = &now
 			w.after(sec, n.boot)
 		}
-	case "old one beside":
+	case "old one beside": // the replaced machine runs as a namesake
 		if old := p.retired[n.i]; old != nil {
 			p.retired[n.i] = nil
 			w.switchNamesakeOn(n, *old)
 		}
-	case "copy beside":
+	case "copy beside": // a backup of the host runs as a namesake
 		if len(backups) > 0 {
 			w.switchNamesakeOn(n, backups[w.rnd(len(backups))])
 		}
 	}
 }
 
+// switchNamesakeOn boots a second machine with the name of the host of, from the backup b. There is
+// at most one namesake, and it is the last of w.nodes.
 func (w *world) switchNamesakeOn(of *node, b backup) {
 	w.switchNamesakeOff()
 	w.stats.Namesakes++
@@ -216,29 +224,35 @@ func (w *world) sortOut() {
 		return
 	}
 	n := w.nodes[w.rnd(len(w.nodes))]
-	running := slices.ContainsFunc(w.nodes, func(o *node) bool { return o.m.HasVM() })
-	wentBack := slices.ContainsFunc(w.nodes, func(o *node) bool { return o.m.Record() != w.arb.rec })
+	anyHasVM := slices.ContainsFunc(w.nodes, func(o *node) bool { return o.m.HasVM() })
+	recordsDiffer := slices.ContainsFunc(w.nodes, func(o *node) bool { return o.m.Record() != w.arb.rec })
 	switch {
 	case !n.awake():
+	// A machine that was replaced joins again as a new installation.
 	case n.identity.IsReplaced() && !n.m.HasVM():
 		n.die()
 		n.image.installation = ""
 		n.start()
+	// The histories have parted, and the operator chooses this host's disk.
 	case n.identity.NeedsChoice() && w.rnd(4) != 0:
 		w.stats.Parted++
 		w.past.decided = true
 		w.ask(w.nodes[w.rnd(len(w.nodes))], pair.Ask{ID: 1, Op: identity.OpChoose, Target: n.name})
-	// for a third host that knows another record of this generation
-	case n.m.State() == pair.Protected && wentBack && w.rnd(2) == 0:
+	// A third host knows another record of this generation. A switchover writes a newer one.
+	case n.m.State() == pair.Protected && recordsDiffer && w.rnd(2) == 0:
 		w.ask(n, pair.Ask{ID: 1, Op: pair.OpSwitchover})
-	case n.m.HasVM() && (n.keeps() || strings.Contains(n.m.Reason(), "--force") || n.m.Role() == pair.Speaker && wentBack):
+	// A QEMU waits for a decision: it was handed over in vain, or colod advises force, or it is a
+	// primary whose record is in doubt.
+	case n.m.HasVM() && (n.keeps() || strings.Contains(n.m.Reason(), "--force") || n.m.Role() == pair.Speaker && recordsDiffer):
 		w.past.decided = true
 		w.ask(n, pair.Ask{ID: 1, Op: pair.OpForce})
-	case !running && n.image.unfinished:
+	// The operator deletes an unfinished copy.
+	case !anyHasVM && n.image.unfinished:
 		n.image.unfinished, n.image.strange = false, true
-	case !running && n.m.State() == pair.Stopped && n.m.Loses() == "":
+	// A start from this disk loses nothing, and needs no force.
+	case !anyHasVM && n.m.State() == pair.Stopped && n.m.Loses() == "":
 		w.ask(n, pair.Ask{ID: 1, Op: pair.OpStart})
-	case !running:
+	case !anyHasVM:
 		w.stats.Decided++
 		w.past.decided = true
 		w.ask(n, pair.Ask{ID: 1, Op: []pair.Op{pair.OpStart, pair.OpForce}[w.rnd(2)], Force: true})

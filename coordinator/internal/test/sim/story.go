@@ -8,6 +8,10 @@ import (
 	"colod/proxy"
 )
 
+// This file has the course of a story. A plan is drawn from the seed, the hosts start, and faults
+// come. Then follows peace: all faults end, and a simulated operator does what colod leaves to
+// people.
+
 // plan is what a story's world is like; it follows from the seed.
 type plan struct {
 	nodes      int
@@ -20,17 +24,17 @@ type plan struct {
 	grams      bool  // clients also send datagrams
 	pingPong   bool  // a heartbeat counts only if its answer comes
 	cutsPipe   bool  // the data paths' link to a lost host is cut
-	fencing    int   // none, wanted, required
+	fencing    int   // 0: none, 1: wanted, 2: required
 	buffered   bool  // buffered epochs, in which only checkpoints release output, come and go
 	steps      bool  // wall clocks are set now and then
 	oldRelay   bool  // a relay is of an earlier release, so the primary never runs ahead
 	load       int64 // longest time that a secondary takes to load a checkpoint
-	lan        int64
-	wire       int64
-	lag        int64
-	idle       int64
+	lan        int64 // a frame takes one to two times this on the clients' network
+	wire       int64 // largest random delay on the link between the data paths
+	lag        int64 // bound of each guest's delay in reading and answering
+	idle       int64 // longest time without a checkpoint
 	pause      int64 // largest time that a client thinks
-	faults     int
+	faults     int   // how many faults the story has
 }
 
 func makePlan(r *rand.Rand, busy bool) plan {
@@ -126,7 +130,7 @@ func (w *world) tell() {
 // isProtected reports whether exactly one host is a protected primary, another one is its
 // secondary, and any third host is ready.
 func (w *world) isProtected() bool {
-	sp, se := 0, 0
+	primaries, secondaries := 0, 0
 	for _, n := range w.nodes {
 		if !n.up || n.exited || n.m.Paused() || n.qemu != nil && n.qemu.alive && n.qemu.g.crashed {
 			return false
@@ -137,12 +141,12 @@ func (w *world) isProtected() bool {
 				return false
 			}
 		case n.m.Role() == pair.Speaker:
-			sp++
+			primaries++
 		case n.m.Role() == pair.Secondary:
-			se++
+			secondaries++
 		}
 	}
-	return sp == 1 && se == 1
+	return primaries == 1 && secondaries == 1
 }
 
 // peace ends all faults, and starts again what they have ended. Within bounded time, the VM must be
@@ -176,6 +180,7 @@ func (w *world) peace() {
 		if w.now >= next {
 			next = w.now + 2*sec
 			w.after(0, w.operator)
+			// After 30 s without protection, the operator may also force a start.
 			if w.now > end-150*sec && !w.opt.SetBack {
 				w.after(0, w.decide)
 			}
@@ -184,6 +189,8 @@ func (w *world) peace() {
 	}) {
 		w.fail("progress", "not protected again three minutes after the last fault: %s", w.states())
 	}
+	// The VM may have continued from an old state. Clients give their connections up, and all
+	// checks apply again.
 	if w.forced || w.past.doubtful {
 		w.forced, w.past.doubtful = false, false
 		w.guestLost()
@@ -260,8 +267,11 @@ func (w *world) operator() {
 		if on, _ := n.m.Maintenance(); on {
 			n.step(pair.Ask{ID: 98, Op: pair.OpMaintenance})
 		}
+		// The primary's guest has crashed, and colod has not rebooted it within 20 s.
 		if v := n.qemu; v != nil && v.alive && v.g.crashed && n.m.Role() == pair.Speaker && w.now > w.crashedAt+20*sec {
-			if n.m.Halted() == "" && !v.unseen { // else it has crashed too often
+			// That counts against colod, unless colod has given up because the guest crashed too
+			// often, or could not know of the crash.
+			if n.m.Halted() == "" && !v.unseen {
 				w.stats.Rebooted++
 			}
 			n.step(pair.Ask{ID: 96, Op: pair.OpReboot})
@@ -272,6 +282,8 @@ func (w *world) operator() {
 		if l := w.loose(); l != nil && l != n {
 			continue
 		}
+		// A stopped VM is started from a disk with all confirmed writes. After a forced takeover
+		// any complete disk will do.
 		if i := &n.image; n.m.State() == pair.Stopped && (i.holdsAllUpTo(w.answer) || w.forced && !i.unfinished) {
 			n.bring(pair.Ask{ID: 99, On: true, Force: i.behind})
 			return

@@ -6,26 +6,28 @@ import "colod/internal/frame"
 // checkpoint copies it. Numbers are offsets in the two streams. The SYN is before offset 0, and a
 // FIN counts as one byte.
 type tcp struct {
-	iss, irs uint32
+	iss, irs uint32 // initial sequence numbers: of this end, and of the peer
 	una      uint32 // acknowledged by the peer
 	nxt      uint32 // to be sent next
 	top      uint32 // highest nxt
 	wr       uint32 // written by the application
-	cwnd     uint32
-	closed   bool // the application has closed: a FIN follows wr
+	cwnd     uint32 // most bytes that may be unacknowledged
+	closed   bool   // the application has closed: a FIN follows wr
 
-	rcv     uint32 // expected next
-	ooo     [4]span
-	nooo    int8
-	finAt   uint32 // place of the peer's FIN
+	rcv     uint32  // expected next
+	ooo     [4]span // ranges that have come out of order
+	nooo    int8    // how many of ooo are used
+	finAt   uint32  // place of the peer's FIN
 	finSeen bool
 	pending uint8 // segments not acknowledged yet
 
+	// the retransmission timeout, and when it and the delayed acknowledgement are due; 0: never
 	rto, rtoAt, ackAt int64
-	ts                bool
-	tsRecent          uint32
+	ts                bool   // the connection uses timestamps (RFC 7323)
+	tsRecent          uint32 // the peer's newest timestamp
 }
 
+// span is the range [a, b) of a stream. Offsets wrap around, so int32(x-y) compares them.
 type span struct{ a, b uint32 }
 
 const (
@@ -149,6 +151,7 @@ func (t *tcp) header(p *packet, clock uint32) {
 	p.ts, p.tsVal, p.tsEcr = t.ts, clock, t.tsRecent
 }
 
+// nextTimer returns when the earlier of the two timers is due, or 0 if neither is set.
 func (t *tcp) nextTimer() int64 {
 	at := t.rtoAt
 	if t.ackAt != 0 && (at == 0 || t.ackAt < at) {

@@ -13,6 +13,10 @@ import (
 
 // The stories of Options.SetBack may have two primaries only in the cases that
 // docs/dev/arbitration.md lists as impossible to tell.
+//
+// There are two such cases: a system backup of a host runs beside that host, or the witness was
+// restored between the two primaries' records. A namesake is a second machine with the name of a
+// host. An epoch is here a period in the history of a disk.
 
 // noticeTime is how long two primaries may take to notice each other through the ownership record.
 const noticeTime = 25 * sec
@@ -45,6 +49,7 @@ func (w *world) noteCopy() {
 // the namesake's disks. Otherwise the namesake could have read there that its disks are outdated.
 func (n *node) fitsRecord() bool {
 	var listed identity.History
+	// The record's reason ends with the history of the disks, as JSON.
 	_, mark, _ := strings.Cut(n.found.Reason, " #identity")
 	return json.Unmarshal([]byte(mark), &listed) == nil && slices.Contains(listed.Epochs, n.bootEpoch)
 }
@@ -54,6 +59,8 @@ func (w *world) checkOnePrimary() {
 	w.noteCopy()
 	var serving []*node
 	for _, n := range w.nodes {
+		// A copy can answer if the kernel carries its frames, if it is unprotected, or if it is a
+		// primary that does not wait for the outcome of its claim.
 		if v := n.qemu; v != nil && v.alive && (n.mode == proxy.Pass || n.role() == "solo" || n.role() == "primary" && n.m.State() != pair.Claiming) {
 			serving = append(serving, n)
 		}
@@ -88,14 +95,17 @@ func (w *world) judgeTwoPrimaries(x, y *node) {
 	p := &w.past
 	rx, ry := x.m.Record(), y.m.Record()
 	switch {
+	// Allowed: nothing tells the backup from its original.
 	case y.namesake && y.isCopy && y.fitsRecord():
 		w.stats.TwiceByCopy++
+	// If one record follows from the other, the witness could have told the older primary.
 	case y.namesake && p.follows(rx, ry) || y.namesake && p.follows(ry, rx):
 		w.fail("namesake", "a machine that was replaced, or is outdated, runs the guest too: %s", w.states())
 	case p.follows(rx, ry) || p.follows(ry, rx):
 		w.fail("twice", "two primaries, and no restored witness is between their records: %s", w.states())
 	case x.reachable(y):
 		w.fail("twice", "two primaries that could have asked each other: %s", w.states())
+	// Allowed: the witness was restored, and the hosts cannot reach each other.
 	default:
 		w.stats.TwiceByWitness++
 	}

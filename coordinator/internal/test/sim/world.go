@@ -55,17 +55,21 @@ type Result struct {
 	Seed    uint64
 	Failed  string // what was violated, "" if nothing
 	Kind    string // of the violation
-	Virtual int64  // ns
+	Virtual int64  // simulated time that the story took, ns
 	Trace   []string
 	Stats   Stats
 }
 
 // Stats count over one story, or many.
 type Stats struct {
+	// Steps are the events that pair machines got, and Events the tasks that the world ran. Torn is
+	// how often connections were lost with colod's table for rewriting them. PAWS are the segments
+	// that clients dropped for an old timestamp.
 	Steps, Events, Frames, Answers, Flows, Divergences, Checkpoints, Takeovers, Torn, PAWS, Faults uint64
-	// Early are the checkpoints that began early.
+	// Early are the checkpoints in which the primary was paused before the secondary.
 	Early uint64
-	// Ahead are the checkpoints of which the primary ran ahead.
+	// Ahead are the checkpoints in which the primary resumed before the secondary had loaded the
+	// state (see ahead.go).
 	Ahead uint64
 	// Writes are the guests' disk writes, and Gated those that found the gate shut.
 	Writes, Gated uint64
@@ -112,7 +116,7 @@ type world struct {
 	seed   uint64
 	rng    *rand.Rand
 	pcg    *rand.PCG
-	now    int64
+	now    int64 // simulated time, ns
 	q      queue
 	mem    arena
 	plan   plan
@@ -123,12 +127,12 @@ type world struct {
 	faults bool                     // operations may fail by themselves
 
 	clients     []*client
-	flows       map[uint16]*flow
-	port        uint16
-	grams       []uint8 // how often each datagram was asked
-	lanAt       *node   // where the switch saw the VM last
-	incarnation int     // of the guest that is served
-	answer      uint64  // number of the newest answer that clients have; see image
+	flows       map[uint16]*flow // all connections, by the client's port
+	port        uint16           // the client's port of the newest connection
+	grams       []uint8          // how often each datagram was asked
+	lanAt       *node            // where the switch saw the VM last
+	incarnation int              // of the guest that is served
+	answer      uint64           // number of the newest answer that clients have; see image
 
 	past past // see Options.SetBack
 
@@ -148,6 +152,7 @@ type world struct {
 // failure ends a story.
 type failure struct{ kind, text string }
 
+// fail ends the story with a violation. It panics, and Runner.play recovers.
 func (w *world) fail(kind, format string, a ...any) {
 	f := failure{kind, fmt.Sprintf(format, a...)}
 	w.logf("VIOLATED (%s): %s", kind, f.text)
@@ -172,6 +177,8 @@ func (w *world) between(lo, hi int64) int64 { return lo + w.rng.Int64N(hi-lo+1) 
 // chance is true once in n while faults are on.
 func (w *world) chance(n int) bool { return w.faults && w.rnd(n) == 0 }
 
+// byName returns the host a, b or c, or nil. It never returns a namesake, the second machine with a
+// host's name.
 func (w *world) byName(name string) *node {
 	if len(name) != 1 || int(name[0]-'a') >= min(len(w.nodes), maxNodes-1) {
 		return nil
@@ -179,7 +186,8 @@ func (w *world) byName(name string) *node {
 	return w.nodes[name[0]-'a']
 }
 
-// run lets time pass until end, or until stop says so.
+// run lets time pass until end, or until stop says so. It reports whether stop did. stop may be
+// nil.
 func (w *world) run(end int64, stop func() bool) bool {
 	for len(w.q.t) > 0 && w.q.t[0].at <= end {
 		t := w.q.pop()
