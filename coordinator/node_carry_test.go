@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"colod/coordinator/api"
 	"colod/coordinator/arbiter/etcd"
@@ -56,9 +57,13 @@ func TestSpareFetchesCD(t *testing.T) {
 		t.Errorf("the CD on c has %d of %d bytes: %v", len(got), len(content), err)
 	}
 
-	if carry.IsFetched(there) {
-		t.Error("the original counts as a fetched copy")
+	fetched, err := os.Stat(missing)
+	must.OK(t, err)
+	must.OK(t, os.Chtimes(missing, time.Time{}, time.Unix(1, 0)))
+	if carry.IsFetched(there) || carry.IsFetched(missing) {
+		t.Error("the original, or a file that was overwritten, counts as a fetched copy")
 	}
+	must.OK(t, os.Chtimes(missing, time.Time{}, fetched.ModTime()))
 
 	// A later VM of that name must not get this one's CD.
 	p.start("b")

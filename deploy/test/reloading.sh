@@ -12,7 +12,7 @@ cat >"$tmp/play.yml" <<'END'
   hosts: all
   gather_facts: false
   any_errors_fatal: false
-  vars: {colod_pairs: [{name: g}]}
+  vars: {colod_pairs: [{name: 101}]}
   environment: {CASE: "{{ playbook_dir }}/{{ inventory_hostname }}"}
   tasks:
     - ansible.builtin.include_role: {name: node, tasks_from: stale.yml}
@@ -50,7 +50,7 @@ given upgrade "/usr/bin/colod\n$file" 1 "$unknown" 'restart=True changed=False a
 runs='{"pair": "app1", "kind": "removed", "applied": false, "reason": "it runs here"}'
 given runs $file 1 "{\"changes\": [$runs]}" 'colod reload refuses[^:]*: removed: app1: it runs here'
 given foreign $file 1 "{\"changes\": [${runs/removed/added}]}" 'restart=False changed=False asked=True'
-given own $file 1 '{"changes": [{"pair": "g", "kind": "added", "applied": false, "reason": "no bridge"}]}' 'colod reload refuses[^:]*: added: g'
+given own $file 1 '{"changes": [{"pair": "101", "kind": "added", "applied": false, "reason": "no bridge"}]}' 'colod reload refuses[^:]*: added: 101'
 given undriven $file 1 "{\"changes\": [${runs/it runs here/$restart}]}" 'colod reload refuses[^:]*: removed: app1'
 given mixed "/usr/bin/colod\n$file" 1 "{\"changes\": [{\"kind\": \"changed\", \"applied\": false, \"reason\": \"$restart\"}, $runs]}" \
 	'colod reload refuses[^:]*: removed: app1: it runs here'

@@ -124,8 +124,8 @@ func fetch(ctx context.Context, dial Dial, url, path string, size int64, count *
 		return err
 	}
 	if info, err := part.Stat(); err == nil {
-		// without the mark, the file is never deleted
-		_ = unix.Fsetxattr(int(part.Fd()), fetchedMark, formatInode(info), 0)
+		// If the file system cannot store the mark, the file is never deleted.
+		_ = unix.Fsetxattr(int(part.Fd()), fetchedMark, formatMark(info), 0)
 	}
 	if err := part.Sync(); err != nil {
 		return err
@@ -138,16 +138,18 @@ func fetch(ctx context.Context, dial Dial, url, path string, size int64, count *
 }
 
 // fetchedMark is the extended attribute of a file that a fetch has made. It holds the file's inode,
-// so that a person's copy of that file does not count.
+// size and time, so that it counts neither for a person's copy nor after the file was overwritten.
 const fetchedMark = "user.colod.fetched"
 
-func formatInode(info fs.FileInfo) []byte { return fmt.Append(nil, info.Sys().(*syscall.Stat_t).Ino) }
+func formatMark(info fs.FileInfo) []byte {
+	return fmt.Append(nil, info.Sys().(*syscall.Stat_t).Ino, info.Size(), info.ModTime().UnixNano())
+}
 
 // IsFetched reports whether a file is known to be only a copy that colod has fetched from another
 // host.
 func IsFetched(path string) bool {
-	var mark [32]byte
+	var mark [64]byte
 	n, errMark := unix.Lgetxattr(path, fetchedMark, mark[:])
 	info, err := os.Lstat(path)
-	return errMark == nil && err == nil && bytes.Equal(mark[:n], formatInode(info))
+	return errMark == nil && err == nil && bytes.Equal(mark[:n], formatMark(info))
 }

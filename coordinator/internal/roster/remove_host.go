@@ -142,8 +142,9 @@ func judgeDependence(d settings.Description, record arbiter.Record, name, host s
 		isHeldElsewhere = isHeldElsewhere || other != host && held[name] == record.Generation
 	}
 	// Older disks and disks in doubt count too, because they may be all that is left of the VM.
-	mayHold := holders[host][name] != 0 || slices.Contains(hosts, host) || record.Standby == host
+	// Any host may have been a spare of the VM, which matters if the VM's last host is lost.
 	ofPrimary, hasAnswered := holders[record.Speaker]
+	mayHold := holders[host][name] != 0 || slices.Contains(hosts, host) || record.Standby == host || !hasAnswered
 	// A host of an earlier release lists no VMs (nil), so its answer alone must do.
 	isRunning := hasAnswered && (ofPrimary == nil || ofPrimary[name] != 0)
 	switch {

@@ -43,8 +43,10 @@ func TestHostStaysWhileAVMDependsOnIt(t *testing.T) {
 			t.Errorf("%s: %q, want %q", name, why, c.want)
 		}
 	}
-	if _, why := judgeDependence(r.site.Description(), solo, "g", "c", holders{"a": {}, "c": {}}); why == "" {
-		t.Error("a former spare goes, although the primary's host is lost")
+	for _, record := range []arbiter.Record{solo, ended} {
+		if _, why := judgeDependence(r.site.Description(), record, "g", "c", holders{"a": {}, "c": {}}); why == "" {
+			t.Errorf("a former spare goes, although the VM's last host is lost: %v", record)
+		}
 	}
 	if _, why := judgeDependence(alone, arbiter.Record{Generation: 5, Speaker: "c"}, "g", "a", holders{"c": {"g": 5}}); why == "" {
 		t.Error("the only entry goes with its host")

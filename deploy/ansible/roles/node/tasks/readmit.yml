@@ -3,8 +3,9 @@
 # only a host on which colod has never run gets the name freed. For any other name, the request changes nothing.
 - name: See whether colod has ever run here
   ansible.builtin.stat:
-    path: "{{ colod_settings.state_dir | default('/var/lib/colod') }}/installation.id"
-  register: colod_installation
+    path: "{{ colod_settings.state_dir | default('/var/lib/colod') }}/{{ item }}"
+  loop: [installation.id, pairs] # the oldest releases write only the latter
+  register: colod_traces
 
 - name: Let a new machine have the name of a removed host
   ansible.builtin.uri:
@@ -21,4 +22,4 @@
   changed_when: colod_readmission.json.hosts | default([]) | length > 0
   # Only a refusal counts. The other host's colod may not run yet, and an earlier release knows no such request.
   failed_when: colod_readmission.json.code | default('') == 'wrong_change'
-  when: not colod_installation.stat.exists
+  when: not colod_traces.results | selectattr('stat.exists') | list

@@ -24,7 +24,7 @@
     colod_curable: "{{ colod_unapplied | rejectattr('kind', 'equalto', 'removed') | selectattr('reason', 'search', 'needs systemctl restart colod$') | list }}"
     # A VM that comes from the site, and not from the inventory, may wait for this host. That is no refusal of the file.
     colod_foreign: "{{ colod_unapplied | selectattr('kind', 'equalto', 'added')
-      | rejectattr('pair', 'in', colod_pairs | default([]) | map(attribute='name') | list) | list }}"
+      | rejectattr('pair', 'in', (colod_pairs | default([]) + colod_kept | default([])) | map(attribute='name') | map('string') | list) | list }}"
     colod_refused: "{{ colod_unapplied | reject('in', colod_curable + colod_foreign) | list }}"
     colod_error: "{{ colod_outcome.error.message | default(colod_reload.stderr | default('') or colod_reload.msg | default('')) }}"
     # The daemon cannot reload, or does not know a key that the new program has accepted.
