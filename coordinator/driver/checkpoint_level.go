@@ -15,6 +15,16 @@ import (
 // In a level checkpoint, both copies resume together, so their clocks stay equal. If the primary
 // runs ahead instead, its pause is shorter, but the secondary's clock is behind for the whole
 // epoch, and output that contains a time differs. checkpoint_early.go lists the related files.
+//
+// Terms and names from other files:
+//   - An epoch is the time between two checkpoints. A checkpoint covers the output that the VM sent
+//     before it, which the data path holds until the secondary has the checkpoint.
+//   - A session (type protection) is the time in which one primary and one secondary belong
+//     together (sessions.go).
+//   - A session has a Lead if its primary runs ahead: it resumes before the secondary has loaded
+//     the checkpoint (checkpoint_lead.go).
+//   - The loop is the one goroutine that runs the pair machine, which makes all decisions for the
+//     VM (loop.go).
 
 // release tracks the release of one checkpoint's output. In a level checkpoint, the release begins
 // before the primary resumes.

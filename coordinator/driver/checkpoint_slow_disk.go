@@ -12,6 +12,14 @@ import (
 // QEMU flushes the disks of both hosts when it pauses the VM. So a checkpoint makes all clients
 // wait for a slow disk, even clients whose requests need no disk. This file postpones checkpoints
 // that are not urgent while a disk is slow. checkpoint_early.go lists the related files.
+//
+// Terms and names from other files:
+//   - The primary sends each disk request to the secondary's host too. The Backlog has the age of
+//     the oldest request that this host still waits for (Oldest), and the number of answers.
+//   - The data path holds the VM's output, and compares it with the secondary's. pair.Moment tells
+//     the pair machine that a periodic checkpoint may begin.
+//   - The loop is the one goroutine that runs the pair machine, which makes all decisions for the
+//     VM (loop.go).
 
 const (
 	// mostExcused is how long the primary's disk may complete nothing and still count as only slow.

@@ -16,6 +16,8 @@ import (
 
 // This file keeps the names that earlier releases exported, so that programs which use them still
 // compile.
+//
+// Everything here is deprecated. Each name says what replaces it, and new code uses that.
 
 // Console is the former name of [console.Console].
 //

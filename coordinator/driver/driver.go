@@ -67,6 +67,16 @@ import (
 	"colod/qmp"
 )
 
+// Terms and names from other files:
+//   - A session (type protection) is the time in which one primary and one secondary belong
+//     together (sessions.go).
+//   - Overlays are the temporary layers that hold a secondary's own disk writes.
+//   - A divergence is a difference between the outputs of the two copies. An epoch is the time
+//     between two checkpoints. In epoch mode, output is not compared, and waits for the next
+//     checkpoint.
+//   - d.sizes has the VM's size, d.notes stores what the pair machine needs after a restart of
+//     colod, and d.teller writes the VM's timeline.
+
 // Driver carries out what one VM's pair machine decides. One goroutine, the loop, owns the pair
 // machine. Long operations run on four workers: for QEMU, the data path, the witness and the host's
 // disk. Each worker runs one job at a time. All events reach the loop through its mailbox.
@@ -294,7 +304,9 @@ func (d *Driver) step(ev pair.Event) {
 	actions := d.loop.machine.Step(ev)
 	d.Peers.setStake(d.loop.machine.Stake())
 	d.saveHistory()
+	// If another host has given the VM back, the disks here no longer count as outdated (yield.go).
 	takeYield(d)
+	// Leave the host's queue of copies if the VM's copy is over (queue.go).
 	tendPlace(d, ev)
 	// No secondary is expected here any more, so give up the memory and disk space that were
 	// reserved for it.

@@ -18,6 +18,17 @@ import (
 // This file opens the VM's memory in the QEMU process for a session. On the primary's host, a
 // sampler reads it to see how much has changed. On both hosts, the state relay uses it to avoid
 // sending pages that the secondary already has, which it finds by their digests.
+//
+// Terms and names from other files:
+//   - A session (type protection) is the time in which one primary and one secondary belong
+//     together (sessions.go).
+//   - The state relay carries the VM's memory and checkpoints from one QEMU to the other (package
+//     relay). A digest is a hash of one page.
+//   - A fallback is a slower way of working that the status shows (package fallback).
+//   - An epoch is the time between two checkpoints. In epoch mode, output is not compared, and
+//     waits for the next checkpoint.
+//   - The checkpoint cache is the second copy of the memory, in which a secondary's QEMU receives a
+//     checkpoint.
 
 // watchChanges asks for a checkpoint whenever the primary has changed as much memory as one
 // checkpoint should carry. It returns at the session's end.

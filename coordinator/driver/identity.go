@@ -28,6 +28,16 @@ import (
 // An installation ID tells this host from another machine that had the same name. The Book (package
 // images) has a record of each image file. The floor of a history is the last generation in which a
 // release without histories had the disks.
+//
+// Terms and names from other files:
+//   - The loop is the one goroutine that runs the pair machine, which makes all decisions for the
+//     VM (loop.go).
+//   - A period is a span of the history in which one host wrote the disks. A generation is a
+//     version of the ownership record.
+//   - Histories have parted if each of two hosts has writes that the other lacks. A host is
+//     replaced if another machine has taken its name.
+//   - Images are in doubt if they may lack writes. A Worth's Lost says why the images may be
+//     outdated, and Restored that a person has put them there.
 
 const (
 	historyKind = "colod-history-1"

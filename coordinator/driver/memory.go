@@ -18,6 +18,10 @@ import (
 // This file describes a running VM, so that another QEMU can be launched to continue from its
 // memory. That QEMU must emulate the same machine. A secondary needs such a description, and so
 // does a VM that resumes from the memory of a snapshot. Both use pair.Prepare for it.
+//
+// A fingerprint is a short form of the hardware that the VM sees, by which two descriptions are
+// compared (d.sizes). Tunnels says that the network card offers the segmentation of tunnelled
+// packets. pair.Prepare (message.go there) explains the other fields.
 
 // savedGuest is a snapshot's description of the VM whose memory the snapshot holds.
 type savedGuest struct {

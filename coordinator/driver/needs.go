@@ -20,6 +20,16 @@ import (
 
 // This file works out what a VM needs of the host of its secondary. On that host, it reserves
 // memory and disk space while the secondary is being made.
+//
+// Terms and names from other files:
+//   - The domain is the host's failure domain, such as its rack. The VM's entry is its part of the
+//     configuration.
+//   - pair.Moved reports a change of the VM's state on this host. In Syncing, the secondary is
+//     being made.
+//   - A session has a Lead if its primary runs ahead: it resumes before the secondary has loaded
+//     the checkpoint (checkpoint_lead.go). The Lead's Buffer holds the checkpoint meanwhile.
+//   - The loop is the one goroutine that runs the pair machine, which makes all decisions for the
+//     VM (loop.go).
 
 // needs returns what a VM of the given size needs of its secondary's host. h is the QEMU on this
 // host, or nil if there is none.

@@ -21,6 +21,14 @@ import (
 //
 // A spare is a host that may run a secondary although the VM's entry does not list it. The partner
 // is the host that last had the VM's other copy (partner.go).
+//
+// Terms and names from other files:
+//   - The loop is the one goroutine that runs the pair machine, which makes all decisions for the
+//     VM (loop.go).
+//   - Facts are what a host reports about itself, such as its free memory and its QEMU (package
+//     placement).
+//   - In the ownership record, Speaker is the primary's host, and Standby the secondary's. A host
+//     in the state Standby has no copy of the VM.
 
 // factsWait is how long a host that has just started may take to find out what it can run. Until
 // then there is no known reason against that host, although the VM might not work there. After this

@@ -21,6 +21,12 @@ import (
 // This file connects the driver with the parts that work for a VM but live in other packages, such
 // as its console and its supervision. These parts do not import the driver, so they get functions
 // from it.
+//
+// Terms and names from other files:
+//   - Custody adopts a QEMU that runs the VM without colod, and releases a QEMU to run so again.
+//     The notes store what the pair machine needs after a restart of colod.
+//   - d.speaking says that this host has the primary.
+//   - d.revived counts the crashed secondaries that a checkpoint has overwritten.
 
 // openParts creates the parts, and gives each one what it needs of the driver. It returns the pair
 // machine's first event.
@@ -85,6 +91,9 @@ func (d *Driver) outputs() []supervise.CardOutputs {
 		o.Card, o.Boots = d.cards.Name(i), d.supervision.Guest.Boots.Load()
 		if s := d.Sessions.shared.Load(); s != nil && s.Ctx.Err() == nil {
 			if p := card.Stats(); p.Role == "primary" {
+				// Silences counts the checkpoints at which the secondary had not matched the
+				// primary's output. Heard counts the secondary's frames, and Said the primary's
+				// frames that were released.
 				o.Session, o.Silences, o.Heard, o.Said = s.Name, silences, p.Described, p.Agreed+p.Covered
 				o.Unanswered, counted = p.Unanswered, append(counted, p)
 			}

@@ -35,6 +35,21 @@ import (
 //
 // To free a QEMU is to make it leave COLO. Overlays are the temporary layers that hold a
 // secondary's own disk writes. A takeover commits them into the images.
+//
+// Terms and names from other files:
+//   - A session (type protection) is the time in which one primary and one secondary belong
+//     together (sessions.go).
+//   - A session has a Lead if its primary runs ahead: it resumes before the secondary has loaded
+//     the checkpoint (checkpoint_lead.go).
+//   - d.barrier keeps other work on QEMU out of a checkpoint. It is closed from the trigger until
+//     the checkpoint's end (checkpoint_turns.go).
+//   - d.speaking says that this host has the primary.
+//   - d.Custody adopts a QEMU that runs the VM without colod ("outside"), and releases a QEMU to
+//     run so again.
+//   - d.clock corrects the guest's clock, and its Loss is the time that pauses have cost.
+//   - A notice is a message from the driver to the other host's driver (notices.go).
+//   - markExpendable sets whether a host without memory kills this QEMU first.
+//   - The arming checkpoint is the first one after the copy.
 
 // turn returns the right to work on QEMU. Only QEMU's worker may call it.
 func (d *Driver) turn() platform.Turn { return platform.Turn{VM: d.qemu.Load().running()} }

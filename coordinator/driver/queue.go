@@ -15,6 +15,15 @@ import (
 
 // This file keeps the VM's place in its host's queue of copies (package copies). When several VMs
 // need a new secondary, their copies take turns on the network, and yield to other traffic.
+//
+// Terms and names from other files:
+//   - pair.Choose asks the driver to choose the host of a new secondary (nodes.go). In the state
+//     Syncing, the VM is being copied there: first its disks, then its memory.
+//   - A session (type protection) is the time in which one primary and one secondary belong
+//     together (sessions.go).
+//   - The loop is the one goroutine that runs the pair machine, which makes all decisions for the
+//     VM (loop.go).
+//   - pair.CopyMoved reports progress, which restarts the time limit of the copy.
 
 // linkOwner is a Network that orders the copies of all its VMs, and gives them a lower priority
 // than other traffic.

@@ -15,6 +15,16 @@ import (
 // This file ends a driver, in two steps. Rest or RestIf lets the pair machine end its work in an
 // orderly way, which is called coming to rest. Close then stops the goroutines, and leaves the VM's
 // network in a safe state.
+//
+// Terms and names from other files:
+//   - The loop is the one goroutine that runs the pair machine, which makes all decisions for the
+//     VM (loop.go).
+//   - Speaker is the primary, and Solo means unprotected. In Promoting, this host is launching QEMU
+//     or taking over.
+//   - The data path (d.data) carries the VM's network frames. It rewrites the TCP connections that
+//     survived a takeover, because the two copies numbered their bytes differently.
+//   - The VM's entry is its part of the configuration. The partner is the host of the VM's other
+//     copy.
 
 // restTimeout is how long the pair machine may take to come to rest. A VM that takes longer is left
 // with its output blocked, and the next run of colod takes it up.

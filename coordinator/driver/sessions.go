@@ -16,6 +16,10 @@ import (
 // This file keeps track of the VM's sessions. A session is the time in which one primary and one
 // secondary belong together, from the request for the secondary until either copy leaves. It has a
 // name, a secret, and connections for the state, the disks and each network card.
+//
+// The state connection carries the VM's memory and its checkpoints. A link connects the two hosts'
+// data paths for one network card. The loop is the one goroutine that runs the pair machine, which
+// makes all decisions for the VM (loop.go).
 
 // protection is a session, together with all that the driver keeps for it.
 type protection struct {
@@ -32,13 +36,20 @@ type protection struct {
 	// linked counts the secondary's cards that have their link. For the data path's worker only.
 	linked int
 
-	triggered uint64    // the newest checkpoint that QEMU was asked for; loop only
-	release   *release  // of the newest checkpoint; loop only
-	gathering gathering // loop only
-	clocks    clocks    // loop only
-	hasLoaded bool      // see awaitLoad; for QEMU's worker only
+	triggered uint64 // the newest checkpoint that QEMU was asked for; loop only
+	// release tracks the release of the newest checkpoint's output (checkpoint_level.go); loop
+	// only.
+	release *release
+	// gathering is the wait for the VM's answers to other clients before a checkpoint
+	// (checkpoint_request.go); loop only.
+	gathering gathering
+	// clocks decides whether both copies resume together (checkpoint_level.go); loop only.
+	clocks    clocks
+	hasLoaded bool // see awaitLoad; for QEMU's worker only
 }
 
+// protect returns the driver's data for a new session. The disks' part derives its keys from the
+// session's secret.
 func protect(s *session.Session) *protection {
 	return &protection{Session: s, disks: &storage.Session{Name: s.Name, With: s.With, Ctx: s.Ctx, Key: s.Derive}}
 }

@@ -21,6 +21,16 @@ import (
 
 // This file answers questions about the VM, above all for its status. The answers come from a view,
 // which is a copy of the loop's state. So the status is available even if the loop hangs.
+//
+// Terms and names from other files:
+//   - The loop is the one goroutine that runs the pair machine, which makes all decisions for the
+//     VM (loop.go).
+//   - A probe asks a part of the driver, and waits for at most viewLimit. Without an answer, it
+//     returns the last value and since when the part is silent (probe.go).
+//   - In the ownership record, Speaker is the primary's host, and Standby the secondary's. Ended
+//     says that the VM was shut down, deleted or released to run without colod.
+//   - A wish is a stored request to restart the VM (wish.go). A cancelled wish can also stand for a
+//     shutdown that the witness has not recorded.
 
 // view is a copy of what the loop knows of the VM. It is not changed once it has been made.
 type view struct {
@@ -41,9 +51,12 @@ type view struct {
 	// loses is what would be lost if the VM were started from the disks here, or "".
 	loses string
 
-	parted, oneCopy string // see api.DiskStatus
+	// parted warns that two hosts' disks each have writes that the other lacks. oneCopy warns that
+	// only one host has the disks of a stopped VM. Each is "" otherwise.
+	parted, oneCopy string
 
-	changes, copies bool // see FindWork
+	// changes says that a change of roles is under way, and copies that a copy of the VM is.
+	changes, copies bool
 
 	strangers []string // connected hosts that use another witness
 }

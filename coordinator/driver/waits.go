@@ -14,6 +14,19 @@ import (
 
 // This file measures how long the VM waits for the other host. The supervision's judge (package
 // pace) decides from these figures whether a slow host holds the VM back.
+//
+// Terms and names from other files:
+//   - A session (type protection) is the time in which one primary and one secondary belong
+//     together (sessions.go).
+//   - A divergence is a difference between the outputs of the two copies, or output that only one
+//     copy has sent in time. The data paths find it, and a checkpoint follows.
+//   - The relay carries the VM's state to the secondary. Forward counts the bytes of that state,
+//     and Wire those that crossed the network.
+//   - A session has a Lead if its primary runs ahead: it resumes before the secondary has loaded
+//     the checkpoint (checkpoint_lead.go).
+//   - d.barrier keeps other work on QEMU out of a checkpoint. It is closed from the trigger until
+//     the checkpoint's end (checkpoint_turns.go).
+//   - d.speaking says that this host has the primary.
 
 // waits collects the VM's waits for a host, between two checks by the judge.
 type waits struct {

@@ -17,6 +17,12 @@ import (
 // This file stores a wish, and carries it out. A wish is a request to restart the VM. All hosts of
 // the VM store it, so that a surviving host completes the restart if another host fails meanwhile
 // (package restart).
+//
+// The pair machine decides each step (pair/wish.go), and reports it as a view with a phase: Ending
+// while the VM is being shut down, Off when a start is to follow, and Due when this host is to
+// start the VM now. A wish with the Stage 0 is none. A rollback is a restart from the disks of a
+// snapshot or backup. The loop is the one goroutine that runs the pair machine, which makes all
+// decisions for the VM (loop.go).
 
 const wishKind = "colod-wish-1"
 

@@ -9,6 +9,9 @@ import (
 	"colod/coordinator/platform"
 )
 
+// This file has the driver's workers. The loop (loop.go) must never block, so it gives each long
+// operation to a worker as a job.
+
 // worker carries out jobs one after the other on a goroutine of its own.
 type worker struct {
 	mu     sync.Mutex

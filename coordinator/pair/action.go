@@ -6,6 +6,12 @@ import (
 	"colod/coordinator/arbiter"
 )
 
+// This file lists the output of the pair machine, and event.go has the results that the comments
+// here name. A session is one copy of the VM to a secondary, and the protection that follows. The
+// data path carries the VM's network frames, and can compare, hold or block its output. A
+// checkpoint covers the output that the VM sent before it, which may then be released without a
+// comparison. The arming checkpoint is the first one of a session.
+
 // Action is something that the driver has to do. The driver (package driver) runs the machine, and
 // does all I/O for it.
 //

@@ -9,6 +9,22 @@ import (
 // This file accepts or refuses operators' requests (Ask). ops.go lists the handler of each
 // operation. A handler named ask... returns why the request is refused, or "" if it has answered
 // the request or queued it for a later answer.
+//
+// Terms and names from other files:
+//   - Speaker is the primary, and Solo means unprotected. A host in Standby has no copy of the VM.
+//   - m.qemu is the local QEMU (local_qemu.go). Its id is 0 if there is none. Fields such as
+//     launching and ending have the number of an action that is under way, or 0.
+//   - m.requests.forward sends a request to the primary's host, and reports whether it could. add
+//     and addForwarded keep a request for a later answer (requests.go).
+//   - A wish is a stored request to restart the VM (wish.go). Ask.Wished marks the requests that
+//     are its steps.
+//   - m.choice is the state of the search for a secondary's host (chooser.go). Its demote has other
+//     hosts tried first.
+//   - m.handover.on says that this host is shutting down (handover.go).
+//   - A drained host (m.drain.on) refuses secondaries and planned moves, because an operator is
+//     emptying it (drain.go).
+//   - m.saving is set while the VM's memory is being saved for a snapshot.
+//   - m.idle.wait says what a host without a role waits for (idle.go).
 
 // admit hands an operator's request to the handler of its operation, and replies if the handler
 // refuses. A request that only the primary can fulfil is passed on to the primary's host. The

@@ -9,6 +9,15 @@ import (
 // QEMU is asked for the checkpoint (Trigger), QEMU pauses and resumes, and the output that the
 // checkpoint covers is released (Cover). checkpointer.go has the data of a checkpoint, and
 // cadence.go times the periodic ones.
+//
+// Terms and names from other files:
+//   - m.ckpt.n numbers the checkpoint, and m.ckpt.phase is its step, or 0 if none is under way.
+//     m.ckpt.pending has the reasons for the next one.
+//   - A divergence is a difference between the outputs of the two copies. A checkpoint covers the
+//     output that the VM sent before it.
+//   - In Syncing the VM is being copied to a new secondary, which ends with a first checkpoint
+//     (syncing.go).
+//   - findSickPart returns what the secondary's host has reported as slow (sick.go).
 
 // reasons are the different causes of one checkpoint, in their order.
 type reasons struct{ list []string }

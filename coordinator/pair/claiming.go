@@ -16,6 +16,28 @@ import (
 // A swap is a compare-and-swap of the record at the witness. To fence a host is to run the
 // configured command that stops all its output, as by cutting its power. A waiver is the
 // secondary's promise not to take over.
+//
+// The state Fenced is not that fencing: it means that this host has lost, and ends its own QEMU.
+//
+// A claim has one of three origins (type How), which says what becomes of the held output:
+//   - Released: this host was the primary, and releases all output that it holds.
+//   - TakeOver: this host was the secondary, and sends the output that was not released yet.
+//   - Alone: this host had no partner, as at a start or an adoption.
+//
+// A disk write is "unheard" if the VM made it while its output was blocked, so that no client knows
+// of it. Identity.Cut marks the following writes as unheard in the history of the disks, which
+// later decides whether a copy may overwrite the images here.
+//
+// Terms and names from other files:
+//   - m.qemu is the local QEMU (local_qemu.go). Its id is 0 if there is none. Fields such as
+//     launching and ending have the number of an action that is under way, or 0.
+//   - m.owner has the newest known ownership record (package ownership). The record's Speaker is
+//     the primary's host, and its Standby the secondary's. SwapOp is not 0 while a write is in
+//     flight, and ArbiterDown says that the witness does not answer.
+//   - A start is held while something forbids a boot, such as maintenance. explainHeldStart says
+//     why, and toHeld waits in Idle (maintenance.go).
+//   - The event restarted says that the other host's colod is a new process, which has lost the
+//     session.
 
 // claimingState handles Claiming.
 type claimingState struct {
@@ -38,8 +60,8 @@ type claim struct {
 	// the record is claimed only after the local QEMU has left COLO; until then the other host can
 	// continue with the VM
 	waits bool
-	// the claim is delayed, because clients reach the other host better, and that host may have cut
-	// the streams to take over
+	// the first swap waits for one RecordPoll: clients reach the other host better, so that host
+	// gets a head start for the record
 	defers  bool
 	still   bool   // the local QEMU is paused, and stays so until the record is won
 	missing bool   // the other host does not answer, and may have the VM
@@ -47,7 +69,7 @@ type claim struct {
 	won     bool   // the record names this host alone
 	fencing uint64 // operation of the Fence under way; 0 = none
 	failed  int    // fencings in a row that failed
-	tries   int    // swaps and reads that did not help
+	tries   int    // failed swaps and reads; askForce judges by them if the witness is lost
 	rival   rival  // the host that gets the VM if QEMU cannot be launched here; see yield.go
 }
 
@@ -79,7 +101,7 @@ func (m *Machine) toClaiming(c claim, reason string) {
 	}
 	m.cutSession()
 	if role == Speaker && m.qemu.id != 0 {
-		m.cfg.Identity.Cut() // notes that no client learns of the disk writes from now on
+		m.cfg.Identity.Cut() // the output is blocked, so the following disk writes are unheard
 	}
 	m.become(Claiming, role, reason)
 	if m.qemu.id != 0 && !c.still {
@@ -125,7 +147,8 @@ func (st *claimingState) handleQEMULoss(why string) {
 	}
 }
 
-// stage returns what is left to be done with the local QEMU when the record is won.
+// stage returns the step with which Promoting begins. A QEMU that was kept paused must still leave
+// COLO (promoteFree). Any other has been told to, so only the data path is opened (promoteSpeak).
 func (c *claim) stage() promoteStage {
 	if c.still {
 		return promoteFree
@@ -165,7 +188,7 @@ func (st *claimingState) handleEvent(ev Event) {
 			m.clock.set(timerRetry, m.cfg.RecordPoll)
 		}
 	case RecordRead:
-		// Only a read that follows a swap of unknown outcome decides here.
+		// While a swap is in flight, its answer decides, and a read is ignored.
 		if m.owner.SwapOp != 0 {
 			return
 		}
@@ -182,12 +205,13 @@ func (st *claimingState) handleEvent(ev Event) {
 		case timerRetry:
 			switch {
 			case st.won && !m.owner.MayChange():
-				// The record is won, and no write is open. What remains is the fencing.
+				// The record is won, and no swap of this host is in flight or has an unknown
+				// outcome. What remains is the fencing, which is tried again after a failure.
 				st.finish()
 			default:
 				if m.qemu.id != 0 {
-					// A secondary's copy has by now run on its own, and no longer just mirrors the
-					// primary.
+					// The claim takes long. A secondary's copy has by now run on its own with its
+					// output blocked, so its disk writes are unheard too.
 					m.cfg.Identity.Cut()
 				}
 				m.rereadRecord()
@@ -195,7 +219,7 @@ func (st *claimingState) handleEvent(ev Event) {
 		case timerWaiver:
 			st.seekWaiver()
 		case timerGrace:
-			m.graceOver()
+			m.graceOver() // a shutdown was under way, and the VM's time for it is over
 		}
 	case PeerDown:
 		if ev.Peer == st.node {
@@ -246,7 +270,9 @@ func (st *claimingState) evaluateRecord() {
 	m := st.m
 	switch {
 	case m.owner.IsReleasedHere() && m.qemu.id == 0 && m.qemu.ending == 0 && !m.qemu.unmanaged:
-		st.writeClaim() // QEMU died while the VM's release was being recorded
+		// The record says that this host has released the VM, to run on without colod (release.go).
+		// But no QEMU is left here, under colod or outside it (unmanaged), so claim the VM again.
+		st.writeClaim()
 	case m.owner.Record.Ended:
 		m.toStopped(m.owner.Record.Reason, stopEnd)
 	case m.owner.OwnsAlone():
@@ -283,6 +309,7 @@ func (st *claimingState) finish() {
 	case st.canGiveBack():
 		st.giveBack("QEMU on host " + m.cfg.Self + " died")
 	case m.explainHeldStart() != "":
+		// The VM would have to boot, and something forbids that now, such as maintenance.
 		m.toHeld(st.reason + "; QEMU on this host is gone")
 	default:
 		reason := st.reason

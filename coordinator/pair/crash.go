@@ -12,6 +12,17 @@ import (
 // Most of the time both copies crash. Then the VM is reset, and the next checkpoint makes the
 // copies equal again. If only the primary has crashed, the secondary takes over. If only the
 // secondary has crashed, a checkpoint overwrites it with the primary's state.
+//
+// Terms and names from other files:
+//   - Speaker is the primary, Solo means unprotected, and m.partner is the host of the other copy.
+//   - The watchdog device is a timer in the VM that expires unless the operating system resets it.
+//   - timerCrash calls judgeCrash. haltWait is a short wait, and haltAgain the wait before
+//     something is checked again.
+//   - timerGrace is set while the VM is being shut down (shutdown.go).
+//   - m.remedy gives a faulty secondary up ("drops" it), or offers the secondary a takeover
+//     (remedy.go).
+//   - m.syncing.step is how far the copy to a new secondary is (syncing.go). In syncArming its
+//     first checkpoint is taken, and in syncRecording it is written into the ownership record.
 
 // CrashKind is how a guest operating system has crashed.
 type CrashKind string

@@ -8,6 +8,15 @@ import (
 	"colod/coordinator/arbiter"
 )
 
+// This file lists the input of the pair machine. action.go lists its output, which the comments
+// here cite as "the result of". The driver (package driver) does all I/O for the machine.
+//
+// The record is the ownership record, and its generation grows with each write. A session is one
+// copy of the VM to a secondary, and the protection that follows. The data path carries the VM's
+// network frames, and can compare, hold or block its output. N is the number of a checkpoint. In a
+// result, an Err of "" means success. To release a VM is to let its QEMU keep running without colod
+// (release.go).
+
 // Event is something that has happened, and that the driver reports to the machine. The result of
 // an action carries the action's Op number. A result whose number is not the awaited one is old,
 // and is ignored.
@@ -36,7 +45,9 @@ type (
 	// of colod from others.
 	Start struct {
 		Boot uint64
-		Heir uint64 // Generation of the last Inherit that was carried out; 0 = none
+		// Heir is the generation for which the disks here were last noted as current (see the
+		// action Inherit); 0 if there is no such note.
+		Heir uint64
 		Last Newest // as a former run of colod has saved it
 	}
 	// ArbiterMoved says that the host uses another witness from now on, which inherits the record.

@@ -7,6 +7,21 @@ import "colod/coordinator/arbiter"
 // to the rule that the record decides, and the operator is responsible for making sure that the
 // other host sends no output. The record is written as soon as possible. If another host has won it
 // by then, the local QEMU is ended.
+//
+// Terms and names from other files:
+//   - m.owner has the newest known ownership record (package ownership). The record's Speaker is
+//     the primary's host, and its Standby the secondary's. SwapOp is not 0 while a write is in
+//     flight, and ArbiterDown says that the witness does not answer.
+//   - In Claiming, this host tries to win the record. It then fences the other host if that is
+//     configured, as by cutting its power (claiming.go).
+//   - A record is stale if the witness went back to an older one. m.claiming.against is the
+//     generation of a record that the operator overrules.
+//   - m.qemu is the local QEMU (local_qemu.go). Its id is 0 if there is none. Fields such as
+//     launching and ending have the number of an action that is under way, or 0.
+//   - The stage says whether QEMU must be launched or leave COLO first (promoting.go). Alone,
+//     Released and TakeOver (type How) say that a new unprotected primary had no other copy, was
+//     the primary, or was the secondary. That decides what becomes of its held output.
+//   - In Fenced, this host blocks the output of its own QEMU, and ends that QEMU.
 
 // askForce handles an operator's forced failover. What is forced depends on the state: skipping the
 // fencing, continuing without the record, starting from the local disks, or overwriting a stale

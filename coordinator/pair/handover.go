@@ -6,6 +6,16 @@ import "time"
 // QEMU here until the secondary serves clients. A failover ends the QEMU here first. planned.go has
 // both. beginSwitchover and beginFailover return why they refuse, or "" if they have begun.
 // timerGrace is set while the VM is being shut down.
+//
+// Terms and names from other files:
+//   - Speaker is the primary. In Solo the VM is unprotected, and in Syncing it is being copied to a
+//     secondary. In Claiming and Promoting, this host is becoming the unprotected primary.
+//   - m.qemu is the local QEMU (local_qemu.go). Its id is 0 if there is none. Fields such as
+//     launching and ending have the number of an action that is under way, or 0.
+//   - m.remedy gives a faulty secondary up ("drops" it), or offers the secondary a takeover
+//     (remedy.go).
+//   - m.saving is set while the VM's memory is being saved for a snapshot.
+//   - toHeld waits in Idle, and starts no VM.
 
 // handover moves the VM away before this host shuts down. Another host takes the VM over. If none
 // can, the VM is shut down, and the ownership record keeps naming this host, so that the next colod

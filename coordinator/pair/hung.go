@@ -8,6 +8,17 @@ package pair
 // answer (Slow), or the local copy is broken, as by a failed disk (neither). timerGrace is set
 // while the VM is being shut down, which ends QEMU anyway. remedy.go gives a secondary up ("drops"
 // it), or offers it a takeover.
+//
+// Terms and names from other files:
+//   - Speaker is the primary, Solo means unprotected, and m.partner is the host of the other copy.
+//   - m.qemu.ending is not 0 while QEMU is being ended.
+//   - handOver asks the other host to take over, and handleLostVM starts the VM again here.
+//   - To claim is to try to write this host alone into the ownership record (claiming.go).
+//     Released, in a claim or a promotion, says that this host was the primary, and releases the
+//     output that it holds.
+//   - m.syncing.step is how far the copy to a new secondary is (syncing.go). In syncArming its
+//     first checkpoint is taken, and in syncRecording it is written into the ownership record.
+//   - In Fenced, this host blocks the output of its own QEMU, and ends that QEMU.
 
 // handleHungQEMU handles the driver's report that the local QEMU is of no use any more, although
 // nobody paused it.

@@ -16,6 +16,22 @@ import (
 // secondary's. Its generation grows with each write. To claim the VM is to write this host alone
 // into the record (claiming.go). A start is held while something forbids it, such as maintenance or
 // outdated images (see explainHeldStart).
+//
+// Terms and names from other files:
+//   - m.qemu is the local QEMU (local_qemu.go). Its id is 0 if there is none. Fields such as
+//     launching and ending have the number of an action that is under way, or 0.
+//   - m.qemu.unmanaged says that a QEMU runs the VM here without colod.
+//   - m.qemu.paused says that the VM is paused, keepPaused that an operator wants it paused, and
+//     resumeWhenFreed that colod has paused it and resumes it when QEMU has left COLO.
+//   - m.owner.OtherCopy is the host that may have the VM besides the primary: the secondary, or a
+//     host that has handed the VM over (package ownership).
+//   - A claim with Alone is for a host that is in no session. missing says that the other host does
+//     not answer and may have the VM, so that it is fenced if that is configured.
+//   - promoteLaunch launches QEMU, and promoteFree makes a running QEMU leave COLO. Both then let
+//     the output reach clients (promoting.go).
+//   - In Fenced, this host blocks the output of its own QEMU, and ends that QEMU.
+//   - The stop mode says what is left to do on the way to Stopped: nothing (stopKeep), end QEMU
+//     (stopEnd), or also write the end into the record (stopRecord).
 
 // waiting says what Idle waits for.
 type waiting uint8
@@ -193,6 +209,7 @@ func (st *idleState) chooseState() {
 		// The QEMU here is the paused former primary of a switchover (kept.go).
 		st.awaitHandover()
 	case m.ranUnderFormerArbiter():
+		// The QEMU here was the primary by the record of a replaced witness (record.go).
 		st.awaitNewPrimary()
 	case m.owner.Record.Standby == m.cfg.Self:
 		st.chooseAsSecondary()

@@ -68,7 +68,8 @@ type Machine struct {
 	net      network
 	maint    maintenance
 	hold     startHold
-	damage   Damaged
+	// damage says which host's images are known to be damaged, if any.
+	damage Damaged
 
 	// Handlers. Each keeps the data of one state, or of an operation that spans several states, and
 	// handles its events. They point back to Machine, to use the parts and to make transitions.
@@ -203,6 +204,7 @@ func (m *Machine) dispatch(ev Event) {
 	if !m.observe(ev) {
 		return
 	}
+	// A planned operation, such as a release, may take the event before the state does (ops.go).
 	if m.planner.step != planNone {
 		if o := operationOf(m.planner.op); o != nil && o.step != nil && o.step(&m.planner, ev) {
 			return
@@ -245,10 +247,12 @@ func (m *Machine) dispatch(ev Event) {
 // only waits for a witness that does not answer.
 func (m *Machine) settle() {
 	m.hold.isPast = m.hold.isPast || m.qemu.id != 0
+	// A stranger is a host that uses another witness, and may run the VM too (stranger.go).
 	m.yieldToStranger()
 	m.wish.advance()
 	m.shutdown.advance()
 	m.handover.advance()
+	// Move the VM if clients would reach it better on the other host.
 	m.moveIfUnreachable()
 	m.selection.advance()
 	m.announceIdentity()

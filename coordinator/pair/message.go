@@ -15,6 +15,15 @@ import (
 	"colod/internal/site/identity"
 )
 
+// This file has the protocol between the pair machines of a VM's hosts. A session is one copy of
+// the VM to a secondary, and the protection that follows. It begins with Prepare, Prepared and
+// Armed. The record is the ownership record, and its generation grows with each write. To claim the
+// record is to try to write the own host into it as the only one.
+//
+// A Cause is the kind of a reason, by which code decides (cause.go). Earlier releases send none, so
+// findCause then derives it from the reason's words (earlier.go). A spare is a host that may run a
+// secondary although the VM does not list it.
+
 // Message is what the machines of a VM's hosts send to each other. A lost message is repeated, or
 // the ownership record makes it unnecessary. No message makes a host the primary: only the record
 // does.
@@ -168,8 +177,8 @@ type (
 	// HandOver asks the secondary for a planned takeover. The sender's copy of the VM is paused or
 	// ended, and sends no more output. With Check, the message only asks whether the secondary
 	// could take over, and the answer is Prepared or Refused. Such a question has a Reason only
-	// after a fault. Paused says that the sender's copy is paused, so that the disks of both hosts
-	// are equal.
+	// after a fault, and a host that is drained or shutting down does not refuse it then.
+	// Paused says that the sender's copy is paused, so that the disks of both hosts are equal.
 	HandOver struct {
 		Check      bool   `json:"check,omitempty"`
 		Paused     bool   `json:"paused,omitempty"`
@@ -289,6 +298,7 @@ func (m Status) check() error {
 			return err
 		}
 	}
+	// The limit of 1000 days is far above longAge, which a host reports for an unknown age.
 	if m.AgeMS < 0 || m.AgeMS > longAge.Milliseconds()*1000 {
 		return fmt.Errorf("age of the VM of %d ms is out of range", m.AgeMS)
 	}

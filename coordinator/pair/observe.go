@@ -6,6 +6,18 @@ import (
 	"colod/internal/wiretext"
 )
 
+// This file has the first handling of every event, before the handler of the present state sees it.
+//
+// Terms and names from other files:
+//   - takeResult reports whether a result is that of the awaited action, and then ends the wait.
+//   - Machine has one field for each part and handler, such as m.wish or m.selection. Most are in
+//     the file of the same name. m.owner has the ownership record, m.path is the data path, and
+//     m.choice searches for a secondary's host.
+//   - Start.Heir is the generation of the record for which the disks here were noted as current.
+//   - A wish is a stored request to restart the VM (wish.go).
+//   - The event restarted says that the other host's colod is a new process, which has lost the
+//     session.
+
 // observe applies the rules that hold in every state. Machine.dispatch calls it before the handler
 // of the present state. It updates what the machine knows, and drops events that belong to an
 // earlier operation, QEMU or session. It reports whether the state's handler is to see the event.

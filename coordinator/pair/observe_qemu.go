@@ -4,6 +4,16 @@ import "colod/coordinator/pair/internal/coldstart"
 
 // This file is the part of Machine.observe that handles the local QEMU: its own events, and the
 // results of actions on it. In the names of these events, VM means the QEMU process.
+//
+// Terms and names from other files:
+//   - m.qemu is the local QEMU (local_qemu.go). Its id is 0 if there is none. Fields such as
+//     launching and ending have the number of an action that is under way, or 0.
+//   - takeResult reports whether a result is that of the awaited action, and then ends the wait.
+//   - m.qemu.paused says that the VM is paused, keepPaused that an operator wants it paused, and
+//     resumeWhenFreed that colod has paused it and resumes it when QEMU has left COLO.
+//   - A halt is a pause that QEMU has made without being asked, as at a disk error (halted.go).
+//   - m.qemu.coldStartAt is when the VM was booted here; 0 if it was found, adopted or copied.
+//   - timerGrace is set while the VM is being shut down (shutdown.go).
 
 // findQEMUID returns the ID of the QEMU that an event comes from. ok is false for all other events,
 // including the results of actions.
@@ -98,7 +108,9 @@ func (m *Machine) observeQEMUResult(ev Event) bool {
 			m.qemu.id, m.qemu.paused, m.qemu.keepPaused = ev.Op, ev.Paused, ev.Paused
 			m.qemu.migratedAway, m.qemu.foundAsSecondary, m.qemu.coldStartAt = ev.Left, ev.Copy, 0
 			if !ev.Copy {
-				m.cfg.Identity.Cut() // replication has ended with the earlier colod
+				// Replication has ended with the earlier colod, so the history of the disks marks
+				// the following writes as unknown to clients.
+				m.cfg.Identity.Cut()
 			}
 		}
 		m.sendStatus() // until now this host reported that it may have a QEMU
@@ -111,6 +123,8 @@ func (m *Machine) observeQEMUResult(ev Event) bool {
 		m.resetCrash("")
 		if ev.Err == "" {
 			m.qemu.id, m.qemu.unmanaged = ev.Op, false
+			// QEMU runs from the images, so what was found out or forced about them no longer
+			// counts.
 			m.disks.Files, m.disks.Forced = coldstart.Images{}, false
 			if ev.Outside {
 				m.qemu.coldStartAt = 0

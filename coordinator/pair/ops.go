@@ -5,6 +5,11 @@ import (
 	"colod/internal/wiretext"
 )
 
+// This file has the table of the operations that an operator can request. The machine finds a
+// request's handler in it (ask.go), and the manual's page of states is generated from its texts
+// (docs.go). The planner carries out planned changes of roles (planned.go). Stopped has settled
+// when no QEMU is left, and no write of the ownership record is due (stopped.go).
+
 // Op is an operation on a VM that an operator can request. An Ask carries it to the machine.
 type Op string
 

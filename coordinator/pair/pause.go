@@ -5,6 +5,22 @@ import "time"
 // This file handles an operator's requests to pause, resume and reset the VM. It also follows what
 // others do to the VM: a migration by another program, and a power-off that may be part of a
 // reboot.
+//
+// Terms and names from other files:
+//   - m.qemu.paused says that the VM is paused, keepPaused that an operator wants it paused, and
+//     resumeWhenFreed that colod has paused it and resumes it when QEMU has left COLO. pausing and
+//     resetting are not 0 while those actions are under way.
+//   - Speaker is the primary, and Solo means unprotected.
+//   - m.requests.forward sends a request to the primary's host, and reports whether it could. add
+//     and addForwarded keep a request for a later answer (requests.go).
+//   - m.planner carries out switchovers, failovers, moves and releases (planned.go). Its step is
+//     planNone if none is under way.
+//   - m.syncing.step is how far the copy to a new secondary is (syncing.go). In syncArming its
+//     first checkpoint is taken, and in syncRecording it is written into the ownership record.
+//   - timerGrace is set while the VM is being shut down (shutdown.go).
+//   - m.saving is set while the VM's memory is being saved for a snapshot.
+//   - m.qemu.halt is set if QEMU has paused the VM without being asked, as at a disk error
+//     (halted.go).
 
 // askPause handles a request to pause the VM. It returns why it cannot, or "".
 func (m *Machine) askPause(a Ask) string {

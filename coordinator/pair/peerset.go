@@ -14,6 +14,14 @@ import (
 // A stranger is a host that uses another witness. A rival is a stranger that runs the VM or may
 // start it (stranger.go). A generation is the number of an ownership record, which grows with each
 // write.
+//
+// Terms and names from other files:
+//   - A Status is what another host reports of itself (message.go). Its HasVM says that a QEMU runs
+//     there, Arbiter names its witness, and Identity is the history of its disks.
+//   - The role Speaker is the primary. A host in Standby has no copy, and could run a secondary. In
+//     Claiming and Promoting, a host is still becoming the primary.
+//   - cfg.Identity compares the histories of the hosts' disks (package identity).
+//   - A drained host refuses secondaries, because an operator is emptying it (drain.go).
 
 // peerSet tracks the other hosts: those of the VM's list, and others that the ownership record or
 // the choice of a secondary has named. It is in this package because it reads Status, whose

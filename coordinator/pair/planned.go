@@ -17,6 +17,24 @@ import (
 // "The record" is the ownership record, and a swap is a compare-and-swap of it at the witness.
 // timerGrace is set while the VM is being shut down. Machine.unusable is set while the session is
 // broken, and it is not decided yet which copy continues.
+//
+// Terms and names from other files:
+//   - m.owner has the newest known ownership record (package ownership). The record's Speaker is
+//     the primary's host, and its Standby the secondary's. SwapOp is not 0 while a write is in
+//     flight, and ArbiterDown says that the witness does not answer.
+//   - m.choice is the state of the search for a secondary's host (chooser.go). Its demote has other
+//     hosts tried first. Its restore has the VM protected again even without automatic protection.
+//   - m.remedy gives a faulty secondary up ("drops" it), or offers the secondary a takeover
+//     (remedy.go).
+//   - m.handover.on says that this host is shutting down (handover.go).
+//   - m.saving is set while the VM's memory is being saved for a snapshot.
+//   - m.qemu.paused says that the VM is paused, keepPaused that an operator wants it paused, and
+//     resumeWhenFreed that colod has paused it and resumes it when QEMU has left COLO.
+//   - Released, in a claim or a promotion, says that this host was the primary, and releases the
+//     output that it holds.
+//   - In Fenced, this host blocks the output of its own QEMU, and ends that QEMU.
+//   - explainUnreachable and explainDamage object to a host on which clients would not reach the
+//     VM, or whose disks are damaged.
 
 // planStep is the step that a planned change of roles has reached on the primary.
 type planStep uint8

@@ -7,6 +7,21 @@ import "colod/internal/wiretext"
 //
 // To free QEMU is to make it leave COLO. To open the data path is to let the VM's output reach
 // clients without comparison.
+//
+// Terms and names from other files:
+//   - m.qemu is the local QEMU (local_qemu.go). Its id is 0 if there is none. Fields such as
+//     launching and ending have the number of an action that is under way, or 0.
+//   - Alone, Released and TakeOver (type How) say that a new unprotected primary had no other copy,
+//     was the primary, or was the secondary. That decides what becomes of its held output.
+//   - m.forced says that this host is the primary without having won the ownership record
+//     (force.go).
+//   - To yield is to give the VM to the other host, the rival, because QEMU cannot be launched here
+//     (yield.go).
+//   - A start is held while something forbids a boot, such as maintenance. explainHeldStart says
+//     why, and toHeld waits in Idle (maintenance.go).
+//   - In Fenced, this host blocks the output of its own QEMU, and ends that QEMU.
+//   - The stop mode says what is left to do on the way to Stopped: nothing (stopKeep), end QEMU
+//     (stopEnd), or also write the end into the record (stopRecord).
 
 // promoteStage is the step with which Promoting begins.
 type promoteStage uint8
@@ -95,6 +110,7 @@ func (st *promotingState) handleEvent(ev Event) {
 	case VMLaunched:
 		switch {
 		case ev.Err != "" && ev.Outside:
+			// A QEMU runs the VM here without colod, and could not be adopted.
 			st.abandonAdoption(ev.Err)
 			return
 		case ev.Err != "":

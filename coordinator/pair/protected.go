@@ -10,6 +10,21 @@ package pair
 // session is broken, and it is not decided yet which copy continues. A claim with Released lets
 // this host continue unprotected, and releases its held output, once it has won the ownership
 // record.
+//
+// Terms and names from other files:
+//   - m.owner has the newest known ownership record (package ownership). The record's Speaker is
+//     the primary's host, and its Standby the secondary's. SwapOp is not 0 while a write is in
+//     flight, and ArbiterDown says that the witness does not answer.
+//   - In a claim, gaveUp says that the other host is known to send no more output, so that it need
+//     not be fenced.
+//   - m.choice is the state of the search for a secondary's host (chooser.go). Its demote has other
+//     hosts tried first.
+//   - m.ckpt has the checkpoint under way, and the time of the next periodic one (timerIdle). That
+//     one may be postponed (cadence.late) until the event Moment says that no client waits.
+//   - m.handover.on says that this host is shutting down. m.handover.down says that the VM is being
+//     shut down for that, and is to start again with the host (handover.go).
+//   - The event restarted says that the other host's colod is a new process, which has lost the
+//     session.
 
 // toProtectedPrimary enters Protected as the primary, once the ownership record names the
 // secondary.

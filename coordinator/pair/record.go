@@ -14,6 +14,14 @@ import (
 // A namesake is another machine with this host's name. The record's generation grows with each
 // write. Machine.forced is set while this host is the primary without having won the record
 // (force.go).
+//
+// Terms and names from other files:
+//   - The record's Speaker is the primary's host, and its Standby the secondary's. Arbiter means
+//     the witness.
+//   - Usurped means that a namesake has written the record. A stranger is a host that uses another
+//     witness.
+//   - m.claiming.against is the generation of a record that an operator overrules, or 0.
+//   - takeResult reports whether a result is that of the awaited action, and then ends the wait.
 
 // swapRecord asks the witness to replace the ownership record with next.
 func (m *Machine) swapRecord(next arbiter.Record, reason string) {

@@ -17,6 +17,19 @@ import (
 //
 // So QEMU is never ended under such a record. No host starts the VM a second time either, because
 // only the releasing host can tell whether that QEMU still runs.
+//
+// Terms and names from other files:
+//   - m.owner has the newest known ownership record (package ownership). The record's Speaker is
+//     the primary's host, and its Standby the secondary's. SwapOp is not 0 while a write is in
+//     flight, and ArbiterDown says that the witness does not answer.
+//   - m.planner carries out switchovers, failovers, moves and releases (planned.go). Its step is
+//     planNone if none is under way.
+//   - m.handover.on says that this host is shutting down (handover.go).
+//   - timerGrace is set while the VM is being shut down (shutdown.go).
+//   - m.saving is set while the VM's memory is being saved for a snapshot.
+//   - m.forced says that this host is the primary without having won the record (force.go).
+//   - A swap is a compare-and-swap of the record. A write is unconfirmed if it got no answer, and
+//     may still be applied.
 
 // askRelease handles a request to release the VM. It returns why it cannot, or "".
 func (m *Machine) askRelease(a Ask) string {

@@ -10,6 +10,20 @@ import (
 // answer, the primary asks for a waiver instead: the secondary ends its copy, and promises not to
 // take over (waived.go). An offer asks the secondary's host whether it could take over. It ends
 // with leave if that host agrees, and with stay otherwise.
+//
+// Terms and names from other files:
+//   - m.owner has the newest known ownership record (package ownership). The record's Speaker is
+//     the primary's host, and its Standby the secondary's. SwapOp is not 0 while a write is in
+//     flight, and ArbiterDown says that the witness does not answer.
+//   - m.partner is the other host of the present session, which is one copy of the VM to a
+//     secondary and the protection that follows.
+//   - m.planner carries out switchovers, failovers, moves and releases (planned.go). Its step is
+//     planNone if none is under way.
+//   - m.unusable is set while the session is broken, and it is not decided yet which copy
+//     continues.
+//   - Released, in a claim or a promotion, says that this host was the primary, and releases the
+//     output that it holds. promoteFree makes QEMU leave COLO first.
+//   - In Switching, the primary waits for the takeover that it has asked for (switching.go).
 
 // remedy takes the two steps that a protected primary chooses because a part of a host is faulty or
 // slow: it gives its secondary up, or it lets that secondary take over. It takes each step only

@@ -11,6 +11,11 @@ import (
 // A request's field from names the host that has forwarded it here, and its field to names the host
 // to which this host has passed it on. Both are "" for a request that is made and handled here. An
 // answer of "" means success.
+//
+// A request is an Ask (event.go). Its field step marks one that selection.go has made itself. The
+// table operations (ops.go) says for each operation which states fulfil a request (done) or fail it
+// (lost), and whether it waits in Stopped until nothing is under way (settles). Record.Speaker is
+// the primary's host in the ownership record.
 
 // requestQueue holds operators' requests until they are answered.
 type requestQueue struct {

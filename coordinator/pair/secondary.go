@@ -7,6 +7,21 @@ import "colod/coordinator/pair/internal/ownership"
 // follows the primary, its host keeps a stored note that its disks are current (the heir's note),
 // with which it may boot the VM after a power cut. A waiver is this host's promise not to take over
 // (waived.go).
+//
+// Terms and names from other files:
+//   - m.owner has the newest known ownership record (package ownership). The record's Speaker is
+//     the primary's host, and its Standby the secondary's. SwapOp is not 0 while a write is in
+//     flight, and ArbiterDown says that the witness does not answer.
+//   - m.disks.Generation is the record's generation for which the heir's note holds, or 0.
+//     saveDisksCurrent writes the note, and deletes it with 0.
+//   - In a claim, gaveUp says that the primary is known to send no more output. planned says that
+//     the primary keeps its QEMU until this host serves clients.
+//   - m.handover.on says that this host is shutting down (handover.go).
+//   - A drained host (m.drain.on) refuses secondaries and planned moves, because an operator is
+//     emptying it (drain.go).
+//   - In Fenced, this host blocks the output of its own QEMU, and ends that QEMU.
+//   - The event restarted says that the other host's colod is a new process, which has lost the
+//     session.
 
 // secondaryState handles Protected and Checkpointing on the secondary.
 type secondaryState struct {

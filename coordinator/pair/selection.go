@@ -13,6 +13,15 @@ import (
 // older one. A wish is a stored request to restart the VM (wish.go). Disks.Judge returns the state
 // of the local images: Lost is why they may be outdated, and Useless says that nothing can boot
 // from them.
+//
+// Terms and names from other files:
+//   - m.qemu is the local QEMU (local_qemu.go). Its id is 0 if there is none. Fields such as
+//     launching and ending have the number of an action that is under way, or 0.
+//   - m.admit handles a request as if an operator had made it. An Ask with step is made by this
+//     file, and its answer arrives in m.requests.stepAnswer.
+//   - m.hold.settings says why the VM's settings forbid a start on this host, or is "" (hold.go).
+//   - A drained host (m.drain.on) refuses secondaries and planned moves, because an operator is
+//     emptying it (drain.go).
 
 // selection decides on which host's disks the VM continues. There are two cases. After the
 // histories of the hosts' disks have parted, an operator chooses a host (identity.OpChoose). That

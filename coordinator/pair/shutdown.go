@@ -7,6 +7,24 @@ import (
 	"colod/internal/wiretext"
 )
 
+// This file handles the requests to shut the VM down, and the grace period that the VM has for
+// that.
+//
+// Terms and names from other files:
+//   - Speaker is the primary. Solo means unprotected, and in Claiming, Promoting, Switching and
+//     Fenced the hosts' roles are changing (state.go).
+//   - m.qemu is the local QEMU (local_qemu.go). Its id is 0 if there is none. Fields such as
+//     launching and ending have the number of an action that is under way, or 0.
+//   - m.handover.on says that this host is shutting down. m.handover.down says that the VM is being
+//     shut down for that, and is to start again with the host (handover.go).
+//   - m.planner carries out switchovers, failovers, moves and releases (planned.go). Its step is
+//     planNone if none is under way.
+//   - m.syncing.step is how far the copy to a new secondary is (syncing.go). In syncArming its
+//     first checkpoint is taken, and in syncRecording it is written into the ownership record.
+//   - m.requests.forward sends a request to the primary's host, and reports whether it could. add
+//     and addForwarded keep a request for a later answer (requests.go).
+//   - m.qemu.halt.why is set if QEMU has paused the VM without being asked (halted.go).
+
 // shutdown shuts the VM down by its power button, from whatever state the machine is in. It first
 // makes the VM able to react: it gives up a copy or a switchover, waits for a takeover, and resumes
 // a paused VM. timerGrace runs meanwhile, and QEMU is killed when that timer expires.

@@ -9,6 +9,17 @@ import (
 // A sick host still runs, but its disk or processor is so slow that it holds the VM back. The
 // driver detects that, and sends its verdict as the event HeldBack. This file chooses the response:
 // give a sick secondary up, move the VM away from a sick primary, or postpone a copy.
+//
+// Terms and names from other files:
+//   - Speaker is the primary, and m.partner is the host of the other copy.
+//   - m.choice keeps what has been learned for the next choice of a secondary's host (chooser.go).
+//     Its asked says that an operator wants the copy, and demote has other hosts tried first.
+//   - QEMU is starved if its host gives it too little time.
+//   - m.handover.on says that this host is shutting down (handover.go).
+//   - m.planner carries out switchovers, failovers, moves and releases (planned.go). Its step is
+//     planNone if none is under way.
+//   - m.remedy gives a faulty secondary up ("drops" it), or offers the secondary a takeover
+//     (remedy.go).
 
 // sickMoveRest is the least time between two attempts to move the VM away because this host is
 // sick. It keeps the VM from moving back and forth between hosts that are slow only as the primary.

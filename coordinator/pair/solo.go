@@ -8,6 +8,22 @@ import (
 
 // This file handles Solo, in which the VM runs unprotected on this host. The host polls the
 // ownership record, tries to protect the VM again, and restarts a QEMU that dies.
+//
+// Terms and names from other files:
+//   - To protect the VM is to copy it to a secondary, which is also called a synchronisation
+//     (syncing.go). timerRetry is the wait before the next attempt.
+//   - m.choice is the state of the search for a secondary's host (chooser.go). Its restore asks for
+//     protection even without AutoProtect, and permanentErr is a failure that no retry fixes.
+//   - m.cfg.Outside says that hosts which the VM does not list may be chosen.
+//   - m.forced says that this host is the primary without having won the record (force.go).
+//   - m.planner carries out switchovers, failovers, moves and releases (planned.go). Its step is
+//     planNone if none is under way.
+//   - timerGrace is set while the VM is being shut down (shutdown.go).
+//   - m.saving is set while the VM's memory is being saved for a snapshot.
+//   - A start is held while something forbids a boot, such as maintenance. explainHeldStart says
+//     why, and toHeld waits in Idle (maintenance.go).
+//   - The stop mode says what is left to do on the way to Stopped: nothing (stopKeep), end QEMU
+//     (stopEnd), or also write the end into the record (stopRecord).
 
 // toSolo enters Solo: the VM runs here unprotected.
 func (m *Machine) toSolo(reason string) {

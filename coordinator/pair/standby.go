@@ -4,6 +4,21 @@ import "colod/coordinator/pair/internal/coldstart"
 
 // This file is about a host without a copy of the VM, which the manual calls ready. Once the host
 // has accepted a request for a secondary, syncing.go and then secondary.go take its events.
+//
+// Terms and names from other files:
+//   - m.owner has the newest known ownership record (package ownership). The record's Speaker is
+//     the primary's host, and its Standby the secondary's. SwapOp is not 0 while a write is in
+//     flight, and ArbiterDown says that the witness does not answer.
+//   - Prepare is the request for a secondary. Its Guest is a fingerprint of the VM's hardware, and
+//     its Generation the version of the record that the sender knows.
+//   - m.cfg.First says that this host is the first in the VM's list, and writes the first record.
+//   - m.handover.on says that this host is shutting down (handover.go).
+//   - A drained host (m.drain.on) refuses secondaries and planned moves, because an operator is
+//     emptying it (drain.go).
+//   - m.disks decides whether the VM may boot from the disks here (package coldstart).
+//   - To claim is to try to write this host alone into the ownership record (claiming.go). missing
+//     says that the other host does not answer, and may have the VM.
+//   - In Fenced, this host blocks the output of its own QEMU, and ends that QEMU.
 
 // standbyState handles Standby, in which this host has no copy of the VM and is ready to run a
 // secondary. It also handles a primary's requests for a secondary in any state.
@@ -16,6 +31,7 @@ type standbyState struct {
 // toStandby enters Standby: no QEMU runs here, output is blocked, and the host waits for the
 // primary to ask for a secondary.
 func (m *Machine) toStandby(reason string) {
+	// If a secondary ends here, this host promises not to take over for its session (waived.go).
 	m.waive()
 	m.cutSession()
 	m.become(Standby, NoRole, reason)

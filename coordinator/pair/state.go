@@ -1,5 +1,11 @@
 package pair
 
+// This file lists the states of the pair machine (machine.go), and the moves between them. "The
+// record" is the ownership record: the witness's entry that names the VM's primary and secondary. A
+// host wins the record if it is the first to write itself there as the only one. QEMU is freed from
+// COLO when it no longer waits for the other copy. The data path is open when the VM's output
+// reaches clients without comparison.
+
 // State is the state of one VM on one host.
 type State uint8
 

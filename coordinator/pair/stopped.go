@@ -12,6 +12,18 @@ import (
 // To release a VM is to let its QEMU keep running without colod (release.go). A swap is a
 // compare-and-swap of the record, and each write raises the record's generation by one. A wish is a
 // stored request to restart the VM (wish.go).
+//
+// Terms and names from other files:
+//   - m.qemu is the local QEMU (local_qemu.go). Its id is 0 if there is none. Fields such as
+//     launching and ending have the number of an action that is under way, or 0.
+//   - m.owner has the newest known ownership record (package ownership). The record's Speaker is
+//     the primary's host, and its Standby the secondary's. SwapOp is not 0 while a write is in
+//     flight, and ArbiterDown says that the witness does not answer.
+//   - To mute is to block the VM's output. While QEMU is being released, mute gives the VM its
+//     network back instead, and endQEMU leaves QEMU running.
+//   - m.handover.on says that this host is shutting down. m.handover.down says that the VM is being
+//     shut down for that, and is to start again with the host (handover.go).
+//   - Forget is the action that removes what is stored of a deleted VM.
 
 // stopMode is what has to be done on the way to Stopped.
 type stopMode uint8
@@ -57,6 +69,7 @@ func (m *Machine) toStopped(reason string, mode stopMode) {
 	m.clock.clear(timerGrace)
 	if mode == stopRecord && m.qemu.id != 0 {
 		if m.state == Claiming {
+			// The output was blocked, so the disks' history notes writes that no client knows of.
 			m.cfg.Identity.Cut()
 		}
 		m.cfg.Identity.End() // notes the shutdown in the history of the disks

@@ -2,6 +2,23 @@ package pair
 
 import "colod/coordinator/pair/internal/ownership"
 
+// This file handles the state Switching.
+//
+// Terms and names from other files:
+//   - m.owner has the newest known ownership record (package ownership). The record's Speaker is
+//     the primary's host, and its Standby the secondary's. SwapOp is not 0 while a write is in
+//     flight, and ArbiterDown says that the witness does not answer.
+//   - m.partner is the other host of the present session, which is one copy of the VM to a
+//     secondary and the protection that follows.
+//   - A handed-over QEMU is the paused former primary. It is kept until the new primary is known to
+//     serve clients (kept.go).
+//   - To claim is to try to write this host alone into the ownership record (claiming.go). still
+//     keeps the VM paused meanwhile, and resumeWhenFreed resumes it once QEMU has left COLO.
+//   - In Fenced, this host blocks the output of its own QEMU, and ends that QEMU.
+//   - m.handover.on says that this host is shutting down (handover.go).
+//   - The event restarted says that the other host's colod is a new process, which has lost the
+//     session.
+
 // switchingState handles Switching on the primary, which has asked the secondary to take over: in a
 // switchover (planned.go), or because the local copy is faulty (remedy.go).
 type switchingState struct {

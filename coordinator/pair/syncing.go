@@ -18,6 +18,21 @@ import (
 // Each synchronisation begins a session, whose ID the messages carry, so that those of an earlier
 // attempt are ignored. The partner is the session's other host. A swap is a compare-and-swap of the
 // record at the witness.
+//
+// Terms and names from other files:
+//   - m.owner has the newest known ownership record (package ownership). The record's Speaker is
+//     the primary's host, and its Standby the secondary's. SwapOp is not 0 while a write is in
+//     flight, and ArbiterDown says that the witness does not answer.
+//   - m.ckpt is the checkpoint under way (checkpointer.go). The first checkpoint "arms" the
+//     secondary.
+//   - m.choice is the state of the search for a secondary's host (chooser.go). Its demote has other
+//     hosts tried first.
+//   - Released, in a claim or a promotion, says that this host was the primary, and releases the
+//     output that it holds.
+//   - In Fenced, this host blocks the output of its own QEMU, and ends that QEMU.
+//   - The event restarted says that the other host's colod is a new process, which has lost the
+//     session.
+//   - timerPhase limits the present step, and timerRetry repeats a request or a read.
 
 // syncStep is the step that a synchronisation has reached.
 type syncStep uint8
@@ -366,6 +381,7 @@ func (m *Machine) handleChangedRecord() {
 // abort gives up a synchronisation that has failed, which delays the next one.
 func (st *syncingState) abort(reason string) {
 	m := st.m
+	// The other host may still report the true cause of the failure (see nameLateCause).
 	m.choice.broken = brokenStream{m.session, reason}
 	m.choice.failures++
 	m.choice.none = true
@@ -416,6 +432,7 @@ func (st *syncingState) handleAsSecondary(ev Event) {
 		m.out.emit(SecondaryStopped{At: ev.At})
 	case VMResumed:
 		m.out.emit(SecondaryResumed{At: ev.At})
+		// The primary's state has overwritten this copy, which has only a crash that came with it.
 		m.resetCrash(m.peers.reportedCrash(m.partner))
 	case Received:
 		switch msg := ev.Msg.(type) {

@@ -15,6 +15,20 @@ import (
 // which is an operator's decision for one host's disks (selection.go). The view is what this host
 // reports to its driver about the restart. Here a host "claims" the start by announcing in its
 // status that it will start the VM, which has nothing to do with the state Claiming.
+//
+// Terms and names from other files:
+//   - m.owner has the newest known ownership record (package ownership). The record's Speaker is
+//     the primary's host, and its Standby the secondary's. SwapOp is not 0 while a write is in
+//     flight, and ArbiterDown says that the witness does not answer. Ended says that the VM was
+//     shut down.
+//   - A wish's Generation is the version of the record to which it belongs, Rev its own revision,
+//     and Host the host that took the request (package restart).
+//   - The view's phases: Ending while the VM is being shut down, Late while the wish still awaits
+//     that end, Off when a start is to follow, and Due when this host is to start the VM now.
+//   - timerGrace is set while the VM is being shut down (shutdown.go).
+//   - A drained host (m.drain.on) refuses secondaries and planned moves, because an operator is
+//     emptying it (drain.go).
+//   - m.selection.step is not selectNone while this host carries out a choice of disks.
 
 // Wished carries a wish, which is a stored request to restart the VM (see package restart). It is
 // both an event and an action. As an event, it brings a wish that an operator has made, or that the

@@ -12,6 +12,13 @@ import (
 	"colod/internal/site/identity"
 )
 
+// In a record, Speaker is the primary's host and Standby the secondary's. Ended says that the VM
+// was shut down, deleted or released, and the generation grows with each write. A swap is a
+// compare-and-swap of the record. A write is unconfirmed if it got no answer, and may still be
+// applied (unconfirmed.go). A record is stale if the witness went back to it, as after the restore
+// of a backup (stale.go). The record's Reason carries marks, such as that of a handover
+// (reason.go). A released VM keeps running without colod.
+
 // Tracker holds the newest known record, and the reads and swaps that are in flight.
 type Tracker struct {
 	Record  arbiter.Record // the newest known record, possibly saved by the previous run of colod
