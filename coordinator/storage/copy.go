@@ -27,8 +27,22 @@ import (
 //   - else what differs by digests, within the regions that the trails leave open (trail.go);
 //   - else what differs by digests anywhere, or everything if the other host offers no digests.
 //
-// The "talk" is the hosts' exchange of messages about their images. The overlays hold what a
-// secondary has written, and a takeover commits them into its images.
+// The terms of this file:
+//   - The "talk" is the hosts' exchange of messages about their images (link.go).
+//   - The overlays hold what a secondary has written. A takeover commits them into its images.
+//   - A round is a numbered moment at which both hosts have flushed their images. The primary's
+//     activity log lists the regions that the VM has written since the last round (rounds.go).
+//   - A trail is a host's note of the session and round in which its images were last equal to
+//     another host's. Only regions written since then can differ: the trails "leave them open".
+//   - The origin is the trail of the images from which the VM was booted (doubt.go).
+//   - A crosscheck compares the images before anything is overwritten. The other host asks for one,
+//     with talk.terms, if its records cannot prove that its images may go (crosscheck.go).
+//   - The findings, k.known(), say which host's images are or may be damaged, and whether a full
+//     comparison is still due (verify.go).
+//   - k.Book has the records of the images here. Distrust notes a "gap" in them: the images may
+//     lack earlier writes. Another host then keeps its own images instead of having them
+//     overwritten.
+//   - To "free" a QEMU is to take it out of COLO, so that it runs without the other copy.
 
 // Offer exports this host's images to the primary's host. The QEMU here has been launched as a
 // secondary, and waits for the VM's state.
@@ -108,7 +122,9 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 	var since string
 	announceCopy := func() (err error) {
 		since, err = talk.begin(func(base string) (bool, error) {
-			// No bitmap shows damage, so the copy cannot be limited to changes if there may be any.
+			// The bitmaps show only what the VM wrote, and no damage. So do not rely on them if the
+			// other host has asked for a crosscheck, if its images are known to be damaged, or if
+			// it is unknown whether any are.
 			if known := k.known(); talk.terms != nil || known.Node == s.With || known.Unknown != "" {
 				return false, nil
 			}
@@ -164,12 +180,13 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 	} else if errors.Is(err, disk.ErrUnexplained) && crosscheck != nil {
 		err = talk.failCrosscheck(s.With)
 	} else if errors.Is(err, disk.ErrUnexplained) {
-		// The images differ where the trail of the VM's boot says that they cannot. Those here get
-		// a gap, so the other host keeps its own in the next attempt.
+		// The images differ in a place that the VM has not written, so those here may be the wrong
+		// ones. Report to the other host that its images are untouched, and distrust those here. In
+		// the next attempt, the other host then keeps its own.
 		talk.spare()
 		k.Book.Distrust()
 		err = errors.Join(err, k.noteUnchecked())
-	} else if done.Whole != nil {
+	} else if done.Whole != nil { // why the images could not be compared, and were copied whole
 		k.reportFullResync(done.Whole)
 	}
 	if err == nil {
@@ -197,13 +214,16 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 	k.limitPrimaryWrites(s, t.VM, talk.rounds)
 	k.Go(k.Book.Measure)
 	k.learn(func(f *findings) { f.Origin = talk.origin })
-	// A comparison of some regions leaves a full one owed. A copy of everything that differs ends
-	// all findings of damage.
+	// If only some regions were compared, damage elsewhere would have gone unnoticed, so note that
+	// a full comparison is due. If all was compared or copied, the images are equal everywhere, and
+	// earlier findings of damage are dropped.
 	if done.Partly {
 		k.copiedChanges(s.With, changes.Moved())
 	} else if since == "" {
 		if differing := k.known().Node; differing != "" && differing != s.With {
-			k.Book.Distrust() // the finding ends here, and a third host may have the right images
+			// The finding that is dropped is about a third host, which did not get this copy. That
+			// host may have the right images, so no later copy may simply overwrite them.
+			k.Book.Distrust()
 		}
 		k.copiedWhole()
 	}
@@ -328,8 +348,9 @@ func (k *Disks) AfterFree(t platform.Turn) {
 		k.Log.Warn().Err(err).Msg("removing the rest of the former disk replication")
 	}
 	k.Loop(func(m *pair.Machine) { // runs after the errors that QEMU has reported until now
-		// A later retry would have to wait for all of the next copy.
-		// The VM may be paused if this QEMU has had a disk fault, or the log of an earlier colod.
+		// The VM may be paused at a failed write: after a disk fault of this QEMU, or because its
+		// activity log ended with an earlier colod (orphaned). Resume it now. Jobs on QEMU take
+		// turns, so a later attempt would wait until the next copy is complete.
 		if f := k.last.Load(); k.orphaned.Swap(false) || f != nil && f.vm == t.VM.ID {
 			k.tryAgain(m, t.VM)
 		}
@@ -387,9 +408,11 @@ func (k *Disks) endOrphanedLog(t platform.Turn) {
 	}
 }
 
-// Close is called when colod ends and leaves QEMU running. It takes the replication out of QEMU,
-// because the VM could not write without the activity log. Also, an earlier release could neither
-// remove the block node "gate" of package disk nor end a hold of the writes.
+// Close is called when colod ends and leaves QEMU running. k may be nil. Close takes the
+// replication out of QEMU, because the VM could not write without the activity log, which ends with
+// colod. Also, the next colod may be of an earlier release. That release could neither remove the
+// block node "gate", through which the VM's writes pass (qmp/disk/gate.go), nor let writes continue
+// that were held to bound the overlays (flow.go).
 func (k *Disks) Close(t platform.Turn) {
 	if q, err := t.VM.QMP(); err == nil && k.Replicates() {
 		k.endHold(context.Background(), q)

@@ -14,6 +14,10 @@ import (
 //
 // A difference is "excused" where the VM is known to have written, for example by an activity log
 // (rounds.go). Any other difference fails the crosscheck.
+//
+// The offer is the first message of the "talk", in which the hosts prepare a copy (link.go). With
+// it, the secondary's host sends its "terms": the disks that need a crosscheck, and where each may
+// differ. Package images chooses them.
 
 // planCrosscheck returns the crosscheck that the other host has asked for, or nil. begin is called
 // when the crosscheck has passed.
@@ -23,9 +27,9 @@ func (k *Disks) planCrosscheck(talk *talker, begin func() error) *activitylog.Cr
 	}
 	a := &activitylog.Crosscheck{Terms: talk.terms, Passed: begin}
 	// A log excuses the writes that a crash has cut off. After a shutdown it would only hide an
-	// image that was set back.
-	// So the logs count unless the VM was booted from a trail whose QEMU colod saw end (Until is
-	// 0).
+	// image that was set back. So the logs count unless the VM was booted after an end of QEMU that
+	// colod saw. The origin describes the images of that boot (doubt.go), and its Until is 0 in
+	// that case.
 	if from := k.known().Origin; from == (origin{}) || from.Until != 0 {
 		own, _ := k.layout.ReadActivity() // only the session's primary has a log
 		a.Logs = [][]byte{talk.activity, own}

@@ -17,6 +17,10 @@
 //
 // A "turn" is the right to work on QEMU between two checkpoints, see [platform.Turns]. Fields and
 // variables named VM or vm stand for the QEMU process here.
+//
+// The "pair machine" is the state machine that decides what this host does with the VM (package
+// pair). Its ownership record names the primary's host as Speaker, and the secondary's as Standby.
+// Its state Solo means that the VM runs here unprotected.
 package storage
 
 import (
@@ -199,6 +203,8 @@ func (k *Disks) Moved(m *pair.Machine, to pair.State) {
 	default:
 		return
 	}
+	// The images here are not outdated if the VM has no ownership record yet, or if that record
+	// names this host as primary or secondary.
 	mayBeCurrent := !rec.Exists() || rec.Speaker == k.Node || rec.Standby == k.Node ||
 		to == pair.Idle && m.HasVM() // the VM may still continue here
 	if mayBeCurrent {

@@ -20,6 +20,10 @@ import (
 // A trail is a host's note of the session and the round in which its images were last equal to
 // another host's (trail.go). A round is a numbered moment at which both hosts have flushed their
 // images. A trail's lease is the time up to which a change of an image counts as the VM's own.
+//
+// k.Book has the records of the images (package images). The ledger, which k.layout keeps, is a
+// separate note of an unfinished copy or takeover. The overlays hold what a secondary has written,
+// and a takeover commits them into the images.
 
 // InDoubt reports whether the images here may hold something other than what the VM has written. No
 // record of the VM's writes then shows where they differ from another host's.

@@ -24,6 +24,11 @@ import (
 //
 // The field Stopped of a kept fault is the text that explains such a pause, and "" while the VM
 // runs.
+//
+// A session is one period of replication with the other host (session.go). The pair machine
+// (package pair) decides what this host does with the VM, and two of its events end a session. With
+// COLOExit, the VM is to continue here without the other host. With VMHung, the QEMU here cannot
+// continue. A "turn" is the right to work on QEMU, which one job has at a time.
 
 // qemuFault is a disk fault, with the pair machine's number for the QEMU that has it.
 type qemuFault struct {
@@ -118,9 +123,10 @@ func (k *Disks) retry(vm *platform.Running) {
 	}
 }
 
-// tryAgain starts one attempt to resume the VM, unless another attempt waits for its turn already.
-// With a QEMU that hangs, each attempt waits for its timeout, and the end of a session would wait
-// for all of them. tryAgain is called on the pair machine's goroutine.
+// tryAgain starts one attempt to resume the VM, unless an operator wants the VM paused (HeldStill),
+// or another attempt waits for its turn already. With a QEMU that hangs, each attempt waits for its
+// timeout, and the end of a session would wait for all of them. tryAgain is called on the pair
+// machine's goroutine.
 func (k *Disks) tryAgain(m *pair.Machine, vm *platform.Running) {
 	if m.HeldStill() || !k.trying.CompareAndSwap(false, true) {
 		return
@@ -172,7 +178,9 @@ func notReplicated(err error) string { return "the disks are no longer replicate
 func (k *Disks) isStale(s *Session, f disk.Fault) bool {
 	switch f.Where {
 	case disk.Guest:
-		return k.orphaned.Load() // no disk has failed, and the VM is resumed when its QEMU is freed
+		// If the activity log or the copy in this QEMU has ended with an earlier colod (orphaned),
+		// writes fail although no disk has. AfterFree resumes the VM.
+		return k.orphaned.Load()
 	case disk.Remote:
 		// The image was cut off, or is that of an earlier session: QEMU holds such an event back
 		// for up to a second.

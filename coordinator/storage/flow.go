@@ -23,6 +23,11 @@ import (
 //
 // The overlays hold what the secondary's copy of the VM has written since the last checkpoint. A
 // "hold" makes that QEMU's writes wait until there is room again.
+//
+// A session is one period of replication with the other host (session.go). sendRound with round 0
+// only has that host flush its images (rounds.go). The block node "gate" is the one through which
+// the VM's writes pass (qmp/disk/gate.go). A "turn" is the right to work on QEMU, which one job has
+// at a time; stepper waits for it.
 
 // connectData makes one of the primary's NBD connections.
 func (s *Session) connectData(ctx context.Context) (net.Conn, error) {

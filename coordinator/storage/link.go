@@ -26,6 +26,10 @@ import (
 //   - A crosscheck compares images whose records cannot prove that they may be overwritten
 //     (crosscheck.go).
 //   - Former images are those that the secondary's host has renamed to make way for the copy.
+//   - The origin is the trail of the images from which the VM was booted (doubt.go).
+//
+// The secondary's host notes a copy in two places: in the ledger (k.layout), which says whether a
+// VM may start from the images, and in their records (k.Book), which say what they descend from.
 
 // A connection for the disks begins with one byte that says what it carries.
 const (
@@ -298,7 +302,8 @@ func (k *Disks) answer(ctx context.Context, conn net.Conn, s *Session) error {
 	}
 	if terms := s.terms.Load(); terms != nil {
 		offer.Crosscheck, offer.Activity = *terms, k.readActivity()
-		// Even a doubted trail is sent, because it can only count against the source.
+		// lastTrail is sent even if this host no longer trusts it. The trail cannot shorten the
+		// copy then. It can only make the primary's host refuse the copy, see checkOrigin.
 		if last := k.lastTrail.Load(); last != nil {
 			offer.Trail, offer.Written = &last.Trail, last.Written
 		}
@@ -335,6 +340,7 @@ func (k *Disks) answer(ctx context.Context, conn net.Conn, s *Session) error {
 		_ = flushed()
 		return fmt.Errorf("the disks were not copied to the end: %w", err)
 	}
+	// The primary's host has given the copy up before its first write, so the images are whole.
 	if w.Spare {
 		_ = flushed()
 		undoCopy()

@@ -23,6 +23,8 @@ import (
 // longer being saved.
 func (r *Requests) endProtection(ctx context.Context) error {
 	r.Post(pair.Saving{On: true})
+	// OpAlone asks the pair machine, which decides what this host does with the VM, to end the
+	// secondary. That is refused for a VM that is paused.
 	err := r.AskIf(ctx, pair.Ask{Op: pair.OpAlone, Why: "its memory is being saved for a snapshot"}, func(m *pair.Machine) error {
 		if m.Paused() || m.HeldStill() {
 			return errors.New("the VM is paused: resume it first")

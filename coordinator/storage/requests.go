@@ -19,6 +19,16 @@ import (
 	"colod/qmp"
 )
 
+// This file has the type for operators' requests, and two of them: the enlargement and the repair
+// of the disks.
+//
+// The pair machine (package pair) decides what this host does with the VM. Its role Speaker is the
+// primary, and its state Solo is unprotected. OpAlone asks it to end the secondary, and OpProtect
+// to make a new one. r.known() has the findings: Node is the host whose images are damaged, and
+// Unknown is set if that cannot be told (verify.go). Images are "unchecked" if they may have
+// changed while the VM was off (doubt.go). A host "keeps" its images by renaming them before it
+// receives a copy (package images).
+
 // Requests carries out what operators ask of a VM's disks. For a VM without disks it refuses all
 // requests.
 type Requests struct {

@@ -37,6 +37,12 @@ import (
 // A rollback's file has its stage. RollbackReady means that the copies are complete and the VM
 // still has its old images. RollbackDone means that the images are exchanged. The lock "saving"
 // admits one operation on the VM's snapshots at a time.
+//
+// Requests (requests.go) has the functions that reach the rest of colod. Where returns the state of
+// the pair machine, which decides what this host does with the VM. Record returns the ownership
+// record, whose Speaker is the primary's host, and whose Ended says that the VM was shut down.
+// Released and Arbiter are checks: they fail if a QEMU runs the VM here without colod, or if the
+// witness would not let that record be changed. The parameter tell reports progress to the caller.
 
 // Rollback gives the VM the disks of a snapshot. If the snapshot includes the memory, the VM
 // resumes from that, unless req asks for a boot. The result is the snapshot that the VM's present
@@ -86,6 +92,7 @@ func (r *Requests) replaceDisks(ctx context.Context, tell func(api.SnapshotProgr
 	defer r.rollback.busy.Store(false)
 	state, _, why := r.Where()
 	switch {
+	// The VM can be shut down, or is off because its images here are lost (restore.go).
 	case canShutDown(state), r.waitsForImages(state):
 	default:
 		return nil, fmt.Errorf("%s; try again when it runs", state.Describe(why))
@@ -328,8 +335,8 @@ func (r *Requests) exchange(ctx context.Context, back *disk.Rollback) (err error
 			err = keepsDisks(err)
 			return
 		}
-		// The replaced images may be lost or spoiled. Then the other host has the ones worth
-		// keeping.
+		// The images that are being replaced may be lost or spoiled. The other host then has the
+		// ones worth keeping, and doubtImages has it keep them.
 		if err = r.doubtImages(); err != nil {
 			err = keepsDisks(err)
 			return

@@ -20,9 +20,10 @@ import (
 // those regions have to be compared. This file starts the log and keeps it small, by rounds.
 // docs/dev/resync.md has the steps.
 //
-// A "trap" is a block node through which QEMU reports a write to colod before it carries the write
-// out (package disk, activity.go). Each host notes the last round in its trail (trail.go). Without
-// a trail, the next copy compares everything.
+// A round is a numbered moment at which both hosts have flushed their images. A "trap" is a block
+// node through which QEMU reports a write to colod before it carries the write out (package disk,
+// activity.go). Each host notes the last round in its trail: its note of when its images were last
+// equal to the other host's (trail.go). Without a trail, the next copy compares everything.
 
 // A round makes the images of both hosts durably equal up to a moment, so that the activity log and
 // the bitmaps can forget what was written before it.
@@ -148,8 +149,8 @@ func (k *Disks) endRound(ctx context.Context, vm *platform.Running, s *Session, 
 	return log.EndRound(ctx, do, round)
 }
 
-// stepper returns a function that runs one step on a QEMU. Each step waits up to verifyWait for its
-// turn.
+// stepper returns a function that runs one step on a QEMU. Only one job at a time may work on QEMU,
+// so each step waits up to verifyWait for its turn.
 func (k *Disks) stepper(vm *platform.Running) disk.Do {
 	return func(ctx context.Context, step func(context.Context, disk.QMP) error) error {
 		for limit := time.Now().Add(verifyWait); ; {

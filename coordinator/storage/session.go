@@ -17,6 +17,11 @@ import (
 	"colod/qmp/disk"
 )
 
+// This file has the state that the other files share about one session. Its "stream" carries the
+// primary's disk requests to the other host's images. The session's fields also serve the activity
+// log and its rounds (rounds.go), the trail with its lease (trail.go), and the crosscheck
+// (crosscheck.go).
+
 // Session is the disks' part of a session: one period in which this host and another one replicate
 // the VM, from the first copy on.
 type Session struct {
@@ -26,7 +31,8 @@ type Session struct {
 	Key  func(purpose string) [sha256.Size]byte // derives a key that only the two hosts know
 	// Dial makes a connection for the disks; for the primary's host only.
 	Dial func(ctx context.Context) (net.Conn, error)
-	// KeepFormer says that the primary's disks are damaged, and that those here were not.
+	// KeepFormer says that the primary's disks are damaged or may be, and that those here were not.
+	// The images here are then kept instead of being overwritten.
 	KeepFormer bool
 	// Source is the report of the primary's host on its images. Overwrite is an operator's
 	// permission to overwrite images that cannot be kept. Both are for the secondary's host.

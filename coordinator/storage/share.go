@@ -29,6 +29,11 @@ import (
 // A deleted snapshot stays in a host's list with Deleted set, so that the deletion reaches the
 // other host. "Former" images are those that a host has renamed to make way for a copy of the
 // disks. After a rollback they stay until that host has the snapshot of the replaced disks.
+//
+// A session is one period of replication with the other host (session.go). Its field saves says
+// that the other host's colod supports snapshots. The lock "saving" admits one operation on the
+// VM's snapshots at a time. A snapshot is "needed" if another VM depends on one of its images
+// (needed.go).
 
 // savedRequest is what the primary's host asks of the other one.
 type savedRequest struct {
@@ -227,8 +232,9 @@ func (k *Disks) answerSaved(ctx context.Context, conn net.Conn, s *Session) erro
 		return answer(k.savedHere())
 	case "same": // both hosts have the same snapshots, so the former images may go
 		return answer(nil, k.Book.DropFormer())
-	// The VM is shut down for a rollback, and is to start again. That is stored as a wish (package
-	// restart). A primary of this release sends its own wish too, which has a higher revision.
+	// The VM is shut down for a rollback, and is to start again. That is stored as a wish: a
+	// request for a restart (package restart). A primary of this release sends its own wish too,
+	// which has a higher revision and so replaces this one.
 	case "restart":
 		k.Loop(func(m *pair.Machine) {
 			w := restart.Wish{Rev: 1, Stage: restart.Await, Generation: m.Record().Generation, Why: restart.Restart, Grace: settings.ReadLive(k.Ctx, k.Pair).VM.Grace.D()}
@@ -298,6 +304,8 @@ func (k *Disks) sendImages(w io.Writer, s *disk.Saved, sent func(int64)) error {
 	return nil
 }
 
+// receiveImages stores the images of a snapshot that the host from sends. The snapshot is listed
+// only when all of them are on the disk.
 func (k *Disks) receiveImages(r io.Reader, s disk.Saved, from string) (err error) {
 	if err := errors.Join(k.layout.MayReceive(&s), k.refuseNeeded(s)); err != nil {
 		return err

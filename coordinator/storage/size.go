@@ -15,6 +15,11 @@ import (
 // A disk grows when both hosts have its new size in their configurations. Until then the VM is
 // protected with the present size. While the VM is unprotected, an operator may have the disk grow
 // at once, see [Requests.Resize]. This file also inspects the disks of a new or adopted QEMU.
+//
+// An "adopted" QEMU is one that an earlier colod has launched. It is "orphaned" if its writes still
+// go through that colod's activity log (rounds.go) or copy. The trail is the note of when both
+// hosts' images were last equal (trail.go). A hold makes a secondary's writes wait (flow.go). A
+// commit merges what a secondary has written into its images, after a takeover.
 
 // Sizes returns the sizes of the VM's disks in bytes, or nil if no disk is replicated.
 func (k *Disks) Sizes() []int64 {

@@ -18,6 +18,11 @@ import (
 // Book has the records of the images. The ledger is the host's note of an unfinished copy or
 // takeover. The trail says when the images were last equal to another host's (trail.go). Images
 // that may have changed are noted as "unchecked", so that the other host keeps its own (doubt.go).
+//
+// The overlays hold what a secondary has written, and a takeover commits them into the images. An
+// image is "proven" if its records show that a copy may overwrite it without loss. A crosscheck
+// supplies that proof by comparing the content (crosscheck.go), and the "terms" say where it may
+// differ.
 
 // openBook reads the records of the images. It is called before this host stores anything else for
 // the VM, because it looks for the directory of the VM's reports. A release that kept no records

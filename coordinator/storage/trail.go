@@ -28,6 +28,16 @@ import (
 // the host's note of an unfinished copy or takeover. In this file, incoming says that the QEMU to
 // be launched is a secondary, and chosen that an operator has forced the start from the images
 // here.
+//
+// Other files define these terms:
+//   - The activity log lists the regions that the primary has written since the last round
+//     (rounds.go). QEMU's bitmaps record written blocks too, but end with that QEMU.
+//   - The overlays hold what a secondary has written. A takeover commits them into the images, and
+//     the ledger's Promoted says that this is not finished.
+//   - A crosscheck compares two hosts' images before one is overwritten (crosscheck.go). It follows
+//     a "blind" boot: one from an image whose times cannot show that it was unchanged.
+//   - The origin is the trail of the images from which the VM was booted (doubt.go).
+//   - The findings, k.known(), have the origin, and say whose images are damaged (verify.go).
 
 // trail is a [disk.Trail] with what shows that nobody else has written the images.
 type trail struct {
@@ -248,6 +258,7 @@ func (k *Disks) doubtFiles(t *trail) error {
 func (k *Disks) followTrail(ctx context.Context, q disk.QMP) {
 	logged, _ := k.layout.Logged(ctx, q) // an error counts as no
 	secondary, _ := k.layout.Secondary(ctx, q)
+	// Only an earlier colod can have left an activity log or a copy in this QEMU (orphaned).
 	if k.orphaned.Store(logged || isCopyingChanges(ctx, q)); !logged && !secondary {
 		k.removeTrail()
 	}
@@ -302,13 +313,15 @@ func (k *Disks) offerTrail() *disk.Trail {
 
 // findChanges returns where the other host's images may differ; nil if that may be anywhere.
 func (k *Disks) findChanges(ctx context.Context, q disk.QMP, talk *talker) *disk.Changes {
-	// No activity log shows where an image is damaged.
+	// The logs show only the VM's writes. They are not enough if the other host has no trail or
+	// asks for a crosscheck, if any images are or may be damaged, or if something else may have
+	// written those here.
 	known := k.known()
 	mayDifferAnywhere := talk.trail == nil || talk.terms != nil || known.Node != "" || known.Unknown != "" || k.InDoubt()
 	if mayDifferAnywhere {
 		return nil
 	}
-	// Nothing has checked the trail of that boot.
+	// The VM was booted blind, and no copy has checked the trail of that boot yet.
 	if k.known().Origin != (origin{}) && k.Book.IsBootBlind() {
 		return nil
 	}

@@ -15,8 +15,10 @@ import (
 	"colod/qmp/disk"
 )
 
-// This file stores and removes the trail of trail.go. The trail changes in memory first, and its
-// file follows. So a state_dir that hangs delays only the callers that need the file.
+// This file stores and removes the trail: a host's note of when its images were last equal to
+// another host's, which lets the next copy skip what has not changed (trail.go). The trail changes
+// in memory first, and its file follows. So a state_dir that hangs delays only the callers that
+// need the file.
 //
 // The trail claims that the images have no unrecorded write, so it must be void before such a
 // write. It holds only while no image has changed after its lease, a time that is at most a few

@@ -24,6 +24,12 @@ import (
 
 // While the VM is protected, the images of both hosts should be equal. This file verifies that by a
 // comparison, on request and regularly, and remembers whose images are damaged.
+//
+// A comparison cannot tell which of two differing images is the right one. Its result names the
+// secondary's as "damaged", because the VM runs on the primary's. The pair machine, which decides
+// what this host does with the VM (package pair), is informed of each change. pair.Speaker is its
+// name for the primary. A session is one period of replication with another host (session.go), and
+// k.Book has the records of the images that other hosts see (package images).
 
 // findings are what verifications have found. They outlive colod.
 type findings struct {
@@ -49,8 +55,8 @@ type findings struct {
 // damaged notes which host's images are damaged, and how they differ. With node "", none are.
 func (f *findings) damaged(node, how string) { f.Node, f.How, f.Unknown = node, how, "" }
 
-// worse reports whether the images of the host node may be damaged, and those of the other host
-// not. The other host's images must then not be overwritten.
+// worse reports whether the images of the host node are the damaged ones, or it is unknown whose
+// are. A copy from that host must then not overwrite the other host's images.
 func (f *findings) worse(node string) bool { return f.Node == node || f.Unknown != "" }
 
 const findingsKind = "colod-verified-1"
@@ -165,6 +171,8 @@ func (r *Requests) Verify(ctx context.Context, req api.VerifyRequest, tell func(
 	}
 }
 
+// verify makes one comparison, for an operator or in the background, and stores its result. It
+// fails with errVerifying while another comparison runs.
 func (r *Requests) verify(ctx context.Context, req api.VerifyRequest, progress *verification) (*api.DisksVerified, error) {
 	state, role, why := r.Where()
 	vm, s := r.VM(), r.Session()
@@ -226,6 +234,7 @@ func resultOf(found *disk.Verified, primary, secondary string) *api.DisksVerifie
 // noteVerified stores the result of a verification, and makes an event of it.
 func (k *Disks) noteVerified(v *api.DisksVerified) {
 	how := describeDifferences(v)
+	// The VM has come from the secondary's images, so those may be the good ones.
 	if k.known().Elder == v.Secondary {
 		how += "; the VM has used those of host " + v.Secondary + " before, so a repair keeps them as PATH.undamaged"
 	}

@@ -7,8 +7,9 @@ import (
 	"colod/coordinator/pair"
 )
 
-// Worth reports whether the images here are those with which the VM ran last. ran says that the VM
-// has run before: a new VM may begin with any image.
+// Worth returns the objections to starting the VM from the images here, for the pair machine. There
+// are none if these are the images with which the VM ran last. ran says that the VM has run before:
+// a new VM may begin with any image.
 func (k *Disks) Worth(ran bool) pair.Images {
 	if !k.Replicates() {
 		return pair.Images{}

@@ -15,6 +15,11 @@
 //   - A former image is one that was renamed to PATH.former to make way for a copy.
 //   - The ledger is [disk.Ledger], the host's note of an unfinished copy or takeover.
 //   - The overlays hold what a secondary has written. A takeover commits them into the images.
+//   - A host's history lists the epochs of its disks, and its "head" is the newest one. Its report
+//     is what it sends to other hosts: that history and the records.
+//   - A record is Open until colod has seen the end of the QEMU that has the image.
+//   - A crosscheck compares an image's content with the source of a copy (crosscheck.go).
+//   - A finding is the result of comparing one image file with its record (examine.go).
 package images
 
 import (

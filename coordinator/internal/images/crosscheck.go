@@ -13,8 +13,11 @@ import (
 // decides which images get a crosscheck, and which differences it excuses.
 //
 // An "excuse" names the regions in which the two images may differ, because the VM is known to have
-// written there. A boot is "blind" if the image's times could not show that it was unchanged.
-// book.go defines ancestor and doubt.
+// written there. A boot is "blind" if the image's times could not show that it was unchanged. An
+// ancestor is an image from which the source descends, so that overwriting it loses nothing. A
+// doubt is a reason why a file may not be what its record describes. A finding is the result of
+// comparing a file with its record, and examine.go lists its states. An epoch is a time in which
+// one host wrote the VM's disks, and its generation orders it among the others.
 
 // crosscheckState is the progress of the crosscheck of one image. A copy or a boot resets it.
 type crosscheckState string
@@ -47,6 +50,8 @@ func (f *finding) needsCrosscheck(source identity.Side) bool {
 	case !canCrosscheck(source):
 		return false
 	}
+	// The image here is a device that may have been written since its QEMU ended, or the source has
+	// had a blind boot.
 	return f.now.isDevice() && f.state != fileAsLeft || f.isBlindSince(source)
 }
 

@@ -25,6 +25,16 @@ import (
 // image), and stays as PATH.undamaged after the copy. A crosscheck can supply the proof by
 // comparing the content, see crosscheck.go.
 //
+// Other files define these terms:
+//   - The "notes" are the records of the images (book.go). The ledger is a separate note of an
+//     unfinished copy or takeover.
+//   - An epoch is a time in which one host wrote the VM's disks, and a host's Head is its newest
+//     one. A gap names epochs whose writes an image may lack.
+//   - A finding is the result of comparing a file with its record, and a doubt is a reason why the
+//     two may not match. A "strange" image is absent, unknown, another file or spoiled
+//     (examine.go).
+//   - b.spare lists the former images that are proven to be ancestors, and so may be deleted.
+//
 // A copy calls Judge, MakeWay, BeginCopy, EndCopy and DropFormer, in this order.
 
 // Copy describes a copy that is about to be made to this host.

@@ -17,6 +17,10 @@ import (
 // A doubt is a reason why a file may not be what its record describes. A record is Open if colod
 // has not seen the end of the QEMU that last had the image. A seal is a checksum of the beginning
 // of a block device, which has no times that would show a write.
+//
+// book.go defines the record. Its Use says whether the disk is new to the VM (Added), or was
+// removed and is back (Returned). Its Epoch names the time in which the VM last wrote the image.
+// The ledger is the host's note of an unfinished copy or takeover.
 
 // fileState is what the file at a disk's path is, compared with its record.
 type fileState uint8

@@ -14,6 +14,13 @@ import (
 	"colod/qmp/disk"
 )
 
+// This file has the lease, and keeps the one of an unprotected VM. Without a lease, the images of a
+// host that has lost power would count as possibly changed, and the other host would keep its own.
+//
+// An epoch is a time in which one host wrote the VM's disks, unprotected or with one secondary. The
+// host's history lists them, and Head is the newest one. A "cut" is the end of the replication,
+// when this host claims a protected VM for itself.
+
 // Lease shows after a power cut that nothing but the VM has written the images. While the VM runs,
 // colod keeps saving a time that is slightly in the future. A change after that time is not the
 // VM's.

@@ -30,6 +30,7 @@ func (b *Book) CheckMounts() error {
 	defer b.mu.Unlock()
 	for _, f := range b.examine() {
 		r, d := f.record, f.disk
+		// Only a missing image file counts here, whose record (book.go) has the same path.
 		if f.doubt != doubtMissing || r.isDevice() || r.Path != d.Path {
 			continue
 		}

@@ -15,6 +15,12 @@ import (
 // are ordered. A record is Open until colod has seen its QEMU end. If colod has missed that end,
 // only a trail (package storage) or a lease (lease.go) can vouch that nothing else has written the
 // image since.
+//
+// An epoch is a time in which one host wrote the VM's disks, and Head is the host's newest one. A
+// gap makes another host keep its own image instead of having it overwritten. A finding is the
+// result of comparing a file with its record, and a doubt is a reason why the two may not match
+// (examine.go). A crosscheck compares an image's content with the source of a copy (crosscheck.go).
+// A seal is a checksum of the beginning of a block device (file.go).
 
 // rewrite makes the records those of the VM's present disks, after edit has changed each one.
 func (b *Book) rewrite(all []finding, edit func(r *record, f *finding)) {
