@@ -22,6 +22,7 @@ import (
 const identityFile = "identity"
 
 // fileIdentity identifies the directory that a File has used so far.
+// Its field kept names the file in which this host stores that identity across restarts (kept.go).
 type fileIdentity struct {
 	mu   sync.Mutex
 	kept Kept

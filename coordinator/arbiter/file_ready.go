@@ -12,6 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file checks whether File, the witness in a directory (file.go), could decide a takeover now.
+// A takeover needs a swap: the replacement of the VM's ownership record.
+
 // Ready checks that a swap would succeed. It locks and reads each VM's record. Then it writes a
 // test file into the directory as a swap does, and removes that file again.
 func (f *File) Ready(ctx context.Context, pairs ...string) error {

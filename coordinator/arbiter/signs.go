@@ -11,6 +11,10 @@ import (
 	"colod/internal/util/atomicfile"
 )
 
+// This file stores the signs of the roll call (package rollcall) in File, the witness in a
+// directory. Two hosts that miss each other's heartbeats write such signs to find out whether the
+// other host is alive.
+
 // ExchangeSigns implements rollcall.Board. It writes the sign of life of host from for host to, and
 // returns the last sign in the opposite direction, or nil if there is none.
 func (f *File) ExchangeSigns(_ context.Context, from, to string, sign []byte) ([]byte, error) {

@@ -12,6 +12,10 @@ import (
 	"colod/internal/util/atomicfile"
 )
 
+// This file lets the witness store the site's description, which has the settings that all hosts
+// share. It has the interface, and its implementation for File, the witness in a directory
+// (file.go).
+
 // SiteKeeper is a witness that also orders the changes of the site's description. The witness
 // treats the description as opaque bytes.
 type SiteKeeper interface {

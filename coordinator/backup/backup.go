@@ -33,6 +33,11 @@ import (
 	"colod/qmp/disk"
 )
 
+// This file runs a backup from its snapshot to its end. A "turn" is the right to work on the VM's
+// QEMU, which the VM's driver gives to one task at a time (platform.Turns). The layout describes
+// the VM's disks and their files on this host (disk.Layout). The pair machine is the state machine
+// that decides this host's role for the VM (package pair).
+
 // Options are what the backups of a VM need from the VM's driver.
 type Options struct {
 	// Pair and Node are the names of the VM and of this host.
@@ -129,6 +134,7 @@ func (k *Backups) Backup(ctx context.Context, req api.BackupRequest, at platform
 	case !k.replicates():
 		return api.WithCode(api.CodeNoDisks, errors.New("colod manages no disks of this VM: only the disks that its configuration lists under disks can be backed up"))
 	case stop != 0:
+		// The VM was shut down on this host, so its images are read and no QEMU is needed.
 	case role != pair.Speaker || vm == nil:
 		return api.WithCode(api.CodeTemporary, fmt.Errorf("the VM does not run on host %s; %s", k.Node, state.Describe(why)))
 	case state == pair.Syncing:
@@ -201,6 +207,7 @@ func (k *Backups) take(b *backup, req api.BackupRequest, at platform.Moment) err
 	if err := k.step(b, l.DropSnapshot); err != nil { // remains of an earlier colod
 		return err
 	}
+	// Make the files that keep the snapshot's data when the VM overwrites it.
 	if err := l.MakeKept(b.ctx); err != nil {
 		return err
 	}

@@ -21,6 +21,10 @@ import (
 	"colod/qmp/disk"
 )
 
+// This file serves the disks of a VM that is shut down, for its backup (stopped.go). It runs
+// qemu-storage-daemon in a sandbox. The layout (disk.Layout) describes the VM's disks on this host.
+// Only those of kind Replicated are served.
+
 // imageServer offers the images of a VM that is shut down by NBD, read-only. It takes no
 // locks, so that it never keeps the VM from starting. Its reader must stop when the VM is started.
 type imageServer struct {
@@ -87,6 +91,9 @@ func serveImages(ctx context.Context, l *disk.Layout) (*imageServer, error) {
 // checkImagesComplete returns an error unless the image files alone hold the VM's disks, and no
 // other process uses them.
 func checkImagesComplete(l *disk.Layout) error {
+	// The ledger is the stored state of the images here. Usable fails if the ledger forbids a start
+	// from them. Promoted means that the overlays, which hold a secondary's writes, may have data
+	// that the images lack.
 	if err := l.Usable(); err != nil {
 		return err
 	}

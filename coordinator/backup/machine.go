@@ -11,6 +11,9 @@ import (
 	"colod/coordinator/internal/settings"
 )
 
+// This file supplies what a backup holds besides the disks: the VM's description, which is its
+// configuration, and the variables of its UEFI firmware. backup.go has the backup itself.
+
 // Describe returns the VM's description for a backup, without its UEFI variables.
 func (k *Backups) Describe() (*api.BackupMachine, error) {
 	text, err := config.EncodePair(settings.ReadLive(k.Ctx, k.Config))

@@ -9,6 +9,9 @@ import (
 	"colod/internal/vmid"
 )
 
+// This file remembers how the VM's last regular backup has ended, also across a restart of colod. A
+// VM's identity (package vmid) distinguishes it from an earlier VM of the same name.
+
 const outcomeKind = "colod-backup-outcome-1"
 
 // savedOutcome is the stored outcome of a regular backup. It is stored under the VM's name, so it

@@ -26,6 +26,11 @@ import (
 	"colod/qmp"
 )
 
+// The terms of this file: An epoch is the time from one checkpoint to the next. A divergence is a
+// difference between the output of the two copies. The "bound" is checkpoint.max_pause, unless
+// epoch.latency_bound is named. A surge is a sudden load for which the sampler has ended an epoch
+// early. A probe is the short epoch after a surge, which measures that load.
+
 // Cadence schedules the checkpoints of one VM. The pair machine's goroutine owns it.
 type Cadence struct {
 	// Relaxed says that checkpoint.max_slowdown_percent keeps the interval longer than
@@ -114,6 +119,8 @@ func (c *Cadence) PlanCheckpoint() (runsAhead, isBuffered bool) {
 	e, bound := c.watch.epoch.Load(), c.pair.Load().Epoch.LatencyBound.D()
 	surges := e != nil && c.watch.surge.Load() == e.number
 	isTight := c.decision.Buffered && bound != 0 && c.took > bound/boundPart
+	// The VM stays paused if it would change too much memory meanwhile (Brakes), during a surge or
+	// its probe, and if the last checkpoint took more than its part of epoch.latency_bound.
 	return !c.pace.Brakes && !surges && !c.probing && !isTight, c.decision.Buffered
 }
 

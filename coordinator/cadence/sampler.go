@@ -129,6 +129,8 @@ func (s *sampler) readBatch() (int, error) {
 		p := &s.samples[s.next+i]
 		hash := uint32(maphash.Bytes(s.seed, s.buffer[i*pageSize:][:pageSize]))
 		changed := p.read != 0 && hash != p.hash
+		// A page shows something new if this is its first read, or its first counted change, in
+		// this epoch.
 		if s.calm++; p.read != s.epoch.number || changed && p.counted != s.epoch.number {
 			s.calm = 0
 		}
@@ -207,6 +209,9 @@ func (w *memoryWatch) run(ctx context.Context, m Memory, due func(number uint32)
 		credit, used = min(credit+(now-used)/guestPart, time.Second), now
 		began := time.Now()
 		s.calm = 0
+		// This is one "look". It ends when all samples are read, when enough samples in a row have
+		// shown nothing new, or when its time is used up. credit is the time that the sampler may
+		// still spend.
 		for read := 0; read < len(s.samples) && calmPart*s.calm < len(s.samples) && time.Since(began) < min(credit, sampleMost); {
 			n, err := s.readBatch()
 			if err != nil {
@@ -216,6 +221,7 @@ func (w *memoryWatch) run(ctx context.Context, m Memory, due func(number uint32)
 		}
 		// more is time in which this thread did not run
 		credit -= min(time.Since(began), 2*sampleMost)
+		// Once each sample has been read, credit is no longer saved up beyond one look.
 		if s.samples[len(s.samples)-1].read != 0 {
 			credit = min(credit, sampleMost)
 		}

@@ -17,6 +17,12 @@ import (
 
 // This file is the loop that measures and sets the guest's clock through the guest agent. It asks
 // the Keeper (clock.go) when, and by how much.
+//
+// "Guest" is the operating system inside the VM. Its clock falls behind in each pause of the VM,
+// and the lag is how far it is behind the host's clock. The offset is the part of the lag that no
+// pause explains (offset.go). A rough agent can only set the clock to a given time, and cannot
+// advance it by a step. A fallback is a report that colod works in a weaker way than usual (package
+// fallback).
 
 // Intervals and limits of the loop that keeps the clock.
 const (
@@ -195,6 +201,7 @@ func (s *setter) correctClock(ctx context.Context) {
 	c, began := s.clock, time.Now()
 	ask, cancel := context.WithTimeout(ctx, askLimit)
 	defer cancel()
+	// settled means that no earlier correction is still to take effect.
 	settled, err := s.agent.Settled(ask)
 	var lag, within time.Duration
 	if err == nil && settled && c.trustsHost() {
@@ -202,6 +209,7 @@ func (s *setter) correctClock(ctx context.Context) {
 			return
 		}
 	}
+	// ErrUnattended means that no program waits in the guest, so the agent itself measures the lag.
 	if err == nil || errors.Is(err, agent.ErrUnattended) {
 		lag, within, err = s.agent.Lag(ask)
 	}

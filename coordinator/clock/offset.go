@@ -8,6 +8,10 @@ import (
 	"colod/internal/fallback"
 )
 
+// This file decides how much of a guest's lag may be corrected. The guest is the operating system
+// inside the VM, and the lag is how far its clock is behind the host's. Pauses of the VM cause such
+// a lag. A prompt agent reads and sets the clock at the same moment (clock.go).
+
 // slack is how far a clock may be off without a known pause. It covers the unknown pauses around a
 // takeover or a restart of colod.
 const slack = 30 * time.Second
@@ -29,10 +33,13 @@ func (o *offset) split(lag, paused time.Duration) time.Duration {
 	most := owed + owed/2 + slack // QEMU does not report the whole pause
 	switch {
 	case lag < -slack:
+		// The guest is far ahead, which no pause can cause.
 		o.size = lag
 	case lag <= most:
+		// Pauses explain the whole lag.
 		o.size = 0
 	case lag-o.size > most || lag-o.size < -slack:
+		// The earlier offset no longer fits the measurement, so it is computed again.
 		o.size = lag - owed
 	}
 	o.owed, o.measured = max(lag-o.size, 0), time.Now()
@@ -52,6 +59,7 @@ func (o *offset) takeFollowed(lag, step, paused time.Duration) {
 // first. That needs that the two clocks agreed, that the host's clock was not set since, and that
 // it has never put the guest too far forward.
 func (o *offset) trustsHost(now time.Time) bool {
+	// Round(0) drops the monotonic reading, so step is by how much the host's clock was set.
 	step := now.Round(0).Sub(o.measured.Round(0)) - now.Sub(o.measured)
 	clocksAgreed := o.size == 0 && !o.hasMisled && !o.measured.IsZero()
 	return clocksAgreed && step.Abs() < time.Second

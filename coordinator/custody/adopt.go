@@ -14,6 +14,11 @@ import (
 	"colod/qmp"
 )
 
+// This file implements colod adopt. A misfit is a difference between the running QEMU and the VM's
+// configuration, and prevents the adoption. Before the pair machine (package pair) is asked to
+// adopt, a note is stored that names the QEMU (type letGo in custody.go). The note's field Offered
+// says that another program has started that QEMU.
+
 const inspectTimeout = 90 * time.Second
 
 // Adopt takes over a running QEMU that another program has started, or that colod has released, if
@@ -73,6 +78,9 @@ func (c *Custody) Adopt(ctx context.Context, req api.AdoptRequest) (*api.AdoptAn
 		err = errors.New("the VM has been started meanwhile, in a different QEMU; see colod status")
 	}
 	if err != nil {
+		// The adoption has failed. The note of a QEMU that colod has released stays in any case.
+		// That of another program's QEMU goes if the caller has waited for the answer, and either
+		// the ownership record does not name this host as the primary, or colod runs a QEMU here.
 		mayForget := l.Offered && ctx.Err() == nil
 		if mayForget && (c.Record().Speaker != c.Node || c.VM() != nil) {
 			c.forget() // so that this host does not take the QEMU by itself later

@@ -146,9 +146,12 @@ func (c *Custody) OpenNetwork() error {
 	if l != nil {
 		released = l.Foreign.Taps()
 	}
+	// registered are the taps of the QEMU that colod controls or last controlled here, by card.
 	registered, alive := qmp.RegisteredTaps(c.VMDir)
+	// own reports whether a list has the tap that the VM's configuration names for this card.
 	own := func(card int, taps []string) bool { return card < len(taps) && taps[card] == c.Pair.Cards()[card].Tap }
 	hasEnded := !alive && len(registered) > 0
+	// An adopted QEMU has ended that used another program's taps. Remove its network paths.
 	if hasEnded && !own(0, registered) && !own(0, released) {
 		if err := c.Host.CleanPaths(c.Pair); err != nil {
 			c.Log.Warn().Err(err).Msg("cannot remove all network devices of an adopted VM that ended")

@@ -56,6 +56,7 @@ func (c *Custody) Answered(id uint64, refused bool) {
 // none, and a QEMU may be launched. The ownership record names this host, so such a QEMU is to be
 // adopted. The caller holds a platform.Turn.
 func (c *Custody) Take(ctx context.Context) (platform.VM, error) {
+	// l is the note about a running QEMU that was released, or is to be adopted (custody.go).
 	l := c.released()
 	switch {
 	case l != nil:

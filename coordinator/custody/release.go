@@ -13,6 +13,12 @@ import (
 	"colod/coordinator/statefile"
 )
 
+// This file has the steps of colod release, after which the VM's QEMU keeps running without colod.
+// The pair machine (package pair) leads the release. The data path is colod's code that handles the
+// VM's frames. In its mode "pass", the kernel alone forwards them. A "rewritten" connection has
+// survived a takeover, and works only while the data path adjusts its TCP sequence numbers. The
+// note (type letGo in custody.go) records which QEMU was released.
+
 // releaseWait is how long a release waits until the VM's connections no longer need colod. The
 // kernel carries them 2 s after the VM becomes unprotected, unless some have to be rewritten.
 const releaseWait = 20 * time.Second
@@ -87,6 +93,7 @@ func (c *Custody) LetGo(now platform.Turn) error {
 		return fmt.Errorf("record which QEMU is released: %w", err)
 	}
 	for i, tap := range l.Foreign.Taps() {
+		// Only the taps in the VM's configuration are to disappear with QEMU.
 		if cards := c.Pair.Cards(); i >= len(cards) || tap != cards[i].Tap {
 			continue
 		}

@@ -18,6 +18,11 @@ import (
 
 // This file is the loop of the heartbeat thread. It owns the UDP sockets, sends pings, answers the
 // peers' pings, and passes what it observes to each peer's state (state.go).
+//
+// A peer is another host, and a path is one pair of a local and a remote address. A pong is the
+// answer to a ping. Packets are signed with keys that change with each TLS connection between the
+// hosts (packet.go). colod regularly "feeds" a separate heartbeat process, to show that colod still
+// runs (process_linux.go).
 
 const (
 	// maxExpected is how many keys of one peer are accepted at a time.

@@ -10,6 +10,9 @@ import (
 	"time"
 )
 
+// This file is the package's API. A peer is another host, and a path is one network route to it.
+// The events are defined in state.go, and the keys that sign the packets in packet.go.
+
 // Defaults of [Options].
 const (
 	DefaultInterval = 50 * time.Millisecond

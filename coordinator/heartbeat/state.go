@@ -8,6 +8,10 @@ import (
 
 // This file is the pure core of the package. From pings, answers and the passing of time it decides
 // whether each path and the peer are up, and generates the events.
+//
+// A peer is another host, and a path is one network route to it. Silence is the time without an
+// answer to a ping. It counts only while this host is awake, so that a host which was suspended or
+// starved of its processor does not take the peer for dead.
 
 // Event is one of PathUp, PathDown, PeerUp, PeerDown, Restarted.
 type Event interface{ event() }

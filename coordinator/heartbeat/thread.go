@@ -8,6 +8,9 @@ import (
 	"colod/internal/sys/pollset"
 )
 
+// This file passes the calls of a Service (service.go) to the heartbeat thread, whose loop is in
+// loop_linux.go. A peer is another host. Service documents the operations, under the same names.
+
 // settings are the checked options.
 type settings struct {
 	Listen            []netip.AddrPort

@@ -17,6 +17,10 @@ import (
 	"colod/qmp"
 )
 
+// After a takeover, the VM's TCP sequence numbers differ from those that its clients know. The data
+// path (package proxy) rewrites them for each connection that was open then. This file saves the
+// data path's table of these connections, and restores it after a restart of colod.
+
 // connections stores the connections that have survived a takeover, in QEMU's run directory. Their
 // sequence numbers must be rewritten for as long as they live, so a restarted colod needs them too.
 type connections struct {

@@ -14,6 +14,9 @@ import (
 	"colod/qmp"
 )
 
+// This file finds out what this host can run: QEMU's version, machine types and CPU models, and
+// whether KVM works (accel.go). Package placement lists the CPU models that colod chooses from.
+
 // qemuTimeout bounds one question to a QEMU binary.
 const qemuTimeout = 20 * time.Second
 

@@ -44,8 +44,11 @@ func (q *quiet) next(interval, bound time.Duration) {
 	case q.talked:
 		q.runs = interval
 	case q.cost > most && !plain:
+		// The longer epoch has made the checkpoint too expensive, so the next epoch is half as
+		// long.
 		q.runs = max(q.runs/2, interval)
 	case q.cost <= most:
+		// The checkpoint was cheap enough, so the next epoch is twice as long, up to a limit.
 		q.runs = min(max(q.runs, interval)*2, max(longestQuiet, interval))
 	}
 	q.talked = false

@@ -22,6 +22,11 @@ import (
 	"colod/internal/util/termsafe"
 )
 
+// The pair machine is the state machine that decides this host's role for a VM (package pair). The
+// ownership record is kept by the witness, and names the VM's primary and secondary. Its generation
+// grows with each change, which is called a swap. An heir is a secondary's host whose disks are
+// current for one generation, so that it may boot the VM.
+
 // Options are what the notes need from the driver of their VM.
 type Options struct {
 	Dir     string // the VM's directory of state files

@@ -14,6 +14,11 @@ import (
 // This file decides when the findings of package alerts become messages, and writes those messages.
 // Alerts are the faults for which Prometheus has rules too, such as a witness that is not ready.
 // What happens to the VMs themselves is handled in core.go.
+//
+// A finding is a condition of the table of alerts that holds now. A Quiet finding gets no message,
+// because another message reports the same fault. A Once finding gets neither a reminder nor a
+// resolution. core.go defines spell, backOff, and the times calm and remindAfter. The field "after"
+// is notify.after: how long a VM may be unprotected before a message is sent.
 
 // Alert is a condition of the table of alerts that has begun, still lasts, or is over.
 type Alert struct {
@@ -82,10 +87,12 @@ func (t *alertTracker) step(now time.Time, findings []alerts.Finding) (due []Ale
 		case f.Quiet:
 			continue
 		case a.Open == nil && now.Sub(a.present.since) >= t.hold(f.Condition):
+			// The finding has lasted long enough for its first message.
 			if a.Often++; !recent {
 				a.Often = 0
 			}
 		case a.Open != nil && !recent && !f.Once:
+			// The finding still holds a day after its last message, so a reminder is due.
 			next.Since, next.Reminder = a.Open.Since, true
 		default:
 			continue
@@ -114,6 +121,8 @@ func (t *alertTracker) resolve(now time.Time, key string) []Alert {
 		}
 		return nil
 	}
+	// An earlier colod has sent a restored alert. This colod may not have found its fault again
+	// yet.
 	restored := a.Sent.Before(t.started)
 	if now.Sub(a.absent) < backOff(calm, t.after, a.Often) || restored && now.Sub(t.started) < settle {
 		return nil

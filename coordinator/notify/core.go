@@ -12,6 +12,9 @@ import (
 	"colod/internal/site/health/verdict"
 )
 
+// The timeline is the stored history of what has happened to the VMs (package timeline). "News" are
+// its entries about a move or the end of an outage that no message has reported yet.
+
 // Condition is how well a VM is served.
 type Condition string
 
@@ -242,6 +245,8 @@ func (c *Core) due(now time.Time, g *Guest, w *watched, early time.Duration) boo
 	}
 	harm, told, age := g.Condition.harm(), w.told.Condition.harm(), now.Sub(w.told.At)
 	news := c.findNews(now, g)
+	// A reboot is due at once, and other news after holdMoved. If bad news keeps coming (Often),
+	// the last message must also be old enough.
 	newsDue := news != nil && (news[0].Kind == timeline.Rebooted || lasts(news[0].Time, holdMoved)) &&
 		(w.told.Often == 0 || age >= backOff(holdMoved, c.after, w.told.Often))
 	switch {
@@ -250,10 +255,13 @@ func (c *Core) due(now time.Time, g *Guest, w *watched, early time.Duration) boo
 	case !g.Ours:
 		return false
 	case harm < told:
+		// The VM is better than the last message said. The improvement has to last.
 		return now.Sub(w.better) >= backOff(calm, c.after, w.told.Often) && !w.better.IsZero()
 	case harm == told:
+		// The harm is as reported, so only a reminder can be due.
 		return harm > 0 && age >= remindAfter
 	case g.Condition == NotServed:
+		// From here on, the VM is worse than the last message said.
 		return lasts(w.bad[harm].since, holdNotServed)
 	case g.Held && c.after < holdHeld:
 		return now.Sub(w.bad[harm].since) >= holdHeld

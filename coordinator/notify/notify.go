@@ -22,6 +22,11 @@ import (
 	"colod/internal/util/termsafe"
 )
 
+// This file is the Notifier, which queues messages and retries them. Core (core.go) decides which
+// messages about VMs are due, and alertTracker (alerts.go) does so for alerts. A finding is an
+// alert's condition that holds now (package alerts). A Guest is a VM as this host sees it, and a
+// verdict is the VM's state as colod status shows it. A way is mail, the webhook or a command.
+
 // Limits of the queue of messages, and of the pause between two attempts.
 const (
 	maxWaiting = 20
@@ -238,6 +243,7 @@ func (n *Notifier) checkAlerts(context.Context) {
 // happened. The caller holds the lock.
 func (n *Notifier) retractOutages(guests []Guest) {
 	for _, g := range guests {
+		// Skip a VM whose condition this host reports, or that is still not served.
 		if g.Ours || g.Condition.harm() == NotServed.harm() {
 			continue
 		}

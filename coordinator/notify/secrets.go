@@ -13,6 +13,9 @@ import (
 	"colod/internal/util/termsafe"
 )
 
+// This file reads the passwords and tokens with which messages are sent. It also removes them from
+// errors and from a receiver's answers, because those reach the log and the status.
+
 // secret reads a file with a password or headers, without a byte order mark and the last line end.
 func secret(key, path string) (string, error) {
 	b, err := os.ReadFile(path)

@@ -11,6 +11,9 @@ import (
 	"colod/internal/util/termsafe"
 )
 
+// This file writes the subject and the text of a message about VMs. core.go defines the events and
+// conditions. A verdict is the VM's state as colod status shows it, with its issues and advice.
+
 // Message is one notification. A webhook of no known service gets it as JSON.
 type Message struct {
 	ID      string    `json:"id"` // the same when it is sent again

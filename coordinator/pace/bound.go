@@ -9,6 +9,10 @@ import (
 // longest pause. It learns what checkpoints cost and how fast the VM changes memory, and derives
 // the interval from that. price.go limits how much of the VM's time the additional checkpoints may
 // take.
+//
+// The cost of a checkpoint is the time that it takes. The interval is how long the VM runs between
+// two checkpoints. The sampler (package cadence) estimates meanwhile how much memory has changed,
+// and asks for a checkpoint early. The constant most (pace.go) stands for an interval without end.
 
 const (
 	// Checkpoints are planned to take a part of the longest pause, because their length varies.

@@ -12,6 +12,11 @@ import (
 	"time"
 )
 
+// The "bound" is Config.MaxPause, and the "usual" interval is the one that would apply without it.
+// A turn is one run of the VM with the checkpoint at its end (price.go). The state is the memory
+// and device data that a checkpoint carries. The sampler (package cadence) estimates between
+// checkpoints how much memory has changed.
+
 // Config holds the settings of one VM.
 type Config struct {
 	// Idle is the longest time without a checkpoint; 0: none.
@@ -135,6 +140,8 @@ func (c *Controller) describeTurn(ran, cost time.Duration, changed float64) turn
 		horizon: cmp.Or(c.details.Usual, c.cfg.Idle, saveFor), full: ran >= scale(usual, onTime),
 	}
 	// The sampler's count is an estimate, so it may have asked at half of what is allowed.
+	// The bound has cut the turn short if nothing else ended it, and the VM has used up either the
+	// time or the changed memory that the bound allows.
 	t.cut = !t.full && !c.details.Forced && (ran >= scale(c.boundRun(usual), onTime) || changed >= float64(c.Allowed())/2)
 	return t
 }

@@ -6,6 +6,10 @@ import "time"
 // checkpoints, and their cost in the VM's time is its price. Each VM has an account: it saves while
 // it runs, and pays for each checkpoint that the bound has caused. When the account is empty, the
 // interval grows, and pauses may exceed the bound.
+//
+// Changed memory is "fresh" if it would have been sent without the bound too. The sampler (package
+// cadence) estimates that share. The "usual" interval is the one without a bound. The constant most
+// (pace.go) stands for an interval without end.
 
 const (
 	defaultSlowdown = 0.1
@@ -78,10 +82,15 @@ func (p *priceLimit) observe(t turn, b *pauseBound, usual time.Duration) {
 	}
 	switch {
 	case p.least == 0 && (p.balance > 0 || !t.cut):
+		// The interval is not lengthened, and need not be: savings are left, or the bound did not
+		// end this turn.
 	case t.full || t.cut || t.cost > b.longest:
+		// The turn ran to its planned end, or its pause exceeded the bound. Choose the interval
+		// again.
 		p.least = chooseInterval(t, needed, usualShare+partOfLimit*p.limit, scale(b.longest, lostPart))
 		// Twice as much as is expected is another load, which may be one that can afford the bound.
 		p.allowed = 2 * t.changed * max(divide(min(p.least, t.horizon), t.ran), 1)
+		// The bound asks for no interval, or for one that is long enough already.
 		if b.interval == 0 || b.interval >= min(p.least, max(min(t.horizon, usual), t.ran)) {
 			p.least = 0
 		}

@@ -17,6 +17,10 @@ import (
 	"colod/internal/certs"
 )
 
+// The peer is the other host. A frame is one unit on the connection: a hello, a heartbeat or a
+// message (frame.go). A pair machine is the state machine that decides a host's role for one VM
+// (package pair). Type liveness (liveness.go) counts the peer's silence.
+
 // LinkOptions describe the link to one other host.
 type LinkOptions struct {
 	Self, Peer string

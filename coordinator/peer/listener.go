@@ -13,6 +13,10 @@ import (
 	"colod/internal/sys/netconn"
 )
 
+// This file accepts and makes the TCP connections between hosts. Each begins with a preamble of 16
+// bytes (preamble.go). The preamble names the connection's class, which is its purpose, and says
+// whether the connection is "plain", that is, without TLS.
+
 // These limits bound what unauthenticated connections (strangers) can cost. Connections from the
 // addresses of known hosts have a separate limit, which is higher than all connections of a host.
 const (

@@ -7,6 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file sets the timeouts of TCP connections between hosts. A connection's class (preamble.go)
+// is its purpose: ClassCtl carries control messages, and ClassNet the data path's traffic.
+
 // Keepalive and TCP_USER_TIMEOUT (tcp(7)) end connections to a vanished host
 // that nobody else ends, such as a state relay that only receives.
 const (

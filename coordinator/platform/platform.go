@@ -21,6 +21,12 @@ import (
 	"colod/qmp/relay"
 )
 
+// The driver is the code that runs one VM on a host (package driver). The network path is the set
+// of devices and filters between the VM's tap and its bridge. The data path handles the VM's frames
+// on it: it mirrors input, and holds and compares output. The state relay carries checkpoints from
+// the primary's QEMU to the secondary's. "Class net" is the connection between two hosts' data
+// paths (package peer).
+
 // Platform creates the parts that a VM's driver works with: the network path, the data path, QEMU
 // and the state relay.
 type Platform interface {
@@ -84,15 +90,20 @@ type DataPath interface {
 // GuestPath has the operations that apply to the data paths of all network cards of a VM at once.
 // *proxy.Proxy documents them. For a VM with one card, it is that card's data path.
 type GuestPath interface {
+	// Solo lets an unprotected VM's traffic flow, and Mute blocks the VM's output.
 	Solo(context.Context) error
 	Mute(context.Context) error
+	// Moment calls found when no client waits for a response.
 	Moment(found func())
+	// Hold begins checkpoint n, and Cover ends it. The others here report the pauses of the copies.
 	Hold(n uint64, done func(error))
 	Stopped(n uint64, at time.Time)
 	Deaf(from, to time.Time)
 	Cover(n uint64, resume time.Time, done func(error))
 	SecondaryStopped(at time.Time)
 	SecondaryResumed(at time.Time)
+	// GoSolo lets a primary continue unprotected, and Promote lets a secondary take over. The host
+	// must have won the ownership record.
 	GoSolo(context.Context) error
 	Promote(context.Context) error
 	SetCheckpointCost(time.Duration)

@@ -82,10 +82,14 @@ type Copier interface {
 	// either.
 	FirstCopy() *qmp.FirstCopy
 	TriggerCheckpoint(context.Context) error
+	// FireCheckpoint is TriggerCheckpoint without waiting. It does nothing and reports false unless
+	// PrimeCheckpoint has prepared the trigger.
 	FireCheckpoint(done func(error)) bool
 	PrimeCheckpoint()
 	StopSoon() bool // colod does not call it
+	// LostHeartbeat lets QEMU continue without the other copy, and returns when the VM resumed.
 	LostHeartbeat(context.Context) (time.Time, error)
+	// ForgetColo keeps a later ordinary migration from beginning COLO again.
 	ForgetColo(context.Context) error
 	QueryColo(context.Context) (qmp.ColoStatus, error)
 }

@@ -22,6 +22,11 @@ import (
 	"colod/qmp/relay"
 )
 
+// A divergence is a difference between the output of the VM's two copies. A checkpoint holds the
+// VM's output, and then releases the output that it "covers". The relay carries the checkpoint's
+// state, which is memory and device data, to the secondary. A session is one period of protection
+// with one secondary. phases.go has the records of the single checkpoints.
+
 // Tally counts the checkpoints and divergences of one VM. Call Init first. It is safe for use by
 // many goroutines.
 type Tally struct {

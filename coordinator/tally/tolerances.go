@@ -8,6 +8,10 @@ import (
 	"colod/coordinator/config"
 )
 
+// A tolerance is a configured rule that declares a difference between the output of a VM's two
+// copies harmless, such as the time in a Date header. Any other difference is a divergence, and
+// causes a checkpoint. The comparison engine is package compare.
+
 // Tolerances count the uses of a VM's tolerances since colod started. The comparison engine cannot
 // do that, because it lives only as long as one protection. The zero value counts nothing until
 // Init.

@@ -12,6 +12,9 @@ import (
 	"time"
 )
 
+// A trial tests two hosts with a temporary VM (trial.go). This file is a test client of that VM's
+// echo service, which shows whether a connection survives the trial's steps.
+
 // echoClient keeps one connection to the trial's VM from the host on which colod trial does not
 // run. Only such a connection bypasses the first host while the VM is away from it.
 type echoClient struct {

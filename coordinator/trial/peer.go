@@ -31,6 +31,11 @@ import (
 	"colod/netfilter"
 )
 
+// A trial tests two hosts with a temporary VM. trial.go defines Node, which is this host's part in
+// it, and guest, the description of that VM. The VM is removed when its lease ends, and requests
+// renew the lease. A step is an action of a full trial (steps.go). "Sight" is the check whether a
+// host reaches the VM and the other host's bridge.
+
 // The requests of one host of a trial to the other. Each request has its own connection.
 const (
 	doBegin = "begin" // the VM's kernel and initrd follow

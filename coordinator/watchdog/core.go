@@ -8,6 +8,13 @@ import (
 	"time"
 )
 
+// This package is deprecated, and colod does not use it: package supervise watches its hosts and
+// QEMUs. It remains only for programs that were written against an earlier release.
+//
+// This file decides when a supervised part has failed, and which recovery action is due.
+// watchdog.go carries the decisions out. A checked part has a function that is called periodically.
+// A pushed part reports by itself that it works, and each such report is a beat.
+
 // State is the health of a part.
 type State uint8
 

@@ -8,6 +8,15 @@ import (
 	"time"
 )
 
+// This package is deprecated, and colod does not use it: package supervise watches its hosts and
+// QEMUs. It remains only for programs that were written against an earlier release.
+//
+// This file runs a Core (core.go) with goroutines and a clock. A part is anything that is
+// supervised. A checked part has a function that is called periodically, and a pushed part calls
+// Beat itself. After several bad results in a row, by default three, a part has failed. Its steps,
+// which are recovery actions, are then taken in order. The Guard limits the rate of all parts'
+// actions.
+
 // Certain wraps the error of a check so that the part fails at its first occurrence.
 func Certain(err error) error { return certain{err} }
 
@@ -29,8 +38,9 @@ type Spec struct {
 	// Check is the check of a checked part. Its context ends after Limit; one that
 	// ignores that is not called again before it has returned.
 	Check func(ctx context.Context) error
-	// Actions are what the steps name. They are called on goroutines of their own,
-	// for each part one at a time. A step without a function here is only reported.
+	// Actions has the function of each recovery step, by the name in Step.Action. They are called
+	// on goroutines of their own, for each part one at a time. A step without a function here is
+	// only reported.
 	Actions map[string]func(ctx context.Context, do Do) error
 }
 

@@ -19,6 +19,10 @@ import (
 
 // This file has the guards in front of the API: Local for the unix socket, and Remote for TLS, with
 // the sessions of browsers.
+//
+// identity.go defines the roles. Read may look, and Operate may also change things. metricsOnly may
+// only fetch the metrics. A stranger is a caller without a role, and server.go has the limits for
+// strangers. tokens.go checks the tokens.
 
 // refuse answers with an error in the API's format.
 func refuse(w http.ResponseWriter, code int, sentence string) {

@@ -7,6 +7,9 @@ import (
 	"strings"
 )
 
+// This file serves the web page, whose files are embedded from the directory assets. guard.go has
+// their content security policies, and causes.go completes one of the scripts.
+
 //go:embed assets
 var assets embed.FS
 

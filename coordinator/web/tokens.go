@@ -17,6 +17,9 @@ import (
 	"colod/internal/wiretext"
 )
 
+// This file makes and checks the tokens with which callers use the API over TLS. Each token has a
+// name and a role, which says what its caller may do (identity.go).
+
 // A token is 32 random bytes; the file of tokens holds only their hashes. No
 // salt and no slow hash are needed for what cannot be guessed.
 

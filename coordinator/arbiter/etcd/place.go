@@ -8,6 +8,10 @@ import (
 	"sync"
 )
 
+// This file lets the witness change its address while colod runs. An endpoint is the client of one
+// etcd member (endpoint.go). The kept identity names the only cluster whose answers this host
+// accepts (identity.go).
+
 // place is the URL at which a member answers. Relocate can change it while the member's client
 // lives.
 type place struct {

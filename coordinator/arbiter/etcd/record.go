@@ -9,6 +9,10 @@ import (
 	"colod/coordinator/arbiter"
 )
 
+// This file is the format of a VM's ownership record in etcd. A swap replaces the record (swap.go),
+// and stores a random token with it. By that token a host recognizes its own swap after a lost
+// answer.
+
 // recordFormat is part of every record. A newer format gets another name, and this colod refuses to
 // touch such a record.
 const recordFormat = "colod-record-1"

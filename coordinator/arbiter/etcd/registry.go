@@ -48,6 +48,7 @@ func (a *Arbiter) RegisterNode(ctx context.Context, n registry.Node) error {
 	}
 	a.register.Lock()
 	defer a.register.Unlock()
+	// o remembers what was written for this host before (alive.go).
 	o := a.own(n.Name)
 	if err := a.renewSignOfLife(ctx, n.Name, o); err != nil {
 		return named(op, false, err)

@@ -6,6 +6,9 @@ import (
 	"colod/internal/certs"
 )
 
+// This file reads the requests that a host renew its certificates. Such a request is a key in etcd
+// (certs.RenewalKey). Its revision serves as the request's number.
+
 // ReadRenewalRequest returns a number that identifies the open request for the host to renew its
 // certificates, or 0 if there is none.
 func (a *Arbiter) ReadRenewalRequest(ctx context.Context, node string) (int64, error) {

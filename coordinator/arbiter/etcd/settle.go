@@ -8,6 +8,10 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
+// This file chooses the etcd cluster that is this host's witness. An endpoint is one configured
+// member of a cluster. A cluster's identity is etcd's own number of the cluster, together with a
+// random token that the first host writes into it (identity.go).
+
 // Each host decides once, at its first contact, which cluster is the witness: the cluster to which
 // more than half of the configured endpoints belong. Hosts with the same list can therefore never
 // settle on different clusters, whichever endpoints each of them reaches. From then on the identity

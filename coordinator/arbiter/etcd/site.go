@@ -38,6 +38,8 @@ func (a *Arbiter) SwapSite(ctx context.Context, prev, next []byte) ([]byte, erro
 func (a *Arbiter) writeAndRead(ctx context.Context, key string, conditions []clientv3.Cmp, writes ...clientv3.Op) (now []byte, left bool, err error) {
 	ctx, cancel := a.bounded(ctx)
 	defer cancel()
+	// pin returns the identity of this host's cluster (settle.go). Its token is the value of a key,
+	// so the transaction can make sure that it writes to no other cluster.
 	identity, err := a.pin(ctx)
 	if err != nil {
 		return nil, false, err

@@ -84,6 +84,7 @@ func (a *Arbiter) put(ctx context.Context, base state, value []byte, pair string
 		// Revisions start again where a backup of etcd is restored.
 		conditions = append(conditions, clientv3.Compare(clientv3.Value(key), "=", string(base.raw)))
 	}
+	// ask (hedge.go) may send the transaction to several members, and the first answer counts.
 	now, left, err = ask(ctx, a, func(ctx context.Context, e *endpoint) (state, error) {
 		res, err := e.kv.Txn(ctx).If(conditions...).
 			Then(clientv3.OpPut(key, string(value))).
@@ -108,6 +109,7 @@ func (a *Arbiter) put(ctx context.Context, base state, value []byte, pair string
 	})
 	if err == nil {
 		err = a.note(identity, pair, now)
+		// note fails if this host has moved to a new cluster meanwhile (replace.go).
 		// Another host may have read the write in the former cluster, and then the new cluster
 		// inherits it.
 		left = left || err != nil

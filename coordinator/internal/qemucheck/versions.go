@@ -9,6 +9,9 @@ import (
 // This file finds out that two versions of QEMU cannot protect a VM together, so that the primary's
 // host names them as the cause and stops trying. COLO's protocol is not as stable as that of
 // ordinary migration.
+//
+// A "copy" here is the first transfer of the running VM to a new secondary. A session identifies
+// one such attempt. A series is a version of QEMU without its last number, such as 10.0.
 
 // failuresToBlame is how many copies in a row QEMU has to end before the versions are blamed.
 const failuresToBlame = 3

@@ -12,6 +12,10 @@ import (
 	"unicode"
 )
 
+// The ownership record is kept by the witness, and says which host runs the VM, or that the VM has
+// ended. Its generation grows with each change. The grace period is the time that the VM gets to
+// shut down. The pair machine (package pair) decides this host's role for the VM.
+
 // STORED FORMAT: why a VM is restarted. These texts are part of the ownership record.
 const (
 	Reboot   = "a reboot"

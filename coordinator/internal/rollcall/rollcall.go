@@ -13,6 +13,10 @@ import (
 	"time"
 )
 
+// A VM "gives a host up" when it treats that host as lost. Its own host then "claims" the VM: it
+// tries to write itself into the ownership record as the primary. In an exchange, this host writes
+// its own sign to the witness and reads that of the silent host.
+
 // Offer is announced by a host that writes signs of life.
 const Offer = "roll-call-1"
 
@@ -136,8 +140,11 @@ func (c *Call) choosePatience(s Stake) time.Duration {
 	case isUnreachable && !canCompare:
 		return 2 * Hold // no client gains by haste, and the other host may only be slow
 	case c.isMissed, canCompare && (!hasCopyThere || lostThere > s.LostCards):
+		// The other host shows no life, or it has no copy, or more of its network cards are lost.
 		return 0
 	case s.IsSecondary, canCompare && lostThere < s.LostCards:
+		// The other host goes first: this host has only the secondary, or has more lost network
+		// cards.
 		return 2 * Hold
 	}
 	return Hold
