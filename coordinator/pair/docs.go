@@ -7,8 +7,8 @@ import (
 
 //go:generate go test -run TestStatesDocument -update .
 
-// meanings say of each state when a pair's node is in it; they stand in the
-// operators' document.
+// meanings say when a host's pair machine is in each state. They are printed in
+// docs/reference/states.md.
 var meanings = []struct {
 	state State
 	text  string
