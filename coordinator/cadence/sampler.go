@@ -12,6 +12,11 @@ import (
 // COLO. So a VM that suddenly reads a large file would pile up changed memory for a whole interval.
 // The sampler notices that in time: it reads one page of each MiB of the VM's memory in turns, and
 // counts those that changed.
+//
+// The "bound" is checkpoint.max_pause. colod keeps pauses within the bound by taking additional
+// checkpoints, and package pace limits how much of the VM's time those may cost. So the sampler
+// also estimates how much of the changed memory would have been sent without them (weighChange). A
+// "look" is the reading that the sampler does each time it wakes.
 const (
 	pageSize = 4096
 	// stratum is the memory that one sampled page stands for.
@@ -56,7 +61,8 @@ type epoch struct {
 	// for how long the VM had run in this epoch when the secondary had loaded that checkpoint
 	ahead   time.Duration
 	horizon time.Duration // for how long the VM would run without a bound
-	// Number of the newest epoch whose checkpoint would have come without a bound too.
+	// Number of the newest epoch that ended with a checkpoint which would have come without a bound
+	// too, such as for a divergence.
 	forced uint32
 }
 
@@ -102,6 +108,12 @@ func newSampler(m Memory, random *rand.Rand) *sampler {
 
 // beginEpoch is called before each look at the memory. If e is a new epoch, it restarts the count
 // of changed samples.
+//
+// The sampler learns of a new epoch only when the checkpoint has ended, but the VM may have resumed
+// e.ahead earlier. The changes that the looks have found in that time belong to the new epoch. The
+// rest of the count, old, is compared with what the checkpoint really carried. If old is higher,
+// the difference becomes the excess, which raises the threshold for the next checkpoints. The
+// excess shrinks by an eighth per epoch.
 func (s *sampler) beginEpoch(e epoch) {
 	if e.number != s.epoch.number {
 		old := s.changed // what the VM has changed since it resumed is for the next checkpoint
@@ -161,6 +173,10 @@ func (s *sampler) noteChange(p *sample, ofThisEpoch bool) {
 
 // weighChange returns how likely it is that a page's first change in this epoch would have been
 // sent without a bound too. That is so if a checkpoint would have come since its last change.
+//
+// A page that also changed in the previous epoch counts as 0. Otherwise the page counts as 1 if it
+// has never changed, or if a checkpoint that the bound did not cause has come since. Any other page
+// counts by the age of its last change: with a horizon of 10 s, an age of 2 s gives 0.2.
 func (s *sampler) weighChange(p *sample) float64 {
 	switch {
 	case p.changed != 0 && p.changed+1 == s.epoch.number:

@@ -26,8 +26,9 @@ import (
 // docs/dev/identity.md).
 //
 // An installation ID tells this host from another machine that had the same name. The Book (package
-// images) has a record of each image file. The floor of a history is the last generation in which a
-// release without histories had the disks.
+// images) has a record of each image file. Earlier releases of colod keep no history. The floor of
+// a history is the last generation in which such a release had the disks. Nothing is known of the
+// periods up to the floor, so they count as ancestors of the present disks.
 //
 // Terms and names from other files:
 //   - The loop is the one goroutine that runs the pair machine, which makes all decisions for the
@@ -86,8 +87,10 @@ func (d *Driver) openHistory(saved identity.History) *identity.Tracker {
 	return t
 }
 
-// saveHistory saves the history if it has changed. It is called before the actions of a step, so
-// the note that the disks here are current never reaches the disk without the history.
+// saveHistory saves the history if it has changed. It is called on the loop, before the actions of
+// a step. One such action may save the note that the disks here are current (pair.Inherit). The
+// disk's worker runs its jobs in order, so it writes the history before that note. A write of the
+// history that fails is repeated after historyRetry.
 func (d *Driver) saveHistory() {
 	h := &d.history
 	r := h.Report()
@@ -182,8 +185,11 @@ func (v *view) withHistory(st *api.DiskStatus) *api.DiskStatus {
 	return st
 }
 
-// copyDisks copies the disks to the session's other host. If the images here were in doubt, the
-// copy ends that doubt only for this host, so the history remembers the doubt for the other hosts.
+// copyDisks copies the disks to the session's other host. The ledger, which is this host's note
+// about its images, may call them unchecked: colod cannot prove that they are as the VM left them.
+// That note ends when another host has a whole copy. But a third host may still have disks of an
+// earlier period, with writes that the images here have lost. So the history keeps the doubt, and
+// such disks do not count as a mere older state that a copy may overwrite.
 func (d *Driver) copyDisks(ctx context.Context, s *protection) error {
 	doubted := d.disks.Replicates() && d.disks.Layout().Unchecked()
 	err := d.disks.Copy(ctx, d.turn(), s.disks)

@@ -295,7 +295,11 @@ func (s *state) status(now time.Duration, path int) PathStatus {
 	return st
 }
 
-// countLosses counts a run of lost pings once, and an answer that was only late not at all.
+// countLosses returns how often pings were lost during the last rttSamples round trips. A lost ping
+// raises the number of unanswered pings for good, but a late answer raises it only for a while. So
+// the loop walks from the newest sample to the oldest, and counts each new minimum. For example,
+// the numbers 0, 1, 0, 3, 3, oldest first, give one loss: the 1 was a late answer, and the three
+// pings that were lost in a row count once.
 func (p *pathState) countLosses() (n int) {
 	least := p.open[(p.rtts-1)%rttSamples]
 	for age := range min(p.rtts, rttSamples) {

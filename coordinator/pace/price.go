@@ -7,9 +7,11 @@ import "time"
 // it runs, and pays for each checkpoint that the bound has caused. When the account is empty, the
 // interval grows, and pauses may exceed the bound.
 //
-// Changed memory is "fresh" if it would have been sent without the bound too. The sampler (package
-// cadence) estimates that share. The "usual" interval is the one without a bound. The constant most
-// (pace.go) stands for an interval without end.
+// Changed memory is "fresh" if it would have been sent without the bound too. Suppose that the
+// bound turns one checkpoint into ten. A page that the VM writes once is still sent once, and is
+// fresh. A page that the VM writes all the time is now sent ten times, and the repetitions are part
+// of the price. The sampler (package cadence) estimates the fresh share. The "usual" interval is
+// the one without a bound. The constant most (pace.go) stands for an interval without end.
 
 const (
 	defaultSlowdown = 0.1
@@ -69,7 +71,10 @@ func (p *priceLimit) computeSavings() time.Duration { return scale(saveFor, p.li
 // the turn already. usual is the next interval without a bound.
 func (p *priceLimit) observe(t turn, b *pauseBound, usual time.Duration) {
 	p.learnFresh(t)
-	// The bound is on the whole cost, and the price is only its lost part.
+	// The bound is on the whole cost, but the price is only its lost part, because the VM may
+	// resume before the checkpoint ends. That lost time has three parts: fixed is what even an
+	// empty checkpoint takes, needed is for the fresh memory, and the rest is for memory that is
+	// sent again.
 	lostPart := divide(t.lost, t.cost)
 	fixed := scale(min(b.fixed, t.cost), lostPart)
 	needed := scale(t.lost-fixed, min(p.fresh, 1))
@@ -109,7 +114,9 @@ func (p *priceLimit) learnFresh(t turn) {
 	}
 }
 
-// charge books a turn. Without a bound, checkpoints would take usualShare of the time.
+// charge books a turn. The VM earns the share p.limit of the turn's time. It pays only if the bound
+// has cut the turn short, and only for the lost time beyond usualShare, which is the share of the
+// time that checkpoints would take without a bound.
 func (p *priceLimit) charge(t turn, usualShare float64) {
 	whole := t.ran + t.lost
 	p.balance += scale(whole, p.limit)
@@ -127,10 +134,16 @@ func chooseInterval(t turn, needed time.Duration, affordable float64, longest ti
 	if affordable >= 1 {
 		return 0
 	}
+	// After a run of length interval, the pause is again + rate*interval: fresh memory grows with
+	// the run, and the rest is paid once per checkpoint. The formula below solves
+	// pause/(interval+pause) = affordable. For example, with again = 20 ms, no fresh memory and an
+	// affordable share of 0.1, the interval is 180 ms.
 	rate, again := divide(needed, t.ran), t.lost-needed
 	interval := scale(again, 1/(affordable/(1-affordable)-rate))
 	pause, unbounded := again+scale(interval, rate), again+scale(t.horizon, rate)
 	gainsTooLittle := pause > longest && unbounded <= leastGain*pause
+	// The usual interval is chosen if the affordable one is no shorter, if the usual pause is
+	// within the bound anyway, or if the additional checkpoints would gain too little.
 	if interval >= t.horizon || unbounded <= longest || gainsTooLittle {
 		return most
 	}

@@ -8,8 +8,13 @@ import (
 
 // To drop the secondary is to write the ownership record without it. If the witness does not
 // answer, the primary asks for a waiver instead: the secondary ends its copy, and promises not to
-// take over (waived.go). An offer asks the secondary's host whether it could take over. It ends
-// with leave if that host agrees, and with stay otherwise.
+// take over (waived.go).
+//
+// An offer asks the secondary's host whether it could take over. For example, a disk write fails on
+// the primary's host. offerTakeover sends HandOver with Check set, which is only a question. If the
+// other host answers Prepared, protected.go calls leave, which asks for the real takeover. If that
+// host answers Refused, handleRefusal may ask again. After a final refusal, or after SwitchWait
+// without an answer, stay keeps the VM here.
 //
 // Terms and names from other files:
 //   - m.owner has the newest known ownership record (package ownership). The record's Speaker is
@@ -148,8 +153,10 @@ func (r *remedy) handleRefusal(msg Refused) {
 	m := r.m
 	switch {
 	case r.offer.fault == noFault:
+	// The other host is drained: an operator is emptying it, so it refuses planned moves.
 	case msg.FindCause(m.partner) == CauseDrained:
-		// An earlier release refuses, but still takes over after a fault.
+		// A drained host of an earlier release refuses this offer too, but still takes over after a
+		// fault. So its refusal counts as consent.
 		r.leave()
 	case r.offer.fault != hungQEMU && m.clock.now+2*m.cfg.RecordPoll < r.offerEnd:
 		// Ask again: staying here loses the healthy copy, and etcd may only be electing a leader.

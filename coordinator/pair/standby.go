@@ -193,11 +193,17 @@ func (st *standbyState) answerOffer() {
 	}
 }
 
-// watchPrimary starts the VM here if the primary will not, and the local disks allow it.
+// watchPrimary is called after each successful read of the record in Standby. It handles a
+// primary's host that does not start the VM, as when only this host returns after a power cut. If
+// the disks here are current, this host claims the VM and boots it. It does so at once if the
+// primary's host reports that it has no usable disks, and after TakeoverWait if that host does not
+// answer. If the disks here may be outdated, the status only asks for an operator.
 func (st *standbyState) watchPrimary() {
 	m := st.m
-	// A held start (explainHeldStart) ends the watch, with two exceptions that are reported below:
-	// an objection of hold.go, and local images that may be outdated.
+	// explainHeldStart says why this host must not start the VM now, such as maintenance. Such a
+	// reason ends the watch, with two exceptions, for which the code below only sets the status.
+	// One is m.hold: the VM's settings may be wrong, or the VM waits for another VM to start first.
+	// The other is that the images here may be outdated (Judge().Lost).
 	if m.quit || !m.owner.Record.Exists() || m.qemu.id != 0 || m.explainHeldStart() != "" && m.explainHeldStart() != m.hold.explain() && m.disks.Judge().Lost == "" {
 		return
 	}

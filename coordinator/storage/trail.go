@@ -50,10 +50,12 @@ type trail struct {
 	images.Lease
 	Ended bool `json:"ended,omitempty"` // colod has seen the QEMU end
 	// Lead is at most by how many ns this host's clock is ahead of the other one's; nil if that is
-	// not known.
+	// not known. It is measured with the messages of a round, and includes their time in transit.
 	Lead *int64 `json:"lead_ns,omitempty"`
 	// Written is a time of the other host's clock at or after which the session has written an
-	// image here.
+	// image here. It reveals that the other host was set back within one round, as by a snapshot of
+	// its file system. For example, that host boots the VM from images whose lease ended at 10:00,
+	// and Written is 10:03. Those images then lack a write, and checkOrigin refuses the copy.
 	Written int64 `json:"written_ns,omitempty"`
 }
 
@@ -165,9 +167,12 @@ func (k *Disks) endTrail() {
 	}
 }
 
-// checkTrail removes the trail before a QEMU is launched, unless the images are as the trail's QEMU
-// left them. It reports whether they may not be. A QEMU that boots the VM takes the trail over, see
-// [Disks.followTrail].
+// checkTrail is called before a QEMU is launched. It reports whether the images may differ from how
+// the trail's QEMU left them, and removes the trail in that case. If the trail is good:
+//   - For a secondary it stays, so that the copy to this host can be limited to the changes.
+//   - For a boot it is removed, but kept in bootTrail. [Disks.followTrail] then has the new QEMU
+//     record its writes as the changes since that trail.
+//   - For a boot that an operator has forced, it is only removed.
 func (k *Disks) checkTrail(incoming, chosen bool) (doubted bool) {
 	k.bootTrail.Store(nil)
 	t := k.trail.Load()

@@ -48,7 +48,10 @@ type Wish struct {
 	Rev   uint64 `json:"rev"` // the higher one is the later request
 	Stage Stage  `json:"stage"`
 	// Generation is that of the last ownership record under which the VM was seen not to have ended
-	// since the request. An end and a start take two generations, so the wish is void after two.
+	// since the request. It follows the record while the VM runs, so a takeover does not outdate
+	// the wish. For example, with Generation 7, record 8 has the VM's end and record 9 its start.
+	// From record 9 on, the pair machine drops the wish as void, so that a late copy of the wish
+	// cannot restart the VM a second time.
 	Generation uint64        `json:"generation"`
 	Why        string        `json:"why,omitempty"`
 	Host       string        `json:"host,omitempty"` // the host that took the request
@@ -68,13 +71,18 @@ func (w Wish) Reach(s Stage) Wish {
 	return w
 }
 
-// Merge combines two wishes that a host has learned of. Their order does not matter.
+// Merge combines two wishes that a host has learned of. Their order does not matter. Of two
+// different requests, the one with the higher revision wins. Two copies of one request give the
+// further stage and the higher generation.
 func Merge(a, b Wish) Wish {
 	if a.Rev > b.Rev {
 		a, b = b, a
 	}
-	// A host may cancel a restart that it knows only from the ownership record, and so without its
-	// revision.
+	// A host may cancel a restart that it knows only from the ownership record. Its cancelled wish
+	// then has an old revision or none, and would lose against the request. But it has the
+	// generation of the record of the VM's end, which is above the request's. So it counts as a
+	// copy of that request. A request that is made afterwards has at least that generation, and
+	// wins.
 	isSameRequest := a.Rev == b.Rev && a.Stage != 0 ||
 		a.Stage == Cancelled && a.Generation > b.Generation
 	if isSameRequest {

@@ -53,9 +53,12 @@ func (p *past) descends(has, old uint64) bool {
 	return has == old
 }
 
-// noteStart models package storage. Within one epoch of a history, two hosts' histories are equal.
-// But a host doubts an image that is not as QEMU left it, and that doubt makes the other hosts keep
-// their images.
+// noteStart is called when the VM boots from the image of n. A backup that was taken while QEMU ran
+// is "torn": it is from the middle of an epoch. Another host may have later writes of the same
+// epoch, and the histories cannot show that. The real colod (package storage) doubts an image that
+// is not as QEMU left it, and the other hosts then keep their images under another name. The
+// simulation has no such files. It notes the epochs of the torn image instead, and checkOverwrite
+// counts a disk whose newest epoch is one of them as kept.
 func (p *past) noteStart(n *node) {
 	if n.image.torn {
 		p.torn = append(p.torn, n.image.history.Epochs...)
@@ -74,7 +77,10 @@ func (n *node) lastAgreed() uint64 {
 // writes that clients saw confirmed.
 func (w *world) checkOverwrite(o *node) {
 	p, i := &w.past, &o.image
-	// An unnamed copy was promised to nobody, and no host remembers an unsaved epoch.
+	// Four kinds of image may be overwritten without a check. A strange image is new and empty, and
+	// an unfinished one is half of a copy. An unnamed image is a copy whose host has not learned
+	// that the ownership record names it as the secondary. An unsaved image has a newest epoch that
+	// is not in the saved history yet, so a power cut makes its host forget that epoch.
 	isExpendable := i.strange || i.unfinished || i.unnamed || i.unsaved
 	if !w.opt.SetBack || p.decided || isExpendable {
 		return

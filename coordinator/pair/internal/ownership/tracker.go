@@ -61,7 +61,9 @@ func (t *Tracker) Learn(r arbiter.Record) {
 	t.Identity.Observe(identity.Record(r))
 }
 
-// BeginRead registers a read. newest is the highest generation that any connected host knows.
+// BeginRead registers a read. newest is the highest generation that any connected host knows. The
+// answer is compared with that generation to detect a stale record. It is taken now, because a host
+// may learn of a newer record while a correct answer is still on its way.
 func (t *Tracker) BeginRead(op, newest uint64, now time.Duration) {
 	t.ReadOp, t.stale.newestAtRead, t.ReadAt = op, newest, now
 }
@@ -81,7 +83,10 @@ func (t *Tracker) BeginRewrite(op, newest uint64, next arbiter.Record) (prev, pr
 	return t.registerSwap(op, t.stale.record, max(newest, t.stale.record.Generation), next)
 }
 
-// Stamp adds this machine's mark to the record of the swap that has just begun, and returns it.
+// Stamp appends a mark to the Reason of the record of the swap that has just begun, and returns
+// that record. The mark (package identity) says which run of colod writes the record, and which
+// history of the disks the record is about. A run is one colod process, from its start to its end.
+// The host's name alone is not enough, because a replaced or cloned machine has the same name.
 func (t *Tracker) Stamp(w identity.Write) arbiter.Record {
 	t.Proposed.Reason += t.Identity.Stamp(identity.Record(t.Proposed), w)
 	return t.Proposed
@@ -128,8 +133,11 @@ func (t *Tracker) HasUnconfirmedWrite() bool { return t.unconfirmed.possible }
 func (t *Tracker) MayChange() bool { return t.SwapOp != 0 || t.unconfirmed.possible }
 
 // OwnsAlone reports whether the witness's record names this host and no secondary, and no
-// unconfirmed write can change that. A record that another run of colod wrote does not count,
-// because it may come from another machine with this host's name.
+// unconfirmed write can change that. For example, a write that names a secondary may time out and
+// still be applied later. That secondary could then take over.
+//
+// A record that another run of colod wrote does not count, because it may come from another machine
+// with this host's name (see Stamp). This run must write the record itself first.
 func (t *Tracker) OwnsAlone() bool {
 	r := &t.Record
 	return r.Speaker == t.self && r.Standby == "" && !r.Ended && !t.unconfirmed.possible && !t.stale.found && !t.Identity.IsOfAnotherRun()
