@@ -53,6 +53,12 @@ const (
 
 // Keeper follows one guest's clock. Times are since any fixed moment. The zero value is ready to
 // use.
+//
+// The lag is how far the guest's clock is behind the host's. The caller reports each pause with
+// Lost, and measures the lag when Due says so. A prompt agent corrects the clock by Lead as it
+// measures, and the caller reports that with Followed. For any other agent the caller calls
+// Measured. If Measured returns a step, the caller calls Set, has the agent correct the clock, and
+// calls Done.
 type Keeper struct {
 	Rough bool // the agent can only set the clock, not advance it
 
@@ -149,6 +155,8 @@ func (k *Keeper) Measured(now, lag, within, took time.Duration) (step, ahead tim
 		}
 		return k.lag, 0
 	}
+	// The guest keeps losing time while the agent sets the clock. If that loss is large, the
+	// correction aims ahead of the host's clock to make up for it.
 	coming := k.predictLoss(now)
 	if k.lag+coming < enough {
 		return 0, 0
@@ -163,8 +171,11 @@ func (k *Keeper) Measured(now, lag, within, took time.Duration) (step, ahead tim
 	return step, ahead
 }
 
-// learn combines a measurement with the expected lag. The answer of a busy agent alone is exact
-// only to half of the time that the answer took.
+// learn combines a measurement with the expected lag, which is the last lag plus the pauses since.
+// The answer of a busy agent alone is exact only to half of the time that the answer took. Each of
+// the two values is a range, and the true lag is taken to be in their overlap. If the ranges do not
+// overlap, the measurement alone counts. Lag that the pauses do not explain adjusts k.untold, the
+// unreported time of each pause.
 func (k *Keeper) learn(now, lag, within time.Duration) {
 	if k.known {
 		expected, n := k.lag+k.lost, time.Duration(k.pauses)

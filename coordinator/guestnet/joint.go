@@ -112,8 +112,10 @@ func (j *joint) onAllCards(fn func(*Network) error) error {
 }
 
 // Speak makes a data path release the VM's output without a secondary. It calls first, which is one
-// of Solo, GoSolo and Promote. The data path may have another role than the caller thinks, such as
-// when its link was never made. Then Speak tries the three methods until one fits the role.
+// of three methods. Solo lets the traffic of an unprotected VM flow, GoSolo lets a primary continue
+// unprotected, and Promote lets a secondary take over. The data path may have another role than the
+// caller thinks, such as when its link to the other host was never made. Then Speak tries the three
+// methods until one fits the role.
 func Speak(ctx context.Context, d platform.GuestPath, first func(platform.GuestPath, context.Context) error) error {
 	err := first(d, ctx)
 	for _, other := range []func(platform.GuestPath, context.Context) error{platform.GuestPath.GoSolo, platform.GuestPath.Promote, platform.GuestPath.Solo} {
@@ -173,6 +175,8 @@ func (j *joint) Moment(found func()) {
 	}
 }
 
+// Hold begins checkpoint n on all cards. done is called when all cards hold their output, or one
+// fails.
 func (j *joint) Hold(n uint64, done func(error)) {
 	one := j.gather(done)
 	for _, w := range j.cards {
@@ -197,8 +201,12 @@ func (j *joint) Cover(n uint64, at time.Time, done func(error)) {
 	}
 }
 
-// finishCheckpoint is called when a checkpoint has released its output on all cards. It counts the
-// silences, and reports the sum of what was released.
+// finishCheckpoint is called when a checkpoint has released its output on all cards. It reports the
+// sum of what was released, as an event of the first card.
+//
+// It also counts the silences. A card's silence is a checkpoint before which the secondary failed
+// to send on that card what the primary sent. The supervision uses each card's count to find a
+// secondary that has stopped sending on only one card.
 func (j *joint) finishCheckpoint() {
 	j.mu.Lock()
 	covered := j.covered
@@ -218,6 +226,8 @@ func (j *joint) Stopped(n uint64, at time.Time) {
 	}
 }
 
+// Deaf reports a period in which QEMU may have dropped incoming frames while it paused the VM. Each
+// card injects the unacknowledged TCP segments of that period again.
 func (j *joint) Deaf(from, to time.Time) {
 	for _, w := range j.cards {
 		w.Deaf(from, to)
@@ -262,6 +272,7 @@ func (j *joint) Waits() (frames uint64, sum time.Duration) {
 	return frames, sum
 }
 
+// WarmUp returns the longest wait for the secondary shortly after a checkpoint, on any card.
 func (j *joint) WarmUp() (longest time.Duration) {
 	for _, w := range j.cards {
 		longest = max(longest, w.WarmUp())

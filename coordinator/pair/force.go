@@ -59,7 +59,9 @@ func (m *Machine) askForce(a Ask) string {
 		// colod has found a running QEMU at its start, and the record has not let it continue.
 		for _, name := range m.peers.order {
 			// A host that answers prevents the force, unless the record cannot decide and that host
-			// is known not to act as the primary.
+			// is known not to act as the primary. The record cannot decide if it is stale, or if
+			// the QEMU here was the primary under a witness that has since been replaced. The new
+			// witness may have been made from an old backup.
 			s := m.peers.lastStatus(name)
 			canRecordDecide := !m.owner.IsStale() && !m.ranUnderFormerArbiter()
 			mayBePrimary := s == nil || s.Role == Speaker && s.State != Claiming
@@ -68,6 +70,8 @@ func (m *Machine) askForce(a Ask) string {
 			}
 		}
 		m.requests.add(a)
+		// The new witness's record may name another host, which would end this QEMU. So
+		// reconcileForcedRecord may overwrite this one generation of the record, but no later one.
 		if m.ranUnderFormerArbiter() {
 			m.claiming.against = m.owner.Record.Generation
 		}

@@ -73,6 +73,15 @@ type Machine struct {
 
 	// Handlers. Each keeps the data of one state, or of an operation that spans several states, and
 	// handles its events. They point back to Machine, to use the parts and to make transitions.
+	// Those that are not named for a state do this:
+	//   - planner carries out switchovers, failovers, migrations and releases.
+	//   - handover moves the VM away before this host shuts down.
+	//   - shutdown shuts the VM down by its power button.
+	//   - namesakes acts when two machines have the same host name.
+	//   - selection decides on which host's disks the VM continues.
+	//   - drain empties this host for maintenance.
+	//   - wish completes a restart of the VM on whichever host survives.
+	//   - remedy gives up a faulty or slow secondary, or lets the secondary replace such a primary.
 	idle      idleState
 	standby   standbyState
 	syncing   syncingState
@@ -246,6 +255,8 @@ func (m *Machine) dispatch(ev Event) {
 // handover. After Quit, it also ends the machine once nothing is under way, or once the machine
 // only waits for a witness that does not answer.
 func (m *Machine) settle() {
+	// After a power cut, a VM may have to wait for other VMs to start (hold.go). That order no
+	// longer applies once a QEMU has run here.
 	m.hold.isPast = m.hold.isPast || m.qemu.id != 0
 	// A stranger is a host that uses another witness, and may run the VM too (stranger.go).
 	m.yieldToStranger()
@@ -263,6 +274,9 @@ func (m *Machine) settle() {
 	hasGivenUpOnWitness := m.owner.ArbiterDown && !m.clock.isSet(timerQuit)
 	switch m.state {
 	case Standby:
+		// A waiver is a former secondary's promise not to take over, with which the primary can
+		// continue without the witness (waived.go). This host gives it only after it has withdrawn
+		// its stored note that its disks are current. SaveOp is not 0 while that note is written.
 		if m.disks.SaveOp != 0 {
 			return // the primary may wait for the waiver that follows: see findWaiver
 		}

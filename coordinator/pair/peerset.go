@@ -83,10 +83,13 @@ func (ps *peerSet) storeStatus(name string, s *Status) statusChange {
 	wasStranger, wasRival := ps.isStranger(name), p.rival || ps.isRival(name)
 	p.boot, p.status, p.at = s.Boot, s, ps.clock.now
 	ps.cfg.Identity.Hear(name, s.Identity)
-	// A colod that is starting does not know its witness, ownership record or QEMU yet, so its host
-	// stays a rival.
+	// p.rival remembers a rival whose status no longer shows it, and prevents a start of the VM
+	// here (explainRival). A colod that is starting does not know its witness, ownership record or
+	// QEMU yet. So its host stays a rival until the status is complete, or names this host's
+	// witness.
 	starting := s.Arbiter == "" || s.State == Idle && s.Generation == 0 && !s.HasVM
-	// Waives excludes the first releases, which never name a witness.
+	// Waives serves only as a sign of the sender's release here. The first releases do not set it
+	// and never name a witness, so they would count as starting forever.
 	p.rival = wasRival && starting && s.Waives && s.Arbiter != ps.owner.Arbiter
 	if !wasStranger && ps.isStranger(name) {
 		ps.out.warn(ps.explainStranger(name))

@@ -27,6 +27,10 @@ import (
 
 // InDoubt reports whether the images here may hold something other than what the VM has written. No
 // record of the VM's writes then shows where they differ from another host's.
+//
+// There are three cases. Unchecked: the VM was started from images that may have changed while no
+// QEMU had them open. Doubtful: an operator chose these images although another host's may be
+// newer. Strange: an image is absent, unknown, another file or spoiled.
 func (k *Disks) InDoubt() bool {
 	return k.layout.Unchecked() || k.layout.Doubtful() || slices.Contains(k.Book.ListStrange(), true)
 }
@@ -59,7 +63,11 @@ func (k *Disks) noteUnchecked() error {
 }
 
 // origin is the trail of the images from which the VM was started, and the other host of that
-// trail's session.
+// trail's session. It is kept until the two hosts can compare their trails at a copy (checkOrigin).
+//
+// For example, host a is restored from a snapshot that has its images and its trail of round 3.
+// They fit each other, so host a sees nothing wrong and starts the VM. Only host b's trail of round
+// 7 shows that host b has writes which the copy would destroy.
 type origin struct {
 	disk.Trail
 	With string `json:"with"`
@@ -81,8 +89,8 @@ func (k *Disks) findUncheckedOrigin(node string) origin {
 
 // checkOrigin refuses a copy to a host whose trail, other, does not fit the trail that the VM was
 // started from. This host may then have been set back together with its notes, as by a snapshot of
-// its file system. In the next attempt the other host keeps its images. written is the field
-// Written of the other host's trail.
+// its file system. In the next attempt the other host keeps its images. written is a time, by this
+// host's clock, at or after which the session has written one of the other host's images.
 func (k *Disks) checkOrigin(node string, other *disk.Trail, written int64) error {
 	own := k.known().Origin
 	if other == nil || own == (origin{}) || own.With != node {
@@ -115,7 +123,8 @@ func (k *Disks) finishTakeover() error {
 }
 
 // Quitting is called when QEMU has announced its orderly end, before the pair machine learns of
-// that.
+// that. Such a QEMU cancels the commits of a takeover that are under way, so the ledger notes which
+// overlays still have to be committed.
 func (k *Disks) Quitting() {
 	if !k.Replicates() {
 		return

@@ -11,6 +11,16 @@ import (
 	"colod/coordinator/platform"
 )
 
+// This file watches one QEMU for two kinds of trouble. QEMU "hangs" if its monitor does not
+// respond, it uses no processor time, and it is not just waiting for the other host. The VM is
+// "held back" if a disk or the processors of this host, or the disk or QEMU of the other host, are
+// too slow. A verdict (package pace) names that slow component.
+//
+// A Part is one periodic check of the Supervisor, with its own entry in the status. There are two
+// here. The part "vm" takes all measurements, and fails for a hang. The part partPace only shows
+// the last verdict. An error that is marked Certain fails a part at once, and other errors do not
+// fail these two parts.
+
 // qemuWatch checks whether one QEMU hangs.
 type qemuWatch struct {
 	vm    platform.Monitored               // the QEMU process and its monitor
@@ -86,7 +96,8 @@ func (w *qemuWatch) checkQEMU(ctx context.Context) error {
 	// ended.
 	waits, awaits := w.waits()
 	var v vitals
-	// In a checkpoint, only this QEMU's threads may show which of the two QEMUs is waited for.
+	// The turn says which of the two QEMUs a checkpoint is waiting for. With EitherTurn the driver
+	// does not know, and only the state of this QEMU's threads can tell.
 	isTurnUnknown := awaits.Session.Turn == pace.EitherTurn
 	if isTurnUnknown {
 		v, _ = ReadProcess(w.vm.PID())
@@ -109,8 +120,12 @@ func (w *qemuWatch) checkQEMU(ctx context.Context) error {
 	if used.span != 0 && isAnswered && awaits.Backlog.Answers > 0 {
 		used.disk = w.meter.readDisks(ctx, w.vm)
 	}
+	// In the run state finish-migrate, QEMU has sent all of its first copy, and is paused until the
+	// secondary has opened its disks.
 	v.Answered, v.IsSent, v.Waits, v.Awaits, v.usage = isAnswered, state == "finish-migrate", waits, awaits, used
 	reason, blame := w.judge.Look(time.Since(w.start), v)
+	// ThisVM means that this host's QEMU hangs. Any other blame means that the VM is held back,
+	// which fails only partPace. A reason with the blame Nothing is a delay that may become a hang.
 	if blame == Nothing || blame == ThisVM {
 		w.verdict.Store(nil)
 	}

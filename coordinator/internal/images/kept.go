@@ -64,7 +64,8 @@ func (b *Book) findKept() (all []Kept, err error) {
 		seen[r.Path] = true
 		image := realpath.Resolve(r.Path)
 		entries, unread := os.ReadDir(filepath.Dir(image))
-		// Only errors at the paths of the present disks count.
+		// Only errors at the paths of the present disks count. The records that were made for those
+		// disks above have no inode, unlike the stored record of a file.
 		if !errors.Is(unread, fs.ErrNotExist) && r.Inode == 0 {
 			err = errors.Join(err, unread)
 		}
@@ -95,7 +96,8 @@ func (b *Book) ListKept() (all []api.KeptImage) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, k := range found {
-		// A former image that is proven worthless goes after the copy, and needs no decision.
+		// b.spare lists the former images that are proven to be earlier states of the disk that is
+		// being copied here. Such an image is deleted after the copy, and needs no decision.
 		if !k.isFormer || !slices.ContainsFunc(b.spare, k.file.Is) {
 			all = append(all, k.KeptImage)
 		}

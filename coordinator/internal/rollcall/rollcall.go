@@ -93,6 +93,11 @@ func (c *Call) BeginExchange(now time.Duration) bool {
 
 // TakeSign takes the result of an exchange. The first sign may be of any age, so only a change
 // shows life.
+//
+// A living host writes a sign every quarter of the window. Its first change is due after 3/5 of the
+// window, so that a dead host is known before the heartbeats' timeout. A host that has shown life
+// gets four windows, which are two timeouts, for each further change. Only an exchange that began
+// after the due time can find the sign missing, so a slow witness makes no host count as dead.
 func (c *Call) TakeSign(now time.Duration, s Sign) {
 	switch {
 	case !c.hasRead:
@@ -111,6 +116,8 @@ func (c *Call) TakeFailure(now time.Duration) {
 	c.planExchange(now)
 }
 
+// planExchange sets the time of the next exchange. That is a quarter of the window from now, or the
+// moment at which the host's sign is due, if that is sooner.
 func (c *Call) planExchange(now time.Duration) {
 	c.isAsking, c.nextAt = false, now+c.window/4
 	if c.askedAt < c.dueAt {
@@ -133,6 +140,9 @@ func (c *Call) ShouldGiveUp(now time.Duration, s Stake) bool {
 // host with the better copy waits less, and so claims first. While the witness is silent, the VM
 // waits as it would for a living host, because no claim could succeed.
 func (c *Call) choosePatience(s Stake) time.Duration {
+	// Both hosts apply these rules to each other's signs. For example, if only the link between
+	// them fails, the primary claims after Hold and wins before the secondary's 2*Hold have passed.
+	// If the primary's host has died, the secondary claims at the timeout.
 	isPaired := s.Partner == c.host
 	isUnreachable := isPaired && s.LostCards > 0 && s.LostCards >= s.Cards // on all network cards
 	lostThere, hasCopyThere := c.sign.Copies[s.VM]

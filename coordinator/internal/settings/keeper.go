@@ -185,8 +185,9 @@ func (k *Keeper) Draft(e Edit, base Description, revision uint64) (*Host, *Chang
 	h, _ := k.Look()
 	now := time.Now().UTC()
 	c := BeginChange(base, Entry{Revision: makeRevision(max(revision, base.Revision()), now), Time: now, Node: h.File.Node, By: e.By})
-	// Record the file that the host has run with, and then the file that was read again, if any.
-	// Only the differences between these two are shared as edits.
+	// Record the file that the host has run with, and then the file that was read again, if any. To
+	// record a file is to copy its entries into the description. Only the differences between these
+	// two files are shared as edits, which means that they become settings for all hosts.
 	for _, file := range []*config.Config{h.File, e.File} {
 		if file == nil {
 			continue
@@ -196,6 +197,8 @@ func (k *Keeper) Draft(e Edit, base Description, revision uint64) (*Host, *Chang
 			return nil, nil, err
 		}
 		// Update the sources: forget the VMs without a recorded entry, and note those of this file.
+		// An entry of the kind filed is the description's copy of what a host's file says about a
+		// VM. The name "" stands for the keys of the whole site, which belong to no VM.
 		h.Sources = cloneMap(h.Sources)
 		maps.DeleteFunc(h.Sources, func(pair string, _ Source) bool {
 			_, is := c.get(filed, file.Node, pair)
@@ -217,6 +220,9 @@ func (k *Keeper) Draft(e Edit, base Description, revision uint64) (*Host, *Chang
 			return nil, nil, err
 		}
 	}
+	// Drop the settings that all hosts' files have by now. Then give each new VM the mark that
+	// tells it from an earlier VM of the same name, and drop the marks of VMs that have left the
+	// site.
 	c.Tidy()
 	c.settleIdentities()
 	return h, c, nil

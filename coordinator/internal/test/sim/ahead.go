@@ -16,6 +16,11 @@ import (
 // QEMU's COLO has two answers of the secondary: RECEIVED when it has the whole checkpoint, and
 // LOADED when it has loaded it. Output is covered by a checkpoint if the primary sent it before
 // that checkpoint.
+//
+// A value of opt.Mutation is a deliberate fault that the simulation's checks have to find, such
+// as NoGate or CoverAtResume. To read the correct protocol, assume that no mutation is set.
+// n.kernel runs a function after a delay unless the host has no power, and n.colod does so within
+// the present run of colod.
 
 // relayPlan is how the primary's relay handles the next checkpoint.
 type relayPlan struct {

@@ -8,9 +8,13 @@ import (
 	"colod/proxy"
 )
 
-// This file has the course of a story. A plan is drawn from the seed, the hosts start, and faults
-// come. Then follows peace: all faults end, and a simulated operator does what colod leaves to
-// people.
+// This file has the course of a story, which is one run of the simulation. A plan is drawn from the
+// seed, the hosts start, and faults come. Then follows peace: all faults end, and a simulated
+// operator does what colod leaves to people.
+//
+// w.opt has the Options with which a test adds kinds of trouble. With SetBack, hosts and the
+// witness are restored from backups or replaced, and the story has a course and an operator of its
+// own (tellSetBack, sortOut). While w.faults is set, single operations may also fail at random.
 
 // plan is what a story's world is like; it follows from the seed.
 type plan struct {
@@ -70,6 +74,8 @@ func (p *plan) think(w *world) int64 { return ms + w.rng.Int64N(p.pause) }
 
 // begin makes the hosts and clients of the plan.
 func (w *world) begin() {
+	// With Deaf, QEMU drops undelivered frames when it pauses for a checkpoint, so such a story
+	// needs many checkpoints.
 	if w.opt.Deaf {
 		w.plan.idle = 10 * ms // nothing is thrown away but at checkpoints
 	}
@@ -230,6 +236,7 @@ func (w *world) continueKept() {
 		if !n.keeps() {
 			continue
 		}
+		// w.alone is the host that last released output without comparison.
 		if to := w.byName(n.m.Record().Speaker); w.alone == to {
 			w.ask(to, pair.Ask{ID: 95, Op: pair.OpStart, Force: true})
 			continue
@@ -279,11 +286,14 @@ func (w *world) operator() {
 		if n.m.Paused() && w.pausedOnPurpose {
 			n.step(pair.Ask{ID: 97, Op: pair.OpCont})
 		}
+		// If the VM runs without colod on some host, only that host may bring it back, by an
+		// adoption.
 		if l := w.loose(); l != nil && l != n {
 			continue
 		}
-		// A stopped VM is started from a disk with all confirmed writes. After a forced takeover
-		// any complete disk will do.
+		// A stopped VM is started from a disk that has all writes up to w.answer, the newest answer
+		// that clients have. After a forced takeover any complete disk will do. The start is forced
+		// if the host has noted that the VM continued without it.
 		if i := &n.image; n.m.State() == pair.Stopped && (i.holdsAllUpTo(w.answer) || w.forced && !i.unfinished) {
 			n.bring(pair.Ask{ID: 99, On: true, Force: i.behind})
 			return
