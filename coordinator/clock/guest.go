@@ -143,6 +143,9 @@ func (c *Guest) Forget() {
 	c.keeper, c.offset, c.problem, c.answered = Keeper{}, offset{}, "", time.Time{}
 }
 
+// trustsHost reports whether the guest's clock may simply be set to the host's time. That needs an
+// earlier measurement without an offset, and a host's clock that was not set since (offset.go). The
+// caution is needed because colod never sets the guest's clock back.
 func (c *Guest) trustsHost() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -196,12 +199,16 @@ func (s *setter) reportProblem(ctx context.Context) {
 	}
 }
 
-// correctClock measures the clock, and sets it if that is needed.
+// correctClock measures the clock, and sets it if that is needed. It has two ways. If a program
+// waits in the guest (see hasten) and the host's clock is trusted, follow measures and sets the
+// clock in one request. Otherwise the agent measures the lag, the Keeper chooses a step, and a
+// second request advances the clock by that step.
 func (s *setter) correctClock(ctx context.Context) {
 	c, began := s.clock, time.Now()
 	ask, cancel := context.WithTimeout(ctx, askLimit)
 	defer cancel()
-	// settled means that no earlier correction is still to take effect.
+	// An agent may still carry out a correction whose request has failed, as by a timeout. settled
+	// means that no such correction is still to take effect.
 	settled, err := s.agent.Settled(ask)
 	var lag, within time.Duration
 	if err == nil && settled && c.trustsHost() {
@@ -219,6 +226,8 @@ func (s *setter) correctClock(ctx context.Context) {
 	}
 	c.mu.Lock()
 	c.problem, c.answered = "", time.Now()
+	// owed is the lag that pauses explain, and that is not corrected yet. split takes the offset
+	// out of the measured lag, and returns the rest, which is to be corrected.
 	if c.isResumed {
 		c.offset.owed, c.isResumed = max(lag, 0), false
 	}
@@ -254,7 +263,9 @@ func (s *setter) correctClock(ctx context.Context) {
 	}
 }
 
-// follow has a program in the guest set the clock, if there is one.
+// follow has the program that waits in the guest set the clock to the host's time plus a lead. The
+// lead makes up for what the guest will lose until the next correction. Without such a program,
+// follow returns agent.ErrUnattended.
 func (s *setter) follow(ctx context.Context, began time.Time) error {
 	c := s.clock
 	c.mu.Lock()
@@ -293,8 +304,9 @@ func (s *setter) hasten(ctx context.Context, began time.Time) {
 	}
 }
 
-// set advances the clock by step. If the agent cannot do that, and the clock is far behind, the
-// agent sets it to the host's time.
+// set advances the clock by step. A guest without GNU date refuses that, and its agent then counts
+// as rough. Such an agent sets the clock to the host's time instead, but only if step is at least
+// Rough. That time has passed when the agent gets to it, so a clock with a small lag could go back.
 func (s *setter) set(ctx context.Context, step time.Duration) (advanced bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, setLimit)
 	defer cancel()

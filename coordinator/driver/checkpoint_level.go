@@ -43,6 +43,10 @@ type release struct {
 }
 
 // clocks decides for a session whether both copies resume with the same clock.
+//
+// The Chooser finds that out by experiment. For each kind of checkpoint, it keeps the mean number
+// of equal frames between such a checkpoint and the next difference. It chooses level checkpoints
+// only while their mean is clearly higher, and tries the other kind now and then.
 type clocks struct {
 	runahead.Chooser
 	isLevel, wasLevel bool          // whether the newest checkpoint is level, and the one before it

@@ -9,8 +9,9 @@ import "time"
 // Kind is what the configuration asks for.
 type Kind uint8
 
-// The kinds. Adaptive behaves as Lockstep, because lockstep has no more checkpoints than epochs
-// that end as soon as output waits.
+// The kinds. Adaptive behaves as Lockstep, because a change to epoch mode would save no
+// checkpoints. Lockstep takes one when output differs, while epochs that end as soon as output
+// waits take one for equal output too.
 const (
 	Lockstep Kind = iota
 	Epoch
@@ -71,6 +72,12 @@ type Decision struct {
 }
 
 // Controller decides for one VM. Its zero value is not usable; see New.
+//
+// With a LatencyBound, a frame may wait for a whole interval and for the checkpoint that follows.
+// So the interval is the bound less a reserve for that checkpoint. The reserve is the longest
+// recent checkpoint (total) times headroom. For example, a bound of 30 ms and checkpoints of up to
+// 10 ms give an interval of 17 ms. total shrinks a little at each checkpoint, so the interval grows
+// again after a slow one.
 type Controller struct {
 	cfg Config
 
@@ -83,6 +90,8 @@ type Controller struct {
 	looked time.Duration // time of the last look in epoch mode; 0: none
 	ran    time.Duration // interval that was asked for then
 
+	// quiet lengthens the epochs of a VM that neither sends nor receives (quiet.go). Its runs is
+	// the length of such an epoch, and its cost is how long the last checkpoint took.
 	quiet quiet
 }
 
@@ -119,7 +128,8 @@ func (c *Controller) interval() time.Duration {
 }
 
 // Checkpoint notes a completed checkpoint. total is how long it held output, from the request to
-// the release.
+// the release. In the mean c.usual, a checkpoint counts as no longer than the previous one, so a
+// single slow checkpoint does not lengthen the shortest interval (leastShare).
 func (c *Controller) Checkpoint(total time.Duration, _ bool) {
 	c.remember(total)
 	c.usual += (min(total, c.quiet.cost, 2*c.cfg.LatencyBound).Seconds() - c.usual) * smooth

@@ -47,7 +47,8 @@ func (st *secondaryState) handleEvent(ev Event) {
 		if m.state == Checkpointing {
 			st.followCheckpoint(Protected, "secondary of host "+m.partner)
 		}
-		// The checkpoint has overwritten this copy, which now has only a crash that came with it.
+		// The checkpoint has overwritten this copy, so a crash of its operating system is undone.
+		// The copy now counts as crashed only if the primary has reported a crash.
 		m.resetCrash(m.peers.reportedCrash(m.partner))
 	case PeerDown:
 		st.takeOver(claim{how: TakeOver}, "host "+m.partner+" is lost: "+ev.Reason)
@@ -133,9 +134,13 @@ func (st *secondaryState) handleEvent(ev Event) {
 	}
 }
 
-// dismiss ends this copy once the heir's note is deleted, which says that the disks here are
-// current. While that note exists this host cannot give a waiver (see waived.go), and a primary
-// without the witness still needs its secondary.
+// dismiss handles the primary's request that this copy end. A primary that cannot reach the witness
+// asks for that, because it may continue alone once it has this host's waiver (waived.go).
+//
+// The heir's note would let this host boot the VM, so there is no waiver while that note exists.
+// dismiss therefore only begins to delete the note, unless a write of it is under way (SaveOp).
+// handleNoteSaved ends the copy when the note is gone. If the deletion fails, the secondary keeps
+// following, because without a waiver or the witness the primary still needs it.
 func (st *secondaryState) dismiss(why string) {
 	if st.dismissal = why; st.m.disks.SaveOp == 0 {
 		st.m.saveDisksCurrent(0)
@@ -162,7 +167,9 @@ func (st *secondaryState) suspectBreak(reason string) {
 	}
 }
 
-// takeOver claims the VM from a lost primary, unless maintenance holds that back.
+// takeOver claims the VM from a lost primary, unless maintenance holds that back. During
+// maintenance (m.maint.on), an operator has switched automatic takeovers off, and can still ask for
+// this one (askFailover).
 func (st *secondaryState) takeOver(c claim, reason string) {
 	m := st.m
 	if !m.maint.on {

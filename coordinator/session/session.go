@@ -216,6 +216,11 @@ func hangUp(c net.Conn) {
 // TellStopped notes a STOP event of the secondary. Together with TellResumed it counts the
 // checkpoints whose end the secondary's data path knows of.
 //
+// The count is for a takeover. The primary may be lost just after a checkpoint has arrived, and
+// before the data path was told of its end. The VM then continues from that checkpoint, and the
+// data path has to know that before it releases output. Untold finds such a checkpoint by comparing
+// this count with the relay's.
+//
 // The relay's count may lag behind QEMU's events, but not by a whole checkpoint: QEMU pauses the
 // secondary for a checkpoint only after its message that it has loaded the previous one has passed
 // the relay. So the relay's count is taken at the STOP, and TellResumed adds the checkpoint for

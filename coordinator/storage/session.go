@@ -18,9 +18,14 @@ import (
 )
 
 // This file has the state that the other files share about one session. Its "stream" carries the
-// primary's disk requests to the other host's images. The session's fields also serve the activity
-// log and its rounds (rounds.go), the trail with its lease (trail.go), and the crosscheck
-// (crosscheck.go).
+// primary's disk requests to the other host's images. The session's fields also serve these parts:
+//   - The activity log lists the regions that the VM has written since the last round. A round is a
+//     moment at which both hosts have flushed their images (rounds.go).
+//   - The trail is a host's stored note of the last round. With it and the log, the next copy
+//     compares only those regions. The trail's lease is the time up to which a change of an image
+//     counts as the VM's own (trail.go).
+//   - A crosscheck compares both hosts' images before the secondary's are overwritten, if their
+//     records cannot prove that this is safe (crosscheck.go).
 
 // Session is the disks' part of a session: one period in which this host and another one replicate
 // the VM, from the first copy on.
@@ -47,11 +52,11 @@ type Session struct {
 	// faulted says that an image here has failed a request, or the activity log has: no more
 	// rounds.
 	faulted     atomic.Bool
-	isUnlogging atomic.Bool // a write that could not be logged waits for endTrails
+	isUnlogging atomic.Bool // a write could not be logged, and waits while the trails are removed
 	leasing     sync.Once   // starts renewLease
 
 	attached atomic.Pointer[time.Time] // the time just before replicas became true
-	lead     atomic.Pointer[int64]     // see trail.Lead
+	lead     atomic.Pointer[int64]     // at most how many ns this host's clock is ahead
 	// terms is the crosscheck that the images here must pass before they are overwritten; nil if
 	// they need none.
 	terms atomic.Pointer[activitylog.Terms]
@@ -162,8 +167,9 @@ func (s *Session) noteAttached() {
 }
 
 // isBeforeAttach reports whether a time of the wall clock is before the other host's images took
-// part in this session. A clock that was set meanwhile can fool one of the two comparisons, but not
-// both.
+// part in this session. QEMU may report a disk error up to a second late, so an error from before
+// that time is about an earlier session (isStale). A clock that was set meanwhile can fool one of
+// the two comparisons, but not both.
 func (s *Session) isBeforeAttach(at time.Time) bool {
 	attached := s.attached.Load()
 	if attached == nil || at.IsZero() {

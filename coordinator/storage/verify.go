@@ -45,10 +45,14 @@ type findings struct {
 	// has to follow.
 	Owed bool `json:"owed,omitempty"`
 	// Elder is the host whose images were not compared in full since the VM began to use those
-	// here. If they differ, either may be the damaged ones.
+	// here. For example, the VM moves from host b to this host, and the copy back to b covers only
+	// the changes. If the images differ later, those here may have been damaged all along. So even
+	// a repair keeps the images of b.
 	Elder string `json:"elder,omitempty"`
-	// Origin is set from the VM's start here until the next copy, if only a trail (trail.go) says
-	// that its images are good. See checkOrigin.
+	// Origin is set from the VM's start here until the next copy, if only a trail says that its
+	// images are good. A trail is a host's note of when its images were last equal to another
+	// host's (trail.go). checkOrigin compares this trail with the other host's before a copy, and
+	// so notices if this host was set back together with its notes.
 	Origin origin `json:"origin,omitzero"`
 }
 

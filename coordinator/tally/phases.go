@@ -72,10 +72,11 @@ type records struct {
 	hist [Phases]loghist.Hist
 	All  loghist.Hist // of the sums
 
-	state   relay.Checkpoint // of the checkpoint under way, once it is reported
-	covered proxy.Covered    // the same
-	slowed  bool             // the same
-	relaxed bool             // the same
+	// The fields below describe the checkpoint under way, as far as it was reported.
+	state   relay.Checkpoint // the times and sizes of the VM's state on its way to the secondary
+	covered proxy.Covered    // the held output that the checkpoint has released
+	slowed  bool             // checkpoint.max_pause decided the interval before the checkpoint
+	relaxed bool             // checkpoint.max_slowdown_percent made that interval longer
 }
 
 // begin forgets what was reported of the previous checkpoint.
@@ -88,9 +89,13 @@ func (r *records) add(n uint64, reasons []string, began, stopped, resumed time.T
 		received = r.state.Begin.Add(r.state.Stop + r.state.Transfer)
 	}
 	p := cut(began, stopped, received, resumed, took, r.covered.Longest)
+	// stop is how long the VM was paused. ahead is how long the VM ran again before the secondary
+	// had loaded the state. Neither is a phase, so they are not part of the sum.
 	stop, ahead := p.transfer+p.load, time.Duration(0)
 	if !received.IsZero() && !stopped.IsZero() && !resumed.Before(stopped) {
-		// In a "level" checkpoint (see package driver), the VM stays paused beyond the release.
+		// In a "level" checkpoint, both copies resume together, so the VM stays paused beyond the
+		// release. The phases end with the release, so stop is extended to the end of the
+		// secondary's load, but never beyond the VM's real pause.
 		stop = min(max(stop, received.Add(r.state.Load).Sub(stopped)), resumed.Sub(stopped))
 		ahead = max(received.Add(r.state.Load).Sub(began)-p.request-stop, 0)
 	}

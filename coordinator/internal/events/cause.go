@@ -14,6 +14,22 @@ import (
 // The Narrator (narrator.go) turns the steps of a VM's pair machine into facts for the timeline. A
 // "change" ends with the VM running unprotected on this host, as after a takeover or the loss of
 // the secondary. A session is the life of one secondary, and the partner is its other host.
+//
+// For example, the secondary's host is drained, and ends its copy. The primary's host sees only
+// that the copy has ended (CopyEnded). But ExplainLoss on the drained host returns Drained, and
+// TakeCause on the primary's host stores that cause for the entry.
+//
+// Names from other files:
+//   - The cause Sick means that a host was too slow, Hung that a copy stopped responding, and
+//     Crashed that the VM's operating system crashed.
+//   - The event HeldBack says that a part of a host, such as its disk, makes the VM wait far too
+//     long. VMHung says that QEMU hangs or has a disk error. SecondaryDeaf says that the secondary
+//     sends no output although checkpoints complete.
+//   - n.asked is set if a snapshot or a repair has asked the primary to give up its secondary.
+//   - n.from is the former primary's host, if this host takes the VM from another one.
+//   - n.since is the time since which clients have waited, and n.isTold says that the partner has
+//     sent a cause.
+//   - n.given is the cause that ExplainLoss returned last, and n.givenIn is its session.
 
 // isRequest reports whether an event is an operator's request, made on this or on another host.
 func isRequest(ev pair.Event) bool {
@@ -58,7 +74,9 @@ func (n *Narrator) ExplainLoss(m *pair.Machine, ev pair.Event, msg pair.Message)
 			cause = n.offered
 		case cause != "": // findLocalCause has found it
 		case m.State() == pair.Switching && !msg.Paused:
-			cause = timeline.Crashed // the only fault that a timer or a status decides
+			// A hand-over without Paused follows a fault. The event has named no fault, so it is a
+			// crash, which is the only fault that a timer or a status decides.
+			cause = timeline.Crashed
 		case m.Unreachable() != "": // clients cannot reach the VM on this host
 			cause = timeline.NetworkLost
 		case n.drained:
@@ -171,6 +189,8 @@ func (n *Narrator) findCause(m *pair.Machine, ev pair.Event, a pair.Moved) (time
 
 // TakeCause takes the cause that the host from has sent, which is the result of its ExplainLoss.
 func (n *Narrator) TakeCause(now time.Time, from, session string, cause timeline.Cause) {
+	// n.copying is the last copy of the VM to a secondary. If the other host ends that copy on
+	// purpose, the copy must not count as a failed one (endCopy).
 	if n.copying.protection == (protection{session, from}) && !cause.IsFault() {
 		n.copying.isCancelled = true
 	}
@@ -191,7 +211,10 @@ func (n *Narrator) TakeCause(now time.Time, from, session string, cause timeline
 
 // TakeSilence must follow each PeerDown event. since is the time of that host's last heartbeat, or
 // the zero time. No output leaves a protected VM without both hosts, so clients have waited since
-// then. If a fact was held back for this call, TakeSilence returns it with its time.
+// then.
+//
+// The change may end before this call. endChange then keeps its fact in n.held, and TakeSilence
+// adds the clients' wait, and returns the fact with its time.
 func (n *Narrator) TakeSilence(host string, since time.Time) (f timeline.Fact, at time.Time, ok bool) {
 	if n.held.Kind != "" && host == n.held.CauseHost {
 		f, n.held, n.awaitsSilence = n.held, timeline.Fact{}, false

@@ -20,6 +20,11 @@ import (
 // An epoch is a time in which one host wrote the VM's disks, unprotected or with one secondary. The
 // host's history lists them, and Head is the newest one. A "cut" is the end of the replication,
 // when this host claims a protected VM for itself.
+//
+// For example, the power fails at second 10, and the saved lease ends at second 12. After the
+// reboot, the image's record still says that a QEMU has the image open. If the image was last
+// changed at second 10, the lease covers that change. If a rescue system wrote the image at second
+// 300, the lease does not, and noteGaps registers that the image may not be as the VM left it.
 
 // Lease shows after a power cut that nothing but the VM has written the images. While the VM runs,
 // colod keeps saving a time that is slightly in the future. A change after that time is not the
@@ -74,8 +79,9 @@ func (l *Lease) Covers(last int64, boot string) bool {
 // package storage.
 type aloneLease struct {
 	Epoch identity.Epoch `json:"epoch"` // the host's newest epoch when the lease began
-	// Cut has the images as they were synced last, if the lease began when the replication was cut.
-	// It then holds for the rest of Epoch, and for the next one.
+	// Cut is set if the lease began when the replication was cut. It has the identity and the
+	// modification time of each image file, as of the last time that both hosts flushed their
+	// images. Such a lease holds for the rest of Epoch, and for the next one.
 	Cut []File `json:"cut,omitempty"`
 	// Lease comes last, where [statefile.Renew] can overwrite it.
 	Lease
@@ -104,14 +110,15 @@ func (b *Book) KeepLease(ctx context.Context, cut []File) {
 
 // isLeased reports whether the host has lost power while the VM ran unprotected on an image, and
 // nothing has written the image since. A lease from the present boot does not count, because
-// somebody may have started the VM by hand.
+// somebody may have started the VM by hand. A block device has no times that would show a write.
+// f.now is the image as it is now, and f.record is what colod has stored about it.
 func (b *Book) isLeased(f *finding) bool {
 	var lease aloneLease
 	// A lease that cannot be read stays empty, and has no boot.
 	_ = statefile.Read(b.locateLease(), leaseKind, &lease)
 	isOfEarlierBoot := lease.Boot != "" && lease.Boot != b.boot
 	if slices.ContainsFunc(lease.Cut, func(synced File) bool { return synced.Is(f.now) && f.now.Modified < synced.Modified }) {
-		return false // the image was set back
+		return false // the same file is older than at that flush, so it was set back
 	}
 	return isOfEarlierBoot && b.hasLeasedEpoch(lease, f.record.Epoch) && !f.now.isDevice() && lease.Covers(FindLastChange(b.Layout), b.boot)
 }

@@ -6,6 +6,13 @@ import (
 	"colod/coordinator/pair"
 )
 
+// This file simulates the witness, and a host's requests to it. Names from other files:
+//   - n.colod runs a function after a delay, unless that run of colod has ended by then. w.after
+//     runs it in any case, so a write that is on its way outlives the colod that sent it.
+//   - n.arbLane stands for the driver's worker for the witness, which makes one request at a time.
+//   - w.opt.Mutation is a deliberate fault that the simulation's checks have to find (mutation.go).
+//   - w.chance(n) is true once in n calls while faults are on.
+
 // arbiterModel is the witness: one ownership record behind a network, changed by compare-and-swap.
 type arbiterModel struct {
 	rec   arbiter.Record
@@ -69,7 +76,10 @@ func (n *node) swap(a pair.Swap) {
 	if err := a.Next.Check("g"); err != nil {
 		w.fail("model", "%s asks for a swap to a bad record: %v", n.name, err)
 	}
-	if a.Next.Standby != "" { // a record with a secondary waits until the notes are saved
+	// A secondary that the record names may take over, and this host must remember that across a
+	// restart. So the swap waits until the host's notes are saved, as in the driver. n.naming
+	// stands for that note, and n.image.noting is when the last note will be on the disk.
+	if a.Next.Standby != "" {
 		n.naming = n.m.Record()
 		n.arbLane.do(func(done func()) { n.colod(max(n.image.noting-w.now, 0)+us, done) })
 	}

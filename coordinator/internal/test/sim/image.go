@@ -9,7 +9,12 @@ import (
 // survives a power cut.
 //
 // The content is modeled as one number, which grows with each answer that clients get. Clients
-// assume that the data of an answer is saved.
+// assume that the data of an answer is saved. w.answer is the newest answer, so a VM that boots
+// from an image with a lower number has lost data.
+//
+// A secondary's own writes go to overlays, and not into its image. w.forced says that an operator
+// has forced a takeover without the ownership record, after which the check for lost data is off.
+// w.opt.SetBack marks the runs that restore hosts from backups, and setback.go has their checks.
 type image struct {
 	has uint64 // newest answer whose data it holds
 	// over is like has, but includes the overlays of a secondary that was freed from its primary.
@@ -77,7 +82,8 @@ func (w *world) saved(n *node, alone bool) {
 }
 
 // cutLong reports whether the host cut the session's connections so long ago that output which
-// leaves now confirms later writes.
+// leaves now confirms writes from after the cut. The other host's image lacks those writes. Output
+// that leaves without comparison (alone) always counts as that late.
 func (n *node) cutLong(session string, alone bool) bool {
 	return n.cutSession == session && (alone || n.w.now-n.cutAt > replicaLag)
 }
@@ -108,6 +114,8 @@ func (n *node) inherit(a pair.Inherit) {
 	n.image.noting = max(n.image.noting, w.now) + w.rng.Int64N(20*ms)
 	n.colod(n.image.noting-w.now, func() {
 		bad := w.chance(20)
+		// A note with a generation also shows that the record names this host, which ends unnamed.
+		// The generation 0 deletes the note.
 		if !bad || w.rnd(2) == 0 {
 			n.image.heir, n.image.unnamed = a.Generation, n.image.unnamed && a.Generation == 0
 		}
@@ -179,7 +187,7 @@ func (n *node) exchange(all bool) {
 }
 
 // powerCut cuts the power of all hosts within a short time, and restores it in any order. Some
-// hosts may stay off until peace, and some get a new disk.
+// hosts may stay off until world.peace ends all faults, and some get a new disk.
 func (w *world) powerCut() {
 	w.stats.Faults++
 	w.logf("FAULT: all hosts lose power")
@@ -221,7 +229,7 @@ func (w *world) powerCut() {
 // operator chooses the host with the newest image.
 func (w *world) decide() {
 	var best *node
-	if w.loose() != nil {
+	if w.loose() != nil { // the VM still runs on a host, without colod
 		return
 	}
 	for _, n := range w.nodes {
