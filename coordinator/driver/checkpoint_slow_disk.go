@@ -64,6 +64,8 @@ func (d *Driver) isWaitingForDisk() bool {
 		return false
 	}
 	backlog := s.disks.Backlog()
+	// A request waits for the other host's disk, or a write waits for the activity log. That log is
+	// the list of written disk regions, which this host keeps in state_dir.
 	if backlog.Oldest != 0 || d.disks.IsLoggingWrite() { // these waits have limits of their own
 		return true
 	}
@@ -75,6 +77,10 @@ func (d *Driver) isWaitingForDisk() bool {
 
 // excuseSilence reports whether a slow disk explains that only the secondary has sent some output.
 // The VM may be between two requests, so a few answers since the last call explain it too.
+//
+// The secondary's flushes cost nothing, so it can respond while the primary still waits for its
+// disks. The data path asks here before it treats such output as a divergence, because a checkpoint
+// would pause the whole VM for the same disk.
 func (d *Driver) excuseSilence() bool {
 	const few = 10
 	var answers uint64

@@ -23,6 +23,11 @@ import (
 // answer to a ping. Packets are signed with keys that change with each TLS connection between the
 // hosts (packet.go). colod regularly "feeds" a separate heartbeat process, to show that colod still
 // runs (process_linux.go).
+//
+// A change of keys has three steps. Each host first accepts the new keys beside the old ones
+// (expect), and then tells the peer that it is ready. Once the peer has said the same, the host
+// signs with the new keys (use). The first valid packet with the new keys ends the old ones
+// (dropOlder).
 
 const (
 	// maxExpected is how many keys of one peer are accepted at a time.
@@ -362,6 +367,9 @@ func (l *loop) sendTo(r *remote, path, sock int, to unix.Sockaddr, p *packet) er
 	return err
 }
 
+// addPeer makes the paths to a peer, or replaces them if its addresses have changed. Path i leads
+// from socket i to address i, and the shorter list repeats its last item. A known peer keeps its
+// keys. Its sequence numbers must then keep growing, or it would refuse the packets as replays.
 func (l *loop) addPeer(name string, addrs []netip.AddrPort) error {
 	old := l.peers[name]
 	if old != nil && slices.Equal(old.addrs, addrs) {
@@ -406,6 +414,7 @@ func (l *loop) removePeer(name string) {
 	}
 }
 
+// expect accepts the peer's packets with the keys k, in addition to those with earlier keys.
 func (l *loop) expect(peer string, k Keys) error {
 	r := l.peers[peer]
 	if r == nil {
@@ -433,6 +442,8 @@ func (l *loop) dropOlder(r *remote, k *recvKey) {
 	}
 }
 
+// use signs all further packets to the peer with the keys k. The sequence numbers begin again,
+// because the peer tracks them for each key.
 func (l *loop) use(peer string, k Keys) error {
 	r := l.peers[peer]
 	if r == nil {

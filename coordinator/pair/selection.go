@@ -8,11 +8,15 @@ import (
 	"colod/internal/site/identity"
 )
 
+// This file carries out an operator's choice between two hosts' disks, and passes a start on to the
+// host that has the VM's present disks.
+//
 // Each host keeps a history of its disks (package identity). Two histories have parted if each host
 // has writes that the other lacks. An ownership record is stale if the witness went back to an
-// older one. A wish is a stored request to restart the VM (wish.go). Disks.Judge returns the state
-// of the local images: Lost is why they may be outdated, and Useless says that nothing can boot
-// from them.
+// older one. A wish is a stored request to restart the VM (wish.go), and Ask.Wished marks a step of
+// such a restart. Disks.Judge returns the state of the local images: Lost is why they may be
+// outdated, and Useless says that nothing can boot from them. Restored says that they are other
+// files, but that no host is known to have better ones.
 //
 // Terms and names from other files:
 //   - m.qemu is the local QEMU (local_qemu.go). Its id is 0 if there is none. Fields such as
@@ -182,8 +186,9 @@ func (s *selection) forwardStart(a Ask) bool {
 	if mayStartHere || m.cfg.Identity.Report() == nil || len(hosts) == 0 {
 		return false
 	}
-	// A host's status may come before its connection counts as up, and a request to it would be
-	// dropped.
+	// The start stays here in two more cases. It may complete an operator's choice of the disks
+	// here, although they count as outdated. Or the other host's status may have come before its
+	// connection counts as up, so that a request to it would be dropped.
 	if a.Wished && m.wish.isChosen() || !m.peers.isUp(hosts[0]) {
 		return false
 	}

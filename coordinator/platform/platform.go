@@ -38,8 +38,9 @@ type Platform interface {
 	OpenPath(p *config.Pair) (Path, error)
 	// OpenDataPath starts the data path on a path.
 	OpenDataPath(p *config.Pair, path Path, log zerolog.Logger, events func(proxy.Event)) (DataPath, error)
-	// Link turns raw, on which only the preamble was sent, into a secured connection of class net.
-	// It owns raw from then on. On the server side, check accepts or rejects the greeting.
+	// Link turns raw into a secured connection of class net. Only the preamble was sent on raw: the
+	// first 16 bytes, which name the connection's class. Link owns raw from then on. On the server
+	// side, check accepts or rejects the greeting.
 	Link(ctx context.Context, raw net.Conn, conf *tls.Config, server bool, hello proxy.Hello, check func(proxy.Hello) error) (NetLink, error)
 	// LaunchVM launches a QEMU with the run directory dir. AdoptVM connects to the QEMU that runs
 	// there, and returns qmp.ErrNoVM if there is none. EndStale ends a QEMU that cannot be adopted.
@@ -95,22 +96,35 @@ type GuestPath interface {
 	Mute(context.Context) error
 	// Moment calls found when no client waits for a response.
 	Moment(found func())
-	// Hold begins checkpoint n, and Cover ends it. The others here report the pauses of the copies.
+	// Hold begins checkpoint n on the primary's host, and holds the VM's output. With n == 0, no
+	// checkpoint follows, and the output is held until GoSolo or Mute.
 	Hold(n uint64, done func(error))
+	// Stopped tells the secondary's host when the primary was paused for checkpoint n.
 	Stopped(n uint64, at time.Time)
+	// Deaf gives the time in which QEMU was pausing the primary, and may have discarded input. The
+	// data path later injects again the TCP segments that the VM has not acknowledged.
 	Deaf(from, to time.Time)
+	// Cover ends checkpoint n, and releases the output from before the primary resumed.
 	Cover(n uint64, resume time.Time, done func(error))
+	// SecondaryStopped and SecondaryResumed report the secondary's pause for a checkpoint.
 	SecondaryStopped(at time.Time)
 	SecondaryResumed(at time.Time)
 	// GoSolo lets a primary continue unprotected, and Promote lets a secondary take over. The host
 	// must have won the ownership record.
 	GoSolo(context.Context) error
 	Promote(context.Context) error
+	// SetCheckpointCost gives the duration of a checkpoint, which the comparison timeout follows.
 	SetCheckpointCost(time.Duration)
+	// SetBuffered(true) makes output wait for a checkpoint instead of being compared. It takes
+	// effect at the next checkpoint.
 	SetBuffered(bool)
+	// Announce tells the switches that an unprotected VM's MAC addresses are on this host.
 	Announce()
 	Stats() proxy.Stats
+	// Waits returns how many frames with data were released, and their total wait.
 	Waits() (frames uint64, sum time.Duration)
+	// WarmUp returns the longest wait for the secondary shortly after a checkpoint, since the last
+	// call.
 	WarmUp() time.Duration
 	Close() error
 }
@@ -125,12 +139,17 @@ type Relay interface {
 
 var _ Relay = (*relay.Relay)(nil)
 
-// EarlyRelay is a Relay that can save a checkpoint the round trip of QEMU's request.
+// EarlyRelay is a Relay that can begin a checkpoint early. Normally the primary's QEMU sends a
+// request, and waits a round trip for the secondary's reply. After a successful ReplyEarly, the
+// relay on the primary's host gives that reply itself (qmp/relay/early.go).
 type EarlyRelay interface {
 	ReplyEarly(n uint64) bool
 }
 
-// EarlyPath is a DataPath that can save a checkpoint the round trip of its marks.
+// EarlyPath is a DataPath that can begin a checkpoint early. Normally Hold waits a round trip, in
+// which the two data paths exchange the messages "begin" and "ready". After BeginEarly, Hold does
+// not wait for "ready". The secondary's host then keeps the order: it holds QEMU's request back
+// until AwaitBegin reports that "begin" has arrived (proxy/early.go).
 type EarlyPath interface {
 	BeginEarly(n uint64)
 	AwaitBegin(n uint64, begun func())

@@ -28,15 +28,25 @@ import (
 // This file makes and accepts a session's connections, and starts the state relay on each host. The
 // constants Offers* name features of the relay. Each host announces those that it has, so that a
 // newer release uses only what the other host understands.
+//
+// A session is one period of replication to one secondary, and s.With is its other host. The relay
+// carries the VM's state, which is its memory and devices, between the two QEMUs. A connection's
+// class is its purpose: state, disk, or net for the data paths. The hosts' control messages use the
+// ctl connection, which belongs to no session.
+//
+// The primary's host calls Dial, and sends a greeting with the VM's name, the session's name and a
+// token. The secondary's host checks the greeting in Admit, and answers it.
 
 // OffersAhead is announced by a host whose relay accepts memory that is sent ahead of a checkpoint.
+// This release announces it, but sends no memory ahead itself.
 const OffersAhead = "differences-ahead-1"
 
 // OffersEqualPages is announced by a host whose relay accepts digests in place of pages that the
 // secondary already has.
 const OffersEqualPages = "equal-pages-1"
 
-// OffersEarly is announced by a host whose relay accepts checkpoints that begin early.
+// OffersEarly is announced by a host whose relay accepts checkpoints that begin early, which means
+// without waiting for the secondary's reply (qmp/relay/early.go).
 const OffersEarly = "early-checkpoints-1"
 
 // OffersDifferences is announced by a host whose relay reads the state as differences, in the
@@ -84,8 +94,9 @@ type Stream struct {
 	Greeting *Greeting
 }
 
-// token returns the proof that a connection comes from the host at the other end of the ctl
-// connection.
+// token returns the proof that a connection comes from the session's other host. It is derived from
+// the session's secret, which was sent over the ctl connection. A plain connection has no
+// certificate, so the token is its only proof.
 func (s *Session) token(class peer.Class) [32]byte {
 	if class == peer.ClassDisk {
 		return s.Derive("disk")
@@ -99,8 +110,9 @@ func (o *Streams) options(s *Session) relay.Options {
 		if err != nil && !errors.Is(err, relay.ErrCut) {
 			o.Log.Info().Err(err).Msg("state relay ended")
 		}
-		// The secondary's stream has ended within a checkpoint, so QEMU loads none of it. The note
-		// lets a later run of colod adopt that QEMU.
+		// The secondary's stream has ended before a checkpoint was complete, so QEMU loads none of
+		// it, and is intact. But QEMU looks just as it does after a failed load. Without the note,
+		// a restarted colod would take that secondary for damaged.
 		if r := s.Relay(); r != nil && !r.Stats().Primary && r.Stats().Phase == relay.Transferring {
 			statedir.NoteUnloaded(o.Dir)
 		}
@@ -132,8 +144,8 @@ func (o *Streams) Connect(s *Session, memory int64, ram relay.Memory) (platform.
 	return r, nil
 }
 
-// shortShown is how long the status shows that memory was short. The cache grows only after such a
-// time without pressure.
+// shortShown is how long the status shows that memory was short. The relays' cache of sent pages
+// grows only after such a time without pressure.
 const shortShown = time.Minute
 
 // isMemoryShort reports whether one of the session's hosts is short of memory, and says so in the

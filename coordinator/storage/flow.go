@@ -21,8 +21,10 @@ import (
 // for them while the VM is paused, and a takeover has to write out the secondary's overlays.
 // Package diskflow measures the writes; this file applies its limits on each host.
 //
-// The overlays hold what the secondary's copy of the VM has written since the last checkpoint. A
-// "hold" makes that QEMU's writes wait until there is room again.
+// The overlays hold what the secondary's copy of the VM has written since the last checkpoint. Two
+// kinds of writes are "held". On the secondary's host, boundOverlays makes QEMU's writes wait until
+// the overlays have room again. On the primary's host, settleWrites lets the writes reach both
+// images, but delays the completions that the VM waits for.
 //
 // A session is one period of replication with the other host (session.go). sendRound with round 0
 // only has that host flush its images (rounds.go). The block node "gate" is the one through which
@@ -139,8 +141,12 @@ func (k *Disks) limitPrimaryWrites(s *Session, vm *platform.Running, answersRoun
 }
 
 // settleWrites returns when the VM's writes are on the disks of both hosts, as far as that is
-// possible while the VM runs. It needs a turn at QEMU, because a change of the block graph would
-// wait for the held completions, with QEMU's main loop stopped.
+// possible while the VM runs. It holds the completions of the VM's writes back, so that the VM
+// queues no more. When no request to the other host is open, both hosts flush their images. The
+// completions are then released.
+//
+// settleWrites needs a turn at QEMU, so that no other job changes QEMU's graph of block nodes
+// meanwhile. Such a change would wait for the held completions, with QEMU's main loop stopped.
 func (k *Disks) settleWrites(ctx context.Context, s *Session, q disk.QMP) error {
 	if !s.Replicates() { // the block node "gate" may be gone
 		return errNotProtected

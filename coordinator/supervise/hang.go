@@ -16,6 +16,11 @@ import (
 //
 // A QEMU "hangs" if it does nothing at all. The VM is "held back" if it runs, but a slow processor
 // or disk of either host keeps it waiting. The monitor is QEMU's control connection (QMP).
+//
+// A "part" is what is slow, such as this host's processor or the other host's disk (pace.Part), and
+// a verdict names a part and the reason. Strain is the time that QEMU has waited for a part of this
+// host, minus all other time (strain.go). So strain grows only while QEMU waits more than half of
+// the time. Lag is a similar sum of the VM's waits for the other host (package pace).
 
 // HangLook is the interval at which a QEMU is checked.
 const HangLook = 200 * time.Millisecond
@@ -132,9 +137,13 @@ func (j *HangJudge) Look(now time.Duration, v vitals) (reason string, by Blame) 
 	return j.verdict.Reason, thisHost
 }
 
-// judgePace finds a part of either host that holds the VM back.
+// judgePace finds a part of either host that holds the VM back. A verdict on the other host comes
+// first. With keep_slow_secondary, this host's strain gives no verdict.
 func (j *HangJudge) judgePace(step time.Duration, v vitals) pace.Verdict {
 	s := pace.Sample{Session: v.Session, Disks: v.Backlog, IsPaused: v.Pause, IsCopying: v.Copying, IsOpening: v.IsSent && v.Copying, KeepSlow: v.KeepSlow}
+	// A QEMU that lacks processor time gets little done even while it does not wait for the other
+	// host. IsStarved keeps that time from reducing the lag. secondaryStrain is the shorter of the
+	// two limits of strain, and is used here for either role.
 	s.Disks.Oldest, s.IsStarved = v.Request, j.strain.processor >= secondaryStrain
 	// The flush has no number in Request, so a number that no request has stands in for it.
 	if v.isAwaitingCopyFlush() {
@@ -165,6 +174,7 @@ func (j *HangJudge) judgePace(step time.Duration, v vitals) pace.Verdict {
 	if verdict := j.other.Look(step, s); verdict.Part != pace.None || v.KeepSlow {
 		return verdict
 	}
+	// The shorter limit applies to a secondary, and during a copy, which can be made later.
 	return j.strain.findSickness(v.IsSecondary || v.Copying, j.other.Lag())
 }
 
@@ -193,8 +203,9 @@ func (j *HangJudge) judgeSilence(step time.Duration, v vitals) (reason string, i
 	isWaiting := v.Waits || v.Request != 0 || v.isAwaitingCopyFlush()
 	count(&j.silent, true)
 	count(&j.stopped, v.Stopped)
-	// Idleness does not count in a checkpoint, or while a write waits for both hosts to give up the
-	// activity log.
+	// QEMU is idle for a good reason in a checkpoint, and while IsUnlogging is set. The latter
+	// means that the activity log, the primary's list of written disk regions, has failed. The VM's
+	// write then waits until both hosts have stopped relying on that log (package storage).
 	count(&j.still, v.CPU == j.cpu && !v.Runnable && !v.Waits && !v.Backlog.IsUnlogging)
 	j.cpu = v.CPU
 	// QEMU waits in the kernel, but writes have been completed within hangBlocked.

@@ -9,18 +9,24 @@ import (
 )
 
 // This file updates the records through the life of a QEMU: its launch or adoption, the VM's boot,
-// and its end.
-//
-// A gap names epochs whose writes an image may lack, and a generation is the number by which epochs
-// are ordered. A record is Open until colod has seen its QEMU end. If colod has missed that end,
-// only a trail (package storage) or a lease (lease.go) can vouch that nothing else has written the
-// image since.
+// and its end. A record describes one image file on this host. Two hosts compare their records to
+// decide whether a copy may overwrite an image without losing writes that only that image has.
 //
 // An epoch is a time in which one host wrote the VM's disks, and Head is the host's newest one. A
-// gap makes another host keep its own image instead of having it overwritten. A finding is the
-// result of comparing a file with its record, and a doubt is a reason why the two may not match
-// (examine.go). A crosscheck compares an image's content with the source of a copy (crosscheck.go).
-// A seal is a checksum of the beginning of a block device (file.go).
+// generation is the number by which epochs are ordered. A gap names epochs whose writes an image
+// may lack, so Gap{Before: 7} stands for all epochs before generation 7. For example, somebody
+// replaces an image with an old backup, and boots the VM. The image gets a gap, so the next copy
+// keeps the other host's image instead of overwriting it.
+//
+// A record is Open until colod has seen its QEMU end. If colod has missed that end, as in a power
+// cut, something else has to vouch that only the VM has written the image. A lease (lease.go) does
+// that for an unprotected VM: it is a time that colod keeps renewing, and up to which a change
+// counts as the VM's own. A protected VM has its lease in the trail (package storage), which is the
+// note of when both hosts' images were last equal.
+//
+// A finding is the result of comparing a file with its record, and a doubt is a reason why the two
+// may not match (examine.go). A crosscheck compares an image's content with the source of a copy
+// (crosscheck.go). A seal is a checksum of the beginning of a block device (file.go).
 
 // rewrite makes the records those of the VM's present disks, after edit has changed each one.
 func (b *Book) rewrite(all []finding, edit func(r *record, f *finding)) {
@@ -89,9 +95,10 @@ func (b *Book) Replace() (changed bool) {
 // isVouched and changed are as for [Book.Boot].
 func (b *Book) noteGaps(generation uint64, isVouched bool) (changed bool) {
 	b.change(func() {
-		// After an orderly end, only a host that was set back can have images that are still open.
-		// So the trail does not count then. A QEMU that still has the images locked vouches for
-		// them too.
+		// b.shutDown says that the ownership record has the VM's orderly end. An image's record
+		// that is still Open then suggests that this host was restored from a backup taken while
+		// the VM ran. The trail would be from that backup too, so it does not count. A QEMU that
+		// still has the images locked vouches for them in any case.
 		isVouched = isVouched && !b.shutDown.Load() || b.Layout.InUse()
 		all := b.examine()
 		for i, f := range all {
@@ -120,7 +127,8 @@ func (b *Book) noteGaps(generation uint64, isVouched bool) (changed bool) {
 	return changed
 }
 
-// Distrust registers that the running VM's images may lack writes of any earlier epoch.
+// Distrust registers that the running VM's images may lack writes of any earlier epoch. Package
+// storage calls it when another host may have the better images, so that no copy overwrites those.
 func (b *Book) Distrust() {
 	b.change(func() {
 		for i := range b.note.Files {

@@ -13,6 +13,11 @@ import (
 // the data path compares. A waiver is the promise of a secondary's host that it has ended its copy.
 // Several checks are off while w.forced or w.past.doubtful is set, because an operator has then
 // overridden the ownership record, or restored a backup.
+//
+// An address's last byte tells who has it: guestHost for the VM, and clientHost+i for client i. A
+// flow is one TCP connection. f.iss, f.hist and f.fin are the beginning, the bytes and the end of
+// what the VM has released on it, while f.t is the client's own TCP state. An incarnation is one
+// boot of the guest. The input log is where the secondary's host keeps the clients' input.
 
 // released checks a frame that leaves a host, and delivers it to its client. byKernel says that the
 // frame has bypassed the data path.
@@ -26,6 +31,7 @@ func (w *world) released(n *node, b []byte, byKernel bool) {
 	if w.opt.Verbose {
 		w.logf("%s RELEASES %s", n.name, describe(b))
 	}
+	// n.speaking is set while a host that has won the ownership record releases its held output.
 	alone := byKernel || !n.armed() || n.speaking
 	if alone && p.Src[15] == guestHost && p.Kind != frame.KindARP {
 		w.alone = n
@@ -178,6 +184,8 @@ func (w *world) checkSegment(n *node, b []byte, p *frame.Parsed, alone bool) {
 	if s == nil || alone {
 		return
 	}
+	// c is the connection in the guest from which a takeover would continue. While the secondary
+	// loads a checkpoint, that is the guest in the checkpoint.
 	c := s.qemu.findSuccessor().find(f.c.i, f.port)
 	if c == nil && f.c.flow != f {
 		return // the connection is over, and the secondary has forgotten it
@@ -234,7 +242,10 @@ func (w *world) checkBytes(n *node, f *flow, off uint32, pay []byte) {
 	}
 }
 
-// checkDatagram checks that a host does not send a datagram again whose release was reported to it.
+// checkDatagram checks that a takeover does not repeat a datagram that the old primary is known to
+// have released. n.emitting is set while the former secondary sends the output that was not
+// released. n.told marks the datagrams whose release was reported to n. w.grams counts how often
+// the request was sent, because a repeated request may be answered twice.
 func (w *world) checkDatagram(n *node, b []byte, p *frame.Parsed) {
 	if len(b) < headLen+12 {
 		return

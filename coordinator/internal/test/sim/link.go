@@ -6,6 +6,13 @@ import (
 
 // This file models the control connections between hosts, and how a host notices that another one
 // is lost or back.
+//
+// A run has one of two models of heartbeats. With plan.pingPong, a heartbeat counts only if its
+// answer arrives, and silence starts a roll call: the host asks through the witness whether the
+// other host is alive. Without it, a host is lost after a timeout. n.up says that colod runs,
+// n.asleep that only colod is paused, and n.paused that the whole host is. A namesake is a second
+// machine with a host's name, and reaches only the witness and the clients. n.pipe is the link
+// between the data paths.
 
 // ctl is the connection of two colods that carries their messages: TCP, so it delivers in order or
 // breaks.

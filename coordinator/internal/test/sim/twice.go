@@ -11,8 +11,11 @@ import (
 	"colod/proxy"
 )
 
-// The stories of Options.SetBack may have two primaries only in the cases that
-// docs/dev/arbitration.md lists as impossible to tell.
+// This file checks when two hosts may serve clients at once. It applies to simulation runs with
+// Options.SetBack, which restore hosts and the witness from backups, and switch replaced machines
+// on again. Two primaries are allowed only where no host could know of the other primary: see "What
+// is impossible to tell" in docs/dev/arbitration.md. Even then, one of them must end within
+// noticeTime.
 //
 // There are two such cases: a system backup of a host runs beside that host, or the witness was
 // restored between the two primaries' records. A namesake is a second machine with the name of a
@@ -29,7 +32,9 @@ func (p *past) noteRecord(prev, next arbiter.Record) {
 	p.before[next] = prev
 }
 
-// follows reports whether the witness came to the record r by way of old.
+// follows reports whether the witness came to the ownership record r by way of old. A restore makes
+// the records branch: if the witness goes back from generation 5 to 3, the next record follows from
+// 3, but not from 5.
 func (p *past) follows(r, old arbiter.Record) bool {
 	for r.Generation > old.Generation {
 		r = p.before[r]
@@ -37,7 +42,10 @@ func (p *past) follows(r, old arbiter.Record) bool {
 	return r == old
 }
 
-// noteCopy remembers a namesake that is the system backup of a machine which has its place.
+// noteCopy notes whether the namesake was made from a system backup of the host whose name it has.
+// Both then have the same installation, which is the ID that colod makes for a machine. The
+// namesake may then serve clients against the ownership record, so doubtful turns off the checks of
+// check.go that forbid this.
 func (w *world) noteCopy() {
 	n := w.nodes[len(w.nodes)-1]
 	if n.namesake && n.image.installation != "" && n.image.installation == w.byName(n.name).image.installation {
