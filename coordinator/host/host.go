@@ -152,6 +152,9 @@ func (d hostDataPath) StartPrimary(ctx context.Context, l platform.NetLink, s pr
 	return d.Proxy.StartPrimary(ctx, l.(hostLink).Link, s)
 }
 
+// StartSecondary also prepares the host's connection tracking for a takeover. If the VM has run
+// here before, Linux may still remember old sequence numbers of its connections. It would then call
+// their packets invalid, and a firewall may drop them. ForgetSequences ends that check.
 func (d hostDataPath) StartSecondary(ctx context.Context, l platform.NetLink, s proxy.Session) error {
 	go func() { // done now, so that no takeover has to wait for it
 		if err := hostnet.ForgetSequences(); err != nil {
@@ -196,8 +199,11 @@ func (h *Host) LaunchVM(ctx context.Context, p *config.Pair, dir string, incomin
 	if err != nil {
 		return nil, err
 	}
+	// p.VM.State names a file with saved memory, from which the VM resumes. A QEMU that
+	// continues a VM, from that file or from another host, must get exactly the same CPU.
 	cfg.Loads = p.VM.State != ""
 	cfg.SameCPU = incoming || cfg.Loads
+	// QEMU is denied all private files except this VM's own disks.
 	cfg.Private = slices.DeleteFunc(h.listPrivateFiles(), func(path string) bool {
 		return slices.ContainsFunc(p.Disks, func(d config.Disk) bool { return d.Path == path })
 	})
@@ -259,7 +265,8 @@ type hostQEMU struct {
 func newHostQEMU(ctx context.Context, vm *qmp.VM) hostQEMU {
 	tctx, cancel := context.WithTimeout(ctx, platform.CheckTimeout)
 	defer cancel()
-	// A QEMU that is being copied refuses this, but it was already asked at its launch.
+	// Ask for MIGRATION events, which show when another program migrates the VM. A QEMU that is
+	// being copied refuses this, but it was already asked at its launch.
 	_ = vm.TellMigrations(tctx)
 	return hostQEMU{vm, newQEMUThreads(vm)}
 }

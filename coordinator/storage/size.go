@@ -29,9 +29,13 @@ func (k *Disks) Sizes() []int64 {
 	return k.layout.Sizes()
 }
 
-// enlarge gives the VM's disks the sizes that the other host's disks have. The VM keeps running.
+// enlarge gives the VM's disks the sizes that the other host's disks have, but no more than is
+// configured here. The VM is paused for a moment, because its devices have to be moved off the
+// images while these grow (qmp/disk/enlarge.go). If they cannot be moved back, the VM stays paused
+// (disk.ErrPaused), and SettleLater keeps trying.
 func (k *Disks) enlarge(ctx context.Context, vm *platform.Running, q *qmp.Monitor, sizes []int64) ([]disk.Grown, error) {
-	// The other host runs an earlier release, which has agreed to the configuration.
+	// There are no sizes if an operator has asked for the enlargement. An earlier release on the
+	// other host sends none either, but it has agreed to the configuration.
 	if sizes == nil {
 		sizes = k.layout.Configured()
 	}
@@ -63,7 +67,8 @@ func (k *Disks) Smaller(sizes []int64) {
 }
 
 // SettleLater repeats [Disks.Settle] until it succeeds or QEMU ends. It runs on a goroutine of its
-// own.
+// own, and takes a turn for each attempt. A turn is the right to work on QEMU, which the driver
+// gives to one job at a time.
 func (k *Disks) SettleLater(vm *platform.Running) {
 	tick := time.NewTicker(settleEvery)
 	defer tick.Stop()
@@ -103,6 +108,8 @@ func (k *Disks) Look(t platform.Turn) {
 	if !k.Replicates() {
 		return
 	}
+	// followTrail also sets k.orphaned. endHold lifts a limit on disk writes that an earlier colod
+	// may have left in this QEMU.
 	k.followTrail(ctx, q)
 	k.endHold(ctx, q)
 	// The rest is for a QEMU that still has the activity log or the copy of an earlier colod. Its
@@ -118,9 +125,10 @@ func (k *Disks) Look(t platform.Turn) {
 	}
 }
 
-// Settle ends an interrupted enlargement or commit of the VM's disks, and reports whether that has
-// succeeded. It must be called before QEMU's run state is read, because an earlier colod may have
-// paused the VM for the operation.
+// Settle ends an interrupted enlargement or commit of the VM's disks: it moves the VM's devices
+// back to their disks, and resumes the VM. It reports whether that has succeeded. It must be called
+// before QEMU's run state is read, because an earlier colod may have paused the VM for the
+// operation.
 func (k *Disks) Settle(ctx context.Context, vm platform.VM) bool {
 	if !k.Replicates() || vm.Monitor() == nil {
 		return true

@@ -35,6 +35,17 @@ import (
 // it, and guest, the description of that VM. The VM is removed when its lease ends, and requests
 // renew the lease. A step is an action of a full trial (steps.go). "Sight" is the check whether a
 // host reaches the VM and the other host's bridge.
+//
+// The host on which the trial was started sends these requests:
+//   - begin gives the other host the VM, and that host opens its driver.
+//   - meet follows when the first host has opened its own driver. The other host's pair machine is
+//     then told that the first host is up.
+//   - look fetches the other host's results, and renews the lease there.
+//   - kill kills the primary's QEMU, if that runs on the other host.
+//   - end removes the VM.
+//
+// The primary's host sends lose, and then meet, when it imitates its own failure (fallSilent). Its
+// real heartbeats must continue for the other VMs, so only a request can cause that takeover.
 
 // The requests of one host of a trial to the other. Each request has its own connection.
 const (
@@ -186,6 +197,7 @@ func (n *Node) answer(ctx context.Context, from string, r *bufio.Reader) (*api.T
 		n.renew()
 		err := n.runStep(ctx, own, ask.Step)
 		t := n.lookHere(ctx, own, ask.Sight, ask.Host)
+		// Client asks this host to keep a client running that gets echoes from the VM (client.go).
 		if ask.Client {
 			t.Echoes, t.ClientProblem = n.keepClient(own.target(n.bridge(own)))
 		}
@@ -251,7 +263,8 @@ func (n *Node) Look(ctx context.Context, req api.TrialLook) (*api.Trial, error) 
 	return t, nil
 }
 
-// target returns the VM's address for clients on a host with that bridge.
+// target returns the VM's address for clients on a host with that bridge. That is the IPv4 address
+// if the operator has given one (Routed), and otherwise the IPv6 address on the bridge's link.
 func (g *guest) target(bridge string) netip.Addr {
 	if g.Routed {
 		return parseAddr(g.IPv4)

@@ -65,8 +65,8 @@ type note struct {
 	Ended bool     `json:"ended"` // there are records, and none of them is Open
 	// Removed has the records of images that the VM no longer has, the newest first.
 	Removed []record `json:"removed,omitempty"`
-	// Overlaid says that the VM has taken over here, as the ledger does: see
-	// [Book.restoreTakeover].
+	// Overlaid repeats the ledger's mark Promoted: the VM has taken over here, so the overlays may
+	// hold writes that the images lack. [Book.restoreTakeover] repairs the ledger from it.
 	Overlaid bool       `json:"overlaid,omitempty"`
 	Kept     []keptNote `json:"kept,omitempty"` // why renamed images are kept, the newest first
 }
@@ -212,7 +212,11 @@ func (b *Book) change(do func()) {
 	b.publish(b.examine())
 }
 
-// followHistory labels the images that a QEMU has open with the host's newest epoch.
+// followHistory labels the images that a QEMU has open with the host's newest epoch. For example, a
+// takeover begins a new epoch, and the records then say that the images have its writes.
+//
+// The new label also ends Copied and Over. These fields describe an image that a copy has filled
+// while this host has not yet taken the history of the copy's source.
 func (b *Book) followHistory() {
 	h := &b.own.Load().History
 	isNewEpoch := b.inUse && h.Head() != b.labeled.Head()
@@ -226,7 +230,8 @@ func (b *Book) followHistory() {
 		if r.Epoch == h.Head() && h.Unheard != b.labeled.Unheard {
 			r.Unheard = h.Unheard
 		}
-		// A damaged image may lack writes of any earlier epoch.
+		// b.damaged names this host if its images are known to be damaged. Such an image may lack
+		// writes of any earlier epoch, so its gap covers all of them.
 		if b.inUse && *b.damaged.Load() == b.Host {
 			r.AddGap(identity.Gap{Before: r.Epoch.Generation()})
 		}
@@ -238,7 +243,9 @@ func (b *Book) followHistory() {
 	b.labeled = *h
 }
 
-// publish gives Options.Publish the report for other hosts, if that has changed.
+// publish gives Options.Publish the report for other hosts, if that has changed. Crosschecks tells
+// those hosts that this release can do a crosscheck. Unusable is set if the ledger or a finding
+// objects to a start from the images here (findWorth).
 func (b *Book) publish(all []finding) {
 	report := &identity.Images{Crosschecks: true, Damaged: *b.damaged.Load(), Unusable: b.findWorth(all).Lost != ""}
 	for _, f := range all {

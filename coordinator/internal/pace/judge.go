@@ -4,6 +4,13 @@
 // The judge keeps a sum, the lag. Time in which the VM waits for the other host adds to the lag,
 // and other time is subtracted. So is an allowance for each checkpoint and disk request that the
 // other host completes. That host is too slow when the lag reaches [MostLag].
+//
+// For example, each checkpoint waits 1 s for the secondary, and the VM then runs for 0.25 s. Each
+// round adds 1 s to the lag, and subtracts 0.25 s of running and an allowance of 0.25 s. If the
+// checkpoints are small, the lag reaches 12 s after about 24 rounds.
+//
+// A second rule is independent of the lag: the other host is silent if one disk request stays
+// unanswered for too long (limitSilence).
 package pace
 
 import (
@@ -58,8 +65,8 @@ type Session struct {
 	Checkpoints     uint64
 	LateCheckpoints uint64 // those that the secondary has caused by sending nothing in time
 	StateBytes      uint64
-	// OutputWait is how long output has waited for the secondary outside checkpoints, beyond a fair
-	// time.
+	// OutputWait is how long the primary's output has waited outside checkpoints for the
+	// secondary's output. The part of each wait that a healthy secondary may need is left out.
 	OutputWait time.Duration
 	// SecondaryFirst and PrimaryFirst count the answers that each copy had first.
 	SecondaryFirst, PrimaryFirst uint64
@@ -128,7 +135,8 @@ type spell struct {
 // Lag returns how far the other host is behind its allowance.
 func (j *Judge) Lag() time.Duration { return j.lag }
 
-// Look takes the sample at the end of a step of time.
+// Look takes the sample at the end of a step of time, updates the lag, and returns the verdict. It
+// begins again with a new session, or when the disks' counters have been reset.
 func (j *Judge) Look(step time.Duration, s Sample) Verdict {
 	if s.Name != j.last.Name || s.Disks.Answers < j.last.Disks.Answers || s.Disks.Bytes < j.last.Disks.Bytes {
 		*j = Judge{last: s}
@@ -140,11 +148,14 @@ func (j *Judge) Look(step time.Duration, s Sample) Verdict {
 	j.addWait(step, s)
 	hasProgressed := j.subtractAllowance(s)
 	j.last = s
-	// The allowance for a checkpoint's state lasts until the secondary has loaded it.
+	// A negative lag is credit, which the other host may not save for later. The credit stays only
+	// during a checkpoint, because the allowance for the state is given while the state is sent,
+	// and must also cover the time in which the secondary loads it.
 	if s.KeepSlow || j.lag <= 0 && s.Turn == NoCheckpoint {
 		j.spell = spell{}
 	}
-	// A host that does not answer at all is not slow.
+	// Only a host that still completes work counts as slow. If a disk request gets no answer at
+	// all, the verdict is silence, which has its own limit.
 	j.isSlow = j.isSlow || j.lag >= MostLag && hasProgressed
 	switch {
 	case j.silence >= limitSilence(s):
@@ -159,7 +170,9 @@ func (j *Judge) Look(step time.Duration, s Sample) Verdict {
 // any other step.
 func (j *Judge) addWait(step time.Duration, s Sample) {
 	j.span += step
-	// One wait may span a pause.
+	// OutputWait grows by a whole wait at once, when that wait has ended. j.output stores that
+	// time, and the default case below charges it step by step. The limit keeps a single wait, such
+	// as one that spans a pause, from reaching MostLag.
 	j.output = min(j.output+max(s.OutputWait-j.last.OutputWait, 0), MostLag/4)
 	// While the disks are copied, their stream counts no answers, and its flush holds nobody up.
 	isRequestOpen := (s.Disks.OldestWrite != 0 || s.Disks.IsFlushing) && s.Disks.Answers > 0
@@ -186,7 +199,9 @@ func (j *Judge) addWait(step time.Duration, s Sample) {
 func (j *Judge) subtractAllowance(s Sample) bool {
 	answers := s.Disks.Answers - j.last.Disks.Answers
 	checkpoints := s.Checkpoints - min(j.last.Checkpoints, s.Checkpoints)
-	// Quick requests make up only for slow ones. Each checkpoint adds ten of them during a backup.
+	// The allowance per disk request cancels only time that was charged for the disk. Otherwise
+	// quick requests would hide slow checkpoints: during a backup, each checkpoint adds ten quick
+	// requests.
 	excused := min(diskflow.Allow(answers, 0), j.flushes+j.requests-j.excused)
 	j.excused += excused
 	j.lag -= excused + diskflow.Allow(0, s.Disks.Bytes-j.last.Disks.Bytes) + time.Duration(checkpoints)*perCheckpoint

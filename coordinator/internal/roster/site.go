@@ -27,6 +27,10 @@ import (
 // override each host's file. In an "exchange", two hosts merge their descriptions, and the receiver
 // may be asked to try or to apply a change. A "draft" is a description with a change that the
 // witness has not confirmed. A change is "open" on a host that has not applied it.
+//
+// An "entry" is a VM's configuration on one host. A "spare" is a host that may run a VM whose entry
+// does not list it. A "member" is a host that colod host add has asked to serve all VMs. A member
+// "joins" a VM by writing its own entry of that VM into the description (add_host.go).
 
 // siteCopy is this host's copy of the site's description, and the results of applying it.
 type siteCopy struct {
@@ -216,6 +220,7 @@ func (r *Roster) answerAsHost(q settings.Exchange) api.SiteHost {
 		}
 		return host
 	}
+	// The sender wants this host's file recorded in the description first. An empty edit does that.
 	if q.Records {
 		_ = r.commitSite(r.ctx, settings.Edit{}) // keepSite retries after an error
 	}
@@ -288,9 +293,12 @@ func (r *Roster) ChangeSite(ctx context.Context, q *api.SiteChange, by string, a
 	case q.AddHost != "":
 		return r.addHost(ctx, q.AddHost, by)
 	}
+	// A VM that was restored from a backup gets the ID of the VM from which the backup was made.
 	if q.RestoredID != "" {
 		return r.inheritIdentity(ctx, q, by)
 	}
+	// q.Entry is the entry of a new VM. With Check the hosts only try that entry. With Here it is
+	// given to this host instead of the VM's other hosts.
 	if (q.Check || q.Here) && q.Entry == "" || q.Entry != "" && !atSocket {
 		return nil, errors.New("check and here go only with entry, and a VM can be added only on a host itself")
 	}
@@ -327,6 +335,8 @@ func (r *Roster) ChangeSite(ctx context.Context, q *api.SiteChange, by string, a
 		return err
 	}}
 	_, own := r.site.Look()
+	// The edit runs here on a copy, which the hosts try, and again in commitSite, on the
+	// description that the witness has by then.
 	_, draft, err := r.site.Draft(edit, own.Description, 0)
 	if err != nil {
 		return nil, err
@@ -421,6 +431,8 @@ func (r *Roster) draftRemoval(ctx context.Context, c *settings.Change, q *api.Si
 		return errors.New("remove needs a VM, and goes with no other change")
 	}
 	record, err := r.readRecord(ctx, q.Pair)
+	// A VM is unused if a command on this host has only given its entry to other hosts
+	// (isAbandoned), or has added a VM that does not start (failsToStart).
 	isUnused := r.isAbandoned(c.Description, record, q.Pair) || r.failsToStart(c.Description, record, q.Pair)
 	isOver := pair.IsDeleted(record) || !q.Images && isUnused
 	if err == nil && !isOver && slices.Contains(c.ListPairs(), q.Pair) {

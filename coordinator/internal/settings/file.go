@@ -22,6 +22,15 @@ import (
 // The description also has each host's last recorded file (the kind filed), and a mark for each VM
 // that a host is no longer to serve (the kind removed).
 //
+// ruleOf returns the flags of a key (rules.go):
+//   - local: only the host's own file can give the key a value.
+//   - perHost: the files may differ in the key, so an edit of one file is not shared.
+//   - atStart: the key changes the VM's machine, and waits for the VM's next start.
+//
+// For example, both hosts' files say vm.memory: 2G. An operator writes 4G into one file, and
+// reloads. The description gets the active setting 2G, which the running VM keeps, and the pending
+// setting 4G. Tidy drops a setting once all files have its value.
+//
 // The parameter pair is a VM's name, or "" for the keys of the whole site. node is a host's name.
 
 // Source says from where a host has a VM's entry.
@@ -186,7 +195,8 @@ func (h *Host) Record(c *Change, share bool) error {
 	}
 	for i := range h.File.Pairs {
 		p := &h.File.Pairs[i]
-		// Skip a leftover: the entry of a removed VM whose name a new VM has now.
+		// Skip a leftover. That is the entry of a removed VM which is still in this host's file,
+		// while a new VM has its name. The description marks it with the kind leftover.
 		if h.findOwn(c.Description, p.Name) == nil {
 			continue
 		}
@@ -207,6 +217,7 @@ func (h *Host) Record(c *Change, share bool) error {
 			c.NoteUndone(p.Name, "")
 		}
 		c.put(filed, node, p.Name, string(text))
+		// Keys that earlier releases would refuse are recorded apart from the entry (newer.go).
 		c.fileNewerKeys(node, used)
 	}
 	// Drop what the description has of VMs that have left the file, unless this host still has to
@@ -302,7 +313,8 @@ func (h *Host) isRemoved(d Description, p *config.Pair) bool {
 }
 
 // Tidy drops the needless settings: those whose value all hosts' files have, and those of a VM that
-// no host describes.
+// no host describes. Such a VM also loses its note of settings that were undone after a failed
+// start, and its values of the kind once, which become pending again after a setting for one start.
 func (c *Change) Tidy() {
 	for pair := range c.ListUndone() {
 		if len(c.ListHosts(pair)) == 0 {

@@ -11,6 +11,11 @@ import (
 // This file models the link between the two hosts' data paths. It also reads the real messages on
 // that link, so that the checks know what has reached the secondary's host: client bytes for its
 // input log, and watermarks, which say how far the primary has released a flow's output.
+//
+// The check of datagrams uses the watermarks in three steps. When the primary releases the answer
+// to a datagram, check.go adds the datagram's number to pipeEnd.sent. When a later batch with a
+// watermark arrives, pass marks those numbers in node.told of the other host. If that host sends a
+// marked answer again in a takeover, the check fails.
 
 // pipe is the connection between two data paths: TCP, so each direction is in order until it
 // breaks.
@@ -122,7 +127,8 @@ func (p *pipe) cut() {
 	}
 }
 
-// messages calls f for each whole message of a batch.
+// messages calls f for each whole message of a batch. A message is its length in four bytes, its
+// kind in one byte, and its body.
 func messages(b []byte, f func(kind byte, body, whole []byte)) {
 	for len(b) >= 5 {
 		n := 4 + int(binary.BigEndian.Uint32(b))
@@ -147,7 +153,9 @@ func (e *pipeEnd) toldBy(b []byte) int {
 	return told
 }
 
-// withoutWatermarks returns a batch without the watermarks of datagrams, for WatermarkIgnored.
+// withoutWatermarks returns a batch without the watermarks of datagrams. WatermarkIgnored is the
+// deliberate fault that uses it: the datagrams are still marked as told, so the check must fail if
+// a takeover repeats one.
 func withoutWatermarks(w *world, b []byte) []byte {
 	out := w.mem.get(len(b))[:0]
 	messages(b, func(kind byte, body, whole []byte) {

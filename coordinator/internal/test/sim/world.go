@@ -8,6 +8,11 @@ import (
 	"strings"
 )
 
+// This file has the world of the simulation, which holds the simulated time, the queue of tasks and
+// all hosts and clients. A story is one run of that world, and follows entirely from its seed.
+// Runner.play resets the world, and tell (story.go) starts the hosts and causes the faults. run
+// executes the tasks in the order of their times. A check that finds a violation calls fail.
+
 // Durations, ns.
 const (
 	us  = int64(1e3)
@@ -63,15 +68,17 @@ type Result struct {
 // Stats count over one story, or many.
 type Stats struct {
 	// Steps are the events that pair machines got, and Events the tasks that the world ran. Torn is
-	// how often connections were lost with colod's table for rewriting them. PAWS are the segments
-	// that clients dropped for an old timestamp.
+	// how often connections were lost because colod ended without having saved its table of the
+	// connections that it rewrites after a takeover. PAWS are the segments that clients dropped for
+	// an old timestamp.
 	Steps, Events, Frames, Answers, Flows, Divergences, Checkpoints, Takeovers, Torn, PAWS, Faults uint64
 	// Early are the checkpoints in which the primary was paused before the secondary.
 	Early uint64
 	// Ahead are the checkpoints in which the primary resumed before the secondary had loaded the
 	// state (see ahead.go).
 	Ahead uint64
-	// Writes are the guests' disk writes, and Gated those that found the gate shut.
+	// Writes are the guests' disk writes. Gated are those that were made while the primary held its
+	// writes back from the secondary (disk.gated).
 	Writes, Gated uint64
 	// AwaitedLoads is how often FreeVM had to wait for a load, and FailedLoads how often a load
 	// failed.
@@ -94,8 +101,9 @@ type Stats struct {
 	// kept its disk because of a doubt. Namesakes is how often a second machine of one name was
 	// switched on.
 	Parted, Kept, Namesakes uint64
-	// How often two primaries ran for a while: beside a system backup, and after the witness was
-	// restored.
+	// How often two primaries ran for a while, in the two cases that the checks allow (twice.go).
+	// TwiceByCopy: a machine made from a host's backup ran beside that host, and nothing told them
+	// apart. TwiceByWitness: the witness was restored, and the hosts could not reach each other.
 	TwiceByCopy, TwiceByWitness uint64
 	// Thrown are the segments that QEMU dropped (see Options.Deaf), and Missed those of them that a
 	// client had to send again.
