@@ -16,9 +16,19 @@ import (
 // Package rollcall decides when each VM gives the host up. This file gives it the clock and the
 // witness, and passes its decisions to the drivers.
 //
+// A roll call goes like this:
+//   - It opens after half of the heartbeats' timeout (noteLateness), and the exchange of signs
+//     begins.
+//   - The heartbeats time out (takeTimeout). If the other host has written no new sign, it counts
+//     as dead, and the VMs normally give it up at once.
+//   - If its signs keep changing, only the link has failed. Each VM then waits for up to two holds,
+//     so that a short stall ends no protection. The host with the better copy waits less, and so
+//     claims the VM's ownership record first.
+//
 // The core is the rollcall.Call, which does no I/O. The board is the place at the witness where the
 // signs of life are written. A hold is the time for which a VM keeps its session with a silent host
-// that is still alive (rollcall.Hold).
+// that is still alive (rollcall.Hold, 2 s). A stake is what one VM has on this host: its role,
+// whether its copy could continue, and how many of its network cards no client reaches.
 
 // callLook is how often an open roll call is evaluated when no event arrives.
 const callLook = 4 * time.Millisecond
@@ -75,7 +85,8 @@ func (n *Node) endCall(host string) {
 }
 
 // loseUnlessAlive reports a host as lost without further waiting, if its heartbeats have timed out
-// and it gives the witness no sign of life.
+// and it gives the witness no sign of life. It is called before a fencing command runs, and before
+// colod ends its drivers.
 func (n *Node) loseUnlessAlive(host string) {
 	c := n.findCall(host)
 	if c == nil {
@@ -122,8 +133,10 @@ func (c *rollCall) run() {
 	}
 }
 
-// takeTimeout passes a timeout of the heartbeats to the core. If only heartbeats and no data have
-// arrived since the last hold began, that hold continues and no new hold begins.
+// takeTimeout passes a timeout of the heartbeats to the core, which counts the hold from stalledAt.
+// HeardAt is when the last frame came over the link's connection, and not a heartbeat. If no frame
+// has come since the last hold began, that hold continues. Otherwise heartbeats that come and go
+// could begin one hold after another, while the connection carries nothing.
 func (c *rollCall) takeTimeout(reason string) {
 	o := c.other
 	if !o.stalledAt.After(o.link.HeardAt()) {

@@ -17,8 +17,15 @@ import (
 //
 // A finding is a condition of the table of alerts that holds now. A Quiet finding gets no message,
 // because another message reports the same fault. A Once finding gets neither a reminder nor a
-// resolution. core.go defines spell, backOff, and the times calm and remindAfter. The field "after"
-// is notify.after: how long a VM may be unprotected before a message is sent.
+// resolution. The field "after" is notify.after: how long a VM may be unprotected before a message
+// is sent.
+//
+// These names are from core.go:
+//   - calm is one minute. Wherever this file uses it, a shorter "after" takes its place.
+//   - A spell is a period in which a finding holds. A gap shorter than calm does not end it.
+//   - backOff is how long a finding must stay away before it counts as resolved. It begins at calm,
+//     and doubles with each return of the finding (Often), up to an hour.
+//   - remindAfter is one day.
 
 // Alert is a condition of the table of alerts that has begun, still lasts, or is over.
 type Alert struct {
@@ -56,9 +63,10 @@ type trackedAlert struct {
 	absent  time.Time
 }
 
-// hold returns how long a finding must last before it is sent. Findings for which Prometheus waits
-// only briefly wait as long as an unprotected VM does, so that a reboot of the witness sends
-// nothing.
+// hold returns how long a finding must last before it is sent. c.For is how long Prometheus waits
+// for the same condition. A critical finding waits for no longer than "after". Other findings for
+// which Prometheus waits, but for less than five minutes, wait as long as an unprotected VM does.
+// So a reboot of the witness sends nothing.
 func (t *alertTracker) hold(c *alerts.Condition) time.Duration {
 	switch {
 	case c.Severity == alerts.Critical:

@@ -75,6 +75,10 @@ type pauseBound struct {
 
 // observe learns from a checkpoint and adjusts the interval. The VM had run for ran, and changed
 // that many bytes.
+//
+// The model is cost = fixed + perByte * changed. allowedBytes solves it for the bytes that fit into
+// the planned pause, and the next interval is ran, scaled by allowed / changed. For example, a VM
+// that has changed 20 MiB in 100 ms, where 10 MiB are allowed, next runs for 50 ms.
 func (b *pauseBound) observe(ran time.Duration, changed float64, cost time.Duration) {
 	if b.longest == 0 {
 		return
@@ -88,6 +92,8 @@ func (b *pauseBound) observe(ran time.Duration, changed float64, cost time.Durat
 		return
 	}
 	next := float64(ran) * min(room, mostGrowth)
+	// A VM that mostly fills new memory may do so in a burst that is too fast for the sampler. So
+	// the interval must also fit the highest recent rate.
 	if b.rewritten < 0.5 && b.peak > slowRate {
 		next = min(next, b.allowedBytes(partRewritten)/b.peak)
 	}
@@ -99,15 +105,19 @@ func (b *pauseBound) observe(ran time.Duration, changed float64, cost time.Durat
 
 // computeRoom returns by which factor the next checkpoint may carry more than this one.
 //
-// A slow VM may use the large part (partRewritten). Otherwise a service that touches a few MiB
-// after each checkpoint would look like one that fills new memory, and would keep a short interval
-// for ever.
+// A VM is slow if it changes memory at no more than slowRate, which is 12 MB/s. Such a VM may use
+// the large part (partRewritten). Otherwise a service that touches a few MiB after each checkpoint
+// would look like one that fills new memory, and would keep a short interval for ever.
 func (b *pauseBound) computeRoom(ran time.Duration, changed float64) float64 {
 	planned := b.allowedBytes(partNew + (partRewritten-partNew)*b.rewritten)
 	slow := min(b.allowedBytes(partRewritten), slowRate*float64(ran))
 	return max(planned, slow) / max(changed, 1)
 }
 
+// learnCost updates the model from one checkpoint. A large checkpoint measures perByte. A small one
+// measures fixed, and moves a low perByte back toward assumedPerByte. whole is the cost per byte if
+// nothing of the cost were fixed. A quarter of it is the least that a large checkpoint measures,
+// even if fixed is estimated too high.
 func (b *pauseBound) learnCost(changed float64, cost time.Duration) {
 	whole := float64(cost) / max(changed, 1)
 	if changed > mostSmall {
@@ -128,6 +138,8 @@ func (b *pauseBound) learnCost(changed float64, cost time.Duration) {
 	b.worst = b.perByte + max(b.worst-b.perByte, 0)*(1-1.0/worstMemory)
 }
 
+// learnPeak lets the remembered highest rate decay, and raises it if this run was faster. A run
+// that has changed no more than leastAllowed never raises it.
 func (b *pauseBound) learnPeak(ran time.Duration, changed float64) {
 	kept := math.Pow(peakKept, max(float64(ran)/float64(b.longest), 1))
 	switch {
@@ -149,6 +161,9 @@ func (b *pauseBound) learnWire(sent float64, cost time.Duration) {
 }
 
 // allowedBytes is the changed memory with which a checkpoint takes this part of the longest pause.
+// It is the smaller of two amounts: what fits into part at the present cost per byte, and what fits
+// into partWorst at the worst cost. The worst cost counts only for the share of memory that is new,
+// and not for the share that the VM rewrites.
 func (b *pauseBound) allowedBytes(part float64) float64 {
 	// If the fixed cost alone is too long, rare checkpoints are the best that can be done.
 	fit := func(part, perByte float64) float64 {

@@ -43,6 +43,18 @@ func (Wished) isAction() {}
 // statuses. The primary's host shuts the VM down, and writes the end into the ownership record with
 // a mark that a start is to follow. From then on only the record counts: a host with the best
 // images starts the VM, and an operator's shutdown removes the mark.
+//
+// For example, an operator restarts a VM whose primary is on host a, under generation 7:
+//   - The wish has the stage ShutDown and generation 7. Host a shuts the VM down (advanceShutdown).
+//   - Host a records the end with the mark (markEnd), as generation 8.
+//   - Host a claims the start (chooseHost), and reports the phase Due. Its driver asks for the
+//     start. If host a has died meanwhile, host b starts the VM after a wait, if its images are
+//     current.
+//   - The start is recorded as generation 9, which makes the wish void on each host (dropVoid).
+//
+// The wish has a second use. If the VM is shut down while the witness does not answer, the record
+// still says that the VM runs. A wish with the stage Cancelled and the reason Shutdown then keeps
+// the VM off. That is a "stored shutdown".
 type wishing struct {
 	m *Machine
 	restart.Wish
@@ -178,6 +190,8 @@ func (w *wishing) markEnd(reason string) string {
 func (w *wishing) findStart() string {
 	m := w.m
 	isGone := m.owner.IsDeleted() || m.owner.ReleasedBy() != ""
+	// During a rollback, this host may wait in Idle without a QEMU, because something holds the
+	// VM's start back (waitHeld, see idle.go).
 	awaitsRollback := m.state == Idle && m.idle.wait == waitHeld && m.qemu.isGone() && restart.IsRollback(w.Why)
 	// A VM that is at rest without a recorded end is off because its QEMU has kept dying.
 	isOff := m.owner.Record.Ended || w.isAtRest() || awaitsRollback
@@ -223,7 +237,8 @@ func (w *wishing) refuseStart(a Ask) string {
 }
 
 // isUndecided reports whether another host may still start the VM although the restart was
-// cancelled.
+// cancelled. That is so while the record still has the restart mark, or while the other host has
+// yet to record the VM's end (stopped.await).
 func (w *wishing) isUndecided() bool {
 	m := w.m
 	return w.isCancelled() && !m.owner.ArbiterDown && (m.owner.RestartsAfter() != "" || m.stopped.await)
@@ -387,6 +402,9 @@ func (w *wishing) chooseHost() (claims, due bool) {
 	if w.unclaimed == 0 || slices.ContainsFunc(m.peers.order, func(name string) bool { s := m.peers.lastStatus(name); return s != nil && s.Restarts }) {
 		w.unclaimed = max(now, 1)
 	}
+	// The waits come from Config. By default, SwitchWait is 5 s, AdoptWait 2 s, and TakeoverWait 30
+	// s. A host that claims the start waits only for the other hosts' statuses, and for at most
+	// AdoptWait.
 	at := w.unclaimed + m.cfg.SwitchWait // from when this host may start the VM
 	switch {
 	case claims && m.peers.haveAllReported():

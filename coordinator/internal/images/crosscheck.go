@@ -7,10 +7,13 @@ import (
 	"colod/internal/site/identity"
 )
 
-// Normally the records prove that an image is an ancestor, and the files' times prove that the
-// records are true. But a block device has no times, and a file that was moved is another file.
-// Then the content is the proof: a crosscheck compares it with the source of the copy. This file
-// decides which images get a crosscheck, and which differences it excuses.
+// Before a host gets a secondary, the VM's disks are copied to it from the primary's host, the
+// "source". That copy may overwrite an old image here only if no data is lost. Normally the
+// records, which are colod's notes on each image (book.go), prove that the image is an ancestor.
+// The files' modification times prove that the records are true. But a block device has no times,
+// and a file that was moved is another file. Then the content is the proof: in a crosscheck, the
+// source compares all data before it writes anything. An image that does not pass is kept. This
+// file decides which images get a crosscheck, and which differences it excuses.
 //
 // An "excuse" names the regions in which the two images may differ, because the VM is known to have
 // written there. A boot is "blind" if the image's times could not show that it was unchanged. An
@@ -33,8 +36,10 @@ func canCrosscheck(source identity.Side) bool {
 	return source.Report != nil && source.Images != nil && source.Images.Crosschecks
 }
 
-// isBlindSince reports whether the source has booted from an image without times since the image
-// here was written.
+// isBlindSince reports whether the source has had a blind boot since the image here was written.
+// The source's image may then have been exchanged unnoticed. Blind is the generation of the
+// source's last blind boot. If the image here is an unfinished copy, PartOf is the epoch that was
+// being copied.
 func (f *finding) isBlindSince(source identity.Side) bool {
 	theirs := source.Images.Find(f.record.Disk)
 	return theirs != nil && theirs.Blind > max(f.record.Epoch.Generation(), f.record.PartOf.Generation())
@@ -56,15 +61,23 @@ func (f *finding) needsCrosscheck(source identity.Side) bool {
 }
 
 // hasFailedCrosscheck reports whether the image has failed a crosscheck. That result holds until
-// the path leads to other bytes. A later crosscheck would excuse more, because the VM keeps
-// writing.
+// the file is seen to be changed, moved or replaced. The same bytes get no second crosscheck,
+// because the VM keeps writing at the source, and so the excuse would grow until it hides the
+// difference.
 func (f *finding) hasFailedCrosscheck() bool {
 	return f.record.Crosscheck == crosscheckFailed && (f.state == fileAsLeft || f.state == fileUnseen)
 }
 
 // chooseExcuse returns where the image may differ from its source in a crosscheck, or "" if it gets
-// no crosscheck. A regular file gets only one crosscheck, and no excuse from the activity log,
-// because keeping the file costs only space.
+// no crosscheck. The excuses are, from the strictest on:
+//   - Nowhere: the images must be equal.
+//   - Written: they may differ where the source's QEMU has written since it last had a secondary,
+//     or since its start.
+//   - Logged: they may also differ in the regions of the activity log. That file names the regions
+//     that are being written, and so still shows them after a power cut.
+//
+// A regular file gets only one crosscheck, and no excuse from the activity log, because keeping the
+// file costs only space.
 func (f *finding) chooseExcuse(c Copy) activitylog.Excuse {
 	switch {
 	// A crosscheck is impossible, has failed already, or the source or an operator has said what

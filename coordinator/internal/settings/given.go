@@ -21,10 +21,22 @@ import (
 //
 // The description is the data that all hosts of the site share. A spare is a host that runs
 // secondaries of VMs which do not list it. The parameter pair is a VM's name, and node is a host's.
+//
+// An entry is the configuration of one VM, and a host's file is its colod.yaml. The description
+// stores values under paths KIND/OWNER/NAME (description.go). This file uses these kinds:
+//   - filed has one host's entry of one VM. It is a copy from that host's file, or a given entry.
+//     The value's Node is the host that wrote it.
+//   - removed says that a host is no longer to run a VM.
+//   - active has the VM's settings, which override its entry.
+//   - served and leftover are explained below.
+//
+// Host.Sources is not shared. It remembers in state_dir whether this host has each entry from its
+// file (FromFile) or from the description (FromSite).
 
 // served is the kind served/NODE/PAIR. That host runs the VM by its entry in the description, so
-// the images at the entry's paths are the VM's. A host that has lost its state_dir learns that from
-// here.
+// the images at the entry's paths are the VM's. A host refuses a given entry whose images exist
+// already. This mark exempts a host that has lost its state_dir, and with it the knowledge that it
+// has run the VM.
 const served = "served"
 
 // IsServed reports whether a host has run a VM by its entry in the description.
@@ -99,6 +111,10 @@ func (c *Change) tidyEntry(node, pair string) error {
 const leftover = "leftover"
 
 // findOwn returns the file's entry of a VM, or nil if the file has none, or only a leftover.
+//
+// A leftover arises if a VM is removed, its entry stays in colod.yaml, and a new VM gets its name.
+// The old entry must not override the entry that was given for the new VM. But an administrator may
+// later write the new VM into the file, so findOwn has to tell the two apart.
 //
 // An entry with another MAC address than the leftover's belongs to the new VM. But a VM that was
 // restored from a backup has the leftover's MAC address. In that case the file's entry counts as

@@ -19,6 +19,12 @@ import (
 // The description is the data that all hosts of the site share. Its settings override the host's
 // file (colod.yaml), and pending settings do so from the VM's next start on. The description also
 // has each host's entry of each VM. A host "inherits" such an entry if its file lacks the VM.
+//
+// An entry is the configuration of one VM. The calls d.get and d.list read one kind of value
+// (description.go): active for settings, pending for pending settings, filed for the hosts'
+// entries, and removed for the VMs that a host is no longer to run. The VM name "" stands for the
+// keys of the whole site. A spare is a host with the key spare.bridge, which may run secondaries of
+// VMs that do not list it. given.go explains given entries, served entries and leftovers.
 
 // View is what one host is to run. Its maps are by VM, except for Files.
 type View struct {
@@ -107,8 +113,12 @@ func (h *Host) inherit(d Description, name string, others []*config.Pair, v *Vie
 	isGivenOrServed := d.IsGiven(h.File.Node, name) || d.IsServed(h.File.Node, name)
 	unwelcome := h.checkWelcome(p)
 	fits := unwelcome == nil && (isGivenOrServed || h.File.Spare.Bridge != "" && len(d.ListHosts(name)) > 1)
-	// Do not inherit a VM that somebody has taken out of this host's file, or one that is new to
-	// this host and does not fit. A removed VM passes, because v.Removed needs its last entry.
+	// source is where this host has had the entry from so far:
+	//   - FromFile: somebody has taken the VM out of this host's file, so it is not inherited.
+	//   - "": the VM is new to this host, and is inherited only if it fits.
+	//   - FromSite: this host has inherited the VM before, and keeps it even if fits is false.
+	//
+	// A removed VM passes in each case, because v.Removed needs its last entry.
 	if source := h.findSource(d, name); !gone && (source == FromFile || source == "" && !fits) {
 		// This host has served the VM, but has lost its state_dir. The problem makes it try again.
 		if source == "" && d.IsServed(h.File.Node, name) {
@@ -171,7 +181,8 @@ func (h *Host) applyChecked(p *config.Pair, settings values, others []*config.Pa
 }
 
 // checkSettings has package policy check the values in which now, the entry with its settings,
-// differs from own, the entry without them.
+// differs from own, the entry without them. Any host can write settings, so they are trusted less
+// than this host's file. chosen has the values that this host has chosen itself.
 func (h *Host) checkSettings(own, now *config.Pair, others []*config.Pair) error {
 	chosen := policy.Values(own.ListValues())
 	for key, value := range now.ListValues() {
@@ -252,8 +263,9 @@ func (h *Host) resolveNode(d Description, v *View) *config.Config {
 		v.Files[filepath.Join(FilesDir(h.File), "api.tokens")] = tokens.String()
 	}
 	paths := h.File.ListValues()
-	// colod config save may have written the path of colod's own copy into the file. Keep that
-	// copy.
+	// Some keys name a file, and the description holds that file's content. Each host writes its
+	// own copy into FilesDir. colod config save may have written the path of such a copy into
+	// colod.yaml, so that copy must stay even without a setting.
 	for key, path := range paths {
 		if TakesContent(key) && filepath.Dir(path) == FilesDir(h.File) && own[key] != "" {
 			v.Files[path] = own[key]

@@ -12,6 +12,14 @@ import (
 )
 
 // node is a host: its clocks, its kernel, its QEMU, and one run of colod after the other.
+//
+// The pair machine (m) and the data path (px) are the real code. The node stands in for the driver,
+// the kernel and QEMU. It has no goroutines: the methods kernel and colod schedule functions on the
+// simulated clock of the world, which holds all hosts, the witness and the clients.
+//
+// A namesake is a second machine that is switched on under the name of an existing host
+// (setback.go). A wish is a stored request to restart the VM. QEMU is "freed" when it leaves COLO,
+// its mode of replication, to run unprotected.
 type node struct {
 	w    *world
 	i    int
@@ -297,7 +305,9 @@ func (n *node) saveAdjusted(b []byte) {
 }
 
 // tear notes that connections which were to be rewritten after a takeover end with this run of
-// colod.
+// colod (see saveAdjusted). The next run cannot know how to rewrite them if this host has the
+// secondary, or if the newest table has not reached the disk. The simulation accepts that loss:
+// mend marks the connections as lost, and their clients give them up.
 func (n *node) tear() {
 	if v := n.qemu; v != nil && v.alive && (n.role() == "secondary" || v.unsaved) {
 		v.torn = true

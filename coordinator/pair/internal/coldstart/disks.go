@@ -46,7 +46,15 @@ func New(pair, self string, wait time.Duration, owner *ownership.Tracker) Disks 
 }
 
 // Judge returns the state of the images. Whatever the files look like, another host may have better
-// ones.
+// ones, so Judge also asks the history (package identity), which records which host wrote the VM's
+// disks when. The first of these objections counts:
+//   - Another machine has replaced this one under the same host name.
+//   - The files are unfit, for example missing or empty.
+//   - The history objects, for example because the disks here are older than another host's.
+//   - The files are Restored: they hold data, but are not those that the VM left here, as after a
+//     restore from a backup. This comes last, because AcceptImages may accept it without force.
+//
+// The history of a deleted VM raises no objection to the disks.
 func (d *Disks) Judge() Images {
 	id := d.owner.Identity
 	switch {
