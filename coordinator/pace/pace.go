@@ -16,6 +16,17 @@ import (
 // A turn is one run of the VM with the checkpoint at its end (price.go). The state is the memory
 // and device data that a checkpoint carries. The sampler (package cadence) estimates between
 // checkpoints how much memory has changed.
+//
+// After each checkpoint, the controller chooses the next interval in three steps:
+//   - computeUsual finds the time in which the VM changes Config.Limit bytes. It lengthens that
+//     time until checkpoints cost at most 1 % of it, but never beyond Config.Idle.
+//   - c.bound shortens the interval, so that the next checkpoint stays within the bound.
+//   - c.price lengthens it again, at most to the usual interval, if the additional checkpoints slow
+//     the VM by more than Config.MaxSlowdown. c.price.least is the shortest interval that the VM
+//     can afford.
+//
+// For example, Limit is 64 MiB, and the VM changes 16 MiB per second. The first step yields 4 s if
+// a checkpoint costs 20 ms, and 10 s if it costs 100 ms.
 
 // Config holds the settings of one VM.
 type Config struct {
@@ -177,10 +188,12 @@ type Details struct {
 	// Usual is the interval that the checkpoint would have had without a bound, if the controller
 	// does not choose that interval. That is so in epoch mode.
 	Usual time.Duration
-	// Fresh is the changed memory that would have been sent without a bound too, in bytes. A page
-	// counts in the proportion of the VM's run time since its last change to Usual, or else to
-	// Config.Idle, or else to 10 s, and at most once. It counts once if a Forced checkpoint lies
-	// between, and not at all if the checkpoint before had it.
+	// Fresh is the changed memory that would have been sent without a bound too, in bytes. The
+	// sampler estimates it page by page. It divides the VM's run time since the page's previous
+	// change by the interval without a bound, which is Usual, or else Config.Idle, or else 10 s.
+	// For example, with 10 s, a page that changes again after 2 s counts as a fifth of a page. A
+	// page counts at most once. It counts fully if a Forced checkpoint lies between the two
+	// changes, and not at all if the checkpoint before had it.
 	Fresh uint64
 }
 

@@ -123,6 +123,11 @@ func (r *Requests) Resize(ctx context.Context) ([]api.DiskResized, error) {
 
 // Repair has the disks of the VM copied to the secondary's host again, and returns when the VM is
 // protected. The images there are kept until the copy is whole, if there is room for both.
+//
+// Repair is called for colod disk repair, on the primary's host. By that command an operator
+// decides that the images here are the good ones, which colod cannot always tell. Repair passes the
+// decision on in fields that are read when the other host is asked for a secondary: overwrite by
+// MayOverwrite, and keepOther, repair and chosen by Keeps.
 func (r *Requests) Repair(ctx context.Context) error {
 	if !r.Replicates() {
 		return errors.New("the VM has no replicated disks")
@@ -159,9 +164,13 @@ func (r *Requests) Repair(ctx context.Context) error {
 	case r.known().Node == "":
 		return fmt.Errorf("no damage of the disks is known; colod disk verify %s looks for it", r.Pair.Name)
 	}
-	// The other host's images are damaged. End its secondary, and protect the VM again, first with
-	// those images kept. Keeps clears repair when it asks for that. So a failure with repair
-	// cleared came after that request, and the last attempt overwrites the images in place.
+	// The other host's images are damaged. End its secondary, and protect the VM again:
+	//   - The first request for a secondary asks the other host to keep its damaged images until
+	//     the copy is whole. Keeps clears r.repair when it makes that request.
+	//   - A failure while r.repair is still set came before that request. It is retried, and
+	//     returned if it lasts.
+	//   - A failure with r.repair cleared is taken to mean that the images cannot be kept. The
+	//     further attempts no longer ask for that, and so overwrite the images in place.
 	r.repair.Store(true)
 	defer r.repair.Store(false)
 	r.chosen.Add(1)
@@ -224,9 +233,12 @@ func (r *Requests) askWithRetries(ctx context.Context, op pair.Op, again func() 
 }
 
 // Keeps reports what the host node is to do with its images when the disks here are copied there.
-// former says that the disks here are damaged or may be, and that those of that host were not.
-// doubtful says that the images there are to be kept at least until the copy is whole. An
-// operator's repair asks for that only in its first attempt.
+// The driver calls it for each request for a secondary.
+//   - former says that the disks here are damaged or may be, and that those of that host were not.
+//     That host then keeps its images after the copy too (images.Copy.Keep).
+//   - doubtful says that the images there are to be kept at least until the copy is whole
+//     (images.Copy.Hold). It is also set after a start from disks that an operator has chosen, and
+//     once after a rollback. An operator's repair asks for it only in its first attempt.
 func (k *Disks) Keeps(node string) (former, doubtful bool) {
 	if !k.Replicates() {
 		return false, false

@@ -23,6 +23,11 @@ import (
 // image is "proven" if its records show that a copy may overwrite it without loss. A crosscheck
 // supplies that proof by comparing the content (crosscheck.go), and the "terms" say where it may
 // differ.
+//
+// The driver's calls for one QEMU are BeforeLaunch, then Opened or NotOpened, and at last Left.
+// layout.Touched notes in the ledger that the next copy to these images must begin with a
+// comparison. A trail's lease limits until when the trail's QEMU may have written the images, so an
+// image with a later timestamp was written by something else (checkLease).
 
 // openBook reads the records of the images. It is called before this host stores anything else for
 // the VM, because it looks for the directory of the VM's reports. A release that kept no records
@@ -66,8 +71,9 @@ func (k *Disks) BeforeLaunch(_ platform.Turn, incoming, doubtful, chosen bool) e
 	switch {
 	case incoming && err == nil: // a secondary is launched
 		return k.makeWay(doubtful)
-	// The operator's choice overrides the ledger, and no trail vouches for the images. Book.Boot
-	// registers the boot, and reports whether the images may have changed.
+	// An operator has chosen these images for a boot. choose makes them usable, whatever the ledger
+	// says. Book.Boot registers the boot, and reports whether the images may have changed. It gets
+	// false, because a trail is not accepted as proof for chosen images.
 	case !incoming && chosen:
 		if err := k.choose(); err != nil {
 			return err
@@ -78,11 +84,14 @@ func (k *Disks) BeforeLaunch(_ platform.Turn, incoming, doubtful, chosen bool) e
 			}
 		}
 		return k.finishTakeover()
-	// An ordinary boot, which this condition registers, from images that may have changed.
+	// This is an ordinary boot. The call of Book.Boot registers it, also if the case is not taken.
+	// bootTrail is set if checkTrail has found the images as the trail's QEMU left them. The case
+	// is taken if the images may have changed since the VM last used them.
 	case !incoming && err == nil && k.Book.Boot(k.bootTrail.Load() != nil):
 		return k.noteUnchecked()
-	// No times vouch for the images, so a crosscheck follows. It needs a record of the VM's writes
-	// from now on, even without a trail.
+	// The boot is "blind": no timestamps can show that an image is unchanged, as for a block device
+	// or a moved file. So a crosscheck follows, which needs to know what the VM writes from now on.
+	// If there is no trail, the placeholder noTrail has those writes recorded.
 	case !incoming && err == nil && k.Book.IsBootBlind():
 		k.bootTrail.CompareAndSwap(nil, noTrail)
 	}
@@ -123,8 +132,9 @@ func (k *Disks) makeWay(hold bool) error {
 // bitmaps of the other host's QEMU know nothing of such a change, so only a comparison finds it.
 // doubted is the verdict of the trail, which also detects a write that has kept the mtime.
 func (k *Disks) inspect(doubted bool) error {
-	// The launch reads the ledger from the disk, so a takeover that could not be saved has to be
-	// saved now.
+	// g.Promoted says that a takeover has left writes in the overlays. The launch reads the ledger
+	// from the disk, where that note may be missing after a failed write. Touched saves the ledger,
+	// or fails and so prevents the launch.
 	if g, _ := k.layout.Ledger(); !doubted && !g.Promoted && k.Book.AreAsLeft() {
 		return nil
 	}

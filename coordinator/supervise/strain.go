@@ -11,6 +11,11 @@ import (
 
 // This file finds out whether this host holds the VM back, by giving QEMU too little processor time
 // or a slow disk. Such a host is called sick. Package pace judges the other host.
+//
+// A "look" is one reading of QEMU's usage. The lag is the sum that package pace keeps of the VM's
+// waits for the other host, and pace.MostLag is the lag at which that host counts as too slow. The
+// pair machine acts on the verdicts (coordinator/pair/sick.go). A protected VM leaves a sick
+// primary's host only if the secondary is the faster copy (Verdict.IsOvertaken).
 
 // strainLook is the interval at which a QEMU's usage is read.
 const strainLook = time.Second
@@ -89,7 +94,8 @@ func (s *strain) addUsage(u usage) {
 	// Waits for the other host or for a processor are not the disk's fault, nor is the time that a
 	// healthy disk would need.
 	excess := waited - max(s.remote, queued) - diskflow.Allow(u.disk.requests, u.disk.bytes)
-	// QEMU does not count the flushes of checkpoints, so a quarter of the time is enough.
+	// QEMU's figures lack the flushes of checkpoints, so they understate the wait. Therefore the
+	// disk's sum grows as soon as the excess is more than a quarter of the span, and not a half.
 	add(&s.disk, excess+span/4)
 	s.remote = 0
 }

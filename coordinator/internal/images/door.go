@@ -65,7 +65,12 @@ type Verdict struct {
 func (v Verdict) IsProven() bool { return v.Precious == nil && v.Terms == nil }
 
 // Judge decides before a copy whether the images may be overwritten, need a crosscheck, or must be
-// kept. They get a crosscheck only if that can prove all of them.
+// kept. They get a crosscheck only if that can prove all of them. The "excuse" of an image says
+// where it may differ from the source's image and still pass the crosscheck (chooseExcuse).
+//
+// For example, this host was the secondary's, and the VM has run on without it. The image here is
+// an ancestor, and is overwritten. If the file was changed meanwhile, only a crosscheck can prove
+// that. If the VM has run here in an epoch that the source lacks, the image is precious.
 func (b *Book) Judge(c Copy) Verdict {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -172,10 +177,12 @@ func (b *Book) MakeWay(c Copy, v Verdict) error {
 		return nil
 	}
 	g, _ := b.Layout.Ledger() // SetAside reports an error
-	// SetAside skips an image that the ledger calls an unfinished copy, because its former image is
-	// kept instead. The ledger alone must not decide that for a precious image.
-	// So strange stays set for a precious image that is not the recorded file, and is set for all
-	// images if one is precious while the ledger has an unfinished copy.
+	// SetAside renames all images or none. It skips an image that the ledger calls an unfinished
+	// copy, because its former image is kept instead, unless strange is set for that image. The
+	// ledger alone must not decide that for a precious image, so strange is set in two cases:
+	//   - The image is precious, and is not the file that its record describes.
+	//   - Any image is precious while the ledger has an unfinished copy. Then strange is set for
+	//     all images, so that the disks of the VM are kept together.
 	strange, before := b.ListStrange(), Stat(b.Layout)
 	for i := range strange {
 		strange[i] = precious[i] != "" && strange[i] || precious != nil && g.Copying != ""

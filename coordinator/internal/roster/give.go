@@ -23,9 +23,14 @@ import (
 // configuration. In an ownership record, Speaker is the primary's host, and Standby the
 // secondary's.
 
-// giveEntry has the other hosts of a new VM try its entry, and then serve the VM. With q.Check they
-// only try it. This host gets its own entry by a second request, with q.Here, when it has the VM's
-// images.
+// giveEntry handles the requests of a command that adds a VM:
+//   - With q.Check, the other hosts only try the entry, and no entry is written. If q.Here is set
+//     as well, this host checks the entry too.
+//   - With neither flag, the other hosts try the entry, and each answers with a version that has
+//     its own taps and paths (tryEntry). This host writes those versions into the description, and
+//     the other hosts apply them.
+//   - With q.Here alone, this host gets its own entry (serveEntry). The command sends this request
+//     last, when this host has the VM's images.
 func (r *Roster) giveEntry(ctx context.Context, q *api.SiteChange, by string) (*api.SiteAnswer, error) {
 	p, err := config.CheckPair("the entry", []byte(q.Entry))
 	if err != nil {
@@ -119,8 +124,9 @@ func (r *Roster) listOthers(name string) []*config.Pair {
 }
 
 // answerForOlderHost replaces the answer of a host that runs an earlier release. Such a host gets
-// no entry, and can take the VM only as a spare. The new answer is a refusal if the host is no
-// spare, or if the VM has several network cards or a CD.
+// no entry. It can take the VM only as a spare, which is a host that runs secondaries of VMs
+// without having their entries. The new answer is a refusal (host.Open) if the host is no spare, or
+// if the VM has several network cards or a CD.
 func (r *Roster) answerForOlderHost(p *config.Pair, host *api.SiteHost) {
 	peer := r.daemon.Peer(host.Node)
 	if peer == nil || slices.Contains(peer.Answers, settings.OfferEntries) {

@@ -22,6 +22,12 @@ import (
 //
 // Settings are values in the description, the data that all hosts of the site share. They override
 // the hosts' files. An entry is a VM's configuration with these settings.
+//
+// commitSite changes the description through the witness, and askHosts sends it to other hosts.
+// resolvePair returns the VM's entry as it is now and as it will be from the next start on. To
+// "undo" settings is to take them back because the VM cannot start with them. A note in the
+// description then says why, for the status. In an ownership record, Speaker is the primary's host,
+// Standby is the secondary's, and Ended says that colod no longer runs the VM.
 
 // PrepareStart makes the pending settings of a stopped VM take effect on all connected hosts. Only
 // the host that is asked to start the VM does that, so no VM is started with settings that the
@@ -35,8 +41,10 @@ func (r *Roster) PrepareStart(ctx context.Context, name, by string) error {
 	r.awaitDriver(ctx, name)
 	before, _ := r.readRecord(ctx, name) // commitSite reports a witness that fails
 	last, _ := r.prepared.Load(name)
-	// If this start was prepared before, the settings that are pending now belong to the next
-	// start.
+	// A setting can last for one start only. StartPending then makes the former value pending, for
+	// the start after this one. If this start is retried, a second StartPending would restore that
+	// value before the VM has run. A retry is recognised because neither the ownership record nor
+	// the description has changed since the last preparation.
 	isRetry := last == [2]uint64{before.Generation, r.site.Description().Revision()}
 	depends := false  // the VM is off, and its start depends on settings
 	endsOnce := false // some settings last for this start only

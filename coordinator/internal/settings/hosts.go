@@ -13,8 +13,19 @@ import (
 // This file has the members of the site. A member is a host that colod host add has asked to serve
 // every VM. It "joins" each VM that it accepts, by writing its own entry of that VM. All hosts then
 // list the member among the VM's hosts. See "Members" in docs/dev/site.md.
+//
+// Terms and names from other files:
+//   - The description is the data that all hosts of the site share. It maps paths of the form
+//     KIND/OWNER/NAME to values (description.go). A dropped value stays, marked as Gone, and its
+//     field Node names the host that has dropped it.
+//   - A host's entry of a VM is the VM's configuration on that host, with that host's taps, bridges
+//     and paths. It is stored under the kind filed. The kind removed says that the host no longer
+//     serves the VM, and the kind active has the settings that override the entries.
+//   - A spare is a host that can run the secondary of a VM that does not list it. The key
+//     spare.bridge names its bridge for such VMs.
+//   - OwnImages is a host's directory of images, or "" if the host uses the default directory.
 
-// The kinds of entries about hosts.
+// The kinds of values that the description has about hosts, with their paths.
 const (
 	membership = "host"   // host/NODE/: isAdded, or isRemovedHost
 	ownImages  = "images" // images/NODE/: that host's OwnImages
@@ -94,8 +105,11 @@ type Joiner struct {
 	Others  []*config.Pair // this host's other VMs
 }
 
-// Join makes this host's entry of a VM from another host's entry, by the rules for a given entry
-// (see given.go). resolved is that entry with the VM's settings laid over it.
+// Join makes this host's entry of a VM from another host's entry, the model. The new entry lists
+// this host, and lacks the devices that settings have removed. It gets this host's bridges and free
+// taps, and files in the model's OwnImages get paths in this host's directory. Place (given.go)
+// also checks that this host accepts the entry. resolved is the new entry with the VM's settings
+// laid over it.
 func (h *Host) Join(d Description, pair string, j Joiner) (entry, resolved *config.Pair, err error) {
 	hosts := d.ListHosts(pair)
 	model := hosts[max(slices.Index(hosts, j.Primary), 0)]
@@ -127,8 +141,12 @@ func (h *Host) Join(d Description, pair string, j Joiner) (entry, resolved *conf
 }
 
 // chooseBridges puts the network cards of p on the bridges that the VM's settings give them now.
-// model is the host whose entry p was. As on a spare, that host's spare.bridge becomes this host's
-// spare.bridge, because the two are one network. Every other bridge keeps its name.
+// model is the host whose entry p was. The spare.bridge of two hosts is one network, whatever each
+// host calls it. Every other bridge keeps its name.
+//
+// For example, spare.bridge is br0 on the model and vmbr0 here. A card on br0 then moves to vmbr0,
+// and a card on br1 stays on br1. A card on the model's vmbr0 is refused, because that name means
+// another network here.
 func (h *Host) chooseBridges(d Description, p *config.Pair, model string) (err error) {
 	settings := d.list(active, p.Name)
 	theirs, _ := d.get(ownBridge, model, "")

@@ -9,6 +9,14 @@ import (
 
 // This file causes the faults of a story, and repairs each after a while. w.mendedAt is when the
 // last of them is over. w.links lets the hosts notice that they have lost or regained each other.
+//
+// A story is one run of the simulation, in which everything follows from one seed. The world w
+// holds the simulated hosts, the witness (w.arb) and the simulated time, in ns. n.m is the real
+// pair machine of host n, and n.step gives it an event. w.after schedules a function, and n.colod
+// schedules one that is dropped if the present run of colod ends first.
+//
+// Faults also set flags that relax the checks. For example, w.forced says that an operator has
+// forced a takeover without the ownership record, which switches several checks off (check.go).
 
 // faults are what may happen in a story: something goes wrong, or an operator asks for something.
 // What is here twice comes twice as often.
@@ -182,7 +190,8 @@ func (w *world) strike(kind string, n *node, duration int64) {
 	w.links()
 }
 
-// quit stops colod in order, and starts it again later.
+// quit stops colod in order, and starts it again later. If the test has set w.rest, the story fails
+// unless colod has ended by then. Otherwise a colod that still runs is killed.
 func (n *node) quit(later int64) {
 	w := n.w
 	if !n.awake() {

@@ -10,6 +10,23 @@ import (
 // This file models QEMU with COLO: the first copy, checkpoints, and the end of COLO. The state
 // stream between the two QEMUs passes through a relay in each colod. ahead.go has the checkpoints
 // in which the primary resumes before the secondary has loaded the state.
+//
+// Terms and names from other files:
+//   - The guest is the simulated operating system in the VM, and v.n is QEMU's host. n.tapq has the
+//     frames that the guest has not read yet.
+//   - w.after, n.kernel and n.colod schedule a function in simulated time, in ns. The last two wait
+//     while the host is paused. n.kernel drops the function if the host has no power, and n.colod
+//     if the present run of colod has ended. n.hears(o) says that what o sends reaches n.
+//   - The secondary answers a checkpoint twice: RECEIVED when it has the whole state, and LOADED
+//     when it has loaded the state. The primary "runs ahead" if its own relay gives both answers
+//     early. The "true" LOADED is then the one from the secondary.
+//   - The overlays hold what the secondary has written since the last checkpoint, and the old
+//     content of what the primary has overwritten. disk.base is the image below them (disk.go).
+//   - A connection that has survived a takeover is "rewritten": colod adjusts its sequence numbers,
+//     because the client and the new primary count differently. The host saves a table of these
+//     connections for the next run of colod.
+//   - A mutation (w.opt.Mutation) is a deliberate bug, with which a test shows that the checks of
+//     the simulation find it (mutation.go).
 
 // qemu is the QEMU process of one copy of the VM, with its guest.
 type qemu struct {

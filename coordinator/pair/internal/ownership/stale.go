@@ -5,6 +5,19 @@ import (
 	"colod/internal/site/identity"
 )
 
+// This file handles a witness that was set back or replaced.
+//
+// The record is the VM's ownership record. Its Speaker is the primary's host, its Standby is the
+// secondary's, and its Generation rises with each change. A swap is a compare-and-swap of the
+// record. A write is unconfirmed if it got no answer, and may still be applied. t.Record is the
+// newest record that this host knows. While t.Known is false, that record is only the one that the
+// previous run of colod has saved.
+//
+// For example, generation 7 names host a as the primary. Host b takes over, and writes generation
+// 8. Then the witness is restored from a backup, and answers with generation 7 again. Host b finds
+// that answer stale. Because generation 8 names only host b, that host may write its record again
+// (MayRewrite).
+
 // staleRecord tracks whether the witness holds an older record than the hosts, as after the restore
 // of a backup. Such a record must decide nothing, because it can name a host that has lost the VM
 // since. So each host saves the newest record that it knows, and sends its generation to the other
@@ -108,8 +121,13 @@ func (t *Tracker) StaleRecord() arbiter.Record { return t.stale.record }
 // the highest generation that any connected host knows.
 //
 // A record that names one host alone stays true until that host changes it, so that host may write
-// it again. If the witness has no record at all, an operator removed it or replaced the witness.
-// Then the last primary may write it again.
+// it again. A record with a secondary may be outdated, because the secondary's host may have taken
+// over in a generation that the witness has lost. If the witness has no record at all, an operator
+// removed it or replaced the witness. Then the last primary may write it again.
+//
+// A usurped record may always be overwritten. The other machine has written it directly over the
+// record of this run of colod, so the copy of the VM here is the right one
+// (identity.Tracker.IsUsurped).
 func (t *Tracker) MayRewrite(newest uint64) bool {
 	// alone is true if neither the record nor an unconfirmed write names a secondary.
 	alone := t.Record.Standby == "" && !t.unconfirmed.namesSecondary
