@@ -14,6 +14,11 @@ import "colod/coordinator/pair/internal/coldstart"
 //   - A halt is a pause that QEMU has made without being asked, as at a disk error (halted.go).
 //   - m.qemu.coldStartAt is when the VM was booted here; 0 if it was found, adopted or copied.
 //   - timerGrace is set while the VM is being shut down (shutdown.go).
+//   - libvirt reboots a VM by powering it off and then resetting it. m.qemu.poweredOff and timerOff
+//     are set while colod waits for that reset (awaitReset in pause.go).
+//   - HeldBack is the driver's verdict that a slow part of either host makes the VM wait.
+//   - m.qemu.unmanaged says that a QEMU runs the VM here without colod, as after a release.
+//     VMFound.Outside reports such a QEMU.
 
 // findQEMUID returns the ID of the QEMU that an event comes from. ok is false for all other events,
 // including the results of actions.
