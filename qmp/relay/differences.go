@@ -340,7 +340,6 @@ func (r *receiver) drain() error { return cmp.Or(r.decoding.Drain(), r.deliverin
 type mover struct {
 	*Relay
 	from       net.Conn
-	in         *netconn.Records
 	pipe       *pipe // nil: it is copied
 	delivering *stage
 	buf        []byte
@@ -355,7 +354,7 @@ func (r *Relay) newMover(to, from net.Conn, p *pipe) mover {
 		}
 		return r.deliver(to, b)
 	}
-	return mover{Relay: r, from: from, in: netconn.RecordsOf(from), pipe: p, delivering: startStage(deliver, r.failForward)}
+	return mover{Relay: r, from: netconn.Batch(from), pipe: p, delivering: startStage(deliver, r.failForward)}
 }
 
 // move passes on n bytes, each as soon as it is there.
@@ -389,7 +388,7 @@ func (m *mover) some(most int) (n int, err error) {
 		}
 	} else {
 		m.buf = resize(m.buf, differ.BlockHead+min(most, copySize))
-		n, err = read(m.from, m.in, m.buf[differ.BlockHead:])
+		n, err = m.from.Read(m.buf[differ.BlockHead:])
 	}
 	if n == 0 {
 		return 0, cmp.Or(err, io.EOF)

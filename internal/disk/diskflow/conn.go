@@ -22,7 +22,10 @@ type watchedConn struct {
 }
 
 func (m *Meter) watch(conn net.Conn) *watchedConn {
-	c := &watchedConn{Conn: conn, meter: m, blocks: map[int64]struct{}{}, tables: map[int64]struct{}{}}
+	c := &watchedConn{
+		Conn: netconn.Batch(conn), meter: m,
+		blocks: map[int64]struct{}{}, tables: map[int64]struct{}{},
+	}
 	c.requests.Asked = func(r nbd.Request) { m.countRequest(c, r) }
 	m.mu.Lock()
 	defer m.mu.Unlock()

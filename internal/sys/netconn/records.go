@@ -7,13 +7,11 @@ import (
 	"sync"
 )
 
-// Records is a TCP connection below TLS that moves many of TLS's records (16 KiB of data each at
-// most) with one system call: crypto/tls itself writes each record by itself, and gives one record
-// a read. See [Gather].
+// records is a TCP connection below TLS that moves many of TLS's records with one system call.
+// crypto/tls alone writes each record separately, and returns one record per Read.
 //
-// One goroutine may write and another one read, as with tls.Conn in use by a relay. Hold is for a
-// connection whose handshake is done: what that says must not wait.
-type Records struct {
+// One goroutine may write while another one reads.
+type records struct {
 	*net.TCPConn
 
 	mu   sync.Mutex // TLS writes alerts when it reads, too
@@ -27,46 +25,74 @@ type Records struct {
 
 const (
 	gatherMax    = 256 << 10 // bytes that wait for one write, or are read at once
+	recordSize   = 16 << 10  // the most data in a record
 	recordHeader = 5         // type, version, length: RFC 8446, 5.1
 )
 
-// Gather puts Records below the TLS connection that is made of its result; another kind of
-// connection than TCP is returned as it is.
+// Gather prepares a TCP connection for [Batch]: make the TLS connection over its result. Any other
+// kind of connection is returned as it is.
 func Gather(c net.Conn) net.Conn {
 	if t, ok := c.(*net.TCPConn); ok {
-		return &Records{TCPConn: t}
+		return &records{TCPConn: t}
 	}
 	return c
 }
 
-// RecordsOf returns what Gather has put below a TLS connection, nil where there is none.
-func RecordsOf(c net.Conn) *Records {
+// Batch returns a connection that sends all of TLS's records of one Write together, and gives one
+// Read all records that have arrived. It delays nothing. c is a TLS connection over [Gather] whose
+// handshake is done; any other kind of connection is returned as it is.
+func Batch(c net.Conn) net.Conn {
 	if t, ok := c.(*tls.Conn); ok {
-		r, _ := t.NetConn().(*Records)
-		return r
+		if r, ok := t.NetConn().(*records); ok {
+			return batchedConn{t, r}
+		}
 	}
-	return nil
+	return c
+}
+
+type batchedConn struct {
+	*tls.Conn
+	below *records
+}
+
+func (c batchedConn) Write(b []byte) (int, error) {
+	c.below.beginBatch()
+	n, err := c.Conn.Write(b)
+	if failed := c.below.endBatch(); failed != nil && err == nil {
+		return 0, failed // it is not known how much was sent
+	}
+	return n, err
+}
+
+func (c batchedConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	for err == nil && len(b)-n >= recordSize && c.below.hasWholeRecord() {
+		var more int
+		more, err = c.Conn.Read(b[n:]) // does not wait, because the record is here
+		n += more
+	}
+	return n, err
 }
 
 // NetConn is the connection below.
-func (r *Records) NetConn() net.Conn { return r.TCPConn }
+func (r *records) NetConn() net.Conn { return r.TCPConn }
 
-// Hold lets what is written wait for Flush.
-func (r *Records) Hold() {
+// beginBatch lets what is written wait for endBatch.
+func (r *records) beginBatch() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.hold = true
 }
 
-// Flush sends what waits. An error is that of the connection; TLS does not learn of it.
-func (r *Records) Flush() error {
+// endBatch sends what waits. An error is that of the connection; TLS does not learn of it.
+func (r *records) endBatch() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.hold = false
 	return r.flush()
 }
 
-func (r *Records) flush() error {
+func (r *records) flush() error {
 	if len(r.out) == 0 {
 		return nil
 	}
@@ -75,8 +101,8 @@ func (r *Records) flush() error {
 	return err
 }
 
-// Write sends b, or keeps it for Flush.
-func (r *Records) Write(b []byte) (int, error) {
+// Write sends b, or keeps it for endBatch.
+func (r *records) Write(b []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.hold {
@@ -92,7 +118,7 @@ func (r *Records) Write(b []byte) (int, error) {
 }
 
 // Read gives what the connection has, never more than the rest of one record.
-func (r *Records) Read(b []byte) (int, error) {
+func (r *records) Read(b []byte) (int, error) {
 	if r.from == len(r.in) {
 		if err := r.fill(); err != nil {
 			return 0, err
@@ -115,7 +141,7 @@ func (r *Records) Read(b []byte) (int, error) {
 }
 
 // next is the length of the record that begins at from, its header included, if that is here.
-func (r *Records) next() (int, bool) {
+func (r *records) next() (int, bool) {
 	if len(r.in)-r.from < recordHeader {
 		return 0, false
 	}
@@ -123,7 +149,7 @@ func (r *Records) next() (int, bool) {
 }
 
 // fill reads what there is behind what is kept.
-func (r *Records) fill() error {
+func (r *records) fill() error {
 	if r.in == nil {
 		r.in = make([]byte, 0, gatherMax+1<<16) // room for a record of any length behind a part of one
 	}
@@ -137,8 +163,8 @@ func (r *Records) fill() error {
 	return err
 }
 
-// Whole reports whether a whole record is here that can be taken without waiting.
-func (r *Records) Whole() bool {
+// hasWholeRecord reports whether a whole record is here that can be taken without waiting.
+func (r *records) hasWholeRecord() bool {
 	if r.left != 0 {
 		return false
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"crypto/tls"
+	"errors"
 	"io"
 	mrand "math/rand/v2"
 	"net"
@@ -41,8 +42,8 @@ func secured(t *testing.T) (client, server *tls.Conn) {
 // sizes.
 func TestRecordsCarryAll(t *testing.T) {
 	client, server := secured(t)
-	w, r := RecordsOf(client), RecordsOf(server)
-	if w == nil || r == nil || Bottom(client) != net.Conn(w.TCPConn) {
+	w, r := Batch(client), Batch(server)
+	if _, ok := Bottom(w).(*net.TCPConn); !ok {
 		t.Fatal("the connection below is not found")
 	}
 	const total = 16 << 20
@@ -54,11 +55,7 @@ func TestRecordsCarryAll(t *testing.T) {
 			n := min(left, 1+mrand.IntN(len(buf)))
 			src.Read(buf[:n])
 			h.Write(buf[:n])
-			w.Hold()
-			if _, err := client.Write(buf[:n]); err != nil {
-				t.Error(err)
-			}
-			if err := w.Flush(); err != nil {
+			if _, err := w.Write(buf[:n]); err != nil {
 				t.Error(err)
 			}
 			left -= n
@@ -67,12 +64,9 @@ func TestRecordsCarryAll(t *testing.T) {
 	}()
 	h, buf, several := sha256.New(), make([]byte, 256<<10), 0
 	for got := 0; got < total; {
-		n, err := server.Read(buf)
+		n, err := r.Read(buf)
 		must.OK(t, err)
-		for r.Whole() && len(buf)-n >= 1<<14 {
-			m, err := server.Read(buf[n:])
-			must.OK(t, err)
-			n += m
+		if n > recordSize {
 			several++
 		}
 		h.Write(buf[:n])
@@ -88,24 +82,31 @@ func TestRecordsCarryAll(t *testing.T) {
 
 // TestRecordsDelayNothing: a small write arrives although nothing follows it.
 func TestRecordsDelayNothing(t *testing.T) {
-	client, server := secured(t)
-	buf := make([]byte, 100)
+	a, b := secured(t)
+	client, server := Batch(a), Batch(b)
+	buf := make([]byte, 256<<10)
 	for i := range 100 {
 		msg := bytes.Repeat([]byte{byte(i)}, 1+i%7)
-		w := RecordsOf(client)
-		w.Hold()
 		if _, err := client.Write(msg); err != nil {
 			t.Fatal(err)
 		}
-		must.OK(t, w.Flush())
-		if _, err := io.ReadFull(server, buf[:len(msg)]); err != nil || !bytes.Equal(buf[:len(msg)], msg) {
-			t.Fatalf("message %d: %x, %v", i, buf[:len(msg)], err)
+		if n, err := server.Read(buf); err != nil || !bytes.Equal(buf[:n], msg) {
+			t.Fatalf("message %d: %x, %v", i, buf[:n], err)
 		}
 	}
 	// The end of the stream is seen behind the data.
-	must.OK(t, client.CloseWrite())
+	must.OK(t, CloseWrite(client))
 	if _, err := server.Read(buf); err != io.EOF {
 		t.Errorf("after the end: %v", err)
+	}
+}
+
+// TestBatchReportsAFailedSend: TLS sees no error in a batch, because the records only wait.
+func TestBatchReportsAFailedSend(t *testing.T) {
+	client, _ := secured(t)
+	must.OK(t, Bottom(client).Close())
+	if n, err := Batch(client).Write([]byte("lost")); n != 0 || !errors.Is(err, net.ErrClosed) {
+		t.Errorf("wrote %d bytes to a closed connection: %v", n, err)
 	}
 }
 
@@ -114,7 +115,7 @@ func TestGatherLeavesOthers(t *testing.T) {
 	a, b := net.Pipe()
 	defer a.Close()
 	defer b.Close()
-	if Gather(a) != a || RecordsOf(a) != nil {
+	if Gather(a) != a || Batch(a) != a {
 		t.Error("a pipe was taken for TCP")
 	}
 }
