@@ -13,10 +13,10 @@ import (
 // This file builds the earlier release of colod that a benchmark compares with.
 
 // DefaultRelease is the base unless -base names another: the previous release.
-const DefaultRelease = "bbf56c3f"
+const DefaultRelease = "2edf0223"
 
 // FindRelease returns the program and its name in results. asked is a revision, the path of a built
-// program, or "" for Default.
+// program, or "" for DefaultRelease.
 func FindRelease(t *rig.TB, asked string) (program, name string) {
 	if st, err := os.Stat(asked); err == nil && st.Mode().IsRegular() {
 		program, err = filepath.Abs(asked)
