@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -17,14 +18,20 @@ import (
 // open.
 func TestUpgradeOfSite(t *testing.T) {
 	needLab(t) // and no other lab beside it
-	base, dir := newestRelease(t), t.TempDir()
-	old := filepath.Join(dir, "old")
+	base, old := newestRelease(t), filepath.Join(t.TempDir(), "old")
 	buildRelease(t, base, old)
-	at := map[string]string{lab.NodeA: filepath.Join(dir, "a"), lab.NodeB: filepath.Join(dir, "b")}
-	for _, program := range at {
-		install(t, old, program)
+	t.Run("two-hosts", func(t *testing.T) { upgradeSite(t, base, old, lab.NodeA, lab.NodeB) })
+	t.Run("three-hosts", func(t *testing.T) { upgradeSite(t, base, old, lab.NodeA, lab.NodeB, lab.NodeC) })
+}
+
+// upgradeSite takes a site from the release base, whose program is old, to this version and back.
+func upgradeSite(t *testing.T, base, old string, hosts ...string) {
+	dir, at := t.TempDir(), map[string]string{}
+	for _, node := range hosts {
+		at[node] = filepath.Join(dir, node)
+		install(t, old, at[node])
 	}
-	l := up(t, "upsite", lab.Options{VMs: 4, Defaults: true, Disk: "64M", Releases: at})
+	l := up(t, "upsite", lab.Options{Nodes: len(hosts), VMs: 4, Defaults: true, Disk: "64M", Releases: at})
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(l.Logs(60))
@@ -84,14 +91,17 @@ func TestUpgradeOfSite(t *testing.T) {
 	}
 	change := func(version, program string) {
 		t.Helper()
-		for _, node := range []string{lab.NodeB, lab.NodeA} {
+		for _, node := range slices.Backward(hosts) {
 			before, what := awaitAll(t, l), "host "+node+" gets "+version
 			install(t, program, at[node])
 			fault(t, l, lab.RestartColod, node)
 			for name, was := range before {
+				if was.Speaker != node && was.Standby != node {
+					continue
+				}
 				must.Come(t, "a new generation of "+name, func() bool { return lab.ReadPrimaries(t.Context(), l)[name].Generation > was.Generation })
 			}
-			awaitAll(t, l)
+			t.Log(describeRoles(awaitAll(t, l)))
 			t.Logf("%s: clients received nothing for %.0f ms", what, silence(unbroken(t, s, what)))
 			awaitAnswers(t, s, what)
 		}
@@ -100,6 +110,9 @@ func TestUpgradeOfSite(t *testing.T) {
 		t.Helper()
 		fault(t, l, lab.KillNode, node)
 		awaitAnswers(t, s, "the loss of host "+node)
+		if len(hosts) > 2 { // the third host protects the VMs
+			awaitAll(t, l)
+		}
 		fault(t, l, lab.Heal, "")
 		awaitAll(t, l)
 	}
@@ -114,6 +127,16 @@ func TestUpgradeOfSite(t *testing.T) {
 	checkNew()
 	loseHost(lab.NodeB)
 	finished(t, s)
+}
+
+// describeRoles names the hosts of each VM's primary and secondary.
+func describeRoles(all map[string]lab.Status) string {
+	var roles []string
+	for name, st := range all {
+		roles = append(roles, name+" on "+st.Speaker+" and "+st.Standby)
+	}
+	slices.Sort(roles)
+	return strings.Join(roles, ", ")
 }
 
 // findFirstTime returns the first time in a command's JSON, which tells one report or event from
