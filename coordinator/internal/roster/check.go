@@ -24,10 +24,13 @@ import (
 // QEMU. See "The trial" in docs/dev/site.md.
 //
 // The description is the data that all hosts of the site share, and an entry is a VM's
-// configuration. Pending settings wait for the VM's next start.
+// configuration. Pending settings wait for the VM's next start. A spare is a host that serves a VM
+// although the VM does not list it. Such a VM is "taken", and its entry comes from another host
+// (spare.go).
 
 // trySite returns why this host could not run the VM q.Pair with the unconfirmed description q.Try.
-// If q.Pair is "", it checks the keys of the whole site. It puts its warnings into host.
+// If q.Pair is "", it checks the keys of the whole site. It puts its warnings into host, and also
+// the reason why the VM would need a new secondary.
 func (r *Roster) trySite(ctx context.Context, q settings.Exchange, host *api.SiteHost) (err error) {
 	h, own := r.site.Look()
 	if q.Pair == "" {
@@ -44,12 +47,16 @@ func (r *Roster) trySite(ctx context.Context, q settings.Exchange, host *api.Sit
 	if err != nil || was == nil || next == nil {
 		return err
 	}
+	// A change may cost the VM its secondary. That is only reported, unless the VM is paused, or is
+	// being backed up, rolled back or restored.
 	if host.NewSecondary, err = r.checkLoss(running, now); err != nil {
 		return err
 	}
+	// No other VM of this host may use the same tap, MAC address or image.
 	if err := r.checkOthers(next); err != nil {
 		return err
 	}
+	// A new CD image that this host would fetch from another host need not be here yet.
 	if q.Fetches {
 		next = omitLackingCDs(was, next, host)
 	}
@@ -82,7 +89,8 @@ func (r *Roster) tryFile(ctx context.Context, before, after *settings.View) (war
 }
 
 // CheckRestart returns an error if a running VM must not be shut down for a restart, because it
-// would not start again, or would start without its pending settings.
+// would not start again, or would start without its pending settings. It first brings this host's
+// description up to date, because another host may have made a change that this host has missed.
 func (r *Roster) CheckRestart(ctx context.Context, name string) error {
 	d := r.Driver(name)
 	if d == nil || d.VM() == nil || d.Role() != pair.Speaker {
@@ -91,7 +99,11 @@ func (r *Roster) CheckRestart(ctx context.Context, name string) error {
 	if err := statedir.CheckUndrained(r.cfg.StateDir, r.cfg.Node); err != nil {
 		return fmt.Errorf("the VM keeps running, because it would not be started again: %w", err)
 	}
+	// An empty exchange only merges this host's description with those of the hosts that differ.
 	r.askHosts(ctx, r.daemon.ListDifferingPeers(r.site.Digest()), settings.Exchange{})
+	// An empty edit merges it with the witness's description, and records this host's file there.
+	// If that fails, the newest settings are not known, so the restart is refused. errNoSite only
+	// says that this kind of witness stores no description.
 	if err := r.commitSite(ctx, settings.Edit{}); err != nil && !errors.Is(err, errNoSite) {
 		return err
 	}
@@ -174,6 +186,7 @@ func splitProblems(problems []preflight.Problem) (warnings []string, fault error
 func (r *Roster) resolvePair(h *settings.Host, d settings.Description, name string) (now, next *config.Pair, err error) {
 	v, _ := r.resolve(h, d)
 	p := findPair(v.Config.Pairs, name)
+	// A spare has no entry of its own. It derives one from the entry of the host g.Spec.Node.
 	if taken, g := r.findTaken(name); p == nil && taken != nil {
 		p = h.ResolveTaken(d, g.Spec.Node, taken, r.describeCards(g), v)
 	}
