@@ -1,11 +1,13 @@
 package api
 
-// OpRequest is the body of an operation on a VM. Each field applies only to the operations that its
+// OpRequest is the body of an operation on a VM. Each field is meant for the operations that its
 // description names.
 type OpRequest struct {
-	// For stop and delete: how long the VM may take to shut itself down; the default is vm.grace.
-	Grace  string `json:"grace,omitempty"`
-	Target string `json:"target,omitempty"` // for migrate: the destination host
+	// For stop, delete, restart and choose: how long the VM may take to shut itself down; the
+	// default is vm.grace.
+	Grace string `json:"grace,omitempty"`
+	// For migrate: the destination host. For choose: the host whose disks are kept.
+	Target string `json:"target,omitempty"`
 	// For migrate: the role that the destination gets, speaker (the primary) or secondary. If it is
 	// empty, a host that already runs the secondary becomes the primary, and any other host gets
 	// the secondary.

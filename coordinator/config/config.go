@@ -200,8 +200,8 @@ type VM struct {
 	OnCrash   string            `yaml:"on_crash" default:"stay" enum:"reboot,stay" encode:"set" doc:"What happens if the VM's operating system crashes or hangs. With reboot, the VM has a panic device (pvpanic) and a watchdog device (i6300esb), and colod reboots a VM that has crashed, up to 3 times within an hour. With stay, it has neither, and waits for a person. The devices are part of the VM's hardware: a change takes effect at its next start (colod set --restart)."`
 	Grace     Duration          `yaml:"grace" default:"3m" doc:"How long the VM may take to shut itself down before colod kills it."`
 
-	// Variables is the size of the primary's UEFI variables in bytes. It is set for the secondary
-	// of a VM that has them.
+	// Variables is the size in bytes that the file of UEFI variables must have. It is set only if
+	// QEMU continues from the memory of the primary or of a snapshot, which gives the size.
 	Variables int64 `yaml:"-"`
 	// RunsOn is the accelerator of the primary's QEMU: kvm, tcg, or "" if it is not known. It is
 	// set for the secondary.

@@ -66,7 +66,7 @@ func FindFirmware(p *config.Pair, stateDir string) (*qmp.Firmware, error) {
 	if !p.VM.UEFI() {
 		return nil, nil
 	}
-	size := p.VM.Variables // the variables here are replaced by the primary's
+	size := p.VM.Variables // that of the primary or the snapshot from which QEMU continues
 	if size == 0 {
 		size = VariablesSize(p, stateDir)
 	}
@@ -84,8 +84,8 @@ func prepareFirmware(p *config.Pair, stateDir string) (*qmp.Firmware, error) {
 	f.Variables = path
 	st, err := os.Stat(path)
 	switch {
-	// The file exists, and can stay. Only for a secondary is p.VM.Variables set: its file must have
-	// the size of the primary's, and is otherwise replaced by the template.
+	// The file exists, and can stay. p.VM.Variables is set only if QEMU continues from the memory
+	// of the primary or of a snapshot. A file of another size is then replaced by the template.
 	case err == nil && (p.VM.Variables == 0 || st.Size() == p.VM.Variables):
 		return f, nil
 	case err != nil && !errors.Is(err, fs.ErrNotExist):

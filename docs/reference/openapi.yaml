@@ -3455,10 +3455,10 @@ components:
         answer: {type: string, description: "the receiver's answer, or why there is no answer"}
     OpRequest:
       type: object
-      description: "OpRequest is the body of an operation on a VM. Each field applies only to the operations that its description names."
+      description: "OpRequest is the body of an operation on a VM. Each field is meant for the operations that its description names."
       properties:
-        grace: {type: string, description: "For stop and delete: how long the VM may take to shut itself down; the default is vm.grace."}
-        target: {type: string, description: "for migrate: the destination host"}
+        grace: {type: string, description: "For stop, delete, restart and choose: how long the VM may take to shut itself down; the default is vm.grace."}
+        target: {type: string, description: "For migrate: the destination host. For choose: the host whose disks are kept."}
         role: {type: string, description: "For migrate: the role that the destination gets, speaker (the primary) or secondary. If it is empty, a host that already runs the secondary becomes the primary, and any other host gets the secondary."}
         on: {type: boolean, description: "For maintenance: true turns it on, and false turns it off. For start: start even a deleted VM."}
         force: {type: boolean, description: "For start: start even from older disks, or start a VM that was released on another host, where it may still run. For switchover and migrate: move even to a host that clients cannot reach, or whose disks are damaged."}
