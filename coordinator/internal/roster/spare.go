@@ -147,6 +147,10 @@ func (r *Roster) joinPair(from, name string) (*driver.Driver, error) {
 	if spec.Pair == "" {
 		return nil, fmt.Errorf("the registry has no description of VM %s", name)
 	}
+	// admitTaken knows the taps and files of other VMs only from their drivers. So no other VM may
+	// get or lose its driver until this VM has one.
+	r.changing.Lock()
+	defer r.changing.Unlock()
 	g, p, err := r.admitTaken(spec)
 	if err != nil {
 		return nil, err

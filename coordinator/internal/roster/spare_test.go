@@ -1,12 +1,22 @@
 package roster
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
+	"github.com/rs/zerolog"
+
+	"colod/coordinator/api"
 	"colod/coordinator/config"
+	"colod/coordinator/driver"
+	"colod/coordinator/platform/platformtest"
+	"colod/coordinator/registry"
+	"colod/internal/certs"
 	"colod/internal/test/must"
 )
 
@@ -32,4 +42,61 @@ func TestVacant(t *testing.T) {
 	vacant(false, "another image")
 	must.OK(t, os.MkdirAll(filepath.Join(dir, "state", "disks", "g"), 0o700))
 	vacant(true, "the image of a guest that was here before")
+}
+
+// slowSpare is the daemon of a spare that takes a while to make a driver.
+type slowSpare struct {
+	loneHost
+	entries map[string][]byte
+	options driver.Options
+}
+
+func (slowSpare) Boot() uint64         { return 1 }
+func (slowSpare) Know(config.PairNode) {}
+
+func (s slowSpare) FetchSpec(_ context.Context, host, name string) (registry.Spec, error) {
+	return registry.Spec{Pair: name, Node: host, Config: s.entries[name]}, nil
+}
+
+func (s slowSpare) NewDriver(p *config.Pair, boot uint64) (*driver.Driver, error) {
+	time.Sleep(200 * time.Millisecond)
+	s.options.Pair, s.options.Boot = p, boot
+	return driver.New(s.options)
+}
+
+// After the loss of a host, all its VMs ask the spare at the same time.
+func TestVMsThatJoinTogetherGetTheirOwnTaps(t *testing.T) {
+	r, s := openHost(t)
+	r.cfg.Spare.Bridge = "br0"
+	id, err := certs.Load(r.cfg.TLS.CA, r.cfg.TLS.Cert, r.cfg.TLS.Key, "a")
+	must.OK(t, err)
+	spare := slowSpare{entries: map[string][]byte{}, options: driver.Options{
+		Node: r.cfg, Platform: platformtest.NewPlatform(r.cfg, s.Hosts), Arbiter: r.arb, Identity: id,
+		Network: noNetwork{}, Log: zerolog.Nop(), Publish: func(api.Event, bool) {}, Outside: true,
+	}}
+	for name, mac := range map[string]string{"h": "52:54:00:00:00:08", "i": "52:54:00:00:00:09"} {
+		p := describeOther(t, r, "")
+		p.Name, p.Disks, p.Network.MAC = name, nil, mac
+		p.Nodes = []config.PairNode{{Name: "b", Address: "127.0.0.1:1"}, {Name: "c", Address: "127.0.0.1:2"}}
+		spare.entries[name], err = config.EncodePair(p)
+		must.OK(t, err)
+	}
+	r.daemon = spare
+	var joins sync.WaitGroup
+	for name := range spare.entries {
+		joins.Go(func() {
+			if _, err := r.joinPair("b", name); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	joins.Wait()
+	taps := map[string]bool{}
+	for _, d := range r.Drivers() {
+		taps[d.Config().Network.Tap] = true
+		must.OK(t, d.Close(false))
+	}
+	if len(taps) != 2 {
+		t.Errorf("two VMs have the taps %v", taps)
+	}
 }
