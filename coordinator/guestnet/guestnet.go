@@ -42,6 +42,10 @@ type Network struct {
 	tap  string       // the tap that the path is on; "" without a path
 	path platform.Path
 	data platform.DataPath
+	// renewErr is why Renew, at renewedAt, has left the card without a path. It is nil if there is
+	// a path, or if none is wanted.
+	renewErr  error
+	renewedAt time.Time
 
 	// guards the fields below; never held during a wait, because the driver's loop takes it
 	moment   sync.Mutex
@@ -120,7 +124,7 @@ func (w *Network) Look() error {
 // set makes a path and a data path the present ones. The caller holds w.mu, or is the only user of
 // w.
 func (w *Network) set(tap string, path platform.Path, data platform.DataPath) {
-	w.tap, w.path, w.data = tap, path, data
+	w.tap, w.path, w.data, w.renewErr = tap, path, data, nil
 	w.moment.Lock()
 	defer w.moment.Unlock()
 	if w.now = data; data != nil {
@@ -178,6 +182,7 @@ func (w *Network) HandOver() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.path == nil {
+		w.renewErr = nil
 		return nil
 	}
 	h, ok := w.path.(interface{ HandOver() error })

@@ -22,17 +22,24 @@ type repairable interface {
 // replugLimit is how long the data path may take to open its sockets again.
 const replugLimit = 5 * time.Second
 
+// renewRetry is the least time between two attempts to make a path again. A failed attempt may make
+// and delete devices, which wakes Watch at once.
+const renewRetry = time.Second
+
 // ErrBusy says that the path is being replaced, and was not checked.
 var ErrBusy = errors.New("the VM's network path is being changed")
 
 // Keep restores the parts of the path that other programs have removed. It returns why no client
 // can reach the VM by this path, or nil. gone says that the tap was deleted. Then Renew makes a new
-// tap for the next QEMU.
+// tap for the next QEMU. After a failure of Renew, gone says that another attempt is due.
 func (w *Network) Keep() (gone bool, err error) {
 	if !w.mu.TryRLock() {
 		return false, ErrBusy
 	}
 	defer w.mu.RUnlock()
+	if w.renewErr != nil {
+		return time.Since(w.renewedAt) >= renewRetry, shortenError(w.renewErr)
+	}
 	k, ok := w.path.(repairable)
 	if !ok {
 		return false, nil
@@ -74,21 +81,29 @@ func shortenError(err error) error {
 func (w *Network) Renew() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	k, ok := w.path.(repairable)
-	if !ok || w.tap != w.Pair.Network.Tap {
+	if w.renewErr == nil && !w.isOwnTapGone() {
 		return nil
-	}
-	if _, _, err := k.Repair(); !errors.Is(err, netfilter.ErrGone) {
-		return nil // it was made again already
 	}
 	if err := w.closePath(); err != nil {
 		w.Log.Warn().Err(err).Msg("cannot remove all of the VM's former network devices")
 	}
 	if err := w.Open(w.Pair.Network.Tap, false); err != nil {
+		w.renewErr, w.renewedAt = err, time.Now()
 		return err
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), replugLimit)
 	defer cancel()
 	// The output of the next QEMU stays blocked until the pair machine releases it.
 	return w.data.Mute(ctx)
+}
+
+// isOwnTapGone reports whether the path is on the configuration's tap, and that tap was deleted.
+// The caller holds w.mu.
+func (w *Network) isOwnTapGone() bool {
+	k, ok := w.path.(repairable)
+	if !ok || w.tap != w.Pair.Network.Tap {
+		return false
+	}
+	_, _, err := k.Repair()
+	return errors.Is(err, netfilter.ErrGone)
 }

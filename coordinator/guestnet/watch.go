@@ -126,7 +126,8 @@ func (w *Watch) renew(card *Network) {
 	if w.HasVM() {
 		return
 	}
-	if err := card.Renew(); err != nil {
+	isRetry := card.Device() == "" // the first failure was logged, and the status has the last one
+	if err := card.Renew(); err != nil && !isRetry {
 		w.Log.Warn().Err(err).Msg("the VM's tap was deleted, and cannot be made again")
 	}
 }
