@@ -165,11 +165,9 @@ func (r *Requests) Repair(ctx context.Context) error {
 		return fmt.Errorf("no damage of the disks is known; colod disk verify %s looks for it", r.Pair.Name)
 	}
 	// The other host's images are damaged. End its secondary, and protect the VM again:
-	//   - The first request for a secondary asks the other host to keep its damaged images until
-	//     the copy is whole. Keeps clears r.repair when it makes that request.
-	//   - A failure while r.repair is still set came before that request. It is retried, and
-	//     returned if it lasts.
-	//   - A failure with r.repair cleared is taken to mean that the images cannot be kept. The
+	//   - While r.repair is set, each request for a secondary asks the other host to keep its
+	//     damaged images until the copy is whole. A failure is retried, and returned if it lasts.
+	//   - NoteRefusal clears r.repair when that host answers that it cannot keep the images. The
 	//     further attempts no longer ask for that, and so overwrite the images in place.
 	r.repair.Store(true)
 	defer r.repair.Store(false)
@@ -200,6 +198,9 @@ func (r *Requests) NoteAnswer(node, refusal string) {
 func (r *Requests) NoteRefusal(host string, refusal pair.Refused) {
 	if cause := refusal.FindCause(host); cause == pair.CauseMustKeepImage || cause == pair.CauseCannotSetAside {
 		r.blocked.Store(&host)
+		if r.isRepairing(host) {
+			r.repair.Store(false)
+		}
 	}
 }
 
@@ -238,7 +239,7 @@ func (r *Requests) askWithRetries(ctx context.Context, op pair.Op, again func() 
 //     That host then keeps its images after the copy too (images.Copy.Keep).
 //   - doubtful says that the images there are to be kept at least until the copy is whole
 //     (images.Copy.Hold). It is also set after a start from disks that an operator has chosen, and
-//     once after a rollback. An operator's repair asks for it only in its first attempt.
+//     once after a rollback. An operator's repair asks for it until that host cannot keep them.
 func (k *Disks) Keeps(node string) (former, doubtful bool) {
 	if !k.Replicates() {
 		return false, false
@@ -249,11 +250,10 @@ func (k *Disks) Keeps(node string) (former, doubtful bool) {
 	// used them before, and they were not compared in full since (findings.Elder).
 	isUndecided := known.Node == node && (k.chosen.Load() == 0 || known.Elder == node)
 	former = known.worse(k.Node) || isUndecided || k.layout.Unchecked()
-	return former, former || k.layout.Doubtful() || k.takeRepairRequest(node) || k.keepOther.CompareAndSwap(true, false)
+	return former, former || k.layout.Doubtful() || k.isRepairing(node) || k.keepOther.CompareAndSwap(true, false)
 }
 
-// takeRepairRequest reports, only once, that an operator has asked to repair the images of the host
-// node.
-func (k *Disks) takeRepairRequest(node string) bool {
-	return k.known().Node == node && k.repair.CompareAndSwap(true, false)
+// isRepairing reports whether an operator's repair asks the host node to keep its damaged images.
+func (k *Disks) isRepairing(node string) bool {
+	return k.known().Node == node && k.repair.Load()
 }

@@ -38,8 +38,8 @@ func TestFindings(t *testing.T) {
 		t.Error("they are kept against an operator's choice")
 	}
 	k.repair.Store(true)
-	if k.takeRepairRequest("c") || !k.takeRepairRequest("b") || k.takeRepairRequest("b") {
-		t.Error("the damaged images are not kept in the first attempt alone")
+	if k.isRepairing("c") || !k.isRepairing("b") {
+		t.Error("the repair is not that of the damaged host alone")
 	}
 	k.copiedWhole()
 	k = colod()
