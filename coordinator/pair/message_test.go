@@ -234,3 +234,20 @@ func anyEvent(m *Machine, k, arg byte) Event {
 	}
 	return nil
 }
+
+// JSON replaces each byte that is not UTF-8 with three bytes, which the receiver counts.
+func TestClippedReasonIsAccepted(t *testing.T) {
+	for name, reason := range map[string]string{
+		"a character at the limit": "x" + strings.Repeat("ü", maxReason),
+		"a file name in Latin-1":   "/srv/m\xfcller " + strings.Repeat("x", maxReason),
+	} {
+		sent := Abort{Session: "ab-1", Reason: clip(reason)}
+		b, err := json.Marshal(sent)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := DecodeMessage(sent.Kind(), b); err != nil || got != sent {
+			t.Errorf("%s: the message does not arrive as it was sent: %v", name, err)
+		}
+	}
+}

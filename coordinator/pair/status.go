@@ -1,12 +1,15 @@
 package pair
 
+import "strings"
+
 // This file builds the Status that this host sends to the other hosts, and sends it when it
 // changes. The reason is the sentence that explains the present state to people.
 
-// clip shortens a reason to the length that a message may carry.
+// clip shortens a reason to the length that a message may carry. The result is valid UTF-8, because
+// JSON replaces each invalid byte with three bytes, and the other host would refuse the message.
 func clip(s string) string {
-	if len(s) > maxReason {
-		return s[:maxReason]
+	if s = strings.ToValidUTF8(s, "\uFFFD"); len(s) > maxReason {
+		return strings.ToValidUTF8(s[:maxReason], "")
 	}
 	return s
 }
