@@ -157,13 +157,17 @@ func (b *Book) Record(at time.Time, f timeline.Fact) {
 
 // Merge adds the entries of another host.
 func (b *Book) Merge(entries ...timeline.Entry) {
-	for i, e := range entries {
+	queued := 0
+	for _, e := range entries {
 		b.mu.Lock()
 		before, store := b.digest, b.store
 		b.insert(e)
-		added := before != b.digest
+		if b.digest != before {
+			queued++
+		}
 		b.mu.Unlock()
-		if added && i%mergeBatch == mergeBatch-1 {
+		if queued == mergeBatch {
+			queued = 0
 			// Read waits for the store's writer, whose queue is short.
 			_ = store.Read(func(timeline.Entry) bool { return false })
 		}

@@ -38,6 +38,21 @@ func TestFullBooksConverge(t *testing.T) {
 	}
 }
 
+// A long list must not overflow the store's queue, wherever the known entries are in that list.
+func TestMergeStoresAllBetweenKnownEntries(t *testing.T) {
+	var all []timeline.Entry
+	b := open(t, t.TempDir(), "b")
+	for i := range maxEntries {
+		all = append(all, timeline.Entry{ID: strconv.Itoa(i), Order: int64(i + 1), What: "note"})
+		if i%mergeBatch == mergeBatch-1 {
+			b.Merge(all[i])
+		}
+	}
+	if b.Merge(all...); b.store.Lost() > 0 {
+		t.Errorf("%d entries are not stored", b.store.Lost())
+	}
+}
+
 func TestEffectFollowsCauseWithWrongClock(t *testing.T) {
 	a, b := open(t, t.TempDir(), "a"), open(t, t.TempDir(), "b")
 	a.Record(time.Unix(5000, 0), timeline.Fact{Kind: timeline.Protected})
