@@ -13,7 +13,7 @@ type API struct {
 	Cert     string `yaml:"cert" default:"" doc:"Certificate shown there; empty means tls.cert."`
 	Key      string `yaml:"key" default:"" doc:"Its private key; empty means tls.key."`
 	ClientCA string `yaml:"client_ca" default:"" doc:"Certificate of the authority that signed the clients' certificates (made by colod cert client); empty means tls.ca."`
-	Tokens   string `yaml:"tokens" default:"" doc:"File with one line per token, made by colod access create --print-only; empty means that only certificates are accepted. colod reads it again when it changes."`
+	Tokens   string `yaml:"tokens" default:"" doc:"File with one line per token, made by colod access create --print-only; empty means no such file. colod reads it again when it changes. Tokens that colod access create makes without that flag are valid without this file."`
 }
 
 // api checks the API's keys.

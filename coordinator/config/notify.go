@@ -13,7 +13,7 @@ import (
 
 // Notify configures who gets a message when a VM is in danger.
 type Notify struct {
-	After   Duration `yaml:"after" default:"5m" doc:"How long a VM may be unprotected before a message is sent, and how long a fault such as an unreachable witness may last. Takeovers and interruptions of the service are reported within 30s."`
+	After   Duration `yaml:"after" default:"5m" doc:"How long a VM may be unprotected before a message is sent, and how long a fault such as an unreachable witness may last. Takeovers and interruptions of the service are reported within 30s. If takeovers repeat within a day, their messages can wait for up to an hour."`
 	Mail    Mail     `yaml:"mail" doc:"Mail to people."`
 	Webhook Webhook  `yaml:"webhook" doc:"A web address that gets each message by POST: Slack, Discord, Teams, ntfy, Gotify, or a program of your own."`
 	Command []string `yaml:"command" list:"verbatim" doc:"Program and arguments. It gets the text on standard input, the subject in COLOD_SUBJECT, and all of it as JSON in COLOD_JSON. It runs as the user colod, within the limits of colod's service. Keep a password in a file that the program reads, because every user of the host can see the arguments."`
