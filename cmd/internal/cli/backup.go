@@ -13,6 +13,7 @@ import (
 
 	"colod/cmd/internal/admin/backup"
 	"colod/coordinator/api"
+	"colod/coordinator/config"
 	"colod/internal/util/termsafe"
 	"colod/internal/util/usertext"
 )
@@ -90,6 +91,10 @@ Without FILE, the VM is backed up there now, into _requested, which pushes out n
 			case series && (o.Base != "" || o.Replace):
 				return usageError(errors.New("backups with --keep are whole ones with new names: leave out --base and --replace"))
 			}
+			// A user who may not read the configuration can still make backups.
+			if cfg, err := config.LoadToExtend(file); err == nil {
+				o.StateDir = cfg.StateDir
+			}
 			if o.To = args[len(args)-1]; all {
 				return c.finishBackups(c.backupRunner().TakeAll(ctx, o))
 			}
@@ -104,7 +109,7 @@ Without FILE, the VM is backed up there now, into _requested, which pushes out n
 	f.IntVar(&o.Keep, "keep", 0, "add the backup to a series in the directory FILE, and keep this many")
 	f.BoolVar(&all, "all", false, "back up each VM of this host, in place of VM; needs --keep")
 	f.BoolVar(&nightly, "nightly", false, "make this host's nightly backups, in place of VM and FILE")
-	f.StringVar(&file, "config", defaultConfig, "without FILE: configuration file")
+	f.StringVar(&file, "config", defaultConfig, "configuration file, for the section backup and for state_dir")
 	f.BoolVar(&o.Compress, "compress", false, "write compressed images: smaller, and slower to write")
 	f.StringVar(&rate, "rate", "", "read no faster than this, in bytes per second, such as 50M")
 	f.BoolVar(&o.NoCheck, "no-check", false, "do not compare the images with the VM's disks")

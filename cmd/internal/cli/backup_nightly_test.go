@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
+	"colod/internal/site/vmfiles"
 	"colod/internal/test/must"
 )
 
@@ -120,5 +121,28 @@ func TestRequestedBackupsLeaveTheNights(t *testing.T) {
 	_, out, said := runLine(t, "/nowhere", "restore web1 "+to+"/web1 --check")
 	if !strings.Contains(out, ", the newest for "+to+"/web1\n  disk 0: "+to+"/_requested/web1/") {
 		t.Errorf("the restore does not take the last backup: %s%s", out, said)
+	}
+}
+
+// TestKeepAsksTheHostsStateDir has a VM that runs from the oldest backup, on a host whose state_dir
+// is not the usual one.
+func TestKeepAsksTheHostsStateDir(t *testing.T) {
+	state, nas := t.TempDir(), t.TempDir()
+	raw, file := filepath.Join(state, "raw"), filepath.Join(state, "colod.yaml")
+	must.OK(t, os.WriteFile(raw, make([]byte, 1<<20), 0o600))
+	must.OK(t, os.WriteFile(file, []byte("state_dir: "+state+"\n"+rightConfig), 0o600))
+	backUp := func(at time.Time) {
+		var said bytes.Buffer
+		args := []string{"backup", "web1", nas, "--keep", "1", "--config", file, "--socket", offerGuest(t, raw, at)}
+		if execute(t.Context(), "", args, &said, &said) != exitOK {
+			t.Fatal(said.String())
+		}
+	}
+	backUp(time.Now().AddDate(0, 0, -1))
+	old, _ := filepath.Glob(filepath.Join(nas, "web1", "*", "*.qcow2"))
+	must.OK(t, vmfiles.Save(state, []vmfiles.VM{{Name: "try", Files: []vmfiles.File{{Path: old[0], Written: true}}}}))
+	backUp(time.Now())
+	if _, err := os.Stat(old[0]); err != nil {
+		t.Errorf("the disk of a VM was deleted: %v", err)
 	}
 }

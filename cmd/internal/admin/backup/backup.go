@@ -35,6 +35,9 @@ type Options struct {
 	NoFreeze bool
 	// Keep, if not 0, adds the backup to a series in the directory To, of which so many are kept.
 	Keep int
+	// StateDir is this host's state_dir, which lists the files that VMs need. Keep deletes none of
+	// them. "" is the usual directory.
+	StateDir string
 	// Progress, if set, is told from time to time.
 	Progress func(path string, p api.BackupProgress)
 
@@ -44,7 +47,6 @@ type Options struct {
 	order     time.Time // see manifest
 	machine   *api.BackupMachine
 	vm        Owner
-	stateDir  string   // of this host; "" if it is not known
 	deleted   []string // before the backup
 	// skipUnchanged makes no backup of a stopped VM whose disks the series has. Copies of one state
 	// would push out all earlier states.
@@ -114,7 +116,7 @@ func Take(ctx context.Context, c *api.Client, o Options) (*Result, error) {
 	case o.Keep == 0 || res.unchanged:
 		return res, nil
 	}
-	deleted, err := pruneSeries(o.To, o.vm, o.Keep, o.stateDir)
+	deleted, err := pruneSeries(o.To, o.vm, o.Keep, o.StateDir)
 	if err != nil {
 		return nil, fmt.Errorf("%s is complete, but an older backup cannot be deleted: %w", o.To, err)
 	}

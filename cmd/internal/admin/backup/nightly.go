@@ -41,7 +41,7 @@ func (r *Runner) TakeNightly(ctx context.Context, file string) ([]Outcome, error
 			n.own = append(n.own, p.Pair)
 		}
 	}
-	return r.takeEach(ctx, st.Pairs, Options{To: n.to, Keep: cfg.Backup.Keep, Compress: cfg.Backup.Compress, stateDir: cfg.StateDir}, n.explainSkip), nil
+	return r.takeEach(ctx, st.Pairs, Options{To: n.to, Keep: cfg.Backup.Keep, Compress: cfg.Backup.Compress, StateDir: cfg.StateDir}, n.explainSkip), nil
 }
 
 // loadSettings also follows the links of backup.to, which the daemon leaves alone. The host's own
@@ -105,7 +105,7 @@ func (r *Runner) TakeNow(ctx context.Context, file, name string) ([]Outcome, err
 }
 
 func (r *Runner) takeRequested(ctx context.Context, cfg *config.Config, vms []api.PairStatus) []Outcome {
-	o := Options{To: filepath.Join(cfg.Backup.To, requestedDir), Keep: cfg.Backup.Keep, Compress: cfg.Backup.Compress, stateDir: cfg.StateDir}
+	o := Options{To: filepath.Join(cfg.Backup.To, requestedDir), Keep: cfg.Backup.Keep, Compress: cfg.Backup.Compress, StateDir: cfg.StateDir}
 	if len(vms) > 0 {
 		_ = os.Mkdir(o.To, 0o700) // each backup reports a missing directory
 	}

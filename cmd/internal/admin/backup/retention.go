@@ -94,7 +94,7 @@ func (o *Options) pruneBefore(ctx context.Context, series string) (deleted []str
 			})
 		}
 		if err == nil {
-			return deleteMembers(slices.DeleteFunc(excess, func(e member) bool { return e.dir == m.dir }), o.stateDir)
+			return deleteMembers(slices.DeleteFunc(excess, func(e member) bool { return e.dir == m.dir }), o.StateDir)
 		}
 	}
 	return nil, ctx.Err()

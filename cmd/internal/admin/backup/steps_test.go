@@ -124,7 +124,7 @@ func TestSweepLeavesCompleteBackups(t *testing.T) {
 
 func TestLastGoodBackupStays(t *testing.T) {
 	monday, _, _ := days()
-	series, o := t.TempDir(), Options{Pair: "web1", Keep: 1, vm: Owner{Identity: newVM("ours")}, stateDir: t.TempDir()}
+	series, o := t.TempDir(), Options{Pair: "web1", Keep: 1, vm: Owner{Identity: newVM("ours")}, StateDir: t.TempDir()}
 	var dirs []string
 	for day := range 3 {
 		at := time.Now().AddDate(0, 0, day)
