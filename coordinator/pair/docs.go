@@ -13,7 +13,7 @@ var meanings = []struct {
 	state State
 	text  string
 }{
-	{Idle, "this host has no role yet. Either colod has just started, or QEMU has died here and the other host is to take over. The state lasts while that host does not answer"},
+	{Idle, "this host has no role yet. Either colod has just started, or QEMU has died here and the other host is to take over. The state lasts while that host does not answer. A host also waits in this state while it may not start the VM, for example in maintenance"},
 	{Standby, "this host can run the secondary. The VM runs on another host"},
 	{Syncing, "the VM is being copied to the secondary. It is not protected yet"},
 	{Protected, "both copies run, and either host may be lost"},
@@ -58,8 +58,8 @@ Each row is a change of state on one host, which the row calls *this host* or *h
 		fmt.Fprintf(&b, "| %s | %s | %s |\n", t.From.Word(), t.To.Word(), t.When)
 	}
 	b.WriteString(`
-A VM's output reaches clients without comparison only in the states promoting and unprotected, and on the primary while syncing. The record then names this host and no secondary, or one that has left for good.
-In the states protected, checkpointing and switching, the primary releases only what both copies have sent, or what a checkpoint covers. The one exception is ` + "`colod failover --force`" + `.
+A VM's output reaches clients without comparison only in the states promoting and unprotected, and on the primary while syncing. The record then names this host and no secondary, or one that has left for good. The one exception is ` + "`colod failover --force`" + `, which does not wait for the record.
+In the states protected, checkpointing and switching, the primary releases only what both copies have sent, or what a checkpoint covers.
 
 ## Requests
 
@@ -67,7 +67,7 @@ Commands send requests to the daemon. This table shows what colod does for each 
 
 *The record decides* means that the hosts follow the ownership record: only the host that it names as the primary may run the VM.
 
-Any host of the VM accepts a request, and passes it on to the primary's host. Only a start happens on the host that is asked.
+Any host of the VM accepts most requests, and passes them on to the primary's host. The requests force, drain, handover and adopt act on the host that is asked. So does a start, unless that host lacks the VM's present disks or is drained: it then passes the start on to a host with those disks.
 
 | request | what happens | if something fails |
 |---|---|---|

@@ -114,7 +114,7 @@ var Transitions = []Transition{
 	{Protected, Fenced, "the record names the other host and not this one"},
 	{Protected, Stopped, "the VM was shut down on purpose"},
 
-	{Protected, Switching, "(primary) an operator asked for a switchover, and QEMU on this host is paused; or QEMU on this host does not answer, its disk has failed a write, or only its VM has crashed"},
+	{Protected, Switching, "(primary) an operator or colod has begun a switchover, and QEMU on this host is paused; or QEMU on this host does not answer, its disk has failed a write, or only its VM has crashed"},
 	{Protected, Promoting, "(primary) the record was written without the secondary, because it is sick, another host replaces it, or colod is being stopped"},
 
 	{Checkpointing, Protected, "the checkpoint is done"},
@@ -132,7 +132,7 @@ var Transitions = []Transition{
 	{Claiming, Stopped, "the VM was shut down on purpose"},
 
 	{Promoting, Solo, "the VM runs here, and its output reaches clients"},
-	{Promoting, Idle, "QEMU died, and maintenance prevents a start"},
+	{Promoting, Idle, "QEMU died, and maintenance prevents a start; or QEMU cannot be launched, and this host gives the VM back to the other host"},
 	{Promoting, Fenced, "the record names the other host"},
 	{Promoting, Stopped, "QEMU cannot be run, or the VM was shut down on purpose"},
 
