@@ -134,7 +134,7 @@ func (s *subject) watchAnswers(t *rig.TB, add addFunc) (finish func(answers int)
 			pauses := w.close()
 			add(checkpointsPer100, float64(100*len(pauses))/n)
 			add(pausedShare, computeShare(pauses, took))
-			add(answerRate, n/took.Seconds())
+			add(answerRate, n/(took+w.timeCheckpoint()).Seconds())
 		}
 	}
 }

@@ -77,10 +77,11 @@ func syncedRow(z sizes) row {
 		w := s.openWindow(t)
 		single := s.timeUnderLoad(t, z.write/4, func() { t.Must(disk.Scatter(t.Context(), 0, 1, 1)) })
 		batches := s.timeUnderLoad(t, z.write/4, writeBatch)
+		took := sum(batches) + milliseconds(w.timeCheckpoint())
 		w.close()
 		add(medianWriteMS, report.Median(single))
 		add(longestWriteMS, slices.Max(single))
-		add(writeRate, 1000*batch*float64(len(batches))/sum(batches))
+		add(writeRate, 1000*batch*float64(len(batches))/took)
 	}}
 }
 

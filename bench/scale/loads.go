@@ -76,9 +76,10 @@ func (s *subject) measureLoad(t *rig.TB, add addFunc, changed, received int64, l
 	w := s.openWindow(t)
 	p, wire, began := harness.StartProbe(t, s.lab), s.wireBytes(t), time.Now()
 	t.Must(load())
-	took := time.Since(began)
-	w.checkpoint() // so that all changed memory has crossed the wire, however long a system puts that off
-	within, exchanges := time.Since(began), p.Stop(t)
+	// The clock runs until all changed memory has crossed the wire, however long a system defers
+	// that work.
+	w.checkpoint()
+	took, exchanges := time.Since(began), p.Stop(t)
 	sent := float64(s.wireBytes(t)-wire) - float64(received)
 	add(longestWaitMS, harness.LongestWait(exchanges))
 	if s.system.isColod() {
@@ -89,7 +90,7 @@ func (s *subject) measureLoad(t *rig.TB, add addFunc, changed, received int64, l
 	if pauses := w.close(); s.system != native {
 		add(checkpointCount, float64(len(pauses)))
 		add(longestPauseMS, slices.Max(pauses))
-		add(pausedShare, computeShare(pauses, within))
+		add(pausedShare, computeShare(pauses, took))
 		add(wireShare, sent/float64(changed))
 	}
 	add(achievedRate, float64(changed)/mib/took.Seconds())

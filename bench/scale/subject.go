@@ -149,6 +149,13 @@ type window struct {
 	close func() []float64
 }
 
+// timeCheckpoint takes the checkpoint that closes a rate's time, and returns how long it took.
+func (w window) timeCheckpoint() time.Duration {
+	began := time.Now()
+	w.checkpoint()
+	return time.Since(began)
+}
+
 // records are the checkpoints that the present primary remembers, oldest first.
 func (s *subject) records(t *rig.TB) (all []api.CheckpointRecord) {
 	st, err := s.lab.Status(t.Context())

@@ -96,7 +96,7 @@ var loadsTable = &table{
 		fmt.Sprintf("A VM of 1 GiB *writes* %s of new memory at 20 MiB/s, keeps an *upload* of %s at 20 MiB/s, or *reads* %s from a second disk at full speed. ",
 			sizeWords(fullSizes.write), sizeWords(fullSizes.upload), sizeWords(fullSizes.read)) +
 			"Both copies get the same bytes, which is colod's best case. *Differing writes* are its worst. Nothing compresses. " +
-			"A checkpoint ends each round. The wire share leaves out the upload itself. QEMU does not replicate the second disk.",
+			harness.ClosingCheckpoint + " The wire share leaves out the upload itself. QEMU does not replicate the second disk.",
 	},
 	columns: []figure{longestWaitMS, checkpointCount, pausedShare, wireShare, achievedRate},
 	floors:  []lineFloor{{differingWrites, wireShare, 1}},
@@ -195,6 +195,6 @@ var largeTable = &table{
 
 var syncedTable = &table{
 	name: "synced-writes", title: "Disk writes during checkpoints",
-	how:     []string{"The VM writes 20 MiB/s of memory that differs. A client times synced disk writes over HTTP."},
+	how:     []string{"The VM writes 20 MiB/s of memory that differs. A client times synced disk writes over HTTP. The rate includes a closing checkpoint."},
 	columns: []figure{medianWriteMS, longestWriteMS, writeRate},
 }

@@ -86,7 +86,7 @@ func (r *runner) measureWrites(t *rig.TB, system string, st storage) {
 	}
 	repeat(bulkRead, func() {
 		took := runStep(t, func(ctx context.Context) error { return w.blocks.Read(ctx, directArea, size) })
-		s.checkpoint(t)
+		took += s.checkpoint(t)
 		w.record(readTitle, byteRate, float64(size)/mib/took.Seconds())
 	})
 	if s.status != nil { // last, because a VM that has taken over has another block graph
@@ -136,17 +136,18 @@ func (w *writer) measureAtOnce() {
 	for _, e := range p.Stop(w.t) {
 		waits = append(waits, milliseconds(e.Answered.Sub(e.Sent)))
 	}
-	w.checkpoint(w.t)
+	took += w.checkpoint(w.t)
 	w.record(atOnceTitle, writeRate, float64(count)/took.Seconds())
 	w.record(atOnceTitle, medianWait, report.Median(waits))
 	w.record(atOnceTitle, p99Wait, report.Percentile(waits, 99))
 }
 
-// measureBulk lets the client ask through one more checkpoint, which meets whatever has piled up.
+// measureBulk ends with a checkpoint, which does the work that a system has deferred. Both the rate
+// and the client's wait include that checkpoint.
 func (w *writer) measureBulk(title string, off, size int64, cached bool) {
 	p := harness.StartProbe(w.t, w.lab)
 	took := runStep(w.t, func(ctx context.Context) error { return w.blocks.Write(ctx, off, size, cached) })
-	w.checkpoint(w.t)
+	took += w.checkpoint(w.t)
 	w.record(title, byteRate, float64(size)/mib/took.Seconds())
 	w.record(title, longestWait, harness.LongestWait(p.Stop(w.t)))
 }

@@ -53,6 +53,7 @@ func (r *runner) summarize() *report.Result {
 			"The VM has 1 processor and 256 MiB. The daemons have the shipped defaults, with TLS and etcd, but a heartbeat timeout of " + heartbeatTimeout.String() + ". " +
 				"The system base is " + r.baseName + ", and qemu is QEMU's own COLO with its own block replication; qemu-250 has a checkpoint every 250 ms. Ratios are to a table's first column.",
 			"Scattered writes have 4 KiB, in a working set of 4 GiB on a disk of 64 GiB. A bulk write has 1 GiB and no sync. Processor times leave out the vCPUs.",
+			harness.ClosingCheckpoint,
 			"Unless -rounds is given, there are 3 rounds. The first scattered writes happen once for each boot.",
 		},
 		Limits: []string{
@@ -92,7 +93,7 @@ func (r *runner) summarize() *report.Result {
 	for _, st := range r.writes {
 		for _, title := range []string{nameCase(directTitle, st), nameCase(cachedTitle, st)} {
 			atMost(title, longestWait, 0, 100, worst)
-			compare(res.AtLeast, title, byteRate, 0.8)
+			compare(res.AtLeast, title, byteRate, 0.9)
 		}
 		atMost(nameCase(warmTitle, st), syncsPerWrite, 1.95, 2.05, median) // one on each host
 		compare(res.AtMost, nameCase(warmTitle, st), busiestThread, 1)

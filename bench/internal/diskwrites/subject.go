@@ -92,21 +92,21 @@ func (s *subject) awaitProtected(t *rig.TB, after uint64) {
 
 func (s *subject) daemon() *api.Client { return api.NewClient(s.lab.Socket(s.status.Speaker)) }
 
-// checkpoint takes one. It fails if the protection was interrupted: the figures would be those of
-// an unprotected VM.
-func (s *subject) checkpoint(t *rig.TB) {
+// checkpoint takes one, and returns how long it took. It fails if the protection was interrupted:
+// the figures would be those of an unprotected VM.
+func (s *subject) checkpoint(t *rig.TB) (took time.Duration) {
 	switch s.system {
 	case native:
 	case qemu:
-		runStep(t, func(ctx context.Context) error {
+		took = runStep(t, func(ctx context.Context) error {
 			return harness.TakeCheckpoint(ctx, s.chain.Primary, harness.DefaultPeriod)
 		})
 	case careful:
-		runStep(t, func(ctx context.Context) error {
+		took = runStep(t, func(ctx context.Context) error {
 			return harness.TakeCheckpoint(ctx, s.chain.Primary, harness.CarefulPeriod)
 		})
 	default:
-		runStep(t, func(ctx context.Context) error {
+		took = runStep(t, func(ctx context.Context) error {
 			_, err := s.daemon().Do(ctx, s.status.Pair, pair.OpCheckpoint, api.OpRequest{})
 			return err
 		})
@@ -116,6 +116,7 @@ func (s *subject) checkpoint(t *rig.TB) {
 			t.Fatalf("the protection was interrupted: %s, %s%s", st.State, st.Reason, s.lab.Logs(15))
 		}
 	}
+	return took
 }
 
 // measureLeastPause takes n checkpoints, and returns the shortest pause in ms.

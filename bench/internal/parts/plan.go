@@ -7,6 +7,7 @@ import (
 	"colod/bench/colocompare"
 	"colod/bench/datapath"
 	"colod/bench/internal/diskwrites"
+	"colod/bench/internal/harness"
 	"colod/bench/internal/lossy"
 	"colod/bench/internal/nativespeed"
 	"colod/bench/internal/services"
@@ -95,7 +96,8 @@ var sizesTable = table{
 
 var bulkTable = table{
 	place: 1, name: "bulk-writes", title: "Bulk writes to a disk",
-	how:     "The VM writes 1 GiB without a sync: *direct*, or *cached* in its page cache. A checkpoint ends each round. QEMU and the unprotected VM only fill the host's page cache.",
+	how: "The VM writes 1 GiB without a sync: *direct*, or *cached* in its page cache. QEMU and the unprotected VM only fill the host's page cache. " +
+		harness.ClosingCheckpoint,
 	systems: diskSystems,
 	rows:    []row{makeBulkRow("direct", direct), makeBulkRow("cached", cached)},
 	goals: []goal{
@@ -110,7 +112,7 @@ func makeBulkRow(title, load string) row {
 
 var scatteredTable = table{
 	place: 2, name: "scattered-writes", title: "Scattered writes to a disk",
-	how: "The VM writes and syncs 4 KiB at a time, scattered over 4 GiB. Syncs on both hosts and processor time are per write. " +
+	how: "The VM writes and syncs 4 KiB at a time, scattered over 4 GiB. Syncs on both hosts and processor time are per write. The rate includes a closing checkpoint. " +
 		"For the last column, the primary's QEMU is killed under these writes. QEMU's own COLO keeps no log of them, and cannot protect the VM again.",
 	systems: diskSystems,
 	rows: []row{{"4 KiB", []cell{
