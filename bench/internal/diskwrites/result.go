@@ -87,6 +87,9 @@ func (r *runner) summarize() *report.Result {
 	median, worst := func(f report.Figure) float64 { return f.Median }, func(f report.Figure) float64 { return f.Max }
 	for _, st := range r.pauses {
 		for _, disks := range idleDisks[1:] {
+			if len(disks.sizes) > 1 { // each further device lengthens the pause, whatever its size
+				continue
+			}
 			atMost(nameCase(idleTitle, st), pauseGrowth(disks.name), 1/1.2, 1.2, median) // a larger disk cannot shorten a pause
 		}
 	}

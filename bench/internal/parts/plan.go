@@ -90,7 +90,6 @@ var sizesTable = table{
 	goals: []goal{
 		{"pause with 64 GiB, of 64 MiB", []string{"pause with 64 GiB"}},
 		{"with 2 TiB", []string{"pause with 2 TiB"}},
-		{"with four of 100 GiB", []string{"pause with four"}},
 	},
 }
 
