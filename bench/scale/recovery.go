@@ -49,6 +49,7 @@ func lossRow(memory, used int64, fault string) row {
 		}
 		s.openWindow(t)
 		before, p := s.awaitProtected(t, 0), harness.StartProbe(t, s.lab)
+		finishConnecting := s.watchNewConnections(t, add, fault)
 		t.Must(sleep(t.Context(), afterwards))
 		began := time.Now()
 		_, err := s.lab.Fault(t.Context(), fault, before.Speaker)
@@ -59,6 +60,7 @@ func lossRow(memory, used int64, fault string) row {
 			_, err := s.lab.Fault(t.Context(), lab.Heal, "")
 			t.Must(err)
 		}
+		finishConnecting() // after the host's return, which must not wait for a repeated SYN
 		st := s.awaitProtected(t, before.Generation)
 		took := time.Since(began)
 		t.Must(sleep(t.Context(), afterwards))
@@ -71,6 +73,16 @@ func lossRow(memory, used int64, fault string) row {
 		t.Must(err)
 		add(residentMiB, resident(t, pid))
 	}}
+}
+
+// watchNewConnections starts a client that opens connections, if the fault is a host's loss. Call
+// finish after the takeover. It records that client's longest wait.
+func (s *subject) watchNewConnections(t *rig.TB, add addFunc, fault string) (finish func()) {
+	if fault != lab.KillNode {
+		return func() {}
+	}
+	p := harness.StartConnectingProbe(t, s.lab)
+	return func() { add(newConnectionMS, harness.LongestWait(p.Stop(t))) }
 }
 
 func (s *subject) awaitTakeover(t *rig.TB, before *lab.Status) {
@@ -90,7 +102,7 @@ func peerLossRow(memory, used int64, fault string) row {
 		add(residentMiB, resident(t, s.chain.Secondary.PID()))
 		longest := s.firstCopyWait
 		if memory == smallMemory {
-			wait := s.measurePeerTakeover(t, fault)
+			wait := s.measurePeerTakeover(t, add, fault)
 			add(takeoverWaitMS, wait)
 			longest = max(longest, wait)
 		}
@@ -99,10 +111,10 @@ func peerLossRow(memory, used int64, fault string) row {
 	return r
 }
 
-// measurePeerTakeover returns a client's wait in ms. QEMU leaves it to others to detect a loss, so
-// it gets the order when colod would know: at once, or after the heartbeat timeout.
-func (s *subject) measurePeerTakeover(t *rig.TB, fault string) float64 {
-	p := harness.StartProbe(t, s.lab)
+// measurePeerTakeover returns an open connection's wait in ms. QEMU leaves it to others to detect a
+// loss, so it gets the order when colod would know: at once, or after the heartbeat timeout.
+func (s *subject) measurePeerTakeover(t *rig.TB, add addFunc, fault string) float64 {
+	p, finishConnecting := harness.StartProbe(t, s.lab), s.watchNewConnections(t, add, fault)
 	t.Must(sleep(t.Context(), afterwards))
 	detected := time.Now().Add(detection)
 	_, err := s.lab.Fault(t.Context(), fault, lab.NodeA)
@@ -111,6 +123,7 @@ func (s *subject) measurePeerTakeover(t *rig.TB, fault string) float64 {
 		t.Must(sleep(t.Context(), time.Until(detected)))
 	}
 	t.Must(s.chain.TakeOver(t.Context()))
+	finishConnecting()
 	return harness.LongestWait(p.Stop(t))
 }
 

@@ -28,7 +28,7 @@ func inventRun(t *testing.T, earlier string) (*results, []session) {
 				if f == pauseMS {
 					values = append(values, 50)
 				}
-				if f == checkpointsPer100 || f == takeoverWaitMS {
+				if f == checkpointsPer100 || f == takeoverWaitMS || f == newConnectionMS {
 					values[0] += 200 // above their floors
 				}
 				round = append(round, sample{f, values})
@@ -94,7 +94,7 @@ func TestFailureMissesGoal(t *testing.T) {
 	for _, res := range r.tables() {
 		goals += len(res.Goals)
 	}
-	if goals != 8+2+2+1+4+3 {
+	if goals != 8+4+2+1+4+3 {
 		t.Errorf("%d goals: a title in tables.go is not one of the plan", goals)
 	}
 	r.fail(sessions[0], sessions[0].rows[0], "the protection was interrupted")
@@ -188,6 +188,7 @@ func TestResultBelowFloorFails(t *testing.T) {
 		{"write-differing/1", wireShare, 0.4, 1.03},
 		{"single-24/1", wireShare, 0.9, 1.02},
 		{"loss-host/1", takeoverWaitMS, 84, 265},
+		{"loss-host/1", newConnectionMS, 4, 235},
 		{"loss-used/1", unprotectedS, 5, 14.8},
 		{"disk-takeover/1", readMiB, -3, 29},
 		{"idle/1", pauseMS, 0, 2.7},

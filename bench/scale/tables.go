@@ -47,6 +47,7 @@ var (
 	pausedInWaitMS    = figure{"of it paused", "ms", neither}
 	sentInWaitMiB     = figure{"sent in it", "MiB", neither}
 	takeoverWaitMS    = figure{"wait at takeover", "ms", less}
+	newConnectionMS   = figure{"new connection's wait", "ms", less}
 	checkpointCount   = figure{"checkpoints", "", less}
 	longestPauseMS    = figure{"longest pause", "ms", less}
 	pauseMS           = figure{"pause", "ms", less}
@@ -115,11 +116,14 @@ var recoveryTable = &table{
 	name: "recovery", title: "From a loss until protected",
 	how: []string{
 		"The primary's QEMU of an idle VM is killed, or its host is lost and returns. The *longest wait* includes the first copy to the new secondary. " +
+			"During a host's loss, a second client opens a *new connection* every 50 ms, and waits for one answer. " +
 			"QEMU cannot protect a VM again, so its line has the first protection. Nor can it detect a loss, so the benchmark orders its takeover at once, or 250 ms after a host's loss.",
 	},
-	columns: []figure{takeoverWaitMS, longestWaitMS, unprotectedS, residentMiB},
+	columns: []figure{takeoverWaitMS, newConnectionMS, longestWaitMS, unprotectedS, residentMiB},
 	floors: []lineFloor{
 		{lossTitle(smallMemory, 0, lab.KillNode), takeoverWaitMS, milliseconds(detection) - 50}, // the last heartbeat may be 50 ms old
+		// A new connection may begin another 50 ms after the loss.
+		{lossTitle(smallMemory, 0, lab.KillNode), newConnectionMS, milliseconds(detection) - 100},
 		{lossTitle(2*gib, fullSizes.usedMemory, lab.KillVM), unprotectedS, 8 * float64(fullSizes.usedMemory) / 1e9},
 	},
 	goals: func(g goalSetter) {
@@ -128,6 +132,9 @@ var recoveryTable = &table{
 			large := rowTitle(lossTitle(fullSizes.largeMemory, 0, lab.KillVM), smp)
 			g.ratioAtMost(large+": longest wait, of that with "+small, large, longestWaitMS, rowTitle(small, smp), 2)
 			g.atMost(large, residentMiB, 1024)
+			hostLost := rowTitle(lossTitle(smallMemory, 0, lab.KillNode), smp)
+			g.atMost(hostLost, takeoverWaitMS, 320)
+			g.atMost(hostLost, newConnectionMS, 320)
 		}
 	},
 }

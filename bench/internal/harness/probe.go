@@ -35,7 +35,7 @@ func StartProbe(t *rig.TB, l *lab.Lab) *Probe {
 	t.Cleanup(func() { conn.Close() })
 	context.AfterFunc(t.Context(), func() { conn.Close() })
 	p := &Probe{conn: conn, quit: make(chan struct{}), done: make(chan struct{})}
-	_, err = p.ask(0)
+	_, err = askEcho(conn, 0)
 	t.Must(err)
 	go p.run()
 	return p
@@ -51,18 +51,18 @@ func (p *Probe) run() {
 		case <-time.After(probeEvery):
 		}
 		var e Exchange
-		if e, p.err = p.ask(n); p.err != nil {
+		if e, p.err = askEcho(p.conn, n); p.err != nil {
 			return
 		}
 		p.exchanges = append(p.exchanges, e)
 	}
 }
 
-func (p *Probe) ask(n byte) (Exchange, error) {
+func askEcho(conn net.Conn, n byte) (Exchange, error) {
 	e, b := Exchange{Sent: time.Now()}, []byte{n}
-	_, err := p.conn.Write(b)
+	_, err := conn.Write(b)
 	if err == nil {
-		_, err = io.ReadFull(p.conn, b)
+		_, err = io.ReadFull(conn, b)
 	}
 	if err != nil {
 		return e, fmt.Errorf("the client's connection broke: %w", err)

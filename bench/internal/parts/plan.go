@@ -71,10 +71,11 @@ const (
 var siteTable = table{
 	place: 5, name: "site", title: "Sixteen VMs",
 	how: "Each has 256 MiB, no disk, and ten requests per second. The host of all primaries is lost three times, and the link breaks once. " +
-		"Copies count from the host's return. Unprotected VMs would be down until then.",
+		"One VM also gets a *new connection* every 50 ms. Copies count from the host's return. Unprotected VMs would be down until then.",
 	systems: []system{colod, earlier},
 	rows: []row{{"idle", []cell{
-		{HostLost, "site", HostLost}, {LinkBroken, "site", LinkBroken}, {Half, "site", Half}, {All, "site", All},
+		{HostLost, "site", HostLost}, {NewConnection, "site", NewConnection},
+		{LinkBroken, "site", LinkBroken}, {Half, "site", Half}, {All, "site", All},
 	}}},
 }
 

@@ -17,10 +17,11 @@ import (
 
 // The figures.
 const (
-	HostLost   = "longest wait, host lost"
-	LinkBroken = "longest wait, link broken"
-	Half       = "half are protected"
-	All        = "all are protected"
+	HostLost      = "longest wait, host lost"
+	NewConnection = "new connection's wait, host lost"
+	LinkBroken    = "longest wait, link broken"
+	Half          = "half are protected"
+	All           = "all are protected"
 )
 
 // measureSite runs one lab for colod, and one for Options.Base.
@@ -64,7 +65,11 @@ func measureLab(t *rig.TB, o rig.Options, system string, add func(figure, unit s
 		loads = append(loads, client.Load{Kind: client.UDPEcho, Name: g.Name, Host: g.IPv4, Rate: 10})
 	}
 	for range o.RoundsOr(3, 1) {
+		// Only the first VM gets new connections. Emulating them in all VMs would take the
+		// processors from the promotions.
+		connecting := harness.StartConnectingProbe(t, l)
 		add(HostLost, "ms", measureWait(t, l, loads, lab.KillNode))
+		add(NewConnection, "ms", harness.LongestWait(connecting.Stop(t)))
 		began := time.Now()
 		_, err := l.Fault(ctx, lab.Heal, "")
 		t.Must(err)
