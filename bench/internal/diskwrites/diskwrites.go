@@ -33,6 +33,7 @@ const (
 // The loads, by the names that -case takes.
 const (
 	idlePause  = "idle-pause"
+	idleWrites = "idle-writes"
 	scattered  = "scattered"
 	bulkDirect = "bulk-direct"
 	bulkCached = "bulk-cached"
@@ -42,7 +43,7 @@ const (
 
 var (
 	systems     = []string{native, qemu, careful, base, current}
-	loads       = []string{idlePause, scattered, bulkDirect, bulkCached, bulkRead, reprotect}
+	loads       = []string{idlePause, idleWrites, scattered, bulkDirect, bulkCached, bulkRead, reprotect}
 	formats     = []string{"raw", "qcow2"}
 	fileSystems = []string{"ext4", "xfs"}
 )
@@ -56,6 +57,7 @@ func (s storage) String() string { return s.format + " on " + s.fileSystem }
 type plan struct {
 	systems, loads []string
 	writes, pauses []storage // for the loads that write or read, and for idlePause
+	idle           []storage // for idleWrites
 }
 
 // makePlan reads -system and -case. Of each kind of word, none means all. But a run that names no
@@ -90,9 +92,13 @@ func makePlan(o rig.Options) (plan, error) {
 			p.writes = p.pauses
 		}
 	}
+	if p.has(idleWrites) {
+		p.idle = p.pauses
+	}
 	if !p.has(idlePause) {
 		p.pauses = nil
-	} else if len(p.loads) == 1 {
+	}
+	if !p.has(reprotect) && !slices.ContainsFunc(p.loads, isForAll) {
 		p.writes = nil
 	}
 	return p, nil
@@ -141,6 +147,13 @@ func run(ctx context.Context, o rig.Options) ([]*report.Result, error) {
 				}
 			}
 		}
+		for _, st := range p.idle {
+			for _, system := range p.systems {
+				if system == base || system == current { // the others have no daemon that writes
+					r.runLab(ctx, system, st.String()+", idle", func(t *rig.TB) { r.measureIdleWrites(t, system, st) })
+				}
+			}
+		}
 	})
 	if err != nil {
 		return nil, err
@@ -149,7 +162,7 @@ func run(ctx context.Context, o rig.Options) ([]*report.Result, error) {
 }
 
 // isForAll reports whether a load writes or reads, and needs no colod.
-func isForAll(load string) bool { return load != idlePause && load != reprotect }
+func isForAll(load string) bool { return load != idlePause && load != idleWrites && load != reprotect }
 
 // runLab keeps a failure for the result, so that it does not take the other labs' figures away.
 func (r *runner) runLab(ctx context.Context, system, what string, measure func(*rig.TB)) {
@@ -172,7 +185,7 @@ func (r *runner) add(title, system string, f figure, value float64) {
 	if r.sheets[title] == nil {
 		order := r.systems
 		if f.protectedOnly { // the first system is the reference of the ratios
-			order = slices.DeleteFunc(slices.Clone(order), func(s string) bool { return s == native || s == careful || s == qemu && f == untilProtected })
+			order = slices.DeleteFunc(slices.Clone(order), func(s string) bool { return s == native || s == careful || s == qemu && f.colodOnly })
 		}
 		r.sheets[title], r.titles = report.NewSheet(title, order...), append(r.titles, title)
 	}

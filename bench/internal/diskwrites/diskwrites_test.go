@@ -11,15 +11,17 @@ import (
 func TestPlan(t *testing.T) {
 	for _, c := range []struct {
 		options rig.Options
-		want    string // systems, number of loads, storage of the writes and of the pauses
+		want    string // systems, number of loads, storage of the writes, the pauses and the idle writes
 	}{
-		{rig.Options{}, "[native qemu qemu-250 base colod] 6 [raw on ext4 qcow2 on xfs] [raw on ext4]"},
-		{rig.Options{Quick: true}, "[colod] 6 [raw on ext4] [raw on ext4]"},
-		{rig.Options{System: "colod,native", Case: "scattered,xfs"}, "[native colod] 1 [raw on xfs qcow2 on xfs] []"},
-		{rig.Options{System: "base", Case: "idle-pause,qcow2,ext4"}, "[base] 1 [] [qcow2 on ext4]"},
+		{rig.Options{}, "[native qemu qemu-250 base colod] 7 [raw on ext4 qcow2 on xfs] [raw on ext4] [raw on ext4]"},
+		{rig.Options{Quick: true}, "[colod] 7 [raw on ext4] [raw on ext4] [raw on ext4]"},
+		{rig.Options{System: "colod,native", Case: "scattered,xfs"}, "[native colod] 1 [raw on xfs qcow2 on xfs] [] []"},
+		{rig.Options{System: "base", Case: "idle-pause,qcow2,ext4"}, "[base] 1 [] [qcow2 on ext4] []"},
+		{rig.Options{System: "colod", Case: "idle-writes"}, "[colod] 1 [] [] [raw on ext4]"},
+		{rig.Options{System: "colod", Case: "reprotect,ext4,raw"}, "[colod] 1 [raw on ext4] [] []"},
 	} {
 		p, err := makePlan(c.options)
-		if got := fmt.Sprint(p.systems, len(p.loads), p.writes, p.pauses); err != nil || got != c.want {
+		if got := fmt.Sprint(p.systems, len(p.loads), p.writes, p.pauses, p.idle); err != nil || got != c.want {
 			t.Errorf("-system %q -case %q: got %s, %v; want %s", c.options.System, c.options.Case, got, err, c.want)
 		}
 	}
@@ -34,5 +36,15 @@ func TestBusiestThreadIsNoVCPU(t *testing.T) {
 	after := map[thread]time.Duration{{vm, 10}: 140, {vm, 11}: 5900, {vm, 12}: 7, {daemon, 21}: 9030}
 	if got, want := compareThreads(before, after), (usage{77, 40, "the main thread of QEMU on a"}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
+func TestDiskCounts(t *testing.T) {
+	const withoutFlushes = "  1 2 3 4  5 6 70 8  0 10 11  12 13 14 15"
+	if got, err := parseDiskCounts(withoutFlushes + "  16 17\n"); err != nil || got != (diskCounts{70 * 512, 16}) {
+		t.Errorf("got %+v, %v", got, err)
+	}
+	if _, err := parseDiskCounts(withoutFlushes); err == nil {
+		t.Error("a kernel that counts no flushes is accepted")
 	}
 }

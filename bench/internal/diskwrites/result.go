@@ -7,14 +7,15 @@ import (
 
 // Titles of the cases.
 const (
-	idleTitle      = "Idle VM"
-	coldTitle      = "Scattered synced writes, the first ones"
-	warmTitle      = "Scattered synced writes, later"
-	atOnceTitle    = "Scattered synced writes, 8 at once"
-	directTitle    = "Bulk write with O_DIRECT"
-	cachedTitle    = "Bulk write through the guest's page cache"
-	readTitle      = "Bulk read"
-	reprotectTitle = "Takeover under scattered writes"
+	idleTitle       = "Idle VM"
+	idleWritesTitle = "Hosts' writes for an idle VM"
+	coldTitle       = "Scattered synced writes, the first ones"
+	warmTitle       = "Scattered synced writes, later"
+	atOnceTitle     = "Scattered synced writes, 8 at once"
+	directTitle     = "Bulk write with O_DIRECT"
+	cachedTitle     = "Bulk write through the guest's page cache"
+	readTitle       = "Bulk read"
+	reprotectTitle  = "Takeover under scattered writes"
 )
 
 func nameCase(title string, st storage) string { return title + " (" + st.String() + ")" }
@@ -23,6 +24,7 @@ func nameCase(title string, st storage) string { return title + " (" + st.String
 type figure struct {
 	name, unit, better string
 	protectedOnly      bool // the case has no unprotected VM
+	colodOnly          bool // nor has it QEMU's own COLO
 }
 
 var (
@@ -35,14 +37,18 @@ var (
 	p99Wait        = figure{name: "a client's p99 wait", unit: "ms", better: "less"}
 	byteRate       = figure{name: "rate", unit: "MiB/s", better: "more"}
 	longestWait    = figure{name: "a client's longest wait", unit: "ms", better: "less"}
-	untilProtected = figure{"until protected", "s", "less", true}
-	resyncRead     = figure{"read by the resync", "MiB", "less", true}
+	untilProtected = figure{"until protected", "s", "less", true, true}
+	resyncRead     = figure{"read by the resync", "MiB", "less", true, true}
+	writtenPerHour = figure{"written per hour", "MiB", "less", true, true}
+	flushesPerHour = figure{"disk flushes per hour", "", "less", true, true}
 )
 
-func leastPause(disks string) figure { return figure{"least pause with " + disks, "ms", "less", true} }
+func leastPause(disks string) figure {
+	return figure{"least pause with " + disks, "ms", "less", true, false}
+}
 
 func pauseGrowth(disks string) figure {
-	return figure{"pause with " + disks + ", of that with " + idleDisks[0].name, "", "less", true}
+	return figure{"pause with " + disks + ", of that with " + idleDisks[0].name, "", "less", true, false}
 }
 
 // summarize makes the result, with the figures that are wanted.

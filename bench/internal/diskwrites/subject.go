@@ -110,13 +110,18 @@ func (s *subject) checkpoint(t *rig.TB) (took time.Duration) {
 			_, err := s.daemon().Do(ctx, s.status.Pair, pair.OpCheckpoint, api.OpRequest{})
 			return err
 		})
-		st, err := s.lab.Status(t.Context())
-		t.Must(err)
-		if st.Generation != s.status.Generation || !st.Protected() {
-			t.Fatalf("the protection was interrupted: %s, %s%s", st.State, st.Reason, s.lab.Logs(15))
-		}
+		s.checkProtected(t)
 	}
 	return took
+}
+
+// checkProtected fails if colod's protection of the VM was interrupted.
+func (s *subject) checkProtected(t *rig.TB) {
+	st, err := s.lab.Status(t.Context())
+	t.Must(err)
+	if st.Generation != s.status.Generation || !st.Protected() {
+		t.Fatalf("the protection was interrupted: %s, %s%s", st.State, st.Reason, s.lab.Logs(15))
+	}
 }
 
 // measureLeastPause takes n checkpoints, and returns the shortest pause in ms.

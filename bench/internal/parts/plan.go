@@ -26,6 +26,7 @@ var plan = []part{
 	{"recovery", 450 * time.Second, choose(scale.Benchmark, "recovery,disks", ""), nil},
 	{"site", 300 * time.Second, measureSite, []table{siteTable}},
 	{"disk-writes", 500 * time.Second, choose(diskwrites.Benchmark, "scattered,bulk-direct,bulk-cached,reprotect,raw,ext4", "native,qemu,qemu-250,colod"), []table{bulkTable, scatteredTable}},
+	{"idle-writes", 120 * time.Second, choose(diskwrites.Benchmark, "idle-writes,raw,ext4", "colod"), []table{idleWritesTable}},
 	{"throughput", 1000 * time.Second, services.MeasureLoads, []table{throughputTable}},
 	{"line", 900 * time.Second, choose(lossy.Benchmark, "", ""), []table{lineTable, crossTable}},
 	{"comparator", 90 * time.Second, measureComparator, []table{comparatorTable}},
@@ -120,6 +121,15 @@ var scatteredTable = table{
 		{"8 writers", "Scattered synced writes, 8", "writes"}, {"until protected", "Takeover", "until protected"},
 	}}},
 	goals: []goal{{"syncs per write", []string{single, "syncs on"}}, {"busiest thread, of QEMU", []string{single, "busiest"}}},
+}
+
+var idleWritesTable = table{
+	place: 11, name: "idle-writes", title: "What an idle VM makes a host write",
+	how:     "The VM has one raw image on ext4, and no clients. The kernel counts for 30 s at each host's disk, and the higher count is shown.",
+	systems: []system{colod, earlier},
+	rows: []row{{"idle", []cell{
+		{"written per hour", "Hosts' writes", "written per hour"}, {"disk flushes per hour", "Hosts' writes", "disk flushes per hour"},
+	}}},
 }
 
 var priceTable = table{

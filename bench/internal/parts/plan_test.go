@@ -31,7 +31,7 @@ func TestEarlierReleaseHasALineOnlyIfMeasured(t *testing.T) {
 // TestBaseIsCheckedInEachTable: a table that has the base's line keeps the name and the direction
 // that the check needs.
 func TestBaseIsCheckedInEachTable(t *testing.T) {
-	for _, tab := range []table{siteTable, sizesTable, bulkTable, scatteredTable, throughputTable, lineTable, crossTable} {
+	for _, tab := range []table{siteTable, sizesTable, bulkTable, scatteredTable, idleWritesTable, throughputTable, lineTable, crossTable} {
 		c := tab.rows[0].cells[0]
 		sheet := report.NewSheet(c.casePrefix, tab.systems[0].name, "base")
 		sheet.Add(tab.systems[0].name, c.figure, "", "less", 30)
