@@ -45,7 +45,7 @@ func TestGoalsCompareWithinARound(t *testing.T) {
 	want := []report.Goal{
 		{Text: UploadTitle + ": " + Share, Want: 0.9, Got: 0.75, Rounds: 3},
 		{Text: UploadTitle + ": " + MoreTimeouts, Want: 1, Got: 1, Most: true, Reached: true},
-		{Text: WorstCell, Want: 0.8, Got: 0.5, Rounds: 3},
+		{Text: WorstCell, Want: 0.9, Got: 0.5, Rounds: 3},
 	}
 	if !slices.Equal(r.Goals, want) {
 		t.Errorf("got %+v, want %+v", r.Goals, want)

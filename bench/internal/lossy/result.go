@@ -79,6 +79,9 @@ func newResult() *report.Result {
 // WorstCell is the text of the goal that all cells of the cross share.
 const WorstCell = "the worst cell of the cross: " + Share
 
+// leastShare is the wanted rate on each bad line, as a share of the unprotected VM's rate.
+const leastShare = 0.9
+
 // addGoals adds those of the wanted figures that were measured.
 func addGoals(r *report.Result) {
 	for _, c := range []struct {
@@ -86,14 +89,13 @@ func addGoals(r *report.Result) {
 		most         float64
 	}{{RouterTitle, MoreCheckpoints, 2}, {UploadTitle, MoreTimeouts, 1}} {
 		if f, ok := r.Find(c.title, current, Share); ok {
-			r.AtLeast(c.title+": "+Share, 0.9, f.Median, "")
+			r.AtLeast(c.title+": "+Share, leastShare, f.Median, "")
 			harness.MarkRatio(r, len(f.Rounds))
 		}
 		if f, ok := r.Find(c.title, current, c.count); ok {
 			r.AtMost(c.title+": "+c.count, c.most, f.Median, "")
 		}
 	}
-	const leastShare = 0.8
 	var shares []float64
 	var low []string
 	rounds := 0

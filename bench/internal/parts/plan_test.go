@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"colod/bench/internal/lossy"
 	"colod/bench/load"
 	"colod/bench/report"
 )
@@ -51,4 +52,20 @@ func TestDataPathTablesShowTheirGoals(t *testing.T) {
 	}
 	checkReport(t, bytesTable.fill([]*report.Result{r}), "| download | colod | 1 | 5 |", "| download at 1 Gbit/s | colod | 1 | 0.95 |")
 	checkReport(t, requestsTable.fill([]*report.Result{r}), "| p99, µs |", "| TCP | colod | 1 | 331 |")
+}
+
+// TestLineTableShowsRatesAndGoals: both lossy cases have their rows, and each finds its own goal.
+func TestLineTableShowsRatesAndGoals(t *testing.T) {
+	r := &report.Result{}
+	for title, share := range map[string]float64{lossy.RouterTitle: 0.95, lossy.UploadTitle: 0.85} {
+		sheet := report.NewSheet(title, "native", "colod")
+		sheet.Add("native", lossy.Rate, "Mbit/s", "more", 20)
+		sheet.Add("colod", lossy.Rate, "Mbit/s", "more", 20*share)
+		sheet.Add("colod", lossy.Share, "", "more", share)
+		r.Cases = append(r.Cases, sheet.Case())
+		r.AtLeast(title+": "+lossy.Share, 0.9, share, "")
+	}
+	checkReport(t, lineTable.fill([]*report.Result{r}),
+		"| routed download, 0.5 % loss | colod | 1 | 19 | 0.95 |", "| upload, 2 % loss | colod | 1 | 17 | 0.85 |", "|  | unprotected | 1 | 20 |",
+		"| routed download: rate, of unprotected | at least 0.9 | 0.95  | reached |", "| upload: rate, of unprotected | at least 0.9 | 0.85  | **missed** |")
 }
