@@ -17,13 +17,17 @@ const intro = "Written by `make bench`. Values are medians, with the lowest and 
 const leastRounds = 3
 
 // Markdown is the report of some results, without plots.
-func Markdown(results []*Result) string { return markdown(results, "", nil) + formatBaseCheck(results) }
+func Markdown(results []*Result) string {
+	return markdown(results, "", nil, nil) + formatBaseCheck(results)
+}
 
-// markdown is the report of all results. plots are their pictures by result, which it refers to as
-// dir/NAME.
-func markdown(results []*Result, dir string, plots map[*Result][]Plot) string {
+// markdown is the report of all results. It opens with the pictures of opening, and plots are the
+// others by result. It refers to both as dir/NAME.
+func markdown(results []*Result, dir string, opening []Plot, plots map[*Result][]Plot) string {
 	var b strings.Builder
-	b.WriteString("# Benchmarks of colod\n\n" + intro + "\n")
+	b.WriteString("# Benchmarks of colod\n\n")
+	writePlots(&b, dir, opening)
+	b.WriteString(intro + "\n")
 	if len(results) == 0 {
 		return b.String() + "\nThere are no results yet.\n"
 	}
@@ -62,6 +66,12 @@ func markdown(results []*Result, dir string, plots map[*Result][]Plot) string {
 		r.markdown(&b, dir, plots[r])
 	}
 	return b.String()
+}
+
+func writePlots(b *strings.Builder, dir string, plots []Plot) {
+	for _, p := range plots {
+		fmt.Fprintf(b, "![%s](%s/%s)\n\n", p.Title, dir, p.Name)
+	}
 }
 
 func sortByTable(results []*Result) []*Result {
@@ -147,9 +157,7 @@ func (r *Result) markdown(b *strings.Builder, dir string, plots []Plot) {
 		r.writeTable(b)
 		return
 	}
-	for _, p := range plots {
-		fmt.Fprintf(b, "![%s](%s/%s)\n\n", p.Title, dir, p.Name)
-	}
+	writePlots(b, dir, plots)
 	for _, c := range r.Cases {
 		fmt.Fprintf(b, "### %s\n\n| |", c.Name)
 		for _, s := range c.Systems {

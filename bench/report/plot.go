@@ -265,11 +265,18 @@ func (r *Result) ratios() (Plot, error) {
 	return Plot{r.Name + "-ratios.svg", title, svg}, err
 }
 
-// render draws the picture. Text stays text in the reader's own fonts, so the file needs nothing
-// else.
+// render returns the SVG of one plot.
 func render(p *plot.Plot, height vg.Length) ([]byte, error) {
-	c := vgsvg.New(plotWidth, height)
-	p.Draw(draw.Crop(draw.New(c), 0, -0.6*vg.Centimeter, 0, -0.2*vg.Centimeter))
+	return renderCanvas(plotWidth, height, func(c draw.Canvas) {
+		p.Draw(draw.Crop(c, 0, -0.6*vg.Centimeter, 0, -0.2*vg.Centimeter))
+	})
+}
+
+// renderCanvas returns the SVG of what paint draws. Text stays text in the reader's own fonts, so
+// the file needs nothing else.
+func renderCanvas(width, height vg.Length, paint func(draw.Canvas)) ([]byte, error) {
+	c := vgsvg.New(width, height)
+	paint(draw.New(c))
 	var b bytes.Buffer
 	if _, err := c.WriteTo(&b); err != nil {
 		return nil, fmt.Errorf("write a plot: %w", err)

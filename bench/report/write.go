@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 )
 
 // WriteAll writes the report of results: file as Markdown, and its plots into the directory plots
@@ -30,18 +31,27 @@ func WriteAll(file string, results []*Result) error {
 		}
 	}
 	shown, plots := hideBase(results), map[*Result][]Plot{}
+	opening, err := plotHeadlines(shown)
+	if err != nil {
+		return fmt.Errorf("plot the headline figures: %w", err)
+	}
+	all := slices.Clone(opening)
 	for _, r := range shown {
+		if r.Table > 0 { // it is shown without plots
+			continue
+		}
 		if plots[r], err = r.Plots(); err != nil {
 			return fmt.Errorf("plots of %s: %w", r.Name, err)
 		}
-		for _, p := range plots[r] {
-			if err := os.MkdirAll(dir, 0o755); err != nil {
-				return err
-			}
-			if err := os.WriteFile(filepath.Join(dir, p.Name), p.SVG, 0o644); err != nil {
-				return err
-			}
+		all = append(all, plots[r]...)
+	}
+	for _, p := range all {
+		if err := os.MkdirAll(dir, 0o755); err != nil {
+			return err
+		}
+		if err := os.WriteFile(filepath.Join(dir, p.Name), p.SVG, 0o644); err != nil {
+			return err
 		}
 	}
-	return os.WriteFile(file, []byte(markdown(shown, sub, plots)+formatBaseCheck(results)), 0o644)
+	return os.WriteFile(file, []byte(markdown(shown, sub, opening, plots)+formatBaseCheck(results)), 0o644)
 }
