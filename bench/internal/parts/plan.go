@@ -27,7 +27,7 @@ var plan = []part{
 	{"site", 300 * time.Second, measureSite, []table{siteTable}},
 	{"disk-writes", 500 * time.Second, choose(diskwrites.Benchmark, "scattered,bulk-direct,bulk-cached,reprotect,raw,ext4", "native,qemu,qemu-250,colod"), []table{bulkTable, scatteredTable}},
 	{"idle-writes", 120 * time.Second, choose(diskwrites.Benchmark, "idle-writes,raw,ext4", "colod"), []table{idleWritesTable}},
-	{"throughput", 1000 * time.Second, services.MeasureLoads, []table{throughputTable}},
+	{"throughput", 1250 * time.Second, services.MeasureLoads, []table{throughputTable}},
 	{"line", 900 * time.Second, choose(lossy.Benchmark, "", ""), []table{lineTable, crossTable}},
 	{"comparator", 90 * time.Second, measureComparator, []table{comparatorTable}},
 	{"data-path", 60 * time.Second, measureDataPath, []table{bytesTable, requestsTable}},
@@ -149,9 +149,22 @@ func makePriceRow(title, load string) row {
 var throughputTable = table{
 	place: 4, name: "throughput", title: "Debian's services",
 	how: "Real clients use an emulated Debian, on a wire without a limit. A checkpoint's *length* runs from the pause until the secondary has loaded it. " +
-		"[Will it fit?](../docs/sizing.md#which-services-fit) describes the loads.",
-	systems: []system{{"lockstep", "colod"}, earlier, {"native", "unprotected"}},
+		"[Will it fit?](../docs/sizing.md#which-services-fit) describes the loads. " +
+		"*Two at once* is the slower of two unprotected VMs that do the same work, so it shows the cost of sharing the processors. " +
+		"The ratios and goals are for many clients. mqtt, sip and wireguard send at a fixed rate, so they have none.",
+	systems: []system{{"lockstep", "colod"}, earlier, {"native", "unprotected"}, twoAtOnce},
 	rows:    makeServiceRows(),
+	goals:   makeServiceGoals(),
+}
+
+// twoAtOnce has a line only for the loads that have a rate.
+var twoAtOnce = system{services.TwoAtOnce, "two at once"}
+
+func makeServiceGoals() (goals []goal) {
+	for name, title := range services.ListLoadsWithRate {
+		goals = append(goals, goal{name + ": " + services.ShareOfUnprotected, []string{title, services.ShareOfUnprotected}})
+	}
+	return goals
 }
 
 func makeServiceRows() (rows []row) {
@@ -160,6 +173,7 @@ func makeServiceRows() (rows []row) {
 			{"divergences per 100 operations", title, "of them for a difference"}, {"pause", title, "mean pause"}, {"length", title, "mean length of a checkpoint"},
 			{"wait", title, "mean wait"}, {"one client", title, "operations of one client"}, {"its wait", title, "mean wait of one client"},
 			{"many clients", title, "operations of many clients"},
+			{"of unprotected", title, services.ShareOfUnprotected}, {"of two at once", title, services.ShareOfTwoAtOnce},
 		}})
 	}
 	return rows

@@ -1,10 +1,12 @@
 package parts
 
 import (
+	"maps"
 	"strings"
 	"testing"
 
 	"colod/bench/internal/lossy"
+	"colod/bench/internal/services"
 	"colod/bench/load"
 	"colod/bench/report"
 )
@@ -38,6 +40,23 @@ func TestBaseIsCheckedInEachTable(t *testing.T) {
 		sheet.Add(tab.systems[0].name, c.figure, "", "less", 30)
 		sheet.Add("base", c.figure, "", "less", 20)
 		checkReport(t, tab.fill([]*report.Result{{Cases: []report.Case{sheet.Case()}}}), c.column+" **30** (20)")
+	}
+}
+
+// TestOnlyServicesWithRateHaveGoal: a paced load has neither a goal nor a line for two VMs at once.
+func TestOnlyServicesWithRateHaveGoal(t *testing.T) {
+	titles := maps.Collect(services.ListLoads)
+	sheet := report.NewSheet(titles["nfs"], "lockstep", services.TwoAtOnce)
+	sheet.Add("lockstep", services.ShareOfUnprotected, "", "more", 0.4)
+	sheet.Add("lockstep", services.ShareOfTwoAtOnce, "", "more", 0.5)
+	sheet.Add(services.TwoAtOnce, services.ShareOfUnprotected, "", "more", 0.8)
+	r := &report.Result{Cases: []report.Case{sheet.Case()}}
+	r.AtLeast(titles["nfs"]+": "+services.ShareOfUnprotected, 0.8, 0.4, "")
+	table := throughputTable.fill([]*report.Result{r})
+	checkReport(t, table, "| nfs | colod | 1 | 0.4 | 0.5 |", "| two at once | 1 | 0.8 |  |",
+		"| nfs: rate, of unprotected | at least 0.8 | 0.4  | **missed** |", "| smb: rate, of unprotected |  | nothing | **missed** |")
+	if text := report.Markdown([]*report.Result{table}); strings.Contains(text, "sip: ") || strings.Contains(text, "two at once | not run") {
+		t.Errorf("a line too many:\n%s", text)
 	}
 }
 

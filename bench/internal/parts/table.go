@@ -45,7 +45,7 @@ func (t table) fill(results []*report.Result) *report.Result {
 	for _, r := range t.rows {
 		c := report.Case{Name: r.title}
 		for _, s := range t.systems {
-			if line := r.fillLine(results, s); s != earlier || line.Rounds > 0 {
+			if line := r.fillLine(results, s); line.Rounds > 0 || s != earlier && s != twoAtOnce {
 				c.Systems = append(c.Systems, line)
 			}
 		}

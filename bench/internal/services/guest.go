@@ -31,17 +31,17 @@ type guest struct {
 	confirmations io.Reader
 }
 
-// bootGuest returns when all servers run, and the guest is protected unless the system is native.
+// bootGuest returns when all servers run, and the guest is protected if the system protects it.
 func bootGuest(t *rig.TB, opt lab.Options, disk, system string) *guest {
-	began := time.Now()
+	began, g := time.Now(), &guest{disk: disk, system: system, logins: map[string]time.Duration{}}
 	opt.Own, opt.Memory = &lab.Own{Image: filepath.Join(disk, "disk.qcow2")}, "768M"
-	opt.Native, opt.Defaults = system == native, system != native
+	opt.Native, opt.Defaults = !g.isProtected(), g.isProtected()
 	if system == epoch || system == adaptive {
 		opt.Mode = system
 	}
 	l, err := vmlab.Up(t, opt)
 	t.Must(err)
-	g := &guest{Lab: l, disk: disk, system: system, logins: map[string]time.Duration{}}
+	g.Lab = l
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	// A login before the end of the boot waits for it. The units' processes then still have to open
@@ -51,7 +51,7 @@ func bootGuest(t *rig.TB, opt lab.Options, disk, system string) *guest {
 	if err != nil {
 		t.Fatalf("wait for the guest's servers: %v: %s", err, out)
 	}
-	if system != native {
+	if g.isProtected() {
 		g.awaitProtected(t, 0)
 	}
 	t.Logf("%s: the guest is ready after %.0f s: %s", system, time.Since(began).Seconds(), out)
@@ -76,6 +76,8 @@ func (g *guest) warmUp(t *rig.TB, l load, clients int) time.Duration {
 	}
 	return g.logins[key]
 }
+
+func (g *guest) isProtected() bool { return g.system != native && g.system != TwoAtOnce }
 
 func (g *guest) isBase() bool { return strings.HasPrefix(g.system, base) }
 
@@ -135,7 +137,7 @@ func (g *guest) awaitProtected(t *rig.TB, after uint64) *lab.Status {
 // findProcessor returns the thread that runs the primary's processor, or the unprotected guest's.
 func (g *guest) findProcessor(t *rig.TB) processor {
 	node := lab.NodeA
-	if g.system != native {
+	if g.isProtected() {
 		node = g.awaitProtected(t, 0).Speaker
 	}
 	pid, err := g.VM(node)

@@ -64,6 +64,11 @@ type outcome struct {
 	setup time.Duration // before the first operation
 }
 
+// computeRate returns the operations per second of a run of this length, without its setup.
+func (o outcome) computeRate(length time.Duration) float64 {
+	return float64(len(o.waits)) / (length - o.setup).Seconds()
+}
+
 var errNoOperation = errors.New("no operation went right")
 
 // parseOutcome reads the lines of clients.sh.

@@ -3,6 +3,7 @@ package services
 import (
 	"fmt"
 
+	"colod/bench/internal/harness"
 	"colod/bench/report"
 )
 
@@ -13,6 +14,8 @@ func (r *runner) summarize() *report.Result {
 		How: []string{
 			"One Debian 12 with 1 processor and 768 MiB runs all servers with Debian's settings. The daemons have the shipped defaults, with TLS and etcd. " +
 				"Each load runs for 2 s before its first round.",
+			"The system " + TwoAtOnce + " is the slower of two unprotected VMs that do the same work at once, each with its own clients. " +
+				"The shares compare the rates of many clients. A paced load has no rate to compare.",
 			fmt.Sprintf("In a takeover the clients run for %s, and the primary's VM is killed after %s.", takeoverLength, lossAfter),
 		},
 		Limits: []string{
@@ -30,6 +33,10 @@ func (r *runner) summarize() *report.Result {
 		}
 	}
 	for _, l := range loads {
+		if f, ok := res.Find(l.title, lockstep, ShareOfUnprotected); ok {
+			res.AtLeast(l.title+": "+ShareOfUnprotected, wantedShare, f.Median, "")
+			harness.MarkRatio(res, len(f.Rounds))
+		}
 		if f, ok := res.Find(l.title, lockstep, medianWait); ok && f.Ratio > 0 && l.name == "wireguard" {
 			res.AtMost(l.title+": median, of the unprotected guest's", 3, f.Ratio, "")
 		}

@@ -33,7 +33,11 @@ const (
 	adaptive = "adaptive"
 )
 
-var systems = []string{native, base, lockstep, epoch, adaptive}
+// TwoAtOnce is the system of two unprotected VMs that do the same work at once. One of them is the
+// VM of the system native.
+const TwoAtOnce = "two-at-once"
+
+var systems = []string{native, TwoAtOnce, base, lockstep, epoch, adaptive}
 
 // takeoverCase is the case that is no load.
 const takeoverCase = "takeover"
@@ -49,6 +53,15 @@ func caseNames() (names []string) {
 func ListLoads(yield func(name, title string) bool) {
 	for _, l := range loads {
 		if !yield(l.name, l.title) {
+			return
+		}
+	}
+}
+
+// ListLoadsWithRate is like ListLoads, but leaves out the paced loads.
+func ListLoadsWithRate(yield func(name, title string) bool) {
+	for _, l := range loads {
+		if !l.paced && !yield(l.name, l.title) {
 			return
 		}
 	}
@@ -74,6 +87,9 @@ func run(ctx context.Context, o rig.Options) ([]*report.Result, error) {
 	}
 	r := &runner{Options: o, sheets: map[string]*report.Sheet{}}
 	r.loads = slices.DeleteFunc(slices.Clone(loads), func(l load) bool { return !o.Wants(l.name) })
+	if !slices.ContainsFunc(r.loads, func(l load) bool { return !l.paced }) {
+		chosen = slices.DeleteFunc(chosen, func(system string) bool { return system == TwoAtOnce })
+	}
 	err = rig.Run(ctx, "services", o.Log, func(t *rig.TB) {
 		t.Must(vmlab.Sweep(ctx, o.Log))
 		disk, program := makeDisk(t), vmlab.Program(t)
@@ -99,7 +115,7 @@ func run(ctx context.Context, o rig.Options) ([]*report.Result, error) {
 		}
 		r.measureInTurns(t, guests)
 		for _, g := range guests {
-			if g.system != native && r.Wants(takeoverCase) {
+			if g.isProtected() && r.Wants(takeoverCase) {
 				g.setIdle(t, false)
 				r.measureTakeovers(t, g)
 				t.Must(vmlab.Down(g.Lab))
@@ -119,15 +135,18 @@ func chooseSystems(o rig.Options) ([]string, error) {
 	case o.Quick:
 		return []string{lockstep}, nil
 	case o.Base != "":
-		return []string{native, base, lockstep}, nil
+		return []string{native, TwoAtOnce, base, lockstep}, nil
 	default:
-		return []string{native, lockstep}, nil
+		return []string{native, TwoAtOnce, lockstep}, nil
 	}
 	chosen := strings.Split(o.System, ",")
 	for _, system := range chosen {
 		if !slices.Contains(systems, system) {
 			return nil, fmt.Errorf("no system %q: want some of %v", system, systems)
 		}
+	}
+	if slices.Contains(chosen, TwoAtOnce) && !slices.Contains(chosen, native) {
+		return nil, fmt.Errorf("the system %s uses the VM of %s: add %[2]s to -system", TwoAtOnce, native)
 	}
 	return chosen, nil
 }
@@ -149,27 +168,43 @@ func makeDisk(t *rig.TB) string {
 
 const rounds = 3
 
-// measureInTurns loads one guest at a time, while the others are idle. They take turns for each
+// measureInTurns loads one system at a time, while the others are idle. They take turns for each
 // load, because the speed of a shared machine changes within minutes. The order rotates with the
 // rounds.
 func (r *runner) measureInTurns(t *rig.TB, guests []*guest) {
 	for round := range r.RoundsOr(rounds, 1) {
 		for _, l := range r.loads {
-			for turn := range guests {
-				g := guests[(round+turn)%len(guests)]
-				g.setIdle(t, false)
-				for _, clients := range l.listClients() {
-					if clients == l.clients || !g.isBase() {
-						r.measureLoad(t, g, l, clients)
-					}
-				}
-				g.setIdle(t, true)
-			}
+			r.measureRound(t, guests, l, round)
 		}
 		if r.Save != nil {
 			t.Must(r.Save([]*report.Result{r.summarize()}))
 		}
 	}
+}
+
+// measureRound gives each system one turn with a load.
+func (r *runner) measureRound(t *rig.TB, guests []*guest, l load, round int) {
+	rates := map[string]float64{} // of many clients, by system
+	for turn := range guests {
+		g := guests[(round+turn)%len(guests)]
+		if g.system == TwoAtOnce {
+			if !l.paced {
+				rates[g.system] = r.measureTwoAtOnce(t, l, guests[slices.Index(r.systems, native)], g)
+			}
+			continue
+		}
+		g.setIdle(t, false)
+		for _, clients := range l.listClients() {
+			if g.isBase() && clients != l.clients {
+				continue
+			}
+			if rate := r.measureLoad(t, g, l, clients); clients > 1 && !g.isBase() {
+				rates[g.system] = rate
+			}
+		}
+		g.setIdle(t, true)
+	}
+	r.addShares(l, rates)
 }
 
 // Figures of a load.
@@ -192,10 +227,22 @@ const (
 	manyRate = "operations of many clients"
 )
 
-func (r *runner) measureLoad(t *rig.TB, g *guest, l load, clients int) {
-	system := g.system
+// prepareRun warms a load up, and returns for how long its clients must run.
+func (r *runner) prepareRun(t *rig.TB, g *guest, l load, clients int) time.Duration {
 	// pgbench counts its logins as a part of its time, and in epochs they can take all of it.
-	length := max((r.EachOr(15*time.Second, 4*time.Second) + g.warmUp(t, l, clients)).Truncate(time.Second), time.Second)
+	return max((r.EachOr(15*time.Second, 4*time.Second) + g.warmUp(t, l, clients)).Truncate(time.Second), time.Second)
+}
+
+// checkOutcome fails the run if operations have failed that must not.
+func checkOutcome(t *rig.TB, l load, system string, o outcome) {
+	if len(o.bad) > 0 && !l.datagrams {
+		t.Errorf("%s, %s: %d operations failed, the first: %s", l.name, system, len(o.bad), o.bad[0])
+	}
+}
+
+// measureLoad records the figures of one run, and returns its operations per second.
+func (r *runner) measureLoad(t *rig.TB, g *guest, l load, clients int) float64 {
+	system, length := g.system, r.prepareRun(t, g, l, clients)
 	vCPU, began := g.findProcessor(t), time.Now()
 	var o outcome
 	lost, err := vCPU.measureLoss(func() {
@@ -204,28 +251,26 @@ func (r *runner) measureLoad(t *rig.TB, g *guest, l load, clients int) {
 		t.Must(err)
 	})
 	t.Must(err)
-	began, length = began.Add(o.setup), length-o.setup
-	took, n := time.Since(began), float64(len(o.waits))
-	if len(o.bad) > 0 && !l.datagrams {
-		t.Errorf("%s, %s: %d operations failed, the first: %s", l.name, system, len(o.bad), o.bad[0])
-	}
+	began = began.Add(o.setup)
+	took, n, perSecond := time.Since(began), float64(len(o.waits)), o.computeRate(length)
+	checkOutcome(t, l, system, o)
 	add := r.adder(l.title, system)
 	if !l.paced && clients == 1 {
-		add(loneRate, "/s", "more", n/length.Seconds())
+		add(loneRate, "/s", "more", perSecond)
 		add(loneWait, "ms", "less", sum(o.waits)/n)
 	} else if !l.paced {
-		add(manyRate, "/s", "more", n/length.Seconds())
+		add(manyRate, "/s", "more", perSecond)
 	}
 	if clients != l.clients {
-		return
+		return perSecond
 	}
-	add(rate, "/s", "more", n/length.Seconds())
+	add(rate, "/s", "more", perSecond)
 	add(meanWait, "ms", "less", sum(o.waits)/n)
 	add(medianWait, "ms", "less", report.Median(o.waits))
 	add(longWait, "ms", "less", report.Percentile(o.waits, 99))
 	add(failed, "", "less", float64(len(o.bad)))
 	var c cost
-	if system != native {
+	if g.isProtected() {
 		c = g.costSince(t, began)
 		add(checkpoints, "", "less", 100*float64(c.checkpoints)/n)
 		add(differences, "", "less", 100*float64(c.differences)/n)
@@ -241,6 +286,7 @@ func (r *runner) measureLoad(t *rig.TB, g *guest, l load, clients int) {
 	}
 	t.Logf("%s, %s: %.0f operations, median %.1f ms, %d failed; %d checkpoints (%d for a difference), paused %s, lost %s", l.name, system, n,
 		report.Median(o.waits), len(o.bad), c.checkpoints, c.differences, c.paused.Round(time.Millisecond), lost.Round(time.Millisecond))
+	return perSecond
 }
 
 // adder returns the function that records a system's figures of a case.

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"colod/bench/report"
 	"colod/bench/rig"
 )
 
@@ -52,10 +53,36 @@ func TestLossIsTimeWithoutWork(t *testing.T) {
 
 func TestChooseSystems(t *testing.T) {
 	for want, o := range map[string]rig.Options{
-		"native lockstep": {}, "native base lockstep": {Base: "bbf56c3f"}, "lockstep": {Quick: true}, "epoch native": {System: "epoch,native", Quick: true}, "": {System: "base,qemu"},
+		"native two-at-once lockstep": {}, "native two-at-once base lockstep": {Base: "bbf56c3f"}, "lockstep": {Quick: true},
+		"epoch native": {System: "epoch,native", Quick: true}, "": {System: "base,qemu"},
 	} {
 		if got, err := chooseSystems(o); strings.Join(got, " ") != want || (err != nil) != (want == "") {
 			t.Errorf("%+v: %v, %v; want %q", o, got, err, want)
 		}
+	}
+	if _, err := chooseSystems(rig.Options{System: "two-at-once,lockstep"}); err == nil {
+		t.Error("two-at-once is accepted without the VM of native")
+	}
+}
+
+// TestSharesAreOfOneRound: a share is the median of the rounds' ratios, and a missed goal is kept.
+func TestSharesAreOfOneRound(t *testing.T) {
+	l := loads[0]
+	r := &runner{systems: []string{native, TwoAtOnce, lockstep}, sheets: map[string]*report.Sheet{}}
+	r.addShares(l, map[string]float64{native: 100, TwoAtOnce: 80, lockstep: 60})
+	r.addShares(l, map[string]float64{native: 200, TwoAtOnce: 100, lockstep: 50})
+	r.addShares(l, map[string]float64{native: 10, TwoAtOnce: 10, lockstep: 9})
+	r.addShares(loads[1], map[string]float64{lockstep: 9}) // nothing to compare with
+	res := r.summarize()
+	for _, want := range []struct {
+		system, figure string
+		median         float64
+	}{{lockstep, ShareOfUnprotected, 0.6}, {TwoAtOnce, ShareOfUnprotected, 0.8}, {lockstep, ShareOfTwoAtOnce, 0.75}} {
+		if f, _ := res.Find(l.title, want.system, want.figure); f.Median != want.median {
+			t.Errorf("got %v, want %+v", f.Median, want)
+		}
+	}
+	if want := []report.Goal{{Text: l.title + ": " + ShareOfUnprotected, Want: 0.8, Got: 0.6, Rounds: 3}}; !slices.Equal(res.Goals, want) {
+		t.Errorf("the goals are %+v, want %+v", res.Goals, want)
 	}
 }
