@@ -40,7 +40,8 @@ var remedies = map[string]string{
 // formatTable returns the manual's table of services.
 func formatTable(t *testing.T, res *report.Result) string {
 	var b strings.Builder
-	b.WriteString("| service and clients | divergences per 100 operations | time added to an operation | one client, per second | many clients, per second | why, and what helps |\n|---|---|---|---|---|---|\n")
+	b.WriteString("| service and clients | divergences per 100 operations | time, protected | time, unprotected | " +
+		"per second, protected | per second, unprotected | why, and what helps |\n|---|--:|--:|--:|--:|--:|---|\n")
 	for _, l := range loads {
 		find := func(system, figure string) float64 {
 			f, ok := res.Find(l.name, system, figure)
@@ -49,16 +50,15 @@ func formatTable(t *testing.T, res *report.Result) string {
 			}
 			return f.Median
 		}
-		beside := func(figure string) string {
-			return fmt.Sprintf("%s (%s)", formatNumber(find("colod", figure)), formatNumber(find("unprotected", figure)))
+		formatBoth := func(figure, unit string) string {
+			return formatNumber(find("colod", figure)) + unit + " | " + formatNumber(find("unprotected", figure)) + unit
 		}
-		wait, rates := "wait", "|"
+		wait, rates := "wait", "– | –"
 		if !l.paced {
-			wait, rates = "its wait", beside("one client")+" | "+beside("many clients")
+			wait, rates = "its wait", formatBoth("many clients", "")
 		}
-		alone := find("unprotected", wait)
-		fmt.Fprintf(&b, "| %s | %.0f | %s ms (on top of %s ms) | %s | %s |\n", l.title, find("colod", "divergences per 100 operations"),
-			formatNumber(find("colod", wait)-alone), formatNumber(alone), rates, remedies[l.name])
+		fmt.Fprintf(&b, "| %s | %.0f | %s | %s | %s |\n", l.title, find("colod", "divergences per 100 operations"),
+			formatBoth(wait, " ms"), rates, remedies[l.name])
 	}
 	return b.String()
 }
