@@ -17,6 +17,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/internal/lab"
 	"colod/internal/lab/workload/client"
+	"colod/internal/util/bounded"
 )
 
 // guest is the Debian with all servers, in a lab.
@@ -48,6 +49,10 @@ func bootGuest(t *rig.TB, opt lab.Options, disk, system string) *guest {
 	// their ports.
 	const booted = `systemctl is-system-running --wait || systemctl --failed; until ss -Hlnt sport 502 | grep -q .; do sleep 0.5; done`
 	out, err := g.makeLogin(ctx, booted).CombinedOutput()
+	// On a busy machine the lab is up before the VM's sshd listens.
+	for isLoginFailure(err) && bounded.Sleep(ctx, 2*time.Second) == nil {
+		out, err = g.makeLogin(ctx, booted).CombinedOutput()
+	}
 	if err != nil {
 		t.Fatalf("wait for the guest's servers: %v: %s", err, out)
 	}
@@ -56,6 +61,12 @@ func bootGuest(t *rig.TB, opt lab.Options, disk, system string) *guest {
 	}
 	t.Logf("%s: the guest is ready after %.0f s: %s", system, time.Since(began).Seconds(), out)
 	return g
+}
+
+// isLoginFailure reports whether ssh itself has failed, which ssh(1) reports as status 255.
+func isLoginFailure(err error) bool {
+	exit, ok := errors.AsType[*exec.ExitError](err)
+	return ok && exit.ExitCode() == 255
 }
 
 func (g *guest) runClients(t *rig.TB, load string, clients int, length time.Duration) (outcome, error) {
