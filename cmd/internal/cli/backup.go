@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os/signal"
 	"reflect"
 	"slices"
@@ -91,9 +92,13 @@ Without FILE, the VM is backed up there now, into _requested, which pushes out n
 			case series && (o.Base != "" || o.Replace):
 				return usageError(errors.New("backups with --keep are whole ones with new names: leave out --base and --replace"))
 			}
-			// A user who may not read the configuration can still make backups.
-			if cfg, err := config.LoadToExtend(file); err == nil {
+			switch cfg, err := config.LoadToExtend(file); {
+			case err == nil:
 				o.StateDir = cfg.StateDir
+			case errors.Is(err, fs.ErrPermission): // an ordinary user may make backups too
+			case errors.Is(err, fs.ErrNotExist) && file == defaultConfig: // as with a lab's --socket
+			default:
+				o.ConfigErr = err
 			}
 			if o.To = args[len(args)-1]; all {
 				return c.finishBackups(c.backupRunner().TakeAll(ctx, o))

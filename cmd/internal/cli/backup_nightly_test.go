@@ -124,25 +124,48 @@ func TestRequestedBackupsLeaveTheNights(t *testing.T) {
 	}
 }
 
-// TestKeepAsksTheHostsStateDir has a VM that runs from the oldest backup, on a host whose state_dir
-// is not the usual one.
-func TestKeepAsksTheHostsStateDir(t *testing.T) {
-	state, nas := t.TempDir(), t.TempDir()
-	raw, file := filepath.Join(state, "raw"), filepath.Join(state, "colod.yaml")
-	must.OK(t, os.WriteFile(raw, make([]byte, 1<<20), 0o600))
-	must.OK(t, os.WriteFile(file, []byte("state_dir: "+state+"\n"+rightConfig), 0o600))
-	backUp := func(at time.Time) {
-		var said bytes.Buffer
-		args := []string{"backup", "web1", nas, "--keep", "1", "--config", file, "--socket", offerGuest(t, raw, at)}
-		if execute(t.Context(), "", args, &said, &said) != exitOK {
-			t.Fatal(said.String())
-		}
-	}
-	backUp(time.Now().AddDate(0, 0, -1))
-	old, _ := filepath.Glob(filepath.Join(nas, "web1", "*", "*.qcow2"))
-	must.OK(t, vmfiles.Save(state, []vmfiles.VM{{Name: "try", Files: []vmfiles.File{{Path: old[0], Written: true}}}}))
-	backUp(time.Now())
-	if _, err := os.Stat(old[0]); err != nil {
-		t.Errorf("the disk of a VM was deleted: %v", err)
+// TestNeededBackupStays has a VM that runs from a backup, on a host whose state_dir is not the
+// usual one.
+func TestNeededBackupStays(t *testing.T) {
+	for _, c := range []struct {
+		name      string
+		replaces  bool
+		typo      string // is added to the configuration
+		wantsExit int
+		wantsText string
+	}{
+		{"keep", false, "", exitOK, ""},
+		{"keep, wrong configuration", false, "no_such_key: 1\n", exitOK, "no older backup was deleted"},
+		{"replace", true, "", exitFailed, "VM try uses it"},
+		{"replace, wrong configuration", true, "no_such_key: 1\n", exitUsage, "no_such_key"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			state, nas := t.TempDir(), t.TempDir()
+			raw, file := filepath.Join(state, "raw"), filepath.Join(state, "colod.yaml")
+			must.OK(t, os.WriteFile(raw, make([]byte, 1<<20), 0o600))
+			backUp := func(at time.Time, typo string, args ...string) (exit int, text string) {
+				must.OK(t, os.WriteFile(file, []byte(typo+"state_dir: "+state+"\n"+rightConfig), 0o600))
+				var said bytes.Buffer
+				args = append([]string{"backup", "web1", "--config", file, "--socket", offerGuest(t, raw, at)}, args...)
+				return execute(t.Context(), "", args, &said, &said), said.String()
+			}
+			args := []string{nas, "--keep", "1"}
+			if exit, text := backUp(time.Now().AddDate(0, 0, -1), "", args...); exit != exitOK {
+				t.Fatal(text)
+			}
+			old, _ := filepath.Glob(filepath.Join(nas, "web1", "*", "*.qcow2"))
+			before, err := os.Stat(old[0])
+			must.OK(t, err)
+			must.OK(t, vmfiles.Save(state, []vmfiles.VM{{Name: "try", Files: []vmfiles.File{{Path: old[0], Written: true}}}}))
+			if c.replaces {
+				args = []string{filepath.Dir(old[0]), "--replace"}
+			}
+			if exit, text := backUp(time.Now(), c.typo, args...); exit != c.wantsExit || !strings.Contains(text, c.wantsText) {
+				t.Errorf("exit status %d, want %d and %q: %s", exit, c.wantsExit, c.wantsText, text)
+			}
+			if after, err := os.Stat(old[0]); err != nil || !os.SameFile(before, after) {
+				t.Errorf("the disk of a VM was deleted or replaced: %v", err)
+			}
+		})
 	}
 }

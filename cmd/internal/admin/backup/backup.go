@@ -35,9 +35,11 @@ type Options struct {
 	NoFreeze bool
 	// Keep, if not 0, adds the backup to a series in the directory To, of which so many are kept.
 	Keep int
-	// StateDir is this host's state_dir, which lists the files that VMs need. Keep deletes none of
-	// them. "" is the usual directory.
+	// StateDir is this host's state_dir, which lists the files that VMs need. Keep and Replace
+	// leave them alone. "" is the usual directory.
 	StateDir string
+	// ConfigErr says why StateDir is not known. No file is then deleted or replaced.
+	ConfigErr error
 	// Progress, if set, is told from time to time.
 	Progress func(path string, p api.BackupProgress)
 
@@ -114,6 +116,9 @@ func Take(ctx context.Context, c *api.Client, o Options) (*Result, error) {
 	case err != nil:
 		return nil, err
 	case o.Keep == 0 || res.unchanged:
+		return res, nil
+	case o.ConfigErr != nil:
+		res.Warnings = append(res.Warnings, fmt.Sprintf("no older backup was deleted, because colod cannot tell which files the VMs need: %v", o.ConfigErr))
 		return res, nil
 	}
 	deleted, err := pruneSeries(o.To, o.vm, o.Keep, o.StateDir)

@@ -1,15 +1,18 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 
 	"colod/cmd/internal/admin/vmimport"
 	"colod/coordinator/api"
+	"colod/internal/site/vmfiles"
 )
 
 // bases are the earlier backups that this one is based on, one for each disk; nil for a whole
@@ -29,11 +32,32 @@ func (o *Options) bases(ctx context.Context, s *api.BackupSnapshot, paths []stri
 		if of, is := o.findNamesake(paths[i]); is {
 			return nil, fmt.Errorf("%s is a backup of another VM with this name (%s): choose another name, or delete the file", paths[i], of)
 		}
+		if err := o.refuseNeeded(paths[i]); err != nil {
+			return nil, err
+		}
 		if err := freeName(ctx, paths[i]); err != nil {
 			return nil, err
 		}
 	}
 	return all, nil
+}
+
+// refuseNeeded fails if there is a file at path that a VM of this host needs, or may need.
+func (o *Options) refuseNeeded(path string) error {
+	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	files, err := loadNeeded(o.StateDir)
+	if err = cmp.Or(o.ConfigErr, err); err != nil {
+		return fmt.Errorf("%s is not replaced, because colod cannot tell whether a VM needs it: %w", path, err)
+	}
+	if why := files.Explain(path); why != "" {
+		return fmt.Errorf("%s is not replaced, because %s: choose another name", path, why)
+	}
+	if vmfiles.IsLocked(path) {
+		return fmt.Errorf("%s is not replaced, because a QEMU has it open: choose another name", path)
+	}
+	return nil
 }
 
 func (o *Options) base(ctx context.Context, s *api.BackupSnapshot, d api.BackupDisk) (*vmimport.Image, error) {

@@ -45,12 +45,21 @@ func listExcess(all []member, keep int) []member {
 	return slices.DeleteFunc(slices.Clone(all[:max(len(all)-keep, 0)]), member.isBase)
 }
 
-// deleteMembers returns the directories of those that it has deleted. A backup stays while a VM
-// uses it as a disk or a backing file, or a QEMU has it open. Without stateDir, the usual one is
-// asked.
-func deleteMembers(all []member, stateDir string) (deleted []string, err error) {
+// loadNeeded returns the files that this host's VMs need. Without stateDir, it asks the usual one.
+// Only root and colod may read the list, so it is empty for other users.
+func loadNeeded(stateDir string) (vmfiles.Files, error) {
 	files, err := vmfiles.Load(cmp.Or(stateDir, "/var/lib/colod"), "")
-	if err != nil && len(all) > 0 && !errors.Is(err, fs.ErrPermission) { // only root and colod may read it
+	if errors.Is(err, fs.ErrPermission) {
+		return nil, nil
+	}
+	return files, err
+}
+
+// deleteMembers returns the directories of those that it has deleted. A backup stays while a VM
+// uses it as a disk or a backing file, or a QEMU has it open.
+func deleteMembers(all []member, stateDir string) (deleted []string, err error) {
+	files, err := loadNeeded(stateDir)
+	if err != nil && len(all) > 0 {
 		return nil, err
 	}
 	for _, m := range all {
@@ -81,7 +90,7 @@ func pruneSeries(newest string, vm Owner, keep int, stateDir string) (deleted []
 func (o *Options) pruneBefore(ctx context.Context, series string) (deleted []string, err error) {
 	all := listRotating(series, o.vm, time.Now())
 	excess := listExcess(all, o.Keep)
-	if len(excess) == 0 {
+	if len(excess) == 0 || o.ConfigErr != nil {
 		return nil, nil
 	}
 	for _, m := range slices.Backward(all) {
