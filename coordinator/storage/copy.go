@@ -211,6 +211,7 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 	if err := errors.Join(k.layout.Committed(), k.layout.Copied()); err != nil {
 		k.Log.Warn().Err(err).Msg("cannot save that the disks are complete")
 	}
+	k.keepOther.Store(false)
 	k.limitPrimaryWrites(s, t.VM, talk.rounds)
 	k.Go(k.Book.Measure)
 	k.learn(func(f *findings) { f.Origin = talk.origin })

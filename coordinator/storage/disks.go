@@ -98,9 +98,9 @@ type Disks struct {
 	trying   atomic.Bool              // an attempt to resume the VM waits for its turn
 
 	verifying atomic.Pointer[verification] // the one under way; nil: there is none
-	// repair says that an operator has asked to copy the damaged images again; they are kept
-	// meanwhile.
-	repair atomic.Bool
+	// inPlace says that the host with the damaged images has answered that it cannot keep them
+	// during the last repair.
+	inPlace atomic.Bool
 	// chosen counts the repairs under way, in which an operator has decided for the images here.
 	chosen atomic.Int32
 
@@ -125,7 +125,7 @@ type Disks struct {
 
 	hasLaunched atomic.Bool // this colod has launched a QEMU, so it knows of each fault since
 	// keepOther is set by a rollback or a repair: the other host is to keep its images until it has
-	// these.
+	// these. A complete copy clears it, and so does that host's answer that it cannot keep them.
 	keepOther atomic.Bool
 	// wasDeleted says that the VM was deleted since the last launch, so the notes of the images are
 	// those of an earlier VM.

@@ -127,7 +127,7 @@ func (r *Requests) Resize(ctx context.Context) ([]api.DiskResized, error) {
 // Repair is called for colod disk repair, on the primary's host. By that command an operator
 // decides that the images here are the good ones, which colod cannot always tell. Repair passes the
 // decision on in fields that are read when the other host is asked for a secondary: overwrite by
-// MayOverwrite, and keepOther, repair and chosen by Keeps.
+// MayOverwrite, and keepOther, chosen and inPlace by Keeps.
 func (r *Requests) Repair(ctx context.Context) error {
 	if !r.Replicates() {
 		return errors.New("the VM has no replicated disks")
@@ -165,19 +165,18 @@ func (r *Requests) Repair(ctx context.Context) error {
 		return fmt.Errorf("no damage of the disks is known; colod disk verify %s looks for it", r.Pair.Name)
 	}
 	// The other host's images are damaged. End its secondary, and protect the VM again:
-	//   - While r.repair is set, each request for a secondary asks the other host to keep its
-	//     damaged images until the copy is whole. A failure is retried, and returned if it lasts.
-	//   - NoteRefusal clears r.repair when that host answers that it cannot keep the images. The
+	//   - At first, each request for a secondary asks the other host to keep its damaged images
+	//     until the copy is whole. A failure is retried, and returned if it lasts.
+	//   - NoteRefusal sets r.inPlace when that host answers that it cannot keep the images. The
 	//     further attempts no longer ask for that, and so overwrite the images in place.
-	r.repair.Store(true)
-	defer r.repair.Store(false)
+	r.inPlace.Store(false)
 	r.chosen.Add(1)
 	defer r.chosen.Add(-1)
 	if err := r.Ask(ctx, pair.Ask{Op: pair.OpAlone, Why: "an operator asked to copy the damaged disks of host " + r.known().Node + " again"}); err != nil {
 		return err
 	}
-	err := r.askWithRetries(ctx, pair.OpProtect, r.repair.Load)
-	if err == nil || ctx.Err() != nil || r.repair.Load() {
+	err := r.askWithRetries(ctx, pair.OpProtect, func() bool { return !r.inPlace.Load() })
+	if err == nil || ctx.Err() != nil || !r.inPlace.Load() {
 		return err
 	}
 	r.Say("the damaged disks are repaired in place, because they cannot be kept: " + sentence(err))
@@ -196,10 +195,14 @@ func (r *Requests) NoteAnswer(node, refusal string) {
 
 // NoteRefusal remembers a host that runs no secondary because one of its images is in the way.
 func (r *Requests) NoteRefusal(host string, refusal pair.Refused) {
-	if cause := refusal.FindCause(host); cause == pair.CauseMustKeepImage || cause == pair.CauseCannotSetAside {
+	switch refusal.FindCause(host) {
+	case pair.CauseMustKeepImage:
 		r.blocked.Store(&host)
-		if r.isRepairing(host) {
-			r.repair.Store(false)
+	case pair.CauseCannotSetAside: // the images were to be kept only as a precaution, which now ends
+		r.blocked.Store(&host)
+		r.keepOther.Store(false)
+		if r.known().Node == host {
+			r.inPlace.Store(true)
 		}
 	}
 }
@@ -238,22 +241,18 @@ func (r *Requests) askWithRetries(ctx context.Context, op pair.Op, again func() 
 //   - former says that the disks here are damaged or may be, and that those of that host were not.
 //     That host then keeps its images after the copy too (images.Copy.Keep).
 //   - doubtful says that the images there are to be kept at least until the copy is whole
-//     (images.Copy.Hold). It is also set after a start from disks that an operator has chosen, and
-//     once after a rollback. An operator's repair asks for it until that host cannot keep them.
+//     (images.Copy.Hold). It is also set after a start from disks that an operator has chosen. A
+//     rollback and an operator's repair ask for it until that host cannot keep the images.
 func (k *Disks) Keeps(node string) (former, doubtful bool) {
 	if !k.Replicates() {
 		return false, false
 	}
-	known := k.known()
+	known, isChosen := k.known(), k.chosen.Load() > 0
 	// A comparison cannot tell which images are the damaged ones. So the other host's are kept
 	// unless an operator's repair has decided against them. They are kept even then if the VM has
 	// used them before, and they were not compared in full since (findings.Elder).
-	isUndecided := known.Node == node && (k.chosen.Load() == 0 || known.Elder == node)
+	isUndecided := known.Node == node && (!isChosen || known.Elder == node)
 	former = known.worse(k.Node) || isUndecided || k.layout.Unchecked()
-	return former, former || k.layout.Doubtful() || k.isRepairing(node) || k.keepOther.CompareAndSwap(true, false)
-}
-
-// isRepairing reports whether an operator's repair asks the host node to keep its damaged images.
-func (k *Disks) isRepairing(node string) bool {
-	return k.known().Node == node && k.repair.Load()
+	isRepairedAside := known.Node == node && !k.inPlace.Load()
+	return former, former || k.layout.Doubtful() || isRepairedAside || k.keepOther.Load()
 }

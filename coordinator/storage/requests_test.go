@@ -21,6 +21,7 @@ func TestRepairKeepsImagesUntilThereIsNoRoom(t *testing.T) {
 		want     []bool // for each request, whether it asks to keep the images
 	}{
 		{[]pair.Refused{busy}, []bool{true, true}},
+		{[]pair.Refused{{Reason: "they may be newer", Cause: pair.CauseMustKeepImage}}, []bool{true, true}},
 		{[]pair.Refused{full}, []bool{true, false}},
 		{[]pair.Refused{busy, full, busy}, []bool{true, true, false, false}},
 	} {
@@ -45,5 +46,22 @@ func TestRepairKeepsImagesUntilThereIsNoRoom(t *testing.T) {
 		if must.OK(t, r.Repair(t.Context())); !slices.Equal(got, c.want) {
 			t.Errorf("after %v, the images are to be kept: %v, want %v", c.refusals, got, c.want)
 		}
+	}
+}
+
+// After a rollback, the other host is asked to keep its images until it says that it cannot.
+func TestRefusedRequestIsRepeatedWithItsHold(t *testing.T) {
+	l := &disk.Layout{Dir: t.TempDir(), Disks: []disk.Disk{{Path: "/i/a", Format: disk.Raw, Kind: disk.Replicated, Size: 1 << 30}}}
+	r := &Requests{Disks: newTestPair().disks(t, l)}
+	r.Restore()
+	r.keepOther.Store(true)
+	for _, cause := range []pair.Cause{pair.CauseOther, pair.CauseMustKeepImage, pair.CauseCannotSetAside} {
+		if _, isHeld := r.Keeps("b"); !isHeld {
+			t.Errorf("the request that is refused for the cause %q does not ask to keep the images", cause)
+		}
+		r.NoteRefusal("b", pair.Refused{Cause: cause})
+	}
+	if _, isHeld := r.Keeps("b"); isHeld {
+		t.Error("a host without room is still asked to keep its images")
 	}
 }

@@ -34,11 +34,10 @@ func TestFindings(t *testing.T) {
 		t.Error("the images of b may be the good ones, and would be overwritten without anybody's choice")
 	}
 	k.chosen.Add(1)
-	if former, held := k.Keeps("b"); former || held {
-		t.Error("they are kept against an operator's choice")
+	if former, held := k.Keeps("b"); former || !held {
+		t.Error("after an operator's choice, they are not kept just until the copy is whole")
 	}
-	k.repair.Store(true)
-	if k.isRepairing("c") || !k.isRepairing("b") {
+	if _, held := k.Keeps("c"); held {
 		t.Error("the repair is not that of the damaged host alone")
 	}
 	k.copiedWhole()
