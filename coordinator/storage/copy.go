@@ -193,6 +193,9 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 		// After a rollback, the other host keeps its former images until it has the snapshot of the
 		// replaced disks.
 		talk.keep, talk.origin = k.layout.Replaced(), k.findUncheckedOrigin(s.With)
+		// The other host may end the copy although its answer is lost. A further request to keep
+		// its images would then delete the former ones, to free their names.
+		k.keepOther.Store(false)
 		err = talk.equal()
 	}
 	if err != nil {
@@ -211,7 +214,6 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 	if err := errors.Join(k.layout.Committed(), k.layout.Copied()); err != nil {
 		k.Log.Warn().Err(err).Msg("cannot save that the disks are complete")
 	}
-	k.keepOther.Store(false)
 	k.limitPrimaryWrites(s, t.VM, talk.rounds)
 	k.Go(k.Book.Measure)
 	k.learn(func(f *findings) { f.Origin = talk.origin })

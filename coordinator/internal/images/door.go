@@ -335,5 +335,12 @@ func (b *Book) DropFormer() error {
 	if err := b.keepUnproven(); err != nil {
 		return err
 	}
+	// The ledger shows no unfinished copy if only some images were set aside, and none has begun.
+	b.mu.Lock()
+	awaitsCopy := slices.ContainsFunc(b.note.Files, func(r record) bool { return r.Partial })
+	b.mu.Unlock()
+	if awaitsCopy {
+		return nil
+	}
 	return b.Layout.DropFormer()
 }

@@ -627,3 +627,22 @@ func TestDifferenceOutlivesItsFinder(t *testing.T) {
 	b.copyFrom(c, false)
 	b.expectKept("shared system")
 }
+
+// A launch fails after the images were set aside, and the source asks again. The second disk was
+// added while the VM was unprotected, so the ledger does not say that all images are aside.
+func TestRepeatedHoldKeepsTheFormerImage(t *testing.T) {
+	a, b := newPair(t, "system")
+	configure(a, b, "system", "data")
+	a.write("data", "new")
+	a.boot("3.a")
+	for range 2 {
+		c := Copy{From: a.side(), Hold: true}
+		b.BeginLaunch()
+		must.OK(t, b.MakeWay(c, b.Judge(c)))
+		if !bytes.HasPrefix(b.read("system.former"), []byte("shared system")) {
+			t.Error("the former image has changed")
+		}
+	}
+	b.copyFrom(a, false)
+	b.expectKept()
+}
