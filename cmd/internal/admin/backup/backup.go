@@ -287,7 +287,8 @@ func (o *Options) write(ctx context.Context, c *api.Client, s *api.BackupSnapsho
 	}
 	res.Read = p.read.Load()
 	for _, p := range paths {
-		if err := o.own(p); err != nil {
+		// A VM may have been started from the old file during a long backup.
+		if err := errors.Join(o.own(p), o.refuseNeeded(p)); err != nil {
 			return nil, err
 		}
 	}
