@@ -40,6 +40,15 @@ func TestHeadings(t *testing.T) {
 	}
 }
 
+func TestTakeoverNamesTheFormerHost(t *testing.T) {
+	for from, want := range map[string]string{"a": "host a", "": "another host"} {
+		text := write("b", time.Time{}, []Event{{Event: TakenOver, Guest: "web1", Node: "b", From: from}}).Text
+		if !strings.Contains(text, "ran on "+want+".") || strings.Contains(text, "host "+want) {
+			t.Errorf("from %q: %s", from, text)
+		}
+	}
+}
+
 // log is what a notifier writes.
 type log struct {
 	mu sync.Mutex

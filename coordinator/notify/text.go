@@ -30,7 +30,8 @@ type Message struct {
 // page is the troubleshooting page, which has a heading for each kind of event.
 const page = "/usr/share/doc/colod/docs/troubleshooting.md"
 
-// wording is what people read of an event. The words {guest}, {node} and {from} stand for names.
+// wording is what people read of an event. The words {guest} and {node} stand for names, and {from}
+// for "host NAME" or "another host".
 type wording struct{ title, happened, clients, do, heading string }
 
 var wordings = map[string]wording{
@@ -38,7 +39,7 @@ var wordings = map[string]wording{
 		"{guest} now runs on host {node}",
 		"Host {node} has taken over the VM {guest}. Before that, it ran on {from}.",
 		"They keep their connections, and notice a short pause.",
-		"If nobody has moved the VM on purpose, check host {from} and its network. Do not start the VM by other means, because it is running.",
+		"If nobody has moved the VM on purpose, check {from} and its network. Do not start the VM by other means, because it is running.",
 		"A VM was taken over",
 	},
 	Crashed: {
