@@ -209,8 +209,8 @@ func (s *sickLab) playCase(t *testing.T, c sickCase) {
 		late = s.load.measureFor(t, sickWindow)
 	}
 	all, st := s.load.measure(t, began), status(t, s.Lab)
-	t.Logf("%.1f writes a second before, %.1f to compare with, %.1f after %.0f s; longest wait %.1f s; %s on %s: %s",
-		former, peer.rate, late.rate, time.Since(began).Seconds(), all.longest.Seconds(), st.State, st.Speaker, st.Reason)
+	t.Logf("%.1f writes a second before, %.1f to compare with, %.1f after %.0f s; longest wait %.1f s of %.1f; %s on %s: %s",
+		former, peer.rate, late.rate, time.Since(began).Seconds(), all.longest.Seconds(), mostWait.Seconds(), st.State, st.Speaker, st.Reason)
 	if isWorse() || peer.rate > 0 && all.longest > mostWait {
 		t.Error("the VM is worse off than without protection")
 	}
@@ -293,6 +293,7 @@ func (s *sickLab) timeRequest(t *testing.T) time.Duration {
 		times[i] = time.Since(began)
 	}
 	slices.Sort(times)
+	t.Logf("synced writes in the secondary's state_dir take %v; its overlays have %d KiB", times, s.overlays>>10)
 	return times[len(times)/2]
 }
 
