@@ -1,7 +1,9 @@
 package e2e
 
 import (
+	"io"
 	"net"
+	"os"
 	"testing"
 	"time"
 
@@ -70,14 +72,19 @@ func TestWires(t *testing.T) {
 	}
 	defer s.Close()
 
+	// passes sends a byte, and reports whether any arrives in time. It reads all that are on their
+	// way, so that none of them counts for the next call.
+	unread := 0
 	passes := func(limit time.Duration) bool {
 		t.Helper()
 		if _, err := c.Write([]byte{1}); err != nil {
 			t.Fatalf("the wire is not silent: %v", err)
 		}
+		unread++
 		s.SetReadDeadline(time.Now().Add(limit))
-		n, err := s.Read(make([]byte, 16))
-		if err != nil && !err.(net.Error).Timeout() {
+		n, err := io.ReadFull(s, make([]byte, unread))
+		unread -= n
+		if err != nil && !os.IsTimeout(err) {
 			t.Fatalf("the wire is not silent: %v", err)
 		}
 		return n > 0
