@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -279,22 +278,24 @@ func (s *sickLab) estimateTakeover(t *testing.T) time.Duration {
 	return time.Duration(20+20*disks+s.overlays/place) * s.timeRequest(t)
 }
 
-// timeRequest returns the median time of a synced write in the secondary's state_dir.
+// timeRequest returns the mean time of a synced write in the secondary's state_dir. Beside a copy,
+// some writes take 20 ms and others 2 s, so a median would be either of the two by chance.
 func (s *sickLab) timeRequest(t *testing.T) time.Duration {
 	file, err := os.Create(filepath.Join(s.Socket(s.secondary), "../..", lab.StateDisk+"-fs", "probe"))
 	must.OK(t, err)
 	defer os.Remove(file.Name())
 	defer file.Close()
 	times := make([]time.Duration, 5)
+	var sum time.Duration
 	for i := range times {
 		began := time.Now()
 		_, err := file.WriteAt(make([]byte, 4096), 0)
 		must.OK(t, errors.Join(err, unix.Fdatasync(int(file.Fd()))))
 		times[i] = time.Since(began)
+		sum += times[i]
 	}
-	slices.Sort(times)
 	t.Logf("synced writes in the secondary's state_dir take %v; its overlays have %d KiB", times, s.overlays>>10)
-	return times[len(times)/2]
+	return sum / time.Duration(len(times))
 }
 
 // repairAndAwaitWrite repairs the sick parts, and returns when the VM writes again. It must do so
