@@ -15,6 +15,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -295,7 +296,9 @@ func startDebianForAdvice(t *testing.T, more ...string) *adviceLab {
 	runProgram(t, "qemu-img", "convert", "-O", "raw", filepath.Join(dir, "disk.qcow2"), disk)
 	edits := filepath.Join(t.TempDir(), "edits")
 	must.OK(t, os.WriteFile(edits, []byte("cd /usr/sbin\nrm init\nwrite testdata/advice-init.sh init\nsif init mode 0100755\n"+strings.Join(more, "\n")), 0o644))
-	runProgram(t, "debugfs", "-w", "-f", edits, disk+"?offset=1048576")
+	sector, err := strconv.Atoi(strings.TrimSpace(runProgram(t, "partx", "--noheadings", "--output", "START", "--nr", "1", disk)))
+	must.OK(t, err)
+	runProgram(t, "debugfs", "-w", "-f", edits, fmt.Sprintf("%s?offset=%d", disk, sector*512))
 	a := startAdviceLab(t, "advdeb", lab.Options{Own: &lab.Own{Image: disk}, Memory: "512M"},
 		"chroot", filepath.Join(dir, "root"), "env", "-i", "PATH=/usr/sbin:/usr/bin", "HOME=/root",
 		"PGHOST="+image.GuestIPv4, "PGUSER=postgres", "PGDATABASE=postgres", "PGPASSWORD=app", "PGSSLMODE=disable")
