@@ -43,7 +43,9 @@ cat >"$tmp/bin/systemctl" <<END
 #!/bin/sh
 [ "\$1" = restart ] || exit 0
 rm $tmp/broken 2>/dev/null && { echo "Job for colod.service failed" >&2; exit 1; }
-exec $binary lab fault restart-colod --name $lab --node a >&2
+$binary lab fault restart-colod --name $lab --node a >&2 || exit
+# The real service has Type=notify, so systemctl returns when the daemon answers.
+exec timeout 60 sh -c 'until colod host list >/dev/null 2>&1; do sleep 0.1; done'
 END
 chmod +x "$tmp/bin"/*
 export PATH=$tmp/bin:$PATH COLOD_SOCKET=$dir/a/r/api.sock
