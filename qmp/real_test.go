@@ -93,7 +93,9 @@ func testContext(t testing.TB, d time.Duration) context.Context {
 // testConfig is a small VM with a run directory of its own.
 func testConfig(t testing.TB, name string) VMConfig {
 	t.Helper()
-	need.Programs(t, "cc")
+	if os.Getenv("COLOD_TCG_SHIM") == "" {
+		need.Programs(t, "cc")
+	}
 	need.QEMU(t)
 	so, err := buildShim()
 	must.OK(t, err)

@@ -23,7 +23,7 @@ tried() {
 	(cd "$top" && CGO_ENABLED=0 go test -c -o "$HOSTS_DIR/shared/$name.test" "./$1")
 	on a runuser -u colod -- env "COLOD_TCG_SHIM=$shim" "/srv/shared/$name.test" -test.v -test.run "^$2\$" >"$HOSTS_DIR/$name.log" 2>&1 ||
 		{ cat "$HOSTS_DIR/$name.log" >&2; die "$2 of $1"; }
-	grep -q "^--- PASS: $2 " "$HOSTS_DIR/$name.log" || die "$2 has not run"
+	grep -q "^--- PASS: $2 " "$HOSTS_DIR/$name.log" || die "$2 has not run: $(<"$HOSTS_DIR/$name.log")"
 }
 # confined HOST: the guest's QEMU there is.
 confined() { status "$1" | grep '"confined": "yes"' >/dev/null; }
