@@ -17,9 +17,9 @@ func (c *cli) reloadCommand() *cobra.Command {
 		Use:   "reload",
 		Short: "Apply the edited configuration file without a restart",
 		Long: `Reload makes the daemon of this host read its configuration file, and apply the changes under
-'pairs', notify and backup. systemctl reload colod does the same. An edit of a key that the hosts have
-in common reaches the other hosts too, as with colod set. An edit of a key that colod set has given
-another value is a conflict, and is not used.
+'pairs', notify, backup, accept, copy_rate and api.listen. systemctl reload colod does the same. An
+edit of a key that the hosts have in common reaches the other hosts too, as with colod set. An edit
+of a key that colod set has given another value is a conflict, and is not used.
 
 VMs keep running, and stay protected. If a change needs a new secondary, its line says so. A file
 with a mistake changes nothing, nor does an edit of a VM that a host cannot carry.

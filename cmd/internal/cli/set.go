@@ -25,8 +25,8 @@ func (c *cli) setCommand() *cobra.Command {
 		Short: "Change the settings of a VM, or those for mail and nightly backups",
 		Long: `Set changes the configuration on all hosts, without a restart of colod. A host that is off catches
 up. The witness must answer. With a VM's name, the keys are those of that VM. Without a name, they
-are those below notify and backup, and api.listen. The end of a key is enough if it is unique, such
-as memory for vm.memory. colod config example lists all keys.
+are those below notify and backup, api.listen and copy_rate. The end of a key is enough if it is
+unique, such as memory for vm.memory. colod config example lists all keys.
 
 The VM keeps running, and stays protected. Its hardware, such as memory, smp (processors) or a CD,
 is pending until its next start. --restart shuts it down and starts it now. Only a disk's size and
