@@ -50,7 +50,7 @@ func TestPackageGoesBackOneRelease(t *testing.T) {
 		return string(text)
 	}
 	for version, want := range map[string]string{
-		"1:0.4.0": "installed", "1:0.3.0~pre2221.656376cf": "installed",
+		"1:0.4.0": "installed", "1:0.3.0~pre2221.656376cf": "installed", "1:0~20270103.1200+2edf0223": "installed",
 		"1:0.3.0~pre2216.bbf56c3f": "saved", "1:0~20270102.0827+bbf56c3f": "saved", "1:0.3.0~pre1972.0011e8a6": "refused",
 	} {
 		dir := t.TempDir()
