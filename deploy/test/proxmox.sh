@@ -35,6 +35,7 @@ packages() {
 	ln -s qemu-system-x86_64 "$qemu/bin/kvm"
 	cp -r "$debian/usr/lib/x86_64-linux-gnu/qemu" "$qemu/lib/x86_64-linux-gnu/"
 	find "$debian"/usr/{share/{qemu,seabios},lib/ipxe/qemu} -type f -exec cp -n -t "$qemu/share/kvm" {} +
+	cp -r "$debian/usr/share/qemu/keymaps" "$qemu/share/kvm/"
 	ln -s kvm "$qemu/share/qemu" # where Debian's program looks
 	package pve-qemu-kvm "Depends: libjemalloc2, $(grep . <<<"$needs" | sort -u | paste -sd,)" \
 		"Provides: qemu-system-arm, qemu-system-x86, qemu-utils" "Replaces: qemu-system-arm, qemu-system-x86, qemu-utils" \
