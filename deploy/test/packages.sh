@@ -125,11 +125,17 @@ on b colod set guest1 mode=adaptive
 has_mode() { status a | grep '"mode": "adaptive' >/dev/null; }
 hosts_wait 60 "the guest does not get its setting" has_mode
 await_roles a "a setting"
-for play in earlier present; do
-	$play site -e "colod_deb=$deb2"
-	unchanged "a run of the $play playbooks"
-	has_mode || die "the $play playbooks have undone the setting"
-done
+earlier site -e "colod_deb=$deb2"
+unchanged "a run of the earlier playbooks"
+has_mode || die "the earlier playbooks have undone the setting"
+# The present playbooks add comments to the file, which say what the inventory has made.
+describe_hosts() { for n in a b; do on "$n" sh -c "grep -v '^#' /etc/colod/colod.yaml; systemctl show -p MainPID colod"; done; }
+before=$(describe_hosts)
+present site
+diff <(echo "$before") <(describe_hosts) >&2 || die "the present playbooks have changed a key, or restarted colod"
+present site
+unchanged "a second run of the present playbooks"
+has_mode || die "the present playbooks have undone the setting"
 
 step "back to $release with the setting, and up again, by apt"
 for deb in "$deb1" "$deb2"; do
