@@ -168,6 +168,13 @@ func (c *Change) put(kind, owner, name, value string) {
 	c.write(joinPath(kind, owner, name), value, false)
 }
 
+// putAnew is put, but the entry gets this change's stamp also if its value stays the same.
+func (c *Change) putAnew(kind, owner, name, value string) {
+	e := c.stamp
+	e.Value = value
+	c.Description[joinPath(kind, owner, name)] = e
+}
+
 func (c *Change) drop(kind, owner, name string) { c.write(joinPath(kind, owner, name), "", true) }
 
 // write sets or drops an entry. If the result equals the base's entry, that entry keeps its

@@ -203,7 +203,8 @@ func (c *Change) Give(node string, p *config.Pair) error {
 		c.put(leftover, node, p.Name, last.Value)
 	}
 	text, err := config.EncodePair(p)
-	c.put(filed, node, p.Name, string(text))
+	// The entry may equal that of a removed VM, and must name this host as its writer even then.
+	c.putAnew(filed, node, p.Name, string(text))
 	c.fileNewerKeys(node, p)
 	c.drop(removed, node, p.Name)
 	c.drop(served, node, p.Name)

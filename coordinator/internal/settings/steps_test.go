@@ -138,3 +138,19 @@ func TestUndoLeavesOwnValuesToTheFile(t *testing.T) {
 		t.Errorf("%q are held back, and the settings are %v", held, c.list(active, "g"))
 	}
 }
+
+// A VM that is deleted and imported again gets the very entry that the other host's file has.
+func TestEntryIsGivenAlsoIfItIsTheRemovedOne(t *testing.T) {
+	s := newSite(t)
+	s.settle()
+	p := s.a.Description().readPair("b", "g")
+	must.OK(t, s.a.commit(Edit{Do: func(_ *Host, c *Change) error {
+		c.put(removed, "a", "g", "{}")
+		c.put(removed, "b", "g", "{}")
+		return nil
+	}}))
+	must.OK(t, s.a.commit(Edit{Do: func(_ *Host, c *Change) error { return c.Give("b", p) }}))
+	if s.settle(); s.a.Description().HasOtherVM("a", p) {
+		t.Error("the entry that host a has given counts as another VM")
+	}
+}
