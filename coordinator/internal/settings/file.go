@@ -53,6 +53,9 @@ type Host struct {
 	Accepted []string          // values that stay allowed because an earlier release took them
 	// HasBridge reports whether this host has a bridge.
 	HasBridge func(name string) bool
+	// ListsOnDisk reports whether the file on the disk has a VM's entry. It may have been edited
+	// since File was read, as by colod config save.
+	ListsOnDisk func(pair string) bool
 }
 
 // Conflict is a key that was edited in a host's file although the site has a setting for it. The
@@ -221,10 +224,10 @@ func (h *Host) Record(c *Change, share bool) error {
 		c.fileNewerKeys(node, used)
 	}
 	// Drop what the description has of VMs that have left the file, unless this host still has to
-	// delete their images.
+	// delete their images. A removal also stays while the next reload would bring the entry back.
 	for _, pair := range append(sortKeys(c.list(filed, node)), sortKeys(c.list(removed, node))...) {
 		if _, gone := c.get(removed, node, pair); pair != "" && h.findOwn(c.Description, pair) == nil &&
-			(h.findSource(c.Description, pair) == FromFile || gone) && !c.awaitsCleaning(node, pair) {
+			(h.findSource(c.Description, pair) == FromFile || gone) && !c.awaitsCleaning(node, pair) && !(gone && h.ListsOnDisk(pair)) {
 			c.drop(filed, node, pair)
 			c.drop(filedNewer, node, pair)
 			c.drop(removed, node, pair)

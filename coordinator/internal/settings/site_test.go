@@ -70,15 +70,19 @@ const entry = `pairs:
     vm: {memory: 1G}
 `
 
-func (h *testHost) readFile() *config.Config {
-	h.t.Helper()
-	c, err := config.Parse(filepath.Join(h.dir, "colod.yaml"), fmt.Appendf(nil, `node: %s
+func (h *testHost) formatFile() []byte {
+	return fmt.Appendf(nil, `node: %s
 listen: 192.0.2.%d:7420
 tls: {ca: ca.pem, cert: node.pem, key: node.key}
 state_dir: %s
 arbiter: {etcd: {endpoints: ["https://192.0.2.9:2379"]}}
 spare: {bridge: lo}
-%s`, h.name, h.name[0]-'a'+1, h.dir, strings.ReplaceAll(h.text, "NODE", h.name)))
+%s`, h.name, h.name[0]-'a'+1, h.dir, strings.ReplaceAll(h.text, "NODE", h.name))
+}
+
+func (h *testHost) readFile() *config.Config {
+	h.t.Helper()
+	c, err := config.Parse(filepath.Join(h.dir, "colod.yaml"), h.formatFile())
 	must.OK(h.t, err)
 	return c
 }

@@ -120,6 +120,10 @@ var HasBridge = func(name string) bool {
 // newHost returns the Host of a configuration. It reads the files whose content the site holds.
 func newHost(file *config.Config, sources map[string]Source, accepted []string) *Host {
 	h := &Host{File: file, Sources: sources, Accepted: accepted, Contents: map[string]string{}, HasBridge: HasBridge}
+	h.ListsOnDisk = func(pair string) bool {
+		now, err := config.LoadToExtend(file.File)
+		return err == nil && findPair(now, pair) != nil
+	}
 	for key, path := range file.ListValues() {
 		if path != "" && TakesContent(key) {
 			// Ignore an error, because the notifier reports a file that it cannot read.

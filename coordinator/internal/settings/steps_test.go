@@ -154,3 +154,19 @@ func TestEntryIsGivenAlsoIfItIsTheRemovedOne(t *testing.T) {
 		t.Error("the entry that host a has given counts as another VM")
 	}
 }
+
+// colod config save has written the VM into the file, and it is deleted before the next reload.
+func TestRemovalAwaitsAnEntryThatWasNotRead(t *testing.T) {
+	s := &testSite{w: &witness{}}
+	s.a, s.b = s.newHost(t, "a", entry), s.newHost(t, "b", "pairs: []\n")
+	s.settle()
+	s.b.text = entry
+	must.OK(t, s.a.commit(Edit{Do: func(_ *Host, c *Change) error { return c.Give("b", &s.b.readFile().Pairs[0]) }}))
+	s.settle()
+	must.OK(t, os.WriteFile(s.b.readFile().File, s.b.formatFile(), 0o600))
+	must.OK(t, s.a.commit(Edit{Do: func(_ *Host, c *Change) error { return c.Remove("g", false, nil) }}))
+	s.settle()
+	if must.OK(t, s.b.commit(Edit{File: s.b.readFile(), Share: true})); len(s.b.view().Config.Pairs) > 0 {
+		t.Error("the reload brings the deleted VM back")
+	}
+}
