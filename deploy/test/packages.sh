@@ -129,7 +129,7 @@ earlier site -e "colod_deb=$deb2"
 unchanged "a run of the earlier playbooks"
 has_mode || die "the earlier playbooks have undone the setting"
 # The present playbooks add comments to the file, which say what the inventory has made.
-describe_hosts() { for n in a b; do on "$n" sh -c "grep -v '^#' /etc/colod/colod.yaml; systemctl show -p MainPID colod"; done; }
+describe_hosts() { for n in a b; do on "$n" sh -c "grep '^[^#]' /etc/colod/colod.yaml; systemctl show -p MainPID colod"; done; }
 before=$(describe_hosts)
 present site
 diff <(echo "$before") <(describe_hosts) >&2 || die "the present playbooks have changed a key, or restarted colod"
