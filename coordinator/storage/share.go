@@ -101,11 +101,45 @@ func (r *Requests) share(ctx context.Context, tell func(api.SnapshotProgress)) e
 			}
 		}
 	}
+	s.isShared.Store(errs == nil)
 	if errs == nil && list.Former {
 		_, err = r.askSaved(ctx, s, savedRequest{Op: "same"}, nil)
 		return err
 	}
 	return errors.Join(errs...)
+}
+
+// listTimeout is how long a list of the snapshots waits for the other host's.
+const listTimeout = 2 * time.Second
+
+// correctHolders returns the snapshots that are known here, and those that only the other host has.
+// A description names that host as a holder even if it has been replaced since. So until the
+// snapshots are shared, it counts only for those that it lists now.
+func (r *Requests) correctHolders(s *Session, known []disk.Saved) []disk.Saved {
+	ctx, cancel := context.WithTimeout(r.Ctx, listTimeout)
+	defer cancel()
+	theirs := map[string]disk.Saved{}
+	if list, err := r.askSaved(ctx, s, savedRequest{Op: "list"}, nil); err == nil {
+		for _, saved := range list.All {
+			if !saved.Deleted && r.layout.ValidSaved(&saved) == nil {
+				theirs[saved.ID] = saved
+			}
+		}
+	}
+	for i := range known {
+		if _, has := theirs[known[i].ID]; !has {
+			known[i].Nodes = slices.DeleteFunc(known[i].Nodes, func(host string) bool { return host == s.With })
+		}
+		delete(theirs, known[i].ID)
+	}
+	for _, saved := range theirs {
+		if !r.isForeign(&saved) {
+			saved.Nodes = []string{s.With}
+			known = append(known, saved)
+		}
+	}
+	slices.SortStableFunc(known, func(a, b disk.Saved) int { return a.Time.Compare(b.Time) })
+	return known
 }
 
 // shareOne makes a snapshot that is known here the same on the other host. theirs is nil if that

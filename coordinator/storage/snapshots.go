@@ -67,6 +67,9 @@ func (r *Requests) Snapshots() ([]api.Snapshot, error) {
 	known, err := r.layout.ListSaved(func(err error) {
 		r.Log.Warn().Err(err).Msg("a snapshot is not listed until it is copied from the other host again; its images are kept")
 	})
+	if s := r.findProtectedSession(); s != nil && s.saves.Load() && !s.isShared.Load() {
+		known = r.correctHolders(s, known)
+	}
 	all := []api.Snapshot{}
 	for i := range known {
 		if !known[i].Deleted {

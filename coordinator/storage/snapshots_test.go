@@ -2,7 +2,9 @@ package storage
 
 import (
 	"bytes"
+	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"net"
 	"os"
@@ -12,8 +14,11 @@ import (
 	"time"
 
 	"colod/coordinator/api"
+	"colod/coordinator/arbiter"
+	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/internal/site/identity"
+	"colod/internal/test/must"
 	"colod/qmp/disk"
 )
 
@@ -150,5 +155,44 @@ func TestSnapshotsTravel(t *testing.T) {
 		if _, err := ask(b, a, bad); err == nil {
 			t.Errorf("%+v is answered", bad)
 		}
+	}
+}
+
+// Host b was replaced or was away, and the hosts have not compared their snapshots since. colod
+// host remove relies on this list.
+func TestListAsksANewSecondary(t *testing.T) {
+	a, b := savedNode(t, "a"), savedNode(t, "b")
+	keep := func(k *Disks, number int64, name, other string) {
+		s := disk.Saved{Format: 1, ID: fmt.Sprint(number), Name: name, Time: time.Unix(number, 0), Nodes: []string{other}}
+		s.Disks = []disk.SavedDisk{{Format: disk.Raw, Size: 1 << 20, Bytes: 1 << 20}}
+		must.OK(t, k.layout.MayReceive(&s))
+		f, err := k.layout.Receiving(&s, &s.Disks[0])
+		must.OK(t, err)
+		must.OK(t, errors.Join(f.Truncate(1<<20), f.Close(), k.layout.Keep(&s)))
+	}
+	keep(b, 1, "theirs", "a")
+	keep(a, 2, "ours", "b")
+	keep(a, 3, "both", "b")
+	keep(b, 3, "both", "a")
+	s, end := newSession("s", "b")
+	defer end()
+	s.saves.Store(true)
+	s.Dial = func(ctx context.Context) (net.Conn, error) {
+		here, there := net.Pipe()
+		go func() { _ = b.Serve(ctx, there, s) }() // a failure shows in the list
+		return here, nil
+	}
+	a.Session = func() *Session { return s }
+	r := &Requests{Disks: a}
+	r.Where = func() (pair.State, pair.Role, string) { return pair.Protected, pair.Speaker, "" }
+	r.Record = func() arbiter.Record { return arbiter.Record{Generation: 1, Speaker: "a", Standby: "b"} }
+	all, err := r.Snapshots()
+	must.OK(t, err)
+	got := ""
+	for _, s := range all {
+		got += fmt.Sprint(s.Name, s.Nodes)
+	}
+	if want := "theirs[b]ours[a]both[a b]"; got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }
