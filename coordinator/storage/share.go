@@ -112,14 +112,15 @@ func (r *Requests) share(ctx context.Context, tell func(api.SnapshotProgress)) e
 // listTimeout is how long a list of the snapshots waits for the other host's.
 const listTimeout = 2 * time.Second
 
-// correctHolders returns the snapshots that are known here, and those that only the other host has.
-// A description names that host as a holder even if it has been replaced since. So until the
-// snapshots are shared, it counts only for those that it lists now.
-func (r *Requests) correctHolders(s *Session, known []disk.Saved) []disk.Saved {
+// listUnshared lists the snapshots of both hosts before they are shared. known are those of this
+// host. Their descriptions name the other host as a holder even if it has been replaced since, so
+// that host counts only for those that it lists now.
+func (r *Requests) listUnshared(s *Session, known []disk.Saved) ([]api.Snapshot, error) {
 	ctx, cancel := context.WithTimeout(r.Ctx, listTimeout)
 	defer cancel()
 	theirs := map[string]disk.Saved{}
-	if list, err := r.askSaved(ctx, s, savedRequest{Op: "list"}, nil); err == nil {
+	list, err := r.askSaved(ctx, s, savedRequest{Op: "list"}, nil)
+	if err == nil {
 		for _, saved := range list.All {
 			if !saved.Deleted && r.layout.ValidSaved(&saved) == nil {
 				theirs[saved.ID] = saved
@@ -132,14 +133,23 @@ func (r *Requests) correctHolders(s *Session, known []disk.Saved) []disk.Saved {
 		}
 		delete(theirs, known[i].ID)
 	}
+	all := r.describeAll(known)
+	// An empty list would tell colod host remove that the other host has nothing to lose.
+	if err != nil && len(all) == 0 {
+		return all, fmt.Errorf("ask host %s for its snapshots: %w", s.With, err)
+	}
 	for _, saved := range theirs {
-		if !r.isForeign(&saved) {
-			saved.Nodes = []string{s.With}
-			known = append(known, saved)
+		only := r.describe(&saved)
+		only.Nodes = []string{s.With}
+		for i := range only.Disks {
+			only.Disks[i].Path = "" // a file here belongs to another snapshot with that name
+		}
+		if !only.Foreign {
+			all = append(all, only)
 		}
 	}
-	slices.SortStableFunc(known, func(a, b disk.Saved) int { return a.Time.Compare(b.Time) })
-	return known
+	slices.SortStableFunc(all, func(a, b api.Snapshot) int { return a.Time.Compare(b.Time) })
+	return all, nil
 }
 
 // shareOne makes a snapshot that is known here the same on the other host. theirs is nil if that

@@ -67,16 +67,21 @@ func (r *Requests) Snapshots() ([]api.Snapshot, error) {
 	known, err := r.layout.ListSaved(func(err error) {
 		r.Log.Warn().Err(err).Msg("a snapshot is not listed until it is copied from the other host again; its images are kept")
 	})
-	if s := r.findProtectedSession(); s != nil && s.saves.Load() && !s.isShared.Load() {
-		known = r.correctHolders(s, known)
+	if s := r.findProtectedSession(); err == nil && s != nil && s.saves.Load() && !s.isShared.Load() {
+		return r.listUnshared(s, known)
 	}
+	return r.describeAll(known), err
+}
+
+// describeAll leaves out the deleted snapshots.
+func (k *Disks) describeAll(known []disk.Saved) []api.Snapshot {
 	all := []api.Snapshot{}
 	for i := range known {
 		if !known[i].Deleted {
-			all = append(all, r.describe(&known[i]))
+			all = append(all, k.describe(&known[i]))
 		}
 	}
-	return all, err
+	return all
 }
 
 func (k *Disks) identify() *vmid.VMIdentity {

@@ -174,6 +174,7 @@ func TestListAsksANewSecondary(t *testing.T) {
 	keep(a, 2, "ours", "b")
 	keep(a, 3, "both", "b")
 	keep(b, 3, "both", "a")
+	keep(b, 4, "ours", "a") // another snapshot with that name
 	s, end := newSession("s", "b")
 	defer end()
 	s.saves.Store(true)
@@ -192,7 +193,11 @@ func TestListAsksANewSecondary(t *testing.T) {
 	for _, s := range all {
 		got += fmt.Sprint(s.Name, s.Nodes)
 	}
-	if want := "theirs[b]ours[a]both[a b]"; got != want {
+	if want := "theirs[b]ours[a]both[a b]ours[b]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
+	}
+	s.Dial = func(context.Context) (net.Conn, error) { return nil, net.ErrClosed }
+	if _, err := r.listUnshared(s, nil); err == nil {
+		t.Error("a host that does not answer counts as one without snapshots")
 	}
 }
