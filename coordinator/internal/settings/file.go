@@ -53,8 +53,8 @@ type Host struct {
 	Accepted []string          // values that stay allowed because an earlier release took them
 	// HasBridge reports whether this host has a bridge.
 	HasBridge func(name string) bool
-	// ListsOnDisk reports whether the file on the disk has a VM's entry. It may have been edited
-	// since File was read, as by colod config save.
+	// ListsOnDisk reports whether the file on the disk may have a VM's entry. It may have been
+	// edited since File was read, as by colod config save.
 	ListsOnDisk func(pair string) bool
 }
 
@@ -234,9 +234,9 @@ func (h *Host) Record(c *Change, share bool) error {
 		}
 	}
 	// A leftover's mark ends when the file's entry has become that of the new VM. It also ends when
-	// the file has lost the entry, and h.Sources no longer names the file as the source.
+	// the file has lost the entry, on the disk too, and h.Sources no longer names it as the source.
 	for pair := range c.list(leftover, node) {
-		if h.findOwn(c.Description, pair) != nil || findPair(h.File, pair) == nil && h.Sources[pair] != FromFile {
+		if h.findOwn(c.Description, pair) != nil || findPair(h.File, pair) == nil && h.Sources[pair] != FromFile && !h.ListsOnDisk(pair) {
 			c.drop(leftover, node, pair)
 		}
 	}

@@ -122,7 +122,10 @@ func newHost(file *config.Config, sources map[string]Source, accepted []string) 
 	h := &Host{File: file, Sources: sources, Accepted: accepted, Contents: map[string]string{}, HasBridge: HasBridge}
 	h.ListsOnDisk = func(pair string) bool {
 		now, err := config.LoadToExtend(file.File)
-		return err == nil && findPair(now, pair) != nil
+		if err != nil { // a file with a mistake may have the entry
+			return !errors.Is(err, fs.ErrNotExist)
+		}
+		return findPair(now, pair) != nil
 	}
 	for key, path := range file.ListValues() {
 		if path != "" && TakesContent(key) {

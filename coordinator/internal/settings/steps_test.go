@@ -157,16 +157,31 @@ func TestEntryIsGivenAlsoIfItIsTheRemovedOne(t *testing.T) {
 
 // colod config save has written the VM into the file, and it is deleted before the next reload.
 func TestRemovalAwaitsAnEntryThatWasNotRead(t *testing.T) {
-	s := &testSite{w: &witness{}}
-	s.a, s.b = s.newHost(t, "a", entry), s.newHost(t, "b", "pairs: []\n")
-	s.settle()
-	s.b.text = entry
-	must.OK(t, s.a.commit(Edit{Do: func(_ *Host, c *Change) error { return c.Give("b", &s.b.readFile().Pairs[0]) }}))
-	s.settle()
-	must.OK(t, os.WriteFile(s.b.readFile().File, s.b.formatFile(), 0o600))
-	must.OK(t, s.a.commit(Edit{Do: func(_ *Host, c *Change) error { return c.Remove("g", false, nil) }}))
-	s.settle()
-	if must.OK(t, s.b.commit(Edit{File: s.b.readFile(), Share: true})); len(s.b.view().Config.Pairs) > 0 {
-		t.Error("the reload brings the deleted VM back")
+	for _, c := range []struct{ name, typo, newMAC string }{
+		{"deleted", "", ""}, {"the file is wrong meanwhile", "no_such_key: 1\n", ""}, {"made again", "", "52:54:00:00:00:02"},
+	} {
+		s := &testSite{w: &witness{}}
+		s.a, s.b = s.newHost(t, "a", entry), s.newHost(t, "b", "pairs: []\n")
+		s.settle()
+		s.b.text = entry
+		p := &s.b.readFile().Pairs[0]
+		give := Edit{Do: func(_ *Host, c *Change) error { return c.Give("b", p) }}
+		must.OK(t, s.a.commit(give))
+		s.settle()
+		must.OK(t, os.WriteFile(s.b.readFile().File, append(s.b.formatFile(), c.typo...), 0o600))
+		must.OK(t, s.a.commit(Edit{Do: func(_ *Host, c *Change) error { return c.Remove("g", false, nil) }}))
+		if s.settle(); c.newMAC != "" {
+			p.Network.MAC = c.newMAC
+			must.OK(t, s.a.commit(give))
+			s.settle()
+		}
+		must.OK(t, s.b.commit(Edit{File: s.b.readFile(), Share: true}))
+		got := ""
+		for _, p := range s.b.view().Config.Pairs {
+			got += p.Network.MAC
+		}
+		if got != c.newMAC {
+			t.Errorf("%s: after the reload, the VM has the MAC address %q, want %q", c.name, got, c.newMAC)
+		}
 	}
 }
