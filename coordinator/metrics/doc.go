@@ -27,6 +27,7 @@ Tests keep this table equal to the code (` + "`go test ./coordinator/metrics -up
 	}
 	b.WriteString(`
 Histograms have buckets from 8 µs to 67 s, each twice as wide as the previous one. Counters begin at 0 when colod starts.
+The metrics of frames count only traffic that passes through colod. The kernel usually forwards the traffic of an unprotected VM, so these metrics then stop growing.
 colod also serves metrics of the Go runtime (` + "`go_`" + `) and of the process (` + "`process_`" + `).
 
 [Metrics and alerts](monitoring.md#metrics-and-alerts) shows how to scrape them, and where alert rules and a Grafana dashboard are.

@@ -46,7 +46,7 @@ var families = []Family{
 			s.gauge(float64(parts), state)
 		}
 	}},
-	{"colod_supervision_failures_total", Counter, "", []string{"part"}, "How often a supervised part failed, by its kind: api (over TLS), arbiter, arbiter-part (a member of etcd, or this host's certificate for it), certificate (of this host), guest, heartbeats, listen (the address of this host), loop, network (devices and firewall of the host between VM and clients), node, notify (messages to people), output, pace (a part of either host holds a VM back), path, proxy, run_dir, state_dir (where colod saves what outlives it), storage (free space for the images), or vm, which is a hung virtual machine.", func(s sink, n *Snapshot) { s.reasons(n.Supervision.Failures) }},
+	{"colod_supervision_failures_total", Counter, "", []string{"part"}, "How often a supervised part failed, by its kind: api (over TLS), arbiter, arbiter-part (a member of etcd, or this host's certificate for it), certificate (of this host), guest, heartbeats, listen (the address of this host), loop, network (devices and firewall of the host between VM and clients), node, notify (messages to people), output, pace (a part of either host holds a VM back), path, proxy, run_dir, setup (colod cannot set a VM up on this host), state_dir (where colod saves what outlives it), storage (free space for the images), or vm, which is a hung virtual machine.", func(s sink, n *Snapshot) { s.reasons(n.Supervision.Failures) }},
 	{"colod_supervision_actions_total", Counter, "", []string{"part"}, "Actions of the supervision, by the kind of the part for which they were taken.", func(s sink, n *Snapshot) { s.reasons(n.Supervision.Actions) }},
 	{"colod_supervision_actions_held_total", Counter, "", nil, "Always 0: no action is held back. The metric is there for dashboards that name it.", func(s sink, n *Snapshot) { s.count(0) }},
 	{"colod_heartbeat_restarts_total", Counter, "", nil, "How often the heartbeat process ended and was restarted.", func(s sink, n *Snapshot) { s.count(n.Supervision.HeartbeatRestarts) }},
@@ -115,18 +115,18 @@ var families = []Family{
 		}
 	})},
 
-	{"colod_released_frames_total", Counter, "", []string{"pair", "why"}, "Released frames of the VM: agreed (both copies sent them), covered (by a checkpoint), or alone (the VM was unprotected).", pairs(func(s sink, p *Pair) {
+	{"colod_released_frames_total", Counter, "", []string{"pair", "why"}, "Released frames of the VM: agreed (both copies sent them), covered (by a checkpoint), or alone (the VM was unprotected). It leaves out acknowledgements that colod has made or lowered, and datagrams that are not compared.", pairs(func(s sink, p *Pair) {
 		s.count(p.Traffic.Agreed, "agreed")
 		s.count(p.Traffic.Covered, "covered")
 		s.count(p.Traffic.Alone, "alone")
 	})},
-	{"colod_released_bytes_total", Counter, "bytes", []string{"pair"}, "Released bytes of the VM.", pairs(func(s sink, p *Pair) { s.count(p.Traffic.ReleasedBytes) })},
+	{"colod_released_bytes_total", Counter, "bytes", []string{"pair"}, "Released bytes of the VM. They include colod's acknowledgements, and datagrams that are not compared.", pairs(func(s sink, p *Pair) { s.count(p.Traffic.ReleasedBytes) })},
 	{"colod_hold_seconds", Histogram, "seconds", []string{"pair"}, "How long frames waited until the other copy had sent the same.", pairs(func(s sink, p *Pair) { s.hist(p.Traffic.Hold) })},
 	{"colod_release_delay_seconds", Histogram, "seconds", []string{"pair"}, "How long released frames waited for any reason: the delay that clients see.", pairs(func(s sink, p *Pair) { s.hist(p.Traffic.Delay) })},
-	{"colod_hold_budget_seconds", Gauge, "seconds", []string{"pair"}, "Present comparison timeout: how long a frame may wait for the other copy before a checkpoint is taken.", pairs(func(s sink, p *Pair) { s.gauge(p.Traffic.Budget.Seconds()) })},
+	{"colod_hold_budget_seconds", Gauge, "seconds", []string{"pair"}, "Present comparison timeout: how long a frame may wait for the other copy before a checkpoint is taken. It is 0 on the secondary's host.", pairs(func(s sink, p *Pair) { s.gauge(p.Traffic.Budget.Seconds()) })},
 	{"colod_held_frames", Gauge, "", []string{"pair"}, "Frames that are waiting now.", pairs(func(s sink, p *Pair) { s.gauge(float64(p.Traffic.Held)) })},
 	{"colod_mirrored_frames_total", Counter, "", []string{"pair"}, "Input frames passed on to, or received from, the other side.", pairs(func(s sink, p *Pair) { s.count(p.Traffic.Mirrored) })},
-	{"colod_lost_frames_total", Counter, "", []string{"pair", "direction"}, "Frames of the VM (out) and of clients (in) that were lost before comparison. Each loss costs a checkpoint.", pairs(func(s sink, p *Pair) {
+	{"colod_lost_frames_total", Counter, "", []string{"pair", "direction"}, "Frames of the VM (out) and of clients (in) that were lost before comparison. A checkpoint repairs the loss, and one checkpoint can repair many.", pairs(func(s sink, p *Pair) {
 		s.count(p.Traffic.OutputLost, "out")
 		s.count(p.Traffic.InputLost, "in")
 	})},
@@ -137,7 +137,7 @@ var families = []Family{
 		s.count(p.Traffic.LinkOut, "out")
 	})},
 
-	{"colod_card_released_frames_total", Counter, "", []string{"pair", "mac"}, "Released frames of one network card, for a VM with several. colod_released_frames_total counts all cards.", cards(func(c *Card) uint64 { return c.ReleasedFrames })},
+	{"colod_card_released_frames_total", Counter, "", []string{"pair", "mac"}, "Released frames of one network card, for a VM with several. Unlike colod_released_frames_total, it includes colod's acknowledgements, and datagrams that are not compared.", cards(func(c *Card) uint64 { return c.ReleasedFrames })},
 	{"colod_card_released_bytes_total", Counter, "bytes", []string{"pair", "mac"}, "Released bytes of one network card, for a VM with several.", cards(func(c *Card) uint64 { return c.ReleasedBytes })},
 	{"colod_card_mirrored_frames_total", Counter, "", []string{"pair", "mac"}, "Input frames of one network card that were passed on to, or received from, the other side, for a VM with several.", cards(func(c *Card) uint64 { return c.Mirrored })},
 	{"colod_card_divergences_total", Counter, "", []string{"pair", "mac"}, "Differences between the output of the two copies on one network card, for a VM with several.", cards(func(c *Card) uint64 { return c.Divergences })},
