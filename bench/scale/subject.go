@@ -18,7 +18,6 @@ import (
 	"colod/coordinator/pair"
 	"colod/internal/lab"
 	"colod/internal/lab/workload/guest"
-	"colod/internal/sys/priority"
 	"colod/qmp"
 )
 
@@ -60,13 +59,8 @@ func (r *runner) boot(t *rig.TB, s session) *subject {
 	t.Must(err)
 	ctx, cancel := context.WithTimeout(t.Context(), bootLimit)
 	defer cancel()
-	switch s.system {
-	case qemu, careful:
+	if s.system.isQEMU() {
 		sub.startChain(ctx, t, opt, s.used)
-	case native:
-		pid, err := l.VM(lab.NodeA)
-		t.Must(err)
-		t.Must(priority.Batch(pid, true)) // as colod does with its guests
 	}
 	r.Log("%s: a guest with %d vCPU and %s is ready after %.0f s", s.system, opt.SMP, opt.Memory, time.Since(began).Seconds())
 	return sub

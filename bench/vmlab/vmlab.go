@@ -20,6 +20,7 @@ import (
 	"colod/bench/rig"
 	"colod/internal/lab"
 	"colod/internal/lab/workload/image"
+	"colod/internal/sys/priority"
 )
 
 // prefix of the labs' names: prefix, process in base 36, hyphen, number in base 36.
@@ -61,7 +62,7 @@ func Program(t *rig.TB) string {
 }
 
 // Up makes a lab. Its name is chosen here. The caller takes it down; the end of the scenario does
-// so too.
+// so too. An unprotected VM gets the scheduling policy that colod gives to its VMs.
 func Up(t *rig.TB, opt lab.Options) (*lab.Lab, error) {
 	opt.Name = prefix + strconv.FormatInt(int64(os.Getpid()), 36) + "-" + strconv.FormatInt(labs.Add(1), 36)
 	l, err := lab.Up(t.Context(), opt)
@@ -75,7 +76,14 @@ func Up(t *rig.TB, opt lab.Options) (*lab.Lab, error) {
 			}
 		}
 	})
-	return l, nil
+	if !opt.Native {
+		return l, nil
+	}
+	pid, err := l.VM(lab.NodeA)
+	if err != nil {
+		return nil, err
+	}
+	return l, priority.Batch(pid, true)
 }
 
 // Down takes a lab down, however the run ended.

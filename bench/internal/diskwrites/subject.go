@@ -12,7 +12,6 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
 	"colod/internal/lab"
-	"colod/internal/sys/priority"
 	"colod/qmp"
 )
 
@@ -50,10 +49,7 @@ func (r *runner) boot(t *rig.TB, system string, st storage, template string, siz
 	t.Must(err)
 	s := &subject{system: system, lab: l}
 	switch system {
-	case native:
-		pid, err := l.VM(lab.NodeA)
-		t.Must(err)
-		t.Must(priority.Batch(pid, true)) // as colod does with its VMs
+	case native: // it is ready
 	case qemu, careful:
 		runStep(t, func(ctx context.Context) (err error) {
 			s.chain, err = qemucolo.Start(ctx, l, qemucolo.Options{Memory: memory})

@@ -53,4 +53,8 @@ func TestGoalsCompareWithinARound(t *testing.T) {
 	if text := report.Markdown([]*report.Result{r}); !strings.Contains(text, "rate: "+low+" (0.50).") {
 		t.Errorf("the low cell is not named:\n%s", text)
 	}
+	r.Goals, r.Cases = nil, append(r.Cases, report.Case{Name: "A failed lab", Systems: []report.System{{Name: "line", Failed: "no QEMU"}}})
+	if addGoals(r); !slices.Equal(r.Goals, want[:2]) {
+		t.Errorf("after a failure: got %+v, want no worst cell", r.Goals)
+	}
 }

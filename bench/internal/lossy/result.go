@@ -109,7 +109,8 @@ func addGoals(r *report.Result) {
 			}
 		}
 	}
-	if len(shares) > 0 {
+	// After a failure the worst cell may be among those that were not measured.
+	if len(shares) > 0 && len(r.Failures()) == 0 {
 		r.AtLeast(WorstCell, leastShare, slices.Min(shares), "")
 		harness.MarkRatio(r, rounds)
 	}

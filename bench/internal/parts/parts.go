@@ -19,8 +19,8 @@ import (
 // part is a piece of the report.
 type part struct {
 	name string
-	// expected is its time on two quiet processors. It is stopped after twice that, so that a part
-	// that hangs leaves the later ones their time.
+	// expected is its time on two quiet processors. It is stopped after twice that, or after four
+	// times that with a base, so that a part that hangs leaves the later ones their time.
 	expected time.Duration
 	measure  func(context.Context, rig.Options) ([]*report.Result, error)
 	// tables are made of what measure returns. Without them, it returns tables itself.
@@ -98,6 +98,9 @@ func runParts(ctx context.Context, chosen []part, o rig.Options) (all []*report.
 		outcome := "is complete"
 		if slices.ContainsFunc(tables, func(r *report.Result) bool { return len(r.Failures()) > 0 }) {
 			outcome = "has FAILED lines: repeat it with make bench PART=" + p.name
+			if o.Base != "" {
+				outcome += " BASE=" + o.Base
+			}
 		}
 		o.Log("part %s took %s and %s", p.name, time.Since(began).Round(time.Second), outcome)
 	}
@@ -106,9 +109,13 @@ func runParts(ctx context.Context, chosen []part, o rig.Options) (all []*report.
 
 // run returns the part's tables. After an error they have what was saved until then, and the error.
 func (p part) run(ctx context.Context, o rig.Options, save func([]*report.Result) error) []*report.Result {
-	if o.Rounds == 0 && o.Each == 0 && o.Base == "" && !o.Quick { // otherwise its time is unknown
+	if o.Rounds == 0 && o.Each == 0 && !o.Quick { // otherwise its time is unknown
+		limit := 2 * p.expected
+		if o.Base != "" {
+			limit *= 2
+		}
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, 2*p.expected)
+		ctx, cancel = context.WithTimeout(ctx, limit)
 		defer cancel()
 	}
 	var saved []*report.Result

@@ -3,6 +3,7 @@ package parts
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -85,6 +86,24 @@ func TestFailingPartKeepsTheOthers(t *testing.T) {
 		if f, _ := r.Find("short", "colod", "speed"); f.Median != 21 {
 			t.Errorf("a figure is lost: %+v", r.Cases)
 		}
+	}
+}
+
+// TestPartWithBaseIsStopped: the hint for its repetition keeps the base.
+func TestPartWithBaseIsStopped(t *testing.T) {
+	hang := func(ctx context.Context, _ rig.Options) ([]*report.Result, error) {
+		if _, isLimited := ctx.Deadline(); !isLimited {
+			t.Fatal("the part has no time limit")
+		}
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	var last string
+	o := rig.Options{Base: "2edf0223", Log: func(format string, args ...any) { last = fmt.Sprintf(format, args...) }}
+	_, err := runParts(context.Background(), []part{{"hangs", time.Millisecond, hang, nil}}, o)
+	must.OK(t, err)
+	if !strings.HasSuffix(last, "make bench PART=hangs BASE=2edf0223") {
+		t.Errorf("the last message is %q", last)
 	}
 }
 

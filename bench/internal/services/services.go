@@ -195,10 +195,7 @@ func (r *runner) measureRound(t *rig.TB, guests []*guest, l load, round int) {
 		}
 		g.setIdle(t, false)
 		for _, clients := range l.listClients() {
-			if g.isBase() && clients != l.clients {
-				continue
-			}
-			if rate := r.measureLoad(t, g, l, clients); clients > 1 && !g.isBase() {
+			if rate := r.measureLoad(t, g, l, clients); clients > 1 {
 				rates[g.system] = rate
 			}
 		}
