@@ -269,9 +269,27 @@ func (r *Removal) awaitCopies(ctx context.Context, vm *api.OverviewGuest, wanted
 	if !hasImages || !wanted(&now) {
 		return nil
 	}
-	isShown := false
+	if err := r.awaitSnapshots(ctx, &now); err != nil {
+		return err
+	}
+	// The list has the secondary's snapshots only while the VM is protected. So it counts only if
+	// the protection has lasted.
+	after, err := r.daemon.FindPairStatus(ctx, name)
+	if err != nil {
+		return fmt.Errorf("check that %s is still protected: %w", name, err)
+	}
+	if p := &after.Pairs[0]; !wanted(p) || p.Generation != now.Generation {
+		return r.awaitCopies(ctx, vm, wanted)
+	}
+	return nil
+}
+
+// awaitSnapshots waits until each listed snapshot of a VM is on its primary's host and on its
+// secondary's host.
+func (r *Removal) awaitSnapshots(ctx context.Context, now *api.PairStatus) error {
+	name, isShown := now.Pair, false
 	return retry(ctx, SnapshotPatience, func() error {
-		all, err := client.Snapshots(ctx, name)
+		all, err := r.daemon.NewClient().Snapshots(ctx, name)
 		for _, s := range all {
 			if len(s.Nodes) >= 2 && slices.Contains(s.Nodes, now.Speaker) && slices.Contains(s.Nodes, now.Standby) {
 				continue
