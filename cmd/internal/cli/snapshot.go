@@ -260,12 +260,22 @@ func (c snapshotCommands) findSnapshot(ctx context.Context, pair, name string) (
 	if err != nil {
 		return nil, daemon.ExplainTimeout(fmt.Errorf("look for snapshot %s of %s: %w", name, pair, err))
 	}
-	for i := range all {
-		if all[i].Name == name {
-			return &all[i], nil
-		}
+	if s := chooseSnapshot(all, name); s != nil {
+		return s, nil
 	}
 	return nil, fmt.Errorf("%s has no snapshot %q; colod snapshot list %s shows its snapshots", pair, name, pair)
+}
+
+// chooseSnapshot returns the snapshot that the daemon uses for a name, or nil. Until the hosts have
+// shared their snapshots, each can have its own of that name. The daemon then uses the primary's,
+// which is the one with paths.
+func chooseSnapshot(all []api.Snapshot, name string) (found *api.Snapshot) {
+	for i, s := range all {
+		if s.Name == name && (found == nil || len(s.Disks) > 0 && s.Disks[0].Path != "") {
+			found = &all[i]
+		}
+	}
+	return found
 }
 
 func (c snapshotCommands) rollback(ctx context.Context, pair, name string, req api.RollbackRequest) error {
