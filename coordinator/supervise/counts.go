@@ -8,7 +8,7 @@ import (
 )
 
 // partKinds are the kinds of supervised part, as the metrics name them.
-var partKinds = []string{PartAPI, PartArbiter, "arbiter-part", PartCertificate, "guest", "heartbeats", PartListen, PartLoop, "network", "node", PartNotify, "output", partPace, "path", PartProxy, "run_dir", PartStateDir, PartStorage, "vm"}
+var partKinds = []string{PartAPI, PartArbiter, "arbiter-part", PartCertificate, "guest", "heartbeats", PartListen, PartLoop, "network", "node", PartNotify, "output", partPace, "path", PartProxy, "run_dir", "setup", PartStateDir, PartStorage, "vm"}
 
 // classifyPart returns the kind of a part. That is the last element for pair/NAME/PART, "path" for
 // node/NAME/PATH, "arbiter-part" for arbiter/NAME, and otherwise the first element.
