@@ -33,6 +33,9 @@ func offered(c *cobra.Command, above string) []string {
 			if f.Shorthand != "" { // a release may have had only the long name
 				lines = append(lines, fmt.Sprintf("%s - --%s %s %q", call, f.Name, f.Value.Type(), value))
 			}
+			if f.Value.Type() == "stringSlice" && value == "[]" { // a release may have taken only one value
+				lines = append(lines, fmt.Sprintf(`%s - --%s string ""`, call, f.Name))
+			}
 		}
 		c.LocalFlags().VisitAll(flag)
 		c.InheritedFlags().VisitAll(flag)
