@@ -267,6 +267,8 @@ three() {
 	uninstall -e '{"colod_remove_packages": ["etcd-server"]}'
 }
 
+protected_by_any() { protected_by "$1" "$2" || protected_by "$1" "$3"; }
+
 renew_three() {
 	step "the firewall"
 	for port in 7420 2379 2380; do
@@ -277,8 +279,11 @@ renew_three() {
 	step "rolling upgrade"
 	play rolling-upgrade.yml -e "colod_deb=$deb2"
 	sed -i "s|^colod_deb: .*|colod_deb: $deb2|" "$HOSTS_DIR/inv/group_vars/all.yml"
-	hosts_wait 120 "not protected after the upgrade" protected_by a b || die "$(status a)"
+	# While b restarts, c takes the copy. It keeps the copy if its own restart is over before a chooses again.
+	hosts_wait 120 "not protected after the upgrade" protected_by_any a b c || die "$(status a)"
 	load_check "the rolling upgrade"
+	protected_by a b || on a colod migrate guest1 --to b
+	hosts_wait 120 "the copy does not return to b" protected_by a b || die "$(status a)"
 
 	step "new authorities"
 	generation=$(generation a)
