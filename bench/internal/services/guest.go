@@ -46,10 +46,8 @@ func bootGuest(t *rig.TB, opt lab.Options, disk, system string) *guest {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	// A login before the end of the boot waits for it. The units' processes then still have to open
-	// their ports. While all units start at once on a slow machine, systemd gives some of them up.
-	const booted = `systemctl is-system-running --wait || for unit in $(systemctl --failed --plain --no-legend | cut -d' ' -f1); do
-			echo "$unit has failed, and is started again"; systemctl restart "$unit" || exit; done
-		until ss -Hlnt sport 502 | grep -q .; do sleep 0.5; done`
+	// their ports.
+	const booted = `systemctl is-system-running --wait || systemctl --failed; until ss -Hlnt sport 502 | grep -q .; do sleep 0.5; done`
 	out, err := g.makeLogin(ctx, booted).CombinedOutput()
 	// On a busy machine the lab is up before the VM's sshd listens.
 	for isLoginFailure(err) && bounded.Sleep(ctx, 2*time.Second) == nil {
