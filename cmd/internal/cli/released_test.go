@@ -33,7 +33,9 @@ func offered(c *cobra.Command, above string) []string {
 			if f.Shorthand != "" { // a release may have had only the long name
 				lines = append(lines, fmt.Sprintf("%s - --%s %s %q", call, f.Name, f.Value.Type(), value))
 			}
-			if f.Value.Type() == "stringSlice" && value == "[]" { // a release may have taken only one value
+			// These two flags took one value in 2edf0223. As lists, they still take it.
+			isWidened := call == "colod create" && (f.Name == "address" || f.Name == "gateway")
+			if isWidened && f.Value.Type() == "stringSlice" && value == "[]" {
 				lines = append(lines, fmt.Sprintf(`%s - --%s string ""`, call, f.Name))
 			}
 		}
