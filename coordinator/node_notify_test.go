@@ -88,7 +88,9 @@ func TestEachOutageIsReported(t *testing.T) {
 		run     func(names ...string)
 		witness *etcd.Cluster
 		await   func(kind string)
+		forget  func() // all messages so far, except the takeover's
 	}
+	leaveDown := func(p outage) { p.crash("a"); p.awaitState("b", "solo", "speaker"); p.crash("b"); p.run("a") }
 	for name, c := range map[string]struct {
 		cause          func(p outage)
 		event, reason  string
@@ -119,8 +121,17 @@ func TestEachOutageIsReported(t *testing.T) {
 		}, event: "booted", reason: "had gone down while colod was stopped on host b."},
 		"the VM crashes": {cause: func(p outage) { p.VM("a").Crash(); p.VM("b").Crash() },
 			event: notify.Crashed, reason: "g rebooted, because its operating system crashed on host b."},
-		"the VM stays down": {cause: func(p outage) { p.crash("a"); p.awaitState("b", "solo", "speaker"); p.crash("b"); p.run("a") },
-			event: string(notify.NotServed), isBannerBehind: true},
+		"the VM stays down": {cause: leaveDown, event: string(notify.NotServed), isBannerBehind: true},
+		"the VM is down again, and only the other host saw it served": {cause: func(p outage) {
+			leaveDown(p)
+			p.await(string(notify.NotServed))
+			p.nodes["a"].stop(p.T)
+			p.run("b")
+			p.await("booted")
+			p.crash("b")
+			p.forget()
+			p.run("a")
+		}, event: string(notify.NotServed), isBannerBehind: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -148,6 +159,11 @@ func TestEachOutageIsReported(t *testing.T) {
 				p.witness = p.startEtcd()
 			}
 			p.await = func(kind string) { must.Come(t, "the message "+kind, func() bool { return len(find(kind)) > 0 }) }
+			p.forget = func() {
+				mu.Lock()
+				defer mu.Unlock()
+				events = slices.DeleteFunc(events, func(e notify.Event) bool { return e.Event != notify.TakenOver })
+			}
 			p.run = func(names ...string) {
 				for _, name := range names {
 					p.start(name)
@@ -158,9 +174,7 @@ func TestEachOutageIsReported(t *testing.T) {
 			p.VM("a").Die("killed")
 			p.protected("b", "a")
 			p.await(notify.TakenOver)
-			mu.Lock() // a slow first start is reported too
-			events = slices.DeleteFunc(events, func(e notify.Event) bool { return e.Event != notify.TakenOver })
-			mu.Unlock()
+			p.forget() // a slow first start is reported too
 			c.cause(p)
 			p.await(c.event)
 			got := find(c.event)[0]

@@ -120,6 +120,15 @@ type watched struct {
 	bad  [3]spell // by harm: since when the VM is at least that bad
 	// better is since when the VM is in a better condition than the last message said.
 	better time.Time
+	// mayBeOutdated is set if another host may have sent a later message than told, without this
+	// host hearing of it: colod was not running here, or the VM got better on the other host.
+	mayBeOutdated bool
+}
+
+// isUnsureOfOutage reports whether a VM is not served, and people may believe that it is. The last
+// known message says that it is not, but that may have been about an earlier outage.
+func (w *watched) isUnsureOfOutage(g *Guest) bool {
+	return w.mayBeOutdated && g.Condition == NotServed && w.told.Condition == NotServed
 }
 
 // spell is a period in which something holds. Interruptions shorter than calm do not end it.
@@ -147,7 +156,9 @@ func setIfZero(t *time.Time, now time.Time) {
 // NewCore returns a Core that continues from the messages of an earlier one (told).
 func NewCore(after time.Duration, told map[string]Told) *Core {
 	c := &Core{after: after, guests: map[string]*watched{}, read: bookmarks{Orders: map[string]int64{}}}
-	c.Heard(told)
+	for name, t := range told {
+		c.guests[name] = &watched{told: t, mayBeOutdated: true}
+	}
 	return c
 }
 
@@ -166,7 +177,7 @@ func (c *Core) Heard(told map[string]Told) {
 		if w := c.guests[name]; w == nil {
 			c.guests[name] = &watched{told: t}
 		} else if t.At.After(w.told.At) {
-			w.told = t
+			w.told, w.mayBeOutdated = t, false
 		}
 	}
 }
@@ -218,6 +229,7 @@ func (c *Core) trackCondition(now time.Time, g *Guest, w *watched) {
 	}
 	if harm < w.told.Condition.harm() {
 		setIfZero(&w.better, now)
+		w.mayBeOutdated = w.mayBeOutdated || !g.Ours
 	} else {
 		w.better = time.Time{}
 	}
@@ -257,6 +269,9 @@ func (c *Core) due(now time.Time, g *Guest, w *watched, early time.Duration) boo
 	case harm < told:
 		// The VM is better than the last message said. The improvement has to last.
 		return now.Sub(w.better) >= backOff(calm, c.after, w.told.Often) && !w.better.IsZero()
+	case w.isUnsureOfOutage(g):
+		// A second message about one outage does less harm than an outage without a message.
+		return lasts(w.bad[harm].since, holdNotServed) && age >= backOff(holdNotServed, c.after, w.told.Often)
 	case harm == told:
 		// The harm is as reported, so only a reminder can be due.
 		return harm > 0 && age >= remindAfter
@@ -278,6 +293,9 @@ func backOff(first, after time.Duration, often int) time.Duration {
 // tell makes the event for a VM whose message is due, and remembers it as reported.
 func (c *Core) tell(now time.Time, g *Guest, w *watched) Event {
 	harm, told := g.Condition.harm(), w.told.Condition.harm()
+	if w.isUnsureOfOutage(g) {
+		told = 0 // it is reported as a new outage
+	}
 	e := Event{Event: string(g.Condition), Guest: g.Name, Node: g.Primary, Condition: g.Condition, Reason: g.Reason, Since: now}
 	news := c.findNews(now, g)
 	switch {
@@ -299,7 +317,7 @@ func (c *Core) tell(now time.Time, g *Guest, w *watched) Event {
 			next.Often = 0
 		}
 	}
-	w.told, w.better = next, time.Time{}
+	w.told, w.better, w.mayBeOutdated = next, time.Time{}, false
 	return e
 }
 

@@ -205,3 +205,52 @@ func TestSeveralNodes(t *testing.T) {
 		}
 	}
 }
+
+// TestOutageAfterUnheardEnd: host a has reported an outage. Host b may have reported its end and
+// died before host a heard of that, and then people believe that the VM is served.
+func TestOutageAfterUnheardEnd(t *testing.T) {
+	type host struct {
+		core *Core
+		now  time.Time
+	}
+	watch := func(a *host, seconds int, c Condition, ours bool) (events []Event) {
+		for range seconds {
+			a.now = a.now.Add(time.Second)
+			events = append(events, a.core.Step(a.now, []Guest{{Name: "g", Primary: "b", Condition: c, Ours: ours}})...)
+		}
+		return events
+	}
+	restart := func(a *host) { a.core = NewCore(5*time.Minute, a.core.Told()) }
+	for name, c := range map[string]struct {
+		between  func(a *host)
+		messages int
+	}{
+		"host a has watched the outage": {func(*host) {}, 0},
+		"host a was off":                {restart, 1},
+		"host a has seen the VM served": {func(a *host) { watch(a, 100, Unprotected, false) }, 1},
+		"host b has reported the outage since": {func(a *host) {
+			restart(a)
+			a.core.Heard(map[string]Told{"g": {Condition: NotServed, At: a.now}})
+		}, 0},
+		"a third host knows no more than host a": {func(a *host) { restart(a); a.core.Heard(a.core.Told()) }, 1},
+	} {
+		a := &host{NewCore(5*time.Minute, nil), start}
+		if first := watch(a, 100, NotServed, true); len(first) != 1 {
+			t.Fatalf("%s: the first outage gives %+v", name, first)
+		}
+		c.between(a)
+		got := watch(a, 3600, NotServed, true)
+		if len(got) != c.messages || len(got) == 1 && (got[0].Event != string(NotServed) || got[0].Reminder) {
+			t.Errorf("%s: got %+v, want %d messages of an outage", name, got, c.messages)
+		}
+	}
+
+	a, count := &host{NewCore(5*time.Minute, nil), start}, 0
+	for range 24 * 60 {
+		restart(a)
+		count += len(watch(a, 60, NotServed, true))
+	}
+	if count > 32 {
+		t.Errorf("a daemon that restarts each minute sends %d messages in a day", count)
+	}
+}
