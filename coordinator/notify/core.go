@@ -120,15 +120,15 @@ type watched struct {
 	bad  [3]spell // by harm: since when the VM is at least that bad
 	// better is since when the VM is in a better condition than the last message said.
 	better time.Time
-	// mayBeOutdated is set if another host may have sent a later message than told, without this
-	// host hearing of it: colod was not running here, or the VM got better on the other host.
-	mayBeOutdated bool
+	// isToldCertain is set if this Core has sent the last message, and has reported on the VM ever
+	// since. Otherwise another host may have sent a later one, and died before anybody heard of it.
+	isToldCertain bool
 }
 
 // isUnsureOfOutage reports whether a VM is not served, and people may believe that it is. The last
 // known message says that it is not, but that may have been about an earlier outage.
 func (w *watched) isUnsureOfOutage(g *Guest) bool {
-	return w.mayBeOutdated && g.Condition == NotServed && w.told.Condition == NotServed
+	return !w.isToldCertain && g.Condition == NotServed && w.told.Condition == NotServed
 }
 
 // spell is a period in which something holds. Interruptions shorter than calm do not end it.
@@ -156,9 +156,7 @@ func setIfZero(t *time.Time, now time.Time) {
 // NewCore returns a Core that continues from the messages of an earlier one (told).
 func NewCore(after time.Duration, told map[string]Told) *Core {
 	c := &Core{after: after, guests: map[string]*watched{}, read: bookmarks{Orders: map[string]int64{}}}
-	for name, t := range told {
-		c.guests[name] = &watched{told: t, mayBeOutdated: true}
-	}
+	c.Heard(told)
 	return c
 }
 
@@ -177,7 +175,7 @@ func (c *Core) Heard(told map[string]Told) {
 		if w := c.guests[name]; w == nil {
 			c.guests[name] = &watched{told: t}
 		} else if t.At.After(w.told.At) {
-			w.told, w.mayBeOutdated = t, false
+			w.told = t
 		}
 	}
 }
@@ -229,10 +227,10 @@ func (c *Core) trackCondition(now time.Time, g *Guest, w *watched) {
 	}
 	if harm < w.told.Condition.harm() {
 		setIfZero(&w.better, now)
-		w.mayBeOutdated = w.mayBeOutdated || !g.Ours
 	} else {
 		w.better = time.Time{}
 	}
+	w.isToldCertain = w.isToldCertain && g.Ours
 	w.told.Primary = g.Primary // an earlier release takes a difference for a takeover
 }
 
@@ -317,7 +315,7 @@ func (c *Core) tell(now time.Time, g *Guest, w *watched) Event {
 			next.Often = 0
 		}
 	}
-	w.told, w.better, w.mayBeOutdated = next, time.Time{}, false
+	w.told, w.better, w.isToldCertain = next, time.Time{}, true
 	return e
 }
 

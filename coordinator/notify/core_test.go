@@ -228,11 +228,10 @@ func TestOutageAfterUnheardEnd(t *testing.T) {
 		"host a has watched the outage": {func(*host) {}, 0},
 		"host a was off":                {restart, 1},
 		"host a has seen the VM served": {func(a *host) { watch(a, 100, Unprotected, false) }, 1},
-		"host b has reported the outage since": {func(a *host) {
+		"host a was off, and a third host has heard only of a later outage": {func(a *host) {
 			restart(a)
 			a.core.Heard(map[string]Told{"g": {Condition: NotServed, At: a.now}})
-		}, 0},
-		"a third host knows no more than host a": {func(a *host) { restart(a); a.core.Heard(a.core.Told()) }, 1},
+		}, 1},
 	} {
 		a := &host{NewCore(5*time.Minute, nil), start}
 		if first := watch(a, 100, NotServed, true); len(first) != 1 {
