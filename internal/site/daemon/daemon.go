@@ -50,6 +50,9 @@ func (s Socket) FetchPairStatus(ctx context.Context, name string) (*api.NodeStat
 	return st, nil
 }
 
+// UnknownVMError says that neither this host nor any host that it reaches has a VM.
+type UnknownVMError struct{ error }
+
 // FindPairStatus is FetchPairStatus for any VM of the site. If this host does not have the VM, the
 // VM's status comes from another host, which its field Node names.
 func (s Socket) FindPairStatus(ctx context.Context, name string) (*api.NodeStatus, error) {
@@ -66,9 +69,9 @@ func (s Socket) FindPairStatus(ctx context.Context, name string) (*api.NodeStatu
 	}
 	switch at := slices.IndexFunc(site.Guests, func(g api.OverviewGuest) bool { return g.Status.Pair == name }); {
 	case at < 0:
-		return nil, fmt.Errorf("host %s has no VM %q", st.Node, name)
+		return nil, UnknownVMError{fmt.Errorf("host %s has no VM %q", st.Node, name)}
 	case site.Guests[at].Machine == nil: // only the witness knows of the VM
-		return nil, fmt.Errorf("host %s reaches no host of VM %s; see colod status", st.Node, name)
+		return nil, UnknownVMError{fmt.Errorf("host %s reaches no host of VM %s; see colod status", st.Node, name)}
 	default:
 		st.Pairs = append(st.Pairs, site.Guests[at].Status)
 		return st, nil

@@ -10,6 +10,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
+	"colod/internal/site/daemon"
 )
 
 // SnapshotPatience is how long a removal waits until a VM's snapshots are copied. Tests change it.
@@ -269,27 +270,29 @@ func (r *Removal) awaitCopies(ctx context.Context, vm *api.OverviewGuest, wanted
 	if !hasImages || !wanted(&now) {
 		return nil
 	}
-	if err := r.awaitSnapshots(ctx, &now); err != nil {
-		return err
-	}
-	// The list has the secondary's snapshots only while the VM is protected. So it counts only if
-	// the protection has lasted.
-	after, err := r.daemon.FindPairStatus(ctx, name)
-	if err != nil {
-		return fmt.Errorf("check that %s is still protected: %w", name, err)
-	}
-	if p := &after.Pairs[0]; !wanted(p) || p.Generation != now.Generation {
+	hasChanged, err := r.awaitSnapshots(ctx, &now, wanted)
+	if hasChanged {
 		return r.awaitCopies(ctx, vm, wanted)
 	}
-	return nil
+	return err
 }
 
 // awaitSnapshots waits until each listed snapshot of a VM is on its primary's host and on its
-// secondary's host.
-func (r *Removal) awaitSnapshots(ctx context.Context, now *api.PairStatus) error {
+// secondary's host. It ends with hasChanged if the VM has not stayed protected as it is now.
+func (r *Removal) awaitSnapshots(ctx context.Context, now *api.PairStatus, wanted func(*api.PairStatus) bool) (hasChanged bool, err error) {
 	name, isShown := now.Pair, false
-	return retry(ctx, SnapshotPatience, func() error {
-		all, err := r.daemon.NewClient().Snapshots(ctx, name)
+	err = retry(ctx, SnapshotPatience, func() error {
+		all, listErr := r.daemon.NewClient().Snapshots(ctx, name)
+		// The list has the secondary's snapshots only while the VM is protected. So it counts only
+		// if the protection has lasted.
+		after, err := r.daemon.FindPairStatus(ctx, name)
+		isDeleted := errors.As(err, new(daemon.UnknownVMError))
+		if err != nil && !isDeleted {
+			return fmt.Errorf("check that %s is still protected: %w", name, err)
+		}
+		if hasChanged = isDeleted || !wanted(&after.Pairs[0]) || after.Pairs[0].Generation != now.Generation; hasChanged {
+			return nil
+		}
 		for _, s := range all {
 			if len(s.Nodes) >= 2 && slices.Contains(s.Nodes, now.Speaker) && slices.Contains(s.Nodes, now.Standby) {
 				continue
@@ -300,6 +303,7 @@ func (r *Removal) awaitSnapshots(ctx context.Context, now *api.PairStatus) error
 			}
 			return fmt.Errorf("snapshot %s of %s is not on both host %s and host %s: see colod snapshot list %[2]s", s.Name, name, now.Speaker, now.Standby)
 		}
-		return err
+		return listErr
 	})
+	return hasChanged, err
 }

@@ -28,31 +28,85 @@ func TestRemovalSeesDataThatOnlyTheHostHas(t *testing.T) {
 	}
 }
 
-// TestRemovalDistrustsListOfUnprotectedVM: while a VM is copied again, its primary lists only its
-// own snapshots. One that only the secondary has must still hold the removal up.
-func TestRemovalDistrustsListOfUnprotectedVM(t *testing.T) {
-	defer func(was time.Duration) { SnapshotPatience = was }(SnapshotPatience)
-	SnapshotPatience = 0
-	var lists atomic.Uint64
-	status := func() api.PairStatus { // the VM is copied again during the first list
-		return api.PairStatus{Pair: "web1", Node: "c", State: pair.Standby.String(), Speaker: "a", Standby: "b", Generation: 1 + min(lists.Load(), 1)}
-	}
+// awaitCopiesAt lets a removal of host b wait for the copies of a VM with one replicated disk.
+// answer stands in for the daemon, and gets the path of each request.
+func awaitCopiesAt(t *testing.T, answer func(path string) any) error {
 	socket := filepath.Join(t.TempDir(), "s")
 	listener, err := net.Listen("unix", socket)
 	must.OK(t, err)
 	defer listener.Close()
 	go http.Serve(listener, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var answer any = api.NodeStatus{Pairs: []api.PairStatus{status()}}
-		if strings.HasSuffix(r.URL.Path, "/snapshots") {
-			answer = []api.Snapshot{{Name: "first", Nodes: []string{"b"}}}[:min(lists.Add(1)-1, 1)]
-		}
-		if err := json.NewEncoder(w).Encode(answer); err != nil {
+		if a := answer(r.URL.Path); a == nil {
+			http.Error(w, "the daemon is busy", http.StatusServiceUnavailable)
+		} else if err := json.NewEncoder(w).Encode(a); err != nil {
 			t.Error(err)
 		}
 	}))
 	r := Removal{Job: NewJob(daemon.Socket(socket), "b", func(string) {})}
-	vm := api.OverviewGuest{Status: status(), Machine: &api.GuestMachine{Disks: []api.MachineDisk{{Kind: "replicated"}}}}
-	if err := r.awaitCopies(t.Context(), &vm, isProtected); err == nil || !strings.Contains(err.Error(), "snapshot first of web1") {
+	vm := api.OverviewGuest{Status: api.PairStatus{Pair: "web1"}, Machine: &api.GuestMachine{Disks: []api.MachineDisk{{Kind: "replicated"}}}}
+	return r.awaitCopies(t.Context(), &vm, isProtected)
+}
+
+// makeStatus returns what host d says about web1, whose primary is on host a.
+func makeStatus(secondary string, generation uint64) api.NodeStatus {
+	return api.NodeStatus{Pairs: []api.PairStatus{{Pair: "web1", Node: "d", State: pair.Standby.String(), Speaker: "a", Standby: secondary, Generation: generation}}}
+}
+
+func setSnapshotPatience(t *testing.T, patience time.Duration) {
+	was := SnapshotPatience
+	SnapshotPatience = patience
+	t.Cleanup(func() { SnapshotPatience = was })
+}
+
+// TestRemovalDistrustsListOfUnprotectedVM: while a VM is copied again, its primary lists only its
+// own snapshots. One that only the secondary has must still hold the removal up.
+func TestRemovalDistrustsListOfUnprotectedVM(t *testing.T) {
+	setSnapshotPatience(t, 0)
+	var lists atomic.Uint64
+	err := awaitCopiesAt(t, func(path string) any {
+		if strings.HasSuffix(path, "/snapshots") {
+			return []api.Snapshot{{Name: "first", Nodes: []string{"b"}}}[:min(lists.Add(1)-1, 1)]
+		}
+		return makeStatus("b", 1+min(lists.Load(), 1)) // the VM is copied again during the first list
+	})
+	if err == nil || !strings.Contains(err.Error(), "snapshot first of web1") {
 		t.Errorf("got %v, want the snapshot that only host b has", err)
 	}
+}
+
+// TestRemovalTakesNoErrorForDeletion: a VM is not deleted because one request for it has failed.
+func TestRemovalTakesNoErrorForDeletion(t *testing.T) {
+	setSnapshotPatience(t, 0)
+	var asked atomic.Uint64
+	err := awaitCopiesAt(t, func(path string) any {
+		if strings.HasSuffix(path, "/snapshots") {
+			return []api.Snapshot{{Name: "first", Nodes: []string{"b"}}}
+		}
+		switch asked.Add(1) {
+		case 1:
+			return api.NodeStatus{} // this host does not have the VM
+		case 2:
+			return nil
+		}
+		return makeStatus("b", 1)
+	})
+	if err == nil || !strings.Contains(err.Error(), "snapshot first of web1") {
+		t.Errorf("got %v, want the snapshot that only host b has", err)
+	}
+}
+
+// TestRemovalFollowsNewSecondary: it does not wait for snapshots on a host that has lost its copy.
+func TestRemovalFollowsNewSecondary(t *testing.T) {
+	setSnapshotPatience(t, 0)
+	var hasListed atomic.Bool
+	must.OK(t, awaitCopiesAt(t, func(path string) any {
+		if strings.HasSuffix(path, "/snapshots") {
+			hasListed.Store(true)
+			return []api.Snapshot{{Name: "first", Nodes: []string{"a", "e"}}}
+		}
+		if hasListed.Load() {
+			return makeStatus("e", 2)
+		}
+		return makeStatus("c", 1)
+	}))
 }
