@@ -26,13 +26,14 @@ const (
 // go test ./bench/report -update.
 var headlines = []headline{
 	{"clients wait when a host dies", "recovery", "256 MiB, host lost", "wait at takeover", untilBack},
+	{"new connections wait when a host dies", "recovery", "256 MiB, host lost", "new connection's wait", untilBack},
 	{"clients wait when a host with sixteen VMs dies", "site", "idle", "longest wait, host lost", untilBack},
-	{"clients wait when the hosts of sixteen VMs lose their link", "site", "idle", "longest wait, link broken", inapplicable},
 	{"time until protected, with 1 GiB of memory in use", "recovery", "2 GiB, 1 GiB used", "unprotected", inapplicable},
 	{"response time if the copies agree", "answers", "equal", "response time", ""},
 	{"response time if the copies differ", "answers", "differing", "response time", ""},
 	{"longest wait while the VM fills 20 MiB of memory per second", "loads", "writes", "longest wait", ""},
 	{"longest wait while it fills memory that differs between the copies", "loads", "differing writes", "longest wait", ""},
+	{"upload on a line that loses 2 % of its packets", "line", "upload, 2 % loss", "rate", ""},
 	{"writing a large file", "bulk-writes", "cached", "rate", ""},
 	{"writing a large file with direct I/O", "bulk-writes", "direct", "rate", ""},
 	{"the worst case among services: small files over NFS", "throughput", "nfs", "many clients", ""},

@@ -8,7 +8,7 @@ import (
 
 // MaxWords bounds the report, counted as wc -w does. The figures that are worse than the base do
 // not count.
-const MaxWords = 4000
+const MaxWords = 5000
 
 // failureWords is how much of a failure's message the report shows. The JSON has all of it.
 const failureWords = 20

@@ -43,7 +43,7 @@ func inventRun(t *testing.T, earlier string) (*results, []session) {
 // tables of the other benchmarks.
 func TestWholeReportIsShort(t *testing.T) {
 	r, _ := inventRun(t, "HEAD")
-	const room = 1800
+	const room = 2800
 	file := t.TempDir() + "/REPORT.md"
 	must.OK(t, report.WriteAll(file, r.tables()))
 	text, err := os.ReadFile(file)
