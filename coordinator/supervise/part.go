@@ -66,6 +66,7 @@ type part struct {
 	reason   string        // the last error's text; "" in the states New and OK
 	expiring bool          // the last error was a certs.ExpiryError
 	bad      int           // failed checks in a row
+	doubted  bool          // a use has met an error since the last check began
 	failed   time.Time     // when it last entered the state Failed; zero if never
 	due      time.Time     // when the failure must be reported next
 	logged   bool          // the report of the current failure is logged
@@ -108,10 +109,13 @@ func (s *Supervisor) Check(name string, every, limit time.Duration, failAfter in
 }
 
 // Recheck has a part checked now. err, if not nil, is an error that a use of the part has met. The
-// part is then Failed until a check succeeds.
+// part is then Failed until a check succeeds that begins after this call.
 func (s *Supervisor) Recheck(name string, err error) {
 	s.mu.Lock()
 	p := s.parts[name]
+	if p != nil && err != nil {
+		p.doubted = true
+	}
 	s.mu.Unlock()
 	if p == nil {
 		return
@@ -135,6 +139,9 @@ func (s *Supervisor) watchPart(ctx context.Context, p *part) {
 		case <-wake:
 		case <-time.After(wait):
 		}
+		s.mu.Lock()
+		p.doubted = false
+		s.mu.Unlock()
 		checkCtx, cancel := context.WithTimeout(s.ctx, p.Limit)
 		result := make(chan error, 1)
 		s.work.Go(func() {
@@ -171,6 +178,9 @@ func (s *Supervisor) handleResult(p *part, err error) {
 // updatePart updates the state of p with the result of a check. It returns true if the caller must
 // call onFailure. s.mu must be held.
 func (s *Supervisor) updatePart(p *part, now time.Time, err error) bool {
+	if err == nil && p.doubted {
+		return false // the success is older than the error
+	}
 	p.expiring = errors.As(err, new(certs.ExpiryError))
 	if err == nil {
 		p.bad = 0

@@ -151,6 +151,23 @@ func TestHangingCheck(t *testing.T) {
 	}
 }
 
+// TestErrorDuringCheck: a check that began before a use of the part failed says nothing about the
+// part as it is now. Only the next check ends the failure.
+func TestErrorDuringCheck(t *testing.T) {
+	check := func(context.Context) error {
+		time.Sleep(time.Second)
+		return nil
+	}
+	watched(t, Part{Name: "p", Every: time.Minute, Limit: 2 * time.Second, Check: check}, func(t *testing.T, s *Supervisor, _ *atomic.Pointer[error], _ *strings.Builder) {
+		time.Sleep(500 * time.Millisecond)
+		s.Recheck("p", errors.New("nobody answers"))
+		time.Sleep(time.Second)
+		is(t, s, Failed, "nobody answers")
+		time.Sleep(time.Second)
+		is(t, s, OK, "")
+	})
+}
+
 // TestContext: a check that heeds its context fails with its own words.
 func TestContext(t *testing.T) {
 	check := func(ctx context.Context) error {
