@@ -17,6 +17,7 @@ import (
 	"colod/cmd/internal/admin/protect"
 	"colod/coordinator/api"
 	"colod/coordinator/config"
+	"colod/internal/site/daemon"
 	"colod/internal/site/exitcode"
 	"colod/internal/util/termsafe"
 )
@@ -82,8 +83,11 @@ func (r *Job) Run(ctx context.Context, path string) (err error) {
 		if at := slices.IndexFunc(st.Pairs, func(p api.PairStatus) bool { return p.Pair == r.Pair }); at >= 0 {
 			return r.restoreExisting(ctx, path, &st.Pairs[at])
 		}
-		if elsewhere, err := r.o.Daemon.FindPairStatus(ctx, r.Pair); err == nil {
+		switch elsewhere, err := r.o.Daemon.FindPairStatus(ctx, r.Pair); {
+		case err == nil:
 			return r.restoreExisting(ctx, path, &elsewhere.Pairs[0])
+		case !errors.As(err, new(daemon.UnknownVMError)):
+			unreached = err // another host may have the VM
 		}
 	}
 	if r.Backup, err = backup.Open(path, r.Pair); err != nil {

@@ -2,17 +2,23 @@ package restore
 
 import (
 	"bytes"
+	"context"
+	"encoding/json"
 	"errors"
+	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"colod/cmd/internal/admin/backup"
 	"colod/coordinator/api"
 	"colod/coordinator/config"
+	"colod/internal/site/daemon"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
 	"colod/internal/vmid"
@@ -42,6 +48,37 @@ func TestDamagedBackupNeedsForce(t *testing.T) {
 		}
 	}
 }
+
+// TestFailedRequestMakesNoNewVM: another host may have the VM, so the restore must not make a
+// second one.
+func TestFailedRequestMakesNoNewVM(t *testing.T) {
+	need.Programs(t, "qemu-img")
+	dir := t.TempDir()
+	image, socket := filepath.Join(dir, "image"), filepath.Join(dir, "s")
+	must.OK(t, exec.Command("qemu-img", "create", "-f", "qcow2", image, "1M").Run())
+	listener, err := net.Listen("unix", socket)
+	must.OK(t, err)
+	defer listener.Close()
+	var hasAnswered atomic.Bool
+	go http.Serve(listener, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if hasAnswered.Swap(true) {
+			http.Error(w, "the daemon is busy", http.StatusServiceUnavailable)
+		} else if err := json.NewEncoder(w).Encode(api.NodeStatus{Node: "c"}); err != nil {
+			t.Error(err)
+		}
+	}))
+	var o Options
+	o.Daemon, o.Check = daemon.Socket(socket), true
+	r := NewJob("web1", o, agreeingUser{})
+	if err := r.Run(t.Context(), image); r.New || err == nil || !strings.Contains(err.Error(), "nothing was changed") {
+		t.Errorf("new: %v, error: %v", r.New, err)
+	}
+}
+
+// agreeingUser confirms each plan.
+type agreeingUser struct{ silentUser }
+
+func (agreeingUser) ConfirmPlan(context.Context, string) error { return nil }
 
 func newOwner(id, mac string) backup.Owner {
 	return backup.Owner{Identity: &vmid.VMIdentity{ID: id, Marks: []string{id}}, Config: &config.Pair{Network: config.Network{MAC: mac}}}
