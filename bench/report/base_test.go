@@ -55,7 +55,7 @@ func TestReportHasBaseOnlyAsCheck(t *testing.T) {
 		must.OK(t, WriteAll(file, results))
 		text, err := os.ReadFile(file)
 		must.OK(t, err)
-		if strings.Contains(string(text), "| base |") != (failure != "") || !strings.Contains(string(text), "In 1 of 1 figures") {
+		if strings.Contains(string(text), "| base") != (failure != "") || !strings.Contains(string(text), "In 1 of 1 figures") {
 			t.Errorf("failure %q:\n%s", failure, text)
 		}
 	}

@@ -81,3 +81,10 @@ func writeElements(b *strings.Builder, tag string, texts ...string) {
 		fmt.Fprintf(b, "<%s>%s</%[1]s>\n", tag, text)
 	}
 }
+
+func (g *Goal) verdict() string {
+	if g.Reached {
+		return "reached"
+	}
+	return "**missed**"
+}

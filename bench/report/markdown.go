@@ -5,12 +5,11 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strconv"
 	"strings"
 )
 
 // intro says what all figures have in common.
-const intro = "Written by `make bench`. Values are medians, with the lowest and the highest in brackets. A table that does not count its rounds has three. " +
+const intro = "Written by `make bench`. Values are medians, with the lowest and the highest in brackets. There are three rounds, unless a table says otherwise. " +
 	"[benchmarks.md](../docs/dev/benchmarks.md) says how to repeat them, and what bounds them."
 
 // leastRounds is how many rounds a ratio needs. With fewer, the machine's spread cannot be seen.
@@ -43,25 +42,7 @@ func markdown(results []*Result, dir string, opening []Plot, plots map[*Result][
 			b.WriteString("\n" + p + "\n")
 		}
 	}
-	goals := false
-	for _, r := range results {
-		for _, g := range r.Goals {
-			if !goals {
-				b.WriteString("\n| benchmark | figure | wanted | measured | |\n|---|---|---|---|---|\n")
-				goals = true
-			}
-			bound, got := g.Bound(), g.formatGot()
-			switch {
-			case g.Unknown && g.Want == 0: // its benchmark has failed, and has not said what it wants
-				bound, got = "", "nothing"
-			case g.Unknown:
-				got = "nothing"
-			case g.Rounds > 0 && g.Rounds < leastRounds:
-				got, g.Reached = "too few rounds", false
-			}
-			fmt.Fprintf(&b, "| [%s](#%s) | %s | %s | %s | %s |\n", r.Name, anchor(r.Title), g.Text, bound, got, g.verdict())
-		}
-	}
+	writeMissedGoals(&b, results)
 	for _, r := range results {
 		r.markdown(&b, dir, plots[r])
 	}
@@ -89,36 +70,6 @@ func anchor(title string) string {
 		}
 		return -1
 	}, strings.ToLower(title))
-}
-
-func (g *Goal) verdict() string {
-	if g.Reached {
-		return "reached"
-	}
-	return "**missed**"
-}
-
-// Bound is the figure that is wanted.
-func (g Goal) Bound() string {
-	sign := "at least "
-	if g.Most {
-		sign = "at most "
-	}
-	return strings.TrimSpace(sign + number(g.Want) + " " + formatUnit(g.Unit))
-}
-
-// formatGot returns the measured figure. A miss gets more digits if it would be rounded to its
-// bound.
-func (g Goal) formatGot() string {
-	text := formatDigits(g.Got)
-	for !g.Reached && g.Got != g.Want {
-		if shown, err := strconv.ParseFloat(text, 64); err != nil || shown != g.Want {
-			break
-		}
-		_, decimals, _ := strings.Cut(text, ".")
-		text = strconv.FormatFloat(g.Got, 'f', len(decimals)+1, 64)
-	}
-	return groupThousands(text) + " " + formatUnit(g.Unit)
 }
 
 // formatUnit returns a unit as the report spells it. Some results store microseconds as "us".
@@ -155,6 +106,7 @@ func (r *Result) markdown(b *strings.Builder, dir string, plots []Plot) {
 	}
 	if r.Table > 0 {
 		r.writeTable(b)
+		r.writeReachedGoals(b)
 		return
 	}
 	writePlots(b, dir, plots)
@@ -175,6 +127,7 @@ func (r *Result) markdown(b *strings.Builder, dir string, plots []Plot) {
 			b.WriteString("- " + p + "\n")
 		}
 	}
+	r.writeReachedGoals(b)
 }
 
 // rows are the lines of a case's table: the figure, and what each system has of it.

@@ -28,8 +28,8 @@ func TestRoundingHidesNoMiss(t *testing.T) {
 	r.AtLeast("", 0.8, 0.79996, "x")
 	text := Markdown([]*Result{r})
 	for _, want := range []string{
-		"| 1.001 times | **missed**", "| 1 times | reached", "| 100.04 ms | **missed**", "| 108 ms | **missed**",
-		"| 0.1504 x | **missed**", "| at most 1,024 MiB | 1,024.3 MiB | **missed**", "| 0.79996 x | **missed**",
+		"**Missed goals: 6 of 7.**", "| 1.001 times |", ": 1 times (at most 1 times)", "| 100.04 ms |", "| 108 ms |",
+		"| 0.1504 x |", "| at most 1,024 MiB | 1,024.3 MiB |", "| 0.79996 x |",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in\n%s", want, text)

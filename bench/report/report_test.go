@@ -59,8 +59,8 @@ func TestReport(t *testing.T) {
 	}
 	md := read(t, filepath.Join(dir, "REPORT.md"))
 	for _, want := range []string{
-		"| [sample](#a-sample-beside-the-kernel) | throughput of the kernel's | at least 0.8 x | 0.75 x | **missed** |",
-		"| false checkpoints | at most 0 | 0  | reached |", "## A sample, beside the kernel", "![Memory by connections](plots/sample-memory.svg)",
+		"| [sample](#a-sample-beside-the-kernel) | throughput of the kernel's | at least 0.8 x | 0.75 x |",
+		"Goals reached:\n\n- false checkpoints: 0 (at most 0)", "## A sample, beside the kernel", "![Memory by connections](plots/sample-memory.svg)",
 		"| throughput, Gbit/s | 11 [10..12] p99 12 | 9 [8..10] p99 10 = **0.818** x |", "- Nothing of < or &.", "Linux 6.1", "colod abc", "load 0.1 before",
 	} {
 		if !strings.Contains(md, want) {

@@ -8,7 +8,7 @@ import (
 
 // MaxWords bounds the report, counted as wc -w does. The figures that are worse than the base do
 // not count.
-const MaxWords = 5000
+const MaxWords = 4000
 
 // failureWords is how much of a failure's message the report shows. The JSON has all of it.
 const failureWords = 20
@@ -29,13 +29,7 @@ func (r *Result) writeTable(b *strings.Builder) {
 		columns = slices.DeleteFunc(columns, func(f Figure) bool { return !slices.Contains(r.Columns, f.Name) })
 		slices.SortFunc(columns, func(a, b Figure) int { return slices.Index(r.Columns, a.Name) - slices.Index(r.Columns, b.Name) })
 	}
-	showsRounds := slices.ContainsFunc(r.Cases, func(c Case) bool {
-		return slices.ContainsFunc(c.Systems, func(s System) bool { return s.Rounds != leastRounds || s.Failed != "" })
-	})
 	heads := []string{"system"}
-	if showsRounds {
-		heads = append(heads, "rounds")
-	}
 	for _, f := range columns {
 		heads = append(heads, strings.TrimSuffix(f.Name+", "+formatUnit(f.Unit), ", "))
 	}
@@ -44,21 +38,19 @@ func (r *Result) writeTable(b *strings.Builder) {
 	for _, c := range r.Cases {
 		title := c.Name
 		for _, s := range c.Systems {
-			rounds := fmt.Sprint(s.Rounds)
-			switch {
-			case s.Failed != "":
+			isShown := func(f Figure) bool { return s.rangeOf(f.Name) != "" }
+			if len(s.Values) > 0 && s.Failed == "" && !slices.ContainsFunc(columns, isShown) {
+				continue // its figures are only in the results
+			}
+			label := s.formatLabel()
+			if s.Failed != "" {
 				message := shorten(s.Failed)
 				if !slices.Contains(failures, message) {
 					failures = append(failures, message)
 				}
-				rounds += fmt.Sprintf(", **failed** (%d)", 1+slices.Index(failures, message))
-			case s.Rounds == 0:
-				rounds = "not run"
+				label += fmt.Sprintf(", **failed** (%d)", 1+slices.Index(failures, message))
 			}
-			fmt.Fprintf(b, "| %s | %s |", title, s.Name)
-			if showsRounds {
-				fmt.Fprintf(b, " %s |", rounds)
-			}
+			fmt.Fprintf(b, "| %s | %s |", title, label)
 			for _, f := range columns {
 				fmt.Fprintf(b, " %s |", s.rangeOf(f.Name))
 			}
@@ -72,6 +64,19 @@ func (r *Result) writeTable(b *strings.Builder) {
 	for i, message := range failures {
 		fmt.Fprintf(b, "%d. `%s`\n", i+1, message)
 	}
+}
+
+// formatLabel returns the system's name, with its rounds if they are not the usual three.
+func (s *System) formatLabel() string {
+	switch {
+	case s.Rounds == leastRounds, s.Rounds == 0 && s.Failed != "":
+		return s.Name
+	case s.Rounds == 0:
+		return s.Name + ", not run"
+	case s.Rounds == 1:
+		return s.Name + ", 1 round"
+	}
+	return fmt.Sprintf("%s, %d rounds", s.Name, s.Rounds)
 }
 
 // shorten makes the beginning of a message fit into a span of code.

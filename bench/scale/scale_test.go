@@ -43,7 +43,7 @@ func inventRun(t *testing.T, earlier string) (*results, []session) {
 // tables of the other benchmarks.
 func TestWholeReportIsShort(t *testing.T) {
 	r, _ := inventRun(t, "HEAD")
-	const room = 2800
+	const room = 1800
 	file := t.TempDir() + "/REPORT.md"
 	must.OK(t, report.WriteAll(file, r.tables()))
 	text, err := os.ReadFile(file)
@@ -105,7 +105,7 @@ func TestFailureMissesGoal(t *testing.T) {
 	if got, want := loads.Failures(), []string{"writes of colod: the protection was interrupted"}; !slices.Equal(got, want) {
 		t.Errorf("failures %q, want %q", got, want)
 	}
-	if text := report.Markdown(r.tables()); !strings.Contains(text, "3, **failed** (1)") || !strings.Contains(text, "1. `the protection was interrupted`") {
+	if text := report.Markdown(r.tables()); !strings.Contains(text, "| colod, **failed** (1)") || !strings.Contains(text, "1. `the protection was interrupted`") {
 		t.Errorf("the report does not show the failure:\n%s", text)
 	}
 }

@@ -87,7 +87,7 @@ func preface(p programs, accel string) []string {
 			"A *wait* is what a client sees that asks an echo service every 10 ms. A *pause* is how long a checkpoint stops the VM. " +
 			"Wanted waits, wire shares and sizes must hold in the worst round, ratios and other figures for the median.",
 		"Both hosts, the witness and the client share one machine's processors and disk. " + vms +
-			"The systems run one after the other, and a system's rounds share one boot. Times will differ on your hosts.",
+			"The systems run one after the other, and a system's rounds share one boot.",
 	}
 }
 
@@ -99,7 +99,7 @@ var loadsTable = &table{
 			"Both copies get the same bytes, which is colod's best case. *Differing writes* are its worst. Nothing compresses. " +
 			harness.ClosingCheckpoint + " The wire share leaves out the upload itself. QEMU does not replicate the second disk.",
 	},
-	columns: []figure{longestWaitMS, checkpointCount, pausedShare, wireShare, achievedRate},
+	columns: []figure{longestWaitMS, pausedShare, wireShare, achievedRate},
 	floors:  []lineFloor{{differingWrites, wireShare, 1}},
 	goals: func(g goalSetter) {
 		for smp := 1; smp <= 2; smp++ {
@@ -116,7 +116,7 @@ var recoveryTable = &table{
 	name: "recovery", title: "From a loss until protected",
 	how: []string{
 		"The primary's QEMU of an idle VM is killed, or its host is lost and returns. The *longest wait* includes the first copy to the new secondary. " +
-			"During a host's loss, a second client opens a *new connection* every 50 ms, and waits for one answer. " +
+			"A second client opens a *new connection* every 50 ms. " +
 			"QEMU cannot protect a VM again, so its line has the first protection. Nor can it detect a loss, so the benchmark orders its takeover at once, or 250 ms after a host's loss.",
 	},
 	columns: []figure{takeoverWaitMS, newConnectionMS, longestWaitMS, unprotectedS, residentMiB},

@@ -7,7 +7,7 @@ import (
 
 var lineTable = table{
 	place: 9, name: "line", title: "A lossy line, a router and a DNS forwarder",
-	how: "The client is behind a line of 20 Mbit/s with a round trip of 20 ms. Checkpoints are those of 8 s, and timeouts those of 10 s. " +
+	how: "The client is behind a line of 20 Mbit/s with a round trip of 20 ms. " +
 		"The forwarder is dnsmasq, and each query has a new name.",
 	systems: []system{colod, earlier, {"native", "unprotected"}},
 	rows: []row{
@@ -16,11 +16,12 @@ var lineTable = table{
 		makeLineRow(lossy.DNSTitle, lossy.DNSTitle, lossy.QueryTime, lossy.QueryCheckpoints, lossy.Unanswered),
 		makeLineRow(lossy.BusyDNSTitle, lossy.BusyDNSTitle, lossy.QueryTime, lossy.QueryCheckpoints, lossy.Unanswered),
 	},
+	shown: []string{lossy.Rate, lossy.Share, lossy.QueryTime, lossy.QueryCheckpoints, lossy.Unanswered}, // the others are goals
 	goals: []goal{
 		{"routed download: rate, of unprotected", []string{lossy.RouterTitle, lossy.Share}},
-		{"its checkpoints, beyond those without loss", []string{lossy.RouterTitle, lossy.MoreCheckpoints}},
+		{"routed download: checkpoints in 8 s, beyond those without loss", []string{lossy.RouterTitle, lossy.MoreCheckpoints}},
 		{"upload: rate, of unprotected", []string{lossy.UploadTitle, lossy.Share}},
-		{"its timeouts, beyond those of unprotected", []string{lossy.UploadTitle, lossy.MoreTimeouts}},
+		{"upload: timeouts in 10 s, beyond those of unprotected", []string{lossy.UploadTitle, lossy.MoreTimeouts}},
 	},
 }
 

@@ -37,8 +37,8 @@ func makeSample(rounds int) []*report.Result {
 
 func TestRatioNeedsThreeRounds(t *testing.T) {
 	for rounds, lines := range map[int][]string{
-		2: {"| of QEMU | at least 2 times | too few rounds | **missed** |", "| short | colod | 2 | 20.5 [20..21] |\n"},
-		3: {"| of QEMU | at least 2 times | 2.10 times | reached |", "| short | colod | 21 [20..22] |\n|  | QEMU | 10 |\n"},
+		2: {"| of QEMU | at least 2 times | too few rounds |", "| short | colod, 2 rounds | 20.5 [20..21] |\n"},
+		3: {"Goals reached:\n\n- of QEMU: 2.10 times (at least 2 times)", "| short | colod | 21 [20..22] |\n|  | QEMU | 10 |\n"},
 	} {
 		text := report.Markdown([]*report.Result{sampleTable.fill(makeSample(rounds))})
 		for _, want := range lines {
@@ -53,7 +53,7 @@ func TestRatioNeedsThreeRounds(t *testing.T) {
 }
 
 func TestUnmeasuredGoalIsMissed(t *testing.T) {
-	if text := report.Markdown([]*report.Result{sampleTable.fill(nil)}); !strings.Contains(text, "| of QEMU |  | nothing | **missed** |") {
+	if text := report.Markdown([]*report.Result{sampleTable.fill(nil)}); !strings.Contains(text, "| of QEMU |  | nothing |") {
 		t.Errorf("the goal is hidden:\n%s", text)
 	}
 }

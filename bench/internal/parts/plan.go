@@ -7,7 +7,6 @@ import (
 	"colod/bench/colocompare"
 	"colod/bench/datapath"
 	"colod/bench/internal/diskwrites"
-	"colod/bench/internal/harness"
 	"colod/bench/internal/lossy"
 	"colod/bench/internal/nativespeed"
 	"colod/bench/internal/services"
@@ -72,7 +71,7 @@ const (
 var siteTable = table{
 	place: 5, name: "site", title: "Sixteen VMs",
 	how: "Each has 256 MiB, no disk, and ten requests per second. The host of all primaries is lost three times, and the link breaks once. " +
-		"One VM also gets a *new connection* every 50 ms. Copies count from the host's return. Unprotected VMs would be down until then.",
+		"One VM also gets a *new connection* every 50 ms. Copies count from the host's return.",
 	systems: []system{colod, earlier},
 	rows: []row{{"idle", []cell{
 		{HostLost, "site", HostLost}, {NewConnection, "site", NewConnection},
@@ -82,8 +81,8 @@ var siteTable = table{
 
 var sizesTable = table{
 	place: 0, name: "disk-sizes", title: "Least pause by the size of the disks",
-	how: "The VM is idle. Each round boots it, and requests 36 checkpoints. In this and the next two tables, " +
-		"images are raw on ext4, the wire has no limit, and colod's heartbeat timeout is 3 s. QEMU's state takes a unix socket, which does not stall.",
+	how: "The VM is idle. In this and the next two tables, " +
+		"images are raw on ext4, the wire has no limit, and colod's heartbeat timeout is 3 s.",
 	systems: []system{colod, earlier, qemu},
 	rows: []row{{"idle", []cell{
 		{"64 MiB", "Idle", "least pause with 64 MiB"}, {"64 GiB", "Idle", "least pause with 64 GiB"},
@@ -91,14 +90,14 @@ var sizesTable = table{
 	}}},
 	goals: []goal{
 		{"pause with 64 GiB, of 64 MiB", []string{"pause with 64 GiB"}},
-		{"with 2 TiB", []string{"pause with 2 TiB"}},
+		{"pause with 2 TiB, of 64 MiB", []string{"pause with 2 TiB"}},
 	},
 }
 
 var bulkTable = table{
 	place: 1, name: "bulk-writes", title: "Bulk writes to a disk",
 	how: "The VM writes 1 GiB without a sync: *direct*, or *cached* in its page cache. QEMU and the unprotected VM only fill the host's page cache. " +
-		harness.ClosingCheckpoint,
+		"The rate includes a closing checkpoint.",
 	systems: diskSystems,
 	rows:    []row{makeBulkRow("direct", direct), makeBulkRow("cached", cached)},
 	goals: []goal{
@@ -114,7 +113,7 @@ func makeBulkRow(title, load string) row {
 var scatteredTable = table{
 	place: 2, name: "scattered-writes", title: "Scattered writes to a disk",
 	how: "The VM writes and syncs 4 KiB at a time, scattered over 4 GiB. Syncs on both hosts and processor time are per write. The rate includes a closing checkpoint. " +
-		"For the last column, the primary's QEMU is killed under these writes. QEMU's own COLO keeps no log of them, and cannot protect the VM again.",
+		"For the last column, the primary's QEMU is killed under these writes. QEMU cannot protect the VM again.",
 	systems: diskSystems,
 	rows: []row{{"4 KiB", []cell{
 		{"latency", single, "mean latency"}, {"syncs", single, "syncs on both hosts per write"}, {"busiest thread", single, "busiest thread per write"},
@@ -125,7 +124,7 @@ var scatteredTable = table{
 
 var idleWritesTable = table{
 	place: 11, name: "idle-writes", title: "What an idle VM makes a host write",
-	how:     "The VM has one raw image on ext4, and no clients. The kernel counts for 30 s at each host's disk, and the higher count is shown.",
+	how:     "The VM has one raw image on ext4, and no clients. The figures are of the host that writes more.",
 	systems: []system{colod, earlier},
 	rows: []row{{"idle", []cell{
 		{"written per hour", "Hosts' writes", "written per hour"}, {"disk flushes per hour", "Hosts' writes", "disk flushes per hour"},
@@ -134,8 +133,7 @@ var idleWritesTable = table{
 
 var priceTable = table{
 	place: 3, name: "price-limit", title: "The price limit at native speed (modelled)",
-	how: "Real programs run natively for 21 s, in the turns that colod's controller chooses. Their changed pages go through its coder, and each pause is modelled for 1 Gbit/s. " +
-		"The first second has short turns, so a longer run loses less.",
+	how:     "Real programs run natively for 21 s, in the turns that colod chooses. Each pause is modelled for 1 Gbit/s.",
 	systems: []system{colod, {"max_pause: 0s", "no `max_pause`"}},
 	rows:    []row{makePriceRow("Java", "Java that makes garbage"), makePriceRow("xz", "xz -6")},
 	goals:   []goal{{"Java: time paused, modelled", []string{"Java"}}, {"xz: time paused, modelled", []string{"xz"}}},
@@ -149,11 +147,12 @@ func makePriceRow(title, load string) row {
 var throughputTable = table{
 	place: 4, name: "throughput", title: "Debian's services",
 	how: "Real clients use an emulated Debian, on a wire without a limit. A checkpoint's *length* runs from the pause until the secondary has loaded it. " +
-		"[Will it fit?](../docs/sizing.md#which-services-fit) describes the loads. " +
+		"[Will it fit?](../docs/sizing.md#which-services-fit) describes the loads, and gives their times, rates and divergences. " +
 		"*Two at once* is the slower of two unprotected VMs that do the same work, so it shows the cost of sharing the processors. " +
 		"The ratios and goals are for many clients. mqtt, sip and wireguard send at a fixed rate, so they have none.",
 	systems: []system{{"lockstep", "colod"}, earlier, {"native", "unprotected"}, twoAtOnce},
 	rows:    makeServiceRows(),
+	shown:   []string{"pause", "length", "of unprotected", "of two at once"}, // the manual has the others
 	goals:   makeServiceGoals(),
 }
 
@@ -196,7 +195,7 @@ func makeComparatorRow(title, trace string) row {
 var bytesTable = table{
 	place: 7, name: "data-path", title: "Bulk traffic through the data path",
 	how: "Network namespaces stand in for the VMs, and the wire has no limit. *At 1 Gbit/s* limits the client's link. *Kernel* forwards without colod. " +
-		"*Per core* divides by the processor time of the busier host's data path. The plain rates are bounded by this machine, which runs everything.",
+		"*Per core* divides by the processor time of the busier host's data path.",
 	systems: pathSystems,
 	rows:    []row{makeBytesRow("download", "down:"), makeBytesRow("upload", "up:"), makeBytesRow("download at 1 Gbit/s", "down-1g:")},
 	goals: []goal{

@@ -28,7 +28,7 @@ func TestEarlierReleaseHasALineOnlyIfMeasured(t *testing.T) {
 	}
 	sheet := report.NewSheet("Idle VM", earlier.name)
 	sheet.Add(earlier.name, "least pause with 2 TiB", "ms", "less", 24)
-	checkReport(t, sizesTable.fill([]*report.Result{{Cases: []report.Case{sheet.Case()}}}), "| base | 1 | 24 |")
+	checkReport(t, sizesTable.fill([]*report.Result{{Cases: []report.Case{sheet.Case()}}}), "| base, 1 round | 24 |")
 }
 
 // TestBaseIsCheckedInEachTable: a table that has the base's line keeps the name and the direction
@@ -53,9 +53,9 @@ func TestOnlyServicesWithRateHaveGoal(t *testing.T) {
 	r := &report.Result{Cases: []report.Case{sheet.Case()}}
 	r.AtLeast(titles["nfs"]+": "+services.ShareOfUnprotected, 0.8, 0.4, "")
 	table := throughputTable.fill([]*report.Result{r})
-	checkReport(t, table, "| nfs | colod | 1 | 0.4 | 0.5 |", "| two at once | 1 | 0.8 |  |",
-		"| nfs: rate, of unprotected | at least 0.8 | 0.4  | **missed** |", "| smb: rate, of unprotected |  | nothing | **missed** |")
-	if text := report.Markdown([]*report.Result{table}); strings.Contains(text, "sip: ") || strings.Contains(text, "two at once | not run") {
+	checkReport(t, table, "| nfs | colod, 1 round | 0.4 | 0.5 |", "| two at once, 1 round | 0.8 |  |",
+		"| nfs: rate, of unprotected | at least 0.8 | 0.4 |", "| smb: rate, of unprotected |  | nothing |")
+	if text := report.Markdown([]*report.Result{table}); strings.Contains(text, "sip: ") || strings.Contains(text, "two at once, not run") {
 		t.Errorf("a line too many:\n%s", text)
 	}
 }
@@ -69,8 +69,8 @@ func TestDataPathTablesShowTheirGoals(t *testing.T) {
 		sheet.Add("lockstep", "p99", "us", "less", map[string]float64{"tcp-rr": 331}[k.Name])
 		r.Cases = append(r.Cases, sheet.Case())
 	}
-	checkReport(t, bytesTable.fill([]*report.Result{r}), "| download | colod | 1 | 5 |", "| download at 1 Gbit/s | colod | 1 | 0.95 |")
-	checkReport(t, requestsTable.fill([]*report.Result{r}), "| p99, µs |", "| TCP | colod | 1 | 331 |")
+	checkReport(t, bytesTable.fill([]*report.Result{r}), "| download | colod, 1 round | 5 |", "| download at 1 Gbit/s | colod, 1 round | 0.95 |")
+	checkReport(t, requestsTable.fill([]*report.Result{r}), "| p99, µs |", "| TCP | colod, 1 round | 331 |")
 }
 
 // TestLineTableShowsRatesAndGoals: both lossy cases have their rows, and each finds its own goal.
@@ -85,6 +85,6 @@ func TestLineTableShowsRatesAndGoals(t *testing.T) {
 		r.AtLeast(title+": "+lossy.Share, 0.9, share, "")
 	}
 	checkReport(t, lineTable.fill([]*report.Result{r}),
-		"| routed download, 0.5 % loss | colod | 1 | 19 | 0.95 |", "| upload, 2 % loss | colod | 1 | 17 | 0.85 |", "|  | unprotected | 1 | 20 |",
-		"| routed download: rate, of unprotected | at least 0.9 | 0.95  | reached |", "| upload: rate, of unprotected | at least 0.9 | 0.85  | **missed** |")
+		"| routed download, 0.5 % loss | colod, 1 round | 19 | 0.95 |", "| upload, 2 % loss | colod, 1 round | 17 | 0.85 |", "|  | unprotected, 1 round | 20 |",
+		"- routed download: rate, of unprotected: 0.95 (at least 0.9)", "| upload: rate, of unprotected | at least 0.9 | 0.85 |")
 }

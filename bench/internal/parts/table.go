@@ -14,6 +14,7 @@ type table struct {
 	how         string
 	systems     []system
 	rows        []row
+	shown       []string // the columns of the report; nil for all. The results have all
 	goals       []goal
 }
 
@@ -41,7 +42,7 @@ type goal struct {
 
 // fill returns the table with the figures that the results have.
 func (t table) fill(results []*report.Result) *report.Result {
-	out := &report.Result{Name: t.name, Title: t.title, How: []string{t.how}, Table: firstTable + t.place}
+	out := &report.Result{Name: t.name, Title: t.title, How: []string{t.how}, Columns: t.shown, Table: firstTable + t.place}
 	for _, r := range t.rows {
 		c := report.Case{Name: r.title}
 		for _, s := range t.systems {
