@@ -14,7 +14,7 @@
     colod_screens: >-
       {%- set present = colod_known.values() | map('extract', hostvars) | map(attribute='colod_present_names.stdout_lines', default=[]) | flatten -%}
       {%- set chosen = [] -%}
-      {%- for pair in colod_read if colod_node in pair.nodes and pair.vm is mapping -%}
+      {%- for pair in colod_read if colod_node in pair.nodes and pair.get('vm') is mapping -%}
       {%- set is_open = 'screen' not in pair.vm and not pair.vm.get('kernel') and not pair.vm.get('adopt') -%}
       {%- set _ = chosen.append(pair.name) if is_open and (pair.name not in present or 'screen to ' ~ pair.name in present) else none -%}
       {%- endfor -%}
