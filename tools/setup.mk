@@ -26,7 +26,7 @@ LIBVIRT_TOOLS := libvirtd:libvirt-daemon virsh:libvirt-clients virt-install:virt
 LIBVIRT_FILES := /usr/lib/*/libvirt/connection-driver/libvirt_driver_qemu.so:libvirt-daemon-driver-qemu
 MODEL_TOOLS := spin:spin cc:gcc
 # The same for what checks deploy.
-CHECK_TOOLS := systemd-analyze:systemd shellcheck:shellcheck yamllint:yamllint ansible-lint:ansible-lint ansible-playbook:ansible \
+CHECK_TOOLS := ip:iproute2 systemd-analyze:systemd shellcheck:shellcheck yamllint:yamllint ansible-lint:ansible-lint ansible-playbook:ansible \
 	lintian:lintian dpkg-deb:dpkg xz:xz-utils man:man-db zsh:zsh fish:fish xmllint:libxml2-utils ocf-tester:resource-agents ssh-keygen:openssh-client
 
 # Where the modules of npm are that drive the pages; never in the tree.
