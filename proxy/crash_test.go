@@ -180,12 +180,20 @@ func crash(t *testing.T, proto frame.Kind, point crashPoint, want outcome) {
 	}
 	p.on(0, die)
 	p.must(p.path[0].SetMode(netfilter.Mute)) // the host is gone
-	p.must(p.proxy[1].Promote(p.ctx()))
+	// The answers are counted in the turn of the promotion. Right after it, the VM may answer a
+	// request that the switch has flooded to this host, or that the client has sent again.
+	var sent int
+	var err error
+	p.on(1, func(px *Proxy) {
+		err = px.promoteSecondary()
+		sent = survivor.answers()
+	})
+	p.must(err)
 	// Of a stream, what was released is kept until the client has acknowledged it, and then sent
 	// again: the host that dies may have swallowed it, and a repetition costs a client nothing.
 	either := proto == frame.KindTCP && point == afterNotice
-	if n := survivor.answers(); (n > 0) != want.emitted && !either {
-		t.Errorf("the survivor sent %d answers in the takeover, want some: %t", n, want.emitted)
+	if (sent > 0) != want.emitted && !either {
+		t.Errorf("the survivor sent %d answers in the takeover, want some: %t", sent, want.emitted)
 	}
 	if proto == frame.KindTCP {
 		must.Come(t, "the answer", func() bool { return got() == 2 })
