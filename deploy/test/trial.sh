@@ -102,12 +102,17 @@ keep_address() {
 trial_id() { on a colod status --json | grep -o 'colod-trial-[0-9a-f]*' | head -1 | sed 's/.*-//' | grep .; }
 
 udp() {
+	local before
+	before=$(generation a)
 	on b nft 'table inet test { chain in { type filter hook input priority 0; meta l4proto udp drop; }; chain out { type filter hook output priority 0; meta l4proto udp drop; }; }'
 	hosts_wait 60 "the loss of heartbeats is not noticed" on a sh -c 'journalctl -u colod | grep -q "no heartbeats"'
+	# The other guest loses its secondary only after the roll call. Its next QEMU must not look like something that the trial has left.
+	hosts_wait 60 "the guest keeps its secondary" has_left_generation "$before"
 	ready
 	try udp udp
 	on b nft delete table inet test
 }
+has_left_generation() { [[ $(generation a) != "$1" ]]; }
 
 mtu() {
 	on b ip link set lan0 mtu 1400
