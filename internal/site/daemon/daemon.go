@@ -51,7 +51,16 @@ func (s Socket) FetchPairStatus(ctx context.Context, name string) (*api.NodeStat
 }
 
 // UnknownVMError says that neither this host nor any host that it reaches has a VM.
-type UnknownVMError struct{ error }
+type UnknownVMError struct {
+	error
+	isCertain bool // all hosts of the site have answered
+}
+
+// IsDeleted reports whether an error of FindPairStatus proves that the site does not have the VM.
+func IsDeleted(err error) bool {
+	var unknown UnknownVMError
+	return errors.As(err, &unknown) && unknown.isCertain
+}
 
 // FindPairStatus is FetchPairStatus for any VM of the site. If this host does not have the VM, the
 // VM's status comes from another host, which its field Node names.
@@ -63,15 +72,16 @@ func (s Socket) FindPairStatus(ctx context.Context, name string) (*api.NodeStatu
 	if st.Pairs = slices.DeleteFunc(st.Pairs, func(p api.PairStatus) bool { return p.Pair != name }); len(st.Pairs) > 0 {
 		return st, nil
 	}
-	site, err := s.FetchOverview(ctx)
+	site, isDerived, err := s.fetchOverview(ctx)
 	if err != nil {
 		return nil, err
 	}
 	switch at := slices.IndexFunc(site.Guests, func(g api.OverviewGuest) bool { return g.Status.Pair == name }); {
 	case at < 0:
-		return nil, UnknownVMError{fmt.Errorf("host %s has no VM %q", st.Node, name)}
+		isAnySilent := slices.ContainsFunc(site.Hosts, func(h api.OverviewHost) bool { return h.Problem != "" })
+		return nil, UnknownVMError{fmt.Errorf("host %s has no VM %q", st.Node, name), !isDerived && !isAnySilent}
 	case site.Guests[at].Machine == nil: // only the witness knows of the VM
-		return nil, UnknownVMError{fmt.Errorf("host %s reaches no host of VM %s; see colod status", st.Node, name)}
+		return nil, UnknownVMError{fmt.Errorf("host %s reaches no host of VM %s; see colod status", st.Node, name), false}
 	default:
 		st.Pairs = append(st.Pairs, site.Guests[at].Status)
 		return st, nil
@@ -82,20 +92,26 @@ func (s Socket) FindPairStatus(ctx context.Context, name string) (*api.NodeStatu
 // gives no verdicts, or no overview at all. The missing parts are then derived from what that
 // daemon does give.
 func (s Socket) FetchOverview(ctx context.Context) (*api.Overview, error) {
+	site, _, err := s.fetchOverview(ctx)
+	return site, err
+}
+
+// fetchOverview also reports whether the overview is derived from this host's status alone.
+func (s Socket) fetchOverview(ctx context.Context) (site *api.Overview, isDerived bool, err error) {
 	var o api.Overview
 	switch err := s.fetch(ctx, "/v1/overview", &o); {
 	case errors.As(err, new(*exitcode.Error)):
-		return nil, err
+		return nil, false, err
 	case err != nil || len(o.Hosts) == 0:
 		st, err := s.FetchStatus(ctx)
 		if err != nil {
-			return nil, err
+			return nil, false, err
 		}
-		o = health.JudgeStatus(time.Now(), st)
+		o, isDerived = health.JudgeStatus(time.Now(), st), true
 	case o.WitnessVerdict == nil:
 		health.JudgeSite(time.Now(), &o, o.Guests)
 	}
-	return &o, nil
+	return &o, isDerived, nil
 }
 
 // FetchDetails returns what a host keeps about a VM. The daemon asks that host.

@@ -209,8 +209,8 @@ func (j *Job) requestUntil(ctx context.Context, name string, patience time.Durat
 			if i < 0 { // a spare forgets a VM that has left it
 				if st, err = j.daemon.FindPairStatus(ctx, name); err == nil {
 					i = 0
-				} else if !errors.As(err, new(daemon.UnknownVMError)) {
-					return err
+				} else if !daemon.IsDeleted(err) {
+					return fmt.Errorf("ask the other hosts for %s: %w", name, err)
 				}
 			}
 			if i < 0 || st.Pairs[i].State == pair.Stopped.String() || wanted(&st.Pairs[i]) {

@@ -286,7 +286,7 @@ func (r *Removal) awaitSnapshots(ctx context.Context, now *api.PairStatus, wante
 		// The list has the secondary's snapshots only while the VM is protected. So it counts only
 		// if the protection has lasted.
 		after, err := r.daemon.FindPairStatus(ctx, name)
-		isDeleted := errors.As(err, new(daemon.UnknownVMError))
+		isDeleted := daemon.IsDeleted(err)
 		if err != nil && !isDeleted {
 			return fmt.Errorf("check that %s is still protected: %w", name, err)
 		}

@@ -110,3 +110,31 @@ func TestRemovalFollowsNewSecondary(t *testing.T) {
 		return makeStatus("c", 1)
 	}))
 }
+
+// TestRemovalTakesNoSilenceForDeletion: a VM that this host does not have is deleted only if all
+// other hosts say that they do not have it either.
+func TestRemovalTakesNoSilenceForDeletion(t *testing.T) {
+	was := Patience
+	Patience = 0
+	t.Cleanup(func() { Patience = was })
+	all, silent := []api.OverviewHost{{Name: "a"}, {Name: "d"}}, []api.OverviewHost{{Name: "a", Problem: "host a does not answer"}, {Name: "d"}}
+	for name, c := range map[string]struct {
+		overview  any
+		isDeleted bool
+	}{
+		"all hosts answer":          {api.Overview{Hosts: all}, true},
+		"a host is silent":          {api.Overview{Hosts: silent}, false},
+		"only the witness knows it": {api.Overview{Hosts: silent, Guests: []api.OverviewGuest{{Status: api.PairStatus{Pair: "web1"}}}}, false},
+		"the overview fails":        {nil, false},
+	} {
+		err := awaitCopiesAt(t, func(path string) any {
+			if path == "/v1/overview" {
+				return c.overview
+			}
+			return api.NodeStatus{Node: "d"}
+		})
+		if (err == nil) != c.isDeleted {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
