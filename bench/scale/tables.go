@@ -116,7 +116,7 @@ var recoveryTable = &table{
 	name: "recovery", title: "From a loss until protected",
 	how: []string{
 		"The primary's QEMU of an idle VM is killed, or its host is lost and returns. The *longest wait* includes the first copy to the new secondary. " +
-			"A second client opens a *new connection* every 50 ms. " +
+			"With a host lost, a *new connection* begins every 50 ms. " +
 			"QEMU cannot protect a VM again, so its line has the first protection. Nor can it detect a loss, so the benchmark orders its takeover at once, or 250 ms after a host's loss.",
 	},
 	columns: []figure{takeoverWaitMS, newConnectionMS, longestWaitMS, unprotectedS, residentMiB},

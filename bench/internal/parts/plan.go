@@ -81,7 +81,7 @@ var siteTable = table{
 
 var sizesTable = table{
 	place: 0, name: "disk-sizes", title: "Least pause by the size of the disks",
-	how: "The VM is idle. In this and the next two tables, " +
+	how: "Each round boots the idle VM. In this and the next two tables, " +
 		"images are raw on ext4, the wire has no limit, and colod's heartbeat timeout is 3 s.",
 	systems: []system{colod, earlier, qemu},
 	rows: []row{{"idle", []cell{
@@ -149,7 +149,7 @@ var throughputTable = table{
 	how: "Real clients use an emulated Debian, on a wire without a limit. A checkpoint's *length* runs from the pause until the secondary has loaded it. " +
 		"[Will it fit?](../docs/sizing.md#which-services-fit) describes the loads, and gives their times, rates and divergences. " +
 		"*Two at once* is the slower of two unprotected VMs that do the same work, so it shows the cost of sharing the processors. " +
-		"The ratios and goals are for many clients. mqtt, sip and wireguard send at a fixed rate, so they have none.",
+		"The ratios and goals are for many clients. Loads with a fixed rate have none.",
 	systems: []system{{"lockstep", "colod"}, earlier, {"native", "unprotected"}, twoAtOnce},
 	rows:    makeServiceRows(),
 	shown:   []string{"pause", "length", "of unprotected", "of two at once"}, // the manual has the others
