@@ -79,9 +79,9 @@ func (s Socket) FindPairStatus(ctx context.Context, name string) (*api.NodeStatu
 	switch at := slices.IndexFunc(site.Guests, func(g api.OverviewGuest) bool { return g.Status.Pair == name }); {
 	case at < 0:
 		isAnySilent := slices.ContainsFunc(site.Hosts, func(h api.OverviewHost) bool { return h.Problem != "" })
-		return nil, UnknownVMError{fmt.Errorf("host %s has no VM %q", st.Node, name), !isDerived && !isAnySilent}
+		return nil, UnknownVMError{error: fmt.Errorf("host %s has no VM %q", st.Node, name), isCertain: !isDerived && !isAnySilent}
 	case site.Guests[at].Machine == nil: // only the witness knows of the VM
-		return nil, UnknownVMError{fmt.Errorf("host %s reaches no host of VM %s; see colod status", st.Node, name), false}
+		return nil, UnknownVMError{error: fmt.Errorf("host %s reaches no host of VM %s; see colod status", st.Node, name)}
 	default:
 		st.Pairs = append(st.Pairs, site.Guests[at].Status)
 		return st, nil

@@ -210,7 +210,7 @@ func (j *Job) requestUntil(ctx context.Context, name string, patience time.Durat
 				if st, err = j.daemon.FindPairStatus(ctx, name); err == nil {
 					i = 0
 				} else if !daemon.IsDeleted(err) {
-					return fmt.Errorf("ask the other hosts for %s: %w", name, err)
+					return fmt.Errorf("%w; run the command again when all hosts answer", err)
 				}
 			}
 			if i < 0 || st.Pairs[i].State == pair.Stopped.String() || wanted(&st.Pairs[i]) {
