@@ -66,7 +66,7 @@ type part struct {
 	reason   string        // the last error's text; "" in the states New and OK
 	expiring bool          // the last error was a certs.ExpiryError
 	bad      int           // failed checks in a row
-	doubted  bool          // a use has met an error since the last check began
+	doubted  bool          // Recheck has got an error since the last check began
 	failed   time.Time     // when it last entered the state Failed; zero if never
 	due      time.Time     // when the failure must be reported next
 	logged   bool          // the report of the current failure is logged
@@ -179,7 +179,7 @@ func (s *Supervisor) handleResult(p *part, err error) {
 // call onFailure. s.mu must be held.
 func (s *Supervisor) updatePart(p *part, now time.Time, err error) bool {
 	if err == nil && p.doubted {
-		return false // the success is older than the error
+		return false // this check began before the error that Recheck has reported
 	}
 	p.expiring = errors.As(err, new(certs.ExpiryError))
 	if err == nil {
