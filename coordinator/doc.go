@@ -13,8 +13,7 @@
 //   - api: the JSON types of the daemon's API, and a client for it.
 //   - config: reads and checks colod.yaml.
 //
-// The other packages outside internal keep their released names, but are not meant for new
-// programs. One of them, watchdog, exists only for programs that already use it.
+// All other packages are colod's own parts, and can change in any version.
 //
 // # What a host has once
 //

@@ -9,7 +9,6 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -17,24 +16,19 @@ import (
 	"colod/internal/test/must"
 )
 
-// goAPI is what other modules can use of colod.
-type goAPI struct {
-	lines   []string          // "package.Name description", for each name, field and method
-	aliases map[string]string // the target of each exported type alias
-}
+// offeredPackages are the packages that reference/api.md offers to other programs.
+var offeredPackages = []string{"colod/coordinator/api", "colod/coordinator/config", "colod/compare"}
 
-// unnamable stands for a type that other modules cannot name, and that may thus move or be renamed.
-const unnamable = "_"
+// goAPI has a line "package.Name description" for each exported name, field and method.
+type goAPI []string
 
-func isImportable(path string) bool {
-	return !slices.Contains(strings.Split(path, "/"), "internal")
-}
+// unpromised stands for a type of colod outside the offered packages, which may move or be renamed.
+const unpromised = "_"
 
-// loadAPI lists the API of the given packages of the checkout in dir.
-func loadAPI(t *testing.T, dir string, paths []string) goAPI {
+// listAPI lists what other modules can use of the offered packages.
+func listAPI(t *testing.T) (api goAPI) {
 	t.Helper()
-	api := goAPI{aliases: map[string]string{}}
-	for _, pkg := range importPackages(t, dir, paths) {
+	for _, pkg := range importPackages(t, "..", offeredPackages) {
 		for _, name := range pkg.Scope().Names() {
 			if token.IsExported(name) {
 				api.addObject(pkg.Scope().Lookup(name))
@@ -73,7 +67,7 @@ func importPackages(t *testing.T, dir string, paths []string) (all []*types.Pack
 
 func (a *goAPI) addObject(object types.Object) {
 	name, typ := qualifyName(object), object.Type()
-	switch object := object.(type) {
+	switch object.(type) {
 	case *types.Const:
 		a.addLine(name, "const", formatType(typ))
 	case *types.Var:
@@ -81,9 +75,6 @@ func (a *goAPI) addObject(object types.Object) {
 	case *types.Func:
 		a.addLine(name, formatType(typ))
 	case *types.TypeName:
-		if object.IsAlias() {
-			a.aliases[name] = formatType(types.Unalias(typ))
-		}
 		if _, ok := typ.Underlying().(*types.Struct); ok {
 			a.addLine(name, "struct")
 			a.addFields(name, typ, typ, map[types.Type]bool{})
@@ -95,7 +86,7 @@ func (a *goAPI) addObject(object types.Object) {
 	}
 }
 
-func (a *goAPI) addLine(words ...string) { a.lines = append(a.lines, strings.Join(words, " ")) }
+func (a *goAPI) addLine(words ...string) { *a = append(*a, strings.Join(words, " ")) }
 
 // addFields lists the fields that outer has from part, which is outer itself or embedded in it.
 func (a *goAPI) addFields(name string, outer, part types.Type, seen map[types.Type]bool) {
@@ -134,39 +125,21 @@ func (a *goAPI) addMethods(name string, typ types.Type) {
 	}
 }
 
-var qualifiedName = regexp.MustCompile(`[\w./-]+\.\w+`)
-
-// resolveAliases replaces each alias in the description of a line by the type that it stands for.
-func (a *goAPI) resolveAliases(line string) string {
-	name, description, _ := strings.Cut(line, " ")
-	var resolve func(string) string
-	resolve = func(typeName string) string {
-		if target, ok := a.aliases[typeName]; ok {
-			return qualifiedName.ReplaceAllStringFunc(target, resolve)
-		}
-		return typeName
-	}
-	return name + " " + qualifiedName.ReplaceAllStringFunc(description, resolve)
-}
-
 func qualifyName(object types.Object) string {
 	if object.Pkg() == nil {
 		return object.Name()
 	}
-	if !object.Exported() || !isImportable(object.Pkg().Path()) {
-		return unnamable
+	path := object.Pkg().Path()
+	if !object.Exported() || strings.HasPrefix(path, "colod/") && !slices.Contains(offeredPackages, path) {
+		return unpromised
 	}
-	return strings.TrimPrefix(object.Pkg().Path(), "colod/") + "." + object.Name()
+	return strings.TrimPrefix(path, "colod/") + "." + object.Name()
 }
 
 // formatType leaves out what may change: the names of parameters, struct tags and private fields.
 func formatType(typ types.Type) string {
 	switch t := typ.(type) {
 	case *types.Alias:
-		// Only colod's own aliases are resolved later, because only they may get another target.
-		if pkg := t.Obj().Pkg(); pkg != nil && strings.HasPrefix(pkg.Path(), "colod/") && qualifyName(t.Obj()) != unnamable {
-			return qualifyName(t.Obj())
-		}
 		return formatType(t.Rhs())
 	case *types.Named:
 		if t.TypeArgs() == nil {

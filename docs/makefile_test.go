@@ -180,23 +180,6 @@ func TestRaceDetectorSeesEachGoroutine(t *testing.T) {
 	}
 }
 
-// releasedTargets are those that make help of a release has listed.
-const releasedTargets = `bench bench-compare bench-quick bench-report build campaign check check-deploy clean
-	concurrent deb demo e2e e2e-main e2e-readers fuzz help install lint list-units model packages race release
-	setup setup-check setup-demo setup-test tarball test test-advice test-debian13 test-deploy test-disks
-	test-due test-faults test-full test-groups test-guests test-injected test-kvm test-kvm-quick test-lab
-	test-libvirt test-long test-manual test-newest test-ocf test-playbooks test-qemu test-stories
-	test-upgrade test-vm test-web unit witness`
-
-func TestReleasedTargets(t *testing.T) {
-	makefile := readMakefiles(t)
-	for name := range strings.FieldsSeq(releasedTargets) {
-		if !hasRule(makefile, name) {
-			t.Errorf("a release had make %s", name)
-		}
-	}
-}
-
 // TestMakefileIsShort: it has what people type. Lists and long recipes belong in tools/*.mk.
 func TestMakefileIsShort(t *testing.T) {
 	const maxBytes = 15000

@@ -14,20 +14,6 @@ import (
 	"colod/internal/test/must"
 )
 
-// listOfferedPackages returns the packages that reference/releases.md offers to other programs.
-func listOfferedPackages(t *testing.T) (paths []string) {
-	t.Helper()
-	page := readFiles(t, "reference/releases.md")["reference/releases.md"]
-	table := regexp.MustCompile(`(?s)\n\| package \| for \|.*?\n\n`).FindString(page)
-	for _, m := range regexp.MustCompile("(?m)^\\| `(colod/\\S+)`").FindAllStringSubmatch(table, -1) {
-		paths = append(paths, m[1])
-	}
-	if len(paths) == 0 {
-		t.Fatal("reference/releases.md offers no package")
-	}
-	return paths
-}
-
 // TestExamplesOfOtherModules: each offered package has a program in testdata/outside, which
 // compiles in another module. There, Go refuses the import of an internal package.
 func TestExamplesOfOtherModules(t *testing.T) {
@@ -48,7 +34,7 @@ func TestExamplesOfOtherModules(t *testing.T) {
 	run("go", "mod", "init", "example.org/outside")
 	run("go", "work", "init", ".", checkout)
 	build := []string{"go", "build", "-o", "bin/"}
-	for _, offered := range listOfferedPackages(t) {
+	for _, offered := range offeredPackages {
 		build = append(build, "./"+path.Base(offered))
 	}
 	run(build...)
@@ -65,7 +51,7 @@ var internalType = regexp.MustCompile(`colod/([\w/]+/)?internal/[\w/]+\.\w+`)
 // TestOfferedSignaturesCanBeNamed: an offered package has an alias for each internal type that its
 // functions and methods take or return. Fields need none, because programs can read them without.
 func TestOfferedSignaturesCanBeNamed(t *testing.T) {
-	for _, pkg := range importPackages(t, "..", listOfferedPackages(t)) {
+	for _, pkg := range importPackages(t, "..", offeredPackages) {
 		var aliased []string
 		var functions []types.Object
 		for _, name := range slices.DeleteFunc(pkg.Scope().Names(), func(name string) bool { return !token.IsExported(name) }) {

@@ -147,11 +147,6 @@ func (c *Controller) remember(total time.Duration) {
 	c.total = max(c.total*left, total.Seconds())
 }
 
-// Waited does nothing.
-//
-// Deprecated: the mode does not depend on waits.
-func (c *Controller) Waited(int, time.Duration) {}
-
 // Look makes a new decision. Call it after each checkpoint.
 func (c *Controller) Look(now time.Duration) Decision {
 	if c.noteOverrun(now); c.buffered {

@@ -48,10 +48,6 @@ type Guest struct {
 	Ours      bool   // this host is the one that reports the VM's condition
 	// Events are the VM's entries of the timeline that this host has written, oldest first.
 	Events []timeline.Entry
-
-	// Deprecated: takeovers and crashes come from Events.
-	Promoted, Crash string
-	Crashed         time.Time
 }
 
 // Told is what the last message of any host said about a VM. The hosts exchange it, so that each

@@ -86,7 +86,6 @@ type Copier interface {
 	// PrimeCheckpoint has prepared the trigger.
 	FireCheckpoint(done func(error)) bool
 	PrimeCheckpoint()
-	StopSoon() bool // colod does not call it
 	// LostHeartbeat lets QEMU continue without the other copy, and returns when the VM resumed.
 	LostHeartbeat(context.Context) (time.Time, error)
 	// ForgetColo keeps a later ordinary migration from beginning COLO again.

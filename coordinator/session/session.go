@@ -255,16 +255,6 @@ func (s *Session) TellResumed(at time.Time) bool {
 	return true
 }
 
-// Hush does nothing.
-//
-// Deprecated: A secondary must not be paused; see [qmp.VM.StopSoon].
-func (s *Session) Hush(func() bool) {}
-
-// WasHushed returns false.
-//
-// Deprecated: See [Session.Hush].
-func (s *Session) WasHushed() bool { return false }
-
 // Untold returns how many checkpoints the secondary has taken whose end its data path does not know
 // of, and the time of the newest RESUME that the data path does know of.
 //

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"colod/coordinator/internal/pace"
-	"colod/coordinator/internal/qemucheck"
 	"colod/coordinator/platform"
 )
 
@@ -164,13 +163,4 @@ func (w *qemuWatch) tendThreads(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, platform.AskTimeout)
 	defer cancel()
 	w.vm.Tend(ctx)
-}
-
-// WatchDevices calls broken for each device that QEMU marks as broken in a secondary, until ctx
-// ends. A device that was broken from the start is ignored: it is broken in the primary too, so the
-// secondary is a true copy. copied reports whether this QEMU is a secondary.
-//
-// Deprecated: colod first tries to repair such a device.
-func WatchDevices(ctx context.Context, vm platform.Devices, copied func() bool, broken func(reason string)) {
-	(&qemucheck.DeviceWatch{VM: vm, Copied: copied, Broken: broken}).Run(ctx)
 }

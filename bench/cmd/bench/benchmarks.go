@@ -9,7 +9,6 @@ import (
 	"colod/bench/colocompare"
 	"colod/bench/datapath"
 	"colod/bench/drop"
-	"colod/bench/failover"
 	"colod/bench/internal/diskwrites"
 	"colod/bench/internal/lossy"
 	"colod/bench/internal/nativespeed"
@@ -19,7 +18,6 @@ import (
 	"colod/bench/moment"
 	"colod/bench/report"
 	"colod/bench/rig"
-	"colod/bench/systems"
 )
 
 // benchmarks are all that -only can name. The first makes the report, and the others are tools that
@@ -28,9 +26,6 @@ var benchmarks = []rig.Benchmark{
 	parts.NewBenchmark(""),
 	coloCompare,
 	dataPath,
-	systems.Benchmark,
-	systems.Equal,
-	failover.Benchmark,
 	checkpoint.Benchmark,
 	checkpoint.Loads,
 	checkpoint.Pause,

@@ -373,7 +373,6 @@ func (v *VM) StartColo(ctx context.Context, sock string) (time.Time, error) {
 func (v *VM) FirstCopy() *qmp.FirstCopy       { return nil }
 func (v *VM) FireCheckpoint(func(error)) bool { return false }
 func (v *VM) PrimeCheckpoint()                {}
-func (v *VM) StopSoon() bool                  { return false }
 func (v *VM) QueryColo(context.Context) (qmp.ColoStatus, error) {
 	return qmp.ColoStatus{Mode: "none"}, nil
 }
