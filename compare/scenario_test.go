@@ -3,6 +3,7 @@ package compare
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -80,7 +81,7 @@ func (s *scene) run(t *testing.T, d *datadriven.TestData) string {
 	w := s.w
 	switch d.Cmd {
 	case "primary", "secondary", "client":
-		for _, line := range strings.Split(strings.TrimSpace(d.Input), "\n") {
+		for line := range strings.SplitSeq(strings.TrimSpace(d.Input), "\n") {
 			buf, err := s.frame(d.Cmd, strings.Fields(line))
 			if err != nil {
 				d.Fatalf(t, "%s: %v", line, err)
@@ -176,7 +177,7 @@ func (s *scene) run(t *testing.T, d *datadriven.TestData) string {
 
 func nonZero(s Stats) string {
 	var out []string
-	for _, f := range strings.Fields(strings.Trim(fmt.Sprintf("%+v", s), "{}")) {
+	for f := range strings.FieldsSeq(strings.Trim(fmt.Sprintf("%+v", s), "{}")) {
 		if !strings.HasSuffix(f, ":0") && !strings.HasPrefix(f, "Bytes") {
 			out = append(out, f)
 		}
@@ -381,12 +382,7 @@ func (s *scene) frame(who string, f []string) ([]byte, error) {
 		return def
 	}
 	flag := func(key string) bool {
-		for _, a := range f[1:] {
-			if a == key {
-				return true
-			}
-		}
-		return false
+		return slices.Contains(f[1:], key)
 	}
 	tc := frametest.TCP{Src: c.guest, Dst: c.client, Window: uint16(num("win", 500)), Flags: frame.ACK}
 	if n := num("ts", 0); n > 0 {

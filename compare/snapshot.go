@@ -135,8 +135,7 @@ func hashLayout() uint64 {
 		seen[t] = true
 		switch t.Kind() {
 		case reflect.Struct:
-			for i := range t.NumField() {
-				f := t.Field(i)
+			for f := range t.Fields() {
 				if t == reflect.TypeFor[Engine]() && notSaved[f.Name] {
 					continue
 				}
@@ -189,8 +188,8 @@ func (s *snapWriter) writeValue(v reflect.Value) {
 		s.writeUint(uint64(v.Len()))
 		s.b = append(s.b, v.String()...)
 	case reflect.Struct:
-		for i := range v.NumField() {
-			s.writeValue(v.Field(i))
+		for _, field := range v.Fields() {
+			s.writeValue(field)
 		}
 	case reflect.Array:
 		for i := range v.Len() {

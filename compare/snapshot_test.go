@@ -100,8 +100,7 @@ func TestSnapshotKnowsAllTypes(t *testing.T) {
 		seen[typ] = true
 		switch typ.Kind() {
 		case reflect.Struct:
-			for i := range typ.NumField() {
-				f := typ.Field(i)
+			for f := range typ.Fields() {
 				if typ != reflect.TypeFor[Engine]() || !notSaved[f.Name] {
 					walk(f.Type, where+"."+f.Name)
 				}

@@ -3,6 +3,7 @@ package compare
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"colod/internal/frame"
@@ -195,10 +196,8 @@ func (t *Tolerance) coversPattern(w *window, d run) bool {
 		if d.from < a || d.to > b || b-a > MaxToleratedRun || (m[1]-m[0])-(m[3]-m[2]) < leastAnchor {
 			continue
 		}
-		for _, s := range theirs {
-			if s == m {
-				return true
-			}
+		if slices.Contains(theirs, m) {
+			return true
 		}
 	}
 	return false

@@ -214,8 +214,7 @@ func (s *schemas) add(t reflect.Type, name string) string {
 }
 
 func (s *schemas) fields(t reflect.Type, b *strings.Builder, required *[]string) {
-	for i := range t.NumField() {
-		f := t.Field(i)
+	for f := range t.Fields() {
 		tag, opts, _ := strings.Cut(f.Tag.Get("json"), ",")
 		if f.Anonymous && tag == "" {
 			s.fields(f.Type, b, required)

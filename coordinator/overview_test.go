@@ -54,8 +54,8 @@ func TestOverview(t *testing.T) {
 	a.plat.DataPath().Count(func(s *proxy.Stats) {
 		s.ReleasedFrames, s.Addresses = 4711, []netip.Addr{netip.MustParseAddr("192.0.2.10")}
 	})
-	a.plat.DataPath().Tell(proxy.Diverged{Divergence: compare.Divergence{ID: 1, Reason: compare.ReasonPayload, Epoch: 1, Final: true, Exact: true,
-		Key: frame.FlowKey{Kind: frame.KindTCP}, PrimaryAround: makeGzipResponse(secretCookie), SecondaryAround: makeGzipResponse(secretTwin), Around: 60}})
+	a.plat.DataPath().Tell(proxy.Diverged{ID: 1, Reason: compare.ReasonPayload, Epoch: 1, Final: true, Exact: true,
+		Key: frame.FlowKey{Kind: frame.KindTCP}, PrimaryAround: makeGzipResponse(secretCookie), SecondaryAround: makeGzipResponse(secretTwin), Around: 60})
 	now := time.Now()
 	must.OK(t, a.client.ReportBackup(t.Context(), "g", api.BackupOutcome{Time: now.Add(-time.Hour), Path: "/older"}))
 	must.OK(t, b.client.ReportBackup(t.Context(), "g", api.BackupOutcome{Time: now, Path: "/newer"}))

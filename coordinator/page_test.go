@@ -53,11 +53,10 @@ func diverge(d *platformtest.DataPath, id uint32) {
 	key := frame.FlowKey{Kind: frame.KindTCP, Guest: netip.MustParseAddr("192.0.2.10").As16(), Peer: netip.MustParseAddr("192.0.2.1").As16(), GuestPort: 80, PeerPort: 43210}
 	reasons := []compare.Reason{compare.ReasonPayload, compare.ReasonPayload, compare.ReasonPayload, compare.ReasonLength, compare.ReasonSilenceSecondary}
 	const before, after = "HTTP/1.1 200 OK\r\n\r\n<footer>Page rendered in 0.01", " seconds</footer><img src=x onerror=alert(1)>\x1b[2J"
-	d.Tell(proxy.Diverged{Divergence: compare.Divergence{
+	d.Tell(proxy.Diverged{
 		Around: len(before), PrimaryAround: []byte(before + "2345" + after), SecondaryAround: []byte(before + "7311" + after),
 		ID: id, Reason: reasons[int(id)%len(reasons)], Key: key, Exact: true, Position: uint64(id) * 137,
-		Primary: []byte("Date: Sat, 21 Nov 2026 12:00:01 GMT"), Secondary: []byte("Date: Sat, 21 Nov 2026 12:00:02 GMT"), Detail: "<img src=x onerror=alert(1)>",
-	}})
+		Primary: []byte("Date: Sat, 21 Nov 2026 12:00:01 GMT"), Secondary: []byte("Date: Sat, 21 Nov 2026 12:00:02 GMT"), Detail: "<img src=x onerror=alert(1)>"})
 }
 
 // TestPageInChromium drives the page: sign in, live values, a failover as

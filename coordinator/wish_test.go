@@ -206,7 +206,7 @@ func (r *restarting) awaitNewVM(hosts string, copied *platformtest.VM, wanted fu
 	var last []string
 	for began := time.Now(); time.Since(began) < patience; time.Sleep(50 * time.Millisecond) {
 		last = nil
-		for _, host := range strings.Split(hosts, "") {
+		for host := range strings.SplitSeq(hosts, "") {
 			st, ok := r.nodes[host].node.PairStatus("g")
 			vm := r.VM(host)
 			if ok && st.Role == "speaker" && (st.State == "solo" || st.Protected()) && vm != r.first && vm != copied && vm.Lives() && wanted(st) {
@@ -340,7 +340,7 @@ func (r *restarting) expectOff(hosts string) {
 		record, err := r.gates["b"].File.Get(r.T.Context(), "g")
 		return err == nil && record.Ended && !strings.Contains(record.Reason, "to start again")
 	})
-	for _, host := range strings.Split(hosts, "") {
+	for host := range strings.SplitSeq(hosts, "") {
 		r.await(host, "the shutdown", func(s api.PairStatus) bool { return s.State == "stopped" && s.Ended != "" && s.StartsAfter == "" })
 	}
 }
@@ -566,7 +566,7 @@ func TestOffWithoutTheWitness(t *testing.T) {
 	t.Parallel()
 	expect := func(r *restarting, hosts, code string) {
 		r.T.Helper()
-		for _, host := range strings.Split(hosts, "") {
+		for host := range strings.SplitSeq(hosts, "") {
 			r.await(host, "the verdict "+code, func(s api.PairStatus) bool { return s.Verdict != nil && s.Verdict.Code == code })
 		}
 	}

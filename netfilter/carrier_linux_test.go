@@ -60,7 +60,7 @@ func TestWay(t *testing.T) {
 		{"veth pair to a bridge with a card", pair("to-lan", lan), outside, true},
 		{"firewall's bridge of another guest", pair("fwpr1", guests), inside, true},
 		{"veth pair that ends on the host", pair("here", 0), inside, true},
-		{"colod's port", add(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Alias: madeAlias("guest1")}}, "vm0upbr", 0, 0, true), inside, true},
+		{"colod's port", add(&netlink.Veth{Alias: madeAlias("guest1")}, "vm0upbr", 0, 0, true), inside, true},
 	} {
 		if r, up := way(all, all[c.link-1], 0); r != c.rank || r != inside && up != c.up {
 			t.Errorf("%s: rank %d, carrier %t, want %d, %t", c.name, r, up, c.rank, c.up)

@@ -333,7 +333,7 @@ func TestNewPath(t *testing.T) {
 // TestExistingTap takes over a tap that an operator made, and gives it back as it was.
 func TestExistingTap(t *testing.T) {
 	s := newSite(t)
-	tap := &netlink.Tuntap{LinkAttrs: netlink.LinkAttrs{Name: "vm0"}, Mode: netlink.TUNTAP_MODE_TAP, Flags: netlink.TUNTAP_NO_PI}
+	tap := &netlink.Tuntap{Name: "vm0", Mode: netlink.TUNTAP_MODE_TAP, Flags: netlink.TUNTAP_NO_PI}
 	s.host.Must(func() error { return s.host.Netlink().LinkAdd(tap) })
 	nl := s.host.Netlink()
 	must.OK(t, errors.Join(nl.LinkSetMTU(tap, 1450), nl.LinkSetTxQLen(tap, 777), nl.LinkSetAlias(tap, "tap of guest1")))

@@ -29,7 +29,7 @@ func TestVLANChanges(t *testing.T) {
 // kernel calls so, it is said what to do.
 func TestUsableBridge(t *testing.T) {
 	for kind, want := range map[string]string{"bridge": "", "openvswitch": "join it to Open vSwitch with a veth pair", "team": "it is a team, not a bridge"} {
-		err := usable(&netlink.GenericLink{LinkAttrs: netlink.LinkAttrs{Name: "br0"}, LinkType: kind})
+		err := usable(&netlink.GenericLink{Name: "br0", LinkType: kind})
 		if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
 			t.Errorf("%s: %v, want %q", kind, err, want)
 		}

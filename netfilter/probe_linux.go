@@ -78,7 +78,7 @@ func (r *Report) probe(all []form) error {
 
 	try("tap with virtio-net header", "load the module: modprobe tun", l.makeTap(tap))
 	try("veth pair", "load the module: modprobe veth", l.makeUplink(uplink, c.PortName(), 1500, 1500))
-	br := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: c.Bridge, TxQLen: -1}}
+	br := &netlink.Bridge{Name: c.Bridge, TxQLen: -1}
 	err = l.nl.LinkAdd(br)
 	if err == nil {
 		var port netlink.Link

@@ -42,7 +42,7 @@ func refused(t *testing.T, s *site, want error, words ...string) {
 
 func (s *site) addTap(t testing.TB) netlink.Link {
 	t.Helper()
-	tap := &netlink.Tuntap{LinkAttrs: netlink.LinkAttrs{Name: "vm0"}, Mode: netlink.TUNTAP_MODE_TAP, Flags: netlink.TUNTAP_NO_PI}
+	tap := &netlink.Tuntap{Name: "vm0", Mode: netlink.TUNTAP_MODE_TAP, Flags: netlink.TUNTAP_NO_PI}
 	s.host.Must(func() error { return s.host.Netlink().LinkAdd(tap) })
 	return s.host.Device("vm0")
 }

@@ -74,7 +74,7 @@ var forms = []form{
 			b.Action = action(v, target)
 		}
 		ops := program(result)
-		b.Ops, b.OpsLen = &ops, ptr(uint16(len(ops)/8))
+		b.Ops, b.OpsLen = &ops, new(uint16(len(ops)/8))
 		return tc.Attribute{Kind: "bpf", BPF: b}
 	}},
 	{"u32", func(v verdict, target uint32) tc.Attribute {
@@ -88,7 +88,8 @@ var forms = []form{
 	}},
 }
 
-func ptr[T any](v T) *T { return &v }
+//go:fix inline
+func ptr[T any](v T) *T { return new(v) }
 
 // program is a classic BPF program of two instructions (struct sock_filter: code, jump true, jump
 // false, operand).
@@ -185,7 +186,7 @@ func (r *rules) add(h hook, v verdict) error {
 
 // remove takes the rule for a verdict away; kind is its form.
 func (r *rules) remove(h hook, v verdict, kind string) error {
-	err := r.tc.Filter().Delete(&tc.Object{Msg: r.msg(h.index, v.prio()), Attribute: tc.Attribute{Kind: kind}})
+	err := r.tc.Filter().Delete(&tc.Object{Msg: r.msg(h.index, v.prio()), Kind: kind})
 	if err == nil || errors.Is(err, unix.ENOENT) {
 		return nil
 	}
@@ -202,8 +203,7 @@ func (r *rules) failed(op string, h hook, err error) error {
 
 // explain brings the kernel's own sentence to the front.
 func explain(err error) error {
-	var oe *netlink.OpError
-	if errors.As(err, &oe) {
+	if oe, ok := errors.AsType[*netlink.OpError](err); ok {
 		if oe.Message != "" {
 			return fmt.Errorf("%w (kernel: %s)", oe.Err, oe.Message)
 		}
@@ -261,8 +261,7 @@ func (r *rules) list(h hook, minor uint32) ([]tc.Object, error) {
 	list, err := r.tc.Filter().Get(&tc.Msg{Family: unix.AF_UNSPEC, Ifindex: h.index,
 		Parent: core.BuildHandle(tc.HandleRoot, minor)})
 	if err != nil {
-		var oe *netlink.OpError
-		if errors.As(err, &oe) {
+		if _, ok := errors.AsType[*netlink.OpError](err); ok {
 			return nil, r.failed("list filters of", h, explain(err))
 		}
 		return nil, &Error{Op: "read filters of", Device: h.device, Err: fmt.Errorf("%w: %w", ErrForeign, err),
@@ -317,8 +316,8 @@ func describe(o tc.Object, side string) string {
 // clsact makes sure that a device has the clsact qdisc, which carries the filters. made is true if
 // it had none.
 func (r *rules) clsact(h hook) (made bool, err error) {
-	o := &tc.Object{Msg: tc.Msg{Family: unix.AF_UNSPEC, Ifindex: h.index, Handle: clsactHandle, Parent: tc.HandleIngress},
-		Attribute: tc.Attribute{Kind: "clsact"}}
+	o := &tc.Object{Family: unix.AF_UNSPEC, Ifindex: h.index, Handle: clsactHandle, Parent: tc.HandleIngress,
+		Kind: "clsact"}
 	err = r.tc.Qdisc().Add(o)
 	switch {
 	case err == nil:
@@ -340,8 +339,8 @@ func (r *rules) clsact(h hook) (made bool, err error) {
 
 // dropClsact takes clsact with all filters away.
 func (r *rules) dropClsact(h hook) error {
-	err := r.tc.Qdisc().Delete(&tc.Object{Msg: tc.Msg{Family: unix.AF_UNSPEC, Ifindex: h.index, Handle: clsactHandle,
-		Parent: tc.HandleIngress}, Attribute: tc.Attribute{Kind: "clsact"}})
+	err := r.tc.Qdisc().Delete(&tc.Object{Family: unix.AF_UNSPEC, Ifindex: h.index, Handle: clsactHandle,
+		Parent: tc.HandleIngress, Kind: "clsact"})
 	if err == nil || errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENODEV) {
 		return nil
 	}

@@ -33,7 +33,7 @@ func bench(t *testing.T) (*netnstest.NS, *rules, hook) {
 
 // absent is a form which kernels have not had since 6.3 (cls_rsvp was removed).
 var absent = form{"rsvp", func(verdict, uint32) tc.Attribute {
-	return tc.Attribute{Kind: "rsvp", Rsvp: &tc.Rsvp{ClassID: ptr(uint32(1))}}
+	return tc.Attribute{Kind: "rsvp", Rsvp: &tc.Rsvp{ClassID: new(uint32(1))}}
 }}
 
 // TestForms works every form that this kernel has, alone and behind one that it does not have: the
@@ -139,9 +139,9 @@ func TestForeignRulesAreNotOurs(t *testing.T) {
 	for name, a := range map[string]tc.Attribute{
 		"no cookie":            {Kind: "u32", U32: &tc.U32{Sel: &tc.U32Sel{Flags: u32Terminal}, Actions: &[]*tc.Action{mirror}}},
 		"other cookie":         {Kind: "u32", U32: &tc.U32{Sel: &tc.U32Sel{Flags: u32Terminal}, Actions: &[]*tc.Action{&marked}}},
-		"no action":            {Kind: "u32", U32: &tc.U32{Sel: &tc.U32Sel{Flags: u32Terminal}, ClassID: ptr(uint32(1))}},
-		"other program":        {Kind: "bpf", BPF: &tc.Bpf{Ops: &ops, OpsLen: ptr(uint16(2)), Flags: ptr(uint32(tc.BpfActDirect))}},
-		"ours, but not direct": {Kind: "bpf", BPF: &tc.Bpf{Ops: ptr(program(actShot)), OpsLen: ptr(uint16(2))}},
+		"no action":            {Kind: "u32", U32: &tc.U32{Sel: &tc.U32Sel{Flags: u32Terminal}, ClassID: new(uint32(1))}},
+		"other program":        {Kind: "bpf", BPF: &tc.Bpf{Ops: &ops, OpsLen: new(uint16(2)), Flags: ptr(uint32(tc.BpfActDirect))}},
+		"ours, but not direct": {Kind: "bpf", BPF: &tc.Bpf{Ops: new(program(actShot)), OpsLen: new(uint16(2))}},
 	} {
 		o := &tc.Object{Msg: r.msg(h.index, prioRedirect), Attribute: a}
 		if a.BPF != nil {

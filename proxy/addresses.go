@@ -255,7 +255,7 @@ func (p *Proxy) readBridge() []BridgeEntry {
 // forwarded the traffic, and before colod was started.
 func (p *Proxy) learnFromBridge(entries []BridgeEntry) {
 	for _, e := range entries {
-		c := addressChange{station: station{mac: e.MAC}, gone: !e.Behind}
+		c := addressChange{mac: e.MAC, gone: !e.Behind}
 		if e.VLAN != 0 {
 			c.vlan = tags{frame.EtherVLAN >> 8, frame.EtherVLAN & 0xff, byte(e.VLAN >> 8), byte(e.VLAN)}
 		}
@@ -285,7 +285,7 @@ func (p *Proxy) shareAddresses() {
 func (p *Proxy) shareAllAddresses() {
 	a := &p.addrs
 	if len(p.opt.MAC) == 6 {
-		a.applyChange(addressChange{station: station{mac: [6]byte(p.opt.MAC)}})
+		a.applyChange(addressChange{mac: [6]byte(p.opt.MAC)})
 	}
 	a.stations.each(func(s station, _ struct{}) { a.changes = append(a.changes, addressChange{station: s}) })
 	a.eachInUse(func(at address, mac [6]byte) {

@@ -14,7 +14,7 @@ func TestListIPs(t *testing.T) {
 	for i := range 100 {
 		all = append(all, netip.AddrFrom4([4]byte{192, 0, 2, byte(i)}))
 		for _, vlan := range []tags{{}, {0x81, 0, 0, 5}} {
-			a.applyChange(addressChange{station: station{vlan: vlan}, ip: all[i].As16(), claimed: true})
+			a.applyChange(addressChange{vlan: vlan, ip: all[i].As16(), claimed: true})
 		}
 	}
 	if got := a.listIPs(); !slices.Equal(got, all[:maxListed]) {

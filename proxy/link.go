@@ -449,8 +449,7 @@ func (l *Link) fillBuffer() (more bool, err error) {
 		l.in = l.in[:len(l.in)+n]
 		l.bytesIn += uint64(n)
 		if err != nil {
-			var wb errWouldBlock
-			if errors.As(err, &wb) {
+			if _, ok := errors.AsType[errWouldBlock](err); ok {
 				return false, nil
 			}
 			return false, fmt.Errorf("read from the net link: %w", err)

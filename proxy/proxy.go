@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
 	"sync/atomic"
@@ -663,9 +664,7 @@ func (p *Proxy) Stats() Stats {
 		}
 		if s.ByReason != nil {
 			by := make(map[string]uint64, len(s.ByReason))
-			for k, v := range s.ByReason {
-				by[k] = v
-			}
+			maps.Copy(by, s.ByReason)
 			s.ByReason = by
 		}
 		ch <- s

@@ -58,8 +58,7 @@ func (v *VM) second() *Monitor {
 }
 
 func errClass(err error) string {
-	var e *Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*Error](err); ok {
 		return e.Class
 	}
 	return ""

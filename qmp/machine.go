@@ -361,7 +361,7 @@ func lifeless(args []string) ([]string, error) {
 			if option(value, "if") == "pflash" {
 				kept = []string{"driver=null-co", "size=" + flashSize(option(value, "file"))}
 			}
-			for _, o := range strings.Split(value, ",") {
+			for o := range strings.SplitSeq(value, ",") {
 				switch k, _, _ := strings.Cut(o, "="); k {
 				case "if", "id", "index", "media", "bus", "unit", "readonly":
 					kept = append(kept, o)
@@ -391,7 +391,7 @@ func lifeless(args []string) ([]string, error) {
 
 // option is the value of a key in QEMU's KEY=VALUE,... form.
 func option(list, key string) string {
-	for _, o := range strings.Split(list, ",") {
+	for o := range strings.SplitSeq(list, ",") {
 		if v, ok := strings.CutPrefix(o, key+"="); ok {
 			return v
 		}

@@ -119,7 +119,7 @@ func (p *pool) view(ch *chunk, from, to int) *slot {
 		s = p.idle[k-1]
 		p.idle = p.idle[:k-1]
 	} else {
-		s = &slot{Frame: compare.Frame{Index: len(p.all)}}
+		s = &slot{Index: len(p.all)}
 		p.all = append(p.all, s)
 	}
 	p.lie(s, ch, from-headroom, to-from+headroom)

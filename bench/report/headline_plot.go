@@ -119,7 +119,7 @@ func makeTextStyle(size vg.Length, colour color.Color) text.Style {
 
 // wrapText breaks a text into lines that fit a width, also in a wider font.
 func wrapText(style text.Style, s string, width vg.Length) (lines []string) {
-	for _, word := range strings.Fields(s) {
+	for word := range strings.FieldsSeq(s) {
 		if last := len(lines) - 1; last >= 0 && widestFont*style.Width(lines[last]+" "+word) <= width {
 			lines[last] += " " + word
 		} else {

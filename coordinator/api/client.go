@@ -174,8 +174,7 @@ func (c *Client) unreachable(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	var op *net.OpError
-	if errors.As(err, &op) {
+	if op, ok := errors.AsType[*net.OpError](err); ok {
 		todo := "is the service running? See systemctl status colod"
 		if errors.Is(op.Err, fs.ErrPermission) {
 			todo = "run this command as root"

@@ -140,7 +140,7 @@ func (k *Backups) Backup(ctx context.Context, req api.BackupRequest, at platform
 	case state == pair.Syncing:
 		return api.WithCode(api.CodeTemporary, errors.New("the VM is being copied to the other host; a backup can begin when the VM is protected, see colod status"))
 	}
-	b := &backup{BackupSnapshot: api.BackupSnapshot{ID: rand.Text(), Pair: k.Pair, Node: k.Node, Machine: true}, began: time.Now(), vm: vm, stop: stop}
+	b := &backup{ID: rand.Text(), Pair: k.Pair, Node: k.Node, Machine: true, began: time.Now(), vm: vm, stop: stop}
 	b.ctx, b.cancel = context.WithCancelCause(ctx)
 	defer b.cancel(nil)
 	// The snapshot of a backup that has just ended may still be in QEMU. Wait for its removal.

@@ -53,7 +53,7 @@ func backedUp(t *testing.T, dies string) (k *Backups, turns *sync.Mutex, wait fu
 	vm := &platform.Running{VM: ofMonitor{q: q}}
 	var work sync.WaitGroup
 	turns = new(sync.Mutex)
-	return &Backups{Options: Options{
+	return &Backups{
 		Pair: "g", Ctx: t.Context(), Go: work.Go, VM: func() *platform.Running { return vm }, Agent: func() *agent.Client { return nil },
 		Layout: &disk.Layout{Dir: dir, Disks: []disk.Disk{{Path: filepath.Join(dir, "image"), Format: disk.Raw, Kind: disk.Replicated, Size: 1 << 20}}},
 		Turns: func(_ time.Duration, job func(platform.Turn)) error {
@@ -62,8 +62,7 @@ func backedUp(t *testing.T, dies string) (k *Backups, turns *sync.Mutex, wait fu
 			job(platform.Turn{VM: vm})
 			return nil
 		},
-		Where: func() (pair.State, pair.Role, string) { return pair.Protected, pair.Speaker, "" },
-	}}, turns, work.Wait
+		Where: func() (pair.State, pair.Role, string) { return pair.Protected, pair.Speaker, "" }}, turns, work.Wait
 }
 
 // TestBackupOfDyingVM: a QEMU that ends in the middle of a step is named as the reason, not the
@@ -124,7 +123,7 @@ func TestBackupOutcome(t *testing.T) {
 		{"the VM ends", func(_ *Backups, b *backup, _ context.CancelFunc) { b.cancel(errVMEnded) }, "QEMU on this host has ended"},
 	} {
 		ctx, left := context.WithCancel(t.Context())
-		k, b := new(Backups), &backup{BackupSnapshot: api.BackupSnapshot{ID: "1"}}
+		k, b := new(Backups), &backup{ID: "1"}
 		b.ctx, b.cancel = context.WithCancelCause(ctx)
 		k.now.Store(b)
 		c.ends(k, b, left)

@@ -18,10 +18,9 @@ import (
 // withAgent are the backups of a VM that runs and has this agent; nil: it has none.
 func withAgent(t *testing.T, a *agent.Client) (k *Backups, wait func()) {
 	var work sync.WaitGroup
-	return &Backups{Options: Options{
+	return &Backups{
 		Ctx: t.Context(), Go: work.Go, Layout: &disk.Layout{Disks: []disk.Disk{{Kind: disk.Replicated}}},
-		Agent: func() *agent.Client { return a }, Stands: func() string { return "" },
-	}}, work.Wait
+		Agent: func() *agent.Client { return a }, Stands: func() string { return "" }}, work.Wait
 }
 
 // TestFreeze: the VM's file systems are frozen for the snapshot and released after it, and what

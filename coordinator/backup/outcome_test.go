@@ -23,7 +23,7 @@ func TestOverdue(t *testing.T) {
 			t.Helper()
 			ctx, stop := context.WithTimeout(t.Context(), hours*time.Hour)
 			defer stop()
-			k := &Backups{Options: Options{OutcomePath: filepath.Join(dir, "outcome"), Identity: func() *vmid.VMIdentity { return id }}}
+			k := &Backups{OutcomePath: filepath.Join(dir, "outcome"), Identity: func() *vmid.VMIdentity { return id }}
 			k.Age = &statedir.BackupWatch{Path: filepath.Join(dir, "age"), Identity: k.Identity, IsDue: func() bool { return nightly }, Outcome: k.Outcome}
 			k.LoadOutcome()
 			k.Age.Load()

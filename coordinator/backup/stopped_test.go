@@ -29,7 +29,7 @@ func TestBackupOfStoppedVM(t *testing.T) {
 	must.OK(t, os.WriteFile(raw, content, 0o600))
 	must.OK(t, exec.Command("qemu-img", "convert", "-f", "raw", "-O", "qcow2", raw, image).Run())
 	var started atomic.Bool
-	k := &Backups{Options: Options{
+	k := &Backups{
 		Pair: "g", Node: "a", Ctx: t.Context(), VM: func() *platform.Running { return nil }, CheckImages: func() error { return nil },
 		Layout: &disk.Layout{Dir: dir, Disks: []disk.Disk{
 			// it grows at the next start
@@ -37,8 +37,7 @@ func TestBackupOfStoppedVM(t *testing.T) {
 			{Path: raw, Format: disk.Raw, Kind: disk.Replicated, Size: 1 << 20},
 		}},
 		Where:  func() (pair.State, pair.Role, string) { return pair.Stopped, pair.NoRole, "" },
-		Record: func() arbiter.Record { return arbiter.Record{Generation: 4, Speaker: "a", Ended: !started.Load()} },
-	}}
+		Record: func() arbiter.Record { return arbiter.Record{Generation: 4, Speaker: "a", Ended: !started.Load()} }}
 	compare := func(s *api.BackupSnapshot, join func(net.Conn)) (err error) {
 		sock, stop, err := netconn.ServePrivate("colod-test-", join)
 		must.OK(t, err)

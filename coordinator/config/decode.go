@@ -68,8 +68,7 @@ func (d *decoder) parse(data []byte) (body ast.Node) {
 		return nil
 	}
 	data, err := usertext.Decode(data)
-	var unread *usertext.Error
-	if errors.As(err, &unread) {
+	if unread, ok := errors.AsType[*usertext.Error](err); ok {
 		p := d.problem(place{unread.Line, min(unread.Line, 1)}, "", unread.What, unread.Cure)
 		if data == nil {
 			d.problems = append(d.problems, p)
@@ -80,8 +79,7 @@ func (d *decoder) parse(data []byte) (body ast.Node) {
 	}
 	f, err := parser.ParseBytes(data, 0, parser.AllowDuplicateMapKey())
 	if err != nil {
-		var se *yaml.SyntaxError
-		if errors.As(err, &se) {
+		if se, ok := errors.AsType[*yaml.SyntaxError](err); ok {
 			p := place{}
 			if se.Token != nil && se.Token.Position != nil {
 				p = place{se.Token.Position.Line, se.Token.Position.Column}

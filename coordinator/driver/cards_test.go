@@ -31,7 +31,7 @@ func TestSeveralCards(t *testing.T) {
 	// Each engine counts its differences from 1.
 	for i, d := range a.plat.DataPaths() {
 		before := a.awaitState("protected", "speaker").Checkpoints.Count
-		d.Tell(proxy.Diverged{Divergence: compare.Divergence{ID: 1, Reason: compare.ReasonPayload, Epoch: uint32(i + 1), Final: true}})
+		d.Tell(proxy.Diverged{ID: 1, Reason: compare.ReasonPayload, Epoch: uint32(i + 1), Final: true})
 		a.await("the checkpoint for a difference", func(st api.PairStatus) bool { return st.State == "protected" && st.Checkpoints.Count > before })
 	}
 	st := a.await("both differences", func(st api.PairStatus) bool { return st.Divergences.Count == 2 })

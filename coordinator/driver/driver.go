@@ -628,8 +628,8 @@ func (d *Driver) Message(from, kind string, body []byte) {
 func sanitizeMessage(msg pair.Message) pair.Message {
 	m := reflect.New(reflect.TypeOf(msg)).Elem()
 	m.Set(reflect.ValueOf(msg))
-	for i := range m.NumField() {
-		if f := m.Field(i); f.Kind() == reflect.String {
+	for _, f := range m.Fields() {
+		if f.Kind() == reflect.String {
 			f.SetString(termsafe.Foreign(f.String()))
 		}
 	}

@@ -50,7 +50,7 @@ func (d *Driver) describeForSnapshot() (json.RawMessage, error) {
 	if why := explainNoCopy(h.VM, d.cfg); why != "" {
 		return nil, errors.New(why)
 	}
-	s := savedGuest{Prepare: pair.Prepare{Guest: d.sizes.Fingerprint()}, Needs: needs(d.Config(), d.domain, h, h.size())}
+	s := savedGuest{Guest: d.sizes.Fingerprint(), Needs: needs(d.Config(), d.domain, h, h.size())}
 	d.describe(&s.Prepare, h)
 	return json.Marshal(s)
 }

@@ -125,7 +125,7 @@ func (p *modelPath) turn() {
 			if !p.told {
 				p.told = true
 				p.id++
-				p.events(proxy.Diverged{Divergence: compare.Divergence{ID: p.id, Reason: compare.ReasonPayload}})
+				p.events(proxy.Diverged{ID: p.id, Reason: compare.ReasonPayload})
 			}
 			return
 		}

@@ -126,7 +126,7 @@ func TestCheckpointOfAllCards(t *testing.T) {
 func TestDivergencesOfAllCards(t *testing.T) {
 	cards, data, told := threeCards(t, "primary")
 	diverged := func(card int, id uint32, again bool) {
-		data[card].events(proxy.Diverged{Divergence: compare.Divergence{ID: id, Reason: compare.ReasonSilenceSecondary}, Again: again})
+		data[card].events(proxy.Diverged{ID: id, Reason: compare.ReasonSilenceSecondary, Again: again})
 	}
 	diverged(0, 1, false)
 	diverged(2, 1, false)

@@ -98,10 +98,7 @@ type Controller struct {
 // New makes a controller.
 func New(cfg Config, _ time.Duration) *Controller {
 	if cfg.Interval == 0 {
-		cfg.Interval = DefaultInterval
-		if cfg.LatencyBound > cfg.Interval {
-			cfg.Interval = cfg.LatencyBound
-		}
+		cfg.Interval = max(cfg.LatencyBound, DefaultInterval)
 	}
 	cfg.Interval = max(cfg.Interval, MinInterval)
 	// How long a checkpoint takes is not known yet, so assume half of the bound.

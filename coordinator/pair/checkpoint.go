@@ -2,6 +2,7 @@ package pair
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -28,10 +29,8 @@ const maxReasons = 16
 func reasonsOf(r string) reasons { return reasons{[]string{r}} }
 
 func (r *reasons) add(s string) {
-	for _, x := range r.list {
-		if x == s {
-			return
-		}
+	if slices.Contains(r.list, s) {
+		return
 	}
 	if len(r.list) < maxReasons {
 		r.list = append(r.list, s)

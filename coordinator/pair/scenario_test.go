@@ -157,7 +157,7 @@ func (s *story) took(n *storyNode, a Action) {
 
 func hideOp(line string) string {
 	var kept []string
-	for _, f := range strings.Split(line, " ") {
+	for f := range strings.SplitSeq(line, " ") {
 		if !strings.HasPrefix(f, "Op=") {
 			kept = append(kept, f)
 		}

@@ -48,8 +48,8 @@ func TestMachineStaysSmall(t *testing.T) {
 	if machine.NumField() >= fieldLimit {
 		t.Errorf("Machine has %d fields, and must have fewer than %d", machine.NumField(), fieldLimit)
 	}
-	for i := range machine.NumField() {
-		if f := machine.Field(i); f.Anonymous {
+	for f := range machine.Fields() {
+		if f.Anonymous {
 			t.Errorf("Machine embeds %s, whose methods and fields are not counted", f.Name)
 		}
 	}
@@ -67,8 +67,7 @@ func TestOnlyHandlersKnowMachine(t *testing.T) {
 		"namesakes", "selection", "drain", "wish", "remedy",
 	}
 	machine := reflect.TypeFor[Machine]()
-	for i := range machine.NumField() {
-		f := machine.Field(i)
+	for f := range machine.Fields() {
 		if f.Type.Kind() != reflect.Struct || slices.Contains(handlers, f.Name) {
 			continue
 		}

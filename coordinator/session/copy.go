@@ -71,7 +71,7 @@ func (m *Memory) Status() *api.MemoryStatus {
 	st := api.MemoryStatus{Copied: m.copied.Load()}
 	if c := m.now(); c != nil && c.Total != 0 {
 		st.Copying = &api.MemoryCopy{
-			Done: c.Total - c.Left, Total: c.Total, Pace: api.Pace{Rate: c.Rate, Left: int64(c.Rest().Round(time.Second) / time.Second)},
+			Done: c.Total - c.Left, Total: c.Total, Rate: c.Rate, Left: int64(c.Rest().Round(time.Second) / time.Second),
 			Changes: c.Changes, Slowed: c.Throttled,
 		}
 	}

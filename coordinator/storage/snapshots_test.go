@@ -58,7 +58,7 @@ func TestReplacedDisksStay(t *testing.T) {
 	b.Opened()
 	b.Left()
 	b.Session = func() *Session {
-		return &Session{With: "a", Source: &identity.Report{History: identity.History{Floor: 1}, Images: new(identity.Images)}}
+		return &Session{With: "a", Source: &identity.Report{Floor: 1, Images: new(identity.Images)}}
 	}
 	if err := errors.Join(b.BeforeLaunch(platform.Turn{}, true, true, false), os.WriteFile(image, []byte("a copy"), 0o600)); err != nil {
 		t.Fatal(err)

@@ -398,7 +398,7 @@ func TestMemoryIsNotSavedDuringTheCommit(t *testing.T) {
 		}
 	})
 	n.VM = func() *platform.Running { return vm }
-	r := &Requests{Disks: n.Disks, RequestOptions: RequestOptions{Guest: func() (json.RawMessage, error) { return nil, nil }}}
+	r := &Requests{Disks: n.Disks, Guest: func() (json.RawMessage, error) { return nil, nil }}
 	if _, err := r.openMemory(ctx, &disk.Saved{}); !errors.Is(err, context.Canceled) {
 		t.Errorf("it has not waited: %v", err)
 	}

@@ -68,7 +68,7 @@ func (t *trail) noteWrite(at int64) {
 
 // noTrail stands in for a trail, so that the writes since a boot are recorded, but only for a
 // crosscheck. No session has its name.
-var noTrail = &trail{Trail: disk.Trail{Session: "boot"}}
+var noTrail = &trail{Session: "boot"}
 
 // loadTrail takes the trail that an earlier colod has left.
 func (k *Disks) loadTrail() {
@@ -112,8 +112,8 @@ func (k *Disks) saveRound(s *Session, round uint64, primary bool, files []images
 		// The end of a session cuts its stream before it removes the trail.
 		if saved = s.Replicates() && !s.faulted.Load(); saved {
 			*t = trail{
-				Trail: disk.Trail{Session: s.Name, Round: round, Primary: primary}, With: s.With,
-				Sizes: k.layout.Sizes(), Files: files, Lead: s.lead.Load(), Lease: images.Lease{Until: time.Now().Add(images.LeaseTime).UnixNano()},
+				Session: s.Name, Round: round, Primary: primary, With: s.With,
+				Sizes: k.layout.Sizes(), Files: files, Lead: s.lead.Load(), Until: time.Now().Add(images.LeaseTime).UnixNano(),
 			}
 		}
 		return saved

@@ -78,21 +78,21 @@ func TestHangJudgeDisks(t *testing.T) {
 		by    Blame
 	}{
 		"waits for the disk here":       {func(i int) vitals { return vitals{CPU: 9} }, hangAfter, ThisVM},
-		"waits for the other one":       {func(i int) vitals { return vitals{CPU: 9, Awaits: Awaits{Request: 7, Pause: true}} }, mostPause, OtherDisk},
-		"and its guest calculates":      {func(i int) vitals { return vitals{CPU: uint64(i), Awaits: Awaits{Request: 7, Pause: true}} }, mostPause, OtherDisk},
-		"and a checkpoint does":         {func(i int) vitals { return vitals{Answered: true, Awaits: Awaits{Request: 7, Pause: i > 10}} }, mostPause, OtherDisk},
-		"at the end of the copy":        {func(int) vitals { return vitals{Answered: true, IsSent: true, Awaits: Awaits{Copying: true}} }, mostPause, OtherDisk},
-		"while the guest is copied":     {func(i int) vitals { return vitals{CPU: 9, Awaits: Awaits{Request: 7, Pause: true, Copying: true}} }, pace.MostLag, OtherDisk},
-		"and answers":                   {func(i int) vitals { return vitals{Answered: true, Awaits: Awaits{Request: 7}} }, pace.MostLag, OtherDisk},
-		"the other one is slow":         {func(i int) vitals { return vitals{CPU: 9, Awaits: Awaits{Request: uint64(1 + i/10)}} }, 0, Nothing},
-		"the other one, then this one":  {func(i int) vitals { return vitals{CPU: 9, Awaits: Awaits{Request: uint64(max(15-i, 0))}} }, hangAfter, ThisVM},
-		"waits for the flush of a copy": {func(int) vitals { return vitals{CPU: 9, Awaits: Awaits{Backlog: diskflow.Backlog{IsFlushing: true}}} }, pace.MostLag, OtherDisk},
-		"the disk here hangs":           {func(int) vitals { return vitals{Blocked: true, Awaits: Awaits{Backlog: diskflow.Backlog{Answers: 1}}} }, hangBlocked, ThisVM},
+		"waits for the other one":       {func(i int) vitals { return vitals{CPU: 9, Request: 7, Pause: true} }, mostPause, OtherDisk},
+		"and its guest calculates":      {func(i int) vitals { return vitals{CPU: uint64(i), Request: 7, Pause: true} }, mostPause, OtherDisk},
+		"and a checkpoint does":         {func(i int) vitals { return vitals{Answered: true, Request: 7, Pause: i > 10} }, mostPause, OtherDisk},
+		"at the end of the copy":        {func(int) vitals { return vitals{Answered: true, IsSent: true, Copying: true} }, mostPause, OtherDisk},
+		"while the guest is copied":     {func(i int) vitals { return vitals{CPU: 9, Request: 7, Pause: true, Copying: true} }, pace.MostLag, OtherDisk},
+		"and answers":                   {func(i int) vitals { return vitals{Answered: true, Request: 7} }, pace.MostLag, OtherDisk},
+		"the other one is slow":         {func(i int) vitals { return vitals{CPU: 9, Request: uint64(1 + i/10)} }, 0, Nothing},
+		"the other one, then this one":  {func(i int) vitals { return vitals{CPU: 9, Request: uint64(max(15-i, 0))} }, hangAfter, ThisVM},
+		"waits for the flush of a copy": {func(int) vitals { return vitals{CPU: 9, Backlog: diskflow.Backlog{IsFlushing: true}} }, pace.MostLag, OtherDisk},
+		"the disk here hangs":           {func(int) vitals { return vitals{Blocked: true, Backlog: diskflow.Backlog{Answers: 1}} }, hangBlocked, ThisVM},
 		"the disk here is slow": {func(i int) vitals {
-			return vitals{Answered: i%30 == 0, Blocked: true, Awaits: Awaits{Backlog: diskflow.Backlog{Answers: uint64(1 + i/30)}}}
+			return vitals{Answered: i%30 == 0, Blocked: true, Backlog: diskflow.Backlog{Answers: uint64(1 + i/30)}}
 		}, 0, Nothing},
-		"a secondary waits for its disk": {func(int) vitals { return vitals{Blocked: true, Awaits: Awaits{IsSecondary: true}} }, hangAfter, thisHost},
-		"is stopped, and waits for both": {func(i int) vitals { return vitals{Stopped: true, Awaits: Awaits{Request: 7}} }, hangStopped, ThisVM},
+		"a secondary waits for its disk": {func(int) vitals { return vitals{Blocked: true, IsSecondary: true} }, hangAfter, thisHost},
+		"is stopped, and waits for both": {func(i int) vitals { return vitals{Stopped: true, Request: 7} }, hangStopped, ThisVM},
 	} {
 		var j HangJudge
 		after, blamed := time.Duration(0), Nothing
@@ -114,7 +114,7 @@ func TestSlowDiskIsKeptOnRequest(t *testing.T) {
 	for _, keep := range []bool{false, true} {
 		after, says := hangRun(t, 600, func(i int) vitals {
 			b := diskflow.Backlog{Oldest: uint64(1 + i/5), IsFlushing: true, Answers: uint64(i / 5)}
-			return vitals{Answered: true, Awaits: Awaits{Request: b.Oldest, Backlog: b, KeepSlow: keep}}
+			return vitals{Answered: true, Request: b.Oldest, Backlog: b, KeepSlow: keep}
 		})
 		if strings.Contains(says, "too slow") == keep || after > 20*time.Second {
 			t.Errorf("keep %v: %q after %v", keep, says, after)

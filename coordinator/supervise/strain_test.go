@@ -65,8 +65,8 @@ func TestOnlyAFasterSecondaryOvertakes(t *testing.T) {
 		var j HangJudge
 		for second := range uint64(30) {
 			for look := range strainLook / HangLook {
-				v := vitals{Answered: true}
-				v.Session = pace.Session{Name: "s", Checkpoints: 1, Turn: c.turn, SecondaryFirst: second * c.secondary, PrimaryFirst: second * c.primary}
+				v := vitals{Answered: true,
+					Session: pace.Session{Name: "s", Checkpoints: 1, Turn: c.turn, SecondaryFirst: second * c.secondary, PrimaryFirst: second * c.primary}}
 				if look == 0 {
 					v.usage = usage{span: strainLook, queued: strainLook}
 				}

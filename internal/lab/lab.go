@@ -587,10 +587,8 @@ func (l *Lab) Command(ctx context.Context, host string, argv ...string) *exec.Cm
 
 // checkHost refuses what is not one of the hosts allowed.
 func checkHost(host string, allowed []string) error {
-	for _, h := range allowed {
-		if h == host {
-			return nil
-		}
+	if slices.Contains(allowed, host) {
+		return nil
 	}
 	return fmt.Errorf("unknown host %q: want one of %s", host, strings.Join(allowed, ", "))
 }

@@ -33,7 +33,7 @@ const (
 const defaultDelay = 200 * time.Millisecond
 
 func (l *Lab) findFrail(node, disk string) volume.Frail {
-	return volume.Frail{Volume: volume.Volume{File: filepath.Join(l.layers(node), disk), Dir: filepath.Join(l.nodeDir(node), disk+"-fs")}}
+	return volume.Frail{File: filepath.Join(l.layers(node), disk), Dir: filepath.Join(l.nodeDir(node), disk+"-fs")}
 }
 
 func (l *Lab) listFrail(nodes ...string) (all []volume.Frail) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"maps"
 	"os"
 	"strings"
 	"time"
@@ -41,9 +42,7 @@ func listen(ctx context.Context, q QMP, sock string) error {
 func lend(ctx context.Context, q QMP, node string, more obj) (name string, err error) {
 	name = exportPrefix + node
 	o := obj{"type": "nbd", "id": name, "node-name": node, "name": name}
-	for k, v := range more {
-		o[k] = v
-	}
+	maps.Copy(o, more)
 	return name, q.Run(ctx, "block-export-add", o, nil)
 }
 

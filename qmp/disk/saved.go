@@ -293,7 +293,7 @@ func (l *Layout) SaveMemory(s *Saved, most int64) (*os.File, error) {
 			return nil, err
 		}
 	}
-	m := &SavedMemory{SavedDisk: SavedDisk{Disk: l.replicated()[0], Format: Memory}}
+	m := &SavedMemory{Disk: l.replicated()[0], Format: Memory}
 	if err := space.take(l, filepath.Dir(l.savedFile(s.Name, &m.SavedDisk)), most); err != nil {
 		return nil, err
 	}

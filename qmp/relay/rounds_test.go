@@ -202,7 +202,7 @@ func TestDigestsReturnInSmallCheckpoints(t *testing.T) {
 	const pages = directMost * 3 / 4 / pageSize
 	key := &differ.DigestKey{1}
 	m, copied := &memory{pages: make([][pageSize]byte, pages)}, &memory{pages: make([][pageSize]byte, pages)}
-	observed := &observedMemory{twinMemory: twinMemory{memory: m}}
+	observed := &observedMemory{memory: m}
 	x := newChainOf(t, false, Options{
 		Pages: 16, Key: key, Memory: observed, manners: []manner{coded},
 		ReadsOffers: func() bool { return true },

@@ -163,7 +163,7 @@ func pick(only, cases string) ([]rig.Benchmark, error) {
 	}
 	if only != "" {
 		todo = nil
-		for _, n := range strings.Split(only, ",") {
+		for n := range strings.SplitSeq(only, ",") {
 			i := slices.IndexFunc(benchmarks, func(b rig.Benchmark) bool { return b.Name == n })
 			if i < 0 {
 				return nil, fmt.Errorf("no benchmark %q; -list shows them", n)

@@ -100,8 +100,7 @@ func last(in *json.Decoder, show func(Progress)) (a Answer, err error) {
 
 // failure says why the program ended without an answer.
 func failure(path string, err error, said string) error {
-	var exit *exec.ExitError
-	if errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		status, ok := exit.Sys().(syscall.WaitStatus)
 		if ok && status.Signal() == syscall.SIGKILL || strings.Contains(said, "out of memory") {
 			return errors.New("this machine has too little memory for it: take a part of the captures (tcpdump -r big.pcap -w part.pcap port 80)")

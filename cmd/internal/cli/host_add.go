@@ -16,7 +16,7 @@ import (
 )
 
 func (c hostCommands) hostAddCommand() *cobra.Command {
-	w := &wizard.Wizard{Options: wizard.Options{AddHost: true, Valid: time.Hour}}
+	w := &wizard.Wizard{AddHost: true, Valid: time.Hour}
 	cmd := &cobra.Command{
 		Use:   "add HOST",
 		Short: "Add a host that can carry every VM, or replace a lost one",

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"colod/coordinator/api"
-	"colod/coordinator/registry"
 	"colod/internal/test/need"
 )
 
@@ -17,7 +16,7 @@ func TestImportFindsTheHosts(t *testing.T) {
 	head, _, _ := strings.Cut(rightConfig, "pairs:")
 	d.write("colod.yaml", head+"spare: {bridge: br0}\npairs: []\n")
 	node := func(name, address string, up bool) api.ClusterNode {
-		return api.ClusterNode{Up: up, Node: registry.Node{Name: name, Address: address}}
+		return api.ClusterNode{Up: up, Name: name, Address: address}
 	}
 	a, b, c := node("a", "198.51.100.1:7420", true), node("b", "198.51.100.2:7420", true), node("c", "198.51.100.3:7420", true)
 	off := node("c", c.Address, false)

@@ -26,7 +26,7 @@ var (
 // wrongCall says what is wrong with a command line that a text shows, or nothing.
 func wrongCall(root *cobra.Command, line string) string {
 	cmd, value := root, false // value: this is the value of the flag before it
-	for _, arg := range strings.Fields(line) {
+	for arg := range strings.FieldsSeq(line) {
 		if value {
 			value = false
 			continue

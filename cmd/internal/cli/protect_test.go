@@ -139,7 +139,7 @@ func (s *protectSite) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	} else if r.URL.Path == "/v1/cluster" {
 		var nodes []api.ClusterNode
 		for name, address := range map[string]string{"a": "198.51.100.1:7420", "b": "198.51.100.2:7420"} {
-			nodes = append(nodes, api.ClusterNode{Up: true, Node: registry.Node{Name: name, Address: address, Accel: []string{"kvm"}, QEMU: "7.2.22", MemFree: 1 << 40, Spare: true}})
+			nodes = append(nodes, api.ClusterNode{Up: true, Name: name, Address: address, Accel: []string{"kvm"}, QEMU: "7.2.22", MemFree: 1 << 40, Spare: true})
 			if !s.has("earlier-" + name) {
 				nodes[len(nodes)-1].Answers = []string{hardware.OfferTestBridge}
 			}

@@ -86,8 +86,7 @@ func (c *cli) report(err error) int {
 	if err == nil {
 		return exitOK
 	}
-	var silent *silentError
-	if errors.As(err, &silent) {
+	if silent, ok := errors.AsType[*silentError](err); ok {
 		return silent.code
 	}
 	code := exitFailed

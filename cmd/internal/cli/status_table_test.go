@@ -204,7 +204,7 @@ func TestCopyIsShown(t *testing.T) {
 // TestMemoryCopyIsShown: how far the copy of the memory is, and what it costs the VM.
 func TestMemoryCopyIsShown(t *testing.T) {
 	st := clitest.NewStatus("g")
-	c := &api.MemoryCopy{Done: 4 << 30, Total: 16 << 30, Pace: api.Pace{Rate: 100 << 20, Left: 31}}
+	c := &api.MemoryCopy{Done: 4 << 30, Total: 16 << 30, Rate: 100 << 20, Left: 31}
 	st.Pairs[0].Memory = &api.MemoryStatus{Copying: c}
 	for _, want := range []string{
 		"copying the memory to the other host: 25 % of 16 GiB, 100 MiB/s, 31s left\n",

@@ -34,8 +34,7 @@ func TestTranscripts(t *testing.T) {
 		cmd.Dir = dir
 		cmd.Env = append(os.Environ(), "COLOD_SOCKET="+filepath.Join(dir, "api.sock"))
 		out, err := cmd.CombinedOutput()
-		var exit *exec.ExitError
-		if errors.As(err, &exit) {
+		if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 			return string(out), exit.ExitCode(), nil
 		}
 		return string(out), 0, err

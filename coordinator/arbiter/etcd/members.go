@@ -77,8 +77,7 @@ func (a *Arbiter) checkMember(ctx context.Context, e *endpoint) error {
 	if err == nil {
 		return nil
 	}
-	var explained *EndpointError
-	if errors.As(err, &explained) {
+	if explained, ok := errors.AsType[*EndpointError](err); ok {
 		return explained
 	}
 	ep := a.explain(e.place.getURL(), err)

@@ -141,13 +141,13 @@ func Open(o Options) *Book {
 		b.Log.Warn().Err(err).Msg("the record of the images here is lost, so the next copy keeps the images that it replaces")
 		b.note = note{}
 		for i, d := range o.Layout.Disks {
-			b.note.Files = append(b.note.Files, record{Path: d.Path, Image: identity.Image{Disk: i, Epoch: head, Open: true}})
+			b.note.Files = append(b.note.Files, record{Path: d.Path, Disk: i, Epoch: head, Open: true})
 		}
 	// An earlier release has served the VM without a note. The files that are here now are taken to
 	// be its images.
 	case errors.Is(err, fs.ErrNotExist) && o.HadVM:
 		for i, f := range measureFiles(o.Layout) {
-			b.note.Files = append(b.note.Files, record{File: f, Path: o.Layout.Disks[i].Path, Image: identity.Image{Disk: i, Open: true}})
+			b.note.Files = append(b.note.Files, record{File: f, Path: o.Layout.Disks[i].Path, Disk: i, Open: true})
 		}
 	default:
 		b.note = note{}

@@ -102,7 +102,7 @@ var bookSteps = map[string]func(*scene){
 	"drop-former":   func(s *scene) { _ = s.b.DropFormer() },
 	"spare":         func(s *scene) { s.b.spare = []File{statFile(s.b.path("system.former"))} },
 	"bad-second":    func(s *scene) { s.useDisks("system", "system/data") },
-	"bad-removed":   func(s *scene) { s.b.note.Removed = []record{{File: File{Inode: 1}, Path: s.b.path("system/gone")}} },
+	"bad-removed":   func(s *scene) { s.b.note.Removed = []record{{Inode: 1, Path: s.b.path("system/gone")}} },
 	"other-mount":   func(s *scene) { s.record().Mount = s.b.path("pool") },
 	"damage-record": func(s *scene) { s.b.write("state/files.json", "x") },
 	"no-record":     func(s *scene) { os.Remove(locateNote(s.b.Layout)) },
@@ -110,7 +110,7 @@ var bookSteps = map[string]func(*scene){
 	"block-record":  func(s *scene) { os.Remove(locateNote(s.b.Layout)); os.Mkdir(locateNote(s.b.Layout), 0o700) },
 	"over":          func(s *scene) { s.record().Over = s.b.history.Head() },
 	"many-removed": func(s *scene) {
-		s.b.note.Removed = slices.Repeat([]record{{File: File{Inode: 1}}}, 2*maxRemoved)
+		s.b.note.Removed = slices.Repeat([]record{{Inode: 1}}, 2*maxRemoved)
 	},
 	"lock": func(s *scene) { // as QEMU does
 		f, err := os.Open(s.b.path("system"))

@@ -227,7 +227,7 @@ func (b *Book) noteAside(before []File, precious map[int]string) {
 			if before[i].Inode == 0 || before[i].Is(f.now) {
 				continue
 			}
-			moved, all[i].record = true, record{File: f.now, Image: identity.Image{Disk: i, Doubt: doubtEmpty}, Partial: true}
+			moved, all[i].record = true, record{File: f.now, Disk: i, Doubt: doubtEmpty, Partial: true}
 			if precious == nil {
 				b.spare = append(b.spare, before[i])
 				continue

@@ -123,7 +123,7 @@ func (h *host) copyFrom(source *host, interrupted bool) {
 // protect has both hosts write a new epoch together.
 func (h *host) protect(secondary *host, e identity.Epoch) {
 	secondary.copyFrom(h, false)
-	h.history.Holders = []identity.Holder{{Machine: identity.Machine{Name: "a"}, Epoch: e}, {Machine: identity.Machine{Name: "b"}, Epoch: e}}
+	h.history.Holders = []identity.Holder{{Name: "a", Epoch: e}, {Name: "b", Epoch: e}}
 	secondary.history = h.history
 	h.begin(e)
 	secondary.begin(e)

@@ -107,9 +107,9 @@ func (b *Book) findRecord(i int, now File) record {
 		return r
 	// This host has had the VM, but without this disk.
 	case files != nil && i >= len(files):
-		return record{Image: identity.Image{Disk: i, Use: identity.Added}}
+		return record{Disk: i, Use: identity.Added}
 	}
-	return record{Image: identity.Image{Disk: i}}
+	return record{Disk: i}
 }
 
 // hasRecordedTime reports whether a file looks as its last QEMU left it.

@@ -95,8 +95,8 @@ func (b *Book) locateLease() string { return filepath.Join(b.Layout.Dir, "lease.
 func (b *Book) KeepLease(ctx context.Context, cut []File) {
 	tick := time.NewTicker(LeasePoll)
 	defer tick.Stop()
-	saved := aloneLease{Epoch: b.own.Load().Head(), Cut: cut}
-	saved.Boot = b.boot // without it, the lease vouches for nothing
+	saved := aloneLease{Epoch: b.own.Load().Head(), Cut: cut,
+		Boot: b.boot} // without it, the lease vouches for nothing
 	for ctx.Err() == nil {
 		if next := saved; next.Renew(FindLastChange(b.Layout)) && statefile.Renew(b.locateLease(), leaseKind, next) == nil {
 			saved = next

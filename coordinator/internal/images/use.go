@@ -148,7 +148,7 @@ func (b *Book) NoteOpened(incoming, isOpen bool) {
 		b.rewrite(b.examine(), func(r *record, f *finding) {
 			switch now := files[r.Disk]; {
 			case !incoming: // the file is the VM's disk now, so all doubts about it end
-				*r = record{Path: r.Path, Image: identity.Image{Disk: r.Disk, Epoch: head, Gaps: r.Gaps, Made: r.Made, Booted: r.Booted, Blind: r.Blind}}
+				*r = record{Path: r.Path, Disk: r.Disk, Epoch: head, Gaps: r.Gaps, Made: r.Made, Booted: r.Booted, Blind: r.Blind}
 			case b.terms[r.Disk] != "": // a crosscheck follows, so the record keeps its doubts
 			// The file is new or was in doubt, so it counts as empty until the copy has filled it.
 			case !slices.ContainsFunc(b.sound, now.Is) || r.Use == identity.Added:

@@ -25,8 +25,8 @@ type round struct {
 func (r round) sampleAt(now int) Sample {
 	length := r.write + r.flush + r.work + r.output + r.own + r.other
 	n, at := uint64(now/length), now%length
-	s := Sample{Session: Session{Name: "s", Checkpoints: 1}, IsCopying: r.isCopying, IsStarved: r.isStarved}
-	s.OutputWait = time.Duration(n) * time.Duration(r.output) * time.Millisecond
+	s := Sample{Name: "s", Checkpoints: 1, IsCopying: r.isCopying, IsStarved: r.isStarved,
+		OutputWait: time.Duration(n) * time.Duration(r.output) * time.Millisecond}
 	if r.write+r.flush > 0 {
 		s.Disks = diskflow.Backlog{Oldest: 2*n + 1, OldestWrite: 2*n + 1, Answers: 2*n + 1, Bytes: (n + 1) * r.written}
 	}
@@ -104,7 +104,7 @@ func TestJudge(t *testing.T) {
 		if v.Part != None && j.Look(look*time.Millisecond, j.last).Part == None {
 			t.Errorf("%s: the verdict ends between two answers", name)
 		}
-		if v := j.Look(look*time.Millisecond, Sample{Session: Session{Name: "next"}}); v.Part != None {
+		if v := j.Look(look*time.Millisecond, Sample{Name: "next"}); v.Part != None {
 			t.Errorf("%s: the next session inherits %q", name, v.Reason)
 		}
 	}
@@ -153,7 +153,7 @@ func TestBackupIsNoWait(t *testing.T) {
 func TestQuickRequestsExcuseNoLateOutput(t *testing.T) {
 	var j Judge
 	for n := range uint64(20) {
-		s := Sample{Session: Session{OutputWait: time.Duration(n) * time.Second}, Disks: diskflow.Backlog{Answers: 50 * n}}
+		s := Sample{OutputWait: time.Duration(n) * time.Second, Disks: diskflow.Backlog{Answers: 50 * n}}
 		if j.Look(time.Second, s).Part == OtherQEMU {
 			return
 		}

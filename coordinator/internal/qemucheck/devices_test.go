@@ -87,7 +87,7 @@ func TestWatch(t *testing.T) {
 		w := DeviceWatch{Resetter: new(DeviceResetter)}
 		w.Repairing = func(string) { got[len(got)-1] = "repair" }
 		w.Broken = func(string) { got[len(got)-1] = "replace" }
-		for _, word := range strings.Fields(c.story) {
+		for word := range strings.FieldsSeq(c.story) {
 			if word == "checkpoint" {
 				w.Resetter.beginReset(&machine{})
 				w.Resetter.ClaimResetEvent()

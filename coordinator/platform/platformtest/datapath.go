@@ -3,6 +3,7 @@ package platformtest
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -43,15 +44,13 @@ func (d *DataPath) Hang() (end func()) {
 func (d *DataPath) become(role string, from ...string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, f := range from {
-		if d.role == f {
-			d.role = role
-			if d.link != nil && role != "primary" && role != "secondary" {
-				d.link.Close()
-				d.link = nil
-			}
-			return nil
+	if slices.Contains(from, d.role) {
+		d.role = role
+		if d.link != nil && role != "primary" && role != "secondary" {
+			d.link.Close()
+			d.link = nil
 		}
+		return nil
 	}
 	return fmt.Errorf("become %s from %s: %w", role, d.role, proxy.ErrRole)
 }

@@ -341,8 +341,7 @@ func (c *Client) Flush() error {
 func (c *Client) done() (refused, err error) {
 	for {
 		kind, done, n, err := c.chunk()
-		var no *Error
-		if errors.As(err, &no) {
+		if no, ok := errors.AsType[*Error](err); ok {
 			return no, nil
 		} else if err != nil {
 			return nil, err

@@ -51,10 +51,9 @@ func inPostgres(e *Evidence) (Cause, bool) {
 		return e.within(at+5, end).plain()
 	}
 	for col := at + 7; col+4 <= min(end, len(b)); { // behind the number of columns
-		n := int(int32(binary.BigEndian.Uint32(b[col:])))
-		if n < 0 { // NULL
-			n = 0
-		}
+		n := max(int(int32(binary.BigEndian.Uint32(b[col:]))),
+			// NULL
+			0)
 		if e.At < col+4 {
 			return cause(KindLength, "", false), true
 		}

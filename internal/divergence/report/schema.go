@@ -107,12 +107,12 @@ func schemaOf(t reflect.Type, path string) map[string]any {
 	case t.Kind() == reflect.Struct:
 		s["type"] = "object"
 		props, required := map[string]any{}, []string{}
-		for i := range t.NumField() {
-			name, opts, _ := strings.Cut(t.Field(i).Tag.Get("json"), ",")
+		for field := range t.Fields() {
+			name, opts, _ := strings.Cut(field.Tag.Get("json"), ",")
 			if name == "" {
 				continue
 			}
-			props[name] = schemaOf(t.Field(i).Type, strings.TrimPrefix(path+"."+name, "."))
+			props[name] = schemaOf(field.Type, strings.TrimPrefix(path+"."+name, "."))
 			if opts != "omitempty" {
 				required = append(required, name)
 			}

@@ -66,7 +66,7 @@ var answeredAddress = [4]byte{192, 0, 2, 53}
 func askName(c net.Conn, id uint16) error {
 	name := dnsmessage.MustNewName(rand.Text() + ".example.com.")
 	m := dnsmessage.Message{
-		Header:    dnsmessage.Header{ID: id, RecursionDesired: true},
+		ID: id, RecursionDesired: true,
 		Questions: []dnsmessage.Question{{Name: name, Type: dnsmessage.TypeA, Class: dnsmessage.ClassINET}},
 	}
 	query, err := m.Pack()

@@ -46,7 +46,7 @@ type Job struct {
 
 // NewJob returns a job that reports its steps to show.
 func NewJob(d daemon.Socket, host string, show func(step string)) *Job {
-	return &Job{daemon: d, show: show, Result: Result{Host: host, Moved: []string{}, Unprotected: []string{}, Off: []string{}}}
+	return &Job{daemon: d, show: show, Host: host, Moved: []string{}, Unprotected: []string{}, Off: []string{}}
 }
 
 // Drain moves the primaries to other hosts, and ends the secondaries on this host. If it fails, the

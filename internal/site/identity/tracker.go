@@ -134,7 +134,7 @@ func (t *Tracker) Stamp(next Record, w Write) string {
 	case t.isOff():
 		return ""
 	case next.Speaker != t.Self.Name: // the VM is given back, and its host knows its own history
-		return formatMark(&mark{Generation: next.Generation, Yield: w.Yield, History: History{Replaced: t.history.Replaced}})
+		return formatMark(&mark{Generation: next.Generation, Yield: w.Yield, Replaced: t.history.Replaced})
 	case !w.Overrules:
 		t.catchUp()
 		t.notePredecessor(w.HasVM)

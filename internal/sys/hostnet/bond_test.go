@@ -22,7 +22,7 @@ func TestFindBelow(t *testing.T) {
 	}[1:]
 	var links []netlink.Link
 	for i, d := range devices {
-		links = append(links, &netlink.GenericLink{LinkType: d.kind, LinkAttrs: netlink.LinkAttrs{Index: i + 1, Name: d.name, MasterIndex: d.master, ParentIndex: d.parent, NetNsID: -1}})
+		links = append(links, &netlink.GenericLink{LinkType: d.kind, Index: i + 1, Name: d.name, MasterIndex: d.master, ParentIndex: d.parent, NetNsID: -1})
 	}
 	for i, d := range devices {
 		if got := findBelow(links, i+1); got != d.want {

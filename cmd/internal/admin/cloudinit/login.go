@@ -3,6 +3,7 @@ package cloudinit
 import (
 	"cmp"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 
@@ -77,9 +78,7 @@ func listAccounts(config fields) (standard *account, others []account) {
 	}
 	standard = &account{name: cmp.Or(config.readText("user"), user.readText("name"), system.readText("name")), settings: fields{}}
 	for _, own := range slices.Backward(settings) {
-		for key, value := range own {
-			standard.settings[key] = value
-		}
+		maps.Copy(standard.settings, own)
 	}
 	return standard, others
 }

@@ -38,7 +38,7 @@ var (
 
 // parseNetworkFile refuses a file with which the new VM would have no network by mistake.
 func parseNetworkFile(body string) (*networkFile, error) {
-	f := &networkFile{text: text{body: body}}
+	f := &networkFile{body: body}
 	root, err := parseYAML(f.text)
 	if err != nil {
 		return nil, err

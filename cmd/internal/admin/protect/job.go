@@ -60,7 +60,7 @@ type Job struct {
 
 // NewJob returns a job that has not looked at anything yet.
 func NewJob(source *Source, o Options, r Reporter) *Job {
-	return &Job{Installer: Installer{Options: &o, Reporter: r}, Plan: Plan{Source: source}}
+	return &Job{Options: &o, Reporter: r, Source: source}
 }
 
 // ErrGuestRuns stops the undo: the guest has run from the copies, so its old disks are out of date.

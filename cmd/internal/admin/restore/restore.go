@@ -65,7 +65,7 @@ type Job struct {
 
 // NewJob returns a job for the VM with that name. It has not looked at anything yet.
 func NewJob(name string, o Options, user User) *Job {
-	return &Job{Result: Result{Pair: name, Notes: []string{}}, o: o, user: user}
+	return &Job{Pair: name, Notes: []string{}, o: o, user: user}
 }
 
 // unchanged is the error of a restore that has ended before it changed anything.

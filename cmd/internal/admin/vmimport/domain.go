@@ -30,8 +30,7 @@ func FromDomain(text []byte) (*Machine, error) {
 	// The declaration may name the encoding that the text had.
 	plain := declaration().ReplaceAllString(string(text), "")
 	if err := d.Unmarshal(plain); err != nil {
-		var syntax *xml.SyntaxError
-		if errors.As(err, &syntax) {
+		if syntax, ok := errors.AsType[*xml.SyntaxError](err); ok {
 			return nil, fmt.Errorf("this is no libvirt domain: line %d: %s; write one with virsh dumpxml NAME, or import the disk image", syntax.Line, syntax.Msg)
 		}
 		switch rootElement(text) {
@@ -182,7 +181,7 @@ func (m *Machine) disks(d *libvirtxml.Domain) error {
 	var all []source
 	for i := range d.Devices.Disks {
 		k := &d.Devices.Disks[i]
-		from := source{Disk: Disk{Target: "?"}}
+		from := source{Target: "?"}
 		if k.Target != nil {
 			from.Target, from.bus = k.Target.Dev, k.Target.Bus
 		}

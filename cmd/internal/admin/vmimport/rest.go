@@ -129,7 +129,7 @@ var rules = sync.OnceValue(func() map[string]rule {
 		}
 		all[path] = r
 	}
-	for _, path := range strings.Fields(named + hosts) {
+	for path := range strings.FieldsSeq(named + hosts) {
 		all[path] = rule{whole: true}
 	}
 	return all

@@ -247,7 +247,7 @@ func (m *Machine) vmxDisks(v vmx, files *appliance) error {
 				return err
 			}
 		}
-		k := source{Disk: Disk{Target: target}, bus: d[1], boot: uint(slices.Index(boot, target) + 1)}
+		k := source{Target: target, bus: d[1], boot: uint(slices.Index(boot, target) + 1)}
 		var err error
 		if k.Source, err = m.beside(files, name, target); err != nil {
 			return fmt.Errorf("disk %s: %w", target, err)

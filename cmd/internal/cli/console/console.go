@@ -122,8 +122,8 @@ func (s *session) readInput(in io.Reader) {
 			}
 			continue
 		}
-		i := bytes.IndexByte(keys, escapeKey)
-		if i >= 0 || err != nil {
+		found := bytes.Contains(keys, []byte{escapeKey})
+		if found || err != nil {
 			close(s.left)
 			return
 		}

@@ -31,8 +31,8 @@ type Options struct {
 // input.
 func Run(ctx context.Context, socket daemon.Socket, out io.Writer, o Options) error {
 	src := &poller{socket: socket, last: map[string]position{}}
-	m := model{every: o.Interval, want: o.Pair}
-	m.screen = screen{width: 80, height: 24, unicode: isUnicodeLocale(), color: o.Terminal && os.Getenv("NO_COLOR") == ""}
+	m := model{every: o.Interval, want: o.Pair,
+		width: 80, height: 24, unicode: isUnicodeLocale(), color: o.Terminal && os.Getenv("NO_COLOR") == ""}
 	first := src.poll(ctx)
 	if first.err != nil {
 		return daemon.ExplainTimeout(first.err)

@@ -15,7 +15,7 @@ import (
 )
 
 func sampleModel(st *api.NodeStatus, width, height int) model {
-	m := model{screen: screen{width: width, height: height, unicode: true}}
+	m := model{width: width, height: height, unicode: true}
 	l := update{site: clitest.NewSite(st), series: map[string][]api.Point{}}
 	for _, p := range st.Pairs {
 		l.series[p.Pair] = clitest.NewPoints(100)

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -130,9 +131,7 @@ func (a *adviceLab) countDivergences() tally {
 		stats, err := c.ReportStats(a.t.Context(), st.Pair)
 		must.OK(a.t, err)
 		all := tally{"without a report": tally(stats.Reports.LeftOut).sum()}
-		for kind, n := range stats.Reports.ByCause {
-			all[kind] = n
-		}
+		maps.Copy(all, stats.Reports.ByCause)
 		if all.sum() >= stats.Reports.Found {
 			return all
 		}

@@ -73,7 +73,7 @@ func TestEitherHost(t *testing.T) {
 			}
 		}
 	}
-	(&adviceLab{reportLab: reportLab{t: t, Lab: l}}).runScript(`repeat 10 reseeded get "$guest/random?bytes=200&password=hunter2"`, 0)
+	(&adviceLab{t: t, Lab: l}).runScript(`repeat 10 reseeded get "$guest/random?bytes=200&password=hunter2"`, 0)
 	expect("b", "report summary", true, "Protection costs guest", "GET /random", "!hunter2", "header X-Sha256", "!colod set")
 	expect("a", "report suggest", true, "!X-Sha256")
 	expect("b", "migrate guest", true, "now runs on host b")

@@ -185,7 +185,7 @@ func onImage(t *testing.T, name string) map[string]int64 {
 			t.Fatal(err)
 		}
 		// *2 $4 INCR $n KEY, a line each.
-		for _, entry := range bytes.Split(data, []byte("\r\n$4\r\nINCR\r\n")) {
+		for entry := range bytes.SplitSeq(data, []byte("\r\n$4\r\nINCR\r\n")) {
 			if f := strings.SplitN(string(entry), "\r\n", 3); len(f) > 1 && f[0] == fmt.Sprintf("$%d", len(f[1])) {
 				counts[f[1]]++
 			}

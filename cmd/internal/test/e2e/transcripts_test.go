@@ -60,8 +60,7 @@ func TestTranscripts(t *testing.T) {
 			out = nodeName.ReplaceAllStringFunc(out, otherNode)
 		}
 		out = strings.ReplaceAll(out, lowOnSpace, "")
-		var exit *exec.ExitError
-		if errors.As(err, &exit) {
+		if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 			return out, exit.ExitCode(), nil
 		}
 		return out, 0, err

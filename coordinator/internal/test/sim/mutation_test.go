@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -37,11 +38,9 @@ func TestMutations(t *testing.T) {
 				if res.Failed == "" {
 					continue
 				}
-				for _, k := range want {
-					if res.Kind == k {
-						t.Logf("found by seed %d after %v: %s: %s", seed, time.Since(began).Round(time.Millisecond), res.Kind, res.Failed)
-						return
-					}
+				if slices.Contains(want, res.Kind) {
+					t.Logf("found by seed %d after %v: %s: %s", seed, time.Since(began).Round(time.Millisecond), res.Kind, res.Failed)
+					return
 				}
 				t.Logf("seed %d: %s: %s", seed, res.Kind, res.Failed)
 			}

@@ -84,7 +84,7 @@ func mountDisk(name string) error {
 func cmdline() map[string]string {
 	data, _ := os.ReadFile("/proc/cmdline")
 	args := map[string]string{}
-	for _, f := range strings.Fields(string(data)) {
+	for f := range strings.FieldsSeq(string(data)) {
 		k, v, _ := strings.Cut(f, "=")
 		args[k] = v
 	}
@@ -118,7 +118,7 @@ func loadModules(list string) error {
 	if err != nil {
 		return fmt.Errorf("load drivers: %w", err)
 	}
-	for _, name := range strings.Fields(string(order)) {
+	for name := range strings.FieldsSeq(string(order)) {
 		f, err := os.Open(filepath.Join("/lib/modules", name))
 		if err != nil {
 			return fmt.Errorf("load driver %s: %w", name, err)

@@ -157,7 +157,7 @@ func (d daemon) await() {
 	for range 600 {
 		for _, table := range []string{"/proc/net/tcp", "/proc/net/tcp6"} {
 			data, _ := os.ReadFile(table)
-			for _, line := range strings.Split(string(data), "\n") {
+			for line := range strings.SplitSeq(string(data), "\n") {
 				f := strings.Fields(line)
 				if len(f) > 3 && strings.HasSuffix(f[1]+" ", want) && f[3] == "0A" {
 					return

@@ -78,9 +78,9 @@ func offeredPackages(ctx context.Context, names []string) ([]string, error) {
 
 func parseControl(text string) []control {
 	var all []control
-	for _, para := range strings.Split(text, "\n\n") {
+	for para := range strings.SplitSeq(text, "\n\n") {
 		var c control
-		for _, line := range strings.Split(para, "\n") {
+		for line := range strings.SplitSeq(para, "\n") {
 			key, value, ok := strings.Cut(line, ":")
 			if !ok || strings.HasPrefix(line, " ") {
 				continue
@@ -91,7 +91,7 @@ func parseControl(text string) []control {
 			case "Filename":
 				c.Offered = true
 			case "Depends", "Pre-Depends":
-				for _, dep := range strings.Split(value, ",") {
+				for dep := range strings.SplitSeq(value, ",") {
 					dep, _, _ = strings.Cut(dep, "|")
 					dep, _, _ = strings.Cut(strings.TrimSpace(dep), " ")
 					dep, _, _ = strings.Cut(dep, ":")

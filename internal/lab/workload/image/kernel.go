@@ -108,7 +108,7 @@ func readKernel(ctx context.Context, tree map[string]file, lists []driverList) (
 			r.paths[driverName(name)] = name
 		}
 	}
-	for _, name := range strings.Fields(string(tree[dir+"modules.builtin"].data)) {
+	for name := range strings.FieldsSeq(string(tree[dir+"modules.builtin"].data)) {
 		r.builtIn[driverName(name)] = true
 	}
 	var always []string
@@ -206,7 +206,7 @@ func moduleDependencies(module []byte) ([]string, error) {
 		default:
 			continue
 		}
-		for _, name := range strings.Fields(value) {
+		for name := range strings.FieldsSeq(value) {
 			needs = append(needs, driverName(name))
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -104,8 +105,6 @@ func collectPrograms(tree map[string]file) (map[string][]byte, error) {
 		}
 	}
 	libs, err := libraries(tree, sources)
-	for name, data := range libs {
-		files[name] = data
-	}
+	maps.Copy(files, libs)
 	return files, err
 }

@@ -6,8 +6,8 @@ import (
 )
 
 func TestFillAgreesWithAt(t *testing.T) {
-	for off := uint64(0); off < 20; off++ {
-		for n := 0; n < 40; n++ {
+	for off := range uint64(20) {
+		for n := range 40 {
 			b := make([]byte, n)
 			Fill(b, 7, off)
 			for i := range b {

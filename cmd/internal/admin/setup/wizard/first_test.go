@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"colod/coordinator/api"
-	"colod/coordinator/registry"
 )
 
 // TestSetupOfConnectedHost: the command may be repeated for a host, but is no success for another
@@ -17,9 +16,9 @@ func TestSetupOfConnectedHost(t *testing.T) {
 		return map[string][]string{"second": {"192.0.2.2"}, "third": {"192.0.2.9"}}[host], nil
 	}
 	cl := &api.Cluster{Node: "a", Nodes: []api.ClusterNode{
-		{Node: registry.Node{Name: "a", Address: "192.0.2.1:7420"}, Up: true},
-		{Node: registry.Node{Name: "b", Address: "192.0.2.2:7420"}, Up: true},
-		{Node: registry.Node{Name: "lost", Address: "192.0.2.3:7420"}},
+		{Name: "a", Address: "192.0.2.1:7420", Up: true},
+		{Name: "b", Address: "192.0.2.2:7420", Up: true},
+		{Name: "lost", Address: "192.0.2.3:7420"},
 	}}
 	for destination, want := range map[string]bool{
 		"b": true, "root@b.example.org": true, "192.0.2.2": true, "second": true, "c": false, "third": false, "lost": false, "a": false,

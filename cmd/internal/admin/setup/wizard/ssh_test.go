@@ -28,7 +28,7 @@ func TestCodeOverSSH(t *testing.T) {
 			program := script("colod", `[ "$2" != --help ] || exec echo '`+help+`'; echo "$*" >>"$SEEN/arguments"; cat >"$SEEN/input"`)
 			code, err := setup.ParseCode(role + "@198.51.100.1/" + secret)
 			must.OK(t, err)
-			w := &Wizard{Options: Options{WitnessProgram: program}, Out: io.Discard, witnessAddress: "198.51.100.3"}
+			w := &Wizard{WitnessProgram: program, Out: io.Discard, witnessAddress: "198.51.100.3"}
 			must.OK(t, w.joinOverSSH(t.Context(), "b", code))
 			arguments, _ := os.ReadFile(dir + "/arguments")
 			input, _ := os.ReadFile(dir + "/input")

@@ -16,7 +16,6 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/coordinator/arbiter/etcd"
 	"colod/coordinator/config"
-	"colod/coordinator/registry"
 	lab "colod/internal/lab/etcd"
 	"colod/internal/site/daemon"
 	"colod/internal/test/must"
@@ -63,9 +62,9 @@ func TestUnusableWitness(t *testing.T) {
 		"replaced":  {arbiter: api.SupervisedPart{State: "failed", Reason: "another cluster"}, want: "another cluster"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			cl := &api.Cluster{Node: "a", Problem: c.problem, Nodes: []api.ClusterNode{{Node: registry.Node{Name: "b"}, Up: true}}}
+			cl := &api.Cluster{Node: "a", Problem: c.problem, Nodes: []api.ClusterNode{{Name: "b", Up: true}}}
 			var shown strings.Builder
-			w := &Wizard{Options: Options{Daemon: serveDaemon(t, cl, c.arbiter)}, Out: &shown}
+			w := &Wizard{Daemon: serveDaemon(t, cl, c.arbiter), Out: &shown}
 			works := c.want == ""
 
 			err := w.reportConfigured(t.Context(), cl, []string{"b"})
@@ -119,7 +118,7 @@ func TestAcceptWitness(t *testing.T) {
 				_ = json.NewEncoder(w).Encode(answer)
 			})
 			var shown strings.Builder
-			err := (&Wizard{Options: Options{Daemon: socket}, Out: &shown}).acceptWitness(t.Context(), api.WitnessRequest{})
+			err := (&Wizard{Daemon: socket, Out: &shown}).acceptWitness(t.Context(), api.WitnessRequest{})
 			if (err != nil) != (c.failed != "") || err != nil && !strings.Contains(err.Error(), c.failed) || strings.TrimSpace(shown.String()) != c.shown {
 				t.Errorf("%v, %q", err, &shown)
 			}
@@ -149,7 +148,7 @@ func TestWitnessJustReplaced(t *testing.T) {
 		Endpoints: c.Endpoints(), Prefix: "/colod", Timeout: config.Duration(time.Minute), CA: files.CA, Cert: files.Cert, Key: files.Key,
 	}
 	cl := &api.Cluster{Node: "a"}
-	w := &Wizard{Options: Options{Daemon: serveDaemon(t, cl, api.SupervisedPart{State: "ok"})}, configured: cfg}
+	w := &Wizard{Daemon: serveDaemon(t, cl, api.SupervisedPart{State: "ok"}), configured: cfg}
 	kept := arbiter.Kept(filepath.Join(cfg.StateDir, "arbiter.id"))
 
 	must.OK(t, w.checkWitness(t.Context(), cl))

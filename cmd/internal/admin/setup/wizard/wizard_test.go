@@ -11,7 +11,6 @@ import (
 
 	"colod/cmd/internal/admin/setup"
 	"colod/coordinator/api"
-	"colod/coordinator/registry"
 	"colod/internal/site/exitcode"
 )
 
@@ -55,7 +54,7 @@ func TestWitnessAddress(t *testing.T) {
 }
 
 func TestListPeersUp(t *testing.T) {
-	cl := &api.Cluster{Node: "a", Nodes: []api.ClusterNode{{Node: registry.Node{Name: "a"}, Up: true}, {Node: registry.Node{Name: "b"}}, {Node: registry.Node{Name: "c"}, Up: true}}}
+	cl := &api.Cluster{Node: "a", Nodes: []api.ClusterNode{{Name: "a", Up: true}, {Name: "b"}, {Name: "c", Up: true}}}
 	if up := listPeersUp(cl); len(up) != 1 || up[0] != "c" {
 		t.Error(up)
 	}
