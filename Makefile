@@ -144,7 +144,7 @@ test-injected: setup-test ## Remove one safety step after the other, and see a t
 	COLOD_FAULTS=1 $(GO) test -vet=off -count=1 -v -timeout 60m -run '^TestInjectedFaults$$' ./internal/test/faults
 
 .PHONY: test-web
-test-web: setup ## The pages in Chromium, those of a real pair too (PICTURES=DIR leaves pictures)
+test-web: setup setup-web ## The pages in Chromium, those of a real pair too (PICTURES=DIR leaves pictures)
 	COLOD_PICTURES=$(PICTURES) CGO_ENABLED=1 $(GO) $(GO_TEST) -race -count=1 -timeout 10m -run '$(WEB_TESTS)' $(call packages_with,Test\w+InChromium)
 	COLOD_PICTURES=$(PICTURES) $(E2E) -run '$(E2E_WEB)'
 
@@ -161,11 +161,11 @@ check-deploy: setup-check build ## Check what is in deploy: units, scripts, play
 .PHONY: test-faults test-disks test-guests test-lab
 test-faults: setup ## Torture, partitions, planned operations, power failures, spare hosts
 	$(E2E) -run '$(E2E_FAULTS)'
-test-disks: setup ## Faults of disks, resizing, comparison, snapshots and backups
+test-disks: setup setup-web ## Faults of disks, resizing, comparison, snapshots and backups
 	$(E2E) -run '$(E2E_DISKS)'
 test-guests: setup ## Other VMs, clients, releases, and all other end-to-end tests
 	$(E2E) -skip '$(E2E_MAIN)|$(E2E_FAULTS)|$(E2E_DISKS)|$(E2E_WEB)|$(E2E_ADVICE)'
-test-lab: setup ## test-faults, test-disks and test-guests in one run, which keeps the processors busier
+test-lab: setup setup-web ## test-faults, test-disks and test-guests in one run, which keeps the processors busier
 	$(E2E) -skip '$(E2E_MAIN)|$(E2E_WEB)|$(E2E_ADVICE)'
 
 .PHONY: test-debian13 test-newest qemu-11 e2e-readers test-playbooks
@@ -241,11 +241,11 @@ test-kvm-quick: setup build ## Lose a VM that runs with KVM, on an emulated host
 	deploy/test/kvm.sh $(BIN) 1 vm 1
 
 .PHONY: campaign
-campaign: setup ## One end-to-end campaign in full: make campaign TEST=TestLossOfNode
+campaign: setup setup-web ## One end-to-end campaign in full: make campaign TEST=TestLossOfNode
 	COLOD_LONG=1 COLOD_RESULTS=$(RESULTS) $(GO) test -count=1 -v -timeout 4h -run '^$(TEST)$$' ./cmd/internal/test/e2e
 
 .PHONY: test-long
-test-long: setup ## The end-to-end campaigns in full, with their figures (hours)
+test-long: setup setup-web ## The end-to-end campaigns in full, with their figures (hours)
 	COLOD_LONG=1 CGO_ENABLED=1 $(GO) test -race -count=1 -v -timeout 1h -run '^Test(Hammer|RealLossesUnderLoad|RealPause|TwoContenders|Flips)$$' ./qmp ./coordinator/arbiter/etcd ./netfilter
 	COLOD_LONG=1 COLOD_RESULTS=$(RESULTS) $(GO) test -count=1 -v -timeout 12h ./cmd/internal/test/e2e
 
@@ -297,8 +297,9 @@ install: PREFIX ?= /usr/local
 install: build ## Install the programs in PREFIX/bin (PREFIX=/usr/local, DESTDIR=); hosts need the package
 	install -D -m 755 -t "$(DESTDIR)$(PREFIX)/bin" $(BIN) $(dir $(BIN))colod-capture
 
-.PHONY: setup
-setup: setup-packages ## Install what most tests need, from Debian's packages (root)
+.PHONY: setup setup-web
+setup: ## Install what most tests need, from Debian's packages (root)
+setup-web: setup-browser ## Install Chromium and Playwright for the tests of the pages, which need Node.js 26 (root)
 	@$(INSTALL_PLAYWRIGHT)
 
 .PHONY: clean

@@ -16,6 +16,7 @@ const strangersMachine = `
 goroot=$(go env GOROOT) cache=$(go env GOCACHE)
 mkdir -p $T/{bin,go,src/cmd/{colod,colod-capture},deb/{DEBIAN,usr/bin}}
 cp -r ../Makefile ../tools $T/src
+install -D -t $T/src/coordinator/web/test ../coordinator/web/test/package.json
 head -n 3 ../go.mod >$T/src/go.mod
 cp -sn /usr/bin/* /usr/sbin/* $T/bin 2>/dev/null || true
 cd $T/src
@@ -50,6 +51,10 @@ func TestFirstCommands(t *testing.T) {
 		"an ordinary container": {
 			`mount -t tmpfs none /dev/net; rm -f $T/bin/ssh; typed setpriv --bounding-set -sys_admin --inh-caps -all make demo`,
 			"/dev/net/tun|make namespaces and mounts: start the container with --privileged|status 2", nothingDone,
+		},
+		"Debian's own Node.js": {
+			`pretend node 'echo v18.20.4'; rm -f $T/bin/chromium; typed make setup-web`,
+			"Node.js 26 or newer (found: v18.20.4)|nodejs.org|status 2", nothingDone,
 		},
 		"no apt": {`rm $T/bin/apt-get; typed make test`, "sudo deploy/test/root.sh make test|status 2", nothingDone},
 		"servers of the user's own": {

@@ -8,7 +8,9 @@ TOOLS := $(LAB) /dev/loop-control:loop /dev/fuse:fuse \
 	socat:socat cc:gcc dpkg-deb:dpkg etcd:etcd-server promtool:prometheus tshark:tshark \
 	git:git pkill:procps sfdisk:fdisk lzop:lzop zstd:zstd xz:xz-utils genisoimage:genisoimage
 # Those that only the second tier of the tests needs.
-MORE_TOOLS := tmux:tmux chromium:chromium node:nodejs npm:npm mmdebstrap:mmdebstrap
+MORE_TOOLS := tmux:tmux mmdebstrap:mmdebstrap
+# The same for the tests of the pages.
+WEB_TOOLS := node chromium:chromium
 # The same for the demo, which is the first thing that people run.
 DEMO_TOOLS := $(LAB) qemu-system-x86_64:qemu-system-x86 ip:iproute2 ssh:openssh-client cc:gcc
 # Files, and their packages.
@@ -40,8 +42,10 @@ INSTALL_PLAYWRIGHT = if ! cmp -s coordinator/web/test/package-lock.json $(WEB)/i
 	cp coordinator/web/test/package-lock.json $(WEB)/installed; \
 	fi
 
-.PHONY: setup-packages setup-test setup-check setup-demo setup-root setup-hosts setup-native setup-libvirt setup-model
-setup-packages: TOOLS += $(MORE_TOOLS)
+.PHONY: setup-browser setup-test setup-check setup-demo setup-root setup-hosts setup-native setup-libvirt setup-model
+setup: TOOLS += $(MORE_TOOLS)
+setup-browser: TOOLS := $(WEB_TOOLS)
+setup-browser: FILES :=
 setup-check: TOOLS := $(CHECK_TOOLS)
 setup-demo: TOOLS := $(DEMO_TOOLS)
 setup-demo: FILES := $(DEMO_FILES)
@@ -55,6 +59,6 @@ setup-libvirt: TOOLS := $(LIBVIRT_TOOLS)
 setup-libvirt: FILES := $(LIBVIRT_FILES)
 setup-model: TOOLS := $(MODEL_TOOLS)
 setup-model: FILES := $(firstword $(FILES))
-setup-packages setup-test setup-check setup-demo setup-root setup-hosts setup-native setup-libvirt setup-model:
+setup setup-browser setup-test setup-check setup-demo setup-root setup-hosts setup-native setup-libvirt setup-model:
 	@set -f; GO='$(GO)' GOAL='make $(MAKECMDGOALS)' tools/setup.sh $(TOOLS) $(FILES)
 

@@ -9,6 +9,7 @@
 #   /dev/NAME:MODULE a device, and the kernel's module for it
 #   root             the rights to make namespaces and mounts
 #   apt              apt, also if no package is missing: the lab's VM is made of packages
+#   node             the Node.js that the tests of the pages require, which is newer than Debian's
 #
 # GOAL is the command that the advice repeats, and GO the Go to use.
 set -euo pipefail
@@ -29,6 +30,11 @@ for need; do
 	case $need in
 	root) needs_root=yes ;;
 	apt) needs_apt=yes ;;
+	node)
+		wanted=$(sed -n 's/.*"node": ">=\(.*\)"/\1/p' coordinator/web/test/package.json) found=$(node --version 2>/dev/null || echo none)
+		[[ $found =~ ^v([0-9]+) ]] && ((BASH_REMATCH[1] >= wanted)) ||
+			problems+=("Node.js $wanted or newer (found: $found). Debian's own is too old: unpack the archive from https://nodejs.org/en/download into /usr/local. For a Node.js elsewhere, run 'sudo env \"PATH=\$PATH\" $goal'")
+		;;
 	/dev/*) [[ -c $what ]] || problems+=("$what: run 'sudo modprobe $from'. In a container, do that on its host, and $privileged") ;;
 	/*) compgen -G "$what" >/dev/null || compgen -G "$unpacked/$from$what" >/dev/null || packages+=("$from") ;;
 	*) has "$what" || packages+=("$from") ;;

@@ -35,7 +35,7 @@ race/witness: setup-test
 	CGO_ENABLED=1 $(WITNESS) $(GO_TEST) -race -timeout 10m .
 
 # The other tests of test-lab are dealt out in turns.
-$(LAB_UNITS): lab/%: setup
+$(LAB_UNITS): lab/%: setup setup-web
 	$(E2E) -run '^($(shell grep -hoP '^func \KTest\w+(?=.t )' cmd/internal/test/e2e/*_test.go | grep -vE '$(E2E_MAIN)|$(E2E_WEB)|$(E2E_ADVICE)|$(E2E_PAGES)|$(E2E_STORIES)' | \
 		LC_ALL=C sort | sed -n '$*~$(words $(LAB_UNITS))p' | paste -sd '|'))$$'
 lab/pages: setup

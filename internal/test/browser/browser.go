@@ -1,5 +1,5 @@
 // Package browser runs the Playwright scripts of coordinator/web/test, which
-// drive pages in Debian's Chromium, for tests. make setup installs what they need.
+// drive pages in Debian's Chromium, for tests. make setup-web installs what they need.
 //
 // A script ends with exit code 0 when all that it looked for is there. While it
 // runs it may ask the test to do something: one JSON object a line on its
@@ -61,7 +61,7 @@ func modules() (string, error) {
 		dir = filepath.Join(cache, "colod", "web")
 	}
 	if _, err := os.Stat(filepath.Join(dir, "node_modules", "playwright-core")); err != nil {
-		return "", fmt.Errorf("find Playwright: %w; make setup installs it", err)
+		return "", fmt.Errorf("find Playwright: %w; make setup-web installs it", err)
 	}
 	return dir, nil
 }
@@ -90,7 +90,7 @@ func Need(t testing.TB) {
 	need.Time(t)
 	need.Programs(t, Chromium, "node")
 	_, err := modules()
-	need.That(t, err == nil, "Playwright: sudo make setup installs it")
+	need.That(t, err == nil, "Playwright: sudo make setup-web installs it")
 }
 
 // Run runs a script to its end. The error says what it did not find.
@@ -100,7 +100,7 @@ func Run(ctx context.Context, s Script) error {
 		return err
 	}
 	if _, err := os.Stat(Chromium); err != nil {
-		return fmt.Errorf("find Chromium: %w; make setup installs it (Debian package chromium)", err)
+		return fmt.Errorf("find Chromium: %w; make setup-web installs it (Debian package chromium)", err)
 	}
 	tmp, err := os.MkdirTemp("", "colod-browser") // Chromium's profile and what it leaves when it is killed
 	if err != nil {
@@ -124,7 +124,7 @@ func Run(ctx context.Context, s Script) error {
 		return fmt.Errorf("run %s: %w", s.Name, err)
 	}
 	if err := cmd.Start(); err != nil {
-		return fmt.Errorf("run %s: %w; make setup installs Node.js", s.Name, err)
+		return fmt.Errorf("run %s: %w; it needs Node.js 26", s.Name, err)
 	}
 	lines := bufio.NewScanner(out)
 	lines.Buffer(nil, 1<<20)
