@@ -8,18 +8,10 @@ import (
 	"time"
 
 	"colod/coordinator/driver"
-	"colod/coordinator/internal/events"
-	"colod/coordinator/internal/qemucheck"
 	"colod/coordinator/internal/rollcall"
-	"colod/coordinator/internal/settings"
 	"colod/coordinator/placement"
 	"colod/coordinator/platform"
 	"colod/coordinator/registry"
-	"colod/coordinator/server"
-	"colod/coordinator/session"
-	"colod/internal/checkpoint/runahead"
-	"colod/internal/hardware"
-	"colod/internal/site/hostapi"
 	"colod/internal/sys/procstat"
 	"colod/qmp/relay"
 )
@@ -35,8 +27,7 @@ func (n *Node) learnFacts() {
 	}
 }
 
-// entry returns this host's description of itself. Its field Answers lists the features that
-// earlier releases may lack.
+// entry returns this host's description of itself.
 func (n *Node) entry() registry.Node {
 	f := n.facts.Load()
 	if f == nil {
@@ -46,9 +37,8 @@ func (n *Node) entry() registry.Node {
 		Name: n.cfg.Node, Boot: n.boot, Updated: time.Now(), Colod: n.opt.Version, Domain: n.cfg.Domain,
 		QEMU: f.QEMU, Accel: f.Accel, CPU: f.CPU, CPUs: runtime.NumCPU(), CPUFlags: f.Flags, Machines: f.Machines, Models: f.Models, Guests: f.Guests,
 		GuestFlags: f.GuestFlags,
-		Spare:      n.cfg.Spare.Bridge != "", Answers: append(slices.Clone(server.PassedOn), session.OffersDifferences, session.OffersAhead, session.OffersEqualPages, session.OffersEarly, qemucheck.NoticeOffer),
+		Spare:      n.cfg.Spare.Bridge != "", Answers: registry.Features(),
 	}
-	e.Answers = append(e.Answers, settings.OfferDiskRemoval, settings.OfferEntries, settings.OfferHosts, hostapi.OfferRemoval, events.Offer, settings.OfferLive, runahead.Offer, hardware.Offer, hardware.OfferTestBridge)
 	if _, hasBoard := n.arb.(rollcall.Board); hasBoard {
 		e.Answers = append(e.Answers, rollcall.Offer)
 	}
