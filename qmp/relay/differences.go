@@ -37,7 +37,7 @@ func (r *Relay) encode(to, from net.Conn) error {
 		s.rounds.overlap = differ.NewRounds(s.rounds.offerer)
 		defer s.rounds.offerer.Close()
 	}
-	r.repliesEarly.Store(r.opt.ReadsEarly != nil && r.opt.ReadsEarly())
+	r.repliesEarly.Store(true)
 	if r.opt.Short != nil {
 		s.pages.short = r.opt.Short
 	}
@@ -319,10 +319,6 @@ func (r *receiver) decodeBlock(block []byte) (err error) {
 	head, body := block[:differ.BlockHead], block[differ.BlockHead:]
 	if differ.IsOffers(head) {
 		return r.answerOffers(r.finder, head, body)
-	}
-	if differ.IsAhead(head) {
-		r.raw, err = r.decoder.Decode(r.raw[:0], head, body)
-		return err
 	}
 	if r.raw, err = differ.Expand(r.decoder, r.raw, head, body); err != nil {
 		return err

@@ -4,16 +4,10 @@ import (
 	"bytes"
 	"encoding/binary"
 	"math/rand/v2"
-	"net"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
-
-	"colod/internal/checkpoint/differ"
-	"colod/internal/test/conntest"
-	"colod/internal/test/must"
 )
 
 // memory is what QEMU sends of a guest with so many pages of noise, of each of which one byte
@@ -166,47 +160,4 @@ func TestSmallPiecesAreNotHeldBack(t *testing.T) {
 			expect(t, x.sec, b)
 		}
 	}
-}
-
-// TestOldRelayGetsItAll: nothing is coded for a relay that cannot read it.
-func TestOldRelayGetsItAll(t *testing.T) {
-	x := newChainWith(t, false, Options{Pages: 10, Reads: func() bool { return false }})
-	send(t, x.prim, []byte("QEVM"))
-	expect(t, x.sec, []byte("QEVM"))
-	if s := x.rp.Stats(); s.Wire != 0 {
-		t.Errorf("%+v", s)
-	}
-}
-
-// TestPagesAhead: an earlier release sends pages between two checkpoints. QEMU gets nothing of
-// them, and the next checkpoint builds on them.
-func TestPagesAhead(t *testing.T) {
-	wire, other := conntest.Loopback(t)
-	sock := filepath.Join(socketDir(t), "s.sock")
-	l, err := net.Listen("unix", sock)
-	must.OK(t, err)
-	defer l.Close()
-	r, err := NewSecondary(t.Context(), other, sock, Options{})
-	must.OK(t, err)
-	defer r.Cut()
-	qemu, err := l.Accept()
-	must.OK(t, err)
-	defer qemu.Close()
-	must.OK(t, qemu.SetDeadline(time.Now().Add(30*time.Second)))
-
-	m, e := memory{pages: make([][4096]byte, 4)}, differ.NewEncoder(4)
-	defer e.Close()
-	first := m.state()
-	send(t, wire, e.Encode(differ.Header(4), first))
-	expect(t, qemu, first)
-	m.fill()
-	ahead := e.Encode(nil, m.state())
-	ahead[0] |= 1 << 5 // bit 29 of the length
-	next := m.state()
-	coded := e.Encode(nil, next)
-	if len(coded) > 4096 {
-		t.Fatalf("%d bytes do not build on the pages before", len(coded))
-	}
-	send(t, wire, append(ahead, coded...))
-	expect(t, qemu, next)
 }

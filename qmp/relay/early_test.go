@@ -18,7 +18,7 @@ const msgRequest = 1
 // early checkpoint to asked, and then waits for admit.
 func newEarlyChain(t *testing.T, encrypt bool, how manner) (x *chain, asked <-chan uint64, admit chan<- struct{}) {
 	numbers, admitted := make(chan uint64, 1), make(chan struct{})
-	x = newChainOf(t, encrypt, Options{Pages: 16, manners: []manner{how}, ReadsEarly: func() bool { return true }}, Options{
+	x = newChainOf(t, encrypt, Options{Pages: 16, manners: []manner{how}}, Options{
 		Key: &differ.DigestKey{1},
 		BeforeRequest: func(ctx context.Context, n uint64) error {
 			numbers <- n
@@ -101,18 +101,13 @@ func TestEarlyStateWaitsForTheReply(t *testing.T) {
 	}
 }
 
-// TestNoEarlyReplyWithoutTheOtherRelay: an earlier release, or a stream without differences.
-func TestNoEarlyReplyWithoutTheOtherRelay(t *testing.T) {
-	for name, opt := range map[string]Options{
-		"an earlier release": {Pages: 16, ReadsEarly: func() bool { return false }},
-		"no differences":     {ReadsEarly: func() bool { return true }},
-	} {
-		x := newChainWith(t, false, opt)
-		x.carry(t, []byte("the first copy"))
-		x.say(t, msgReady)
-		if x.rp.ReplyEarly(1) {
-			t.Errorf("%s: the relay replies early", name)
-		}
+// TestNoEarlyReplyWithoutDifferences: QEMU's own stream has no way to announce an early checkpoint.
+func TestNoEarlyReplyWithoutDifferences(t *testing.T) {
+	x := newChainWith(t, false, Options{})
+	x.carry(t, []byte("the first copy"))
+	x.say(t, msgReady)
+	if x.rp.ReplyEarly(1) {
+		t.Error("the relay replies early")
 	}
 }
 

@@ -25,7 +25,6 @@ func TestLargeCheckpointsInEachManner(t *testing.T) {
 			m := &memory{pages: make([][pageSize]byte, 768)}
 			x := newChainOf(t, encrypt, Options{
 				Pages: pages, Key: key, Memory: twinMemory{memory: m}, manners: manners, Copy: true,
-				ReadsOffers: func() bool { return true },
 			}, Options{Key: key, CopyMemory: twinMemory{memory: m}})
 			x.carry(t, m.state())
 			x.say(t, msgReady)

@@ -32,7 +32,7 @@ func newLeadingChain(t *testing.T, encrypt bool, opt Options) leadingChain {
 		Buffer: 64 << 20, OnSmallBuffer: func(err error) { x.small <- err },
 		HoldDisks: func(loaded <-chan struct{}) { x.holds <- loaded },
 	}
-	opt.Lead, opt.ReadsEarly = x.lead, func() bool { return true }
+	opt.Lead = x.lead
 	x.chain = newChainOf(t, encrypt, opt, Options{Key: &differ.DigestKey{1}, BeforeRequest: func(context.Context, uint64) error { return nil }})
 	x.carry(t, []byte("the first copy"))
 	x.say(t, msgReady)

@@ -34,7 +34,7 @@ const (
 // rounds sends digests in place of pages that the secondary's guest has already. See package
 // differ.
 type rounds struct {
-	offerer *differ.Offerer // nil: the other relay does not take offers
+	offerer *differ.Offerer // nil: the relay has no Key or no Memory
 	overlap *differ.Rounds
 	direct  uint64 // bytes on the wire after which a checkpoint goes on in rounds
 	base    uint64 // bytes on the wire when the checkpoint began

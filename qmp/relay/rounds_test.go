@@ -48,7 +48,6 @@ func (m twinMemory) Gather(dst []byte, offsets []int64) error {
 func newRoundChain(t *testing.T, encrypt bool, m *memory, secondary Options) *chain {
 	x := newChainOf(t, encrypt, Options{
 		Pages: 16, Key: &differ.DigestKey{1}, Memory: twinMemory{memory: m}, manners: []manner{coded},
-		ReadsOffers: func() bool { return secondary.Key != nil },
 	}, secondary)
 	x.carry(t, m.state())
 	x.say(t, msgReady)
@@ -65,10 +64,9 @@ func TestEqualPagesBetweenTheRelays(t *testing.T) {
 			secondary Options
 			equal     bool
 		}{
-			"a twin":             {Options{Key: key, CopyMemory: twinMemory{memory: m}}, true},
-			"other work":         {Options{Key: key, CopyMemory: twinMemory{memory: &memory{pages: make([][pageSize]byte, 1024)}}}, false},
-			"unreadable memory":  {Options{Key: key}, false},
-			"an earlier release": {Options{}, false},
+			"a twin":            {Options{Key: key, CopyMemory: twinMemory{memory: m}}, true},
+			"other work":        {Options{Key: key, CopyMemory: twinMemory{memory: &memory{pages: make([][pageSize]byte, 1024)}}}, false},
+			"unreadable memory": {Options{Key: key}, false},
 		} {
 			m.begun = false
 			x := newRoundChain(t, encrypt, m, c.secondary)
@@ -122,7 +120,6 @@ func TestFirstCopyWaitsForTheSecondary(t *testing.T) {
 	key := &differ.DigestKey{1}
 	x := newChainOf(t, false, Options{
 		Pages: 16, Key: key, Memory: twinMemory{memory: &memory{}}, manners: []manner{coded},
-		ReadsOffers: func() bool { return true },
 	}, Options{Key: key})
 	stream := bytes.Repeat([]byte{0xcc}, 32<<20)
 	go x.prim.Write(stream) // a failure shows at the other end
@@ -205,7 +202,6 @@ func TestDigestsReturnInSmallCheckpoints(t *testing.T) {
 	observed := &observedMemory{memory: m}
 	x := newChainOf(t, false, Options{
 		Pages: 16, Key: key, Memory: observed, manners: []manner{coded},
-		ReadsOffers: func() bool { return true },
 	}, Options{Key: key, CopyMemory: twinMemory{memory: copied}})
 	x.carry(t, m.state())
 	x.say(t, msgReady)

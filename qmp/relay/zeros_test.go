@@ -12,12 +12,11 @@ import (
 func TestZerosAreCounted(t *testing.T) {
 	const pages = 3000
 	key, m := &differ.DigestKey{1}, &memory{pages: make([][pageSize]byte, 1024)}
-	always := func() bool { return true }
 	for name, primary := range map[string]Options{
 		"as it is":    {},
 		"whole pages": {Pages: 16, manners: []manner{whole}},
 		"differences": {Pages: 16, manners: []manner{coded}},
-		"rounds":      {Pages: 16, manners: []manner{coded}, Key: key, Memory: twinMemory{memory: m}, ReadsOffers: always},
+		"rounds":      {Pages: 16, manners: []manner{coded}, Key: key, Memory: twinMemory{memory: m}},
 	} {
 		m.begun = false
 		x := newChainOf(t, true, primary, Options{Key: key, CopyMemory: twinMemory{memory: m}})

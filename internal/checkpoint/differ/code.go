@@ -24,8 +24,7 @@ const HeaderLen = 12
 //
 // In a block of bytes as they are, the length has its highest bit set, the other two numbers are 0,
 // and the body is the bytes. The stores do not change, so that neither side has to look at them.
-// With the second highest bit set, the body is compressed (S2), with the third one the block is one
-// of pages sent ahead, see ahead.
+// With the second highest bit set, the body is compressed (S2). The third one is unused.
 const (
 	BlockHead = 12
 	// MaxRaw is the most that a block stands for, and maxBody the most that its body needs.
@@ -157,14 +156,14 @@ func (e *Encoder) encode(dst, b []byte, found []reference) []byte {
 		}
 		b = b[plain+page:]
 	}
-	return e.finish(dst, head, 0, len(raw), crc32.Checksum(raw, castagnoli))
+	return e.finish(dst, head, len(raw), crc32.Checksum(raw, castagnoli))
 }
 
 // finish compresses the block that begins at dst[head:], and writes its head.
-func (e *Encoder) finish(dst []byte, head int, kind uint32, raw int, sum uint32) []byte {
+func (e *Encoder) finish(dst []byte, head int, raw int, sum uint32) []byte {
 	be := binary.BigEndian
 	dst, how := e.pack(dst, head+BlockHead)
-	be.PutUint32(dst[head:], kind|how|uint32(len(dst)-head-BlockHead))
+	be.PutUint32(dst[head:], how|uint32(len(dst)-head-BlockHead))
 	be.PutUint32(dst[head+4:], uint32(raw))
 	be.PutUint32(dst[head+8:], sum)
 	return dst
@@ -179,7 +178,7 @@ func (e *Encoder) pack(dst []byte, from int) (all []byte, how uint32) {
 	if most := s2.MaxEncodedLen(len(body)); cap(e.small) < most {
 		e.small = make([]byte, most)
 	}
-	//lint:ignore SA1019 its successor writes another format, which earlier releases cannot read
+	//lint:ignore SA1019 its successor writes another format, and the format of this stream is fixed
 	small := s2.Encode(e.small[:cap(e.small)], body)
 	if len(small) > len(body)-len(body)/16 {
 		return dst, 0
@@ -281,7 +280,7 @@ func Body(head []byte) (n int, plain bool, err error) {
 	if plain = long&asIs != 0; plain {
 		long, most = long&^asIs, MaxRaw
 	} else {
-		long &^= packed | ahead | offers
+		long &^= packed | offers
 	}
 	if long > most {
 		return 0, false, fmt.Errorf("%w: a block of %d bytes", ErrCorrupt, long)

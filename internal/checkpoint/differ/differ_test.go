@@ -258,12 +258,6 @@ func TestAnyStreamArrives(t *testing.T) {
 			n := len(g.out) / cut
 			mixed(rt, e, d, g.out[:n], pieces, ways)
 			g.out = g.out[n:]
-			if rapid.Bool().Draw(rt, "ahead") {
-				for page := range g.pages {
-					g.pages[page][g.rng.IntN(pageSize)]++
-					sendAhead(rt, e, d, g, page)
-				}
-			}
 			e.Bound(rapid.IntRange(1, size).Draw(rt, "bound"))
 		}
 	})
@@ -303,7 +297,6 @@ func FuzzStream(f *testing.F) {
 		e, d := ends(t, 3)
 		for _, part := range [][]byte{b[:len(b)/2], b[len(b)/2:]} {
 			mixed(t, e, d, part, []int{int(piece)}, []int{int(ways) % 3, int(ways) / 3 % 3, int(ways) / 9 % 3})
-			sendAhead(t, e, d, newGuest(uint64(ways), 3), 2)
 		}
 	})
 }

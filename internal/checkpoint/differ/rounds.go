@@ -5,8 +5,7 @@ import "encoding/binary"
 // A round that holds everything back until its answer leaves the network and the secondary's QEMU
 // idle. So the primary asks for interim answers while it reads on, and sends each part of the
 // stream when the answer for it has come. An interim answer has the pages that the Finder has
-// copied so far. Only the last answer of a round includes its search. A Finder of an earlier
-// release ignores the question, so its pages wait for the last answer.
+// copied so far. Only the last answer of a round includes its search.
 const (
 	// askEvery is how many bytes of the stream follow an offer before its answer is asked for.
 	askEvery = 512 << 10

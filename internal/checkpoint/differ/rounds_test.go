@@ -18,8 +18,6 @@ type testLink struct {
 	piece   int
 	answers []Answer
 	isSlow  func() bool // an answer has not come yet, or the network is full
-	// earlier is a Finder that ignores questions for interim answers.
-	earlier bool
 	spoil   func(*Answer)
 
 	arrived int // bytes at the time of the last read
@@ -43,7 +41,7 @@ func (l *testLink) Send(blocks []byte) ([]byte, error) {
 		n, _, _ := Body(rest)
 		block := rest[:BlockHead+n]
 		isInterim := IsOffers(block) && IsInterim(block)
-		if bits := l.receive(l.t, block); len(bits) > 0 && (!isInterim || !l.earlier) {
+		if bits := l.receive(l.t, block); len(bits) > 0 {
 			l.answers = append(l.answers, Answer{bytes.Clone(bits), isInterim})
 		}
 		if len(l.answers) > MaxAnswers {
@@ -102,22 +100,20 @@ func TestRoundsOverlap(t *testing.T) {
 	const pages = 1000
 	shuffled := rand.New(rand.NewPCG(1, 1)).Perm(pages)
 	for _, c := range []struct {
-		name              string
-		place             func(n int) int
-		earlier, overlaps bool
-		found             int
+		name     string
+		place    func(n int) int
+		overlaps bool
+		found    int
 	}{
-		{"same addresses", func(n int) int { return n }, false, true, pages - 1},
-		{"every second one", func(n int) int { return n * (n%2*2 - 1) }, false, true, pages / 2},
-		{"none", func(int) int { return -1 }, false, true, 0},
-		{"shuffled", func(n int) int { return shuffled[n] }, false, false, pages - 2},
-		{"next to them", func(n int) int { return n + pages }, false, false, pages - 1},
-		{"an earlier release", func(n int) int { return n }, true, false, pages - 1},
+		{"same addresses", func(n int) int { return n }, true, pages - 1},
+		{"every second one", func(n int) int { return n * (n%2*2 - 1) }, true, pages / 2},
+		{"none", func(int) int { return -1 }, true, 0},
+		{"shuffled", func(n int) int { return shuffled[n] }, false, pages - 2},
+		{"next to them", func(n int) int { return n + pages }, false, pages - 1},
 	} {
 		g := newGuest(1, pages)
 		g.checkpoint(0, pagesTo(pages)...)
 		l := newTestLink(t, 1, copyOf(g, 1<<30, c.place))
-		l.earlier = c.earlier
 		l.carry(g.out)
 		l.carry(g.out)
 		if l.found < c.found || c.overlaps != (l.arrived > len(g.out)*3/4) {
@@ -156,7 +152,6 @@ func TestAnyStreamArrivesWithOverlap(t *testing.T) {
 		m := &sparseMemory{size: 2 * pages * pageSize}
 		l := newTestLink(t, rapid.SampledFrom([]int{1, pages - 20, pages}).Draw(t, "store"), m)
 		defer l.close()
-		l.earlier = g.rng.IntN(5) == 0
 		l.isSlow = func() bool { return g.rng.IntN(2) == 0 }
 		for range 2 {
 			g.checkpoint(rapid.SampledFrom([]int{0, 3}).Draw(t, "change"), pagesTo(pages)...)
