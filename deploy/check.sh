@@ -95,7 +95,7 @@ completions() { # each shell reads its file, and completes a command
 	zsh -n "$c/zsh/vendor-completions/_colod"
 	fish -n "$c/fish/vendor_completions.d/colod.fish"
 	"$binary" __complete adop 2>/dev/null | grep '^adopt' >/dev/null # -q would end the program while it writes
-	"$binary" __complete vm rel 2>/dev/null | grep '^release' >/dev/null
+	"$binary" __complete snapshot rol 2>/dev/null | grep '^rollback' >/dev/null
 }
 
 # shellcheck disable=SC2317 # called by check

@@ -44,7 +44,7 @@ for bridge in br0 br1; do
 done
 ip address add 198.51.100.1/24 dev br0
 "$binary" cert ca --dir "$tmp/ca" >/dev/null
-"$binary" cert node a --ca-dir "$tmp/ca" --dir "$tmp" >/dev/null
+"$binary" cert host a --ca-dir "$tmp/ca" --dir "$tmp" >/dev/null
 cp "$tmp/ca/ca.pem" "$tmp"
 
 # define NAME ARGUMENT...: a domain as virt-install makes it.
@@ -105,8 +105,8 @@ for name; do
 		sleep 1
 	done
 	login "$tmp/console"
-	"$binary" stop "$name" --socket "$tmp/run/api.sock" >/dev/null
-	"$binary" stop --socket "$tmp/run/api.sock" >/dev/null
+	"$binary" shutdown "$name" --socket "$tmp/run/api.sock" >/dev/null
+	"$binary" host stop --socket "$tmp/run/api.sock" >/dev/null
 	wait "$daemon" || true
 	daemon=
 	echo "$name: booted under colod and shut down after $((SECONDS - began)) s"

@@ -51,7 +51,7 @@ chmod +x "$tmp/bin"/*
 export PATH=$tmp/bin:$PATH COLOD_SOCKET=$dir/a/r/api.sock
 
 # The lab's guest as a domain, with a disk.
-colod stop guest --now
+colod shutdown guest --now
 value() { sed -n "s/^ *$1: \"\\{0,1\\}\\([^\"]*\\)\"\\{0,1\\}\$/\\1/p" "$dir/a/colod.yaml"; }
 shim=$(sed -n 's/.*LD_PRELOAD: "\([^"]*\)".*/\1/p' "$dir/a/colod.yaml" | head -1)
 type=kvm

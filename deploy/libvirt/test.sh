@@ -55,7 +55,7 @@ trap clear EXIT
 libvirt_begin
 
 # The lab's guest as a domain: what the node's configuration says of it goes in.
-pair stop guest --now
+pair shutdown guest --now
 value() { sed -n "s/^ *$1: \"\\{0,1\\}\\([^\"]*\\)\"\\{0,1\\}\$/\\1/p" "$dir/colod.yaml"; }
 shim=$(sed -n 's/.*LD_PRELOAD: "\([^"]*\)".*/\1/p' "$dir/colod.yaml")
 type=kvm env=''

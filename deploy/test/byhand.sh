@@ -58,7 +58,7 @@ echo "the loss of host a"
 hosts_kill a
 hosts_wait 30 "host b has not taken over" state b solo
 echo "the way back"
-on b colod stop web1 --now
+on b colod shutdown web1 --now
 on b colod export web1 --to /srv/vm >"$HOSTS_DIR/said"
 on b test -s /srv/vm/web1.xml
 echo "done"

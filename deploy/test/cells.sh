@@ -46,7 +46,7 @@ tried internal/sys/sandbox TestReach
 tried qmp TestRealCell
 
 step "a switchover"
-on a colod switchover guest1
+on a colod migrate guest1
 hosts_wait 300 "not protected after a switchover" protected_by b a || die "$(status b)"
 both_confined
 load_check "a switchover"

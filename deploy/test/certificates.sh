@@ -55,7 +55,7 @@ has_authorities() {
 	[[ $(on "$1" stat -c %U:%a /root/colod-ca/{nodes,etcd}/ca.key | sort -u) == root:600 ]] || die "$1 does not hold the authorities"
 	! on "$1" setpriv --reuid colod --regid colod --clear-groups ls /root/colod-ca/nodes 2>/dev/null || die "the user colod can list the authorities on $1"
 }
-linked() { on "$1" colod nodes | grep -E '^[a-z]+ +up ' >/dev/null; }
+linked() { on "$1" colod host list | grep -E '^[a-z]+ +up ' >/dev/null; }
 lost() { ! linked "$1"; }
 # wipe HOST SURVIVOR cuts the power of a host, and boots it with nothing but its packages.
 wipe() {

@@ -556,10 +556,10 @@ on_a
 keys=$(compgen -G "$(guest_cache)" | sort -V | tail -n 1)
 client ssh -i "$keys/id_ecdsa" -o "UserKnownHostsFile=$keys/known_hosts" -o BatchMode=yes root@192.0.2.10 \
 	'(sleep 0.3; echo c >/proc/sysrq-trigger) >/dev/null 2>&1 </dev/null &' </dev/null
-hosts_wait 120 "a has not noticed the crash" holds a 'vm crashes web1' "len(j['crashes']) > 0"
+hosts_wait 120 "a has not noticed the crash" holds a 'crashes web1' "len(j['crashes']) > 0"
 passes a 'colod crashes web1'
 says "has crashed"
-passes a "id=$(ask a 'vm crashes web1' "j['crashes'][0]['id']"); "'colod crashes web1 --id "$id"'
+passes a "id=$(ask a 'crashes web1' "j['crashes'][0]['id']"); "'colod crashes web1 --id "$id"'
 says "has crashed"
 passes a 'colod crashes web1 --screen crash.png'
 passes a 'head -c 4 crash.png | grep -aq PNG'

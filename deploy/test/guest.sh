@@ -47,7 +47,7 @@ guest_emulated() {
 	for n in "${@: -1}" "$1"; do hosts_wait 60 "the hosts are not connected" guest_linked "$n"; done
 }
 # guest_linked HOST: it is connected with another one. The list also has the host itself.
-guest_linked() { (($(on "$1" colod nodes --json | tr -d ' \n' | grep -o '"linked":true,"up":true' | wc -l) > 1)); }
+guest_linked() { (($(on "$1" colod host list --json | tr -d ' \n' | grep -o '"linked":true,"up":true' | wc -l) > 1)); }
 
 # guest_images prints them as colod_images.
 guest_images() {

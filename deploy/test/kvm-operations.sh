@@ -3,7 +3,7 @@
 #
 #   deploy/test/kvm-operations.sh BINARY [PART...]      (without: modes planned, and bond on emulated hosts)
 #
-#   modes    lockstep, epoch and adaptive, each with a restart of both daemons and the loss of the primary's VM
+#   modes    epoch and lockstep, each with a restart of both daemons and the loss of the primary's VM
 #   planned  a pause, a switchover, a snapshot, a backup, a comparison of the disks, and a reboot of the primary's host
 #   bond     both hosts reach their clients and each other by a bond, which loses a cable before a takeover, a move and the way back
 #   clock    the guest's clock and timers after MINUTES (60) of protection, and after a takeover by a host whose clock is 100 ppm slow and
@@ -74,7 +74,7 @@ lose_vm() {
 
 modes() {
 	local mode p
-	for mode in epoch adaptive lockstep; do
+	for mode in epoch lockstep; do
 		for p in a b; do on "$p" sed -i "/^    mode:/d; s/^  - name: guest1\$/&\n    mode: $mode/" /etc/colod/colod.yaml; done
 		p=$(primary)
 		try "$mode: restart of the secondary's daemon" on "$(other "$p")" systemctl restart colod
@@ -85,9 +85,9 @@ modes() {
 
 planned() {
 	local p
-	try pause on "$(primary)" sh -c 'colod vm pause guest1 && sleep 2 && colod vm resume guest1'
-	try switchover on "$(primary)" colod switchover guest1
-	try snapshot on "$(primary)" colod snapshot guest1 before
+	try pause on "$(primary)" sh -c 'colod pause guest1 && sleep 2 && colod resume guest1'
+	try switchover on "$(primary)" colod migrate guest1
+	try snapshot on "$(primary)" colod snapshot create guest1 before
 	try backup on "$(primary)" colod backup guest1 /root/guest1.qcow2
 	try "comparison of the disks" on "$(primary)" colod disk verify guest1
 	p=$(primary)
@@ -121,9 +121,9 @@ bond() {
 		grep 'pulled cable of repl-bond' >&2 || die "colod doctor does not name the bond"
 	try "bond: pulled cables" pull_cables
 	try "bond: loss of the primary's VM" lose_vm
-	try "bond: switchover" on "$(primary)" colod switchover guest1
+	try "bond: switchover" on "$(primary)" colod migrate guest1
 	try "bond: the other cables" pull_cables
-	try "bond: the way back" on "$(primary)" colod switchover guest1
+	try "bond: the way back" on "$(primary)" colod migrate guest1
 }
 
 clock() {

@@ -19,7 +19,7 @@ trap hosts_finish EXIT
 home=$HOSTS_DIR/a/root/root images=/var/lib/colod-images
 convert() { qemu-img convert -f raw -O "$1" "$HOSTS_DIR/sector" "$home/$2" "${@:3}"; } # FORMAT FILE [OPTIONS]
 forget() { # takes web1 from both hosts, with what was imported
-	passes a "colod stop web1 --now; colod vm delete web1 --disks --yes; rm -rf $images/web1*; ssh b 'rm -rf $images/web1*'"
+	passes a "colod shutdown web1 --now; colod delete web1 --disks --yes; rm -rf $images/web1*; ssh b 'rm -rf $images/web1*'"
 }
 entry_has() { # TEXT: the import has described this. Its copies are removed.
 	grep -Eq -e "$1" "$home/web1.yaml" || die "the entry lacks $1: $(cat "$home/web1.yaml")"
@@ -85,7 +85,7 @@ await web1
 typed a release
 holds a "status web1" "j['pairs'][0]['state'] == 'stopped'" || die "colod still has the VM"
 hosts_wait 30 "the released VM does not answer" guest_answers
-passes a 'colod vm delete web1 --remove --yes; virsh destroy web1; virsh undefine web1'
+passes a 'colod delete web1 --yes; virsh destroy web1; virsh undefine web1'
 
 step "a domain by hand"
 define bridge=br0
@@ -94,7 +94,7 @@ typed a import-check
 hosts_wait 60 "the domain does not shut down" shut_off
 typed a import-libvirt
 typed a add-entry
-passes a 'colod vm start web1 --create' # a VM of this name was deleted
+passes a 'colod start web1 --create' # a VM of this name was deleted
 await web1
 forget
 passes a 'virsh undefine web1; ip link add br1 type bridge; ip link set br1 up'

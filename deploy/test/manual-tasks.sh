@@ -21,7 +21,7 @@ pair() { holds "$1" "status web1" "(lambda p: $2)(j['pairs'][0])"; } # HOST EXPR
 runs_on() { await web1; pair a "p['speaker'] == '$1'" || die "web1 does not run on $1"; }
 qemu_has() { on a pgrep -fa 'qemu-system.*/vm/web1/' | grep -Eq -e "$1" || die "QEMU lacks $1"; }
 healthy() { on m /usr/local/bin/colod-witness status; }
-snapshots() { on a colod snapshots web1; }
+snapshots() { on a colod snapshot list web1; }
 
 step "get started"
 hosts_up a b m

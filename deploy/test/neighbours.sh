@@ -86,5 +86,5 @@ move() { # WHAT TO COMMAND...
 	echo "$1: the route, both addresses and the group are as before"
 }
 move takeover b lab fault kill-vm
-move move a on b switchover guest
-move "the way back" b on a switchover guest
+move move a on b migrate guest
+move "the way back" b on a migrate guest

@@ -69,7 +69,7 @@ nodes_boot() {
 # nodes_make HOST ADDRESS installs and configures a node, with the variables of nodes_up.
 nodes_make() {
 	local n=$1 f
-	"$binary" cert node "$n" --dir "$shared/ca"
+	"$binary" cert host "$n" --dir "$shared/ca"
 	on "$n" sh -c "apt-get -q update &&
 		apt-get -q -y --no-install-recommends install qemu-system-x86 qemu-utils libjemalloc2 nftables $deb"
 	on "$n" sh -c "mkdir -p /var/lib/colod-images /etc/systemd/system/colod.service.d &&
@@ -93,7 +93,7 @@ nodes_make() {
 # nodes_etcd runs an etcd on the controller.
 nodes_etcd() {
 	local ca=$HOSTS_DIR/shared/ca
-	"$binary" cert node etcd --address 198.51.100.254 --dir "$ca" >/dev/null
+	"$binary" cert host etcd --address 198.51.100.254 --dir "$ca" >/dev/null
 	controller etcd --data-dir "$HOSTS_DIR/etcd" --listen-client-urls https://198.51.100.254:2379 --advertise-client-urls https://198.51.100.254:2379 \
 		--listen-peer-urls http://127.0.0.1:2380 --cert-file "$ca/etcd.pem" --key-file "$ca/etcd.key" --trusted-ca-file "$ca/ca.pem" \
 		--client-cert-auth >"$HOSTS_DIR/etcd.log" 2>&1 </dev/null &

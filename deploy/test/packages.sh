@@ -121,8 +121,8 @@ unchanged "the second run"
 step "the playbooks of $release, with this version and a setting"
 earlier site -e "colod_deb=$deb2"
 await_roles a "the playbooks of $release"
-on b colod set guest1 mode=adaptive
-has_mode() { status a | grep '"mode": "adaptive' >/dev/null; }
+on b colod set guest1 mode=epoch
+has_mode() { status a | grep '"mode": "epoch' >/dev/null; }
 hosts_wait 60 "the guest does not get its setting" has_mode
 await_roles a "a setting"
 earlier site -e "colod_deb=$deb2"

@@ -162,7 +162,7 @@ on a qemu-img convert -O qcow2 /usr/share/pve-edk2-firmware/OVMF_VARS_4M.fd /var
 on a qm start 100
 on a colod protect 101 --check >"$HOSTS_DIR/a.out" 2>&1 || { cat "$HOSTS_DIR/a.out" >&2; die "a VM with UEFI"; }
 # forget gives the VM back to Proxmox VE, as it was.
-forget() { passes a 'colod stop web1 --now; colod vm delete web1 --disks --yes; qm set 100 --delete hookscript; qm set 100 --onboot 1; qm start 100'; }
+forget() { passes a 'colod shutdown web1 --now; colod delete web1 --disks --yes; qm set 100 --delete hookscript; qm set 100 --onboot 1; qm start 100'; }
 typed a import-proxmox
 typed a add-entry
 await web1
@@ -186,7 +186,7 @@ on a qm start 101
 on a qm shutdown 101
 
 step "the way back"
-on a colod stop web1 --now
-on a colod vm delete web1 --remove --yes
+on a colod shutdown web1 --now
+on a colod delete web1 --yes
 on a qm start 100
 step "done"

@@ -100,7 +100,7 @@ curl -sSf -X POST --unix-socket "/proc/$(hosts_pid b)/root/run/colod/api.sock" h
 hosts_wait 180 "the requested backup is not listed" on b sh -c 'colod backup list web1 | grep /_requested/web1/'
 
 step "no second backup after a move, also if the hosts do not share the directory"
-passes a 'colod switchover web1'
+passes a 'colod migrate web1'
 hosts_wait 120 "the guest is not protected after the switchover" protected b web1
 passes b 'rm /mnt/nas; mkdir -p /mnt/nas/colod'
 night

@@ -147,7 +147,7 @@ step "the web page, by an ssh tunnel and by TLS"
 controller ssh -f -N -i "$HOSTS_DIR/key" -o "UserKnownHostsFile=$HOSTS_DIR/known_hosts" -o ExitOnForwardFailure=yes -L 8080:/run/colod/api.sock root@198.51.100.2 >/dev/null 2>&1
 controller curl -sf http://localhost:8080/v1/overview | grep -q '"three"' || die "the tunnel shows no guests"
 passes a 'colod set api.listen=:7443'
-passes a 'colod token alice --role operate --add'
+passes a 'colod access create alice --role operate'
 token=$(grep -o 'colod_[^ ]*' "$out")
 on a cat /etc/colod/ca.pem >"$HOSTS_DIR/ca.pem"
 page() { controller curl -sf --cacert "$HOSTS_DIR/ca.pem" --resolve "$1:7443:$2" -H "Authorization: Bearer $token" "https://$1:7443/v1/overview" | grep -q '"three"'; }
@@ -166,7 +166,7 @@ passes b 'colod cert renew'
 unnoticed "new certificates"
 
 step "remove a VM, and restore it"
-passes b 'colod vm delete web1 --disks --yes'
+passes b 'colod delete web1 --disks --yes'
 for n in a b; do
 	[[ -z $(on "$n" find "$images" -name 'web1*') ]] || die "$n has $(on "$n" ls "$images")"
 	! on "$n" colod status --all | grep web1 || die "$n still shows web1"
@@ -178,7 +178,7 @@ qemu b web1 | grep -Eq -e '-m (size=)?96' || die "the restored guest: $(qemu b w
 unnoticed "a restore"
 
 step "replace the witness"
-passes b 'colod stop web1'
+passes b 'colod shutdown web1'
 hosts_wipe m
 fails a 'colod set three mode=epoch'
 says "nothing was changed"
@@ -256,7 +256,7 @@ passes a 'colod notify test'
 (($(mails) > before)) || die "the new host sends no mail"
 hosts_wait 20 "the new host has no page" page a 198.51.100.1
 passes a 'colod site'
-passes b 'colod switchover one'
+passes b 'colod migrate one'
 await one
 load_stop "a switchover to the new host"
 step "done"

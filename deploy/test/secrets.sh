@@ -13,7 +13,7 @@ export ANSIBLE_NOCOLOR=1 ANSIBLE_HOME=$tmp/ansible HOME=$tmp ANSIBLE_VAULT_PASSW
 echo opensesame >"$ANSIBLE_VAULT_PASSWORD_FILE"
 touch "$tmp/colod.deb"
 "$binary" cert ca --dir "$tmp/inventory/ca" >/dev/null
-"$binary" cert node a --dir "$tmp/inventory/ca" >/dev/null
+"$binary" cert host a --dir "$tmp/inventory/ca" >/dev/null
 cp -r "$tmp/inventory/ca" "$tmp/etcd"
 mv "$tmp/etcd" "$tmp/inventory/ca/etcd"
 from=$(realpath --relative-to="$top/deploy/ansible" "$tmp")

@@ -157,11 +157,11 @@ on b colod status web1 --json | grep -q '"state": *"protected"' || die "on b: $(
 
 step "a reload"
 passes a 'colod config save; colod reload'
-on a sed -i 's/^\( *\)- name: "\?web1"\?$/&\n\1  mode: adaptive/' /etc/colod/colod.yaml
+on a sed -i 's/^\( *\)- name: "\?web1"\?$/&\n\1  mode: epoch/' /etc/colod/colod.yaml
 on a systemctl reload colod
 # shellcheck disable=SC2317 # called by hosts_wait
-adaptive() { on a colod status web1 --json | tr -d ' \n' | grep '"mode":"adaptive' | grep -q '"state":"protected"'; }
-hosts_wait 300 "the guest is not protected in its new mode" adaptive
+has_new_mode() { on a colod status web1 --json | tr -d ' \n' | grep '"mode":"epoch' | grep -q '"state":"protected"'; }
+hosts_wait 300 "the guest is not protected in its new mode" has_new_mode
 [[ $(daemons) == "$running" ]] || die "a reload has restarted a daemon"
 
 step "the witness gets another address"

@@ -183,7 +183,7 @@ goes to a layer that ends with the lab. The VM gets its network settings by DHCP
 // labFlags are the flags that say what lab to make.
 func labFlags(c *cobra.Command, opt *Options) {
 	f := c.Flags()
-	f.StringVar(&opt.Mode, "mode", "lockstep", "mode of protection: lockstep, epoch or adaptive")
+	f.StringVar(&opt.Mode, "mode", "lockstep", "mode of protection: lockstep or epoch")
 	f.DurationVar(&opt.Interval, "interval", 0, "of checkpoints in the mode epoch; 0: colod's default")
 	f.DurationVar(&opt.LatencyBound, "latency-bound", 0, "of output in the mode epoch; 0: none")
 	f.IntVar(&opt.SMP, "smp", 1, "processors of the VM")

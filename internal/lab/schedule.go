@@ -21,9 +21,9 @@ const (
 // Planned operations, carried out with the operator's own commands.
 const (
 	opFailover   = "failover"
-	opSwitchover = "switchover"
+	opSwitchover = "switchover" // colod migrate without a host
 	opCheckpoint = "checkpoint"
-	opPause      = "pause" // vm pause, vm resume
+	opPause      = "pause" // colod pause, then colod resume
 	opMigrate    = "migrate"
 )
 

@@ -633,13 +633,15 @@ func (t *torture) operate(ctx context.Context, s Step, before *Status, sr *StepR
 	said := s.What
 	switch s.What {
 	case opPause:
-		if err = t.lab.Operate(ctx, before.Speaker, "vm", "stop", pairName); err == nil {
+		if err = t.lab.Operate(ctx, before.Speaker, "pause", pairName); err == nil {
 			_ = bounded.Sleep(ctx, s.For)
 			if st, serr := t.lab.Status(ctx); serr == nil && st.Speaker != before.Speaker {
 				return said, fmt.Errorf("a paused guest was taken for a dead one: %s speaks: %s", st.Speaker, st.Reason)
 			}
-			err = t.lab.Operate(ctx, before.Speaker, "vm", "cont", pairName)
+			err = t.lab.Operate(ctx, before.Speaker, "resume", pairName)
 		}
+	case opSwitchover:
+		err = t.lab.Operate(ctx, before.Speaker, "migrate", pairName)
 	case opMigrate:
 		to := t.victim(roleSpare, before)
 		said += " to " + to

@@ -37,7 +37,7 @@ func bootGuest(t *rig.TB, opt lab.Options, disk, system string) *guest {
 	began, g := time.Now(), &guest{disk: disk, system: system, logins: map[string]time.Duration{}}
 	opt.Own, opt.Memory = &lab.Own{Image: filepath.Join(disk, "disk.qcow2")}, "768M"
 	opt.Native, opt.Defaults = !g.isProtected(), g.isProtected()
-	if system == epoch || system == adaptive {
+	if system == epoch {
 		opt.Mode = system
 	}
 	l, err := vmlab.Up(t, opt)

@@ -24,20 +24,19 @@ var Benchmark = rig.Benchmark{
 	Cases: caseNames, Run: run,
 }
 
-// The systems, by the names that -system takes. The last three are the modes of this version.
+// The systems, by the names that -system takes. The last two are the modes of this version.
 const (
 	native   = "native"
 	base     = "base" // an earlier release in lockstep. Further ones of -base have their names after this
 	lockstep = "lockstep"
 	epoch    = "epoch"
-	adaptive = "adaptive"
 )
 
 // TwoAtOnce is the system of two unprotected VMs that do the same work at once. One of them is the
 // VM of the system native.
 const TwoAtOnce = "two-at-once"
 
-var systems = []string{native, TwoAtOnce, base, lockstep, epoch, adaptive}
+var systems = []string{native, TwoAtOnce, base, lockstep, epoch}
 
 // takeoverCase is the case that is no load.
 const takeoverCase = "takeover"

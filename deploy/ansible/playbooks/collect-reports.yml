@@ -45,7 +45,7 @@
       vars:
         colod_questions:
           - {name: status.json, cmd: colod status --json}
-          - {name: nodes.json, cmd: colod nodes --json}
+          - {name: nodes.json, cmd: colod host list --json}
           - {name: events.jsonl, cmd: "colod events --json --since {{ colod_collect_since }}"}
           - {name: audit.jsonl, cmd: colod audit --json}
           - {name: colod.log, cmd: "journalctl --unit colod.service --no-pager --output short-iso-precise --since=-{{ colod_seconds }}s"}

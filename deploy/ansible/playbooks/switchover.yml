@@ -22,7 +22,7 @@
       check_mode: false
     - name: Let the other host take over
       ansible.builtin.command:
-        argv: [colod, migrate, "{{ colod_pair }}", --to, "{{ colod_to }}", --role, speaker]
+        argv: [colod, migrate, "{{ colod_pair }}", --to, "{{ colod_to }}", --role, primary]
       when:
         - colod_before.rc == 0
         - (colod_before.stdout | from_json).pairs[0].role == 'speaker'

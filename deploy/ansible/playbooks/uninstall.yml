@@ -27,7 +27,7 @@
 
     - name: Shut the VMs down on their primary
       ansible.builtin.command:
-        argv: [colod, stop, "{{ item.pair }}"]
+        argv: [colod, shutdown, "{{ item.pair }}"]
       loop: "{{ (colod_before.stdout | from_json).pairs | selectattr('role', 'equalto', 'speaker') if colod_before.rc == 0 else [] }}"
       loop_control:
         label: "{{ item.pair }}"
@@ -40,7 +40,7 @@
   tasks:
     - name: Stop the daemon, and what is left of the VMs with it
       ansible.builtin.command:
-        argv: [colod, stop, --with-guests]
+        argv: [colod, host, stop, --with-guests, --yes]
         removes: /run/colod/api.sock
       register: colod_stop
       changed_when: colod_stop.rc | default(3) == 0 and 'Did not run' not in colod_stop.msg | default('')

@@ -51,7 +51,7 @@ func TestAgentAfterReboot(t *testing.T) {
 	}
 	st := answers("at first")
 	checkpoint()
-	if err := l.Operate(ctx, st.Speaker, "vm", "reboot", st.Pair); err != nil {
+	if err := l.Operate(ctx, st.Speaker, "reset", st.Pair); err != nil {
 		t.Fatal(err)
 	}
 	if err := l.AwaitGuest(ctx); err != nil {

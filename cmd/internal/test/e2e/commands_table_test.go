@@ -56,8 +56,8 @@ func (a *admin) chooseSlip() command {
 	lines := []string{
 		"disk add guest 0" + restart, "disk add guest big" + restart, "disk add guest -1G" + restart, "disk resize guest 1M --disk 0", "disk resize guest 40 --disk 0",
 		"disk resize guest 64M --disk 7", "disk resize guest 40T --disk 0", "disk remove guest --disk 7" + restart, "set backup.to=/nosuch/typo", "set gust memory=1G" + restart,
-		"rollback guest nosuch --yes", "snapshot guest ../up", "snapshot guest nosuch --delete", "restore guest /nosuch.qcow2 --yes", "restore guest " + program + " --yes",
-		"backup guest /nosuch/guest.qcow2", "stop gust", "stop guest --grace 2h", "start gust", "vm migrate guest --to nosuch", "vm delete guest", "vm pause gust",
+		"snapshot rollback guest nosuch --yes", "snapshot create guest ../up", "snapshot delete guest nosuch", "restore guest /nosuch.qcow2 --yes", "restore guest " + program + " --yes",
+		"backup guest /nosuch/guest.qcow2", "shutdown gust", "shutdown guest --grace 2h", "start gust", "migrate guest --to nosuch", "delete guest --keep-entry", "pause gust",
 	}
 	if a.rng.IntN(2) == 0 {
 		return command{line: "set guest " + value + restart, verdict: wrong}
@@ -70,7 +70,7 @@ func (a *admin) chooseQuickCommand() command {
 		command{line: "reload", verdict: right},
 		command{line: "status guest --json", verdict: right},
 		command{line: "site", verdict: right},
-		command{line: "snapshots guest", verdict: right},
+		command{line: "snapshot list guest", verdict: right},
 		command{line: "checkpoint guest", verdict: right, waits: true},
 		command{line: "disk verify guest", verdict: doubtful}, // refused while colod compares the disks itself
 		command{line: "set guest memory=" + pick(a.rng, "256M", "272M", "288M"), verdict: right},
@@ -80,7 +80,7 @@ func (a *admin) chooseQuickCommand() command {
 
 func (a *admin) chooseCure() command {
 	// Neither is known to let the VM run: start leaves a paused VM paused.
-	return command{line: pick(a.rng, "start guest", "vm resume guest"), verdict: right}
+	return command{line: pick(a.rng, "start guest", "resume guest"), verdict: right}
 }
 
 func (a *admin) chooseSetting() command {
@@ -102,14 +102,14 @@ func (a *admin) chooseDiskChange() command {
 
 func (a *admin) chooseOperation() command {
 	return pick(a.rng,
-		command{line: "stop guest", verdict: right, ends: true, waits: true},
-		command{line: "vm delete guest --yes", verdict: right, ends: true, deletes: true, waits: true},
-		command{line: "vm pause guest", verdict: right, ends: true, waits: true},
+		command{line: "shutdown guest", verdict: right, ends: true, waits: true},
+		command{line: "delete guest --keep-entry --yes", verdict: right, ends: true, deletes: true, waits: true},
+		command{line: "pause guest", verdict: right, ends: true, waits: true},
 		command{line: "start guest", verdict: right, waits: true},
-		command{line: "vm resume guest", verdict: right, waits: true},
-		command{line: "vm reboot guest", verdict: right, waits: true},
-		command{line: "switchover guest", verdict: right, waits: true},
-		command{line: "switchover guest", verdict: right, waits: true},
+		command{line: "resume guest", verdict: right, waits: true},
+		command{line: "reset guest", verdict: right, waits: true},
+		command{line: "migrate guest", verdict: right, waits: true},
+		command{line: "migrate guest", verdict: right, waits: true},
 		command{line: "failover guest", verdict: right, waits: true},
 	)
 }
@@ -120,14 +120,14 @@ func (a *admin) chooseSaving() command {
 	switch n := a.rng.IntN(4); {
 	case n == 0 && len(a.snapshots) > 0:
 		to := pick(a.rng, a.snapshots...)
-		c := a.makeReturn("rollback guest "+to.name+" --yes", to)
+		c := a.makeReturn("snapshot rollback guest "+to.name+" --yes", to)
 		c.verdict = doubtful // refused if the VM has other disks now
 		return c
 	case n == 1 && len(a.backups) > 0:
 		to := pick(a.rng, a.backups...)
 		return a.makeReturn("restore guest "+to.name+" --yes", to)
 	case n%2 == 0:
-		return command{line: "snapshot guest " + saved.name + pick(a.rng, "", "", " --memory"), verdict: right, done: func() { a.snapshots = append(a.snapshots, saved) }}
+		return command{line: "snapshot create guest " + saved.name + pick(a.rng, "", "", " --memory"), verdict: right, done: func() { a.snapshots = append(a.snapshots, saved) }}
 	}
 	saved.name = filepath.Join(a.dir, saved.name) + "/"
 	must.OK(a.t, os.Mkdir(saved.name, 0o755))

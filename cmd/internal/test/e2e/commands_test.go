@@ -79,12 +79,12 @@ var situations = []situation{
 		return undo
 	}},
 	{name: "the primary's host is off", enter: func(a *admin) func() { return a.switchOff(status(a.t, a.l).Speaker) }},
-	{name: "paused", enter: func(a *admin) func() { return a.prepare("vm pause guest") }},
+	{name: "paused", enter: func(a *admin) func() { return a.prepare("pause guest") }},
 	{name: "the witness is off", noWitness: true, enter: func(a *admin) func() {
 		fault(a.t, a.l, lab.StopArbiter, "")
 		return func() { fault(a.t, a.l, lab.StartArbiter, "") }
 	}},
-	{name: "stopped", enter: func(a *admin) func() { return a.prepare("stop guest") }},
+	{name: "stopped", enter: func(a *admin) func() { return a.prepare("shutdown guest") }},
 	{name: "the secondary's host is off", enter: func(a *admin) func() { return a.switchOff(status(a.t, a.l).Standby) }},
 	{name: "being taken over", enter: func(a *admin) func() {
 		fault(a.t, a.l, lab.KillVM, status(a.t, a.l).Speaker)
@@ -206,9 +206,9 @@ func (a *admin) restoreProtection() {
 			return true
 		case !a.mayBeOff || typed:
 		case st.State == "stopped":
-			line = "vm start guest --create"
+			line = "start guest --create"
 		case st.Paused && st.Node == st.Speaker:
-			line = "vm resume guest"
+			line = "resume guest"
 		}
 		if line != "" {
 			time.Sleep(time.Duration(min(tries/2, 10)) * 200 * time.Millisecond)

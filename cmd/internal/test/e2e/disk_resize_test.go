@@ -92,7 +92,7 @@ func TestDiskResize(t *testing.T) {
 	}
 
 	larger("it runs on", false)
-	for _, what := range []string{"stop", "start"} {
+	for _, what := range []string{"shutdown", "start"} {
 		if err := l.Operate(t.Context(), first, what, before.Pair); err != nil {
 			t.Fatal(err)
 		}

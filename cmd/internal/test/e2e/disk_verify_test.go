@@ -56,7 +56,7 @@ func TestDiskVerify(t *testing.T) {
 	if d := status(t, l).Disks; d == nil || !strings.Contains(d.Damaged, "disk repair") {
 		t.Errorf("the status says of the damage: %+v", d)
 	}
-	if _, errs, err := colod(t, "switchover", "--socket", l.Socket(secondary)); err == nil || !strings.Contains(errs, "damaged") {
+	if _, errs, err := colod(t, "migrate", "guest", "--socket", l.Socket(secondary)); err == nil || !strings.Contains(errs, "damaged") {
 		t.Errorf("a switchover to the damaged disk: %v: %s", err, errs)
 	}
 
@@ -69,7 +69,7 @@ func TestDiskVerify(t *testing.T) {
 	if v := verify(primary); !v.Equal {
 		t.Errorf("after the repair: %+v", v)
 	}
-	if out, errs, err := colod(t, "switchover", "--socket", l.Socket(primary)); err != nil {
+	if out, errs, err := colod(t, "migrate", "guest", "--socket", l.Socket(primary)); err != nil {
 		t.Fatalf("switchover after the repair: %v: %s%s", err, out, errs)
 	}
 	if err := l.AwaitState(t.Context(), "protected"); err != nil {
@@ -93,7 +93,7 @@ func TestDiskVerify(t *testing.T) {
 	// would be overwritten.
 	good := readFile(l.MoreImage(secondary, 0))
 	damage(t, l.MoreImage(primary, 0))
-	if out, errs, err := colod(t, "switchover", "--socket", l.Socket(primary)); err != nil {
+	if out, errs, err := colod(t, "migrate", "guest", "--socket", l.Socket(primary)); err != nil {
 		t.Fatalf("switchover back: %v: %s%s", err, out, errs)
 	}
 	if err := l.AwaitState(t.Context(), "protected"); err != nil {

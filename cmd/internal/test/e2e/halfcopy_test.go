@@ -43,7 +43,7 @@ func TestDiskHalfCopyIsKept(t *testing.T) {
 	}
 
 	awaitAlone(t, l, a)
-	must.OK(t, l.Operate(t.Context(), a, "stop", "guest", "--now"))
+	must.OK(t, l.Operate(t.Context(), a, "shutdown", "guest", "--now"))
 	must.OK(t, os.WriteFile(source, []byte(backup), 0o600))
 	must.OK(t, l.Operate(t.Context(), a, "start", "guest", "--force", "--yes"))
 	awaitAlone(t, l, a)

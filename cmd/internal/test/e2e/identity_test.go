@@ -66,7 +66,7 @@ func TestRestoredWitness(t *testing.T) {
 		return strings.Contains(st.Reason, "waiting for host b") || st.State == "solo"
 	})
 	must.OK(t, l.Operate(t.Context(), lab.NodeA, "start", "guest"))
-	must.OK(t, l.Operate(t.Context(), lab.NodeA, "stop", "guest", "--now")) // so a's generation is the higher one
+	must.OK(t, l.Operate(t.Context(), lab.NodeA, "shutdown", "guest", "--now")) // so a's generation is the higher one
 	must.OK(t, l.Operate(t.Context(), lab.NodeA, "start", "guest"))
 	awaitAlone(t, l, lab.NodeA)
 	fault(t, l, lab.Heal, "")
@@ -95,7 +95,7 @@ func TestReplacedHost(t *testing.T) {
 	l := up(t, "oldhost", lab.Options{Arbiter: "etcd", Members: 1, Disk: "32M"})
 	awaitRoles(t, l, lab.NodeA, lab.NodeB)
 	inGuest(t, l, "echo JANUARY >/data/file; sync")
-	must.OK(t, l.Operate(t.Context(), lab.NodeA, "stop", "guest"))
+	must.OK(t, l.Operate(t.Context(), lab.NodeA, "shutdown", "guest"))
 	awaitStatus(t, l, lab.NodeB, "the end", func(st *lab.Status) bool { return st.State == "stopped" && st.Speaker == "" })
 
 	dir, old := filepath.Join(l.Dir(), lab.NodeA), filepath.Join(l.Dir(), "old")
@@ -112,7 +112,7 @@ func TestReplacedHost(t *testing.T) {
 	must.OK(t, l.Operate(t.Context(), lab.NodeA, "start", "guest"))
 	awaitRoles(t, l, lab.NodeB, lab.NodeA)
 	must.OK(t, l.AwaitGuest(t.Context()))
-	must.OK(t, l.Operate(t.Context(), lab.NodeB, "switchover", "guest"))
+	must.OK(t, l.Operate(t.Context(), lab.NodeB, "migrate", "guest"))
 	before := awaitRoles(t, l, lab.NodeA, lab.NodeB)
 
 	// The old machine has its own files, and the addresses of the new one, whose ports are in use.
@@ -132,7 +132,7 @@ func TestReplacedHost(t *testing.T) {
 			t.Fatalf("the old machine says: %s", askOld("status"))
 		}
 	}
-	if said := askOld("vm", "start", "guest", "--force", "--yes"); !strings.Contains(said, "this machine was replaced") {
+	if said := askOld("start", "guest", "--force", "--yes"); !strings.Contains(said, "this machine was replaced") {
 		t.Errorf("a forced start on the old machine: %s", said)
 	}
 	if got := inGuest(t, l, "cat /data/file"); !strings.Contains(got, "JANUARY") {

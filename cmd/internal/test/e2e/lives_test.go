@@ -91,7 +91,7 @@ func (f *life) live() {
 		f.trouble(hosts[f.rng.IntN(len(hosts))])
 		f.wait()
 		if f.rng.IntN(2) == 0 {
-			words := []string{"start", "stop", "failover", "switchover", "protect", "checkpoint"}[f.rng.IntN(6)]
+			words := []string{"start", "shutdown", "failover", "migrate", "protect", "checkpoint"}[f.rng.IntN(6)]
 			f.operator(hosts[f.rng.IntN(len(hosts))], words)
 		}
 	}
@@ -114,7 +114,7 @@ func (f *life) want() {
 		f.operator(f.l.Nodes()[0], "start")
 	}
 	if f.silent > 40 {
-		f.operator(f.l.Nodes()[f.silent%2], "vm start --force --yes")
+		f.operator(f.l.Nodes()[f.silent%2], "start --force --yes")
 	}
 }
 
@@ -155,7 +155,7 @@ func (f *life) operator(node, words string) {
 	ctx, cancel := context.WithTimeout(f.t.Context(), 20*time.Second)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, program, append(strings.Fields(words), "guest", "--socket", f.l.Socket(node))...).CombinedOutput()
-	f.off = f.off || words == "stop"
+	f.off = f.off || words == "shutdown"
 	f.note("%s is typed on %s (%s)", words, node, strings.TrimSpace(strings.Split(string(out)+fmt.Sprint(err), "\n")[0]))
 }
 

@@ -56,7 +56,7 @@ func TestMachineIsChosenAtBoot(t *testing.T) {
 	check("after its start")
 	awaitNetworks(t, l)
 	setMTU("1500")
-	must.OK(t, l.Operate(ctx, st.Speaker, "switchover", st.Pair))
+	must.OK(t, l.Operate(ctx, st.Speaker, "migrate", st.Pair))
 	check("after a move")
 
 	// The former primary's host has the secondary now.

@@ -56,8 +56,8 @@ func TestEightVMs(t *testing.T) {
 	}
 	s := begin(t, l, working, loads...)
 	runOnHost(t, l, lab.NodeA, "set", "guest8", "start.order=1")
-	runOnHost(t, l, lab.NodeA, "switchover", "guest2")
-	runOnHost(t, l, lab.NodeA, "switchover", "guest3")
+	runOnHost(t, l, lab.NodeA, "migrate", "guest2")
+	runOnHost(t, l, lab.NodeA, "migrate", "guest3")
 	before := awaitAll(t, l)
 
 	for i := range rounds(4, 20) {
@@ -139,7 +139,7 @@ func TestVMAsClientOfVM(t *testing.T) {
 		{"the host of both", "", "guest"}, {"the application's host", "guest", "guest"}, {"the database's host", database.Name, database.Name},
 	} {
 		if c.moved != "" {
-			runOnHost(t, l, lab.NodeA, "switchover", c.moved)
+			runOnHost(t, l, lab.NodeA, "migrate", c.moved)
 		}
 		all := awaitAll(t, l)
 		if isTogether := all["guest"].Speaker == all[database.Name].Speaker; isTogether != (c.moved == "") {

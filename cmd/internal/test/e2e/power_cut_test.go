@@ -255,7 +255,7 @@ func cutAtRandom(t *testing.T, l *lab.Lab, w *writer, timeout time.Duration) {
 			persons++
 			st := status(t, l)
 			t.Errorf("round %d needs a person: %v; the pair is %s: %s\n%s", i, err, st.State, st.Reason, l.Logs(40))
-			out, err := exec.CommandContext(t.Context(), program, "vm", "start", "guest", "--force", "--yes", "--socket", l.Socket(st.Speaker)).CombinedOutput()
+			out, err := exec.CommandContext(t.Context(), program, "start", "guest", "--force", "--yes", "--socket", l.Socket(st.Speaker)).CombinedOutput()
 			t.Logf("forced: %v: %s", err, out)
 			must.OK(t, w.await(t, 3*time.Minute))
 		}

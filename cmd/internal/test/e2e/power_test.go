@@ -20,7 +20,7 @@ func TestPowerFailure(t *testing.T) {
 	besideEarly(t)
 	l := up(t, "power", lab.Options{Disk: "32M", NoRestart: true})
 	const primary, secondary = 0, 1
-	const force = "vm start guest --force --yes"
+	const force = "start guest --force --yes"
 	saved := "" // what is on the guest's disk
 	for _, c := range []struct {
 		what    string

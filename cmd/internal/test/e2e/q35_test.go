@@ -23,7 +23,7 @@ func TestQ35(t *testing.T) {
 			break
 		}
 		protected := status(t, l)
-		if err := l.Operate(t.Context(), now.Speaker, "vm", "reboot", now.Pair); err != nil {
+		if err := l.Operate(t.Context(), now.Speaker, "reset", now.Pair); err != nil {
 			t.Fatal(err)
 		}
 		if err := l.AwaitGuest(t.Context()); err != nil {

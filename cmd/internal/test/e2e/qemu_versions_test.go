@@ -98,7 +98,7 @@ func TestQEMUUpgrade(t *testing.T) {
 		}
 		fault(t, l, lab.RestartColod, st.Speaker)
 		if st = reprotect(t, l, st); st.Speaker == before.Speaker {
-			must.OK(t, l.Operate(t.Context(), st.Speaker, "switchover", st.Pair))
+			must.OK(t, l.Operate(t.Context(), st.Speaker, "migrate", st.Pair))
 			st = reprotect(t, l, st)
 		}
 		if st.VM.QEMU == before.VM.QEMU {
@@ -135,7 +135,7 @@ func TestQEMUThatNeedsAShutdown(t *testing.T) {
 	})
 	t.Log(st.Reason)
 	must.OK(t, l.AwaitGuest(t.Context()))
-	must.OK(t, l.Operate(t.Context(), st.Speaker, "stop", st.Pair))
+	must.OK(t, l.Operate(t.Context(), st.Speaker, "shutdown", st.Pair))
 	must.OK(t, l.Operate(t.Context(), st.Speaker, "start", st.Pair))
 	if st = reprotect(t, l, st); needsShutdown(st) != "" || st.VM.QEMU == before.VM.QEMU {
 		t.Errorf("after a shutdown: %+v", st)
@@ -153,14 +153,14 @@ func TestReboots(t *testing.T) {
 			boot, st := inGuest(t, l, use), status(t, l)
 			fault(t, l, lab.KillVM, st.Speaker)
 			st = reprotect(t, l, st)
-			must.OK(t, l.Operate(t.Context(), st.Speaker, "switchover", st.Pair))
+			must.OK(t, l.Operate(t.Context(), st.Speaker, "migrate", st.Pair))
 			st = reprotect(t, l, st)
 			for i := range rounds(2, 20) {
 				start, resets := time.Now(), countResets(t, l, st.Speaker)
 				if i%2 == 0 {
 					inGuest(t, l, "(sleep 1; reboot -f) >/dev/null 2>&1 &")
 				} else {
-					must.OK(t, l.Operate(t.Context(), st.Speaker, "vm", "reboot", st.Pair))
+					must.OK(t, l.Operate(t.Context(), st.Speaker, "reset", st.Pair))
 				}
 				awaitPrimaryStatus(t, l, "reboot", func(now *lab.Status) bool {
 					return now.Generation != st.Generation || countResets(t, l, st.Speaker) > resets

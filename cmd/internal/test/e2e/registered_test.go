@@ -33,7 +33,7 @@ func TestRegisteredSpare(t *testing.T) {
 	fault(t, l, lab.KillNode, first.Standby)
 	st := awaitRoles(t, l, first.Speaker, lab.NodeC)
 	t.Logf("node %s, which no list names, took the place of %s after %v: %s", lab.NodeC, first.Standby, time.Since(start).Round(time.Millisecond), st.Reason)
-	if err := l.Operate(t.Context(), first.Speaker, "migrate", st.Pair, "--to", lab.NodeC, "--role", "speaker"); err != nil {
+	if err := l.Operate(t.Context(), first.Speaker, "migrate", st.Pair, "--to", lab.NodeC, "--role", "primary"); err != nil {
 		t.Fatal(err)
 	}
 	st = awaitRoles(t, l, lab.NodeC, "")
@@ -41,7 +41,7 @@ func TestRegisteredSpare(t *testing.T) {
 	fault(t, l, lab.Heal, first.Standby)
 	// From there to the node that has just come back, which has no role.
 	awaitPeers(t, l, first.Standby)
-	if err := l.Operate(t.Context(), lab.NodeC, "migrate", st.Pair, "--to", first.Standby, "--role", "speaker"); err != nil {
+	if err := l.Operate(t.Context(), lab.NodeC, "migrate", st.Pair, "--to", first.Standby, "--role", "primary"); err != nil {
 		t.Fatal(err)
 	}
 	st = awaitRoles(t, l, first.Standby, "")
@@ -66,8 +66,8 @@ func TestForeignMigration(t *testing.T) {
 	awaitNode(t, l, before.Speaker, "solo") // before that it is still being freed from its copy
 	// Its VM forgets COLO right after that, and nobody waits for it; what is asked of the VM now
 	// waits behind it.
-	for _, what := range []string{"stop", "cont"} {
-		if err := l.Operate(t.Context(), before.Speaker, "vm", what, before.Pair); err != nil {
+	for _, what := range []string{"pause", "resume"} {
+		if err := l.Operate(t.Context(), before.Speaker, what, before.Pair); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -90,7 +90,7 @@ func TestForeignMigration(t *testing.T) {
 			t.Errorf("process %d of node %s runs the guest that was migrated away", pid, n)
 		}
 	}
-	if err := l.Operate(t.Context(), before.Speaker, "vm", "start", before.Pair); err != nil {
+	if err := l.Operate(t.Context(), before.Speaker, "start", before.Pair); err != nil {
 		t.Fatal(err)
 	}
 	again(t, l)

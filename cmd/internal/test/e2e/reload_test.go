@@ -64,10 +64,10 @@ func TestReload(t *testing.T) {
 	must.OK(t, reloadWith(t, l, lab.NodeA, func(text string) string { return text + entry }))
 	second := awaitPairProtected(t, l, lab.NodeA, "second", 0)
 
-	changed := strings.Replace(entry, "lockstep", "adaptive", 1)
+	changed := strings.Replace(entry, "lockstep", "epoch", 1)
 	for _, node := range []string{lab.NodeB, lab.NodeA} { // the first edit changes both nodes
 		must.OK(t, reloadWith(t, l, node, strings.NewReplacer(entry, changed).Replace))
-		if now := awaitPairProtected(t, l, lab.NodeA, "second", 0); now.Generation != second.Generation || !strings.HasPrefix(now.Mode, "adaptive") {
+		if now := awaitPairProtected(t, l, lab.NodeA, "second", 0); now.Generation != second.Generation || !strings.HasPrefix(now.Mode, "epoch") {
 			t.Errorf("after the reload on %s, the second guest has another generation, or the mode %s", node, now.Mode)
 		}
 	}
@@ -75,7 +75,7 @@ func TestReload(t *testing.T) {
 	if err := reloadWith(t, l, lab.NodeA, remove); err == nil || !strings.Contains(err.Error(), "second: NOT removed: it runs here") {
 		t.Errorf("removal of a running guest: %v", err)
 	}
-	must.OK(t, l.Operate(t.Context(), lab.NodeA, "vm", "delete", "second", "--yes"))
+	must.OK(t, l.Operate(t.Context(), lab.NodeA, "delete", "second", "--keep-entry", "--yes"))
 	for _, node := range l.Nodes() {
 		must.OK(t, reloadWith(t, l, node, remove))
 		if out, err := l.Command(t.Context(), node, "ip", "-brief", "link").CombinedOutput(); err != nil || strings.Contains(string(out), "second0") {

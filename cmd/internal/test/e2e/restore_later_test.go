@@ -32,9 +32,9 @@ func TestRestoreAfterChanges(t *testing.T) {
 	const a, b, read = lab.NodeA, lab.NodeB, "cat /data/day; head -n 1 /dev/vdb"
 	nas := t.TempDir()
 	ask("echo sunday > /data/day && sync")
-	expect(a, true, "snapshot sunday", "snapshot", "guest", "sunday")
+	expect(a, true, "snapshot sunday", "snapshot", "create", "guest", "sunday")
 	ask("echo monday > /data/day && sync")
-	expect(a, true, "", "stop", "guest")
+	expect(a, true, "", "shutdown", "guest")
 	expect(b, true, "guest-disk0.qcow2: disk 0", "backup", "--all", nas, "--keep", "1")
 	expect(a, true, "has not changed since its backup", "backup", "--all", nas, "--keep", "1")
 	monday, _ := filepath.Glob(filepath.Join(nas, "guest", "*"))
@@ -46,20 +46,20 @@ func TestRestoreAfterChanges(t *testing.T) {
 	if got := ask(read); got != "monday added" {
 		t.Errorf("after the restore the disks have %q", got)
 	}
-	expect(a, true, "disk 1 is not in the snapshot", "rollback", "guest", "sunday", "--yes")
+	expect(a, true, "disk 1 is not in the snapshot", "snapshot", "rollback", "guest", "sunday", "--yes")
 	if got := ask(read); got != "sunday added" {
 		t.Errorf("after the rollback the disks have %q", got)
 	}
 	typed(t, l, a, "disk verify", "are equal")
 
-	expect(a, true, "", "vm", "delete", "guest", "--yes")
-	expect(a, true, "", "vm", "start", "guest", "--create")
+	expect(a, true, "", "delete", "guest", "--keep-entry", "--yes")
+	expect(a, true, "", "start", "guest", "--create")
 	ask("true")
 	if out, _, err := colod(t, "show", "guest", "--socket", l.Socket(a)); err != nil || !strings.Contains(out, "none recorded") {
 		t.Errorf("the new VM has a backup: %v\n%s", err, out)
 	}
 	expect(a, false, "another VM with this name", "restore", "guest", nas, "--yes")
-	expect(a, false, "--force", "rollback", "guest", "sunday", "--yes")
+	expect(a, false, "--force", "snapshot", "rollback", "guest", "sunday", "--yes")
 	expect(a, true, "never deletes them", "backup", "--all", nas, "--keep", "1")
 	if _, err := os.Stat(filepath.Join(monday[0], "guest-disk0.qcow2")); err != nil {
 		t.Errorf("the backup of the deleted VM: %v", err)

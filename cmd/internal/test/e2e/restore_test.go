@@ -101,7 +101,7 @@ func TestRestore(t *testing.T) {
 	// backup.
 	write("wednesday")
 	primary := status(t, l).Speaker
-	works(primary, "stop", "guest")
+	works(primary, "shutdown", "guest")
 	must.OK(t, os.Remove(l.DiskImage(primary)))
 	works(primary, "restore", "guest", dir, "--yes")
 	if got := day(); got != "monday" {

@@ -59,7 +59,7 @@ func TestResync(t *testing.T) {
 		lose  func(primary, secondary string)
 	}{
 		{"switchover", changes, func(p, _ string) {
-			if out, errs, err := colod(t, "switchover", "--socket", l.Socket(p)); err != nil {
+			if out, errs, err := colod(t, "migrate", "guest", "--socket", l.Socket(p)); err != nil {
 				t.Fatalf("switchover: %v: %s%s", err, out, errs)
 			}
 		}},

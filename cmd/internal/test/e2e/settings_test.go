@@ -25,7 +25,7 @@ func listNewValues(dir, kernel string) map[string][]string {
 		"oauth_url=https://127.0.0.1:1/token", "oauth_client_id=colod"}
 	with := func(value string, others ...string) []string { return append([]string{value}, others...) }
 	return map[string][]string{
-		"mode": {"Epoch"}, "epoch.interval": {"200 ms", "mode=epoch"}, "epoch.latency_bound": {"2 s", "mode=adaptive"},
+		"mode": {"Epoch"}, "epoch.interval": {"200 ms", "mode=epoch"}, "epoch.latency_bound": {"2 s"},
 		"hold.min": {"300 ms"}, "hold.max": {"2sec"}, "tolerances": {"{name: date, port: 80, header: Date}"}, "auto_protect": {"Off"},
 		"checkpoint.idle_interval": {"5 s"}, "checkpoint.dirty_limit": {"32MB"}, "checkpoint.max_pause": {"0"},
 		"checkpoint.max_slowdown_percent": {"25%"}, "checkpoint.timeout": {"1min"}, "checkpoint.retrigger": {"3s"}, "checkpoint.sync_timeout": {"1h30m"},

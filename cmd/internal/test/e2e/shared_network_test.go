@@ -68,7 +68,7 @@ func TestClientsNetwork(t *testing.T) {
 	if err := l.AwaitState(ctx, "protected"); err != nil {
 		t.Fatal(err)
 	}
-	out, err := l.Command(t.Context(), node, program, "switchover", "--socket", l.Socket(node)).CombinedOutput()
+	out, err := l.Command(t.Context(), node, program, "migrate", "guest", "--socket", l.Socket(node)).CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "lan0 has no carrier") {
 		t.Errorf("a switchover to the node without a cable: %v: %s", err, out)
 	}

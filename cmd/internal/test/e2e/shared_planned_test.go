@@ -31,14 +31,14 @@ func of(words ...string) func(*lab.Status) []string {
 }
 
 var operations = []operation{
-	{name: "shutdown", words: of("vm", "shutdown"), ends: true, cuts: true, start: []string{"vm", "start"}},
-	{name: "reboot", words: of("vm", "reboot"), cuts: true},
-	{name: "pause", words: of("vm", "stop"), then: []string{"vm", "cont"}},
-	{name: "switchover", words: of("switchover"), moves: true},
+	{name: "shutdown", words: of("shutdown"), ends: true, cuts: true, start: []string{"start"}},
+	{name: "reset", words: of("reset"), cuts: true},
+	{name: "pause", words: of("pause"), then: []string{"resume"}},
+	{name: "switchover", words: of("migrate"), moves: true},
 	{name: "migrate", moves: true, words: func(st *lab.Status) []string {
-		return []string{"migrate", st.Pair, "--to", st.Standby, "--role", "speaker"}
+		return []string{"migrate", st.Pair, "--to", st.Standby, "--role", "primary"}
 	}},
-	{name: "delete", words: of("vm", "delete", "--yes"), ends: true, cuts: true, start: []string{"vm", "start", "--create"}},
+	{name: "delete", words: of("delete", "--keep-entry", "--yes"), ends: true, cuts: true, start: []string{"start", "--create"}},
 }
 
 // none is the column without a fault.
@@ -66,7 +66,7 @@ type cell struct {
 func TestPlannedOperations(t *testing.T) {
 	sharing(t)
 	// In the short run a cell of each operation and of each fault.
-	few := []string{"shutdown none", "reboot none", "pause partition", "switchover kill-vm", "migrate none", "delete none"}
+	few := []string{"shutdown none", "reset none", "pause partition", "switchover kill-vm", "migrate none", "delete none"}
 	rng := rand.New(rand.NewPCG(seed, 5))
 	var table []*cell
 	for _, op := range operations {
@@ -205,7 +205,7 @@ func planned(t *testing.T, op operation, kind string, delay time.Duration, c *ce
 	if err := l.AwaitGuest(t.Context()); err != nil {
 		t.Error(err)
 	}
-	if op.name == "reboot" && kind == none && counted(t, l) != 1 {
+	if op.name == "reset" && kind == none && counted(t, l) != 1 {
 		t.Error("the guest was not started anew")
 	}
 	t.Logf("%s under %s took %.1f s in all", op.name, kind, time.Since(start).Seconds())

@@ -19,7 +19,7 @@ func TestMuteSecondary(t *testing.T) {
 	giveUpIfFailed(t, l)
 	// A node that has just booted a guest gives its copy a minute. The other node has booted none.
 	booted := status(t, l)
-	if err := l.Operate(t.Context(), booted.Speaker, "switchover", booted.Pair); err != nil {
+	if err := l.Operate(t.Context(), booted.Speaker, "migrate", booted.Pair); err != nil {
 		t.Fatal(err)
 	}
 	before := awaitRoles(t, l, booted.Standby, booted.Speaker)

@@ -60,7 +60,7 @@ func TestChangeAGuest(t *testing.T) {
 	awaitPairProtected(t, l, lab.NodeB, name, third.Generation)
 	finished(t, s)
 
-	must.OK(t, l.Operate(t.Context(), lab.NodeA, "vm", "delete", name, "--disks", "--yes"))
+	must.OK(t, l.Operate(t.Context(), lab.NodeA, "delete", name, "--disks", "--yes"))
 	if sizes := listSizes(); len(sizes) > 0 {
 		t.Errorf("images are left: %v MiB", sizes)
 	}

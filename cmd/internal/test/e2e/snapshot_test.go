@@ -45,13 +45,13 @@ func backInTime(t *testing.T, l *lab.Lab) {
 	}
 	var taken, replaced api.Snapshot
 	first := counted()
-	run(&taken, "snapshot", st.Pair, "before-update", "--memory")
+	run(&taken, "snapshot", "create", st.Pair, "before-update", "--memory")
 	if len(taken.Nodes) != 2 || !taken.Memory {
 		t.Errorf("the snapshot is on %q only, with memory: %v", taken.Nodes, taken.Memory)
 	}
 	clone := filepath.Join(t.TempDir(), "clone.qcow2")
 	var cloned []any
-	run(&cloned, "clone", st.Pair, taken.Name, clone)
+	run(&cloned, "snapshot", "clone", st.Pair, taken.Name, clone)
 	if len(cloned) != 1 || readFile(clone) == "" || readFile(clone) != readFile(taken.Disks[0].Path) {
 		t.Errorf("the clone is not the snapshot: %v", cloned)
 	}
@@ -63,7 +63,7 @@ func backInTime(t *testing.T, l *lab.Lab) {
 	st = awaitRoles(t, l, "", "")
 
 	began, last := time.Now(), counted()
-	run(&replaced, "rollback", st.Pair, taken.Name, "--yes")
+	run(&replaced, "snapshot", "rollback", st.Pair, taken.Name, "--yes")
 	t.Logf("rolled back after %.1f s", time.Since(began).Seconds())
 	if err := l.AwaitGuest(t.Context()); err != nil || replaced.Booted != "" {
 		t.Fatalf("%v, booted: %s\n%s", err, replaced.Booted, l.Logs(60))

@@ -63,7 +63,7 @@ func upgradeSite(t *testing.T, base, old string, hosts ...string) {
 		loads = append(loads, client.Load{Kind: client.Redis, Name: g.Name, Host: g.IPv4, Rate: 2})
 	}
 	s := begin(t, l, working, loads...)
-	run(lab.NodeA, "switchover", "guest2")
+	run(lab.NodeA, "migrate", "guest2")
 	awaitAll(t, l)
 
 	// store leaves something in each format, and returns the check that it is still there.

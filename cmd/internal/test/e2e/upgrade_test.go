@@ -123,7 +123,7 @@ func TestUpgrade(t *testing.T) {
 	}{
 		{"b upgraded", func() { change(lab.NodeB, program) }, lab.NodeA, lab.NodeB},
 		{"switchover from " + base, func() {
-			if err := l.Operate(t.Context(), lab.NodeA, "switchover", status(t, l).Pair); err != nil {
+			if err := l.Operate(t.Context(), lab.NodeA, "migrate", status(t, l).Pair); err != nil {
 				t.Fatal(err)
 			}
 		}, lab.NodeB, lab.NodeA},

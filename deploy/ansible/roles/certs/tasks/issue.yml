@@ -32,7 +32,7 @@
 
 - name: Make the certificate
   ansible.builtin.command:
-    argv: "{{ [colod_controller_program, 'cert', 'node', colod_identity.name, '--dir', colod_issuer, '--days', colod_cert_days | string]
+    argv: "{{ [colod_controller_program, 'cert', 'host', colod_identity.name, '--dir', colod_issuer, '--days', colod_cert_days | string]
       + colod_identity.addresses | default([]) | map('regex_replace', '^', '--address=') }}"
     creates: "{{ colod_issuer }}/{{ colod_identity.name }}.pem"
   delegate_to: localhost
