@@ -18,12 +18,9 @@ func (d *Driver) beforeLoad(ctx context.Context) (func(context.Context) error, e
 	if h == nil {
 		return nil, nil
 	}
-	var prepare func(context.Context) error
-	if qemu, ok := h.VM.(platform.LoadPreparer); ok {
-		var err error
-		if prepare, err = qemu.BeforeLoad(ctx); err != nil {
-			return nil, err
-		}
+	prepare, err := h.BeforeLoad(ctx)
+	if err != nil {
+		return nil, err
 	}
 	return func(ctx context.Context) error {
 		if err := h.resetter.BeforeLoad(ctx, h); err != nil || prepare == nil {

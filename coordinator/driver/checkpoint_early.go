@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"colod/coordinator/pair"
-	"colod/coordinator/platform"
 	"colod/proxy"
 )
 
@@ -45,10 +44,10 @@ func (d *Driver) beginEarly(s *protection, a pair.Hold, runsAhead, isBuffered bo
 	// The primary does not run ahead in a switchover, because whatever it does after that
 	// checkpoint is discarded.
 	lead.Allow(runsAhead && !slices.Contains(a.Reasons, "switchover"))
-	r, ok := s.Relay().(platform.EarlyRelay)
+	r := s.Relay()
 	switch {
-	case !ok, lead == nil && !slices.ContainsFunc(a.Reasons, proxy.IsDifference):
-		// The checkpoint does not begin early: the relay cannot reply, or there is neither a Lead
+	case r == nil, lead == nil && !slices.ContainsFunc(a.Reasons, proxy.IsDifference):
+		// The checkpoint does not begin early: there is no relay yet, or there is neither a Lead
 		// nor a difference.
 	case lead != nil && slices.Contains(a.Reasons, "reset"):
 		// The VM has rebooted. An early checkpoint could overtake the notice of that reboot.

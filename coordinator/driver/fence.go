@@ -20,11 +20,6 @@ import (
 // fenceOutput is how many bytes from the end of the fencing command's output are kept.
 const fenceOutput = 1 << 10
 
-// fencingJudge is a Network that decides for all VMs whether a host may be fenced.
-type fencingJudge interface {
-	PassFencing(host string, command []string, run func() error) error
-}
-
 // fence runs the VM's fencing command, which makes sure that a lost host is off. That may take
 // long. It returns why the command has failed, or "".
 func (d *Driver) fence(node string) (failed string) {
@@ -39,13 +34,8 @@ func (d *Driver) fence(node string) (failed string) {
 		d.log.Warn().Str("node", node).Strs("command", program).Msg("the lost host is being fenced")
 		return runFencing(d.ctx, cfg, node, args)
 	}
-	var err error
-	if judge, is := d.network.(fencingJudge); is {
-		err = judge.PassFencing(node, args, run)
-	} else {
-		err = run()
-	}
-	// The judge has decided to leave the host on. That is no failure of the command.
+	err := d.network.PassFencing(node, args, run)
+	// The daemon has decided to leave the host on. That is no failure of the command.
 	if errors.Is(err, fencing.ErrSpared) {
 		d.log.Warn().Str("node", node).Msg("the lost host is not fenced: " + err.Error())
 		return ""

@@ -73,9 +73,7 @@ func offerToOOMKiller(d *Driver, h *qemuHandle, s *protection) {
 }
 
 func markExpendable(ctx context.Context, h *qemuHandle, on bool) {
-	if qemu, ok := h.VM.(interface{ MarkExpendable(bool) error }); ok {
-		if err := qemu.MarkExpendable(on); err != nil {
-			fallback.OOMScore.Report(ctx, err.Error())
-		}
+	if err := h.MarkExpendable(on); err != nil {
+		fallback.OOMScore.Report(ctx, err.Error())
 	}
 }

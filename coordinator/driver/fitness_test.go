@@ -7,6 +7,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"colod/coordinator/config"
+	"colod/coordinator/platform/platformtest"
 	"colod/coordinator/session"
 	"colod/internal/fallback"
 	"colod/qmp"
@@ -39,7 +40,7 @@ func TestCheckProcessor(t *testing.T) {
 
 func TestSecondaryNeedsThePrimarysMTU(t *testing.T) {
 	d, s := &Driver{cfg: &config.Pair{Network: config.Network{MTU: 1500}}}, &protection{}
-	d.qemu.Store(&qemuHandle{})
+	d.qemu.Store(&qemuHandle{VM: new(platformtest.VM)})
 	d.Sessions.shared.Store(s)
 	for need, fits := range map[int]bool{1400: true, 1500: true, 1501: false} {
 		s.asked.MTUs = []int{need}

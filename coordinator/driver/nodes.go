@@ -8,11 +8,14 @@ import (
 	"slices"
 	"time"
 
+	"colod/coordinator/config"
+	"colod/coordinator/internal/copies"
 	"colod/coordinator/internal/statedir"
 	"colod/coordinator/pair"
 	"colod/coordinator/peer"
 	"colod/coordinator/placement"
 	"colod/coordinator/statefile"
+	"colod/internal/site/health/timeline"
 )
 
 // This file has the driver's dealings with the site's other hosts, which the code calls nodes: the
@@ -109,7 +112,8 @@ func (d *Driver) forget() {
 	})
 }
 
-// Network is this host's daemon as a driver sees it. It connects the driver with the other hosts.
+// Network is this host's daemon as a driver sees it. It connects the driver with the other hosts,
+// and makes the decisions that concern all VMs of the host.
 type Network interface {
 	// Send queues a message; without a connection it is dropped.
 	Send(to, pair, kind string, body any)
@@ -129,6 +133,29 @@ type Network interface {
 	Own() placement.Facts
 	// ForgetPair removes what is stored of a deleted VM outside this host.
 	ForgetPair(name string)
+
+	// IsInDoubt reports whether a host may be dead, although its loss has not been reported yet.
+	IsInDoubt(host string) bool
+	// PassFencing calls run, which runs a VM's fencing command, if the host may be switched off. It
+	// returns fencing.ErrSpared if the host is left on.
+	PassFencing(host string, command []string, run func() error) error
+
+	// ExplainUnknownSettings returns why p may not be the VM's present settings, or "".
+	ExplainUnknownSettings(ctx context.Context, p *config.Pair, hasQEMU bool) string
+	// ExplainStartOrder returns for which other VM the start of p waits, or "".
+	ExplainStartOrder(p *config.Pair) string
+
+	// JoinCopies puts a copy of the VM into the host's queue of copies.
+	JoinCopies(copies.Request) *copies.Ticket
+	// AdmitBulk gives a connection a lower priority than other traffic, until release is called.
+	AdmitBulk(net.Conn) (release func())
+
+	// Record writes a fact into the host's timeline.
+	Record(time.Time, timeline.Fact)
+	// HasLeft reports whether a host's daemon was stopped in an orderly way.
+	HasLeft(host string) bool
+	// FindLastHeartbeat returns when a lost host answered last, or the zero time. It may wait.
+	FindLastHeartbeat(host string) time.Time
 }
 
 // Needless reports whether the driver can be removed, because it has no QEMU and the ownership

@@ -9,6 +9,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -18,12 +19,14 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/arbiter"
 	"colod/coordinator/config"
+	"colod/coordinator/internal/copies"
 	"colod/coordinator/peer"
 	"colod/coordinator/placement"
 	"colod/coordinator/platform"
 	"colod/coordinator/platform/platformtest"
 	"colod/coordinator/session"
 	"colod/internal/certs"
+	"colod/internal/site/health/timeline"
 	"colod/proxy"
 )
 
@@ -41,6 +44,11 @@ type testPair struct {
 	change func(*config.Pair)
 	wrap   func(platform.Platform) platform.Platform // likewise of their platform
 
+	// What a test has the daemons of all hosts decide.
+	isInDoubt       atomic.Bool
+	fencingRefusal  error
+	unknownSettings atomic.Pointer[string]
+
 	mu    sync.Mutex
 	sides map[string]*testSide
 	boots uint64
@@ -55,6 +63,11 @@ type testSide struct {
 	plat *platformtest.Platform
 	log  platformtest.Log
 	work sync.WaitGroup // on connections that the others have made
+
+	pacer copies.Pacer
+	queue copies.Queue
+	bulk  atomic.Int32    // connections that were admitted as bulk traffic
+	facts []timeline.Fact // guarded by pair.mu
 
 	broken bool // by the test: it does not come to rest
 	ended  bool
@@ -85,6 +98,8 @@ func (p *testPair) start(name string) *testSide {
 	}
 	p.boots++
 	s := &testSide{pair: p, name: name, id: id, plat: platformtest.NewPlatform(cfg, p.Hosts)}
+	s.pacer.Limit = func() int64 { return 0 }
+	s.queue.Link, s.queue.Width = &s.pacer, 2
 	var plat platform.Platform = s.plat
 	if p.wrap != nil {
 		plat = p.wrap(plat)
@@ -256,6 +271,39 @@ func (s *testSide) Own() placement.Facts {
 
 func (s *testSide) IfUp(string, func()) {}
 
-func (s *testSide) Offers(string, string) bool { return true }
-func (s *testSide) MemoryIsShort(string) bool  { return false }
-func (s *testSide) ForgetPair(string)          {}
+func (s *testSide) Offers(string, string) bool         { return true }
+func (s *testSide) MemoryIsShort(string) bool          { return false }
+func (s *testSide) ForgetPair(string)                  {}
+func (s *testSide) IsInDoubt(string) bool              { return s.pair.isInDoubt.Load() }
+func (s *testSide) HasLeft(host string) bool           { return s.other(host) == nil }
+func (s *testSide) FindLastHeartbeat(string) time.Time { return time.Time{} }
+
+func (s *testSide) PassFencing(_ string, _ []string, run func() error) error {
+	if s.pair.fencingRefusal != nil {
+		return s.pair.fencingRefusal
+	}
+	return run()
+}
+
+func (s *testSide) ExplainUnknownSettings(context.Context, *config.Pair, bool) string {
+	if why := s.pair.unknownSettings.Load(); why != nil {
+		return *why
+	}
+	return ""
+}
+
+// ExplainStartOrder lets the VM start, because the host has no other VM.
+func (s *testSide) ExplainStartOrder(*config.Pair) string { return "" }
+
+func (s *testSide) JoinCopies(r copies.Request) *copies.Ticket { return s.queue.Join(r) }
+
+func (s *testSide) AdmitBulk(c net.Conn) (release func()) {
+	s.bulk.Add(1)
+	return s.pacer.Admit(c)
+}
+
+func (s *testSide) Record(_ time.Time, f timeline.Fact) {
+	s.pair.mu.Lock()
+	defer s.pair.mu.Unlock()
+	s.facts = append(s.facts, f)
+}

@@ -802,9 +802,7 @@ func (d *Driver) startColo(s *protection) error {
 	began := time.Now()
 	h.colo.Store(true)
 	s.copying.Store(true)
-	if qemu, ok := h.VM.(platform.PauseBounder); ok {
-		qemu.SetMaxPause(d.Config().Checkpoint.MaxPause.D())
-	}
+	h.SetMaxPause(d.Config().Checkpoint.MaxPause.D())
 	resumed, err := d.memory.Copy(ctx, h.run, s.Sock(d.dir), d.log)
 	if err == nil {
 		// The pair machine takes the next RESUME for that of the arming checkpoint, so the copy's

@@ -25,13 +25,6 @@ import (
 //     VM (loop.go).
 //   - pair.CopyMoved reports progress, which restarts the time limit of the copy.
 
-// linkOwner is a Network that orders the copies of all its VMs, and gives them a lower priority
-// than other traffic.
-type linkOwner interface {
-	JoinCopies(copies.Request) *copies.Ticket
-	AdmitBulk(net.Conn) (release func())
-}
-
 // queuedCopy is the VM's place in the host's queue, from the choice of a host until the copy pauses
 // the VM.
 type queuedCopy struct {
@@ -70,12 +63,11 @@ func joinQueue(d *Driver, a pair.Choose) bool {
 	}) != nil
 }
 
-// takePlace enters the queue, and returns the new place. It returns nil if there is no queue or no
-// QEMU. admitted runs on the loop.
+// takePlace enters the queue, and returns the new place. It returns nil if there is no QEMU.
+// admitted runs on the loop.
 func takePlace(d *Driver, choice uint64, order int, admitted func()) *queuedCopy {
-	owner, has := d.network.(linkOwner)
 	h := d.qemu.Load()
-	if !has || h == nil {
+	if h == nil {
 		return nil
 	}
 	d.place.leave()
@@ -84,7 +76,7 @@ func takePlace(d *Driver, choice uint64, order int, admitted func()) *queuedCopy
 	c.disks, c.haveDisks = context.WithCancel(c.ctx)
 	used, _ := procstat.Memory(h.PID()) // only for the forecast
 	memory := min(int64(used), h.size().Memory)
-	c.ticket = owner.JoinCopies(copies.Request{
+	c.ticket = d.network.JoinCopies(copies.Request{
 		Order: order, Measure: func() (int64, int64) { return measureCopy(d, memory) }, Admit: func() { d.loop.box.post(admitted) },
 	})
 	context.AfterFunc(c.ctx, c.ticket.Leave)
@@ -165,7 +157,7 @@ func (n bulkNetwork) Dial(ctx context.Context, to string, class peer.Class, plai
 	conn, err := n.Network.Dial(ctx, to, class, plain)
 	if c := n.place.Load(); c != nil && err == nil {
 		if until := map[peer.Class]context.Context{peer.ClassDisk: c.disks, peer.ClassState: c.ctx}[class]; until != nil {
-			context.AfterFunc(until, n.Network.(linkOwner).AdmitBulk(conn))
+			context.AfterFunc(until, n.AdmitBulk(conn))
 		}
 	}
 	return conn, err

@@ -201,6 +201,5 @@ func (d *Driver) Discard() error {
 // doubtsPartner reports whether the VM's other host may be dead, although the pair machine has not
 // been told so. It is called on the loop.
 func (d *Driver) doubtsPartner() bool {
-	n, is := d.network.(interface{ IsInDoubt(host string) bool })
-	return is && n.IsInDoubt(d.loop.machine.Partner())
+	return d.network.IsInDoubt(d.loop.machine.Partner())
 }

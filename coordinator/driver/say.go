@@ -17,19 +17,10 @@ import (
 // The timeline is the list that colod events shows. The narrator (package events) watches the pair
 // machine's steps, and turns them into facts, from which the timeline's sentences are made.
 
-// timelineKeeper is a Network that keeps a timeline.
-type timelineKeeper interface {
-	Record(time.Time, timeline.Fact)
-	IsSilent(host string) bool
-	HasLeft(host string) bool
-	FindLastHeartbeat(host string) time.Time
-}
-
 // teller is the part of a driver that writes the timeline, and the events that are not changes of
 // state. It runs on the loop.
 type teller struct {
 	d        *Driver
-	keeper   timelineKeeper // may be nil
 	narrator events.Narrator
 	// faults counts the narrator's facts that report a fault. Any goroutine may read it.
 	faults atomic.Uint64
@@ -40,7 +31,7 @@ func (t *teller) record(at time.Time, f timeline.Fact) {
 	if isFault(f) {
 		t.faults.Add(1)
 	}
-	t.keeper.Record(at, f)
+	t.d.network.Record(at, f)
 }
 
 // isFault reports whether a fact counts as a fault. All warnings do, except three. Blocked is a
@@ -61,10 +52,8 @@ func (t *teller) tell(f timeline.Fact, reason string) {
 	d := t.d
 	d.log.Info().Msg(reason)
 	now, state := time.Now(), d.loop.machine.State().String()
-	if t.keeper != nil {
-		f.VM, f.Host = d.cfg.Name, d.node
-		t.keeper.Record(now, f)
-	}
+	f.VM, f.Host = d.cfg.Name, d.node
+	d.network.Record(now, f)
 	d.publish(api.Event{
 		Time: now, Pair: d.cfg.Name, From: state, State: state, Role: d.loop.machine.Role().String(),
 		Generation: d.loop.machine.Record().Generation, Reason: reason,
@@ -75,18 +64,14 @@ func (t *teller) tell(f timeline.Fact, reason string) {
 func (t *teller) open(d *Driver) {
 	t.d = d
 	d.ctx = timeline.Attach(d.ctx, func(f timeline.Fact, raw string) { d.loop.box.post(func() { t.tell(f, raw) }) })
-	if t.keeper, _ = d.network.(timelineKeeper); t.keeper != nil {
-		t.narrator.VM, t.narrator.Self, t.narrator.IsSilent, t.narrator.HasLeft = d.cfg.Name, d.node, t.keeper.IsSilent, t.keeper.HasLeft
-	}
+	t.narrator.VM, t.narrator.Self, t.narrator.HasLeft = d.cfg.Name, d.node, d.network.HasLeft
+	t.narrator.IsSilent = func(string) bool { return false }
 }
 
 // narrate writes the sentences for a step of the pair machine. It runs before the step's actions,
 // so that the other host has the cause of a loss before it learns of the loss.
 func (t *teller) narrate(ev pair.Event, actions []pair.Action) {
 	d := t.d
-	if t.keeper == nil {
-		return
-	}
 	now, m := time.Now(), d.loop.machine
 	for _, f := range t.narrator.Step(now, m, ev, actions) {
 		t.record(now, f)
@@ -100,7 +85,7 @@ func (t *teller) narrate(ev pair.Event, actions []pair.Action) {
 	}
 	if down, ok := ev.(pair.PeerDown); ok {
 		d.watchers.Go(func() { // a takeover must not wait for the heartbeat process
-			last := t.keeper.FindLastHeartbeat(down.Peer)
+			last := d.network.FindLastHeartbeat(down.Peer)
 			d.loop.box.post(func() {
 				if f, at, ok := t.narrator.TakeSilence(down.Peer, last); ok {
 					t.record(at, f)

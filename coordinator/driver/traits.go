@@ -19,12 +19,10 @@ import (
 
 // readTraits returns the traits of a running QEMU. h may be nil.
 func readTraits(h *qemuHandle) hardware.Traits {
-	if h != nil {
-		if qemu, ok := h.VM.(interface{ Traits() hardware.Traits }); ok {
-			return qemu.Traits()
-		}
+	if h == nil {
+		return hardware.Traits{}
 	}
-	return hardware.Traits{}
+	return h.Traits()
 }
 
 // chooseTraits returns the traits for a VM that boots now. If one of its hosts has an earlier

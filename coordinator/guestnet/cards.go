@@ -18,8 +18,9 @@ import (
 // data path and its own link to the other host. An operation on the VM as a whole, such as a
 // checkpoint, is done on all of them.
 type Cards struct {
-	all  []*Network
-	data platform.GuestPath
+	all   []*Network
+	data  platform.GuestPath
+	joint *joint // the same as data for a VM with several cards, and otherwise nil
 }
 
 // NewCards prepares the cards of a VM, but opens nothing yet. events is called with each event of a
@@ -30,7 +31,7 @@ func NewCards(p platform.Platform, pair *config.Pair, log zerolog.Logger, events
 		return &Cards{all: []*Network{w}, data: w}
 	}
 	j := newJoint(len(pair.Cards()), events)
-	c := &Cards{data: j}
+	c := &Cards{data: j, joint: j}
 	for i, n := range pair.Cards() {
 		c.all = append(c.all, &Network{
 			Platform: p, Pair: pair.Card(i), Log: log.With().Str("tap", n.Tap).Logger(), Events: func(ev proxy.Event) { j.event(i, ev) },
@@ -80,10 +81,10 @@ func (c *Cards) ByMAC(mac string) (*Network, error) {
 // Silences returns how many checkpoints were taken because the secondary did not send on a card
 // what the primary sent there. It is counted only for VMs with several cards.
 func (c *Cards) Silences(card int) uint64 {
-	if j, ok := c.data.(*joint); ok {
-		return j.silencesOf(card)
+	if c.joint == nil {
+		return 0
 	}
-	return 0
+	return c.joint.silencesOf(card)
 }
 
 // do calls fn for each card, even if it fails for some.

@@ -20,14 +20,13 @@ import (
 	"colod/compare"
 	"colod/coordinator/config"
 	"colod/coordinator/platform"
-	"colod/netfilter/firewall"
 	"colod/proxy"
 )
 
-// Network is the path and the data path of one network card. It implements platform.Path and
-// platform.DataPath by passing each call on to the present path or data path, so the driver can
-// keep one Network while they are replaced. If another program has started QEMU, the tap is not the
-// configuration's. After a QEMU was released, there may be no path at all.
+// Network is the path and the data path of one network card. It passes each call on to the present
+// path or data path, so the driver can keep one Network while they are replaced. If another program
+// has started QEMU, the tap is not the configuration's. After a QEMU was released, there may be no
+// path at all.
 type Network struct {
 	Platform platform.Platform
 	Pair     *config.Pair
@@ -75,26 +74,18 @@ func (w *Network) Open(tap string, running bool) error {
 		return errors.Join(fmt.Errorf("open data path of VM %s: %w", w.Pair.Name, err), path.Detach())
 	}
 	w.set(tap, path, data)
-	if f, ok := path.(filtered); ok {
-		found, err := f.Firewall()
-		if err != nil {
-			w.Log.Warn().Err(err).Msg("it is not known whether the host's firewall lets the VM's packets pass")
+	found, err := path.Firewall()
+	if err != nil {
+		w.Log.Warn().Err(err).Msg("it is not known whether the host's firewall lets the VM's packets pass")
+	}
+	for _, f := range found {
+		level := zerolog.InfoLevel
+		if f.Certain {
+			level = zerolog.WarnLevel
 		}
-		for _, f := range found {
-			level := zerolog.InfoLevel
-			if f.Certain {
-				level = zerolog.WarnLevel
-			}
-			w.Log.WithLevel(level).Str("bridge", withTap.Network.Bridge).Str("cure", f.Cure).Msg(f.String())
-		}
+		w.Log.WithLevel(level).Str("bridge", withTap.Network.Bridge).Str("cure", f.Cure).Msg(f.String())
 	}
 	return nil
-}
-
-// filtered is a Path that is subject to the host's firewall.
-type filtered interface {
-	Verify() error
-	Firewall() ([]firewall.Finding, error)
 }
 
 // Look returns what is wrong with the path on this host. It checks the devices and filters, which
@@ -105,14 +96,13 @@ func (w *Network) Look() error {
 		return nil
 	}
 	defer w.mu.RUnlock()
-	f, ok := w.path.(filtered)
-	if !ok {
+	if w.path == nil {
 		return nil
 	}
-	if err := f.Verify(); err != nil {
+	if err := w.path.Verify(); err != nil {
 		return err
 	}
-	found, err := f.Firewall()
+	found, err := w.path.Firewall()
 	for _, f := range found {
 		if f.Certain {
 			return fmt.Errorf("%v; %s", f, f.Cure)
@@ -130,9 +120,7 @@ func (w *Network) set(tap string, path platform.Path, data platform.DataPath) {
 	if w.now = data; data != nil {
 		data.SetBuffered(w.buffered)
 		w.passChanges()
-	}
-	if p, ok := data.(interface{ ExcuseSilence(func() bool) }); ok {
-		p.ExcuseSilence(w.IsWaitingForDisk)
+		data.ExcuseSilence(w.IsWaitingForDisk)
 	}
 }
 
@@ -167,11 +155,7 @@ func (w *Network) closePath() error {
 	if w.path == nil {
 		return nil
 	}
-	end := w.path.Remove
-	if l, ok := w.path.(interface{ Leave() error }); ok {
-		end = l.Leave
-	}
-	err := errors.Join(w.data.Close(), end())
+	err := errors.Join(w.data.Close(), w.path.Leave())
 	w.set("", nil, nil)
 	return err
 }
@@ -185,10 +169,6 @@ func (w *Network) HandOver() error {
 		w.renewErr = nil
 		return nil
 	}
-	h, ok := w.path.(interface{ HandOver() error })
-	if !ok {
-		return platform.ErrNotHere
-	}
 	if err := w.data.Close(); err != nil {
 		return err
 	}
@@ -196,7 +176,7 @@ func (w *Network) HandOver() error {
 	if err := w.path.SetMode(proxy.Pass); err != nil {
 		return err
 	}
-	if err := h.HandOver(); err != nil {
+	if err := w.path.HandOver(); err != nil {
 		return err
 	}
 	w.set("", nil, nil)
@@ -208,10 +188,10 @@ func (w *Network) HandOver() error {
 func (w *Network) Join() (ready bool, err error) {
 	w.mu.RLock()
 	defer w.mu.RUnlock()
-	if j, ok := w.path.(interface{ Join() (bool, error) }); ok {
-		return j.Join()
+	if w.path == nil {
+		return true, nil
 	}
-	return true, nil
+	return w.path.Join()
 }
 
 // Device is the tap of the present path, or "".
@@ -307,35 +287,21 @@ func (w *Network) Hold(n uint64, done func(error)) {
 	}
 }
 
-// BeginEarly calls the method of [platform.EarlyPath]: the next Hold of checkpoint n completes
-// without waiting for the other host. Any other data path waits for its peer as usual.
+// BeginEarly lets the next Hold of checkpoint n complete without waiting for the other host.
 func (w *Network) BeginEarly(n uint64) {
-	w.withoutWaiting(func(d platform.DataPath) {
-		if e, ok := d.(platform.EarlyPath); ok {
-			e.BeginEarly(n)
-		}
-	})
+	w.withoutWaiting(func(d platform.DataPath) { d.BeginEarly(n) })
 }
 
-// CountAnswers calls the method of [proxy.Proxy]. Any other data path knows of no requests.
+// CountAnswers returns how many requests of clients the primary has not answered, and how many of
+// its frames with data were released without a checkpoint.
 func (w *Network) CountAnswers() (open int, agreed uint64) {
-	w.withoutWaiting(func(d platform.DataPath) {
-		if p, ok := d.(interface{ CountAnswers() (int, uint64) }); ok {
-			open, agreed = p.CountAnswers()
-		}
-	})
+	w.withoutWaiting(func(d platform.DataPath) { open, agreed = d.CountAnswers() })
 	return open, agreed
 }
 
-// AwaitBegin calls the method of [platform.EarlyPath]. Any other data path has nothing to wait for.
+// AwaitBegin calls begun when the secondary's data path has begun checkpoint n.
 func (w *Network) AwaitBegin(n uint64, begun func()) {
-	w.withoutWaiting(func(d platform.DataPath) {
-		if e, ok := d.(platform.EarlyPath); ok {
-			e.AwaitBegin(n, begun)
-		} else {
-			begun()
-		}
-	})
+	w.withoutWaiting(func(d platform.DataPath) { d.AwaitBegin(n, begun) })
 }
 
 // Cover ends checkpoint n. It releases the output from before at, when the primary has resumed.
@@ -407,22 +373,13 @@ func (w *Network) Waits() (frames uint64, sum time.Duration) {
 
 // Observe attaches the observer that begin makes to the comparison, for a recording.
 func (w *Network) Observe(ctx context.Context, begin func(compare.Config, []byte, int64, int64) compare.Observer) error {
-	return w.withDataPath(func(d platform.DataPath) error {
-		if l, ok := d.(platform.Observable); ok {
-			return l.Observe(ctx, begin)
-		}
-		return platform.ErrNotRecorded
-	})
+	return w.withDataPath(func(d platform.DataPath) error { return d.Observe(ctx, begin) })
 }
 
 // Unobserve detaches obs, and reports whether obs has seen everything up to now.
 func (w *Network) Unobserve(ctx context.Context, obs compare.Observer) (was bool, err error) {
 	err = w.withDataPath(func(d platform.DataPath) error {
-		l, ok := d.(platform.Observable)
-		if !ok {
-			return platform.ErrNotRecorded
-		}
-		was, err = l.Unobserve(ctx, obs)
+		was, err = d.Unobserve(ctx, obs)
 		return err
 	})
 	return was, err
@@ -468,8 +425,4 @@ func (w *Network) Remove() error {
 	return w.path.Remove()
 }
 
-var (
-	_ platform.Path       = (*Network)(nil)
-	_ platform.DataPath   = (*Network)(nil)
-	_ platform.Observable = (*Network)(nil)
-)
+var _ platform.GuestPath = (*Network)(nil)

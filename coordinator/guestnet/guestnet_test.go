@@ -72,13 +72,11 @@ type hostPath struct {
 
 func (p hostPath) Verify() error                         { return p.host.wrong }
 func (p hostPath) Firewall() ([]firewall.Finding, error) { return p.host.found, nil }
-func (p hostPath) Leave() error                          { p.host.left++; return nil }
 
 type bridgePlatform struct {
 	*platformtest.Platform
 	found []firewall.Finding
 	wrong error
-	left  int // how often a path was left with its port on the bridge
 }
 
 func (p *bridgePlatform) OpenPath(pair *config.Pair) (platform.Path, error) {
@@ -119,10 +117,10 @@ func TestFirewallIsNamed(t *testing.T) {
 
 // TestPortStaysWhenTapChanges: the VM's port on the bridge is not taken away to be made again.
 func TestPortStaysWhenTapChanges(t *testing.T) {
-	p := &bridgePlatform{Platform: &platformtest.Platform{}}
+	p := &platformtest.Platform{}
 	w := &Network{Platform: p, Pair: &config.Pair{Name: "g"}}
 	must.OK(t, errors.Join(w.Open("vnet0", false), w.Use("vm0", false)))
-	if did := p.PathCalls(); p.left != 1 || slices.Contains(did, "remove") {
-		t.Errorf("the path was left %d times; what else was done to it: %v", p.left, did)
+	if did := p.PathCalls(); !slices.Equal(did, []string{"leave"}) {
+		t.Errorf("what was done to the path: %v", did)
 	}
 }

@@ -12,13 +12,6 @@ import (
 // This file repairs a card's path after other programs have changed or deleted its devices. Watch
 // calls it.
 
-// repairable is a Path that other programs may take apart, and that can be put together again; see
-// [netfilter.Path].
-type repairable interface {
-	Repair() (did string, fresh bool, err error)
-	Carrier() error
-}
-
 // replugLimit is how long the data path may take to open its sockets again.
 const replugLimit = 5 * time.Second
 
@@ -40,18 +33,15 @@ func (w *Network) Keep() (gone bool, err error) {
 	if w.renewErr != nil {
 		return time.Since(w.renewedAt) >= renewRetry, shortenError(w.renewErr)
 	}
-	k, ok := w.path.(repairable)
-	if !ok {
+	if w.path == nil {
 		return false, nil
 	}
-	repairs, isNewUplink, err := k.Repair()
+	repairs, isNewUplink, err := w.path.Repair()
 	// The data path's sockets are bound to the former uplink, and must be opened again.
 	if isNewUplink {
-		if r, ok := w.data.(interface{ Replug(context.Context) error }); ok {
-			ctx, cancel := context.WithTimeout(context.Background(), replugLimit)
-			defer cancel()
-			err = errors.Join(err, r.Replug(ctx))
-		}
+		ctx, cancel := context.WithTimeout(context.Background(), replugLimit)
+		defer cancel()
+		err = errors.Join(err, w.data.Replug(ctx))
 	}
 	if repairs != "" {
 		w.Log.Warn().Str("bridge", w.Pair.Network.Bridge).Msg("somebody has changed the VM's network devices, and colod has repaired them: " + repairs)
@@ -60,7 +50,7 @@ func (w *Network) Keep() (gone bool, err error) {
 	if err != nil {
 		return errors.Is(err, netfilter.ErrGone), shortenError(err)
 	}
-	return false, shortenError(k.Carrier())
+	return false, shortenError(w.path.Carrier())
 }
 
 // shortenError removes the attempted operation from an error of package netfilter, because the
@@ -100,10 +90,9 @@ func (w *Network) Renew() error {
 // isOwnTapGone reports whether the path is on the configuration's tap, and that tap was deleted.
 // The caller holds w.mu.
 func (w *Network) isOwnTapGone() bool {
-	k, ok := w.path.(repairable)
-	if !ok || w.tap != w.Pair.Network.Tap {
+	if w.path == nil || w.tap != w.Pair.Network.Tap {
 		return false
 	}
-	_, _, err := k.Repair()
+	_, _, err := w.path.Repair()
 	return errors.Is(err, netfilter.ErrGone)
 }

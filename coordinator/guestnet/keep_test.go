@@ -38,8 +38,6 @@ type fragilePath struct {
 	host *fragileHost
 }
 
-func (fragilePath) Carrier() error { return nil }
-
 func (p fragilePath) Repair() (string, bool, error) {
 	if p.host.isTapGone {
 		return "", false, netfilter.ErrGone

@@ -1,16 +1,6 @@
 package guestnet
 
-import (
-	"time"
-
-	"colod/compare"
-	"colod/coordinator/config"
-)
-
-// reconfigurable is a data path whose comparison can change while it runs.
-type reconfigurable interface {
-	Reconfigure(holdMin, holdMax time.Duration, tolerances []compare.Tolerance)
-}
+import "colod/coordinator/config"
 
 // Reconfigure gives the data path of each card the comparison timeouts and the tolerances of p.
 // It does not wait.
@@ -27,7 +17,7 @@ func (c *Cards) Reconfigure(p *config.Pair) {
 // opened later needs that too, because it starts with the settings in w.Pair. The caller holds
 // w.moment.
 func (w *Network) passChanges() {
-	if data, ok := w.now.(reconfigurable); ok && w.changed != nil {
-		data.Reconfigure(w.changed.Hold.Min.D(), w.changed.Hold.Max.D(), w.changed.Compared())
+	if w.now != nil && w.changed != nil {
+		w.now.Reconfigure(w.changed.Hold.Min.D(), w.changed.Hold.Max.D(), w.changed.Compared())
 	}
 }

@@ -53,16 +53,17 @@ func (p nsPlatform) OpenPath(pair *config.Pair) (platform.Path, error) {
 
 type nsLink struct{ *proxy.Link }
 
-func (l nsLink) PeerName() string { return l.Peer }
+func (l nsLink) PeerName() string       { return l.Peer }
+func (l nsLink) ProxyLink() *proxy.Link { return l.Link }
 
 type nsData struct{ *proxy.Proxy }
 
 func (d nsData) StartPrimary(ctx context.Context, l platform.NetLink, s proxy.Session) error {
-	return d.Proxy.StartPrimary(ctx, l.(nsLink).Link, s)
+	return d.Proxy.StartPrimary(ctx, l.ProxyLink(), s)
 }
 
 func (d nsData) StartSecondary(ctx context.Context, l platform.NetLink, s proxy.Session) error {
-	return d.Proxy.StartSecondary(ctx, l.(nsLink).Link, s)
+	return d.Proxy.StartSecondary(ctx, l.ProxyLink(), s)
 }
 
 func (p nsPlatform) OpenDataPath(pair *config.Pair, path platform.Path, log zerolog.Logger, events func(proxy.Event)) (platform.DataPath, error) {
@@ -71,7 +72,7 @@ func (p nsPlatform) OpenDataPath(pair *config.Pair, path platform.Path, log zero
 		Pair: pair.Name, Tap: n.Tap, Uplink: n.Uplink, MAC: n.HardwareAddr(), Path: path,
 		HoldMin: 5 * time.Second, HoldMax: 5 * time.Second, In: p.host.Do, Log: log, Events: events,
 		Bridge: func() (entries []proxy.BridgeEntry, err error) {
-			learned, err := path.(nsPath).Learned()
+			learned, err := path.Learned()
 			for _, l := range learned {
 				entries = append(entries, proxy.BridgeEntry(l))
 			}

@@ -94,14 +94,10 @@ type hostPath struct{ *netfilter.Path }
 func (p hostPath) SetMode(m proxy.Mode) error { return p.Path.SetMode(netfilter.Mode(m)) }
 
 // bridgeOf returns a function with which the proxy lists the addresses that the path's bridge has
-// learned; nil if the path is not a real one.
+// learned.
 func bridgeOf(path platform.Path) func() ([]proxy.BridgeEntry, error) {
-	p, ok := path.(hostPath)
-	if !ok {
-		return nil
-	}
 	return func() ([]proxy.BridgeEntry, error) {
-		learned, err := p.Learned()
+		learned, err := path.Learned()
 		entries := make([]proxy.BridgeEntry, len(learned))
 		for i, l := range learned {
 			entries[i] = proxy.BridgeEntry(l)
@@ -146,10 +142,11 @@ type hostDataPath struct {
 
 type hostLink struct{ *proxy.Link }
 
-func (l hostLink) PeerName() string { return l.Peer }
+func (l hostLink) PeerName() string       { return l.Peer }
+func (l hostLink) ProxyLink() *proxy.Link { return l.Link }
 
 func (d hostDataPath) StartPrimary(ctx context.Context, l platform.NetLink, s proxy.Session) error {
-	return d.Proxy.StartPrimary(ctx, l.(hostLink).Link, s)
+	return d.Proxy.StartPrimary(ctx, l.ProxyLink(), s)
 }
 
 // StartSecondary also prepares the host's connection tracking for a takeover. If the VM has run
@@ -161,7 +158,7 @@ func (d hostDataPath) StartSecondary(ctx context.Context, l platform.NetLink, s 
 			fallback.StaleConnections.ReportFor(context.WithoutCancel(ctx), 24*time.Hour, err.Error())
 		}
 	}()
-	return d.Proxy.StartSecondary(ctx, l.(hostLink).Link, s)
+	return d.Proxy.StartSecondary(ctx, l.ProxyLink(), s)
 }
 
 // OpenDataPath starts the data path.

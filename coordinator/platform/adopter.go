@@ -2,7 +2,6 @@ package platform
 
 import (
 	"context"
-	"errors"
 
 	"colod/coordinator/config"
 	"colod/coordinator/guest"
@@ -21,5 +20,3 @@ type Adopter interface {
 	// ClaimVM registers that QEMU in the run directory dir, so that colod manages it.
 	ClaimVM(ctx context.Context, dir string, f qmp.Foreign) (VM, error)
 }
-
-var ErrNotHere = errors.New("this platform cannot adopt VMs")

@@ -8,7 +8,6 @@ package platform
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"net"
 	"path/filepath"
 	"time"
@@ -17,6 +16,8 @@ import (
 
 	"colod/compare"
 	"colod/coordinator/config"
+	"colod/netfilter"
+	"colod/netfilter/firewall"
 	"colod/proxy"
 	"colod/qmp/relay"
 )
@@ -31,6 +32,9 @@ import (
 // and the state relay.
 type Platform interface {
 	Adopter
+	// AddPrivateFiles denies the files of a configuration, such as its VMs' disks, to other VMs
+	// that are launched later.
+	AddPrivateFiles(*config.Config)
 	// WatchNetwork calls changed after each change of the host's network devices, until stop is
 	// called.
 	WatchNetwork(changed func()) (stop func(), err error)
@@ -70,6 +74,23 @@ type Path interface {
 	// Detach leaves the path's devices and filters in place. Remove removes them.
 	Detach() error
 	Remove() error
+	// Leave is Remove, except for the uplink, which the VM's next path keeps using.
+	Leave() error
+	// HandOver connects the VM to its bridge directly, without colod. Join prepares that, and
+	// reports whether the bridge has accepted the tap.
+	HandOver() error
+	Join() (ready bool, err error)
+	// Verify returns what other programs have changed in the path's devices and filters.
+	Verify() error
+	// Repair undoes such changes, and describes its repairs. It returns netfilter.ErrGone if the
+	// tap was deleted.
+	Repair() (repairs string, isNewUplink bool, err error)
+	// Carrier returns why no client can reach the VM by this path, or nil.
+	Carrier() error
+	// Firewall returns the rules of the host's firewall that may drop the VM's packets.
+	Firewall() ([]firewall.Finding, error)
+	// Learned lists the MAC addresses that the bridge knows in the VM's VLANs.
+	Learned() ([]netfilter.Learned, error)
 }
 
 // NetLink is a secured connection of class net, to be given to a DataPath.
@@ -79,6 +100,8 @@ type NetLink interface {
 	// HangUp breaks the connection, also when a DataPath has the link already.
 	HangUp()
 	Close() error
+	// ProxyLink returns the connection as package proxy takes it.
+	ProxyLink() *proxy.Link
 }
 
 // DataPath is *proxy.Proxy, except for the type of the link. It serves one network card.
@@ -86,6 +109,26 @@ type DataPath interface {
 	GuestPath
 	StartPrimary(ctx context.Context, link NetLink, s proxy.Session) error
 	StartSecondary(ctx context.Context, link NetLink, s proxy.Session) error
+	// BeginEarly lets checkpoint n begin early. Normally Hold waits a round trip, in which the two
+	// data paths exchange the messages "begin" and "ready". After BeginEarly, Hold does not wait for
+	// "ready". The secondary's host then keeps the order: it holds QEMU's request back until
+	// AwaitBegin reports that "begin" has arrived (proxy/early.go).
+	BeginEarly(n uint64)
+	AwaitBegin(n uint64, begun func())
+	// CountAnswers returns how many requests of clients the primary has not answered, and how many
+	// of its frames with data were released without a checkpoint.
+	CountAnswers() (open int, agreed uint64)
+	// ExcuseSilence sets the function that reports whether the primary waits for a disk. Output
+	// that only the secondary has sent is then no divergence.
+	ExcuseSilence(isWaitingForDisk func() bool)
+	// Reconfigure replaces the comparison timeouts and the tolerances.
+	Reconfigure(holdMin, holdMax time.Duration, tolerances []compare.Tolerance)
+	// Replug opens the sockets on the uplink again, after that device was replaced.
+	Replug(context.Context) error
+	// Observe attaches the observer that start makes to the primary's comparison, for a recording.
+	// Unobserve detaches it, and reports whether it has seen everything up to now.
+	Observe(ctx context.Context, start func(cfg compare.Config, state []byte, mono, real int64) compare.Observer) error
+	Unobserve(ctx context.Context, obs compare.Observer) (bool, error)
 }
 
 // GuestPath has the operations that apply to the data paths of all network cards of a VM at once.
@@ -135,39 +178,13 @@ type Relay interface {
 	Done() <-chan struct{}
 	Err() error
 	Stats() relay.Stats
-}
-
-var _ Relay = (*relay.Relay)(nil)
-
-// EarlyRelay is a Relay that can begin a checkpoint early. Normally the primary's QEMU sends a
-// request, and waits a round trip for the secondary's reply. After a successful ReplyEarly, the
-// relay on the primary's host gives that reply itself (qmp/relay/early.go).
-type EarlyRelay interface {
+	// ReplyEarly lets checkpoint n begin early, and reports whether it can. Normally the primary's
+	// QEMU sends a request, and waits a round trip for the secondary's reply. In an early checkpoint,
+	// the relay on the primary's host gives that reply itself (qmp/relay/early.go).
 	ReplyEarly(n uint64) bool
 }
 
-// EarlyPath is a DataPath that can begin a checkpoint early. Normally Hold waits a round trip, in
-// which the two data paths exchange the messages "begin" and "ready". After BeginEarly, Hold does
-// not wait for "ready". The secondary's host then keeps the order: it holds QEMU's request back
-// until AwaitBegin reports that "begin" has arrived (proxy/early.go).
-type EarlyPath interface {
-	BeginEarly(n uint64)
-	AwaitBegin(n uint64, begun func())
-}
-
-var (
-	_ EarlyRelay = (*relay.Relay)(nil)
-	_ EarlyPath  = (*proxy.Proxy)(nil)
-)
-
-// ErrNotRecorded is the error for a data path that is not [Observable].
-var ErrNotRecorded = errors.New("this data path cannot be recorded")
-
-// Observable is a data path that can be recorded.
-type Observable interface {
-	Observe(ctx context.Context, start func(cfg compare.Config, state []byte, mono, real int64) compare.Observer) error
-	Unobserve(ctx context.Context, obs compare.Observer) (bool, error)
-}
+var _ Relay = (*relay.Relay)(nil)
 
 // VMDir returns the run directory of a VM's QEMU, which holds its sockets and its registry.
 func VMDir(runDir, pair string) string { return filepath.Join(runDir, "vm", pair) }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"time"
 
+	"colod/internal/hardware"
 	"colod/qmp"
 )
 
@@ -24,9 +25,6 @@ type VM interface {
 	Screen
 	Devices
 	Owned
-	// Monitor returns the monitor through which the block devices are managed; nil if there is
-	// none.
-	Monitor() *qmp.Monitor
 	// Events returns QEMU's events from now on, until stop is called or the monitor ends.
 	Events() (events <-chan qmp.Event, stop func())
 	TapFD(tap string) (*os.File, error)
@@ -43,6 +41,8 @@ type Process interface {
 	Stays() bool
 	// Confined says how far the process is limited to what its VM needs, and if not fully, why.
 	Confined() (how, why string)
+	// MarkExpendable makes the process the first choice of the OOM killer, or undoes that.
+	MarkExpendable(on bool) error
 	Kill(context.Context) error
 	Remove() error
 	Close() error
@@ -61,6 +61,8 @@ type Machine interface {
 	RAM(context.Context) (*qmp.RAM, error)
 	// Tunnels reports whether the VM's network card may offer the segmentation of tunnels.
 	Tunnels() bool
+	// Traits returns the details of the hardware that were chosen when the VM booted.
+	Traits() hardware.Traits
 }
 
 // Runner pauses, resumes, resets and shuts down the VM.
@@ -75,6 +77,11 @@ type Runner interface {
 // Copier is QEMU's COLO: it makes the first copy of the VM, and takes the checkpoints.
 type Copier interface {
 	PrepareSecondary(ctx context.Context, sock string) error
+	// BeforeLoad returns what a secondary needs in each checkpoint, after it has paused and before
+	// it loads the state. It returns nil if nothing is needed.
+	BeforeLoad(context.Context) (func(context.Context) error, error)
+	// SetMaxPause bounds the pause at the end of the next StartColo.
+	SetMaxPause(time.Duration)
 	// MakeCopyable is called before StartColo. It calls pausing if it has to pause the VM briefly.
 	MakeCopyable(ctx context.Context, pausing func()) error
 	StartColo(ctx context.Context, sock string) (time.Time, error)
@@ -93,13 +100,6 @@ type Copier interface {
 	QueryColo(context.Context) (qmp.ColoStatus, error)
 }
 
-// PauseBounder is a Copier that can keep the pause at the end of a first copy short.
-type PauseBounder interface {
-	SetMaxPause(time.Duration)
-}
-
-var _ PauseBounder = (*qmp.VM)(nil)
-
 // Saver saves the VM's memory. The VM runs meanwhile, and is only paused at the end, when still is
 // called.
 type Saver interface {
@@ -115,6 +115,9 @@ type Monitored interface {
 	Unanswered() int
 	// Tend sets the priorities of QEMU's new threads.
 	Tend(context.Context)
+	// Monitor returns the monitor through which the block devices are managed; nil if there is
+	// none.
+	Monitor() *qmp.Monitor
 }
 
 // AgentPort is the channel to the guest agent.

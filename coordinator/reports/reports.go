@@ -13,7 +13,6 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/guestnet"
-	"colod/coordinator/platform"
 	"colod/coordinator/tally"
 	"colod/internal/divergence/report"
 	"colod/proxy"
@@ -136,5 +135,3 @@ func (r *Reports) Stats() api.ReportStats {
 	}
 	return out
 }
-
-var _ platform.Observable = (*proxy.Proxy)(nil)

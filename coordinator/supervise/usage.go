@@ -10,7 +10,6 @@ import (
 	"colod/coordinator/platform"
 	"colod/internal/disk/diskflow"
 	"colod/internal/sys/procstat"
-	"colod/qmp"
 )
 
 // usageMeter turns the counters of the kernel and of QEMU into a [usage].
@@ -66,8 +65,7 @@ func (m *usageMeter) readDisks(ctx context.Context, vm platform.Monitored) diskW
 	}
 	ctx, cancel := context.WithTimeout(ctx, platform.AskTimeout)
 	defer cancel()
-	real, ok := vm.(interface{ Monitor() *qmp.Monitor })
-	if !ok || real.Monitor() == nil || real.Monitor().Run(ctx, "query-blockstats", nil, &devices) != nil {
+	if q := vm.Monitor(); q == nil || q.Run(ctx, "query-blockstats", nil, &devices) != nil {
 		return diskWork{}
 	}
 	var reads, writes diskWork

@@ -8,13 +8,13 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"colod/coordinator/platform"
 	"colod/qmp"
 )
 
 // answeringVM has a monitor that always answers.
-type answeringVM struct{ platform.Monitored }
+type answeringVM struct{}
 
+func (answeringVM) Monitor() *qmp.Monitor                                  { return nil }
 func (answeringVM) PID() int                                               { return 0 }
 func (answeringVM) Unanswered() int                                        { return 0 }
 func (answeringVM) Tend(context.Context)                                   {}

@@ -22,6 +22,7 @@ type monitored struct {
 func (m *monitored) PID() int                                        { m.read++; return m.pid }
 func (m *monitored) QueryStatus(context.Context) (qmp.Status, error) { return qmp.Status{}, nil }
 func (m *monitored) Unanswered() int                                 { return m.owes }
+func (m *monitored) Monitor() *qmp.Monitor                           { return nil }
 func (m *monitored) Tend(context.Context)                            {}
 
 // TestVMWatch: the process of a QEMU that answers is read only once a second, and one that is

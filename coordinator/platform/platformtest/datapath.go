@@ -1,12 +1,15 @@
 package platformtest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"colod/compare"
 	"colod/coordinator/platform"
 	"colod/proxy"
 )
@@ -16,10 +19,17 @@ import (
 type DataPath struct {
 	events func(proxy.Event)
 
-	mu    sync.Mutex
-	role  string
-	link  platform.NetLink
-	count func(*proxy.Stats) // fills in the counters; nil: next to nothing was counted
+	mu       sync.Mutex
+	role     string
+	link     platform.NetLink
+	count    func(*proxy.Stats) // fills in the counters; nil: next to nothing was counted
+	observer compare.Observer
+
+	// These do not need mu, because the calls that set them return at once even if a real data path
+	// hangs.
+	comparison       atomic.Pointer[compare.Config]
+	isWaitingForDisk atomic.Pointer[func() bool]
+	replugs          atomic.Int32
 }
 
 // NewDataPath returns a data path that already has a role, for a test without a platform.
@@ -96,6 +106,65 @@ func (d *DataPath) SetBuffered(bool)                {}
 func (d *DataPath) SecondaryStopped(time.Time)      {}
 func (d *DataPath) SecondaryResumed(time.Time)      {}
 func (d *DataPath) Announce()                       {}
+
+// BeginEarly has nothing to change, because Hold never waits for the other host.
+func (d *DataPath) BeginEarly(uint64) {}
+
+// AwaitBegin calls begun at once if the data path is a secondary's, and otherwise never.
+func (d *DataPath) AwaitBegin(_ uint64, begun func()) {
+	if d.Stats().Role == "secondary" {
+		begun()
+	}
+}
+
+// CountAnswers counts nothing, because there are no clients.
+func (d *DataPath) CountAnswers() (open int, agreed uint64) { return 0, 0 }
+
+// ExcuseSilence sets the function that IsSilenceExcused asks.
+func (d *DataPath) ExcuseSilence(isWaitingForDisk func() bool) {
+	d.isWaitingForDisk.Store(&isWaitingForDisk)
+}
+
+// IsSilenceExcused reports whether output that only the secondary has sent would be no divergence.
+func (d *DataPath) IsSilenceExcused() bool {
+	ask := d.isWaitingForDisk.Load()
+	return ask != nil && *ask != nil && (*ask)()
+}
+
+// Reconfigure changes the configuration that Observe passes on.
+func (d *DataPath) Reconfigure(holdMin, holdMax time.Duration, tolerances []compare.Tolerance) {
+	d.comparison.Store(&compare.Config{Hold: holdMin, HoldMax: holdMax, Tolerances: tolerances})
+}
+
+// Replug counts its calls, for Replugs.
+func (d *DataPath) Replug(context.Context) error { d.replugs.Add(1); return nil }
+
+// Replugs returns how often the sockets on the uplink were opened again.
+func (d *DataPath) Replugs() int { return int(d.replugs.Load()) }
+
+// Observe starts an observer from the state of a comparison that has seen no frames. Only a
+// primary's data path can be observed.
+func (d *DataPath) Observe(_ context.Context, start func(cfg compare.Config, state []byte, mono, real int64) compare.Observer) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.role != "primary" {
+		return fmt.Errorf("record as %s: %w", d.role, proxy.ErrRole)
+	}
+	cfg := *cmp.Or(d.comparison.Load(), new(compare.Config))
+	d.observer = start(cfg, compare.NewEngine(cfg).Snapshot(nil), 0, time.Now().UnixNano())
+	return nil
+}
+
+// Unobserve reports whether obs is the present observer of a primary's data path.
+func (d *DataPath) Unobserve(_ context.Context, obs compare.Observer) (bool, error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.role != "primary" || d.observer != obs {
+		return false, nil
+	}
+	d.observer = nil
+	return true, nil
+}
 
 func (d *DataPath) Stats() proxy.Stats {
 	d.mu.Lock()

@@ -17,6 +17,8 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/host"
 	"colod/coordinator/platform"
+	"colod/netfilter"
+	"colod/netfilter/firewall"
 	"colod/proxy"
 	"colod/qmp"
 )
@@ -62,17 +64,24 @@ type Platform struct {
 	*host.Host
 	hosts *Hosts
 
-	mu        sync.Mutex
-	launchErr error
-	pathErr   map[string]error // by bridge
-	data      []*DataPath
-	paths     []string // what was done with the path
-	facts     platform.HostFacts
-	factsTake time.Duration
+	mu           sync.Mutex
+	launchErr    error
+	pathErr      map[string]error // by bridge
+	data         []*DataPath
+	paths        []string // what was done with the path
+	isUplinkGone bool
+	facts        platform.HostFacts
+	factsTake    time.Duration
 }
 
-// FailLaunches makes each launch of a QEMU fail with err, until it is called with nil. If err has a
-// method Spares(*config.Pair) bool, the VMs for which that returns true still start.
+// PartialFailure is an error for FailLaunches that does not affect every VM.
+type PartialFailure interface {
+	error
+	Spares(*config.Pair) bool
+}
+
+// FailLaunches makes each launch of a QEMU fail with err, until it is called with nil. If err is a
+// [PartialFailure], the VMs that it spares still start.
 func (p *Platform) FailLaunches(err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -110,7 +119,15 @@ func NewPlatform(cfg *config.Config, hosts *Hosts) *Platform {
 	}}
 }
 
-// guestPath is a network path that only notes what is done with it.
+// DeleteUplink imitates a program that deletes the uplink of the VM's path.
+func (p *Platform) DeleteUplink() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.isUplinkGone = true
+}
+
+// guestPath is a network path that notes what is done with it. Its bridge has no firewall, no STP
+// and no other ports.
 type guestPath struct{ p *Platform }
 
 func (f guestPath) SetMode(m proxy.Mode) error {
@@ -119,6 +136,31 @@ func (f guestPath) SetMode(m proxy.Mode) error {
 }
 func (f guestPath) Detach() error { f.p.note("detach"); return nil }
 func (f guestPath) Remove() error { f.p.note("remove"); return nil }
+func (f guestPath) Leave() error  { f.p.note("leave"); return nil }
+
+func (f guestPath) Join() (bool, error)                   { return true, nil }
+func (f guestPath) Firewall() ([]firewall.Finding, error) { return nil, nil }
+func (f guestPath) Learned() ([]netfilter.Learned, error) { return nil, nil }
+func (f guestPath) Carrier() error                        { return f.Verify() }
+
+func (f guestPath) Verify() error {
+	f.p.mu.Lock()
+	defer f.p.mu.Unlock()
+	if f.p.isUplinkGone {
+		return errors.New("the uplink was deleted")
+	}
+	return nil
+}
+
+func (f guestPath) Repair() (repairs string, isNewUplink bool, err error) {
+	f.p.mu.Lock()
+	defer f.p.mu.Unlock()
+	if !f.p.isUplinkGone {
+		return "", false, nil
+	}
+	f.p.isUplinkGone = false
+	return "made the uplink again", true, nil
+}
 
 // HandOver notes that the VM keeps its network without colod.
 func (f guestPath) HandOver() error { f.p.note("hand over"); return nil }
@@ -164,7 +206,7 @@ func (p *Platform) LaunchVM(_ context.Context, cfg *config.Pair, dir string, _ b
 	p.mu.Lock()
 	err := p.launchErr
 	p.mu.Unlock()
-	if some, is := err.(interface{ Spares(*config.Pair) bool }); err != nil && (!is || !some.Spares(cfg)) {
+	if some, is := errors.AsType[PartialFailure](err); err != nil && (!is || !some.Spares(cfg)) {
 		return nil, err
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -193,7 +235,7 @@ func (p *Platform) LaunchVM(_ context.Context, cfg *config.Pair, dir string, _ b
 			return nil, err
 		}
 	}
-	v := &VM{hosts: h, state: string(state), serial: port, screen: view, dir: dir, id: len(h.all), alive: true, tunnels: cfg.VM.Tunnels, accel: h.accel, machine: cfg.VM.Machine, memory: int64(cfg.VM.Memory), cpus: cfg.VM.SMP, processor: qmp.Processor{Accel: h.accel, CPU: cfg.VM.CPU}, subs: map[chan qmp.Event]bool{}, died: make(chan struct{})}
+	v := &VM{hosts: h, state: string(state), serial: port, screen: view, dir: dir, id: len(h.all), alive: true, tunnels: cfg.VM.Tunnels, traits: cfg.VM.Traits, accel: h.accel, machine: cfg.VM.Machine, memory: int64(cfg.VM.Memory), cpus: cfg.VM.SMP, processor: qmp.Processor{Accel: h.accel, CPU: cfg.VM.CPU}, subs: map[chan qmp.Event]bool{}, died: make(chan struct{})}
 	for _, c := range cfg.Cards() {
 		v.taps = append(v.taps, c.Tap)
 	}

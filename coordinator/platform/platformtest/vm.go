@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"colod/coordinator/platform"
+	"colod/internal/hardware"
 	"colod/internal/sys/procstat"
 	"colod/qmp"
 )
@@ -31,6 +32,10 @@ type VM struct {
 	taps    []string
 	locked  atomic.Bool
 	presses atomic.Int32
+	traits  hardware.Traits
+
+	isExpendable atomic.Bool
+	maxPause     atomic.Int64
 
 	mu        sync.Mutex
 	alive     bool
@@ -181,6 +186,24 @@ func (v *VM) Tunnels() bool {
 	defer v.mu.Unlock()
 	return v.tunnels
 }
+
+// Traits returns the traits that the QEMU was launched with.
+func (v *VM) Traits() hardware.Traits { return v.traits }
+
+// MarkExpendable sets the result of IsExpendable.
+func (v *VM) MarkExpendable(on bool) error { v.isExpendable.Store(on); return nil }
+
+// IsExpendable reports whether a host without memory would kill this QEMU first.
+func (v *VM) IsExpendable() bool { return v.isExpendable.Load() }
+
+// SetMaxPause sets the result of MaxPause.
+func (v *VM) SetMaxPause(d time.Duration) { v.maxPause.Store(int64(d)) }
+
+// MaxPause returns the bound on the pause at the end of a first copy.
+func (v *VM) MaxPause() time.Duration { return time.Duration(v.maxPause.Load()) }
+
+// BeforeLoad returns no preparation, as QEMU does for the machine type pc.
+func (v *VM) BeforeLoad(context.Context) (func(context.Context) error, error) { return nil, nil }
 
 // Processor returns the VM's processor; see SetProcessor.
 func (v *VM) Processor(context.Context) (qmp.Processor, error) {
