@@ -41,11 +41,6 @@ type rounds struct {
 	probed  uint64 // the same at the last round that began early in its checkpoint
 }
 
-// roundObserver is a [Memory] that wants to know how many pages each round has found.
-type roundObserver interface {
-	ObserveRound(offered, found int)
-}
-
 // isProbeDue reports whether a checkpoint that begins after so many bytes on the wire has to try
 // digests.
 func (r *rounds) isProbeDue(wire uint64) bool { return r.offerer != nil && wire >= r.probed+probeEvery }
@@ -128,9 +123,7 @@ func (l *roundLink) Report(o differ.Outcome) {
 	l.inRound.Store(false)
 	l.track.sawEqual(uint64(o.Saved) * pageSize)
 	l.rounds.judge(o.Offered, o.Found)
-	if observer, ok := l.opt.Memory.(roundObserver); ok {
-		observer.ObserveRound(o.Offered, o.Saved)
-	}
+	l.opt.Memory.ObserveRound(o.Offered, o.Saved)
 }
 
 // awaitAnswer waits for the other relay. QEMU's stream stands still meanwhile, as in a write that

@@ -24,11 +24,11 @@ type twinMemory struct {
 	reading chan struct{} // if not nil, each read waits for it twice
 }
 
-func (m twinMemory) Name() string                      { return "pc.ram" }
-func (m twinMemory) Size() int64                       { return int64(len(m.pages)) * pageSize }
-func (m twinMemory) Close() error                      { return nil }
-func (m twinMemory) ReadAt([]byte, int64) (int, error) { return 0, io.EOF }
-func (m twinMemory) Touched() ([]uint64, error)        { return make([]uint64, len(m.pages)/64), nil }
+func (m twinMemory) Name() string               { return "pc.ram" }
+func (m twinMemory) Size() int64                { return int64(len(m.pages)) * pageSize }
+func (m twinMemory) Close() error               { return nil }
+func (m twinMemory) ObserveRound(int, int)      {}
+func (m twinMemory) Touched() ([]uint64, error) { return make([]uint64, len(m.pages)/64), nil }
 
 func (m twinMemory) Gather(dst []byte, offsets []int64) error {
 	if m.reading != nil {
