@@ -15,15 +15,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Foreign says how a running VM that colod did not start is reached.
+// Foreign says how a running VM that colod did not start is reached. It is stored as JSON.
 type Foreign struct {
-	Name    string // pair's name
-	Monitor string // QMP socket on which QEMU itself listens, and which nobody else uses
-	OOB     string // a second one, for emergencies; empty: the first has to do
-	Log     string // file with QEMU's messages; empty: unknown
-	Tap     string // the guest's
+	Name    string `json:"Name"`    // pair's name
+	Monitor string `json:"Monitor"` // QMP socket on which QEMU itself listens, and which nobody else uses
+	OOB     string `json:"OOB"`     // a second one, for emergencies; empty: the first has to do
+	Log     string `json:"Log"`     // file with QEMU's messages; empty: unknown
+	Tap     string `json:"Tap"`     // the guest's
 	// MoreTaps are those of further network cards, in the order of the pair's configuration.
-	MoreTaps []string `json:",omitempty"`
+	MoreTaps []string `json:"MoreTaps,omitempty"`
 }
 
 // Taps are the taps of all network cards.
@@ -46,7 +46,7 @@ func Claim(ctx context.Context, runDir string, f Foreign) (*VM, error) {
 	if err != nil {
 		return fail(err)
 	}
-	reg := registry{Format: 1, Name: f.Name, Boot: boot, QMP: f.Monitor, OOB: f.OOB, Log: f.Log, Tap: f.Tap, MoreTaps: f.MoreTaps}
+	reg := registry{Format: registryFormat, Name: f.Name, Boot: boot, QMP: f.Monitor, OOB: f.OOB, Log: f.Log, Tap: f.Tap, MoreTaps: f.MoreTaps}
 	v, err := attach(ctx, VMConfig{Name: f.Name, RunDir: runDir, Tap: f.Tap}, reg, nil, nil)
 	if err != nil {
 		return fail(err)
@@ -88,16 +88,16 @@ func RegisteredTaps(runDir string) (taps []string, alive bool) {
 	return append([]string{r.Tap}, r.MoreTaps...), r.alive()
 }
 
-// Process is what the kernel says of a VM's process.
+// Process is what the kernel says of a VM's process. It is stored as JSON.
 type Process struct {
-	PID   int
-	Start uint64   // clock ticks from boot, which with the boot makes the number unique
-	Boot  string   // the boot's identity
-	Args  []string // command line, program first; empty if it cannot be read
-	Env   []string // environment at its start; nil if it cannot be read
-	Taps  []string // taps that it has open, sorted; nil if its descriptors cannot be seen
-	VHost bool     // it has vhost-net open
-	Deny  []string // what this process may not do to it, in words
+	PID   int      `json:"PID"`
+	Start uint64   `json:"Start"` // clock ticks from boot, which with the boot makes the number unique
+	Boot  string   `json:"Boot"`  // the boot's identity
+	Args  []string `json:"Args"`  // command line, program first; empty if it cannot be read
+	Env   []string `json:"Env"`   // environment at its start; nil if it cannot be read
+	Taps  []string `json:"Taps"`  // taps that it has open, sorted; nil if its descriptors cannot be seen
+	VHost bool     `json:"VHost"` // it has vhost-net open
+	Deny  []string `json:"Deny"`  // what this process may not do to it, in words
 }
 
 // Process looks at the VM's process.

@@ -229,7 +229,7 @@ func start(cfg *VMConfig, incoming bool) (registry, *process, error) {
 	}
 	cfg.key = newKey()
 	reg := registry{
-		Format: 1, Name: cfg.Name, Boot: boot, QMP: cfg.socket(FileQMP), OOB: cfg.socket(FileOOB), Log: filepath.Join(cfg.RunDir, FileLog), Tap: cfg.Tap,
+		Format: registryFormat, Name: cfg.Name, Boot: boot, QMP: cfg.socket(FileQMP), OOB: cfg.socket(FileOOB), Log: filepath.Join(cfg.RunDir, FileLog), Tap: cfg.Tap,
 		Accel: cfg.Accel.String(), Incoming: incoming, Args: append([]string{bin}, cfg.args(incoming)...), Launched: time.Now(), Key: cfg.key,
 	}
 	reg.Args = append(reg.Args, cfg.sandboxArgs(bin, reg.Args)...)

@@ -20,7 +20,7 @@ import (
 // registry is the file that lets a restarted colod find its VM again. It is a hint: the process
 // must still have the start time written here, and answer on the socket, to be adopted.
 type registry struct {
-	Format   int       `json:"format"` // 1
+	Format   int       `json:"format"` // registryFormat
 	Name     string    `json:"name"`
 	PID      int       `json:"pid"` // 0: written before the start, the start was not completed
 	Start    uint64    `json:"start_ticks"`
@@ -39,6 +39,8 @@ type registry struct {
 
 	found bool // the file does not have PID and Start: they were looked up
 }
+
+const registryFormat = 1
 
 // write replaces the file in one step; after a crash there is the old or the new one, whole.
 func (r *registry) write(dir string) error {
@@ -62,8 +64,8 @@ func readRegistry(dir string) (registry, error) {
 	if err := json.Unmarshal(b, &r); err != nil {
 		return r, fmt.Errorf("read VM registry %s: %w", path, err)
 	}
-	if r.Format != 1 {
-		return r, fmt.Errorf("read VM registry %s: format %d, this colod knows 1", path, r.Format)
+	if r.Format != registryFormat {
+		return r, fmt.Errorf("read VM registry %s: format %d, this colod knows %d", path, r.Format, registryFormat)
 	}
 	if r.PID == 0 {
 		r.find()

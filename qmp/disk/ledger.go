@@ -19,7 +19,7 @@ import (
 // Ledger is what this node knows of the worth of its images. It is one small file in the layout's
 // directory; where there is none the images are taken as they are.
 type Ledger struct {
-	Format int `json:"format"` // 1
+	Format int `json:"format"` // ledgerFormat
 	// Base is the last session in which these images were made equal to the speaker's and followed
 	// its writes; Boot is the host's boot in which that was: after another one, writes that were in
 	// memory only are missing.
@@ -53,7 +53,10 @@ type Ledger struct {
 	Unchecked bool `json:"unchecked,omitempty"`
 }
 
-const ledgerFile = "ledger.json"
+const (
+	ledgerFile   = "ledger.json"
+	ledgerFormat = 1
+)
 
 func (l *Layout) ledgerPath() string { return filepath.Join(l.Dir, ledgerFile) }
 
@@ -62,7 +65,7 @@ func (l *Layout) Ledger() (Ledger, error) {
 	if g := l.unsaved.Load(); g != nil {
 		return *g, nil
 	}
-	g := Ledger{Format: 1}
+	g := Ledger{Format: ledgerFormat}
 	b, err := os.ReadFile(l.ledgerPath())
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -73,11 +76,11 @@ func (l *Layout) Ledger() (Ledger, error) {
 		return g, fmt.Errorf("read ledger of disks: %w", err)
 	}
 	g.Format = 0
-	if err = json.Unmarshal(b, &g); err == nil && g.Format != 1 {
-		err = fmt.Errorf("format %d, this colod knows 1", g.Format)
+	if err = json.Unmarshal(b, &g); err == nil && g.Format != ledgerFormat {
+		err = fmt.Errorf("format %d, this colod knows %d", g.Format, ledgerFormat)
 	}
 	if err != nil {
-		return Ledger{Format: 1}, fmt.Errorf("%w: %s: %w", ErrLedger, l.ledgerPath(), err)
+		return Ledger{Format: ledgerFormat}, fmt.Errorf("%w: %s: %w", ErrLedger, l.ledgerPath(), err)
 	}
 	return g, nil
 }
@@ -168,10 +171,9 @@ type Offer struct {
 	// Given is the session that gave the guest to the speaker, if these images have only been
 	// written by it since; "" if not.
 	Given string `json:"given,omitempty"`
-	// Digests is how the node can tell its images from others: [Digests]. Whoever knows it compares
-	// whatever they hold.
+	// Digests names how the host compares its images with others. It is always [Digests].
 	Digests string `json:"digests,omitempty"`
-	// Saves: the node keeps snapshots.
+	// Saves says that the host keeps snapshots. It is always true.
 	Saves bool `json:"saves,omitempty"`
 	// Sizes are those of all disks in bytes; nil: as configured.
 	Sizes []int64 `json:"sizes,omitempty"`

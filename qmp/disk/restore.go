@@ -106,7 +106,7 @@ func (l *Layout) PrepareRestore(ctx context.Context, name string, disks []SavedD
 			return nil, fmt.Errorf("receive disk %d: %w", disks[n].Disk, err)
 		}
 	}
-	r := &Rollback{Format: 1, To: name, Kept: kept, Stage: RollbackReady, Restores: true, Variables: variables}
+	r := &Rollback{Format: rollbackFormat, To: name, Kept: kept, Stage: RollbackReady, Restores: true, Variables: variables}
 	return l.prepareCopies(ctx, r, received, from, progress)
 }
 

@@ -22,20 +22,22 @@ import (
 
 // Rollback is one that is not finished.
 type Rollback struct {
-	Format int          `json:"format"` // 1
+	Format int          `json:"format"` // rollbackFormat
 	To     string       `json:"to"`     // name of the snapshot
 	Kept   Saved        `json:"kept"`   // what becomes of the present images
 	Stage  string       `json:"stage"`
 	Moves  []ImageMoves `json:"moves"`
 	// Loads: the guest is to go on with the memory of the snapshot when it is started.
 	Loads bool `json:"loads,omitempty"`
-	// Wished: a stored wish says whether it is still wanted. That of an earlier release is wanted
-	// until it is finished.
+	// Wished: a stored wish says whether it is still wanted. A rollback without Wished is
+	// wanted until it is finished.
 	Wished bool `json:"wished,omitempty"`
 	// Restores: the content is that of a backup, which To names.
 	Restores  bool       `json:"restores,omitempty"`
 	Variables *Variables `json:"variables,omitempty"` // nil: the guest keeps its own
 }
+
+const rollbackFormat = 1
 
 // Stages of a rollback.
 const (
@@ -64,8 +66,8 @@ func (l *Layout) Unfinished() (*Rollback, error) {
 	if err == nil {
 		err = json.Unmarshal(b, r)
 	}
-	if err == nil && r.Format != 1 {
-		err = fmt.Errorf("format %d, this colod knows 1", r.Format)
+	if err == nil && r.Format != rollbackFormat {
+		err = fmt.Errorf("format %d, this colod knows %d", r.Format, rollbackFormat)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read %s, which describes a rollback that is not finished: %w", l.rollbackPath(), err)
@@ -93,7 +95,7 @@ func (l *Layout) PrepareRollback(ctx context.Context, to *Saved, kept Saved, pro
 	if err != nil {
 		return nil, err
 	}
-	r = &Rollback{Format: 1, To: to.Name, Kept: kept, Stage: RollbackReady, Loads: to.Memory != nil}
+	r = &Rollback{Format: rollbackFormat, To: to.Name, Kept: kept, Stage: RollbackReady, Loads: to.Memory != nil}
 	if r.Variables, err = l.keptVariables(to); err != nil {
 		return nil, err
 	}

@@ -26,9 +26,12 @@ import (
 // that have one belong to a snapshot that is listed and can be deleted, if only some of its images
 // are there.
 
+// SavedFormat is the version of a snapshot's description.
+const SavedFormat = 1
+
 // Saved describes a saved snapshot.
 type Saved struct {
-	Format int          `json:"format"` // 1
+	Format int          `json:"format"` // SavedFormat
 	ID     string       `json:"id"`     // the same on all nodes
 	Name   string       `json:"name"`
 	Time   time.Time    `json:"time"`           // that the disks are of
@@ -37,7 +40,7 @@ type Saved struct {
 	Disks  []SavedDisk  `json:"disks"`
 	Memory *SavedMemory `json:"memory,omitempty"` // of the same moment; nil: it was not saved
 	Nodes  []string     `json:"nodes,omitempty"`  // other nodes that have it, as far as is known here
-	VM     string       `json:"vm,omitempty"`     // ID of the VM; earlier releases write none
+	VM     string       `json:"vm,omitempty"`     // ID of the VM; without one, Time tells whose it is
 	// Deleted: it is only known that it was deleted, for nodes that do not know it yet.
 	Deleted bool `json:"deleted,omitempty"`
 }
@@ -151,7 +154,7 @@ func (l *Layout) followDisks(s *Saved) {
 
 // ValidSaved refuses a description that leads to files other than a snapshot's.
 func (l *Layout) ValidSaved(s *Saved) error {
-	if s.Format != 1 || !savedName.MatchString(s.Name) || !savedName.MatchString(s.ID) {
+	if s.Format != SavedFormat || !savedName.MatchString(s.Name) || !savedName.MatchString(s.ID) {
 		return fmt.Errorf("format %d, name %q, ID %q: this colod cannot read that", s.Format, s.Name, s.ID)
 	}
 	for i, d := range s.Parts() {
@@ -397,15 +400,6 @@ func (l *Layout) Delete(s Saved) error {
 	os.Remove(l.keptVariablesPath(&s)) // most have none
 	s.Deleted, s.Disks, s.Memory, s.Nodes, s.Note = true, nil, nil, nil, ""
 	return l.Describe(&s)
-}
-
-// DeleteID removes the snapshot with the ID of s from this node, whatever it has of it.
-func (l *Layout) DeleteID(s *Saved) error {
-	all, err := l.Saved()
-	if i := slices.IndexFunc(all, func(mine Saved) bool { return mine.ID == s.ID }); i >= 0 {
-		return l.Delete(all[i])
-	}
-	return err
 }
 
 // conversion is an image that is copied, perhaps into another format.
