@@ -6,7 +6,6 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/statefile"
-	"colod/internal/vmid"
 )
 
 // This file remembers how the VM's last regular backup has ended, also across a restart of colod. A
@@ -18,21 +17,14 @@ const outcomeKind = "colod-backup-outcome-1"
 // may belong to a deleted VM of the same name.
 type savedOutcome struct {
 	api.BackupOutcome
-	VM string `json:"vm,omitempty"` // the VM's ID; earlier releases write none
-}
-
-func (k *Backups) identify() *vmid.VMIdentity {
-	if k.Identity == nil {
-		return nil
-	}
-	return k.Identity()
+	VM string `json:"vm,omitempty"` // the VM's ID; an outcome without one is judged by its time
 }
 
 // NoteOutcome stores how a regular backup has ended, for the status and for notifications.
 func (k *Backups) NoteOutcome(o api.BackupOutcome) {
 	k.noting.Lock()
 	defer k.noting.Unlock()
-	saved := &savedOutcome{o, k.identify().String()}
+	saved := &savedOutcome{o, k.Identity().String()}
 	if o.Error != "" {
 		k.Log.Error().Str("error", o.Error).Msg("a regular backup has failed")
 	}
@@ -56,7 +48,7 @@ func (k *Backups) LoadOutcome() {
 // Outcome returns the outcome of the VM's last regular backup that this host knows of; nil if there
 // was none.
 func (k *Backups) Outcome() *api.BackupOutcome {
-	if o := k.outcome.Load(); o != nil && !k.identify().Disowns(o.VM, o.Time) {
+	if o := k.outcome.Load(); o != nil && !k.Identity().Disowns(o.VM, o.Time) {
 		return &o.BackupOutcome
 	}
 	return nil

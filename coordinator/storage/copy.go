@@ -25,7 +25,7 @@ import (
 // A copy sends as little as it can prove to be enough:
 //   - only the changes, if QEMU's bitmaps have recorded every write since the images were equal;
 //   - else what differs by digests, within the regions that the trails leave open (trail.go);
-//   - else what differs by digests anywhere, or everything if the other host offers no digests.
+//   - else what differs by digests anywhere.
 //
 // The terms of this file:
 //   - The "talk" is the hosts' exchange of messages about their images (link.go).
@@ -141,8 +141,6 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 			return err
 		}
 	}
-	s.digests.Store(talk.offer.Digests == disk.Digests)
-	s.saves.Store(talk.offer.Saves)
 	stream, err := disk.NewPrimaryStream(k.sock(s), s.connectData, func(err error) { k.streamEnded(t.VM, err) })
 	if err != nil {
 		return err
@@ -150,7 +148,7 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 	s.Carry(stream)
 	var compare *disk.Compare
 	var changes *disk.Changes
-	if since == "" && talk.offer.Digests == disk.Digests {
+	if since == "" {
 		conn, err := s.connect(ctx, forSums)
 		if err != nil {
 			return err
@@ -161,9 +159,7 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 	}
 	writeOut := func() { // only saves time; later flushes report any error
 		awaitSync := k.beginSync()
-		if talk.rounds {
-			_ = s.sendRound(ctx, 0)
-		}
+		_ = s.sendRound(ctx, 0)
 		_ = awaitSync(ctx)
 	}
 	k.mayFilterWrites.Store(true)
@@ -214,7 +210,7 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 	if err := errors.Join(k.layout.Committed(), k.layout.Copied()); err != nil {
 		k.Log.Warn().Err(err).Msg("cannot save that the disks are complete")
 	}
-	k.limitPrimaryWrites(s, t.VM, talk.rounds)
+	k.limitPrimaryWrites(s, t.VM)
 	k.Go(k.Book.Measure)
 	k.learn(func(f *findings) { f.Origin = talk.origin })
 	// If only some regions were compared, damage elsewhere would have gone unnoticed, so note that
@@ -234,9 +230,7 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 	k.copied.Store(&api.DiskCopied{Bytes: st.Out, Took: took.Milliseconds(), Changes: done.Changed, Compared: done.Compared, Partly: done.Partly, Read: uint64(done.Read) + st.Out})
 	k.Log.Info().Dur("took_ms", took).Uint64("bytes", st.Out).Bool("changes_only", done.Changed).Bool("compared", done.Compared).
 		Bool("partly", done.Partly).Int64("compared_bytes", done.Read).Msg("disks copied; each write now goes to both images")
-	if !talk.rounds { // the other host runs an earlier release
-		k.Go(func() { k.renewBitmaps(s, q) })
-	} else if err := k.logActivity(ctx, t, q, s); err != nil && ctx.Err() == nil {
+	if err := k.logActivity(ctx, t, q, s); err != nil && ctx.Err() == nil {
 		fallback.NoWriteLog.Report(s.Ctx, err.Error())
 		k.Go(func() { k.renewBitmaps(s, q) })
 	}
@@ -413,9 +407,8 @@ func (k *Disks) endOrphanedLog(t platform.Turn) {
 
 // Close is called when colod ends and leaves QEMU running. k may be nil. Close takes the
 // replication out of QEMU, because the VM could not write without the activity log, which ends with
-// colod. Also, the next colod may be of an earlier release. That release could neither remove the
-// block node "gate", through which the VM's writes pass (qmp/disk/gate.go), nor let writes continue
-// that were held to bound the overlays (flow.go).
+// colod. Close also lets writes continue that were held to bound the overlays (flow.go), because
+// nothing else would end that hold while colod does not run.
 func (k *Disks) Close(t platform.Turn) {
 	if q, err := t.VM.QMP(); err == nil && k.Replicates() {
 		k.endHold(context.Background(), q)

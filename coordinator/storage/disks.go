@@ -65,7 +65,7 @@ type Options struct {
 	Loop func(func(*pair.Machine)) // runs a function on the pair machine's goroutine
 	Say  func(string)              // adds an event for the operator
 
-	Identity func() *vmid.VMIdentity // returns the VM's identity; it may be nil, or return nil
+	Identity func() *vmid.VMIdentity // returns the VM's identity, or nil while it is not known
 
 	History identity.History // of the disks here, as it was saved
 	// Publish is given the records of the images when they change; it may be nil.
@@ -73,7 +73,7 @@ type Options struct {
 
 	Enlarging func() // is called before the disks of a running VM grow
 
-	// IsPauseLong reports whether pauses are beyond checkpoint.max_pause anyway; it may be nil.
+	// IsPauseLong reports whether pauses are beyond checkpoint.max_pause anyway.
 	IsPauseLong func() bool
 }
 

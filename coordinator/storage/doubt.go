@@ -46,8 +46,8 @@ func (k *Disks) doubtImages() error {
 	return nil
 }
 
-// noteUnchecked notes a second time, outside the images' records, that those have a gap. Release
-// 0011e8a6 reads only this note.
+// noteUnchecked notes in the ledger that the images' records have a gap, and reports that once. The
+// note lasts until another host has a whole copy, or an operator ends the doubt.
 func (k *Disks) noteUnchecked() error {
 	k.forgetOrigin() // so that an operator's repair ends the doubt
 	if k.layout.Unchecked() {

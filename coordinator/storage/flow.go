@@ -104,9 +104,8 @@ func (k *Disks) endHold(ctx context.Context, q disk.QMP) {
 
 // limitPrimaryWrites is limitWrites for the primary's host. It also asks for a checkpoint whenever
 // the secondary's overlays are large enough. Before that, it has both hosts write their images out,
-// so that the checkpoint's pause is short. That needs answersRounds: the other host flushes on
-// request, which an earlier release does not.
-func (k *Disks) limitPrimaryWrites(s *Session, vm *platform.Running, answersRounds bool) {
+// so that the checkpoint's pause is short.
+func (k *Disks) limitPrimaryWrites(s *Session, vm *platform.Running) {
 	due := make(chan struct{}, 1)
 	k.limitWrites(s, func() {
 		select {
@@ -125,7 +124,7 @@ func (k *Disks) limitPrimaryWrites(s *Session, vm *platform.Running, answersRoun
 				return
 			}
 			err := k.stepper(vm)(ctx, func(ctx context.Context, q disk.QMP) error {
-				if !answersRounds || !s.flow.IsDue() {
+				if !s.flow.IsDue() {
 					return nil
 				}
 				return k.settleWrites(ctx, s, q)

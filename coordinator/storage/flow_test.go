@@ -83,7 +83,7 @@ func TestNoHoldAfterTheCut(t *testing.T) {
 	}
 }
 
-// The next colod may be of a release that knows no hold.
+// Nothing would end the hold while colod does not run.
 func TestNoHoldOutlivesColod(t *testing.T) {
 	n := newTrailNode(t)
 	limits, _ := followCopy(t, n)

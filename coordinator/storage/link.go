@@ -35,9 +35,9 @@ import (
 const (
 	forTalk  byte = 'T' // the talk: messages of the two hosts about their images
 	forData  byte = 'D' // one NBD connection
-	forSums  byte = 'S' // digests of what the images hold; only to a host that offers them
+	forSums  byte = 'S' // digests of what the images hold
 	forSaved byte = 'P' // one request about the VM's snapshots
-	forRound byte = 'R' // one request to flush the images; only to a host that knows rounds
+	forRound byte = 'R' // one request to flush the images
 )
 
 // Serve serves a connection that the session's other host has made, on the connection's goroutine.
@@ -86,7 +86,7 @@ type word struct {
 	Done  bool   `json:"done,omitempty"`  // secondary: the message is carried out and noted
 	Error string `json:"error,omitempty"` // secondary: why it cannot carry the message out
 
-	// Rounds is sent by the secondary, with the offer: it answers forRound.
+	// Rounds is sent by the secondary, with the offer, and is always true: it answers forRound.
 	Rounds   bool        `json:"rounds,omitempty"`
 	Trail    *disk.Trail `json:"trail,omitempty"`     // secondary, with the offer
 	WantsLog bool        `json:"wants_log,omitempty"` // primary, with Copy: send Activity
@@ -128,7 +128,6 @@ type talker struct {
 	keep   bool       // the other host is to keep its former images for longer than the copy takes
 	origin origin     // the origin that the other host is to inherit
 
-	rounds   bool              // the other host knows rounds; set by listen
 	trail    *disk.Trail       // of its images; set by listen
 	written  int64             // the field Written of that trail; set by listen
 	activity []byte            // its activity log; set by begin, or by listen for a crosscheck
@@ -192,7 +191,7 @@ func (t *talker) listen() error {
 	if w.Offer == nil {
 		return errors.New("the other host did not describe its images")
 	}
-	t.offer, t.rounds, t.trail, t.written = *w.Offer, w.Rounds, w.Trail, w.Written
+	t.offer, t.trail, t.written = *w.Offer, w.Trail, w.Written
 	t.terms, t.activity = w.Crosscheck, w.Activity
 	return nil
 }

@@ -13,6 +13,8 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
+	"colod/internal/site/identity"
+	"colod/internal/vmid"
 	"colod/qmp/disk"
 	"colod/qmp/qmptest"
 )
@@ -53,6 +55,7 @@ func (p *testPair) options(t *testing.T, cfg *config.Pair, stateDir string) Opti
 			p.posted = append(p.posted, ev)
 		},
 		Loop: func(fn func(*pair.Machine)) { fn(p.machine) }, Say: func(string) {}, Enlarging: func() {},
+		Identity: func() *vmid.VMIdentity { return nil }, Publish: func(*identity.Images) {}, IsPauseLong: func() bool { return false },
 	}
 }
 

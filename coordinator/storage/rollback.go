@@ -107,7 +107,7 @@ func (r *Requests) replaceDisks(ctx context.Context, tell func(api.SnapshotProgr
 		return nil, errors.Join(err, errors.New("an earlier rollback is not finished: see colod status"))
 	}
 	now := time.Now()
-	kept := disk.Saved{Format: 1, ID: rand.Text(), VM: r.identify().String(), Name: r.nameOf(now, disk.ReplacedPrefix), Time: now}
+	kept := disk.Saved{Format: disk.SavedFormat, ID: rand.Text(), VM: r.Identity().String(), Name: r.nameOf(now, disk.ReplacedPrefix), Time: now}
 	if err := r.layout.MayBeNamed(kept.Name); err != nil {
 		return nil, err
 	}
@@ -207,7 +207,6 @@ func (r *Requests) setBack(ctx context.Context, back *disk.Rollback, tell func(a
 	// Much may have changed while the snapshot was copied.
 	err = r.checkStart(ctx)
 	if err == nil {
-		r.announceEnd(ctx)
 		r.rollback.begin(back)
 		err = r.StoreWish(ctx, wish, func(m *pair.Machine) error {
 			wasRunning = m.HasVM()
@@ -222,21 +221,6 @@ func (r *Requests) setBack(ctx context.Context, back *disk.Rollback, tell func(a
 		killed = ""
 	}
 	return killed, err
-}
-
-// announceEnd informs the other host of a protected VM that a start follows the shutdown. It uses
-// the message of the releases that do not know wishes.
-func (r *Requests) announceEnd(ctx context.Context) {
-	s := r.findProtectedSession()
-	if s == nil || !s.saves.Load() {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
-	defer cancel()
-	// An earlier release does not know this request.
-	if _, err := r.askSaved(ctx, s, savedRequest{Op: "restart"}, nil); err != nil {
-		r.Log.Debug().Err(err).Msg("the other host does not know that the VM is to be started again after its shutdown")
-	}
 }
 
 // checkMayEnd returns why the VM must not be shut down for a rollback on this host. The VM has to
@@ -391,7 +375,7 @@ func (r *Requests) resumeRollback() {
 		return
 	}
 	r.rollback.busy.Store(true)
-	isOfEarlierRelease, isDone, loadsMemory := !back.Wished, back.Stage == disk.RollbackDone, back.Loads
+	lacksWish, isDone, loadsMemory := !back.Wished, back.Stage == disk.RollbackDone, back.Loads
 	r.rollback.begin(back)
 	r.Go(func() {
 		defer r.saving.Unlock()
@@ -408,9 +392,9 @@ func (r *Requests) resumeRollback() {
 			}
 		}
 		rec := r.Record()
-		// An earlier release has stored no wish, only the rollback's file. A wish is made for it if
+		// A rollback's file without Wished has no stored wish beside it. A wish is made for it if
 		// the VM is still this host's, and is either off, or was running with its old images.
-		needsWish := isOfEarlierRelease && rec.Speaker == r.Node && (rec.Ended || r.ranOn && !isDone)
+		needsWish := lacksWish && rec.Speaker == r.Node && (rec.Ended || r.ranOn && !isDone)
 		if needsWish {
 			report(r.StoreWish(r.Ctx, r.wishFor(back), func(*pair.Machine) error { return nil }))
 		}

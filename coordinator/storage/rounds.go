@@ -204,7 +204,7 @@ func (s *Session) askSecondary(ctx context.Context, request word) error {
 }
 
 // noteClock updates the lead of this host's clock over the other host's. sent is the time at which
-// that host has sent a message; an earlier release sends 0.
+// that host has sent a message, or 0 if the message has no time.
 func (s *Session) noteClock(sent int64) {
 	if sent != 0 {
 		s.lead.Store(new(time.Now().UnixNano() - sent))

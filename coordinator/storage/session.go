@@ -46,8 +46,6 @@ type Session struct {
 	Given     atomic.Bool // a switchover moves the VM, and the primary is paused
 
 	replicas atomic.Bool // the other host's images take part in every write of this session
-	digests  atomic.Bool // the other host can compare its images with others
-	saves    atomic.Bool // the other host keeps snapshots
 	sharing  atomic.Bool // the other host's snapshots are being made the same as those here
 	isShared atomic.Bool // they have been made the same in this session
 	// faulted says that an image here has failed a request, or the activity log has: no more

@@ -13,9 +13,6 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/coordinator/internal/restart"
-	"colod/coordinator/internal/settings"
-	"colod/coordinator/pair"
 	"colod/internal/util/sparse"
 	"colod/internal/util/termsafe"
 	"colod/qmp/disk"
@@ -30,10 +27,9 @@ import (
 // other host. "Former" images are those that a host has renamed to make way for a copy of the
 // disks. After a rollback they stay until that host has the snapshot of the replaced disks.
 //
-// A session is one period of replication with the other host (session.go). Its field saves says
-// that the other host's colod supports snapshots. The lock "saving" admits one operation on the
-// VM's snapshots at a time. A snapshot is "needed" if another VM depends on one of its images
-// (needed.go).
+// A session is one period of replication with the other host (session.go). The lock "saving"
+// admits one operation on the VM's snapshots at a time. A snapshot is "needed" if another VM
+// depends on one of its images (needed.go).
 
 // savedRequest is what the primary's host asks of the other one.
 type savedRequest struct {
@@ -70,9 +66,6 @@ func (r *Requests) share(ctx context.Context, tell func(api.SnapshotProgress)) e
 	s := r.findProtectedSession()
 	if s == nil {
 		return errors.New("the VM is not protected")
-	}
-	if !s.saves.Load() {
-		return fmt.Errorf("colod on host %s does not support snapshots: upgrade it", s.With)
 	}
 	mine, err := r.layout.Saved()
 	if err != nil {
@@ -276,14 +269,9 @@ func (k *Disks) answerSaved(ctx context.Context, conn net.Conn, s *Session) erro
 		return answer(k.savedHere())
 	case "same": // both hosts have the same snapshots, so the former images may go
 		return answer(nil, k.Book.DropFormer())
-	// The VM is shut down for a rollback, and is to start again. That is stored as a wish: a
-	// request for a restart (package restart). A primary of this release sends its own wish too,
-	// which has a higher revision and so replaces this one.
+	// A primary's host may announce that a start follows the shutdown for a rollback. There is
+	// nothing to do, because that host's status brings the stored request (package restart).
 	case "restart":
-		k.Loop(func(m *pair.Machine) {
-			w := restart.Wish{Rev: 1, Stage: restart.Await, Generation: m.Record().Generation, Why: restart.Restart, Grace: settings.ReadLive(k.Ctx, k.Pair).VM.Grace.D()}
-			k.Post(pair.Wished{View: restart.View{Wish: w}})
-		})
 		return answer(nil, nil)
 	}
 	if req.Saved == nil {
@@ -382,7 +370,7 @@ const shareEvery = 10 * time.Second
 
 // ShareLater tries to have the same snapshots on both hosts until that is so, or the session ends.
 func (r *Requests) ShareLater(s *Session) {
-	if s == nil || !s.saves.Load() || !s.sharing.CompareAndSwap(false, true) {
+	if s == nil || !r.Replicates() || !s.sharing.CompareAndSwap(false, true) {
 		return
 	}
 	defer s.sharing.Store(false)

@@ -34,8 +34,7 @@ func (k *Disks) Sizes() []int64 {
 // images while these grow (qmp/disk/enlarge.go). If they cannot be moved back, the VM stays paused
 // (disk.ErrPaused), and SettleLater keeps trying.
 func (k *Disks) enlarge(ctx context.Context, vm *platform.Running, q *qmp.Monitor, sizes []int64) ([]disk.Grown, error) {
-	// There are no sizes if an operator has asked for the enlargement. An earlier release on the
-	// other host sends none either, but it has agreed to the configuration.
+	// There are no sizes if an operator has asked for the enlargement.
 	if sizes == nil {
 		sizes = k.layout.Configured()
 	}
@@ -44,7 +43,7 @@ func (k *Disks) enlarge(ctx context.Context, vm *platform.Running, q *qmp.Monito
 		vm.Aside() // the short pause that follows is not reported to the pair machine
 	})
 	for _, g := range grown {
-		// Released scripts look for these words in colod events.
+		// Scripts look for these words in colod events.
 		k.Say(fmt.Sprintf("disk %d of the running guest was enlarged from %s to %s", g.Disk, config.Size(g.From), config.Size(g.To)))
 	}
 	if errors.Is(err, disk.ErrPaused) {

@@ -16,7 +16,6 @@ import (
 	"colod/coordinator/platform"
 	"colod/internal/site/health/timeline"
 	"colod/internal/sys/netconn"
-	"colod/internal/vmid"
 	"colod/qmp/disk"
 )
 
@@ -67,7 +66,7 @@ func (r *Requests) Snapshots() ([]api.Snapshot, error) {
 	known, err := r.layout.ListSaved(func(err error) {
 		r.Log.Warn().Err(err).Msg("a snapshot is not listed until it is copied from the other host again; its images are kept")
 	})
-	if s := r.findProtectedSession(); err == nil && s != nil && s.saves.Load() && !s.isShared.Load() {
+	if s := r.findProtectedSession(); err == nil && s != nil && !s.isShared.Load() {
 		return r.listUnshared(s, known)
 	}
 	return r.describeAll(known), err
@@ -84,17 +83,10 @@ func (k *Disks) describeAll(known []disk.Saved) []api.Snapshot {
 	return all
 }
 
-func (k *Disks) identify() *vmid.VMIdentity {
-	if k.Identity == nil {
-		return nil
-	}
-	return k.Identity()
-}
-
 // isForeign reports whether a snapshot is of an earlier VM with this name. A deleted snapshot is
 // never foreign, so that its deletion stays known, whichever VM it belonged to.
 func (k *Disks) isForeign(s *disk.Saved) bool {
-	return !s.Deleted && k.identify().Disowns(s.VM, s.Time)
+	return !s.Deleted && k.Identity().Disowns(s.VM, s.Time)
 }
 
 func (k *Disks) describe(s *disk.Saved) api.Snapshot {
@@ -127,7 +119,7 @@ func (r *Requests) Take(ctx context.Context, req api.SnapshotRequest, tell func(
 		return nil, err
 	}
 	defer r.saving.Unlock()
-	s := disk.Saved{Format: 1, ID: rand.Text(), VM: r.identify().String(), Name: cmp.Or(req.Name, r.nameOf(time.Now(), ""))}
+	s := disk.Saved{Format: disk.SavedFormat, ID: rand.Text(), VM: r.Identity().String(), Name: cmp.Or(req.Name, r.nameOf(time.Now(), ""))}
 	if err := r.layout.MayBeNamed(s.Name); err != nil {
 		return nil, err
 	}

@@ -177,7 +177,6 @@ func TestListAsksANewSecondary(t *testing.T) {
 	keep(b, 4, "ours", "a") // another snapshot with that name
 	s, end := newSession("s", "b")
 	defer end()
-	s.saves.Store(true)
 	s.Dial = func(ctx context.Context) (net.Conn, error) {
 		here, there := net.Pipe()
 		go func() { _ = b.Serve(ctx, there, s) }() // a failure shows in the list

@@ -30,9 +30,9 @@ import (
 // image with a later timestamp was written by something else (checkLease).
 
 // openBook reads the records of the images. It is called before this host stores anything else for
-// the VM, because it looks for the directory of the VM's reports. A release that kept no records
-// has left that directory. Without the directory, this host has not had the VM, whatever files are
-// at the paths of its disks.
+// the VM, because it looks for the directory of the VM's reports. That directory also shows
+// that this host has had a VM whose images have no records. Without the directory, this host has
+// not had the VM, whatever files are at the paths of its disks.
 func (k *Disks) openBook() {
 	_, err := os.Stat(filepath.Join(k.StateDir, "reports", k.Pair.Name))
 	k.Book = images.Open(images.Options{

@@ -128,7 +128,7 @@ func TestWorthOfImages(t *testing.T) {
 	write("another backup")
 	worth(pair.Images{Lost: other, Restored: true})
 
-	// After an upgrade from a release that noted nothing, the images are taken as they are.
+	// On a host that has had the VM, images without records are taken as they are.
 	before := func(dirs ...string) {
 		t.Helper()
 		err := os.RemoveAll(state)

@@ -185,8 +185,6 @@ func (r *Requests) verify(ctx context.Context, req api.VerifyRequest, progress *
 		return nil, fmt.Errorf("the VM does not run on host %s; %s", r.Node, state.Describe(why))
 	case state != pair.Protected && state != pair.Checkpointing || s == nil:
 		return nil, fmt.Errorf("the disks of both hosts can only be compared while the VM is protected; %s", state.Describe(why))
-	case !s.digests.Load():
-		return nil, fmt.Errorf("colod on host %s cannot compare disks: upgrade it", s.With)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

@@ -43,8 +43,8 @@ const (
 type Options struct {
 	// MaxPause returns the longest that a checkpoint should take now; 0: any time.
 	MaxPause func() time.Duration
-	// IsPauseLong, if set, reports whether pauses are beyond MaxPause anyway. Due is then called as
-	// without a bound.
+	// IsPauseLong reports whether pauses are beyond MaxPause anyway. Due is then called as without
+	// a bound.
 	IsPauseLong func() bool
 	// WriteOut returns when what was written to the images here is on the disk.
 	WriteOut func()
@@ -190,7 +190,7 @@ func (m *Meter) countChange(c *watchedConn, off, length int64) {
 		return
 	}
 	m.asked = m.overlaid >= limitOverlays(m.opts.MaxPause())
-	if m.asked && m.opts.IsPauseLong != nil && m.opts.IsPauseLong() {
+	if m.asked && m.opts.IsPauseLong() {
 		m.asked = m.overlaid >= limitOverlays(0)
 	}
 	if m.asked {

@@ -57,7 +57,7 @@ func startMeter(t *testing.T, d *slowDisk, maxPause time.Duration) (*Meter, net.
 	conn := m.WatchWrites(d)
 	_, err := conn.Write(make([]byte, 4)) // the client's flags
 	must.OK(t, err)
-	m.Start(Options{MaxPause: func() time.Duration { return maxPause }, WriteOut: d.writeOut, Due: func() { due.Add(1) }})
+	m.Start(Options{MaxPause: func() time.Duration { return maxPause }, IsPauseLong: func() bool { return false }, WriteOut: d.writeOut, Due: func() { due.Add(1) }})
 	t.Cleanup(func() {
 		m.Stop()
 		time.Sleep(24 * time.Hour) // of the test's clock, for the last write-out
@@ -182,7 +182,7 @@ func TestSecondaryMayFollow(t *testing.T) {
 			conn := m.WatchWrites(d)
 			_, err := conn.Write(make([]byte, 4)) // the client's flags
 			must.OK(t, err)
-			m.Start(Options{MaxPause: func() time.Duration { return 100 * time.Millisecond }, WriteOut: func() {}})
+			m.Start(Options{MaxPause: func() time.Duration { return 100 * time.Millisecond }, IsPauseLong: func() bool { return false }, WriteOut: func() {}})
 			for n := range c.writes {
 				sendRequest(t, conn, write, n*c.apart, c.length)
 			}
