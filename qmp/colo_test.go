@@ -319,7 +319,7 @@ func TestLostHeartbeatWaitsForItsOwnResume(t *testing.T) {
 	}
 }
 
-// Earlier releases pause a secondary in epochs; it is the guest now.
+// An adopted secondary may be paused. After the takeover it is the VM, and has to run.
 func TestLostHeartbeatStarts(t *testing.T) {
 	v := scripted(t, `
 		> x-colo-lost-heartbeat

@@ -300,7 +300,7 @@ func (v *VM) Confined() (how, why string) {
 	case !st.Files && !st.Calls && v.reg.Accel == "":
 		return "no", "another program started it"
 	case !st.Files && !st.Calls && v.reg.Key == "":
-		return "no", "an older colod started it; the next start of the VM or a switchover confines it"
+		return "no", "it was started without confinement; the next start of the VM or a switchover confines it"
 	case !st.Files && !st.Calls:
 		return "no", "vm.reach allows it everything, or this host sets another limit for message queues (LimitMSGQUEUE)"
 	case !st.Files:
@@ -311,8 +311,8 @@ func (v *VM) Confined() (how, why string) {
 	return "partly", "this colod filters no system calls on this processor"
 }
 
-// Cell is what the VM's QEMU is kept from. One that an older colod or another program started is in
-// none.
+// Cell is what the VM's QEMU is kept from. An adopted QEMU, or one that another program started,
+// may be in none.
 func (v *VM) Cell() sandbox.State {
 	st, _, err := sandbox.Of(v.proc.pid)
 	if err != nil {

@@ -47,8 +47,8 @@ func (c *VMConfig) consoleOption() string {
 // ErrNoConsole says that a VM's serial port is not colod's.
 var ErrNoConsole = errors.New("this VM was not started by colod, and its serial port leads elsewhere (libvirt: virsh console)")
 
-// OpenConsole makes sure that the guest's first serial port takes input from [FileConsoleIn]. A VM
-// that an older colod started has a port that only writes; it is changed while the guest runs.
+// OpenConsole makes sure that the guest's first serial port takes input from [FileConsoleIn]. An
+// adopted QEMU may have a port that only writes; it is changed while the guest runs.
 func (v *VM) OpenConsole(ctx context.Context) error {
 	dir := v.cfg.RunDir
 	if dir == "" {

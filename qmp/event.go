@@ -12,7 +12,6 @@ const (
 	EventResume    = "RESUME"    // stamped before devices and vCPUs start again
 	EventShutdown  = "SHUTDOWN"  // see [ShutdownReason]
 	EventReset     = "RESET"     // the guest was reset, by itself or by command
-	EventPowerdown = "POWERDOWN" // the guest was asked to power off
 	EventColoExit  = "COLO_EXIT" // see [ColoExit]
 	EventWatchdog  = "WATCHDOG"  // the guest did not feed its watchdog device; data: action
 	EventMigration = "MIGRATION"

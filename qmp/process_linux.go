@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"time"
 
 	"colod/internal/sys/procstat"
 
@@ -24,7 +23,7 @@ type process struct {
 	exited chan struct{}
 
 	mu      sync.Mutex
-	dead    time.Time
+	isDead  bool
 	how     string
 	threads []*os.File // pidfds of threads, see watchThread
 	closed  bool
@@ -125,17 +124,11 @@ func (p *process) forgetThread(f *os.File) {
 func (p *process) lost(how string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.dead.IsZero() {
+	if p.isDead {
 		return
 	}
-	p.dead, p.how = time.Now(), how
+	p.isDead, p.how = true, how
 	close(p.died)
-}
-
-func (p *process) diedAt() time.Time {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.dead
 }
 
 func (p *process) status() string {

@@ -52,8 +52,8 @@ func (v *VM) BeforeLoad(ctx context.Context) (func(context.Context) error, error
 // are.
 //
 // The guest loses the place of its RCRB, until it is reset. That saves the secondary the work of
-// [VM.BeforeLoad], which one of an earlier release does not do. Systems use the RCRB when they
-// start, for the chipset's own watchdog and for interrupts, and both keep their settings.
+// [VM.BeforeLoad]. Systems use the RCRB when they start, for the chipset's own watchdog and for
+// interrupts, and both keep their settings.
 //
 // The guest is paused meanwhile, because it may be using the same two ports; pausing is called
 // right before.

@@ -157,7 +157,7 @@ func TestRealCell(t *testing.T) {
 	}
 }
 
-// TestCellSpec: what arguments, environment and settings of a released configuration open.
+// TestCellSpec: what arguments, environment and settings of a configuration open.
 func TestCellSpec(t *testing.T) {
 	dir := t.TempDir()
 	at := func(name string) string {

@@ -90,7 +90,7 @@ func TestRealConsole(t *testing.T) {
 	}
 }
 
-// TestRealConsoleOfOlder: a VM that an older colod started only prints; it learns to read while it
+// TestRealConsoleOfOlder: the port of an adopted QEMU may only print; it learns to read while it
 // runs.
 func TestRealConsoleOfOlder(t *testing.T) {
 	ctx := testContext(t, time.Minute)

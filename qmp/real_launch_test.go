@@ -80,7 +80,7 @@ func TestRealDeathIsSeenAtOnce(t *testing.T) {
 		start := time.Now()
 		must.OK(t, v.proc.kill())
 		<-v.Died()
-		worst = max(worst, v.DiedAt().Sub(start))
+		worst = max(worst, time.Since(start))
 		<-v.Exited()
 		if s := v.DeathReport(); !strings.Contains(s, "signal: killed") {
 			t.Errorf("death report %q", s)
@@ -172,7 +172,7 @@ func TestRealAdopt(t *testing.T) {
 	start := time.Now()
 	must.OK(t, v.Kill(ctx))
 	<-v.Died()
-	t.Logf("death of an adopted VM seen after %v", v.DiedAt().Sub(start))
+	t.Logf("death of an adopted VM seen after %v", time.Since(start))
 	v.Close()
 
 	// The dead one's directory is stale, and cleaned.

@@ -103,7 +103,7 @@ func TestRealLossesUnderLoad(t *testing.T) {
 		if round%2 == 1 {
 			survivor, lost = p, s
 		}
-		if round%4 == 2 { // as an earlier release does in epochs
+		if round%4 == 2 { // a paused secondary takes over too
 			must.OK(t, s.Stop(ctx))
 		}
 		if round%3 == 0 {

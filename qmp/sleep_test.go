@@ -25,7 +25,7 @@ func TestGuestsCannotSuspend(t *testing.T) {
 		}
 	}
 	if !passing["disable_s3"] || !passing["disable_s4"] {
-		t.Error("a VM that an older colod launched would not fit")
+		t.Error("an adopted QEMU without these arguments would not fit")
 	}
 	if !slices.Equal(SleepArgs("q35"), []string{"-global", "ICH9-LPC.disable_s3=1", "-global", "ICH9-LPC.disable_s4=1"}) {
 		t.Error(SleepArgs("q35"))

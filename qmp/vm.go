@@ -177,9 +177,6 @@ func (v *VM) Died() <-chan struct{} { return v.proc.died }
 // Exited is closed when the process is gone and its memory with it.
 func (v *VM) Exited() <-chan struct{} { return v.proc.exited }
 
-// DiedAt is the time at which Died was closed; zero before.
-func (v *VM) DiedAt() time.Time { return v.proc.diedAt() }
-
 // DeathReport says how the process ended, with the last lines of QEMU's messages: for an operator.
 func (v *VM) DeathReport() string {
 	s := v.proc.status()

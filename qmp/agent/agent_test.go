@@ -39,8 +39,6 @@ func TestCommands(t *testing.T) {
 		switch name {
 		case "guest-ping":
 			return nil, nil
-		case "guest-info":
-			return json.RawMessage(`{"version": "7.2.22", "supported_commands": [{"name": "guest-set-time", "enabled": true}, {"name": "guest-exec", "enabled": false}]}`), nil
 		case "guest-get-time":
 			return time.Now().Add(-behind).UnixNano(), nil
 		case "guest-set-time":
@@ -66,9 +64,6 @@ func TestCommands(t *testing.T) {
 	})
 	ctx := within(t, 20*time.Second)
 	must.OK(t, c.Ping(ctx))
-	if i, err := c.Info(ctx); err != nil || i.Version != "7.2.22" || !i.Can("guest-set-time") || i.Can("guest-exec") || i.Can("guest-file-open") {
-		t.Errorf("info %+v, %v", i, err)
-	}
 	if lag, exact, err := c.Lag(ctx); err != nil || lag+exact < behind || lag-exact > behind {
 		t.Errorf("lag %v within %v, %v; want %v", lag, exact, err, behind)
 	}

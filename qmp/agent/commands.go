@@ -19,29 +19,6 @@ func (c *Client) Ping(ctx context.Context) error {
 	return err
 }
 
-// Info is what the agent says of itself.
-type Info struct {
-	Version  string `json:"version"`
-	Commands []struct {
-		Name    string `json:"name"`
-		Enabled bool   `json:"enabled"`
-	} `json:"supported_commands"`
-}
-
-// Can reports whether the agent carries out a command.
-func (i *Info) Can(name string) bool {
-	for _, c := range i.Commands {
-		if c.Name == name {
-			return c.Enabled
-		}
-	}
-	return false
-}
-
-func (c *Client) Info(ctx context.Context) (i Info, err error) {
-	return i, c.run(ctx, command{name: "guest-info", late: true, result: &i})
-}
-
 // ShutDownWindows has the guest shut itself down if its system is Windows, whose servers ignore the
 // power button while nobody is logged in.
 func (c *Client) ShutDownWindows(ctx context.Context) error {

@@ -26,7 +26,7 @@ import (
 // writes them in a guest, have the same digest with a probability of 2^-116 (NIST SP 800-38D: a
 // block of 2^12 words of 128 bits).
 
-// Digests names this way to compare, for a node that may know others.
+// Digests names this way to compare in an [Offer].
 const Digests = "gcm-64k"
 
 const (

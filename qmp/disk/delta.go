@@ -25,7 +25,7 @@ func nodeSink(i int) string   { return fmt.Sprintf("colod-sink%d", i) }
 func nodeBehind(i int) string { return fmt.Sprintf("colod-behind%d", i) }
 
 // wrapDelta makes the job's target a quorum of one, so that divertJob can add to it. Its child is
-// deleted with it, also by an earlier release.
+// deleted with it.
 func wrapDelta(i int, image obj) obj {
 	image["node-name"] = nodeBehind(i)
 	return obj{"driver": "quorum", "node-name": nodeDelta(i), "discard": "unmap", "vote-threshold": 1, "children": []obj{image}}
@@ -110,7 +110,8 @@ func readPauseCause(ctx context.Context, q QMP, id string) (string, error) {
 }
 
 // divertJob gives an abandoned copy of changes a target that takes everything. If a step fails, the
-// job has to end all the same. It may be paused already, or gone, or that of an earlier release.
+// job has to end all the same. It may be paused already, or gone. In an adopted QEMU, its target
+// may be no quorum.
 func (d delta) divertJob(ctx context.Context, i int) {
 	_ = d.q.Run(ctx, "job-pause", obj{"id": jobDelta(i)}, nil)
 	_ = d.q.Run(ctx, "blockdev-add", obj{"driver": "null-co", "node-name": nodeSink(i), "size": d.layout.size(i)}, nil)

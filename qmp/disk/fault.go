@@ -16,7 +16,6 @@ const (
 	EventIOError   = "BLOCK_IO_ERROR"
 	EventQuorumBad = "QUORUM_REPORT_BAD"
 	EventJobEnded  = "BLOCK_JOB_COMPLETED"
-	EventJobError  = "BLOCK_JOB_ERROR"
 )
 
 // Where says which leg of a replicated disk failed.

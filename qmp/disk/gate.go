@@ -105,7 +105,7 @@ func (l *Layout) addGate(ctx context.Context, q QMP, i int, below string) error 
 // removeGate undoes addGate and takes the traps out. Nothing there is no error.
 func (l *Layout) removeGate(ctx context.Context, q QMP, ns map[string]blockNode, i int) error {
 	if _, there := ns[nodeGate(i)]; there {
-		_ = diskflow.ReleaseCompletions(ctx, q) // the gate of an earlier release has no hold
+		_ = diskflow.ReleaseCompletions(ctx, q) // the gate of an adopted QEMU may have no hold
 		if err := removeOpener(ctx, q, ns, i); err != nil {
 			return err
 		}

@@ -84,8 +84,7 @@ func (l *Layout) HoldWrites(ctx context.Context, q QMP, isHeld bool) error {
 	return l.limitWrites(ctx, q, openLimit)
 }
 
-// EndHold lifts the limit that [Layout.HoldWrites] has left, if there is one. An earlier release
-// would not, and would have the guest take over with it.
+// EndHold lifts the limit that [Layout.HoldWrites] has left, if there is one.
 func (l *Layout) EndHold(ctx context.Context, q QMP) error {
 	type device struct {
 		Inserted struct {

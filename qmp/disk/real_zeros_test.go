@@ -93,8 +93,7 @@ func (x *protection) zeros(command string, pattern byte) {
 	}
 }
 
-// TestRealZerosOneNode: a node that does not free zeros, as one of an earlier release, offers its
-// images in one way only.
+// TestRealZerosOneNode: a node that does not free zeros offers its images in one way only.
 func TestRealZerosOneNode(t *testing.T) {
 	a, b := newHost(t, "a"), newHost(t, "b")
 	a.layout.Disks[0].FreeZeros = true

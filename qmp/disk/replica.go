@@ -59,7 +59,7 @@ func (l *Layout) attach(ctx context.Context, q QMP, s *Sync, i int) error {
 	return q.Run(ctx, "x-blockdev-change", obj{"parent": nodeDisk(i), "node": nodeRemote(i)}, nil)
 }
 
-// detach removes the remote, also that of an earlier release, which is the image itself.
+// detach removes the remote. In an adopted QEMU, the remote may be the other host's image itself.
 func (l *Layout) detach(ctx context.Context, q QMP, i int) error {
 	// QEMU numbers a quorum's children and gives a freed number again: the second one is always
 	// children.1.

@@ -48,8 +48,7 @@ func (l *Layout) offer(ctx context.Context, q QMP, i int) error {
 	return export(nodeBase(i), exportBase(i)) // QEMU replicates only to an image that is exported itself
 }
 
-// zerosAlign is more than a guest writes or trims at once, and less than a first copy of an earlier
-// release does.
+// zerosAlign is more than a guest writes or trims at once.
 const zerosAlign = 2 * maxIO
 
 // StopExport ends the export: the first step of a takeover, before COLO is left. A VM that exports
@@ -74,8 +73,8 @@ func (l *Layout) Flush(ctx context.Context, q QMP) error {
 	if len(all) == 0 {
 		return nil
 	}
-	// Only the files are opened again: QEMU 10 hangs later if the images are, too. The VM of an
-	// earlier release has other nodes, and always flushes.
+	// Only the files are opened again: QEMU 10 hangs later if the images are, too. An adopted
+	// QEMU may lack these block nodes, and then always flushes.
 	if err := q.Run(ctx, "blockdev-reopen", obj{"options": all}, nil); err != nil && !absent(err) {
 		return fmt.Errorf("let the overlays be written out: %w", err)
 	}

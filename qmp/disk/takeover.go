@@ -179,7 +179,7 @@ func (l *Layout) isPending(g Ledger, i int) (bool, error) {
 		return false, nil
 	case g.Pending&(1<<i) != 0:
 		return true, nil
-	case g.Committing: // earlier releases commit all disks
+	case g.Committing: // a ledger without Pending stands for all disks
 		return g.Pending == 0, nil
 	case g.Synced:
 		h, err := readHeader(l.active(i))

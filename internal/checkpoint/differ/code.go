@@ -273,7 +273,7 @@ func NewDecoder(head []byte) (*Decoder, error) {
 func (d *Decoder) Close() { d.pages.release() }
 
 // Body is the length of the body behind a block's head. plain says that the body is what the block
-// stands for, and nothing for Decode.
+// stands for, and nothing for Expand.
 func Body(head []byte) (n int, plain bool, err error) {
 	long := binary.BigEndian.Uint32(head)
 	most := uint32(maxBody)
@@ -306,18 +306,8 @@ func (d *Decoder) unpack(body []byte) ([]byte, error) {
 	return body, nil
 }
 
-// Decode appends what a block stands for to dst.
-func (d *Decoder) Decode(dst, head, body []byte) ([]byte, error) {
-	from := len(dst)
-	dst, err := d.expand(dst, head, body)
-	if err != nil {
-		return dst, err
-	}
-	return dst, checkSum(head, dst[from:])
-}
-
-// Expand and Verify are Decode in two steps, which may run on two cores. Expand puts the block's
-// head and its unchecked bytes into buffer.
+// Expand and Verify decode a block in two steps, which may run on two cores. Expand puts the
+// block's head and its unchecked bytes into buffer.
 func Expand(d *Decoder, buffer, head, body []byte) ([]byte, error) {
 	return d.expand(append(buffer[:0], head...), head, body)
 }
@@ -329,17 +319,10 @@ func Verify(expanded []byte) ([]byte, error) {
 	if binary.BigEndian.Uint32(head)&asIs != 0 {
 		return raw, nil
 	}
-	if err := checkSum(head, raw); err != nil {
-		return nil, err
+	if crc32.Checksum(raw, castagnoli) != binary.BigEndian.Uint32(head[8:]) {
+		return nil, fmt.Errorf("%w: the sum is another one", ErrCorrupt)
 	}
 	return raw, nil
-}
-
-func checkSum(head, raw []byte) error {
-	if crc32.Checksum(raw, castagnoli) != binary.BigEndian.Uint32(head[8:]) {
-		return fmt.Errorf("%w: the sum is another one", ErrCorrupt)
-	}
-	return nil
 }
 
 func (d *Decoder) expand(dst, head, body []byte) ([]byte, error) {

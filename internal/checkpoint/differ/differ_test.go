@@ -104,7 +104,7 @@ func mixed(t interface{ Fatalf(string, ...any) }, e *Encoder, d *Decoder, b []by
 			got = append(got, block[BlockHead:]...)
 			continue
 		}
-		if got, err = d.Decode(got, block[:BlockHead], block[BlockHead:]); err != nil {
+		if got, err = decode(d, got, block[:BlockHead], block[BlockHead:]); err != nil {
 			t.Fatalf("%v", err)
 		}
 	}
@@ -263,6 +263,16 @@ func TestAnyStreamArrives(t *testing.T) {
 	})
 }
 
+// decode appends what a block stands for to dst.
+func decode(d *Decoder, dst, head, body []byte) ([]byte, error) {
+	expanded, err := Expand(d, dst[len(dst):], head, body) // the spare room saves an allocation
+	if err != nil {
+		return dst, err
+	}
+	raw, err := Verify(expanded)
+	return append(dst, raw...), err
+}
+
 func FuzzDecode(f *testing.F) {
 	g := newGuest(3, 3)
 	g.checkpoint(1, 0, 1, 2, 1)
@@ -280,7 +290,7 @@ func FuzzDecode(f *testing.F) {
 				b = b[BlockHead+n:]
 				continue
 			}
-			if out, err := d.Decode(nil, b[:BlockHead], b[BlockHead:BlockHead+n]); err != nil || len(out) > MaxRaw {
+			if out, err := decode(d, nil, b[:BlockHead], b[BlockHead:BlockHead+n]); err != nil || len(out) > MaxRaw {
 				return
 			}
 			b = b[BlockHead+n:]

@@ -75,7 +75,7 @@ func TestChangedBitsAreRefused(t *testing.T) {
 	}
 	block := p.encoder.Encode(nil, []byte("some bytes of the stream"))
 	block[len(block)-1] ^= 1
-	if _, err := p.decoder.Decode(nil, block[:BlockHead], block[BlockHead:]); !errors.Is(err, ErrCorrupt) {
+	if _, err := decode(p.decoder, nil, block[:BlockHead], block[BlockHead:]); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("a block: %v", err)
 	}
 }

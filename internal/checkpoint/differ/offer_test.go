@@ -94,7 +94,7 @@ func (p *roundPair) receive(t fataler, block []byte) (answer []byte) {
 	case IsOffers(head):
 		answer, err = p.finder.TakeOffers(head, body)
 	default:
-		p.got, err = p.decoder.Decode(p.got, head, body)
+		p.got, err = decode(p.decoder, p.got, head, body)
 	}
 	if err != nil {
 		t.Fatalf("%v", err)
@@ -289,7 +289,7 @@ func FuzzOffers(f *testing.F) {
 			t.Error(err)
 		}
 		binary.BigEndian.PutUint32(head[4:], pageSize)
-		if _, err := p.decoder.Decode(nil, head, commands); err != nil && !errors.Is(err, ErrCorrupt) {
+		if _, err := decode(p.decoder, nil, head, commands); err != nil && !errors.Is(err, ErrCorrupt) {
 			t.Error(err)
 		}
 	})
@@ -311,7 +311,7 @@ func TestReferenceWithoutFinder(t *testing.T) {
 	must.OK(t, err)
 	head := make([]byte, BlockHead)
 	binary.BigEndian.PutUint32(head[4:], pageSize)
-	if _, err := d.Decode(nil, head, []byte{0, 0}); !errors.Is(err, ErrCorrupt) {
+	if _, err := decode(d, nil, head, []byte{0, 0}); !errors.Is(err, ErrCorrupt) {
 		t.Error(err)
 	}
 }

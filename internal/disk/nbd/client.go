@@ -56,9 +56,6 @@ const (
 	chunkFailed = 1 << 15
 )
 
-// MaxRead is the most that is read at a time: what every server accepts.
-const MaxRead = 32 << 20
-
 // maxStatus is for how much the server is asked at a time where data are: it looks that up in
 // between its other work.
 const maxStatus = 1 << 30
@@ -237,8 +234,9 @@ func (c *Client) appendRequest(b []byte, command uint16, off int64, n int) []byt
 	return binary.BigEndian.AppendUint32(b, uint32(n))
 }
 
-// Read fills p, at most [MaxRead], with what is at off. It reports whether all of it is a hole: p
-// is left as it was then, and reads as zeros. After an [*Error] what p holds is not known.
+// Read fills p with what is at off. Every server accepts up to 32 MiB. Read reports whether all of
+// it is a hole: p is left as it was then, and reads as zeros. After an [*Error] what p holds is not
+// known.
 func (c *Client) Read(p []byte, off int64) (hole bool, err error) {
 	if err := c.request(cmdRead, off, len(p)); err != nil {
 		return false, err

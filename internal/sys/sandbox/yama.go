@@ -32,7 +32,7 @@ func ExplainRefusedAccess() string {
 	case 0:
 		return "QEMU runs as another user, or a security policy refuses colod the right of ptrace"
 	case 1:
-		return "kernel.yama.ptrace_scope is 1, and an earlier release of colod or another program has started this QEMU"
+		return "kernel.yama.ptrace_scope is 1, and this QEMU was started without an exception for colod"
 	default:
 		return fmt.Sprintf("kernel.yama.ptrace_scope is %d", scope)
 	}
