@@ -75,8 +75,7 @@ func TestLinkOfOneCard(t *testing.T) {
 	}
 }
 
-// TestCardsDiffer: a host that knows of one card only, such as one of an earlier release, is told
-// what to compare.
+// TestCardsDiffer: a host that knows of one card only is told what to compare.
 func TestCardsDiffer(t *testing.T) {
 	p := newTestPair(t)
 	p.NetworkYAML = twoCards

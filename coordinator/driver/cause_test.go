@@ -29,10 +29,6 @@ func TestLaunchCause(t *testing.T) {
 		if got := findLaunchCause(c.err, c.isSecondary); got != c.want {
 			t.Errorf("%v: %q, want %q", c.err, got, c.want)
 		}
-		// An earlier release finds the same cause in the words.
-		if c.isSecondary && c.want != pair.CauseOther && (pair.Refused{Reason: pair.Why(c.err)}).FindCause("b") != c.want {
-			t.Errorf("an earlier release does not recognise %q", c.err)
-		}
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"colod/coordinator/pair"
-	"colod/proxy"
 )
 
 // The files checkpoint_*.go hold the driver's part of a checkpoint. The pair machine orders the
@@ -32,26 +31,20 @@ import (
 // beginEarly lets the state relay reply in place of the secondary, if the relay can. That saves the
 // checkpoint two round trips. It is called before the data paths hold the output.
 //
-// In a session without a Lead, the primary stays paused until the secondary has stopped. That wait
-// is short only if the secondary has just answered. So in such a session, a checkpoint begins early
-// only if a difference has caused it.
-//
 // A Lead lets the primary resume before the secondary has the state (checkpoint_lead.go). runsAhead
 // says that this checkpoint is to use it. isBuffered says that the output of the epoch was held for
 // the checkpoint, and not compared.
 func (d *Driver) beginEarly(s *protection, a pair.Hold, runsAhead, isBuffered bool) {
-	lead := s.findLead()
 	// The primary does not run ahead in a switchover, because whatever it does after that
 	// checkpoint is discarded.
-	lead.Allow(runsAhead && !slices.Contains(a.Reasons, "switchover"))
+	s.findLead().Allow(runsAhead && !slices.Contains(a.Reasons, "switchover"))
 	r := s.Relay()
 	switch {
-	case r == nil, lead == nil && !slices.ContainsFunc(a.Reasons, proxy.IsDifference):
-		// The checkpoint does not begin early: there is no relay yet, or there is neither a Lead
-		// nor a difference.
-	case lead != nil && slices.Contains(a.Reasons, "reset"):
+	case r == nil:
+		// The session has no state connection.
+	case slices.Contains(a.Reasons, "reset"):
 		// The VM has rebooted. An early checkpoint could overtake the notice of that reboot.
-	case lead != nil && isBuffered:
+	case isBuffered:
 		// In a buffered epoch the data paths exchange no marks, or they complete the exchange
 		// before QEMU is asked.
 		r.ReplyEarly(0)

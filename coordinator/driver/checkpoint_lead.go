@@ -30,8 +30,8 @@ func (p *protection) openLead(memory int64) {
 	})
 }
 
-// findLead returns the session's Lead. It returns nil if there is no session, or if the session's
-// primary does not run ahead.
+// findLead returns the session's Lead. It returns nil if there is no session, on the secondary's
+// host, and before the memory is copied.
 func (p *protection) findLead() *runahead.Lead {
 	if p == nil {
 		return nil

@@ -21,8 +21,8 @@ import (
 //     before it, which the data path holds until the secondary has the checkpoint.
 //   - A session (type protection) is the time in which one primary and one secondary belong
 //     together (sessions.go).
-//   - A session has a Lead if its primary runs ahead: it resumes before the secondary has loaded
-//     the checkpoint (checkpoint_lead.go).
+//   - A session's Lead lets its primary run ahead: it resumes before the secondary has loaded the
+//     checkpoint (checkpoint_lead.go).
 //   - The loop is the one goroutine that runs the pair machine, which makes all decisions for the
 //     VM (loop.go).
 
@@ -67,8 +67,8 @@ func (d *Driver) planRelease(s *protection, a pair.Hold, mayBeLevel bool) (level
 	s.release, s.gathering.wait = r, nil
 	isShort := d.loop.now()-c.endedAt <= levelEpoch && c.cost <= cmp.Or(d.Config().Checkpoint.MaxPause.D()/2, levelPause)
 	isOtherReason := func(reason string) bool { return !proxy.IsDifference(reason) }
-	// There is a choice only if the primary could run ahead (it has a Lead), and if differences in
-	// the output are the checkpoint's only reasons. The chooser then decides (see observeEpoch).
+	// There is a choice only if differences in the output are the checkpoint's only reasons. The
+	// chooser then decides (see observeEpoch).
 	mayBeLevel = mayBeLevel && isShort && s.findLead() != nil && !slices.ContainsFunc(a.Reasons, isOtherReason)
 	if c.wasLevel, c.isLevel = c.isLevel, mayBeLevel && c.Choose(); !c.isLevel {
 		return nil

@@ -17,8 +17,8 @@
 //   - nodes.go chooses the host of a new secondary.
 //   - ask.go takes requests, view.go reports the status, and rest.go ends the driver.
 //
-// Released names keep older words: a pair or guest is a VM, a node is a host, the speaker is the
-// primary, and the arbiter is the witness. In platform.VM, [Driver.VM] and actions such as
+// Many names in the code use older words: a pair or guest is a VM, a node is a host, the speaker is
+// the primary, and the arbiter is the witness. In platform.VM, [Driver.VM] and actions such as
 // pair.LaunchVM, "VM" means the QEMU process of one copy.
 package driver
 

@@ -6,15 +6,13 @@ import (
 	"fmt"
 	"os"
 
-	"colod/coordinator/session"
-	"colod/internal/checkpoint/runahead"
 	"colod/internal/fallback"
 	"colod/internal/sys/sandbox"
 	"colod/qmp"
 )
 
-// This file reports fallbacks: the slower or weaker ways in which a VM runs because its QEMU or the
-// other host lacks something. docs/reference/fallbacks.md lists them.
+// This file reports fallbacks: the slower or weaker ways in which a VM runs because its QEMU
+// lacks something. docs/reference/fallbacks.md lists them.
 
 // reportQEMUFallbacks reports the fallbacks of a QEMU. They are shown until end is called.
 func (d *Driver) reportQEMUFallbacks(h *qemuHandle) (end func()) {
@@ -32,7 +30,7 @@ func (d *Driver) reportQEMUFallbacks(h *qemuHandle) (end func()) {
 		fallback.FullDirtyLog.Report(ctx, "colod cannot filter QEMU's system calls")
 	}
 	if h.processor.Counter {
-		fallback.LateTimers.Report(ctx, "its timers run by the processor's time stamp counter, because this release of colod did not start it")
+		fallback.LateTimers.Report(ctx, "its timers run by the processor's time stamp counter, because its QEMU was started with that feature")
 	}
 	reportTraits(ctx, d.cfg, h)
 	if h.confinedWhy != "" {
@@ -58,15 +56,4 @@ func (d *Driver) reportQEMUFallbacks(h *qemuHandle) (end func()) {
 func lacksJemalloc(pid int) bool {
 	maps, err := os.ReadFile(fmt.Sprintf("/proc/%d/maps", pid))
 	return err == nil && len(maps) > 0 && !bytes.Contains(maps, []byte("/libjemalloc."))
-}
-
-// reportOlderHost reports a fallback if the session's other host lacks one of the state relay's
-// features. The state relay carries the checkpoints between the two QEMUs.
-func (d *Driver) reportOlderHost(s *protection) {
-	for _, feature := range []string{session.OffersDifferences, session.OffersEqualPages, session.OffersEarly, runahead.Offer} {
-		if !d.network.Offers(s.With, feature) {
-			fallback.OlderHost.Report(s.Ctx, fmt.Sprintf("host %s has an earlier release of colod, without %s", s.With, feature))
-			return
-		}
-	}
 }

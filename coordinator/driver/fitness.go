@@ -27,11 +27,9 @@ func describeCPU(p qmp.Processor) string {
 }
 
 // checkProcessor returns why a new secondary's processor could not continue the primary's work, or
-// "" if it could. QEMU itself only warns of missing features, and leaves them out. If the primary's
-// host has an earlier release, the features are not checked, because its model may name some that
-// both hosts lack.
-func checkProcessor(own qmp.Processor, s *protection, network Network) string {
-	if own.Lacks != "" && s.asked.CPU != "" && network.Offers(s.With, hardware.Offer) {
+// "" if it could. QEMU itself only warns of missing features, and leaves them out.
+func checkProcessor(own qmp.Processor, s *protection) string {
+	if own.Lacks != "" && s.asked.CPU != "" {
 		return hardware.LacksFeatures + own.Lacks + ", which the VM uses; give vm.cpu a model that all hosts have"
 	}
 	if hardware.VendorsDiffer(own.Vendor, s.asked.Vendor) {

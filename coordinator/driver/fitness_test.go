@@ -19,19 +19,17 @@ func TestCheckProcessor(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		own      qmp.Processor
-		primary  offering
 		refusal  string
 		warnings int
 	}{
-		"alike":           {qmp.Processor{Vendor: "GenuineIntel"}, newerHost, "", 0},
-		"older processor": {qmp.Processor{Lacks: "avx2"}, newerHost, "lacks avx2", 0},
-		"earlier release": {qmp.Processor{Lacks: "hle"}, olderHost, "", 0},
-		"other vendor":    {qmp.Processor{Vendor: "AuthenticAMD"}, newerHost, "", 1},
+		"alike":           {qmp.Processor{Vendor: "GenuineIntel"}, "", 0},
+		"older processor": {qmp.Processor{Lacks: "avx2"}, "lacks avx2", 0},
+		"other vendor":    {qmp.Processor{Vendor: "AuthenticAMD"}, "", 1},
 	} {
 		set := fallback.NewSet(zerolog.Nop())
 		s := &protection{Session: &session.Session{Ctx: set.Attach(t.Context())}}
 		s.asked.CPU, s.asked.Vendor = "Haswell", "GenuineIntel"
-		got := checkProcessor(c.own, s, c.primary)
+		got := checkProcessor(c.own, s)
 		if !strings.Contains(got, c.refusal) || (got == "") != (c.refusal == "") || len(set.List()) != c.warnings {
 			t.Errorf("%s: %q, %v", name, got, set.List())
 		}

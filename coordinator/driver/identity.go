@@ -26,9 +26,9 @@ import (
 // docs/dev/identity.md).
 //
 // An installation ID tells this host from another machine that had the same name. The Book (package
-// images) has a record of each image file. Earlier releases of colod keep no history. The floor of
-// a history is the last generation in which such a release had the disks. Nothing is known of the
-// periods up to the floor, so they count as ancestors of the present disks.
+// images) has a record of each image file. Disks can be older than their history. The floor of a
+// history is the last generation in which the disks were written without one. Nothing is known of
+// the periods up to the floor, so they count as ancestors of the present disks.
 //
 // Terms and names from other files:
 //   - The loop is the one goroutine that runs the pair machine, which makes all decisions for the

@@ -9,8 +9,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestUnreadableInstallationKeepsTheHistory: a host without a report would pass for an earlier
-// release.
+// TestUnreadableInstallationKeepsTheHistory: a host without a report would pass for one whose
+// disks have no history.
 func TestUnreadableInstallationKeepsTheHistory(t *testing.T) {
 	d := newTestPair(t).start("a")
 	d.awaitState("solo", "speaker")

@@ -68,7 +68,6 @@ func (d *Driver) choose(a pair.Choose, latest time.Duration) {
 		all[i].Unreached = slices.Contains(a.Unreached, all[i].Name)
 	}
 	all, otherVersions := d.dropOtherVersions(needs.QEMU, all)
-	all = dropOlderHosts(readTraits(h), all, d.network, otherVersions)
 	node, reason, refused := placement.Choose(needs, all)
 	maps.Copy(refused, otherVersions)
 	// The chosen host does not know yet what it can run (see factsWait), so try again shortly.
@@ -125,8 +124,6 @@ type Network interface {
 	// IfUp calls fn if a host is connected. The loss of that host is not reported before fn has
 	// returned.
 	IfUp(name string, fn func())
-	// Offers reports whether a connected host has announced a feature that earlier releases lack.
-	Offers(node, what string) bool
 	// MemoryIsShort reports whether a connected host has announced that it is short of memory.
 	MemoryIsShort(node string) bool
 	// Own returns the facts of this host.

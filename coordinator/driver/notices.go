@@ -13,10 +13,10 @@ import (
 // machines do not see: QEMU's version, a reboot of the VM, and the cause of a loss. It also keeps a
 // VM away from hosts whose QEMU version has failed to work with the primary's.
 
-// sendNotice sends a notice to the session's other host, if there is a session and that host reads
-// notices. Any goroutine may call it.
+// sendNotice sends a notice to the session's other host, if there is a session. Any goroutine may
+// call it.
 func (d *Driver) sendNotice(s *protection, n qemucheck.Notice) {
-	if s != nil && s.Ctx.Err() == nil && d.network.Offers(s.With, qemucheck.NoticeOffer) {
+	if s != nil && s.Ctx.Err() == nil {
 		n.Session = s.Name
 		d.network.Send(s.With, d.cfg.Name, qemucheck.NoticeKind, n)
 	}
@@ -77,9 +77,6 @@ func (d *Driver) judgeVersions(ev pair.Event) {
 	c := qemucheck.Copy{Session: session, Host: s.With, Primary: d.qemu.Load().version().String()}
 	if v := s.secondaryQEMU.Load(); v != nil {
 		c.Secondary = *v
-	} else if known := d.network.Candidates([]string{s.With}, true); len(known) > 0 {
-		// An earlier release reports only the version that it found at its start.
-		c.Secondary = known[0].QEMU
 	}
 	d.versions.CountFailure(c, cause)
 }
@@ -89,7 +86,7 @@ func (d *Driver) judgeVersions(ev pair.Event) {
 func (d *Driver) dropOtherVersions(primary string, all []placement.Facts) ([]placement.Facts, map[string]string) {
 	refused := map[string]string{}
 	return slices.DeleteFunc(all, func(f placement.Facts) bool {
-		why := d.versions.Refusal(f.Name, primary, f.QEMU, d.network.Offers(f.Name, qemucheck.NoticeOffer))
+		why := d.versions.Refusal(f.Name, primary)
 		if why != "" {
 			refused[f.Name] = why
 		}

@@ -271,7 +271,6 @@ func (s *testSide) Own() placement.Facts {
 
 func (s *testSide) IfUp(string, func()) {}
 
-func (s *testSide) Offers(string, string) bool         { return true }
 func (s *testSide) MemoryIsShort(string) bool          { return false }
 func (s *testSide) ForgetPair(string)                  {}
 func (s *testSide) IsInDoubt(string) bool              { return s.pair.isInDoubt.Load() }

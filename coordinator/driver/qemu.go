@@ -39,8 +39,8 @@ import (
 // Terms and names from other files:
 //   - A session (type protection) is the time in which one primary and one secondary belong
 //     together (sessions.go).
-//   - A session has a Lead if its primary runs ahead: it resumes before the secondary has loaded
-//     the checkpoint (checkpoint_lead.go).
+//   - A session's Lead lets its primary run ahead: it resumes before the secondary has loaded the
+//     checkpoint (checkpoint_lead.go).
 //   - d.barrier keeps other work on QEMU out of a checkpoint. It is closed from the trigger until
 //     the checkpoint's end (checkpoint_turns.go).
 //   - d.speaking says that this host has the primary.
@@ -244,7 +244,7 @@ func (d *Driver) adopted(ctx context.Context, qemu platform.VM, id uint64, tell 
 	case err != nil:
 		d.log.Warn().Err(err).Msg("the QEMU that was found does not report its state")
 	case st.Status == "paused":
-		// Earlier releases pause a secondary in epoch mode, although no operator has asked for it.
+		// Only a primary's pause can be an operator's request.
 		ev.Paused = !ev.Copy
 	case st.Status == "postmigrate":
 		// The VM was migrated away from this QEMU.
@@ -331,8 +331,7 @@ func (d *Driver) launchQEMU(a pair.LaunchVM, s *protection) error {
 	if original != nil {
 		cfg = original.pair(d.cfg)
 	} else {
-		cfg.Nodes = d.Config().Nodes
-		cfg.VM.Traits = chooseTraits(cfg, d.network)
+		cfg.VM.Traits = guest.ChooseTraits(cfg)
 	}
 	if err := errors.Join(console.Forget(d.dir), statedir.ForgetUnloaded(d.dir)); err != nil {
 		return fmt.Errorf("remove the files of a former QEMU: %w", err)
@@ -381,15 +380,14 @@ func (d *Driver) launchQEMU(a pair.LaunchVM, s *protection) error {
 		d.sizes.Started(h.size())
 	}
 	if a.Incoming {
-		// The primary's host may have an earlier release, which does not check for KVM itself.
-		if why := cmp.Or(explainNoCopy(qemu, cfg), checkProcessor(h.processor, s, d.network)); why != "" {
+		// The primary's host has checked only its own QEMU, whose environment may differ.
+		if why := cmp.Or(explainNoCopy(qemu, cfg), checkProcessor(h.processor, s)); why != "" {
 			kctx, kcancel := context.WithTimeout(context.Background(), killTimeout)
 			defer kcancel()
 			return errors.Join(errors.New(why), d.clear(kctx))
 		}
 		offerToOOMKiller(d, h, s)
 	}
-	// Scripts of earlier releases look for the text of this message.
 	d.log.Info().Int("pid", qemu.PID()).Stringer("qemu", qemu.Version()).Bool("incoming", a.Incoming).
 		Dur("took_ms", time.Since(began)).Msg("VM launched")
 	if !a.Incoming {
@@ -792,9 +790,7 @@ func (d *Driver) startColo(s *protection) error {
 	}
 	// Give both hosts the same snapshots, in the background.
 	d.watchers.Go(func() { d.disks.ShareLater(s.disks) })
-	if d.network.Offers(s.With, runahead.Offer) {
-		s.openLead(h.size().Memory)
-	}
+	s.openLead(h.size().Memory)
 	r, err := d.Sessions.streams.Connect(s.Session, h.size().Memory, d.openPrimaryMemory(ctx, h.run, s))
 	if err != nil {
 		return err
@@ -817,7 +813,6 @@ func (d *Driver) startColo(s *protection) error {
 		}
 		return err
 	}
-	d.reportOlderHost(s)
 	d.watchers.Go(func() { d.watchTransfers(s, r.Stats) })
 	st := r.Stats()
 	d.log.Info().Dur("took_ms", time.Since(began)).Uint64("bytes", st.Forward).Bool("spliced", st.Spliced).Msg("VM copied; primary and secondary run")

@@ -141,7 +141,7 @@ func TestRollbackToMemory(t *testing.T) {
 		if c.cut {
 			back, err := l.PrepareRollback(t.Context(), s, disk.Saved{Format: 1, ID: "2", Name: "kept"}, func(int, int64, int64) {})
 			if err == nil {
-				back.Wished = false // as an earlier release writes it
+				back.Wished = false // the stored rollback names no request
 				err = a.Ask(t.Context(), pair.Ask{Op: pair.OpStop})
 			}
 			if err == nil {
@@ -169,7 +169,7 @@ func TestRollbackToMemory(t *testing.T) {
 	}
 }
 
-// TestRollbackAfterRestart: the host loses power in the middle of a rollback of an earlier release.
+// TestRollbackAfterRestart: the host loses power in the middle of a rollback without a wish.
 // If the VM was ended for it, it is started with the disks of the snapshot. If not, it keeps its
 // own. Nothing is left of the rollback.
 func TestRollbackAfterRestart(t *testing.T) {

@@ -78,7 +78,7 @@ func (t *teller) narrate(ev pair.Event, actions []pair.Action) {
 	}
 	for _, a := range actions {
 		if send, ok := a.(pair.Send); ok {
-			if session, cause := t.narrator.ExplainLoss(m, ev, send.Msg); cause != "" && d.network.Offers(send.To, qemucheck.NoticeOffer) {
+			if session, cause := t.narrator.ExplainLoss(m, ev, send.Msg); cause != "" {
 				d.network.Send(send.To, d.cfg.Name, qemucheck.NoticeKind, qemucheck.Notice{Session: session, Cause: cause})
 			}
 		}

@@ -3,27 +3,12 @@ package driver
 import (
 	"encoding/json"
 	"reflect"
-	"slices"
 	"testing"
 
 	"colod/coordinator/config"
-	"colod/coordinator/placement"
-	"colod/coordinator/session"
+	"colod/coordinator/guest"
 	"colod/internal/hardware"
 	"colod/internal/test/must"
-)
-
-// offering is a network whose other hosts have announced these offers.
-type offering struct {
-	Network
-	offers []string
-}
-
-func (o offering) Offers(_, what string) bool { return slices.Contains(o.offers, what) }
-
-var (
-	olderHost = offering{offers: []string{session.OffersDifferences}}
-	newerHost = offering{offers: []string{session.OffersDifferences, hardware.Offer}}
 )
 
 func TestTraitsAtBoot(t *testing.T) {
@@ -31,30 +16,23 @@ func TestTraitsAtBoot(t *testing.T) {
 	lean := hardware.Traits{NoVAPIC: true}
 	narrow := hardware.Traits{NoVAPIC: true, MTUs: map[string]uint16{mac: 1400}}
 	for name, c := range map[string]struct {
-		card  config.Network
-		other offering
-		want  hardware.Traits
+		card config.Network
+		want hardware.Traits
 	}{
-		"usual":                          {config.Network{}, newerHost, lean},
-		"narrow":                         {config.Network{MTU: 1400}, newerHost, narrow},
-		"narrow, the other host is down": {config.Network{MTU: 1400}, offering{}, narrow},
-		"a card that cannot tell":        {config.Network{MTU: 1400, Model: "e1000e"}, newerHost, lean},
-		"beside an earlier release":      {config.Network{MTU: 1400}, olderHost, hardware.Traits{}},
+		"usual":                   {config.Network{}, lean},
+		"narrow":                  {config.Network{MTU: 1400}, narrow},
+		"a card that cannot tell": {config.Network{MTU: 1400, Model: "e1000e"}, lean},
 	} {
 		c.card.MAC = mac
-		got := chooseTraits(&config.Pair{Nodes: []config.PairNode{{Name: "b"}}, Network: c.card}, c.other)
+		got := guest.ChooseTraits(&config.Pair{Network: c.card})
 		if !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s: %+v, want %+v", name, got, c.want)
-		}
-		refused := map[string]string{}
-		if left := dropOlderHosts(got, []placement.Facts{{Name: "b"}}, olderHost, refused); len(refused) != len(c.want.MTUs) || len(left)+len(refused) != 1 {
-			t.Errorf("%s: an earlier release is refused with %q", name, refused)
 		}
 	}
 }
 
 // TestCopyKeepsTheMachine: a secondary, and a VM from a snapshot, follow the description and not
-// the configuration. That of an earlier release has no traits.
+// the configuration. A description may have no traits.
 func TestCopyKeepsTheMachine(t *testing.T) {
 	for text, want := range map[string]hardware.Traits{
 		`{}`: {},

@@ -15,7 +15,8 @@ import (
 // so that no QEMU is launched for a secondary that would not fit.
 //
 // Paths may differ between hosts, so files count by their size only, and further QEMU arguments not
-// at all. An MTU that follows the bridge counts as 1500, as in releases that had no such setting.
+// at all. An MTU that follows the bridge counts as 1500. Snapshots store the digest, so its input
+// must not change.
 func Fingerprint(p *config.Pair) string { return FilesOf(p).Fingerprint(p) }
 
 // Files are the sizes of the kernel and the initrd from which a VM boots directly, in bytes.
@@ -34,8 +35,8 @@ func (f Files) Fingerprint(p *config.Pair) string {
 	} {
 		fmt.Fprintf(h, "%v\x00", v)
 	}
-	// Each of the following counts only if the VM has it. So a VM without it has the same
-	// fingerprint as in a release that lacks the feature.
+	// Each of the following counts only if the VM has it. So an addition to this list leaves the
+	// stored fingerprints of other VMs valid.
 	if p.Network.PCI != "" {
 		io.WriteString(h, "pci\x00"+p.Network.PCI+"\x00")
 	}

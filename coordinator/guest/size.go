@@ -80,8 +80,8 @@ func (l Last) Follow(s, own Size) Last {
 }
 
 // Found returns what to remember when colod starts and finds the VM running here with size s. If
-// that size is not the remembered one, such as after an upgrade from a release that remembers
-// nothing, the configuration applies at the next start.
+// that size is not the remembered one, such as when no size is stored, the configuration applies at
+// the next start.
 func (l Last) Found(s Size) Last { return l.Follow(s, Size{}) }
 
 // Compare compares the remembered size with the configured size, own. It returns nil if they agree,

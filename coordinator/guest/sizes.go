@@ -93,7 +93,8 @@ func (s *Sizes) Follow(now Size) { s.learn(func(l Last) Last { return l.Follow(n
 // Heard takes the VM's size from another host's status, if that host is the current primary. It is
 // called on the pair machine's goroutine.
 func (s *Sizes) Heard(m *pair.Machine, st pair.Status) {
-	// An earlier release sends no size. A status of an older generation is from a former primary.
+	// A host without a QEMU sends no size. A status of an older generation is from a former
+	// primary.
 	fromPrimary := st.Role == pair.Speaker && st.Memory != 0 && m.Role() != pair.Speaker &&
 		st.Generation >= m.Record().Generation
 	if fromPrimary {
@@ -152,8 +153,8 @@ func (s *Sizes) Forget() {
 }
 
 // Asked returns the configuration for the secondary that the primary's host requests: this host's
-// configuration with the primary's size. An earlier release sends no size, and needs equal
-// configurations on both hosts.
+// configuration with the primary's size. A description without a size, as a snapshot may have stored
+// it, stands for the configured size.
 func (s *Sizes) Asked(p *pair.Prepare) *config.Pair {
 	if p.Memory == 0 {
 		return s.Pair

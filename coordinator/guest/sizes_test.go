@@ -18,38 +18,34 @@ func sizesOf(t *testing.T, p *config.Pair) *Sizes {
 	}})
 }
 
-// TestSizeOfEarlierReleases: a host that neither says nor reads how large the VM is protects it,
-// and is protected, with the same configuration only.
-func TestSizeOfEarlierReleases(t *testing.T) {
+// TestSizeAgreed: the other host accepts the running VM's size, whatever the configurations say. A
+// description without a size fits only the same configuration.
+func TestSizeAgreed(t *testing.T) {
 	node := func(memory config.Size) *Sizes {
 		return sizesOf(t, &config.Pair{Name: "g", VM: config.VM{Memory: memory << 20, SMP: 1}})
 	}
 	for _, c := range []struct {
 		what string
 		// MiB of the running VM, and in the configurations of its host and the other one
-		now      int64
-		a, b     config.Size
-		old, new bool // whether the other host accepts it as an earlier release, and as this one
+		now  int64
+		a, b config.Size
 	}{
-		{"the same", 64, 64, 64, true, true},
-		{"the primary's node was changed", 64, 128, 64, true, true},
-		{"and the guest started again", 128, 128, 64, false, true},
-		{"both were changed", 64, 128, 128, false, true},
+		{"the same", 64, 64, 64},
+		{"the primary's node was changed", 64, 128, 64},
+		{"and the guest started again", 128, 128, 64},
+		{"both were changed", 64, 128, 128},
 	} {
 		a, b := node(c.a), node(c.b)
 		p := pair.Prepare{Guest: a.fingerprint}
 		a.Propose(&p, Size{Memory: c.now << 20, SMP: 1})
-		if accepted := p.Guest == b.fingerprint; accepted != c.old {
-			t.Errorf("%s: an earlier release accepts: %v", c.what, accepted)
-		}
 		b.Agree(&p)
-		if accepted := p.Guest == b.fingerprint; accepted != c.new {
-			t.Errorf("%s: it is accepted: %v", c.what, accepted)
+		if p.Guest != b.fingerprint {
+			t.Errorf("%s: it is refused", c.what)
 		}
-		from := pair.Prepare{Guest: a.fingerprint} // of an earlier release
+		from := pair.Prepare{Guest: a.fingerprint}
 		b.Agree(&from)
 		if accepted := from.Guest == b.fingerprint; accepted != (c.a == c.b) {
-			t.Errorf("%s: an earlier release is accepted: %v", c.what, accepted)
+			t.Errorf("%s: a description without a size is accepted: %v", c.what, accepted)
 		}
 	}
 }
@@ -88,7 +84,7 @@ func TestSizesAgreed(t *testing.T) {
 			t.Errorf("%s: accepted %v with %v, want %v with %v", c.what, accepted, smaller, c.accepted, c.smaller)
 		}
 	}
-	// The primary's host has an earlier release.
+	// The description has no sizes of disks.
 	b := node("replicated", 2*g)
 	if p := (pair.Prepare{Guest: node("replicated", g).fingerprint}); b.Agree(&p) != nil || p.Guest == b.fingerprint {
 		t.Error("another guest is accepted")

@@ -30,7 +30,7 @@ type accelChoice struct {
 	booting func() bool // whether the host may still load KVM
 
 	mu    sync.Mutex
-	works map[string]string // "boot binary kernel" -> "kvm"; an earlier release also wrote "tcg"
+	works map[string]string // "boot binary kernel" -> "kvm"; other values in the file are ignored
 	fails map[string]failure
 }
 

@@ -35,8 +35,8 @@ type Session struct {
 	cancel context.CancelFunc
 	secret [32]byte
 
-	// Lead is set on the primary's side if the other host lets the primary run ahead. It is set
-	// before the state connection is made.
+	// Lead lets the primary run ahead. It is set on the primary's side, before the state connection
+	// is made.
 	Lead atomic.Pointer[runahead.Lead]
 
 	copyMemory atomic.Pointer[qmp.RAM] // the secondary's; nil if it cannot be read

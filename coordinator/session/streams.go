@@ -25,9 +25,7 @@ import (
 	"colod/qmp/relay"
 )
 
-// This file makes and accepts a session's connections, and starts the state relay on each host. The
-// constants Offers* name features of the relay. Each host announces those that it has, so that a
-// newer release uses only what the other host understands.
+// This file makes and accepts a session's connections, and starts the state relay on each host.
 //
 // A session is one period of replication to one secondary, and s.With is its other host. The relay
 // carries the VM's state, which is its memory and devices, between the two QEMUs. A connection's
@@ -37,30 +35,12 @@ import (
 // The primary's host calls Dial, and sends a greeting with the VM's name, the session's name and a
 // token. The secondary's host checks the greeting in Admit, and answers it.
 
-// OffersAhead is announced by a host whose relay accepts memory that is sent ahead of a checkpoint.
-// This release announces it, but sends no memory ahead itself.
-const OffersAhead = "differences-ahead-1"
-
-// OffersEqualPages is announced by a host whose relay accepts digests in place of pages that the
-// secondary already has.
-const OffersEqualPages = "equal-pages-1"
-
-// OffersEarly is announced by a host whose relay accepts checkpoints that begin early, which means
-// without waiting for the secondary's reply (qmp/relay/early.go).
-const OffersEarly = "early-checkpoints-1"
-
-// OffersDifferences is announced by a host whose relay reads the state as differences, in the
-// format of package differ.
-const OffersDifferences = "differences-2"
-
 const dialTimeout = 5 * time.Second
 
 // Network connects this host with the others.
 type Network interface {
 	// Dial connects to a host over the healthiest network path. TLS is up to the caller.
 	Dial(ctx context.Context, to string, class peer.Class, plain bool) (net.Conn, error)
-	// Offers reports whether a connected host has announced a feature that earlier releases lack.
-	Offers(node, what string) bool
 	// MemoryIsShort reports whether a connected host has reported that it is short of memory.
 	MemoryIsShort(node string) bool
 }
@@ -131,10 +111,7 @@ func (o *Streams) Connect(s *Session, memory int64, ram relay.Memory) (platform.
 	opt := o.options(s)
 	opt.OnCheckpoint, opt.Lead = o.Relayed, s.Lead.Load()
 	opt.Pages = o.pages(s, memory)
-	opt.Reads = func() bool { return o.Network.Offers(s.With, OffersDifferences) }
 	opt.Memory = ram
-	opt.ReadsOffers = func() bool { return o.Network.Offers(s.With, OffersEqualPages) }
-	opt.ReadsEarly = func() bool { return o.Network.Offers(s.With, OffersEarly) }
 	opt.Short = func() bool { return o.isMemoryShort(s) }
 	r, err := o.Platform.PrimaryRelay(s.Sock(o.Dir), func(ctx context.Context) (net.Conn, error) { return o.Dial(ctx, s, peer.ClassState) }, opt)
 	if err != nil {

@@ -74,9 +74,6 @@ var (
 
 // Fallbacks of a VM's protection.
 var (
-	OlderHost = define("older-host",
-		"checkpoints carry more and take longer",
-		"upgrade colod on the other host")
 	StaleConnections = define("stale-connections",
 		"after a takeover, the host's firewall may drop connections that it knows from an earlier stay of the VM",
 		"load the kernel module nf_conntrack_netlink, or set the sysctl net.netfilter.nf_conntrack_tcp_be_liberal to 1")

@@ -17,7 +17,7 @@ const Offer = "machine-traits"
 // UsualMTU is what a guest takes if its card tells it none.
 const UsualMTU = 1500
 
-// Traits of a machine. The zero value is the machine of earlier releases. The JSON form is sent to
+// Traits of a machine. The zero value is a machine with QEMU's defaults. The JSON form is sent to
 // other hosts, and stored with snapshots.
 type Traits struct {
 	// NoVAPIC leaves out kvmvapic, an aid for 32-bit Windows XP. Each load maps its ROM again

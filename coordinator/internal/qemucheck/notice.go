@@ -11,13 +11,8 @@ import (
 // This file defines the message in which a VM's two drivers inform each other about their QEMUs.
 // The pair machine does not see it, and losing one costs no safety.
 
-const (
-	// NoticeKind is the message's name on the wire.
-	NoticeKind = "qemu-notice"
-	// NoticeOffer is announced by a host that reads notices, and that translates an older primary's
-	// stream for QEMU 11.
-	NoticeOffer = "qemu-notices-1"
-)
+// NoticeKind is the message's name on the wire.
+const NoticeKind = "qemu-notice"
 
 // Notice is a message about the sender's QEMU in one session.
 type Notice struct {

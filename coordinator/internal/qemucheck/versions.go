@@ -2,7 +2,6 @@ package qemucheck
 
 import (
 	"fmt"
-	"strconv"
 	"strings"
 )
 
@@ -15,10 +14,6 @@ import (
 
 // failuresToBlame is how many copies in a row QEMU has to end before the versions are blamed.
 const failuresToBlame = 3
-
-// newDialect is the first major version that needs colod's translation of an older primary's
-// stream.
-const newDialect = 11
 
 // VersionJudge remembers the first copies that QEMU has ended. The zero value is ready. It has no
 // clock and no I/O, and is not safe for use by several goroutines.
@@ -72,12 +67,8 @@ func (j *VersionJudge) ExplainFailure(host, session, cause string) {
 func (j *VersionJudge) Forget(host string) { delete(j.hosts, host) }
 
 // Refusal returns why a primary with the QEMU version primary is not copied to the host; "" if it
-// may be. installed is the host's version of QEMU, and translates says that the host's colod can
-// translate an older primary's stream.
-func (j *VersionJudge) Refusal(host, primary, installed string, translates bool) string {
-	if ours := major(primary); !translates && ours > 0 && ours < newDialect && major(installed) >= newDialect {
-		return fmt.Sprintf("QEMU %s there can take a VM from QEMU %s only with a newer colod: upgrade colod there", installed, primary)
-	}
+// may be.
+func (j *VersionJudge) Refusal(host, primary string) string {
 	f := j.hosts[host]
 	if f == nil || f.count < failuresToBlame || f.Primary != primary {
 		return ""
@@ -91,11 +82,4 @@ func (j *VersionJudge) Refusal(host, primary, installed string, translates bool)
 func series(version string) string {
 	parts := strings.SplitN(version, ".", 3)
 	return strings.Join(parts[:min(len(parts), 2)], ".")
-}
-
-// major is 0 for a version that is not known.
-func major(version string) int {
-	first, _, _ := strings.Cut(version, ".")
-	n, _ := strconv.Atoi(first)
-	return n
 }

@@ -12,14 +12,10 @@ func TestRefusal(t *testing.T) {
 		}
 	}
 	for name, c := range map[string]struct {
-		story     func(*VersionJudge)
-		installed string
-		oldColod  bool
-		want      string
+		story func(*VersionJudge)
+		want  string
 	}{
-		"never tried":        {story: func(*VersionJudge) {}, installed: "11.1.4"},
-		"earlier colod":      {story: func(*VersionJudge) {}, installed: "11.0.0", oldColod: true, want: "upgrade colod there"},
-		"which needs none":   {story: func(*VersionJudge) {}, installed: "10.2.2", oldColod: true},
+		"never tried":        {story: func(*VersionJudge) {}},
 		"two failures":       {story: func(j *VersionJudge) { fail(j, 2, "10.0.13", "12.0.0") }},
 		"three failures":     {story: func(j *VersionJudge) { fail(j, 3, "10.0.13", "12.0.0") }, want: "QEMU 12.0.0 there cannot take the VM from QEMU 10.0.13 here"},
 		"the same series":    {story: func(j *VersionJudge) { fail(j, 9, "10.0.13", "10.0.14") }},
@@ -36,10 +32,10 @@ func TestRefusal(t *testing.T) {
 	} {
 		var j VersionJudge
 		c.story(&j)
-		if got := j.Refusal("b", "10.0.13", c.installed, !c.oldColod); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+		if got := j.Refusal("b", "10.0.13"); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
-		if got := j.Refusal("c", "10.0.13", "10.0.13", true); got != "" {
+		if got := j.Refusal("c", "10.0.13"); got != "" {
 			t.Errorf("%s: another host is refused: %s", name, got)
 		}
 	}
