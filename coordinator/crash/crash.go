@@ -45,7 +45,6 @@ type Options struct {
 	Pair, Node string
 	Dir        string                            // directory in which crashes are saved
 	Screen     bool                              // the VM is configured with a screen
-	Primary    func() bool                       // not used
 	Boots      func() uint64                     // counts the VM's starts, resets and overwrites
 	Console    func(limit int64) ([]byte, error) // returns the end of the console's log
 	Log        zerolog.Logger

@@ -111,7 +111,7 @@ type Driver struct {
 	cadence  *cadence.Cadence
 	outside  bool // see Options.Outside
 
-	vmIdentity func() *vmid.VMIdentity // see Options.VMIdentity
+	identifyVM func() *vmid.VMIdentity // see Options.VMIdentity
 	isNightly  func() bool             // see Options.IsNightly
 
 	qemu atomic.Pointer[qemuHandle]
@@ -190,14 +190,11 @@ type Options struct {
 	Supervision *supervise.Supervisor
 	// Outside says that hosts which the VM's entry does not list, such as spares, can be found.
 	Outside bool
-	// VMIdentity returns the VM's identity, or nil while that is not known. It never waits. The
-	// function itself may be nil.
+	// VMIdentity returns the VM's identity, or nil while that is not known. It never waits.
 	VMIdentity func() *vmid.VMIdentity
-	// IsNightly reports whether the site makes nightly backups now. If it is nil, the site never
-	// does.
+	// IsNightly reports whether the site makes nightly backups now.
 	IsNightly func() bool
-	// StartVM starts the VM after a restart, with its pending settings. If it is nil, the driver
-	// starts the VM with its present settings.
+	// StartVM starts the VM after a restart, with its pending settings.
 	StartVM func(context.Context) error
 }
 
@@ -210,7 +207,7 @@ func New(o Options) (*Driver, error) {
 		stateDir: self.StateDir,
 		platform: plat, arbiter: o.Arbiter, arbiterLimit: self.Arbiter.Limit(), network: o.Network, audit: o.Audit,
 		log: o.Log.With().Str("pair", cfg.Name).Logger(), publish: o.Publish,
-		loop: newLoop(), requests: newRequests(), outside: o.Outside, vmIdentity: o.VMIdentity, isNightly: o.IsNightly,
+		loop: newLoop(), requests: newRequests(), outside: o.Outside, identifyVM: o.VMIdentity, isNightly: o.IsNightly,
 	}
 	d.entry.Store(cfg)
 	d.partner = d.readPartner()

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"net"
+	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -18,8 +19,10 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/arbiter"
+	"colod/coordinator/audit"
 	"colod/coordinator/config"
 	"colod/coordinator/internal/copies"
+	"colod/coordinator/pair"
 	"colod/coordinator/peer"
 	"colod/coordinator/placement"
 	"colod/coordinator/platform"
@@ -27,6 +30,7 @@ import (
 	"colod/coordinator/session"
 	"colod/internal/certs"
 	"colod/internal/site/health/timeline"
+	"colod/internal/vmid"
 	"colod/proxy"
 )
 
@@ -104,10 +108,18 @@ func (p *testPair) start(name string) *testSide {
 	if p.wrap != nil {
 		plat = p.wrap(plat)
 	}
+	made := make(chan struct{})
 	s.Driver, err = New(Options{
 		Pair: &cfg.Pairs[0], Node: cfg, Platform: plat, Arbiter: p.arbiter, Identity: id, Network: s, Boot: p.boots,
 		Log: zerolog.New(&s.log), Publish: func(api.Event, bool) {},
+		Audit:      audit.Open(filepath.Join(cfg.StateDir, "audit.log"), name, zerolog.Nop()),
+		VMIdentity: func() *vmid.VMIdentity { return nil }, IsNightly: func() bool { return false },
+		StartVM: func(ctx context.Context) error {
+			<-made
+			return s.Ask(ctx, pair.Ask{Op: pair.OpStart, Wished: true})
+		},
 	})
+	close(made)
 	if err != nil {
 		p.T.Fatal(err)
 	}

@@ -96,7 +96,7 @@ func (d *Driver) superviseQEMU(h *qemuHandle) (end func()) {
 	installed := qemucheck.UpgradeWatch{VM: h, Machine: h.machine, Binary: d.cfg.VM.QEMU, Facts: d.platform.Facts}
 	d.watchers.Go(func() { installed.Run(ctx) })
 	unwatch := d.supervision.WatchVM(h, func() (bool, supervise.Awaits) { return d.readWaits(h) },
-		func(reason string, _ bool) { d.post(pair.VMHung{VM: h.id, Reason: reason, Slow: true}) })
+		func(reason string) { d.post(pair.VMHung{VM: h.id, Reason: reason, Slow: true}) })
 	return func() { cancel(); unwatch() }
 }
 

@@ -11,7 +11,6 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/storage"
 	"colod/internal/site/identity"
-	"colod/internal/vmid"
 )
 
 // openDisks creates the parts that manage the VM's disks and backups, and gives them what they need
@@ -44,7 +43,7 @@ func (d *Driver) openDisks(history identity.History) {
 	}
 	age := &statedir.BackupWatch{
 		Node: d.node, Path: filepath.Join(d.stateDir, "backup-ages", d.cfg.Name), Log: d.log, Identity: d.identifyVM, Outcome: d.backups.Outcome,
-		IsDue: func() bool { return d.disks.Replicates() && d.isNightly != nil && d.isNightly() },
+		IsDue: func() bool { return d.disks.Replicates() && d.isNightly() },
 	}
 	age.Load()
 	d.backups.Options = backup.Options{
@@ -54,14 +53,6 @@ func (d *Driver) openDisks(history identity.History) {
 		Identity: d.identifyVM, Record: d.LastRecord, CheckImages: d.checkImages,
 	}
 	d.backups.LoadOutcome()
-}
-
-// identifyVM returns the VM's identity; nil while it is not known.
-func (d *Driver) identifyVM() *vmid.VMIdentity {
-	if d.vmIdentity == nil {
-		return nil
-	}
-	return d.vmIdentity()
 }
 
 // Disks returns the part that serves operators' requests about the VM's disks.

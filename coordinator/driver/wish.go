@@ -176,7 +176,7 @@ func (w *wisher) run() {
 // start makes one attempt to start the VM. After a rollback, pending settings are not applied,
 // because a snapshot's memory needs the present ones.
 func (w *wisher) start(why string) error {
-	if w.startVM != nil && !restart.IsRollback(why) {
+	if !restart.IsRollback(why) {
 		return w.startVM(w.d.ctx)
 	}
 	// After a rollback, ExchangeImages gives the VM the rollback's images. The start is then

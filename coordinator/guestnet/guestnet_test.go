@@ -11,6 +11,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"colod/compare"
 	"colod/coordinator/config"
 	"colod/coordinator/platform"
 	"colod/coordinator/platform/platformtest"
@@ -122,5 +123,20 @@ func TestPortStaysWhenTapChanges(t *testing.T) {
 	must.OK(t, errors.Join(w.Open("vnet0", false), w.Use("vm0", false)))
 	if did := p.PathCalls(); !slices.Equal(did, []string{"leave"}) {
 		t.Errorf("what was done to the path: %v", did)
+	}
+}
+
+// TestSettingsReachTheNextDataPath: a data path on another tap compares as the former one did.
+func TestSettingsReachTheNextDataPath(t *testing.T) {
+	host, changed := &platformtest.Platform{}, &config.Pair{}
+	w := &Network{Platform: host, Pair: &config.Pair{Name: "g"}, IsWaitingForDisk: func() bool { return true }}
+	must.OK(t, w.Open("vnet0", false))
+	changed.Hold.Max = config.Duration(time.Minute)
+	(&Cards{all: []*Network{w}}).Reconfigure(changed)
+	must.OK(t, errors.Join(w.Use("vm0", false), w.Solo(t.Context()), w.StartPrimary(t.Context(), nil, proxy.Session{})))
+	var got compare.Config
+	must.OK(t, w.Observe(t.Context(), func(cfg compare.Config, _ []byte, _, _ int64) compare.Observer { got = cfg; return nil }))
+	if isExcused := host.DataPath().IsSilenceExcused(); got.HoldMax != time.Minute || !isExcused {
+		t.Errorf("the longest timeout is %s; a wait for the disk excuses a silence: %t", got.HoldMax, isExcused)
 	}
 }

@@ -54,7 +54,7 @@ func TestFailedRenewalIsReportedAndRetried(t *testing.T) {
 		must.OK(t, card.Open("vm0", false))
 		w := &Watch{
 			Cards: &Cards{all: []*Network{card}}, Log: zerolog.New(&log),
-			HasVM: func() bool { return false }, Alone: func(job func()) { job() },
+			HasVM: func() bool { return false }, Alone: func(job func()) { job() }, Check: func(int) error { return nil },
 		}
 		watch := func() (now pair.Network) {
 			for range 60 {
@@ -75,4 +75,21 @@ func TestFailedRenewalIsReportedAndRetried(t *testing.T) {
 			t.Errorf("with the bridge: %+v, and the tap %q", now, card.Device())
 		}
 	})
+}
+
+// The data path opens its sockets again after another program has deleted the uplink.
+func TestDeletedUplinkIsRepaired(t *testing.T) {
+	host := &platformtest.Platform{}
+	card := &Network{Platform: host, Pair: &config.Pair{Name: "g"}}
+	must.OK(t, card.Open("vm0", false))
+	host.DeleteUplink()
+	if card.Look() == nil {
+		t.Error("the supervision does not see that the uplink is gone")
+	}
+	for range 2 {
+		if gone, err := card.Keep(); gone || err != nil || host.DataPath().Replugs() != 1 {
+			t.Errorf("the tap is gone: %t, with the error %v and %d replugs", gone, err, host.DataPath().Replugs())
+		}
+	}
+	must.OK(t, card.Look())
 }

@@ -20,7 +20,7 @@ type Watch struct {
 	HasVM func() bool        // reports whether the VM has a QEMU on this host
 	Alone func(func())       // runs a function while no QEMU can be launched
 	Tell  func(pair.Network) // is called at each change
-	// returns why an intact path cannot carry the VM's traffic; may be nil
+	// returns why an intact path cannot carry the VM's traffic
 	Check func(card int) error
 	Log   zerolog.Logger
 
@@ -98,7 +98,7 @@ func (w *Watch) repairPaths() (now pair.Network, err error) {
 		// Keep repairs the card's path. gone says that its tap was deleted, which Keep cannot
 		// repair.
 		gone, err := card.Keep()
-		if err == nil && w.Check != nil {
+		if err == nil {
 			err = w.Check(i)
 		}
 		switch {

@@ -25,7 +25,7 @@ type Options struct {
 	Cards *guestnet.Cards // the VM's network cards
 	Log   zerolog.Logger
 	// Present returns the VM's configuration with the settings that have been changed since the
-	// start. It is nil if settings never change.
+	// start.
 	Present func() *config.Pair
 }
 
@@ -55,12 +55,7 @@ func (r *Reports) Open(o Options) {
 	r.collector, err = report.NewCollector(report.Options{
 		Dir: r.Dir, Node: o.Node.Node, Pair: o.Pair.Name, Payload: r.Payload,
 		Limits: report.Limits{MaxSize: c.MaxSize.Bytes(), MaxAge: c.MaxAge.D()}, Rate: float64(c.Rate),
-		Context: c.ContextBytes, Tolerances: func() []compare.Tolerance {
-			if o.Present != nil {
-				return o.Present().Compared()
-			}
-			return o.Pair.Compared()
-		},
+		Context: c.ContextBytes, Tolerances: func() []compare.Tolerance { return o.Present().Compared() },
 		Failed: func(err error) { o.Log.Warn().Err(err).Msg("write a report") },
 	})
 	if err != nil {

@@ -267,17 +267,6 @@ func (s *Session) Untold() (n uint64, toldAt time.Time) {
 	return max(s.taken(), s.told) - s.told, s.toldAt
 }
 
-// LastReply returns when the secondary last replied that it is paused for a checkpoint. QEMU pauses
-// the primary only after that reply.
-func (s *Session) LastReply() time.Time {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.relay == nil {
-		return time.Time{}
-	}
-	return s.relay.Stats().Reply
-}
-
 // taken returns how many checkpoints the secondary has received completely. The caller holds s.mu.
 func (s *Session) taken() uint64 {
 	if s.relay == nil {

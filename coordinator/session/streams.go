@@ -56,12 +56,12 @@ type Streams struct {
 	Relayed  func(relay.Checkpoint) // is called for each checkpoint that was sent
 	Log      zerolog.Logger
 
-	// BeforeLoad, if set, returns the preparation that the secondary's QEMU needs in each
-	// checkpoint; see [relay.Options].
+	// BeforeLoad returns the preparation that the secondary's QEMU needs in each checkpoint; see
+	// [relay.Options].
 	BeforeLoad func(context.Context) (func(context.Context) error, error)
 	// BeforeRequest is passed on in [relay.Options].
 	BeforeRequest func(ctx context.Context, n uint64) error
-	// QEMU, if set, returns the version of the secondary's QEMU.
+	// QEMU returns the version of the secondary's QEMU.
 	QEMU func() qmp.Version
 }
 
@@ -246,17 +246,13 @@ func (o *Streams) AcceptState(ctx context.Context, s *Session, in *Stream) error
 	}
 	opt := o.options(s)
 	opt.BeforeRequest = o.BeforeRequest
-	if o.QEMU != nil {
-		opt.QEMUMajor = o.QEMU().Major
-	}
+	opt.QEMUMajor = o.QEMU().Major
 	if m := s.copyMemory.Load(); m != nil {
 		opt.CopyMemory = m
 	}
-	if o.BeforeLoad != nil {
-		var err error
-		if opt.BeforeLoad, err = o.BeforeLoad(ctx); err != nil {
-			return err
-		}
+	var err error
+	if opt.BeforeLoad, err = o.BeforeLoad(ctx); err != nil {
+		return err
 	}
 	r, err := o.Platform.SecondaryRelay(s.Ctx, in.Conn, s.Sock(o.Dir), opt)
 	if err != nil {

@@ -36,9 +36,9 @@ type qemuWatch struct {
 
 // WatchVM checks whether the QEMU vm hangs or is held back, until the returned function is called.
 // waits reports whether QEMU may be waiting for the other host's QEMU in a checkpoint, and how it
-// depends on the other host. hung receives the reason for a hang. Without PairOptions.HeldBack,
-// hung also receives the reason for a slow part, and whether the part is on the other host.
-func (p *Pair) WatchVM(vm platform.Monitored, waits func() (state bool, disk Awaits), hung func(reason string, disk bool)) (end func()) {
+// depends on the other host. hung receives the reason for a hang. PairOptions.HeldBack receives
+// the verdict on a slow part.
+func (p *Pair) WatchVM(vm platform.Monitored, waits func() (state bool, disk Awaits), hung func(reason string)) (end func()) {
 	if p.by == nil {
 		return func() {}
 	}
@@ -48,18 +48,14 @@ func (p *Pair) WatchVM(vm platform.Monitored, waits func() (state bool, disk Awa
 	endPace := p.by.Add(Part{
 		Name: paceName, Every: 2 * time.Second, Limit: time.Second, Check: w.checkPace, Again: 500 * time.Millisecond,
 		onFailure: func(err error) {
-			switch held := new(paceError); {
-			case !errors.As(err, &held):
-			case p.HeldBack != nil:
+			if held, ok := errors.AsType[*paceError](err); ok {
 				p.HeldBack(held.Verdict)
-			default:
-				hung(held.Reason, held.isOtherHost())
 			}
 		},
 	})
 	endVM := p.by.Add(Part{
 		Name: PairPart(p.Pair, "vm"), Every: HangLook, Limit: 2 * time.Second, Check: w.checkQEMU, Again: 2 * time.Second,
-		Tell: func(reason string) { hung("the VM does not answer: "+reason, false) },
+		Tell: func(reason string) { hung("the VM does not answer: " + reason) },
 	})
 	return func() { endVM(); endPace() }
 }
@@ -67,8 +63,6 @@ func (p *Pair) WatchVM(vm platform.Monitored, waits func() (state bool, disk Awa
 // paceError means that a part holds the VM back. The status and the log get the whole text. The
 // pair machine gets only the verdict, because it names the host itself.
 type paceError struct{ pace.Verdict }
-
-func (e *paceError) isOtherHost() bool { return e.Part == pace.OtherDisk || e.Part == pace.OtherQEMU }
 
 func (e *paceError) Error() string {
 	switch e.Part {

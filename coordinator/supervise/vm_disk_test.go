@@ -8,6 +8,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"colod/coordinator/internal/pace"
 	"colod/qmp"
 )
 
@@ -28,12 +29,14 @@ func TestPeerDiskHangs(t *testing.T) {
 		defer s.Close()
 		waits := func() (bool, Awaits) { return false, Awaits{Request: 7} }
 		got := make(chan string, 1)
-		defer s.OfPair(PairOptions{Pair: "g"}).WatchVM(answeringVM{}, waits, func(reason string, disk bool) {
-			if !disk {
-				t.Errorf("the VM is blamed: %s", reason)
+		heldBack := func(v pace.Verdict) {
+			if v.Part != pace.OtherDisk {
+				t.Errorf("the disk is not blamed: %+v", v)
 			}
-			got <- reason
-		})()
+			got <- v.Reason
+		}
+		hung := func(reason string) { t.Errorf("the VM is blamed: %s", reason) }
+		defer s.OfPair(PairOptions{Pair: "g", HeldBack: heldBack}).WatchVM(answeringVM{}, waits, hung)()
 		select {
 		case reason := <-got:
 			if s.Sample().Failures["vm"] > 0 {

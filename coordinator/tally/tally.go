@@ -30,8 +30,7 @@ import (
 // Tally counts the checkpoints and divergences of one VM. Call Init first. It is safe for use by
 // many goroutines.
 type Tally struct {
-	// IsRelaxed, if set, is asked at the beginning of each checkpoint; see
-	// api.CheckpointRecord.Relaxed.
+	// IsRelaxed is asked at the beginning of each checkpoint; see api.CheckpointRecord.Relaxed.
 	IsRelaxed func() bool
 
 	mu sync.Mutex
@@ -75,7 +74,7 @@ func (s *Tally) Begin(n uint64, reasons []string) {
 	defer s.mu.Unlock()
 	s.n, s.now, s.began, s.held, s.stopAt = n, reasons, time.Now(), 0, time.Time{}
 	s.records.begin()
-	s.records.relaxed = s.IsRelaxed != nil && s.IsRelaxed()
+	s.records.relaxed = s.IsRelaxed()
 }
 
 // Began is when the newest checkpoint was asked for.

@@ -21,7 +21,7 @@ type DeviceWatch struct {
 	VM     platform.Devices
 	Copied func() bool // reports whether the QEMU is a secondary
 	// Resetter makes the repair. Repairing is called when a repair begins, and must ask for a
-	// checkpoint. Without a Resetter, each broken device is reported at once.
+	// checkpoint.
 	Resetter  *DeviceResetter
 	Repairing func(reason string)
 	// Broken is called once for a device that stays broken. The secondary has to be replaced.
@@ -69,11 +69,11 @@ func (w *DeviceWatch) judgeDevices(broken []string) {
 	}
 	reason := "QEMU no longer serves a device of the secondary: " + strings.Join(fresh, ", ")
 	switch {
-	case w.Resetter != nil && w.repairs == 0:
+	case w.repairs == 0:
 		w.repairs = 1
 		w.Resetter.RequestReset()
 		w.Repairing(reason)
-	case w.Resetter != nil && w.repairs < patientLooks && w.Resetter.ResetPending():
+	case w.repairs < patientLooks && w.Resetter.ResetPending():
 		w.repairs++
 	default:
 		w.repairs, w.accepted = 0, append(w.accepted, fresh...)
