@@ -15,8 +15,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rs/zerolog"
-
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/mode"
@@ -62,14 +60,14 @@ type Cadence struct {
 }
 
 // New returns a Cadence that begins in the configured mode.
-func New(p *config.Pair, data platform.GuestPath, _ zerolog.Logger) *Cadence {
-	c := &Cadence{data: data, mode: mode.New(describeMode(p), 0), pace: pace.New(describePace(p))}
+func New(p *config.Pair, data platform.GuestPath) *Cadence {
+	c := &Cadence{data: data, mode: mode.New(describeMode(p)), pace: pace.New(describePace(p))}
 	c.pair.Store(p)
 	return c
 }
 
 func describeMode(p *config.Pair) mode.Config {
-	kinds := map[string]mode.Kind{"epoch": mode.Epoch, "adaptive": mode.Adaptive}
+	kinds := map[string]mode.Kind{"epoch": mode.Epoch, "lockstep": mode.Lockstep}
 	return mode.Config{Kind: kinds[p.Mode], Interval: p.Epoch.Interval.D(), LatencyBound: p.Epoch.LatencyBound.D()}
 }
 
@@ -82,10 +80,10 @@ func describePace(p *config.Pair) pace.Config {
 
 // Reconfigure takes changed settings; see Checkpoint for what it returns. A controller whose
 // settings have changed measures from the start again.
-func (c *Cadence) Reconfigure(p *config.Pair, now time.Duration) (interval, talking time.Duration) {
+func (c *Cadence) Reconfigure(p *config.Pair) (interval, talking time.Duration) {
 	old := c.pair.Swap(p)
 	if describeMode(old) != describeMode(p) {
-		c.mode = mode.New(describeMode(p), now)
+		c.mode = mode.New(describeMode(p))
 		c.leaving = c.leaving || c.decision.Buffered
 	}
 	if describePace(old) != describePace(p) {
@@ -135,7 +133,7 @@ func (c *Cadence) SetDetails(r api.CheckpointRecord) {
 // longest time until the next checkpoint. In epoch mode it also returns talking, the shorter time
 // that applies if the VM talks.
 func (c *Cadence) Checkpoint(now, took time.Duration, diverged bool, state uint64) (interval, talking time.Duration) {
-	c.mode.Checkpoint(took, diverged)
+	c.mode.Checkpoint(took)
 	c.details.Forced = c.details.Forced || diverged
 	frames, _ := c.data.Waits()
 	if c.took, c.ahead = took, c.details.Ahead; isServing(frames-min(c.waits, frames), c.written, now-c.last-took) {
@@ -246,9 +244,4 @@ func (c *Cadence) WatchMemory(ctx context.Context, m Memory, due func(still func
 func (c *Cadence) SlowedPercent() int { return int(c.slowed.Load()) }
 
 // Mode is the mode for the status. It is called on any goroutine.
-func (c *Cadence) Mode() string {
-	if name := c.pair.Load().Mode; name != "adaptive" {
-		return name
-	}
-	return "adaptive (lockstep)"
-}
+func (c *Cadence) Mode() string { return c.pair.Load().Mode }

@@ -4,8 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rs/zerolog"
-
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/platform"
@@ -27,12 +25,12 @@ func TestChangeOfMode(t *testing.T) {
 		return &config.Pair{Mode: mode, Checkpoint: config.Checkpoint{IdleInterval: config.Duration(idle)}}
 	}
 	path := &bufferedPath{}
-	c := New(describe("lockstep", time.Minute), path, zerolog.Nop())
+	c := New(describe("lockstep", time.Minute), path)
 	c.Begin()
-	if _, talking := c.Reconfigure(describe("epoch", time.Minute), time.Second); !path.buffered || talking == 0 || c.Mode() != "epoch" {
+	if _, talking := c.Reconfigure(describe("epoch", time.Minute)); !path.buffered || talking == 0 || c.Mode() != "epoch" {
 		t.Errorf("in epochs: buffered %v, interval %v, mode %s", path.buffered, talking, c.Mode())
 	}
-	if c.Reconfigure(describe("lockstep", time.Hour), 2*time.Second); path.buffered {
+	if c.Reconfigure(describe("lockstep", time.Hour)); path.buffered {
 		t.Error("lockstep is buffered")
 	}
 	first, _ := c.Checkpoint(3*time.Second, time.Millisecond, false, 0)
@@ -50,7 +48,7 @@ func TestRunsAheadWithinTheBounds(t *testing.T) {
 	}{{0, false, true}, {0, true, false}, {time.Second, false, true}, {20 * time.Millisecond, false, false}} {
 		p := &config.Pair{Mode: "epoch"}
 		p.Epoch.LatencyBound = config.Duration(c.bound)
-		cad := New(p, &bufferedPath{}, zerolog.Nop())
+		cad := New(p, &bufferedPath{})
 		if cad.Checkpoint(time.Second, 10*time.Millisecond, false, 0); c.surges {
 			cad.watch.surge.Store(cad.watch.epoch.Load().number)
 		}
@@ -64,7 +62,7 @@ func TestRunsAheadWithinTheBounds(t *testing.T) {
 func TestPriceOfRunningAhead(t *testing.T) {
 	for written, isRelaxed := range map[uint64]bool{0: false, 1 << 20: true} {
 		p := &config.Pair{Checkpoint: config.Checkpoint{MaxPause: config.Duration(100 * time.Millisecond)}}
-		c, now := New(p, &bufferedPath{}, zerolog.Nop()), time.Duration(0)
+		c, now := New(p, &bufferedPath{}), time.Duration(0)
 		for n := uint64(0); n < 500 && !c.Relaxed.Load(); n++ {
 			now += 200 * time.Millisecond
 			c.SetDiskBytes(n * written)
@@ -81,7 +79,7 @@ func TestPriceOfRunningAhead(t *testing.T) {
 func TestShortEpochAfterASuddenLoad(t *testing.T) {
 	for _, surges := range []bool{false, true} {
 		p := &config.Pair{Checkpoint: config.Checkpoint{MaxPause: config.Duration(100 * time.Millisecond)}}
-		c := New(p, &bufferedPath{}, zerolog.Nop())
+		c := New(p, &bufferedPath{})
 		if c.Checkpoint(time.Second, 10*time.Millisecond, false, 0); surges {
 			c.watch.surge.Store(c.watch.epoch.Load().number)
 		}

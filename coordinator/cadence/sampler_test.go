@@ -10,8 +10,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rs/zerolog"
-
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/platform/platformtest"
@@ -121,7 +119,7 @@ func TestSamplerTellsFreshMemory(t *testing.T) {
 // sent without a bound too, if a checkpoint lies between them that the bound has not caused.
 func TestPagesAreFreshAfterAForcedCheckpoint(t *testing.T) {
 	for reason, want := range map[string]float64{"timer": 5, "manual": 50, "payload": 50} {
-		c, m := New(&config.Pair{}, new(platformtest.DataPath), zerolog.Nop()), newMemory(256*mib)
+		c, m := New(&config.Pair{}, new(platformtest.DataPath)), newMemory(256*mib)
 		s := newSampler(m, rand.New(rand.NewPCG(1, 1)))
 		for n, ends := range []string{"timer", "timer", "timer", reason} {
 			c.SetDetails(api.CheckpointRecord{Reasons: []string{ends}})

@@ -235,7 +235,7 @@ func New(o Options) (*Driver, error) {
 	d.workers = newWorkers()
 	d.clients = guestnet.Watch{Cards: d.cards, HasVM: func() bool { return d.VM() != nil }, Alone: d.workers.qemu.do, Tell: func(now pair.Network) { d.post(now) }, Log: d.log}
 	d.clients.Check = func(card int) error { return checkMTU(d, card) }
-	d.cadence = cadence.New(cfg, d.data, d.log)
+	d.cadence = cadence.New(cfg, d.data)
 	d.stats.IsRelaxed = d.cadence.Relaxed.Load
 	d.loop.machine.SetIntervals(d.cadence.Begin())
 	d.post(start)

@@ -48,7 +48,7 @@ func TestDigestsThatFindNothing(t *testing.T) {
 		offered, found int
 		reported       bool
 	}{
-		{"adaptive (epoch)", 2 * digestWindow, 0, false},
+		{"epoch", 2 * digestWindow, 0, false},
 		{"lockstep", digestWindow - 1, 10, false},
 		{"lockstep", 1, 0, true},
 		{"lockstep", 100, 100, true},

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"strings"
 	"time"
 
 	"colod/coordinator/pair"
@@ -90,7 +89,7 @@ type primaryMemory struct {
 
 // ObserveRound is called by the relay after each round of digests.
 func (m *primaryMemory) ObserveRound(offered, found int) {
-	if strings.Contains(m.mode(), "epoch") { // the secondary gets no input then
+	if m.mode() == "epoch" { // the secondary gets no input then
 		return
 	}
 	m.offered, m.found = m.offered+offered, m.found+found

@@ -25,7 +25,7 @@ func Reconfigure(ctx context.Context, d *Driver, p *config.Pair) error {
 			d.cards.Reconfigure(p)
 			d.Reports.Tolerances.Init(p.Tolerances)
 		}
-		d.loop.machine.SetIntervals(d.cadence.Reconfigure(p, d.loop.now()))
+		d.loop.machine.SetIntervals(d.cadence.Reconfigure(p))
 		d.entry.Store(p) // after the cadence, because this restarts the cadence's sampler
 		d.step(pair.Tick{Now: d.loop.now()})
 		d.step(pair.Reconfigured(fillSettings(pair.Config{Self: d.node, Peers: p.Peers(d.node), First: p.First(d.node)}, p)))

@@ -9,13 +9,10 @@ import "time"
 // Kind is what the configuration asks for.
 type Kind uint8
 
-// The kinds. Adaptive behaves as Lockstep, because a change to epoch mode would save no
-// checkpoints. Lockstep takes one when output differs, while epochs that end as soon as output
-// waits take one for equal output too.
+// The kinds.
 const (
 	Lockstep Kind = iota
 	Epoch
-	Adaptive
 )
 
 // Config holds the settings of one VM.
@@ -64,11 +61,9 @@ const (
 // Decision says how the two copies are kept equal from the next checkpoint on.
 type Decision struct {
 	Buffered bool          // epoch mode: output waits for the next checkpoint
-	Trial    bool          // never set
 	Interval time.Duration // how long the VM runs until the next checkpoint at most, when Buffered
 	// the same for a VM that neither sends nor receives, when Buffered; at least Interval
-	Quiet  time.Duration
-	Reason string // never set
+	Quiet time.Duration
 }
 
 // Controller decides for one VM. Its zero value is not usable; see New.
@@ -96,7 +91,7 @@ type Controller struct {
 }
 
 // New makes a controller.
-func New(cfg Config, _ time.Duration) *Controller {
+func New(cfg Config) *Controller {
 	if cfg.Interval == 0 {
 		cfg.Interval = max(cfg.LatencyBound, DefaultInterval)
 	}
@@ -127,7 +122,7 @@ func (c *Controller) interval() time.Duration {
 // Checkpoint notes a completed checkpoint. total is how long it held output, from the request to
 // the release. In the mean c.usual, a checkpoint counts as no longer than the previous one, so a
 // single slow checkpoint does not lengthen the shortest interval (leastShare).
-func (c *Controller) Checkpoint(total time.Duration, _ bool) {
+func (c *Controller) Checkpoint(total time.Duration) {
 	c.remember(total)
 	c.usual += (min(total, c.quiet.cost, 2*c.cfg.LatencyBound).Seconds() - c.usual) * smooth
 	c.quiet.cost = total

@@ -18,7 +18,7 @@ func epochs(c *Controller, d time.Duration, cost func(ran time.Duration) time.Du
 		took := cost(ran)
 		dearest = max(dearest, took)
 		now += ran + took
-		c.Checkpoint(took, false)
+		c.Checkpoint(took)
 		c.Look(now)
 	}
 	return n, dearest
@@ -46,7 +46,7 @@ func TestQuietGuests(t *testing.T) {
 		{"computes silently", Config{Kind: Epoch}, busy, silent, 500, 1500, 25 * ms},
 		{"computes silently, with a bound", Config{Kind: Epoch, LatencyBound: 30 * ms}, busy, silent, 500, 5000, 25 * ms},
 	} {
-		n, dearest := epochs(New(c.cfg, 0), time.Minute, c.cost, c.talks)
+		n, dearest := epochs(New(c.cfg), time.Minute, c.cost, c.talks)
 		t.Logf("%s: %d checkpoints, %v at most", c.name, n, dearest)
 		if n < c.few || n > c.many || dearest > c.most {
 			t.Errorf("%s: %d checkpoints in a minute, want %d to %d; the dearest took %v, want at most %v", c.name, n, c.few, c.many, dearest, c.most)
