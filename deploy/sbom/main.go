@@ -24,6 +24,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"uuid"
 
 	"colod/deploy/internal/licenses"
 )
@@ -228,9 +229,8 @@ func module(m *debug.Module) (component, error) {
 
 // serial is a UUID (RFC 9562, version 8) made of the binary's hash.
 func serial(sum [32]byte) string {
-	u := sum[:16]
-	u = append([]byte{}, u...)
+	u := uuid.UUID(sum[:16])
 	u[6] = u[6]&0x0f | 0x80
 	u[8] = u[8]&0x3f | 0x80
-	return fmt.Sprintf("urn:uuid:%x-%x-%x-%x-%x", u[0:4], u[4:6], u[6:8], u[8:10], u[10:16])
+	return "urn:uuid:" + u.String()
 }

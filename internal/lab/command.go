@@ -219,7 +219,7 @@ func labFlags(c *cobra.Command, opt *Options) {
 	f.IntVar(&opt.Members, "members", 1, "members of etcd: 1 or 3")
 	f.DurationVar(&opt.Timeout, "heartbeat-timeout", defaultTimeout, "silence after which a host counts as lost")
 	f.DurationVar(&opt.Hold, "hold", 0, "least time that an answer waits for the secondary's, for slow hosts (hold.min)")
-	f.StringToStringVar(&opt.Releases, "release", nil, "colod binary of a host that runs another release: b=/path/to/colod (needs --arbiter etcd)")
+	f.StringToStringVar(&opt.Releases, "release", nil, "colod binary of a host that runs another release: b=/path/to/colod")
 	f.BoolVar(&opt.NoRestart, "no-restart", false, "leave a daemon that ended; else it is started again as systemd does")
 }
 

@@ -45,85 +45,86 @@ const DefaultName = "lab"
 
 // Options say what lab to make. The zero value of each field means its default.
 type Options struct {
-	Name   string // letters, digits and -, at most 15; DefaultName
-	Mode   string // mode of protection; "lockstep"
-	Native bool   // one unprotected guest instead of a pair
-	Bare   bool   // the hosts only, without guest and daemons
-	VMs    int    // of the same kind, see ListGuests; 1
-	SMP    int    // processors of the guest; 1
-	Memory string // memory of the guest, as QEMU takes it; "256M"
-	Cards  int    // network cards of the guest; 1
-	Disk   string // size of a replicated disk with an ext4 file system for redis' data, such as "64M"; "": none
+	Name   string `json:"Name"`   // letters, digits and -, at most 15; DefaultName
+	Mode   string `json:"Mode"`   // mode of protection; "lockstep"
+	Native bool   `json:"Native"` // one unprotected guest instead of a pair
+	Bare   bool   `json:"Bare"`   // the hosts only, without guest and daemons
+	VMs    int    `json:"VMs"`    // of the same kind, see ListGuests; 1
+	SMP    int    `json:"SMP"`    // processors of the guest; 1
+	Memory string `json:"Memory"` // memory of the guest, as QEMU takes it; "256M"
+	Cards  int    `json:"Cards"`  // network cards of the guest; 1
+	Disk   string `json:"Disk"`   // size of a replicated disk with an ext4 file system for redis' data, such as "64M"; "": none
 	// Images are the paths of the disk on the nodes that do not have it in their own directory of
 	// the lab.
-	Images    map[string]string
-	MoreDisks []Disk
-	CDROMs    []string // images of CDs; all nodes have the same files
-	Own       *Own     // an ordinary VM of the user's instead of the lab's guest
-	Agent     bool     // the guest has the QEMU guest agent
-	LateAgent bool     // after each boot, the driver of the agent's port is loaded only when a client posts to /agent
-	Screen    bool     // the guest has a screen and a keyboard
-	Crashes   bool     // the guest is rebooted when it crashes
-	Changing  int      // MiB of memory that the guest checks and changes all the time, and as much in which the copies differ; 0
-	Machine   string   // type of the guest's machine, such as "q35"; "": colod's default
-	QEMU      string   // program that runs the guests, a name or a path; "qemu-system-x86_64"
-	Accel     string   // "kvm", "tcg", or "auto": that of COLOD_ACCEL, or the first that works; "auto"
-	CPU       string   // model of the guest's processor, as QEMU names it; "": what suits the accelerator
-	Program   string   // the colod binary for nodes and guest; this process's own
+	Images    map[string]string `json:"Images"`
+	MoreDisks []Disk            `json:"MoreDisks"`
+	CDROMs    []string          `json:"CDROMs"`    // images of CDs; all nodes have the same files
+	Own       *Own              `json:"Own"`       // an ordinary VM of the user's instead of the lab's guest
+	Agent     bool              `json:"Agent"`     // the guest has the QEMU guest agent
+	LateAgent bool              `json:"LateAgent"` // after each boot, the driver of the agent's port is loaded only when a client posts to /agent
+	Screen    bool              `json:"Screen"`    // the guest has a screen and a keyboard
+	Crashes   bool              `json:"Crashes"`   // the guest is rebooted when it crashes
+	Changing  int               `json:"Changing"`  // MiB of memory that the guest checks and changes all the time, and as much in which the copies differ; 0
+	Machine   string            `json:"Machine"`   // type of the guest's machine, such as "q35"; "": colod's default
+	QEMU      string            `json:"QEMU"`      // program that runs the guests, a name or a path; "qemu-system-x86_64"
+	Accel     string            `json:"Accel"`     // "kvm", "tcg", or "auto": that of COLOD_ACCEL, or the first that works; "auto"
+	CPU       string            `json:"CPU"`       // model of the guest's processor, as QEMU names it; "": what suits the accelerator
+	Program   string            `json:"Program"`   // the colod binary for nodes and guest; this process's own
 	// Releases are the colod binaries of nodes that run another release, by node.
-	Releases map[string]string
-	LogLevel string // of the daemons; "info"
+	Releases map[string]string `json:"Releases"`
+	LogLevel string            `json:"LogLevel"` // of the daemons; "info"
 	// Encryption of the state stream between the nodes, "tls" or "plain". The
 	// lab's wire never leaves the machine; "plain".
-	Encryption string
+	Encryption string `json:"Encryption"`
 	// Differences is the memory for state.differences, such as "64M"; "": colod's default.
-	Differences string
+	Differences string `json:"Differences"`
 	// Interval of periodic checkpoints, and LatencyBound of output, in the mode epoch; 0: colod's
 	// defaults.
-	Interval, LatencyBound time.Duration
+	Interval     time.Duration `json:"Interval"`
+	LatencyBound time.Duration `json:"LatencyBound"`
 	// Checkpoint is the pair's setting of that name, such as "{idle_interval: 1s}"; "": colod's
 	// defaults.
-	Checkpoint string
+	Checkpoint string `json:"Checkpoint"`
 	// Nodes is 2, or 3: then node c is a spare of the pair.
-	Nodes int
+	Nodes int `json:"Nodes"`
 	// Registered leaves node c out of the pair's list: only the registry in etcd knows of it.
-	Registered bool
+	Registered bool `json:"Registered"`
 	// Paths between the nodes: 1, or 2 with a second wire for heartbeats.
-	Paths int
+	Paths int `json:"Paths"`
 	// Arbiter is "file", a directory, or "etcd"; Members of etcd are 1 or 3.
-	Arbiter string
-	Members int
+	Arbiter string `json:"Arbiter"`
+	Members int    `json:"Members"`
 	// Quota is how many bytes etcd's database may have; 0: etcd's own.
-	Quota int64
+	Quota int64 `json:"Quota"`
 	// Timeout of heartbeats: colod's default if it is 0.
-	Timeout time.Duration
+	Timeout time.Duration `json:"Timeout"`
 	// Hold is the lower bound of the hold budget: with a long one differences are
 	// found before the slower copy's silence. 0: as usual.
-	Hold time.Duration
+	Hold time.Duration `json:"Hold"`
 	// FileSystems, "ext4" or "xfs", are given to the nodes in turn, for their images and their
 	// state_dir. The fault CutPower needs them.
-	FileSystems []string
+	FileSystems []string `json:"FileSystems"`
 	// Frail gives each node one disk for its images and one for its state_dir instead, which can
 	// get sick.
-	Frail bool
+	Frail bool `json:"Frail"`
 	// Defaults gives the daemons what colod ships with and the lab otherwise eases: TLS for state
 	// and disks, etcd, and the default hold budget for an emulated guest too.
-	Defaults bool
+	Defaults bool `json:"Defaults"`
 	// Unaided leaves out what helps tests to count checkpoints: the long hold budget of an emulated
 	// guest, and the settings that keep the lab's guest from sending anything unasked.
-	Unaided bool
+	Unaided bool `json:"Unaided"`
 	// Wire is the rate of the wire between the nodes a and b, as tc has it: "1gbit"; "": no limit.
-	Wire string
+	Wire string `json:"Wire"`
 	// Line puts the client behind a line with these settings, as [line.Parse] reads them; "": none.
-	Line string
+	Line string `json:"Line"`
 	// Router makes the guest route between the client and the host Inside, behind its second card.
-	Router bool
+	Router bool `json:"Router"`
 	// DiskFile is the size of a file on Disk for the guest to read, such as "400M"; "": none.
 	// DiskFiles is how many such files there are, with the numbers from 1 on; 1.
-	DiskFile  string
-	DiskFiles int
+	DiskFile  string `json:"DiskFile"`
+	DiskFiles int    `json:"DiskFiles"`
 	// NoRestart leaves a daemon that ended; else it is started again as systemd does.
-	NoRestart bool
+	NoRestart bool         `json:"NoRestart"`
 	Progress  func(string) `json:"-"` // told of each step
 }
 
@@ -477,9 +478,6 @@ func (opt *Options) complete() error {
 		}
 		if _, err := exec.LookPath(program); err != nil || !filepath.IsAbs(program) {
 			return fmt.Errorf("bring lab up: release of host %s: %q is not the absolute path of a program", node, program)
-		}
-		if opt.Arbiter != "etcd" { // the key arbiter.file.shared is younger than the first release
-			return errors.New("bring lab up: hosts with other releases need etcd (--arbiter etcd)")
 		}
 	}
 	if opt.Registered && (opt.Nodes < 3 || opt.Arbiter != "etcd") {

@@ -326,7 +326,6 @@ func (l *Lab) printOwn(w io.Writer, i info, took time.Duration) {
 	if l.Name != DefaultName {
 		named = " --name " + l.Name
 	}
-	// Scripts of earlier releases look for "guest ADDRESS".
 	fmt.Fprintf(w, "lab %s: %s, primary %s, guest %s, %.0f s\n", l.Name, i.State, i.Speaker, cmp.Or(i.Guest.IPv4, "without an address"), took.Seconds())
 	fmt.Fprintf(w, "its clients:    colod lab%s exec client -- curl -k https://%s/\n", named, cmp.Or(i.Guest.IPv4, "ADDRESS"))
 	if !l.state.Native {

@@ -13,8 +13,8 @@ import (
 // processWord is the first argument of a process that carries a line.
 const processWord = "carry-lab-line"
 
-// Each program that makes labs can carry a line, also a test or a benchmark. The lab's colod cannot
-// do it for them, because it may be of a release without lines.
+// Each program that makes labs can carry a line, also a test or a benchmark. The lab's colod does
+// not do it for them, because the two colods that a benchmark compares must get the same line.
 func init() {
 	if len(os.Args) == 5 && os.Args[1] == processWord {
 		fmt.Fprintln(os.Stderr, serve(Taps{Near: os.Args[2], Far: os.Args[3]}, Remote(os.Args[4])))

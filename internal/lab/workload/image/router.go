@@ -23,7 +23,7 @@ const (
 var natDrivers = driverList{"nat-order", []string{"nf_tables", "nft_ct", "nft_chain_nat", "nft_masq"}}
 
 // routerInittab sets the router up before the guest's program starts. So it routes as soon as it
-// serves, also after a reboot and with the program of an earlier release.
+// serves, also after a reboot.
 const routerInittab = `::sysinit:/bin/sh /etc/router.sh
 ::respawn:/usr/sbin/dnsmasq --keep-in-foreground --conf-file=/etc/dnsmasq.conf
 ` + inittab
