@@ -15,7 +15,7 @@ EXPORTS := export PATH="$(PATH)" SUDO_UID=$(SUDO_UID);
 GO      ?= go
 BIN     := bin/colod
 # The next release. A build before it also names its place in the history and its commit, and is older than the release for dpkg.
-NUMBER  := 0.3.0
+NUMBER  := 0.4.0
 VERSION ?= $(patsubst v%,%,$(shell $(EXPORTS) git describe --tags --exact-match --dirty 2>/dev/null || echo "$(NUMBER)$$( \
 	n=$$(git rev-list --count HEAD 2>/dev/null) && echo "-pre$$n.$$(git describe --always --dirty --exclude='*')")"))
 
@@ -190,7 +190,7 @@ test-advice: setup ## Provoke each kind of divergence, follow the report's advic
 	$(E2E) -run '$(E2E_ADVICE)'
 
 .PHONY: test-upgrade
-test-upgrade: setup build ## Run pairs of the newest release and this version under checked load and faults (BASE=REVISION, FOR=90s)
+test-upgrade: setup build ## Run pairs of the base release and this version under checked load and faults (BASE=REVISION, FOR=90s)
 	deploy/test/upgrade.sh $(BIN) $(BASE)
 
 .PHONY: test-ocf

@@ -101,12 +101,45 @@ completions() { # each shell reads its file, and completes a command
 # shellcheck disable=SC2317 # called by check
 upgrade() { # what an upgrade runs ends no guest
 	grep -q '^KillMode=process' "$tmp/x/lib/systemd/system/colod.service" || { echo "the unit would end the guests"; return 1; }
-	# An upgrade calls the old prerm with upgrade, and the new postinst with the old version.
+	# An upgrade calls the old prerm with upgrade, and the new preinst and postinst with the old version.
 	: >"$tmp/ran"
+	install -D -t "$tmp/host/usr/lib/colod" deploy/deb/check-downgrade
 	script prerm upgrade 2.0.0
+	script preinst upgrade 0.9.0
 	script postinst configure 0.9.0
 	script postrm upgrade 2.0.0
 	! grep -E ' (stop|kill|disable|mask)( |$)' "$tmp/ran" || { echo "an upgrade stops the daemon or a guest"; return 1; }
+}
+
+# shellcheck disable=SC2317 # called by check
+too_old() { # a host of a site is upgraded only from e72ed8ef or later
+	local version
+	rm -rf "$tmp/host"
+	script preinst upgrade 5e641e2 # no site yet
+	install -D /dev/null "$tmp/host/etc/colod/colod.yaml"
+	for version in 5e641e2 1:0~20261215.1200+8913c78b 1:0.3.0~pre2422.2edf0223 1:0.3.0~pre2681.1f65dad7; do
+		! script preinst upgrade "$version" 2>"$tmp/said" || { echo "$version is upgraded"; return 1; }
+		grep 'First upgrade all hosts of the site to e72ed8ef' "$tmp/said"
+	done
+	for version in 1:0.3.0~pre2682.e72ed8ef 1:0.3.0~pre1.e72ed8e 1:0.3.0 "$(deploy/deb/build.sh "$(sed -n 's/^NUMBER *:= *//p' Makefile)-pre1.0abcdef")"; do
+		script preinst upgrade "$version"
+	done
+	dpkg --compare-versions "$version" gt 1:0.3.0 || { echo "dpkg takes this version, $version, for a lower one than the base release's"; return 1; }
+}
+
+# shellcheck disable=SC2317 # called by check
+own_units() { # an upgrade is refused while a unit of the administrator calls a removed command
+	local line unit=$tmp/host/etc/systemd/system/colod.service.d/own.conf
+	rm -rf "$tmp/host"
+	for line in 'ExecStop=/usr/bin/colod handover --at-shutdown' 'ExecStop=-colod stop web1' "ExecStopPost = /bin/sh -c 'sync; colod vm shutdown'"; do
+		install -D <(echo "$line") "$unit"
+		! script preinst upgrade 1:0.3.0 2>"$tmp/said" || { echo "accepted: $line"; return 1; }
+		grep -F "$unit:1:" "$tmp/said"
+	done
+	for line in 'ExecStop=/usr/bin/colod host handover' '#ExecStop=/usr/bin/colod handover' 'ExecStop=/usr/sbin/service colod stop' 'ExecStart=/usr/bin/colod snapshot clone a b c'; do
+		install -D <(echo "$line") "$unit"
+		script preinst upgrade 1:0.3.0
+	done
 }
 
 # shellcheck disable=SC2317 # called by checks
@@ -212,7 +245,7 @@ check "unit: exposure at most 4.0" systemd-analyze security --offline=true --thr
 mkdir -p "$root/etc"
 check "users: systemd-sysusers" systemd-sysusers --dry-run --root="$root" "$PWD/deploy/systemd/colod.sysusers"
 mapfile -t scripts < <(find deploy tools -name '*.sh')
-check_beside "scripts: shellcheck" shellcheck -x "${scripts[@]}" deploy/deb/{postinst,prerm,postrm,check-downgrade} deploy/ocf/colod
+check_beside "scripts: shellcheck" shellcheck -x "${scripts[@]}" deploy/deb/{preinst,postinst,prerm,postrm,check-downgrade} deploy/ocf/colod
 
 check "pacemaker: metadata of the agent" sh -c "OCF_ROOT=/usr/lib/ocf sh deploy/ocf/colod meta-data | (cd /usr/share/resource-agents && xmllint --noout --valid -)"
 check "pacemaker: stop succeeds only if the guest has ended" stopping
@@ -302,6 +335,8 @@ check "manual pages: no warning" silent manuals
 check "manual pages: one for every command" pages colod
 check "completion: bash, zsh, fish" completions
 check "package: an upgrade ends no guest" upgrade
+check "package: an upgrade from too old a version is refused" too_old
+check "package: an upgrade beside units with removed commands is refused" own_units
 check "package: a removal names running guests" running
 check "package: a purge deletes no guest's disk" purging
 join_beside

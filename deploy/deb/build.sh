@@ -8,7 +8,7 @@
 # what git describe says; a leading v is dropped.
 set -euo pipefail
 umask 022
-# The package of release 5e641e2 has that for its version, which is higher than 1.0: every later one has an epoch.
+# Installed packages have this epoch, so dpkg would take a version without it for a lower one.
 epoch=1
 export LC_ALL=C TZ=UTC
 
@@ -65,7 +65,7 @@ install -d "$doc/examples"
 "$binary" config example >"$doc/examples/colod.yaml"
 install -m 644 "$top"/deploy/prometheus/*.yml "$top/deploy/grafana/colod.json" "$top/docs/reference/openapi.yaml" "$top/deploy/libvirt/domain.xml" "$doc/examples/"
 # Pages link to these.
-install -D -m 644 -t "$doc" "$top"/{README,CONTRIBUTING,SECURITY}.md
+install -D -m 644 -t "$doc" "$top"/{README,CHANGELOG,CONTRIBUTING,SECURITY}.md
 install -D -m 644 -t "$doc/bench" "$top"/bench/{README,REPORT}.md
 install -D -m 644 -t "$doc/bench/plots" "$top/bench/plots/headline.svg"
 for page in $(cd "$top/docs" && find . -name '*.md' -o -name '*.json' -o -name '*.yaml' -o -name '*.svg' -o -name '*.png'); do
@@ -100,7 +100,7 @@ install -d "$root/DEBIAN"
 sed -e "s/@VERSION@/$epoch:$version/" -e "s/@ARCH@/$arch/" \
 	-e "s/@SIZE@/$(du -k --apparent-size -s "$root" | cut -f1)/" "$here/control.in" >"$root/DEBIAN/control"
 printf '%s\n' /etc/apt/apt.conf.d/80colod /etc/libvirt/hooks/qemu.d/colod /etc/logrotate.d/colod >"$root/DEBIAN/conffiles"
-install -m 755 "$here/postinst" "$here/prerm" "$here/postrm" "$root/DEBIAN/"
+install -m 755 "$here/preinst" "$here/postinst" "$here/prerm" "$here/postrm" "$root/DEBIAN/"
 (cd "$root" && find usr lib -type f -print0 | sort -z | xargs -0 md5sum >DEBIAN/md5sums)
 find "$root" -exec touch -h -d "@$SOURCE_DATE_EPOCH" {} +
 

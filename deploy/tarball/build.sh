@@ -35,7 +35,7 @@ install -D -m 755 "$binary" "$root/bin/colod"
 install -d "$root/systemd" "$root/completions" "$root/man"
 install -m 644 "$top/LICENSE" "$root/LICENSE"
 # Pages link to these.
-install -D -m 644 -t "$root" "$top"/{README,CONTRIBUTING,SECURITY}.md
+install -D -m 644 -t "$root" "$top"/{README,CHANGELOG,CONTRIBUTING,SECURITY}.md
 install -D -m 644 -t "$root/bench" "$top"/bench/{README,REPORT}.md
 install -D -m 644 -t "$root/bench/plots" "$top/bench/plots/headline.svg"
 for page in $(cd "$top/docs" && find . -name '*.md' -o -name '*.json' -o -name '*.yaml' -o -name '*.svg' -o -name '*.png'); do

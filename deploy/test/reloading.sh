@@ -42,7 +42,7 @@ given nothing '' 0 '' 'restart=False changed=False asked=False'
 given pair $file 0 "{\"changes\": [$applied]}" 'restart=False changed=True asked=True'
 given again $file 0 '{"changes": []}' 'restart=False changed=False asked=True'
 given key $file 1 "{\"changes\": [$applied, {\"kind\": \"changed\", \"keys\": [\"log\"], \"applied\": false, \"reason\": \"$restart\"}]}" 'restart=True changed=True asked=True'
-given older $file 2 '' 'restart=True changed=False asked=True'
+given wrong $file 2 '{"error": {"message": "a wrong file"}}' 'colod reload refuses[^:]*: a wrong file'
 given program /usr/bin/colod 0 '' 'restart=True changed=False asked=False'
 given both "/usr/bin/colod\n$file" 0 '{"changes": []}' 'restart=True changed=False asked=True'
 unknown='{"error": {"message": "reload: /etc/colod/colod.yaml:7:1: new_key: unknown key"}}'
@@ -63,7 +63,7 @@ failed=0
 for name in "${!want[@]}"; do
 	tr -s ' \n' ' ' <"$tmp/log" | grep -E "$name:? ${want[$name]}" >/dev/null || { echo "reloading.sh: $name: want ${want[$name]}" >&2; failed=1; }
 done
-for name in conflict runs own undriven mixed unfit; do
+for name in conflict runs own undriven mixed unfit wrong; do
 	grep -Eq "^$name .*failed=1" "$tmp/log" || { echo "reloading.sh: $name: the play continues after a refusal" >&2; failed=1; }
 done
 ((failed == 0)) || sed 's/^/    /' "$tmp/log" >&2

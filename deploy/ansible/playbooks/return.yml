@@ -44,20 +44,6 @@
   gather_facts: false
   any_errors_fatal: true
   tasks:
-    - name: Ask the hosts
-      ansible.builtin.command:
-        argv: [colod, status, --json]
-      register: colod_now
-      changed_when: false
-      check_mode: false
-    - name: End the maintenance that an earlier release's evacuate.yml began
-      ansible.builtin.command:
-        argv: [colod, maintenance, "off", "{{ item.pair }}"]
-      loop: "{{ (colod_now.stdout | from_json).pairs | selectattr('role', 'equalto', 'speaker') | selectattr('maintenance', 'defined')
-        | selectattr('maintenance.why', 'search', (colod_host | regex_escape) ~ ' is evacuated') }}"
-      loop_control:
-        label: "{{ item.pair }}"
-      changed_when: true
     - name: Wait for protection
       ansible.builtin.import_role:
         name: node

@@ -17,6 +17,14 @@
         fail_msg: colod_end_guests must be true to confirm that the VMs may be shut down
         quiet: true
 
+    - name: Refuse a package whose purge would delete the images; upgrade it first
+      ansible.builtin.command:
+        argv: [grep, -qs, "rm -rf /etc/colod /var/lib/colod", /var/lib/dpkg/info/colod.postrm]
+      register: colod_purge
+      changed_when: false
+      failed_when: colod_purge.rc == 0
+      check_mode: false
+
     - name: See what runs
       ansible.builtin.command:
         argv: [colod, status, --json]
@@ -71,19 +79,6 @@
           - /etc/sysctl.d/60-colod.conf
           - /etc/systemd/system/colod.service.d/50-site.conf
           - /var/cache/colod.deb
-
-    # The purge of an older package deletes /var/lib/colod, with the images in it.
-    - name: See what a purge of the installed package deletes
-      ansible.builtin.stat:
-        path: /var/lib/dpkg/info/colod.postrm
-      register: colod_postrm
-
-    - name: Keep the purge of an older package from deleting images
-      ansible.builtin.replace:
-        path: /var/lib/dpkg/info/colod.postrm
-        regexp: 'rm -rf /etc/colod /var/lib/colod$'
-        replace: ': # /etc/colod and /var/lib/colod stay'
-      when: colod_postrm.stat.exists
 
     - name: Remove the package with colod's own state
       ansible.builtin.apt:

@@ -19,7 +19,7 @@ all:
           colod_spare: {bridge: br0}
   vars:
     ansible_user: root
-    colod_deb: /root/colod_0.3.0_amd64.deb
+    colod_deb: /root/colod_0.4.0_amd64.deb
     colod_ca_dir: /root/colod-ca
     colod_firewall: true
     colod_bridges: # made on each host; without this, br0 has to be there

@@ -8,7 +8,7 @@ all:
         m:
           ansible_host: 198.51.100.3
           colod_address: 198.51.100.3
-          colod_witness_program: /root/colod-witness-0.3.0-linux-arm64 # for its processor. Without this line it gets Debian's etcd
+          colod_witness_program: /root/colod-witness-0.4.0-linux-arm64 # for its processor. Without this line it gets Debian's etcd
     colod_nodes:
       hosts:
         a:
@@ -19,7 +19,7 @@ all:
           colod_address: 198.51.100.2
   vars:
     ansible_user: root
-    colod_deb: /root/colod_0.3.0_amd64.deb
+    colod_deb: /root/colod_0.4.0_amd64.deb
     colod_ca_dir: /root/colod-ca
     colod_pairs:
       - name: guest1

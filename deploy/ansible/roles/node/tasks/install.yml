@@ -32,17 +32,17 @@
     mode: "0644"
   register: colod_package
 
-- name: Refuse a release that is older than the previous one
-  ansible.builtin.command:
-    cmd: /usr/lib/colod/check-downgrade # the next task does not run apt's hooks
-    stdin: /var/cache/colod.deb
-    removes: /usr/lib/colod/check-downgrade
+# dpkg runs the same check, but restarts colod when it undoes a refused upgrade.
+- name: Let the package check that it can replace the installed one
+  ansible.builtin.shell:
+    cmd: sh -c "$(dpkg-deb --info /var/cache/colod.deb preinst)" preinst check "$(dpkg-query --show --showformat '${Version}' colod)"
   changed_when: false
+  when: "'colod installed' in colod_dpkg.stdout_lines"
 
+# The module refuses a lower version than the installed one: going back is not supported.
 - name: Install colod
   ansible.builtin.apt:
     deb: /var/cache/colod.deb
-    allow_downgrade: true
     install_recommends: false
     fail_on_autoremove: true
   when: not (ansible_check_mode and colod_package is changed)

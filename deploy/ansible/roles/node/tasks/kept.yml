@@ -1,6 +1,6 @@
 ---
-# Sets colod_kept: the entries of the present file that the inventory has not made, such as those of an earlier release's colod create, or
-# of colod config save. A comment in the file names the inventory's VMs. In a file without it, only those of colod_pairs count as such.
+# Sets colod_kept: the entries of the present file that the inventory has not made, such as those of colod config save.
+# A comment in the file names the inventory's VMs. In a file without it, only those of colod_pairs count as such.
 - name: Read the present configuration
   ansible.builtin.command:
     argv: [cat, /etc/colod/colod.yaml]

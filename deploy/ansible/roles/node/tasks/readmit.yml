@@ -4,7 +4,7 @@
 - name: See whether colod has ever run here
   ansible.builtin.stat:
     path: "{{ colod_settings.state_dir | default('/var/lib/colod') }}/{{ item }}"
-  loop: [installation.id, pairs] # the oldest releases write only the latter
+  loop: [installation.id, pairs] # a state_dir may have only the latter
   register: colod_traces
 
 - name: Let a new machine have the name of a removed host
@@ -20,6 +20,6 @@
   ignore_unreachable: true
   register: colod_readmission
   changed_when: colod_readmission.json.hosts | default([]) | length > 0
-  # Only a refusal counts. The other host's colod may not run yet, and an earlier release knows no such request.
+  # Only a refusal counts. The other host's colod may not run yet.
   failed_when: colod_readmission.json.code | default('') == 'wrong_change'
   when: not colod_traces.results | selectattr('stat.exists') | list

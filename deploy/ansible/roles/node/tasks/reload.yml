@@ -10,7 +10,7 @@
   failed_when: false # the next task decides
   timeout: 1800
 
-# The releases that the playbooks can install say only in words that a restart is the cure.
+# colod reload says only in words that a restart is the cure.
 - name: Stop at a refusal, which a restart would override
   ansible.builtin.fail:
     msg: >-
@@ -27,12 +27,11 @@
       | rejectattr('pair', 'in', (colod_pairs | default([]) + colod_kept | default([])) | map(attribute='name') | map('string') | list) | list }}"
     colod_refused: "{{ colod_unapplied | reject('in', colod_curable + colod_foreign) | list }}"
     colod_error: "{{ colod_outcome.error.message | default(colod_reload.stderr | default('') or colod_reload.msg | default('')) }}"
-    # The daemon cannot reload, or does not know a key that the new program has accepted.
-    colod_is_older: "{{ colod_reload.rc | default(1) == 2 or colod_error is search('is older than this command')
-      or ('/usr/bin/colod' in colod_stale.stdout_lines and colod_error is match('reload: /etc/colod/colod[.]yaml:[0-9]')) }}"
+    # The running daemon does not know a key that the new program has accepted.
+    colod_has_new_key: "{{ '/usr/bin/colod' in colod_stale.stdout_lines and colod_error is match('reload: /etc/colod/colod[.]yaml:[0-9]') }}"
   when:
     - colod_reload is not skipped and colod_reload.rc | default(1) != 0
-    - colod_refused | length > 0 or (colod_unapplied | length == 0 and not colod_is_older)
+    - colod_refused | length > 0 or (colod_unapplied | length == 0 and not colod_has_new_key)
 
 - name: See whether a restart is still due
   ansible.builtin.set_fact:

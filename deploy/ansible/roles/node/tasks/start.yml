@@ -7,17 +7,12 @@
     daemon_reload: true
   when: not ansible_check_mode
 
-- name: See whether the package has the timer of the nightly backup
-  ansible.builtin.stat:
-    path: /lib/systemd/system/colod-nightly.timer
-  register: colod_nightly
-
-- name: Start that timer, which does nothing while backup.to is empty
+- name: Start the timer of the nightly backup, which does nothing while backup.to is empty
   ansible.builtin.systemd:
     name: colod-nightly.timer
     state: started
     enabled: true
-  when: colod_nightly.stat.exists and not ansible_check_mode
+  when: not ansible_check_mode
 
 - name: Wait until colod answers
   ansible.builtin.command:

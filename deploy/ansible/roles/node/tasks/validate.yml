@@ -254,6 +254,13 @@
     quiet: true
   when: colod_trial_guest | length > 0
 
+# The package checks the units that are on the host, but the role writes this drop-in afterwards.
+- name: Check the commands in colod_unit_overrides
+  ansible.builtin.assert:
+    that: colod_unit_overrides is not search('(?m)^ *Exec.*[=/]colod +(handover|stop|switchover|vm|nodes|token|snapshots|rollback|clone)( |$)')
+    fail_msg: "{{ inventory_hostname }}: colod_unit_overrides calls a command that colod does not have. CHANGELOG.md lists the commands to use"
+    quiet: true
+
 # The last check, before anything is changed: what the host itself will check before it replaces the old file.
 - name: Let colod check the configuration on the controller
   ansible.builtin.command:
