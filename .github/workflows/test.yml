@@ -18,7 +18,7 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
-        with: {fetch-depth: 0} # tests build earlier releases
+        with: {fetch-depth: 0} # the upgrade tests build their base release
       - uses: actions/setup-go@v6
         with: {go-version-file: go.mod}
       - run: |
@@ -51,7 +51,7 @@ jobs:
       KEPT: ${{ inputs.bench && 'bench' || 'receipts' }}
     steps:
       - uses: actions/checkout@v5
-        with: {fetch-depth: 0} # tests build earlier releases
+        with: {fetch-depth: 0} # the upgrade tests build their base release
       - uses: actions/setup-go@v6
         with: {go-version-file: go.mod}
       - run: |

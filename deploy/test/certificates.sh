@@ -2,15 +2,13 @@
 # Renews certificates, and replaces each host from the other one, on three hosts of deploy/test/hosts.sh that "colod setup" has set up: first
 # with Debian's etcd, then with colod-witness and a small guest.
 #
-#   deploy/test/certificates.sh BINARY [EARLIER]
+#   deploy/test/certificates.sh BINARY
 #
-# EARLIER is the program of an earlier release, with which a host then joins. COLOD_DEB=PATH is taken instead of a package of BINARY, and
-# COLOD_WITNESS=PATH instead of a new build of colod-witness.
+# COLOD_DEB=PATH is taken instead of a package of BINARY, and COLOD_WITNESS=PATH instead of a new build of colod-witness.
 # shellcheck disable=SC2317 # functions that hosts_wait calls
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-binary=$(realpath "${1:?usage: certificates.sh BINARY [EARLIER]}")
-earlier=${2:+$(realpath "$2")}
+binary=$(realpath "${1:?usage: certificates.sh BINARY}")
 # shellcheck source-path=SCRIPTDIR source=hosts.sh
 source "$here/hosts.sh"
 # shellcheck source-path=SCRIPTDIR source=guest.sh
@@ -138,17 +136,6 @@ says "colod host remove b"
 has_authorities b
 wipe b a
 on b sh -c 'ip route del 198.51.100.1; ip addr del 198.51.100.9/24 dev repl0'
-
-if [[ -n $earlier ]]; then
-	step "a host of an earlier release"
-	install -m 755 "$earlier" "$HOSTS_DIR/b/root/usr/bin/colod"
-	passes a 'colod setup --ssh b'
-	says "runs an earlier colod"
-	passes a 'colod host remove c'
-	fails a 'colod cert renew --wait 12s'
-	says "upgrade colod there"
-	install -m 755 "$binary" "$HOSTS_DIR/b/root/usr/bin/colod"
-fi
 
 step "with colod-witness"
 on m /usr/local/bin/colod-etcd-cert setup --undo

@@ -1,6 +1,6 @@
 #!/bin/bash
 # What the tests of a site that changes have in common: hosts that can join it, VMs that serve and keep data, and checks.
-# Sourced after typing.sh. COLOD_BASE=PATH is the program or the package of the newest release; without it, that is built from the history.
+# Sourced after typing.sh.
 # shellcheck disable=SC2034,SC2154,SC2317 # variables for and of the other files; functions that hosts_wait calls
 
 images=/var/lib/colod-images
@@ -31,7 +31,7 @@ prepare_hosts() {
 	mkdir -m 777 "$HOSTS_DIR/shared/nas"
 }
 
-# install_package DEB HOST... also installs an older one.
+# install_package DEB HOST... installs or upgrades colod.
 install_package() {
 	local n
 	for n in "${@:2}"; do on "$n" dpkg -i "/srv/shared/${1##*/}" >"$out" 2>&1 || die "$(cat "$out")"; done
@@ -49,18 +49,6 @@ adapt_setup() {
 			>"$HOSTS_DIR/$n/root/etc/systemd/system/colod.service.d/adapt.conf"
 		on "$n" systemctl daemon-reload
 	done
-}
-
-# make_release prints a package of the newest release.
-make_release() {
-	local program=${COLOD_BASE:-$HOSTS_DIR/release/colod}
-	if [[ -z ${COLOD_BASE:-} ]]; then
-		mkdir "$HOSTS_DIR/release"
-		git -C "$top" archive "$(awk -F '`' '/^### Differences from/ { print $2; exit }' "$top/docs/reference/releases.md")" | tar -x -C "$HOSTS_DIR/release"
-		(cd "$HOSTS_DIR/release" && CGO_ENABLED=0 go build -trimpath -buildvcs=false -o colod ./cmd/colod)
-	fi
-	[[ $program != *.deb ]] || { COLOD_DEB=$program hosts_deb 0.9.0; return; }
-	hosts_deb 0.9.0 "$program"
 }
 
 # serve_settings ADDRESS [MEMORY] prints the settings with which a VM boots the lab's system, and keeps its data on its first disk.

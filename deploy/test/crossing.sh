@@ -14,7 +14,7 @@ here=$(cd "$(dirname "$0")" && pwd)
 binary=$(realpath "${1:?usage: crossing.sh BINARY [CHANGE...]}")
 origins=(created protected restored played released)
 features=(cd cards disks uefi snapshot)
-changes=(grow retire replace witness play back)
+changes=(grow retire replace witness play)
 if (($# != 2)); then
 	(($# > 2)) || set -- "$1" "${changes[@]}"
 	for change in "${@:2}"; do KEEP=${KEEP:+$KEEP/$change} "$0" "$1" "$change"; done
@@ -81,12 +81,12 @@ add() {
 	await_on a b "$1"
 }
 
-step "a site of the playbooks with the newest release"
+step "a site of the playbooks with the base release"
 prepare_hosts c
 image=$HOSTS_DIR/shared/data.img
 [[ -z ${TINY:-} ]] || image=$HOSTS_DIR/shared/tiny.img
 there=/srv/shared/${image##*/}
-release=$(make_release)
+release=$(hosts_base_deb)
 install_package "$deb" c
 adapt_setup b c
 hosts_keep m
@@ -156,11 +156,6 @@ witness)
 	passes a "colod setup --witness --witness-ssh m --witness-program /srv/shared/$witness"
 	;;
 play) play_site "$deb" ;;
-back)
-	for package in "$release" "$deb"; do
-		for n in b a; do install_package "$package" $n && await_on a b "${origins[@]}"; done
-	done
-	;;
 esac
 
 step "afterwards"

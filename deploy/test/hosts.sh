@@ -340,17 +340,27 @@ hosts_logs() {
 	[[ -z ${KEEP:-} ]] || cp "$HOSTS_DIR"/*.log "$HOSTS_DIR"/load.out "$HOSTS_DIR"/load.err "$HOSTS_DIR"/*/up/root/trial-* "$KEEP" 2>/dev/null
 }
 
-# hosts_deb VERSION [PROGRAM TREE] prints a package of $binary, or of another program with its sources. The hosts have it in /srv/shared.
+# hosts_deb VERSION prints a package of $binary. The hosts have it in /srv/shared.
 hosts_deb() {
 	local shared=$HOSTS_DIR/shared
 	mkdir -p "$shared"
-	if [[ -n ${COLOD_DEB:-} && $# -lt 2 ]]; then
+	if [[ -n ${COLOD_DEB:-} ]]; then
 		cp "$COLOD_DEB" "$shared/"
 		echo "$shared/${COLOD_DEB##*/}"
 		return
 	fi
 	# shellcheck disable=SC2154 # set by the test
-	SOURCE_DATE_EPOCH=1790000000 DPKG_DEB_COMPRESSOR_LEVEL=0 "${3:-$top}/deploy/deb/build.sh" "$1" "${2:-$binary}" "$shared" # fast to make
+	SOURCE_DATE_EPOCH=1790000000 DPKG_DEB_COMPRESSOR_LEVEL=0 "$top/deploy/deb/build.sh" "$1" "$binary" "$shared" # fast to make
+}
+
+# hosts_base_deb prints the package of the release from which upgrades start (base.sh), whose sources and program it leaves in
+# $HOSTS_DIR/base. The hosts have the package in /srv/shared.
+hosts_base_deb() {
+	local deb
+	"$top/deploy/test/base.sh" deb "$HOSTS_DIR/base" || return 1
+	deb=$(ls "$HOSTS_DIR"/base/dist/*.deb)
+	install -D -m 644 -t "$HOSTS_DIR/shared" "$deb"
+	echo "$deb"
 }
 
 # hosts_ssh HOST... lets the first of all hosts reach them by name, as root.

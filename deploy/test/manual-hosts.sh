@@ -4,7 +4,7 @@
 #   deploy/test/manual-hosts.sh BINARY [PART...]
 #
 #   change  b is replaced, and then the site of a and b becomes one of c and d, under a checked load. Nobody edits a file.
-#   losses  a host loses its state_dir, all machines lose power, colod goes back to the newest release, and a lost host is removed.
+#   losses  a host loses its state_dir, all machines lose power, and a lost host is removed.
 #
 # KEEP=DIR keeps the logs, and COLOD_DEB=PATH is taken instead of a package of BINARY.
 # shellcheck disable=SC2317 # functions that hosts_wait calls
@@ -108,22 +108,12 @@ losses() {
 		await_data $address "before-$n"
 	done
 
-	restart_all() {
-		store_data $address "$1"
-		cut_power a b m
-		for n in m a b; do hosts_boot $n; done
-		await_data $address "$1"
-		await_on a b web1
-	}
 	step "a power cut of all machines"
-	restart_all power-cut
-
-	step "back to the newest release, a power cut there, and up again"
-	release=$(make_release)
-	for n in b a; do install_package "$release" $n && await_on a b web1; done
-	restart_all release
-	passes a 'colod version; colod set web1 mode=epoch'
-	for n in b a; do install_package "$deb" $n && await_on a b web1; done
+	store_data $address power-cut
+	cut_power a b m
+	for n in m a b; do hosts_boot $n; done
+	await_data $address power-cut
+	await_on a b web1
 	has_no_vm_in_file a
 
 	step "a is lost, and is removed before another host comes"

@@ -12,6 +12,7 @@ import (
 	"colod/bench/report"
 	"colod/bench/rig"
 	"colod/bench/vmlab"
+	"colod/internal/lab"
 )
 
 // Benchmark is registered in bench/cmd/bench.
@@ -123,7 +124,7 @@ func run(ctx context.Context, o rig.Options) ([]*report.Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &runner{Options: o, plan: p, baseName: cmp.Or(o.Base, harness.DefaultRelease), sheets: map[string]*report.Sheet{}}
+	r := &runner{Options: o, plan: p, baseName: cmp.Or(o.Base, lab.BaseRelease), sheets: map[string]*report.Sheet{}}
 	err = rig.Run(ctx, "disk-writes", o.Log, func(t *rig.TB) {
 		t.Must(vmlab.Sweep(ctx, o.Log))
 		r.program = vmlab.Program(t)

@@ -8,15 +8,13 @@ import (
 	"strings"
 
 	"colod/bench/rig"
+	"colod/internal/lab"
 )
 
 // This file builds the earlier release of colod that a benchmark compares with.
 
-// DefaultRelease is the base unless -base names another: the previous release.
-const DefaultRelease = "2edf0223"
-
 // FindRelease returns the program and its name in results. asked is a revision, the path of a built
-// program, or "" for DefaultRelease.
+// program, or "" for lab.BaseRelease.
 func FindRelease(t *rig.TB, asked string) (program, name string) {
 	if st, err := os.Stat(asked); err == nil && st.Mode().IsRegular() {
 		program, err = filepath.Abs(asked)
@@ -26,7 +24,7 @@ func FindRelease(t *rig.TB, asked string) (program, name string) {
 		}
 		return program, name
 	}
-	name = cmp.Or(asked, DefaultRelease)
+	name = cmp.Or(asked, lab.BaseRelease)
 	t.Logf("building %s", name)
 	dir := t.TempDir()
 	program = filepath.Join(dir, "colod")

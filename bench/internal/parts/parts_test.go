@@ -99,10 +99,10 @@ func TestPartWithBaseIsStopped(t *testing.T) {
 		return nil, ctx.Err()
 	}
 	var last string
-	o := rig.Options{Base: "2edf0223", Log: func(format string, args ...any) { last = fmt.Sprintf(format, args...) }}
+	o := rig.Options{Base: "0123abcd", Log: func(format string, args ...any) { last = fmt.Sprintf(format, args...) }}
 	_, err := runParts(context.Background(), []part{{"hangs", time.Millisecond, hang, nil}}, o)
 	must.OK(t, err)
-	if !strings.HasSuffix(last, "make bench PART=hangs BASE=2edf0223") {
+	if !strings.HasSuffix(last, "make bench PART=hangs BASE=0123abcd") {
 		t.Errorf("the last message is %q", last)
 	}
 }

@@ -53,7 +53,7 @@ func TestLossIsTimeWithoutWork(t *testing.T) {
 
 func TestChooseSystems(t *testing.T) {
 	for want, o := range map[string]rig.Options{
-		"native two-at-once lockstep": {}, "native two-at-once base lockstep": {Base: "bbf56c3f"}, "lockstep": {Quick: true},
+		"native two-at-once lockstep": {}, "native two-at-once base lockstep": {Base: "0123abcd"}, "lockstep": {Quick: true},
 		"epoch native": {System: "epoch,native", Quick: true}, "": {System: "base,qemu"},
 	} {
 		if got, err := chooseSystems(o); strings.Join(got, " ") != want || (err != nil) != (want == "") {

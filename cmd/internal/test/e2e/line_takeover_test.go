@@ -1,8 +1,6 @@
 package e2e
 
 import (
-	"cmp"
-	"os"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -29,15 +27,12 @@ func TestLineTakeovers(t *testing.T) {
 	runLineTakeovers(t, upRouter(t, "linetake", lab.Options{}), rounds(4, 100))
 }
 
-// inOrderRelease is the last release that holds back all that follows a hole in a stream.
-const inOrderRelease = "2edf0223"
-
-// TestLineTakeoversBesideRelease is the same with an earlier release on one host. The two hosts
+// TestLineTakeoversBesideRelease is the same with the base release on one host. The two hosts
 // take over in turns.
 func TestLineTakeoversBesideRelease(t *testing.T) {
 	beside(t)
 	old := filepath.Join(t.TempDir(), "colod")
-	buildRelease(t, cmp.Or(os.Getenv("COLOD_BASE"), inOrderRelease), old)
+	buildRelease(t, chooseBase(), old)
 	opt := lab.Options{Arbiter: "etcd", Releases: map[string]string{lab.NodeB: old}}
 	runLineTakeovers(t, upRouter(t, "lineold", opt), rounds(2, 20))
 }

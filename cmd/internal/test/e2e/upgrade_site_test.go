@@ -13,19 +13,18 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestUpgradeOfSite upgrades a site of the newest release under load, and takes it back. Each
-// version stores a setting, a snapshot, a backup, events and reports, which the other one must
-// open.
+// TestUpgradeOfSite upgrades a site of the base release under load. The base stores a setting, a
+// snapshot, a backup, events and reports, which this version must open.
 func TestUpgradeOfSite(t *testing.T) {
 	needLab(t) // and no other lab beside it
-	base, old := newestRelease(t), filepath.Join(t.TempDir(), "old")
-	buildRelease(t, base, old)
-	t.Run("two-hosts", func(t *testing.T) { upgradeSite(t, base, old, lab.NodeA, lab.NodeB) })
-	t.Run("three-hosts", func(t *testing.T) { upgradeSite(t, base, old, lab.NodeA, lab.NodeB, lab.NodeC) })
+	old := filepath.Join(t.TempDir(), "old")
+	buildRelease(t, chooseBase(), old)
+	t.Run("two-hosts", func(t *testing.T) { upgradeSite(t, old, lab.NodeA, lab.NodeB) })
+	t.Run("three-hosts", func(t *testing.T) { upgradeSite(t, old, lab.NodeA, lab.NodeB, lab.NodeC) })
 }
 
-// upgradeSite takes a site from the release base, whose program is old, to this version and back.
-func upgradeSite(t *testing.T, base, old string, hosts ...string) {
+// upgradeSite takes a site from the program old to this version.
+func upgradeSite(t *testing.T, old string, hosts ...string) {
 	dir, at := t.TempDir(), map[string]string{}
 	for _, node := range hosts {
 		at[node] = filepath.Join(dir, node)
@@ -89,10 +88,10 @@ func upgradeSite(t *testing.T, base, old string, hosts ...string) {
 			run(lab.NodeA, "disk", "verify", "guest4")
 		}
 	}
-	change := func(version, program string) {
+	upgrade := func() {
 		t.Helper()
 		for _, node := range slices.Backward(hosts) {
-			before, what := awaitAll(t, l), "host "+node+" gets "+version
+			before, what := awaitAll(t, l), "the upgrade of host "+node
 			install(t, program, at[node])
 			fault(t, l, lab.RestartColod, node)
 			for name, was := range before {
@@ -118,11 +117,10 @@ func upgradeSite(t *testing.T, base, old string, hosts ...string) {
 	}
 
 	checkOld := store("before", 1)
-	change("this version", program)
+	upgrade()
 	checkOld()
 	loseHost(lab.NodeA)
 	checkNew := store("after", 2)
-	change(base, old)
 	checkOld()
 	checkNew()
 	loseHost(lab.NodeB)

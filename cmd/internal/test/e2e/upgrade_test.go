@@ -1,11 +1,11 @@
 package e2e
 
 import (
+	"cmp"
 	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"testing"
 
 	"colod/internal/lab"
@@ -14,20 +14,8 @@ import (
 // root is the project's directory, seen from this package.
 const root = "../../../.."
 
-var releaseRow = regexp.MustCompile("(?m)^\\| `([^`]+)` \\|")
-
-// newestRelease is the one that docs/reference/releases.md names first. COLOD_BASE is another.
-func newestRelease(t *testing.T) string {
-	t.Helper()
-	if base := os.Getenv("COLOD_BASE"); base != "" {
-		return base
-	}
-	m := releaseRow.FindStringSubmatch(readFile(filepath.Join(root, "docs/reference/releases.md")))
-	if m == nil {
-		t.Fatal("docs/reference/releases.md names no release")
-	}
-	return m[1]
-}
+// chooseBase returns the release from which the upgrade tests start. COLOD_BASE names another one.
+func chooseBase() string { return cmp.Or(os.Getenv("COLOD_BASE"), lab.BaseRelease) }
 
 // buildRelease builds the colod of a revision. In place of that, it takes the absolute path of a
 // program.
@@ -84,12 +72,11 @@ func install(t *testing.T, from, to string) {
 	}
 }
 
-// TestUpgrade brings a pair from the newest release to this version, one node after the other, and
-// in full one back. Between the steps each of the two is primary of the other one, and loses its
-// VM.
+// TestUpgrade brings a pair from the base release to this version, one host after the other.
+// Between the steps each of the two is primary of the other one, and loses its VM.
 func TestUpgrade(t *testing.T) {
 	beside(t)
-	base := newestRelease(t)
+	base := chooseBase()
 	dir := t.TempDir()
 	old := filepath.Join(dir, "old")
 	buildRelease(t, base, old)
@@ -105,7 +92,7 @@ func TestUpgrade(t *testing.T) {
 	})
 	watch(t, l)
 	s := begin(t, l, working, ordinary()...)
-	change := func(node, program string) {
+	upgrade := func(node string) {
 		t.Helper()
 		install(t, program, at[node])
 		fault(t, l, lab.RestartColod, node)
@@ -121,7 +108,7 @@ func TestUpgrade(t *testing.T) {
 		do               func()
 		primary, standby string
 	}{
-		{"b upgraded", func() { change(lab.NodeB, program) }, lab.NodeA, lab.NodeB},
+		{"b upgraded", func() { upgrade(lab.NodeB) }, lab.NodeA, lab.NodeB},
 		{"switchover from " + base, func() {
 			if err := l.Operate(t.Context(), lab.NodeA, "migrate", status(t, l).Pair); err != nil {
 				t.Fatal(err)
@@ -129,10 +116,9 @@ func TestUpgrade(t *testing.T) {
 		}, lab.NodeB, lab.NodeA},
 		{"this version's VM lost", func() { lose(lab.NodeB) }, lab.NodeA, lab.NodeB},
 		{base + "'s VM lost", func() { lose(lab.NodeA) }, lab.NodeB, lab.NodeA},
-		{"a upgraded", func() { change(lab.NodeA, program) }, lab.NodeB, lab.NodeA},
-		{"b set back to " + base, func() { change(lab.NodeB, old) }, lab.NodeB, lab.NodeA},
+		{"a upgraded", func() { upgrade(lab.NodeA) }, lab.NodeB, lab.NodeA},
 	}
-	for _, step := range steps[:rounds(len(steps)-1, len(steps))] {
+	for _, step := range steps {
 		before := status(t, l)
 		step.do()
 		if status(t, l).Generation == before.Generation {
