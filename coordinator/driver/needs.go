@@ -26,8 +26,8 @@ import (
 //     configuration.
 //   - pair.Moved reports a change of the VM's state on this host. In Syncing, the secondary is
 //     being made.
-//   - A session has a Lead if its primary runs ahead: it resumes before the secondary has loaded
-//     the checkpoint (checkpoint_lead.go). The Lead's Buffer holds the checkpoint meanwhile.
+//   - A session's Lead lets its primary run ahead: it resumes before the secondary has loaded the
+//     checkpoint (checkpoint_lead.go). The Lead's Buffer holds the checkpoint meanwhile.
 //   - The loop is the one goroutine that runs the pair machine, which makes all decisions for the
 //     VM (loop.go).
 

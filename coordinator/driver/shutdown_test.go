@@ -34,7 +34,7 @@ func TestKillIsReportedByBothHosts(t *testing.T) {
 func TestRollbackReportsAKill(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	a, _ := rollable(t)
-	a.VM().VM.(interface{ Lock() }).Lock()
+	a.pair.VM("a").Lock()
 	kept, err := a.Disks().Rollback(t.Context(), "old", api.RollbackRequest{}, func(api.SnapshotProgress) {})
 	must.OK(t, err)
 	if kept.Killed != wiretext.KilledLate {

@@ -22,7 +22,7 @@ import (
 //     copy has sent in time. The data paths find it, and a checkpoint follows.
 //   - The relay carries the VM's state to the secondary. Forward counts the bytes of that state,
 //     and Wire those that crossed the network.
-//   - A session has a Lead if its primary runs ahead: it resumes before the secondary has loaded
+//   - A session's Lead lets its primary run ahead: it resumes before the secondary has loaded
 //     the checkpoint (checkpoint_lead.go).
 //   - d.barrier keeps other work on QEMU out of a checkpoint. It is closed from the trigger until
 //     the checkpoint's end (checkpoint_turns.go).

@@ -64,9 +64,9 @@ const newestFile = "newest-record"
 // from them.
 func Open(o Options, boot uint64) (*Notes, pair.Start) {
 	n := &Notes{Options: o}
-	if err := statefile.Read(n.file(newestFile), newestKind, &n.newest); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	var err error
+	if n.newest, err = readNewest(n.Dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		n.Log.Warn().Err(err).Msg("it is not known which ownership record this host used last")
-		n.newest = pair.Newest{}
 	}
 	return n, pair.Start{Boot: boot, Heir: n.heir(), Last: n.newest}
 }
@@ -99,8 +99,7 @@ func ListNewest(dir string) (all []pair.Newest, err error) {
 		return nil, fmt.Errorf("list the saved ownership records: %w", err)
 	}
 	for _, e := range entries {
-		var note pair.Newest
-		switch err := statefile.Read(filepath.Join(dir, e.Name(), newestFile), newestKind, &note); {
+		switch note, err := readNewest(filepath.Join(dir, e.Name())); {
 		case err == nil:
 			all = append(all, note)
 		case e.IsDir() && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, statefile.ErrUnusable):
@@ -135,6 +134,14 @@ func (n *Notes) Close() {
 	if n.newest.Record.Exists() {
 		n.writeNewest(n.newest)
 	}
+}
+
+// readNewest reads the note of the newest record from a VM's directory.
+func readNewest(dir string) (note pair.Newest, err error) {
+	if err := statefile.Read(filepath.Join(dir, newestFile), newestKind, &note); err != nil {
+		return pair.Newest{}, err
+	}
+	return note, nil
 }
 
 func (n *Notes) writeNewest(now pair.Newest) {
