@@ -122,6 +122,7 @@ type Arbiter interface {
 	// returns the record that is current afterwards, with ErrLost if that is
 	// not next, or ErrUnknown if nobody can tell. Any other error means that
 	// nothing was changed. next.Generation must be higher than prev.Generation.
+	// Unknown fields of the stored record are not compared, and are dropped ([RecordFormat]).
 	Swap(ctx context.Context, prev, next Record) (Record, error)
 	// Ready reports whether a swap of the VMs' records would be carried out now: the check needs
 	// all that a swap needs, but changes no record. An error that says what an operator can do

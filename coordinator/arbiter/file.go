@@ -32,9 +32,6 @@ type File struct {
 
 var pairName = lazyre.New(`^[A-Za-z0-9][A-Za-z0-9._-]{0,47}$`)
 
-// fileFormat begins every record file.
-const fileFormat = "colod-record-1"
-
 // maxRecord bounds a record file.
 const maxRecord = 16 << 10
 
@@ -164,7 +161,7 @@ func encode(r Record) ([]byte, error) {
 		return nil, fmt.Errorf("encode record: %w", err)
 	}
 	var b bytes.Buffer
-	fmt.Fprintf(&b, "%s\n%s\n", fileFormat, body)
+	fmt.Fprintf(&b, "%s\n%s\n", RecordFormat, body)
 	fmt.Fprintf(&b, "crc32 %08x\n", crc32.ChecksumIEEE(b.Bytes()))
 	return b.Bytes(), nil
 }
@@ -172,8 +169,8 @@ func encode(r Record) ([]byte, error) {
 // decode is the reverse of encode; why is "" when data is a valid record of the VM.
 func decode(data []byte, pair string) (r Record, why string) {
 	lines := strings.Split(string(data), "\n")
-	if lines[0] != fileFormat {
-		return r, fmt.Sprintf("it does not begin with %q: not a record, or of a newer colod", fileFormat)
+	if lines[0] != RecordFormat {
+		return r, fmt.Sprintf("it does not begin with %q: not a record, or of a newer colod", RecordFormat)
 	}
 	if len(lines) != 4 || lines[3] != "" {
 		return r, "it is truncated, or has data after its end"
@@ -182,12 +179,8 @@ func decode(data []byte, pair string) (r Record, why string) {
 	if lines[2] != sum {
 		return r, "its checksum is wrong: the file is torn or was edited"
 	}
-	dec := json.NewDecoder(strings.NewReader(lines[1]))
-	dec.DisallowUnknownFields()
-	if err := dec.Decode(&r); err != nil {
-		return r, "its content is not a record: " + err.Error()
-	}
-	if err := r.Check(pair); err != nil {
+	r, err := DecodeRecord([]byte(lines[1]), pair)
+	if err != nil {
 		return r, err.Error()
 	}
 	return r, ""

@@ -169,7 +169,7 @@ func FuzzDecode(f *testing.F) {
 	whole, err := encode(rec(7, "a", "b"))
 	must.OK(f, err)
 	f.Add(whole)
-	f.Add([]byte(fileFormat + "\n{}\ncrc32 00000000\n"))
+	f.Add([]byte(RecordFormat + "\n{}\ncrc32 00000000\n"))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		r, why := decode(data, "p")
 		if why != "" {

@@ -1,10 +1,10 @@
 package etcd
 
 import (
-	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"fmt"
-	"io"
 
 	"colod/coordinator/arbiter"
 )
@@ -13,22 +13,22 @@ import (
 // and stores a random token with it. By that token a host recognizes its own swap after a lost
 // answer.
 
-// recordFormat is part of every record. A newer format gets another name, and this colod refuses to
-// touch such a record.
-const recordFormat = "colod-record-1"
-
 // maxRecord bounds a record's value, in bytes.
 const maxRecord = 16 << 10
 
-// stored is a record as the key holds it, readable with etcdctl.
-type stored struct {
-	Format string         `json:"format"`
-	Record arbiter.Record `json:"record"`
-	Writer string         `json:"writer"` // token of the swap
+// envelope is the value of a record's key, readable with etcdctl. Its unknown fields are treated
+// like those of the record: see [arbiter.RecordFormat].
+type envelope[R any] struct {
+	Format string `json:"format"`
+	Record R      `json:"record"`
+	Writer string `json:"writer"` // token of the swap
 }
 
+// stored is an envelope whose record is decoded.
+type stored = envelope[arbiter.Record]
+
 func encodeRecord(r arbiter.Record, writer string) ([]byte, error) {
-	data, err := json.Marshal(stored{Format: recordFormat, Record: r, Writer: writer})
+	data, err := json.Marshal(stored{Format: arbiter.RecordFormat, Record: r, Writer: writer})
 	if err != nil {
 		return nil, fmt.Errorf("encode record: %w", err)
 	}
@@ -43,26 +43,18 @@ func decodeRecord(data []byte, pair string) (s stored, why string) {
 	if len(data) > maxRecord {
 		return s, fmt.Sprintf("it is larger than %d bytes", maxRecord)
 	}
-	var head struct {
-		Format string `json:"format"`
-	}
-	if err := json.Unmarshal(data, &head); err != nil {
+	var raw envelope[jsontext.Value]
+	if err := jsonv2.Unmarshal(data, &raw); err != nil {
 		return s, "it is not a record: " + err.Error()
 	}
-	if head.Format != recordFormat {
-		return s, fmt.Sprintf("its format is %q, not %q: not a record, or of a newer colod", head.Format, recordFormat)
+	if raw.Format != arbiter.RecordFormat {
+		return s, fmt.Sprintf("its format is %q, not %q: not a record, or of a newer colod", raw.Format, arbiter.RecordFormat)
 	}
-	dec := json.NewDecoder(bytes.NewReader(data))
-	dec.DisallowUnknownFields()
-	if err := dec.Decode(&s); err != nil {
-		return s, "it is not a record: " + err.Error()
-	}
-	if _, err := dec.Token(); err != io.EOF {
-		return s, "something follows the record"
-	}
-	if err := s.Record.Check(pair); err != nil {
+	r, err := arbiter.DecodeRecord(raw.Record, pair)
+	if err != nil {
 		return s, err.Error()
 	}
+	s = stored{Format: raw.Format, Record: r, Writer: raw.Writer}
 	if s.Writer == "" {
 		return s, "it does not say which swap wrote it"
 	}

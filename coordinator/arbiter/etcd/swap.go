@@ -60,8 +60,8 @@ func (a *Arbiter) Swap(ctx context.Context, prev, next arbiter.Record) (arbiter.
 			return next, nil
 		}
 		// The key has another revision than base, so this swap is not applied, nor will it ever be:
-		// revisions only grow. If the key still holds prev, somebody has removed it and written it
-		// again by hand, and the loop tries again.
+		// revisions only grow. If the key still holds prev, somebody has written it again by hand,
+		// or has changed only an unknown field, and the loop tries again.
 		base, unknown = now, false
 	}
 }

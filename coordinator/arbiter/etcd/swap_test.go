@@ -98,21 +98,50 @@ func (c *cluster) put(t *testing.T, a *Arbiter, key, value string) {
 	}
 }
 
+func TestUnknownFieldsAreIgnored(t *testing.T) {
+	c := newCluster(t, 1)
+	a, ctx := c.open(t), within(t, longEnough)
+	const value = `{"format":"colod-record-1","record":{"pair":"p","generation":7,"speaker":"a","standby":"b","ended":false,"reason":"",` +
+		`"added":[%d]},"writer":"w","more":{}}`
+	prev, next := arbiter.Record{Pair: "p", Generation: 7, Speaker: "a", Standby: "b"}, arbiter.Record{Pair: "p", Generation: 8, Speaker: "b"}
+	c.put(t, a, a.recordKey("p"), fmt.Sprintf(value, 1))
+	if got, err := a.Get(ctx, "p"); err != nil || got != prev {
+		t.Fatalf("read %v: %v", got, err)
+	}
+	// A change of only an unknown field does not make the swap lose.
+	c.put(t, a, a.recordKey("p"), fmt.Sprintf(value, 2))
+	_, err := a.Swap(ctx, prev, next)
+	must.OK(t, err)
+	res, err := a.endpoints[0].kv.Get(ctx, a.recordKey("p"))
+	must.OK(t, err)
+	written, _ := a.newest("p")
+	want := `{"format":"colod-record-1","record":{"pair":"p","generation":8,"speaker":"b","standby":"","ended":false,"reason":""},` +
+		`"writer":"` + written.writer + `"}`
+	if got := string(res.Kvs[0].Value); got != want {
+		t.Errorf("the swap has written %s, want %s", got, want)
+	}
+	if got, err := a.Swap(ctx, prev, record("p", 8, "a", "")); !errors.Is(err, arbiter.ErrLost) || got != next {
+		t.Errorf("the second swap of that record finds %v: %v", got, err)
+	}
+}
+
 func TestForeignValuesAreNeverOverwritten(t *testing.T) {
 	c := newCluster(t, 1)
 	a := c.open(t)
 	good, err := encodeRecord(record("p", 1, "a", ""), "writer")
 	must.OK(t, err)
 	for name, tc := range map[string]struct{ value, want string }{
-		"not JSON":      {"hello", "not a record"},
-		"empty":         {"", "not a record"},
-		"newer format":  {strings.Replace(string(good), recordFormat, "colod-record-2", 1), "newer colod"},
-		"cut short":     {string(good[:len(good)-5]), "not a record"},
-		"unknown field": {strings.Replace(string(good), `"writer"`, `"x":1,"writer"`, 1), "unknown field"},
-		"another pair":  {strings.Replace(string(good), `"pair":"p"`, `"pair":"q"`, 1), `to VM "q"`},
-		"no writer":     {strings.Replace(string(good), `"writer":"writer"`, `"writer":""`, 1), "which swap"},
-		"two":           {string(good) + string(good), "not a record"},
-		"huge":          {string(good) + strings.Repeat(" ", maxRecord), "larger"},
+		"not JSON":     {"hello", "not a record"},
+		"empty":        {"", "not a record"},
+		"newer format": {strings.Replace(string(good), arbiter.RecordFormat, "colod-record-2", 1), "newer colod"},
+		"cut short":    {string(good[:len(good)-5]), "not a record"},
+		"misspelled":   {strings.Replace(string(good), `"standby"`, `"stanby"`, 1), `lacks the field "standby"`},
+		"no record":    {`{"format":"colod-record-1","writer":"writer"}`, "not a record"},
+		"repeated":     {strings.Replace(string(good), `"writer":`, `"record":{},"writer":`, 1), "not a record"},
+		"another pair": {strings.Replace(string(good), `"pair":"p"`, `"pair":"q"`, 1), `to VM "q"`},
+		"no writer":    {strings.Replace(string(good), `"writer":"writer"`, `"writer":""`, 1), "which swap"},
+		"two":          {string(good) + string(good), "not a record"},
+		"huge":         {string(good) + strings.Repeat(" ", maxRecord), "larger"},
 	} {
 		c.put(t, a, a.recordKey("p"), tc.value)
 		var corrupt *CorruptError
