@@ -106,9 +106,7 @@ type Certified interface {
 	CertificateEnds() map[string]time.Time
 }
 
-// Remover is a witness that can remove a record. A record may be removed only if no host runs the
-// VM, or will ever run it again under this name. Without the record, the VM's first host would
-// start the VM again.
+// Remover is a witness that can remove a record.
 type Remover interface {
 	Remove(ctx context.Context, pair string) error
 }
@@ -128,6 +126,20 @@ type Arbiter interface {
 	// all that a swap needs, but changes no record. An error that says what an operator can do
 	// about it is a *NotReadyError.
 	Ready(ctx context.Context, pairs ...string) error
+	// Remove deletes the record of a VM. That is allowed only if no host runs the VM, or will ever
+	// run it again under this name. Without the record, the VM's first host would start the VM
+	// again.
+	Remove(ctx context.Context, pair string) error
+	// ExchangeSigns writes the sign of life of host from for host to (package rollcall). It returns
+	// the last sign in the opposite direction, or nil if there is none.
+	ExchangeSigns(ctx context.Context, from, to string, sign []byte) ([]byte, error)
+	// ID returns the identity that tells this witness from others; "" before the first contact.
+	ID() string
+	// Parts returns the components of the witness that can fail unnoticed, if it has any.
+	Parts() []Part
+	// CertificateEnds returns when the certificate that each member showed last expires, by the
+	// member's address.
+	CertificateEnds() map[string]time.Time
 	// Close frees the resources of the witness, such as its connections.
 	Close() error
 }

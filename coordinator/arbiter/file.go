@@ -61,6 +61,12 @@ func OpenFile(dir string) (*File, error) {
 // Close does nothing: no file stays open.
 func (f *File) Close() error { return nil }
 
+// Parts returns nil, because a directory has no components.
+func (f *File) Parts() []Part { return nil }
+
+// CertificateEnds returns nil, because a directory shows no certificate.
+func (f *File) CertificateEnds() map[string]time.Time { return nil }
+
 func (f *File) path(pair string) (string, error) {
 	if !pairName().MatchString(pair) {
 		return "", fmt.Errorf("%q is not a valid name for a VM", pair)
@@ -118,7 +124,7 @@ func (f *File) Swap(ctx context.Context, prev, next Record) (Record, error) {
 }
 
 // Remove deletes the record of a VM. A missing record is no error. Remove takes no lock, because a
-// full file system might refuse the lock file. [Remover] says when a record may be removed.
+// full file system might refuse the lock file. [Arbiter] says when a record may be removed.
 func (f *File) Remove(_ context.Context, pair string) error {
 	path, err := f.path(pair)
 	if err != nil {

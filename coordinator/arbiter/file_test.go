@@ -202,8 +202,8 @@ func TestOtherRecordDirectory(t *testing.T) {
 	if _, err := a.Swap(ctx, Record{}, r); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := b.Get(ctx, "p"); err != nil || got != r || IDOf(a) == "" || IDOf(a) != IDOf(b) {
-		t.Fatalf("%v, %v; identities %q and %q", got, err, IDOf(a), IDOf(b))
+	if got, err := b.Get(ctx, "p"); err != nil || got != r || a.ID() == "" || a.ID() != b.ID() {
+		t.Fatalf("%v, %v; identities %q and %q", got, err, a.ID(), b.ID())
 	}
 	must.OK(t, os.Rename(records, records+".mounted"))
 	for name, f := range map[string]*File{"this colod": a, "the next one": open(kept)} {

@@ -16,19 +16,8 @@ import (
 // has used before, also after a restart. An empty Kept stores nothing.
 type Kept string
 
-// Identified is a witness that has an identity, which distinguishes it from other witnesses.
-type Identified interface {
-	// ID is the identity of the witness that this host uses; "" before the first contact.
-	ID() string
-}
-
 // IDOf returns the identity of a witness, or "" if none is known.
-func IDOf(a Arbiter) string {
-	if i, ok := a.(Identified); ok {
-		return i.ID()
-	}
-	return ""
-}
+func IDOf(a Arbiter) string { return a.ID() }
 
 var identityForm = lazyre.New(`^[A-Za-z0-9][A-Za-z0-9-]{0,127}$`)
 

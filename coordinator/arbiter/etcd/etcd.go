@@ -131,7 +131,6 @@ type state struct {
 var (
 	_ arbiter.Arbiter   = (*Arbiter)(nil)
 	_ registry.Registry = (*Arbiter)(nil)
-	_ arbiter.Remover   = (*Arbiter)(nil)
 )
 
 var prefixForm = lazyre.New(`^(/[A-Za-z0-9._-]+)+$`)

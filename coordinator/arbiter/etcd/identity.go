@@ -12,7 +12,6 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 
-	"colod/coordinator/arbiter"
 	"colod/internal/util/lazyre"
 )
 
@@ -48,7 +47,7 @@ func parseIdentity(s string) (identity, error) {
 	return identity{token, n}, nil
 }
 
-// ID implements arbiter.Identified.
+// ID implements arbiter.Arbiter.
 func (a *Arbiter) ID() string {
 	if id := a.settled(); id.known() {
 		return id.String()
@@ -167,5 +166,3 @@ func (a *Arbiter) assignToken(ctx context.Context, e *endpoint) error {
 		Then(clientv3.OpPut(a.identityKey(), newToken())).Commit()
 	return err
 }
-
-var _ arbiter.Identified = (*Arbiter)(nil)

@@ -39,14 +39,12 @@ func (a *Arbiter) Parts() []arbiter.Part {
 	return parts
 }
 
-// CertificateEnds implements arbiter.Certified.
+// CertificateEnds implements arbiter.Arbiter.
 func (a *Arbiter) CertificateEnds() map[string]time.Time {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return maps.Clone(a.ends)
 }
-
-var _ arbiter.Certified = (*Arbiter)(nil)
 
 // Check checks all parts at once, and returns what is wrong with them, joined.
 func (a *Arbiter) Check(ctx context.Context) error {
