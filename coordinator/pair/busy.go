@@ -33,7 +33,7 @@ func (st *syncingState) isExpected() bool {
 	return m.autoProtects() && !m.qemu.paused && isDue &&
 		slices.ContainsFunc(m.peers.order, func(name string) bool {
 			s := m.peers.lastStatus(name)
-			return m.peers.isUp(name) && (s == nil || !s.HostEnds && s.findCause() != CauseDrained)
+			return m.peers.isUp(name) && (s == nil || !s.HostEnds && s.Cause != CauseDrained)
 		})
 }
 

@@ -1,11 +1,16 @@
 package pair
 
+import (
+	"strings"
+
+	"colod/internal/wiretext"
+)
+
 // Cause is the kind of a reason or of an error. Code decides by the cause, and the sentence beside
 // it is for people. The values are sent to other hosts and are part of the API, so none may change.
 //
-// An earlier release sends no cause, and earlier.go finds it in that release's words. So a message
-// with a sentence always gets a cause, if only CauseOther. A value that this release does not know
-// has the same effect as CauseOther.
+// A message with a sentence always gets a cause, if only CauseOther. Without one, a host of
+// e72ed8ef would decide by the sentence's words. An unknown value has the effect of CauseOther.
 type Cause string
 
 // The causes on which a decision depends.
@@ -50,3 +55,30 @@ func (m *Machine) Cause() Cause {
 
 // replaceReason gives the present state another reason, which names no refused image.
 func (m *Machine) replaceReason(reason string) { m.reason, m.syncing.isImageRefused = reason, false }
+
+// FindStatusCause returns the cause of a VM's state on a host. The witness's registry has a state
+// and its reason without the cause, so the reason's words decide there.
+func FindStatusCause(state, reason string, cause Cause) Cause {
+	switch {
+	case cause != "":
+		return cause
+	case state == Promoting.String() && strings.Contains(reason, wiretext.CannotStart):
+		return CauseStartFailed
+	case strings.Contains(reason, wiretext.CannotKeep):
+		return CauseMustKeepImage
+	}
+	return CauseOther
+}
+
+// FindCause returns the cause of a refusal. The words of its reason count only if it has no cause.
+func (m Refused) FindCause(string) Cause {
+	switch {
+	case m.Cause != "":
+		return m.Cause
+	case strings.Contains(m.Reason, wiretext.CannotKeep):
+		return CauseMustKeepImage
+	case strings.Contains(m.Reason, wiretext.CannotSetAside):
+		return CauseCannotSetAside
+	}
+	return CauseOther
+}

@@ -2,15 +2,13 @@ package pair
 
 import (
 	"encoding/json"
-	"slices"
 	"strings"
 	"testing"
 
 	"colod/internal/wiretext"
 )
 
-// These tests write messages as they are on the wire, because an earlier release has no field for
-// the cause.
+// These tests write messages as they are on the wire.
 
 type fields map[string]any
 
@@ -38,14 +36,13 @@ type wording struct {
 	isMeant           bool
 }
 
-// listWordings returns the cases for a cause that an earlier release marks by these words.
+// listWordings returns the cases for a cause, and for the words that usually come with it.
 func listWordings(cause, words string) []wording {
 	return []wording{
 		{"the cause in other words", cause, "something else", true},
 		{"another cause with the words", "other", words, false},
-		{"a later release's cause with the words", "unheard-of", words, false},
-		{"an earlier release with the words", "", words, true},
-		{"an earlier release without them", "", "something else", false},
+		{"an unknown cause with the words", "unheard-of", words, false},
+		{"no cause with the words", "", words, false},
 	}
 }
 
@@ -79,13 +76,19 @@ func TestRefusedImageIsToldByItsCause(t *testing.T) {
 	}
 }
 
+// The late refusal of a planned move is no answer to the offer after a fault. It neither gives the
+// healthy secondary up, nor ends the session before the secondary's host has reached the witness.
 func TestDrainedRefusalIsToldByItsCause(t *testing.T) {
 	for _, w := range listWordings("drained", wiretext.ExplainDrained("b")) {
 		s := newStory(t)
-		s.play("protected", "hold b ReadRecord", "event a VMHung Slow=true")
+		s.play("protected", "hold b ReadRecord", "event a VMHung Slow=true", "settle")
 		s.receive("a", "b", "refused", w.cause, fields{"reason": w.text})
-		if state := s.node("a").m.State(); (state == Switching) != w.isMeant {
-			t.Errorf("%s: the primary is %v", w.name, state)
+		a := s.node("a").m
+		if waits := a.State() == Protected && a.remedy.offer.fault != noFault; waits != w.isMeant {
+			t.Errorf("%s: the primary is %v, and waits for an answer: %v", w.name, a.State(), waits)
+		}
+		if s.play("go b", "pass 2s"); w.isMeant && s.node("b").m.Role() != Speaker {
+			t.Errorf("%s: the VM stays with its hung QEMU: %s", w.name, a.Reason())
 		}
 	}
 }
@@ -127,30 +130,48 @@ func TestOutputIsNotToldByWords(t *testing.T) {
 	}
 }
 
-// An earlier release decides by the words, so they are sent beside the cause.
-func TestEarlierReleaseReadsWhatIsSent(t *testing.T) {
-	s := newStory(t)
-	s.play("protected")
-	b := s.node("b")
-	sent := func(ev Event) (all []Message) {
-		for _, a := range b.m.Step(ev) {
-			if send, ok := a.(Send); ok {
-				all = append(all, send.Msg)
-			}
+func TestUnknownResultIsToldByItsCause(t *testing.T) {
+	for _, w := range listWordings("result-unknown", "host c is lost; "+wiretext.ResultUnknown) {
+		s := newStory(t)
+		s.play("protected")
+		b := s.node("b")
+		s.step(b, Ask{ID: 7, Op: OpPause})
+		s.receive("b", "a", "reply", w.cause, fields{"op": OpPause, "err": w.text})
+		if got, want := b.todo[len(b.todo)-1], (Answer{ID: 7, Err: w.text, IsResultUnknown: w.isMeant}); got != want {
+			t.Errorf("%s: %+v", w.name, got)
 		}
-		return all
 	}
-	if all := sent(HeldBack{VM: b.vm, By: ThisHost, Reason: "its memory is swapped out"}); !slices.ContainsFunc(all, func(m Message) bool {
-		report, ok := m.(COLOBroken)
-		return ok && strings.Contains(report.Reason, "is too slow")
-	}) {
-		t.Errorf("a slow part is reported as %+v", all)
+}
+
+func TestFailedStartHasItsCause(t *testing.T) {
+	for launch, want := range map[Cause]Cause{"": CauseStartFailed, CauseOther: CauseStartFailed, CauseUnusableImage: CauseUnusableImage} {
+		s := newStory(t)
+		a := s.node("a")
+		a.launchCause = launch
+		if s.play("fail a LaunchVM no", "start a", "settle"); a.m.Cause() != want {
+			t.Errorf("after a launch with the cause %q, the cause is %q", launch, a.m.Cause())
+		}
+		if s.play("pass 10s"); a.m.State() != Solo || a.m.Cause() != CauseOther {
+			t.Errorf("after the next launch, a is %v with the cause %q", a.m.State(), a.m.Cause())
+		}
 	}
-	sent(Ask{Op: wiretext.OpDrain, On: true})
-	if all := sent(Received{From: "a", Msg: HandOver{Session: b.m.Session(), Check: true}}); !slices.ContainsFunc(all, func(m Message) bool {
-		refusal, ok := m.(Refused)
-		return ok && refusal.Reason == "host b is drained; run colod host resume there"
-	}) {
-		t.Errorf("a drained host answers %+v", all)
+}
+
+// checkCauseIsSent fails if a message has no cause, so that a host of e72ed8ef would read its
+// words. All stories call it.
+func (s *story) checkCauseIsSent(msg Message) {
+	cause := CauseOther
+	switch msg := msg.(type) {
+	case Status:
+		cause = msg.Cause
+	case Refused:
+		cause = msg.Cause
+	case COLOBroken:
+		cause = msg.Cause
+	case Reply:
+		cause = msg.Cause
+	}
+	if cause == "" {
+		s.t.Errorf("sent without a cause: %s", show(msg))
 	}
 }

@@ -62,8 +62,8 @@ func (c *checkpointer) begin(limit time.Duration, rs reasons) {
 }
 
 // beginArming starts the first checkpoint after a copy, with a time limit that grows with the VM's
-// memory. If the other host runs an earlier release of colod, its QEMU copies the VM's whole memory
-// within that host during this checkpoint.
+// memory. The secondary's QEMU may copy the VM's whole memory within its host during this
+// checkpoint.
 func (c *checkpointer) beginArming(memory int64) {
 	c.begin(c.cfg.CheckpointTimeout+time.Duration(memory/armingRate)*time.Second, reasonsOf("arming"))
 }

@@ -45,7 +45,7 @@ func (k CrashKind) String() string {
 	if w := crashWords[k]; w != "" {
 		return w
 	}
-	return "the VM has crashed" // a kind that only a later release knows
+	return "the VM has crashed" // another host has reported an unknown kind
 }
 
 // Limits of what is done about a crash.

@@ -23,9 +23,8 @@ func (st *idleState) restoreFormerRecord() {
 	for _, name := range names {
 		switch s := m.peers.lastStatus(name); {
 		case name == "" || name == m.cfg.Self:
-		case s == nil || s.Waives && s.Arbiter != m.owner.Arbiter:
-			// That host has not reported, or has not reached the new witness yet. The first
-			// releases name no witness, and are recognised by the missing Waives.
+		case s == nil || s.Arbiter != m.owner.Arbiter:
+			// That host has not reported, or has not reached the new witness yet.
 			m.reportWait(fmt.Sprintf("the new witness has no ownership record; waiting for host %[1]s, which may know a newer one. "+
 				"If host %[1]s is lost, start the VM from the disks here: colod start %[2]s --force", name, m.cfg.Pair), true)
 			return
@@ -57,11 +56,10 @@ func (ps *peerSet) knowsFormerRecord() bool {
 }
 
 // findUnplacedRecord returns a connected host that has saved a record and does not know its witness
-// yet, or "". That record may be of a replaced witness. Waives excludes the first releases, which
-// never name a witness.
+// yet, or "". That record may be of a replaced witness.
 func (ps *peerSet) findUnplacedRecord() string {
 	for _, name := range ps.order {
-		if s := ps.lastStatus(name); s != nil && s.Generation != 0 && s.Waives && s.Arbiter == "" && ps.owner.Arbiter != "" {
+		if s := ps.lastStatus(name); s != nil && s.Generation != 0 && s.Arbiter == "" && ps.owner.Arbiter != "" {
 			return name
 		}
 	}

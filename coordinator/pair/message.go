@@ -1,11 +1,9 @@
 package pair
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 
@@ -20,9 +18,8 @@ import (
 // Armed. The record is the ownership record, and its generation grows with each write. To claim the
 // record is to try to write the own host into it as the only one.
 //
-// A Cause is the kind of a reason, by which code decides (cause.go). Earlier releases send none, so
-// findCause then derives it from the reason's words (earlier.go). A spare is a host that may run a
-// secondary although the VM does not list it.
+// A Cause is the kind of a reason, by which code decides (cause.go). A spare is a host that may
+// run a secondary although the VM does not list it.
 
 // Message is what the machines of a VM's hosts send to each other. A lost message is repeated, or
 // the ownership record makes it unnecessary. No message makes a host the primary: only the record
@@ -46,14 +43,14 @@ type (
 		Paused     bool   `json:"paused,omitempty"` // an operator has paused the VM
 		Session    string `json:"session,omitempty"`
 		Reason     string `json:"reason,omitempty"`
-		Cause      Cause  `json:"cause,omitempty"` // of Reason; read it with findCause
+		Cause      Cause  `json:"cause,omitempty"` // of Reason
 		// the sender's host is shutting down: it hands its VMs over and accepts no new copy
 		HostEnds bool `json:"host_ends,omitempty"`
 		// Waived is a session in which the sender ran the secondary. Its copy has ended, it has not
 		// claimed the record, and it will not claim the record for that session.
 		Waived string `json:"waived,omitempty"`
-		// Waives says that the sender, when Abort asks for it, ends its copy of the VM and reports
-		// that in Waived. Older releases do not.
+		// Waives is always set. Without it, a host of e72ed8ef would ask for no waiver, and would
+		// not wait for the sender to name its witness.
 		Waives bool `json:"waives,omitempty"`
 		// Arbiter is the identity of the witness that the sender uses; "" while that is not known.
 		Arbiter string `json:"arbiter,omitempty"`
@@ -66,15 +63,15 @@ type (
 		// AgeMS is for how many milliseconds the VM has run on the sender's host. It is 0 if the VM
 		// does not run there, or runs as a secondary.
 		AgeMS int64 `json:"age_ms,omitempty"`
-		// the sender's colod protects VMs with several network cards
+		// ManyCards is always set. Without it, a host of e72ed8ef would blame each refusal on the
+		// VM's second network card.
 		ManyCards bool `json:"many_cards,omitempty"`
 		// Memory (bytes) and SMP are the memory and the processors of the VM that runs on the
-		// sender's host. The sender's driver sets them. Older releases do not send them.
+		// sender's host. The sender's driver sets them.
 		Memory int64 `json:"memory,omitempty"`
 		SMP    int   `json:"smp,omitempty"`
 		// NetworkLost is how many of the VM's network cards no client reaches on the sender's host,
-		// and NetworkWhy says why. NetworkKnown says that the sender has checked this; older
-		// releases do not check.
+		// and NetworkWhy says why. NetworkKnown says that the sender has checked this.
 		NetworkKnown bool   `json:"network_known,omitempty"`
 		NetworkLost  int    `json:"network_lost,omitempty"`
 		NetworkWhy   string `json:"network_why,omitempty"`
@@ -84,21 +81,18 @@ type (
 		Maintenance    bool   `json:"maintenance,omitempty"`
 		MaintenanceWhy string `json:"maintenance_why,omitempty"`
 		// Damage is how the disks of the sender's secondary are damaged; "" if no damage is known.
-		// Older releases do not send it.
 		Damage string `json:"damage,omitempty"`
 		// CopyCrashed is the CrashKind of the secondary as the sender knows it; "" if the secondary
-		// has not crashed. Older releases do not send it.
+		// has not crashed.
 		CopyCrashed string `json:"copy_crashed,omitempty"`
 		// Reboots is how often the VM was rebooted lately because it had crashed.
 		Reboots int `json:"reboots,omitempty"`
 		// Images is why the sender will not start the VM from its disks; see the event Images.
-		// Older releases do not send it.
 		Images string `json:"images,omitempty"`
-		// Identity is the sender's installation, and the history of its disks. Older releases do
-		// not send it.
+		// Identity is the sender's installation, and the history of its disks.
 		Identity *identity.Report `json:"identity,omitempty"`
 		// Wish is the restart that is under way, and Restarts says that the sender is about to
-		// start the VM for it. Older releases send neither.
+		// start the VM for it.
 		Wish     *restart.Wish `json:"wish,omitempty"`
 		Restarts bool          `json:"restarts,omitempty"`
 	}
@@ -112,13 +106,16 @@ type (
 	// for unknown sizes. Variables is the size of its UEFI variables, 0 for a VM without them.
 	// Disks are the present sizes of its disks. If these differ from the configuration, GuestNow is
 	// the fingerprint with the present sizes. CPU is the model with the flags that QEMU was
-	// launched with, and Accel is kvm or tcg; earlier releases send neither.
+	// launched with, and Accel is kvm or tcg.
 	//
 	// Doubtful says that an operator had the VM started from disks that may not be the newest, or
 	// that the receiver's disks are damaged. The receiver then keeps its old images until the copy
 	// is complete. KeepFormer says that the primary's disks are the damaged ones, so the receiver
 	// keeps its old images for good. Overwrite is an operator's permission to overwrite those
 	// images if they cannot be kept.
+	//
+	// STORED FORMAT: a snapshot with memory describes its VM by this message, so no JSON name may
+	// change.
 	Prepare struct {
 		Session    string  `json:"session"`
 		Generation uint64  `json:"generation"`
@@ -153,9 +150,8 @@ type (
 	Refused struct {
 		Session string `json:"session"`
 		Reason  string `json:"reason"`
-		Cause   Cause  `json:"cause,omitempty"` // of Reason; read it with FindCause
-		// Fetches says that the sender only lacks a CD image, which it is fetching. Earlier
-		// releases do not send it.
+		Cause   Cause  `json:"cause,omitempty"` // of Reason
+		// Fetches says that the sender only lacks a CD image, which it is fetching.
 		Fetches bool `json:"fetches,omitempty"`
 	}
 	// Armed says that the ownership record names the receiver as secondary.
@@ -198,13 +194,13 @@ type (
 		Session string `json:"session"`
 		Reason  string `json:"reason"`
 		Hung    bool   `json:"hung,omitempty"`
-		Cause   Cause  `json:"cause,omitempty"` // of Reason; read it with findCause
+		Cause   Cause  `json:"cause,omitempty"` // of Reason
 	}
 	// Reply says what became of a Request. Err is "" when it is fulfilled.
 	Reply struct {
 		Op    Op     `json:"op"`
 		Err   string `json:"err,omitempty"`
-		Cause Cause  `json:"cause,omitempty"` // of Err; read it with findCause
+		Cause Cause  `json:"cause,omitempty"` // of Err
 	}
 	// Request passes an operator's request on to the primary's host.
 	Request struct {
@@ -420,12 +416,8 @@ func DecodeMessage(kind string, body []byte) (Message, error) {
 
 func decodeAs[M Message](body []byte) (Message, error) {
 	var m M
-	dec := json.NewDecoder(bytes.NewReader(body))
-	if err := dec.Decode(&m); err != nil {
+	if err := json.Unmarshal(body, &m); err != nil {
 		return nil, fmt.Errorf("decode %s: %w", m.Kind(), err)
-	}
-	if _, err := dec.Token(); err != io.EOF {
-		return nil, fmt.Errorf("decode %s: something follows the message", m.Kind())
 	}
 	if err := m.check(); err != nil {
 		return nil, fmt.Errorf("check %s: %w", m.Kind(), err)

@@ -2,12 +2,14 @@ package pair
 
 import (
 	"encoding/json"
+	"reflect"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
 	"colod/coordinator/arbiter"
+	"colod/internal/test/must"
 )
 
 // samples is one valid message of each kind.
@@ -43,6 +45,51 @@ func TestMessagesSurviveTheWire(t *testing.T) {
 	}
 }
 
+// TestStoredPrepare pins the JSON names by which snapshots describe their VM.
+func TestStoredPrepare(t *testing.T) {
+	const stored = `{"session":"a-1","generation":7,"guest":"g","secret":"s","no_tunnels":true,"machine":"pc-q35-7.2","cdroms":[1],` +
+		`"variables":2,"disks":[3],"data":[4],"guest_now":"n","doubtful":true,"keep_former":true,"overwrite":true,"memory":5,"smp":6,` +
+		`"cpu":"max","accel":"kvm","vendor":"v","mtus":[9000],"traits":{"no_vapic":true,"mtus":{"m":9000}},"identity":{"installation":"i"}}`
+	m, err := DecodeMessage("prepare", []byte(stored))
+	must.OK(t, err)
+	if again, err := json.Marshal(m); err != nil || string(again) != stored {
+		t.Errorf("it is written again as %s: %v", again, err)
+	}
+}
+
+// TestNoGoNameIsSent: renaming a field must change no message, and nothing that is stored.
+func TestNoGoNameIsSent(t *testing.T) {
+	var check func(reflect.Type)
+	check = func(typ reflect.Type) {
+		switch typ.Kind() {
+		case reflect.Pointer, reflect.Slice, reflect.Map:
+			check(typ.Elem())
+		case reflect.Struct:
+			for f := range typ.Fields() {
+				if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); name == "" && !f.Anonymous {
+					t.Errorf("%v.%s has no JSON name", typ, f.Name)
+				}
+				check(f.Type)
+			}
+		}
+	}
+	for _, m := range samples {
+		check(reflect.TypeOf(m))
+	}
+	check(reflect.TypeFor[Newest]())
+}
+
+// A host of e72ed8ef decides by these fields, although no other host reads them.
+func TestStatusAnnouncesWaiversAndCards(t *testing.T) {
+	body, err := json.Marshal(standby(t).buildStatus())
+	must.OK(t, err)
+	for _, field := range []string{`"waives":true`, `"many_cards":true`} {
+		if !strings.Contains(string(body), field) {
+			t.Errorf("%s lacks %s", body, field)
+		}
+	}
+}
+
 func TestMessagesRefused(t *testing.T) {
 	for _, c := range []struct{ kind, body, want string }{
 		{"nonsense", `{}`, "not known"},
@@ -58,7 +105,7 @@ func TestMessagesRefused(t *testing.T) {
 		{"armed", `{"session":"a-1","record":{"pair":"g","generation":3,"speaker":"a","standby":"a"}}`, "both primary and secondary"},
 		{"request", `{"op":"explode"}`, `operation "explode"`},
 		{"request", `{"op":"stop","grace_ms":-1}`, "out of range"},
-		{"abort", `{"session":"a-1"} {"session":"a-2"}`, "something follows"},
+		{"abort", `{"session":"a-1"} {"session":"a-2"}`, "decode abort"},
 	} {
 		if _, err := DecodeMessage(c.kind, []byte(c.body)); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s %s: error %v, want one with %q", c.kind, c.body, err, c.want)

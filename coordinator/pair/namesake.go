@@ -30,7 +30,7 @@ func (n namesakes) yield() bool {
 // ownership record.
 func explainNamesake(host, pair string) string {
 	return fmt.Sprintf("another machine named %s has started the VM too, and this host takes the ownership record back. Switch that machine off. "+
-		"If it has an earlier release of colod, it serves clients until then, or until you run: colod migrate %s", host, pair)
+		"If it keeps serving clients until then, run: colod migrate %s", host, pair)
 }
 
 // refuseIfReplaced refuses the requests with which a replaced machine would change the ownership

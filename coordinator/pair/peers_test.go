@@ -101,21 +101,3 @@ func TestWishOfAnotherNode(t *testing.T) {
 		t.Fatal("nobody answers when the speaker is lost")
 	}
 }
-
-// TestNodeOfOneCard: a colod that protects only one network card refuses the VM as configured
-// differently. People are shown the true reason.
-func TestNodeOfOneCard(t *testing.T) {
-	m := standby(t)
-	m.cfg.Cards, m.partner = 2, "a"
-	no := Refused{Reason: "the VM is configured differently on host a"}
-	status := Status{Boot: 1, State: Standby, Generation: 3, Ready: true}
-	m.Step(Received{From: "a", Msg: status})
-	if got := m.syncing.explainRefusal(no); got != "its colod protects VMs with one network card, and this VM has 2: install the colod of host b there" {
-		t.Errorf("an earlier release: %q", got)
-	}
-	status.ManyCards = true
-	m.Step(Received{From: "a", Msg: status})
-	if got := m.syncing.explainRefusal(no); got != no.Reason {
-		t.Errorf("this release: %q", got)
-	}
-}

@@ -24,8 +24,7 @@ import (
 //   - A drained host refuses secondaries, because an operator is emptying it (drain.go).
 
 // peerSet tracks the other hosts: those of the VM's list, and others that the ownership record or
-// the choice of a secondary has named. It is in this package because it reads Status, whose
-// declaration is released here.
+// the choice of a secondary has named. It is in this package because it reads Status.
 type peerSet struct {
 	cfg   *Config
 	out   *outbox
@@ -88,9 +87,7 @@ func (ps *peerSet) storeStatus(name string, s *Status) statusChange {
 	// QEMU yet. So its host stays a rival until the status is complete, or names this host's
 	// witness.
 	starting := s.Arbiter == "" || s.State == Idle && s.Generation == 0 && !s.HasVM
-	// Waives serves only as a sign of the sender's release here. The first releases do not set it
-	// and never name a witness, so they would count as starting forever.
-	p.rival = wasRival && starting && s.Waives && s.Arbiter != ps.owner.Arbiter
+	p.rival = wasRival && starting && s.Arbiter != ps.owner.Arbiter
 	if !wasStranger && ps.isStranger(name) {
 		ps.out.warn(ps.explainStranger(name))
 	}
@@ -182,11 +179,11 @@ func (ps *peerSet) isServing(s Status) bool {
 	return s.Role == Speaker && s.State != Promoting && s.State != Claiming && s.Generation >= ps.owner.Record.Generation
 }
 
-// isPrimaryServing reports whether the primary that r names is connected, serves clients under the
-// generation of r, and keeps a history of its disks.
+// isPrimaryServing reports whether the primary that r names is connected, and serves clients under
+// the generation of r.
 func (ps *peerSet) isPrimaryServing(r arbiter.Record) bool {
 	s := ps.lastStatus(r.Speaker)
-	return s != nil && s.HasVM && s.Identity != nil && s.Arbiter == ps.owner.Arbiter && s.Generation == r.Generation && !r.Ended && ps.isServing(*s)
+	return s != nil && s.HasVM && s.Arbiter == ps.owner.Arbiter && s.Generation == r.Generation && !r.Ended && ps.isServing(*s)
 }
 
 // haveAllReported reports whether each host of the VM's list has sent a status, and so has reported
@@ -278,7 +275,7 @@ func (ps *peerSet) explainNotReady(name string) string {
 		return ps.explainStranger(name)
 	case ps.cfg.Identity.CheckTarget(name) != "":
 		return ps.cfg.Identity.CheckTarget(name)
-	case p.status.findCause() == CauseDrained:
+	case p.status.Cause == CauseDrained:
 		return wiretext.ExplainDrained(name)
 	case p.status.State == Standby:
 		return "host " + name + " is not ready: it is getting ready"
@@ -306,12 +303,11 @@ func (ps *peerSet) reportedCrash(node string) CrashKind {
 	return ""
 }
 
-// listOtherCopies returns the connected hosts on which a stopped VM would start. Such a host keeps
-// a history of its disks, is in Stopped, and has found nothing against its images under the present
-// record.
+// listOtherCopies returns the connected hosts on which a stopped VM would start. Such a host is in
+// Stopped, and has found nothing against its images under the present record.
 func (ps *peerSet) listOtherCopies() (hosts []string) {
 	for _, name := range ps.order {
-		if s := ps.lastStatus(name); s != nil && s.Identity != nil && s.State == Stopped && s.Images == "" && s.Generation == ps.owner.Record.Generation {
+		if s := ps.lastStatus(name); s != nil && s.State == Stopped && s.Images == "" && s.Generation == ps.owner.Record.Generation {
 			hosts = append(hosts, name)
 		}
 	}

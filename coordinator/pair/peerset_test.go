@@ -71,14 +71,14 @@ func TestPeerSetReportsChanges(t *testing.T) {
 // TestLostRivalStillCounts: a lost rival may still run the VM, until it reports that it does not.
 func TestLostRivalStillCounts(t *testing.T) {
 	ps := newPeerSet()
-	ps.storeStatus("b", &Status{Arbiter: "y", State: Solo, HasVM: true, Generation: 1, Waives: true})
+	ps.storeStatus("b", &Status{Arbiter: "y", State: Solo, HasVM: true, Generation: 1})
 	if ps.markDown("b"); ps.explainRival() == "" {
 		t.Error("a lost rival is forgotten")
 	}
-	if ps.storeStatus("b", &Status{State: Idle, Waives: true}); ps.explainRival() == "" {
+	if ps.storeStatus("b", &Status{State: Idle}); ps.explainRival() == "" {
 		t.Error("a rival whose colod is starting is forgotten")
 	}
-	if ps.storeStatus("b", &Status{Arbiter: "x", State: Standby, Waives: true}); ps.explainRival() != "" {
+	if ps.storeStatus("b", &Status{Arbiter: "x", State: Standby}); ps.explainRival() != "" {
 		t.Error("a node that uses this arbiter now is still a rival")
 	}
 }

@@ -90,7 +90,7 @@ func (m *Machine) stepProtectedPrimary(ev Event) {
 		case COLOBroken:
 			switch {
 			case msg.Session != m.session:
-			case msg.findCause() == CauseSlowPart:
+			case msg.Cause == CauseSlowPart:
 				m.noteSickPart(msg)
 			case msg.Hung:
 				// The local QEMU is not checked, because it may be waiting for the hung QEMU or its

@@ -1,6 +1,7 @@
 package pair
 
 import (
+	"cmp"
 	"time"
 
 	"colod/coordinator/arbiter"
@@ -144,7 +145,9 @@ func (r *remedy) offerTakeover(offer takeoverOffer) {
 // sendOffer sends the offer, and waits for the answer until the offer ends.
 func (r *remedy) sendOffer() {
 	m := r.m
-	m.peers.send(m.partner, HandOver{Session: m.session, Generation: m.owner.Record.Generation, Reason: clip(r.offer.tell), Check: true})
+	// Without a reason the question would be about a planned move, which a drained host refuses.
+	reason := cmp.Or(r.offer.tell, "its copy of the VM has a fault")
+	m.peers.send(m.partner, HandOver{Session: m.session, Generation: m.owner.Record.Generation, Reason: clip(reason), Check: true})
 	m.clock.set(timerRemedy, r.offerEnd-m.clock.now)
 }
 
@@ -153,11 +156,9 @@ func (r *remedy) handleRefusal(msg Refused) {
 	m := r.m
 	switch {
 	case r.offer.fault == noFault:
-	// The other host is drained: an operator is emptying it, so it refuses planned moves.
-	case msg.FindCause(m.partner) == CauseDrained:
-		// A drained host of an earlier release refuses this offer too, but still takes over after a
-		// fault. So its refusal counts as consent.
-		r.leave()
+	case msg.Cause == CauseDrained:
+		// A drained host refuses only planned moves, so this is the late answer to another question.
+		// The answer to the offer is still to come.
 	case r.offer.fault != hungQEMU && m.clock.now+2*m.cfg.RecordPoll < r.offerEnd:
 		// Ask again: staying here loses the healthy copy, and etcd may only be electing a leader.
 		m.clock.set(timerRemedy, m.cfg.RecordPoll)

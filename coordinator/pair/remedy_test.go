@@ -4,8 +4,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"colod/internal/wiretext"
 )
 
 var hostShutdown = Ask{ID: 5, Op: OpHandover, Within: time.Minute, Grace: 20 * time.Second}
@@ -38,16 +36,6 @@ func TestTakeoverAfterAFailedWrite(t *testing.T) {
 		if s.play("pass 2s"); s.node("b").m.Role() != Speaker {
 			t.Errorf("%s: the VM stays on the failed disk: %s", name, s.node("a").m.Reason())
 		}
-	}
-}
-
-// An earlier release refuses each question while it is drained, but takes over after a fault.
-func TestDrainedEarlierReleaseTakesOver(t *testing.T) {
-	s := newStory(t)
-	s.play("protected", "hold b ReadRecord", "event a VMHung Slow=true")
-	a := s.node("a")
-	if s.step(a, Received{From: "b", Msg: Refused{Session: a.m.Session(), Reason: wiretext.ExplainDrained("b")}}); a.m.State() != Switching {
-		t.Errorf("the primary is %v", a.m.State())
 	}
 }
 

@@ -129,7 +129,7 @@ func (q *requestQueue) refuseAll(why string) {
 
 // relayReply answers the requests that were forwarded to a host with that host's reply.
 func (q *requestQueue) relayReply(from string, r Reply) {
-	q.answerWithCause(func(a Ask) bool { return a.to == from && a.Op == r.Op }, r.Err, r.findCause())
+	q.answerWithCause(func(a Ask) bool { return a.to == from && a.Op == r.Op }, r.Err, r.Cause)
 }
 
 // answerTransition answers the requests that succeed or fail by the move to state s. The planner

@@ -57,8 +57,6 @@ func (s *selection) begin(a Ask) string {
 		return "name the host whose disks are to be kept: one of " + m.peers.listHosts()
 	case targetStatus == nil || !m.peers.isUp(a.Target) || a.from != "":
 		return "host " + a.Target + " does not answer, so its disks cannot be used"
-	case targetStatus.Identity == nil:
-		return "host " + a.Target + " has an earlier release of colod, which keeps no history of its disks"
 	default:
 		m.requests.passOn(a.Target, a)
 		return ""

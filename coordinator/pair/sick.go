@@ -44,7 +44,7 @@ func (m *Machine) handleHeldBack(ev HeldBack) {
 	case m.role == Secondary && (isProtected || m.state == Syncing):
 		// The primary decides by how long the VM waits. It uses this message only to name the slow
 		// part.
-		m.peers.send(m.partner, COLOBroken{Session: m.session, Reason: markSlow(ev.Reason), Hung: true, Cause: CauseSlowPart})
+		m.peers.send(m.partner, COLOBroken{Session: m.session, Reason: clip(ev.Reason), Hung: true, Cause: CauseSlowPart})
 	case m.role == Speaker && !isProtected:
 		m.postponeCopy(ev.Reason)
 	case m.role == Speaker && ev.IsOvertaken:

@@ -101,7 +101,7 @@ func TestWaiverHoldsForItsSession(t *testing.T) {
 		s.play("protected", "away a", "cut")
 		waived := cmp.Or(earlier, a.m.Session())
 		s.play("lose a", "settle", "event a PeerUp Peer=b")
-		s.step(a, Received{From: "b", Msg: Status{Boot: 1, State: Standby, Waives: true, Waived: waived}})
+		s.step(a, Received{From: "b", Msg: Status{Boot: 1, State: Standby, Waived: waived}})
 		if s.play("pass 5s"); (a.m.State() == Claiming) != (earlier != "") {
 			t.Errorf("after a waiver of the session %s, a is %v", waived, a.m.State())
 		}

@@ -149,16 +149,6 @@ func (st *syncingState) mayPauseVM() bool {
 // over.
 func (st *syncingState) mayAbort() bool { return st.m.state == Syncing && st.step != syncRecording }
 
-// explainRefusal returns why the other host runs no secondary. An earlier release does not know of
-// several network cards, and only reports that the VM is configured differently.
-func (st *syncingState) explainRefusal(r Refused) string {
-	m := st.m
-	if s := m.peers.lastStatus(m.partner); m.cfg.Cards > 1 && s != nil && !s.ManyCards {
-		return fmt.Sprintf("its colod protects VMs with one network card, and this VM has %d: install the colod of host %s there", m.cfg.Cards, m.cfg.Self)
-	}
-	return r.Reason
-}
-
 // noteRefusedImage is called on both hosts after a refusal has ended the synchronisation. It marks
 // the new state's reason if that names an image that has to be kept.
 func (st *syncingState) noteRefusedImage(cause Cause) {
@@ -184,16 +174,15 @@ func (st *syncingState) handleAsPrimary(ev Event) {
 			if msg.Session == m.session && msg.Fetches {
 				st.waitForCD()
 			} else if msg.Session == m.session {
-				cause := msg.FindCause(m.partner)
-				st.abort("host " + m.partner + " refused to run a secondary: " + st.explainRefusal(msg))
-				st.noteRefusedImage(cause)
+				st.abort("host " + m.partner + " refused to run a secondary: " + msg.Reason)
+				st.noteRefusedImage(msg.Cause)
 			}
 		case PeerVMDied:
 			if msg.Session == m.session {
 				st.abort("QEMU on host " + m.partner + " ended: " + msg.Reason)
 			}
 		case COLOBroken:
-			if msg.Session == m.session && msg.findCause() == CauseSlowPart {
+			if msg.Session == m.session && msg.Cause == CauseSlowPart {
 				m.noteSickPart(msg)
 			} else if msg.Session == m.session {
 				st.abort("host " + m.partner + " no longer receives the VM's state: " + msg.Reason)

@@ -43,7 +43,7 @@ func (m *Machine) findWaiver() string {
 func (m *Machine) askForWaiver(host, session, why string, wasAsked bool) bool {
 	// The secondary is kept if clients reach its host better, or if this host is shutting down. The
 	// other host should run the VM then.
-	if s := m.peers.lastStatus(host); s == nil || !s.Waives || s.NetworkLost < m.net.now || m.handover.on {
+	if s := m.peers.lastStatus(host); s == nil || s.NetworkLost < m.net.now || m.handover.on {
 		return wasAsked
 	}
 	if !wasAsked {

@@ -362,10 +362,6 @@ var pages = []page{
 			{"named-before-checkpoint", "TestArmingTakesItsTime", "rule 5: a secondary is named only after the first checkpoint",
 				"m.ckpt.beginArming(ev.Memory)", "st.recordSecondary()"},
 		}},
-		{"coordinator/pair/earlier.go", []fault{
-			{"slow-report-ends-earlier-pair", "TestEarlierReleaseReadsWhatIsSent", "a primary of an earlier release keeps a secondary that only reports a slow part",
-				`clip("it " + wiretext.TooSlow + ": " + reason)`, "reason"},
-		}},
 		{"coordinator/pair/waived.go", []fault{
 			{"waiver-keeps-heirs-note", "TestScenarios", "the heir's note is deleted before a waiver",
 				"waived.session = m.session\n\t\tm.saveDisksCurrent(0)", "waived.session = m.session"},

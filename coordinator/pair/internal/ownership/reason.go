@@ -7,7 +7,7 @@ import (
 )
 
 // STORED FORMAT: never reword these texts. They are part of the reason in the witness's record, and
-// every release of colod decides by them. Only this file reads and writes them.
+// all hosts decide by them. Only this file reads and writes them.
 const (
 	resumePrefix   = "the guest is to go on: "
 	releasedPrefix = "released on "

@@ -2,8 +2,8 @@ package ownership
 
 import "testing"
 
-// TestStoredReasons pins the texts that released versions of colod write and read. If it fails,
-// hosts with different releases disagree about a VM's record: change the code, not this table.
+// TestStoredReasons pins the texts that witnesses hold. If it fails, hosts misread a VM's stored
+// record: change the code, not this table.
 func TestStoredReasons(t *testing.T) {
 	for _, c := range []struct {
 		written, stored string
