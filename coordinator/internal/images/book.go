@@ -58,8 +58,7 @@ type record struct {
 	Crosscheck crosscheckState `json:"crosscheck,omitempty"`
 }
 
-// note has all records of a VM. STORED FORMAT: earlier releases read Files and Ended, and drop the
-// rest when they write the note.
+// note has all records of a VM. STORED FORMAT: [Open] is its reader.
 type note struct {
 	Files []record `json:"files"` // by disk; nil if this host has never had the VM
 	Ended bool     `json:"ended"` // there are records, and none of them is Open
@@ -82,7 +81,7 @@ type Options struct {
 	VM      string
 	Host    string
 	History identity.History // of this host, as it was saved
-	// HadVM says that a release without any note of the images has served the VM here.
+	// HadVM says that this host has served the VM, perhaps before it kept a note of the images.
 	HadVM bool
 	Log   zerolog.Logger
 
@@ -128,7 +127,7 @@ func Open(o Options) *Book {
 	switch err := statefile.Read(locateNote(o.Layout), noteKind, &b.note); {
 	case err == nil:
 		b.saved = b.note.clone()
-		// A note without paths is from an earlier release.
+		// A note without paths has only the files. They count as those of the newest epoch.
 		if len(b.note.Files) > 0 && b.note.Files[0].Path == "" {
 			b.note.Files = b.note.Files[:min(len(b.note.Files), len(o.Layout.Disks))]
 			for i := range b.note.Files {
@@ -143,7 +142,7 @@ func Open(o Options) *Book {
 		for i, d := range o.Layout.Disks {
 			b.note.Files = append(b.note.Files, record{Path: d.Path, Disk: i, Epoch: head, Open: true})
 		}
-	// An earlier release has served the VM without a note. The files that are here now are taken to
+	// The VM was served here, but no note was written. The files that are here now are taken to
 	// be its images.
 	case errors.Is(err, fs.ErrNotExist) && o.HadVM:
 		for i, f := range measureFiles(o.Layout) {
@@ -243,9 +242,8 @@ func (b *Book) followHistory() {
 	b.labeled = *h
 }
 
-// publish gives Options.Publish the report for other hosts, if that has changed. Crosschecks tells
-// those hosts that this release can do a crosscheck. Unusable is set if the ledger or a finding
-// objects to a start from the images here (findWorth).
+// publish gives Options.Publish the report for other hosts, if that has changed. Unusable is set if
+// the ledger or a finding objects to a start from the images here (findWorth).
 func (b *Book) publish(all []finding) {
 	report := &identity.Images{Crosschecks: true, Damaged: *b.damaged.Load(), Unusable: b.findWorth(all).Lost != ""}
 	for _, f := range all {

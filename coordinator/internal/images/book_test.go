@@ -77,7 +77,7 @@ var bookSteps = map[string]func(*scene){
 	"odd-lease":     func(s *scene) { s.writeLease("") },
 	"no-records":    func(s *scene) { s.hasNoRecords = true },
 	"no-history":    func(s *scene) { s.hasNoHistory = true },
-	"no-holders":    func(s *scene) { s.b.history.Holders = nil; s.b.restart() },
+	"no-session":    func(s *scene) { s.hasNoSession = true },
 	"own-holder":    func(s *scene) { s.b.history.Holders = s.b.history.Holders[1:] },
 	"old-history":   func(s *scene) { s.b.history.Epochs = s.b.history.Epochs[:2] },
 	"a-has-none":    func(s *scene) { s.a.Layout.Disks[0].Kind = disk.Shared },
@@ -210,12 +210,13 @@ func TestBookRules(t *testing.T) {
 		"kept as half a copy": {func(s *scene) any { return strings.Contains(s.b.ListKept()[0].Reason, "unfinished") }, answers{
 			false: "part end launch, end half-copy replace keep launch"}},
 		"reason": {func(s *scene) any { return fmt.Sprintf("%.14s", s.b.Judge(s.plan()).Precious[0]) }, answers{
-			"":               "end no-records, end no-holders no-history, end a-has-none",
+			"":               "end no-session, end a-has-none",
 			"it differs fro": "end move launch fail end",
 			"it has writes ": "part end move, part end keep",
-			"the VM's disks": "end no-holders no-history hold, end copy part end keep give-up, end over keep, end copy end half-copy part keep",
+			"the VM's disks": "end no-session hold, end copy part end keep give-up, end over keep, end copy end half-copy part keep",
 			"it is not the ": "end half-copy replace hold",
 			"no copy has fi": "end delete half-copy lose-ledger",
+			"host a has sen": "end no-records",
 			"host a no long": "end half-copy no-history"}},
 		"refusal": {func(s *scene) any {
 			c := s.plan()

@@ -31,10 +31,8 @@ const (
 	crosscheckFailed crosscheckState = "failed"
 )
 
-// canCrosscheck reports whether the source supports crosschecks. An earlier release does not.
-func canCrosscheck(source identity.Side) bool {
-	return source.Report != nil && source.Images != nil && source.Images.Crosschecks
-}
+// canCrosscheck reports whether there is a source with records of its images.
+func canCrosscheck(source identity.Side) bool { return source.Report != nil && source.Images != nil }
 
 // isBlindSince reports whether the source has had a blind boot since the image here was written.
 // The source's image may then have been exchanged unnoticed. Blind is the generation of the

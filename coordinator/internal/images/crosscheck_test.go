@@ -34,18 +34,18 @@ func (h *host) rebootHost() { h.restart(); h.Book.boot = rand.Text() }
 type scene struct {
 	a, b *host
 	Copy
-	isEarlierSource, hasNoRecords, hasNoHistory bool
+	hasNoRecords, hasNoHistory, hasNoSession bool
 }
 
 func (s *scene) plan() Copy {
-	if s.From = s.a.side(); s.isEarlierSource {
-		s.From.Images = &identity.Images{List: s.From.Images.List}
-	}
-	if s.hasNoRecords {
+	if s.From = s.a.side(); s.hasNoRecords {
 		s.From.Images = nil
 	}
 	if s.hasNoHistory {
 		s.From.Report = nil
+	}
+	if s.hasNoSession {
+		s.From = identity.Side{}
 	}
 	return s.Copy
 }
@@ -67,7 +67,6 @@ var sceneSteps = map[string]func(*scene){
 	"boot-source": func(s *scene) { s.a.NoteLeft(); s.a.boot("4.a") },
 	"move-source": func(s *scene) { s.a.NoteLeft(); s.a.moveImage("moved"); s.a.boot("4.a") },
 	"give-up":     func(s *scene) { s.a.history.GivenUp = []identity.Epoch{s.b.history.Head()} },
-	"old-source":  func(s *scene) { s.isEarlierSource = true },
 	"hold":        func(s *scene) { s.Hold = true },
 	"overwrite":   func(s *scene) { s.Overwrite = true },
 }
@@ -106,7 +105,7 @@ func TestWhoNeedsACrosscheck(t *testing.T) {
 		{"edited", "end edit", "nowhere", "written"},
 		{"cut off", "end cut", kept, ""},
 		{"another device that begins alike", "end plug", "", "logged"},
-		{"moved, beside a release without histories", "end no-holders move no-history", kept, ""},
+		{"moved, and the session has ended", "end move no-session", kept, ""},
 		{"moved", "end move", "written", ""},
 		{"another file in its place", "end replace", "written", ""},
 		{"with writes of its own", "part end reboot", kept, kept},
@@ -117,8 +116,6 @@ func TestWhoNeedsACrosscheck(t *testing.T) {
 		{"a failed one before a reboot", "end reboot launch fail end reboot", proven, kept},
 		{"a failed one of other bytes", "end reboot launch fail end edit", "nowhere", "written"},
 		{"cleared after a failed one", "end reboot launch fail end clear", proven, proven},
-		{"a source without crosschecks", "end reboot old-source", proven, proven},
-		{"moved beside such a source", "end move old-source", kept, ""},
 		{"a forced start", "end reboot hold", proven, kept},
 		{"a repair", "end reboot overwrite", proven, kept},
 	} {

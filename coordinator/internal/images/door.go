@@ -39,7 +39,7 @@ import (
 
 // Copy describes a copy that is about to be made to this host.
 type Copy struct {
-	From identity.Side // the source host, with its report; the report is nil if it has sent none
+	From identity.Side // the source host, with its report; zero if the session has ended
 	// Keep says that the source itself doubts its images. Hold asks to keep the images here at
 	// least until the copy is whole.
 	Keep, Hold bool
@@ -47,12 +47,9 @@ type Copy struct {
 	Overwrite bool
 }
 
-// isDoubted reports whether the source says that its images may be the worse ones. An earlier
-// release has no gaps, and only asks to hold the images after a start from a replaced or outdated
-// one.
-func (c Copy) isDoubted() bool {
-	return c.Keep || c.Hold && (c.From.Report == nil || c.From.Images == nil)
-}
+// isDoubted reports whether the source says that its images may be the worse ones. If the session
+// has ended, there is no report to prove anything, so images that are only to be held are kept.
+func (c Copy) isDoubted() bool { return c.Keep || c.Hold && c.From.Report == nil }
 
 // Verdict is what the images here need before a copy. At most one of its maps is set.
 type Verdict struct {
@@ -155,7 +152,7 @@ func (b *Book) judgePart(r *record, source identity.Side) string {
 }
 
 // ErrMustKeep says that an image may not be overwritten, and cannot be kept beside the new copy
-// either. Earlier releases recognise its text in a refusal.
+// either. Hosts recognise its text in the witness's registry.
 var ErrMustKeep = errors.New(wiretext.CannotKeep)
 
 // MakeWay renames the images before a copy, if [Book.Judge] has found that one must be kept, or if

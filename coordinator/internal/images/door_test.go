@@ -346,18 +346,18 @@ func TestLostLedgerKeepsTheOverlaysOfATakeover(t *testing.T) {
 	}
 }
 
-// What 0011e8a6 has noted opens, and its images count as those of the history's newest epoch.
-func TestNoteOfTheLastRelease(t *testing.T) {
+// A note that has only the files opens, and its images count as those of the history's newest epoch.
+func TestNoteWithoutPaths(t *testing.T) {
 	a, b := newPair(t, "system")
 	b.NoteLeft()
-	type released struct {
+	type bareNote struct {
 		Files []File `json:"files"`
 		Ended bool   `json:"ended"`
 	}
-	var old released
+	var old bareNote
 	must.OK(t, statefile.Read(b.path("state/files.json"), noteKind, &old))
 	if !old.Ended || len(old.Files) != 1 || !old.Files[0].Is(statFile(b.path("system"))) {
-		t.Errorf("that release reads %+v", old)
+		t.Errorf("the note has %+v", old)
 	}
 	must.OK(t, statefile.Write(b.path("state/files.json"), noteKind, old))
 	b.restart()
@@ -486,17 +486,6 @@ func TestCopyLacksTheRestOfItsEpoch(t *testing.T) {
 	b.boot("6.b")
 	b.protect(a, "7.ab")
 	a.expectKept("newer", "shared system")
-}
-
-// 0011e8a6 only asks to hold the images after it has started the VM from a restored file.
-func TestEarlierSourceThatDoubts(t *testing.T) {
-	a, b := newPair(t, "system")
-	b.NoteLeft()
-	a.begin("3.a")
-	c := Copy{From: a.side(), Hold: true}
-	if c.From.Images = nil; b.Judge(c).IsProven() {
-		t.Error("the image would be deleted after the copy")
-	}
 }
 
 func TestOldRecordOfARunningVM(t *testing.T) {

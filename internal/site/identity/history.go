@@ -43,8 +43,8 @@ type Machine struct {
 // Holder is a machine that has had a copy of the VM's disks.
 type Holder struct {
 	Machine
-	// Epoch is the last epoch in which the machine had the disks. It is "" if the machine ran a
-	// release without histories.
+	// Epoch is the last epoch in which the machine had the disks. It is "" in a stored history
+	// if the machine had them only before it kept a history.
 	Epoch Epoch `json:"epoch,omitempty"`
 }
 
@@ -60,7 +60,7 @@ type History struct {
 	// choose), so that these disks may be overwritten.
 	GivenUp []Epoch `json:"given_up,omitempty"`
 	Unheard Unheard `json:"unheard,omitempty"` // writes after the newest epoch that no client saw
-	// Floor is the last generation in which a release without histories had the disks. Nothing is
+	// Floor is the last generation in which the disks were written without a history. Nothing is
 	// known of the epochs until then, so they count as ancestors.
 	Floor uint64 `json:"floor,omitempty"`
 	// Doubted is the generation of the last epoch that began with images which may have been
@@ -147,12 +147,11 @@ func addMissing[T comparable](list []T, limit int, more ...T) []T {
 type Report struct {
 	Installation string `json:"installation"`
 	History
-	Images *Images `json:"images,omitempty"` // nil from release 0011e8a6, or without disks
+	Images *Images `json:"images,omitempty"` // nil without disks
 	Heir   uint64  `json:"heir,omitempty"`   // see [Tracker.NoteHeir]
 }
 
-// Check returns an error if r cannot have come from colod. A nil report is valid, and stands for a
-// release without histories.
+// Check returns an error if r cannot have come from colod. A nil report is valid.
 func (r *Report) Check() error {
 	if r == nil {
 		return nil

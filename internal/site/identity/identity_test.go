@@ -130,13 +130,47 @@ func TestDoubtReachesThirdHost(t *testing.T) {
 	s.protect(a, c)
 	s.claim(c, Write{HasVM: true})
 	meet(c, a)
-	if meet(c, b); !c.MayBeBetter("b") || c.MayBeBetter("a") {
-		t.Errorf("b keeps its images: %t, a: %t", c.MayBeBetter("b"), c.MayBeBetter("a"))
+	if keepsImage(a, c) || !keepsImage(b, c) {
+		t.Errorf("b keeps its images: %t, a: %t", keepsImage(b, c), keepsImage(a, c))
+	}
+}
+
+// keepsImage reports whether a copy from source would keep the image of target. Each image is as
+// its host's newest epoch left it.
+func keepsImage(target, source *Tracker) bool {
+	for _, t := range []*Tracker{target, source} {
+		t.NoteImages(&Images{List: []Image{{Epoch: t.Report().Head()}}})
+	}
+	return Judge(target.own(), source.own(), false).Unproven != nil
+}
+
+// TestRecordWithoutMark: hosts whose stored data has no history start the VM, and protect it again
+// without keeping an image.
+func TestRecordWithoutMark(t *testing.T) {
+	s := &site{record: Record{Generation: 9, Speaker: "a", Standby: "b", Reason: "protected by b"}}
+	a, b := s.start("a", "A", History{}), s.start("b", "B", History{})
+	if why := a.ObjectToStart() + b.ObjectToStart(); why != "" {
+		t.Fatal(why)
+	}
+	s.claim(a, Write{})
+	if meet(a, b); a.CheckTarget("b")+b.CheckSource("a") != "" || keepsImage(b, a) {
+		t.Errorf("%q, %q, b keeps its image: %t", a.CheckTarget("b"), b.CheckSource("a"), keepsImage(b, a))
+	}
+}
+
+// TestUnheardSecondarySetsNoFloor: a floor would make the epochs of any other host count as
+// ancestors.
+func TestUnheardSecondarySetsNoFloor(t *testing.T) {
+	s, a, _ := newProtected()
+	a = s.start("a", "A", a.Report().History)
+	s.write(a, Record{Standby: "b"}, Write{HasVM: true})
+	if h := a.Report(); h.Floor != 0 || h.findHolder("b") != (Holder{Machine{"b", "B"}, h.Head()}) || h.Replaced != nil {
+		t.Errorf("the history is %+v", h.History)
 	}
 }
 
 // TestNamesakeVM: the record and the disks of another VM of the name are not this one's, also
-// where an earlier release has left no history to go by.
+// where the stored record has no mark.
 func TestNamesakeVM(t *testing.T) {
 	s := new(site)
 	former := s.start("a", "A", History{})
@@ -148,7 +182,7 @@ func TestNamesakeVM(t *testing.T) {
 	if now.NoteVM(&vmid.VMIdentity{ID: "now"}); !strings.Contains(now.ObjectToStart(), "another VM") {
 		t.Errorf("the other VM's record: %q", now.ObjectToStart())
 	}
-	s.record = Record{Generation: 9, Speaker: "b", Reason: "of an earlier release"}
+	s.record = Record{Generation: 9, Speaker: "b", Reason: "without a mark"}
 	b := s.start("b", "B", History{})
 	b.NoteVM(&vmid.VMIdentity{ID: "now"})
 	s.claim(b, Write{})
@@ -157,7 +191,7 @@ func TestNamesakeVM(t *testing.T) {
 	}
 }
 
-// TestStoredMark: this text is in witnesses. An earlier release copies it into later records.
+// TestStoredMark: this text is in witnesses. Some of them have it in later records too.
 func TestStoredMark(t *testing.T) {
 	r := Record{Generation: 4, Speaker: "a", Ended: true, Reason: `ended #identity{"generation":4,"run":7,"epochs":["3.x"],` +
 		`"hosts":[{"name":"b","id":"B","epoch":"3.x"}],"replaced":[{"name":"b","id":"OLD"}],"later":1}`}

@@ -9,8 +9,8 @@ import (
 // in the host's history up to Epoch, except those in Gaps.
 type Image struct {
 	Disk int `json:"disk"` // the disk's index among the VM's disks
-	// Epoch is the epoch in which the image was last written. It is "" if a release without
-	// histories wrote it.
+	// Epoch is the epoch in which the image was last written. It is "" if that was before the host
+	// kept a history.
 	Epoch Epoch `json:"epoch,omitempty"`
 	// Gaps are the epochs whose writes the image may lack, because it was replaced, damaged or out
 	// of use.
@@ -69,8 +69,8 @@ type Images struct {
 	Unusable bool    `json:"unusable,omitempty"` // the VM cannot simply be started from them
 	// the host whose images a comparison has found damaged
 	Damaged string `json:"damaged,omitempty"`
-	// Crosschecks says that the host supports the crosscheck, which proves an image by comparing
-	// its content with another host's. Releases up to bbf56c3f do not.
+	// Crosschecks is always set. Without it, a host of e72ed8ef would not prove an image by
+	// comparing its content with the sender's.
 	Crosschecks bool `json:"crosschecks,omitempty"`
 }
 
@@ -121,7 +121,7 @@ func (i *Image) lacks(e Epoch) bool {
 }
 
 // Find returns the image of a disk, or else a removed image that had the same index. It returns nil
-// if there is neither, and if s is nil, as in the report of an earlier release.
+// if there is neither, and if s is nil.
 func (s *Images) Find(disk int) *Image {
 	if s == nil {
 		return nil

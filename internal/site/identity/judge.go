@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Side is one host with its report, which is nil for a release that keeps no histories.
+// Side is one host with its report, which is nil if the host has not reported.
 type Side struct {
 	Host string
 	*Report
@@ -49,7 +49,7 @@ func Judge(own, other Side, shutDown bool) Verdict {
 	return v
 }
 
-// hasRecords reports whether the host sent records of its images. Earlier releases keep none.
+// hasRecords reports whether the host sent records of its images. A VM without disks has none.
 func (s Side) hasRecords() bool { return s.Report != nil && s.Images != nil }
 
 // blames reports whether this side knows that a host's images are damaged.

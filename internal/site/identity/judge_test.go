@@ -25,13 +25,13 @@ func TestProof(t *testing.T) {
 	}{
 		"an ancestor":                       {func(_, _ *Side) {}, ""},
 		"after a power cut":                 {func(_, b *Side) { b.image().Open = true }, ""},
-		"a source of 0011e8a6":              {func(a, _ *Side) { a.Images = nil }, ""},
-		"an older source":                   {func(a, b *Side) { a.Report, b.Holders = nil, nil }, ""},
+		"a source without records":          {func(a, _ *Side) { a.Images = nil }, "has sent no record"},
 		"a source that has lost its report": {func(a, _ *Side) { a.Report = nil }, "no longer"},
+		"a session that has ended":          {func(a, _ *Side) { *a = Side{} }, ""},
 		"hosts that never had histories":    {func(a, b *Side) { a.Floor, a.Holders, b.History, b.image().Epoch = 2, nil, History{}, "" }, ""},
 
 		"another file":                     {func(_, b *Side) { b.image().Doubt = "replaced" }, "replaced"},
-		"another file and an older source": {func(a, b *Side) { a.Report, b.image().Doubt = nil, "replaced" }, "replaced"},
+		"another file and no session":      {func(a, b *Side) { *a, b.image().Doubt = Side{}, "replaced" }, "replaced"},
 		"a file at the path of a new disk": {func(_, b *Side) { b.image().Use = Added }, "no record"},
 		"a lost history":                   {func(_, b *Side) { b.History = History{} }, "not known"},
 		"a lost history above a floor":     {func(a, b *Side) { a.Floor, b.History = 2, History{} }, "not known"},
@@ -47,12 +47,11 @@ func TestProof(t *testing.T) {
 
 		"a source that was replaced":         {func(a, _ *Side) { a.image().AddGap(Gap{Before: 3}) }, "set back"},
 		"a source that was replaced earlier": {func(a, _ *Side) { a.image().AddGap(Gap{Before: 2}) }, ""},
-		"a source that 0011e8a6 has doubted": {func(a, _ *Side) { a.Doubted = 3 }, "set back"},
+		"a doubt without a gap":              {func(a, _ *Side) { a.Doubted = 3 }, "set back"},
 		"a source that knows of its damage":  {func(a, _ *Side) { a.Images.Damaged = "a" }, "damaged"},
 		"a source whose damage only b knows": {func(_, b *Side) { b.Images.Damaged = "a" }, "damaged"},
 		"a damaged target":                   {func(a, _ *Side) { a.Images.Damaged = "b" }, ""},
 		"a disk that was given back":         {func(_, b *Side) { b.image().Use, b.image().Epoch = Returned, "1.a" }, ""},
-		"a disk that came back to 0011e8a6":  {func(a, b *Side) { a.Images, b.image().Use = nil, Returned }, "removed"},
 		"a disk whose older image came back": {func(a, b *Side) {
 			a.image().Epoch, b.image().Use = "1.a", Returned
 			a.image().Rejoin(&a.History, 3)
@@ -63,9 +62,9 @@ func TestProof(t *testing.T) {
 		"a shutdown that the history has":      {func(_, b *Side) { b.Unheard = Ended }, "shut down"},
 		"a shutdown that the record has":       {func(_, b *Side) { b.image().Unheard = Ended }, "shut down"},
 
-		"a removed disk gets no copy":              {func(_, b *Side) { b.image().Use, b.image().Doubt = Removed, "replaced" }, ""},
-		"a disk that came back to an older source": {func(a, b *Side) { a.Report, b.image().Use = nil, Returned }, "removed"},
-		"a returned disk that QEMU had open":       {func(_, b *Side) { *b.image() = Image{Epoch: "1.a", Use: Returned, Open: true} }, ""},
+		"a removed disk gets no copy":        {func(_, b *Side) { b.image().Use, b.image().Doubt = Removed, "replaced" }, ""},
+		"a returned disk and no session":     {func(a, b *Side) { *a, b.image().Use = Side{}, Returned }, "removed"},
+		"a returned disk that QEMU had open": {func(_, b *Side) { *b.image() = Image{Epoch: "1.a", Use: Returned, Open: true} }, ""},
 		"a choice does not name a disk that was out of use": {func(a, b *Side) {
 			*b = newSide("b", "3.b")
 			a.GivenUp, b.image().Use = []Epoch{"3.b"}, Returned
@@ -103,19 +102,19 @@ func TestBestImages(t *testing.T) {
 		"another file":                    {func(a, _ *Side) { a.image().Doubt = "replaced" }, "a"},
 		"other files on both":             {func(a, b *Side) { a.image().Doubt, b.image().Doubt = "replaced", "replaced" }, ""},
 		"another file on the newer":       {func(a, _ *Side) { *a = newSide("a", "3.a"); a.image().Doubt = "replaced" }, "b"},
-		"another file, and 0011e8a6":      {func(a, b *Side) { a.image().Doubt, b.Images = "replaced", nil }, "a"},
+		"another file, and no records":    {func(a, b *Side) { a.image().Doubt, b.Images = "replaced", nil }, "a"},
 		"another file, and half a copy":   {func(a, b *Side) { a.image().Doubt, b.Images.Unusable = "replaced", true }, ""},
 		"damage that it knows":            {func(_, b *Side) { b.Images.Damaged = "b" }, "b"},
 		"damage that the other knows":     {func(a, _ *Side) { a.Images.Damaged = "b" }, "b"},
 		"set back to the running VM":      {func(a, _ *Side) { a.image().Open = true }, "a"},
 		"an added disk":                   {func(a, _ *Side) { *a.image() = Image{Use: Added} }, ""},
-		"a host without histories":        {func(a, _ *Side) { a.Report = nil }, ""},
+		"a host that has not reported":    {func(a, _ *Side) { a.Report = nil }, ""},
 		"parted histories":                {func(a, b *Side) { *a, *b = newSide("a", "3.a"), newSide("b", "4.b") }, ""},
 		"another file, and no epochs":     {func(a, b *Side) { a.History, b.History, a.image().Doubt = History{}, History{}, "replaced" }, ""},
 		"another file, and damage":        {func(a, b *Side) { a.image().Doubt, b.Images.Damaged = "replaced", "b" }, ""},
 		"another file of a removed disk":  {func(a, _ *Side) { a.image().Doubt, a.image().Use = "replaced", Removed }, ""},
 		"the same, and damage":            {func(a, b *Side) { a.image().Doubt, a.image().Use, b.Images.Damaged = "replaced", Removed, "b" }, "b"},
-		"equal, and 0011e8a6":             {func(_, b *Side) { b.Images = nil }, ""},
+		"equal, and no records":           {func(_, b *Side) { b.Images = nil }, ""},
 		"neither saw QEMU end":            {func(a, b *Side) { a.image().Open, b.image().Open = true, true }, ""},
 		"set back, and half a copy":       {func(a, b *Side) { a.image().Open, b.Images.Unusable = true, true }, ""},
 		"a newer image that was replaced": {func(a, b *Side) { a.image().Doubt, b.image().Epoch = "replaced", "1.a" }, "a"},
@@ -213,20 +212,6 @@ func TestGapsOnlyGrow(t *testing.T) {
 					t.Fatalf("%v lacks generation %d of %v", image.Gaps, gen, all)
 				}
 			}
-		}
-	}
-}
-
-func TestEarlierReleaseKeepsNothingForANewDisk(t *testing.T) {
-	s, a, b := newProtected()
-	s.claim(a, Write{})
-	now := a.Report().Head()
-	added := Image{Disk: 1, Epoch: now, Gaps: []Gap{{Before: now.Generation()}}}
-	// the second is an image that was given back
-	for _, added.Made = range []uint64{now.Generation(), 0} {
-		a.NoteImages(&Images{List: []Image{{Epoch: now}, added}})
-		if meet(a, b); a.MayBeBetter("b") != (added.Made == 0) {
-			t.Errorf("made in %d: b keeps its images: %v", added.Made, a.MayBeBetter("b"))
 		}
 	}
 }

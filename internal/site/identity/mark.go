@@ -16,7 +16,7 @@ type Record struct {
 }
 
 // STORED FORMAT: a mark is the JSON at the end of an ownership record's reason, after markPrefix.
-// It cannot be a field of the record, because every release refuses a record with a field that it
+// It is no field of the record, because a host of e72ed8ef refuses a record with a field that it
 // does not know.
 const markPrefix = " #identity"
 
@@ -26,8 +26,8 @@ const maxTail = 8
 // mark says which run of colod wrote an ownership record, and which history of the disks the record
 // is about.
 type mark struct {
-	// Generation is the record's generation. An earlier release copies a reason, with its mark,
-	// into later records. There the generation does not match, and the mark does not count.
+	// Generation is the record's generation. A stored reason may have been copied, with its mark,
+	// from an older record. Then the generation does not match, and the mark does not count.
 	Generation uint64 `json:"generation"`
 	// Run is the run of the primary's colod (see Options.Run). It is 0 if another host wrote the
 	// record.
@@ -59,7 +59,7 @@ func formatMark(m *mark) string {
 }
 
 // parseMark returns the mark of an ownership record. It returns nil if the mark is missing, invalid
-// or of another generation, as in a record that an earlier release wrote.
+// or of another generation.
 func parseMark(r Record) *mark {
 	_, text, _ := strings.Cut(r.Reason, markPrefix)
 	m := new(mark)

@@ -22,7 +22,9 @@ func (p proof) explainUnproven() string {
 	case p.source.Report == nil && p.own.findHolder(p.source.Host).Epoch != "":
 		return "host " + p.source.Host + " no longer reports a history of its disks"
 	case p.source.Report == nil:
-		return "" // there is nothing to compare with but the ownership record
+		return "" // the session has ended, so no copy follows
+	case p.source.Images == nil:
+		return "host " + p.source.Host + " has sent no record of its images"
 	case p.needsHistory() && p.isGivenUp():
 		return ""
 	}
@@ -60,7 +62,7 @@ func (p proof) explainLack(e Epoch) string {
 	case !p.source.descendsFrom(e):
 		return "it has writes that the VM's disk on host " + p.source.Host + " lacks"
 	}
-	// how a release without gaps reports a doubt
+	// A stored history may have a doubt for which the image's record has no gap.
 	isDoubted := e != "" && e.Generation() < p.source.Doubted
 	if isDoubted || p.findSourceImage().lacks(e) {
 		return "the VM's disk on host " + p.source.Host + " may have been set back, replaced or damaged since"
@@ -82,7 +84,7 @@ func (p proof) isGivenUp() bool {
 	return slices.Contains(p.source.GivenUp, p.own.Head()) && slices.Contains(p.own.Epochs, p.image.Epoch)
 }
 
-// isBelowFloor reports whether an epoch is from the time of a release without histories. The floor
+// isBelowFloor reports whether an epoch is from before the source kept a history. The floor
 // counts only if the source knows no epoch in which this host had the disks.
 func (p proof) isBelowFloor(e Epoch) bool {
 	if p.findHeldEpoch() != "" || !p.source.isOfSameVM(&p.own.History) {

@@ -13,8 +13,8 @@ import (
 // Options describe one run of colod for one VM.
 type Options struct {
 	Pair string // the VM's name
-	// Self is this machine. Without an installation the tracker behaves as an earlier release does:
-	// it writes no marks, sends no reports, and objects to nothing.
+	// Self is this machine. Without an installation the tracker writes no marks, sends no reports,
+	// and objects to nothing. Tests use that to check the rules that need no identities.
 	Self     Machine
 	Run      uint64  // identifies this run of colod; random, and not 0
 	HasDisks bool    // without disks, no history is worth keeping
@@ -85,7 +85,7 @@ func (t *Tracker) NoteReplaced(machines ...Machine) {
 	t.history.Replaced = addMissing(t.history.Replaced, maxReplaced, machines...)
 }
 
-// Hear stores another host's report. nil stands for a release without histories.
+// Hear stores another host's report. nil makes it forget the last one.
 func (t *Tracker) Hear(host string, r *Report) {
 	if r == nil || t.isOff() {
 		delete(t.peers, host)
@@ -157,9 +157,8 @@ func (t *Tracker) Stamp(next Record, w Write) string {
 	t.enroll(Holder{t.Self, t.history.Head()})
 	if r := t.peers[next.Standby]; r != nil {
 		t.enroll(Holder{Machine{next.Standby, r.Installation}, t.history.Head()})
-	} else if next.Standby != "" { // an earlier release, which keeps no history
-		t.history.setHolder(Holder{Machine: Machine{next.Standby, t.history.findHolder(next.Standby).Installation}})
-		t.history.Floor = max(t.history.Floor, next.Generation, t.history.Head().Generation())
+	} else if next.Standby != "" { // without a report, nothing shows that the machine is another one
+		t.history.setHolder(Holder{Machine{next.Standby, t.history.FindInstallation(next.Standby)}, t.history.Head()})
 	}
 
 	m := &mark{Generation: next.Generation, Run: t.Run, Over: t.over, History: t.history}

@@ -105,8 +105,8 @@ func (t *Tracker) fitsAsPrimary() bool {
 		slices.Contains(t.history.Epochs, t.mark.Head()) && head.Generation() > t.record.Generation
 }
 
-// wasOldSecondary reports whether this host may have been the secondary under a release without
-// histories.
+// wasOldSecondary reports whether this host may have been the secondary before it kept a history.
+// The stored record then has no mark, or its mark has no epoch for this host.
 func (t *Tracker) wasOldSecondary() bool {
 	if t.mark == nil {
 		return true

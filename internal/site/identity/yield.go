@@ -29,7 +29,6 @@ func (t *Tracker) OfferYield(host string, heir uint64) *Yield {
 	if r == nil || !t.open || len(epochs) < 2 || r.Head() != epochs[len(epochs)-2] || heir != 0 && r.Heir != heir {
 		return nil
 	}
-	// A host with release 0011e8a6 reports no images, and does not know yields.
 	if t.images != nil && (r.Images == nil || slices.ContainsFunc(r.Images.List, isDoubted) || isDamaged(t.side(host), t.own())) {
 		return nil
 	}

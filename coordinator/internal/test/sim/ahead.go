@@ -2,7 +2,6 @@ package sim
 
 import (
 	"context"
-	"slices"
 
 	"colod/coordinator/pair"
 	"colod/proxy"
@@ -41,12 +40,6 @@ type transfer struct {
 // checkpoint, so the secondary's relay need not wait for its data path.
 func (n *node) planCheckpoint(a pair.Hold) relayPlan {
 	w := n.w
-	if w.plan.oldRelay {
-		if slices.ContainsFunc(a.Reasons, proxy.IsDifference) {
-			return relayPlan{early: true, await: a.N}
-		}
-		return relayPlan{}
-	}
 	p := relayPlan{early: true, await: a.N, ahead: w.rnd(4) != 0}
 	if wrong := w.rnd(8) == 0; n.buffers != wrong {
 		p.await = 0

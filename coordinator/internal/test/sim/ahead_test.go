@@ -12,7 +12,7 @@ var whileAhead = []string{"kill vm", "kill colod", "kill node", "partition", "ha
 // strikeWhileAhead lets one thing happen while busy clients use a primary that runs ahead of a slow
 // secondary: before RECEIVED, or between that and LOADED.
 func strikeWhileAhead(w *world, kind string) {
-	w.plan.oldRelay, w.plan.volatile = false, true
+	w.plan.volatile = true
 	w.protect()
 	sp, se := w.pair()
 	calm := w.plan

@@ -29,12 +29,8 @@ func (n *node) openIdentity() *identity.Tracker {
 	if i.installation == "" && n.w.opt.Mutation != NamesOnly {
 		i.installation = fmt.Sprintf("%d-%d", n.i, n.boots)
 	}
-	self := identity.Machine{Name: n.name, Installation: i.installation}
-	if n.w.opt.Releases && n.w.rnd(2) == 0 {
-		self.Installation = ""
-	}
 	n.identity = identity.New(identity.Options{
-		Pair: "g", Self: self,
+		Pair: "g", Self: identity.Machine{Name: n.name, Installation: i.installation},
 		Run: uint64(n.i+1)<<32 | n.boots, HasDisks: true, Saved: i.history,
 	})
 	n.queued = n.identity.Report()

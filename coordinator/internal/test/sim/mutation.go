@@ -34,7 +34,7 @@ const (
 	// RequestUnguarded: the request of an early checkpoint reaches the secondary's QEMU before its
 	// data path knows of it.
 	RequestUnguarded
-	// NamesOnly: hosts have no identities and disks no histories, as with an earlier release.
+	// NamesOnly: hosts have no identities and disks no histories.
 	NamesOnly
 	// NoGate: the disk writes of a primary that runs ahead reach the secondary at once.
 	NoGate

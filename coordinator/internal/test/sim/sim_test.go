@@ -142,12 +142,6 @@ func TestSetBackNeedsIdentities(t *testing.T) {
 	}
 }
 
-// TestReleases: upgrades and the way back, in any order with other faults and power cuts, lose no
-// write and make no histories part.
-func TestReleases(t *testing.T) {
-	stories(t, "COLOD_SIM_RELEASES", 300, Options{Power: true, Releases: true})
-}
-
 // TestYields: a winner that cannot run the VM gives way, and no write that a client has seen is
 // lost by that.
 func TestYields(t *testing.T) {

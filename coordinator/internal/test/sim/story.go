@@ -31,7 +31,6 @@ type plan struct {
 	fencing    int   // 0: none, 1: wanted, 2: required
 	buffered   bool  // buffered epochs, in which only checkpoints release output, come and go
 	steps      bool  // wall clocks are set now and then
-	oldRelay   bool  // a relay is of an earlier release, so the primary never runs ahead
 	load       int64 // longest time that a secondary takes to load a checkpoint
 	lan        int64 // a frame takes one to two times this on the clients' network
 	wire       int64 // largest random delay on the link between the data paths
@@ -46,7 +45,6 @@ func makePlan(r *rand.Rand, busy bool) plan {
 	bit := func() bool { b >>= 1; return b&1 != 0 }
 	p := plan{nodes: 2, clients: 1 + r.IntN(2)*r.IntN(3), volatile: bit(), cuts: bit(), timestamps: bit(), partial: bit(), lossy: bit(), grams: bit(),
 		pingPong: bit(), cutsPipe: bit(), steps: bit(), load: 20 * ms}
-	p.oldRelay = b>>1%6 == 0
 	if r.IntN(3) == 0 {
 		p.nodes = 3
 	}

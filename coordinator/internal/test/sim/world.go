@@ -43,9 +43,6 @@ type Options struct {
 	// SetBack restores hosts and the witness from backups, replaces hosts, and switches replaced
 	// ones on.
 	SetBack bool
-	// Releases decides by chance whether each run of colod is of this release, or of one without
-	// identities.
-	Releases bool
 	// BadDisks lets the QEMU of a takeover die of disk errors, and most starts fail.
 	BadDisks bool
 	// Trace keeps a log of the story. Verbose adds the frames to that log.
