@@ -46,7 +46,7 @@ func (v *VMIdentity) IsSameInstance(other *VMIdentity) bool {
 }
 
 // Disowns reports whether something that is kept by the VM's name is known to be another VM's.
-// id is the ID that was stored with it. Earlier releases stored none, so its time decides then.
+// id is the ID that was stored with it. If it was stored without one, its time decides.
 func (v *VMIdentity) Disowns(id string, made time.Time) bool {
 	switch {
 	case v == nil:

@@ -264,6 +264,6 @@ func checkName(kind, name string) error {
 // newToken is 128 random bits.
 func newToken() string {
 	var b [16]byte
-	rand.Read(b[:]) // never fails (Go 1.24)
+	rand.Read(b[:]) // never fails
 	return hex.EncodeToString(b[:])
 }

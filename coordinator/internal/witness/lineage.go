@@ -14,7 +14,7 @@ import (
 // An identity's token is its part before the first hyphen.
 //
 // STORED FORMAT: the token of an heir is the first 16 characters of its predecessor's token, 16
-// random ones, "r", and the number of replacements so far. Earlier releases take it for random.
+// random ones, "r", and the number of replacements so far.
 
 const partLength = 16
 

@@ -26,7 +26,7 @@ type Report struct {
 	Records []arbiter.Record `json:"records"` // the newest ownership record of each VM
 	Alone   []string         `json:"alone"`   // the VMs that run unprotected on that host
 	Peers   []string         `json:"peers"`   // the other hosts that it knows
-	// Endpoint is the host's first endpoint of etcd; "" if its release does not know Move.Endpoint.
+	// Endpoint is the host's first endpoint of etcd.
 	Endpoint string `json:"endpoint"`
 	// Learned are the VMs whose ownership record the host has read since its colod started. It is
 	// for CheckMove.
@@ -60,7 +60,7 @@ const manualWay = `see "Another etcd cluster" in docs/reference/failures.md`
 // survey has the hosts' answers, by their names.
 type survey struct {
 	reports map[string]Report
-	missing map[string]error // ErrAbsent or ErrTooOld
+	missing map[string]bool // the hosts that do not answer
 }
 
 // Accept makes all hosts use the witness c. It can be repeated after any failure, and run on
@@ -103,11 +103,6 @@ func Relocate(ctx context.Context, site Site, self, endpoint string) (former str
 	if err != nil {
 		return "", err
 	}
-	for _, name := range s.listNodes() {
-		if s.reports[name].Endpoint == "" {
-			return "", fmt.Errorf("host %s: %w. Upgrade colod there first", name, ErrTooOld)
-		}
-	}
 	if former = s.reports[self].Endpoint; former == endpoint {
 		former = ""
 	}
@@ -116,16 +111,16 @@ func Relocate(ctx context.Context, site Site, self, endpoint string) (former str
 
 // askAll asks this host, and every host that an answer names.
 func askAll(ctx context.Context, site Site, self string) (*survey, error) {
-	s := &survey{reports: map[string]Report{}, missing: map[string]error{}}
+	s := &survey{reports: map[string]Report{}, missing: map[string]bool{}}
 	for queue := []string{self}; len(queue) > 0; queue = queue[1:] {
 		name := queue[0]
-		if _, asked := s.reports[name]; asked || name == "" || s.missing[name] != nil {
+		if _, asked := s.reports[name]; asked || name == "" || s.missing[name] {
 			continue
 		}
 		r, err := site.Ask(ctx, name, nil)
 		switch {
-		case errors.Is(err, ErrAbsent), errors.Is(err, ErrTooOld):
-			s.missing[name] = err
+		case errors.Is(err, ErrAbsent):
+			s.missing[name] = true
 			continue
 		case err != nil:
 			return nil, fmt.Errorf("ask host %s: %w", name, err)
@@ -170,18 +165,13 @@ func (s *survey) fill(ctx context.Context, site Site, c *etcd.Candidate, force b
 	return c.Fill(ctx, records)
 }
 
-// checkMissing returns an error if a host is too old to move, or is absent and force is not set.
+// checkMissing returns an error if a host is absent and force is not set.
 func (s *survey) checkMissing(force bool) error {
-	for _, name := range slices.Sorted(maps.Keys(s.missing)) {
-		switch err := s.missing[name]; {
-		case errors.Is(err, ErrTooOld):
-			return fmt.Errorf("host %s: %w. Upgrade colod there, or %s", name, err, manualWay)
-		case !force:
-			return fmt.Errorf("host %[1]s does not answer, and may have taken over a VM. Start colod on host %[1]s, then run: colod witness accept. "+
-				"If host %[1]s is off or lost: colod witness accept --force", name)
-		}
+	if force || len(s.missing) == 0 {
+		return nil
 	}
-	return nil
+	return fmt.Errorf("host %[1]s does not answer, and may have taken over a VM. Start colod on host %[1]s, then run: colod witness accept. "+
+		"If host %[1]s is off or lost: colod witness accept --force", slices.Min(slices.Collect(maps.Keys(s.missing))))
 }
 
 // findLastWitness returns the identity of the youngest witness among the hosts that know records,

@@ -35,7 +35,6 @@ func TestRefusals(t *testing.T) {
 		fakeSite
 		force bool
 	}{
-		"Upgrade colod there":        {fakeSite{reports: map[string]Report{"a": report("x-1", 3, "a")}, err: ErrTooOld}, true},
 		"host spare does not answer": {fakeSite{reports: map[string]Report{"a": report("x-1", 3, "spare"), "b": {}}, err: ErrAbsent}, false},
 		"used different witnesses":   {fakeSite{reports: map[string]Report{"a": report("x-1", 3, "a"), "b": report("y-1", 9, "b")}}, true},
 		`a knows "generation 3`:      {fakeSite{reports: map[string]Report{"a": report("x-1", 3, "a", "g"), "b": report("x-1", 4, "b")}}, false},

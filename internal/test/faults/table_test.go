@@ -294,7 +294,7 @@ var pages = []page{
 		}},
 		{"coordinator/internal/witness/witness.go", []fault{
 			{"accept-without-a-host", "TestRefusals", "new witness, step 1: each host must answer",
-				"case !force:", "case false:"},
+				"force || len(s.missing) == 0", "true"},
 			{"accept-skips-named-hosts", "TestRefusals", "new witness, step 1: the hosts of a record are asked",
 				"queue = append(queue, record.Speaker, record.Standby)", ""},
 			{"accept-uses-first-reports", "TestNewestRecordAfterTheMoveCounts", "new witness, step 3: only the reports after the move count",

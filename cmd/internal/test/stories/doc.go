@@ -6,8 +6,6 @@
 // stand-in for QEMU, and package e2e plays them with real VMs. docs/dev/testing.md says how to run
 // them.
 //
-// The package also compiles in the previous release, to show what it finds there.
-//
 // # Steps
 //
 // HOST is a or b. M is a machine: a, b, or the witness w. If a step ends with "!", the next step

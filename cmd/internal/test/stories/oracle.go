@@ -6,12 +6,10 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"reflect"
 	"slices"
 	"strings"
 	"time"
 
-	"colod/coordinator/api"
 	"colod/qmp/disk"
 )
 
@@ -170,18 +168,13 @@ func (p *player) excuseOwnDamage(machine string) func() {
 // restore.
 func isReplaced(path string) bool { return strings.Contains(path, ".snapshots/"+disk.ReplacedPrefix) }
 
-// listKept returns the kept images that the status names. The previous release names them only in
-// an event.
+// listKept returns the kept images that the status names.
 func (p *player) listKept() (paths []string) {
 	for _, host := range Hosts {
 		for _, k := range p.seen[host].Disks.Kept {
 			if path := filepath.Join(storage(p.site, host), filepath.Base(k.Path)); isSameFile(path, k.Path) {
 				paths = append(paths, path)
 			}
-		}
-		if _, names := reflect.TypeFor[api.DiskStatus]().FieldByName("Kept"); !names {
-			found, _ := filepath.Glob(filepath.Join(storage(p.site, host), "*.undamaged*")) // the pattern is valid
-			paths = append(paths, found...)
 		}
 	}
 	return paths

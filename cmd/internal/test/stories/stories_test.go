@@ -18,7 +18,7 @@ func TestStories(t *testing.T) {
 	playAll(t, Choose(seed, readNumber("COLOD_STORIES", need.Amount(3, 2000)), 3))
 }
 
-// TestKnownLosses plays the stories in which earlier releases have lost data.
+// TestKnownLosses plays the stories that are known to put data at risk.
 func TestKnownLosses(t *testing.T) {
 	t.Parallel()
 	playAll(t, map[string]Story{
