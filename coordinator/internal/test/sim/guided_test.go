@@ -19,8 +19,17 @@ import (
 // is told again, with its end, or with -seed the whole of it.
 func eachKind(t *testing.T, kinds []string, story func(w *world, kind string)) {
 	t.Helper()
+	first, seeds := need.SampleRange(1, kindSeeds)
+	eachKindWithSeeds(t, kinds, first, seeds, story)
+}
+
+// kindSeeds is how many stories of each kind a whole run has.
+const kindSeeds = 20
+
+// eachKindWithSeeds is eachKind for a test that needs more seeds than a sample has.
+func eachKindWithSeeds(t *testing.T, kinds []string, first, seeds uint64, story func(w *world, kind string)) {
+	t.Helper()
 	r := NewRunner()
-	first, seeds := need.SampleRange(1, 20)
 	first, seeds = number(t, "COLOD_SIM_FIRST", first), number(t, "COLOD_SIM_KIND", seeds)
 	lines := 200
 	if *seedFlag != 0 {
@@ -182,7 +191,8 @@ func TestOneFaultInSwitchover(t *testing.T) {
 // begun.
 func TestTargetLost(t *testing.T) {
 	var sum Stats
-	eachKind(t, []string{"kill vm", "kill node", "kill node", "kill colod", "standstill", "partition"}, func(w *world, kind string) {
+	// Few stories hit the moment before the release, so a sample of the seeds may have none.
+	eachKindWithSeeds(t, []string{"kill vm", "kill node", "kill node", "kill colod", "standstill", "partition"}, 1, kindSeeds, func(w *world, kind string) {
 		w.protect()
 		was := w.arb.rec
 		sp, _ := w.pair()
