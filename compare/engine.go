@@ -13,15 +13,16 @@ import "colod/internal/frame"
 // learns the flows. The caller must have the authority for that. All times are nanoseconds of one
 // monotonic clock, and frames also carry the kernel's timestamp. Results are collected in Out.
 //
-// The names and types of the fields, and of all that they refer to, are part of the snapshot
-// format; see snapshot.go.
+// The order and the kinds of the fields, and of all that they refer to, are the format of
+// snapshots. See layout.go before you change a field. Snapshots omit the fields that NewEngine
+// sets, that are empty between calls, or that only save time.
 type Engine struct {
 	// cfg is the configuration, with defaults filled in.
-	cfg Config
+	cfg Config `snapshot:"-"`
 	// dig computes the digests of the primary's bytes.
-	dig *digester
+	dig *digester `snapshot:"-"`
 	// out collects the results until the caller resets it.
-	out Out
+	out Out `snapshot:"-"`
 	// hold is the comparison timeout; see SetBudget. It is always positive.
 	hold int64
 	// resumed is when the last checkpoint ended.
@@ -54,9 +55,9 @@ type Engine struct {
 	hand int
 	// crowded is the round in which evictFlow found no idle flow. It does not search again in that
 	// round.
-	crowded uint32
+	crowded uint32 `snapshot:"-"`
 	// recent is a cache in front of flows.
-	recent recent[flow]
+	recent recent[flow] `snapshot:"-"`
 	// sids maps the describer's flow numbers to flows. sids[i] is for number sidOff+i.
 	sids []sidEntry
 	// sidOff is the number of sids[0]. Lower numbers belong to past epochs.
@@ -117,12 +118,12 @@ type Engine struct {
 	holdMax int64 `since:"evidence"`
 	// warmWait is the longest wait for the secondary during the WarmUp of this epoch.
 	warmWait int64 `since:"evidence"`
-	// timerOnly is set if the engine was restored from a release of colod that did not weigh
-	// evidence. It then decides as that release did.
+	// timerOnly is set if the engine was restored from a snapshot without evidence. Only the timeout
+	// then ends a wait.
 	timerOnly bool `since:"evidence"`
-	// hasty is set if the engine was restored from an earlier release of colod; see hasty.go.
+	// hasty is set if the engine was restored from a snapshot before layoutStall; see hasty.go.
 	hasty bool `since:"stall"`
-	// inOrder is set if the engine was restored from an earlier release of colod; see inorder.go.
+	// inOrder is set if the engine was restored from a snapshot before layoutHoles; see inorder.go.
 	inOrder bool `since:"holes"`
 }
 

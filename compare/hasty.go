@@ -1,8 +1,8 @@
 package compare
 
-// Release 14457e66 counts the patience from the start of the evidence, even while the VM serves
-// other clients. An engine that is restored from its recordings is hasty, and decides as that
-// release did.
+// In a recording with layoutEvidence, the patience counts from the start of the evidence, even
+// while the VM serves other clients. An engine that is restored from such a recording is hasty, and
+// decides in the same way.
 
 // With evidenceCrossed, a hasty engine also ends a wait when both requests are queuedFactor
 // patiences old, and the evidence has lasted for 1/queuedPart of the patience.

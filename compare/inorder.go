@@ -2,9 +2,9 @@ package compare
 
 import "colod/internal/frame"
 
-// Releases up to 2edf0223 agree on a stream only in order, and release only those SACK blocks that
-// the secondary has reported too. An engine that is restored from their recordings is inOrder, and
-// decides as they did.
+// In a recording before layoutHoles, a stream is agreed only in order, and only those SACK blocks
+// are released that the secondary has reported too. An engine that is restored from such a
+// recording is inOrder, and decides in the same way.
 
 // limitSACK removes from f the SACK blocks whose data the secondary has not received.
 func (e *Engine) limitSACK(t *tcpState, f *Frame) {

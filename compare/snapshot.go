@@ -8,21 +8,14 @@ import (
 	"reflect"
 	"slices"
 	"unsafe"
-
-	"colod/internal/frame"
 )
 
 // A snapshot holds the whole state of an Engine, so that another one can continue exactly as it
-// would. It is made by reflection, so a new field of the engine is included automatically. It
-// begins with a hash of the names and types of all fields. A snapshot with another hash is refused,
-// unless it comes from an earlier release of colod.
+// would. It is the name of its layout, followed by the values of the fields in the order of their
+// declaration. It is made by reflection, and has no names of fields or types; see layout.go.
 
 // ErrSnapshot means that a snapshot is damaged or has an unknown layout.
 var ErrSnapshot = errors.New("not a snapshot of this version's engine")
-
-// notSaved names the fields of Engine that a snapshot omits. NewEngine sets them, or they are empty
-// between calls, or they only save time.
-var notSaved = map[string]bool{"cfg": true, "dig": true, "out": true, "recent": true, "crowded": true}
 
 var byteType = reflect.TypeFor[byte]()
 
@@ -30,13 +23,8 @@ var byteType = reflect.TypeFor[byte]()
 // Reset.
 func (e *Engine) Snapshot(b []byte) []byte {
 	s := snapWriter{b: b, ids: map[unsafe.Pointer]uint64{}}
-	s.writeUint(hashLayout())
-	root := reflect.ValueOf(e).Elem()
-	for i := range root.NumField() {
-		if !notSaved[root.Type().Field(i).Name] {
-			s.writeValue(root.Field(i))
-		}
-	}
+	s.writeUint(layouts[newestLayout].name)
+	s.writeValue(reflect.ValueOf(e).Elem())
 	for len(s.todo) > 0 {
 		v := s.todo[0]
 		s.todo = s.todo[1:]
@@ -52,29 +40,12 @@ func (e *Engine) Restore(b []byte) error {
 }
 
 func (e *Engine) readSnapshot(s *snapReader) error {
-	switch s.readUint() {
-	case hashLayout():
-	case inOrderLayout:
-		s.inOrder = true
-	case hastyLayout:
-		s.inOrder, s.hasty = true, true
-	case timerLayout:
-		s.inOrder, s.hasty, s.timerOnly = true, true, true
-	case releasedLayout:
-		s.inOrder, s.hasty, s.timerOnly, s.released = true, true, true, true
-	default:
+	var isKnown bool
+	if s.layout, isKnown = findLayout(s.readUint()); !isKnown {
 		return ErrSnapshot
 	}
-	root := reflect.ValueOf(e).Elem()
-	for i := range root.NumField() {
-		if f := root.Type().Field(i); !notSaved[f.Name] && s.hasField(f) {
-			s.readValue(root.Field(i))
-		}
-	}
-	e.inOrder, e.hasty = e.inOrder || s.inOrder, e.hasty || s.hasty
-	if s.timerOnly {
-		e.timerOnly, e.holdMax = true, 0
-	}
+	s.readValue(reflect.ValueOf(e).Elem())
+	s.layout.keepDecisions(e)
 	for i := 0; i < len(s.objects); i++ {
 		s.readValue(s.objects[i])
 	}
@@ -82,78 +53,6 @@ func (e *Engine) readSnapshot(s *snapReader) error {
 		s.err = fmt.Errorf("%w: %d bytes are left", ErrSnapshot, len(s.b))
 	}
 	return s.err
-}
-
-// inOrderLayout is the layout of 0011e8a6 to 2edf0223. It lacks the fields with the tag
-// since:"holes".
-const inOrderLayout = 14861538578568813016
-
-// hastyLayout is the layout of 14457e66. It also lacks the fields with the tag since:"stall".
-const hastyLayout = 2189133757536322126
-
-// timerLayout is the layout of 28d9486 and 8913c78b. It also lacks the fields with the tag
-// since:"evidence".
-const timerLayout = 15361297576275474242
-
-// hasField reports whether the snapshot has a value for the field f.
-func (s *snapReader) hasField(f reflect.StructField) bool {
-	if !s.inOrder {
-		return true
-	}
-	switch f.Tag.Get("since") {
-	case "holes":
-		return false
-	case "stall":
-		return !s.hasty
-	case "evidence":
-		return !s.timerOnly
-	}
-	return true
-}
-
-// releasedLayout is the layout of 5e641e2. In place of a frame.Resets it has only a flag for
-// whether the client has reset the connection.
-const releasedLayout = 9041098958031234616
-
-var resetsType = reflect.TypeFor[frame.Resets]()
-
-// hashLayout returns a hash (FNV-1a) of the types and field names that a snapshot consists of.
-func hashLayout() uint64 {
-	h := uint64(14695981039346656037)
-	seen := map[reflect.Type]bool{}
-	add := func(s string) {
-		for i := range len(s) {
-			h = (h ^ uint64(s[i])) * 1099511628211
-		}
-	}
-	var walk func(t reflect.Type)
-	walk = func(t reflect.Type) {
-		add(t.String() + "/" + t.Kind().String())
-		if seen[t] {
-			return
-		}
-		seen[t] = true
-		switch t.Kind() {
-		case reflect.Struct:
-			for f := range t.Fields() {
-				if t == reflect.TypeFor[Engine]() && notSaved[f.Name] {
-					continue
-				}
-				add(f.Name)
-				walk(f.Type)
-			}
-		case reflect.Map:
-			walk(t.Key())
-			walk(t.Elem())
-		case reflect.Array:
-			add(fmt.Sprint(t.Len()))
-			walk(t.Elem())
-		case reflect.Pointer, reflect.Slice:
-			walk(t.Elem())
-		}
-	}
-	walk(reflect.TypeFor[Engine]())
-	return h
 }
 
 // makeSettable returns v in a form that can be set even if it is an unexported field. v must be
@@ -188,8 +87,10 @@ func (s *snapWriter) writeValue(v reflect.Value) {
 		s.writeUint(uint64(v.Len()))
 		s.b = append(s.b, v.String()...)
 	case reflect.Struct:
-		for _, field := range v.Fields() {
-			s.writeValue(field)
+		for field, value := range v.Fields() {
+			if newestLayout.hasField(field) {
+				s.writeValue(value)
+			}
 		}
 	case reflect.Array:
 		for i := range v.Len() {
@@ -257,14 +158,11 @@ const (
 
 // snapReader decodes the output of a snapWriter.
 type snapReader struct {
-	b         []byte          // the unread input
-	room      int             // bytes of memory that may still be allocated
-	inOrder   bool            // the snapshot has inOrderLayout or an older one
-	hasty     bool            // the snapshot has hastyLayout or an older one
-	timerOnly bool            // it has timerLayout or an older one
-	released  bool            // it has releasedLayout
-	err       error           // the first error; nothing is read after it
-	objects   []reflect.Value // the targets of pointers; number n is objects[n-1]
+	b       []byte          // the unread input
+	room    int             // bytes of memory that may still be allocated
+	layout  layout          // of the snapshot
+	err     error           // the first error; nothing is read after it
+	objects []reflect.Value // the targets of pointers; number n is objects[n-1]
 }
 
 func (s *snapReader) readUint() uint64 {
@@ -312,9 +210,6 @@ func (s *snapReader) readValue(v reflect.Value) {
 		return
 	}
 	v = makeSettable(v)
-	if s.released && v.Type() == resetsType {
-		v = makeSettable(v.FieldByName("taken"))
-	}
 	switch v.Kind() {
 	case reflect.Bool:
 		v.SetBool(s.readUint() != 0)
@@ -338,9 +233,9 @@ func (s *snapReader) readValue(v reflect.Value) {
 		v.SetString(string(s.b[:n]))
 		s.b = s.b[n:]
 	case reflect.Struct:
-		for i := range v.NumField() {
-			if !s.inOrder || s.hasField(v.Type().Field(i)) {
-				s.readValue(v.Field(i))
+		for field, value := range v.Fields() {
+			if s.layout.hasField(field) {
+				s.readValue(value)
 			}
 		}
 	case reflect.Array:

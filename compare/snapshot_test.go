@@ -75,7 +75,7 @@ func TestSnapshotIsTheWhole(t *testing.T) {
 	}
 }
 
-// TestDamagedSnapshot: no damage makes Restore panic, and another build's snapshot is refused.
+// TestDamagedSnapshot: no damage makes Restore panic.
 func TestDamagedSnapshot(t *testing.T) {
 	w := busy(t)
 	snap := w.e.Snapshot(nil)
@@ -87,34 +87,6 @@ func TestDamagedSnapshot(t *testing.T) {
 		b[n] ^= 0x80
 		_ = NewEngine(Config{}).Restore(b) // an error or a wrong state, never a panic
 	}
-}
-
-// TestSnapshotKnowsAllTypes: whatever the engine is made of can be written down.
-func TestSnapshotKnowsAllTypes(t *testing.T) {
-	seen := map[reflect.Type]bool{}
-	var walk func(typ reflect.Type, where string)
-	walk = func(typ reflect.Type, where string) {
-		if seen[typ] {
-			return
-		}
-		seen[typ] = true
-		switch typ.Kind() {
-		case reflect.Struct:
-			for f := range typ.Fields() {
-				if typ != reflect.TypeFor[Engine]() || !notSaved[f.Name] {
-					walk(f.Type, where+"."+f.Name)
-				}
-			}
-		case reflect.Map:
-			walk(typ.Key(), where+" key")
-			walk(typ.Elem(), where+" value")
-		case reflect.Pointer, reflect.Slice, reflect.Array:
-			walk(typ.Elem(), where)
-		case reflect.Chan, reflect.Interface, reflect.UnsafePointer, reflect.Float32, reflect.Float64, reflect.Complex64, reflect.Complex128, reflect.Uintptr:
-			t.Errorf("%s is a %s", where, typ.Kind())
-		}
-	}
-	walk(reflect.TypeFor[Engine](), "Engine")
 }
 
 // TestSnapshotMemory: a crafted snapshot takes no more memory than one of its size may, and real
@@ -132,11 +104,9 @@ func TestSnapshotMemory(t *testing.T) {
 
 	// A list of flows of which none follows: each costs three bytes.
 	evil := snapWriter{ids: map[unsafe.Pointer]uint64{}}
-	evil.writeUint(hashLayout())
-	root := reflect.ValueOf(NewEngine(Config{})).Elem()
-	for i := range root.NumField() {
-		name := root.Type().Field(i).Name
-		if name == "ring" {
+	evil.writeUint(layouts[newestLayout].name)
+	for field, value := range reflect.ValueOf(NewEngine(Config{})).Elem().Fields() {
+		if field.Type == reflect.TypeFor[[]*flow]() {
 			const n = 1 << 20
 			evil.writeUint(n)
 			for range n {
@@ -145,8 +115,8 @@ func TestSnapshotMemory(t *testing.T) {
 			}
 			break
 		}
-		if !notSaved[name] {
-			evil.writeValue(root.Field(i))
+		if newestLayout.hasField(field) {
+			evil.writeValue(value)
 		}
 	}
 	var before, after runtime.MemStats

@@ -7,12 +7,14 @@ package frame
 //
 // As long as the guest has acknowledged nothing, as in the zero value, no reset ends the
 // connection.
+//
+// Recordings store the fields. See compare/layout.go before you change one.
 type Resets struct {
-	acked Num  // newest acknowledgement of the guest
-	sent  Num  // end of what the client has sent
-	at    Num  // number of the reset that was taken
-	known bool // acked and sent are valid
-	fin   bool // the client has closed
+	acked Num  `since:"resets"` // newest acknowledgement of the guest
+	sent  Num  `since:"resets"` // end of what the client has sent
+	at    Num  `since:"resets"` // number of the reset that was taken
+	known bool `since:"resets"` // acked and sent are valid
+	fin   bool `since:"resets"` // the client has closed
 	taken bool
 }
 
