@@ -266,13 +266,13 @@ func (p *Proxy) learnFromBridge(entries []BridgeEntry) {
 	p.shareAddresses()
 }
 
-// shareAddresses sends the queued changes to the secondary, if it accepts them and the link has
-// room. It empties the queue in any case.
+// shareAddresses sends the queued changes to the secondary, if the link has room. It empties the
+// queue in any case.
 func (p *Proxy) shareAddresses() {
 	if len(p.addrs.changes) == 0 {
 		return
 	}
-	if p.role == rolePrimary && p.link != nil && p.link.takesAddresses && p.link.countUnsent() < softBacklog {
+	if p.role == rolePrimary && p.link != nil && p.link.countUnsent() < softBacklog {
 		for i := range p.addrs.changes {
 			p.link.sendAddress(&p.addrs.changes[i])
 		}

@@ -37,12 +37,13 @@ type addressPair struct {
 func newAddressPair(t *testing.T) *addressPair {
 	x := &addressPair{t, bareProxy(rolePrimary), bareProxy(roleSecondary)}
 	x.a.opt.MAC, x.b.opt.MAC = testCard, testCard
+	x.a.link = nil
 	return x
 }
 
 // connect begins a session.
 func (x *addressPair) connect() {
-	x.a.link.takesAddresses = true
+	x.a.link = bareProxy(rolePrimary).link
 	x.a.shareAllAddresses()
 }
 
@@ -176,17 +177,11 @@ func TestContainersComeAndGo(t *testing.T) {
 	}
 }
 
-// TestAddressesOnlyIfOffered: a secondary of an earlier release would end the link at the message.
-func TestAddressesOnlyIfOffered(t *testing.T) {
-	offers, err := readHelloReply(bytes.NewReader([]byte{helloReplyOK, 0}))
-	if err != nil || len(offers) != 0 {
-		t.Errorf("the reply of an earlier release: %q, %v", offers, err)
-	}
-	x := newAddressPair(t)
-	guestSends(x.a, containerARP(1, "192.0.2.21"))
-	x.a.shareAllAddresses()
-	if x.a.link.hasUnflushed() {
-		t.Errorf("the primary sends %x", x.a.link.plain)
+// TestReplyOffersAddresses: a primary that waits for the offer would otherwise send no address.
+func TestReplyOffersAddresses(t *testing.T) {
+	var reply bytes.Buffer
+	if err := writeHelloReply(&reply, nil); err != nil || reply.String() != "\x00\x0baddresses-1" {
+		t.Errorf("the reply is %q, %v", &reply, err)
 	}
 }
 

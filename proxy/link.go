@@ -10,8 +10,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -161,9 +159,6 @@ type Link struct {
 	// since is when flush first delayed the messages in plain, or 0 if it has not.
 	since int64
 
-	// takesAddresses is set if the peer accepts msgAddress; see offersAddresses.
-	takesAddresses bool
-
 	// bytesIn counts the plaintext received.
 	bytesIn uint64
 	// bytesOut counts the plaintext sent.
@@ -184,7 +179,7 @@ const (
 	wireVersion  = 2
 	helloReplyOK = 0
 	// offersAddresses, in the text of a positive reply, shows that the server accepts msgAddress.
-	// Earlier releases ignore that text, but close the link at an unknown kind of message.
+	// Every server does, but a peer may send no address without this text.
 	offersAddresses = "addresses-1"
 )
 
@@ -245,11 +240,9 @@ func runHandshake(ctx context.Context, raw net.Conn, conf *tls.Config, server bo
 		if err := writeHello(l.tls, hello); err != nil {
 			return nil, err
 		}
-		offers, err := readHelloReply(l.tls)
-		if err != nil {
+		if err := readHelloReply(l.tls); err != nil {
 			return nil, err
 		}
-		l.takesAddresses = slices.Contains(offers, offersAddresses)
 	}
 	if !stop() {
 		return nil, ctx.Err()
@@ -325,20 +318,20 @@ func writeHelloReply(w io.Writer, refusal error) error {
 	return err
 }
 
-// readHelloReply returns the optional features that the peer offers.
-func readHelloReply(r io.Reader) ([]string, error) {
+// readHelloReply returns an error if the peer has refused the link.
+func readHelloReply(r io.Reader) error {
 	var b [2]byte
 	if _, err := io.ReadFull(r, b[:]); err != nil {
-		return nil, fmt.Errorf("read reply to hello: %w", err)
+		return fmt.Errorf("read reply to hello: %w", err)
 	}
 	text := make([]byte, b[1])
 	if _, err := io.ReadFull(r, text); err != nil {
-		return nil, fmt.Errorf("read reply to hello: %w", err)
+		return fmt.Errorf("read reply to hello: %w", err)
 	}
 	if b[0] != helloReplyOK {
-		return nil, fmt.Errorf("peer refused: %s", text)
+		return fmt.Errorf("peer refused: %s", text)
 	}
-	return strings.Fields(string(text)), nil
+	return nil
 }
 
 // close ends the link at once.

@@ -26,7 +26,7 @@ const (
 	msgAdjustedGone byte = 11 // key: that connection has ended
 	msgBuffer       byte = 13 // 0 or 1: whether the next epochs are buffered
 	msgInputTracked byte = 12 // as msgInput, and to be answered by msgLogged
-	msgAddress      byte = 14 // MAC, tags, IP, flags: see addressChange and offersAddresses
+	msgAddress      byte = 14 // MAC, tags, IP, flags: see addressChange
 	// From the secondary.
 	msgFlowDef    byte = 32 // id, key
 	msgDescriptor byte = 33 // see appendDescriptor
