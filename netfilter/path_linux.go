@@ -260,25 +260,6 @@ func (s state) String() string {
 	return strings.Join(words, ", ")
 }
 
-// TapDrops is the number of frames which the tap has lost since it was made because the guest did
-// not read them in time and its queue of TxQueueLen was full. Packet sockets have seen them as if
-// the guest had got them.
-func (p *Path) TapDrops() (uint64, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.closed {
-		return 0, &Error{Op: "read drops of", Device: p.cfg.Tap, Err: errClosed}
-	}
-	link, err := p.links.nl.LinkByIndex(int(p.guest.index))
-	if err == nil && link.Attrs().Statistics == nil {
-		err = errors.New("the kernel gave no statistics")
-	}
-	if err != nil {
-		return 0, &Error{Op: "read drops of", Device: p.cfg.Tap, Err: err}
-	}
-	return link.Attrs().Statistics.TxDropped, nil
-}
-
 // Detach gives the path up as it is: devices and filters go on as in the present mode, and the next
 // Open of the same owner finds them.
 func (p *Path) Detach() error {

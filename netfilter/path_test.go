@@ -447,8 +447,8 @@ func TestRedirectToDeletedDeviceDrops(t *testing.T) {
 	}
 }
 
-// TestTapDropsAreCounted fills the queue of a guest that does not read.
-func TestTapDropsAreCounted(t *testing.T) {
+// TestTapQueueLength fills the queue of a guest that does not read.
+func TestTapQueueLength(t *testing.T) {
 	s := newSite(t)
 	p := s.open(t)
 	tap, err := openTap(s)
@@ -467,10 +467,9 @@ func TestTapDropsAreCounted(t *testing.T) {
 	waiting, err := 0, error(nil)
 	conn, _ := tap.SyscallConn()
 	conn.Control(func(fd uintptr) { waiting, err = afpacket.DrainTap(int(fd)) })
-	drops, err2 := p.TapDrops()
-	must.OK(t, errors.Join(err, err2))
-	if waiting < netfilter.TxQueueLen-1 || waiting+int(drops) != netfilter.TxQueueLen+more {
-		t.Errorf("%d frames waited, %d were lost, of %d", waiting, drops, netfilter.TxQueueLen+more)
+	must.OK(t, err)
+	if waiting < netfilter.TxQueueLen-1 || waiting > netfilter.TxQueueLen {
+		t.Errorf("%d frames waited, want %d", waiting, netfilter.TxQueueLen)
 	}
 }
 
