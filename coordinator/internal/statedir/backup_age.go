@@ -88,7 +88,7 @@ func (w *BackupWatch) findAge() *savedAge {
 	if age != nil && id.Disowns(age.VM, age.Time) {
 		age = nil
 	}
-	// An earlier release has stored only the outcome.
+	// A state directory can have an outcome without an age.
 	if o := w.Outcome(); o != nil && o.Error == "" && (age == nil || o.Time.After(age.Time)) {
 		return &savedAge{VM: id.String(), Time: o.Time, Made: true}
 	}

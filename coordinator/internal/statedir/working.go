@@ -59,8 +59,8 @@ func NoteWorking(stateDir string, p *config.Pair) error {
 	return WriteWorking(stateDir, p.Name, now)
 }
 
-// NoteFirstWorking is [NoteWorking] for a VM that has no working machine yet, because an earlier
-// release has started it. For other VMs it does nothing.
+// NoteFirstWorking is [NoteWorking] for a VM that has no working machine yet, although its QEMU
+// runs. For other VMs it does nothing.
 func NoteFirstWorking(stateDir string, p *config.Pair) error {
 	if ReadWorking(stateDir, p.Name).Values != nil {
 		return nil

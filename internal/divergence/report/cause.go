@@ -117,7 +117,7 @@ var advice = map[string]struct{ title, advice string }{
 	KindLost: {"frames were lost",
 		"Output was gone before it could be compared, and a checkpoint repairs that. A host is overloaded only if its log says that the kernel dropped frames."},
 	KindGap: {"gap in a TCP stream",
-		"If the VM routes this stream, packets were lost on their way to it, and no host is at fault. Earlier releases take a checkpoint for such a gap, so upgrade both hosts. If it routes nothing, look for dropped frames in the hosts' logs."},
+		"If the VM routes this stream, packets were lost on their way to it, and no host is at fault. If it routes nothing, look for dropped frames in the hosts' logs."},
 	KindOrder: {"the copies served clients in another order",
 		"Requests met at a lock, a queue or the scheduler, and each copy took another one first. Neither copy is slow, and only a checkpoint makes them equal again. Fewer clients at once make it rarer."},
 	KindFileTime: {"time of a file",
@@ -145,8 +145,7 @@ var advice = map[string]struct{ title, advice string }{
 // Kinds are all kinds of cause.
 func Kinds() []string { return slices.Sorted(maps.Keys(advice)) }
 
-// NameKind returns the name that people read for a kind of cause. A kind of a later release stays
-// as it is.
+// NameKind returns the name that people read for a kind of cause. An unknown kind stays as it is.
 func NameKind(kind string) string { return cmp.Or(advice[kind].title, kind) }
 
 // NameCounts returns counts by kind under the names that people read.

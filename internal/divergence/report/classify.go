@@ -85,7 +85,7 @@ func (e *Evidence) silence(otherwise string) Cause {
 }
 
 // waitsBehindGap reports whether both copies had sent the frame that waited, and both lacked
-// bytes before it. Earlier releases compare a stream only in order, so they hold such a frame.
+// bytes before it. Stored reports can have such a frame.
 func (e *Evidence) waitsBehindGap() bool {
 	agreed, from, to, ok := wiretext.ParseProgress(e.Detail)
 	start := frame.Num(e.Seq)

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Reconsider replaces the cause, its words and the unsafe rules that an earlier release has stored.
+// Reconsider replaces the outdated cause and words of a stored report, and removes its unsafe rules.
 func (r *Report) Reconsider() {
 	if r.Bytes == nil { // the report still has all the evidence
 		if c := Classify(r.evidence()); c.Kind == KindGap || c.Kind == KindDNSID {

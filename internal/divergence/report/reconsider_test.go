@@ -9,7 +9,7 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestTrueCauses: a new report, and one that an earlier release has stored, get the cause that
+// TestTrueCauses: a new report, and a stored one with another cause, get the cause that
 // their evidence shows, under one name in all views.
 func TestTrueCauses(t *testing.T) {
 	const gap, query, lag = "gap in a TCP stream", "DNS query of the VM", "the secondary lags"

@@ -86,8 +86,7 @@ func findRemedy(r *Report, v *compare.Divergence, inForce []compare.Tolerance) *
 	return m
 }
 
-// guessRemedy is findRemedy for a report that has only its stored bytes, such as one of an earlier
-// release.
+// guessRemedy is findRemedy for a report that has only its stored bytes.
 func guessRemedy(r *Report) *Remedy {
 	if b := r.Bytes; b != nil && b.Payload == string(PayloadFull) && r.evidence().hasBytes() {
 		m := findRemedy(r, &compare.Divergence{PrimaryAround: b.Primary, SecondaryAround: b.Secondary, Around: b.At}, nil)

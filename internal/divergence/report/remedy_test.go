@@ -91,7 +91,7 @@ func TestCommandPromisesAllThatItSaves(t *testing.T) {
 	}
 }
 
-// TestNoRuleForWhatTheVMKeeps: also if an earlier release has stored one.
+// TestNoRuleForWhatTheVMKeeps: also if a stored report has one.
 func TestNoRuleForWhatTheVMKeeps(t *testing.T) {
 	const head = "HTTP/1.1 200 OK\r\n"
 	stored := Of(makeDivergence(`{"order_id": 1«2|3»4}`, 80), day)

@@ -113,8 +113,8 @@ type Bytes struct {
 	// Different are the ranges [from, to) that differ; computed before anything was redacted. The
 	// last one goes on to the end when there were too many.
 	Different [][2]int `json:"different,omitempty"`
-	// Secrets are the ranges in which an earlier release has recognised cookies, queries and
-	// passwords.
+	// Secrets are the ranges that hold cookies, queries and passwords. Only some stored reports
+	// have them.
 	Secrets [][2]int `json:"secrets,omitempty"`
 
 	isMasked bool // by Conceal: the store has the bytes themselves

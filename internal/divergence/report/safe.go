@@ -18,8 +18,8 @@ var (
 	ruleTarget    = lazyre.New(`, (?:header: ([\w-]+)|pattern: '"([\w-]+)"\\s.*|pattern: '(.*)'|uncompared: true)}$`)
 )
 
-// isSafe reports whether a rule hides only what the VM does not keep. Earlier releases have stored
-// others.
+// isSafe reports whether a rule hides only what the VM does not keep. A stored report can have
+// other rules.
 func (r Rule) isSafe() bool {
 	switch m := ruleTarget().FindStringSubmatch(r.Entry); {
 	case m == nil:

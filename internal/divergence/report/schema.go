@@ -69,7 +69,7 @@ var docs = map[string]string{
 	"bytes.primary":        "Hexadecimal.",
 	"bytes.secondary":      "Hexadecimal.",
 	"bytes.different":      "Ranges [from, to) that differ, found before anything was redacted.",
-	"bytes.secrets":        "Ranges [from, to) in which an earlier release has recognised cookies, queries and passwords.",
+	"bytes.secrets":        "Ranges [from, to) that hold cookies, queries and passwords. Only some stored reports have them.",
 	"request":              "The client's last request in this connection, without parameters, such as GET /login.",
 	"remedy":               "The result of trying tolerances on the response; absent if they were not tried.",
 	"remedy.rules":         "The tolerances that together hide all differences that were seen; absent if there are none.",

@@ -76,7 +76,7 @@ func (s *Store) open() error {
 				return nil
 			})
 			var last Report
-			_ = json.Unmarshal(newest, &last) // of a later version perhaps
+			_ = json.Unmarshal(newest, &last) // only its number and time are needed
 			s.next = max(s.next, last.Number+1)
 			return size, last.Time, err
 		},
