@@ -106,7 +106,7 @@ func (h *Header) config() (compare.Config, error) {
 var (
 	ErrFormat  = errors.New("not a recording of colod")
 	ErrDamaged = errors.New("the recording is damaged")
-	// ErrVersion: the types of the engine have changed since.
+	// ErrVersion means that the engine's state has an unknown layout.
 	ErrVersion = errors.New("the recording was made by another version of colod: use that one to replay it")
 )
 

@@ -282,28 +282,47 @@ func TestReplayOfSilence(t *testing.T) {
 	}
 }
 
-// TestReplayOfRelease: the recordings of releases are replayed, with the answers of then. In that
-// of 8913c78b, WireGuard's datagrams differ and wait for the whole timeout. In that of 14457e66,
-// evidence ends waits while another client is served. In that of 2edf0223, SACK blocks are removed,
-// and data behind a hole waits for a checkpoint.
+// readStored returns a recording from testdata, where README says how each was made.
+func readStored(t *testing.T, name string) *bytes.Reader {
+	packed, err := os.ReadFile("testdata/" + name + ".rec.gz")
+	must.OK(t, err)
+	z, err := gzip.NewReader(bytes.NewReader(packed))
+	must.OK(t, err)
+	rec, err := io.ReadAll(z)
+	must.OK(t, err)
+	return bytes.NewReader(rec)
+}
+
+// TestReplayOfRelease: a stored recording of each layout is replayed with the recorded answers.
 func TestReplayOfRelease(t *testing.T) {
 	for release, want := range map[string]Run{
 		"5e641e2": {Releases: 213, Divergences: 14}, "8913c78b": {Releases: 41, Divergences: 5}, "14457e66": {Releases: 110, Divergences: 6},
-		"2edf0223": {Releases: 7, Divergences: 1},
+		"2edf0223": {Releases: 7, Divergences: 1}, "e72ed8ef": {Releases: 41, Divergences: 6},
 	} {
 		t.Run(release, func(t *testing.T) {
-			packed, err := os.ReadFile("testdata/" + release + ".rec.gz")
-			must.OK(t, err)
-			z, err := gzip.NewReader(bytes.NewReader(packed))
-			must.OK(t, err)
-			rec, err := io.ReadAll(z)
-			must.OK(t, err)
-			res, err := Replay(bytes.NewReader(rec), Options{})
+			res, err := Replay(readStored(t, release), Options{})
 			must.OK(t, err)
 			if !res.Same || !res.Whole || res.Replayed.Releases != want.Releases || res.Replayed.Divergences != want.Divergences {
 				t.Errorf("same %t, whole %t, first %q: %+v", res.Same, res.Whole, res.First, res.Replayed)
 			}
 		})
+	}
+}
+
+// TestVerdictsOfStoredRecording compares a replay with what the recording's own program has printed
+// for it.
+func TestVerdictsOfStoredRecording(t *testing.T) {
+	res, err := Replay(readStored(t, "e72ed8ef"), Options{})
+	must.OK(t, err)
+	const want = `{"releases":41,"bytes":7262,"messages":44,"divergences":6,` +
+		`"by_reason":{"payload":2,"silence-secondary":4},"tolerated":0,"checkpoints":9,"needed":6}`
+	for _, run := range []Run{res.Recorded, res.Replayed} {
+		if got, err := json.Marshal(run); err != nil || string(got) != want {
+			t.Errorf("got %s, %v\nwant %s", got, err, want)
+		}
+	}
+	if h := res.Header; h.Node != "a" || h.Pair != "guest" || res.Events != 475 {
+		t.Errorf("%d events of VM %q on host %q", res.Events, h.Pair, h.Node)
 	}
 }
 
