@@ -1,0 +1,19 @@
+package server
+
+import (
+	"testing"
+
+	"github.com/rs/zerolog"
+
+	"colod/coordinator/internal/test/stored"
+	"colod/internal/test/must"
+)
+
+func TestStoredCheckpoints(t *testing.T) {
+	f := stored.Copy(t, "a/checkpoints/00000001.jsonl")
+	h := openCkptHistory(f.StateDir, zerolog.Nop())
+	defer h.close()
+	var all []ckptLine
+	must.OK(t, h.store.Read(func(l ckptLine) bool { all = append(all, l); return true }))
+	f.CheckWhole(t, all)
+}
