@@ -143,7 +143,7 @@ groups:
           summary: "path {{ $labels.path }} from {{ $labels.instance }} to {{ $labels.peer }} is silent"
           description: "Another path still works. If that fails too, the host counts as lost."
       - alert: ColodRolesChanged
-        # Not unless this host has seen two faults, because requested changes count as generations too. An earlier release has no count of faults, so there any changes count.
+        # Not unless this host has seen two faults, because requested changes count as generations too.
         expr: changes(colod_pair_generation[10m]) > 4 unless increase(colod_pair_faults_total[10m]) < 2
         labels: {severity: warning}
         annotations:

@@ -13,7 +13,6 @@ import (
 
 	"colod/coordinator/api"
 	"colod/internal/site/exitcode"
-	"colod/internal/site/health"
 )
 
 // AnswerTimeout bounds a request that a healthy daemon answers at once. Tests change it.
@@ -72,14 +71,14 @@ func (s Socket) FindPairStatus(ctx context.Context, name string) (*api.NodeStatu
 	if st.Pairs = slices.DeleteFunc(st.Pairs, func(p api.PairStatus) bool { return p.Pair != name }); len(st.Pairs) > 0 {
 		return st, nil
 	}
-	site, isDerived, err := s.fetchOverview(ctx)
+	site, err := s.FetchOverview(ctx)
 	if err != nil {
 		return nil, err
 	}
 	switch at := slices.IndexFunc(site.Guests, func(g api.OverviewGuest) bool { return g.Status.Pair == name }); {
 	case at < 0:
 		isAnySilent := slices.ContainsFunc(site.Hosts, func(h api.OverviewHost) bool { return h.Problem != "" })
-		return nil, UnknownVMError{error: fmt.Errorf("host %s has no VM %q", st.Node, name), isCertain: !isDerived && !isAnySilent}
+		return nil, UnknownVMError{error: fmt.Errorf("host %s has no VM %q", st.Node, name), isCertain: !isAnySilent}
 	case site.Guests[at].Machine == nil: // only the witness knows of the VM
 		return nil, UnknownVMError{error: fmt.Errorf("host %s reaches no host of VM %s; see colod status", st.Node, name)}
 	default:
@@ -88,30 +87,13 @@ func (s Socket) FindPairStatus(ctx context.Context, name string) (*api.NodeStatu
 	}
 }
 
-// FetchOverview returns all VMs, all hosts and the witness, each with its verdict. An older daemon
-// gives no verdicts, or no overview at all. The missing parts are then derived from what that
-// daemon does give.
+// FetchOverview returns all VMs, all hosts and the witness, each with its verdict.
 func (s Socket) FetchOverview(ctx context.Context) (*api.Overview, error) {
-	site, _, err := s.fetchOverview(ctx)
-	return site, err
-}
-
-// fetchOverview also reports whether the overview is derived from this host's status alone.
-func (s Socket) fetchOverview(ctx context.Context) (site *api.Overview, isDerived bool, err error) {
-	var o api.Overview
-	switch err := s.fetch(ctx, "/v1/overview", &o); {
-	case errors.As(err, new(*exitcode.Error)):
-		return nil, false, err
-	case err != nil || len(o.Hosts) == 0:
-		st, err := s.FetchStatus(ctx)
-		if err != nil {
-			return nil, false, err
-		}
-		o, isDerived = health.JudgeStatus(time.Now(), st), true
-	case o.WitnessVerdict == nil:
-		health.JudgeSite(time.Now(), &o, o.Guests)
+	site := new(api.Overview)
+	if err := s.fetch(ctx, "/v1/overview", site); err != nil {
+		return nil, err
 	}
-	return &o, isDerived, nil
+	return site, nil
 }
 
 // FetchDetails returns what a host keeps about a VM. The daemon asks that host.

@@ -32,17 +32,6 @@ func MakeShare(now time.Time, st *api.NodeStatus, sample *metrics.Snapshot, tren
 	return o
 }
 
-// JudgeStatus makes an overview from one host's status, for a daemon that is too old to serve an
-// overview.
-func JudgeStatus(now time.Time, st *api.NodeStatus) api.Overview {
-	shares := []api.Overview{MakeShare(now, st, nil, nil)}
-	for _, p := range ListPeers(st.Pairs) {
-		problem := "the colod that runs on host " + st.Node + " is too old to ask host " + p.Node
-		shares = append(shares, api.Overview{Hosts: []api.OverviewHost{{Name: p.Node, Up: p.Up, Version: p.Version, Problem: problem}}})
-	}
-	return MergeShares(now, shares, &api.Cluster{})
-}
-
 // MergeShares makes the overview, with all verdicts, from the hosts' shares. The first share is
 // that of the host that answers. cluster supplies what is known of the hosts that did not answer.
 func MergeShares(now time.Time, shares []api.Overview, cluster *api.Cluster) api.Overview {
@@ -70,7 +59,7 @@ func MergeShares(now time.Time, shares []api.Overview, cluster *api.Cluster) api
 	for _, name := range slices.Sorted(maps.Keys(guests)) {
 		o.Guests = append(o.Guests, mergeVMReports(guests[name], o.Node, hosts))
 	}
-	JudgeSite(now, &o, slices.Concat(slices.Collect(maps.Values(guests))...))
+	judgeSite(now, &o, slices.Concat(slices.Collect(maps.Values(guests))...))
 	return o
 }
 
@@ -112,7 +101,7 @@ func mergeVMReports(all []api.OverviewGuest, self string, hosts map[string]api.O
 		st := &o.Status
 		g.Here = g.Here || st.Node == self
 		// A host that is merely ready does not know the VM's state. The primary's host does, even
-		// if its colod is too old to give a share.
+		// if it has given no share in time.
 		if st.Node == g.Primary && !o.Stale && g.Status.State == pair.Standby.String() && st.Generation >= g.Status.Generation {
 			g.Status.State, g.Status.Reason, g.Status.Cause, g.Status.Since = st.State, st.Reason, st.Cause, st.Since
 		}

@@ -12,10 +12,10 @@ import (
 	"colod/internal/wiretext"
 )
 
-// TestOlderPrimary: of a VM whose primary has an older colod, the overview has what is known, with
-// a note.
-func TestOlderPrimary(t *testing.T) {
-	const older = "host a has an older colod"
+// Of a VM whose primary's host is up but gives no share, the overview has what is known, with a
+// note.
+func TestPrimaryWithoutShare(t *testing.T) {
+	const problem = "host a does not answer in time"
 	cluster := api.Cluster{Pairs: []registry.Pair{{
 		Name: "g", Record: arbiter.Record{Generation: 3, Speaker: "a"},
 		Views: []registry.View{{Pair: "g", Node: "a", State: "solo", Role: "speaker", Generation: 3}, {Pair: "g", Node: "b", State: "stopped", Generation: 9}},
@@ -26,34 +26,17 @@ func TestOlderPrimary(t *testing.T) {
 	} {
 		o := MergeShares(time.Now(), []api.Overview{
 			{Node: "b", Hosts: []api.OverviewHost{{Name: "b", Up: true}}, Guests: own},
-			{Hosts: []api.OverviewHost{{Name: "a", Up: true, Problem: older}}},
+			{Hosts: []api.OverviewHost{{Name: "a", Up: true, Problem: problem}}},
 		}, &cluster)
 		if len(o.Guests) != 1 {
 			t.Fatalf("%s: %+v", what, o)
 		}
-		if g := o.Guests[0]; g.Note != older || g.Stale || g.Cost != nil || g.Status.State != "solo" || g.Status.Speaker != "a" || g.Here != (own != nil) {
+		if g := o.Guests[0]; g.Note != problem || g.Stale || g.Cost != nil || g.Status.State != "solo" || g.Status.Speaker != "a" || g.Here != (own != nil) {
 			t.Errorf("%s: %+v", what, g)
 		}
 		if v := o.Guests[0].Status.Verdict; v.Word != "unprotected, no details" {
 			t.Errorf("%s: %+v", what, v)
 		}
-	}
-}
-
-// TestShareWithoutVerdict: the faults of a host whose older colod judges nothing still count.
-func TestShareWithoutVerdict(t *testing.T) {
-	own := api.PairStatus{Pair: "g", Node: "a", State: "protected", Role: "speaker", Speaker: "a", Standby: "b", Generation: 2}
-	other := own
-	other.Node, other.Role, other.LastBackup = "b", "secondary", &api.BackupOutcome{Error: "no space"}
-	o := MergeShares(time.Now(), []api.Overview{
-		MakeShare(time.Now(), &api.NodeStatus{Node: "a", Pairs: []api.PairStatus{own}}, nil, nil),
-		{
-			Hosts:  []api.OverviewHost{{Name: "b", Up: true, Supervision: []api.SupervisedPart{{Part: "arbiter", State: "failed"}}}},
-			Guests: []api.OverviewGuest{{Primary: "a", Status: other}},
-		},
-	}, &api.Cluster{})
-	if vm, witness := o.Guests[0].Status.Verdict.Word, o.WitnessVerdict.Word; vm != "at risk, backup failed" || witness != "unusable from b" {
-		t.Errorf("the VM is %q, and the witness %q", vm, witness)
 	}
 }
 

@@ -113,17 +113,17 @@ func convertFallback(f fallback.Fallback, host string) verdict.Issue {
 	}
 }
 
-// JudgeSite gives each VM, each host and the witness of an overview its verdict. reports are the
-// VMs as each host has reported them. The hosts have the verdicts of JudgeHost, or none if their
-// colod is older.
-func JudgeSite(now time.Time, o *api.Overview, reports []api.OverviewGuest) {
+// judgeSite gives each VM, each host and the witness of an overview its verdict. reports are the
+// VMs as each host has reported them. The hosts have the verdicts of JudgeHost, or none if they
+// have given no share.
+func judgeSite(now time.Time, o *api.Overview, reports []api.OverviewGuest) {
 	byVM := map[string][]api.OverviewGuest{}
 	for _, r := range reports {
 		byVM[r.Status.Pair] = append(byVM[r.Status.Pair], r)
 	}
 	for i := range o.Hosts {
 		if h := &o.Hosts[i]; h.Verdict == nil {
-			st := api.NodeStatus{Node: h.Name, Since: h.Since, Supervision: h.Supervision, Warnings: h.Warnings}
+			st := api.NodeStatus{Node: h.Name, Since: h.Since}
 			for _, r := range reports {
 				if r.Status.Node == h.Name && !r.Stale {
 					st.Pairs = append(st.Pairs, r.Status)

@@ -215,7 +215,7 @@ func (m *vm) judgeStopped() verdict.Issue {
 		return m.newState(verdict.Stopped, verdict.Off, "It was powered off", st.Killed, "colod start {vm} starts it.")
 	case st.Ended != "":
 		return m.newState(verdict.Stopped, verdict.Off, "It is shut down", "", "colod start {vm} starts it.")
-	default: // only the reason of an older colod says whether it was deleted or released
+	default: // a status from the witness's registry has only the reason
 		return m.newState(verdict.Stopped, verdict.Off, "It is shut down", st.Reason, "colod start {vm} starts it.")
 	}
 }

@@ -178,7 +178,7 @@ Second: no host that had the VM until it went down can be scraped, for up to a w
 	},
 	{
 		Name: "ColodRolesChanged", Severity: Warning,
-		Comment:     `Not unless this host has seen two faults, because requested changes count as generations too. An earlier release has no count of faults, so there any changes count.`,
+		Comment:     `Not unless this host has seen two faults, because requested changes count as generations too.`,
 		Expr:        `changes(colod_pair_generation[10m]) > 4 unless increase(colod_pair_faults_total[10m]) < 2`,
 		Summary:     "{{ $labels.pair }} changes its roles again and again",
 		Description: "It lost its primary or its secondary several times in ten minutes. colod events {{ $labels.pair }} shows why.",

@@ -69,7 +69,7 @@ const (
 	NewSettings     Cause = "new-settings"
 	QEMUEnded       Cause = "qemu-ended"
 	QEMUKeepsEnding Cause = "qemu-keeps-ending"
-	CopyEnded       Cause = "copy-ended" // an earlier release does not report why
+	CopyEnded       Cause = "copy-ended" // the other host has not reported why
 	Hung            Cause = "hung"
 	Sick            Cause = "sick"
 	DiskFailed      Cause = "disk-failed"
