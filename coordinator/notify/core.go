@@ -54,11 +54,9 @@ type Guest struct {
 // host can continue where another one stopped.
 type Told struct {
 	Condition Condition `json:"condition"`
-	Primary   string    `json:"primary"`
 	At        time.Time `json:"at"`
 	// Often counts the earlier bad news that each came within a day of the previous message.
-	Often   int       `json:"often,omitempty"`
-	Crashed time.Time `json:"crashed,omitzero"` // for earlier releases
+	Often int `json:"often,omitempty"`
 }
 
 // The kinds of events that are not conditions.
@@ -227,7 +225,6 @@ func (c *Core) trackCondition(now time.Time, g *Guest, w *watched) {
 		w.better = time.Time{}
 	}
 	w.isToldCertain = w.isToldCertain && g.Ours
-	w.told.Primary = g.Primary // an earlier release takes a difference for a takeover
 }
 
 // findNews returns the moves and ended outages of a VM that no message has reported yet. They are

@@ -108,7 +108,7 @@ func Start(o Options) *Notifier {
 		return nil
 	}
 	n := &Notifier{opt: o, dirty: make(chan struct{}, 1)}
-	// Without a state file of this release, what happened before now gets no message.
+	// Without a state file that has bookmarks, what happened before now gets no message.
 	k := kept{Read: bookmarks{time.Now(), map[string]int64{}}}
 	if err := statefile.Read(n.file(), fileKind, &k); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		o.Log.Warn().Err(err).Msg("what was sent before is not known: a message may be repeated")

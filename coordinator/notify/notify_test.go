@@ -130,10 +130,10 @@ func TestKept(t *testing.T) {
 	}
 }
 
-// TestEachEventOnce: what happened before messages were set up is not sent, also with the file of
-// an earlier release. What happens later is sent once, also if colod is not running at its time.
+// TestEachEventOnce: what happened before messages were set up is not sent, also with a state
+// file without bookmarks. What happens later is sent once, also if colod is not running at its time.
 func TestEachEventOnce(t *testing.T) {
-	for _, earlier := range []any{nil, map[string]any{"told": map[string]Told{"g": {Condition: Protected, Primary: "b"}}}} {
+	for _, earlier := range []any{nil, map[string]any{"told": map[string]any{"g": map[string]any{"condition": Protected, "primary": "b"}}}} {
 		dir, g := t.TempDir(), Guest{Name: "g", Condition: Protected, Primary: "a", Ours: true}
 		if earlier != nil {
 			must.OK(t, statefile.Write(dir+"/notify", fileKind, earlier))
@@ -250,7 +250,7 @@ func TestCutOff(t *testing.T) {
 	}
 	see(Unprotected, "b", false)
 	eventually(t, "the message's end", func() bool { return queued() == 0 })
-	by := Told{Condition: Unprotected, Primary: "b", At: time.Now().Add(-time.Hour)}
+	by := Told{Condition: Unprotected, At: time.Now().Add(-time.Hour)}
 	n.Heard(map[string]Told{"g": by})
 	if got := n.Told()["g"]; got != by {
 		t.Errorf("%+v counts, not what b has told", got)
