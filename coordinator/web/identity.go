@@ -25,7 +25,7 @@ const (
 )
 
 // metricsOnly may fetch metricsPath, and nothing else. It stands outside the order of the other
-// roles, whose numbers are released.
+// roles.
 const metricsOnly = Operate + 1
 
 const metricsPath = "/metrics"

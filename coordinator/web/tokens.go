@@ -83,8 +83,6 @@ func parseTokens(path string, data []byte) ([]token, error) {
 			continue
 		case len(f) != 3:
 			return nil, fmt.Errorf("%s:%d: %d words, want NAME ROLE HASH as colod access create --print-only prints them", path, n, len(f))
-		case f[1] == metricsOnly.String():
-			return nil, fmt.Errorf("%s:%d: begin a line with the role metrics with %q, so that earlier releases skip it", path, n, wiretext.MetricsMark+" ")
 		}
 		role, err := ParseRole(f[1])
 		if err == nil {

@@ -45,7 +45,7 @@ export async function openDivergence(vm, host, number) {
   fill($("divergence-body"), make("p", "quiet", "Loading ..."));
   $("divergence").showModal();
   try {
-    // The advice comes from the report as it is exported, which lacks the unsafe rules of earlier releases.
+    // The advice comes from the report as it is exported, which lacks the unsafe rules that a stored report may have.
     const path = `/v1/hosts/${encodeURIComponent(host)}/pairs/${encodeURIComponent(vm)}/reports?number=${number}`;
     const [r, stored] = await Promise.all([fetchReport(path + "&secrets=hide"), fetchReport(path)]);
     const bytes = stored.unpacked ?? stored.bytes;

@@ -188,8 +188,8 @@ export async function refreshFigures(vm) {
     if (f.details?.node !== node || Date.now() >= f.due) {
       f.due = Date.now() + DETAILS_EVERY;
       const d = await get("details");
-      // A spare without the VM has no reports. An earlier release says so with 404.
-      const askPeer = (peer) => get("details", { node: peer.node, optional: true }).catch((e) => e.status === 404 && {});
+      // A spare without the VM has no reports.
+      const askPeer = (peer) => get("details", { node: peer.node, optional: true }).catch(() => null);
       const others = await Promise.all(vm.status.peers.map(async (peer) => (peer.up && await askPeer(peer)) || { missing: peer.node }));
       d.missing = others.flatMap((o) => o.missing ?? []);
       d.reports = [d, ...others].flatMap((o) => o.reports ?? []).sort((a, b) => Date.parse(a.time) - Date.parse(b.time)).slice(-REPORTS);
