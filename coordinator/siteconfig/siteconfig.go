@@ -81,9 +81,9 @@ func FormatFile(path string) (text []byte, changed []string, err error) {
 	}
 	for _, p := range v.Config.Pairs {
 		at := slices.IndexFunc(file.Pairs, func(o config.Pair) bool { return o.Name == p.Name })
-		// An earlier release would refuse a file with these keys, so they keep the file's values.
-		if p.Start, p.KeepSlow, p.VM.BootCD = (config.Start{}), false, false; at >= 0 {
-			p.Start, p.KeepSlow, p.VM.BootCD = file.Pairs[at].Start, file.Pairs[at].KeepSlow, file.Pairs[at].VM.BootCD
+		// A boot from the CD that ends at the next start does not belong in the file.
+		if slices.Contains(v.Pending[p.Name], "vm.boot_cd") {
+			p.VM.BootCD = at >= 0 && file.Pairs[at].VM.BootCD
 		}
 		// A file must list two hosts. A removed host has no effect in that list.
 		if len(p.Nodes) < 2 {
