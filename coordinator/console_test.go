@@ -18,7 +18,6 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform/platformtest"
-	"colod/coordinator/server"
 	"colod/coordinator/web"
 	"colod/internal/test/must"
 )
@@ -151,26 +150,6 @@ func TestConsole(t *testing.T) {
 	if _, err := p.nodes["a"].client.Console(ctx, "other", 0, api.ConsolePlace{}); err == nil || errors.Is(err, api.ErrNotNow) {
 		t.Errorf("the console of a pair that is not there: %v", err)
 	}
-}
-
-// TestConsoleOfOlderNode: a node is not asked for what its colod does not know; people are told
-// what to do.
-func TestConsoleOfOlderNode(t *testing.T) {
-	now := server.PassedOn
-	server.PassedOn = nil
-	t.Cleanup(func() { server.PassedOn = now })
-	p := newProtectedPair(t)
-	for end := time.Now().Add(patience); ; time.Sleep(5 * time.Millisecond) {
-		_, err := p.nodes["b"].client.Console(context.Background(), "g", 0, api.ConsolePlace{})
-		if errors.Is(err, api.ErrNotNow) && time.Now().Before(end) {
-			continue // it has not said yet what it is
-		}
-		if err == nil || !strings.Contains(err.Error(), "runs on host a") || !strings.Contains(err.Error(), "upgrade colod there") {
-			t.Errorf("console through b: %v", err)
-		}
-		break
-	}
-	p.open("a", 0, api.ConsolePlace{})
 }
 
 // TestConsoleIsOperated: only who may operate gets to a console over TLS, and no other site's page

@@ -28,6 +28,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/peer"
 	"colod/coordinator/platform"
+	"colod/coordinator/registry"
 	"colod/coordinator/server"
 	"colod/coordinator/supervise"
 	"colod/coordinator/tally"
@@ -119,6 +120,8 @@ type Node struct {
 	// reachable says that the VMs must stay reachable without colod, even if that stalls the
 	// connections that have survived a takeover (see driver.Driver.Close).
 	reachable atomic.Bool
+
+	features []string // what this host announces with any kind of witness
 }
 
 // NewNode prepares the daemon. [Node.Run] runs it.
@@ -127,7 +130,7 @@ func NewNode(opt Options) (*Node, error) {
 		opt: opt, cfg: opt.Config, log: opt.Log, start: time.Now(),
 		others: map[string]*otherHost{}, beating: map[string]bool{},
 		changed: make(chan struct{}, 1), unknownHost: make(chan struct{}, 1), met: make(chan struct{}, 1), quit: make(chan bool, 1),
-		forgot: make(chan struct{}, 1),
+		forgot: make(chan struct{}, 1), features: registry.Features(),
 	}
 	n.fencing.ListVMs, n.fencing.ReadRecord = n.listVMsOf, n.readRecord
 	n.link.open(n)
@@ -220,7 +223,7 @@ func (n *Node) open() error {
 	n.audit = audit.Open(filepath.Join(n.cfg.StateDir, "audit.log"), n.cfg.Node, n.log)
 	n.timeline = openTimeline(n)
 	n.server, err = server.Open(server.Options{
-		Node: guardedNode{n}, Config: n.cfg, Version: n.opt.Version, Program: n.opt.Program, Since: n.start, Identity: n.id, Audit: n.audit, Supervision: n.sup, Log: n.log,
+		Node: n, Config: n.cfg, Version: n.opt.Version, Program: n.opt.Program, Since: n.start, Identity: n.id, Audit: n.audit, Supervision: n.sup, Log: n.log,
 	})
 	if err != nil {
 		return err

@@ -100,7 +100,7 @@ func repairKept(cfg *config.Config, log zerolog.Logger) arbiter.Kept {
 const arbiterRetry = 500 * time.Millisecond
 
 // CheckWitness returns why the witness would not accept a takeover by this host now.
-func (n guardedNode) CheckWitness(ctx context.Context) error {
+func (n *Node) CheckWitness(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.Arbiter.Limit())
 	defer cancel()
 	if err := n.arb.Ready(ctx, n.PairNames()...); err != nil {
@@ -122,7 +122,7 @@ func (n *Node) superviseArbiter() {
 		Name: supervise.PartArbiter, Every: lookEvery, Retry: min(lookEvery, arbiterRetry), Limit: limit + time.Second, FailAfter: 2,
 		Check: func(ctx context.Context) error {
 			began := time.Now()
-			err := guardedNode{n}.CheckWitness(ctx)
+			err := n.CheckWitness(ctx)
 			if err == nil {
 				firstFailure = time.Time{}
 				n.timeline.recordWitness(time.Now(), "")

@@ -11,12 +11,12 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/coordinator/arbiter/etcd"
+	"colod/coordinator/config"
 	"colod/coordinator/internal/carry"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/coordinator/registry"
-	"colod/coordinator/server"
+	"colod/coordinator/statefile"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
 )
@@ -25,32 +25,24 @@ func isProtectedBy(host string) func(api.PairStatus) bool {
 	return func(s api.PairStatus) bool { return s.State == "protected" && s.Standby == host }
 }
 
-// TestSpareFetchesCD: the hosts of this test share their files. So the spare gets a description
-// with a path of its own, through etcd, as from an earlier release.
+// TestSpareFetchesCD: the hosts of this test share their files. So the spare begins with a stored
+// description of the VM, in which the CD has a path of its own.
 func TestSpareFetchesCD(t *testing.T) {
 	need.Time(t)
-	now := server.PassedOn
-	server.PassedOn = slices.DeleteFunc(slices.Clone(now), func(what string) bool { return what == "description" })
-	t.Cleanup(func() { server.PassedOn = now })
 	p := newTestPair(t)
-	witness := p.startEtcd()
+	p.startEtcd()
 	content := bytes.Repeat([]byte("seed"), 100_000)
 	there, missing := filepath.Join(t.TempDir(), "seed.iso"), filepath.Join(p.Dir, "c", "state", "images", "g-own-cd0.iso")
 	must.OK(t, os.WriteFile(there, content, 0o600))
 	p.PairYAML = "    cdroms: [" + there + "]\n"
 	p.start("a")
-	f, err := witness.Client("client")
+	text, err := config.EncodePair(&p.nodes["a"].cfg.Pairs[0])
 	must.OK(t, err)
-	client, err := etcd.Open(t.Context(), etcd.Config{Endpoints: witness.Endpoints(), TLS: etcd.TLS{CA: f.CA, Cert: f.Cert, Key: f.Key}})
-	must.OK(t, err)
-	defer client.Close()
-	var spec registry.Spec
-	must.Come(t, "the description in etcd", func() bool {
-		spec, err = client.Spec(t.Context(), "g")
-		return err == nil && spec.Pair == "g"
-	})
-	spec.Config = bytes.Replace(spec.Config, []byte(there), []byte(missing), 1)
-	must.OK(t, client.PutSpec(t.Context(), spec))
+	spec := registry.Spec{Pair: "g", Node: "a", Config: bytes.Replace(text, []byte(there), []byte(missing), 1)}
+	taken := map[string]any{"spec": spec, "tap": p.Config("c").Spare.Tap + "00", "own_cds": []string{missing}}
+	stored := filepath.Join(p.Dir, "c", "state", "guests", "g")
+	must.OK(t, os.MkdirAll(filepath.Dir(stored), 0o700))
+	must.OK(t, statefile.Write(stored, "colod-guest-1", taken))
 	p.start("c")
 	p.await("a", "protection by the spare", isProtectedBy("c"))
 	if got, err := os.ReadFile(missing); err != nil || !bytes.Equal(got, content) {

@@ -37,7 +37,7 @@ func (n *Node) entry() registry.Node {
 		Name: n.cfg.Node, Boot: n.boot, Updated: time.Now(), Colod: n.opt.Version, Domain: n.cfg.Domain,
 		QEMU: f.QEMU, Accel: f.Accel, CPU: f.CPU, CPUs: runtime.NumCPU(), CPUFlags: f.Flags, Machines: f.Machines, Models: f.Models, Guests: f.Guests,
 		GuestFlags: f.GuestFlags,
-		Spare:      n.cfg.Spare.Bridge != "", Answers: registry.Features(),
+		Spare:      n.cfg.Spare.Bridge != "", Answers: slices.Clone(n.features),
 	}
 	if _, hasBoard := n.arb.(rollcall.Board); hasBoard {
 		e.Answers = append(e.Answers, rollcall.Offer)
@@ -73,6 +73,7 @@ func factsOf(e *registry.Node) placement.Facts {
 		CPUFlags: e.CPUFlags, CPUCount: e.CPUs, MemTotal: e.MemTotal, MemFree: e.MemFree, Maintenance: e.Maintenance,
 		// A host that lists no accelerator has not finished learnFacts yet.
 		Pairs: e.Running, Spare: e.Spare, Env: e.Env, Starting: len(e.Accel) == 0,
+		TooOld: e.ExplainTooOld(),
 	}
 }
 

@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"colod/coordinator/api"
-	"colod/coordinator/internal/settings"
 	"colod/coordinator/internal/statedir"
 	"colod/coordinator/pair"
 	"colod/internal/site/hostapi"
@@ -76,8 +75,8 @@ func TestPausedVMTakesSettings(t *testing.T) {
 	p := newProtectedPair(t)
 	_, err := p.nodes["a"].client.Do(t.Context(), "g", pair.OpPause, api.OpRequest{})
 	must.OK(t, err)
-	p.mustSet("b", "g", "mode", "adaptive")
-	if st, _ := p.nodes["a"].node.PairStatus("g"); !st.Paused || !strings.HasPrefix(st.Mode, "adaptive") {
+	p.mustSet("b", "g", "mode", "epoch")
+	if st, _ := p.nodes["a"].node.PairStatus("g"); !st.Paused || !strings.HasPrefix(st.Mode, "epoch") {
 		t.Errorf("afterwards: %+v", st)
 	}
 	if _, err := p.set("b", "g", "encryption", "plain"); err == nil || !strings.Contains(err.Error(), "paused") {
@@ -122,7 +121,7 @@ func TestThirdHostAnnouncesNewSecondary(t *testing.T) {
 	p.protected("a", "b")
 	p.mustSet("a", "g", "mode", "epoch")
 	c := p.start("c").node
-	must.Come(t, "c is connected", func() bool { return c.Offers("a", settings.OfferLive) && c.Connected("a") && c.Connected("b") })
+	must.Come(t, "c is connected", func() bool { return c.Peer("a") != nil && c.Connected("b") })
 	answer, err := p.set("c", "g", "encryption", "plain")
 	if must.OK(t, err); !strings.HasPrefix(answer.NewSecondary, "state.encryption has changed") {
 		t.Errorf("colod set: %+v", answer)

@@ -14,6 +14,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
 	"colod/coordinator/internal/events"
+	"colod/coordinator/internal/rollcall"
 	"colod/coordinator/internal/statedir"
 	"colod/coordinator/notify"
 	"colod/coordinator/pair"
@@ -38,7 +39,6 @@ type otherHost struct {
 	stalledAt time.Time
 	up        bool                     // the link is connected
 	entry     *registry.Node           // the host's last description of itself
-	tries     bool                     // the host's release supports trials
 	views     []registry.View          // the state of each VM as that host last reported it
 	fallbacks map[string]pairFallbacks // that host's fallbacks, by VM
 	site      string                   // digest of its description of the site
@@ -58,7 +58,7 @@ const factsKind = "facts"
 type facts struct {
 	Node  registry.Node   `json:"node"`
 	Views []registry.View `json:"views"`           // null: not included in this message
-	Tries bool            `json:"tries,omitempty"` // the sender supports colod trial
+	Tries bool            `json:"tries,omitempty"` // always true; see registry/features.go
 	// Told is what administrators were notified of, by VM.
 	Told map[string]notify.Told `json:"told,omitempty"`
 	// TimeLost is the time that each VM's clock has lost, for the VMs whose primary is on the
@@ -213,10 +213,10 @@ func (n *Node) Peer(name string) *registry.Node {
 	return nil
 }
 
-// Offers reports whether a connected host has announced a feature, such as rollcall.Offer.
-func (n *Node) Offers(node, what string) bool {
-	e := n.Peer(node)
-	return e != nil && slices.Contains(e.Answers, what)
+// hasRollCall reports whether a connected host has announced that it takes part in roll calls.
+func (n *Node) hasRollCall(host string) bool {
+	e := n.Peer(host)
+	return e != nil && slices.Contains(e.Answers, rollcall.Offer)
 }
 
 // MemoryIsShort reports whether a connected host has announced that it is short of memory.
@@ -230,6 +230,9 @@ func (n *Node) MemoryIsShort(node string) bool {
 func (n *Node) handleMessage(from, name, kind string, body []byte) {
 	if name == peer.NodeItself {
 		n.handleHostMessage(from, kind, body)
+		return
+	}
+	if kind == (pair.Prepare{}).Kind() && n.refuseOldPrimary(from, name, body) {
 		return
 	}
 	if kind == (pair.Status{}).Kind() {
@@ -248,6 +251,22 @@ func (n *Node) handleMessage(from, name, kind string, body []byte) {
 	}
 	d.Peers.Meet(from)
 	d.Message(from, kind, body)
+}
+
+// refuseOldPrimary answers a request for a secondary with a refusal if the host that asks is too
+// old, and reports whether it is. The VM's driver does not see such a request, so a copy that this
+// host has already stays as it is. For the other role, see factsOf.
+func (n *Node) refuseOldPrimary(from, name string, body []byte) bool {
+	why := n.Peer(from).ExplainTooOld()
+	if why == "" {
+		return false
+	}
+	var request pair.Prepare
+	if json.Unmarshal(body, &request) == nil {
+		refusal := pair.Refused{Session: request.Session, Reason: why, Cause: pair.CauseOther}
+		n.Send(from, name, refusal.Kind(), refusal)
+	}
+	return true
 }
 
 // keepStatus stores another host's status of a VM. It copies body, which belongs to the link.
@@ -271,7 +290,7 @@ func (n *Node) IfUp(name string, fn func()) {
 }
 
 // handleHostMessage handles a message that is about the sending host, and not about a VM. It
-// ignores unknown kinds, which come from a newer release.
+// ignores kinds that this colod does not know.
 func (n *Node) handleHostMessage(from, kind string, body []byte) {
 	if kind == events.MessageKind {
 		n.timeline.takeEntry(from, body)
@@ -296,7 +315,7 @@ func (n *Node) handleHostMessage(from, kind string, body []byte) {
 	defer n.mu.Unlock()
 	if o := n.others[from]; o != nil {
 		// If the two hosts have different settings of the site, the roster has to exchange them.
-		if o.entry, o.tries, o.site = &f.Node, f.Tries, f.Site; f.Site != "" && f.Site != n.roster.Digest() {
+		if o.entry, o.site = &f.Node, f.Site; f.Site != "" && f.Site != n.roster.Digest() {
 			n.roster.Wake()
 		}
 		if f.Views != nil {

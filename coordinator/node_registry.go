@@ -8,11 +8,9 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/coordinator/arbiter"
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
 	"colod/coordinator/internal/statedir"
-	"colod/coordinator/pair"
 	"colod/coordinator/registry"
 	"colod/internal/site/identity"
 )
@@ -71,9 +69,8 @@ func (n *Node) keepRegistry() {
 	t := time.NewTicker(registryEvery)
 	defer t.Stop()
 	failed := false
-	var written writtenSpecs
 	for {
-		err := n.writeRegistry(r, &written)
+		err := n.writeRegistry(r)
 		if err == nil {
 			err = n.learnNodes(r)
 		}
@@ -119,14 +116,7 @@ func (n *Node) pause(d time.Duration) bool {
 	}
 }
 
-// writtenSpecs are the VMs' descriptions that this host has written to a witness. They are written
-// again only if they change, or if the witness is replaced.
-type writtenSpecs struct {
-	arbiterID string
-	byPair    map[string]string
-}
-
-func (n *Node) writeRegistry(r registry.Registry, written *writtenSpecs) error {
+func (n *Node) writeRegistry(r registry.Registry) error {
 	if err := statedir.OpenInstallation(n.cfg.StateDir, n.cfg.Node).CheckReplaced(); err != nil {
 		return err // the entries under this name belong to the machine that replaced this one
 	}
@@ -136,32 +126,7 @@ func (n *Node) writeRegistry(r registry.Registry, written *writtenSpecs) error {
 	if err := r.RegisterNode(n.ctx, n.entry()); err != nil {
 		return err
 	}
-	// Read the witness's identity only after a first answer. Until then the witness has no
-	// identity, and it would later count as a new witness.
-	if id := arbiter.IDOf(n.arb); written.byPair == nil || id != written.arbiterID {
-		*written = writtenSpecs{arbiterID: id, byPair: map[string]string{}}
-	}
-	if err := r.Publish(n.ctx, n.views()...); err != nil {
-		return err
-	}
-	// Only the primary's host writes a VM's description.
-	for _, d := range n.Drivers() {
-		if d.Role() != pair.Speaker {
-			continue
-		}
-		text, err := config.EncodePair(d.Config())
-		if err != nil {
-			return err
-		}
-		if written.byPair[d.Name()] == string(text) {
-			continue
-		}
-		if err := r.PutSpec(n.ctx, registry.Spec{Pair: d.Name(), Node: n.cfg.Node, Config: text, Updated: time.Now()}); err != nil {
-			return err
-		}
-		written.byPair[d.Name()] = string(text)
-	}
-	return nil
+	return r.Publish(n.ctx, n.views()...)
 }
 
 // learnNodes makes links to hosts that the configuration does not name. A spare has links to all

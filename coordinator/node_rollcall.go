@@ -52,13 +52,13 @@ type rollCall struct {
 }
 
 // noteLateness opens a roll call when a host's heartbeats are late, and ends it when they are back.
-// There is no roll call with a host of an earlier release. Each VM then claims its ownership record
-// as soon as the heartbeats time out.
+// There is no roll call unless both hosts have a witness with a board. Each VM then claims its
+// ownership record as soon as the heartbeats time out.
 func (n *Node) noteLateness(host string, isLate bool) {
 	n.endCall(host)
 	board, hasBoard := n.arb.(rollcall.Board)
 	o := n.otherNode(host)
-	if !isLate || !hasBoard || o == nil || !n.Offers(host, rollcall.Offer) {
+	if !isLate || !hasBoard || o == nil || !n.hasRollCall(host) {
 		return
 	}
 	c := &rollCall{node: n, other: o, board: board, began: time.Now(), core: rollcall.Open(0, host, n.cfg.Heartbeat.Timeout.D())}

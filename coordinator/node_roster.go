@@ -64,24 +64,23 @@ func (n *Node) PrepareStart(ctx context.Context, name, by string) error {
 	return n.roster.PrepareStart(ctx, name, by)
 }
 
-// guardedNode is the Node as the API server sees it. It has the methods that the server needs, but
-// that must not be among the exported methods of Node.
-type guardedNode struct{ *Node }
-
-func (n guardedNode) CheckRestart(ctx context.Context, name string) error {
+// CheckRestart refuses to shut down a VM that would not start again with its pending settings.
+func (n *Node) CheckRestart(ctx context.Context, name string) error {
 	return n.roster.CheckRestart(ctx, name)
 }
 
-func (n guardedNode) IsNextCD(name, path string) bool { return n.roster.IsNextCD(name, path) }
+// IsNextCD reports whether path is a CD image that the VM gets at its next start.
+func (n *Node) IsNextCD(name, path string) bool { return n.roster.IsNextCD(name, path) }
 
-func (n guardedNode) ListUncarried() map[string]string { return n.roster.ListUncarried() }
+// ListUncarried returns why this host could not run a copy of a VM, by the VM's name.
+func (n *Node) ListUncarried() map[string]string { return n.roster.ListUncarried() }
 
-func (n guardedNode) RecoverStart(ctx context.Context, d *driver.Driver) *driver.Driver {
+// RecoverStart returns the driver with the last working settings that has replaced d, or nil.
+func (n *Node) RecoverStart(ctx context.Context, d *driver.Driver) *driver.Driver {
 	return n.roster.RecoverStart(ctx, d)
 }
 
-// rosterDaemon is the Node as a roster.Daemon. It keeps these methods out of the exported methods
-// of Node.
+// rosterDaemon is the Node as a roster.Daemon.
 type rosterDaemon struct{ *Node }
 
 func (n rosterDaemon) Boot() uint64             { return n.boot }
@@ -154,4 +153,4 @@ func (n driverNetwork) ExplainStartOrder(p *config.Pair) string {
 }
 
 // HasBackupDirectory reports whether backup.to is set.
-func (n guardedNode) HasBackupDirectory() bool { return n.roster.Applied().Backup.To != "" }
+func (n *Node) HasBackupDirectory() bool { return n.roster.Applied().Backup.To != "" }

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"colod/coordinator/api"
+	"colod/coordinator/config"
 	"colod/coordinator/pair"
 	"colod/coordinator/siteconfig"
 	"colod/internal/test/must"
@@ -145,7 +146,7 @@ func TestChangeNeedsTheWitness(t *testing.T) {
 	p.protected("a", "b")
 	p.mustSet("a", "g", "mode", "epoch")
 	etcd.Close()
-	if _, err := p.set("a", "g", "mode", "adaptive"); err == nil || !strings.Contains(err.Error(), "nothing was changed") {
+	if _, err := p.set("a", "g", "mode", "lockstep"); err == nil || !strings.Contains(err.Error(), "nothing was changed") {
 		t.Errorf("without the witness: %v", err)
 	}
 	p.nodes["b"].stop(t)
@@ -177,18 +178,19 @@ func TestSlipIsRefusedByEitherHost(t *testing.T) {
 func TestConflictIsNamed(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
-	p.mustSet("b", "g", "mode", "adaptive")
-	p.expectReload("a", "    mode: epoch\n", api.ConfigChange{Pair: "g", Kind: api.ConfigConflict, Keys: []string{"mode"}, Reason: "set it to adaptive on host b"})
+	const key = "checkpoint.max_slowdown_percent"
+	p.mustSet("b", "g", key, "30")
+	p.expectReload("a", "    checkpoint: {max_slowdown_percent: 20}\n", api.ConfigChange{Pair: "g", Kind: api.ConfigConflict, Keys: []string{key}, Reason: "set it to 30 on host b"})
 	a := p.nodes["a"]
-	if st := a.node.Status(); len(st.Warnings) != 1 || a.node.Driver("g").Config().Mode != "adaptive" {
+	if st := a.node.Status(); len(st.Warnings) != 1 || a.node.Driver("g").Config().ListValues()[key] != "30" {
 		t.Errorf("with the conflict: %+v", st)
 	}
 	if _, saved, err := siteconfig.FormatFile(a.cfg.File); err == nil || len(saved) > 0 {
 		t.Error("the settings are saved over the edit")
 	}
-	_, err := a.client.ChangeSite(t.Context(), api.SiteChange{Pair: "g", Unset: []string{"mode"}})
+	_, err := a.client.ChangeSite(t.Context(), api.SiteChange{Pair: "g", Unset: []string{key}})
 	must.OK(t, err)
-	p.awaitValue("b", "g", "mode", "epoch")
+	p.awaitValue("b", "g", key, "20")
 	if w := a.node.Status().Warnings; len(w) > 0 {
 		t.Errorf("afterwards: %+v", w)
 	}
@@ -305,4 +307,18 @@ func TestImagesGoWithTheGuest(t *testing.T) {
 	must.OK(t, err)
 	p.reload("a", p.PairYAML)
 	p.awaitState("a", "stopped", "none")
+}
+
+// colod config save writes each setting that is in force into the file.
+func TestSaveWritesAllKeys(t *testing.T) {
+	t.Parallel()
+	p := newProtectedPair(t)
+	p.mustSet("a", "g", "start.order", "3", "keep_slow_secondary", "true")
+	file := p.nodes["a"].cfg.File
+	text, _, err := siteconfig.FormatFile(file)
+	must.OK(t, err)
+	saved, err := config.Parse(file, text)
+	if must.OK(t, err); saved.Pairs[0].Start.Order != 3 || !saved.Pairs[0].KeepSlow {
+		t.Errorf("the saved file:\n%s", text)
+	}
 }

@@ -76,6 +76,7 @@ type testNode struct {
 	node    *Node
 	crashed atomic.Bool
 	stuck   atomic.Pointer[stuckWord]
+	lacks   string // a feature that the host does not announce
 }
 
 // stuckWord is a word for the service manager that does not come to its end.
@@ -150,6 +151,7 @@ func (p *testPair) launch(n *testNode) {
 	must.OK(p.T, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	n.cancel, n.node = cancel, node
+	node.features = slices.DeleteFunc(node.features, func(f string) bool { return f == n.lacks })
 	if !p.bare {
 		go func() { n.done <- node.Run(ctx) }()
 	} else {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"net"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -29,7 +28,7 @@ func openTimeline(n *Node) *sharedTimeline {
 	var err error
 	t.book, err = events.OpenBook(filepath.Join(n.cfg.StateDir, "events", "timeline"), n.cfg.Node, func(e timeline.Entry) {
 		for _, host := range n.peers() {
-			n.Send(host, peer.NodeItself, events.MessageKind, e) // earlier releases ignore it
+			n.Send(host, peer.NodeItself, events.MessageKind, e)
 		}
 	})
 	if err != nil {
@@ -48,10 +47,9 @@ func (t *sharedTimeline) takeEntry(from string, body []byte) {
 	t.book.Merge(e)
 }
 
-// compareDigest makes catchUp fetch another host's list if its digest differs. Earlier releases
-// send no digest.
+// compareDigest makes catchUp fetch another host's list if its digest differs.
 func (t *sharedTimeline) compareDigest(from, digest string) {
-	if digest != "" && digest != t.book.Digest() {
+	if digest != t.book.Digest() {
 		select {
 		case t.differs <- from:
 		default: // the host's next facts have the digest again
@@ -102,7 +100,7 @@ func (t *sharedTimeline) recordReload(changes []api.ConfigChange) {
 }
 
 // findNewestBackup returns a VM's newest successful backup, or nil. Besides the timeline it uses
-// the VM's status, which has the regular backups of an earlier release.
+// the VM's status, which may name a regular backup that the timeline lacks.
 func (t *sharedTimeline) findNewestBackup(st *api.PairStatus) *api.BackupOutcome {
 	// A backup from before a deletion belongs to an earlier VM of this name.
 	e := t.book.FindLast(func(e *timeline.Entry) bool {
@@ -118,10 +116,9 @@ func (t *sharedTimeline) findNewestBackup(st *api.PairStatus) *api.BackupOutcome
 }
 
 // Timeline gives the API server the timeline.
-func (n guardedNode) Timeline() *events.Book { return n.timeline.book }
+func (n *Node) Timeline() *events.Book { return n.timeline.book }
 
-// driverNetwork is the Node as a driver sees it. It keeps these methods out of the exported methods
-// of Node.
+// driverNetwork is the Node as a driver sees it.
 type driverNetwork struct{ *Node }
 
 func (n driverNetwork) Record(now time.Time, f timeline.Fact) { n.timeline.book.Record(now, f) }
@@ -129,12 +126,6 @@ func (n driverNetwork) Record(now time.Time, f timeline.Fact) { n.timeline.book.
 // HasLeft reports whether the timeline says that the host's daemon was stopped in order.
 func (n driverNetwork) HasLeft(host string) bool {
 	return n.timeline.findPresence(host).Kind == timeline.HostStopped
-}
-
-// IsSilent reports whether a connected host runs an earlier release, which writes no timeline.
-func (n driverNetwork) IsSilent(host string) bool {
-	e := n.Peer(host)
-	return e != nil && !slices.Contains(e.Answers, events.Offer)
 }
 
 // FindLastHeartbeat returns when a lost host answered last, or the zero time. It may wait for the

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
 	"runtime"
@@ -16,7 +17,6 @@ import (
 	"colod/coordinator/platform"
 	"colod/coordinator/supervise"
 	"colod/coordinator/trial"
-	"colod/internal/hardware"
 	"colod/internal/sys/netconn"
 )
 
@@ -56,8 +56,7 @@ func (n *Node) newTrial() *trial.Node {
 			return fmt.Errorf("host %s no longer has the trial's VM", n.cfg.Node)
 		},
 		Processors: func(with string) int {
-			// The other host has the same release.
-			if e := n.Peer(with); e != nil && n.Offers(with, hardware.Offer) {
+			if e := n.Peer(with); e != nil {
 				return min(e.CPUs, runtime.NumCPU())
 			}
 			return 0
@@ -102,8 +101,8 @@ func (n *Node) trialPartner(name string) (config.PairNode, error) {
 	if o.entry == nil { // the host's facts arrive shortly after it connects
 		return config.PairNode{}, fmt.Errorf("host %s %w", n.cfg.Node, trial.ErrAlone)
 	}
-	if !o.tries {
-		return config.PairNode{}, fmt.Errorf("host %s runs colod %s, which has no trials: install colod %s there too", name, o.link.PeerVersion(), n.opt.Version)
+	if why := o.entry.ExplainTooOld(); why != "" {
+		return config.PairNode{}, errors.New(why)
 	}
 	return o.node, nil
 }

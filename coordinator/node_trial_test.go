@@ -148,7 +148,8 @@ func TestTrialIsLeft(t *testing.T) {
 func TestTrialRefused(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
-	a, b := p.start("a"), p.start("b")
+	a := p.start("a")
+	p.start("b")
 	p.protected("a", "b")
 	ctx := context.Background()
 	for want, req := range map[string]api.TrialRequest{
@@ -158,21 +159,6 @@ func TestTrialRefused(t *testing.T) {
 	} {
 		if _, err := p.begin("a", req); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: %v", req, err)
-		}
-	}
-	o := a.node.otherNode("b")
-	a.node.mu.Lock()
-	o.tries = false
-	a.node.mu.Unlock()
-	if _, err := p.begin("a", api.TrialRequest{}); err == nil || !strings.Contains(err.Error(), "which has no trials: install colod") || strings.Contains(err.Error(), "\n") {
-		t.Errorf("a node of an older release: %v", err)
-	}
-	b.node.sendFacts("a")
-	for end := time.Now().Add(patience); ; time.Sleep(time.Millisecond) {
-		if _, err := a.node.trialPartner("b"); err == nil {
-			break
-		} else if time.Now().After(end) {
-			t.Fatal(err)
 		}
 	}
 	req := api.TrialRequest{Kernel: 6, Initrd: 60}

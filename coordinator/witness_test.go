@@ -125,8 +125,8 @@ func TestReplaceWitness(t *testing.T) {
 	p.expectRecord(before)
 	p.protected("a", "b")
 	p.await("a", "the registry", func(api.PairStatus) bool {
-		spec, _ := p.nodes["a"].node.Registry().Spec(t.Context(), "g")
-		return spec.Pair == "g" && len(p.nodes["a"].node.Cluster(t.Context()).Nodes) == 2
+		c := p.nodes["a"].node.Cluster(t.Context())
+		return len(c.Nodes) == 2 && len(c.Pairs) == 1 && len(c.Pairs[0].Views) == 2
 	})
 	entries, err := p.nodes["a"].node.audit.Last(1, "")
 	if err != nil || len(entries) != 1 || entries[0].What != "accept witness" || !strings.Contains(entries[0].Who.Name, "through host b") {

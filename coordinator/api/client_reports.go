@@ -34,7 +34,7 @@ func (c *Client) ReportStats(ctx context.Context, pair string) (*ReportStats, er
 // ends. If the VM has several network cards, card is the MAC address of the card to record.
 func (c *Client) Record(ctx context.Context, pair, card string, length time.Duration, w io.Writer) (int64, error) {
 	req := map[string]any{"for": length.String()}
-	if card != "" { // older hosts do not know the key
+	if card != "" {
 		req["card"] = card
 	}
 	resp, err := c.Open(ctx, http.MethodPost, "/v1/pairs/"+url.PathEscape(pair)+"/record", req)

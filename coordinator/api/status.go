@@ -130,7 +130,7 @@ type PairStatus struct {
 	Cards  []CardStatus `json:"cards,omitempty"`
 	Reason string       `json:"reason"` // why the VM is in this state
 	// The kind of reason, for programs: drained, must-keep-image, start-failed, unusable-image or
-	// other. Earlier releases leave it out, and later releases may add values.
+	// other. Later releases may add values.
 	Cause string `json:"cause,omitempty"`
 	// When this state began; a checkpoint does not count as a change of state.
 	Since time.Time `json:"since"`

@@ -45,7 +45,7 @@ type Trial struct {
 	IPv4   string `json:"ipv4"`
 	IPv6   string `json:"ipv6"`
 	Target string `json:"target"` // the VM's address for clients on this host
-	// This is a full trial: as requested, unless the other host has an earlier release.
+	// This is a full trial, as requested.
 	Full  bool        `json:"full,omitempty"`
 	Nodes []TrialNode `json:"nodes"` // the two hosts, beginning with the host that was asked
 }

@@ -55,7 +55,7 @@ func Hide(text string, command []string, keep ...string) string {
 	return text
 }
 
-// hideFenceArgs returns an entry in the form that may be shown. Earlier releases logged all
+// hideFenceArgs returns an entry in the form that may be shown. A stored entry may have all
 // arguments of the fencing command, which may include a password.
 func hideFenceArgs(e api.AuditEntry) api.AuditEntry {
 	all, _ := e.Args["command"].([]any)

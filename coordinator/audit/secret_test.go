@@ -27,7 +27,7 @@ func TestHide(t *testing.T) {
 	}
 }
 
-// TestOldEntries: what earlier releases wrote of the fencing command is not shown.
+// TestOldEntries: the fencing command's arguments in a stored entry are not shown.
 func TestOldEntries(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.log")
 	old := `{"time":"2026-01-02T03:04:05Z","node":"a","pair":"g","what":"fence","who":{"name":"colod"},"args":{"command":["/sbin/fence","b","hunter2"],"node":"b"},` +

@@ -31,7 +31,7 @@ type hello struct {
 	Boot    uint64 `json:"boot"`    // identifies this run of colod
 	Version string `json:"version"` // of the software, for people
 
-	Installation string `json:"installation,omitempty"` // earlier releases do not send it
+	Installation string `json:"installation,omitempty"`
 }
 
 // beat is a heartbeat. Times are the sender's own, in nanoseconds.
@@ -93,12 +93,8 @@ func readFrame(r io.Reader, buf []byte) (*frame, []byte, error) {
 // decodeFrame checks everything that can be checked without knowing the VMs.
 func decodeFrame(b []byte) (*frame, error) {
 	f := new(frame)
-	dec := json.NewDecoder(bytes.NewReader(b))
-	if err := dec.Decode(f); err != nil {
+	if err := json.Unmarshal(b, f); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrFrame, err)
-	}
-	if _, err := dec.Token(); err != io.EOF {
-		return nil, fmt.Errorf("%w: something follows the object", ErrFrame)
 	}
 	parts := 0
 	if f.Hello != nil {

@@ -43,8 +43,8 @@ type LinkOptions struct {
 	// IsExcused reports whether another component decides what the peer's present silence means.
 	// The link does not count the silence then. It may be nil.
 	IsExcused func() bool
-	// Admit returns an error if the installation that greets as the peer must be refused. It gets
-	// "" for a peer of an earlier release. Nil admits all.
+	// Admit returns an error if the installation that greets as the peer must be refused.
+	// Nil admits all.
 	Admit func(installation string) error
 	// Secured gets the TLS state of each new connection before the hosts exchange their hello, and
 	// Greeted gets it afterwards. So when Greeted is called, the peer has run its Secured, and

@@ -26,8 +26,7 @@ const (
 	ClassNet   Class = 2 // mirrored input, frame digests, watermarks
 	ClassState Class = 3 // the VM's memory and devices
 	ClassDisk  Class = 4 // replicated disk writes
-	// requests of the API that only the other host can answer; early releases do not know this
-	// class
+	// requests of the API that only the other host can answer
 	ClassAPI   Class = 5
 	ClassTrial Class = 6 // the VM of a trial, and questions about it
 )

@@ -8,11 +8,11 @@ import "slices"
 // for random numbers, which would make the two copies of a VM differ.
 var CPUs = []string{"Westmere,+avx,+avx2,+bmi1,+bmi2,+f16c,+fma,+abm,+movbe,+xsave,+xsaveopt", "Westmere", "Nehalem", OldCPU}
 
-// OldCPU is what VMs without a model got from earlier releases. Every host has it.
+// OldCPU is the model of a VM whose entry names none. Every host has it.
 const OldCPU = "qemu64"
 
 // ChooseCPU returns the best model that all these hosts can give a VM. A host that has published no
-// facts is left out. A host that names no models runs an earlier release, and takes only OldCPU.
+// facts is left out. A host that names no models takes only OldCPU.
 func ChooseCPU(nodes []Facts) string {
 	for _, model := range CPUs {
 		if !slices.ContainsFunc(nodes, func(f Facts) bool { return f.QEMU != "" && !slices.Contains(f.Guests, model) }) {

@@ -11,7 +11,7 @@ func TestChooseCPU(t *testing.T) {
 		{"alike", "Westmere", all},
 		{"without AES", "Nehalem", Facts{Name: "b", QEMU: "10.0.2", Guests: []string{"Nehalem", "qemu64"}}},
 		{"old processor", "qemu64", Facts{Name: "b", QEMU: "7.2.22", Guests: []string{"qemu64"}}},
-		{"earlier release", "qemu64", Facts{Name: "b", QEMU: "7.2.22"}},
+		{"no models", "qemu64", Facts{Name: "b", QEMU: "7.2.22"}},
 		{"not known yet", "Westmere", Facts{Name: "b"}},
 	} {
 		if got := ChooseCPU([]Facts{all, c.other}); got != c.want {

@@ -15,22 +15,22 @@ import (
 	"colod/internal/hardware"
 )
 
-// Needs are what a VM requires of the host of its secondary.
+// Needs are what a VM requires of the host of its secondary. Hosts send them to each other.
 type Needs struct {
-	Pair        string
-	Memory      uint64   // of the VM, bytes
-	SMP         int      // virtual CPUs
-	Machine     string   // QEMU machine type
-	CPU         string   // QEMU CPU model; may have flags behind it ("qemu64,+ssse3")
-	Accel       string   // kvm or tcg, as the primary's QEMU uses; "" = either
-	QEMU        string   // version of the primary's QEMU, such as 7.2.22; "" = not known
-	CPUFeatures []string // flags of the host's CPU that the VM uses; may be empty
-	Domain      string   // failure domain of the primary's host; "" = none
-	Listed      []string // hosts of the VM's list, in its order
-	Last        []string // hosts with which protection failed lately, the latest last
-	Partner     string   `json:"-"` // host that had the other copy last; "" = not known
-	Env         []string // names of the variables in the environment of the VM's QEMU
-	File        string   // a file outside the images that the VM's arguments name; "" = none
+	Pair        string   `json:"Pair"`
+	Memory      uint64   `json:"Memory"`      // of the VM, bytes
+	SMP         int      `json:"SMP"`         // virtual CPUs
+	Machine     string   `json:"Machine"`     // QEMU machine type
+	CPU         string   `json:"CPU"`         // QEMU CPU model; may have flags behind it ("qemu64,+ssse3")
+	Accel       string   `json:"Accel"`       // kvm or tcg, as the primary's QEMU uses; "" = either
+	QEMU        string   `json:"QEMU"`        // version of the primary's QEMU, such as 7.2.22; "" = not known
+	CPUFeatures []string `json:"CPUFeatures"` // flags of the host's CPU that the VM uses; may be empty
+	Domain      string   `json:"Domain"`      // failure domain of the primary's host; "" = none
+	Listed      []string `json:"Listed"`      // hosts of the VM's list, in its order
+	Last        []string `json:"Last"`        // hosts with which protection failed lately, the latest last
+	Partner     string   `json:"-"`           // host that had the other copy last; "" = not known
+	Env         []string `json:"Env"`         // names of the variables in the environment of the VM's QEMU
+	File        string   `json:"File"`        // a file outside the images that the VM's arguments name; "" = none
 }
 
 // Facts are what a host publishes about itself. An empty list means that the values are not known,
@@ -53,6 +53,7 @@ type Facts struct {
 	Env         []string // names of the environment variables that it sets for such VMs
 	Starting    bool     // its colod has just started, and does not know yet what the host can run
 	Unreached   bool     // clients would not reach the VM there
+	TooOld      string   // why its colod cannot protect a VM together with this one; "" = it can
 }
 
 // Overhead is the memory, in bytes, that a secondary needs besides twice the VM's memory. The VM's
@@ -65,6 +66,9 @@ func SecondaryMemory(guest uint64) uint64 { return 2*guest + Overhead }
 
 // Check returns the reasons why the host cannot run the secondary. No reason means that it can.
 func Check(n Needs, f Facts) []string {
+	if f.TooOld != "" {
+		return []string{f.TooOld}
+	}
 	var no []string
 	refuse := func(format string, a ...any) { no = append(no, fmt.Sprintf(format, a...)) }
 	if f.Maintenance != "" {

@@ -1,11 +1,15 @@
 package registry
 
-import "slices"
+import (
+	"fmt"
+	"slices"
+)
 
 // This file is the one place for the features that hosts announce to each other in [Node.Answers].
 //
 // A host of release e72ed8ef asks for each of requiredFeatures before it uses the feature, so this
-// colod announces them all. This colod does not ask for a single one of them.
+// colod announces them all. Such a host also wants "tries" in the facts message. This colod asks
+// only whether a host has all of them, in [Node.ExplainTooOld].
 //
 // A feature that e72ed8ef lacks is negotiated here and nowhere else: it gets a constant in this
 // file, [Features] announces it, and a method of [Node] in this file asks for it. All of that can
@@ -23,3 +27,18 @@ var requiredFeatures = [...]string{
 
 // Features returns the features that this colod announces with any kind of witness.
 func Features() []string { return slices.Clone(requiredFeatures[:]) }
+
+// ExplainTooOld says why no protection may begin with the host that n describes, and what to do.
+// It returns "" if the host has all required features. n is nil for a host that has not described
+// itself, and such a host is not too old.
+//
+// A host that is too old stays connected, and its heartbeats count, so that no host takes it for
+// lost. Only a new copy of a VM is refused, to that host and from it.
+func (n *Node) ExplainTooOld() string {
+	for _, feature := range requiredFeatures {
+		if n != nil && !slices.Contains(n.Answers, feature) {
+			return fmt.Sprintf("host %s has colod %s, which is too old: upgrade that host to e72ed8ef first", n.Name, n.Colod)
+		}
+	}
+	return ""
+}

@@ -52,9 +52,7 @@ type Node struct {
 	GuestFlags []string `json:"guest_cpu_flags,omitempty"`
 	// Maintenance is why the host takes no VMs at present; "" = it takes VMs.
 	Maintenance string `json:"maintenance,omitempty"`
-	// Answers lists the host's abilities that the first release lacked. These are the kinds of
-	// requests that other hosts may pass on to it, and "differences-2", a format in which its relay
-	// can read the state.
+	// Answers lists the features that the host announces to the other hosts.
 	Answers []string `json:"answers,omitempty"`
 }
 
@@ -103,10 +101,7 @@ type Registry interface {
 	Publish(ctx context.Context, views ...View) error
 	// Forget removes a host's view of a VM.
 	Forget(ctx context.Context, pair, node string) error
-	// PutSpec writes the description of a VM; Spec reads it, with Pair "" if
-	// there is none; ForgetPair removes it, and all hosts' views of the VM.
-	PutSpec(ctx context.Context, s Spec) error
-	Spec(ctx context.Context, pair string) (Spec, error)
+	// ForgetPair removes all hosts' views of the VM, and its description if one is stored.
 	ForgetPair(ctx context.Context, pair string) error
 	// Pairs lists the VMs that have a record or a view, ordered by name.
 	Pairs(ctx context.Context) ([]Pair, error)

@@ -16,12 +16,12 @@ import (
 // the VM's disks, and holds it for as long as its response stays open. The routes with {id} are for
 // the command that reads this snapshot.
 func (s *Server) backupRoutes(register func(pattern string, h func(http.ResponseWriter, *http.Request))) {
-	register("POST /v1/pairs/{name}/backup", s.atPrimary("backup", s.backup))
-	register("POST /v1/pairs/{name}/backup/{id}/read", s.atPrimary("backup", s.backupRead))
-	register("POST /v1/pairs/{name}/backup/{id}/progress", s.atPrimary("backup", s.backupProgress))
-	register("POST /v1/pairs/{name}/backup/{id}/machine", s.atPrimary("backup", s.backupMachine))
-	register("POST /v1/pairs/{name}/restore/check", s.atPrimary("restore", s.checkRestore))
-	register("POST /v1/pairs/{name}/restore", s.inTurn(s.atPrimary("restore", s.restore)))
+	register("POST /v1/pairs/{name}/backup", s.atPrimary(s.backup))
+	register("POST /v1/pairs/{name}/backup/{id}/read", s.atPrimary(s.backupRead))
+	register("POST /v1/pairs/{name}/backup/{id}/progress", s.atPrimary(s.backupProgress))
+	register("POST /v1/pairs/{name}/backup/{id}/machine", s.atPrimary(s.backupMachine))
+	register("POST /v1/pairs/{name}/restore/check", s.atPrimary(s.checkRestore))
+	register("POST /v1/pairs/{name}/restore", s.inTurn(s.atPrimary(s.restore)))
 }
 
 // backup takes a snapshot, describes it in one line of JSON, and keeps the response open. The

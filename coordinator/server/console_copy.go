@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
 	"time"
 
@@ -54,8 +53,8 @@ func (s *Server) copyLogs() {
 // when the primary ends or moves, or its host is lost.
 func (s *Server) copyLog(d *driver.Driver) error {
 	from := d.LastRecord().Speaker
-	if peer := s.node.Peer(from); peer == nil || !slices.Contains(peer.Answers, "console") {
-		return fmt.Errorf("host %q does not offer it", from)
+	if s.node.Peer(from) == nil {
+		return fmt.Errorf("host %q is not connected", from)
 	}
 	ctx, cancel := context.WithCancel(s.ctx)
 	defer cancel()

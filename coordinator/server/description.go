@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"slices"
 	"time"
 
 	"colod/coordinator/config"
@@ -22,10 +21,6 @@ import (
 // description (its entry), and what a copy needs, from a host that has the VM.
 //
 // A spare is a host that the VM does not list, but that may be asked to run its secondary.
-
-// description is announced (see PassedOn) by a host that gives other hosts the descriptions of its
-// VMs.
-const description = "description"
 
 // maxDescription is the most bytes that are read of another host's description.
 const maxDescription = 1 << 20
@@ -60,16 +55,10 @@ func (s *Server) serveDemand(w http.ResponseWriter, r *http.Request, d *driver.D
 	})
 }
 
-// Described fetches a VM's description from the host that asks for a secondary. etcd has a
-// description too, but others than the hosts may write there. So etcd's is used only if that host
-// has an earlier release, which does not serve descriptions.
+// Described fetches a VM's description from the host that asks for a secondary.
 func (s *Server) Described(ctx context.Context, node, pair string) (spec registry.Spec, err error) {
-	peer := s.node.Peer(node)
-	if peer == nil {
+	if s.node.Peer(node) == nil {
 		return spec, fmt.Errorf("host %s is not connected", node)
-	}
-	if !slices.Contains(peer.Answers, description) {
-		return s.node.Registry().Spec(ctx, pair)
 	}
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://colod/v1/pairs/"+pair+"/description", nil)
 	if err != nil {

@@ -90,8 +90,8 @@ func (s *Server) checkDrain(ctx context.Context) error {
 			others[p.Peer.Node] = true
 		}
 	}
-	if node, ok := s.node.(interface{ CheckWitness(context.Context) error }); ok && len(others) > 0 {
-		if err := node.CheckWitness(ctx); err != nil {
+	if len(others) > 0 {
+		if err := s.node.CheckWitness(ctx); err != nil {
 			return fmt.Errorf(text, s.cfg.Node, err)
 		}
 	}

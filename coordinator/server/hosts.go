@@ -57,16 +57,14 @@ func (s *Server) atHost(here http.HandlerFunc) http.HandlerFunc {
 		isForeign := func(d *driver.Driver) bool {
 			return d.Name() == cmp.Or(vm, d.Name()) && !d.HasPart(from)
 		}
-		switch peer := s.node.Peer(host); {
+		switch {
 		// A request from another host is never passed on again, so it must be meant for this host.
 		case isFromHost && (host != s.cfg.Node || slices.ContainsFunc(drivers, isForeign)):
 			refuse(w, http.StatusForbidden, fmt.Sprintf("host %s has a VM that it does not share with host %s: run the command on host %[1]s", host, from))
 		case host == s.cfg.Node:
 			here(w, r)
-		case peer == nil:
+		case s.node.Peer(host) == nil:
 			refuse(w, http.StatusServiceUnavailable, fmt.Sprintf("no host %q answers; see colod host list", host))
-		case !slices.Contains(peer.Answers, hostapi.Offer):
-			refuse(w, http.StatusNotImplemented, fmt.Sprintf("host %s has an older colod (%s): run the command there", host, peer.Colod))
 		default:
 			s.forward(w, r, host, func() bool { return true }, nil, func(err error) string { return fmt.Sprintf("host %s does not answer: %v", host, err) })
 		}
@@ -92,7 +90,7 @@ func (s *Server) serveEvacuation(verb string) http.HandlerFunc {
 // which the systemd unit colod-backup-wanted.path watches. A daemon that runs as root runs the
 // backup itself.
 func (s *Server) startBackup(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
-	if node, ok := s.node.(interface{ HasBackupDirectory() bool }); !ok || !node.HasBackupDirectory() {
+	if !s.node.HasBackupDirectory() {
 		refuse(w, http.StatusConflict, "backups have no directory yet: run colod set backup.to=DIRECTORY")
 		return
 	}

@@ -24,9 +24,6 @@ import (
 // shares, and merges them. A share holds none of a VM's data, so a host also gives it to hosts that
 // have no part in its VMs.
 
-// overview is announced (see PassedOn) by a host that gives other hosts its share.
-const overview = "overview"
-
 const (
 	// overviewAge is how long the answers of the witness and of file systems are cached.
 	overviewAge = 5 * time.Second
@@ -79,12 +76,8 @@ func (s *Server) atNode(here http.HandlerFunc) http.HandlerFunc {
 // askNode sends a GET to another host, or a POST if request is not nil, and decodes the response
 // into answer. Its errors are worded for the web page.
 func (s *Server) askNode(ctx context.Context, node, path string, request, answer any) (code int, err error) {
-	peer := s.node.Peer(node)
-	if peer == nil {
+	if s.node.Peer(node) == nil {
 		return 0, fmt.Errorf("host %s cannot be reached from host %s", node, s.cfg.Node)
-	}
-	if !slices.Contains(peer.Answers, overview) {
-		return 0, fmt.Errorf("host %s has an older colod (%s), which does not share its figures: upgrade colod there", node, peer.Colod)
 	}
 	ctx, cancel := context.WithTimeout(ctx, overviewLimit)
 	defer cancel()

@@ -157,7 +157,7 @@ func (s *Server) serveDetails(w http.ResponseWriter, q *http.Request, d *driver.
 	isStranger := passed && !d.HasPart(from)
 	a := api.GuestDetails{Node: s.cfg.Node, Causes: d.Reports.Stats().Reports.ByCause, Settings: listSettings(d.Config())}
 	err := d.Reports.Read(report.Filter{Last: detailReports}, func(r *report.Report) error {
-		// Reconsider replaces a cause that an earlier release has stored.
+		// A stored report may name a cause that today's rules would not choose.
 		r.Reconsider()
 		if r.Bytes, r.Unpacked, r.Remedy = nil, nil, nil; isStranger {
 			r.Request = ""

@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httputil"
-	"slices"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -17,7 +16,6 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/driver"
 	"colod/coordinator/internal/carry"
-	"colod/internal/site/hostapi"
 )
 
 // Some requests can be answered only by the host of a VM's primary, such as those for its console.
@@ -30,10 +28,6 @@ import (
 // part" in a VM if the VM lists it, or if it has or is getting a copy. Only such a host may ask
 // about that VM.
 
-// PassedOn are the kinds of requests that this colod answers for other hosts. Each host announces
-// its list (registry.Node.Answers), so that the others can tell what an earlier release lacks.
-var PassedOn = []string{"console", "screen", "backup", "disks", "verify", "snapshots", "restore", overview, movesWitness, AnswersSite, description, keepsTurns, hostapi.Offer, relays}
-
 // headerCaller names the original caller to the other host, for its audit log.
 const headerCaller = "Colod-Caller"
 
@@ -44,25 +38,30 @@ type fromNode struct{}
 // primaryRoutes registers the routes that may be passed on, most of them to the primary's host.
 // They are served both to clients and to other hosts.
 func (s *Server) primaryRoutes(register func(pattern string, h func(http.ResponseWriter, *http.Request))) {
-	register("GET /v1/pairs/{name}/console", s.atPrimary("console", s.console))
-	register("GET /v1/pairs/{name}/screen", s.atPrimary("screen", s.screen))
+	register("GET /v1/pairs/{name}/console", s.atPrimaryFor("console", s.console))
+	register("GET /v1/pairs/{name}/screen", s.atPrimaryFor("screen", s.screen))
 	register("POST /v1/pairs/{name}/wait", s.serveWait)
 	register("POST /v1/pairs/{name}/record", s.preferPrimary(s.ofPair(s.record)))
 	register("POST /v1/pairs/{name}/release", s.preferPrimary(s.release))
 	s.hostRoutes(register)
 	s.backupRoutes(register)
 	s.snapshotRoutes(register)
-	register("GET /v1/pairs/{name}/reports/primary", s.atPrimary(AnswersSite, s.reports))
-	register("POST /v1/pairs/{name}/restart", s.inTurn(s.atPrimary(AnswersSite, s.restart)))
-	register("POST /v1/pairs/{name}/disks/resize", s.inTurn(s.atPrimary("disks", s.resizeDisks)))
-	register("POST /v1/pairs/{name}/disks/verify", s.atPrimary("verify", s.verifyDisks))
-	register("POST /v1/pairs/{name}/disks/repair", s.inTurn(s.atPrimary("verify", s.repairDisks)))
+	register("GET /v1/pairs/{name}/reports/primary", s.atPrimary(s.reports))
+	register("POST /v1/pairs/{name}/restart", s.inTurn(s.atPrimary(s.restart)))
+	register("POST /v1/pairs/{name}/disks/resize", s.inTurn(s.atPrimary(s.resizeDisks)))
+	register("POST /v1/pairs/{name}/disks/verify", s.atPrimary(s.verifyDisks))
+	register("POST /v1/pairs/{name}/disks/repair", s.inTurn(s.atPrimary(s.repairDisks)))
 }
 
 // atPrimary returns a handler that calls here if the VM's primary is on this host, and otherwise
-// passes the request on to the primary's host. what is the kind of request in PassedOn that this
-// needs. A request is passed on only once.
-func (s *Server) atPrimary(what string, here func(http.ResponseWriter, *http.Request, *driver.Driver)) http.HandlerFunc {
+// passes the request on to the primary's host. A request is passed on only once.
+func (s *Server) atPrimary(here func(http.ResponseWriter, *http.Request, *driver.Driver)) http.HandlerFunc {
+	return s.atPrimaryFor("", here)
+}
+
+// atPrimaryFor is atPrimary for a route that can open a session with the running VM. session is
+// its name in the audit log, "console" or "screen". It is "" for all other routes.
+func (s *Server) atPrimaryFor(session string, here func(http.ResponseWriter, *http.Request, *driver.Driver)) http.HandlerFunc {
 	return s.ofPair(func(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 		rec := d.LastRecord()
 		from, isFromHost := r.Context().Value(fromNode{}).(string)
@@ -73,25 +72,25 @@ func (s *Server) atPrimary(what string, here func(http.ResponseWriter, *http.Req
 			refuse(w, http.StatusServiceUnavailable, fmt.Sprintf("VM %s has no primary yet", d.Name()))
 		// A console or a screen needs a running VM. A backup's reader upgrades its connection too,
 		// but can read a VM that is off.
-		case rec.Ended && r.Header.Get("Upgrade") != "" && what != "backup":
+		case rec.Ended && r.Header.Get("Upgrade") != "" && session != "":
 			refuse(w, http.StatusGone, fmt.Sprintf("VM %s is shut down; colod start %s starts it", d.Name(), d.Name()))
 		case rec.Speaker == s.cfg.Node:
 			here(w, r, d)
 		case isFromHost:
 			refuse(w, http.StatusServiceUnavailable, fmt.Sprintf("the primary of %s is no longer on host %s, but on host %s", d.Name(), s.cfg.Node, rec.Speaker))
 		default:
-			s.passOn(w, r, d, rec.Speaker, what)
+			s.passOn(w, r, d, rec.Speaker, session)
 		}
 	})
 }
 
 // preferPrimary is atPrimary for a request that this host can also answer, if only with a refusal.
 func (s *Server) preferPrimary(here http.HandlerFunc) http.HandlerFunc {
-	there := s.atPrimary(hostapi.Offer, func(w http.ResponseWriter, r *http.Request, _ *driver.Driver) { here(w, r) })
+	there := s.atPrimary(func(w http.ResponseWriter, r *http.Request, _ *driver.Driver) { here(w, r) })
 	return s.ofPair(func(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
-		// A client's request is passed on only if the primary's host is connected and takes such
-		// requests. Another host's request always gets the checks of atPrimary.
-		if peer := s.node.Peer(d.LastRecord().Speaker); isFromNode(r) || peer != nil && slices.Contains(peer.Answers, hostapi.Offer) {
+		// A client's request is passed on only if the primary's host is connected. Another host's
+		// request always gets the checks of atPrimary.
+		if isFromNode(r) || s.node.Peer(d.LastRecord().Speaker) != nil {
 			there(w, r)
 		} else {
 			here(w, r)
@@ -125,15 +124,10 @@ func (s *Server) whileConnected(ctx context.Context, node string, isRight func()
 const lookEvery = 100 * time.Millisecond
 
 // passOn forwards a request to the primary's host, and ends it if the primary moves. It refuses the
-// request if that host is not connected, or its release lacks this kind of request.
-func (s *Server) passOn(w http.ResponseWriter, r *http.Request, d *driver.Driver, to, what string) {
-	peer := s.node.Peer(to)
-	if peer == nil {
+// request if that host is not connected. For session, see atPrimaryFor.
+func (s *Server) passOn(w http.ResponseWriter, r *http.Request, d *driver.Driver, to, session string) {
+	if s.node.Peer(to) == nil {
 		refuse(w, http.StatusServiceUnavailable, fmt.Sprintf("the primary of %s runs on host %s, which cannot be reached from host %s", d.Name(), to, s.cfg.Node))
-		return
-	}
-	if !slices.Contains(peer.Answers, what) {
-		refuse(w, http.StatusNotImplemented, fmt.Sprintf("the primary of %s runs on host %s, whose colod %s has no %s: upgrade colod there", d.Name(), to, peer.Colod, what))
 		return
 	}
 	end := func() {}
@@ -141,8 +135,8 @@ func (s *Server) passOn(w http.ResponseWriter, r *http.Request, d *driver.Driver
 	s.forward(w, r, to, func() bool { return d.LastRecord().Speaker == to }, func(a *http.Response) error {
 		// A console or a screen is audited on this host too. A backup has one entry in the audit
 		// log, and not one for each reader.
-		if a.StatusCode == http.StatusSwitchingProtocols && what != "backup" {
-			end = s.auditSession(r, d, what)
+		if a.StatusCode == http.StatusSwitchingProtocols && session != "" {
+			end = s.auditSession(r, d, session)
 		}
 		return nil
 	}, func(err error) string {
@@ -262,8 +256,7 @@ func (s *Server) serveCD(w http.ResponseWriter, r *http.Request, d *driver.Drive
 		refuse(w, http.StatusForbidden, fmt.Sprintf("host %s is not a host of VM %s", from, d.Name()))
 		return
 	}
-	node, isGuarded := s.node.(guardedNode)
-	if path := r.URL.Query().Get("path"); r.Pattern == carry.NextCDRoute && isGuarded && node.IsNextCD(d.Name(), path) {
+	if path := r.URL.Query().Get("path"); r.Pattern == carry.NextCDRoute && s.node.IsNextCD(d.Name(), path) {
 		http.ServeFile(w, r, path)
 		return
 	}

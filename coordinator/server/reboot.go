@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"time"
 
 	"colod/coordinator/api"
@@ -33,7 +32,7 @@ func (s *Server) restart(w http.ResponseWriter, r *http.Request, d *driver.Drive
 	}
 	who, name, killed := caller(r), d.Name(), ""
 	start, err := makeAsk(&api.OpRequest{Grace: req.Grace}, pair.OpStart, d.Config(), who)
-	switch err = cmp.Or(err, s.checkRestart(s.ctx, name)); {
+	switch err = cmp.Or(err, s.node.CheckRestart(s.ctx, name)); {
 	case err != nil:
 	case !req.Orderly && d.LastRecord().Ended:
 		err = s.startVM(s.ctx, d, start, &req, who)
@@ -94,7 +93,7 @@ func (s *Server) restartVM(ctx context.Context, d *driver.Driver, x restart.Wish
 	for lastSeenUp := time.Now(); ; time.Sleep(lookEvery / 5) {
 		d = cmp.Or(s.node.Driver(name), d) // new settings may have replaced the driver
 		progress, record := driver.ReadWish(d), d.LastRecord()
-		switch attempt, peer := ops.attempt.Load(), s.node.Peer(record.Speaker); {
+		switch attempt := ops.attempt.Load(); {
 		case s.ctx.Err() != nil || ctx.Err() != nil:
 			return "", errors.New("the wait has ended, but the restart continues; see colod status")
 		// This host is starting the VM, so keep waiting.
@@ -110,9 +109,6 @@ func (s *Server) restartVM(ctx context.Context, d *driver.Driver, x restart.Wish
 				return "", fmt.Errorf("the VM is off, and colod keeps trying to start it: %w", attempt.err)
 			}
 			return attempt.killed, attempt.err
-		// The VM has moved to a host with an earlier release, which does not complete restarts.
-		case peer != nil && !slices.Contains(peer.Answers, keepsTurns):
-			return "", fmt.Errorf("the VM has moved to host %s meanwhile. If it shuts down there, run colod start %s", record.Speaker, name)
 		case progress.Phase == restart.None && !record.Ended: // another host has started the VM
 			return "", nil
 		case progress.Phase == restart.Late:

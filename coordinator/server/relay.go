@@ -20,9 +20,6 @@ import (
 // lists it, or it has or is getting a copy. Otherwise the receiver treats the request like a
 // client's, so it may still pass it on to the primary's host (primary.go).
 
-// relays is announced (see PassedOn) by a host that serves the routes below relayPrefix.
-const relays = "relay"
-
 const (
 	relayPrefix = "/v1/relay"
 	vmPattern   = "/v1/pairs/{name}"
@@ -109,10 +106,6 @@ func (s *Server) findRecordOfOthers(r *http.Request) (arbiter.Record, bool) {
 // relay forwards a request to the same path below relayPrefix on another host.
 func (s *Server) relay(w http.ResponseWriter, r *http.Request, host string) {
 	name := r.PathValue("name")
-	if peer := s.node.Peer(host); peer != nil && !slices.Contains(peer.Answers, relays) {
-		refuse(w, http.StatusNotImplemented, fmt.Sprintf("VM %s is on host %s, which has an older colod (%s): run the command there", name, host, peer.Colod))
-		return
-	}
 	out := r.Clone(r.Context())
 	out.URL.Path, out.URL.RawPath = relayPrefix+r.URL.Path, relayPrefix+r.URL.EscapedPath()
 	s.forward(w, out, host, func() bool { return true }, nil, func(err error) string {

@@ -27,6 +27,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
 	"colod/coordinator/history"
+	"colod/coordinator/internal/events"
 	"colod/coordinator/metrics"
 	"colod/coordinator/registry"
 	"colod/coordinator/supervise"
@@ -63,6 +64,19 @@ type servedNode interface {
 	TestNotify(context.Context) ([]api.NotifyTry, error)
 	Reload(by string) (api.ReloadAnswer, error)
 	Trial() *trial.Node
+	Timeline() *events.Book
+	// CheckWitness returns why the witness would not accept a takeover by this host now.
+	CheckWitness(context.Context) error
+	// CheckRestart refuses to shut down a VM that would not start again with its pending settings.
+	CheckRestart(ctx context.Context, pair string) error
+	// RecoverStart returns the driver with the last working settings that has replaced d, or nil.
+	RecoverStart(ctx context.Context, d *driver.Driver) *driver.Driver
+	// IsNextCD reports whether path is a CD image that the VM gets at its next start.
+	IsNextCD(pair, path string) bool
+	// ListUncarried returns why this host could not run a copy of a VM, by the VM's name.
+	ListUncarried() map[string]string
+	// HasBackupDirectory reports whether backup.to is set.
+	HasBackupDirectory() bool
 }
 
 // Options are the parts of the daemon that a server uses.

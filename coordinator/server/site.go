@@ -18,9 +18,6 @@ import (
 // the routes by which clients read and change it, and both ends of its exchange between hosts.
 // Package roster makes the changes.
 
-// AnswersSite is announced (see PassedOn) by a host that shares the site's description.
-const AnswersSite = settings.Offer
-
 // siteNode is what the server needs from the daemon for the site's description.
 type siteNode interface {
 	Site(context.Context) api.Site

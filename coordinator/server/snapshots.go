@@ -16,11 +16,11 @@ import (
 // snapshotRoutes registers the routes for the snapshots of a VM's disks.
 func (s *Server) snapshotRoutes(register func(pattern string, h func(http.ResponseWriter, *http.Request))) {
 	const path = "/v1/pairs/{name}/snapshots"
-	register("GET "+path, s.atPrimary("snapshots", s.snapshots))
-	register("POST "+path, s.inTurn(s.atPrimary("snapshots", s.takeSnapshot)))
-	register("DELETE "+path+"/{snapshot}", s.inTurn(s.atPrimary("snapshots", s.deleteSnapshot)))
-	register("POST "+path+"/{snapshot}/rollback", s.inTurn(s.atPrimary("snapshots", s.rollback)))
-	register("POST "+path+"/{snapshot}/disks/{disk}", s.atPrimary("snapshots", s.readSnapshot))
+	register("GET "+path, s.atPrimary(s.snapshots))
+	register("POST "+path, s.inTurn(s.atPrimary(s.takeSnapshot)))
+	register("DELETE "+path+"/{snapshot}", s.inTurn(s.atPrimary(s.deleteSnapshot)))
+	register("POST "+path+"/{snapshot}/rollback", s.inTurn(s.atPrimary(s.rollback)))
+	register("POST "+path+"/{snapshot}/disks/{disk}", s.atPrimary(s.readSnapshot))
 }
 
 func (s *Server) snapshots(w http.ResponseWriter, _ *http.Request, d *driver.Driver) {

@@ -10,25 +10,6 @@ import (
 	"colod/coordinator/pair"
 )
 
-// guardedNode is the part of the daemon that checks a VM's pending settings before a restart, and
-// undoes them after a failed start. It is apart from servedNode, because these are not among the
-// exported methods of coordinator.Node.
-type guardedNode interface {
-	CheckRestart(ctx context.Context, pair string) error
-	// IsNextCD reports whether path is a CD image that the VM gets at its next start.
-	IsNextCD(pair, path string) bool
-	// RecoverStart returns the driver with the last working settings that has replaced d, or nil.
-	RecoverStart(ctx context.Context, d *driver.Driver) *driver.Driver
-}
-
-// checkRestart refuses to shut down a VM that would not start again with its pending settings.
-func (s *Server) checkRestart(ctx context.Context, name string) error {
-	if node, is := s.node.(guardedNode); is {
-		return node.CheckRestart(ctx, name)
-	}
-	return nil
-}
-
 // startVM starts a VM with its pending settings. If that start fails, it tries the last settings
 // that worked.
 func (s *Server) startVM(ctx context.Context, d *driver.Driver, a pair.Ask, req *api.OpRequest, who api.AuditWho) error {
@@ -48,8 +29,8 @@ func (s *Server) startVM(ctx context.Context, d *driver.Driver, a pair.Ask, req 
 	if !wasAttempted {
 		return err
 	}
-	if node, is := s.node.(guardedNode); is && err != nil && ctx.Err() == nil {
-		if d = node.RecoverStart(ctx, d); d != nil {
+	if err != nil && ctx.Err() == nil {
+		if d = s.node.RecoverStart(ctx, d); d != nil {
 			return s.carryOut(ctx, d, a, req, who)
 		}
 	}

@@ -5,26 +5,17 @@ import (
 	"strconv"
 	"time"
 
-	"colod/coordinator/internal/events"
 	"colod/internal/site/health/timeline"
 )
 
 // The timeline tells in plain sentences what has happened to the site's VMs and hosts. This file
 // serves it, and adds the facts that only the API learns of. events.go serves the raw events.
 
-// timelineNode is a daemon that keeps a timeline.
-type timelineNode interface{ Timeline() *events.Book }
-
 // serveTimeline answers a client with the entries that its query selects. Another host gets all
 // entries, to merge them with its own.
 func (s *Server) serveTimeline(w http.ResponseWriter, r *http.Request) {
-	node, ok := s.node.(timelineNode)
-	if !ok {
-		reply(w, http.StatusOK, timeline.List{Entries: []timeline.Entry{}})
-		return
-	}
 	if isFromNode(r) {
-		reply(w, http.StatusOK, node.Timeline().All())
+		reply(w, http.StatusOK, s.node.Timeline().All())
 		return
 	}
 	q, err := parseEventQuery(r, time.Now())
@@ -32,7 +23,7 @@ func (s *Server) serveTimeline(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusBadRequest, err.Error())
 		return
 	}
-	list := node.Timeline().Select(q.Pair, q.Since)
+	list := s.node.Timeline().Select(q.Pair, q.Since)
 	if text := r.URL.Query().Get("limit"); text != "" {
 		limit, err := strconv.Atoi(text)
 		if err != nil || limit < 1 {
@@ -50,10 +41,8 @@ func (s *Server) serveTimeline(w http.ResponseWriter, r *http.Request) {
 
 // recordFact adds a fact about this host to the timeline.
 func (s *Server) recordFact(f timeline.Fact) {
-	if node, ok := s.node.(timelineNode); ok {
-		f.Host = s.cfg.Node
-		node.Timeline().Record(time.Now(), f)
-	}
+	f.Host = s.cfg.Node
+	s.node.Timeline().Record(time.Now(), f)
 }
 
 // noteRoute is the route of noteBackup. It is never relayed, because the timeline's entry must name

@@ -27,9 +27,6 @@ import (
 // driver.ReadWish returns its progress: in the phase Ending the VM is being shut down, and in Due
 // this host is to start it.
 
-// keepsTurns is announced (see PassedOn) by a host that keeps turns, and completes restarts.
-const keepsTurns = "turns"
-
 // headerTurn tells the primary's host that the host which passes a request on holds the turn.
 const headerTurn = "Colod-Turn"
 
@@ -138,7 +135,7 @@ func isRestarting(p restart.Progress) bool {
 }
 
 // takeRemoteTurn borrows the turn from the primary's host (see lendTurn). It returns without the
-// turn if that host is lost, or has an earlier release.
+// turn if that host is lost.
 func (s *Server) takeRemoteTurn(ctx context.Context, d *driver.Driver, host string) (release func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	waiting, stopWatch := context.WithCancel(ctx)

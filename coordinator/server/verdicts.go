@@ -31,9 +31,7 @@ func (s *Server) shareStatus(st *api.NodeStatus) api.Overview {
 	if state, _ := statedir.ReadDrain(s.cfg.StateDir); state.Drained {
 		health.MarkDrained(&share.Hosts[0])
 	}
-	if node, ok := s.node.(interface{ ListUncarried() map[string]string }); ok {
-		health.MarkUncarried(&share.Hosts[0], node.ListUncarried())
-	}
+	health.MarkUncarried(&share.Hosts[0], s.node.ListUncarried())
 	return share
 }
 

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"slices"
 	"time"
 
 	"colod/coordinator/api"
@@ -17,9 +16,6 @@ import (
 
 // This file answers colod witness accept, which makes all hosts change to a new witness. Package
 // witness has the procedure, and this file carries its requests between the hosts.
-
-// movesWitness is announced (see PassedOn) by a host that can change its witness while it runs.
-const movesWitness = "witness"
 
 // maxWitnessReport is the most bytes that are read of another host's report.
 const maxWitnessReport = 16 << 20
@@ -118,8 +114,6 @@ func (ws witnessSite) Ask(ctx context.Context, node string, move *witness.Move) 
 		return report, errors.New("it has only just connected; try again")
 	case peer == nil:
 		return report, witness.ErrAbsent
-	case !slices.Contains(peer.Answers, movesWitness):
-		return report, witness.ErrTooOld
 	}
 	text, _ := json.Marshal(move) // never fails
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://colod/v1/witness", bytes.NewReader(text))

@@ -111,7 +111,7 @@ type Options struct {
 	Here func(pair, with string) *api.TrialNode
 
 	// Processors, Ask and Lose are for a full trial. Processors returns how many processors both
-	// hosts have; 0 if the other host cannot take part.
+	// hosts have; 0 if the other host is not connected.
 	Processors func(with string) int
 	Ask        func(ctx context.Context, name string, op pair.Op) error
 	// Lose reports to a VM's driver that the other host is lost.
@@ -244,7 +244,7 @@ func (n *Node) describe(ctx context.Context, req api.TrialRequest) (*guest, erro
 		"console=ttyS0 quiet loglevel=4 nokaslr panic=-1 tsc=reliable no_timer_check mitigations=off audit=0 selinux=0 apparmor=0 nowatchdog ipv6.autoconf=0 net.ifnames=0",
 		"rootfstype=ramfs", "colod.ip4=" + g.IPv4 + prefix, "colod.ip6=" + g.IPv6 + "/64", "colod.seed=" + hex.EncodeToString(seed[:]),
 	}, " ")}
-	if g.Full = req.Full && n.Processors != nil && n.Processors(with) > 0; g.Full {
+	if g.Full = req.Full; g.Full {
 		vm["smp"], vm["append"] = min(max(n.Processors(with), 2), maxSMP), fmt.Sprint(vm["append"], " colod.blocks=1")
 	}
 	pair := map[string]any{"name": g.Pair, "nodes": list, "vm": vm, "network": map[string]any{"bridge": "br0", "tap": tapName, "mac": g.MAC}}

@@ -159,11 +159,6 @@ paths:
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Error"}
-        "501":
-          description: The colod of the primary's node is too old for this.
-          content:
-            application/json:
-              schema: {$ref: "#/components/schemas/Error"}
         "503":
           description: The primary cannot be reached at present, as during a takeover. Ask again.
           content:
@@ -314,7 +309,7 @@ paths:
             application/json:
               schema: {$ref: "#/components/schemas/Error"}
         "503":
-          description: That node cannot be reached, or has an older colod.
+          description: That node cannot be reached.
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Error"}
@@ -345,7 +340,7 @@ paths:
             application/json:
               schema: {$ref: "#/components/schemas/Error"}
         "503":
-          description: That node cannot be reached, or has an older colod.
+          description: That node cannot be reached.
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Error"}
@@ -864,7 +859,6 @@ paths:
         "400": {description: The request is wrong., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
         "401": {description: Nobody known calls (over TLS)., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
         "403": {description: The caller may not do this., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
-        "501": {description: That host has an older colod., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
         "503": {description: That host does not answer., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
   /v1/hosts/{host}/drain:
     parameters:
@@ -880,7 +874,6 @@ paths:
         "401": {description: Nobody known calls (over TLS)., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
         "403": {description: The caller may not do this., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
         "409": {description: It has failed., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
-        "501": {description: That host has an older colod., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
         "503": {description: That host does not answer., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
   /v1/hosts/{host}/resume:
     parameters:
@@ -896,7 +889,6 @@ paths:
         "401": {description: Nobody known calls (over TLS)., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
         "403": {description: The caller may not do this., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
         "409": {description: It has failed., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
-        "501": {description: That host has an older colod., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
         "503": {description: That host does not answer., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
   /v1/hosts/{host}/pairs/{name}/reports:
     parameters:
@@ -914,7 +906,6 @@ paths:
         "403": {description: The caller may not do this., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
         "404": {description: There is no such VM., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
         "409": {description: It has failed., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
-        "501": {description: That host has an older colod., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
         "503": {description: That host does not answer., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
   /v1/hosts/{host}/pairs/{name}/checkpoints:
     parameters:
@@ -932,7 +923,6 @@ paths:
         "403": {description: The caller may not do this., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
         "404": {description: There is no such VM., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
         "409": {description: It has failed., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
-        "501": {description: That host has an older colod., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
         "503": {description: That host does not answer., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
   /v1/hosts/{host}/pairs/{name}/backup:
     parameters:
@@ -950,7 +940,6 @@ paths:
         "403": {description: The caller may not do this., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
         "404": {description: There is no such VM., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
         "409": {description: It has failed., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
-        "501": {description: That host has an older colod., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
         "503": {description: That host does not answer., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
   /v1/drain:
     get:
@@ -3052,7 +3041,7 @@ components:
         spare_env: {type: array, items: {type: string}, description: "names of the variables that a spare host sets for the QEMU of other hosts' VMs"}
         guest_cpu_flags: {type: array, items: {type: string}, description: "GuestFlags are QEMU's flags against speculation attacks that a VM can have there."}
         maintenance: {type: string, description: "Maintenance is why the host takes no VMs at present; \"\" = it takes VMs."}
-        answers: {type: array, items: {type: string}, description: "Answers lists the host's abilities that the first release lacked. These are the kinds of requests that other hosts may pass on to it, and \"differences-2\", a format in which its relay can read the state."}
+        answers: {type: array, items: {type: string}, description: "Answers lists the features that the host announces to the other hosts."}
         linked: {type: boolean, description: "This host may connect with the answering host."}
         up: {type: boolean, description: "This host is the answering host, or is connected with it."}
         link_paths: {type: array, items: {$ref: "#/components/schemas/PeerPath"}, description: "Network paths from the answering host to this host."}
@@ -3565,7 +3554,7 @@ components:
         starts_after: {type: string, description: "Why a VM that is off is to run again, such as \"a reboot\"; colod starts the VM as soon as it can."}
         cards: {type: array, items: {$ref: "#/components/schemas/CardStatus"}, description: "The VM's network cards, if it has several; path and released then cover all cards together."}
         reason: {type: string, description: "why the VM is in this state"}
-        cause: {type: string, description: "The kind of reason, for programs: drained, must-keep-image, start-failed, unusable-image or other. Earlier releases leave it out, and later releases may add values."}
+        cause: {type: string, description: "The kind of reason, for programs: drained, must-keep-image, start-failed, unusable-image or other. Later releases may add values."}
         since: {type: string, format: date-time, description: "When this state began; a checkpoint does not count as a change of state."}
         problem: {type: string, description: "Which of the parts that run the VM does not answer; the other values are then the last known values."}
         ended: {type: string, description: "Why no host is to run the VM: stopped, deleted or released."}
@@ -3992,7 +3981,7 @@ components:
         ipv4: {type: string}
         ipv6: {type: string}
         target: {type: string, description: "the VM's address for clients on this host"}
-        full: {type: boolean, description: "This is a full trial: as requested, unless the other host has an earlier release."}
+        full: {type: boolean, description: "This is a full trial, as requested."}
         nodes: {type: [array, "null"], items: {$ref: "#/components/schemas/TrialNode"}, description: "the two hosts, beginning with the host that was asked"}
     TrialLook:
       type: object

@@ -19,7 +19,7 @@ import (
 // necessary. The VM's host says what the VM needs. The other host makes the check, because only it
 // knows its own files and bridges.
 
-// DemandRoute is where a host answers with the Demand of a VM. An earlier release does not have it.
+// DemandRoute is where a host answers with the Demand of a VM.
 const DemandRoute = "GET /v1/pairs/{name}/demand"
 
 // maxAnswer bounds what is read of a Demand, in bytes.

@@ -26,8 +26,6 @@ import (
 const (
 	// MessageKind is the name of the message in which a host sends a new entry to the others.
 	MessageKind = "timeline-entry"
-	// Offer is announced by a host that keeps a timeline.
-	Offer = "timeline-1"
 
 	maxEntries = 4000
 	maxText    = 3000    // bytes; all entries together fit into one answer between hosts

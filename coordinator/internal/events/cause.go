@@ -156,7 +156,7 @@ func (n *Narrator) findCause(m *pair.Machine, ev pair.Event, a pair.Moved) (time
 			return timeline.CopyEnded, n.partner
 		case pair.COLOBroken:
 			return timeline.Hung, n.partner
-		case pair.HandOver: // of an earlier release, which sends no cause
+		case pair.HandOver: // the partner's notice replaces this cause: see TakeCause
 			if msg.Paused {
 				return timeline.Request, n.partner
 			}

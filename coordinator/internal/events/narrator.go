@@ -393,8 +393,7 @@ func (n *Narrator) followPause(m *pair.Machine, ev pair.Event) {
 	}
 }
 
-// followRecord reports what only the ownership record shows: a deletion, and what a host of an
-// earlier release has done.
+// followRecord reports a deletion, which only the ownership record shows.
 func (n *Narrator) followRecord(m *pair.Machine, ev pair.Event) {
 	old, r := n.record, m.Record()
 	if r.Generation == old.Generation {
@@ -407,24 +406,8 @@ func (n *Narrator) followRecord(m *pair.Machine, ev pair.Event) {
 		// This is the first record that this colod sees, and this host has not written it.
 		n.lostOn = r.Speaker
 	}
-	// The primary is on a host whose release has no timeline, so this host writes its facts.
-	writesForPrimary := old.Exists() && r.Exists() && r.Speaker != n.Self && n.IsSilent(r.Speaker)
-	switch {
-	case m.Deleted() && !n.deleted && (writesForPrimary || swapped && r.Speaker == n.Self):
+	if m.Deleted() && !n.deleted && swapped && r.Speaker == n.Self {
 		n.tell(timeline.Fact{Kind: timeline.Deleted})
-	case !writesForPrimary:
-	case r.Ended && !old.Ended:
-		n.tell(timeline.Fact{Kind: timeline.Stopped})
-	case r.Ended: // the VM was off, and still is
-	case old.Ended:
-		n.tell(timeline.Fact{Kind: timeline.Started, Host: r.Speaker})
-	case old.Speaker != r.Speaker:
-		n.tell(timeline.Fact{Kind: timeline.Moved, Host: r.Speaker, Cause: n.given, CauseHost: n.Self})
-	case old.Standby == n.Self && r.Standby == "":
-		n.tell(timeline.Fact{Kind: timeline.Unprotected})
-	}
-	if writesForPrimary && r.Standby == n.Self && (old.Standby != n.Self || old.Speaker != r.Speaker) {
-		n.tell(timeline.Fact{Kind: timeline.Protected})
 	}
 	n.record, n.deleted = r, m.Deleted()
 }

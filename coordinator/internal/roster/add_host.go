@@ -26,10 +26,8 @@ import (
 // addHost makes a connected host a member, and has it join the VMs. The other spares become members
 // too, because VMs that are made on the new host would otherwise not list them.
 func (r *Roster) addHost(ctx context.Context, name, by string) (*api.SiteAnswer, error) {
-	if peer := r.daemon.Peer(name); name != r.cfg.Node && peer == nil {
+	if name != r.cfg.Node && r.daemon.Peer(name) == nil {
 		return nil, fmt.Errorf("host %s is not connected to host %s: see colod host list", name, r.cfg.Node)
-	} else if peer != nil && !slices.Contains(peer.Answers, settings.OfferHosts) {
-		return nil, fmt.Errorf("host %s has colod %s, and serves as a spare only: upgrade it, and run this command again", name, peer.Colod)
 	}
 	hosts := []string{name}
 	if r.cfg.Spare.Bridge != "" {

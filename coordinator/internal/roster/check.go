@@ -112,8 +112,6 @@ func (r *Roster) CheckRestart(ctx context.Context, name string) error {
 	// Settings that do not fit this host prevent the restart only if some are pending.
 	if _, waiting := own.Description.HasSettings(name); !waiting {
 		err = nil
-	} else if err == nil {
-		err = r.checkVersions(ctx, name, settings.Offer)
 	}
 	if err == nil && next != nil {
 		err = preflight.FindFault(r.checkMachine(ctx, next))

@@ -65,9 +65,6 @@ func (r *Roster) giveEntry(ctx context.Context, q *api.SiteChange, by string) (*
 	}
 	others := p.Peers(r.cfg.Node)
 	tried := r.askHosts(ctx, others, settings.Exchange{Pair: p.Name, New: string(text), NewImages: h.OwnImages(), Proves: q.Check})
-	for i := range tried {
-		r.answerForOlderHost(p, &tried[i])
-	}
 	if err := checkName(r.site.Description()); err != nil || q.Check {
 		return &api.SiteAnswer{Changed: []api.Setting{}, Hosts: tried}, err
 	}
@@ -92,9 +89,6 @@ func (r *Roster) giveEntry(ctx context.Context, q *api.SiteChange, by string) (*
 		return nil, err
 	}
 	applied := r.askHosts(r.ctx, others, settings.Exchange{Pair: p.Name, Apply: true})
-	for i := range applied {
-		r.answerForOlderHost(p, &applied[i])
-	}
 	return &api.SiteAnswer{Revision: r.site.Description().Revision(), Changed: []api.Setting{}, Hosts: applied}, nil
 }
 
@@ -121,20 +115,6 @@ func (r *Roster) serveEntry(ctx context.Context, p *config.Pair, by string) (*ap
 // listOthers returns the entries of this host's VMs, except for the VM with this name.
 func (r *Roster) listOthers(name string) []*config.Pair {
 	return slices.DeleteFunc(append(r.listServed(), r.listIdleConfigs()...), func(o *config.Pair) bool { return o.Name == name })
-}
-
-// answerForOlderHost replaces the answer of a host that runs an earlier release. Such a host gets
-// no entry. It can take the VM only as a spare, which is a host that runs secondaries of VMs
-// without having their entries. The new answer is a refusal (host.Open) if the host is no spare, or
-// if the VM has several network cards or a CD.
-func (r *Roster) answerForOlderHost(p *config.Pair, host *api.SiteHost) {
-	peer := r.daemon.Peer(host.Node)
-	if peer == nil || slices.Contains(peer.Answers, settings.OfferEntries) {
-		return
-	}
-	if *host = (api.SiteHost{Node: host.Node}); !peer.Spare || len(p.Networks) > 0 || len(p.CDROMs) > 0 {
-		host.Open = []api.ConfigChange{{Pair: p.Name, Kind: api.ConfigAdded, Reason: "its colod " + peer.Colod + " cannot get this VM from another host: upgrade it first"}}
-	}
 }
 
 // isAbandoned reports whether this host has given a VM's entry to other hosts, and has then failed

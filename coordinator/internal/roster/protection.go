@@ -1,8 +1,6 @@
 package roster
 
 import (
-	"fmt"
-
 	"colod/coordinator/config"
 	"colod/coordinator/internal/settings"
 	"colod/coordinator/pair"
@@ -26,26 +24,14 @@ func (r *Roster) explainLoss(old, next *config.Pair, shared bool) string {
 	if !hasCopy && (!shared || !peerIsProtected) {
 		return ""
 	}
-	if why := settings.ExplainNewSecondary(old, next); why != "" {
-		return why
-	}
-	// This host could follow the change. But the primary's or the secondary's host may run a
-	// release that takes settings (Offer), and cannot change them in a running driver (OfferLive).
-	for _, host := range []string{st.Speaker, st.Standby} {
-		if peer := r.daemon.Peer(host); shared && peer != nil && r.daemon.Offers(host, settings.Offer) && !r.daemon.Offers(host, settings.OfferLive) {
-			return fmt.Sprintf("host %s has colod %s, which needs one for every changed setting", host, peer.Colod)
-		}
-	}
-	return ""
+	return settings.ExplainNewSecondary(old, next)
 }
 
 // checkLoss is explainLoss for a change of the site's settings. It also refuses the change if any
-// host would replace its driver at a moment when that disturbs the VM: see checkUndisturbed. This
-// host must decide that for all, because a secondary's host of an earlier release cannot know it.
+// host would replace its driver at a moment when that disturbs the VM: see checkUndisturbed.
 func (r *Roster) checkLoss(old, next *config.Pair) (string, error) {
-	loss := r.explainLoss(old, next, true)
-	if loss == "" && settings.ExplainNewSecondary(old, next) == "" {
+	if settings.ExplainNewSecondary(old, next) == "" {
 		return "", nil
 	}
-	return loss, r.checkUndisturbed(old.Name)
+	return r.explainLoss(old, next, true), r.checkUndisturbed(old.Name)
 }

@@ -51,10 +51,7 @@ func (r *Roster) Reload(by string) (api.ReloadAnswer, error) {
 	}
 	// An empty exchange only merges the hosts' descriptions.
 	r.askHosts(r.ctx, r.daemon.ListPeers(), settings.Exchange{})
-	// The file's edits become settings only if every connected host runs a release that knows them.
-	edit := settings.Edit{By: by, File: file, Share: !slices.ContainsFunc(r.daemon.ListPeers(), func(name string) bool {
-		return r.daemon.Peer(name) != nil && !r.daemon.Offers(name, settings.Offer)
-	})}
+	edit := settings.Edit{By: by, File: file, Share: true}
 	touched, warnings, err := r.tryReload(edit)
 	shared := len(touched) > 0
 	if answer.Warnings = warnings; err != nil {
@@ -165,9 +162,7 @@ func (r *Roster) applyLocked(patience time.Duration) (changes []api.ConfigChange
 	for i := range v.Config.Pairs {
 		heldBack = append(heldBack, keepSizes(&v.Config.Pairs[i], r.cfg.StateDir)...)
 	}
-	if host, ok := r.platform.(interface{ AddPrivateFiles(*config.Config) }); ok {
-		host.AddPrivateFiles(v.Config)
-	}
+	r.platform.AddPrivateFiles(v.Config)
 	r.patience = patience
 	changes = slices.Concat(r.reloadPairs(v.Config), r.reloadTaken(h, own.Description, v), r.cleanRemoved(h, own.Description, v), r.reloadNode(v), heldBack)
 	r.forgetRemoved()

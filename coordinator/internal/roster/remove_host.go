@@ -89,7 +89,6 @@ func (r *Roster) removeHost(ctx context.Context, q *api.SiteChange, by string) (
 }
 
 // listHolders returns the result of listHeld for each host that has answered, this host included.
-// The value is nil for a host of an earlier release.
 func (r *Roster) listHolders(ctx context.Context) map[string]map[string]uint64 {
 	holders := map[string]map[string]uint64{r.cfg.Node: r.listHeld()}
 	for _, answer := range r.exchangeWith(ctx, r.daemon.ListPeers(), settings.Exchange{ListsHeld: true}) {
@@ -145,8 +144,7 @@ func judgeDependence(d settings.Description, record arbiter.Record, name, host s
 	// Any host may have been a spare of the VM, which matters if the VM's last host is lost.
 	ofPrimary, hasAnswered := holders[record.Speaker]
 	mayHold := holders[host][name] != 0 || slices.Contains(hosts, host) || record.Standby == host || !hasAnswered
-	// A host of an earlier release lists no VMs (nil), so its answer alone must do.
-	isRunning := hasAnswered && (ofPrimary == nil || ofPrimary[name] != 0)
+	isRunning := ofPrimary[name] != 0
 	switch {
 	case pair.IsDeleted(record): // a deleted VM depends on no host
 	case !record.Exists() && d.IsFirstHost(host, name):

@@ -24,7 +24,7 @@ func TestHostStaysWhileAVMDependsOnIt(t *testing.T) {
 		want    string // "" if the VM does not depend on a
 	}{
 		"it runs elsewhere":         {arbiter.Record{Generation: 5, Speaker: "b", Standby: "c"}, holders{"b": {"g": 4}}, ""},
-		"on an earlier release":     {solo, holders{"b": nil}, ""},
+		"b lists no VMs":            {solo, holders{"b": nil}, "last disks"},
 		"its primary is lost":       {solo, holders{"a": {}}, "last disks"},
 		"b cannot start it":         {solo, holders{"a": {}, "b": {}}, "last disks"},
 		"primary":                   {arbiter.Record{Generation: 5, Speaker: "a", Standby: "b"}, nil, "its primary"},

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rs/zerolog"
 
@@ -20,9 +21,11 @@ import (
 	"colod/coordinator/placement"
 	"colod/coordinator/platform/platformtest"
 	"colod/internal/certs"
+	"colod/internal/site/health/timeline"
 	"colod/internal/site/hostapi"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
+	"colod/internal/vmid"
 )
 
 // These tests pin the refusals before a restart, and "The undo" of docs/dev/site.md.
@@ -38,14 +41,34 @@ func (loneHost) ListDifferingPeers(string) []string       { return nil }
 func (loneHost) Cluster(context.Context) api.Cluster      { return api.Cluster{} }
 func (loneHost) PairStatus(string) (api.PairStatus, bool) { return api.PairStatus{}, false }
 
+// noNetwork has the methods that a driver calls on a host that reaches no other one.
 type noNetwork struct{ driver.Network }
 
+func (noNetwork) ExplainUnknownSettings(context.Context, *config.Pair, bool) string { return "" }
+
 func (noNetwork) Send(_, _, _ string, _ any)                  {}
+func (noNetwork) ExplainStartOrder(*config.Pair) string       { return "" }
+func (noNetwork) Record(time.Time, timeline.Fact)             {}
+func (noNetwork) HasLeft(string) bool                         { return false }
+func (noNetwork) IsInDoubt(string) bool                       { return false }
+func (noNetwork) FindLastHeartbeat(string) time.Time          { return time.Time{} }
 func (noNetwork) IfUp(string, func())                         {}
-func (noNetwork) Offers(_, _ string) bool                     { return false }
 func (noNetwork) MemoryIsShort(string) bool                   { return false }
 func (noNetwork) Own() placement.Facts                        { return placement.Facts{} }
 func (noNetwork) Candidates([]string, bool) []placement.Facts { return nil }
+
+// makeDriverOptions returns the options for a driver of the first VM of a host from openHost.
+func makeDriverOptions(t *testing.T, r *Roster, s *platformtest.Site) driver.Options {
+	id, err := certs.Load(r.cfg.TLS.CA, r.cfg.TLS.Cert, r.cfg.TLS.Key, "a")
+	must.OK(t, err)
+	return driver.Options{
+		Pair: &r.cfg.Pairs[0], Node: r.cfg, Platform: platformtest.NewPlatform(r.cfg, s.Hosts), Arbiter: r.arb, Identity: id,
+		Network: noNetwork{}, Boot: 1, Log: zerolog.Nop(), Publish: func(api.Event, bool) {},
+		VMIdentity: func() *vmid.VMIdentity { return nil },
+		IsNightly:  func() bool { return false },
+		StartVM:    func(context.Context) error { return errors.New("this host has no API server") },
+	}
+}
 
 // openHost returns the roster of host a, with the VM g, its disk and its CD, and without a driver.
 // Its QEMU does not exist, which a trial only warns of.
@@ -69,12 +92,7 @@ func openPrimary(t *testing.T) (*Roster, *driver.Driver) {
 	r, s := openHost(t)
 	_, err := r.arb.Swap(t.Context(), arbiter.Record{}, arbiter.Record{Pair: "g", Generation: 1, Speaker: "a"})
 	must.OK(t, err)
-	id, err := certs.Load(r.cfg.TLS.CA, r.cfg.TLS.Cert, r.cfg.TLS.Key, "a")
-	must.OK(t, err)
-	d, err := driver.New(driver.Options{
-		Pair: &r.cfg.Pairs[0], Node: r.cfg, Platform: platformtest.NewPlatform(r.cfg, s.Hosts), Arbiter: r.arb, Identity: id,
-		Network: noNetwork{}, Boot: 1, Log: zerolog.Nop(), Publish: func(api.Event, bool) {},
-	})
+	d, err := driver.New(makeDriverOptions(t, r, s))
 	must.OK(t, err)
 	t.Cleanup(func() { must.OK(t, d.Close(false)) })
 	r.insert(d)

@@ -67,8 +67,6 @@ type Peers interface {
 	Connected(name string) bool
 	// Peer is a connected host's description of itself, or nil.
 	Peer(name string) *registry.Node
-	// Offers reports whether a host announces a capability, such as settings.Offer.
-	Offers(name, what string) bool
 	Cluster(context.Context) api.Cluster
 	Send(to, pair, kind string, body any)
 	// WithStatuses calls use with each connected host's newest status of a VM. No newer status is

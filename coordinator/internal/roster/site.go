@@ -167,15 +167,10 @@ func (r *Roster) exchangeWith(ctx context.Context, names []string, q settings.Ex
 		wg.Go(func() {
 			var answer settings.Exchanged
 			var err error
-			switch peer := r.daemon.Peer(name); {
-			case !r.daemon.Connected(name):
+			if !r.daemon.Connected(name) {
 				err = errors.New("it is not connected")
-			case peer != nil && !slices.Contains(peer.Answers, settings.Offer):
-				err = fmt.Errorf("its colod %s knows no description of the site", peer.Colod)
-			default:
-				if answer, err = r.daemon.Exchange(ctx, name, q); err == nil {
-					r.site.Learn(answer.Shared)
-				}
+			} else if answer, err = r.daemon.Exchange(ctx, name, q); err == nil {
+				r.site.Learn(answer.Shared)
 			}
 			if answers[i] = answer; err != nil {
 				answers[i] = settings.Exchanged{Host: api.SiteHost{Unreached: err.Error()}}
@@ -312,18 +307,6 @@ func (r *Roster) ChangeSite(ctx context.Context, q *api.SiteChange, by string, a
 	if err := r.commitSite(ctx, settings.Edit{}); err != nil {
 		return nil, err
 	}
-	// offer is the capability that the hosts' releases need for this change.
-	offer := settings.Offer
-	if q.RemoveDisk != nil {
-		offer = settings.OfferDiskRemoval
-	}
-	_, bootsCD := q.Set["vm.boot_cd"]
-	if q.AddCard != nil || q.RemoveCard != nil || q.Once || bootsCD {
-		offer = settings.OfferEntries
-	}
-	if err := r.checkVersions(ctx, q.Pair, offer); err != nil {
-		return nil, err
-	}
 	answer := &api.SiteAnswer{Changed: []api.Setting{}}
 	edit := settings.Edit{By: by, Do: func(h *settings.Host, c *settings.Change) error {
 		if q.Remove {
@@ -401,27 +384,6 @@ func (r *Roster) keepEntry(ctx context.Context, name, by string) (*api.SiteAnswe
 	}})
 	_, own := r.site.Look()
 	return &api.SiteAnswer{Revision: own.Description.Revision(), Changed: []api.Setting{}, Hosts: []api.SiteHost{}}, err
-}
-
-// checkVersions refuses a change that a host of an earlier release would ignore. offer is the
-// capability that the change needs, and name is the VM, or "" for the whole site.
-func (r *Roster) checkVersions(ctx context.Context, name, offer string) error {
-	var concerned []string
-	if d := r.Driver(name); d != nil {
-		concerned = d.Config().Peers(r.cfg.Node)
-	}
-	for _, node := range r.daemon.Cluster(ctx).Nodes {
-		// A host matters if the VM lists it, even while it is off. A host that is up also matters
-		// if it serves the VM, or if the change is for the whole site.
-		isPart := slices.Contains(concerned, node.Name) || node.Up && (name == "" || slices.Contains(node.Pairs, name))
-		if isPart && node.Colod != "" && !slices.Contains(node.Answers, settings.Offer) {
-			return fmt.Errorf("host %s has colod %s, which reads only its own file: upgrade it, or edit colod.yaml on each host", node.Name, node.Colod)
-		}
-		if isPart && node.Colod != "" && !slices.Contains(node.Answers, offer) {
-			return fmt.Errorf("host %s has colod %s, which does not know this change: upgrade it first", node.Name, node.Colod)
-		}
-	}
-	return nil
 }
 
 // draftRemoval writes the removal of a VM into c. The VM must be deleted. A new VM that could not

@@ -144,9 +144,6 @@ func (r *Roster) joinPair(from, name string) (*driver.Driver, error) {
 	if err != nil {
 		return nil, err
 	}
-	if spec.Pair == "" {
-		return nil, fmt.Errorf("the registry has no description of VM %s", name)
-	}
 	// admitTaken knows the taps and files of other VMs only from their drivers. So no other VM may
 	// get or lose its driver until this VM has one.
 	r.changing.Lock()
@@ -301,7 +298,7 @@ func (r *Roster) resumeTaken() {
 		if err == nil {
 			var p *config.Pair
 			if p, err = r.decodeTaken(g); err == nil {
-				// Only warn, because an earlier release has accepted the entry, and the VM may run
+				// Only warn, because this host has accepted the entry once, and the VM may run
 				// here.
 				if why := r.cfg.MakeOwn(p); why != nil {
 					r.log.Warn().Err(why).Str("pair", e.Name()).Msg("this spare host would not take the VM again")

@@ -9,14 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rs/zerolog"
 
-	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
-	"colod/coordinator/platform/platformtest"
 	"colod/coordinator/registry"
-	"colod/internal/certs"
 	"colod/internal/test/must"
 )
 
@@ -68,16 +64,13 @@ func (s slowSpare) NewDriver(p *config.Pair, boot uint64) (*driver.Driver, error
 func TestVMsThatJoinTogetherGetTheirOwnTaps(t *testing.T) {
 	r, s := openHost(t)
 	r.cfg.Spare.Bridge = "br0"
-	id, err := certs.Load(r.cfg.TLS.CA, r.cfg.TLS.Cert, r.cfg.TLS.Key, "a")
-	must.OK(t, err)
-	spare := slowSpare{entries: map[string][]byte{}, options: driver.Options{
-		Node: r.cfg, Platform: platformtest.NewPlatform(r.cfg, s.Hosts), Arbiter: r.arb, Identity: id,
-		Network: noNetwork{}, Log: zerolog.Nop(), Publish: func(api.Event, bool) {}, Outside: true,
-	}}
+	spare := slowSpare{entries: map[string][]byte{}, options: makeDriverOptions(t, r, s)}
+	spare.options.Outside = true
 	for name, mac := range map[string]string{"h": "52:54:00:00:00:08", "i": "52:54:00:00:00:09"} {
 		p := describeOther(t, r, "")
 		p.Name, p.Disks, p.Network.MAC = name, nil, mac
 		p.Nodes = []config.PairNode{{Name: "b", Address: "127.0.0.1:1"}, {Name: "c", Address: "127.0.0.1:2"}}
+		var err error
 		spare.entries[name], err = config.EncodePair(p)
 		must.OK(t, err)
 	}

@@ -63,9 +63,9 @@ func (r *Roster) PrepareStart(ctx context.Context, name, by string) error {
 		if now != nil && settings.LacksAddedDisk(c.Description, now) {
 			return fmt.Errorf("the VM is not started without one of its disks: %w", unfit)
 		}
-		// The VM starts as it was if this host has no entry of it, if the settings do not fit this
-		// host, or if a host of an earlier release would ignore them.
-		if next == nil || unfit != nil || hasPending && r.checkVersions(ctx, name, settings.Offer) != nil {
+		// The VM starts as it was if this host has no entry of it, or if the settings do not fit
+		// this host.
+		if next == nil || unfit != nil {
 			return nil // the status shows that the settings are still pending
 		}
 		if lacking := listLackingCDs(next); hasPending && len(lacking) > 0 && r.cds.IsBusy(lacking[0]) {

@@ -79,7 +79,18 @@ func joinPath(kind, owner, name string) string {
 // get returns an entry, and whether it exists and was not dropped.
 func (d Description) get(kind, owner, name string) (Entry, bool) {
 	e, ok := d[joinPath(kind, owner, name)]
+	e.Value = readValue(kind, name, e.Value)
 	return e, ok && !e.Gone
+}
+
+// readValue returns the value that a stored entry stands for. A setting may have the mode
+// "adaptive", which means lockstep. The entry itself stays as it is, because the hosts compare
+// their descriptions by a digest.
+func readValue(kind, name, value string) string {
+	if (kind == active || kind == pending) && name == "mode" && value == "adaptive" {
+		return "lockstep"
+	}
+	return value
 }
 
 // list returns the values of one kind and owner, by name. The owner is a VM or a host.
@@ -87,12 +98,12 @@ func (d Description) list(kind, owner string) map[string]string {
 	values := map[string]string{}
 	if kind == active || kind == pending {
 		values = d.list(newer+kind, owner)
-		// Leave out the keys of a later release, which this release does not know.
+		// Leave out the keys that this colod does not know.
 		maps.DeleteFunc(values, func(key, _ string) bool { return !policy.IsNewer(key) })
 	}
 	for path, e := range d {
 		if name, ok := strings.CutPrefix(path, joinPath(kind, owner, "")); ok && !e.Gone {
-			values[name] = e.Value
+			values[name] = readValue(kind, name, e.Value)
 		}
 	}
 	return values

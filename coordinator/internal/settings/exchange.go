@@ -3,21 +3,7 @@ package settings
 import "colod/coordinator/api"
 
 // This file has the request and the answer with which two hosts exchange their descriptions.
-// Package roster sends them. The Offer constants are capabilities that a host announces, so that
-// other hosts know what its release understands.
-
-// Offer is announced by a host that shares the description of the site.
-const Offer = "site"
-
-// OfferDiskRemoval is announced by a host that knows the setting of a removed disk.
-const OfferDiskRemoval = "disk-removal"
-
-// OfferEntries is announced by a host that tries the entries of new VMs, fetches pending CDs, and
-// knows added network cards and settings for one start.
-const OfferEntries = "entries"
-
-// OfferHosts is announced by a host that knows the members of the site.
-const OfferHosts = "hosts"
+// Package roster sends them.
 
 // Exchange is the request that a host sends to another host over their own link. It always has the
 // sender's description. The other fields ask the receiver to do something more.
@@ -59,6 +45,6 @@ type Exchanged struct {
 	Shared
 	Host api.SiteHost `json:"host"`
 	// Held has the VMs whose present disks the host has, each with the generation of its ownership
-	// record. It is nil if the host was not asked, or is of an earlier release.
+	// record. It is nil if the host was not asked.
 	Held map[string]uint64 `json:"held"`
 }

@@ -50,7 +50,7 @@ type Host struct {
 	File     *config.Config
 	Contents map[string]string // of the files that File names, by key; absent if unreadable
 	Sources  map[string]Source // by VM
-	Accepted []string          // values that stay allowed because an earlier release took them
+	Accepted []string          // values that stay allowed: see listTakenBefore
 	// HasBridge reports whether this host has a bridge.
 	HasBridge func(name string) bool
 	// ListsOnDisk reports whether the file on the disk may have a VM's entry. It may have been
@@ -189,8 +189,7 @@ func (h *Host) undoConflicts(d Description, p *config.Pair, conflicts []Conflict
 
 // Record writes what the host's file says into the description. If the file agreed with a key's
 // setting, an edit of that key changes the setting. With share, other edits of keys that all hosts
-// have in common become settings too. A reload passes share, unless a connected host runs a release
-// without the description.
+// have in common become settings too. A reload passes share.
 func (h *Host) Record(c *Change, share bool) error {
 	node := h.File.Node
 	if c.IsRemoved(node) {
@@ -220,7 +219,7 @@ func (h *Host) Record(c *Change, share bool) error {
 			c.NoteUndone(p.Name, "")
 		}
 		c.put(filed, node, p.Name, string(text))
-		// Keys that earlier releases would refuse are recorded apart from the entry (newer.go).
+		// Some keys are recorded apart from the entry (newer.go).
 		c.fileNewerKeys(node, used)
 	}
 	// Drop what the description has of VMs that have left the file, unless this host still has to

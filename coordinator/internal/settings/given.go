@@ -87,14 +87,14 @@ func (h *Host) recordServed(c *Change) error {
 }
 
 // tidyEntry writes the VM's present hosts into a host's stored entry, and takes removed devices out
-// of it. An earlier release would not do that when it reads the entry.
+// of it.
 func (c *Change) tidyEntry(node, pair string) error {
 	was := c.readPair(node, pair)
 	if was == nil {
 		return nil
 	}
 	now, _, unfit := cutRemoved(was, c.list(active, pair))
-	// An earlier release refuses an entry with one host.
+	// A stored entry lists at least two hosts, as an entry in a file does.
 	if nodes := c.ListNodes(was); len(nodes) > 1 {
 		now.Nodes = nodes
 	}

@@ -30,7 +30,7 @@ func TestOperatorNamesNoFile(t *testing.T) {
 	}
 }
 
-// TestUpgradeKeepsSettings: what an earlier release has taken stays, and nothing else gets in with
+// TestUpgradeKeepsSettings: what an unguarded state has stays, and nothing else gets in with
 // it.
 func TestUpgradeKeepsSettings(t *testing.T) {
 	h := newSite(t).a
@@ -57,6 +57,6 @@ func TestUpgradeKeepsSettings(t *testing.T) {
 		t.Error("a later setting is taken at the next restart")
 	}
 	if v := upgrade(`["-plugin","/tmp/x"]`); len(v.Config.Pairs[0].VM.Args) > 0 {
-		t.Error("what the earlier release has refused is taken")
+		t.Error("a value that was never accepted is taken")
 	}
 }

@@ -13,9 +13,6 @@ import (
 // This file lets a VM's settings change while its driver runs. A LiveEntry holds the VM's present
 // entry, and the driver's parts find it in their contexts.
 
-// OfferLive is announced by a host that keeps a VM protected while such settings change.
-const OfferLive = "live-settings"
-
 // LiveEntry is the present entry of a VM. It is safe for use by many goroutines, and empty until
 // Store.
 type LiveEntry struct{ now atomic.Pointer[version] }

@@ -7,10 +7,9 @@ import (
 	"colod/internal/site/policy"
 )
 
-// Newer keys (policy.IsNewer) are stored in kinds of their own, for the sake of release 0011e8a6.
-// That release drops all settings of a VM if it does not know one of them, and cannot read a VM's
-// entry with an unknown key. But it keeps and merges entries of unknown kinds. STORED FORMAT: a key
-// stays in these kinds for good.
+// STORED FORMAT: the description has the keys of policy.IsNewer in kinds of their own, both as
+// settings and as parts of a VM's entry. Stored descriptions have them there, and the other hosts
+// look for them there, so a key stays in these kinds for good.
 const (
 	newer      = "newer-"     // newer-set/PAIR/KEY is set/PAIR/KEY, and newer-next/ is next/
 	filedNewer = "newer-file" // newer-file/NODE/PAIR has what file/NODE/PAIR leaves out
@@ -37,7 +36,7 @@ func (d Description) addNewerKeys(node string, p *config.Pair) {
 	if e, is := d.get(filedNewer, node, p.Name); is && json.Unmarshal([]byte(e.Value), &own) == nil {
 		for key, value := range own {
 			if policy.IsNewer(key) {
-				_ = p.SetValue(key, value) // the key of a later release is left out
+				_ = p.SetValue(key, value) // a key or value that this colod does not know is left out
 			}
 		}
 	}

@@ -8,9 +8,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// The previous release reads the kinds set, next and file. Neither a setting nor a file puts a
-// newer key there.
-func TestNewerKeysStayOutOfSight(t *testing.T) {
+// Neither a setting nor a file puts a newer key into the kinds set, next and file.
+func TestNewerKeysStayInTheirKinds(t *testing.T) {
 	s := newSite(t)
 	s.a.text += "    start: {delay: 1m}\n"
 	must.OK(t, s.a.commit(Edit{File: s.a.readFile(), Share: true}))

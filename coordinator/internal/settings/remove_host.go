@@ -25,8 +25,8 @@ func (d Description) Knows(node string) bool {
 	return isMarked || len(d.list(filed, node)) > 0 || d.findAddress(node) != ""
 }
 
-// RemoveHost takes a host out of all VMs. It also writes a Removal of each VM for that host,
-// because an earlier release there knows only these. They delete no image.
+// RemoveHost takes a host out of all VMs. It also writes a Removal of each VM for that host.
+// These delete no image.
 func (c *Change) RemoveHost(node string) {
 	for _, pair := range c.ListPairs() {
 		if _, is := c.get(removed, node, pair); !is {

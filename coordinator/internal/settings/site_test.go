@@ -234,9 +234,10 @@ func (h *testHost) describe(keys string) string {
 func TestStories(t *testing.T) {
 	need.Time(t)
 	const (
-		epoch    = `reload vm:|mode: epoch\n    vm:`
-		mail     = `pairs:|notify: {mail: {to: [x@example.org]}}\npairs:`
-		twoDisks = `8G}]|8G}, {path: /srv/NODE/own.qcow2, size: 1G}]`
+		epoch         = `reload vm:|mode: epoch\n    vm:`
+		percent, slow = "checkpoint.max_slowdown_percent", `reload vm:|checkpoint: {max_slowdown_percent: 20}\n    vm:`
+		mail          = `pairs:|notify: {mail: {to: [x@example.org]}}\npairs:`
+		twoDisks      = `8G}]|8G}, {path: /srv/NODE/own.qcow2, size: 1G}]`
 	)
 	for _, c := range []struct {
 		name, steps, keys string
@@ -252,18 +253,18 @@ func TestStories(t *testing.T) {
 		{"unset waits too", "a set memory=2G; a start; a unset memory", "vm.memory", "2G pending:vm.memory", "", 2},
 		{"a reload reaches both", "a " + epoch, "mode", "epoch", "", 1},
 		{"the files agree again", "a " + epoch + "; b " + epoch, "mode", "epoch", "", 0},
-		{"a second edit follows the first", "a " + epoch + "; a reload epoch|adaptive", "mode", "adaptive", "", 1},
-		{"also by a restart", "a " + epoch + "; a restart epoch|adaptive", "mode", "adaptive", "", 1},
+		{"a second edit follows the first", "a " + slow + "; a reload 20}|30}", percent, "30", "", 1},
+		{"also by a restart", "a " + slow + "; a restart 20}|30}", percent, "30", "", 1},
 		{"a restart stays on its host", `a restart vm:|mode: epoch\n    vm:`, "mode", "epoch", "lockstep", 0},
-		{"a third value is not overwritten", `b restart vm:|mode: adaptive\n    vm:; a ` + epoch, "mode", "epoch", "adaptive", 0},
+		{"a third value is not overwritten", `b restart vm:|checkpoint: {max_slowdown_percent: 30}\n    vm:; a ` + slow, percent, "20", "30", 0},
 		{"a host's own key stays there", "a reload bridge: lo|bridge: br1", "network.bridge", "br1", "lo", 0},
 		{"an edited machine waits", "a reload 1G|2G; b reload 1G|2G", "vm.memory", "1G pending:vm.memory", "", 2},
 		{"and is the files' after the start", "a reload 1G|2G; b reload 1G|2G; a start", "vm.memory", "2G", "", 0},
 		{"a file catches up with a pending value", "a set memory=2G; b reload 1G|2G", "vm.memory", "1G pending:vm.memory", "", 2},
-		{"a conflict", "b set mode=adaptive; a " + epoch, "mode", "adaptive conflict:mode", "adaptive", 1},
+		{"a conflict", "b set checkpoint.max_slowdown_percent=30; a " + slow, percent, "30 conflict:" + percent, "30", 1},
 		{"a conflict by a restart", "b set memory=2G; a restart 1G|3G", "vm.memory", "1G pending:vm.memory conflict:vm.memory", "1G pending:vm.memory", 1},
-		{"the edit is undone", "b set mode=adaptive; a " + epoch + "; a reload epoch|lockstep", "mode", "adaptive", "", 1},
-		{"the file wins", "b set mode=adaptive; a " + epoch + "; a unset mode", "mode", "epoch", "", 1},
+		{"the edit is undone", "b set checkpoint.max_slowdown_percent=30; a " + slow + "; a reload 20}|10}", percent, "30", "", 1},
+		{"the file wins", "b set checkpoint.max_slowdown_percent=30; a " + slow + "; a unset " + percent, percent, "20", "", 1},
 		{"a disk waits", "a add 5G", "disks[1].size", "- pending:disks[1].path pending:disks[1].size", "", 2},
 		{"a disk is beside each host's first", "a add 5G; a start", "disks[1].size disks[1].path", "5G /srv/a", "5G /srv/b", 2},
 		{"a pending disk is taken back", "a add 5G; a unset disks[1]", "disks[1].size", "-", "", 0},
@@ -286,7 +287,7 @@ func TestStories(t *testing.T) {
 		{"a size must not reach another disk", "a set size=9G; b restart g.qcow2|other.qcow2", "disks[0].size", "9G", "9G conflict:disks[0].path", 1},
 		{"an added disk keeps its place", "a reload " + twoDisks + "; b reload " + twoDisks + "; a add 5G; a start; b restart , {path: /srv/NODE/own.qcow2, size: 1G}|",
 			"disks[2].size", "5G", "5G conflict:disks[2].path", 2},
-		{"a removal outlasts a conflict", "b set mode=adaptive; a " + epoch + "; a remove", "name", "-", "", 0},
+		{"a removal outlasts a conflict", "b set checkpoint.max_slowdown_percent=30; a " + slow + "; a remove", "name", "-", "", 0},
 		{"a disk behind a setting", "a set size=9G; b reload " + twoDisks, "disks[0].size disks[1].size", "9G -", "9G 1G", 1},
 		{"lists", "a append tolerances={name: d, port: 80, header: Date}; b append tolerances=[{name: d, header: Date, port: 80}, {name: e, port: 81, header: Date}]",
 			"tolerances", `[{"header":"Date","name":"d","port":80},{"header":"Date","name":"e","port":81}]`, "", 1},
@@ -580,5 +581,28 @@ func TestClocksDoNotOrderOneHistory(t *testing.T) {
 			t.Errorf("in %d revision %d follows %d", year, next, last)
 		}
 		last = next
+	}
+}
+
+// A stored setting with the mode adaptive means lockstep, and keeps its bytes.
+func TestStoredModeAdaptive(t *testing.T) {
+	s := newSite(t)
+	s.a.text += "    mode: epoch\n"
+	must.OK(t, s.a.commit(Edit{File: s.a.readFile()}))
+	must.OK(t, s.b.commit(Edit{Do: func(_ *Host, c *Change) error {
+		c.put(active, "g", "mode", "adaptive")
+		return nil
+	}}))
+	must.OK(t, s.a.commit(Edit{}))
+	for _, h := range []*testHost{s.a, s.b} {
+		if v := h.view(); v.Config.Pairs[0].Mode != "lockstep" || len(v.Problems) > 0 || len(v.Conflicts) > 0 {
+			t.Errorf("host %s has the mode %s: %v, %v", h.name, v.Config.Pairs[0].Mode, v.Problems, v.Conflicts)
+		}
+		if got := h.Description()["set/g/mode"].Value; got != "adaptive" {
+			t.Errorf("host %s stores %q", h.name, got)
+		}
+		if all := h.Description().ListSettings(); len(all) != 1 || all[0].Value != "lockstep" {
+			t.Errorf("host %s lists %+v", h.name, all)
+		}
 	}
 }

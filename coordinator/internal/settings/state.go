@@ -48,8 +48,8 @@ type state struct {
 	Sources map[string]Source `json:"sources"`
 	// Cleaned has, by VM, the revision of the removal for which this host has deleted the images.
 	Cleaned map[string]uint64 `json:"cleaned"`
-	// Guarded is false in a state that an earlier release has written. Accepted has the values that
-	// such a release had accepted, and that package policy would refuse: see listTakenBefore.
+	// Guarded is false in a state whose values package policy has never checked. Accepted has those
+	// values of such a state that package policy would refuse: see listTakenBefore.
 	Guarded  bool     `json:"guarded"`
 	Accepted []string `json:"accepted,omitempty"`
 	Lost     bool     `json:"lost,omitempty"` // see Keeper.IsLost

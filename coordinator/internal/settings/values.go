@@ -36,7 +36,7 @@ func sortKeys[M ~map[string]string](m M) []string {
 }
 
 // readPair returns a host's entry of a VM, as the description has recorded it. It returns nil if
-// there is no entry that this release can read.
+// there is no entry that this colod can read.
 func (d Description) readPair(node, pair string) *config.Pair {
 	e, ok := d.get(filed, node, pair)
 	if !ok {

@@ -197,16 +197,16 @@ func (h *Host) checkSettings(own, now *config.Pair, others []*config.Pair) error
 	return policy.Check(h.addAccepted(), policy.Setting, now, chosen, others).Err()
 }
 
-// addAccepted returns a copy of the file that also accepts what the host had before its upgrade.
+// addAccepted returns a copy of the file that also accepts the values in h.Accepted.
 func (h *Host) addAccepted() *config.Config {
 	file := *h.File
 	file.Accept.Values = slices.Concat(file.Accept.Values, h.Accepted)
 	return &file
 }
 
-// listTakenBefore returns the values that an earlier release has accepted from this description,
-// and that package policy would refuse. They stay accepted, because an upgrade must not take a VM's
-// settings or its entry away.
+// listTakenBefore returns the values of an unguarded state's description that were in use, and
+// that package policy would refuse. They stay accepted, because a VM must not lose its settings or
+// its entry.
 func listTakenBefore(file *config.Config, d Description) (taken []string) {
 	var refused policy.Refusals
 	for _, name := range d.ListPairs() {

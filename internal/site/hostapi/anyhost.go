@@ -5,10 +5,6 @@ import "net/url"
 // This file has what the daemon and the commands share so that each command works on any host,
 // and at any time.
 
-// Offer is announced by a host that answers the routes that begin with [Route], and a
-// [WaitRequest].
-const Offer = "any-host"
-
 // Route returns the prefix of the routes that the named host answers. Any host passes such a
 // request on to the named host.
 func Route(host string) string { return "/v1/hosts/" + url.PathEscape(host) }

@@ -155,9 +155,9 @@ func splitList(value string) (items []string) {
 	return items
 }
 
-// WasTaken reports whether the releases up to 14457e66 accepted the value, so that a site may
-// already have it. They refused only the host's private files and, in QEMU's arguments, files other
-// than images.
+// WasTaken reports whether a host may be using the value from a stored description that this
+// package has never checked. Of such a description, a host has refused only its private files and,
+// in QEMU's arguments, files other than images.
 func (r *Refusal) WasTaken() bool {
 	if r.Final || !slices.Contains([]string{"vm.args", "vm.machine", "vm.cpu", "vm.reach"}, r.Key) {
 		return !r.Final

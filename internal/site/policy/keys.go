@@ -242,7 +242,8 @@ func (c *check) checkAgent(_, value string) *Refusal {
 	return &Refusal{Why: "is no socket that vm.args define (true gives the VM a port for its agent)"}
 }
 
-// IsNewer reports whether release 0011e8a6 does not know a key.
+// IsNewer reports whether the site's description stores a key in the kinds that begin with
+// "newer-". The list is a stored format.
 func IsNewer(key string) bool {
 	return strings.HasPrefix(key, "start.") || key == "keep_slow_secondary" || key == "copy_rate" || key == "vm.boot_cd"
 }

@@ -32,8 +32,8 @@ type growth struct {
 
 // Reserve refuses a secondary whose copy would fill a file system, because that would pause the
 // other VMs there. Otherwise it reserves the space for owner until Release, in place of owner's
-// earlier reservation. data is the result of MeasureData on the primary's host. An earlier release
-// sends no data, and its disks count as full.
+// earlier reservation. data is the result of MeasureData on the primary's host. A disk without
+// a value there counts as full.
 func (r *Room) Reserve(owner any, p *config.Pair, data []int64) error {
 	// Measure before locking, so that storage that hangs does not keep the lock.
 	written := r.measureWritten(measureGrowth(p, data))

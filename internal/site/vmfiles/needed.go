@@ -128,8 +128,8 @@ func readBackingLists(stateDir string) map[string][]string {
 	files, _ := os.ReadDir(dir) // most hosts have none
 	for _, file := range files {
 		var list struct {
-			Image   string
-			Backing []string
+			Image   string   `json:"image"`
+			Backing []string `json:"backing"`
 		}
 		text, _ := os.ReadFile(filepath.Join(dir, file.Name()))
 		if json.Unmarshal(text, &list) != nil {

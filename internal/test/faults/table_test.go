@@ -761,7 +761,7 @@ var pages = []page{
 				"err = gone", "_ = gone"},
 		}},
 		{"coordinator/internal/roster/protection.go", []fault{
-			{"change-drops-paused-copy", "TestOldSecondaryKeepsItsCopyOfAPausedVM", "no setting costs a paused VM its secondary",
+			{"change-drops-paused-copy", "TestPausedVMKeepsItsSecondary", "no setting costs a paused VM its secondary",
 				"r.checkUndisturbed(old.Name)", "nil"},
 		}},
 		{"coordinator/storage/rollback.go", []fault{
