@@ -3,8 +3,8 @@
 //
 // A goroutine that waits in ppoll(2) itself holds one of the runtime's GOMAXPROCS places. The
 // runtime's monitor thread (sysmon, runtime/proc.go) takes such places back, and looks every 20 µs
-// for the next one as long as it finds some: measured, 2,400 wake-ups a second of a process whose
-// data path waits 1,000 times a second, and 5 % of a processor.
+// for the next one as long as it finds some. With Go 1.27 and priority.Calm, a request after a pause
+// of 1 ms costs 10 wake-ups of the monitor in ppoll(2), and 0.14 in a Set (BenchmarkMonitor).
 package pollset
 
 import (

@@ -22,9 +22,10 @@ func goyield()
 
 // Calm keeps the runtime's monitor thread (sysmon) at its slowest: it looks every 10 ms then. Left
 // alone it sleeps while the process is idle, and whenever a system call ends that sleep, looks
-// every 20 µs for a millisecond and more. In a process that does little, but often, that is most of
-// what it costs: measured 700 wake-ups a second of a daemon with one idle pair, 1,000 of a process
-// of heartbeats, 3 % of a processor each.
+// every 20 µs until the process is idle again. With Go 1.27, the monitor of a daemon with one idle
+// VM wakes 740 times per second without Calm, and 98 times with it. That halves the daemon's
+// context switches, and saves a quarter of its processor time. The counts are from the threads'
+// schedstat files in a lab; docs/decisions/0010-wait-in-the-runtime.md has the method.
 //
 // It takes one of the GOMAXPROCS places: a goroutine is in a system call of which the runtime does
 // not know, so that the process is never idle. The garbage collector has to stop the goroutine for
