@@ -77,7 +77,7 @@ func writeAll(binary, dir, day string) error {
 		}
 		name := strings.Join(append([]string{"colod"}, path...), "-")
 		names := []string{name}
-		for _, a := range h.aliases { // such as the name that an earlier release had
+		for _, a := range h.aliases { // such as ls for list
 			names = append(names, name[:strings.LastIndexByte(name, '-')+1]+a)
 		}
 		for _, name := range names {

@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -78,7 +77,7 @@ api.tokens names. Append the line to make the token valid on one host, and remov
 		Example: "  colod access create alice --role operate\n  colod access create grafana --print-only --json",
 		Args:    rangeArgs(1, 1),
 	}
-	create.Flags().StringVar(&role, "role", "read", roleUsage)
+	create.Flags().StringVar(&role, "role", "read", "metrics: may only get /metrics; read: may only look; operate: may also change things")
 	printOnly := create.Flags().Bool("print-only", false, "do not make the token valid")
 	create.RunE = func(cmd *cobra.Command, args []string) error {
 		return c.createToken(cmd.Context(), args[0], role, !*printOnly)
@@ -98,39 +97,6 @@ api.tokens names. Append the line to make the token valid on one host, and remov
 		Use: "access", Short: "Create, list or delete tokens for the web page and the API",
 		Long: "A token lets a person or program use the web page and the API over TLS. colod set api.listen=:7443\nturns that on.",
 	}, create, list, remove)
-}
-
-const roleUsage = "metrics: may only get /metrics; read: may only look; operate: may also change things"
-
-func (c accessCommands) tokenCommand() *cobra.Command {
-	var role string
-	var add, revoke bool
-	cmd := &cobra.Command{
-		Long: `Token prints a new token. With --add it is valid on all hosts, until --revoke. Without --add, the
-command also prints a line for the file that api.tokens names.`,
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) != 1 {
-				return usageError(errors.New("use colod access create NAME, colod access list or colod access delete NAME"))
-			}
-			return nil
-		},
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if revoke {
-				return c.revokeToken(cmd.Context(), args[0])
-			}
-			err := c.createToken(cmd.Context(), args[0], role, add)
-			if err == nil && !add {
-				c.note("this is a new token with the name %q, and no host accepts it yet. colod access list shows the tokens, and colod access create NAME makes a valid one", args[0])
-			}
-			return err
-		},
-	}
-	c.socketFlag(cmd)
-	cmd.Flags().BoolVar(&add, "add", false, "make the token valid on all hosts")
-	cmd.Flags().BoolVar(&revoke, "revoke", false, "revoke a token that --add has made")
-	cmd.MarkFlagsMutuallyExclusive("add", "revoke")
-	cmd.Flags().StringVar(&role, "role", "read", roleUsage)
-	return cmd
 }
 
 // createToken prints a new token. With add, all hosts accept it.

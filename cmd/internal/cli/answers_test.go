@@ -51,9 +51,9 @@ func TestSilentDaemon(t *testing.T) {
 		{"maintenance on g", "colod: maintenance g: no result within 20ms; it continues", exitFailed},
 		{"maintenance on", "colod: maintenance on: no result within 20ms; it continues", exitFailed},
 		{"adopt g --monitor /m", "colod: adopt g: no result within 20ms; it continues", exitFailed},
-		{"vm release g", "colod: release g: no result within 20ms; it continues", exitFailed},
+		{"release g", "colod: release g: no result within 20ms; it continues", exitFailed},
 		{"disk resize g", "colod: enlarge the disks of g: no result within 20ms; it continues", exitFailed},
-		{"stop", "colod: stop: no result within 20ms; it continues", exitFailed},
+		{"host stop", "colod: stop: no result within 20ms; it continues", exitFailed},
 	} {
 		var said bytes.Buffer
 		args := append(strings.Fields(c.line), "--timeout", "20ms", "--socket", sock)
@@ -65,7 +65,7 @@ func TestSilentDaemon(t *testing.T) {
 	defer func(was time.Duration) { daemon.AnswerTimeout = was }(daemon.AnswerTimeout)
 	daemon.AnswerTimeout = 20 * time.Millisecond
 	for _, line := range []string{
-		"status", "nodes", "nodes forget b", "audit", "events", "events g --follow", "report list", "report list g", "report show 1", "report export g", "report summary g", "report suggest g", "report stats g",
+		"status", "host list", "host remove b", "audit", "events", "events g --follow", "report list", "report list g", "report show 1", "report export g", "report summary g", "report suggest g", "report stats g",
 		"console", "console g", "console g --log", "vnc", "vnc g", "backup g " + filepath.Join(t.TempDir(), "g.qcow2"), "record g -o " + filepath.Join(t.TempDir(), "g.rec"), "trial", "trial --remove",
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
@@ -80,10 +80,10 @@ func TestSilentDaemon(t *testing.T) {
 	interrupted, interrupt := context.WithCancel(t.Context())
 	interrupt()
 	var said bytes.Buffer
-	if got := execute(interrupted, "", []string{"switchover", "g", "--socket", sock}, &said, &said); got != exitFailed || !strings.Contains(said.String(), "interrupted; nothing was done") {
+	if got := execute(interrupted, "", []string{"migrate", "g", "--socket", sock}, &said, &said); got != exitFailed || !strings.Contains(said.String(), "interrupted; nothing was done") {
 		t.Errorf("Ctrl-C before the request: exit status %d, %q", got, said.String())
 	}
-	if got := execute(interrupted, "", []string{"switchover", "g", "--force", "--socket", sock}, &said, &said); got != exitFailed || !strings.Contains(said.String(), "interrupted; colod may carry on with it, see colod status") {
+	if got := execute(interrupted, "", []string{"migrate", "g", "--force", "--socket", sock}, &said, &said); got != exitFailed || !strings.Contains(said.String(), "interrupted; colod may carry on with it, see colod status") {
 		t.Errorf("Ctrl-C: exit status %d, %q", got, said.String())
 	}
 }

@@ -125,6 +125,21 @@ Without FILE, the VM is backed up there now, into _requested, which pushes out n
 	return cmd
 }
 
+// preferVMToVerb takes the verbs from colod backup if args name a VM that has the name of a verb:
+// "colod backup list /backup/list.qcow2" makes a backup of a VM called list.
+func preferVMToVerb(ctx context.Context, root *cobra.Command, args []string) {
+	verb, _, err := root.Find(args)
+	if err != nil || !verb.HasParent() || verb.Parent().CommandPath() != "colod backup" {
+		return
+	}
+	probe := &cli{} // parsing sets flags, so it needs commands of its own
+	plain, _, _ := probe.rootCommand().Find([]string{"backup"})
+	if plain.ParseFlags(args) == nil && plain.Flags().NArg() <= 3 && probe.hasVM(ctx, plain.Flags().Arg(1)) {
+		noun := verb.Parent()
+		noun.RemoveCommand(noun.Commands()...)
+	}
+}
+
 // untilHangup is ctx for what must clear up after an interruption: the end of the terminal is one
 // too, except under nohup.
 func untilHangup(ctx context.Context) (context.Context, context.CancelFunc) {

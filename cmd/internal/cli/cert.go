@@ -42,9 +42,8 @@ func (c *cli) certCommand() *cobra.Command {
 	var nodeDays int
 	var addresses []net.IP
 	node := &cobra.Command{
-		Use:     "host NAME",
-		Aliases: []string{"node"},
-		Short:   "Make a host's certificate and key: NAME.pem and NAME.key",
+		Use:   "host NAME",
+		Short: "Make a host's certificate and key: NAME.pem and NAME.key",
 		Long: `Host makes the certificate that NAME shows to other hosts, for hosts that are set up by hand.
 colod uses it once you copy the files to tls.cert and tls.key of its configuration, readable by
 the user colod. To renew the certificates of a site, use colod cert renew.

@@ -14,8 +14,8 @@ import (
 func TestPairsAreCompleted(t *testing.T) {
 	d := newFakeDaemon(t)
 	for _, args := range [][]string{
-		{"status", ""}, {"top", "guest"}, {"events", ""}, {"checkpoint", ""}, {"failover", ""}, {"stop", ""}, {"report", "list", ""},
-		{"vm", "reboot", ""}, {"migrate", ""},
+		{"status", ""}, {"top", "guest"}, {"events", ""}, {"checkpoint", ""}, {"failover", ""}, {"shutdown", ""}, {"report", "list", ""},
+		{"reset", ""}, {"migrate", ""},
 	} {
 		var out, errOut bytes.Buffer
 		// A flag before the argument, as a person who has another socket writes it.

@@ -61,7 +61,5 @@ Without KVM it works, but protects no VM: that is a note, and the exit status is
 	}
 	cmd.Flags().StringVarP(&path, "config", "c", "", "also check this configuration")
 	cmd.Flags().StringVar(&qemu, "qemu", "qemu-system-x86_64", "QEMU binary, without --config")
-	cmd.Flags().Bool("kvm", false, "has no effect, because KVM is always tested")
-	_ = cmd.Flags().MarkHidden("kvm") // scripts of earlier releases give it
 	return cmd
 }

@@ -18,7 +18,7 @@ import (
 	"colod/internal/util/termsafe"
 )
 
-// handoverUnit runs colod handover when its host is shut down.
+// handoverUnit runs colod host handover when its host is shut down.
 const handoverUnit = "colod-handover.service"
 
 func (c hostCommands) handoverCommand() *cobra.Command {

@@ -20,29 +20,31 @@ var neighbours = []struct{ words, command string }{
 	{"add define", "protect"},
 	{"join", addHost},
 	{"boot poweron up", "start VM"},
-	{"destroy poweroff halt off down kill", "shutdown VM"},
+	{"stop destroy poweroff halt off down kill", "shutdown VM"},
 	{"restart", "reboot VM"},
 	{"suspend freeze", "pause VM"},
 	{"cont continue unpause unfreeze", "resume VM"},
 	{"undefine remove rm", "delete VM"},
 	{"edit change update setmem setmaxmem setvcpus autostart change-media", "set VM KEY=VALUE"},
-	{"move relocate", "migrate VM [HOST]"},
+	{"move relocate switchover", "migrate VM [HOST]"},
 	{"terminal serial attach", "console VM"},
 	{"vncdisplay vncproxy screen", "vnc VM"},
 	{"vzdump dump backups", "backup VM FILE"},
 	{"qmrestore", "restore VM FILE --check"},
 	{"snap snapshot-create snapshot-create-as", "snapshot create VM NAME"},
-	{"listsnapshot snapshot-list", "snapshot list VM"},
+	{"listsnapshot snapshot-list snapshots", "snapshot list VM"},
 	{"delsnapshot snapshot-delete", "snapshot delete VM NAME"},
-	{"revert snapshot-revert", "snapshot rollback VM NAME"},
+	{"revert snapshot-revert rollback", "snapshot rollback VM NAME"},
+	{"clone", "snapshot clone VM NAME FILE"},
 	{"resize blockresize grow enlarge", "disk resize VM SIZE"},
 	{"attach-disk", "disk add VM SIZE"},
 	{"detach-disk unlink", "disk remove VM --disk NUMBER"},
 	{"disks domblklist", "disk list VM"},
-	{"hosts node nodeinfo cluster", "host list"},
+	{"hosts node nodes nodeinfo cluster", "host list"},
 	{"drain evacuate cordon", "host drain"},
 	{"undrain uncordon", "host resume"},
-	{"tokens user users", "access list"},
+	{"handover", "host handover"},
+	{"token tokens user users", "access list"},
 }
 
 // destructive commands end a VM or replace its data. A similar spelling is no reason to suggest
@@ -52,13 +54,13 @@ var destructive = []string{"delete", "remove", "reset", "restore", "rollback", "
 // suggestCommands returns the commands that somebody may have meant who typed word below cmd.
 func suggestCommands(cmd *cobra.Command, word string) []string {
 	word = strings.ToLower(word)
-	if cmd == cmd.Root() || cmd.Name() == "vm" {
+	if cmd == cmd.Root() {
 		for _, n := range neighbours {
 			if slices.Contains(strings.Fields(n.words), word) {
 				return []string{"colod " + n.command}
 			}
 		}
-		if cmd = cmd.Root(); slices.ContainsFunc(cmd.Commands(), func(c *cobra.Command) bool { return c.Name() == word && !c.Hidden }) {
+		if slices.ContainsFunc(cmd.Commands(), func(c *cobra.Command) bool { return c.Name() == word && !c.Hidden }) {
 			return []string{"colod " + word}
 		}
 	}

@@ -23,7 +23,7 @@ func TestSwitchesHaveNoValueInHelp(t *testing.T) {
 
 func TestGuessesLeadToCreateAndSetup(t *testing.T) {
 	for guess, want := range map[string]string{
-		"new web1": "colod create", "install web1": "colod create", "vm create web1": "colod create", "vm new web1": "colod create",
+		"new web1": "colod create", "install web1": "colod create",
 		"add web1": "colod protect", "host join c": "colod host add HOST", "join c": "colod host add HOST",
 	} {
 		if said := readAnswer(t, guess); !strings.Contains(said, want) {

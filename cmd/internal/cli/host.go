@@ -33,16 +33,12 @@ the VMs that run here. On a terminal it asks first, unless you add --yes or --js
 	}
 	c.socketFlag(cmd)
 	cmd.Flags().Duration("timeout", 2*time.Minute, "how long to wait for the outcome")
-	addDaemonStopFlags(cmd)
+	cmd.Flags().Bool("with-guests", false, "with the daemon, shut down the VMs that run here")
+	cmd.Flags().BoolP("yes", "y", false, "do not ask before the daemon is stopped")
 	return cmd
 }
 
-func addDaemonStopFlags(cmd *cobra.Command) {
-	cmd.Flags().Bool("with-guests", false, "with the daemon, shut down the VMs that run here")
-	cmd.Flags().BoolP("yes", "y", false, "do not ask before the daemon is stopped")
-}
-
-// stopDaemon needs the flags of addDaemonStopFlags, and --timeout.
+// stopDaemon runs colod host stop.
 func (c hostCommands) stopDaemon(cmd *cobra.Command) error {
 	withGuests, _ := cmd.Flags().GetBool("with-guests")
 	yes, _ := cmd.Flags().GetBool("yes")
@@ -63,8 +59,7 @@ func (c hostCommands) stopDaemon(cmd *cobra.Command) error {
 	return nil
 }
 
-// confirmDaemonStop says what the end of the daemon costs, and asks. Whoever typed the command may
-// only have forgotten the name of a guest.
+// confirmDaemonStop says what the end of the daemon costs, and asks.
 func (c hostCommands) confirmDaemonStop(cmd *cobra.Command, withGuests bool) error {
 	st, err := c.fetchStatus(cmd.Context(), nil)
 	if errors.Is(err, api.ErrUnreachable) {

@@ -39,16 +39,17 @@ again, unless maintenance is on.`,
 			case len(args) == 2 && to != "":
 				return usageError(errors.New("the host is named twice: leave --to out"))
 			case len(args) == 2 && args[1] != "":
-				args, to, role = args[:1], args[1], cmp.Or(role, pair.Speaker.String())
+				args, to, role = args[:1], args[1], cmp.Or(role, "primary")
 			case to == "" && (len(args) != 1 || role != "" || cmd.Flags().Changed("to")):
 				return usageError(errors.New("name the VM and the host, such as colod migrate web1 b"))
 			case to == "":
 				return c.askFor(cmd.Context(), args, pair.OpSwitchover, api.OpRequest{Force: force}, timeout)
 			}
-			if role == pair.Word(pair.Speaker.String()) {
+			switch role {
+			case "", "secondary":
+			case "primary":
 				role = pair.Speaker.String()
-			}
-			if role != "" && role != "speaker" && role != "secondary" {
+			default:
 				return usageError(fmt.Errorf("--role %q is neither primary nor secondary", role))
 			}
 			return c.askFor(cmd.Context(), args, pair.OpMigrate, api.OpRequest{Target: to, Role: role, Force: force}, timeout)
@@ -63,13 +64,5 @@ again, unless maintenance is on.`,
 		cmd.Flags().Lookup(habit).Hidden = true
 	}
 	cmd.Flags().DurationVar(&timeout, "timeout", 10*time.Minute, "how long to wait for the outcome")
-	return cmd
-}
-
-func (c vmCommands) switchoverCommand() *cobra.Command {
-	var req api.OpRequest
-	cmd := c.opCommand("switchover", pair.OpSwitchover, &req, "Move a VM to the host of its secondary",
-		"Switchover moves the VM to the host of its secondary. Connections continue.", "")
-	cmd.Flags().BoolVar(&req.Force, "force", false, "move it also to a host that clients cannot reach, or whose disks are damaged")
 	return cmd
 }

@@ -40,6 +40,12 @@ func (c *cli) fetchStatus(ctx context.Context, args []string) (*api.NodeStatus, 
 	return c.daemon().FetchStatus(ctx)
 }
 
+// hasVM reports whether the site has a VM of this name. It is false if the daemon does not answer.
+func (c *cli) hasVM(ctx context.Context, name string) bool {
+	_, err := c.daemon().FindPairStatus(ctx, name)
+	return err == nil
+}
+
 // fetchOverview returns a VM with its hardware, as the host of its primary sees it.
 func (c *cli) fetchOverview(ctx context.Context, name string) (*api.OverviewGuest, error) {
 	all, err := c.daemon().FetchOverview(ctx)
@@ -217,27 +223,6 @@ If the VM has not shut down within its grace period, colod powers it off, and sa
 			return err
 		}
 		return c.showOutcome(pair.OpStop, st)
-	}
-	return cmd
-}
-
-// stopCommand is colod shutdown with a name, and colod host stop without.
-func (c vmCommands) stopCommand() *cobra.Command {
-	cmd := c.shutdownCommand()
-	shutdown := cmd.RunE
-	addDaemonStopFlags(cmd)
-	cmd.Long += "\n\nWithout a VM, it stops the daemon of this host. Its VMs keep running, but unprotected."
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		f := cmd.Flags()
-		switch withGuests, _ := f.GetBool("with-guests"); {
-		case len(args) == 1 && withGuests:
-			return usageError(errors.New("--with-guests is for the daemon; leave the VM's name out"))
-		case len(args) == 1:
-			return shutdown(cmd, args)
-		case f.Changed("now") || f.Changed("grace"):
-			return usageError(errors.New("--now and --grace are for a VM; add its name"))
-		}
-		return hostCommands(c).stopDaemon(cmd)
 	}
 	return cmd
 }

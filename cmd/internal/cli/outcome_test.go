@@ -18,18 +18,18 @@ func TestOutcomeNamesTheHost(t *testing.T) {
 		st   api.PairStatus
 		want string
 	}{
-		{"switchover", api.PairStatus{State: "fenced", Speaker: "b"}, "web1 now runs on host b, not protected yet"},
-		{"switchover", api.PairStatus{State: "solo", Speaker: "b"}, "web1 now runs on host b, not protected yet"},
+		{"migrate", api.PairStatus{State: "fenced", Speaker: "b"}, "web1 now runs on host b, not protected yet"},
+		{"migrate", api.PairStatus{State: "solo", Speaker: "b"}, "web1 now runs on host b, not protected yet"},
 		{"failover", api.PairStatus{State: "standby", Speaker: "b"}, "web1 now runs on host b, not protected yet"},
 		{"migrate --to c", api.PairStatus{State: "protected", Speaker: "a", Standby: "c"}, "web1 now runs on host a, protected by host c"},
 		{"start", api.PairStatus{State: "syncing", Speaker: "a", Standby: "b"}, "web1 now runs on host a, not protected yet"},
 		{"checkpoint", api.PairStatus{State: "checkpointing", Speaker: "a", Standby: "b"}, "web1 runs on host a, protected by host b"},
 		{"checkpoint", api.PairStatus{State: "standby", Speaker: "a", Standby: "b"}, "web1 runs on host a, protected by host b"},
-		{"vm reboot", api.PairStatus{State: "solo", Speaker: "a"}, "web1 runs on host a, not protected"},
-		{"vm pause", api.PairStatus{State: "protected", Speaker: "a", Standby: "b"}, "web1 is paused on host a, protected by host b"},
-		{"switchover", api.PairStatus{State: "fenced", Speaker: "b", Paused: true}, "web1 now runs on host b, not protected yet"},
-		{"stop", api.PairStatus{State: "stopped", Reason: "it did not shut down in time"}, "web1 is stopped: it did not shut down in time"},
-		{"vm release", api.PairStatus{State: "stopped", Reason: "released on a"}, "web1: released on a"},
+		{"reset", api.PairStatus{State: "solo", Speaker: "a"}, "web1 runs on host a, not protected"},
+		{"pause", api.PairStatus{State: "protected", Speaker: "a", Standby: "b"}, "web1 is paused on host a, protected by host b"},
+		{"migrate", api.PairStatus{State: "fenced", Speaker: "b", Paused: true}, "web1 now runs on host b, not protected yet"},
+		{"shutdown", api.PairStatus{State: "stopped", Reason: "it did not shut down in time"}, "web1 is stopped: it did not shut down in time"},
+		{"release", api.PairStatus{State: "stopped", Reason: "released on a"}, "web1: released on a"},
 		{"failover", api.PairStatus{State: "idle", Speaker: "a", Reason: "waiting"}, "web1 is idle: waiting"},
 		{"checkpoint", api.PairStatus{State: "protected", Speaker: "a", Problem: "the loop hangs"}, "web1: the loop hangs"},
 	} {
@@ -62,7 +62,7 @@ func TestDeleteNamesTheImages(t *testing.T) {
 	} {
 		file := filepath.Join(t.TempDir(), "colod.yaml")
 		must.OK(t, os.WriteFile(file, []byte(text), 0o600))
-		code, out, errs := runLine(t, socket, "vm delete guest1 --yes --config "+file)
+		code, out, errs := runLine(t, socket, "delete guest1 --keep-entry --yes --config "+file)
 		if code != exitOK || !strings.HasPrefix(out, want) || strings.Contains(out, "operator") || !strings.Contains(errs, "colod delete guest1 removes") {
 			t.Errorf("exit status %d, %q, %q; want %q", code, out, errs, want)
 		}
@@ -74,8 +74,8 @@ func TestOutcomesOfRealNodes(t *testing.T) {
 	s := newConsoleSite(t)
 	for _, c := range []struct{ node, line, want string }{
 		{"a", "checkpoint g", "g runs on host a, protected by host b\n"},
-		{"a", "switchover g", "g now runs on host b, "},
-		{"b", "vm delete g --yes --config " + filepath.Join(t.TempDir(), "none"), "g is deleted. If it has disk images, they stay on hosts a and b"},
+		{"a", "migrate g", "g now runs on host b, "},
+		{"b", "delete g --keep-entry --yes --config " + filepath.Join(t.TempDir(), "none"), "g is deleted. If it has disk images, they stay on hosts a and b"},
 	} {
 		if code, out, errs := runLine(t, s.socket[c.node], c.line); code != exitOK || !strings.HasPrefix(out, c.want) {
 			t.Fatalf("%s: exit status %d, %q, %q; want %q", c.line, code, out, errs, c.want)

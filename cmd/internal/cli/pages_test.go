@@ -99,7 +99,7 @@ func TestCommandsOfPages(t *testing.T) {
 	if found < 150 {
 		t.Errorf("only %d commands were found", found)
 	}
-	for line, want := range map[string]string{" vm pause g --nosuch": "no flag --nosuch", " frobnicate g": "no command frobnicate", " vm stop PAIR": "", " status --json": ""} {
+	for line, want := range map[string]string{" pause g --nosuch": "no flag --nosuch", " frobnicate g": "no command frobnicate", " snapshot list VM": "", " status --json": ""} {
 		if got := wrongCall(root, line); (got == "") != (want == "") || !strings.Contains(got, want) {
 			t.Errorf("colod%s: %q", line, got)
 		}

@@ -74,7 +74,6 @@ colod does this automatically, unless auto_protect is off.`,
 	f.BoolVar(&o.Check, "check", false, "for a new VM: only check, and say what would happen")
 	f.BoolVarP(&o.yes, "yes", "y", false, "for a new VM: do not ask")
 	f.StringVar(&o.With, "with", "", "host that gets the copy of a VM, if there are several")
-	keepSSHFlag(cmd)
 	cpuFlag(cmd, &o.Options.Options)
 	f.StringVar(&o.Name, "name", "", "name of the VM in colod (default: its present name)")
 	f.StringVar(&o.Bridge, "bridge", "", "bridge for a VM that names none; one for each of several network cards: br0,br1")
@@ -88,12 +87,6 @@ colod does this automatically, unless auto_protect is off.`,
 	f.DurationVar(&o.ShutdownTimeout, "shutdown-timeout", 3*time.Minute, "how long a VM may take to shut down")
 	f.StringVar(&o.Config, "config", defaultConfig, "this host's configuration file")
 	return cmd
-}
-
-// keepSSHFlag accepts the flag of earlier releases.
-func keepSSHFlag(cmd *cobra.Command) {
-	cmd.Flags().String("ssh", "", "no effect: the other host gets the VM from colod")
-	cmd.Flags().Lookup("ssh").Hidden = true
 }
 
 // protectVM shows the plan for a VM, asks for confirmation, and makes a protected pair of it.

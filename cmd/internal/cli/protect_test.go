@@ -312,7 +312,7 @@ func TestProtectVM(t *testing.T) {
 		s.write("autostart", "enable\n")
 		a, b = s.read("a.yaml"), s.read("b.yaml")
 	}
-	code, said := s.protect(t.Context(), filepath.Join(s.dir, "web1.img"), "--name", "image", "--ssh", "of-an-older-script", "--cpu", "Nehalem", "--yes")
+	code, said := s.protect(t.Context(), filepath.Join(s.dir, "web1.img"), "--name", "image", "--cpu", "Nehalem", "--yes")
 	if code != exitOK || !strings.Contains(said, "image runs on host a, protected by host b") || !strings.Contains(s.read("b.yaml"), "cpu: Nehalem") {
 		t.Errorf("a disk image: exit status %d, %s\n%s", code, said, s.read("b.yaml"))
 	}

@@ -33,11 +33,6 @@ func offered(c *cobra.Command, above string) []string {
 			if f.Shorthand != "" { // a release may have had only the long name
 				lines = append(lines, fmt.Sprintf("%s - --%s %s %q", call, f.Name, f.Value.Type(), value))
 			}
-			// These two flags took one value in 2edf0223. As lists, they still take it.
-			isWidened := call == "colod create" && (f.Name == "address" || f.Name == "gateway")
-			if isWidened && f.Value.Type() == "stringSlice" && value == "[]" {
-				lines = append(lines, fmt.Sprintf(`%s - --%s string ""`, call, f.Name))
-			}
 		}
 		c.LocalFlags().VisitAll(flag)
 		c.InheritedFlags().VisitAll(flag)

@@ -214,18 +214,20 @@ func (c *cli) reportShow() *cobra.Command {
 		Example: `  colod report show 1`,
 		Args:    rangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if host, number, ok := strings.Cut(args[len(args)-1], "/"); ok {
-				f.host, args = host, append([]string{number}, args[:len(args)-1]...)
-			} else if len(args) == 2 && c.isVMFirst(cmd.Context(), args) {
-				args = []string{args[1], args[0]}
+			vm, number := args[:len(args)-1], args[len(args)-1]
+			if host, rest, ok := strings.Cut(number, "/"); ok {
+				f.host, number = host, rest
 			}
-			n, err := strconv.ParseUint(args[0], 10, 64)
+			n, err := strconv.ParseUint(number, 10, 64)
 			if err != nil || n == 0 {
-				return usageError(fmt.Errorf("%q is not the number of a report; colod report list shows them", args[0]))
+				return usageError(fmt.Errorf("%q is not the number of a report: write the VM first, and then a number that colod report list shows", number))
+			}
+			if f.host == "" && f.dir == "" && c.mayBeSwapped(cmd.Context(), args) {
+				return usageError(fmt.Errorf("%s is also the name of a VM: write the VM first, and then the report as HOST/NUMBER", number))
 			}
 			f.revealOnTerminal(c, cmd)
 			var found *report.Report
-			err = f.read(cmd.Context(), c, args[1:], report.Filter{Number: n}, func(r *report.Report) error {
+			err = f.read(cmd.Context(), c, vm, report.Filter{Number: n}, func(r *report.Report) error {
 				found = r
 				return nil
 			})
@@ -247,16 +249,11 @@ func (c *cli) reportShow() *cobra.Command {
 	return cmd
 }
 
-// isVMFirst tells VM NUMBER from the older NUMBER VM. The name of a VM may be a number too.
-func (c *cli) isVMFirst(ctx context.Context, args []string) bool {
-	if _, err := strconv.ParseUint(args[1], 10, 64); err != nil {
-		return false
-	}
-	if _, err := strconv.ParseUint(args[0], 10, 64); err != nil {
-		return true
-	}
-	_, err := c.fetchStatus(ctx, args[1:])
-	return err != nil
+// mayBeSwapped reports whether the arguments VM NUMBER also name a report in the other order,
+// because the name of a VM may be a number too.
+func (c *cli) mayBeSwapped(ctx context.Context, args []string) bool {
+	_, err := strconv.ParseUint(args[0], 10, 64)
+	return len(args) == 2 && err == nil && args[0] != args[1] && c.hasVM(ctx, args[1])
 }
 
 func (c *cli) reportExport() *cobra.Command {

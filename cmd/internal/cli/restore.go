@@ -74,7 +74,6 @@ With --bridge it gets new MAC addresses.
 	f.BoolVarP(&r.yes, "yes", "y", false, "do not ask")
 	f.BoolVar(&r.o.Force, "force", false, "restore a backup that is damaged, or that is of another VM")
 	f.StringVar(&r.o.With, "with", "", "for a new VM: host that gets the copy, if there are several")
-	keepSSHFlag(cmd)
 	f.StringVar(&r.o.Bridge, "bridge", "", "for a new VM: its bridge; one for each network card: br0,br1 (default: as in the backup)")
 	f.StringVar(&r.o.To, "to", vmimport.ImagesDir, "for a new VM: directory for its disks, on both hosts")
 	f.StringVar(&r.o.Config, "config", defaultConfig, "for a new VM: this host's configuration file")

@@ -70,7 +70,7 @@ func execute(ctx context.Context, version string, args []string, out, errOut io.
 	}
 	c.json = slices.Contains(own, "--json") // known also when the command line cannot be read
 	root.SetOut(out)
-	keepReleasedSnapshot(ctx, root, args)
+	preferVMToVerb(ctx, root, args)
 	root.SetErr(errOut)
 	err := root.ExecuteContext(ctx)
 	code := c.report(explainNoSetup(err, c.socket, defaultConfig))

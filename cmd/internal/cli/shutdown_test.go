@@ -33,7 +33,7 @@ func TestCommandsReportAKill(t *testing.T) {
 	release := make(chan struct{})
 	close(release)
 	socket := serveShutdown(t, release)
-	for _, line := range []string{"stop web1", "vm shutdown", "vm delete web1 --yes", "set web1 memory=1G --restart"} {
+	for _, line := range []string{"shutdown web1", "delete web1 --keep-entry --yes", "set web1 memory=1G --restart"} {
 		if code, _, said := runLine(t, socket, line); code != exitOK || !strings.Contains(said, "web1 was killed, because it did not shut down in time") {
 			t.Errorf("%s: exit status %d, %q", line, code, said)
 		}
@@ -46,6 +46,6 @@ func TestCommandsReportAKill(t *testing.T) {
 func TestStopShowsItsWait(t *testing.T) {
 	release := make(chan struct{})
 	defer close(release)
-	o := startOnTerminal(t, 120, 24, nil, "stop", "web1", "--socket", serveShutdown(t, release))
+	o := startOnTerminal(t, 120, 24, nil, "shutdown", "web1", "--socket", serveShutdown(t, release))
 	o.await("it is powered off unless it shuts down within 3m0s")
 }

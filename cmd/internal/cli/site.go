@@ -89,7 +89,6 @@ func printSite(w io.Writer, s *api.Site) {
 
 func (c *cli) configSaveCommand() *cobra.Command {
 	var file string
-	var downgrade bool
 	cmd := &cobra.Command{
 		Use:   "save",
 		Short: "Write the site's settings into this host's configuration file",
@@ -97,19 +96,12 @@ func (c *cli) configSaveCommand() *cobra.Command {
 VMs out. You need it only before you reorder disks or network cards in the file. Pending settings,
 the start order, copy_rate and keep_slow_secondary are left out.
 
-With --downgrade it only takes out the keys that the previous release refuses. The package does that
-when you go back.
-
 An entry that changes loses its comments. All other text stays, and the old file is kept beside the
 new one, with ~ added to its name.`,
 		Example: "  colod config save",
 		Args:    noArgs,
 		RunE: func(*cobra.Command, []string) error {
-			save, done := configfile.SaveSettings, "has the settings of "
-			if downgrade {
-				save, done = configfile.DropNewerKeys, "no longer has the newer keys of "
-			}
-			change, saved, err := save(file)
+			change, saved, err := configfile.SaveSettings(file)
 			if err != nil {
 				return err
 			}
@@ -117,10 +109,9 @@ new one, with ~ added to its name.`,
 				c.printJSON(map[string]any{"file": change.File, "changed": change.Changed, "backup": change.Backup, "saved": append([]string{}, saved...)})
 				return nil
 			}
-			return c.changedConfig(change, done+strings.Join(saved, ", "))
+			return c.changedConfig(change, "has the settings of "+strings.Join(saved, ", "))
 		},
 	}
-	cmd.Flags().BoolVar(&downgrade, "downgrade", false, "take out the keys that the previous release refuses, and save nothing")
 	cmd.Flags().StringVar(&file, "config", defaultConfig, "configuration file")
 	return cmd
 }

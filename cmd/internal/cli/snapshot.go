@@ -8,7 +8,6 @@ import (
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"colod/coordinator/api"
 	"colod/internal/site/daemon"
@@ -16,47 +15,27 @@ import (
 	"colod/internal/util/usertext"
 )
 
-// snapshotCommand is the noun, and also the older colod snapshot VM [NAME] [--delete].
 func (c snapshotCommands) snapshotCommand() *cobra.Command {
-	cmd := c.snapshotCreateCommand()
-	create := cmd.RunE
-	remove := cmd.Flags().Bool("delete", false, "delete the snapshot from all hosts")
-	cmd.Flags().VisitAll(func(f *pflag.Flag) { f.Hidden = true })
-	cmd.Use, cmd.Short, cmd.Example = "snapshot", "Create, list, roll back or delete the snapshots of a VM", ""
-	cmd.Long = "A snapshot holds a VM's disks, and optionally its memory, as they were at one moment. It is stored on\nboth hosts, beside the disks, so it is not a backup."
-	cmd.Args = func(cmd *cobra.Command, args []string) error {
-		if len(args) == 0 || len(args) > 2 {
-			return usageError(errors.New("use colod snapshot create, list, rollback, delete or clone, and then the VM; see colod snapshot --help"))
-		}
-		return nil
-	}
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if *remove {
-			return c.deleteSnapshot(cmd.Context(), args)
-		}
-		return create(cmd, args)
-	}
-	addVerbs(cmd, c.snapshotCreateCommand(), c.snapshotListCommand(), c.rollbackCommand(), c.snapshotDeleteCommand(), c.cloneCommand())
-	return cmd
+	return group(&cobra.Command{
+		Use:   "snapshot",
+		Short: "Create, list, roll back or delete the snapshots of a VM",
+		Long:  "A snapshot holds a VM's disks, and optionally its memory, as they were at one moment. It is stored on\nboth hosts, beside the disks, so it is not a backup.",
+	}, c.snapshotCreateCommand(), c.snapshotListCommand(), c.rollbackCommand(), c.snapshotDeleteCommand(), c.cloneCommand())
 }
 
-// keepReleasedSnapshot takes the verbs from colod snapshot or backup if args are its older form for
-// a VM that has the name of a verb: "colod snapshot list monday" makes a snapshot of a VM called
-// list.
-func keepReleasedSnapshot(ctx context.Context, root *cobra.Command, args []string) {
-	verb, _, err := root.Find(args)
-	if err != nil || !verb.HasParent() || verb.Parent().CommandPath() != "colod snapshot" && verb.Parent().CommandPath() != "colod backup" {
-		return
+// refuseVerbAsVM refuses a line such as "colod snapshot list monday" if a VM has the name of the
+// verb. The line may then ask for a snapshot of that VM, and a script would not notice that it got
+// none.
+func (c snapshotCommands) refuseVerbAsVM(cmd *cobra.Command, args []string) error {
+	verb := cmd.CalledAs()
+	if len(args) > 1 || !c.hasVM(cmd.Context(), verb) {
+		return nil
 	}
-	probe := &cli{} // parsing sets flags, so it needs commands of its own
-	older, _, _ := probe.rootCommand().Find([]string{verb.Parent().Name()})
-	if older.ParseFlags(args) != nil || older.Flags().NArg() > 3 {
-		return
+	other := cmd.Name()
+	if other == verb {
+		other = cmd.Aliases[0]
 	}
-	if _, err := probe.daemon().FindPairStatus(ctx, older.Flags().Arg(1)); err == nil {
-		noun := verb.Parent()
-		noun.RemoveCommand(noun.Commands()...)
-	}
+	return usageError(fmt.Errorf("%s is also the name of a VM. For a snapshot of that VM, use colod snapshot create %[1]s NAME. Otherwise write %s in place of %[1]s", verb, other))
 }
 
 func (c snapshotCommands) snapshotCreateCommand() *cobra.Command {
@@ -76,6 +55,7 @@ A snapshot is kept until you delete it, and takes as much space as the data on t
 Ctrl-C ends the command, and leaves nothing behind.`,
 		Example: "  colod snapshot create web1 before-update\n  colod snapshot create web1 before-update --memory\n  colod snapshot create web1",
 		Args:    rangeArgs(1, 2),
+		PreRunE: c.refuseVerbAsVM,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 2 {
 				req.Name = args[1]
@@ -148,9 +128,6 @@ func (c snapshotCommands) takeSnapshot(ctx context.Context, pair string, req api
 }
 
 func (c snapshotCommands) deleteSnapshot(ctx context.Context, args []string) error {
-	if len(args) != 2 {
-		return usageError(errors.New("name the snapshot that is to be deleted; colod snapshot list shows them"))
-	}
 	if err := c.client().DeleteSnapshot(ctx, args[0], args[1]); err != nil {
 		return daemon.MarkUnreachable(fmt.Errorf("delete snapshot %s of %s: %w", args[1], args[0], err))
 	}
@@ -169,6 +146,7 @@ func (c snapshotCommands) snapshotListCommand() *cobra.Command {
 		Long:    "List shows the snapshots of a VM, the oldest first, with their size and the hosts that have them.",
 		Example: "  colod snapshot list web1\n  colod snapshot list web1 --json",
 		Args:    rangeArgs(0, 1),
+		PreRunE: c.refuseVerbAsVM,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cancel := context.WithTimeout(cmd.Context(), daemon.AnswerTimeout)
 			defer cancel()

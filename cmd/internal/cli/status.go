@@ -55,7 +55,7 @@ With --json it prints this host's own status. The field verdict of each VM there
 				return c.watchStatus(cmd.Context(), args, every)
 			}
 			if !c.json {
-				return writeStatus(cmd.Context(), c.daemon(), c.out, args, c.terminal())
+				return writeStatus(cmd.Context(), c.daemon(), c.out, args)
 			}
 			st, err := c.fetchOwnStatus(cmd.Context(), args)
 			if err == nil {
@@ -90,7 +90,7 @@ func (c *cli) fetchOwnStatus(ctx context.Context, args []string) (*api.NodeStatu
 }
 
 // writeStatus writes the status for people, with only the VM that args name if they name one.
-func writeStatus(ctx context.Context, socket daemon.Socket, w io.Writer, args []string, isTerminal bool) error {
+func writeStatus(ctx context.Context, socket daemon.Socket, w io.Writer, args []string) error {
 	site, err := socket.FetchOverview(ctx)
 	if err != nil {
 		return err
@@ -102,9 +102,7 @@ func writeStatus(ctx context.Context, socket daemon.Socket, w io.Writer, args []
 		}
 		site.Guests = []api.OverviewGuest{*vm}
 	}
-	if printStatus(w, site); !isTerminal {
-		printReleasedLines(w, site)
-	}
+	printStatus(w, site)
 	return nil
 }
 
@@ -161,5 +159,5 @@ func writeWatched(ctx context.Context, c *cli, b *bytes.Buffer, args []string) e
 	default:
 		defer b.WriteByte('\n')
 	}
-	return writeStatus(ctx, c.daemon(), b, args, c.terminal())
+	return writeStatus(ctx, c.daemon(), b, args)
 }

@@ -69,23 +69,6 @@ func TestStatusNamesTheLostHost(t *testing.T) {
 	}
 }
 
-// TestReleasedLines: what the scripts of earlier releases grep for is in a pipe, and not on a
-// terminal.
-func TestReleasedLines(t *testing.T) {
-	st := clitest.NewStatus("web1")
-	p := &st.Pairs[0]
-	p.State, p.EndsWithHost, p.Pending = "solo", true, []string{"disks[1].size=100M"}
-	p.LastBackup = &api.BackupOutcome{Time: time.Now(), Path: "/backups", Node: "a"}
-	socket := serveAnswer(t, clitest.NewSite(st))
-	_, piped, _ := runLine(t, socket, "status web1")
-	var terminal strings.Builder
-	must.OK(t, writeStatus(t.Context(), daemon.Socket(socket), &terminal, nil, true))
-	for _, pattern := range []string{"a reboot of this host shuts the guest down", `pending until the guest's next start: disks\[1\]`, "last regular backup: .* on node a"} {
-		if re := regexp.MustCompile(pattern); !re.MatchString(piped) || re.MatchString(terminal.String()) {
-			t.Errorf("%s: in a pipe\n%s\non a terminal\n%s", pattern, piped, &terminal)
-		}
-	}
-}
 
 // TestResizeNamesNoDisk: the hint about --disk follows from the refusal's code and the VM's disks,
 // whatever the daemon's words are.

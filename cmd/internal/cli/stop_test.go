@@ -11,7 +11,7 @@ import (
 	"colod/cmd/internal/cli/clitest"
 )
 
-// TestStopAsksOnATerminal: a forgotten name does not end the daemon, and no script is asked.
+// TestStopAsksOnATerminal: the daemon ends only after the word, and no script is asked.
 func TestStopAsksOnATerminal(t *testing.T) {
 	var stops atomic.Int32
 	socket := serveSocket(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -31,7 +31,7 @@ func TestStopAsksOnATerminal(t *testing.T) {
 	}
 	for name, keys := range map[string]string{"Enter": "\n", "a guest's name": "web1\n", "Ctrl-C": "\x03", "Ctrl-D": "\x04"} {
 		t.Run(name, func(t *testing.T) {
-			o := startOnTerminal(t, 120, 24, nil, "stop", "--socket", socket)
+			o := startOnTerminal(t, 120, 24, nil, "host", "stop", "--socket", socket)
 			o.await("Type stop to continue")
 			o.write(keys)
 			select {
@@ -47,14 +47,14 @@ func TestStopAsksOnATerminal(t *testing.T) {
 		})
 	}
 
-	o := startOnTerminal(t, 120, 24, nil, "stop", "--socket", socket)
+	o := startOnTerminal(t, 120, 24, nil, "host", "stop", "--socket", socket)
 	o.await("These VMs keep running, but unprotected: web1, db1.")
 	o.await("colod shutdown VM")
 	o.write("stop\n")
 	o.end()
 	expectStops(t, 1)
 
-	o = startOnTerminal(t, 120, 24, nil, "stop", "--with-guests", "--socket", socket)
+	o = startOnTerminal(t, 120, 24, nil, "host", "stop", "--with-guests", "--socket", socket)
 	o.await("These VMs are shut down: web1.")
 	o.await("These VMs keep running, but unprotected: db1.")
 	o.write("stop\n")
@@ -62,13 +62,13 @@ func TestStopAsksOnATerminal(t *testing.T) {
 	expectStops(t, 1)
 
 	for _, flag := range []string{"--yes", "--json"} {
-		startOnTerminal(t, 120, 24, nil, "stop", flag, "--socket", socket).end()
+		startOnTerminal(t, 120, 24, nil, "host", "stop", flag, "--socket", socket).end()
 		expectStops(t, 1)
 	}
 	// As in a module of Ansible, or a script that is started on a terminal.
-	startProgramOnTerminal(t, 120, 24, nil, "sh", "-c", "colod stop --socket "+socket+" >/dev/null").end()
+	startProgramOnTerminal(t, 120, 24, nil, "sh", "-c", "colod host stop --socket "+socket+" >/dev/null").end()
 	expectStops(t, 1)
-	if out, err := exec.Command("colod", "stop", "--socket", socket).CombinedOutput(); err != nil || len(out) > 0 {
+	if out, err := exec.Command("colod", "host", "stop", "--socket", socket).CombinedOutput(); err != nil || len(out) > 0 {
 		t.Errorf("without a terminal: %v, %q", err, out)
 	}
 	expectStops(t, 1)

@@ -39,7 +39,7 @@ func (c *cli) listSections() []section {
 			c.statusCommand(), c.showCommand(), c.eventsCommand(), c.createCommand(), c.protectCommand(), c.addBootCD(vm.startCommand()),
 			requireVM(vm.shutdownCommand()), c.addBootCD(vm.rebootCommand()),
 			requireVM(vm.pauseCommand()), vm.resumeCommand(), c.setCommand(), vm.migrateCommand(), c.consoleCommand(),
-			c.backupCommand(), c.restoreCommand(), vm.deleteCommand(true),
+			c.backupCommand(), c.restoreCommand(), vm.deleteCommand(),
 		}},
 		{"Commands for other things:", true, []*cobra.Command{snapshot.snapshotCommand(), c.diskCommand(), host.hostCommand(), c.reportCommand()}},
 		{gettingStarted, true, []*cobra.Command{c.setupCommand(), c.doctorCommand(), labs}},
@@ -52,32 +52,6 @@ func (c *cli) listSections() []section {
 		}},
 		{"The daemon and other tools:", false, []*cobra.Command{c.runCommand(), c.reloadCommand(), c.trialCommand(), c.replayCommand(), c.compareCommand(), c.versionCommand()}},
 	}
-}
-
-// listOlderSpellings returns the commands that scripts of earlier releases use, and that no help
-// lists.
-func (c *cli) listOlderSpellings() []*cobra.Command {
-	vm, host, snapshot, access := vmCommands{c}, hostCommands{c}, snapshotCommands{c}, accessCommands{c}
-	nodes := host.hostListCommand()
-	nodes.AddCommand(respell(host.hostRemoveCommand(), "forget HOST", "host remove"))
-	return []*cobra.Command{
-		vm.vmCommand(),
-		respell(vm.stopCommand(), "stop [VM]", "shutdown, and without a VM of colod host stop"),
-		respell(vm.switchoverCommand(), "switchover [VM]", "migrate"),
-		respell(snapshot.snapshotListCommand(), "snapshots [VM]", "snapshot list"),
-		respell(snapshot.rollbackCommand(), "rollback VM NAME", "snapshot rollback"),
-		respell(snapshot.cloneCommand(), "clone VM NAME FILE", "snapshot clone"),
-		respell(nodes, "nodes", "host list"),
-		respell(host.handoverCommand(), "handover", "host handover"),
-		respell(access.tokenCommand(), "token NAME", "access"),
-	}
-}
-
-// respell makes cmd an older spelling of the command that the help lists as present.
-func respell(cmd *cobra.Command, use, present string, aliases ...string) *cobra.Command {
-	cmd.Use, cmd.Aliases, cmd.Example, cmd.Hidden = use, aliases, "", true
-	cmd.Long = "This is an older spelling of colod " + present + ".\n\n" + cmd.Long
-	return cmd
 }
 
 // requireVM makes a command that interrupts a VM insist on its name, also if there is only one VM.
@@ -147,7 +121,6 @@ not answer. colod run ends with 78 if the configuration is wrong.`,
 	root.SetHelpCommandGroupID(gettingStarted)
 	root.SetCompletionCommandGroupID(gettingStarted)
 	all := &cobra.Command{Use: "all", Hidden: true} // the topic of colod help all
-	root.AddCommand(c.listOlderSpellings()...)
 	root.AddCommand(all, c.heartbeatCommand(), c.hookCommand())
 	usual := root.HelpFunc()
 	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {

@@ -53,11 +53,11 @@ func TestFirstHelpIsShort(t *testing.T) {
 	}
 }
 
-// TestWordsOfHelp: every help, also that of an older spelling, says VM, host and witness.
+// TestWordsOfHelp: every help says VM, host and witness.
 func TestWordsOfHelp(t *testing.T) {
 	// Released names of flags, keys, faults, directories and commands.
 	names := regexp.MustCompile(`guest (agent|operating system)|--guest guest|image guest|-r guest|/root/guest|colod-ca/nodes|'pairs'|` +
-		`colod (nodes|lab guest)|help for (nodes|guest)|host, node|\w*-+(with-)?(guests?|nodes?|arbiter)\b|arbiter\.\w+|qemu-guest-agent`)
+		`colod lab guest|help for guest|\w*-+(with-)?(guests?|nodes?|arbiter)\b|arbiter\.\w+|qemu-guest-agent`)
 	old := regexp.MustCompile(`(?i).*\b(guests?|nodes?|pairs?|arbiters?|speakers?)\b.*`)
 	walkCommands((&cli{}).rootCommand(), func(cmd *cobra.Command) {
 		_, help, _ := runAlone(t, strings.TrimPrefix(cmd.CommandPath(), "colod")+" --help")
@@ -101,45 +101,69 @@ func recordRequests(t *testing.T, vms ...string) (socket string, take func() str
 	}
 }
 
-// TestSpellingsAskTheSame: an older spelling and the present one send the same requests, and print
-// the same.
-func TestSpellingsAskTheSame(t *testing.T) {
+// TestRequestsOfCommands: each command asks the daemon for what its name says.
+func TestRequestsOfCommands(t *testing.T) {
 	socket, take := recordRequests(t, "web1")
-	for older, present := range map[string]string{
-		"stop web1 --now": "shutdown web1 --now", "vm start web1 --create": "start web1 --create", "vm reboot web1": "reset web1",
-		"vm stop web1": "pause web1", "vm cont web1": "resume web1", "switchover web1 --force": "migrate web1 --force",
-		"vm migrate web1 --to b --role primary": "migrate web1 b --online", "vm delete web1 --yes": "delete web1 -y --keep-entry",
-		"vm delete web1 --yes --remove": "delete web1 -y", "vm delete web1 --yes --disks": "delete web1 -y --disks", "vm unprotect web1": "release web1",
-		"snapshot web1 list --memory": "snapshot create web1 list --memory", "snapshot web1 monday --delete": "snapshot remove web1 monday",
-		"rollback web1 monday --yes": "snapshot rollback web1 monday -y", "nodes forget c": "host remove c", "stop --with-guests": "host stop --with-guests",
-		"handover": "host handover", "token alice --revoke": "access delete alice",
+	for line, want := range map[string]string{
+		"shutdown web1 --now": `POST pairs/web1/stop {"grace":"0s"}`, "start web1 --create": `POST pairs/web1/start {"on":true}`,
+		"reset web1": "POST pairs/web1/reboot {}", "pause web1": "POST pairs/web1/pause {}", "resume web1": "POST pairs/web1/cont {}",
+		"migrate web1 --force":               `POST pairs/web1/switchover {"force":true}`,
+		"migrate web1 b --online":            `POST pairs/web1/migrate {"role":"speaker","target":"b"}`,
+		"migrate web1 --to b --role primary": `POST pairs/web1/migrate {"role":"speaker","target":"b"}`,
+		"delete web1 -y --keep-entry":        "POST pairs/web1/delete {}",
+		"delete web1 -y":                     `POST pairs/web1/delete {}; POST site {"pair":"web1","remove":true}`,
+		"delete web1 -y --disks":             `POST pairs/web1/delete {}; POST site {"images":true,"pair":"web1","remove":true}`,
+		"release web1":                       "POST pairs/web1/release {}",
+		"snapshot create web1 list --memory": `POST pairs/web1/snapshots {"memory":true,"name":"list"}`,
+		"snapshot remove web1 monday":        "DELETE pairs/web1/snapshots/monday null",
+		"access delete alice":                `POST site {"unset":["api.tokens.alice"]}`,
 	} {
-		code, out, _ := runLine(t, socket, older+" --json")
-		want := take()
-		newCode, newOut, _ := runLine(t, socket, present+" -o json")
-		since := regexp.MustCompile(`"since": ".*"`)
-		if got := take(); got != want || want == "" || code != newCode || since.ReplaceAllString(out, "") != since.ReplaceAllString(newOut, "") {
-			t.Errorf("%s: %s, exit status %d, %s\n%s: %s, exit status %d, %s", older, want, code, out, present, got, newCode, newOut)
+		_, _, errs := runLine(t, socket, line)
+		if got := take(); got != want {
+			t.Errorf("%s asks for %q, want %q: %s", line, got, want, errs)
 		}
 	}
 }
 
-// TestSnapshotOfVMWithAVerbsName: the released colod snapshot VM NAME keeps its meaning for every
-// VM.
-func TestSnapshotOfVMWithAVerbsName(t *testing.T) {
-	socket, take := recordRequests(t, "list", "delete", "web1")
-	for line, want := range map[string]string{
-		"snapshot list":                   "POST pairs/list/snapshots {}",
-		"snapshot --memory list monday":   `POST pairs/list/snapshots {"memory":true,"name":"monday"}`,
-		"snapshot delete web1":            `POST pairs/delete/snapshots {"name":"web1"}`,
-		"snapshot list monday --delete":   "DELETE pairs/list/snapshots/monday null",
-		"snapshot delete web1 monday":     "DELETE pairs/web1/snapshots/monday null",
-		"snapshot create list monday":     `POST pairs/list/snapshots {"name":"monday"}`,
-		"--json snapshot list before-all": `POST pairs/list/snapshots {"name":"before-all"}`,
-		"snapshot ls web1":                "",
+// TestSecondNamesAreRefused: a script that uses one of these lines stops, and changes nothing. That
+// also holds if a VM has the name of a verb, or a number as its name.
+func TestSecondNamesAreRefused(t *testing.T) {
+	socket, take := recordRequests(t, "web1", "list", "ls", "create", "add", "delete", "rollback", "clone", "7", "100")
+	t.Setenv("COLOD_SOCKET", socket)
+	for _, line := range []string{
+		"stop", "stop web1", "stop web1 --now", "stop --with-guests", "handover", "switchover web1", "migrate web1 --to b --role speaker",
+		"vm", "vm shutdown web1", "vm reboot web1", "vm stop web1", "vm start web1", "vm delete web1 --yes", "delete web1 --yes --remove",
+		"snapshot web1", "snapshot web1 monday", "snapshot web1 list", "snapshot web1 monday --delete", "snapshot --memory list web1",
+		"snapshot list", "snapshot list web1", "snapshot ls web1", "snapshot create web1", "snapshot add web1", "snapshot create",
+		"snapshot delete web1", "snapshot delete web1 --delete", "snapshot rollback web1 --yes", "snapshot clone web1",
+		"snapshots web1", "rollback web1 monday --yes", "clone web1 monday file", "nodes", "nodes forget c", "cert node c",
+		"token alice", "token alice --add", "token alice --revoke", "report show 1 web1", "report show 7 100",
+		"doctor --kvm", "protect web1 --ssh b", "restore web1 file --ssh b", "config save --downgrade",
 	} {
-		if _, _, errs := runLine(t, socket, line); take() != want {
+		if code, out, errs := runAlone(t, line); code != exitUsage || out != "" || take() != "" {
+			t.Errorf("%s: exit status %d, %q, %q, or a request", line, code, out, errs)
+		}
+	}
+}
+
+// TestVMWithAVerbsName: the commands for snapshots and backups can reach every VM.
+func TestVMWithAVerbsName(t *testing.T) {
+	socket, take := recordRequests(t, "list", "delete", "create", "web1")
+	for line, want := range map[string]string{
+		"snapshot create list monday": `POST pairs/list/snapshots {"name":"monday"}`,
+		"snapshot add web1":           "POST pairs/web1/snapshots {}",
+		"snapshot delete web1 monday": "DELETE pairs/web1/snapshots/monday null",
+		"snapshot ls web1":            "",
+	} {
+		if code, _, errs := runLine(t, socket, line); take() != want || code == exitUsage {
 			t.Errorf("%s does not ask for %q: %s", line, want, errs)
+		}
+	}
+	for line, want := range map[string]string{"backup list file": "colod backup", "backup ls web1": "colod backup list"} {
+		root, args := new(cli).rootCommand(), strings.Fields(line+" --socket "+socket)
+		preferVMToVerb(t.Context(), root, args)
+		if cmd, _, err := root.Find(args); err != nil || cmd.CommandPath() != want {
+			t.Errorf("%s runs %s, want %s: %v", line, cmd.CommandPath(), want, err)
 		}
 	}
 }
@@ -151,8 +175,7 @@ func TestNotesOfSurprisingVerbs(t *testing.T) {
 	paused.Paused = true
 	socket := serveAnswer(t, paused)
 	for line, want := range map[string]string{
-		"vm stop web1": "colod shutdown web1", "vm start web1": "colod resume web1", "start web1": "colod resume web1", "vm reboot web1": "colod reboot web1",
-		"maintenance on web1": "colod host drain", "token list": "colod access list", "vm delete web1 -y": "colod delete web1",
+		"start web1": "colod resume web1", "maintenance on web1": "colod host drain", "delete web1 -y --keep-entry": "colod delete web1",
 	} {
 		if code, out, errs := runLine(t, socket, line); code != exitOK || !strings.Contains(errs, want) || strings.Contains(out, "note") || strings.Contains(out, "now runs") {
 			t.Errorf("%s: exit status %d, %q, %q; want a note with %q", line, code, out, errs, want)
@@ -163,10 +186,10 @@ func TestNotesOfSurprisingVerbs(t *testing.T) {
 	}
 }
 
-// TestNoVMIsGuessed: without a name, the only VM of a host is not interrupted by a new spelling.
+// TestNoVMIsGuessed: without a name, the only VM of a host is not interrupted.
 func TestNoVMIsGuessed(t *testing.T) {
 	socket, take := recordRequests(t, "web1")
-	for _, line := range []string{"shutdown", "reboot", "reset", "pause", "delete -y", "release", "migrate", "snapshot", "host drain c", "delete web1 -y --keep-entry --disks"} {
+	for _, line := range []string{"shutdown", "reboot", "reset", "pause", "delete -y", "release", "migrate", "snapshot create", "host drain c", "delete web1 -y --keep-entry --disks"} {
 		if code, _, _ := runLine(t, socket, line); code != exitUsage || take() != "" {
 			t.Errorf("%s: exit status %d, or a request", line, code)
 		}
@@ -175,8 +198,8 @@ func TestNoVMIsGuessed(t *testing.T) {
 
 func TestHints(t *testing.T) {
 	for line, want := range map[string]string{
-		"ps --all": "colod list", "dominfo web1": "colod show VM", "destroy web1 --purge": "colod shutdown VM", "vm list": "colod list",
-		"vm status web1": "colod status", "delsnapshot web1 x": "colod snapshot delete VM NAME", "host uncordon": "colod host resume",
+		"ps --all": "colod list", "dominfo web1": "colod show VM", "destroy web1 --purge": "colod shutdown VM", "stop": "colod shutdown VM",
+		"switchover web1": "colod migrate", "delsnapshot web1 x": "colod snapshot delete VM NAME", "host uncordon": "colod host resume",
 		"disk grow web1 1G": "colod disk resize VM SIZE", "statsu": "colod status", "Reboot web1": "colod reboot", "rest web1": "", "delet web1": "",
 	} {
 		code, _, errs := runAlone(t, line)

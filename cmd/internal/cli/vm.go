@@ -85,38 +85,6 @@ func (c *cli) confirm(ctx context.Context, in io.Reader, warning, word string, y
 	}
 }
 
-// vmCommand has the older spellings of the verbs for a VM.
-func (c vmCommands) vmCommand() *cobra.Command {
-	reset := respell(c.resetCommand(), "reboot [VM]", "reset")
-	reset.PostRun = func(_ *cobra.Command, args []string) {
-		c.note("this was a hard reset. For an orderly reboot, use colod reboot %s", nameOrVM(args))
-	}
-	pause := respell(c.pauseCommand(), "pause [VM]", "pause", "stop")
-	pause.PostRun = func(cmd *cobra.Command, args []string) {
-		if cmd.CalledAs() == "stop" {
-			c.note("the VM is paused, not shut down. colod resume %s lets it run again, and colod shutdown %[1]s turns it off", nameOrVM(args))
-		}
-	}
-	cmd := group(&cobra.Command{Use: "vm", Hidden: true, Long: "The commands for a VM need no vm before them: see colod --help."})
-	cmd.AddCommand(reset, pause,
-		respell(c.shutdownCommand(), "shutdown [VM]", "shutdown"), respell(c.startCommand(), "start [VM]", "start"),
-		respell(c.resumeCommand(), "resume [VM]", "resume", "cont"), respell(c.deleteCommand(false), "delete VM", "delete"),
-		respell(c.releaseCommand(), "release [VM]", "release", "unprotect"), respell(c.migrateCommand(), "migrate [VM] [HOST]", "migrate"),
-		respell(c.crashesCommand(), "crashes [VM]", "crashes"))
-	for _, verb := range cmd.Commands() {
-		verb.Hidden = false // the shell still completes them for somebody who has typed vm
-	}
-	return cmd
-}
-
-// nameOrVM returns the VM that was typed, or its placeholder.
-func nameOrVM(args []string) string {
-	if len(args) == 0 {
-		return "VM"
-	}
-	return args[0]
-}
-
 func (c vmCommands) resetCommand() *cobra.Command {
 	return c.opCommand("reset", pair.OpReboot, &api.OpRequest{}, "Reset a VM at once, like its reset button",
 		"Reset restarts the VM without a shutdown, so data that it has not saved is lost. It stays protected.\nFor an orderly reboot, use colod reboot.",
@@ -177,9 +145,7 @@ first make sure that its QEMU has ended there. A VM that was deleted needs --cre
 	return cmd
 }
 
-// deleteCommand deletes a VM. Unless remove is set, the VM stays in the list without --remove or
-// --disks.
-func (c vmCommands) deleteCommand(remove bool) *cobra.Command {
+func (c vmCommands) deleteCommand() *cobra.Command {
 	var grace time.Duration
 	var file string
 	var yes, disks, keep bool
@@ -213,7 +179,7 @@ With --keep-entry the VM stays in the list, and colod start --create starts it a
 			if err != nil {
 				return err
 			}
-			if remove && !keep || disks {
+			if !keep {
 				return c.removeGuest(cmd.Context(), st, disks)
 			}
 			return c.showDeleted(st, file)
@@ -223,14 +189,7 @@ With --keep-entry the VM stays in the list, and colod start --create starts it a
 	cmd.Flags().Duration("timeout", 2*time.Minute, shutdownTimeoutUsage)
 	cmd.Flags().DurationVar(&grace, "grace", 0, graceUsage)
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
-	if remove {
-		cmd.Flags().BoolVar(&keep, "keep-entry", false, "keep the VM in the list, as deleted")
-		cmd.Flags().Bool("remove", false, "no effect: the VM is removed anyway")
-		cmd.Flags().Lookup("remove").Hidden = true
-	} else {
-		cmd.Long = "Delete shuts the VM down for good, and keeps its disks. Without --remove or --disks it stays in the list."
-		cmd.Flags().BoolVar(&remove, "remove", false, "also remove the VM from all hosts")
-	}
+	cmd.Flags().BoolVar(&keep, "keep-entry", false, "keep the VM in the list, as deleted")
 	cmd.Flags().BoolVar(&disks, "disks", false, "remove the VM, and delete its disk images and snapshots")
 	cmd.Flags().StringVar(&file, "config", defaultConfig, "configuration file, which names the VM's images")
 	return cmd

@@ -27,12 +27,11 @@ var (
 // whatever is under way, and reset, resume and set may be the cure for what hangs. A backup holds
 // no move back: it may last for hours, and a nightly one tries again.
 var obstacles = map[string][]string{
-	"start": nil, "reset": nil, "resume": nil, "vm start": nil, "vm reboot": nil, "vm resume": nil, "disk choose": nil,
-	"pause": afterOperation, "vm pause": afterOperation, "reboot": afterOperation, "set": afterOperation, "disk add": afterOperation,
-	"disk remove": afterOperation, "snapshot delete": afterOperation, "snapshot rollback": afterOperation, "rollback": afterOperation, "restore": afterOperation,
-	"protect": afterCopy, "checkpoint": afterCopy, "failover": afterCopy, "record": afterCopy, "release": afterCopy, "vm release": afterCopy, "disk repair": afterCopy,
-	"migrate": afterCopy, "vm migrate": afterCopy, "switchover": afterCopy,
-	"disk resize": afterBackup, "backup": afterBackup, "snapshot": afterBackup, "snapshot create": afterBackup,
+	"start": nil, "reset": nil, "resume": nil, "disk choose": nil,
+	"pause": afterOperation, "reboot": afterOperation, "set": afterOperation, "disk add": afterOperation,
+	"disk remove": afterOperation, "snapshot delete": afterOperation, "snapshot rollback": afterOperation, "restore": afterOperation,
+	"protect": afterCopy, "checkpoint": afterCopy, "failover": afterCopy, "record": afterCopy, "release": afterCopy, "disk repair": afterCopy,
+	"migrate": afterCopy, "disk resize": afterBackup, "backup": afterBackup, "snapshot create": afterBackup,
 	"disk verify": {hostapi.Operation, hostapi.Copy, hostapi.Verify},
 }
 
@@ -62,10 +61,7 @@ func addWaiting(c *cli, cmd *cobra.Command) {
 		if err != nil || strings.Contains(name, "=") { // the command explains what is wrong
 			return run(cmd, args)
 		}
-		w, minded := waiter{c, name, findAskLimit(cmd)}, minded
-		if f.Changed("delete") {
-			minded = obstacles["snapshot delete"]
-		}
+		w := waiter{c, name, findAskLimit(cmd)}
 		asked, err := w.await(cmd, minded)
 		if err != nil && !f.Changed("keep") { // a regular backup sends a message about its refusal
 			return fmt.Errorf("%s %s: %w; nothing was done", strings.TrimPrefix(cmd.CommandPath(), "colod "), name, err)
@@ -90,7 +86,7 @@ type waiter struct {
 	askWithin time.Duration
 }
 
-// ask returns false if the daemon cannot say, such as one of an earlier release.
+// ask returns false if the daemon does not answer, or does not know the VM.
 func (w waiter) ask(ctx context.Context, q hostapi.WaitRequest) (busy string, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, w.askWithin)
 	defer cancel()

@@ -43,7 +43,7 @@ func TestMovesDoNotWaitForBackups(t *testing.T) {
 		}
 		_ = json.NewEncoder(w).Encode(answer)
 	}))
-	for line, waits := range map[string]bool{"switchover web1": false, "migrate web1": false, "vm migrate web1 b": false, "snapshot create web1": true} {
+	for line, waits := range map[string]bool{"migrate web1": false, "migrate web1 b": false, "snapshot create web1": true} {
 		if code, _, said := runLine(t, socket, line+" --no-wait"); strings.Contains(said, "a backup is under way") != waits || (code == exitOK) == waits {
 			t.Errorf("%s: exit status %d, %s", line, code, said)
 		}
