@@ -30,7 +30,8 @@ import (
 // in its place. other marks a key that the example shows as a further choice. enum, min and max
 // limit the value, and refused explains a value that colod does not offer. unit is a suffix that
 // may follow the value. list says how a list may be written in one line (see splitItems).
-// encode:"set" keeps a key with its default out of EncodePair, for older hosts.
+// encode:"set" keeps a key with its default out of EncodePair, whose text is a stored format.
+// stored:"A=B" reads the value A, which only stored configurations have, as B.
 type Config struct {
 	Node      string    `yaml:"node" required:"true" example:"a" doc:"Name of this host. Its certificate and the VMs' lists of hosts must have the same name."`
 	Listen    string    `yaml:"listen" required:"true" example:"198.51.100.1:7420" doc:"Address and port at which the other hosts reach this one."`
@@ -137,7 +138,7 @@ type Pair struct {
 	VM          VM          `yaml:"vm" required:"true" doc:"The virtual machine. What the VM sees must be the same on all hosts, except smp and memory: there the host that starts the VM decides, and the others follow."`
 	Disks       []Disk      `yaml:"disks" other:"true" doc:"The VM's disks, in the order in which it sees them on the bus that vm.disk_bus names. Layout and sizes must be the same on all hosts; paths may differ."`
 	CDROMs      []string    `yaml:"cdroms" list:"paths" doc:"Paths of CD images on this host, such as an installation medium or a seed for cloud-init. The VM only reads them. A host that lacks one copies it from another. Number, order and sizes must be the same there."`
-	Mode        string      `yaml:"mode" default:"lockstep" enum:"lockstep,epoch,adaptive" doc:"In lockstep, output is released when both copies have sent the same, and a difference causes a checkpoint. In epoch, all output waits for a checkpoint. adaptive is the same as lockstep."`
+	Mode        string      `yaml:"mode" default:"lockstep" enum:"lockstep,epoch" stored:"adaptive=lockstep" doc:"In lockstep, output is released when both copies have sent the same, and a difference causes a checkpoint. In epoch, all output waits for a checkpoint."`
 	Epoch       Epoch       `yaml:"epoch" doc:"Periodic checkpoints, in the mode epoch."`
 	Hold        Hold        `yaml:"hold" doc:"Comparison timeout: how long output may wait for the other copy before a checkpoint is taken. Between the two limits it follows the measured cost of a checkpoint. It is for a secondary that is slow: one that keeps sending something else causes checkpoints sooner."`
 	Checkpoint  Checkpoint  `yaml:"checkpoint" doc:"Checkpoints."`
@@ -265,8 +266,7 @@ type Verify struct {
 type State struct {
 	Encryption string `yaml:"encryption" default:"tls" enum:"tls,plain" doc:"plain sends the VM's memory unencrypted. It is for a dedicated network between the hosts. A change needs a new secondary."`
 	Transport  string `yaml:"transport" default:"auto" enum:"auto,copy" doc:"How this host moves the state between QEMU and the network. auto lets the kernel move it where possible (encryption plain). copy always copies."`
-	// With the value auto, EncodePair leaves Differences out, because older hosts refuse the key.
-	// Only the sending host needs the value.
+	// Only the sending host needs Differences.
 	Differences Room `yaml:"differences" default:"auto" encode:"set" doc:"Memory that each host uses per VM to remember its pages as they were sent, so that a checkpoint sends only what has changed in them, where that is faster. It shortens the pause at 1 Gbit/s. auto is a sixteenth of the VM's memory, but at least 64M and at most 256M. 0M sends whole pages."`
 }
 

@@ -422,20 +422,20 @@ func TestEncodePair(t *testing.T) {
 	b, err := EncodePair(p)
 	must.OK(t, err)
 	if bytes.Contains(b, []byte("mtu")) {
-		t.Errorf("an MTU that is not configured is sent, and older nodes refuse 0: %s", b)
+		t.Errorf("an MTU that is not configured is sent: %s", b)
 	}
 	if bytes.Contains(b, []byte("differences")) {
-		t.Errorf("a key that is not set is sent, and older nodes do not know it: %s", b)
+		t.Errorf("a key that is not set is sent: %s", b)
 	}
 	got, err := DecodePair("the registry", b, "br7", "colod1")
 	if err != nil {
 		t.Fatalf("%v\n%s", err, b)
 	}
-	// 5e641e2 writes 0M as 0.
+	// A stored entry may have 0M as 0.
 	if released := bytes.Replace(b, []byte(`"0M"`), []byte(`"0"`), 1); bytes.Equal(released, b) {
 		t.Errorf("no size of nothing in %s", b)
 	} else if got, err := DecodePair("the registry", released, "br7", "colod1"); err != nil || got.Checkpoint.DirtyLimit != 0 {
-		t.Errorf("a pair that an older node has written: %v", err)
+		t.Errorf("a size without a unit: %v", err)
 	}
 	want := *p
 	want.VM.Env = map[string]string{"A": ""} // its name alone

@@ -364,6 +364,7 @@ func (d *decoder) scalar(n ast.Node, v reflect.Value, key string, sf reflect.Str
 		d.addWrongKind(n, key, "a single value", "write it on the same line as the key")
 		return
 	}
+	text = updateValue(sf, text)
 	// The tag unit is a suffix, such as /s or %, that a person may write or leave out.
 	if bare, has := strings.CutSuffix(strings.TrimSpace(text), sf.Tag.Get("unit")); has && v.Kind() != reflect.String {
 		text = bare
@@ -396,6 +397,14 @@ func (d *decoder) scalar(n ast.Node, v reflect.Value, key string, sf reflect.Str
 			d.add(at(n), key, fmt.Sprintf("%d is out of range", v.Int()), fmt.Sprintf("write a number from %d to %d", lo, hi))
 		}
 	}
+}
+
+// updateValue returns text, or the value that the tag stored reads it as.
+func updateValue(sf reflect.StructField, text string) string {
+	if was, now, ok := strings.Cut(sf.Tag.Get("stored"), "="); ok && strings.EqualFold(strings.TrimSpace(text), was) {
+		return now
+	}
+	return text
 }
 
 // bounds returns the range that the tags min and max give a number. ok is false without them.

@@ -14,6 +14,9 @@ import (
 // EncodePair writes the description of a VM as JSON with the keys of the file, so that another host
 // can read it with DecodePair. It omits the fencing command, because each host has its own, and the
 // values of the environment. Both may hold passwords, and other hosts use neither.
+//
+// The text is a stored format: the site's description and backups hold it, and colod compares
+// stored entries with new ones to find edits. So the same entry must always give the same bytes.
 func EncodePair(p *Pair) ([]byte, error) {
 	described := *p
 	described.VM.Env = maps.Clone(p.VM.Env)
@@ -23,8 +26,9 @@ func EncodePair(p *Pair) ([]byte, error) {
 	out := plain(reflect.ValueOf(described))
 	if keys, ok := out.(map[string]any); ok {
 		delete(keys, "fencing")
-		delete(keys, "start")               // release 0011e8a6 refuses this key
-		delete(keys, "keep_slow_secondary") // release bbf56c3f refuses this key
+		// The site's description stores these three apart from the entry.
+		delete(keys, "start")
+		delete(keys, "keep_slow_secondary")
 		delete(keys["vm"].(map[string]any), "boot_cd")
 		if len(p.Networks) > 0 {
 			delete(keys, "network") // it is the first of networks
@@ -54,8 +58,7 @@ func plain(v reflect.Value) any {
 				continue
 			}
 			value := plain(fv)
-			// A key with the tag encode:"set" is left out while it has its default. Older hosts
-			// refuse the key, and behave as the default says.
+			// A key with the tag encode:"set" is left out while it has its default.
 			if f.sf.Tag.Get("encode") == "set" && (fv.IsZero() || fmt.Sprint(value) == f.sf.Tag.Get("default")) {
 				continue
 			}

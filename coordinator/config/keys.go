@@ -120,6 +120,17 @@ func (c *Config) SetValue(key, text string) error {
 	return nil
 }
 
+// UpdateValue returns what a stored value of a VM's key means now, which is mostly text itself. A
+// stored setting is comparable with the result of [Pair.ListValues] only after this step.
+func UpdateValue(key, text string) string {
+	for _, f := range fieldsOf(reflect.TypeFor[Pair]()) { // no key of a section has the tag stored
+		if f.name == key {
+			return updateValue(f.sf, text)
+		}
+	}
+	return text
+}
+
 var errUnknownKey = errors.New("there is no such key")
 
 // setValue follows the key's path from the struct v down, and sets the value there from text.

@@ -15,10 +15,7 @@ import (
 func TestReleasedKeys(t *testing.T) {
 	var doc map[string]any
 	must.OK(t, json.Unmarshal(Schema(), &doc))
-	// docs/reference/releases.md lists this change: the shorter default killed databases and
-	// Windows.
-	const formerGrace = "/properties/pairs/items/properties/vm/properties/grace/default: 20s"
-	released.Keep(t, append(released.Lines(doc), formerGrace))
+	released.Keep(t, released.Lines(doc))
 }
 
 // TestReleasedNodesReadPairs: a spare host of a release refuses a VM with a key that it does not

@@ -7,8 +7,8 @@ import (
 	"slices"
 )
 
-// Restrictions lists what colod refuses with this correct configuration, although releases up to
-// 28d9486 allowed it. Without this list, people would find out when a script stops or a host dies.
+// Restrictions lists what colod refuses with this correct configuration. Without this list, people
+// would find out when a script stops or a host dies.
 func (c *Config) Restrictions() []Problem {
 	var all []Problem
 	if c.Reports.Payload != "" && c.Reports.Payload != "full" {

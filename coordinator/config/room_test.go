@@ -35,8 +35,8 @@ func TestRoom(t *testing.T) {
 	}
 }
 
-// TestRoomOfAnotherNode: what is passed on to a host is the same there. Older ones do not know the
-// key, and get it only if it was set.
+// TestRoomOfAnotherNode: what is passed on to a host is the same there. The key is left out while
+// it has its default.
 func TestRoomOfAnotherNode(t *testing.T) {
 	for _, text := range []string{"auto", "0M", "64M"} {
 		r, err := ParseRoom(text)

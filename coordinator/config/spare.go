@@ -81,7 +81,7 @@ func (c *Config) MakeOwn(p *Pair, others ...*Pair) error {
 			return fmt.Errorf("vm.env has %s, and a spare host uses no environment of other hosts: set it in spare.env there, or add the host to the VM's list of hosts", name)
 		}
 	}
-	// Set these even if an error follows: a VM that an earlier release has accepted keeps running.
+	// Set these even if an error follows: a VM that this host has accepted before keeps running.
 	p.VM.QEMU, p.VM.Env, p.Fencing = c.OwnQEMU(), own, c.Fencing
 	others = slices.Clone(others)
 	for i := range c.Pairs {

@@ -9,7 +9,7 @@ import (
 )
 
 // TestPairTellsNoSecrets: the description that etcd holds has no fencing command and no value of
-// the environment, and a host reads it whether it is of this release or of an earlier one.
+// the environment, and a stored one that has a fencing command still opens.
 func TestPairTellsNoSecrets(t *testing.T) {
 	text := strings.Replace(good, "pairs:", "fencing: {command: [/sbin/fence, -p, hunter2]}\npairs:", 1)
 	c, err := Parse("x.yaml", []byte(text))

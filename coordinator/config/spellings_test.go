@@ -17,8 +17,8 @@ func walkKeys(t reflect.Type, key string, visit func(key string, sf reflect.Stru
 	}
 }
 
-// listSpellings returns what people type for a key, each with the spelling that colod stores, which
-// all releases read. "" stands for a refusal.
+// listSpellings returns what people type for a key, each with the spelling that colod stores.
+// "" stands for a refusal.
 func listSpellings(sf reflect.StructField) map[string]string {
 	all := map[string]string{}
 	switch {
@@ -67,7 +67,7 @@ func TestSpellings(t *testing.T) {
 	})
 }
 
-// TestCommasThatBelongToAnItem: these values had one item in all releases.
+// TestCommasThatBelongToAnItem: these values have one item.
 func TestCommasThatBelongToAnItem(t *testing.T) {
 	for key, text := range map[string]string{"vm.args": "virtio-rng-pci,max-bytes=1", "cdroms": "/iso/Windows 11, German.iso"} {
 		p := &Pair{}

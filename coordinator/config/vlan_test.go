@@ -66,9 +66,8 @@ func TestVLAN(t *testing.T) {
 	}
 }
 
-// TestNetworkKeysOlderNodesLack: what is not configured is not sent, since they refuse a key that
-// they do not know.
-func TestNetworkKeysOlderNodesLack(t *testing.T) {
+// TestUnsetNetworkKeysAreLeftOut: what is not configured is not in the stored text of an entry.
+func TestUnsetNetworkKeysAreLeftOut(t *testing.T) {
 	c, err := Parse("x.yaml", []byte(good))
 	must.OK(t, err)
 	b, err := EncodePair(&c.Pairs[0])

@@ -106,7 +106,7 @@ func TestExitCodes(t *testing.T) {
 		{[]string{"run", "--config", filepath.Join(dir, "none.yaml")}, 78},
 		{[]string{"run", "--konfig", wrong}, 2},
 		{[]string{"status", "--socket", filepath.Join(dir, "api.sock")}, 3},
-		{[]string{"cert", "node", "a", "--dir", dir}, 1},
+		{[]string{"cert", "host", "a", "--dir", dir}, 1},
 	} {
 		var out bytes.Buffer
 		if got := execute(context.Background(), "", c.args, &out, &out); got != c.want {

@@ -37,7 +37,7 @@ pairs:
 	d.expect(check("cpu: Haswell", "lockstep"), "colod.yaml: correct", `warning: pairs[0].vm.cpu: "Haswell" has RDRAND`, "about two checkpoints",
 		`write "Haswell,-rdrand,-rdseed"`, `"-device", "virtio-rng-pci" in vm.args`)
 	for vm, mode := range map[string]string{
-		`cpu: "Haswell,-rdrand,-rdseed", args: ["-device", "virtio-rng-pci"]`: "lockstep", "cpu: Westmere": "adaptive", "cpu: Haswell": "epoch",
+		`cpu: "Haswell,-rdrand,-rdseed", args: ["-device", "virtio-rng-pci"]`: "lockstep", "cpu: Westmere": "lockstep", "cpu: Haswell": "epoch",
 	} {
 		if out := check(vm, mode); strings.Contains(out, "warning") {
 			t.Errorf("%s in %s: %s", vm, mode, out)

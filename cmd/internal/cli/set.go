@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/api"
+	"colod/coordinator/config"
 	"colod/coordinator/pair"
 	"colod/coordinator/siteconfig"
 	"colod/internal/site/policy"
@@ -77,6 +78,9 @@ func parseSettings(args []string) (api.SiteChange, error) {
 		key, value, ok := strings.Cut(arg, "=")
 		if !ok || key == "" {
 			return change, fmt.Errorf("%q is not KEY=VALUE; write it without spaces around =", arg)
+		}
+		if present := config.UpdateValue(strings.ToLower(key), value); present != value {
+			return change, fmt.Errorf("%s: %q is not known; write %s", key, value, present)
 		}
 		to := change.Set
 		if key, ok = strings.CutSuffix(key, "+"); ok {

@@ -39,7 +39,7 @@ func TestShowOnBothHosts(t *testing.T) {
 func TestShowHasTheDetails(t *testing.T) {
 	st := clitest.NewStatus("g")
 	p := &st.Pairs[0]
-	p.Mode, p.Pending = "adaptive (epoch)", []string{"vm.smp=2"}
+	p.Mode, p.Pending = "epoch", []string{"vm.smp=2"}
 	p.Size = &api.GuestSize{Memory: 8 << 30, SMP: 1, ConfigMemory: 4 << 30, ConfigSMP: 1, NextMemory: 8 << 30, NextSMP: 1}
 	p.Cards = []api.CardStatus{{}, {MAC: "52:54:00:12:34:57", Tap: "vm1", Bridge: "br1", Released: api.Released{Frames: 7, Bytes: 3 << 20}, Divergences: 2}}
 	p.LastBackup = &api.BackupOutcome{Time: time.Now(), Path: "/backups/g", Node: "b"}
@@ -50,7 +50,7 @@ func TestShowHasTheDetails(t *testing.T) {
 	var b strings.Builder
 	printVM(&b, &vm)
 	for _, want := range []string{
-		"g: protected, settings pending\n", " 8G\n", "replicated, /g.qcow2", "192.0.2.7", " 8G of memory", " adaptive (epoch)\n", "paused for 1.5 %", "42 (40 payload, 2 timer)",
+		"g: protected, settings pending\n", " 8G\n", "replicated, /g.qcow2", "192.0.2.7", " 8G of memory", " epoch\n", "paused for 1.5 %", "42 (40 payload, 2 timer)",
 		"(vm1 on br1): released 3072 KiB in 7 frames, 2 divergences", "a date (report 17 on host a)", "before, ", "/backups/g on host b", "next start)\n  vm.smp=2\n", "Settings\n  vm.smp=1\n",
 	} {
 		if !strings.Contains(b.String(), want) {

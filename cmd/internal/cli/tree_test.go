@@ -113,7 +113,7 @@ func TestRequestsOfCommands(t *testing.T) {
 		"delete web1 -y --keep-entry":        "POST pairs/web1/delete {}",
 		"delete web1 -y":                     `POST pairs/web1/delete {}; POST site {"pair":"web1","remove":true}`,
 		"delete web1 -y --disks":             `POST pairs/web1/delete {}; POST site {"images":true,"pair":"web1","remove":true}`,
-		"release web1":                       "POST pairs/web1/release {}",
+		"release web1":                       `POST pairs/web1/release {"force":false}`,
 		"snapshot create web1 list --memory": `POST pairs/web1/snapshots {"memory":true,"name":"list"}`,
 		"snapshot remove web1 monday":        "DELETE pairs/web1/snapshots/monday null",
 		"access delete alice":                `POST site {"unset":["api.tokens.alice"]}`,
@@ -138,7 +138,7 @@ func TestSecondNamesAreRefused(t *testing.T) {
 		"snapshot delete web1", "snapshot delete web1 --delete", "snapshot rollback web1 --yes", "snapshot clone web1",
 		"snapshots web1", "rollback web1 monday --yes", "clone web1 monday file", "nodes", "nodes forget c", "cert node c",
 		"token alice", "token alice --add", "token alice --revoke", "report show 1 web1", "report show 7 100",
-		"doctor --kvm", "protect web1 --ssh b", "restore web1 file --ssh b", "config save --downgrade",
+		"doctor --kvm", "protect web1 --ssh b", "restore web1 file --ssh b", "config save --downgrade", "set web1 mode=adaptive",
 	} {
 		if code, out, errs := runAlone(t, line); code != exitUsage || out != "" || take() != "" {
 			t.Errorf("%s: exit status %d, %q, %q, or a request", line, code, out, errs)

@@ -206,8 +206,7 @@ func (s *screen) renderRow(p *api.PairStatus, nameWidth, stateWidth, width int, 
 		state = fitText(p.Verdict.Word, stateWidth)
 	}
 	mark := fitText(p.Pair, nameWidth)
-	mode, _, _ := strings.Cut(p.Mode, " (") // renderDetail shows the rest
-	rest := fmt.Sprintf(" %s %s %s %s %s %s", fitText(cmp.Or(p.Speaker, "-"), 9), fitText(mode, 8), fitText(formatAmount(frames), -8), fitText(delay, -8), fitText(stop, -8), fitText(formatAmount(link), -8))
+	rest := fmt.Sprintf(" %s %s %s %s %s %s", fitText(cmp.Or(p.Speaker, "-"), 9), fitText(p.Mode, 8), fitText(formatAmount(frames), -8), fitText(delay, -8), fitText(stop, -8), fitText(formatAmount(link), -8))
 	if room := max(0, width-nameWidth-1-stateWidth); termsafe.Width(rest) > room {
 		rest = fitText(rest, room)
 	}
@@ -234,9 +233,6 @@ func chooseColor(level verdict.Level) string {
 func (s *screen) renderDetail(p *api.PairStatus, width int) []string {
 	v := p.Verdict
 	title := fmt.Sprintf("%s: primary %s, secondary %s, generation %d", p.Pair, display.OrNone(p.Speaker), display.OrNone(display.FindSecondary(p)), p.Generation)
-	if strings.Contains(p.Mode, " (") { // adaptive, with the mode that it uses
-		title += ", " + p.Mode
-	}
 	lines := []string{s.paint(bold, fitText(title, width))}
 	for _, issue := range append([]verdict.Issue{{Level: v.Level, Why: v.Why}}, v.Issues[:min(len(v.Issues), maxIssues)]...) {
 		first, rest := issue.Why, ""

@@ -138,10 +138,10 @@ func TestTopShowsDetails(t *testing.T) {
 	st := clitest.NewStatus("g", "h")
 	p := &st.Pairs[0]
 	p.Maintenance = &api.MaintenanceInfo{Why: "new disks" + clitest.HostileText, Since: time.Now().Add(-5 * time.Minute)}
-	p.Mode = "adaptive (epoch)"
+	p.Mode = "epoch"
 	p.Memory = &api.MemoryStatus{Copying: &api.MemoryCopy{Done: 4 << 30, Total: 16 << 30, Changes: 200 << 20, Slowed: 30}}
 	for width, wants := range map[int][]string{
-		120: {"automatically (new disks", "a         adaptive ", ", adaptive (epoch)"},
+		120: {"automatically (new disks", "a         epoch "},
 		160: {"runs 30 % slower"},
 	} {
 		m := sampleModel(st, width, 40)

@@ -1,0 +1,38 @@
+package config
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+
+	"colod/internal/test/must"
+)
+
+// TestStoredMode: the mode adaptive opens as lockstep, wherever it is stored, and is offered nowhere.
+func TestStoredMode(t *testing.T) {
+	c, err := Parse("x.yaml", []byte(good+"    mode: Adaptive\n"))
+	must.OK(t, err)
+	text, err := EncodePair(&c.Pairs[0])
+	must.OK(t, err)
+	stored := bytes.Replace(text, []byte(`"mode":"lockstep"`), []byte(`"mode":"adaptive"`), 1)
+	if bytes.Equal(stored, text) {
+		t.Fatalf("the file's entry is not in lockstep: %s", text)
+	}
+	entry, err := CheckPair("a backup", stored)
+	must.OK(t, err)
+	sent, err := DecodePair("another host", stored, "br7", "colod1")
+	must.OK(t, err)
+	set := &Pair{Mode: "epoch"}
+	must.OK(t, set.SetValue("mode", "adaptive"))
+	for where, mode := range map[string]string{"an entry": entry.Mode, "another host": sent.Mode, "a setting": set.Mode, "UpdateValue": UpdateValue("mode", "adaptive")} {
+		if mode != "lockstep" {
+			t.Errorf("%s: the mode is %q", where, mode)
+		}
+	}
+	if name := UpdateValue("name", "adaptive"); name != "adaptive" {
+		t.Errorf("a VM's name is read as %q", name)
+	}
+	if err := set.SetValue("mode", "other"); err == nil || strings.Contains(err.Error()+string(Schema()), "adaptive") {
+		t.Errorf("adaptive is offered: %v", err)
+	}
+}
