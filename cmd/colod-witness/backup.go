@@ -58,7 +58,7 @@ func (s *site) backups() (all []saved, err error) {
 			all = append(all, b)
 		}
 	}
-	text, _ := os.ReadFile(s.order()) // earlier releases kept none
+	text, _ := os.ReadFile(s.order()) // without it, the revisions decide
 	order := strings.Fields(string(text))
 	rank := func(b saved) int { return slices.Index(order, filepath.Base(b.path)) }
 	slices.SortFunc(all, func(a, b saved) int {

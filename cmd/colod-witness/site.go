@@ -150,9 +150,6 @@ func adopt(dir string, r setup.Request, g *setup.Grant, moves bool) (s *site, er
 			return nil, fmt.Errorf("the hosts of %s use this witness at port %d, and port %d would cut them off: nothing was changed. "+
 				"Give new hosts an authority of their own. To move these, change the port in %s first", s.name(), s.Port, r.Port, filepath.Join(s.dir, "witness.json"))
 		}
-		if g.Port == 0 && s.Port != firstPort {
-			return nil, tooOld(g.First)
-		}
 		if s.Address != r.Address && !moves {
 			return nil, fmt.Errorf("the hosts of %s use this witness at %s, and a certificate for %s would cut them off: nothing was changed; "+
 				"type the next line that colod setup shows there with --address %[2]s", s.First, s.Address, r.Address)
@@ -170,9 +167,6 @@ func adopt(dir string, r setup.Request, g *setup.Grant, moves bool) (s *site, er
 	port, err := freePort(all, r.Address, from, to)
 	if err != nil {
 		return nil, err
-	}
-	if port != firstPort && g.Port == 0 {
-		return nil, tooOld(g.First)
 	}
 	s = &site{c.findDirectory(dir), settings{Format: format, First: g.First, Name: r.Name, Address: r.Address, Port: port}}
 	if err := os.MkdirAll(s.dir, 0o700); err != nil {
@@ -195,10 +189,6 @@ func (c *claim) findDirectory(dir string) string {
 		}
 		name = fmt.Sprintf("%s-%d", strings.ToLower(c.hosts), n)
 	}
-}
-
-func tooOld(first string) error {
-	return fmt.Errorf("port %d is used on this machine, and colod on host %s is too old for another one: upgrade colod there, and run colod setup again", firstPort, first)
 }
 
 // firstPort is etcd's own. Further groups of hosts get the next ones.

@@ -151,7 +151,7 @@ func TestCompanyAuthorities(t *testing.T) {
 func TestBackupOrder(t *testing.T) {
 	s := &site{dir: t.TempDir()}
 	must.OK(t, os.Mkdir(filepath.Join(s.dir, "backups"), 0o700))
-	// Of an earlier release: the first two. The clock goes back twice, and the revision once.
+	// The list of the order lacks the first two. The clock goes back twice, and the revision once.
 	for i, name := range []string{"20900101T000000Z-5.db", "20260101T000000Z-7.db", "20260102T000000Z-9.db", "19700101T000000Z-11.db", "19700101T001000Z-6.db"} {
 		if i >= 2 {
 			all, err := s.backups()

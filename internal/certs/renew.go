@@ -37,7 +37,7 @@ func (a *Authority) Renew(old *x509.Certificate) (*x509.Certificate, error) {
 	if NotYet(old) != "" { // a fast clock has issued it
 		tmpl.NotBefore = time.Now().Add(-backdate)
 		if !tmpl.NotAfter.Truncate(time.Second).After(old.NotAfter) {
-			tmpl.NotAfter = old.NotAfter.Add(time.Second) // a witness of an earlier release takes only a later end
+			tmpl.NotAfter = old.NotAfter.Add(time.Second) // every witness takes a later end for a renewal
 		}
 	}
 	if tmpl.NotAfter.After(a.Cert.NotAfter) {

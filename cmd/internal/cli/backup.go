@@ -233,9 +233,6 @@ func (c *cli) showBackup(res *backup.Result) {
 		fmt.Fprintf(c.out, "%s: deleted\n", termsafe.Line(dir))
 	}
 	fmt.Fprintf(c.err, "%s\n", termsafe.Foreign(how))
-	if !res.Described {
-		fmt.Fprintf(c.err, "the backup has only the disks, because colod on host %s is older: upgrade or restart it\n", safe(res.Node))
-	}
 	for _, w := range res.Warnings {
 		fmt.Fprintln(c.err, termsafe.Line(w))
 	}

@@ -93,7 +93,10 @@ func (c eventPrinter) checkName(ctx context.Context, name string) error {
 	if _, err := c.fetchStatus(ctx, []string{name}); err == nil { // another host has it
 		return nil
 	}
-	list, _ := fetchTimeline(ctx, c.client(), name, "") // an earlier release has none
+	list, err := fetchTimeline(ctx, c.client(), name, "")
+	if err != nil {
+		return err
+	}
 	if len(list.Entries) > 0 || c.client().Select(ctx, api.EventQuery{Pair: name, All: true, NoFollow: true}, func(api.Event) error { return errLeft }) != nil {
 		return nil
 	}
@@ -119,14 +122,10 @@ func (c eventPrinter) printEvent(object any, line string) error {
 // timelinePoll is how often --follow asks for new sentences.
 const timelinePoll = 250 * time.Millisecond
 
-// showTimeline prints the sentences. A daemon of an earlier release has none, so its raw events are
-// printed.
+// showTimeline prints the sentences.
 func (c eventPrinter) showTimeline(ctx context.Context, q api.EventQuery) (shown int, err error) {
 	client := c.client()
 	list, err := fetchTimeline(ctx, client, q.Pair, "")
-	if err != nil && !c.json {
-		return c.showRawEvents(ctx, q)
-	}
 	if err == nil && !c.json {
 		c.hintAtOlderEvents(ctx, q, list.Entries)
 	}
@@ -169,7 +168,7 @@ func fetchTimeline(ctx context.Context, client *api.Client, vm, known string) (l
 	return list, err
 }
 
-// hintAtOlderEvents names --raw if it reaches further back than the sentences, as after an upgrade.
+// hintAtOlderEvents names --raw if it reaches further back than the sentences.
 func (c eventPrinter) hintAtOlderEvents(ctx context.Context, q api.EventQuery, all []timeline.Entry) {
 	if !isTerminal(c.err) {
 		return

@@ -42,9 +42,9 @@ func TestFollowSentences(t *testing.T) {
 		t.Errorf("exit status %d, %q, %q", code, &out, &said)
 	}
 
-	// Now the daemon is one of an earlier release.
+	// The daemon now fails to list its sentences.
 	out.Reset()
-	if code := execute(t.Context(), "", args, &out, &said); code != exitOK || !strings.HasSuffix(out.String(), ": raw\n") {
+	if code := execute(t.Context(), "", args, &out, &said); code != exitFailed || out.Len() > 0 {
 		t.Errorf("without a timeline: exit status %d, %q, %q", code, &out, &said)
 	}
 }

@@ -109,7 +109,6 @@ func (c *cli) ownGuest(ctx context.Context, path, vm string) string {
 				continue
 			}
 			if !p.VM.Adopt {
-				// Scripts of earlier releases look for these words.
 				return fmt.Sprintf("colod runs its guest as %s. Use 'colod start %[1]s' and 'colod status %[1]s'. To give the VM back, see 'The way back' in existing-vms.md", p.Name)
 			}
 			return running(ctx, cfg.API.Socket, p.Name)

@@ -13,7 +13,6 @@ import (
 	"colod/coordinator/api"
 	"colod/internal/site/daemon"
 	"colod/internal/site/evacuation"
-	"colod/internal/site/hostapi"
 	"colod/internal/util/termsafe"
 )
 
@@ -66,8 +65,7 @@ func (c hostCommands) confirmRemoval(ctx context.Context, cmd *cobra.Command, ho
 	return c.confirm(ctx, cmd.InOrStdin(), text, host, false)
 }
 
-// hostRemoval is the result of colod host remove. The hosts that are left come first, as in earlier
-// releases.
+// hostRemoval is the result of colod host remove. It begins with the hosts that are left.
 type hostRemoval struct {
 	*api.Cluster
 	Removed bool     `json:"removed"`
@@ -130,11 +128,6 @@ func listLeft(host string, answers []api.SiteHost, cl *api.Cluster) (left []stri
 		}
 		if a.Node != host && a.Unreached != "" {
 			left = append(left, fmt.Sprintf("Host %s learns of it when it answers again.", a.Node))
-		}
-	}
-	for _, n := range cl.Nodes {
-		if n.Colod != "" && !slices.Contains(n.Answers, hostapi.OfferRemoval) {
-			left = append(left, fmt.Sprintf("Host %s has colod %s, and asks for host %s until you upgrade it.", n.Name, n.Colod, host))
 		}
 	}
 	if len(cl.Nodes) == 1 && cl.Node != host {

@@ -57,7 +57,7 @@ func TestSignOfLife(t *testing.T) {
 func TestNewVMGetsSharedSpeculationFlags(t *testing.T) {
 	for _, c := range []struct{ a, b, flag, want string }{
 		{"pcid spec-ctrl md-clear rdctl-no", "md-clear pcid ssbd", "", "qemu64,+pcid,+md-clear"},
-		{"pcid", "", "", "qemu64"}, // host b has an earlier release
+		{"pcid", "", "", "qemu64"}, // host b names no flags
 		{"pcid kvm=off", "pcid kvm=off", "", "qemu64,+pcid"},
 		{"pcid", "pcid", "--cpu=Nehalem", "Nehalem"},
 	} {

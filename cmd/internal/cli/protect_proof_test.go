@@ -14,20 +14,15 @@ import (
 // TestProtectProvesCOLO: the VM keeps running where QEMU could not protect it, on either host.
 func TestProtectProvesCOLO(t *testing.T) {
 	for name, c := range map[string]struct {
-		here        qemutest.Build
-		files       map[string]string
-		want        string
-		vmStays     bool
-		unprovenToo bool
+		here    qemutest.Build
+		files   map[string]string
+		want    string
+		vmStays bool
 	}{
 		"this host": {here: qemutest.SecondaryDies, want: "cannot protect a VM", vmStays: true},
 		"the other host": {files: map[string]string{"refusal": "it cannot"},
 			want: "host b: it cannot", vmStays: true},
-		"a faulty version in an older colod": {files: map[string]string{"qemu-b": "10.1.2", "older": ""},
-			want: "host b: QEMU 10.1.2 is known to end", vmStays: true},
-		"the same version": {files: map[string]string{"older": ""}, want: "has not checked its memory", unprovenToo: true},
-		"another faulty version": {files: map[string]string{"qemu-b": "8.2.2", "older": ""},
-			want: "host b: the secondary of QEMU 8.2.2 is known to abort", vmStays: true},
+		"no answer": {files: map[string]string{"no-answer": ""}, want: "host b: it has not checked the VM", vmStays: true},
 		"a faulty version with the repair": {files: map[string]string{"qemu-b": "8.2.2"},
 			want: "take VM 100 out of them"},
 	} {
@@ -41,8 +36,7 @@ func TestProtectProvesCOLO(t *testing.T) {
 				s.write(file, text)
 			}
 			code, said := s.protect(t.Context(), "100", "--yes")
-			if (code != exitOK) != c.vmStays || (s.read("state") == "running\n") != c.vmStays || !strings.Contains(said, c.want) ||
-				strings.Contains(said, "COLO was not tried on host b") != c.unprovenToo {
+			if (code != exitOK) != c.vmStays || (s.read("state") == "running\n") != c.vmStays || !strings.Contains(said, c.want) {
 				t.Errorf("exit status %d, the VM is %s%s\nwant %q", code, s.read("state"), said, c.want)
 			}
 		})

@@ -20,7 +20,6 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/coordinator/config"
 	"colod/coordinator/registry"
-	"colod/internal/hardware"
 	"colod/internal/site/health/verdict"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
@@ -140,9 +139,6 @@ func (s *protectSite) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		var nodes []api.ClusterNode
 		for name, address := range map[string]string{"a": "198.51.100.1:7420", "b": "198.51.100.2:7420"} {
 			nodes = append(nodes, api.ClusterNode{Up: true, Name: name, Address: address, Accel: []string{"kvm"}, QEMU: "7.2.22", MemFree: 1 << 40, Spare: true})
-			if !s.has("earlier-" + name) {
-				nodes[len(nodes)-1].Answers = []string{hardware.OfferTestBridge}
-			}
 			if s.has("flags-" + name) {
 				nodes[len(nodes)-1].GuestFlags = strings.Fields(s.read("flags-" + name))
 			}
@@ -204,7 +200,7 @@ func (s *protectSite) changeOther(q api.SiteChange) api.SiteHost {
 		}
 	case s.has("refusal"):
 		b.Open = []api.ConfigChange{{Pair: q.Pair, Reason: s.read("refusal")}}
-	case s.has("older"):
+	case s.has("no-answer"):
 		b.Entry, b.Free = "", 0
 	case s.has("b-images"):
 		for name := range strings.FieldsSeq(s.read("b-images")) {

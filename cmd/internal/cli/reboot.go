@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -51,8 +50,6 @@ func (c vmCommands) reboot(ctx context.Context, name string, req api.OpRequest) 
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return fmt.Errorf("reboot %s: interrupted; a reboot that has begun continues, see colod status", name)
-	case err != nil && strings.Contains(err.Error(), `"orderly"`): // an earlier release refuses the field
-		return fmt.Errorf("reboot %s: colod on its host is too old for this; upgrade it, or run colod shutdown %[1]s and colod start %[1]s", name)
 	case err != nil:
 		return daemon.MarkUnreachable(err)
 	}

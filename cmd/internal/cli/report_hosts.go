@@ -25,8 +25,7 @@ func listHosts(vm *api.PairStatus) []string {
 	return hosts
 }
 
-// findRoute returns where a host's routes for a VM begin. Those of this host are also an earlier
-// release's.
+// findRoute returns where a host's routes for a VM begin.
 func findRoute(vm *api.PairStatus, host string) string {
 	if host == vm.Node {
 		return "/v1/pairs/" + url.PathEscape(vm.Pair)
@@ -83,20 +82,12 @@ func (f *reportFlags) readHosts(ctx context.Context, c *cli, name string, filter
 }
 
 func readHost(ctx context.Context, c *cli, vm *api.PairStatus, host string, filter report.Filter, yield func(*report.Report) bool) error {
-	route := findRoute(vm, host) + "/reports?"
-	for first := true; ; first = false {
-		var failure error
-		for r, err := range readLines[report.Report](ctx, c.client(), http.MethodGet, route+filter.FormatQuery()) {
-			if failure = err; err != nil || !yield(&r) {
-				break
-			}
-			first = false
+	for r, err := range readLines[report.Report](ctx, c.client(), http.MethodGet, findRoute(vm, host)+"/reports?"+filter.FormatQuery()) {
+		if err != nil || !yield(&r) {
+			return err
 		}
-		if failure == nil || !first || host == vm.Node || host != vm.Speaker {
-			return failure
-		}
-		route = findRoute(vm, vm.Node) + "/reports/primary?" // an earlier release has only this one
 	}
+	return nil
 }
 
 // fetchCheckpoints returns a VM's checkpoints on all hosts that answer, oldest first, and from when

@@ -101,7 +101,7 @@ func TestSeriesAfterWrongClock(t *testing.T) {
 }
 
 // TestRestoreOnNewHosts: the guest comes back as it was, on the devices and in free files of the
-// new hosts. A failure leaves both hosts as they were. A backup of an older release is restored
+// new hosts. A failure leaves both hosts as they were. A backup without a manifest is restored
 // too.
 func TestRestoreOnNewHosts(t *testing.T) {
 	raw, backups := filepath.Join(t.TempDir(), "raw"), t.TempDir()
@@ -148,7 +148,7 @@ func TestRestoreOnNewHosts(t *testing.T) {
 		t.Fatalf("exit status %d, %s", code, said)
 	}
 	if code, said := restore("db1", old, "--yes"); code != exitOK || !strings.Contains(said, "a new MAC address") {
-		t.Fatalf("a backup of an older release: exit status %d, %s", code, said)
+		t.Fatalf("a backup without a manifest: exit status %d, %s", code, said)
 	}
 	for _, file := range []string{"a.yaml", "b.yaml"} {
 		cfg, err := config.Load(in(file))
@@ -197,9 +197,6 @@ func TestRestoreBeside(t *testing.T) {
 		}
 	}
 	restore("web1", "br0", true, "its old MAC address")
-	s.write("earlier-b", "")
-	restore("mixed", "colod-test", false, "host b has an earlier release")
-	must.OK(t, os.Remove(in("earlier-b")))
 	restore("lab --bridge br9", "br9", false, "binds its network settings")
 	restore("web1-test", "colod-test", true, "keeps its MAC addresses")
 	restore("second", "colod-test", false, "web1-test has the original's on that bridge")

@@ -8,8 +8,8 @@ import (
 	"colod/internal/test/need"
 )
 
-// TestRestrictionsWarned: config check accepts a file of an earlier release, and names what no
-// longer works with it.
+// TestRestrictionsWarned: config check accepts a correct file, and names what does not work with
+// it.
 func TestRestrictionsWarned(t *testing.T) {
 	d := newImportDir(t)
 	const file = `node: a

@@ -18,7 +18,6 @@ import (
 	"colod/coordinator/config"
 	"colod/internal/site/exitcode"
 	"colod/internal/util/termsafe"
-	"colod/internal/wiretext"
 )
 
 // Short names of the exit codes.
@@ -138,9 +137,9 @@ func noArgs(cmd *cobra.Command, args []string) error {
 		if near := suggestCommands(cmd, args[0]); len(near) > 0 {
 			meant = fmt.Sprintf("did you mean %s? Or ", strings.Join(near, " or "))
 		}
-		kind := wiretext.UnknownArgument
+		kind := "unknown argument"
 		if cmd.HasSubCommands() {
-			kind = wiretext.UnknownCommand
+			kind = "unknown command"
 		}
 		return usageError(fmt.Errorf("%s %q; %ssee %s --help", kind, args[0], meant, cmd.CommandPath()))
 	}

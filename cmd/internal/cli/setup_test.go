@@ -31,7 +31,8 @@ func TestSetupRefuses(t *testing.T) {
 	}
 }
 
-// TestSetupHelp: the help keeps the text that other hosts look for over ssh.
+// TestSetupHelp: the help keeps the text that a host of e72ed8ef looks for over ssh. Without
+// the text, that host would pass the code as an argument, which every user can read.
 func TestSetupHelp(t *testing.T) {
 	if !strings.Contains((&cli{}).setupCommand().Long, wiretext.CodeOnStdin) {
 		t.Errorf("the help lacks %q, by which other hosts know that this program reads the code", wiretext.CodeOnStdin)

@@ -93,15 +93,11 @@ func fetchShown(ctx context.Context, socket daemon.Socket, args []string) (*show
 		if n := len(d.Reports); n > 0 {
 			vm.LastDivergence = &d.Reports[n-1]
 		}
-		if d.Settings == nil {
-			vm.NoSettings = "the colod that runs on host " + g.Status.Node + " is too old to list them"
-		} else {
-			vm.Settings = d.Settings
-		}
+		vm.Settings = d.Settings
 	}
 	ctx, cancel := context.WithTimeout(ctx, daemon.AnswerTimeout)
 	defer cancel()
-	if list, err := fetchTimeline(ctx, socket.NewClient(), args[0], ""); err == nil { // an older daemon has none
+	if list, err := fetchTimeline(ctx, socket.NewClient(), args[0], ""); err == nil { // the rest is still worth showing
 		vm.LastTakeover = list.LastTakeover
 	}
 	return vm, nil

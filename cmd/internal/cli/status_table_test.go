@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -15,7 +14,6 @@ import (
 	"colod/cmd/internal/cli/clitest"
 	"colod/coordinator/api"
 	"colod/internal/fallback"
-	"colod/internal/site/daemon"
 	"colod/internal/test/must"
 	"colod/internal/util/termsafe"
 )
@@ -69,7 +67,6 @@ func TestStatusNamesTheLostHost(t *testing.T) {
 	}
 }
 
-
 // TestResizeNamesNoDisk: the hint about --disk follows from the refusal's code and the VM's disks,
 // whatever the daemon's words are.
 func TestResizeNamesNoDisk(t *testing.T) {
@@ -85,32 +82,6 @@ func TestResizeNamesNoDisk(t *testing.T) {
 	for flags, want := range map[string]string{"": "has several disks", "--disk 2": "has no such disk", "--disk 1": "any words"} {
 		if code, _, said := runLine(t, socket, "disk resize web1 4G "+flags); code != exitUsage || !strings.Contains(said, want) {
 			t.Errorf("%q: exit status %d, %s", flags, code, said)
-		}
-	}
-}
-
-// TestOlderDaemon: the commands judge for a daemon that gives no verdicts, with or without an
-// overview.
-func TestOlderDaemon(t *testing.T) {
-	st := clitest.NewStatus("web1")
-	p := &st.Pairs[0]
-	p.State, p.Role, p.Speaker, p.Standby, p.Peers = "standby", "none", "b", "", []api.Peer{{Node: "b", Up: true, State: "solo"}}
-	primary := clitest.NewPair("web1")
-	primary.Disks = &api.DiskStatus{Damaged: "they differ"}
-	for want, overview := range map[string]*api.Overview{
-		"unprotected, no details": nil,
-		"damaged disks":           {Node: "b", Hosts: []api.OverviewHost{{Name: "a", Up: true}, {Name: "b", Up: true}}, Guests: []api.OverviewGuest{{Primary: "a", Status: primary}}},
-	} {
-		mux := http.NewServeMux()
-		mux.HandleFunc("GET /v1/status", func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(st) })
-		if overview != nil {
-			mux.HandleFunc("GET /v1/overview", func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(overview) })
-		}
-		socket := serveSocket(t, mux)
-		for _, line := range []string{"status", "status web1", "show", "top --once"} {
-			if code, out, errOut := runLine(t, socket, line); code != exitOK || !strings.Contains(out, " "+want) {
-				t.Errorf("%s ends with %d, and lacks %q:\n%s%s", line, code, want, out, errOut)
-			}
 		}
 	}
 }

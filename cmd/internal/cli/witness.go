@@ -17,7 +17,7 @@ a VM can run twice. If a missing host ran a VM without these hosts knowing, the 
 from an older state.
 
 On a host that has returned, this gives up the record that it alone knows. If its disks have newer
-data, they are kept until colod disk choose decides, or overwritten if a host has an earlier release.`
+data, they are kept until colod disk choose decides.`
 
 func (c *cli) witnessCommand() *cobra.Command {
 	return group(&cobra.Command{

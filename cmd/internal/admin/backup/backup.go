@@ -67,7 +67,7 @@ type Result struct {
 	Files    []File    `json:"files"`
 
 	ID        string   `json:"id"`
-	Described bool     `json:"described"`          // it has the guest's description, which nodes of older releases do not give
+	Described bool     `json:"described"`          // always true: it has the VM's description
 	Deleted   []string `json:"deleted,omitempty"`  // older backups of its series
 	Warnings  []string `json:"warnings,omitempty"` // of what has failed besides the backup
 	VMID      string   `json:"vm_id,omitempty"`    // of the VM; absent if its host does not know it
@@ -135,7 +135,7 @@ func Take(ctx context.Context, c *api.Client, o Options) (*Result, error) {
 // describe asks for what a backup holds of the VM besides its disks.
 func (o *Options) describe(ctx context.Context, c *api.Client, s *api.BackupSnapshot) error {
 	identity, err := fetchIdentity(ctx, c, s.Pair)
-	if err == nil && s.Machine {
+	if err == nil {
 		o.machine, err = c.BackupMachine(ctx, s)
 	}
 	o.vm = NewOwner(identity, o.machine)
@@ -278,7 +278,7 @@ func (o *Options) write(ctx context.Context, c *api.Client, s *api.BackupSnapsho
 	if err := o.room(ctx, s, paths, source); err != nil {
 		return nil, err
 	}
-	res := &Result{Pair: s.Pair, Node: s.Node, Time: s.Time, Frozen: s.Frozen, Note: s.Note, Compared: !o.NoCheck, ID: o.id, Described: s.Machine,
+	res := &Result{Pair: s.Pair, Node: s.Node, Time: s.Time, Frozen: s.Frozen, Note: s.Note, Compared: !o.NoCheck, ID: o.id, Described: true,
 		VMID: o.vm.Identity.String()}
 	for i, d := range s.Disks {
 		if err := o.writeDisk(ctx, c, s, d, source(d), paths[i], bases[i]); err != nil {
@@ -409,7 +409,7 @@ func (o *Options) writeDisk(ctx context.Context, c *api.Client, s *api.BackupSna
 			return err
 		}
 	}
-	m := &manifest{Format: 1, ID: o.id, Pair: s.Pair, Time: s.Time, Frozen: s.Frozen, Series: o.Keep > 0, Order: o.order,
+	m := &manifest{Format: manifestFormat, ID: o.id, Pair: s.Pair, Time: s.Time, Frozen: s.Frozen, Series: o.Keep > 0, Order: o.order,
 		Disk: d.Disk, Machine: o.machine, VM: o.vm.Identity, Stopped: s.Stopped}
 	for _, d := range s.Disks {
 		m.Disks = append(m.Disks, d.Disk)

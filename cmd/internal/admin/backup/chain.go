@@ -172,7 +172,7 @@ func openChain(path string) (*chain, error) {
 
 func isStranger(base, top *layer) bool {
 	switch {
-	case top.manifest == nil: // of an older release: no base is made after its increment
+	case top.manifest == nil: // it names no ID, but no base is made after its increment
 		return base.manifest != nil && base.manifest.Time.After(top.modified)
 	case top.manifest.Base == "":
 		return base.manifest != nil

@@ -133,7 +133,7 @@ func (p place) findNewest(vm *Owner) (newest *member, c choice, err error) {
 // own, it fails unless all are of one VM.
 func (p place) chooseNewest(all []member, vm *Owner) (*member, error) {
 	if vm != nil {
-		// A VM that was set up again from its old files has a new ID. Backups of earlier releases
+		// A VM that was set up again from its old files has a new ID. Backups without an ID
 		// then look like its own, although they are older than those with its former ID.
 		known := slices.ContainsFunc(all, func(m member) bool { return vm.Identity.IsSameVM(m.owner.Identity) })
 		for _, least := range []relation{ancestor, uncertain} {

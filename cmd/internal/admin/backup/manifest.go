@@ -19,7 +19,7 @@ import (
 // extension of the header, so the image remains one ordinary qcow2 file. If it is too large for the
 // header, it is appended to the file, and the extension says where.
 type manifest struct {
-	Format int       `json:"format"`         // 1
+	Format int       `json:"format"`         // manifestFormat
 	ID     string    `json:"id"`             // of the backup; the same in all of its images
 	Base   string    `json:"base,omitempty"` // ID of the backup that it needs, if that has one
 	Pair   string    `json:"pair"`
@@ -40,6 +40,9 @@ type manifest struct {
 }
 
 func (m *manifest) readOwner() Owner { return NewOwner(m.VM, m.Machine) }
+
+// manifestFormat is the highest version of the manifest that colod reads, and the one that it writes.
+const manifestFormat = 1
 
 const (
 	manifestKind = 0x636f6c6d // "colm": the manifest
@@ -80,7 +83,7 @@ func writeManifest(f *os.File, m *manifest) error {
 	return addExtension(f, trailerKind, binary.BigEndian.AppendUint64(place, uint64(len(packed))))
 }
 
-// readManifest returns nil for an image without one, such as a backup of an older release.
+// readManifest returns nil for an image without one. Such a backup has no checksums.
 func readManifest(f io.ReaderAt, head []byte) (*manifest, error) {
 	packed, _, _ := findExtension(head, manifestKind)
 	if place, _, _ := findExtension(head, trailerKind); len(place) == 16 {
@@ -103,7 +106,7 @@ func readManifest(f io.ReaderAt, head []byte) (*manifest, error) {
 		err = json.Unmarshal(text, m)
 	}
 	switch {
-	case m.Format > 1:
+	case m.Format > manifestFormat:
 		return nil, errNewer
 	case err != nil:
 		return nil, fmt.Errorf("its description cannot be read: %w", err)

@@ -75,7 +75,7 @@ func addExtension(f *os.File, kind uint32, data []byte) error {
 	return err
 }
 
-// markOf is the mark of an image; "" if it has none, as the backups of older releases.
+// markOf is the mark of an image; "" if it has none.
 func markOf(path string) string {
 	f, err := os.Open(path)
 	if err != nil {

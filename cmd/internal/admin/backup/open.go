@@ -24,11 +24,11 @@ import (
 // Backup is one that is to be checked or restored.
 type Backup struct {
 	Pair  string    `json:"pair,omitempty"` // of which it was made; the oldest backups do not say
-	Time  time.Time `json:"time"`           // of older releases: when the file was written
+	Time  time.Time `json:"time"`           // without a manifest: when the file was written
 	Disks []*Disk   `json:"disks"`
-	// Machine is nil for the backups of older releases.
+	// Machine is nil for a backup without a description.
 	Machine *api.BackupMachine `json:"-"`
-	VMID    string             `json:"vm_id,omitempty"` // of the VM; earlier releases do not say
+	VMID    string             `json:"vm_id,omitempty"` // of the VM; not every backup has it
 	Owner   Owner              `json:"-"`
 	// Partial says that it is one image without a description, beside images of the VM's other
 	// disks.
@@ -130,8 +130,8 @@ func listNamedImages(dir string) map[string][]string {
 	return byPair
 }
 
-// findImages returns the newest backup of a VM in a directory. Images without a manifest, as
-// earlier releases wrote them, are found by their names.
+// findImages returns the newest backup of a VM in a directory. Images without a manifest are found
+// by their names.
 func findImages(dir, pair string, vm *Owner) (choice, error) {
 	p, err := newPlace(dir, pair)
 	if err != nil {
@@ -162,7 +162,7 @@ func mayBeNewer(path string, than *manifest) bool {
 	if err == nil && l.manifest != nil {
 		return l.manifest.ID != than.ID && !l.manifest.Time.Before(than.Time)
 	}
-	return err != nil || l.broken != nil // older releases made no series
+	return err != nil || l.broken != nil // an image without a manifest is older than any series
 }
 
 // findSiblings lists all images of the backup to which one belongs.

@@ -106,7 +106,7 @@ func TestReplacedBase(t *testing.T) {
 	}
 }
 
-// TestDamage: damage of a backup or of its base is found, also in backups of older releases as far
+// TestDamage: damage of a backup or of its base is found, also in backups without a manifest as far
 // as their structure shows it.
 func TestDamage(t *testing.T) {
 	monday, tuesday, _ := days()
@@ -115,18 +115,18 @@ func TestDamage(t *testing.T) {
 	must.OK(t, backUp(t, Options{To: in("whole")}, monday))
 	must.OK(t, backUp(t, Options{To: in("increment"), Base: in("whole")}, tuesday))
 	must.OK(t, backUp(t, Options{To: in("compressed"), Compress: true}, monday))
-	// 28d9486 ran qemu-img convert. 8913c78b added the mark, and increments.
+	// A plain backup is the result of qemu-img convert. A marked one may be an increment.
 	must.OK(t, errors.Join(os.WriteFile(in("monday"), monday, 0o600), os.WriteFile(in("tuesday"), tuesday, 0o600)))
-	qemuImg(t, "convert", "-f", "raw", "-O", "qcow2", in("monday"), in("28d9486"))
-	qemuImg(t, "create", "-u", "-f", "qcow2", "-b", "tuesday", "-F", "raw", in("8913c78b"), "1M")
-	qemuImg(t, "rebase", "-b", "28d9486", "-F", "qcow2", in("8913c78b"))
-	f, err := os.OpenFile(in("8913c78b"), os.O_RDWR, 0)
+	qemuImg(t, "convert", "-f", "raw", "-O", "qcow2", in("monday"), in("plain"))
+	qemuImg(t, "create", "-u", "-f", "qcow2", "-b", "tuesday", "-F", "raw", in("marked"), "1M")
+	qemuImg(t, "rebase", "-b", "plain", "-F", "qcow2", in("marked"))
+	f, err := os.OpenFile(in("marked"), os.O_RDWR, 0)
 	must.OK(t, err)
 	must.OK(t, errors.Join(setMark(f, "disk 0 of web1"), f.Close()))
-	if b := restores(t, in("28d9486"), monday); b.Pair != "" || b.Disks[0].Disk != -1 || b.Disks[0].Verified {
+	if b := restores(t, in("plain"), monday); b.Pair != "" || b.Disks[0].Disk != -1 || b.Disks[0].Verified {
 		t.Errorf("%+v, %+v", b, b.Disks[0])
 	}
-	if b := restores(t, in("8913c78b"), tuesday); b.Pair != "web1" || b.Disks[0].Disk != 0 {
+	if b := restores(t, in("marked"), tuesday); b.Pair != "web1" || b.Disks[0].Disk != 0 {
 		t.Errorf("%+v, %+v", b, b.Disks[0])
 	}
 
@@ -145,9 +145,9 @@ func TestDamage(t *testing.T) {
 		{"whole", "whole", func(b []byte) []byte { b[bytes.Index(b, []byte("colm"))+40] ^= 1; return b }, "description cannot be read"},
 		{"whole", "whole", func(b []byte) []byte { b[79] |= 4; return b }, "data in another file"},
 		{"compressed", "compressed", func(b []byte) []byte { return b[:5*blockSize+100] }, "compressed"},
-		{"28d9486", "28d9486", cut(1), "not copied to its end"},
-		{"28d9486", "8913c78b", cut(mib / 2), "not copied to its end"},
-		{"8913c78b", "8913c78b", cut(blockSize), "not copied to its end"},
+		{"plain", "plain", cut(1), "not copied to its end"},
+		{"plain", "marked", cut(mib / 2), "not copied to its end"},
+		{"marked", "marked", cut(blockSize), "not copied to its end"},
 	} {
 		was, err := os.ReadFile(in(c.file))
 		must.OK(t, err)
@@ -162,9 +162,9 @@ func TestDamage(t *testing.T) {
 	if err := b.Send(t.Context(), io.Discard, func(*Disk, int64) {}); !errors.Is(err, errChanged) {
 		t.Errorf("a file that was replaced after its check is sent: %v", err)
 	}
-	must.OK(t, os.Chtimes(in("8913c78b"), time.Time{}, time.Now().Add(-time.Hour)))
-	must.OK(t, os.Rename(in("whole"), in("28d9486")))
-	refused(t, in("8913c78b"), "is not the backup from which")
+	must.OK(t, os.Chtimes(in("marked"), time.Time{}, time.Now().Add(-time.Hour)))
+	must.OK(t, os.Rename(in("whole"), in("plain")))
+	refused(t, in("marked"), "is not the backup from which")
 	qemuImg(t, "create", "-f", "qcow2", "-b", "monday", "-F", "raw", in("thief"))
 	refused(t, in("thief"), "not in qcow2 format") // or any file of the host would get into a guest
 }

@@ -16,7 +16,7 @@ import (
 
 // Owner is what is known of a VM, or of the one that a backup was made of.
 type Owner struct {
-	Identity *vmid.VMIdentity // nil for earlier releases
+	Identity *vmid.VMIdentity // nil if the VM or the backup has no ID
 	Config   *config.Pair     // nil if there is no description that this colod can read
 }
 

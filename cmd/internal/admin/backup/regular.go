@@ -15,7 +15,6 @@ import (
 	"colod/internal/site/health/timeline"
 	"colod/internal/util/bounded"
 	"colod/internal/util/termsafe"
-	"colod/internal/wiretext"
 )
 
 // How long, and how often, a regular backup is tried again after a refusal that passes by itself.
@@ -107,7 +106,7 @@ func (r *Runner) takeEach(ctx context.Context, pending []api.PairStatus, o Optio
 			done, err := watchBackup(ctx, o, func(ctx context.Context, o Options) (Outcome, error) {
 				return r.takeIfDue(ctx, p, o, skip)
 			})
-			if time.Now().Before(end) && classifyRefusal(err) == api.CodeTemporary {
+			if time.Now().Before(end) && api.CodeOf(err) == api.CodeTemporary {
 				r.Reporter.Warn(err.Error() + "; colod tries again")
 				again = append(again, p)
 				continue
@@ -134,18 +133,18 @@ func (r *Runner) takeEach(ctx context.Context, pending []api.PairStatus, o Optio
 }
 
 func (r *Runner) takeIfDue(ctx context.Context, p api.PairStatus, o Options, skip func(api.PairStatus) string) (done Outcome, err error) {
-	if p.State == pair.Stopped.String() && p.Speaker == "" && p.StoppedOn == "" { // it is deleted, or the host has an earlier release
+	if p.State == pair.Stopped.String() && p.Speaker == "" && p.StoppedOn == "" { // it is deleted, or no host has run it
 		return Outcome{Pair: p.Pair, Skipped: "it is shut down"}, nil
 	}
 	if done = (Outcome{Pair: p.Pair, Skipped: skip(p)}); done.Skipped != "" {
 		return done, nil
 	}
 	done.Result, err = r.take(ctx, o)
-	switch code := classifyRefusal(err); {
+	switch code := api.CodeOf(err); {
 	case code == api.CodeNoDisks:
 		return Outcome{Pair: p.Pair, Skipped: "it has no disks"}, nil
 	case code == api.CodeTemporary && r.isStoppedElsewhere(ctx, p.Pair):
-		// That host is off, or has an earlier release. Neither is worth hours of attempts.
+		// That host is off, which is not worth hours of attempts.
 		return Outcome{Pair: p.Pair, Skipped: fmt.Sprintf("it is shut down, and the host that ran it last does not offer its disks (%v)", err)}, nil
 	case err == nil && done.Result.unchanged:
 		done.Skipped = "it is shut down, and has not changed since its backup " + filepath.Dir(done.Result.Files[0].Path)
@@ -156,19 +155,6 @@ func (r *Runner) takeIfDue(ctx context.Context, p api.PairStatus, o Options, ski
 func (r *Runner) isStoppedElsewhere(ctx context.Context, name string) bool {
 	st, err := r.Daemon.FetchPairStatus(ctx, name)
 	return err == nil && st.Pairs[0].StoppedOn != "" && st.Pairs[0].StoppedOn != st.Node
-}
-
-// classifyRefusal returns the code of a backup's error. An older daemon sends only the text.
-func classifyRefusal(err error) string {
-	switch code := api.CodeOf(err); {
-	case err == nil || code != "":
-		return code
-	case wiretext.IsNoDisks(err.Error()):
-		return api.CodeNoDisks
-	case wiretext.IsTemporary(err.Error()):
-		return api.CodeTemporary
-	}
-	return ""
 }
 
 // report tells this node how a regular backup has ended, also one that was interrupted.
@@ -190,7 +176,7 @@ func (r *Runner) report(ctx context.Context, o Options, res *Result, failure err
 	}
 }
 
-// note puts the end of a backup into the events. A daemon of an earlier release refuses that.
+// note puts the end of a backup into the events. The backup counts also if that fails.
 func (r *Runner) note(ctx context.Context, o Options, res *Result, failure error) {
 	n := timeline.BackupNote{Path: o.To}
 	switch {

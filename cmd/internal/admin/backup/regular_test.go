@@ -15,9 +15,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestClassifyRefusal: backup --all goes by the code or the HTTP status, and by the text only for
-// an older daemon. It does not wait for hours for a node that needs an upgrade.
-func TestClassifyRefusal(t *testing.T) {
+// TestCodeOfRefusal: backup --all goes by the code or the HTTP status, and not by the text.
+func TestCodeOfRefusal(t *testing.T) {
 	for _, c := range []struct {
 		status     int
 		body, want string
@@ -28,9 +27,6 @@ func TestClassifyRefusal(t *testing.T) {
 		{200, ``, api.CodeTemporary}, // the daemon has died
 		{503, `{"error": "other words"}`, api.CodeTemporary},
 		{409, `{"error": "other words"}`, ""},
-		{409, `{"error": "another backup of this guest is under way, see colod status"}`, api.CodeTemporary},
-		{409, `{"error": "the guest has no disks of colod's"}`, api.CodeNoDisks},
-		{501, `{"error": "the primary of g runs on node b, whose colod 1 has no backup: upgrade colod there"}`, ""},
 	} {
 		socket := filepath.Join(t.TempDir(), "s")
 		ln, err := net.Listen("unix", socket)
@@ -44,7 +40,7 @@ func TestClassifyRefusal(t *testing.T) {
 		srv.Start()
 		_, err = Take(t.Context(), api.NewClient(socket), Options{Pair: "g", To: filepath.Join(t.TempDir(), "g.qcow2")})
 		srv.Close()
-		if got := classifyRefusal(err); err == nil || got != c.want {
+		if got := api.CodeOf(err); err == nil || got != c.want {
 			t.Errorf("%d %s: code %q of %v, want %q", c.status, c.body, got, err, c.want)
 		}
 	}
@@ -64,7 +60,7 @@ func TestWatchBackup(t *testing.T) {
 			<-mounted
 			return Outcome{}, nil
 		})
-		if took := time.Since(began); err == nil || classifyRefusal(err) != "" || took != 6*backupStall+backupCleanup {
+		if took := time.Since(began); err == nil || api.CodeOf(err) != "" || took != 6*backupStall+backupCleanup {
 			t.Errorf("after %s: %v", took, err)
 		}
 	})

@@ -27,7 +27,7 @@ func listRotating(series string, vm Owner, now time.Time) []member {
 		if now.Sub(id.Restored) < originalSilence || slices.ContainsFunc(all, func(m member) bool { return m.relateTo(vm) == twin }) {
 			least = own
 		}
-		// Backups of earlier releases from before the restore are the original's too.
+		// Backups without an ID from before the restore are the original's too.
 		all = slices.DeleteFunc(all, func(m member) bool {
 			return least == own && m.owner.Identity == nil && m.manifest.Time.Before(id.Restored)
 		})

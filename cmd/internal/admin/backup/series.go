@@ -70,7 +70,7 @@ func listOwn(series string, vm Owner) []member {
 // hasDay reports whether a series has a complete backup of the VM of that day.
 func hasDay(series string, vm Owner, day time.Time) bool {
 	return slices.ContainsFunc(listSeries(series), func(m member) bool {
-		// A spare whose daemon is of an earlier release knows only the name, and writes no ID.
+		// If only the name of the VM is known, a backup without an ID counts as its own.
 		return isSameDay(m.manifest.Time, day) && (m.relateTo(vm) == own || vm == Owner{} && m.owner.Identity == nil)
 	})
 }

@@ -20,8 +20,7 @@ import (
 	"colod/internal/util/atomicfile"
 )
 
-// Change is the result of a change of the file. colod config add and remove print it with --json,
-// and hosts of earlier releases read it over ssh.
+// Change is the result of a change of the file. colod config add and remove print it with --json.
 type Change struct {
 	File     string           `json:"file"`
 	Node     string           `json:"node"`

@@ -49,7 +49,6 @@ func rebootOf(add adder, st *api.NodeStatus, units []string) {
 	for i := range st.Pairs {
 		if p := &st.Pairs[i]; p.EndsWithHost {
 			well = false
-			// Scripts of earlier releases look for "shuts down guest".
 			add("reboot", Note, unprotectedEnd, "a reboot of this host shuts down guest %s: no other host has a copy (%s)", p.Pair, p.Reason)
 		}
 	}

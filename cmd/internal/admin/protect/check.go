@@ -22,7 +22,6 @@ import (
 	"colod/coordinator/siteconfig"
 	"colod/internal/site/exitcode"
 	"colod/internal/util/usertext"
-	"colod/qmp"
 )
 
 // Check fills the plan with all that can be found out while the VM runs. It changes nothing.
@@ -81,7 +80,7 @@ func (j *Job) Check(ctx context.Context) (err error) {
 	}
 	j.Machine.InUse = false
 	j.checkResources(self, other, cfg)
-	j.checkOtherHost(self, other, there)
+	j.checkOtherHost(self, other)
 	return j.checkHosts(ctx, there)
 }
 
@@ -101,22 +100,11 @@ func (j *Job) checkResources(self, other *api.ClusterNode, cfg *config.Config) {
 	}
 }
 
-// checkOtherHost checks that the guest can be placed there. An older colod has not tried its QEMU,
-// which is then judged by its version. This host's proof counts for the same version there.
-func (j *Job) checkOtherHost(self, other *api.ClusterNode, there *api.SiteHost) {
+// checkOtherHost checks that the guest can be placed there.
+func (j *Job) checkOtherHost(self, other *api.ClusterNode) {
 	needs := placement.Needs{QEMU: self.QEMU, Machine: j.Machine.Type, CPU: j.Machine.CPU}
 	facts := placement.Facts{Name: other.Name, QEMU: other.QEMU, Maintenance: other.Maintenance, Machines: other.Machines, CPUs: other.Models, MemFree: math.MaxUint64}
 	j.addProblem(other.Name, strings.Join(placement.Check(needs, facts), "; "))
-	if there.Entry != "" || len(there.Open) > 0 {
-		return
-	}
-	var version qmp.Version
-	_, err := fmt.Sscanf(other.QEMU, "%d.%d.%d", &version.Major, &version.Minor, &version.Micro)
-	if support, why := version.Support(); err == nil && other.QEMU != self.QEMU && (support == qmp.Faulty || support == qmp.Unsupported) {
-		j.addProblem(other.Name, why+"; update QEMU there, then restart colod")
-		return
-	}
-	j.Notes = append(j.Notes, fmt.Sprintf("COLO was not tried on host %s: run 'colod doctor' of this release there first", other.Name))
 }
 
 // checkHosts runs the doctor on this host, compares both hosts' free space with the disks, and
@@ -175,7 +163,7 @@ func JudgeHosts(here *configfile.Change, there *api.SiteHost, need int64) (probl
 	if there.Entry != "" {
 		checkRoom(there.Node, there.Free)
 	} else if len(there.Open) == 0 {
-		add(&notes, there.Node, "its colod is older, and has not checked its memory, its bridges and its disk space")
+		add(&problems, there.Node, "it has not checked the VM; "+there.Unreached)
 	}
 	return problems, notes
 }

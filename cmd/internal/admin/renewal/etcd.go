@@ -167,7 +167,7 @@ func (s *site) renewWitnesses(ctx context.Context, now bool) (results []Result) 
 				if certs.NotYet(old) != "" { // Debian's etcd then refuses the program that installs certificates there
 					return errors.New("the witness has not installed its new certificate: run colod setup --witness")
 				}
-				return errors.New("the witness has not installed its new certificate. Upgrade colod-witness there. For Debian's etcd, run once: colod setup --witness --witness-ssh " + r.Machine)
+				return errors.New("the witness has not installed its new certificate. See the log of colod-witness there. For Debian's etcd, run: colod setup --witness --witness-ssh " + r.Machine)
 			}
 			return nil
 		}))

@@ -83,7 +83,7 @@ func (s *site) awaitAnswers(ctx context.Context, hosts []string) (results []Resu
 		if len(answer) > 0 {
 			continue
 		}
-		reason := "no answer. If it is off, it renews its certificates when it is back. Otherwise upgrade colod there, or see journalctl -u colod-cert-renew there"
+		reason := "no answer. If it is off, it renews its certificates when it is back. Otherwise see journalctl -u colod-cert-renew there"
 		if off {
 			reason = fmt.Sprintf("it is off, and renews its certificates when it is back. If it is gone for good: colod host remove %s", host)
 		}

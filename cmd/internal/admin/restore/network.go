@@ -1,7 +1,6 @@
 package restore
 
 import (
-	"context"
 	"fmt"
 	"net"
 	"slices"
@@ -15,7 +14,7 @@ import (
 )
 
 // placeCards gives the network cards bridges and free taps of these hosts.
-func (n *newPair) placeCards(ctx context.Context, cfg *config.Config) error {
+func (n *newPair) placeCards(cfg *config.Config) error {
 	var taps []string
 	for i := range cfg.Pairs {
 		for _, card := range cfg.Pairs[i].Cards() {
@@ -49,10 +48,7 @@ func (n *newPair) placeCards(ctx context.Context, cfg *config.Config) error {
 		taps = append(taps, card.Tap)
 	}
 	if n.isBeside || findHolder(cfg, cards) != "" {
-		var err error
-		if n.whyNewMACs, err = n.explainNewMACs(ctx, cfg, cards, isOriginalHere); err != nil {
-			return err
-		}
+		n.whyNewMACs = explainNewMACs(cfg, cards, isOriginalHere)
 	}
 	if n.whyNewMACs != "" {
 		for i := range cards {
@@ -92,25 +88,16 @@ func isCutOff(cards []config.Network) bool {
 // explainNewMACs says why a VM beside its original cannot keep its MAC addresses, or returns "".
 // Many systems bind their network settings to them. They are kept only where they cannot meet the
 // original's: a host that has both VMs also refuses to move the copy to another bridge with them.
-func (n *newPair) explainNewMACs(ctx context.Context, cfg *config.Config, cards []config.Network, isOriginalHere bool) (string, error) {
+func explainNewMACs(cfg *config.Config, cards []config.Network, isOriginalHere bool) string {
 	switch holder := findHolder(cfg, cards); {
 	case !isCutOff(cards):
-		return "the original exists", nil
+		return "the original exists"
 	case holder != "":
-		return "VM " + holder + " has the original's on that bridge", nil
+		return "VM " + holder + " has the original's on that bridge"
 	case !isOriginalHere:
-		return "no VM of this host has the backup's; to keep them, restore it on a host of the original", nil
+		return "no VM of this host has the backup's; to keep them, restore it on a host of the original"
 	}
-	cl, err := n.o.Daemon.FetchCluster(ctx)
-	if err != nil {
-		return "", err
-	}
-	for _, host := range cl.Nodes { // also a third one, which may get the secondary
-		if !slices.Contains(host.Answers, hardware.OfferTestBridge) {
-			return "host " + host.Name + " has an earlier release of colod", nil
-		}
-	}
-	return "", nil
+	return ""
 }
 
 // explainNetwork is the part of the plan about the network cards.

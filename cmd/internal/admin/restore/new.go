@@ -125,7 +125,7 @@ func (n *newPair) describe(ctx context.Context) (err error) {
 	if n.o.To, err = filepath.Abs(n.o.To); err != nil {
 		return err
 	}
-	if err := n.placeCards(ctx, cfg); err != nil {
+	if err := n.placeCards(cfg); err != nil {
 		return err
 	}
 	n.hosts.Name = p.Name

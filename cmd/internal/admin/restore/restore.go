@@ -144,7 +144,7 @@ func (r *Job) inheritIdentity(ctx context.Context) {
 	defer cancel()
 	st, err := r.o.Daemon.FindPairStatus(ctx, r.Pair)
 	if err == nil && st.Pairs[0].Identity == nil && r.Backup.VMID == "" {
-		return // both are of earlier releases
+		return // neither has an ID
 	}
 	if err == nil {
 		// A backup without an ID confirms the present one, so that older backups count as the VM's.
@@ -175,7 +175,7 @@ func (r *Job) checkBackup(ctx context.Context) error {
 	case err != nil:
 		return unchanged(err)
 	case !r.Backup.Disks[0].Verified:
-		r.note("the backup is from an older release and has no checksums: only its structure was checked")
+		r.note("the backup has no checksums: only its structure was checked")
 	}
 	return nil
 }
@@ -196,16 +196,18 @@ func (r *Job) finish(text string) error {
 // restoreExisting has the primary's node exchange the guest's disks, as in a rollback.
 func (r *Job) restoreExisting(ctx context.Context, path string, st *api.PairStatus) (err error) {
 	identity := st.Identity
-	present := r.describeVM(ctx, api.RestoreRequest{})
+	present, err := r.o.Daemon.NewClient().CheckRestore(ctx, r.Pair, api.RestoreRequest{})
+	if err != nil {
+		if !r.o.Check { // a check is to tell of the backup in any case
+			return unchanged(err)
+		}
+		present = nil
+	}
 	vm := backup.NewOwner(identity, present)
 	if r.Backup, err = backup.OpenFor(path, r.Pair, &vm); err != nil {
 		return unchanged(err)
 	}
 	r.noteLaterBackups(*st)
-	if present == nil { // an earlier release describes the VM only for disks that fit
-		present = r.describeVM(ctx, r.Backup.Request())
-		vm = backup.NewOwner(identity, present)
-	}
 	foreign, inherits, err := r.checkOwner(vm, present != nil && present.NoImages)
 	if err != nil {
 		return unchanged(err)
@@ -249,16 +251,6 @@ func (r *Job) restoreExisting(ctx context.Context, path string, st *api.PairStat
 		return err
 	}
 	return r.finish(fmt.Sprintf("the disks are those of the backup; to undo this: colod snapshot rollback %s %s", r.Pair, termsafe.Line(r.Replaced.Name)))
-}
-
-// describeVM returns the VM's present description; nil if its host refuses. The refusal comes again
-// when the restore is tried.
-func (r *Job) describeVM(ctx context.Context, req api.RestoreRequest) *api.BackupMachine {
-	present, err := r.o.Daemon.NewClient().CheckRestore(ctx, r.Pair, req)
-	if err != nil {
-		return nil
-	}
-	return present
 }
 
 // checkOwner refuses the backup of another VM, unless that is forced. After a total loss, hosts

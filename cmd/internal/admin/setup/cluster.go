@@ -95,10 +95,7 @@ func (c *Cluster) Give(ctx context.Context, role Role, r Request, wait func(what
 	}
 	g, err := c.host(r.Name)
 	if err == nil {
-		g.Timeout = c.Timeout
-	}
-	if err == nil && r.Keeps {
-		g.Keys = c.Keys()
+		g.Timeout, g.Keys = c.Timeout, c.Keys()
 	}
 	return g, err
 }

@@ -16,7 +16,7 @@ import (
 type Request struct {
 	Name    string `json:"name"`
 	Address string `json:"address"` // by which the others reach it
-	// Keeps says that the host stores the authorities. Earlier releases do not, and get none.
+	// Keeps is set by every host. A first host of e72ed8ef sends the authorities only then.
 	Keeps bool `json:"keeps,omitempty"`
 	// Port is where etcd answers on a witness, after it has carried out its grant; 0 is etcd's own.
 	Port int `json:"-"`
@@ -29,7 +29,6 @@ type Grant struct {
 	Node      Identity `json:"node"`                // towards other nodes; a witness has none
 	Etcd      Identity `json:"etcd"`                // towards etcd, or that of its member
 	// Port is where a witness runs etcd. It may choose another one, and the first host learns that.
-	// With 0, as of earlier releases, it may not.
 	Port int `json:"port,omitempty"`
 	// Timeout is the first host's heartbeat.timeout, if it was chosen for a bond.
 	Timeout time.Duration `json:"heartbeat_timeout,omitempty"`

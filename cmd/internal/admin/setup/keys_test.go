@@ -27,23 +27,22 @@ func TestWhoGetsTheKeys(t *testing.T) {
 	c := newReadyCluster(t)
 	c.Connected = func() []string { return []string{"up"} }
 	for _, tc := range []struct {
-		role        Role
-		name        string
-		keeps, gets bool
-		first       string
+		role  Role
+		name  string
+		gets  bool
+		first string
 	}{
-		{Host, "new", true, true, "b"},
-		{Host, "earlier", false, false, "b"},
-		{Witness, "m", true, false, "a"}, // the witness knows the hosts by their first name
-		{Share, "up", true, true, "b"},
+		{Host, "new", true, "b"},
+		{Witness, "m", false, "a"}, // the witness knows the hosts by their first name
+		{Share, "up", true, "b"},
 	} {
-		g, err := c.Give(t.Context(), tc.role, Request{Name: tc.name, Address: "198.51.100.9", Keeps: tc.keeps}, nil)
+		g, err := c.Give(t.Context(), tc.role, Request{Name: tc.name, Address: "198.51.100.9"}, nil)
 		must.OK(t, err)
 		if (g.Keys != nil) != tc.gets || g.First != tc.first {
 			t.Errorf("%s %s: keys %v, first %q", tc.role, tc.name, g.Keys != nil, g.First)
 		}
 	}
-	if _, err := c.Give(t.Context(), Share, Request{Name: "stranger", Keeps: true}, nil); err == nil {
+	if _, err := c.Give(t.Context(), Share, Request{Name: "stranger"}, nil); err == nil {
 		t.Error("a host that is not connected gets the keys")
 	}
 }

@@ -36,8 +36,7 @@ var probes = []probe{
 	{"disk-write", "one that waits for a synced disk write", []string{"POST /blocks/vda/scattered?set=1m&places=16&count=1&jobs=1"}},
 }
 
-// timeProbes returns the median of each probe in ms. It is 0 for one that the VM from an earlier
-// release lacks.
+// timeProbes returns the median of each probe in ms.
 func (r *run) timeProbes(ctx context.Context, target string) (medians []float64, err error) {
 	web := &http.Client{Timeout: client.Stretch(40 * time.Second), Transport: &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -80,7 +79,7 @@ func (p probe) ask(ctx context.Context, web *http.Client) (ms float64, err error
 		body, err := io.ReadAll(resp.Body)
 		resp.Body.Close()
 		switch {
-		case err != nil, resp.StatusCode == http.StatusNotFound:
+		case err != nil:
 			return 0, err
 		case resp.StatusCode != http.StatusOK:
 			return 0, fmt.Errorf("the VM answers %.200q", body)
@@ -92,9 +91,7 @@ func (p probe) ask(ctx context.Context, web *http.Client) (ms float64, err error
 
 func listCosts(unprotected, protected []float64) (all []Cost) {
 	for i, p := range probes {
-		if protected[i] > 0 {
-			all = append(all, Cost{p.name, p.what, unprotected[i], protected[i]})
-		}
+		all = append(all, Cost{p.name, p.what, unprotected[i], protected[i]})
 	}
 	return all
 }

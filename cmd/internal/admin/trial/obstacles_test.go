@@ -101,7 +101,7 @@ func TestOnHardware(t *testing.T) {
 		want   string
 	}{
 		"alike":                        {func(*api.TrialNode) {}, ""},
-		"an earlier release":           {func(b *api.TrialNode) { b.MTU, b.TimeoutMS = 0, 0 }, ""},
+		"a host without figures":       {func(b *api.TrialNode) { b.MTU, b.TimeoutMS = 0, 0 }, ""},
 		"jumbo frames on one":          {func(b *api.TrialNode) { b.MTU = 9000 }, "mtu"},
 		"two vendors":                  {func(b *api.TrialNode) { b.CPU = "Intel(R) Xeon(R)" }, "vendors"},
 		"a bond":                       {func(b *api.TrialNode) { b.Bond = "bond0" }, "bond"},

@@ -98,7 +98,6 @@ type run struct {
 	begun   bool            // the nodes have the guest
 	before  []api.TrialNode // as they were then
 	looked  time.Time       // when their lease was renewed last
-	isFull  bool            // see api.Trial
 }
 
 // Run makes the trial, and removes all that it has made, also when ctx ends.
@@ -154,13 +153,9 @@ func (r *run) run(ctx context.Context) error {
 	}
 	first, second := t.Nodes[0].Node, t.Nodes[1].Node
 	r.step("VM %s starts on host %s; host %s will run its secondary", t.Pair, first, second)
-	var unprotected []float64
-	if r.isFull {
-		if unprotected, err = r.runUnprotected(ctx, t); err != nil {
-			return err
-		}
-	} else {
-		r.found([]Obstacle{{Name: "release", What: "Host " + second + " has an earlier release, so the trial only kills a small VM.", Cure: "Upgrade colod there."}})
+	unprotected, err := r.runUnprotected(ctx, t)
+	if err != nil {
+		return err
 	}
 	started := time.Now()
 	if _, err = r.protected(ctx, first); err != nil {
@@ -170,14 +165,12 @@ func (r *run) run(ctx context.Context) error {
 	if err := r.answers(ctx, first, bootLimit); err != nil {
 		return err
 	}
-	if r.isFull {
-		r.step("measuring the protected VM")
-		protected, err := r.timeProbes(ctx, t.Target)
-		if err != nil {
-			return err
-		}
-		r.report.Figures.Costs = listCosts(unprotected, protected)
+	r.step("measuring the protected VM")
+	protected, err := r.timeProbes(ctx, t.Target)
+	if err != nil {
+		return err
 	}
+	r.report.Figures.Costs = listCosts(unprotected, protected)
 	if err := r.load(ctx, t.Target); err != nil {
 		return err
 	}
@@ -213,11 +206,7 @@ func (r *run) runUnprotected(ctx context.Context, t *api.Trial) ([]float64, erro
 // host.
 func (r *run) travel(ctx context.Context, first api.TrialNode, second string) error {
 	f, hosts := &r.report.Figures, []string{first.Node, second}
-	steps := []string{"", ""}
-	if r.isFull {
-		steps = append(steps, wiretext.TrialMove, wiretext.TrialMove, wiretext.TrialSilence)
-	}
-	for i, step := range steps {
+	for i, step := range []string{"", "", wiretext.TrialMove, wiretext.TrialMove, wiretext.TrialSilence} {
 		to := hosts[1-i%2]
 		wait, err := r.leave(ctx, api.TrialLook{Step: step, On: hosts[i%2]}, to)
 		if err != nil {
@@ -267,15 +256,18 @@ func (r *run) begin(ctx context.Context) (*api.Trial, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.begun, r.before, r.isFull = true, t.Nodes, t.Full
+	r.begun, r.before = true, t.Nodes
 	r.report.Nodes, r.report.Colod = t.Nodes, t.Nodes[0].Colod
+	if !t.Full { // the daemon did not know the other host's processors
+		return nil, fmt.Errorf("host %s has not described itself yet: repeat the trial", t.Nodes[1].Node)
+	}
 	return t, nil
 }
 
 // look asks how the guest is; a restarted colod may take a moment to answer.
 func (r *run) look(ctx context.Context, sight bool) (*api.Trial, error) {
 	for end := time.Now().Add(moveLimit); ; {
-		t, err := r.Client.LookAtTrial(ctx, api.TrialLook{Sight: sight, Client: r.isFull && r.clients != nil})
+		t, err := r.Client.LookAtTrial(ctx, api.TrialLook{Sight: sight, Client: r.clients != nil})
 		if err == nil {
 			r.looked = time.Now()
 			countFrom(r.before, t.Nodes)
@@ -333,7 +325,7 @@ func (r *run) protected(ctx context.Context, active string) (*api.Trial, error) 
 			if n.Pair.Role == "speaker" && n.Pair.Reason != "" {
 				why = n.Pair.Reason
 			}
-			if r.isFull && n.Pair.State == "solo" {
+			if n.Pair.State == "solo" {
 				if _, err := r.Client.LookAtTrial(ctx, api.TrialLook{Step: wiretext.TrialProtect, On: n.Node}); err != nil {
 					return nil, err
 				}
@@ -353,7 +345,7 @@ func (r *run) protected(ctx context.Context, active string) (*api.Trial, error) 
 			r.step("protected: host %s runs the primary, host %s the secondary", t.Nodes[0].Pair.Speaker, t.Nodes[0].Pair.Standby)
 			return t, nil
 		}
-		if why != last && (!r.isFull || strings.HasPrefix(why, wiretext.NotProtected)) { // the others repeat its own steps
+		if why != last && strings.HasPrefix(why, wiretext.NotProtected) { // the others repeat its own steps
 			r.Say(why)
 			last = why
 		}
@@ -514,9 +506,8 @@ func (r *run) goOn(ctx context.Context, active string) (float64, error) {
 		if err != nil {
 			return 0, err
 		}
-		if far := t.Nodes[1]; r.isFull {
-			now = append(now, client.Report{Name: "on " + far.Node, Kind: client.Echo, Rounds: far.Echoes, Error: far.ClientProblem})
-		}
+		far := t.Nodes[1]
+		now = append(now, client.Report{Name: "on " + far.Node, Kind: client.Echo, Rounds: far.Echoes, Error: far.ClientProblem})
 		r.report.Clients = now
 		wait, all := 0.0, before != nil
 		for i, c := range now {

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"uuid"
 
 	"libvirt.org/go/libvirtxml"
 
@@ -213,7 +214,7 @@ func (m *Machine) readVMXIdentity(v vmx) {
 		if version, _ := number(v.get("virtualhw.version")); version >= 13 || m.Windows {
 			swapFields(id)
 		}
-		m.UUID = formatUUID(id)
+		m.UUID = uuid.UUID(id).String()
 	}
 	low, err1 := strconv.ParseInt(v.peek("vm.genid"), 10, 64)
 	high, err2 := strconv.ParseInt(v.peek("vm.genidx"), 10, 64)
@@ -221,7 +222,7 @@ func (m *Machine) readVMXIdentity(v vmx) {
 		v.skip("vm.genid")
 		id := binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, uint64(low)), uint64(high))
 		swapFields(id) // QEMU swaps them again when it writes the VM's memory
-		m.generation = formatUUID(id)
+		m.generation = uuid.UUID(id).String()
 	}
 	if cores, err := number(v.peek("cpuid.corespersocket")); err == nil && cores > 0 {
 		v.get("cpuid.corespersocket")
@@ -233,10 +234,6 @@ func swapFields(id []byte) {
 	slices.Reverse(id[:4])
 	slices.Reverse(id[4:6])
 	slices.Reverse(id[6:8])
-}
-
-func formatUUID(id []byte) string {
-	return fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:])
 }
 
 var (

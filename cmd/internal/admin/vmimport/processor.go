@@ -20,7 +20,7 @@ func (o *Options) fitProcessor(ctx context.Context, m *Machine, listed []config.
 	facts, flags := o.describeHosts(ctx, listed)
 	if m.CPU == "" {
 		if m.CPU = placement.ChooseCPU(facts); m.CPU != placement.CPUs[0] {
-			m.differs("the VM gets the cpu %s, without AVX2, because a host lacks that or has an older colod: "+
+			m.differs("the VM gets the cpu %s, without AVX2, because a host lacks that or has not described its processor: "+
 				"a system for x86-64-v3 does not boot on it. --cpu names another", m.CPU)
 		}
 	} else {

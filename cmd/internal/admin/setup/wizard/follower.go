@@ -64,7 +64,7 @@ func installFollower(ctx context.Context, r setup.Request) error {
 	return daemon.Systemctl(ctx, "restart", followerService)
 }
 
-// removeFollower undoes installFollower. A witness of an earlier release has none.
+// removeFollower undoes installFollower, if the witness has that service.
 func removeFollower(ctx context.Context) error {
 	if _, err := os.Stat(followerPath); errors.Is(err, fs.ErrNotExist) {
 		return nil

@@ -99,7 +99,7 @@ func (w *Wizard) awaitMachines(ctx context.Context, cluster *setup.Cluster, n se
 			}
 		}
 		if role != setup.Witness {
-			w.recordSharing(cluster, r)
+			w.recordSharing(cluster)
 		}
 		other = r.Name // at the end that of the host
 	}
@@ -116,7 +116,7 @@ func (w *Wizard) awaitMachines(ctx context.Context, cluster *setup.Cluster, n se
 }
 
 // freeName lets a machine have the name of a removed host. Only a refusal counts: the daemon may be
-// starting, and an earlier one knows no such request.
+// starting.
 func (w *Wizard) freeName(ctx context.Context, r setup.Request) error {
 	_, err := w.Daemon.NewClient().ChangeSite(ctx, api.SiteChange{AddHost: r.Name, HostAddress: r.Address})
 	if api.CodeOf(err) == api.CodeWrongChange {

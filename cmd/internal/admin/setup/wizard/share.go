@@ -24,11 +24,10 @@ func (w *Wizard) checkShareOptions() error {
 	return nil
 }
 
-// saveKeys stores the authorities where the renewal looks for them, whatever --ca-dir is. An
-// earlier release sends none.
+// saveKeys stores the authorities where the renewal looks for them, whatever --ca-dir is.
 func (w *Wizard) saveKeys(keys *setup.Keys) error {
 	if keys == nil {
-		return nil
+		return errors.New("the first host has not sent the authorities")
 	}
 	dir, err := setup.FindCADir()
 	if err != nil {
@@ -61,8 +60,8 @@ func (w *Wizard) saveKeysOnNewHost(keys *setup.Keys) error {
 	return w.saveKeys(keys)
 }
 
-// findGroup returns the name of the hosts on the witness, or "" if it is not known. Earlier
-// releases did not store it, but kept the authorities only on the host that gave the name.
+// findGroup returns the name of the hosts on the witness, or "" if it is not known. Authorities
+// that were never shared may lack the name, and are on the host that gave it.
 func (w *Wizard) findGroup(self string) string {
 	own, _ := setup.FindCADir()
 	if w.CADir == "" && !setup.IsShared(own) {
@@ -71,12 +70,10 @@ func (w *Wizard) findGroup(self string) string {
 	return cmp.Or(setup.ReadGroup(cmp.Or(w.CADir, own)), setup.ReadGroup(own))
 }
 
-// recordSharing notes that the host of r has the authorities, or says that it has not. That host is
-// complete by now, so nothing here fails the setup.
-func (w *Wizard) recordSharing(cluster *setup.Cluster, r setup.Request) {
-	if !r.Keeps {
-		w.printf("WARNING: %[1]s runs an earlier colod, and did not get the authorities. Upgrade it, then run here: colod setup --share --ssh %[1]s", r.Name)
-	} else if err := w.saveKeys(cluster.Keys()); err != nil {
+// recordSharing notes that another host has the authorities. That host is complete by now, so
+// nothing here fails the setup.
+func (w *Wizard) recordSharing(cluster *setup.Cluster) {
+	if err := w.saveKeys(cluster.Keys()); err != nil {
 		w.printf("WARNING: this host will not renew its certificates automatically: %v", err)
 	}
 }

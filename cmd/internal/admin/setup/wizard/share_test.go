@@ -29,7 +29,7 @@ func useHome(t *testing.T) string {
 	return dir
 }
 
-// TestGroupIsNotGuessed: a copy of the authorities of an earlier release does not say who made
+// TestGroupIsNotGuessed: a copy of authorities without a group does not say who made
 // them.
 func TestGroupIsNotGuessed(t *testing.T) {
 	own := useHome(t)

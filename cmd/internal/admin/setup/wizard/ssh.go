@@ -11,18 +11,15 @@ import (
 	"strings"
 
 	"colod/cmd/internal/admin/setup"
-	"colod/internal/wiretext"
 )
 
 // Commands for the shell of a machine that is set up over ssh. The code is the first line of its
-// input, because every user of both machines can read arguments. Only earlier releases get it as
-// one. The witness needs no package of colod: the rest of the input is colod-witness, which
-// installs itself, or this program, for as long as it runs.
+// input, because every user of both machines can read arguments. The witness needs no package of
+// colod: the rest of the input is colod-witness, which installs itself, or this program, for as long
+// as it runs.
 const (
-	readCodeScript = `read -r code; join() { p=$1; shift; if "$p" setup --help 2>&1 </dev/null | grep -q -e '` + wiretext.CodeOnStdin + `'; ` +
-		`then echo "$code" | "$p" setup - "$@"; else "$p" setup "$code" "$@"; fi; }; `
-	hostScript    = readCodeScript + `command -v colod >/dev/null || exit 127; join colod --yes`
-	witnessScript = readCodeScript + `umask 077; d=$(mktemp -d) && cat >"$d/%[1]s" && chmod 700 "$d/%[1]s" && join "$d/%[1]s" %[2]s; rc=$?; rm -rf "$d"; exit $rc`
+	hostScript    = `read -r code; command -v colod >/dev/null || exit 127; echo "$code" | colod setup - --yes`
+	witnessScript = `read -r code; umask 077; d=$(mktemp -d) && cat >"$d/%[1]s" && chmod 700 "$d/%[1]s" && echo "$code" | "$d/%[1]s" setup - %[2]s; rc=$?; rm -rf "$d"; exit $rc`
 )
 
 // joinOverSSH runs setup with the code on another machine. ssh asks for passwords on the terminal.

@@ -11,8 +11,7 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestCodeOverSSH: the code is in no command line on either machine. Only a program of an earlier
-// release still gets it as an argument.
+// TestCodeOverSSH: the code is in no command line on either machine.
 func TestCodeOverSSH(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
@@ -24,18 +23,16 @@ func TestCodeOverSSH(t *testing.T) {
 	script("ssh", `printf '%s\n' "$*" >"$SEEN/arguments"; exec sh -c "$3"`)
 	const secret = "0123-4567-89ab-cdef-ghjk-mnpq-rstv-wxyz"
 	for _, role := range []string{"host", "witness"} {
-		for help, asArgument := range map[string]bool{"- in place of CODE": false, "an earlier release": true} {
-			program := script("colod", `[ "$2" != --help ] || exec echo '`+help+`'; echo "$*" >>"$SEEN/arguments"; cat >"$SEEN/input"`)
-			code, err := setup.ParseCode(role + "@198.51.100.1/" + secret)
-			must.OK(t, err)
-			w := &Wizard{WitnessProgram: program, Out: io.Discard, witnessAddress: "198.51.100.3"}
-			must.OK(t, w.joinOverSSH(t.Context(), "b", code))
-			arguments, _ := os.ReadFile(dir + "/arguments")
-			input, _ := os.ReadFile(dir + "/input")
-			last := map[string]string{"host": " --yes\n", "witness": " --address 198.51.100.3\n"}[role]
-			if strings.Contains(string(arguments), secret) != asArgument || (string(input) == code.String()+"\n") == asArgument || !strings.HasSuffix(string(arguments), last) {
-				t.Errorf("%s, %s: arguments %q, input %q", role, help, arguments, input)
-			}
+		program := script("colod", `echo "$*" >>"$SEEN/arguments"; cat >"$SEEN/input"`)
+		code, err := setup.ParseCode(role + "@198.51.100.1/" + secret)
+		must.OK(t, err)
+		w := &Wizard{WitnessProgram: program, Out: io.Discard, witnessAddress: "198.51.100.3"}
+		must.OK(t, w.joinOverSSH(t.Context(), "b", code))
+		arguments, _ := os.ReadFile(dir + "/arguments")
+		input, _ := os.ReadFile(dir + "/input")
+		last := map[string]string{"host": " --yes\n", "witness": " --address 198.51.100.3\n"}[role]
+		if strings.Contains(string(arguments), secret) || string(input) != code.String()+"\n" || !strings.HasSuffix(string(arguments), "\nsetup -"+last) {
+			t.Errorf("%s: arguments %q, input %q", role, arguments, input)
 		}
 	}
 }
