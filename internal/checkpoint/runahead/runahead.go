@@ -18,10 +18,6 @@ import (
 	"time"
 )
 
-// Offer is what a host says of itself whose secondary completes a received checkpoint before it
-// takes over.
-const Offer = "run-ahead-1"
-
 // mostBuffer is what 1 Gbit/s carries in two seconds.
 const mostBuffer = 256 << 20
 
