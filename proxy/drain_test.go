@@ -2,6 +2,9 @@ package proxy
 
 import (
 	"context"
+	"errors"
+	"io"
+	"net"
 	"testing"
 	"time"
 
@@ -43,6 +46,16 @@ func (d *torrent) SetMode(Mode) error                                { return ni
 func (d *torrent) Drops() (uint32, error)                            { return 0, nil }
 func (d *torrent) FD() int                                           { return -1 }
 func (d *torrent) Close() error                                      { return nil }
+
+// WatchOuterPorts reports a bridge without outer ports.
+func (d *torrent) WatchOuterPorts(found func([]net.Interface, error)) (func(), error) {
+	found(nil, nil)
+	return func() {}, nil
+}
+
+func (d *torrent) OpenInlet(int) (io.WriteCloser, error) {
+	return nil, errors.New("the bridge has no such port")
+}
 
 type noSeam struct{}
 

@@ -10,11 +10,10 @@ import (
 
 // keepFlooded begins to keep the segments that switches flood to this host.
 func (s *secondary) keepFlooded(p *Proxy) {
-	bridge, ok := p.opt.Path.(flooded.Bridge)
-	if !ok || len(p.opt.MAC) != 6 {
+	if len(p.opt.MAC) != 6 {
 		return
 	}
-	s.flooded = flooded.Keep(flooded.Options{Bridge: bridge, Card: [6]byte(p.opt.MAC), In: p.opt.In, Log: p.few})
+	s.flooded = flooded.Keep(flooded.Options{Bridge: p.opt.Path, Card: [6]byte(p.opt.MAC), In: p.opt.In, Log: p.few})
 }
 
 // followAddresses also keeps the segments for the guest's further MAC addresses, such as those of

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"net"
 	"net/netip"
@@ -48,11 +49,13 @@ func (m Mode) String() string {
 	return fmt.Sprintf("mode %d", uint8(m))
 }
 
-// Path controls the kernel's filters between the guest's tap and the uplink. If it also has
-// WatchOuterPorts and OpenInlet of netfilter.Path, a secondary keeps the segments that switches
-// flood to its host, for a takeover.
+// Path controls the kernel's filters between the guest's tap and the uplink.
 type Path interface {
 	SetMode(Mode) error
+	// With WatchOuterPorts and OpenInlet, a secondary keeps the segments that switches flood to its
+	// host, for a takeover. netfilter.Path documents them.
+	WatchOuterPorts(found func([]net.Interface, error)) (stop func(), err error)
+	OpenInlet(port int) (io.WriteCloser, error)
 }
 
 // Options configures a Proxy.

@@ -66,9 +66,9 @@ type Pair struct {
 	fault chan struct{} // gets a value at a fault of a data path
 }
 
-type pathAdapter struct{ p *netfilter.Path }
+type pathAdapter struct{ *netfilter.Path }
 
-func (a pathAdapter) SetMode(m proxy.Mode) error { return a.p.SetMode(netfilter.Mode(m)) }
+func (a pathAdapter) SetMode(m proxy.Mode) error { return a.Path.SetMode(netfilter.Mode(m)) }
 
 // New makes the topology: client -- bridge of the host -- two taps, and a link between two
 // addresses of its own.

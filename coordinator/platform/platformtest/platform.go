@@ -7,6 +7,8 @@ package platformtest
 import (
 	"context"
 	"errors"
+	"io"
+	"net"
 	"os"
 	"slices"
 	"sync"
@@ -142,6 +144,16 @@ func (f guestPath) Join() (bool, error)                   { return true, nil }
 func (f guestPath) Firewall() ([]firewall.Finding, error) { return nil, nil }
 func (f guestPath) Learned() ([]netfilter.Learned, error) { return nil, nil }
 func (f guestPath) Carrier() error                        { return f.Verify() }
+
+// WatchOuterPorts reports a bridge without outer ports.
+func (f guestPath) WatchOuterPorts(found func([]net.Interface, error)) (func(), error) {
+	found(nil, nil)
+	return func() {}, nil
+}
+
+func (f guestPath) OpenInlet(int) (io.WriteCloser, error) {
+	return nil, errors.New("the bridge has no such port")
+}
 
 func (f guestPath) Verify() error {
 	f.p.mu.Lock()

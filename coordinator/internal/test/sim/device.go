@@ -4,6 +4,9 @@ import (
 	"colod/compare"
 	"colod/proxy"
 	"colod/proxy/afpacket"
+	"errors"
+	"io"
+	"net"
 )
 
 // This file models the tap, the uplink and their packet sockets, on which the real data path runs.
@@ -56,6 +59,16 @@ func (d *devices) OpenSeam(string) (proxy.Seam, error)     { return seam{}, nil 
 func (d *devices) Settle()                                 {}
 func (d *devices) Monotonic() int64                        { return d.n.mono() + 3600*sec }
 func (d *devices) Realtime() int64                         { return d.n.wall() }
+
+// WatchOuterPorts reports a bridge without outer ports.
+func (d *devices) WatchOuterPorts(found func([]net.Interface, error)) (func(), error) {
+	found(nil, nil)
+	return func() {}, nil
+}
+
+func (d *devices) OpenInlet(int) (io.WriteCloser, error) {
+	return nil, errors.New("the bridge has no such port")
+}
 
 // SetMode sets what the kernel does with the VM's frames.
 func (d *devices) SetMode(m proxy.Mode) error {
