@@ -12,8 +12,7 @@ guest_cache() (
 # guest_make has colod lab fill its cache, unless the guest is there.
 # shellcheck disable=SC2154 # binary is the test's
 guest_make() {
-	local cache=${XDG_CACHE_HOME:-$HOME/.cache}/colod
-	! { compgen -G "$(guest_cache)/initrd-*.img" >/dev/null && [[ -s $cache/accel.json ]]; } || return 0
+	! { compgen -G "$(guest_cache)/initrd-*.img" >/dev/null && [[ -n $(hosts_accel) ]]; } || return 0
 	"$binary" lab --name "make-$$" up --heartbeat-timeout 3s >&2 && "$binary" lab --name "make-$$" down >&2
 }
 

@@ -107,8 +107,12 @@ hosts_sources() {
 	END
 }
 
-# hosts_accel prints what colod lab has found to work on this machine, kvm or tcg; nothing if it has not run yet.
-hosts_accel() { sed -n 's/.*"accel":"\([a-z]*\)".*/\1/p' "${XDG_CACHE_HOME:-$HOME/.cache}/colod/accel.json" 2>/dev/null || true; }
+# hosts_accel prints kvm or tcg: what COLOD_ACCEL names, or else what colod lab has found to work on this machine; nothing if it has not
+# run yet. The lab does not look for KVM while COLOD_ACCEL is set.
+hosts_accel() {
+	[[ ${COLOD_ACCEL:-auto} == auto ]] || { echo "$COLOD_ACCEL"; return; }
+	sed -n 's/.*"accel":"\([a-z]*\)".*/\1/p' "${XDG_CACHE_HOME:-$HOME/.cache}/colod/accel.json" 2>/dev/null || true
+}
 
 # boot.sh is the first process of a host, in its namespaces. A host gets no KVM that is known not to work: one that only crawls would
 # pass colod's trial on one host and fail it on the other.
