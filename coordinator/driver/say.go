@@ -65,7 +65,6 @@ func (t *teller) open(d *Driver) {
 	t.d = d
 	d.ctx = timeline.Attach(d.ctx, func(f timeline.Fact, raw string) { d.loop.box.post(func() { t.tell(f, raw) }) })
 	t.narrator.VM, t.narrator.Self, t.narrator.HasLeft = d.cfg.Name, d.node, d.network.HasLeft
-	t.narrator.IsSilent = func(string) bool { return false }
 }
 
 // narrate writes the sentences for a step of the pair machine. It runs before the step's actions,

@@ -11,9 +11,6 @@ import (
 	"colod/internal/util/lazyre"
 )
 
-// Offer is what a host announces if it gives a secondary the traits of its primary.
-const Offer = "machine-traits"
-
 // UsualMTU is what a guest takes if its card tells it none.
 const UsualMTU = 1500
 

@@ -11,10 +11,6 @@ const LastCard = -1
 // TestBridge leads nowhere. Each host makes it when a VM is on it.
 const TestBridge = "colod-test"
 
-// OfferTestBridge is what a host announces if it accepts a MAC address on TestBridge that another
-// VM has elsewhere, and leaves a VM on that bridge also as a spare.
-const OfferTestBridge = "test-bridge"
-
 // ScopeMAC returns a key that two network cards must not share. Any other two bridges may lead to
 // one network, so only TestBridge has addresses of its own. A restored VM can thus keep its
 // original's.
