@@ -107,7 +107,7 @@ type Arbiter struct {
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
-	work   sync.WaitGroup // attempts and watches under way
+	work   sync.WaitGroup // attempts under way
 
 	mu       sync.Mutex
 	closed   bool

@@ -74,16 +74,12 @@ func TestNothingIsLeft(t *testing.T) {
 	round := func() {
 		a, err := Open(t.Context(), c.config(t))
 		must.OK(t, err)
-		ch, err := a.Watch(t.Context(), "p")
-		must.OK(t, err)
 		// Without a majority these fail in all ways.
 		_, _ = a.Get(within(t, 100*time.Millisecond), "p")
 		_, _ = a.Swap(within(t, 100*time.Millisecond), arbiter.Record{}, record("p", 1, "a", ""))
 		_ = a.Check(within(t, 100*time.Millisecond))
 		if err := a.Close(); err != nil {
 			t.Error(err)
-		}
-		for range ch {
 		}
 	}
 	round()
