@@ -21,7 +21,7 @@
 //   - A reason is the sentence that explains a state to people. A function that can refuse returns
 //     why it refuses, and "" if it does not.
 //
-// Released names use older words: Speaker is the primary, Standby the secondary's host or a host
+// Some names use older words: Speaker is the primary, Standby the secondary's host or a host
 // that is ready to become it, Solo is unprotected, Node a host, and Arbiter the witness.
 package pair
 

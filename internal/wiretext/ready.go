@@ -4,7 +4,7 @@ package wiretext
 // resumed.
 const OpDrain = "drain"
 
-// Drained ends the reason of a VM's state on a drained host. Earlier releases recognise it.
+// Drained ends the reason of a VM's state on a drained host.
 const Drained = "this host is drained, and colod host resume ends that"
 
 // ExplainDrained is the refusal of a request that needs a drained host.

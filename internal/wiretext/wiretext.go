@@ -1,6 +1,6 @@
-// Package wiretext has the English texts that are formats, because colod recognises them in answers
-// and stored files. Those may come from an older release, so none of the texts may change. New code
-// decides by a type, a sentinel error or a code, such as pair.Cause.
+// Package wiretext has the English texts that are formats, because colod recognises them in stored
+// data, in the witness's registry, or in what another host sends or prints. So none of the texts
+// may change. New code decides by a type, a sentinel error or a code, such as pair.Cause.
 package wiretext
 
 import (
@@ -22,15 +22,9 @@ const (
 	// CannotKeep is in the refusal of a host that may neither overwrite an image nor can keep it.
 	CannotKeep = "an image has to be kept, and cannot be"
 	// CannotSetAside is in the refusal of a host that cannot move an image out of the way. It is
-	// the text of disk.ErrCannotKeep. Release 0011e8a6 sends it without CannotKeep.
+	// the text of disk.ErrCannotKeep.
 	CannotSetAside = "it may hold something that exists nowhere else, and the VM's disk would be copied over it"
 )
-
-// IsStartFailure reports whether a reason, which an earlier release may have written, says that the
-// VM's QEMU did not start.
-func IsStartFailure(reason string) bool {
-	return strings.Contains(reason, CannotStart) || strings.Contains(reason, "the guest cannot be started")
-}
 
 // Parts of the reason of a stopped VM that colod had to kill. The ownership record stores them.
 const (
@@ -66,7 +60,7 @@ const (
 	HeaderDiffers = "TTL, TOS"
 )
 
-// FormatUnknownRoute returns the API's error for a route that the release lacks.
+// FormatUnknownRoute returns the API's error for a route that it does not have.
 func FormatUnknownRoute(method, path string) string { return "there is no " + method + " " + path }
 
 // IsNoDisks reports whether a release without error codes has refused a backup because the guest
