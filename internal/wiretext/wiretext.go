@@ -3,10 +3,7 @@
 // may change. New code decides by a type, a sentinel error or a code, such as pair.Cause.
 package wiretext
 
-import (
-	"slices"
-	"strings"
-)
+import "strings"
 
 // Parts of a pair's reason in the status.
 const (
@@ -42,15 +39,9 @@ func FindKill(reason string) string {
 	return ""
 }
 
-// Parts of what another host's colod prints over ssh.
-const (
-	// UnknownCommand is in the error of a release that lacks the command. Earlier releases say
-	// UnknownArgument.
-	UnknownCommand  = "unknown command"
-	UnknownArgument = "unknown argument"
-	// CodeOnStdin is in the help of colod setup if that reads the code from standard input.
-	CodeOnStdin = "- in place of CODE"
-)
+// CodeOnStdin is in the help of colod setup. A host of e72ed8ef looks for it over ssh, and would
+// otherwise pass the code as an argument.
+const CodeOnStdin = "- in place of CODE"
 
 // Parts of the detail of a divergence, which reports store on disk. Package compare writes them.
 const (
@@ -62,17 +53,6 @@ const (
 
 // FormatUnknownRoute returns the API's error for a route that it does not have.
 func FormatUnknownRoute(method, path string) string { return "there is no " + method + " " + path }
-
-// IsNoDisks reports whether a release without error codes has refused a backup because the guest
-// has no disks.
-func IsNoDisks(message string) bool { return strings.Contains(message, "the guest has no disks") }
-
-// IsTemporary reports whether a release without error codes has refused or ended a backup for a
-// reason that passes: the guest is being copied, backed up, enlarged or moved.
-func IsTemporary(message string) bool {
-	parts := []string{"a backup can begin when", "is under way", "start the backup again", "does not run on node"}
-	return slices.ContainsFunc(parts, func(part string) bool { return strings.Contains(message, part) })
-}
 
 // LaterDiffers is the detail of a divergence whose next segments differ as well.
 const LaterDiffers = "later segments differ too"

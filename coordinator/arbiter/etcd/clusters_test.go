@@ -147,7 +147,7 @@ func TestMajorityOfEndpointsDecides(t *testing.T) {
 	// Until the connections to all have been made some endpoints may be said to be silent.
 	for end := time.Now().Add(longEnough); ; time.Sleep(20 * time.Millisecond) {
 		n.reach("3379", "2389", "2379")
-		err := a.Check(within(t, longEnough))
+		err := a.checkParts(within(t, longEnough))
 		if err != nil && strings.Contains(err.Error(), wrong) && strings.Contains(err.Error(), "another cluster") && !strings.Contains(err.Error(), list[1]) && !strings.Contains(err.Error(), list[2]) {
 			break
 		}

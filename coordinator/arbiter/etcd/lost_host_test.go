@@ -77,7 +77,7 @@ func TestNothingIsLeft(t *testing.T) {
 		// Without a majority these fail in all ways.
 		_, _ = a.Get(within(t, 100*time.Millisecond), "p")
 		_, _ = a.Swap(within(t, 100*time.Millisecond), arbiter.Record{}, record("p", 1, "a", ""))
-		_ = a.Check(within(t, 100*time.Millisecond))
+		_ = a.checkParts(within(t, 100*time.Millisecond))
 		if err := a.Close(); err != nil {
 			t.Error(err)
 		}

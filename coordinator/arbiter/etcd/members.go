@@ -46,21 +46,6 @@ func (a *Arbiter) CertificateEnds() map[string]time.Time {
 	return maps.Clone(a.ends)
 }
 
-// Check checks all parts at once, and returns what is wrong with them, joined.
-func (a *Arbiter) Check(ctx context.Context) error {
-	parts := a.Parts()
-	found := make([]chan error, len(parts))
-	for i, p := range parts {
-		found[i] = make(chan error, 1)
-		go func() { found[i] <- p.Check(ctx) }()
-	}
-	var problems []error
-	for _, ch := range found {
-		problems = append(problems, <-ch)
-	}
-	return errors.Join(problems...)
-}
-
 // checkMember asks one member over a new connection. The existing connection says nothing about
 // certificates that have expired, or were replaced, since it was made.
 func (a *Arbiter) checkMember(ctx context.Context, e *endpoint) error {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -145,13 +146,13 @@ func TestRenewedCertificate(t *testing.T) {
 func TestCheckOfAHealthyCluster(t *testing.T) {
 	c := newCluster(t, 3)
 	a := c.open(t)
-	if err := a.Check(within(t, longEnough)); err != nil {
+	if err := a.checkParts(within(t, longEnough)); err != nil {
 		t.Errorf("all well: %v", err)
 	}
 	must.OK(t, c.Kill(1))
 	// The others may have to elect a leader first.
 	for deadline := time.Now().Add(longEnough); ; time.Sleep(20 * time.Millisecond) {
-		err := a.Check(within(t, longEnough))
+		err := a.checkParts(within(t, longEnough))
 		if err != nil && strings.Contains(err.Error(), c.Endpoints()[1]) && !strings.Contains(err.Error(), c.Endpoints()[0]) &&
 			!strings.Contains(err.Error(), c.Endpoints()[2]) {
 			break
@@ -216,4 +217,16 @@ func TestFilesReplaced(t *testing.T) {
 	refusedWith(t, "certificate without its key", get(a), "private key does not match")
 	replace(good.Key, own.Key)
 	won(t, a, arbiter.Record{}, record("p", 1, "a", ""))
+}
+
+// checkParts checks all parts at once, and returns what is wrong with them, joined.
+func (a *Arbiter) checkParts(ctx context.Context) error {
+	parts := a.Parts()
+	problems := make([]error, len(parts))
+	var wg sync.WaitGroup
+	for i, p := range parts {
+		wg.Go(func() { problems[i] = p.Check(ctx) })
+	}
+	wg.Wait()
+	return errors.Join(problems...)
 }

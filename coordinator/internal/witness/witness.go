@@ -46,11 +46,8 @@ type Site interface {
 	Ask(ctx context.Context, node string, move *Move) (Report, error)
 }
 
-// Errors of Site.Ask.
-var (
-	ErrAbsent = errors.New("it does not answer")
-	ErrTooOld = errors.New("its colod cannot change the witness while it runs")
-)
+// ErrAbsent is the error of Site.Ask for a host that cannot be reached.
+var ErrAbsent = errors.New("it does not answer")
 
 // ErrSilent is the cause if the new witness cannot be reached. It may still be starting.
 var ErrSilent = errors.New("the witness cannot be reached")

@@ -133,7 +133,7 @@ func (s *Images) Find(disk int) *Image {
 }
 
 // needsCrosscheckBy reports whether the host that sent r would have to ask for a crosscheck of
-// these images, but runs a release that cannot. A crosscheck is needed if these images had a blind
+// these images, but has not announced them. A crosscheck is needed if these images had a blind
 // boot after that host's newest epoch.
 func (s *Images) needsCrosscheckBy(r *Report) bool {
 	if s == nil || r.Head() == "" || r.Images != nil && r.Images.Crosschecks {

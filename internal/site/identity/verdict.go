@@ -190,9 +190,8 @@ func (t *Tracker) CheckTarget(host string) string {
 }
 
 // MayBeBetter reports whether the target of a copy may have better images than this host, and
-// cannot find that out itself. This host must then ask the target to keep its images. Release
-// 0011e8a6 has no records of images, and does not ask for a proof. Release bbf56c3f needs the
-// request only after a blind boot (see [Image.Blind]).
+// cannot find that out itself. This host must then ask the target to keep its images. That applies
+// only if the target's report lacks the records of its images, or [Images.Crosschecks].
 func (t *Tracker) MayBeBetter(host string) bool {
 	r := t.peers[host]
 	if r != nil && t.images.needsCrosscheckBy(r) {
