@@ -97,7 +97,7 @@ func TestNotReady(t *testing.T) {
 		f := c.Identity(t, "root")
 		cfg.TLS = TLS{CA: f.CA, Cert: f.Cert, Key: f.Key}
 	})
-	becomes(t, "root", root.Check, "")
+	becomes(t, "root", root.checkParts, "")
 	e := root.endpoints[0]
 	st, err := e.client.Status(within(t, longEnough), e.place.getURL())
 	must.OK(t, err)

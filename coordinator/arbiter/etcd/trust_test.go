@@ -98,7 +98,7 @@ func TestMutualTLS(t *testing.T) {
 				}
 				return err
 			}, want)
-			refusedWith(t, what+": check", a.Check, want)
+			refusedWith(t, what+": check", a.checkParts, want)
 		}
 	}
 	refused("wrong authority", "is not signed by the authority in "+s.CA, func(cfg *Config) { cfg.TLS.CA = s.CA })
