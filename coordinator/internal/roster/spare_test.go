@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
 	"colod/coordinator/registry"
