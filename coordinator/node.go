@@ -16,7 +16,6 @@ import (
 	"github.com/rs/zerolog"
 
 	"colod/coordinator/api"
-	"colod/coordinator/arbiter"
 	"colod/coordinator/audit"
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
@@ -49,7 +48,7 @@ type Options struct {
 	Version  string
 	Log      zerolog.Logger
 	Platform platform.Platform // nil: the real host
-	Arbiter  arbiter.Arbiter   // nil: the witness that the configuration names
+	Arbiter  roster.Witness    // nil: the witness that the configuration names
 	// WithGuests also shuts the VMs down when the daemon is stopped.
 	WithGuests bool
 	// Heartbeats is the command of a process that exchanges the heartbeats (see
@@ -79,7 +78,7 @@ type Node struct {
 
 	id       *certs.Identity
 	badFiles atomic.Pointer[error] // why the files of id cannot be used; nil if they can
-	arb      arbiter.Arbiter
+	arb      roster.Witness
 	listener *peer.Listener
 	server   *server.Server // the API and the web page
 
@@ -121,7 +120,7 @@ type Node struct {
 	// connections that have survived a takeover (see driver.Driver.Close).
 	reachable atomic.Bool
 
-	features []string // what this host announces with any kind of witness
+	features []string // what this host announces
 }
 
 // NewNode prepares the daemon. [Node.Run] runs it.

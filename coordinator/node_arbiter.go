@@ -18,6 +18,7 @@ import (
 	"colod/coordinator/arbiter/etcd"
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
+	"colod/coordinator/internal/roster"
 	"colod/coordinator/internal/witness"
 	"colod/coordinator/supervise"
 	"colod/internal/site/witnessaddr"
@@ -37,7 +38,7 @@ const keptArbiter = "arbiter.id"
 // openArbiter opens the witness that the configuration names. An unreachable etcd is no error. The
 // daemon adopts the VMs that run on this host meanwhile, and reads their ownership records as soon
 // as etcd is back.
-func openArbiter(ctx context.Context, cfg *config.Config, log zerolog.Logger, doubt func(error)) (arbiter.Arbiter, error) {
+func openArbiter(ctx context.Context, cfg *config.Config, log zerolog.Logger, doubt func(error)) (roster.Witness, error) {
 	kept := repairKept(cfg, log)
 	if f := cfg.Arbiter.File; f != nil {
 		a, err := arbiter.OpenFile(f.Path)
@@ -141,10 +142,8 @@ func (n *Node) superviseArbiter() {
 			return err
 		},
 	})
-	if a, ok := n.arb.(arbiter.Parted); ok {
-		for _, p := range a.Parts() {
-			n.sup.Check(supervise.PartArbiter+"/"+p.Name, 15*time.Second, limit+time.Second, 2, p.Check)
-		}
+	for _, p := range n.arb.Parts() {
+		n.sup.Check(supervise.PartArbiter+"/"+p.Name, 15*time.Second, limit+time.Second, 2, p.Check)
 	}
 }
 

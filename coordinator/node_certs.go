@@ -10,7 +10,6 @@ import (
 	"syscall"
 	"time"
 
-	"colod/coordinator/arbiter"
 	"colod/coordinator/arbiter/etcd"
 	"colod/coordinator/supervise"
 	"colod/internal/certs"
@@ -118,12 +117,7 @@ func (n *Node) relayRenewalRequests() {
 
 // ArbiterCertificates returns when the certificates of the witness's members expire, by the
 // members' addresses.
-func (n *Node) ArbiterCertificates() map[string]time.Time {
-	if a, ok := n.arb.(arbiter.Certified); ok {
-		return a.CertificateEnds()
-	}
-	return nil
-}
+func (n *Node) ArbiterCertificates() map[string]time.Time { return n.arb.CertificateEnds() }
 
 // checkCertificate returns what will keep this host from connecting to the others: a certificate
 // that is not valid yet or expires soon, or files that cannot be used.

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"colod/coordinator/driver"
-	"colod/coordinator/internal/rollcall"
 	"colod/coordinator/placement"
 	"colod/coordinator/platform"
 	"colod/coordinator/registry"
@@ -38,9 +37,6 @@ func (n *Node) entry() registry.Node {
 		QEMU: f.QEMU, Accel: f.Accel, CPU: f.CPU, CPUs: runtime.NumCPU(), CPUFlags: f.Flags, Machines: f.Machines, Models: f.Models, Guests: f.Guests,
 		GuestFlags: f.GuestFlags,
 		Spare:      n.cfg.Spare.Bridge != "", Answers: slices.Clone(n.features),
-	}
-	if _, hasBoard := n.arb.(rollcall.Board); hasBoard {
-		e.Answers = append(e.Answers, rollcall.Offer)
 	}
 	if e.Spare {
 		e.Env = slices.Sorted(maps.Keys(n.roster.Applied().OwnEnv()))

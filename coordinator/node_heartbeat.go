@@ -181,7 +181,7 @@ func (n *Node) leavePath(name string, path int) {
 		if local, remote := o.link.Addrs(); local != nil && over(local, remote) {
 			o.link.Cut("its path is dead")
 		}
-		if time.Since(began) >= rollcall.Hold || !n.hasRollCall(name) {
+		if time.Since(began) >= rollcall.Hold || !n.Peer(name).HasRollCall() {
 			for _, d := range n.Drivers() {
 				d.Sessions.Leave(name, over)
 			}

@@ -14,7 +14,6 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
 	"colod/coordinator/internal/events"
-	"colod/coordinator/internal/rollcall"
 	"colod/coordinator/internal/statedir"
 	"colod/coordinator/notify"
 	"colod/coordinator/pair"
@@ -211,12 +210,6 @@ func (n *Node) Peer(name string) *registry.Node {
 		return o.entry
 	}
 	return nil
-}
-
-// hasRollCall reports whether a connected host has announced that it takes part in roll calls.
-func (n *Node) hasRollCall(host string) bool {
-	e := n.Peer(host)
-	return e != nil && slices.Contains(e.Answers, rollcall.Offer)
 }
 
 // MemoryIsShort reports whether a connected host has announced that it is short of memory.

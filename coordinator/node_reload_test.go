@@ -292,7 +292,7 @@ func TestReloadNeedsTheArbiter(t *testing.T) {
 	p := newTestPair(t)
 	file, err := arbiter.OpenFile(filepath.Join(p.Dir, "arbiter"))
 	must.OK(t, err)
-	away := &awayArbiter{Arbiter: file}
+	away := &awayArbiter{File: file}
 	p.arbiter = away
 	p.start("a")
 	p.awaitState("a", "solo", "speaker")

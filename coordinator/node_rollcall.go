@@ -38,7 +38,6 @@ const callLook = 4 * time.Millisecond
 type rollCall struct {
 	node  *Node
 	other *otherHost
-	board rollcall.Board
 	began time.Time
 	ctx   context.Context // ends with the call
 	stop  context.CancelFunc
@@ -52,16 +51,15 @@ type rollCall struct {
 }
 
 // noteLateness opens a roll call when a host's heartbeats are late, and ends it when they are back.
-// There is no roll call unless both hosts have a witness with a board. Each VM then claims its
-// ownership record as soon as the heartbeats time out.
+// There is no roll call with a host that has not announced that it takes part. Each VM then claims
+// its ownership record as soon as the heartbeats time out.
 func (n *Node) noteLateness(host string, isLate bool) {
 	n.endCall(host)
-	board, hasBoard := n.arb.(rollcall.Board)
 	o := n.otherNode(host)
-	if !isLate || !hasBoard || o == nil || !n.hasRollCall(host) {
+	if !isLate || o == nil || !n.Peer(host).HasRollCall() {
 		return
 	}
-	c := &rollCall{node: n, other: o, board: board, began: time.Now(), core: rollcall.Open(0, host, n.cfg.Heartbeat.Timeout.D())}
+	c := &rollCall{node: n, other: o, began: time.Now(), core: rollcall.Open(0, host, n.cfg.Heartbeat.Timeout.D())}
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	c.other.call.Store(c)
 	go c.run()
@@ -205,7 +203,7 @@ func (c *rollCall) exchangeSigns() {
 		}
 	}
 	text, _ := json.Marshal(own) // cannot fail for strings and numbers
-	text, err := c.board.ExchangeSigns(c.ctx, c.node.cfg.Node, c.other.node.Name, text)
+	text, err := c.node.arb.ExchangeSigns(c.ctx, c.node.cfg.Node, c.other.node.Name, text)
 	var theirs rollcall.Sign
 	if err == nil && len(text) > 0 {
 		err = json.Unmarshal(text, &theirs)

@@ -58,9 +58,9 @@ func TestMain(m *testing.M) {
 type testPair struct {
 	*platformtest.Site
 	nodes    map[string]*testNode
-	bare     bool            // nodes can crash
-	hostEnds atomic.Bool     // nodes that are stopped are stopped together with their hosts
-	arbiter  arbiter.Arbiter // nil: the configured one
+	bare     bool           // nodes can crash
+	hostEnds atomic.Bool    // nodes that are stopped are stopped together with their hosts
+	arbiter  roster.Witness // nil: the configured one
 }
 
 type testNode struct {
@@ -514,7 +514,7 @@ func TestStrangers(t *testing.T) {
 
 // awayArbiter can be made unreachable.
 type awayArbiter struct {
-	arbiter.Arbiter
+	*arbiter.File
 	away atomic.Bool
 }
 
@@ -522,14 +522,35 @@ func (c *awayArbiter) Get(ctx context.Context, name string) (arbiter.Record, err
 	if c.away.Load() {
 		return arbiter.Record{}, errors.New("no route to the arbiter")
 	}
-	return c.Arbiter.Get(ctx, name)
+	return c.File.Get(ctx, name)
 }
 
 func (c *awayArbiter) Swap(ctx context.Context, prev, next arbiter.Record) (arbiter.Record, error) {
 	if c.away.Load() {
 		return arbiter.Record{}, arbiter.ErrUnknown
 	}
-	return c.Arbiter.Swap(ctx, prev, next)
+	return c.File.Swap(ctx, prev, next)
+}
+
+func (c *awayArbiter) ReadSite(ctx context.Context) ([]byte, error) {
+	if c.away.Load() {
+		return nil, errors.New("no route to the arbiter")
+	}
+	return c.File.ReadSite(ctx)
+}
+
+func (c *awayArbiter) SwapSite(ctx context.Context, prev, next []byte) ([]byte, error) {
+	if c.away.Load() {
+		return nil, arbiter.ErrUnknown
+	}
+	return c.File.SwapSite(ctx, prev, next)
+}
+
+func (c *awayArbiter) ExchangeSigns(ctx context.Context, from, to string, sign []byte) ([]byte, error) {
+	if c.away.Load() {
+		return nil, errors.New("no route to the arbiter")
+	}
+	return c.File.ExchangeSigns(ctx, from, to, sign)
 }
 
 // TestArbiterAway: a node that lost its peer is silent until it has won the record.
@@ -538,7 +559,7 @@ func TestArbiterAway(t *testing.T) {
 	p := newTestPair(t)
 	file, err := arbiter.OpenFile(filepath.Join(p.Dir, "arbiter"))
 	must.OK(t, err)
-	arb := &awayArbiter{Arbiter: file}
+	arb := &awayArbiter{File: file}
 	p.arbiter = arb
 	p.start("a")
 	p.start("b")

@@ -245,7 +245,7 @@ func TestForce(t *testing.T) {
 	p.bare = true
 	file, err := arbiter.OpenFile(filepath.Join(p.Dir, "arbiter"))
 	must.OK(t, err)
-	arb := &awayArbiter{Arbiter: file}
+	arb := &awayArbiter{File: file}
 	p.arbiter = arb
 	p.start("a")
 	p.start("b")

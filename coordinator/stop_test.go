@@ -86,7 +86,7 @@ func TestStopWithGuests(t *testing.T) {
 
 // silentArbiter does not answer while it is away.
 type silentArbiter struct {
-	arbiter.Arbiter
+	*arbiter.File
 	away chan struct{} // closed: it is
 }
 
@@ -95,7 +95,7 @@ func (a *silentArbiter) Swap(ctx context.Context, prev, next arbiter.Record) (ar
 	case <-a.away:
 		return arbiter.Record{}, errors.New("no member answers")
 	default:
-		return a.Arbiter.Swap(ctx, prev, next)
+		return a.File.Swap(ctx, prev, next)
 	}
 }
 
@@ -109,7 +109,7 @@ func TestStopWithoutArbiter(t *testing.T) {
 			p := newTestPair(t)
 			file, err := arbiter.OpenFile(filepath.Join(p.Dir, "arbiter"))
 			must.OK(t, err)
-			unknown := &awayArbiter{Arbiter: file}
+			unknown := &awayArbiter{File: file}
 			failing := &silentArbiter{file, make(chan struct{})}
 			if p.arbiter = unknown; !everywhere {
 				p.arbiter = failing
@@ -158,7 +158,7 @@ func TestSecondaryStopsWithoutArbiter(t *testing.T) {
 	p := newTestPair(t)
 	file, err := arbiter.OpenFile(filepath.Join(p.Dir, "arbiter"))
 	must.OK(t, err)
-	arb := &awayArbiter{Arbiter: file}
+	arb := &awayArbiter{File: file}
 	p.arbiter = arb
 	p.start("a")
 	b := p.start("b")

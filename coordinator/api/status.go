@@ -275,8 +275,8 @@ type VMStatus struct {
 	Accel  string `json:"accel,omitempty"`
 	Memory uint64 `json:"memory,omitempty"` // the VM's memory, in bytes
 	SMP    int    `json:"smp,omitempty"`    // number of the VM's processors
-	// The VM's timers may be late after a takeover, because this release of colod did not start its
-	// QEMU. To fix that, shut the VM down and start it again.
+	// The VM's timers may be late after a takeover, because its QEMU was started without colod's
+	// processor settings. To fix that, shut the VM down and start it again.
 	LateTimers bool `json:"late_timers,omitempty"`
 	// Whether QEMU can access only what the VM needs: yes, partly or no.
 	Confined    string `json:"confined,omitempty"`
@@ -286,7 +286,7 @@ type VMStatus struct {
 // LateTimers is a text for people. It says what is wrong with a VM whose operating system runs its
 // timers by the processor's time stamp counter, and what to do.
 const LateTimers = "after a takeover, the VM's timers may be late by as much as the hosts' clocks have drifted apart since the VM was copied: " +
-	"its QEMU was not started by this release of colod. Shut the VM down and start it again; a reboot inside the VM is not enough"
+	"its QEMU was started without colod's processor settings. Shut the VM down and start it again; a reboot inside the VM is not enough"
 
 // CardStatus is one of several network cards of a VM.
 type CardStatus struct {

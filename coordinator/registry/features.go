@@ -15,8 +15,7 @@ import (
 // file, [Features] announces it, and a method of [Node] in this file asks for it. All of that can
 // be deleted when e72ed8ef is no longer supported.
 
-// requiredFeatures are the features that every host of e72ed8ef announces. The roll call is not
-// among them, because it depends on the kind of witness.
+// requiredFeatures, and rollCall, are the features that every host of e72ed8ef announces.
 var requiredFeatures = [...]string{
 	"console", "screen", "backup", "disks", "verify", "snapshots", "restore", "overview", "witness",
 	"site", "description", "turns", "any-host", "relay",
@@ -25,8 +24,15 @@ var requiredFeatures = [...]string{
 	"machine-traits", "test-bridge",
 }
 
-// Features returns the features that this colod announces with any kind of witness.
-func Features() []string { return slices.Clone(requiredFeatures[:]) }
+// rollCall is announced by a host that writes signs of life to the witness.
+const rollCall = "roll-call-1"
+
+// Features returns the features that this colod announces.
+func Features() []string { return slices.Concat(requiredFeatures[:], []string{rollCall}) }
+
+// HasRollCall reports whether the host that n describes writes signs of life, so that their absence
+// means something. n is nil for a host that has not described itself.
+func (n *Node) HasRollCall() bool { return n != nil && slices.Contains(n.Answers, rollCall) }
 
 // ExplainTooOld says why no protection may begin with the host that n describes, and what to do.
 // It returns "" if the host has all required features. n is nil for a host that has not described

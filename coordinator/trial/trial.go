@@ -294,10 +294,7 @@ func (n *Node) pair(g *guest) (*config.Pair, error) {
 // findModel returns the host's first VM, whose settings the VM of a trial gets; nil if the host has
 // none.
 func (n *Node) findModel() *config.Pair {
-	pairs := n.Config.Pairs
-	if n.Pairs != nil {
-		pairs = n.Pairs()
-	}
+	pairs := n.Pairs()
 	if len(pairs) == 0 {
 		return nil
 	}
@@ -449,10 +446,7 @@ func (n *Node) remove(pair string, last bool) error {
 func (n *Node) forget(pair string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), n.Config.Arbiter.Limit())
 	defer cancel()
-	var err error
-	if r, ok := n.Arbiter.(arbiter.Remover); ok {
-		err = r.Remove(ctx, pair)
-	}
+	err := n.Arbiter.Remove(ctx, pair)
 	if r, ok := n.Arbiter.(registry.Registry); ok {
 		err = errors.Join(err, r.ForgetPair(ctx, pair))
 	}

@@ -18,7 +18,8 @@ import (
 func TestOtherNode(t *testing.T) {
 	n := New(Options{
 		Config: &config.Config{Node: "b", StateDir: t.TempDir()}, Log: zerolog.Nop(),
-		Self: func() config.PairNode { return config.PairNode{Name: "b", Address: "192.0.2.2:7420"} },
+		Pairs: func() []config.Pair { return nil },
+		Self:  func() config.PairNode { return config.PairNode{Name: "b", Address: "192.0.2.2:7420"} },
 		Partner: func(string) (config.PairNode, error) {
 			return config.PairNode{Name: "a", Address: "192.0.2.1:7420"}, nil
 		},

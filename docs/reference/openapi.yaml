@@ -2923,7 +2923,7 @@ components:
         primary: {type: string}
         secondary: {type: string}
         different: {type: array, items: {type: array, minItems: 2, maxItems: 2, items: {type: integer}}, description: "Different are the ranges [from, to) that differ; computed before anything was redacted. The last one goes on to the end when there were too many."}
-        secrets: {type: array, items: {type: array, minItems: 2, maxItems: 2, items: {type: integer}}, description: "Secrets are the ranges in which an earlier release has recognised cookies, queries and passwords."}
+        secrets: {type: array, items: {type: array, minItems: 2, maxItems: 2, items: {type: integer}}, description: "Secrets are the ranges that hold cookies, queries and passwords. Only some stored reports have them."}
     CardStatus:
       type: object
       description: "CardStatus is one of several network cards of a VM."
@@ -4060,7 +4060,7 @@ components:
         accel: {type: string, description: "kvm, or tcg for an emulated VM, which is slow; absent for a QEMU that colod did not start."}
         memory: {type: integer, minimum: 0, description: "the VM's memory, in bytes"}
         smp: {type: integer, description: "number of the VM's processors"}
-        late_timers: {type: boolean, description: "The VM's timers may be late after a takeover, because this release of colod did not start its QEMU. To fix that, shut the VM down and start it again."}
+        late_timers: {type: boolean, description: "The VM's timers may be late after a takeover, because its QEMU was started without colod's processor settings. To fix that, shut the VM down and start it again."}
         confined: {type: string, description: "Whether QEMU can access only what the VM needs: yes, partly or no."}
         confined_why: {type: string, description: "why QEMU is not fully confined"}
     Verdict:

@@ -25,9 +25,6 @@ import (
 // Narrator follows one VM on one host.
 type Narrator struct {
 	VM, Self string
-	// IsSilent reports whether a host runs a release without a timeline. This host then writes for
-	// it.
-	IsSilent func(host string) bool
 	// HasLeft reports whether colod on a host was stopped on purpose, which leaves its VMs running.
 	HasLeft func(host string) bool
 

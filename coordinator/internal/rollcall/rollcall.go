@@ -17,9 +17,6 @@ import (
 // tries to write itself into the ownership record as the primary. In an exchange, this host writes
 // its own sign to the witness and reads that of the silent host.
 
-// Offer is announced by a host that writes signs of life.
-const Offer = "roll-call-1"
-
 // Hold is how long after the heartbeats' timeout a VM keeps its session with a host that lives. The
 // host that is meant to lose waits twice as long, and so claims only the VMs that the other host
 // has failed to claim.

@@ -3,7 +3,6 @@ package roster
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -102,9 +101,8 @@ func (r *Roster) CheckRestart(ctx context.Context, name string) error {
 	// An empty exchange only merges this host's description with those of the hosts that differ.
 	r.askHosts(ctx, r.daemon.ListDifferingPeers(r.site.Digest()), settings.Exchange{})
 	// An empty edit merges it with the witness's description, and records this host's file there.
-	// If that fails, the newest settings are not known, so the restart is refused. errNoSite only
-	// says that this kind of witness stores no description.
-	if err := r.commitSite(ctx, settings.Edit{}); err != nil && !errors.Is(err, errNoSite) {
+	// If that fails, the newest settings are not known, so the restart is refused.
+	if err := r.commitSite(ctx, settings.Edit{}); err != nil {
 		return err
 	}
 	h, own := r.site.Look()

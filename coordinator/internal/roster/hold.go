@@ -2,10 +2,8 @@ package roster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
-	"colod/coordinator/arbiter"
 	"colod/coordinator/config"
 	"colod/coordinator/internal/settings"
 )
@@ -20,13 +18,9 @@ import (
 
 // catchUp merges the witness's description into this host's copy. It writes nothing to the witness.
 func (r *Roster) catchUp(ctx context.Context) error {
-	keeper, ok := r.arb.(arbiter.SiteKeeper)
-	if !ok {
-		return errNoSite
-	}
 	ctx, cancel := context.WithTimeout(ctx, r.cfg.Arbiter.Limit())
 	defer cancel()
-	return r.site.CatchUp(ctx, keeper)
+	return r.site.CatchUp(ctx, r.arb)
 }
 
 // recoverSite gets the VMs' settings from the witness if this host's copy of the description was
@@ -46,9 +40,7 @@ func (r *Roster) ExplainUnknownSettings(ctx context.Context, p *config.Pair, has
 	_, confirmed := r.confirmed.Load(p.Name)
 	asksWitness := !confirmed && !hasQEMU
 	if asksWitness {
-		if err := r.catchUp(ctx); errors.Is(err, errNoSite) {
-			return ""
-		} else if err != nil {
+		if err := r.catchUp(ctx); err != nil {
 			return "it waits for its settings from the witness: " + err.Error()
 		}
 	}

@@ -70,7 +70,7 @@ func (r *Roster) Reload(by string) (api.ReloadAnswer, error) {
 	before := h.Resolve(own.Description)
 	// A change for other hosts needs the witness. A change for this host alone is applied without
 	// it.
-	if err := r.commitSite(r.ctx, edit); err != nil && shared && !errors.Is(err, errNoSite) {
+	if err := r.commitSite(r.ctx, edit); err != nil && shared {
 		return answer, fmt.Errorf("%w; systemctl restart colod applies the file to this host alone", err)
 	}
 	r.site.UseFile(file)

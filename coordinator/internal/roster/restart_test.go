@@ -101,10 +101,7 @@ func openPrimary(t *testing.T) (*Roster, *driver.Driver) {
 }
 
 // silentWitness does not answer questions about the site.
-type silentWitness struct {
-	arbiter.Arbiter
-	arbiter.SiteKeeper
-}
+type silentWitness struct{ Witness }
 
 func (silentWitness) ReadSite(context.Context) ([]byte, error) { return nil, errors.New("no route") }
 
@@ -113,7 +110,7 @@ func TestNoRestartOfAVMThatWouldStayOff(t *testing.T) {
 		"is drained": func(r *Roster, _ *config.Pair) error {
 			return statedir.WriteDrain(r.cfg.StateDir, hostapi.DrainState{Drained: true})
 		},
-		"no route": func(r *Roster, _ *config.Pair) error { r.arb = silentWitness{Arbiter: r.arb}; return nil },
+		"no route": func(r *Roster, _ *config.Pair) error { r.arb = silentWitness{r.arb}; return nil },
 		"g.iso":    func(_ *Roster, p *config.Pair) error { return os.Remove(p.CDROMs[0]) },
 		// only QEMU still has its data
 		"g.raw": func(_ *Roster, p *config.Pair) error { return os.Remove(p.Disks[0].Path) },

@@ -81,6 +81,12 @@ type Peers interface {
 	FetchSpec(ctx context.Context, host, pair string) (registry.Spec, error)
 }
 
+// Witness holds the VMs' ownership records and the site's description.
+type Witness interface {
+	arbiter.Arbiter
+	arbiter.SiteKeeper
+}
+
 // Roster holds the VMs of one host. It is safe for use by many goroutines.
 type Roster struct {
 	daemon Daemon
@@ -90,7 +96,7 @@ type Roster struct {
 
 	// Set by OpenPairs.
 	platform platform.Platform
-	arb      arbiter.Arbiter
+	arb      Witness
 	sup      *supervise.Supervisor
 
 	cfg     *config.Config                // the file and the site's settings, at colod's start
@@ -137,7 +143,7 @@ func Open(ctx context.Context, file *config.Config, daemon Daemon, log zerolog.L
 
 // OpenPairs makes the drivers of the configured VMs, and of the VMs that this host served as a
 // spare when colod ended. It runs before the links to the other hosts are started.
-func (r *Roster) OpenPairs(host platform.Platform, arb arbiter.Arbiter, sup *supervise.Supervisor) {
+func (r *Roster) OpenPairs(host platform.Platform, arb Witness, sup *supervise.Supervisor) {
 	r.platform, r.arb, r.sup = host, arb, sup
 	if err := preflight.EndTrial(r.ctx, r.trialDir()); err != nil {
 		r.log.Warn().Err(err).Msg("a QEMU with which an earlier colod has tried a machine does not end")

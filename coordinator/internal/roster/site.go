@@ -103,7 +103,7 @@ func (r *Roster) keepSite() {
 		}
 		// Log each new error once. The supervisor reports a witness that fails.
 		isNew := err != nil && err.Error() != last
-		if isNew && !errors.As(err, new(*settings.ArbiterError)) && !errors.Is(err, errNoSite) {
+		if isNew && !errors.As(err, new(*settings.ArbiterError)) {
 			last = err.Error()
 			r.log.Error().Err(err).Msg("the description of the site is not up to date")
 		}
@@ -126,16 +126,10 @@ func (r *Roster) keepSite() {
 	}
 }
 
-var errNoSite = errors.New("this witness cannot hold the description of a site")
-
 // commitSite carries out an edit through the witness: see settings.Keeper.Commit. An empty edit
 // only catches up with the witness, and records this host's file.
 func (r *Roster) commitSite(ctx context.Context, e settings.Edit) error {
-	keeper, ok := r.arb.(arbiter.SiteKeeper)
-	if !ok {
-		return errNoSite
-	}
-	return r.site.Commit(ctx, keeper, r.cfg.Arbiter.Limit(), e)
+	return r.site.Commit(ctx, r.arb, r.cfg.Arbiter.Limit(), e)
 }
 
 // exchangeWait bounds an exchange in which the other host tries or applies a change. A VM's driver

@@ -52,7 +52,3 @@ type JobStep struct {
 // BackupWanted, followed by a VM's name, is the name of an empty file in run_dir. systemd starts a
 // backup when the file appears. The daemon itself lacks the rights to write a backup.
 const BackupWanted = "backup-wanted."
-
-// OfferRemoval is announced by a host that no longer asks for a host that was removed from the
-// site.
-const OfferRemoval = "host-removal"

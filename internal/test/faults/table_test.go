@@ -754,7 +754,7 @@ var pages = []page{
 			{"restart-on-drained-host", "TestNoRestartOfAVMThatWouldStayOff", "no restart on a drained host",
 				"r.cfg.Node); err != nil", "r.cfg.Node); false"},
 			{"restart-without-witness", "TestNoRestartOfAVMThatWouldStayOff", "no restart without the witness",
-				"err != nil && !errors.Is(err, errNoSite)", "false && !errors.Is(err, errNoSite)"},
+				"settings.Edit{}); err != nil", "settings.Edit{}); false"},
 			{"restart-untried", "TestNoRestartOfAVMThatWouldStayOff", "the machine is tried before a restart",
 				"err = preflight.FindFault(r.checkMachine(ctx, next))", ""},
 			{"restart-without-image", "TestNoRestartOfAVMThatWouldStayOff", "no restart of a VM whose image was deleted",
