@@ -56,8 +56,8 @@ func TestReports(t *testing.T) {
 	if err := c.Reports(ctx, "other", report.Filter{}, none); err == nil || !strings.Contains(err.Error(), "no VM") {
 		t.Error(err)
 	}
-	if _, err := c.Record(ctx, "g", "", time.Second, new(bytes.Buffer)); err == nil || !strings.Contains(err.Error(), "cannot be recorded") {
-		t.Error(err)
+	if n, err := c.Record(ctx, "g", "", 10*time.Millisecond, new(bytes.Buffer)); err != nil || n == 0 {
+		t.Errorf("a recording of %d bytes: %v", n, err)
 	}
 	if _, err := c.Record(ctx, "g", "", 100*time.Hour, new(bytes.Buffer)); err == nil || !strings.Contains(err.Error(), "1h") {
 		t.Error(err)
