@@ -57,15 +57,17 @@ func newFakeDaemon(t *testing.T) *fakeDaemon {
 	d := &fakeDaemon{}
 	mux := http.NewServeMux()
 	write := func(w http.ResponseWriter, v any) { _ = json.NewEncoder(w).Encode(v) }
-	mux.HandleFunc("GET /v1/status", func(w http.ResponseWriter, _ *http.Request) {
+	look := func() *api.NodeStatus {
 		d.mu.Lock()
+		defer d.mu.Unlock()
 		d.looks++
 		st := clitest.NewStatus("guest1", "guest2")
 		st.Pairs[0].Generation = uint64(d.looks)
-		d.mu.Unlock()
-		write(w, st)
-	})
-	mux.HandleFunc("GET /v1/pairs/{name}/series", func(w http.ResponseWriter, r *http.Request) {
+		return st
+	}
+	mux.HandleFunc("GET /v1/status", func(w http.ResponseWriter, _ *http.Request) { write(w, look()) })
+	mux.HandleFunc("GET /v1/overview", func(w http.ResponseWriter, _ *http.Request) { write(w, clitest.NewSite(look())) })
+	mux.HandleFunc("GET /v1/overview/{name}/series", func(w http.ResponseWriter, r *http.Request) {
 		write(w, api.SeriesAnswer{Pair: r.PathValue("name"), EveryMS: 1000, Points: clitest.NewPoints(60)})
 	})
 	mux.HandleFunc("GET /v1/events", func(w http.ResponseWriter, r *http.Request) {

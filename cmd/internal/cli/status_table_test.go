@@ -31,7 +31,7 @@ func TestHealthyStatusIsOnlyTables(t *testing.T) {
 func TestFailedPartsWithoutPairs(t *testing.T) {
 	st := clitest.NewStatus()
 	st.Supervision = []api.SupervisedPart{{Part: "certificate", State: "failed", Reason: "the key is unreadable"}, {Part: "listen", State: "ok", Reason: "fine"}}
-	socket := serveAnswer(t, st)
+	socket := serveAnswer(t, clitest.NewSite(st))
 	for _, line := range []string{"status", "top --once"} {
 		_, out, _ := runLine(t, socket, line)
 		if !strings.Contains(out, "no VMs") || !strings.Contains(out, "certificate on a does not work: the key is unreadable") || strings.Contains(out, "fine") {
