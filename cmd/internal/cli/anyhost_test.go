@@ -87,7 +87,7 @@ var onThirdHost = []struct {
 	{"report suggest g", exitOK, "no tolerance would have helped"},
 	{"report show g 1", exitFailed, "no report"},
 	{"report export g --format html", exitOK, "<html"},
-	{"record g --for 10ms --output {dir}/recording", exitFailed, "this data path cannot be recorded"},
+	{"record g --for 10ms --output {dir}/recording", exitOK, "recording"},
 	{"backup g {dir}/g.qcow2", exitFailed, "colod manages no disks"},
 	{"backup list g", exitOK, "no backup of g"},
 	{"restore g {dir}/none.qcow2 --check", exitFailed, "none.qcow2"},
