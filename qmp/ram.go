@@ -61,6 +61,3 @@ func (r *RAM) Name() string { return r.name }
 
 // Close does nothing: reading needs no descriptor.
 func (r *RAM) Close() error { return nil }
-
-// ObserveRound does nothing. With it, a RAM is a Memory of package relay.
-func (r *RAM) ObserveRound(offered, found int) {}

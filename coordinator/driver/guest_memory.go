@@ -60,7 +60,7 @@ func (d *Driver) openPrimaryMemory(ctx context.Context, qemu platform.VM, s *pro
 	} else {
 		d.watchers.Go(func() { d.watchChanges(s, ram) })
 	}
-	return &primaryMemory{Memory: ram, ctx: s.Ctx, mode: d.cadence.Mode}
+	return &primaryMemory{RAM: ram, ctx: s.Ctx, mode: d.cadence.Mode}
 }
 
 // probeMemory reads one byte, to see whether colod is allowed to read the memory.
@@ -81,7 +81,7 @@ const (
 
 // primaryMemory is the primary's memory as the relay uses it. It reports when digests find nothing.
 type primaryMemory struct {
-	relay.Memory
+	*qmp.RAM
 	ctx            context.Context // of the session
 	mode           func() string   // as in the status
 	offered, found int             // pages in the present window
