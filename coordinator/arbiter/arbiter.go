@@ -96,21 +96,6 @@ type Part struct {
 	Check func(ctx context.Context) error // says what is wrong, and what to do about it
 }
 
-// Parted is a witness that has components of type [Part].
-type Parted interface{ Parts() []Part }
-
-// Certified is a witness whose members show certificates.
-type Certified interface {
-	// CertificateEnds returns when the certificate that each member showed last expires, by the
-	// member's address.
-	CertificateEnds() map[string]time.Time
-}
-
-// Remover is a witness that can remove a record.
-type Remover interface {
-	Remove(ctx context.Context, pair string) error
-}
-
 // Arbiter is the witness: it holds the ownership records. Implementations are safe for use by many
 // goroutines.
 type Arbiter interface {

@@ -16,9 +16,6 @@ import (
 // has used before, also after a restart. An empty Kept stores nothing.
 type Kept string
 
-// IDOf returns the identity of a witness, or "" if none is known.
-func IDOf(a Arbiter) string { return a.ID() }
-
 var identityForm = lazyre.New(`^[A-Za-z0-9][A-Za-z0-9-]{0,127}$`)
 
 // Read returns the identity, "" if none was kept yet.

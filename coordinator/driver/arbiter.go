@@ -25,7 +25,7 @@ func ListSavedRecords(stateDir string) ([]pair.Newest, error) {
 func (d *Driver) AnnounceArbiter() {
 	// Post on the worker, so that the event follows every result that still names the former
 	// witness.
-	d.workers.arbiter.do(func() { d.post(pair.ArbiterMoved{Arbiter: arbiter.IDOf(d.arbiter)}) })
+	d.workers.arbiter.do(func() { d.post(pair.ArbiterMoved{Arbiter: d.arbiter.ID()}) })
 }
 
 // The functions below are called on the loop. Their work is done on the witness's worker.
@@ -42,7 +42,7 @@ func (d *Driver) readRecord(a pair.ReadRecord) {
 			d.tellWorth(r)
 			renewHold(ctx, d)
 		}
-		d.post(pair.RecordRead{Op: a.Op, Record: r, Err: pair.Why(err), Arbiter: arbiter.IDOf(d.arbiter)})
+		d.post(pair.RecordRead{Op: a.Op, Record: r, Err: pair.Why(err), Arbiter: d.arbiter.ID()})
 	})
 }
 
@@ -64,7 +64,7 @@ func (d *Driver) swapRecord(a pair.Swap) {
 		began := time.Now()
 		r, err := d.arbiter.Swap(ctx, a.Prev, a.Next)
 		ev := pair.SwapResult(a.Op, r, err)
-		ev.Arbiter = arbiter.IDOf(d.arbiter)
+		ev.Arbiter = d.arbiter.ID()
 		d.log.Debug().Stringer("outcome", ev.Outcome).Str("want", a.Next.String()).Str("is", r.String()).
 			Dur("took_ms", time.Since(began)).Msg("ownership record changed")
 		d.post(ev)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"colod/coordinator/arbiter"
 	"colod/coordinator/console"
 	"colod/coordinator/crash"
 	"colod/coordinator/custody"
@@ -71,7 +70,7 @@ func (d *Driver) openParts(o Options) pair.Start {
 	}
 	var start pair.Start
 	d.notes, start = notes.Open(notes.Options{
-		Dir: d.state, Log: d.log, Save: save, Post: d.post, Arbiter: func() string { return arbiter.IDOf(d.arbiter) },
+		Dir: d.state, Log: d.log, Save: save, Post: d.post, Arbiter: func() string { return d.arbiter.ID() },
 	}, o.Boot)
 	return start
 }

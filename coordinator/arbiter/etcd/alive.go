@@ -45,7 +45,7 @@ func (a *Arbiter) own(node string) *own {
 }
 
 // renewSignOfLife renews the host's sign of life. It also looks for entries that are no longer as
-// they were written from here, such as after colod nodes forget, and forgets their revisions, so
+// they were written from here, such as after colod host remove, and forgets their revisions, so
 // that they are written again.
 func (a *Arbiter) renewSignOfLife(ctx context.Context, node string, o *own) error {
 	type found struct {

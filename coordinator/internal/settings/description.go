@@ -22,6 +22,7 @@ import (
 	"strings"
 	"time"
 
+	"colod/coordinator/config"
 	"colod/internal/site/policy"
 )
 
@@ -83,12 +84,11 @@ func (d Description) get(kind, owner, name string) (Entry, bool) {
 	return e, ok && !e.Gone
 }
 
-// readValue returns the value that a stored entry stands for. A setting may have the mode
-// "adaptive", which means lockstep. The entry itself stays as it is, because the hosts compare
-// their descriptions by a digest.
+// readValue returns the value that a stored entry stands for. The entry itself stays as it is,
+// because the hosts compare their descriptions by a digest.
 func readValue(kind, name, value string) string {
-	if (kind == active || kind == pending) && name == "mode" && value == "adaptive" {
-		return "lockstep"
+	if kind == active || kind == pending {
+		return config.UpdateValue(name, value)
 	}
 	return value
 }
