@@ -115,7 +115,7 @@ func TestFramesRefused(t *testing.T) {
 		"\x00\x00\x00\x05ab":             "unexpected EOF",
 		framed("{}"):                     "0 parts",
 		framed("nonsense"):               "bad frame",
-		framed(`{"beat":{"seq":1}} x`):   "something follows",
+		framed(`{"beat":{"seq":1}} x`):   "after top-level value",
 		framed(`{"beat":{},"hello":{}}`): "hello with a host name of 0",
 		framed(`{"hello":{"node":""}}`):  "hello with a host name of 0",
 		framed(`{"pair":{"name":"g"}}`):  "without name, kind or body",
