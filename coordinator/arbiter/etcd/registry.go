@@ -14,15 +14,14 @@ import (
 )
 
 // This file implements registry.Registry in etcd. The registry lists the site's hosts and VMs. A
-// view is what one host reports of one VM, and a spec is a VM's description, from which a spare
-// host can run the VM.
+// view is what one host reports of one VM.
 
 // Keys of the registry:
 //
 //	<prefix>/nodes/<node>               registry.Node
 //	<prefix>/alive/<node>               since when the host runs; expires with its lease (see alive.go)
 //	<prefix>/views/<node>/<pair>        registry.View
-//	<prefix>/specs/<pair>               registry.Spec
+//	<prefix>/specs/<pair>               a VM's description that an older colod has stored; only deleted
 //	<prefix>/pairs/<pair>/record        the ownership record
 
 const (
@@ -154,36 +153,6 @@ func (a *Arbiter) Forget(ctx context.Context, pair, node string) error {
 }
 
 func (a *Arbiter) specKey(pair string) string { return a.cfg.Prefix + "/specs/" + pair }
-
-// PutSpec writes the description of a VM.
-func (a *Arbiter) PutSpec(ctx context.Context, s registry.Spec) error {
-	op := "write description of VM " + s.Pair
-	if err := checkName("pair", s.Pair); err != nil {
-		return fmt.Errorf("%s: %w", op, err)
-	}
-	_, err := a.write(ctx, op, a.specKey(s.Pair), s)
-	return err
-}
-
-// Spec reads the description of a VM.
-func (a *Arbiter) Spec(ctx context.Context, pair string) (registry.Spec, error) {
-	op := "read description of VM " + pair
-	if err := checkName("pair", pair); err != nil {
-		return registry.Spec{}, fmt.Errorf("%s: %w", op, err)
-	}
-	s, _, err := ask(ctx, a, func(ctx context.Context, e *endpoint) (registry.Spec, error) {
-		res, err := e.kv.Get(ctx, a.specKey(pair))
-		if err != nil || len(res.Kvs) == 0 {
-			return registry.Spec{}, err
-		}
-		var s registry.Spec
-		if err := json.Unmarshal(res.Kvs[0].Value, &s); err != nil || s.Pair != pair {
-			return registry.Spec{}, &CorruptError{Key: a.specKey(pair), Why: "it is not the description of the VM"}
-		}
-		return s, nil
-	})
-	return s, named(op, false, err)
-}
 
 // ForgetPair removes what the registry has of a VM. Its record stays.
 func (a *Arbiter) ForgetPair(ctx context.Context, pair string) error {

@@ -1,12 +1,14 @@
 package etcd
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"colod/coordinator/arbiter"
 	"colod/coordinator/registry"
@@ -133,42 +135,34 @@ func TestPublishMany(t *testing.T) {
 	}
 }
 
-// TestSpec: the description of a VM is written by one host and read by
-// another; a VM is forgotten with all views of it, and its record stays.
-func TestSpec(t *testing.T) {
+// TestForgetPair: a VM is forgotten with all views of it and a stored description, and its record
+// stays.
+func TestForgetPair(t *testing.T) {
 	c := newCluster(t, 1)
 	a, b := c.open(t), c.open(t)
 	ctx := within(t, longEnough)
 	now := time.Date(2026, 11, 21, 12, 0, 0, 0, time.UTC)
-	if s, err := b.Spec(ctx, "p"); err != nil || s.Pair != "" {
-		t.Fatalf("none: %+v, %v", s, err)
-	}
-	want := registry.Spec{Pair: "p", Node: "a", Config: []byte(`{"name":"p"}`), Updated: now}
-	must.OK(t, a.PutSpec(ctx, want))
-	got, err := b.Spec(ctx, "p")
+	_, err := a.write(ctx, "store a description", a.specKey("p"), registry.Spec{Pair: "p"})
 	must.OK(t, err)
-	if d := cmp.Diff(want, got); d != "" {
-		t.Errorf("description (-want +got):\n%s", d)
-	}
 	won(t, a, arbiter.Record{}, record("p", 1, "a", ""))
 	for _, node := range []string{"a", "b"} {
 		must.OK(t, a.Publish(ctx, registry.View{Pair: "p", Node: node, State: "stopped", Since: now, Updated: now}))
 	}
 	must.OK(t, b.ForgetPair(ctx, "p"))
-	if s, err := a.Spec(ctx, "p"); err != nil || s.Pair != "" {
-		t.Errorf("forgotten: %+v, %v", s, err)
+	stored, _, err := ask(ctx, a, func(ctx context.Context, e *endpoint) (*clientv3.GetResponse, error) {
+		return e.kv.Get(ctx, a.specKey("p"))
+	})
+	if err != nil || stored.Count != 0 {
+		t.Errorf("the description: %+v, %v", stored, err)
 	}
 	pairs, err := a.Pairs(ctx)
 	if err != nil || len(pairs) != 1 || len(pairs[0].Views) != 0 || pairs[0].Record.Generation != 1 {
 		t.Errorf("pairs: %+v, %v", pairs, err)
 	}
-	for _, err := range []error{a.PutSpec(ctx, registry.Spec{Pair: "../x"}), a.ForgetPair(ctx, ""), func() error { _, err := a.Spec(ctx, "a/b"); return err }()} {
-		if err == nil || !strings.Contains(err.Error(), "is not the name of a pair") {
-			t.Errorf("wrong name: %v", err)
-		}
+	if err := a.ForgetPair(ctx, ""); err == nil || !strings.Contains(err.Error(), "is not the name of a pair") {
+		t.Errorf("wrong name: %v", err)
 	}
-	big := registry.Spec{Pair: "p", Config: []byte(`"` + strings.Repeat("x", maxEntry) + `"`)}
-	if err := a.PutSpec(ctx, big); err == nil || !strings.Contains(err.Error(), "at most") {
+	if err := a.RegisterNode(ctx, registry.Node{Name: "a", Domain: strings.Repeat("x", maxEntry)}); err == nil || !strings.Contains(err.Error(), "at most") {
 		t.Errorf("too large: %v", err)
 	}
 }

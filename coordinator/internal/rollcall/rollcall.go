@@ -9,7 +9,6 @@
 package rollcall
 
 import (
-	"context"
 	"time"
 )
 
@@ -21,13 +20,6 @@ import (
 // host that is meant to lose waits twice as long, and so claims only the VMs that the other host
 // has failed to claim.
 const Hold = 2 * time.Second
-
-// Board is a witness that keeps the signs.
-type Board interface {
-	// ExchangeSigns writes the sign of host from for host to. It returns the last sign that to has
-	// written for from; nil if there is none.
-	ExchangeSigns(ctx context.Context, from, to string, sign []byte) ([]byte, error)
-}
 
 // Sign is the sign of life that a host writes to the witness.
 type Sign struct {
