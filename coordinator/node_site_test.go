@@ -322,3 +322,23 @@ func TestSaveWritesAllKeys(t *testing.T) {
 		t.Errorf("the saved file:\n%s", text)
 	}
 }
+
+// With boot_cd in the file, a rescue CD for one start would be booted again once the setting is gone.
+func TestSaveLeavesOutBootFromCDForOneStart(t *testing.T) {
+	t.Parallel()
+	p := newProtectedPair(t)
+	a := p.nodes["a"]
+	_, err := a.client.ChangeSite(t.Context(), api.SiteChange{Pair: "g", Once: true, Set: map[string]string{"vm.boot_cd": "true"}})
+	must.OK(t, err)
+	for _, op := range []pair.Op{pair.OpStop, pair.OpStart} {
+		_, err := a.client.Do(t.Context(), "g", op, api.OpRequest{})
+		must.OK(t, err)
+	}
+	p.awaitValue("a", "g", "vm.boot_cd", "true")
+	text, _, err := siteconfig.FormatFile(a.cfg.File)
+	must.OK(t, err)
+	saved, err := config.Parse(a.cfg.File, text)
+	if must.OK(t, err); saved.Pairs[0].VM.BootCD {
+		t.Errorf("the saved file:\n%s", text)
+	}
+}

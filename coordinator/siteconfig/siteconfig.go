@@ -82,7 +82,7 @@ func FormatFile(path string) (text []byte, changed []string, err error) {
 	for _, p := range v.Config.Pairs {
 		at := slices.IndexFunc(file.Pairs, func(o config.Pair) bool { return o.Name == p.Name })
 		// A boot from the CD that ends at the next start does not belong in the file.
-		if slices.Contains(v.Pending[p.Name], "vm.boot_cd") {
+		if slices.Contains(v.Pending[p.Name], "vm.boot_cd=false") {
 			p.VM.BootCD = at >= 0 && file.Pairs[at].VM.BootCD
 		}
 		// A file must list two hosts. A removed host has no effect in that list.
