@@ -62,7 +62,7 @@ func run(ctx context.Context, args []string) int {
 	fs.DurationVar(&o.Each, "each", 0, "time of one measurement (default: each benchmark's own)")
 	fs.StringVar(&o.Case, "case", "", "run only this case; several of the report, disk-writes, line or native-speed are separated by commas")
 	fs.StringVar(&o.System, "system", "", "run only this system of the report: colod, base, qemu, qemu-250 or native; disk-writes and line take several")
-	fs.StringVar(&o.Base, "base", "", "an earlier release to check the figures against: a revision, or the path of a program (-system base takes "+lab.BaseRelease+")")
+	fs.StringVar(&o.Base, "base", "", "the base to check the figures against: a revision, or the path of a program (-system base takes "+lab.BaseRelease+")")
 	fs.DurationVar(&o.Limit, "limit", 0, "time after which the report's remaining lines are left out; 0 for none")
 	program := fs.String("program", "", "the colod to measure, as COLOD_PROGRAM (default: built from this tree)")
 	fs.StringVar(&o.Congestion, "congestion", "", "TCP congestion control in data-path (default cubic)")
