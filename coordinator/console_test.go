@@ -175,7 +175,8 @@ func TestConsoleIsOperated(t *testing.T) {
 		want                   int
 	}{
 		{"", "", "", http.StatusUnauthorized},
-		{reader, "", "", http.StatusOK}, // the log
+		{reader, "", "", http.StatusForbidden}, // the log
+		{operator, "", "", http.StatusOK},
 		{reader, api.ConsoleProtocol, "", http.StatusForbidden},
 		{operator, api.ConsoleProtocol, "https://elsewhere.example", http.StatusForbidden},
 		{operator, "telnet", "", http.StatusUpgradeRequired},

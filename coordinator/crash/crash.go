@@ -163,6 +163,14 @@ func (c *Crashes) Over() {
 	}
 }
 
+// Forget deletes the saved crashes of a VM that was deleted.
+func (c *Crashes) Forget() error {
+	err := os.RemoveAll(c.Dir)
+	left := c.find()
+	c.shown.Store(&left)
+	return err
+}
+
 // Kept returns the crashes that this host has saved, the latest first.
 func (c *Crashes) Kept() []api.Crash {
 	if all := c.shown.Load(); all != nil {

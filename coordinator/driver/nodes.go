@@ -2,6 +2,7 @@ package driver
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"net"
 	"os"
@@ -100,6 +101,9 @@ func (d *Driver) forget() {
 		}
 		if err := os.RemoveAll(d.dir); err != nil {
 			d.log.Warn().Err(err).Msg("cannot remove what is left of the VM")
+		}
+		if err := errors.Join(d.Reports.Forget(), d.Crashes.Forget()); err != nil {
+			d.log.Warn().Err(err).Msg("cannot remove the reports and the crash records of the VM")
 		}
 		d.notes.Forget()
 		d.sizes.Forget()

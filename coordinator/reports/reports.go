@@ -3,6 +3,9 @@
 package reports
 
 import (
+	"errors"
+	"io/fs"
+	"os"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -38,7 +41,9 @@ type Reports struct {
 	Tolerances tally.Tolerances
 	Generation atomic.Uint64 // of the ownership record
 
-	collector *report.Collector
+	collector atomic.Pointer[report.Collector]
+	life      sync.Mutex // orders Forget and Close
+	isClosed  bool
 	mu        sync.Mutex
 	bytes     uint64 // state sent up to the last checkpoint
 	recording atomic.Bool
@@ -49,10 +54,13 @@ func (r *Reports) Open(o Options) {
 	r.Options = o
 	r.Tolerances.Init(o.Pair.Tolerances)
 	r.Dir = filepath.Join(o.Node.StateDir, "reports", o.Pair.Name)
-	c := &o.Node.Reports
-	r.Payload = report.Payload(c.Payload)
-	var err error
-	r.collector, err = report.NewCollector(report.Options{
+	r.Payload = report.Payload(o.Node.Reports.Payload)
+	r.startCollector()
+}
+
+func (r *Reports) startCollector() {
+	o, c := r.Options, &r.Node.Reports
+	collector, err := report.NewCollector(report.Options{
 		Dir: r.Dir, Node: o.Node.Node, Pair: o.Pair.Name, Payload: r.Payload,
 		Limits: report.Limits{MaxSize: c.MaxSize.Bytes(), MaxAge: c.MaxAge.D()}, Rate: float64(c.Rate),
 		Context: c.ContextBytes, Tolerances: func() []compare.Tolerance { return o.Present().Compared() },
@@ -61,13 +69,45 @@ func (r *Reports) Open(o Options) {
 	if err != nil {
 		o.Log.Warn().Err(err).Msg("there are no reports of divergences until the directory is repaired")
 	}
+	r.collector.Store(collector)
 }
 
 // Close writes the queued reports. Failures to write have been logged by then.
 func (r *Reports) Close() {
-	if r.collector != nil {
-		_ = r.collector.Close()
+	r.life.Lock()
+	defer r.life.Unlock()
+	r.isClosed = true
+	if c := r.collector.Load(); c != nil {
+		_ = c.Close()
 	}
+}
+
+// Forget deletes the reports of a VM that was deleted, including the queued ones. If the VM is
+// created again, its new reports are stored as usual.
+func (r *Reports) Forget() error {
+	r.life.Lock()
+	defer r.life.Unlock()
+	if c := r.collector.Swap(nil); c != nil {
+		_ = c.Close() // what it fails to write would be deleted anyway
+	}
+	err := Delete(r.Dir)
+	if !r.isClosed {
+		r.startCollector()
+	}
+	return err
+}
+
+// Delete deletes the reports in a VM's directory, to which no collector may be writing. The
+// directory stays, because it tells package storage that this host has had the VM's images.
+func Delete(dir string) error {
+	files, err := os.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	for _, f := range files {
+		err = errors.Join(err, os.Remove(filepath.Join(dir, f.Name())))
+	}
+	return err
 }
 
 // Diverged is TakeDivergence without a request.
@@ -77,28 +117,29 @@ func (r *Reports) Diverged(v compare.Divergence, card string) {
 
 // TakeDivergence queues a report on a divergence. It is called on the data path's thread.
 func (r *Reports) TakeDivergence(ev proxy.Diverged, card string) {
-	if r.collector != nil {
-		r.collector.Diverged(&ev.Divergence, r.Generation.Load(), card, ev.Request)
+	if c := r.collector.Load(); c != nil {
+		c.Diverged(&ev.Divergence, r.Generation.Load(), card, ev.Request)
 	}
 }
 
 // Session notes that a protection begins.
 func (r *Reports) Session() {
-	if r.collector != nil {
-		r.collector.Session()
+	if c := r.collector.Load(); c != nil {
+		c.Session()
 	}
 }
 
 // Begun notes that checkpoint n begins.
 func (r *Reports) Begun(n uint64, reasons []string) {
-	if r.collector != nil {
-		r.collector.CheckpointBegun(n, reasons)
+	if c := r.collector.Load(); c != nil {
+		c.CheckpointBegun(n, reasons)
 	}
 }
 
 // Done takes the cost of checkpoint n from the counters.
 func (r *Reports) Done(n uint64, s *tally.Tally) {
-	if r.collector == nil {
+	c := r.collector.Load()
+	if c == nil {
 		return
 	}
 	stop, took, bytes := s.Spent()
@@ -106,14 +147,14 @@ func (r *Reports) Done(n uint64, s *tally.Tally) {
 	sent := bytes - r.bytes
 	r.bytes = bytes
 	r.mu.Unlock()
-	r.collector.CheckpointDone(n, stop, took, sent)
+	c.CheckpointDone(n, stop, took, sent)
 }
 
 // Read calls fn for the VM's reports that pass the filter, oldest first. A report that was written
 // under another payload setting shows no more than the current setting allows.
 func (r *Reports) Read(f report.Filter, fn func(*report.Report) error) error {
-	if r.collector != nil {
-		r.collector.Flush()
+	if c := r.collector.Load(); c != nil {
+		c.Flush()
 	}
 	_, err := report.Read(r.Dir, f, func(one *report.Report) error {
 		r.Payload.Report(one)
@@ -125,8 +166,8 @@ func (r *Reports) Read(f report.Filter, fn func(*report.Report) error) error {
 // Stats are the counters of reports and tolerances.
 func (r *Reports) Stats() api.ReportStats {
 	out := api.ReportStats{Tolerances: r.Tolerances.Uses()}
-	if r.collector != nil {
-		out.Reports = r.collector.Stats()
+	if c := r.collector.Load(); c != nil {
+		out.Reports = c.Stats()
 	}
 	return out
 }

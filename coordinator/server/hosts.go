@@ -109,7 +109,7 @@ func (s *Server) startBackup(w http.ResponseWriter, r *http.Request, d *driver.D
 }
 
 // exportReport answers with the HTML page of colod report export. Only one page is made at a time,
-// because even the role read may ask for it.
+// because each takes a process that reads all reports.
 func (s *Server) exportReport(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 	s.exporting.Lock()
 	page, err := s.runCommand(r.Context(), func(hostapi.JobStep) {}, "report", "export", d.Name(), "--format=html")

@@ -17,8 +17,7 @@ import (
 )
 
 // backupMachine answers with what a backup contains besides the disks: the VM's description and its
-// UEFI variables. It changes nothing, but its route is a POST, because the role read may use every
-// GET and must not get these variables.
+// UEFI variables.
 func (s *Server) backupMachine(w http.ResponseWriter, r *http.Request, _ *driver.Driver) {
 	s.onPair(w, r, &struct{}{}, func(_ context.Context, d *driver.Driver) (any, error) {
 		return d.Backups().Machine(r.PathValue("id"))

@@ -24,7 +24,8 @@ import (
 )
 
 // Routes returns the routes that the socket and the API over TLS serve. docs/reference/openapi.yaml
-// describes them. newHostServer has the routes for other hosts.
+// describes them, and web/rights.go has the role that each needs. newHostServer has the routes for
+// other hosts.
 func (s *Server) Routes() *routes {
 	mux := &routes{wrap: s.addRelay}
 	for _, op := range pair.Ops {

@@ -70,8 +70,7 @@ func (s *Server) deleteSnapshot(w http.ResponseWriter, r *http.Request, d *drive
 	}
 }
 
-// readSnapshot answers with a disk's image from a snapshot. It changes nothing, but its route is a
-// POST, because the role read may use every GET and must not read a VM's disks.
+// readSnapshot answers with a disk's image from a snapshot.
 func (s *Server) readSnapshot(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 	name, number := r.PathValue("snapshot"), r.PathValue("disk")
 	index, err := strconv.Atoi(number)

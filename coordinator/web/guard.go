@@ -22,7 +22,7 @@ import (
 //
 // identity.go defines the roles. Read may look, and Operate may also change things. metricsOnly may
 // only fetch the metrics. A stranger is a caller without a role, and server.go has the limits for
-// strangers. tokens.go checks the tokens.
+// strangers. tokens.go checks the tokens, and rights.go has the role that each route needs.
 
 // refuse answers with an error in the API's format.
 func refuse(w http.ResponseWriter, code int, sentence string) {
@@ -148,7 +148,8 @@ func (g *Remote) Guard(h http.Handler) http.Handler {
 			refuse(w, http.StatusForbidden, "the request comes from another site's page")
 			return
 		}
-		if id.Role == metricsOnly && (r.URL.Path != metricsPath || needs(r) != Read) {
+		need := findRight(r)
+		if id.Role == metricsOnly && (r.URL.Path != metricsPath || need.role != Read) {
 			refuseMetricsOnly(w, id)
 			return
 		}
@@ -160,7 +161,6 @@ func (g *Remote) Guard(h http.Handler) http.Handler {
 			h.ServeHTTP(w, withCaller(r, id))
 			return
 		}
-		need := needs(r)
 		switch {
 		case id.Role == NoRole:
 			w.Header().Set("WWW-Authenticate", `Bearer realm="colod"`)
@@ -169,8 +169,10 @@ func (g *Remote) Guard(h http.Handler) http.Handler {
 				sentence = "tokens are refused: colod cannot read its file of tokens; the log has the cause"
 			}
 			refuse(w, http.StatusUnauthorized, sentence)
-		case id.Role < need:
-			refuse(w, http.StatusForbidden, fmt.Sprintf("%s may %s; this needs the role %s", id.Name, id.Role, need))
+		case id.Role < need.role:
+			refuse(w, http.StatusForbidden, fmt.Sprintf("%s may %s; this needs the role %s", id.Name, id.Role, need.role))
+		case id.Role != Operate && need.mask != nil:
+			serveMasked(h, w, withCaller(r, id), need.mask)
 		default:
 			h.ServeHTTP(w, withCaller(r, id))
 		}

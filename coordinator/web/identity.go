@@ -11,7 +11,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"strings"
 )
 
 // Role is what a caller may do.
@@ -20,8 +19,8 @@ type Role uint8
 // The roles; each includes those before it.
 const (
 	NoRole  Role = iota
-	Read         // look at everything, reports with their payload included
-	Operate      // change things: end VMs, fail over, stop colod
+	Read         // look at everything but what a VM has sent or shown
+	Operate      // see the VMs' data, and change things: end VMs, fail over, stop colod
 )
 
 // metricsOnly may fetch metricsPath, and nothing else. It stands outside the order of the other
@@ -47,23 +46,6 @@ func ParseRole(s string) (Role, error) {
 		}
 	}
 	return NoRole, fmt.Errorf("role %q is not known; there are metrics, read and operate", s)
-}
-
-// needs is the role that a request needs.
-func needs(r *http.Request) Role {
-	switch r.Method {
-	case http.MethodGet, http.MethodHead:
-		if !upgrades(r) && !showsScreen(r) {
-			return Read
-		}
-	}
-	return Operate
-}
-
-// showsScreen reports whether a request is for the picture of a crashed VM's screen, which reveals
-// as much as the screen itself.
-func showsScreen(r *http.Request) bool {
-	return strings.Contains(r.URL.Path, "/crashes/") && strings.HasSuffix(r.URL.Path, "/screen.png")
 }
 
 // upgrades reports whether a request wants its connection to carry another protocol: a VM's console

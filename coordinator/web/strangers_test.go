@@ -51,7 +51,7 @@ func TestStrangersKeepNobodyOut(t *testing.T) {
 	}
 	ask := func(conn *tls.Conn) {
 		t.Helper()
-		if _, err := io.WriteString(conn, "GET /v1/status HTTP/1.1\r\nHost: a\r\nAuthorization: Bearer "+token+"\r\n\r\n"); err != nil {
+		if _, err := io.WriteString(conn, "GET /v1/cluster HTTP/1.1\r\nHost: a\r\nAuthorization: Bearer "+token+"\r\n\r\n"); err != nil {
 			t.Fatal(err)
 		}
 		resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
@@ -68,7 +68,7 @@ func TestStrangersKeepNobodyOut(t *testing.T) {
 	browse := func() (reused bool) {
 		t.Helper()
 		ctx := httptrace.WithClientTrace(t.Context(), &httptrace.ClientTrace{GotConn: func(i httptrace.GotConnInfo) { reused = i.Reused }})
-		r, err := http.NewRequestWithContext(ctx, "GET", "https://"+s.Addr().String()+"/v1/status", nil)
+		r, err := http.NewRequestWithContext(ctx, "GET", "https://"+s.Addr().String()+"/v1/cluster", nil)
 		must.OK(t, err)
 		r.Header.Set("Authorization", "Bearer "+token)
 		resp, err := browser.Do(r)

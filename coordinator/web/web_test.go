@@ -117,13 +117,19 @@ func TestRemoteByToken(t *testing.T) {
 		code                int
 		body                string
 	}{
-		{"GET", "/v1/status", "", 401, "show a token"},
+		{"GET", "/v1/cluster", "", 401, "show a token"},
 		{"GET", "/metrics", "", 401, "show a token"},
-		{"GET", "/v1/status", look + "x", 401, ""},
-		{"GET", "/v1/status", look, 200, "grafana read"},
-		{"HEAD", "/v1/status", look, 200, ""},
+		{"GET", "/v1/cluster", look + "x", 401, ""},
+		{"GET", "/v1/cluster", look, 200, "grafana read"},
+		{"HEAD", "/v1/cluster", look, 200, ""},
 		{"POST", "/v1/stop", look, 403, "grafana may read; this needs the role operate"},
-		{"GET", "/v1/pairs/g/crashes/1/console.log", look, 200, ""},
+		{"GET", "/v1/pairs/g/crashes/1/console.log", look, 403, ""},
+		{"GET", "/v1/pairs/g/console", look, 403, ""},
+		{"HEAD", "/v1/pairs/g/console", look, 403, ""},
+		{"GET", "/v1/pairs/g/reports/../console", look, 403, ""},
+		{"GET", "/v1/pairs/g/reports/export", look, 403, ""},
+		{"GET", "/v1/without-a-row", look, 403, ""},
+		{"GET", "/v1/without-a-row", operate, 200, ""},
 		{"GET", "/v1/pairs/g/crashes/1/screen.png", look, 403, ""},
 		{"GET", "/v1/pairs/g/%63rashes/1/screen%2Epng", look, 403, ""},
 		{"GET", "/v1/pairs/g/crashes/1/screen.png", operate, 200, ""},
@@ -152,18 +158,18 @@ func TestRemoteByToken(t *testing.T) {
 		must.OK(t, os.Chtimes(path, later, later))
 	}
 	rewrite(operateLine + "\n")
-	if code, _ := try("GET", "/v1/status", look); code != 401 {
+	if code, _ := try("GET", "/v1/cluster", look); code != 401 {
 		t.Errorf("a token that was taken out: %d", code)
 	}
-	if code, _ := try("GET", "/v1/status", operate); code != 200 {
+	if code, _ := try("GET", "/v1/cluster", operate); code != 200 {
 		t.Errorf("a token that stayed: %d", code)
 	}
 	rewrite(operateLine + "\nnonsense\n")
-	if code, body := try("GET", "/v1/status", operate); code != 401 || !strings.Contains(body, "cannot read") {
+	if code, body := try("GET", "/v1/cluster", operate); code != 401 || !strings.Contains(body, "cannot read") {
 		t.Errorf("with a mistake in the file: %d %s", code, body)
 	}
 	rewrite(operateLine + "\n" + lookLine + "\n")
-	if code, _ := try("GET", "/v1/status", look); code != 200 {
+	if code, _ := try("GET", "/v1/cluster", look); code != 200 {
 		t.Errorf("after it was mended: %d", code)
 	}
 }
@@ -203,19 +209,19 @@ func TestSession(t *testing.T) {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
 	now = now.Add(sessionLasts + time.Second)
-	if w := with("GET", "/v1/status"); w.Code != 401 {
+	if w := with("GET", "/v1/cluster"); w.Code != 401 {
 		t.Errorf("after its time: %d", w.Code)
 	}
 	c = signIn(`{"token":"` + token + `"}`).Result().Cookies()[0]
 	if w := with("DELETE", "/v1/session"); w.Code != 200 {
 		t.Errorf("sign out: %d", w.Code)
 	}
-	if w := with("GET", "/v1/status"); w.Code != 401 {
+	if w := with("GET", "/v1/cluster"); w.Code != 401 {
 		t.Errorf("after signing out: %d", w.Code)
 	}
 	c = signIn(`{"token":"` + token + `"}`).Result().Cookies()[0]
 	must.OK(t, os.WriteFile(path, nil, 0o640))
-	if w := with("GET", "/v1/status"); w.Code != 401 {
+	if w := with("GET", "/v1/cluster"); w.Code != 401 {
 		t.Errorf("after the token was taken out: %d", w.Code)
 	}
 }
@@ -320,7 +326,7 @@ func TestServer(t *testing.T) {
 			conf.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }
 		}
 		c := &http.Client{Transport: &http.Transport{TLSClientConfig: conf, DisableKeepAlives: true}}
-		r, err := http.NewRequest(method, "https://"+s.Addr().String()+"/v1/status", nil)
+		r, err := http.NewRequest(method, "https://"+s.Addr().String()+"/v1/cluster", nil)
 		must.OK(t, err)
 		resp, err := c.Do(r)
 		if err != nil {
@@ -353,7 +359,7 @@ func TestServer(t *testing.T) {
 	conn, err := net.Dial("tcp", s.Addr().String())
 	must.OK(t, err)
 	defer conn.Close()
-	fmt.Fprint(conn, "GET /v1/status HTTP/1.1\r\nHost: a\r\n\r\n")
+	fmt.Fprint(conn, "GET /v1/cluster HTTP/1.1\r\nHost: a\r\n\r\n")
 	answer, _ := io.ReadAll(conn) // a reset is as good as an end
 	if bytes.Contains(answer, []byte("200 OK")) {
 		t.Errorf("in plain text: %s", answer)
@@ -403,7 +409,7 @@ func TestServerFilesReplaced(t *testing.T) {
 		c := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, ForceAttemptHTTP2: true, TLSClientConfig: &tls.Config{
 			RootCAs: roots, ServerName: "a", GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return as, nil },
 		}}}
-		resp, err := c.Get("https://" + s.Addr().String() + "/v1/status")
+		resp, err := c.Get("https://" + s.Addr().String() + "/v1/cluster")
 		if err != nil {
 			return "", err
 		}

@@ -6,7 +6,8 @@ info:
   description: |
     The API of one node's daemon. It is served on a unix socket (`api.socket`), for root and the user `colod`, and, if
     `api.listen` is given, over TLS, where a caller shows a token or a client certificate. The role `read` may use GET and
-    HEAD, the role `operate` everything, and the role `metrics` only `/metrics`.
+    HEAD, the role `operate` everything, and the role `metrics` only `/metrics`. What a VM has sent or shown needs the role
+    `operate`. In reports and in the status, the role `read` gets only the shape of those bytes.
 
     Fields may be added to answers at any time; clients pass over those that they do not know. Operations on a pair are answered
     when they are done, which can take minutes; a client that goes away does not end them.
@@ -103,7 +104,7 @@ paths:
       tags: [look]
       summary: The guest's serial console
       description: |-
-        Without an upgrade, the answer is what is kept of everything that the guest printed.
+        Without an upgrade, the answer is what is kept of everything that the guest printed. This needs the role operate.
 
         With `Upgrade: colod-console` (HTTP/1.1), the connection carries the console afterwards, bytes as they are in both
         directions: what the guest prints, and what is typed. This needs the role operate. A node that does not run the
@@ -838,7 +839,7 @@ paths:
       operationId: exportReport
       tags: [reports]
       summary: The divergences on all hosts, as one page
-      description: The same as colod report export --format html.
+      description: The same as colod report export --format html. This needs the role operate.
       responses:
         "200": {description: The answer., content: {text/html: {schema: {type: string}}}}
         "400": {description: The request is wrong., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
@@ -1281,7 +1282,7 @@ paths:
     parameters:
       - {$ref: "#/components/parameters/name"}
       - {name: id, in: path, required: true, description: "The id of a crash in the pair's status.", schema: {type: string}}
-      - {name: file, in: path, required: true, description: "screen.png exists only for a guest with a screen, and needs the role operate.", schema: {type: string, enum: [console.log, screen.png]}}
+      - {name: file, in: path, required: true, description: "screen.png exists only for a guest with a screen. Both files need the role operate.", schema: {type: string, enum: [console.log, screen.png]}}
     get:
       operationId: crashFile
       tags: [pairs]

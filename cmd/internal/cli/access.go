@@ -24,8 +24,8 @@ func (c *cli) certClientCommand() *cobra.Command {
 		Use:   "client NAME",
 		Short: "Make a certificate for a client of the API: NAME.pem and NAME.key",
 		Long: `Client makes a certificate for a person or program that uses the API at api.listen.
-The role metrics may only get /metrics. The role read may see everything, and operate may also
-change things.`,
+The role metrics may only get /metrics. The role read may see everything but what a VM has sent
+or shown. The role operate may see that too, and change things.`,
 		Example: `  colod cert client prometheus --role metrics --ca-dir /root/colod-ca/nodes
   colod cert client alice --role operate --ca-dir /root/colod-ca/nodes --days 90`,
 		Args: rangeArgs(1, 1),

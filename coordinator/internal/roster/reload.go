@@ -165,6 +165,7 @@ func (r *Roster) applyLocked(patience time.Duration) (changes []api.ConfigChange
 	r.platform.AddPrivateFiles(v.Config)
 	r.patience = patience
 	changes = slices.Concat(r.reloadPairs(v.Config), r.reloadTaken(h, own.Description, v), r.cleanRemoved(h, own.Description, v), r.reloadNode(v), heldBack)
+	r.deleteReports(own.Description)
 	r.forgetRemoved()
 	served := r.applied.Load().Pairs
 	v.Inherited = slices.DeleteFunc(v.Inherited, func(name string) bool { return findPair(served, name) == nil })

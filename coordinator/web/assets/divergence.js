@@ -34,13 +34,14 @@ async function fetchReport(path) {
 }
 
 // explainBytes says what the sides show.
-function explainBytes({ bytes, unpacked }) {
+function explainBytes({ bytes, unpacked }, role) {
   return (unpacked ? "The body is shown unpacked. " : "") + (bytes.payload === "full"
     ? "These are the bytes as the VM sent them, with any passwords. The export masks them, unless you make it with colod report export --raw."
+    : role !== "operate" ? "Only their shape is shown, because the real bytes need the role operate."
     : "Only their shape is shown, because reports.payload is redact.");
 }
 
-export async function openDivergence(vm, host, number) {
+export async function openDivergence(vm, host, number, role) {
   set("divergence-title", `Divergence ${host}/${number}`);
   fill($("divergence-body"), make("p", "quiet", "Loading ..."));
   $("divergence").showModal();
@@ -53,7 +54,7 @@ export async function openDivergence(vm, host, number) {
     fill($("divergence-body"),
       make("p", "", make("b", "", nameCause(r.cause)), r.request ? ` after ${r.request}` : "", make("span", "quiet", `, ${moment(r.time)}, ${r.flow.text ?? ""}`)),
       bytes?.primary ? make("div", "sides", side("Primary", bytes.primary), side("Secondary", bytes.secondary)) : make("p", "quiet", "There are no bytes to show."),
-      ...(bytes?.primary ? [make("p", "quiet", explainBytes(stored))] : []),
+      ...(bytes?.primary ? [make("p", "quiet", explainBytes(stored, role))] : []),
       ...describeRemedy(r));
   } catch (e) {
     fill($("divergence-body"), make("p", "problem", e.message));

@@ -50,11 +50,13 @@ function drawRoles(site, vm) {
   fill($("roles"), box(p.speaker, "primary"), wire, box(other, p.standby ? "secondary" : up ? "no copy" : "unreachable"));
 }
 
-// describeCrash leads to what the VM showed then: its screen, or else its console. Only the host that keeps them serves them.
+// describeCrash leads to what the VM showed then: its screen, or else its console. Only the host that keeps them serves them,
+// and only to the role operate.
 function describeCrash(site, vm, role) {
   const c = vm.crash, text = `${moment(c.time)}: ${c.what}`;
   if (vm.crash_node !== site.node) return `${text} (on host ${vm.crash_node})`;
-  return link(`/v1/pairs/${encodeURIComponent(vm.status.pair)}/crashes/${encodeURIComponent(c.id)}/${c.screen && role === "operate" ? "screen.png" : "console.log"}`, text);
+  if (role !== "operate") return text;
+  return link(`/v1/pairs/${encodeURIComponent(vm.status.pair)}/crashes/${encodeURIComponent(c.id)}/${c.screen ? "screen.png" : "console.log"}`, text);
 }
 
 function listPending(p) {
@@ -123,7 +125,7 @@ function makeOpener(r) {
   return button;
 }
 
-$("reports").addEventListener("click", ({ target: { dataset } }) => dataset.number && openDivergence(figures.name, dataset.host, dataset.number));
+$("reports").addEventListener("click", ({ target: { dataset } }) => dataset.number && openDivergence(figures.name, dataset.host, dataset.number, figures.role));
 
 function drawDetails() {
   const d = figures.details;
@@ -135,6 +137,7 @@ function drawDetails() {
   ]));
   set("report-note", figures.problem || (d?.missing.length ? `The reports of host ${d.missing.join(" and ")} are missing.` : d?.reports.length === 0 ? "None recorded." : ""));
   $("export").href = $("divergence-export").href = `/v1/pairs/${encodeURIComponent(figures.name)}/reports/export`;
+  $("export").hidden = $("divergence-export").hidden = figures.role !== "operate";
   drawSnapshots();
 }
 
@@ -149,8 +152,8 @@ function drawSnapshots() {
 
 export function drawVM(site, vm, role) {
   const p = vm.status, { verdict } = p;
-  if (figures.name !== p.pair) {
-    figures = { name: p.pair, series: new Map(), details: null, due: 0, problem: "", busy: false };
+  if (figures.name !== p.pair || figures.role !== role) {
+    figures = { name: p.pair, role, series: new Map(), details: null, due: 0, problem: "", busy: false };
     set("action-outcome", "");
     set("snapshot-outcome", "");
     drawCharts();

@@ -62,19 +62,22 @@ await inBrowser(async (open) => {
   await tab.until(`document.querySelectorAll("#reports tbody tr").length > 0`);
   await ask("protected");
 
-  // The bars and the table name a cause alike. The role read sees the bytes, and they stay text.
+  // The bars and the table name a cause alike. The role read sees only the shape of the bytes.
   await page.click("#instruments summary");
   await tab.until(`document.querySelectorAll("#reports tbody tr").length === 12 && document.querySelectorAll("#causes .bar").length === 3`);
   const listed = (await page.locator("#reports td[data-name=Cause]").allTextContents()).map((name) => name.replace(" (likely)", ""));
   const barred = await page.locator("#causes .bar span:first-child").allTextContents();
   check(barred.every((name) => listed.includes(name)), `the bars have ${barred}, and the table has ${listed}`);
   await tab.picture("causes");
-  await page.locator("#reports tr:has-text('data (likely)') button").first().click();
-  await tab.until(`${text("divergence-body")}.includes("Secondary")`);
-  const marked = await page.locator("#divergence mark").allTextContents();
-  check(marked.join() === "012345,017311", `the marked bytes are ${marked}`);
-  check((await page.textContent("#divergence-body")).includes("<img src=x onerror=alert(1)>.[2J") && await page.locator("#divergence img").count() === 0, "bytes of the VM are not shown as text");
-  await tab.picture("divergence", false);
+  const openDivergence = async () => {
+    await page.locator("#reports tr:has-text('data (likely)') button").first().click();
+    await tab.until(`${text("divergence-body")}.includes("Secondary")`);
+    return (await page.locator("#divergence mark").allTextContents()).join();
+  };
+  const shapes = await openDivergence();
+  check(shapes === "000000,000000", `the role read sees the marked bytes ${shapes}`);
+  check((await page.textContent("#divergence-body")).includes("need the role operate"), "the role read is not told why it sees shapes");
+  check(await page.locator("#export:visible, #divergence-export:visible").count() === 0, "the role read is offered the export");
   await page.keyboard.press("Escape");
   await page.click("#instruments summary");
 
@@ -84,6 +87,14 @@ await inBrowser(async (open) => {
   await tab.until(`!document.getElementById("actions").hidden`);
   await tab.until(`document.querySelectorAll("#reports tbody tr").length > 0 && document.querySelectorAll("#causes .bar").length > 0`);
   await page.click("#instruments summary");
+
+  // The role operate sees the bytes, and they stay text.
+  const marked = await openDivergence();
+  check(marked === "012345,017311", `the marked bytes are ${marked}`);
+  check((await page.textContent("#divergence-body")).includes("<img src=x onerror=alert(1)>.[2J") && await page.locator("#divergence img").count() === 0, "bytes of the VM are not shown as text");
+  await tab.picture("divergence", false);
+  await page.keyboard.press("Escape");
+
   await page.click("#actions button:text-is('Hard reset')");
   await tab.until(`document.getElementById("confirm").open`);
   await tab.picture("confirm");

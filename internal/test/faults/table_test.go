@@ -1101,6 +1101,16 @@ var pages = []page{
 				"own[p.Addr()] = true", "_ = p"},
 		}},
 	}},
+	{"Roles", "reference/api.md", []file{
+		{"coordinator/web/rights.go", []fault{
+			{"route-without-row-is-open", "TestRemoteByToken", "a route without a row needs the role operate",
+				"return right{role: Operate}", "return right{role: Read}"},
+		}},
+		{"coordinator/web/mask.go", []fault{
+			{"reader-unmasked", "TestMaskFailsClosed", "a reader gets only the shape of the VM's data",
+				"mask(v)", "_ = mask"},
+		}},
+	}},
 	{"Commands on any host", "dev/architecture.md", []file{
 		{"coordinator/server/relay.go", []fault{
 			{"relay-for-stranger", "coordinator.TestNoPart", "a relayed request needs a part in the VM",
