@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"os"
@@ -14,6 +15,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"colod/compare"
 	"colod/coordinator/api"
@@ -125,6 +127,8 @@ func (s *remoteSite) ask(host string, role web.Role, method, path, protocol stri
 	if protocol != "" {
 		r.Header.Set("Connection", "Upgrade")
 		r.Header.Set("Upgrade", protocol)
+		r.Header.Set("Sec-WebSocket-Version", "13")
+		r.Header.Set("Sec-WebSocket-Key", "AAAAAAAAAAAAAAAAAAAAAA==")
 	}
 	resp, err := s.client.Do(r)
 	must.OK(s.T, err)
@@ -223,4 +227,43 @@ func TestReportsGoWithTheVM(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestStreamsEndWithTheirToken: that also holds for the streams that another host serves.
+func TestStreamsEndWithTheirToken(t *testing.T) {
+	t.Parallel()
+	s := newRemoteSite(t)
+	streams := map[string]io.Reader{}
+	for host := range s.address {
+		for path, protocol := range map[string]string{
+			"/v1/events": "", "/v1/pairs/g/console": api.ConsoleProtocol, "/v1/pairs/g/console?recent=1": "websocket",
+		} {
+			resp := s.ask(host, web.Operate, http.MethodGet, path, protocol)
+			if resp.StatusCode > http.StatusOK {
+				t.Fatalf("%s on host %s: %s", path, host, resp.Status)
+			}
+			streams[path+" on host "+host] = resp.Body
+		}
+	}
+	ended := make(chan string, len(streams))
+	for name, body := range streams {
+		go func() {
+			_, _ = io.Copy(io.Discard, body) // any end counts
+			ended <- name
+		}()
+	}
+	must.OK(t, os.WriteFile(s.tokenFile, nil, 0o600))
+	for limit := time.After(5 * time.Second); len(streams) > 0; {
+		select {
+		case name := <-ended:
+			delete(streams, name)
+		case <-limit:
+			t.Fatalf("these streams continue: %q", slices.Sorted(maps.Keys(streams)))
+		}
+	}
+	// Host a notes the end of its own two sessions, and of the two that host b has forwarded.
+	must.Come(t, "the end of the sessions in the audit log", func() bool {
+		entries := fetchJSON[[]api.AuditEntry](t, s.nodes["a"], "/v1/audit")
+		return len(slices.DeleteFunc(entries, func(e api.AuditEntry) bool { return e.What != "console" || e.Outcome != "done" })) == 4
+	})
 }

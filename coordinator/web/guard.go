@@ -3,6 +3,7 @@ package web
 import (
 	"crypto/rand"
 	"crypto/sha256"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -112,6 +113,9 @@ type Remote struct {
 	tokens *Tokens
 	now    func() time.Time
 	cross  *http.CrossOriginProtection
+	// authority returns the present authorities of clients' certificates. If it is nil, no
+	// certificate is accepted.
+	authority func() *x509.CertPool
 
 	mu       sync.Mutex
 	sessions map[[sha256.Size]byte]session
@@ -131,8 +135,7 @@ const (
 	maxBody      = 4 << 10
 )
 
-// NewRemote makes a guard that knows these tokens, and client certificates
-// that TLS has verified.
+// NewRemote makes a guard that knows these tokens.
 func NewRemote(tokens *Tokens) *Remote {
 	return &Remote{tokens: tokens, now: time.Now, cross: http.NewCrossOriginProtection(), sessions: map[[sha256.Size]byte]session{}}
 }
@@ -171,12 +174,21 @@ func (g *Remote) Guard(h http.Handler) http.Handler {
 			refuse(w, http.StatusUnauthorized, sentence)
 		case id.Role < need.role:
 			refuse(w, http.StatusForbidden, fmt.Sprintf("%s may %s; this needs the role %s", id.Name, id.Role, need.role))
-		case id.Role != Operate && need.mask != nil:
-			serveMasked(h, w, withCaller(r, id), need.mask)
 		default:
-			h.ServeHTTP(w, withCaller(r, id))
+			g.serveAdmitted(h, w, r, id, need)
 		}
 	}))
+}
+
+// serveAdmitted passes a request on to h, for as long as its caller keeps the role (lapse.go).
+func (g *Remote) serveAdmitted(h http.Handler, w http.ResponseWriter, r *http.Request, id Identity, need right) {
+	w, watched, stop := watch(w, withCaller(r, id), func() bool { return g.identify(r).Role == id.Role })
+	defer stop()
+	if id.Role != Operate && need.mask != nil {
+		serveMasked(h, w, watched, need.mask)
+	} else {
+		h.ServeHTTP(w, watched)
+	}
 }
 
 func refuseMetricsOnly(w http.ResponseWriter, id Identity) {
@@ -210,7 +222,7 @@ func public(r *http.Request) bool {
 // identify finds out who the caller is. It tries the client certificate, then a token, then the
 // session's cookie.
 func (g *Remote) identify(r *http.Request) Identity {
-	if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 {
+	if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 && g.isStillValid(r.TLS.VerifiedChains[0]) {
 		if id := certificateIdentity(r.TLS.VerifiedChains[0][0]); id.Role != NoRole {
 			return id
 		}
@@ -238,6 +250,22 @@ func (g *Remote) identify(r *http.Request) Identity {
 		return id
 	}
 	return Identity{}
+}
+
+// isStillValid reports whether a client's certificate would pass a handshake now. A connection can
+// outlast the certificate, and the trust in its authority.
+func (g *Remote) isStillValid(chain []*x509.Certificate) bool {
+	if g.authority == nil {
+		return false
+	}
+	opt := x509.VerifyOptions{
+		Roots: g.authority(), Intermediates: x509.NewCertPool(), CurrentTime: g.now(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+	}
+	for _, c := range chain[1:] {
+		opt.Intermediates.AddCert(c)
+	}
+	_, err := chain[0].Verify(opt)
+	return err == nil
 }
 
 // session serves /v1/session: GET returns the caller's name and role, POST begins a session with a

@@ -3,6 +3,7 @@ package web
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	stdlog "log"
@@ -71,8 +72,13 @@ func Listen(opt Options) (*Server, error) {
 	}
 	strangers := netconn.NewGate(maxStrangers)
 	s := &Server{ln: strangers.Listener(netutil.LimitListener(ln, maxConns)), tokens: tokens, files: files, log: opt.Log}
+	guard := NewRemote(tokens)
+	guard.authority = func() *x509.CertPool {
+		_, _ = files.Reload() // the last good files stay in use, and Err reports the problem
+		return files.Now().Pool
+	}
 	s.http = &http.Server{
-		Handler:           NewRemote(tokens).Guard(opt.Handler),
+		Handler:           guard.Guard(opt.Handler),
 		ReadHeaderTimeout: strangerRead, // of the TLS handshake too
 		IdleTimeout:       2 * time.Minute,
 		MaxHeaderBytes:    16 << 10,

@@ -27,8 +27,8 @@ primary. Press Ctrl-C to stop.
 A takeover disconnects the viewer. Connect again to the same port. With --viewer, vnc
 starts a viewer, and starts it again after a takeover.
 
-Every user of this host can connect to the port. With --unix, vnc opens a socket that only
-you can use.
+Only your own programs can connect, including your ssh tunnel. With --unix, vnc opens a
+unix socket instead of a port.
 
 The VM needs vm.screen: true.`,
 		Example: `  colod vnc web1

@@ -115,6 +115,9 @@ async function begin() {
   }
   state.stop?.abort();
   state.role = who.role;
+  // An open divergence may show what only the former role could see.
+  $("divergence").close();
+  fill($("divergence-body"));
   const known = who.role !== "none";
   $("login").hidden = known;
   $("content").hidden = !known;

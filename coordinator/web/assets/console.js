@@ -18,6 +18,7 @@ function show(text, mood, why = "") {
 async function findProblem() {
   try {
     const who = await getJSON("/v1/session");
+    if (who.role !== "operate") fill(view); // the output goes with the role
     if (who.role === "none") return "Sign in on colod's page.";
     if (who.role !== "operate") return `The console needs the role operate. ${who.name} may ${who.role}.`;
     const site = await getJSON("/v1/overview"), vm = site.guests.find((g) => g.status.pair === pair);

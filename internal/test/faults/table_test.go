@@ -1110,6 +1110,16 @@ var pages = []page{
 			{"reader-unmasked", "TestMaskFailsClosed", "a reader gets only the shape of the VM's data",
 				"mask(v)", "_ = mask"},
 		}},
+		{"coordinator/web/guard.go", []fault{
+			{"stream-outlasts-role", "TestStreamEndsWithItsRole", "a stream ends with its caller's role",
+				"g.identify(r).Role == id.Role", "true"},
+		}},
+		{"cmd/internal/cli/console/owner.go", []fault{
+			{"viewer-of-any-user", "TestOnlyTheCallerSeesTheScreen", "colod vnc admits only its caller",
+				"slices.Contains(callers, owner)", "slices.Contains(append(callers, owner), owner)"},
+			{"viewer-without-program", "TestOnlyTheCallerSeesTheScreen", "a closed socket has no user",
+				" && s.INode != 0", ""},
+		}},
 	}},
 	{"Commands on any host", "dev/architecture.md", []file{
 		{"coordinator/server/relay.go", []fault{

@@ -61,7 +61,7 @@ func FindViewer(at *net.TCPAddr) (*exec.Cmd, error) {
 	return nil, errors.New("no VNC viewer is installed (Debian: apt install tigervnc-viewer); without --viewer, any viewer can connect")
 }
 
-// ServeScreen connects each viewer that ln accepts with the guest's screen, until ctx ends. If
+// ServeScreen connects each of the caller's viewers with the guest's screen, until ctx ends. If
 // viewer is not nil, it starts that program, and returns when the user closes it.
 func (g *Guest) ServeScreen(ctx context.Context, ln net.Listener, viewer *exec.Cmd) error {
 	ctx, cancel := context.WithCancel(ctx)
@@ -83,6 +83,11 @@ func (g *Guest) ServeScreen(ctx context.Context, ln net.Listener, viewer *exec.C
 		}
 		if err != nil {
 			return fmt.Errorf("listen for viewers: %w", err)
+		}
+		if err := checkViewer(conn, listCallers()); err != nil {
+			fmt.Fprintf(g.Err, "colod: a viewer was refused: %v\n", err)
+			conn.Close()
+			continue
 		}
 		wg.Go(func() {
 			if g.relayScreen(ctx, conn) {
