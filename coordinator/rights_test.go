@@ -180,52 +180,46 @@ func TestReaderFindsNoSecret(t *testing.T) {
 	}
 }
 
-// TestReportsGoWithTheVM: no file keeps what a deleted VM has sent or shown, also on a host that
-// was off during the deletion.
+// TestReportsGoWithTheVM: no file keeps what a deleted VM has sent or shown. That also holds for a
+// host that has the files, but no longer a driver for the VM.
 func TestReportsGoWithTheVM(t *testing.T) {
 	t.Parallel()
-	for _, wasOff := range []bool{false, true} {
-		t.Run(fmt.Sprint("off=", wasOff), func(t *testing.T) {
-			t.Parallel()
-			p := newTestPair(t)
-			p.storeCrash()
-			p.start("a")
-			p.start("b")
-			p.protected("a", "b")
-			p.plantSecrets()
-			stateDir := p.nodes["a"].cfg.StateDir
-			listLeaks := func() (paths []string) {
-				tree, err := readLiveTree(os.DirFS(stateDir))
-				must.OK(t, err)
-				for path, file := range tree {
-					if len(leaks(file.Data)) > 0 {
-						paths = append(paths, path)
-					}
-				}
-				return paths
+	p := newTestPair(t)
+	p.storeCrash()
+	a := p.start("a")
+	p.start("b")
+	p.protected("a", "b")
+	p.plantSecrets()
+	findLeaks := func() map[string][]byte {
+		tree, err := readLiveTree(os.DirFS(a.cfg.StateDir))
+		must.OK(t, err)
+		files := map[string][]byte{}
+		for path, file := range tree {
+			if len(leaks(file.Data)) > 0 {
+				files[filepath.Join(a.cfg.StateDir, path)] = file.Data
 			}
-			if paths := listLeaks(); len(paths) != 2 {
-				t.Fatalf("the secrets are in %v, want a report and a crash record", paths)
-			}
-			if wasOff {
-				_, err := p.do("a", pair.OpSwitchover)
-				must.OK(t, err)
-				p.protected("b", "a")
-				p.nodes["a"].stop(t)
-				p.awaitState("b", "solo", "speaker")
-			}
-			_, err := p.do("b", pair.OpDelete)
-			must.OK(t, err)
-			if wasOff {
-				_, err = p.nodes["b"].client.ChangeSite(t.Context(), api.SiteChange{Pair: "g", Remove: true})
-				must.OK(t, err)
-				p.start("a")
-			}
-			must.Come(t, "the deletion of the secrets", func() bool { return len(listLeaks()) == 0 })
-			if _, err := os.Stat(filepath.Join(stateDir, "reports", "g")); err != nil {
-				t.Errorf("the sign that this host has had the VM is gone: %v", err)
-			}
-		})
+		}
+		return files
+	}
+	files := findLeaks()
+	if len(files) != 2 {
+		t.Fatalf("the secrets are in %q, want a report and a crash record", slices.Sorted(maps.Keys(files)))
+	}
+	_, err := p.do("b", pair.OpDelete)
+	must.OK(t, err)
+	must.Come(t, "the deletion by the driver", func() bool { return len(findLeaks()) == 0 })
+
+	_, err = a.client.ChangeSite(t.Context(), api.SiteChange{Pair: "g", Remove: true})
+	must.OK(t, err)
+	a.stop(t)
+	for path, data := range files {
+		must.OK(t, os.MkdirAll(filepath.Dir(path), 0o700))
+		must.OK(t, os.WriteFile(path, data, 0o600))
+	}
+	p.start("a")
+	must.Come(t, "the deletion without a driver", func() bool { return len(findLeaks()) == 0 })
+	if _, err := os.Stat(filepath.Join(a.cfg.StateDir, "reports", "g")); err != nil {
+		t.Errorf("the sign that this host has had the VM is gone: %v", err)
 	}
 }
 
