@@ -46,7 +46,7 @@ var keptTerms = []struct{ path, text, why string }{
 	{"coordinator/storage/size.go", "of the running guest was enlarged", "released scripts look for it"},
 	{"cmd/internal/admin/doctor/reboot.go", "shuts down guest", "released scripts look for it"},
 	{"cmd/internal/cli/hook.go", "colod runs its guest as", "released scripts look for it"},
-	{"cmd/internal/cli/hints.go", "hosts node nodeinfo", "these are words that people may type"},
+	{"cmd/internal/cli/hints.go", "hosts node nodes nodeinfo", "these are words that people may type"},
 	{"cmd/internal/cli/trial.go", "  colod trial", "guest is the name of a directory in the examples"},
 	{"internal/lab/own.go", ", guest %s, ", "released scripts look for it"},
 	{"coordinator/metrics/families.go", "a supervised part failed, by its kind", "it lists the values of a label"},
