@@ -198,6 +198,17 @@ func (p *testPair) countFaults(host string) string {
 	return count
 }
 
+func TestCrashAfterAFailedShutdownIsAFault(t *testing.T) {
+	t.Parallel()
+	r := newRestarting(t, unprotectedVM)
+	r.first.Lock()
+	if _, err := r.nodes["a"].client.Do(t.Context(), "g", pair.OpStop, api.OpRequest{}); err == nil {
+		t.Fatal("the shutdown has succeeded")
+	}
+	r.first.Die("signal: killed")
+	r.await("a", "a fault", func(api.PairStatus) bool { return r.countFaults("a") == "1" })
+}
+
 // The VM ignores its power button. The kill is worth a warning, but no host has lost its copy.
 func TestForcedRestartIsNoFault(t *testing.T) {
 	t.Parallel()

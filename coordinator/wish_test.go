@@ -298,6 +298,24 @@ func TestSlowReboot(t *testing.T) {
 	r.awaitNewVM("a", copied, anyhow)
 }
 
+// TestDefaultsSpareASlowVM: no request without a grace kills the VM. A restart is completed when the
+// VM has shut down at last.
+func TestDefaultsSpareASlowVM(t *testing.T) {
+	t.Parallel()
+	r := newRestarting(t, protectedVM)
+	copied := r.VM("b")
+	r.first.Lock()
+	for _, op := range []pair.Op{pair.OpStop, pair.OpDelete, "restart"} {
+		_, err := r.nodes["b"].client.Do(t.Context(), "g", op, api.OpRequest{})
+		if err == nil || !strings.Contains(err.Error(), "has not shut down within 1s") || !strings.Contains(err.Error(), "--now") || !r.first.Lives() {
+			t.Fatalf("%s: the VM lives: %t; %v", op, r.first.Lives(), err)
+		}
+		r.protected("a", "b")
+	}
+	r.release()
+	r.awaitNewVM("a", copied, anyhow)
+}
+
 // TestDrainDuringReboot: the VM starts on the other host, or else on the drained one.
 func TestDrainDuringReboot(t *testing.T) {
 	t.Parallel()

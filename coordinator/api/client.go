@@ -49,7 +49,8 @@ func (c *Client) Status(ctx context.Context) (*NodeStatus, error) {
 }
 
 // Ask requests an operation on a VM and waits for its outcome. grace is for OpStop: how long the VM
-// may take to shut down. If grace is negative, the VM's own setting applies.
+// may take to shut down before it is killed. If grace is negative, the VM's own setting applies, and
+// the VM is not killed.
 func (c *Client) Ask(ctx context.Context, name string, op pair.Op, grace time.Duration) (*PairStatus, error) {
 	var req OpRequest
 	if grace >= 0 {

@@ -3,8 +3,8 @@ package api
 // OpRequest is the body of an operation on a VM. Each field is meant for the operations that its
 // description names.
 type OpRequest struct {
-	// For stop, delete, restart and choose: how long the VM may take to shut itself down; the
-	// default is vm.grace.
+	// For stop, delete, restart and choose: how long the VM may take to shut itself down before it
+	// is killed. Without it, the request fails after vm.grace, and the VM keeps running.
 	Grace string `json:"grace,omitempty"`
 	// For migrate: the destination host. For choose: the host whose disks are kept.
 	Target string `json:"target,omitempty"`
@@ -20,8 +20,8 @@ type OpRequest struct {
 	// reach, or whose disks are damaged.
 	Force bool   `json:"force,omitempty"`
 	Why   string `json:"why,omitempty"` // for maintenance: the reason, as a sentence for the status
-	// For restart: if the VM does not shut down within grace, it is not killed, and the request
-	// fails.
+	// For restart: a reboot, which needs a VM that runs, and does not kill it even if grace is
+	// given.
 	Orderly bool `json:"orderly,omitempty"`
 }
 

@@ -1,6 +1,7 @@
 package driver
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -31,13 +32,27 @@ func TestKillIsReportedByBothHosts(t *testing.T) {
 	}
 }
 
-func TestRollbackReportsAKill(t *testing.T) {
+func TestRollbackSparesASlowVM(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	a, _ := rollable(t)
-	a.pair.VM("a").Lock()
-	kept, err := a.Disks().Rollback(t.Context(), "old", api.RollbackRequest{}, func(api.SnapshotProgress) {})
+	vm := a.pair.VM("a")
+	vm.Lock()
+	_, err := a.Disks().Rollback(t.Context(), "old", api.RollbackRequest{}, func(api.SnapshotProgress) {})
+	if err == nil || !strings.Contains(err.Error(), "the VM keeps its disks") || !vm.Lives() {
+		t.Fatalf("the VM lives: %t; %v", vm.Lives(), err)
+	}
+	must.OK(t, a.Ask(t.Context(), pair.Ask{Op: pair.OpStop})) // as with --now
+	_, err = a.Disks().Rollback(t.Context(), "old", api.RollbackRequest{}, func(api.SnapshotProgress) {})
 	must.OK(t, err)
-	if kept.Killed != wiretext.KilledLate {
-		t.Errorf("killed is %q", kept.Killed)
+}
+
+func TestRestSparesASlowVM(t *testing.T) {
+	p := newTestPair(t)
+	a := p.start("a")
+	a.awaitState("solo", "speaker")
+	vm := p.VM("a")
+	vm.Lock()
+	if a.Rest(true); vm.Presses() == 0 || !vm.Lives() {
+		t.Errorf("after %d presses, the VM lives: %t", vm.Presses(), vm.Lives())
 	}
 }

@@ -35,6 +35,7 @@ func (d *Driver) openDisks(history identity.History) {
 		},
 		ReadWish: func() restart.Progress { return ReadWish(d) },
 		StoreWish: func(ctx context.Context, w restart.Wish, may func(*pair.Machine) error) error {
+			w.Orderly = true // no rollback or restore kills a VM that is slow to shut down
 			return StoreWish(ctx, d, w, may)
 		},
 		AskIf: func(ctx context.Context, a pair.Ask, may func(*pair.Machine) error) error {

@@ -67,6 +67,9 @@ type (
 		// Grace is for OpStop, OpDelete and OpHandover: how long the VM may take to shut itself
 		// down.
 		Grace time.Duration
+		// Orderly is for OpStop, OpDelete and a choice of disks: if the VM still runs after Grace,
+		// the request fails, and the VM is not killed. It has no effect if Grace is 0.
+		Orderly bool
 		// Target is for OpMigrate: the host that is to get a role.
 		Target string
 		// Role is for OpMigrate: the role that Target is to get. NoRole means primary if Target

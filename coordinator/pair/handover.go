@@ -197,7 +197,7 @@ func (h *handover) shutDownGuest() {
 		m.out.warn(reason)
 	}
 	h.down = true
-	m.shutdown.begin(h.grace)
+	m.shutdown.begin(h.grace, false)
 	m.shutdown.advance()
 }
 

@@ -76,7 +76,7 @@ func (m *Machine) handleSlowQEMU(reason string) {
 	case m.syncing.mayAbort():
 		m.syncing.abort(reason)
 	case m.state == Solo:
-		m.qemu.warnSlow(reason + "; it is the only copy of the VM, so colod does not end it. To start it from its disks, run colod shutdown VM and then colod start VM")
+		m.qemu.warnSlow(reason + "; it is the only copy of the VM, so colod does not end it. To start it from its disks, run colod shutdown VM --now and then colod start VM")
 	}
 }
 

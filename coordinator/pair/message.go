@@ -66,6 +66,8 @@ type (
 		// ManyCards is always set. Without it, a host of e72ed8ef would blame each refusal on the
 		// VM's second network card.
 		ManyCards bool `json:"many_cards,omitempty"`
+		// KnowsOrderly is always set. A host of e72ed8ef lacks it, and ignores Request.Orderly.
+		KnowsOrderly bool `json:"knows_orderly,omitempty"`
 		// Memory (bytes) and SMP are the memory and the processors of the VM that runs on the
 		// sender's host. The sender's driver sets them.
 		Memory int64 `json:"memory,omitempty"`
@@ -207,11 +209,12 @@ type (
 		Op Op `json:"op"`
 		// GraceMS is for OpStop and OpDelete, in milliseconds.
 		GraceMS int64  `json:"grace_ms,omitempty"`
-		Target  string `json:"target,omitempty"` // for OpMigrate
-		Role    Role   `json:"role,omitempty"`   // for OpMigrate
-		On      bool   `json:"on,omitempty"`     // see Ask
-		Force   bool   `json:"force,omitempty"`  // see Ask
-		Wished  bool   `json:"wished,omitempty"` // see Ask
+		Target  string `json:"target,omitempty"`  // for OpMigrate
+		Role    Role   `json:"role,omitempty"`    // for OpMigrate
+		On      bool   `json:"on,omitempty"`      // see Ask
+		Force   bool   `json:"force,omitempty"`   // see Ask
+		Wished  bool   `json:"wished,omitempty"`  // see Ask
+		Orderly bool   `json:"orderly,omitempty"` // see Ask
 	}
 )
 

@@ -49,7 +49,7 @@ func (m *Machine) observeMessage(ev Received) bool {
 		// answer goes to that host.
 		m.dispatch(Ask{
 			from: ev.From, Op: msg.Op, Grace: time.Duration(msg.GraceMS) * time.Millisecond,
-			Target: msg.Target, Role: msg.Role, On: msg.On, Force: msg.Force, Wished: msg.Wished,
+			Target: msg.Target, Role: msg.Role, On: msg.On, Force: msg.Force, Wished: msg.Wished, Orderly: msg.Orderly,
 		})
 		return false
 	case Reply:

@@ -59,7 +59,7 @@ func (q *requestQueue) passOn(to string, a Ask) {
 }
 
 func (q *requestQueue) send(to string, a Ask) {
-	q.peers.send(to, Request{Op: a.Op, GraceMS: int64(a.Grace / time.Millisecond), Target: a.Target, Role: a.Role, On: a.On, Force: a.Force, Wished: a.Wished})
+	q.peers.send(to, Request{Op: a.Op, GraceMS: int64(a.Grace / time.Millisecond), Target: a.Target, Role: a.Role, On: a.On, Force: a.Force, Wished: a.Wished, Orderly: a.Orderly})
 }
 
 // addForwarded keeps a forwarded request until the primary replies.

@@ -57,6 +57,8 @@ func (s *selection) begin(a Ask) string {
 		return "name the host whose disks are to be kept: one of " + m.peers.listHosts()
 	case targetStatus == nil || !m.peers.isUp(a.Target) || a.from != "":
 		return "host " + a.Target + " does not answer, so its disks cannot be used"
+	case m.isPrimaryOutside(a.Target) && m.explainKill(a, a.Target) != "":
+		return m.explainKill(a, a.Target)
 	default:
 		m.requests.passOn(a.Target, a)
 		return ""
@@ -79,18 +81,26 @@ func (s *selection) begin(a Ask) string {
 		return "the VM cannot be started on host " + m.cfg.Self + ": " + m.hold.settings
 	case m.owner.ArbiterDown && !m.owner.IsStale():
 		return "the witness does not answer, so the VM cannot be started on host " + m.cfg.Self
+	case m.explainKill(a, m.peers.findPrimary()) != "":
+		return m.explainKill(a, m.peers.findPrimary())
 	case m.peers.findPrimary() != "":
 		s.step, m.requests.stepAnswer = selectStopping, nil
 		// The stored restart (see wish.go) outlives this request. If this host cannot complete the
 		// choice, the VM runs again where it ran.
 		m.wish.learn(&restart.Wish{Rev: m.wish.Rev + 1, Stage: restart.Await, Generation: m.owner.Record.Generation, Why: restart.Choice, Host: m.cfg.Self, Grace: a.Grace})
 		m.wish.publishView()
-		m.requests.passOn(m.peers.findPrimary(), Ask{Op: OpStop, Grace: a.Grace, Wished: true, step: true})
+		m.requests.passOn(m.peers.findPrimary(), Ask{Op: OpStop, Grace: a.Grace, Orderly: a.Orderly, Wished: true, step: true})
 	default:
 		s.startHere()
 	}
 	m.requests.add(a)
 	return ""
+}
+
+// isPrimaryOutside reports whether the VM runs, on any host but the given one.
+func (m *Machine) isPrimaryOutside(host string) bool {
+	primary := m.peers.findPrimary()
+	return m.role == Speaker || primary != "" && primary != host
 }
 
 // startHere forces a start of the VM from the disks here, even against a stale ownership record.

@@ -27,12 +27,15 @@ import (
 
 // shutdown shuts the VM down by its power button, from whatever state the machine is in. It first
 // makes the VM able to react: it gives up a copy or a switchover, waits for a takeover, and resumes
-// a paused VM. timerGrace runs meanwhile, and QEMU is killed when that timer expires.
+// a paused VM. timerGrace runs meanwhile. When that timer expires, an orderly shutdown fails, and
+// any other shutdown kills QEMU.
 type shutdown struct {
 	m *Machine
 
-	grace  time.Duration // the grace period of the shutdown under way
-	repeat time.Duration // the wait before the next press; 0 = the button was not pressed yet
+	grace     time.Duration // the grace period of the shutdown under way
+	repeat    time.Duration // the wait before the next press; 0 = the button was not pressed yet
+	isOrderly bool          // the shutdown under way must not kill the VM
+	failures  int           // how many orderly shutdowns the VM has outlasted
 
 	held      []Ask         // requests that wait until it is decided which host has the VM
 	heldUntil time.Duration // when those requests are refused if it is still not decided
@@ -56,12 +59,14 @@ func (m *Machine) askStop(a Ask) string {
 		m.requests.add(a)
 		m.stopped.deleting = m.stopped.deleting || a.Op == OpDelete
 		m.handover.down = false // the VM is not to start again with its host
-		s.end(a.Grace, cmp.Or(a.Why, endedByOperator))
+		s.end(a.Grace, a.Orderly, cmp.Or(a.Why, endedByOperator))
 	case s.areRolesChanging():
 		if len(s.held) == 0 {
 			s.heldUntil = m.clock.now + m.cfg.TakeoverWait
 		}
 		s.held = append(s.held, a)
+	case m.explainKill(a, m.peers.findPrimary()) != "":
+		return m.explainKill(a, m.peers.findPrimary())
 	case (m.role == Secondary || m.state == Standby) && m.requests.forward(a):
 		m.requests.addForwarded(a)
 	default:
@@ -70,15 +75,27 @@ func (m *Machine) askStop(a Ask) string {
 	return ""
 }
 
+// explainKill returns why the given host cannot be trusted with an orderly request, or "".
+func (m *Machine) explainKill(a Ask, host string) string {
+	if status := m.peers.lastStatus(host); status == nil || status.KnowsOrderly || !a.Orderly || a.Grace == 0 {
+		return ""
+	}
+	return "host " + host + " has an older colod, which kills a VM that is slow to shut down. Upgrade that host, " +
+		"or shut the VM down from inside. To accept the kill, run colod shutdown VM --grace " + a.Grace.String()
+}
+
 const endedByOperator = "ended by an operator"
 
 // end shuts the VM down. If there is no grace period or no QEMU, it ends the VM at once with the
 // given reason.
-func (s *shutdown) end(grace time.Duration, reason string) {
-	if m := s.m; grace > 0 && (m.qemu.isActive() || m.qemu.launching != 0) {
-		s.begin(grace)
-	} else {
+func (s *shutdown) end(grace time.Duration, isOrderly bool, reason string) {
+	switch m := s.m; {
+	case grace <= 0 || !m.qemu.isActive() && m.qemu.launching == 0:
 		m.stopVM(reason)
+	case isOrderly && !s.isOrderly && m.clock.isSet(timerGrace):
+		// An earlier request, or the shutdown of the host, has set the time for a kill. It stays.
+	default:
+		s.begin(grace, isOrderly)
 	}
 }
 
@@ -112,8 +129,8 @@ func (s *shutdown) areRolesChanging() bool {
 }
 
 // begin starts the VM's grace period. advance does the rest.
-func (s *shutdown) begin(grace time.Duration) {
-	s.grace, s.repeat = grace, 0
+func (s *shutdown) begin(grace time.Duration, isOrderly bool) {
+	s.grace, s.repeat, s.isOrderly = grace, 0, isOrderly
 	s.m.clock.clear(timerPress)
 	s.m.clock.set(timerGrace, max(grace, 1))
 	s.m.stopSaving()
@@ -205,8 +222,34 @@ func (s *shutdown) retryHeld() {
 	}
 }
 
-// graceOver kills a VM that has not shut itself down within its grace period.
+// giveUp fails an orderly shutdown. The VM keeps running, and is protected again if the shutdown
+// has cost it its secondary.
+func (s *shutdown) giveUp() {
+	m := s.m
+	s.failures++
+	m.stopped.deleting = false
+	late := "the VM has not shut down within " + s.grace.String() + ", and keeps running"
+	if !m.wish.noteLate() {
+		m.out.warn(late)
+	}
+	m.requests.answerMatching(func(a Ask) bool { return a.Op == OpStop || a.Op == OpDelete },
+		late+". Wait for it and repeat the command, or power it off with colod shutdown VM --now")
+	m.sendStatus()
+	if m.state == Solo {
+		m.protectAgain()
+	}
+}
+
+// FailedShutdowns counts the shutdowns that were given up because the VM kept running.
+func (m *Machine) FailedShutdowns() int { return m.shutdown.failures }
+
+// graceOver handles a VM that has not shut itself down within its grace period. It kills the VM,
+// unless the shutdown is an orderly one.
 func (m *Machine) graceOver() {
+	if m.shutdown.isOrderly {
+		m.shutdown.giveUp()
+		return
+	}
 	if m.handover.down {
 		m.out.emit(Note{Text: "the VM is killed, because " + wiretext.KilledLate})
 	}

@@ -156,3 +156,61 @@ func TestGraceEndsWithTheRole(t *testing.T) {
 		t.Errorf("a is %s:\n%s", m.State(), shown)
 	}
 }
+
+// TestOrderlyShutdownInEveryState: a VM that ignores its power button keeps running, and a later
+// shutdown of its own deletes nothing.
+func TestOrderlyShutdownInEveryState(t *testing.T) {
+	for _, c := range shutdownCases {
+		if c.pressed == "" {
+			continue
+		}
+		for _, op := range []Op{OpStop, OpDelete} {
+			t.Run(c.name+"/"+string(op), func(t *testing.T) {
+				s := newStory(t)
+				s.tell(c.prepare)
+				shown := s.tell("event " + c.at + " Ask ID=9 Op=" + string(op) + " Grace=1m Orderly=true; pass 1s;" + c.release + "; pass 70s")
+				if !strings.Contains(shown, "has not shut down within 1m0s") || !strings.Contains(shown, c.at+" -> Answer ID=9 Err=") {
+					t.Fatalf("the request has not failed:\n%s", shown)
+				}
+				if strings.Contains(shown, c.pressed+" -> EndVM") || s.recs[""].Ended {
+					t.Fatalf("the VM was ended:\n%s", shown)
+				}
+				s.tell("event " + c.pressed + " VMShutdown Planned=true Reason=guest-shutdown; pass 2s")
+				if record := s.recs[""]; !record.Ended || IsDeleted(record) {
+					t.Errorf("the record is %s", record)
+				}
+			})
+		}
+	}
+}
+
+func TestFailedShutdownProtectsAgain(t *testing.T) {
+	s := newStory(t)
+	shown := s.tell(whileCopying + "; event a Ask ID=9 Op=stop Grace=1m Orderly=true; pass 1s; go a; pass 70s")
+	if got := s.node("a").m.State(); got != Protected {
+		t.Errorf("the VM is %s:\n%s", got, shown)
+	}
+}
+
+// TestKillOutranksOrderlyShutdown: in whichever order the requests come.
+func TestKillOutranksOrderlyShutdown(t *testing.T) {
+	const orderly, kill = "event a Ask ID=8 Op=stop Grace=1h Orderly=true;", "event a Ask ID=9 Op=stop Grace=5s;"
+	for _, requests := range []string{orderly + kill, kill + orderly} {
+		s := newStory(t)
+		if shown := s.tell("protected;" + requests + "pass 10s"); wiretext.FindKill(s.recs[""].Reason) != wiretext.KilledLate {
+			t.Errorf("%s no kill:\n%s", requests, shown)
+		}
+	}
+}
+
+func TestOrderlyShutdownAvoidsAnOlderHost(t *testing.T) {
+	for request, isRefused := range map[string]bool{"Grace=1m Orderly=true": true, "Grace=1m": false, "Orderly=true": false} {
+		s := newStory(t)
+		s.tell("protected")
+		s.node("b").m.peers.lastStatus("a").KnowsOrderly = false
+		shown := s.tell("event b Ask ID=9 Op=stop " + request + "; settle")
+		if strings.Contains(shown, "has an older colod") != isRefused || strings.Contains(shown, "b -> a: Request") == isRefused {
+			t.Errorf("%s:\n%s", request, shown)
+		}
+	}
+}

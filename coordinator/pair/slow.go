@@ -25,7 +25,7 @@ func (m *Machine) retryFree(why string) {
 	}
 	first := m.qemu.slow.why == ""
 	m.qemu.slow.why = "QEMU on this host does not answer, and colod keeps asking it: " + why +
-		"; it may be the only copy of the VM, so colod does not end it (to start the VM from its disks, run colod shutdown VM and then colod start VM)"
+		"; it may be the only copy of the VM, so colod does not end it (to start the VM from its disks, run colod shutdown VM --now and then colod start VM)"
 	m.clock.set(timerFree, doubled(m.cfg.RetryMin/4, freeAgain, m.qemu.slow.tries))
 	m.qemu.slow.tries++
 	if first {

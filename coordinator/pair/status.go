@@ -22,7 +22,7 @@ func (m *Machine) buildStatus() Status {
 		Former: m.owner.FormerRecord().Generation, FormerArbiter: m.owner.FormerArbiter(),
 		HasVM: m.qemu.id != 0 || m.qemu.finding != 0, Ready: m.isReady(), Paused: m.qemu.keepPaused,
 		AgeMS: min(m.qemu.age(m.role), longAge).Milliseconds(), HostEnds: m.handover.on,
-		Waived: m.findWaiver(), Waives: true, ManyCards: true,
+		Waived: m.findWaiver(), Waives: true, ManyCards: true, KnowsOrderly: true,
 		NetworkKnown: m.net.known, NetworkLost: m.net.lost, NetworkWhy: m.net.why,
 		MaintenanceRev: m.maint.rev, Maintenance: m.maint.on, MaintenanceWhy: m.maint.why,
 		Images: clip(m.peers.toldLost), Identity: m.peers.toldIdentity, Damage: m.describeSecondaryDamage(),

@@ -63,7 +63,7 @@ type wishing struct {
 	claims bool         // this host is the one to start the VM; sent in its status
 
 	begun         uint64        // revision of the wish for which this host has begun the shutdown
-	until         time.Duration // end of the grace period of an orderly shutdown
+	until         time.Duration // end of the grace period of a reboot
 	press, repeat time.Duration // when the power button is pressed next, and the wait before that
 	unclaimed     time.Duration // since when no host is about to start the VM
 	failures      int           // failed attempts of this host to start the VM
@@ -297,34 +297,46 @@ func (w *wishing) advanceShutdown() {
 	if w.begun != w.Rev {
 		w.begun, w.until, w.press, w.repeat = w.Rev, now+w.Grace, now, 0
 	}
+	// A reboot only presses the power button. Any other restart also prepares the VM for that, and
+	// ends a VM that has crashed (shutdown.go).
+	onlyPresses := w.Orderly && w.Why == restart.Reboot
 	switch {
 	case restart.IsRollback(w.Why) && w.Host != m.cfg.Self:
 		// Only the host that took the request has the disks for the rollback.
 		w.Stage = restart.Await
 		m.out.emit(Note{Text: "the VM has left host " + w.Host + " during " + w.Why + ", and keeps its present disks"})
 		return
-	case !w.Orderly && m.qemu.id == 0:
+	case !onlyPresses && m.qemu.id == 0:
 		// There is no QEMU, as after a power cut. The VM need not boot only to shut down.
 		m.stopVM("ended for " + w.Why)
 		return
-	case !w.Orderly:
-		m.shutdown.end(w.Grace, "ended for "+w.Why)
+	case !onlyPresses:
+		m.shutdown.end(w.Grace, w.Orderly, "ended for "+w.Why)
 		return
 	case now >= w.press && m.qemu.isActive() && !m.qemu.isBeingFreed():
-		// An orderly restart only presses the power button, and never kills the VM.
 		w.repeat = min(max(2*w.repeat, firstPressRepeat), lastPressRepeat)
 		w.press = now + w.repeat
 		m.out.emit(PowerDown{})
 	}
 	switch {
 	case now >= w.until:
-		w.Stage = restart.Await
-		m.out.emit(Note{Text: "the VM has not shut down for " + w.Why + " within " + w.Grace.String() + "; if it does so soon, it is started again"})
+		w.noteLate()
 	case w.press > now:
 		m.clock.set(timerWish, min(w.press, w.until)-now)
 	default:
 		m.clock.set(timerWish, w.until-now)
 	}
+}
+
+// noteLate ends the wish's shutdown, whose grace period is over. It reports whether the wish had a
+// shutdown under way.
+func (w *wishing) noteLate() bool {
+	if !w.isEnding() || w.begun != w.Rev {
+		return false
+	}
+	w.Stage = restart.Await
+	w.m.out.emit(Note{Text: "the VM has not shut down for " + w.Why + " within " + w.Grace.String() + "; if it does so soon, it is started again"})
+	return true
 }
 
 // amendRecord adds or removes the restart mark in a record that has the VM's end already.

@@ -113,8 +113,10 @@ func TestWishRules(t *testing.T) {
 			true: "", false: "advanced"}},
 		"tells its end": {func(w *wishing) any { w.advance(); return w.told.Phase }, answers{restart.None: "was-due no-wish"}},
 		"presses the button": {func(w *wishing) any { was := w.press; w.advance(); return w.press > was }, answers{
-			true: ", rollback, taken-by-b", false: "advanced, quitting, host-ends, grace, forced, no-vm, freeing, rollback taken-by-b"}},
-		"ends at once": {func(w *wishing) any { w.advance(); return w.m.state == Stopped }, answers{true: "forced no-vm", false: "forced, no-vm"}},
+			true: ", taken-by-b", false: "advanced, quitting, host-ends, grace, forced, no-vm, freeing"}},
+		"begins a grace period": {func(w *wishing) any { w.advance(); return w.m.clock.isSet(timerGrace) }, answers{
+			true: "rollback, forced", false: ", rollback taken-by-b"}},
+		"ends at once": {func(w *wishing) any { w.advance(); return w.m.state == Stopped }, answers{true: "forced no-vm, rollback no-vm", false: "forced, no-vm"}},
 		"wakes for the next press": {func(w *wishing) any { w.advance(); return w.m.clock.deadlines[timerWish] - w.m.clock.now }, answers{
 			firstPressRepeat: "", time.Minute: "freeing"}},
 		"amends the record": {func(w *wishing) any { w.amendRecord(); return w.m.owner.SwapOp != 0 }, answers{

@@ -42,6 +42,7 @@ const maxWhy = 500
 // makeAsk checks a request, and converts it into an event for the pair machine.
 func makeAsk(q *api.OpRequest, op pair.Op, cfg *config.Pair, who api.AuditWho) (pair.Ask, error) {
 	a := pair.Ask{Op: op, Grace: cfg.VM.Grace.D(), Target: q.Target, On: q.On, Force: q.Force, Why: q.Why}
+	a.Orderly = q.Grace == "" // only a request that names a time allows a kill
 	if q.Grace != "" {
 		g, err := config.ParseDuration(q.Grace)
 		if err != nil || g < 0 || g.D() > time.Hour {

@@ -37,7 +37,7 @@ func (s *Server) restart(w http.ResponseWriter, r *http.Request, d *driver.Drive
 	case !req.Orderly && d.LastRecord().Ended:
 		err = s.startVM(s.ctx, d, start, &req, who)
 	default:
-		x := restart.Wish{Stage: restart.ShutDown, Why: restart.Restart, Grace: start.Grace, Orderly: req.Orderly}
+		x := restart.Wish{Stage: restart.ShutDown, Why: restart.Restart, Grace: start.Grace, Orderly: req.Orderly || start.Orderly}
 		if req.Orderly {
 			x.Why = restart.Reboot
 		}
@@ -59,12 +59,11 @@ func (s *Server) restart(w http.ResponseWriter, r *http.Request, d *driver.Drive
 	reply(w, http.StatusOK, st)
 }
 
-// checkShutdown returns why the VM cannot be shut down here, or would not react to an orderly
-// request.
-func checkShutdown(m *pair.Machine, name string, orderly bool) error {
+// checkShutdown returns why the VM cannot be shut down here, or would not react to a reboot.
+func checkShutdown(m *pair.Machine, name string, isReboot bool) error {
 	switch {
-	// A restart may power the VM off, so it needs no VM that reacts.
-	case !orderly && (m.Role() == pair.Speaker || m.State() == pair.Stopped):
+	// A restart resumes a paused VM and ends a crashed one, so it needs no VM that reacts.
+	case !isReboot && (m.Role() == pair.Speaker || m.State() == pair.Stopped):
 	case m.State() == pair.Stopped:
 		return fmt.Errorf("the VM is off; colod start %s starts it", name)
 	case m.Halted() != "":
@@ -87,7 +86,7 @@ func (s *Server) restartVM(ctx context.Context, d *driver.Driver, x restart.Wish
 	defer ops.asker.Store(nil)
 	// Only a start attempt other than this one belongs to the new wish.
 	earlier := ops.attempt.Load()
-	if err := driver.StoreWish(s.ctx, d, x, func(m *pair.Machine) error { return checkShutdown(m, name, x.Orderly) }); err != nil {
+	if err := driver.StoreWish(s.ctx, d, x, func(m *pair.Machine) error { return checkShutdown(m, name, x.Why == restart.Reboot) }); err != nil {
 		return "", err
 	}
 	for lastSeenUp := time.Now(); ; time.Sleep(lookEvery / 5) {
@@ -112,8 +111,12 @@ func (s *Server) restartVM(ctx context.Context, d *driver.Driver, x restart.Wish
 		case progress.Phase == restart.None && !record.Ended: // another host has started the VM
 			return "", nil
 		case progress.Phase == restart.Late:
-			return "", fmt.Errorf("the VM has not shut down within %s, and was not powered off. If it shuts down in the next %.0f minutes, colod starts it again. "+
-				"--grace gives it more time, and colod reset %s resets it", x.Grace, restart.Patience.Minutes(), name)
+			cure := fmt.Sprintf("To power it off and start it, run colod shutdown %s --now, and then colod start %[1]s", name)
+			if x.Why == restart.Reboot {
+				cure = fmt.Sprintf("--grace gives it more time, and colod reset %s resets it", name)
+			}
+			return "", fmt.Errorf("the VM has not shut down within %s, and was not powered off. If it shuts down in the next %.0f minutes, colod starts it again. %s",
+				x.Grace, restart.Patience.Minutes(), cure)
 		case progress.Phase == restart.Ending: // startWait counts from the end of the shutdown
 			lastSeenUp = time.Now()
 		case time.Since(lastSeenUp) > startWait:

@@ -75,7 +75,7 @@ cp "$home/.ssh/id_ed25519.pub" "$HOSTS_DIR/shared/owner.pub"
 passes b 'colod create web1 --image /srv/shared/cloud.qcow2 --memory 512M --ssh-key /srv/shared/owner.pub --address 192.0.2.10/24'
 ! grep -a refused "$out" || die "the copy of the CD looks like a failure"
 # An emulated VM boots much faster without a secondary. The copies inherit that setting.
-passes b "mkdir $backups; colod set backup.to=$backups; colod set web1 auto_protect=false grace=1s; colod failover web1"
+passes b "mkdir $backups; colod set backup.to=$backups; colod set web1 auto_protect=false grace=0s; colod failover web1"
 await_login web1 original test -e /var/lib/cloud/instance/boot-finished
 mac=$(ask a 'show web1' "j['settings']['network.mac']")
 host_network=$(describe_host_network)

@@ -55,7 +55,7 @@ adapt_setup() {
 serve_settings() {
 	local slow=
 	[[ $guest_accel != tcg ]] || slow='hold.min=200ms hold.max=1s'
-	echo "grace=1s $slow memory=${2:-256M} cpu=qemu64 kernel=/usr/share/lab/vmlinuz initrd=/usr/share/lab/initrd.img" \
+	echo "grace=0s $slow memory=${2:-256M} cpu=qemu64 kernel=/usr/share/lab/vmlinuz initrd=/usr/share/lab/initrd.img" \
 		"append='$(GUEST_DISK=32M guest_pair x "$1" "2001:db8::${1##*.}" x x | sed -n 's/^ *append: //p')'"
 }
 

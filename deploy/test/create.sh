@@ -63,7 +63,7 @@ fails a 'timeout 100 colod create ends --cdrom ends.iso --disk 1G --memory 128M'
 says 'has switched itself off'
 passes a 'colod console ends --log'
 says 'nothing to do'
-passes a 'colod set waits grace=1s; colod delete waits --disks --yes; colod delete ends --disks --yes'
+passes a 'colod set waits grace=0s; colod delete waits --disks --yes; colod delete ends --disks --yes'
 
 make_installer "$home/installer.iso"
 make_medium "$HOSTS_DIR/b/root/root/rescue.iso" 'the rescue boots'
@@ -72,7 +72,7 @@ for firmware in --uefi ''; do
 	typed a create "1d; s/fw1/web1/; s/4G/512M $firmware/" # as in: colod create fw1 --cdrom installer.iso --disk 32G --memory 4G
 	hosts_wait 300 "the installer does not end" has_installed
 	[[ -n $firmware ]] || await_boot web1 system # UEFI needs a boot entry for that, which this installer does not make
-	passes b 'colod set web1 grace=1s cdroms= --restart'
+	passes b 'colod set web1 grace=0s cdroms= --restart'
 	await_boot web1 system
 	typed b rescue
 	await_boot web1 rescue

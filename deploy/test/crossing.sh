@@ -67,7 +67,7 @@ play_site() {
 		      - name: played
 		        nodes: [a, b]
 		        network: {bridge: br0, tap: played, mac: "52:54:00:12:34:56"}
-		        vm: {memory: 64M, grace: 1s, accel: $guest_accel$env$(uefi played ", firmware: uefi, nvram: $images/played-vars.fd")}
+		        vm: {memory: 64M, grace: 0s, accel: $guest_accel$env$(uefi played ", firmware: uefi, nvram: $images/played-vars.fd")}
 		        disks: [{path: $images/played.img, format: raw, size: $(($(stat -c %s "$image") >> 20))M}]
 	END
 	hosts_play "$top/deploy/ansible" playbooks/site.yml
@@ -115,7 +115,7 @@ for vm in "${origins[@]}"; do
 	cards) passes a "colod network add $vm" ;;
 	disks) passes a "colod disk add $vm 8M" ;;
 	esac
-	settings=grace=1s
+	settings=grace=0s
 	[[ -n ${TINY:-} ]] || settings=$(serve_settings "${address[$vm]}" "$(uefi "$vm" 512M)") # with less, the firmware cannot load the initrd
 	passes a "colod set $vm $settings --restart"
 done

@@ -133,7 +133,7 @@ for name; do
 	systemd-boot) create_vm systemd-boot; check_cloud uefi ;;
 	headless)
 		create_vm cloud
-		passes a 'colod set web1 grace=1s; colod set web1 screen=false machine=pc,smm=off --restart'
+		passes a 'colod set web1 grace=0s; colod set web1 screen=false machine=pc,smm=off --restart'
 		check_cloud bios
 		guest '! grep -qx 0x030000 /sys/bus/pci/devices/*/class' || die "the VM has a display device"
 		;;
@@ -152,6 +152,6 @@ for name; do
 	*) die "there is no case $name" ;;
 	esac
 	[[ $name == kernel ]] || lose_host
-	passes a 'colod set web1 grace=1s; colod delete web1 --disks --yes'
+	passes a 'colod set web1 grace=0s; colod delete web1 --disks --yes'
 done
 step "done"

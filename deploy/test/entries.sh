@@ -45,7 +45,7 @@ for way in protect create import; do
 		import) passes "$first" 'colod import /srv/shared/vm.img --name web1 | sed s/1024M/64M/ | colod config add; colod reload; colod start web1 --create' ;;
 		esac
 		await web1
-		passes "$second" 'colod set web1 grace=1s; colod set web1 agent=true --restart'
+		passes "$second" 'colod set web1 grace=0s; colod set web1 agent=true --restart'
 		await web1
 		was=$(primary web1)
 		passes "$first" 'colod migrate web1'

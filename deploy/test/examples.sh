@@ -59,8 +59,8 @@ on_a() {
 qemu() { on "$1" pgrep -f '^[^ ]*qemu-system.*web1'; }
 has_argument() { on a cat "/proc/$(qemu a)/cmdline" | tr '\0' ' ' | grep -E -e "$1" >/dev/null || die "QEMU has no argument $1"; }
 kill_qemu() { on "$1" kill -KILL "$(qemu "$1")"; }
-# impatient shortens the time for which colod waits for a boot sector to shut itself down.
-impatient() { passes a 'colod set web1 grace=1s' && await web1; }
+# impatient has colod power a boot sector off, because that ignores the power button.
+impatient() { passes a 'colod set web1 grace=0s' && await web1; }
 witness() { on m systemctl "$1" colod-witness@a; }
 
 # mail_server takes mail on port 587, after STARTTLS.
@@ -613,5 +613,5 @@ on m sh -c 'systemctl disable -q --now colod-witness@a; rm -rf /var/lib/colod-wi
 fails a 'colod setup --witness --witness-ssh m --witness-program colod-witness-1.0.0-linux-amd64'
 says "colod witness accept --force"
 ANSWER=accept passes a 'colod witness accept --force'
-passes a 'colod set web1 grace=1s' # needs the witness
+passes a 'colod set web1 grace=0s' # needs the witness
 step "done"

@@ -42,7 +42,7 @@ qemu-img convert -f raw -O qcow2 "$HOSTS_DIR/web1.img" "$HOSTS_DIR/a/root/root/w
 ANSWER=web1 typed a protect-image
 runs_on a
 qemu_has '-m (size=)?4(096|G)'
-passes a 'colod set web1 memory=64M smp=1 grace=1s --restart' # a boot sector ignores the power button
+passes a 'colod set web1 memory=64M smp=1 grace=0s --restart' # a boot sector ignores the power button
 runs_on a
 on a sh -c "$(recipe power-cut)" || true # the command ends with its host
 hosts_ended a

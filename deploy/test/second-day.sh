@@ -114,7 +114,7 @@ watch
 step "another VM"
 boot_sector "$HOSTS_DIR/a/root/root/web1.img"
 passes a 'colod protect /root/web1.img --name web1 --memory 64M --yes'
-passes b 'colod set web1 grace=1s' # it does not shut itself down
+passes b 'colod set web1 grace=0s' # it does not shut itself down
 await web1
 unnoticed "another VM"
 

@@ -51,7 +51,7 @@ inventory() {
 			colod_pairs:
 		END
 		for vm in "${@:2}"; do
-			echo "  - {name: $vm, nodes: [${hosts[0]}, ${hosts[1]}], network: {bridge: br0, tap: $vm, mac: '52:54:00:12:34:5$((++number))'}, vm: {memory: 64M, grace: 1s$emulated}}"
+			echo "  - {name: $vm, nodes: [${hosts[0]}, ${hosts[1]}], network: {bridge: br0, tap: $vm, mac: '52:54:00:12:34:5$((++number))'}, vm: {memory: 64M, grace: 0s$emulated}}"
 		done
 	} >"$HOSTS_DIR/inv/group_vars/all.yml"
 }
@@ -69,7 +69,7 @@ play site.yml
 
 step "a VM of a command"
 boot_sector "$HOSTS_DIR/shared/vm.img"
-passes a 'colod create app1 --with b --image /srv/shared/vm.img --memory 64M --address 192.0.2.10/24; colod set app1 grace=1s; colod network add app1 --restart'
+passes a 'colod create app1 --with b --image /srv/shared/vm.img --memory 64M --address 192.0.2.10/24; colod set app1 grace=0s; colod network add app1 --restart'
 await app1
 
 stay() {
@@ -89,7 +89,7 @@ stay() {
 	passes c 'ip link set br0 down; ip link set br0 name br9; colod set app1 grace=2s'
 	is_named() { on b colod status app1 | grep -q 'Host c cannot run a copy of it: .*no bridge br0'; }
 	hosts_wait 90 "the status does not name the missing bridge" is_named
-	passes c 'ip link set br9 name br0; ip link set br0 up'
+	passes c 'ip link set br9 name br0; ip link set br0 up; colod set app1 grace=0s'
 
 	step "a VM that runs cannot leave the inventory"
 	before=$(on a cat /etc/colod/colod.yaml)

@@ -2525,7 +2525,7 @@ paths:
       operationId: stop
       tags: [operate]
       summary: "Shut the VM down"
-      description: "No host takes over. The VM is ended after grace if it has not shut itself down."
+      description: "No host takes over. If the VM still runs after vm.grace, the request fails. If the request names a grace, the VM is killed after that time."
       requestBody:
         content:
           application/json:
@@ -3447,13 +3447,13 @@ components:
       type: object
       description: "OpRequest is the body of an operation on a VM. Each field is meant for the operations that its description names."
       properties:
-        grace: {type: string, description: "For stop, delete, restart and choose: how long the VM may take to shut itself down; the default is vm.grace."}
+        grace: {type: string, description: "For stop, delete, restart and choose: how long the VM may take to shut itself down before it is killed. Without it, the request fails after vm.grace, and the VM keeps running."}
         target: {type: string, description: "For migrate: the destination host. For choose: the host whose disks are kept."}
         role: {type: string, description: "For migrate: the role that the destination gets, speaker (the primary) or secondary. If it is empty, a host that already runs the secondary becomes the primary, and any other host gets the secondary."}
         on: {type: boolean, description: "For maintenance: true turns it on, and false turns it off. For start: start even a deleted VM."}
         force: {type: boolean, description: "For start: start even from older disks, or start a VM that was released on another host, where it may still run. For switchover and migrate: move even to a host that clients cannot reach, or whose disks are damaged."}
         why: {type: string, description: "for maintenance: the reason, as a sentence for the status"}
-        orderly: {type: boolean, description: "For restart: if the VM does not shut down within grace, it is not killed, and the request fails."}
+        orderly: {type: boolean, description: "For restart: a reboot, which needs a VM that runs, and does not kill it even if grace is given."}
     Overview:
       type: object
       description: "Overview is the whole site as one host sees it: all hosts, the witness, and each VM with the figures of its primary."

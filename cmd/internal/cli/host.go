@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"time"
 
@@ -46,6 +47,12 @@ func (c hostCommands) stopDaemon(cmd *cobra.Command) error {
 	if !yes && c.isInteractive(cmd.InOrStdin()) {
 		if err := c.confirmDaemonStop(cmd, withGuests); err != nil {
 			return err
+		}
+	}
+	if withGuests {
+		// The daemon would do this as well, but could no longer report a VM that keeps running.
+		if err := c.shutDownPrimaries(cmd.Context(), timeout); err != nil {
+			return fmt.Errorf("the daemon is not stopped: %w", err)
 		}
 	}
 	ctx, cancel := context.WithTimeout(cmd.Context(), timeout)

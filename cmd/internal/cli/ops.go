@@ -206,10 +206,10 @@ func (c vmCommands) shutdownCommand() *cobra.Command {
 	var req api.OpRequest
 	cmd := c.opCommand("shutdown", pair.OpStop, &req, "Shut a VM down",
 		`Shutdown presses the VM's power button, and waits until the VM is off. No host takes over.
-If the VM has not shut down within its grace period, colod powers it off, and says so.
---now powers it off at once, like pulling the plug.`,
+If the VM has not shut down within its grace period, the command fails, and the VM keeps running.
+--grace powers it off after the given time. --now powers it off at once, like pulling the plug.`,
 		"  colod shutdown web1\n  colod shutdown web1 --grace 2m\n  colod shutdown web1 --now")
-	grace := cmd.Flags().Duration("grace", 0, graceUsage)
+	grace := cmd.Flags().Duration("grace", 0, killGraceUsage)
 	now := cmd.Flags().Bool("now", false, "power the VM off at once; data that it has not saved is lost")
 	cmd.Flags().Lookup("timeout").Usage = shutdownTimeoutUsage
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -116,11 +115,9 @@ func (c *cli) changeSite(ctx context.Context, change api.SiteChange, restart boo
 	done := siteChanged{SiteAnswer: answer}
 	isPending := slices.ContainsFunc(answer.Changed, func(s api.Setting) bool { return s.Pending })
 	waits, runs := isPending, false
-	var grace time.Duration
 	if change.Pair != "" {
 		if st, err := c.fetchStatus(ctx, []string{change.Pair}); err == nil {
 			waits, runs = len(st.Pairs[0].Pending) > 0, st.Pairs[0].State != pair.Stopped.String()
-			grace = time.Duration(st.Pairs[0].GraceMS) * time.Millisecond
 		} else if restart {
 			return fmt.Errorf("the change is made, but the VM is not restarted: %w", err)
 		}
@@ -132,7 +129,7 @@ func (c *cli) changeSite(ctx context.Context, change api.SiteChange, restart boo
 	switch name := termsafe.Line(change.Pair); {
 	case waits && runs && restart:
 		fmt.Fprintf(c.err, "restarting %s\n", name)
-		end := c.showShutdownWait(name, grace)
+		end := c.showShutdownWait(name, 0)
 		done.Restarted, err = c.client().Restart(ctx, change.Pair)
 		if end(); err != nil && ctx.Err() != nil {
 			return fmt.Errorf("interrupted: the change is made, and a restart that has begun continues; see colod status %s", name)

@@ -2,7 +2,10 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -18,6 +21,8 @@ import (
 const quietWait = 2 * time.Second
 
 const graceUsage = "how long the VM may take to shut down (default: vm.grace)"
+
+const killGraceUsage = "power the VM off if it has not shut down after this time"
 
 const shutdownTimeoutUsage = "how long to wait for the outcome; the default counts from the end of the grace period"
 
@@ -42,6 +47,9 @@ func (c *cli) shutDown(cmd *cobra.Command, args []string, op pair.Op, req api.Op
 	if !cmd.Flags().Changed("timeout") {
 		timeout += max(grace, 0)
 	}
+	if req.Grace == "" {
+		grace = 0 // no kill follows
+	}
 	end := c.showShutdownWait(name, grace)
 	st, err := c.runOperation(cmd.Context(), []string{name}, op, req, timeout)
 	end()
@@ -52,7 +60,7 @@ func (c *cli) shutDown(cmd *cobra.Command, args []string, op pair.Op, req api.Op
 }
 
 // showShutdownWait counts the seconds of a shutdown until end is called: in one line of a terminal,
-// else with a line every 30 seconds.
+// else with a line every 30 seconds. grace is when the VM is killed, or 0 if it is not.
 func (c *cli) showShutdownWait(name string, grace time.Duration) (end func()) {
 	done, ended := make(chan struct{}), make(chan struct{})
 	go func() {
@@ -92,4 +100,33 @@ func (c *cli) reportKill(name, why string) {
 	if why == wiretext.KilledLate {
 		fmt.Fprintf(c.err, "If it needs more time: colod set %s grace=10m\n", name)
 	}
+}
+
+// shutDownPrimaries shuts down the VMs that run on this host, all at the same time. It fails only
+// for a VM that is known to run still, because a daemon that hangs may yet be stopped.
+func (c *cli) shutDownPrimaries(ctx context.Context, timeout time.Duration) error {
+	listPrimaries := func() []api.PairStatus {
+		ctx, cancel := context.WithTimeout(ctx, min(timeout, daemon.AnswerTimeout))
+		defer cancel()
+		st, err := c.fetchStatus(ctx, nil)
+		if err != nil {
+			return nil
+		}
+		return slices.DeleteFunc(st.Pairs, func(p api.PairStatus) bool { return p.Role != pair.Speaker.String() })
+	}
+	vms, client := listPrimaries(), c.client()
+	failures := make([]error, len(vms))
+	var wg sync.WaitGroup
+	for i, vm := range vms {
+		wg.Go(func() {
+			ctx, cancel := context.WithTimeout(ctx, timeout+time.Duration(vm.GraceMS)*time.Millisecond)
+			defer cancel()
+			_, err := client.Do(ctx, vm.Pair, pair.OpStop, api.OpRequest{})
+			if err != nil && slices.ContainsFunc(listPrimaries(), func(p api.PairStatus) bool { return p.Pair == vm.Pair }) {
+				failures[i] = err
+			}
+		})
+	}
+	wg.Wait()
+	return errors.Join(failures...)
 }

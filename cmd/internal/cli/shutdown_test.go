@@ -46,6 +46,22 @@ func TestCommandsReportAKill(t *testing.T) {
 func TestStopShowsItsWait(t *testing.T) {
 	release := make(chan struct{})
 	defer close(release)
-	o := startOnTerminal(t, 120, 24, nil, "shutdown", "web1", "--socket", serveShutdown(t, release))
+	o := startOnTerminal(t, 120, 24, nil, "shutdown", "web1", "--grace", "3m", "--socket", serveShutdown(t, release))
 	o.await("it is powered off unless it shuts down within 3m0s")
+}
+
+func TestHostStopFailsForASlowVM(t *testing.T) {
+	socket := serveSocket(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case "/v1/stop":
+			t.Error("the daemon was stopped")
+		case "/v1/pairs/web1/stop":
+			http.Error(w, `{"error": "the VM keeps running"}`, http.StatusConflict)
+		default:
+			_ = json.NewEncoder(w).Encode(clitest.NewStatus("web1"))
+		}
+	}))
+	if code, _, said := runLine(t, socket, "host stop --with-guests --yes"); code != exitFailed || !strings.Contains(said, "the VM keeps running") {
+		t.Errorf("exit status %d, %q", code, said)
+	}
 }

@@ -15,7 +15,7 @@ import (
 func TestStopAsksOnATerminal(t *testing.T) {
 	var stops atomic.Int32
 	socket := serveSocket(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method == http.MethodPost {
+		if r.URL.Path == "/v1/stop" {
 			stops.Add(1)
 		}
 		st := clitest.NewStatus("web1", "db1", "off1")

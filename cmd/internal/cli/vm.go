@@ -187,7 +187,7 @@ With --keep-entry the VM stays in the list, and colod start --create starts it a
 	}
 	c.socketFlag(cmd)
 	cmd.Flags().Duration("timeout", 2*time.Minute, shutdownTimeoutUsage)
-	cmd.Flags().DurationVar(&grace, "grace", 0, graceUsage)
+	cmd.Flags().DurationVar(&grace, "grace", 0, killGraceUsage)
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
 	cmd.Flags().BoolVar(&keep, "keep-entry", false, "keep the VM in the list, as deleted")
 	cmd.Flags().BoolVar(&disks, "disks", false, "remove the VM, and delete its disk images and snapshots")

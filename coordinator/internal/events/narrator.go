@@ -53,6 +53,7 @@ type Narrator struct {
 	restart      string    // why the VM is being restarted; "" if it is not
 	paused       bool      // an operator's pause is known, and needs no further fact
 	pressedAt    time.Time // when the power button was pressed
+	givenUp      int       // the pair machine's count of failed shutdowns after the last step
 	resetAt      time.Time // when the VM was last reset or booted
 	// resetKind says why the next reset is expected: Reset for a request, Note for a crash, and ""
 	// if none is expected.
@@ -97,6 +98,9 @@ const sameReset = 5 * time.Second
 func (n *Narrator) Step(now time.Time, m *pair.Machine, ev pair.Event, actions []pair.Action) []timeline.Fact {
 	n.facts = n.facts[:0]
 	n.observe(now, m, ev)
+	if givenUp := m.FailedShutdowns(); givenUp != n.givenUp {
+		n.givenUp, n.stopping = givenUp, false // a later end of QEMU is not due to that request
+	}
 	hasNote := false
 	for _, a := range actions {
 		switch a := a.(type) {

@@ -784,6 +784,12 @@ var pages = []page{
 		}},
 	}},
 	{"Restarts", "dev/architecture.md", []file{
+		{"coordinator/pair/shutdown.go", []fault{
+			{"slow-vm-killed", "TestOrderlyShutdownInEveryState", "a shutdown does not kill a VM that is slow",
+				"if m.shutdown.isOrderly {", "if false {"},
+			{"failed-delete-deletes", "TestOrderlyShutdownInEveryState", "a deletion that has failed is forgotten",
+				"m.stopped.deleting = false", ""},
+		}},
 		{"coordinator/pair/wish.go", []fault{
 			{"choice-of-other-host", "TestChoiceOutlivesColod", "only the chosen host starts the VM from outdated images",
 				"x.Why == restart.Choice && x.Host == w.m.cfg.Self", "x.Why == restart.Choice"},

@@ -57,7 +57,7 @@ func TestReload(t *testing.T) {
 	must.OK(t, reloadWith(t, l, lab.NodeB, func(text string) string {
 		accel, _ := l.Accel()
 		entry = fmt.Sprintf("  - name: second\n%s    network: {bridge: %s, tap: second0, mac: \"52:54:00:99:99:99\"}\n"+
-			"    vm: {accel: %s, cpu: %q, memory: 64M, grace: 1s, env: {LD_PRELOAD: %q}}\n    mode: lockstep\n",
+			"    vm: {accel: %s, cpu: %q, memory: 64M, grace: 0s, env: {LD_PRELOAD: %q}}\n    mode: lockstep\n",
 			regexp.MustCompile(`    nodes:\n(      - .*\n)+`).FindString(text), lab.Bridge, accel, l.CPU(), l.Shim())
 		return text + entry
 	}))

@@ -31,7 +31,7 @@ func TestSitePage(t *testing.T) {
 		must.OK(t, reloadWith(t, l, lab.NodeA, func(text string) string {
 			accel, _ := l.Accel()
 			entry = fmt.Sprintf("  - name: %s\n%s    network: {bridge: %s, tap: %[1]s0, mac: \"52:54:00:99:99:0%[4]d\"}\n"+
-				"    vm: {accel: %s, cpu: %q, memory: 64M, grace: 1s, env: {LD_PRELOAD: %q}}\n",
+				"    vm: {accel: %s, cpu: %q, memory: 64M, grace: 0s, env: {LD_PRELOAD: %q}}\n",
 				name, regexp.MustCompile(`    nodes:\n(      - .*\n)+`).FindString(text), lab.Bridge, i, accel, l.CPU(), l.Shim())
 			return text + entry
 		}))
