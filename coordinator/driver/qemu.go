@@ -333,6 +333,11 @@ func (d *Driver) launchQEMU(a pair.LaunchVM, s *protection) error {
 	} else {
 		cfg.VM.Traits = guest.ChooseTraits(cfg)
 	}
+	if a.Incoming {
+		d.followGenerationID(cfg.VM.Traits.GenerationID)
+	} else { // also a VM that resumes from a snapshot, which must not get the snapshot's ID
+		cfg.VM.Traits.GenerationID = d.chooseGenerationID(a.Chosen)
+	}
 	if err := errors.Join(console.Forget(d.dir), statedir.ForgetUnloaded(d.dir)); err != nil {
 		return fmt.Errorf("remove the files of a former QEMU: %w", err)
 	}

@@ -26,7 +26,7 @@ import (
 )
 
 // rollable is a VM that runs unprotected on host a, with a snapshot "old" of its disk.
-func rollable(t *testing.T) (a *testSide, has func() string) {
+func rollable(t *testing.T, changes ...func(*config.Pair)) (a *testSide, has func() string) {
 	t.Helper()
 	image := filepath.Join(t.TempDir(), "image")
 	if err := os.WriteFile(image, bytes.Repeat([]byte("n"), 1<<20), 0o600); err != nil {
@@ -36,6 +36,9 @@ func rollable(t *testing.T) (a *testSide, has func() string) {
 	p.change = func(c *config.Pair) {
 		c.AutoProtect = false
 		c.Disks = []config.Disk{{Path: image, Format: disk.Raw, Size: 1 << 20, Kind: string(disk.Replicated)}}
+		for _, change := range changes {
+			change(c)
+		}
 	}
 	p.arbiter = &awayArbiter{Arbiter: p.arbiter}
 	a = p.start("a")

@@ -179,6 +179,12 @@ func (w *wisher) start(why string) error {
 	if !restart.IsRollback(why) {
 		return w.startVM(w.d.ctx)
 	}
+	// The new generation ID is stored first, so that no start finds the images exchanged without it.
+	if storage.IsRollingBack(&w.d.disks) {
+		if err := w.d.renewGenerationID(); err != nil {
+			return err
+		}
+	}
 	// After a rollback, ExchangeImages gives the VM the rollback's images. The start is then
 	// forced, because a person has chosen those images and their history does not count.
 	return w.d.Ask(w.d.ctx, pair.Ask{Op: pair.OpStart, Wished: true, Force: storage.ExchangeImages(&w.d.disks, why)})

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"colod/coordinator/config"
+	"colod/internal/hardware"
 	"colod/qmp"
 )
 
@@ -25,8 +26,9 @@ func VMConfig(p *config.Pair, dir string, accel qmp.Accel) qmp.VMConfig {
 		Allocator: allocator,
 		Name:      p.Name, Binary: p.VM.QEMU, Accel: accel, Machine: p.VM.Machine, CPU: p.VM.CPU,
 		Memory: int64(p.VM.Memory), SMP: p.VM.SMP, Kernel: p.VM.Kernel, Initrd: p.VM.Initrd, Append: p.VM.Append,
-		Tunnels: p.VM.Tunnels, Agent: p.VM.OwnAgent(), Args: p.VM.Args, CDROMs: p.CDROMs, BootCD: p.VM.BootCD, Screen: p.VM.Screen, Crashes: p.VM.RebootCrashed(), Env: env, Reach: p.VM.Reach, RunDir: dir,
+		Tunnels: p.VM.Tunnels, Agent: p.VM.OwnAgent(), CDROMs: p.CDROMs, BootCD: p.VM.BootCD, Screen: p.VM.Screen, Crashes: p.VM.RebootCrashed(), Env: env, Reach: p.VM.Reach, RunDir: dir,
 	}
+	c.Args = hardware.WithGenerationID(p.VM.Args, p.VM.Traits.GenerationID)
 	setNICs(&c, p)
 	return c
 }

@@ -23,6 +23,9 @@ type Traits struct {
 	NoVAPIC bool `json:"no_vapic,omitempty"`
 	// MTUs are what virtio cards tell the guest, by MAC address in lower case.
 	MTUs map[string]uint16 `json:"mtus,omitempty"`
+	// GenerationID replaces the VM generation ID in the administrator's arguments; "" leaves them
+	// as they are.
+	GenerationID string `json:"generation_id,omitempty"`
 }
 
 // TellMTU lets the card with this address tell the guest its MTU.
@@ -71,6 +74,7 @@ var (
 
 // ReadTraits finds the traits in the command line of a QEMU, whoever has started it.
 func ReadTraits(args []string) (t Traits) {
+	t.GenerationID, _ = FindGenerationID(args)
 	for _, arg := range args {
 		if m := setsVAPIC().FindStringSubmatch(arg); m != nil {
 			t.NoVAPIC = slices.Contains([]string{"off", "no", "false", "n"}, m[1])

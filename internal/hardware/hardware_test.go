@@ -45,7 +45,7 @@ func FuzzReadTraits(f *testing.F) {
 	f.Add("-global apic-common.vapic=off -device virtio-net-pci,mac=" + mac + ",host_mtu=9000")
 	f.Fuzz(func(t *testing.T, line string) {
 		want := ReadTraits(strings.Fields(line))
-		args := want.FormatGlobals(nil)
+		args := append(want.FormatGlobals(nil), WithGenerationID([]string{"-device", "vmgenid"}, want.GenerationID)...)
 		for mac := range want.MTUs {
 			args = append(args, "virtio-net-pci,mac="+mac+want.FormatCard(mac))
 		}

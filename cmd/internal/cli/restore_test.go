@@ -15,6 +15,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
+	"colod/internal/hardware"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
 )
@@ -110,7 +111,9 @@ func TestRestoreOnNewHosts(t *testing.T) {
 		var said bytes.Buffer
 		return execute(t.Context(), "", args, &said, &said), said.String()
 	}
-	if code, said := run("backup", "web1", backups, "--keep", "2", "--socket", offerGuest(t, raw, time.Now())); code != exitOK {
+	const generationID = "43dc0cf8-809b-4adb-9bea-a9abb5f3d90e"
+	description := strings.Replace(lostGuest, `"smp": 2`, `"smp": 2, "args": ["-device", "vmgenid,guid=`+generationID+`"]`, 1)
+	if code, said := run("backup", "web1", backups, "--keep", "2", "--socket", offerDescribed(t, raw, time.Now(), description)); code != exitOK {
 		t.Fatal(said)
 	}
 	if code, said := run("restore", "web1", backups, "--check", "--socket", "/nowhere"); code != exitOK || strings.Count(said, "checksum correct") != 2 {
@@ -150,10 +153,15 @@ func TestRestoreOnNewHosts(t *testing.T) {
 	if code, said := restore("db1", old, "--yes"); code != exitOK || !strings.Contains(said, "a new MAC address") {
 		t.Fatalf("a backup without a manifest: exit status %d, %s", code, said)
 	}
+	generationIDs := map[string]bool{}
 	for _, file := range []string{"a.yaml", "b.yaml"} {
 		cfg, err := config.Load(in(file))
 		must.OK(t, err)
 		p := cfg.Pairs[0]
+		id, _ := hardware.FindGenerationID(p.VM.Args)
+		if generationIDs[id] = true; id == "" || id == generationID || len(generationIDs) > 1 {
+			t.Errorf("%s has the generation ID %q, and the hosts have %v", file, id, generationIDs)
+		}
 		if p.Network.MAC != "52:54:00:c0:ff:ee" || p.Network.Bridge != "br0" || p.VM.Memory != 768<<20 || p.VM.SMP != 2 || p.Nodes[0].Name != "a" ||
 			p.VM.QEMU != "qemu-system-x86_64" || len(cfg.Pairs) != 2 {
 			t.Errorf("%s:\n%s", file, s.read(file))

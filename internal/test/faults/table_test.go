@@ -790,6 +790,10 @@ var pages = []page{
 			{"failed-delete-deletes", "TestOrderlyShutdownInEveryState", "a deletion that has failed is forgotten",
 				"m.stopped.deleting = false", ""},
 		}},
+		{"coordinator/driver/wish.go", []fault{
+			{"rollback-keeps-generation-id", "TestRollbackRenewsTheGenerationID", "a rollback gives the VM a new generation ID",
+				"if storage.IsRollingBack(&w.d.disks) {", "if false {"},
+		}},
 		{"coordinator/pair/wish.go", []fault{
 			{"choice-of-other-host", "TestChoiceOutlivesColod", "only the chosen host starts the VM from outdated images",
 				"x.Why == restart.Choice && x.Host == w.m.cfg.Self", "x.Why == restart.Choice"},

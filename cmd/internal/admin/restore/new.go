@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 	"time"
+	"uuid"
 
 	"colod/cmd/internal/admin/backup"
 	"colod/cmd/internal/admin/configfile"
@@ -20,6 +21,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/registry"
 	"colod/coordinator/siteconfig"
+	"colod/internal/hardware"
 	"colod/internal/util/atomicfile"
 )
 
@@ -96,7 +98,8 @@ func (r *Job) restoreBare(ctx context.Context) error {
 	return r.user.ProtectImage(protect.NewImageSource(r.Backup.Disks[0].Path), o)
 }
 
-// describe makes the pair's entry for these hosts. What the guest sees stays as in the backup.
+// describe makes the pair's entry for these hosts. What the guest sees stays as in the backup,
+// except for its generation ID.
 func (n *newPair) describe(ctx context.Context) (err error) {
 	if n.pair, err = config.CheckPair("the description in the backup", []byte(n.Backup.Machine.Config)); err != nil {
 		return err
@@ -119,6 +122,7 @@ func (n *newPair) describe(ctx context.Context) (err error) {
 	}
 	p := n.pair
 	p.Name, p.Nodes = n.Pair, nil
+	renewGenerationID(p)
 	for _, node := range []*api.ClusterNode{self, other} {
 		p.Nodes = append(p.Nodes, config.PairNode{Name: node.Name, Address: node.Address, Paths: node.Node.Paths})
 	}
@@ -141,6 +145,13 @@ func (n *newPair) describe(ctx context.Context) (err error) {
 		return p.CDROMs, err
 	})
 	return err
+}
+
+// renewGenerationID replaces a fixed generation ID, so that the guest learns that it was set back.
+func renewGenerationID(p *config.Pair) {
+	if id, _ := hardware.FindGenerationID(p.VM.Args); id != "" {
+		p.VM.Args = hardware.WithGenerationID(p.VM.Args, uuid.NewV4().String())
+	}
 }
 
 // guardEntry holds the description to the rules for all that a host gets from elsewhere. Whoever
