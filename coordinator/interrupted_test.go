@@ -15,6 +15,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/arbiter"
+	"colod/coordinator/internal/restart"
 	"colod/coordinator/pair"
 	"colod/internal/site/daemon"
 	"colod/internal/site/evacuation"
@@ -111,6 +112,23 @@ func TestInterruptedChoice(t *testing.T) {
 				r.awaitNewVM(hosts, nil, anyhow)
 			})
 		}
+	}
+}
+
+// TestFailedChoiceIsVoid: a VM outlasts its grace period, and later shuts down of its own accord.
+// No host may then start it from the disks of the failed choice.
+func TestFailedChoiceIsVoid(t *testing.T) {
+	t.Parallel()
+	r := newParted(t)
+	r.first.Lock()
+	_, err := r.nodes["b"].client.Do(t.Context(), "g", identity.OpChoose, api.OpRequest{Target: "b"})
+	if err == nil || !strings.Contains(err.Error(), "has not shut down within") {
+		t.Fatalf("the choice ends with %v", err)
+	}
+	r.release()
+	r.awaitState("a", "stopped", "none")
+	if record := r.nodes["a"].node.Driver("g").LastRecord(); !record.Ended || strings.Contains(record.Reason, restart.Choice) {
+		t.Errorf("the record is %s: %s", record, record.Reason)
 	}
 }
 

@@ -561,9 +561,9 @@ func (d *Driver) powerDown() {
 	}
 	if a := d.Agent(); a != nil {
 		d.watchers.Go(func() {
-			// For an orderly restart, the agent shuts any guest down. Otherwise the agent is used
+			// For a reboot, the agent shuts any guest down. Otherwise the agent is used
 			// only for Windows.
-			if p := ReadWish(d); p.Phase == restart.Ending && p.Wish.Orderly {
+			if p := ReadWish(d); p.Phase == restart.Ending && p.Wish.Why == restart.Reboot {
 				// Only the VM's state shows whether the agent or the button has worked.
 				_ = a.Shutdown(d.ctx, "powerdown")
 			} else if err := a.ShutDownWindows(d.ctx); err != nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"colod/coordinator/internal/restart"
 	"colod/internal/wiretext"
 )
 
@@ -231,6 +232,9 @@ func (s *shutdown) giveUp() {
 	late := "the VM has not shut down within " + s.grace.String() + ", and keeps running"
 	if !m.wish.noteLate() {
 		m.out.warn(late)
+	}
+	if m.wish.Why == restart.Choice { // the choice has failed, so a later shutdown must not change the VM's disks
+		m.wish.finish()
 	}
 	m.requests.answerMatching(func(a Ask) bool { return a.Op == OpStop || a.Op == OpDelete },
 		late+". Wait for it and repeat the command, or power it off with colod shutdown VM --now")

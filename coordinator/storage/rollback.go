@@ -296,6 +296,9 @@ func (r *Requests) awaitRollback(back *disk.Rollback, tell func(api.SnapshotProg
 		err = s.err
 	case rec.Speaker != r.Node:
 		err = keepsDisks(fmt.Errorf("it moved to host %s meanwhile: try again there", rec.Speaker))
+	case back.Stage == disk.RollbackReady && progress.Phase == restart.Late:
+		err = keepsDisks(fmt.Errorf("it has not shut down within %s, and keeps running. Wait for it, or power it off with colod shutdown %s --now. Then repeat the command",
+			progress.Wish.Grace, r.Pair.Name))
 	case back.Stage == disk.RollbackReady:
 		err = keepsDisks(errors.New("it was shut down on purpose or started meanwhile: see colod status"))
 	case rec.Ended:
