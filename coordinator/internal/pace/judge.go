@@ -5,11 +5,18 @@
 // and other time is subtracted. So is an allowance for each checkpoint and disk request that the
 // other host completes. That host is too slow when the lag reaches [MostLag].
 //
+// Each kind of wait has an account, and an allowance cancels only waits for the work that earned
+// it. Otherwise a VM that writes much would keep a starved secondary, and one that changes much
+// memory would keep a dying disk.
+//
 // For example, each checkpoint waits 1 s for the secondary, and the VM then runs for 0.25 s. Each
 // round adds 1 s to the lag, and subtracts 0.25 s of running and an allowance of 0.25 s. If the
-// checkpoints are small, the lag reaches 12 s after about 24 rounds.
+// checkpoints are small, the lag grows by 0.5 s per round.
 //
-// A second rule is independent of the lag: the other host is silent if one disk request stays
+// The lag grows slowly if the waits are only a little longer than the rest of the time. So the
+// other host is also too slow if it stalls all clients for mostStalled (isStalled).
+//
+// A third rule is independent of the lag: the other host is silent if one disk request stays
 // unanswered for too long (limitSilence).
 package pace
 
@@ -25,7 +32,15 @@ import (
 // from the lag, so a VM that keeps half of its speed stays protected.
 const MostLag = 12 * time.Second
 
-// The allowance for a checkpoint. That for disk requests is [diskflow.Allow].
+// mostStalled is how long the other host may keep all clients stalled. It leaves some time for the
+// first stall to come, so that a sick host is given up within 30 s.
+const mostStalled = 20 * time.Second
+
+// mostOutput keeps a single wait for output, such as one that spans a pause, from reaching MostLag.
+const mostOutput = MostLag / 4
+
+// The allowance for a checkpoint. Those for disk requests are [diskflow.Allow] while the VM runs,
+// and [diskflow.AllowInPause] while it is paused.
 const (
 	// perCheckpoint covers the round trips to a distant host, and a busy host's load of the state.
 	perCheckpoint = 250 * time.Millisecond
@@ -117,23 +132,69 @@ type Judge struct {
 	last    Sample
 	silence time.Duration // how long the same request or step has been unanswered
 	output  time.Duration // the part of Session.OutputWait that no step has been charged with yet
+	// Work may be seen before the wait for it: the secondary loads the state after it was sent, and
+	// a pause flushes earlier writes. So these allowances are saved until the checkpoint ends.
+	savedForState, savedForPause time.Duration
+	lateCheckpoints              uint64 // those that no completed checkpoint was matched with yet
 	spell
 }
 
-// spell holds the sums for the time since the lag was last zero.
+// account holds the waits of one kind, and the allowances that were set against them.
+type account struct{ waited, excused time.Duration }
+
+// excuse sets an allowance against the waits, and returns the part of it that is left.
+func (a *account) excuse(allowance time.Duration) time.Duration {
+	used := min(allowance, a.waited-a.excused)
+	a.excused += used
+	return allowance - used
+}
+
+func (a account) excess() time.Duration { return a.waited - a.excused }
+
+// spell holds the sums for the time since the VM last had neither a lag nor stalled clients.
 type spell struct {
-	lag, span                 time.Duration
-	flushes, requests, others time.Duration // waits for the disk, and for checkpoints and output
-	// excused is the part of flushes and requests that the allowance for each request has covered.
-	excused              time.Duration
-	answers, checkpoints uint64
+	span time.Duration
+	// disk has the waits for disk requests while the VM runs. Only clients that need the disk wait.
+	disk account
+	// These waits hold all clients up: for disk requests while the VM is paused, for the secondary
+	// in a checkpoint, and for its output.
+	pause, checkpoint, late account
+	worked                  time.Duration // the time in which the VM has run without a wait
+	// overlapped is the part of disk.waited that counts as work, because the disk was so far within
+	// its allowance.
+	overlapped time.Duration
+	// earlyExcess is what sumStalls had as its excess at half of mostStalled.
+	earlyExcess time.Duration
+
+	flushes, requests, others time.Duration // the same waits, by the part that the reason names
+	answers, checkpoints      uint64
 	// isSlow keeps the verdict for the rest of the spell, because a supervisor may act only on one
 	// that lasts.
 	isSlow bool
 }
 
 // Lag returns how far the other host is behind its allowance.
-func (j *Judge) Lag() time.Duration { return j.lag }
+func (j *Judge) Lag() time.Duration {
+	return max(j.disk.excess()+j.sumStalls().excess()-j.worked-j.overlapped, 0)
+}
+
+// sumStalls adds up the waits that hold all clients up.
+func (s *spell) sumStalls() account {
+	return account{s.pause.waited + s.checkpoint.waited + s.late.waited, s.pause.excused + s.checkpoint.excused + s.late.excused}
+}
+
+// isStalled reports whether all clients have waited for over half of the spell, and for over a
+// quarter of it beyond the allowances.
+func (s *spell) isStalled() bool {
+	stalls := s.sumStalls()
+	return stalls.waited > s.span/2 && stalls.excess() > s.span/4
+}
+
+// hasStalledTooLong reports whether the clients have been stalled for mostStalled. The later part
+// of the spell must have its share of the excess, so that one long wait does not decide.
+func (s *spell) hasStalledTooLong() bool {
+	return s.span >= mostStalled && s.isStalled() && s.sumStalls().excess()-s.earlyExcess > (s.span-mostStalled/2)/4
+}
 
 // Look takes the sample at the end of a step of time, updates the lag, and returns the verdict. It
 // begins again with a new session, or when the disks' counters have been reset.
@@ -147,16 +208,20 @@ func (j *Judge) Look(step time.Duration, s Sample) Verdict {
 	}
 	j.addWait(step, s)
 	hasProgressed := j.subtractAllowance(s)
+	isSending := s.Disks.Bytes > j.last.Disks.Bytes // one write may take seconds on a slow link
 	j.last = s
-	// A negative lag is credit, which the other host may not save for later. The credit stays only
-	// during a checkpoint, because the allowance for the state is given while the state is sent,
-	// and must also cover the time in which the secondary loads it.
-	if s.KeepSlow || j.lag <= 0 && s.Turn == NoCheckpoint {
+	if j.span <= mostStalled/2 {
+		j.earlyExcess = j.sumStalls().excess()
+	}
+	// The spell ends, so that the other host cannot save the VM's time of work for later.
+	if s.KeepSlow || j.Lag() == 0 && !j.isStalled() {
 		j.spell = spell{}
 	}
 	// Only a host that still completes work counts as slow. If a disk request gets no answer at
 	// all, the verdict is silence, which has its own limit.
-	j.isSlow = j.isSlow || j.lag >= MostLag && hasProgressed
+	isLagging := hasProgressed && j.Lag() >= MostLag
+	isStalling := (hasProgressed || isSending) && j.hasStalledTooLong()
+	j.isSlow = j.isSlow || isLagging || isStalling
 	switch {
 	case j.silence >= limitSilence(s):
 		return j.explainSilence(s)
@@ -171,46 +236,78 @@ func (j *Judge) Look(step time.Duration, s Sample) Verdict {
 func (j *Judge) addWait(step time.Duration, s Sample) {
 	j.span += step
 	// OutputWait grows by a whole wait at once, when that wait has ended. j.output stores that
-	// time, and the default case below charges it step by step. The limit keeps a single wait, such
-	// as one that spans a pause, from reaching MostLag.
-	j.output = min(j.output+max(s.OutputWait-j.last.OutputWait, 0), MostLag/4)
+	// time, and the default case below charges it step by step.
+	j.output = min(j.output+max(s.OutputWait-j.last.OutputWait, 0), mostOutput)
 	// While the disks are copied, their stream counts no answers, and its flush holds nobody up.
-	isRequestOpen := (s.Disks.OldestWrite != 0 || s.Disks.IsFlushing) && s.Disks.Answers > 0
+	isRequestOpen := (s.Disks.IsFlushing || s.Disks.OldestWrite != 0 && !s.IsCopying) && s.Disks.Answers > 0
+	var late time.Duration
 	switch {
-	case isRequestOpen && s.Disks.IsFlushing:
-		j.lag, j.flushes = j.lag+step, j.flushes+step
-	case isRequestOpen && !s.IsCopying:
-		j.lag, j.requests = j.lag+step, j.requests+step
+	case isRequestOpen && s.IsPaused && !s.IsCopying:
+		j.pause.waited += step
 	case s.Turn == OtherTurn && s.Checkpoints > 0: // the first checkpoint has its own limit
-		j.lag, j.others = j.lag+step, j.others+step
-	// No credit: the VM gets nothing done, whereas an unprotected VM would run.
-	case s.Turn == OwnTurn:
-	default:
-		waited := min(j.output, step)
-		j.lag, j.others, j.output = j.lag+waited, j.others+waited, j.output-waited
-		if !s.IsStarved {
-			j.lag -= step - waited
+		j.checkpoint.waited += step
+		if !isRequestOpen {
+			j.others += step
 		}
+	// No credit: the VM gets nothing done, whereas an unprotected VM would run.
+	case s.Turn == OwnTurn && !isRequestOpen:
+	default:
+		late = min(j.output, step)
+		if isRequestOpen && j.output < mostOutput/2 {
+			// This step is charged for the disk. Late output takes its place only if the other
+			// steps are too few, as in a VM that always has a request open.
+			late = 0
+		}
+		j.late.waited, j.others, j.output = j.late.waited+late, j.others+late, j.output-late
+		if isRequestOpen {
+			j.disk.waited += step - late
+		} else if !s.IsStarved {
+			j.worked += step - late
+		}
+	}
+	if isRequestOpen && s.Disks.IsFlushing {
+		j.flushes += step - late
+	} else if isRequestOpen {
+		j.requests += step - late
 	}
 }
 
 // subtractAllowance credits the other host with the work that it has done since the last look. It
 // reports whether there was any.
 func (j *Judge) subtractAllowance(s Sample) bool {
-	answers := s.Disks.Answers - j.last.Disks.Answers
+	answers, written := s.Disks.Answers-j.last.Disks.Answers, s.Disks.Bytes-j.last.Disks.Bytes
 	checkpoints := s.Checkpoints - min(j.last.Checkpoints, s.Checkpoints)
-	// The allowance per disk request cancels only time that was charged for the disk. Otherwise
-	// quick requests would hide slow checkpoints: during a backup, each checkpoint adds ten quick
-	// requests.
-	excused := min(diskflow.Allow(answers, 0), j.flushes+j.requests-j.excused)
-	j.excused += excused
-	j.lag -= excused + diskflow.Allow(0, s.Disks.Bytes-j.last.Disks.Bytes) + time.Duration(checkpoints)*perCheckpoint
-	j.lag += time.Duration(s.LateCheckpoints-min(j.last.LateCheckpoints, s.LateCheckpoints)) * (perCheckpoint - perLateCheckpoint)
+	// The data path may count a late checkpoint one look before or after the relay counts it.
+	j.lateCheckpoints += s.LateCheckpoints - min(j.last.LateCheckpoints, s.LateCheckpoints)
+	lateCheckpoints := min(j.lateCheckpoints, checkpoints)
+	j.lateCheckpoints = min(j.lateCheckpoints-lateCheckpoints, 1)
+
+	// The VM keeps running while a healthy disk works. That time has to count as work, or nothing
+	// would ever reduce the lag of a VM that always has a request open.
+	left := j.disk.excuse(diskflow.Allow(answers, written))
+	j.overlapped = min(j.overlapped+left, j.disk.waited)
+
+	forPause := diskflow.AllowInPause(answers, written)
+	var forState time.Duration
 	if !s.IsCopying && s.StateBytes > j.last.StateBytes {
-		j.lag -= time.Duration(s.StateBytes-j.last.StateBytes) * (perStateMiB >> 20)
+		forState = time.Duration(s.StateBytes-j.last.StateBytes) * (perStateMiB >> 20)
 	}
+	j.savedForPause = j.pause.excuse(j.savedForPause + forPause)
+	j.savedForState = j.checkpoint.excuse(j.savedForState + forState)
+	if !s.IsPaused {
+		j.savedForPause = min(j.savedForPause, diskflow.AllowInPause(0, diskflow.MostUnwritten))
+	}
+	if checkpoints > 0 { // only the work of this step can belong to the next checkpoint
+		j.savedForPause, j.savedForState = min(j.savedForPause, forPause), min(j.savedForState, forState)
+	}
+
+	// A distant or busy host is somewhat late with each step of a checkpoint, and with the output
+	// that leads to it.
+	left = time.Duration(checkpoints-lateCheckpoints)*perCheckpoint + time.Duration(lateCheckpoints)*perLateCheckpoint
+	j.late.excuse(j.pause.excuse(j.checkpoint.excuse(left)))
+
 	j.answers, j.checkpoints = j.answers+answers, j.checkpoints+checkpoints
-	return answers+checkpoints > 0 || s.OutputWait > j.last.OutputWait
+	return answers+checkpoints > 0 || forState > 0 || s.OutputWait > j.last.OutputWait
 }
 
 // limitSilence returns how long one request or step may stay unanswered.
@@ -237,7 +334,7 @@ func (j *Judge) explainSlowness() Verdict {
 	disk := j.flushes + j.requests
 	waited := fmt.Sprintf("%s: the VM has waited for %.0f of the last %.0f s", wiretext.TooSlow, (disk + j.others).Seconds(), j.span.Seconds())
 	if j.others > disk/2 { // a slow QEMU is late with disk requests too
-		return Verdict{Part: OtherQEMU, Reason: fmt.Sprintf("it %s, for its output and %d checkpoints; check that host's processors and memory", waited, j.checkpoints)}
+		return Verdict{Part: OtherQEMU, Reason: fmt.Sprintf("it %s, for its output and %d checkpoints; check that host's processors and memory, and the link to it", waited, j.checkpoints)}
 	}
 	part := "it"
 	if j.flushes < disk*2/3 { // a write only has to reach the other host's page cache

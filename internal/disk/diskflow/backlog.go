@@ -26,3 +26,19 @@ const (
 func Allow(requests, bytes uint64) time.Duration {
 	return time.Duration(requests)*perRequest + time.Duration(bytes)*(perMiB>>20)
 }
+
+// What a healthy disk and link manage while the VM is paused. These limits are tighter, because all
+// clients wait then. The rate is the one that a checkpoint's state must have too.
+const (
+	perPausedRequest = 10 * time.Millisecond
+	perPausedMiB     = time.Second / 8
+)
+
+// MostUnwritten is how many of the bytes that were sent before a pause a slow disk may still have
+// to write in it: a [Meter]'s window, and as much again in the buffers of the connection.
+const MostUnwritten = 2 * leastWindow
+
+// AllowInPause returns the time for which some work of a healthy disk may keep the VM paused.
+func AllowInPause(requests, bytes uint64) time.Duration {
+	return time.Duration(requests)*perPausedRequest + time.Duration(bytes)*(perPausedMiB>>20)
+}

@@ -1137,6 +1137,18 @@ var pages = []page{
 				"if !d.HasPart(from) {", "if false {"},
 		}},
 	}},
+	{"Sick hosts", "reference/disks.md", []file{
+		{"coordinator/internal/pace/judge.go", []fault{
+			{"writes-excuse-output", "TestWorkExcusesOnlyItsOwnWaits", "disk work excuses only waits for the disk",
+				"min(j.overlapped+left, j.disk.waited)", "j.overlapped + left"},
+			{"pause-allowed-as-running", "TestNoLoadHidesSickness", "a disk has less time while the VM is paused",
+				"diskflow.AllowInPause(answers, written)", "diskflow.Allow(answers, written)"},
+			{"stalls-last", "TestNoLoadHidesSickness", "clients are not stalled for long",
+				"&& j.hasStalledTooLong()", "&& false"},
+			{"one-stall-decides", "TestOneLongWaitIsForgiven", "one long wait costs no secondary",
+				"s.sumStalls().excess()-s.earlyExcess", "s.sumStalls().excess()"},
+		}},
+	}},
 	{"Unfit hosts", "reference/failures.md", []file{
 		{"coordinator/driver/fitness.go", []fault{
 			{"secondary-lacks-feature", "TestCheckProcessor", "a secondary needs the VM's processor features",
