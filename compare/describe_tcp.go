@@ -44,8 +44,8 @@ func (fl *dflow) noteHeader(f *Frame) {
 		fl.ack, fl.win = p.Ack, p.Window
 		fl.resets.Acked(p.Ack)
 	}
-	if end := p.SegEnd(); end.After(fl.nxt) || fl.nxt == 0 {
-		fl.nxt = end
+	if end := p.SegEnd(); end.After(fl.nxt) || !fl.nxtOK {
+		fl.nxt, fl.nxtOK = end, true
 	}
 	if p.HasTS {
 		fl.hasTS, fl.ts, fl.ecr = true, p.TSVal, p.TSEcr

@@ -103,6 +103,8 @@ type dflow struct {
 	mapped bool
 	// known is set once data was described, so that hi and pos are valid.
 	known bool
+	// nxtOK is set if nxt is valid.
+	nxtOK bool
 	// unaOK is set if una is valid.
 	unaOK bool
 	// fine is set if the engine has asked for small pieces; see Ask.Fine.

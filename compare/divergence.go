@@ -119,6 +119,9 @@ func (e *Engine) reportMismatch(now int64, fl *flow, s span) uint32 {
 	if t.issKnown {
 		r.d.Absolute, r.base = true, uint64(s.seq-t.iss-1)
 	}
+	if !e.lenient {
+		r.base = t.extendPosition(uint32(r.base))
+	}
 	e.reports = append(e.reports, r)
 	return r.d.ID
 }

@@ -125,6 +125,9 @@ type Engine struct {
 	hasty bool `since:"stall"`
 	// inOrder is set if the engine was restored from a snapshot before layoutHoles; see inorder.go.
 	inOrder bool `since:"holes"`
+	// lenient is set if the engine was restored from a snapshot before layoutEnvelopes; see
+	// lenient.go.
+	lenient bool `since:"envelopes"`
 }
 
 // sidEntry is the engine's state for one of the describer's flow numbers.

@@ -154,7 +154,7 @@ type tcpState struct {
 	tmpl frame.Template
 
 	// covered is pmax at the last checkpoint. Bytes before it need no comparison, even if they are
-	// retransmitted.
+	// retransmitted. See wrap.go for how long it is valid.
 	covered frame.Num
 	// iss is the primary's initial sequence number.
 	iss frame.Num
@@ -177,6 +177,8 @@ type tcpState struct {
 	sRST [4]rstMark
 	// nRST is the number of valid entries in sRST.
 	nRST int
+	// length is how far pmax has moved, without wrapping.
+	length uint64 `since:"envelopes"`
 }
 
 // ackState is what one guest has acknowledged of the client's data.

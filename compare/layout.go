@@ -27,11 +27,12 @@ import "reflect"
 type layout int
 
 const (
-	layoutFirst    layout = iota // of a frame.Resets, it has only whether the client has reset
-	layoutResets                 // adds the numbers that tell whether the VM accepts a reset
-	layoutEvidence               // adds the evidence that ends a wait before the timeout
-	layoutStall                  // adds that evidence counts only while the VM serves nobody
-	layoutHoles                  // adds that a stream is also compared behind a hole
+	layoutFirst     layout = iota // of a frame.Resets, it has only whether the client has reset
+	layoutResets                  // adds the numbers that tell whether the VM accepts a reset
+	layoutEvidence                // adds the evidence that ends a wait before the timeout
+	layoutStall                   // adds that evidence counts only while the VM serves nobody
+	layoutHoles                   // adds that a stream is also compared behind a hole
+	layoutEnvelopes               // adds what lenient.go lists
 
 	newestLayout = layout(len(layouts) - 1) // the one that Snapshot writes
 )
@@ -43,11 +44,12 @@ var layouts = [...]struct {
 	name uint64
 	tag  string
 }{
-	layoutFirst:    {9041098958031234616, ""},
-	layoutResets:   {15361297576275474242, "resets"},
-	layoutEvidence: {2189133757536322126, "evidence"},
-	layoutStall:    {14861538578568813016, "stall"},
-	layoutHoles:    {7824804380491975214, "holes"},
+	layoutFirst:     {9041098958031234616, ""},
+	layoutResets:    {15361297576275474242, "resets"},
+	layoutEvidence:  {2189133757536322126, "evidence"},
+	layoutStall:     {14861538578568813016, "stall"},
+	layoutHoles:     {7824804380491975214, "holes"},
+	layoutEnvelopes: {11650317894402763519, "envelopes"},
 }
 
 // findLayout returns the layout with the given name.
@@ -84,5 +86,8 @@ func (l layout) keepDecisions(e *Engine) {
 	}
 	if l < layoutHoles {
 		e.inOrder = true
+	}
+	if l < layoutEnvelopes {
+		e.lenient = true
 	}
 }

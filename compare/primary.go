@@ -32,6 +32,9 @@ func (e *Engine) learnHeader(fl *flow, f *Frame) {
 		fl.pSeen = true
 		t.tmpl.Learn(f.Buf, p)
 	}
+	if !e.lenient {
+		t.forgetFarPositions()
+	}
 	if !t.hintOK || p.Seq.After(t.hint) { // a keepalive probe has a lower number
 		t.hint, t.hintOK = p.Seq, true
 	}
@@ -82,6 +85,7 @@ func (t *tcpState) noteSentRange(s, end frame.Num) {
 		t.pmax, t.rel, t.base = t.v, t.v, t.v
 	}
 	if end.After(t.pmax) {
+		t.length += uint64(end - t.pmax)
 		t.pmax = end
 	}
 }

@@ -138,6 +138,9 @@ func (e *Engine) handleSecondaryTCP(now int64, fl *flow, d *Descriptor) {
 		}
 		before := t.s.ack
 		t.s.recordAck(d.Ack, d.Window, t.scale, false)
+		if !e.lenient {
+			t.forgetPassedLog()
+		}
 		if fl.owed.in && t.s.ack.After(before) {
 			e.owed.stopTimer(fl) // the secondary makes progress, so restart the timer
 			e.owed.startTimer(fl, now)

@@ -1022,6 +1022,12 @@ var pages = []page{
 			{"fin-in-hole", "TestFilledHoleIsCompared", "a FIN within a hole needs its twin",
 				"!isAgreedFIN && !e.inOrder", "!isAgreedFIN && false"},
 		}},
+		{"compare/wrap.go", []fault{
+			{"covered-after-wrap", "TestHoleIsComparedAfterWrap", "a checkpoint covers no bytes of a later wrap",
+				"t.coverOK && isFar(t.covered, t.pmax)", "false"},
+			{"logged-after-wrap", "TestInputCommitAfterWrap", "the input log vouches for no bytes of a later wrap",
+				"t.logOK && t.s.ack.AtLeast(t.log)", "false"},
+		}},
 		{"compare/datagram.go", []fault{
 			{"output-unequal-datagram", "TestDatagramAfterTheSecondarysIsCompared", "only equal datagrams are released",
 				"*e.dig.sum(s.flow, s.index, f.Buf[from:to]) != s.digest", "false"},

@@ -1,0 +1,4 @@
+package compare
+
+// In a recording before layoutEnvelopes, no position is forgotten when its stream moves on; see
+// wrap.go. An engine that is restored from such a recording is lenient, and decides in the same way.
