@@ -50,6 +50,7 @@ func (t *tcpState) computeCommonAck() (frame.Num, uint16) {
 // causes a watermark, because the secondary host keeps the client's data until then.
 func (e *Engine) noteReleasedAck(fl *flow, ack frame.Num, win uint16) {
 	t := &fl.t
+	t.ackOwed = false
 	if t.relOK && ack.Before(t.relAck) {
 		return
 	}
@@ -68,23 +69,33 @@ func (t *tcpState) isClientBehind() bool {
 		return false
 	}
 	small := t.relWin == 0 || t.scaleOK && t.relWin<<t.scale < smallWindow
-	return !t.relOK || t.p.ack.After(t.relAck) || small && uint32(t.p.win) > 2*t.relWin
+	return !t.relOK || t.ackOwed || t.p.ack.After(t.relAck) || small && uint32(t.p.win) > 2*t.relWin
 }
 
-// handlePrimaryAck handles a segment of the primary without data, SYN, FIN or RST. It releases or
-// frees f.
+// handlePrimaryAck handles a segment of the primary without data, SYN, FIN or RST. It releases,
+// parks or frees f.
 func (e *Engine) handlePrimaryAck(now int64, fl *flow, f *Frame) {
 	t, p := &fl.t, &f.P
+	if env := f.link.envelope; !e.isRecentEnvelope(t, env) && (env.IsUnusual() || t.s.ok && t.isProbe(p)) {
+		e.parkSegment(now, fl, f)
+		return
+	}
 	if p.Flags&frame.ACK == 0 {
-		e.releaseFrame(now, f, WhyAgreed) // it carries no information
+		e.releaseFrame(now, f, WhyAgreed) // it has no number to lower
 		return
 	}
 	if !t.s.ok {
 		e.deferAck(now, fl, f)
 		return
 	}
+	if !e.envelopesAgree(f.link.envelope.Route(), t.s.envelopes.route) {
+		t.ackOwed = true
+		e.deferAck(now, fl, f)
+		return
+	}
 	ack, win := t.computeCommonAck()
-	progress := !t.relOK || ack.After(t.relAck) || ack == t.relAck && t.relWin == 0 && win > 0
+	isNeeded := t.ackOwed || f.link.envelope.IsUnusual()
+	progress := !t.relOK || isNeeded || ack.After(t.relAck) || ack == t.relAck && t.relWin == 0 && win > 0
 	switch {
 	case p.Ack.After(ack) && !progress:
 		e.deferAck(now, fl, f)
@@ -179,7 +190,9 @@ func (e *Engine) releaseCommonAck(now int64, fl *flow, repeated bool) {
 	}
 	ack, win := t.computeCommonAck()
 	switch {
-	case !t.relOK, ack.After(t.relAck),
+	case t.parked.len() > 0, !e.envelopesAgree(t.p.envelopes.route, t.s.envelopes.route):
+		// The secondary has not used the primary's envelope yet.
+	case !t.relOK, t.ackOwed, ack.After(t.relAck),
 		ack == t.relAck && uint32(win) > t.relWin && (uint32(win) >= 2*t.relWin || t.winOwed && win == t.p.win):
 		t.winOwed = t.winOwed && win != t.p.win
 		if t.tmpl.Known() && (t.relOK || fl.owed.in) {

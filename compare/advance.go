@@ -40,6 +40,10 @@ func (e *Engine) agreeNextPiece(now int64, fl *flow) bool {
 	if t.pFIN && t.v == t.pFINSeq && t.held.len() > 0 {
 		switch {
 		case t.sFIN && t.sFINSeq == t.v:
+			if env := (*t.held.at(t.held.len() - 1)).link.envelope; !e.envelopesAgree(env, t.sFINEnvelope) {
+				e.reportEnvelope(now, fl, t.v, env, t.sFINEnvelope)
+				return false
+			}
 			t.v++
 			return true
 		case pc != nil && pc.seq.AtMost(t.v):
@@ -58,7 +62,7 @@ func (e *Engine) agreeNextPiece(now int64, fl *flow) bool {
 		return false
 	}
 	h := t.findHeldEnd(t.v)
-	if h == t.v {
+	if h == t.v || !e.checkHeldEnvelopes(now, fl, pc, pc.end().Min(h)) {
 		return false
 	}
 	if pc.twin != nil {

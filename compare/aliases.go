@@ -11,6 +11,8 @@ type (
 	FlowKey = frame.FlowKey
 	// Num is a TCP sequence number or timestamp, which wraps around.
 	Num = frame.Num
+	// Envelope is a hash of the header fields that must be equal in both guests' frames.
+	Envelope = frame.Envelope
 )
 
 // The values of [Tolerance.Kind].

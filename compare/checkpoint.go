@@ -30,6 +30,7 @@ func (e *Engine) EndCheckpoint(now, resume int64) {
 	}
 	e.lowerTimeout()
 	e.epoch++
+	e.coveredReroutes = e.reroutes
 	e.resetEpochState()
 	e.dropFlowNumbers()
 	e.npieces = 0
@@ -147,12 +148,15 @@ func (e *Engine) releaseAllHeld(now int64, why Why) {
 		case waitRST:
 			t.rst = nil
 			e.releaseWholeSegment(now, fl, f, why)
+		case waitEnvelope:
+			e.releaseUnchecked(now, fl, f, why)
 		default:
 			e.rememberHousekeeping(fl, f)
 			e.releaseFrame(now, f, why)
 		}
 		t.held.reset()
 		t.again.reset()
+		t.parked.reset()
 		fl.d.held.reset()
 		t.syn = nil
 	}
@@ -162,6 +166,7 @@ func (e *Engine) releaseAllHeld(now int64, why Why) {
 func (e *Engine) releaseQueued(now int64, f *Frame, why Why) {
 	f.link.wait = waitNone
 	fl := e.lookupFlow(f.P.Key(true), true)
+	e.noteEnvelope(f)
 	p := &f.P
 	if p.Kind != frame.KindTCP {
 		fl.pSeen = true
@@ -205,7 +210,7 @@ func (fl *flow) enterEpoch(epoch uint32) {
 	t.ask = span{}
 	t.sFIN, t.sFINSeq = t.pFIN, t.pFINSeq
 	t.nRST, t.rstOpen = 0, false
-	t.s = t.p
+	t.s, t.ackOwed = t.p, false
 	t.logOK = false // the log counts again from what both guests have now
 	if !isHousekeeping(fl.key.Kind) {
 		fl.d.said.reset()

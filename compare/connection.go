@@ -10,13 +10,10 @@ func (e *Engine) handlePrimarySYN(now int64, fl *flow, f *Frame) {
 		switch {
 		case e.solo:
 			e.releaseUnchecked(now, fl, f, WhySolo)
+		case t.synOK && e.isRecentEnvelope(t, f.link.envelope):
+			e.releaseRepeatedSYN(now, fl, f)
 		case t.synOK:
-			e.announceSYN(fl, f)
-			why := WhyCovered
-			if t.sSYN {
-				why = WhyAgreed
-			}
-			e.releaseSYN(now, fl, f, why)
+			e.parkSegment(now, fl, f)
 		default:
 			e.stats.Repeated++
 			e.freeFrame(f)
@@ -50,6 +47,16 @@ func (e *Engine) handlePrimarySYN(now int64, fl *flow, f *Frame) {
 		e.syns = append(e.syns, fl)
 	}
 	e.updateSecondaryTimer(now, fl)
+}
+
+// releaseRepeatedSYN releases the retransmission of a SYN that was released before.
+func (e *Engine) releaseRepeatedSYN(now int64, fl *flow, f *Frame) {
+	e.announceSYN(fl, f)
+	why := WhyCovered
+	if fl.t.sSYN {
+		why = WhyAgreed
+	}
+	e.releaseSYN(now, fl, f, why)
 }
 
 // answersOtherSYN reports whether a SYN with these flags and this acknowledgement responds to a
@@ -128,23 +135,13 @@ func (e *Engine) dropPieces(fl *flow) {
 // dropHeld frees all held frames of fl without releasing them.
 func (e *Engine) dropHeld(fl *flow) {
 	t := &fl.t
-	for t.held.len() > 0 {
-		f := *t.held.at(0)
-		t.held.dropFirst(1)
-		e.unholdFrame(f)
-		e.freeFrame(f)
-	}
-	for t.again.len() > 0 {
-		f := *t.again.at(0)
-		t.again.dropFirst(1)
-		e.unholdFrame(f)
-		e.freeFrame(f)
-	}
-	for d := &fl.d; d.held.len() > 0; {
-		f := *d.held.at(0)
-		d.held.dropFirst(1)
-		e.unholdFrame(f)
-		e.freeFrame(f)
+	for _, q := range [...]*queue[*Frame]{&t.held, &t.again, &t.parked, &fl.d.held} {
+		for q.len() > 0 {
+			f := *q.at(0)
+			q.dropFirst(1)
+			e.unholdFrame(f)
+			e.freeFrame(f)
+		}
 	}
 	for _, f := range [2]*Frame{t.syn, t.rst} {
 		if f != nil {
@@ -167,6 +164,10 @@ func (e *Engine) tryReleaseSYN(now int64, fl *flow) bool {
 	}
 	if t.pOpt != t.sOpt {
 		e.reportDivergence(now, fl, Divergence{Reason: ReasonOptions, Seq: t.iss, Detail: formatOptions(t.pOpt, t.sOpt)})
+		return false
+	}
+	if env := t.syn.link.envelope; !e.envelopesAgree(env, t.sSYNEnvelope) {
+		e.reportEnvelope(now, fl, t.iss, env, t.sSYNEnvelope)
 		return false
 	}
 	if t.announced > e.received {

@@ -34,6 +34,9 @@ func (e *Engine) handlePrimaryDatagram(now int64, fl *flow, f *Frame) {
 	from, to, meta := selectCompared(f.Buf, &f.P)
 	for i := range min(d.said.len(), maxTries) {
 		s := d.said.at(i)
+		if !e.envelopesAgree(f.link.envelope, s.envelope) {
+			continue
+		}
 		if int(s.n) != to-from || s.meta != meta || *e.dig.sum(s.flow, s.index, f.Buf[from:to]) != s.digest {
 			continue
 		}
@@ -125,7 +128,7 @@ func (d *dgramState) markReleased(index uint64) bool {
 // its twin arrives.
 func (e *Engine) handleSecondaryDatagram(now int64, fl *flow, desc *Descriptor) {
 	d := &fl.d
-	s := said{index: desc.Index, meta: desc.Meta, n: desc.Len, flow: desc.Flow, digest: desc.Digests[0]}
+	s := said{index: desc.Index, meta: desc.Meta, n: desc.Len, flow: desc.Flow, digest: desc.Digests[0], envelope: desc.Envelope}
 	if isHousekeeping(fl.key.Kind) {
 		e.handleSecondaryHousekeeping(now, fl, s)
 		return
@@ -210,13 +213,14 @@ func (e *Engine) rememberHousekeeping(fl *flow, f *Frame) {
 		}
 	}
 	from, to, meta := selectCompared(f.Buf, &f.P)
-	d.addHousekeeping(said{meta: meta, n: uint32(to - from), digest: *e.dig.sum(0, 0, f.Buf[from:to])})
+	d.addHousekeeping(said{meta: meta, n: uint32(to - from), digest: *e.dig.sum(0, 0, f.Buf[from:to]), envelope: f.link.envelope})
 }
 
 // isTwin reports whether s describes the same datagram as f.
 func (e *Engine) isTwin(f *Frame, s *said) bool {
 	from, to, meta := selectCompared(f.Buf, &f.P)
-	return int(s.n) == to-from && s.meta == meta && *e.dig.sum(s.flow, s.index, f.Buf[from:to]) == s.digest
+	return int(s.n) == to-from && s.meta == meta && e.envelopesAgree(f.link.envelope, s.envelope) &&
+		*e.dig.sum(s.flow, s.index, f.Buf[from:to]) == s.digest
 }
 
 // releaseAgreedDatagrams releases the held datagrams up to the first one without a twin.
@@ -260,6 +264,10 @@ func (e *Engine) reportDatagramTimeout(now int64, fl *flow, f *Frame) {
 	if s.meta != meta {
 		e.reportDivergence(now, fl, Divergence{Reason: reason, Len: uint32(to - from), Final: true,
 			Detail: fmt.Sprintf(wiretext.HeaderDiffers+", fragment, ICMP type or options: primary %016x, secondary %016x", meta, s.meta)})
+		return
+	}
+	if int(s.n) == to-from && !e.envelopesAgree(f.link.envelope, s.envelope) {
+		e.reportEnvelope(now, fl, 0, f.link.envelope, s.envelope)
 		return
 	}
 	if fl.reported == e.round || len(e.reports) >= maxReports {

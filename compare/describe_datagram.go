@@ -19,7 +19,7 @@ func (d *Describer) describeDatagram(fl *dflow, f *Frame) {
 	digests := d.appendDigest(start, id, index, f.Buf[from:to])
 	d.translateQuoted(f, true)
 	d.emitDescriptor(Descriptor{Kind: DescribeDatagram, Flow: id, Len: uint32(to - from), Index: index, Meta: meta, Piece: uint32(to - from),
-		Digests: digests, WScale: -1, KTime: f.KTime})
+		Digests: digests, WScale: -1, KTime: f.KTime, Envelope: f.P.ComputeEnvelope(f.Buf, 0)})
 	if isHousekeeping(fl.key.Kind) {
 		d.freeFrame(f) // the guest repeats it anyway
 		return

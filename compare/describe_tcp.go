@@ -34,9 +34,6 @@ func (d *Describer) handleTCP(fl *dflow, f *Frame) {
 func (fl *dflow) noteHeader(f *Frame) {
 	p := &f.P
 	fl.rst = p.Flags&frame.RST != 0
-	if !fl.tmpl.Known() {
-		fl.tmpl.Learn(f.Buf, p)
-	}
 	if p.Flags&frame.ACK != 0 && p.Flags&frame.RST == 0 {
 		if fl.ack != p.Ack || !fl.acked {
 			fl.acked = true
@@ -131,7 +128,12 @@ func (d *Describer) Announce(a Announce) {
 func (d *Describer) emitHeader(fl *dflow, f *Frame) *Descriptor {
 	p := &f.P
 	desc := d.emitDescriptor(Descriptor{Kind: DescribeTCP, Flow: d.assignNumber(fl), Seq: p.Seq.Add(fl.seqOff), Flags: p.Flags, Ack: p.Ack,
-		Window: p.Window, HasTS: p.HasTS, TSVal: p.TSVal + fl.tsOff, TSEcr: p.TSEcr, WScale: -1, KTime: f.KTime, Mapped: true})
+		Window: p.Window, HasTS: p.HasTS, TSVal: p.TSVal + fl.tsOff, TSEcr: p.TSEcr, WScale: -1, KTime: f.KTime, Mapped: true,
+		Envelope: p.ComputeEnvelope(f.Buf, fl.seqOff)})
+	if route := desc.Envelope.Route(); route != fl.route {
+		fl.route = route
+		fl.tmpl.Learn(f.Buf, p)
+	}
 	for i := range min(p.SACKLen/8, len(desc.SACK)) {
 		l, r := p.SACK(f.Buf, i)
 		desc.SACK[i] = [2]frame.Num{l, r}

@@ -76,6 +76,8 @@ type dflow struct {
 
 	// pos is the stream position of hi: its sequence number, extended to 48 bits.
 	pos uint64
+	// route is the route of the guest's newest segment, which tmpl has too.
+	route frame.Envelope
 	// seqOff is added to the secondary's sequence numbers to get the primary's. It is 0 unless
 	// mapped is set.
 	seqOff uint32

@@ -258,7 +258,17 @@ func (e *Engine) reportTimeout(now int64, f *Frame) {
 			return
 		}
 		e.reportDivergence(now, fl, Divergence{Reason: ReasonSilenceSecondary, Seq: p.Seq, Len: 1, Detail: detail})
+	case waitEnvelope:
+		if fl.sid == 0 {
+			e.reportDivergence(now, fl, Divergence{Reason: ReasonSilenceSecondary, Seq: p.Seq, Len: uint32(p.Len())})
+			return
+		}
+		e.reportEnvelope(now, fl, p.Seq, f.link.envelope, fl.t.s.envelopes.route)
 	case waitRST:
+		if t := &fl.t; t.nRST > 0 && t.sRST[t.nRST-1].seq == p.Seq && !e.envelopesAgree(f.link.envelope, t.sRST[t.nRST-1].envelope) {
+			e.reportEnvelope(now, fl, p.Seq, f.link.envelope, t.sRST[t.nRST-1].envelope)
+			return
+		}
 		// The secondary may only be slow, as after a checkpoint; see computeTimeout.
 		if fl.sTime == 0 && fl.next == nil {
 			e.reportDivergence(now, fl, Divergence{Reason: ReasonSilenceSecondary, Seq: p.Seq, Detail: "the secondary does not answer the connection that the primary refuses"})

@@ -28,4 +28,62 @@
 //     It passes a hole, whose bytes are compared when the primary sends them.
 //   - A watermark reports to the describer how far a flow's output was released.
 //   - A round is a period in which each flow reports at most one divergence.
+//   - The envelope of a frame is a hash of header fields; see envelope.go. Its route is the part
+//     for the headers below TCP.
+//
+// # The fields of a frame
+//
+// Two outputs agree only if the network and the client would act alike on both. So each field is
+// compared, rewritten, removed, or harmless. What this table does not name is compared, and so is
+// the whole of a frame that cannot be parsed. TestFields changes each field in one guest's output.
+//
+//	virtio-net
+//	  checksum fields, header length   harmless: they only ask the host to finish the frame
+//	  segment type and size            compared; in TCP harmless, as a stream may be cut anywhere
+//	Ethernet
+//	  destination                      compared; harmless in ARP, neighbour discovery and group
+//	                                   messages, which name their target themselves, and which
+//	                                   guests send to one neighbour or to all by their own timers
+//	  source, type, VLAN tags          compared, with a tag's priority
+//	  padding                          harmless: it lies behind the packet
+//	IPv4 and IPv6
+//	  version, protocol, addresses     compared
+//	  TTL or hop limit, DSCP           compared
+//	  ECN                              compared; in TCP harmless: it depends on which segments are
+//	                                   retransmissions, and changes only the rate
+//	  lengths                          compared; in TCP rewritten when a frame is cut
+//	  flags, fragment offset           compared
+//	  identification                   harmless: guests draw it at random, and a takeover between
+//	                                   two fragments only loses that datagram
+//	  flow label                       harmless: guests draw it at random, and change it at will
+//	  header checksum                  harmless: it follows from the other fields
+//	  options, extension headers       compared
+//	ARP, UDP, ICMP, IGMP
+//	  checksum                         harmless: it follows from the other fields
+//	  TCP header that ICMP quotes      rewritten into the primary's space, and compared
+//	  all other fields, payload        compared
+//	TCP
+//	  ports                            compared
+//	  sequence number                  rewritten into the primary's space, and compared
+//	  acknowledgement, window          rewritten to what both guests could honour. A SYN's window
+//	                                   is harmless: the input log keeps what the client sends
+//	  data offset, padding of options  harmless: they only arrange the options
+//	  reserved bits                    compared
+//	  SYN, FIN, RST                    compared
+//	  ACK                              compared; in a reset harmless, as both forms end the
+//	                                   connection
+//	  PSH                              harmless: it depends on how the stream is cut
+//	  URG, urgent pointer              compared, as a position in the stream; without URG the
+//	                                   pointer is harmless, as receivers ignore it
+//	  ECE, CWR, AE                     compared in a SYN, where they negotiate ECN; later
+//	                                   harmless, as they change only the rate
+//	  checksum                         harmless: it follows from the other fields
+//	  payload                          compared; removed from a SYN
+//	TCP options
+//	  MSS, window scale, SACK allowed  compared
+//	  timestamps                       rewritten; whether a SYN has them is compared
+//	  SACK blocks                      harmless: they confirm nothing; see sack.go
+//	  counters of accurate ECN         harmless: they change only the rate
+//	  Multipath TCP                    removed from a SYN that both guests have sent; later compared
+//	  MD5, TCP-AO                      compared, with the whole segment as a datagram
 package compare

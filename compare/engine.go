@@ -128,6 +128,13 @@ type Engine struct {
 	// lenient is set if the engine was restored from a snapshot before layoutEnvelopes; see
 	// lenient.go.
 	lenient bool `since:"envelopes"`
+	// peerOmitsEnvelopes is set once the describer has described a frame without its envelope, as
+	// that of release e72ed8ef does. Envelopes are then not compared.
+	peerOmitsEnvelopes bool `since:"envelopes"`
+	// reroutes holds the changes of route in the primary's connections; see reroute.go.
+	reroutes reroutes `since:"envelopes"`
+	// coveredReroutes is the value of reroutes at the last checkpoint.
+	coveredReroutes reroutes `since:"envelopes"`
 }
 
 // sidEntry is the engine's state for one of the describer's flow numbers.
@@ -214,6 +221,7 @@ func (e *Engine) Primary(now int64, f *Frame) {
 	fl := e.lookupFlow(f.P.Key(true), true)
 	e.finishPostponed(now, fl)
 	fl.pTime = f.KTime
+	e.noteEnvelope(f)
 	if f.P.Kind == frame.KindTCP {
 		e.handlePrimaryTCP(now, fl, f)
 		return

@@ -108,6 +108,8 @@ type tcpState struct {
 	relOK bool
 	// winOwed is set if a window update of the primary was lowered or withheld.
 	winOwed bool
+	// ackOwed is set if an acknowledgement was deferred for its route, and none was released since.
+	ackOwed bool `since:"envelopes"`
 	// resets tracks whether the client has reset the connection. If so, the guests' further output
 	// in it is of no use.
 	resets frame.Resets
@@ -144,6 +146,8 @@ type tcpState struct {
 	held queue[*Frame]
 	// again holds the frames with waitAgain, in order of arrival.
 	again queue[*Frame]
+	// parked holds the frames with waitEnvelope, in order of arrival.
+	parked queue[*Frame] `since:"envelopes"`
 	// pieces holds the secondary's unmatched pieces, sorted by seq.
 	pieces queue[piece]
 	// p is what the primary has acknowledged.
@@ -177,6 +181,10 @@ type tcpState struct {
 	sRST [4]rstMark
 	// nRST is the number of valid entries in sRST.
 	nRST int
+	// sSYNEnvelope is the envelope of the secondary's SYN.
+	sSYNEnvelope frame.Envelope `since:"envelopes"`
+	// sFINEnvelope is the envelope of the secondary's FIN.
+	sFINEnvelope frame.Envelope `since:"envelopes"`
 	// length is how far pmax has moved, without wrapping.
 	length uint64 `since:"envelopes"`
 }
@@ -189,6 +197,8 @@ type ackState struct {
 	edge frame.Num // the right edge of that window: ack plus the scaled win
 	same bool      // its newest segment repeated ack and win, or had an older ack
 	sack sackSet   // the ranges beyond ack that it has received
+
+	envelopes recentEnvelopes `since:"envelopes"`
 }
 
 // span is the range [seq, seq+n) of a stream.
@@ -204,6 +214,8 @@ type piece struct {
 	pos    uint64          // stream position for the nonce, or the offset in twin.Buf
 	digest [DigestLen]byte // digest of the secondary's bytes, if twin is nil
 	twin   *Frame          // with Config.Local, the frame that holds these bytes
+
+	envelope frame.Envelope `since:"envelopes"` // of the secondary's segment
 }
 
 func (p *piece) end() frame.Num { return p.seq.Add(p.n) }
@@ -216,9 +228,10 @@ type synOptions struct {
 	hasTS    bool   // timestamps are used
 }
 
-// rstMark holds the numbers of a reset that the secondary has sent.
+// rstMark holds the numbers and the envelope of a reset that the secondary has sent.
 type rstMark struct {
 	seq, ack frame.Num
+	envelope frame.Envelope `since:"envelopes"`
 }
 
 // dgramState is the state of a flow that is not TCP. Indexes are those that the describer gives to
@@ -252,6 +265,8 @@ type said struct {
 	n      uint32          // length of the compared bytes
 	flow   uint32          // the describer's flow number, for the nonce
 	digest [DigestLen]byte // digest of the compared bytes
+
+	envelope frame.Envelope `since:"envelopes"`
 }
 
 // timer is a flow's entry in a timerList.

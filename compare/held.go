@@ -13,6 +13,7 @@ const (
 	waitRST           // the secondary's reset
 	waitDatagram      // the datagram's twin
 	waitQueue         // the end of a checkpoint
+	waitEnvelope      // a segment of the secondary with the same envelope
 )
 
 // heldLink is the state that the engine or describer keeps in a borrowed frame.
@@ -37,6 +38,8 @@ type heldLink struct {
 	// agreed is set for a datagram that has a twin, but waits behind an earlier one. Promote uses
 	// it to mark released segments.
 	agreed bool
+	// envelope is the envelope of a frame of the primary.
+	envelope frame.Envelope `since:"envelopes"`
 }
 
 // frameList is a list of borrowed frames in order of arrival. A frame is in at most one list.

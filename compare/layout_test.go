@@ -27,7 +27,7 @@ var shapes = map[uint64]string{
 	2189133757536322126:  "334e2d313bc9d355",
 	14861538578568813016: "ce32dee99d530bfb",
 	7824804380491975214:  "4e26a08b3c661580",
-	11650317894402763519: "36cc8dec47db7f5f",
+	11650317894402763519: "2d261dfd5ed2d881",
 }
 
 // shape describes what a snapshot of one layout consists of.

@@ -14,6 +14,7 @@ func (e *Engine) handlePrimaryTCP(now int64, fl *flow, f *Frame) {
 		e.releaseUnchecked(now, fl, f, WhySolo)
 		return
 	}
+	e.followReroute(fl, f)
 	switch {
 	case p.Flags&frame.RST != 0:
 		e.handlePrimaryRST(now, fl, f)
@@ -28,9 +29,14 @@ func (e *Engine) handlePrimaryTCP(now int64, fl *flow, f *Frame) {
 // learnHeader records the header fields of a segment of the primary in the flow's state.
 func (e *Engine) learnHeader(fl *flow, f *Frame) {
 	t, p := &fl.t, &f.P
-	if !fl.pSeen {
+	isReset := p.Flags&frame.RST != 0
+	if route := f.link.envelope.Route(); !fl.pSeen || !isReset && route != t.p.envelopes.route {
+		e.reroutes.add(reroute{t.p.envelopes.route, route})
 		fl.pSeen = true
 		t.tmpl.Learn(f.Buf, p)
+	}
+	if !isReset {
+		t.p.envelopes.record(f.link.envelope, p.SegEnd() == p.Seq)
 	}
 	if !e.lenient {
 		t.forgetFarPositions()
@@ -41,7 +47,7 @@ func (e *Engine) learnHeader(fl *flow, f *Frame) {
 	if p.HasTS {
 		t.hasTS, t.pTS, t.pEcr = true, frame.Num(p.TSVal), p.TSEcr
 	}
-	if p.Flags&frame.ACK != 0 && p.Flags&frame.RST == 0 {
+	if p.Flags&frame.ACK != 0 && !isReset {
 		t.p.recordAck(p.Ack, p.Window, t.scale, p.Flags&frame.SYN != 0)
 		for i := range p.SACKLen / 8 {
 			l, r := p.SACK(f.Buf, i)
@@ -149,6 +155,9 @@ func (e *Engine) handlePrimaryData(now int64, fl *flow, f *Frame) {
 func (e *Engine) tryReleaseAtOnce(now int64, fl *flow, f *Frame, end frame.Num) bool {
 	t, p := &fl.t, &f.P
 	if t.pieces.len() == 0 || p.Flags&frame.FIN != 0 || !t.s.ok || t.syn != nil || fl.broken == e.round {
+		return false
+	}
+	if !e.piecesHaveEnvelope(t, f.link.envelope, end) {
 		return false
 	}
 	if pc := t.pieces.at(0); pc.twin != nil {

@@ -11,7 +11,7 @@ const (
 	ReasonLength
 	// ReasonFlags: one side closes or resets a connection where the other does not.
 	ReasonFlags
-	// ReasonOptions: the options of a SYN differ.
+	// ReasonOptions: the options of a SYN differ, or other fields of the headers do.
 	ReasonOptions
 	// ReasonSilenceSecondary: the secondary did not match the primary's output in time.
 	ReasonSilenceSecondary

@@ -13,6 +13,10 @@ func (e *Engine) handleRetransmission(now int64, fl *flow, f *Frame) {
 		e.deferAck(now, fl, f)
 		return
 	}
+	if !e.isRecentEnvelope(t, f.link.envelope) {
+		e.parkSegment(now, fl, f)
+		return
+	}
 	payEnd := p.Seq.Add(uint32(p.Len()))
 	lo := p.Seq
 	if t.unaOK && t.una.After(lo) {

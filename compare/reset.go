@@ -27,7 +27,7 @@ func (e *Engine) tryReleaseRST(now int64, fl *flow) {
 	}
 	for i := range t.nRST {
 		m := t.sRST[i]
-		if m.seq != f.P.Seq || m.seq == 0 && m.ack != f.P.Ack {
+		if m.seq != f.P.Seq || m.seq == 0 && m.ack != f.P.Ack || !e.envelopesAgree(f.link.envelope, m.envelope) {
 			continue
 		}
 		t.rst, t.rstOpen = nil, false

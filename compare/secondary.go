@@ -31,6 +31,9 @@ func (e *Engine) Descriptor(now int64, d *Descriptor) {
 		e.reportDivergence(now, nil, Divergence{Reason: ReasonProtocol, Seq: d.Seq, Len: d.Len, Detail: why})
 		return
 	}
+	if d.Envelope == 0 && (d.Kind == DescribeTCP || d.Kind == DescribeDatagram) {
+		e.peerOmitsEnvelopes = true
+	}
 	fl := e.resolveFlow(d)
 	if fl == nil {
 		return
@@ -110,6 +113,7 @@ func (e *Engine) handleSecondaryTCP(now int64, fl *flow, d *Descriptor) {
 	}
 	if d.Flags&frame.SYN != 0 {
 		e.handleSecondarySYN(now, fl, d)
+		e.resumeParked(now, fl)
 		return
 	}
 	if t.known && d.Flags&frame.RST == 0 {
@@ -124,12 +128,13 @@ func (e *Engine) handleSecondaryTCP(now int64, fl *flow, d *Descriptor) {
 			copy(t.sRST[:], t.sRST[1:])
 			t.nRST--
 		}
-		t.sRST[t.nRST] = rstMark{d.Seq, d.Ack}
+		t.sRST[t.nRST] = rstMark{d.Seq, d.Ack, d.Envelope}
 		t.nRST++
 		t.rstOpen = true
 		e.tryReleaseRST(now, fl)
 		return
 	}
+	t.s.envelopes.record(d.Envelope, d.Pure)
 	repeated := false
 	if d.Flags&frame.ACK != 0 {
 		repeated = d.Pure && t.s.ok && d.Ack == t.s.ack && d.Window == t.s.win
@@ -147,11 +152,12 @@ func (e *Engine) handleSecondaryTCP(now int64, fl *flow, d *Descriptor) {
 		}
 	}
 	if d.Flags&frame.FIN != 0 && !t.sFIN {
-		t.sFIN, t.sFINSeq = true, d.Seq.Add(d.Len)
+		t.sFIN, t.sFINSeq, t.sFINEnvelope = true, d.Seq.Add(d.Len), d.Envelope
 	}
 	if d.Len > 0 {
 		e.addPieces(now, fl, d)
 	}
+	e.resumeParked(now, fl)
 	if (d.Len > 0 || fl.late) && t.held.len() > 0 && d.Flags&frame.FIN == 0 && !repeated {
 		e.postponeFlow(now, fl)
 		return
@@ -184,14 +190,14 @@ func (e *Engine) addPieces(now int64, fl *flow, d *Descriptor) {
 		}
 	}
 	if d.Twin != nil {
-		e.addPiece(t, piece{span: span{d.Seq, d.Len}, flow: d.Flow, pos: uint64(d.TwinAt), twin: d.Twin})
+		e.addPiece(t, piece{span: span{d.Seq, d.Len}, flow: d.Flow, pos: uint64(d.TwinAt), twin: d.Twin, envelope: d.Envelope})
 		return
 	}
 	base := uint64(d.Hi)<<32 | uint64(d.Seq)
 	for i := range d.Digests {
 		at := uint32(i) * d.Piece
 		e.addPiece(t, piece{span: span{d.Seq.Add(at), min(d.Piece, d.Len-at)}, flow: d.Flow, pos: (base + uint64(at)) & posMask,
-			digest: d.Digests[i]})
+			digest: d.Digests[i], envelope: d.Envelope})
 	}
 }
 
@@ -215,6 +221,7 @@ func (e *Engine) addPiece(t *tcpState, pc piece) {
 // handleSecondarySYN handles the descriptor of a SYN or SYN+ACK.
 func (e *Engine) handleSecondarySYN(now int64, fl *flow, d *Descriptor) {
 	t := &fl.t
+	t.s.envelopes.record(d.Envelope, false)
 	if !t.pSYN && fl.pSeen {
 		return // a retransmission of a SYN from before the checkpoint
 	}
@@ -225,7 +232,7 @@ func (e *Engine) handleSecondarySYN(now int64, fl *flow, d *Descriptor) {
 		t.s.recordAck(d.Ack, d.Window, uint8(min(max(d.WScale, 0), 14)), true)
 	}
 	if !t.sSYN {
-		t.sSYN = true
+		t.sSYN, t.sSYNEnvelope = true, d.Envelope
 		t.sOpt = synOptions{mss: d.MSS, wscale: d.WScale, sackPerm: d.SACKPerm, hasTS: d.HasTS}
 	}
 	if t.syn != nil {

@@ -155,6 +155,10 @@ func (e *Engine) reportAckTimeout(now int64, fl *flow) {
 		e.dropResetConnection(fl)
 		return
 	}
+	if p, s := t.p.envelopes.route, t.s.envelopes.route; t.s.ok && !t.isSecondaryBehind() && !e.envelopesAgree(p, s) {
+		e.reportEnvelope(now, fl, t.v, p, s)
+		return
+	}
 	e.reportDivergence(now, fl, Divergence{Reason: ReasonSilenceSecondary, Seq: t.v,
 		Detail: fmt.Sprintf("the primary acknowledges %d with window %d, the secondary %d with %d", t.p.ack, t.p.win, t.s.ack, t.s.win)})
 }

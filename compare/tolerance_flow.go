@@ -369,6 +369,9 @@ func (e *Engine) doubtDatagram(fl *flow) {
 		from, to, meta := selectCompared(f.Buf, &f.P)
 		for j := range min(d.said.len(), maxTries) {
 			s := d.said.at(j)
+			if !e.envelopesAgree(f.link.envelope, s.envelope) {
+				continue
+			}
 			if int(s.n) != to-from || s.meta != meta || tl.refused.f == f && tl.refused.index == s.index && tl.refused.epoch == e.epoch {
 				continue
 			}

@@ -224,6 +224,9 @@ type Descriptor struct {
 	TwinAt int
 	KTime  int64  // the kernel's timestamp on the secondary host, in ns
 	Reason Reason // the cause of a fault
+	// Envelope stands for further header fields of a segment or datagram that must match. It is 0
+	// if the describer does not report it.
+	Envelope frame.Envelope `since:"envelopes"`
 }
 
 // FlowDef assigns a number to a flow of the secondary. Numbers count up from 1, and the engine

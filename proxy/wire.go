@@ -291,7 +291,11 @@ const (
 )
 
 // appendDescriptor appends d: kind, bits, flow and epoch, then the fields that the kind and the
-// bits call for. An ordinary segment with one digest takes 56 bytes, and an acknowledgement 36.
+// bits call for. An ordinary segment with one digest takes 72 bytes, and an acknowledgement 56.
+//
+// The envelope takes the place of a field that the kind does not use: Meta of a segment, and Seq of
+// a datagram, whose envelope has 32 bits. A host of release e72ed8ef ignores these fields, and
+// sends 0 in them.
 func appendDescriptor(b []byte, d *compare.Descriptor) []byte {
 	be := binary.BigEndian
 	bits := packFlags(d.HasTS, d.Pure, d.Mapped, d.SACKPerm)
@@ -307,14 +311,21 @@ func appendDescriptor(b []byte, d *compare.Descriptor) []byte {
 	}
 	b = be.AppendUint32(b, d.Len)
 	b = be.AppendUint64(b, uint64(d.KTime))
-	if d.Kind == compare.DescribeDatagram || d.Index != 0 || d.Meta != 0 {
+	meta, seq := d.Meta, d.Seq
+	switch d.Kind {
+	case compare.DescribeTCP:
+		meta = uint64(d.Envelope)
+	case compare.DescribeDatagram:
+		seq = frame.Num(d.Envelope)
+	}
+	if d.Kind == compare.DescribeDatagram || d.Index != 0 || meta != 0 {
 		b = append(b, 1)
 		b = be.AppendUint64(b, d.Index)
-		b = be.AppendUint64(b, d.Meta)
+		b = be.AppendUint64(b, meta)
 	} else {
 		b = append(b, 0)
 	}
-	b = be.AppendUint32(b, uint32(d.Seq))
+	b = be.AppendUint32(b, uint32(seq))
 	b = be.AppendUint16(b, d.Hi)
 	if d.Kind == compare.DescribeTCP {
 		b = append(b, d.Flags)
@@ -370,7 +381,11 @@ func parseDescriptor(b []byte, d *compare.Descriptor, digests [][compare.DigestL
 	}
 	d.Seq, d.Hi = frame.Num(r.readUint32()), r.readUint16()
 	d.WScale = -1
+	if d.Kind == compare.DescribeDatagram {
+		d.Envelope, d.Seq = frame.Envelope(d.Seq), 0
+	}
 	if d.Kind == compare.DescribeTCP {
+		d.Envelope, d.Meta = frame.Envelope(d.Meta), 0
 		d.Flags = r.readUint8()
 		if (bits&descSYN != 0) != (d.Flags&frame.SYN != 0) {
 			return errors.New("descriptor whose bits and flags disagree about a SYN")

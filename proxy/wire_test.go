@@ -30,8 +30,10 @@ func randomDescriptor(r *rand.Rand) compare.Descriptor {
 	d.Seq, d.Hi = frame.Num(r.Uint32()), uint16(r.Uint32())
 	if d.Kind == compare.DescribeDatagram {
 		d.Index, d.Meta = r.Uint64(), r.Uint64()
+		d.Seq, d.Envelope = 0, frame.Envelope(r.Uint32())
 	}
 	if d.Kind == compare.DescribeTCP {
+		d.Envelope = frame.Envelope(r.Uint64() * r.Uint64N(2))
 		d.Flags, d.Ack, d.Window = uint8(r.Uint32()), frame.Num(r.Uint32()), uint16(r.Uint32())
 		d.Pure, d.Mapped, d.SACKPerm, d.HasTS = r.IntN(2) == 0, r.IntN(2) == 0, r.IntN(2) == 0, r.IntN(2) == 0
 		if d.HasTS {

@@ -14,6 +14,10 @@ import (
 // A feature that e72ed8ef lacks is negotiated here and nowhere else: it gets a constant in this
 // file, [Features] announces it, and a method of [Node] in this file asks for it. All of that can
 // be deleted when e72ed8ef is no longer supported.
+//
+// The envelope in a frame's descriptor needs no announcement, because it travels in fields that
+// e72ed8ef ignores and leaves 0 (proxy/wire.go). With such a host in either role, envelopes are not
+// compared. The field peerOmitsEnvelopes of compare.Engine can be deleted with the rest.
 
 // requiredFeatures, and rollCall, are the features that every host of e72ed8ef announces.
 var requiredFeatures = [...]string{

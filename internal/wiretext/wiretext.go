@@ -49,6 +49,8 @@ const (
 	NotOpened = "does not open the connection"
 	// HeaderDiffers begins the detail if two datagrams differ in their IP header.
 	HeaderDiffers = "TTL, TOS"
+	// EnvelopeDiffers begins the detail if two frames differ in another field of their headers.
+	EnvelopeDiffers = "the headers differ: "
 )
 
 // FormatUnknownRoute returns the API's error for a route that it does not have.

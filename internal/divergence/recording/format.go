@@ -318,10 +318,13 @@ func (r *reader) key() (k frame.FlowKey) {
 }
 
 func appendDescriptor(b []byte, d *compare.Descriptor) []byte {
-	b = append(b, byte(d.Kind), d.Flags, bits(d.Pure, d.Mapped, d.HasTS, d.SACKPerm), byte(d.WScale), byte(d.Reason))
+	b = append(b, byte(d.Kind), d.Flags, bits(d.Pure, d.Mapped, d.HasTS, d.SACKPerm, d.Envelope != 0), byte(d.WScale), byte(d.Reason))
 	for _, n := range []uint64{uint64(d.Flow), uint64(d.Epoch), uint64(d.Seq), uint64(d.Len), uint64(d.Hi), uint64(d.Ack), uint64(d.Window),
 		uint64(d.TSVal), uint64(d.TSEcr), uint64(d.MSS), d.Index, d.Meta, uint64(d.Piece), uint64(d.KTime), uint64(d.NSACK)} {
 		b = binary.AppendUvarint(b, n)
+	}
+	if d.Envelope != 0 {
+		b = binary.AppendUvarint(b, uint64(d.Envelope))
 	}
 	for _, s := range d.SACK[:min(int(d.NSACK), len(d.SACK))] {
 		b = binary.AppendUvarint(b, uint64(s[0]))
@@ -344,6 +347,9 @@ func (r *reader) descriptor(d *compare.Descriptor) {
 	d.Flow, d.Epoch, d.Seq, d.Len, d.Hi = uint32(r.uint()), uint32(r.uint()), frame.Num(r.uint()), uint32(r.uint()), uint16(r.uint())
 	d.Ack, d.Window, d.TSVal, d.TSEcr, d.MSS = frame.Num(r.uint()), uint16(r.uint()), uint32(r.uint()), uint32(r.uint()), uint16(r.uint())
 	d.Index, d.Meta, d.Piece, d.KTime, d.NSACK = r.uint(), r.uint(), uint32(r.uint()), int64(r.uint()), uint8(r.uint())
+	if f&16 != 0 {
+		d.Envelope = frame.Envelope(r.uint())
+	}
 	for i := range min(int(d.NSACK), len(d.SACK)) {
 		d.SACK[i] = [2]frame.Num{frame.Num(r.uint()), frame.Num(r.uint())}
 	}

@@ -109,7 +109,7 @@ var advice = map[string]struct{ title, advice string }{
 	KindAhead: {"the primary is silent",
 		"The secondary sent something that the primary did not send within a second. Timers and random choices in the VM do that, and so does a primary that stalls. Nothing needs to be done unless it is frequent."},
 	KindHeader: {"header of a packet",
-		"Fields that the VM sets differ: TTL, type of service, fragmentation or ICMP type."},
+		"Fields that the VM sets differ, such as the next hop, the VLAN tag, TTL or options. One such checkpoint is normal when a router changes. If the VM is a load balancer, a scheduler that hashes the client's address lets both copies choose the same server."},
 	KindProtocol: {"the protocol between the hosts",
 		"The other host's messages contradict each other. Both hosts should run the same version; report this."},
 	KindQueue: {"a limit was reached",

@@ -36,6 +36,9 @@ func Classify(e *Evidence) Cause {
 	case compare.ReasonSilencePrimary.String():
 		return e.silence(KindAhead)
 	case compare.ReasonOptions.String():
+		if strings.HasPrefix(e.Detail, wiretext.EnvelopeDiffers) {
+			return cause(KindHeader, "", true)
+		}
 		return cause(KindTCPOptions, "", true)
 	case compare.ReasonFlags.String():
 		return cause(KindClose, "", true)

@@ -1022,6 +1022,10 @@ var pages = []page{
 			{"fin-in-hole", "TestFilledHoleIsCompared", "a FIN within a hole needs its twin",
 				"!isAgreedFIN && !e.inOrder", "!isAgreedFIN && false"},
 		}},
+		{"compare/envelope.go", []fault{
+			{"output-to-other-hop", "TestOtherNextHop", "only frames with equal headers are released",
+				"primary == secondary || e.peerOmitsEnvelopes", "true"},
+		}},
 		{"compare/wrap.go", []fault{
 			{"covered-after-wrap", "TestHoleIsComparedAfterWrap", "a checkpoint covers no bytes of a later wrap",
 				"t.coverOK && isFar(t.covered, t.pmax)", "false"},
