@@ -148,6 +148,9 @@ func (e *Engine) releaseAllHeld(now int64, why Why) {
 		case waitRST:
 			t.rst = nil
 			e.releaseWholeSegment(now, fl, f, why)
+		case waitCheckpoint:
+			e.learnHeader(fl, f)
+			fallthrough
 		case waitEnvelope:
 			e.releaseUnchecked(now, fl, f, why)
 		default:
@@ -182,6 +185,9 @@ func (e *Engine) releaseQueued(now int64, f *Frame, why Why) {
 		t.iss, t.issKnown, t.synOK = p.Seq, true, true
 		t.synHasAck, t.synAck = p.Flags&frame.ACK != 0, p.Ack
 		t.scaleOK, t.scale = true, uint8(max(p.WScale, 0))
+	}
+	if usesMultipath(f, f.link.envelope) {
+		fl.t.multipath = true
 	}
 	e.learnHeader(fl, f)
 	e.releaseUnchecked(now, fl, f, why)

@@ -183,15 +183,9 @@ func (e *Engine) tryReleaseSYN(now int64, fl *flow) bool {
 
 // releaseSYN releases f without any payload that it carries. To the client that looks like a
 // refused fast open (RFC 7413 section 4.2), and the guest retransmits the payload as ordinary data.
-//
-// If each guest has opened the connection by itself, the Multipath TCP option is removed. It
-// carries or requests keys that each guest chooses at random, so the secondary could not continue
-// with the primary's. Both ends then use a single path (RFC 8684 section 3.7).
 func (e *Engine) releaseSYN(now int64, fl *flow, f *Frame, why Why) {
 	t, p := &fl.t, &f.P
-	if why == WhyAgreed {
-		p.DropOption(f.Buf, frame.OptionMPTCP)
-	}
+	e.removeMultipathOffer(f, why)
 	h := frame.Header{Seq: p.Seq, Ack: p.Ack, Window: p.Window, TSVal: p.TSVal}
 	e.clampTimestamp(fl, p, &h)
 	p.SetHeader(f.Buf, h)

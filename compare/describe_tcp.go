@@ -130,6 +130,7 @@ func (d *Describer) emitHeader(fl *dflow, f *Frame) *Descriptor {
 	desc := d.emitDescriptor(Descriptor{Kind: DescribeTCP, Flow: d.assignNumber(fl), Seq: p.Seq.Add(fl.seqOff), Flags: p.Flags, Ack: p.Ack,
 		Window: p.Window, HasTS: p.HasTS, TSVal: p.TSVal + fl.tsOff, TSEcr: p.TSEcr, WScale: -1, KTime: f.KTime, Mapped: true,
 		Envelope: p.ComputeEnvelope(f.Buf, fl.seqOff)})
+	fl.multipath = fl.multipath || usesMultipath(f, desc.Envelope)
 	if route := desc.Envelope.Route(); route != fl.route {
 		fl.route = route
 		fl.tmpl.Learn(f.Buf, p)

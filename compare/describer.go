@@ -125,6 +125,8 @@ type dflow struct {
 	// acked is set if the guest has sent an acknowledgement in this epoch, so that ack and win are
 	// valid.
 	acked bool
+	// multipath is set if the connection uses Multipath TCP; see multipath.go.
+	multipath bool
 	// tsSeen is set if lastTS is valid.
 	tsSeen bool
 	// relOK is set if rel is valid.

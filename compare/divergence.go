@@ -258,6 +258,8 @@ func (e *Engine) reportTimeout(now int64, f *Frame) {
 			return
 		}
 		e.reportDivergence(now, fl, Divergence{Reason: ReasonSilenceSecondary, Seq: p.Seq, Len: 1, Detail: detail})
+	case waitCheckpoint:
+		e.reportMultipath(now, fl, f)
 	case waitEnvelope:
 		if fl.sid == 0 {
 			e.reportDivergence(now, fl, Divergence{Reason: ReasonSilenceSecondary, Seq: p.Seq, Len: uint32(p.Len())})

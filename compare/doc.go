@@ -84,6 +84,7 @@
 //	  timestamps                       rewritten; whether a SYN has them is compared
 //	  SACK blocks                      harmless: they confirm nothing; see sack.go
 //	  counters of accurate ECN         harmless: they change only the rate
-//	  Multipath TCP                    removed from a SYN that both guests have sent; later compared
+//	  Multipath TCP                    removed from a SYN; a connection that has it anyway waits for
+//	                                   checkpoints; see multipath.go
 //	  MD5, TCP-AO                      compared, with the whole segment as a datagram
 package compare

@@ -93,7 +93,7 @@ func (e *Engine) parkSegment(now int64, fl *flow, f *Frame) {
 func (e *Engine) resumeParked(now int64, fl *flow) {
 	for t := &fl.t; t.parked.len() > 0; {
 		f := *t.parked.at(0)
-		if !e.isRecentEnvelope(t, f.link.envelope) {
+		if t.multipath || !e.isRecentEnvelope(t, f.link.envelope) {
 			return
 		}
 		t.parked.dropFirst(1)

@@ -110,6 +110,8 @@ type tcpState struct {
 	winOwed bool
 	// ackOwed is set if an acknowledgement was deferred for its route, and none was released since.
 	ackOwed bool `since:"envelopes"`
+	// multipath is set if the connection uses Multipath TCP; see multipath.go.
+	multipath bool `since:"envelopes"`
 	// resets tracks whether the client has reset the connection. If so, the guests' further output
 	// in it is of no use.
 	resets frame.Resets
@@ -146,7 +148,7 @@ type tcpState struct {
 	held queue[*Frame]
 	// again holds the frames with waitAgain, in order of arrival.
 	again queue[*Frame]
-	// parked holds the frames with waitEnvelope, in order of arrival.
+	// parked holds the frames with waitEnvelope or waitCheckpoint, in order of arrival.
 	parked queue[*Frame] `since:"envelopes"`
 	// pieces holds the secondary's unmatched pieces, sorted by seq.
 	pieces queue[piece]

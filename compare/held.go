@@ -6,14 +6,15 @@ import "colod/internal/frame"
 type wait uint8
 
 const (
-	waitNone     wait = iota
-	waitData          // agreement on the range [start, end)
-	waitAgain         // the secondary's digest of a retransmitted range
-	waitSYN           // the secondary's SYN, and the confirmed announcement
-	waitRST           // the secondary's reset
-	waitDatagram      // the datagram's twin
-	waitQueue         // the end of a checkpoint
-	waitEnvelope      // a segment of the secondary with the same envelope
+	waitNone       wait = iota
+	waitData            // agreement on the range [start, end)
+	waitAgain           // the secondary's digest of a retransmitted range
+	waitSYN             // the secondary's SYN, and the confirmed announcement
+	waitRST             // the secondary's reset
+	waitDatagram        // the datagram's twin
+	waitQueue           // the end of a checkpoint
+	waitEnvelope        // a segment of the secondary with the same envelope
+	waitCheckpoint      // a checkpoint, because the connection uses Multipath TCP
 )
 
 // heldLink is the state that the engine or describer keeps in a borrowed frame.

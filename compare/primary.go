@@ -9,6 +9,13 @@ func (e *Engine) handlePrimaryTCP(now int64, fl *flow, f *Frame) {
 		e.handlePrimarySYN(now, fl, f)
 		return
 	}
+	if usesMultipath(f, f.link.envelope) {
+		fl.t.multipath = true
+	}
+	if fl.t.multipath && !e.solo {
+		e.holdForCheckpoint(now, fl, f)
+		return
+	}
 	e.learnHeader(fl, f)
 	if e.solo {
 		e.releaseUnchecked(now, fl, f, WhySolo)
@@ -76,6 +83,7 @@ func (e *Engine) releaseUnchecked(now int64, fl *flow, f *Frame, why Why) {
 			e.noteReleasedAck(fl, p.Ack, p.Window)
 		}
 	}
+	e.removeMultipathOffer(f, why)
 	e.releaseWholeSegment(now, fl, f, why)
 }
 

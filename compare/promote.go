@@ -43,7 +43,7 @@ func (d *Describer) Promote(int64) (unreleased []*Frame, adjusted []Adjusted) {
 			adjusted = append(adjusted, Adjusted{Key: fl.key, SeqOff: fl.seqOff, TSOff: fl.tsOff, HasTS: fl.hasTS,
 				LastTS: uint32(fl.lastTS), Closed: fl.isClosed()})
 		}
-		if fl.acked && fl.tmpl.Known() && !fl.isClosed() && (!fl.born || fl.mapped) {
+		if canMakeAck := fl.acked && fl.tmpl.Known() && !fl.multipath; canMakeAck && !fl.isClosed() && (!fl.born || fl.mapped) {
 			unreleased = append(unreleased, fl.synthesizeAck())
 		}
 	}

@@ -156,7 +156,7 @@ func (e *Engine) releaseHeader(now int64, fl *flow, f *Frame, why Why) {
 // synthesizeAck releases an acknowledgement that is made from the flow's template.
 func (e *Engine) synthesizeAck(fl *flow, ack frame.Num, win uint16, sack *sackSet) {
 	t := &fl.t
-	if !t.tmpl.Known() {
+	if !t.tmpl.Known() || t.multipath {
 		return
 	}
 	a := frame.Pure{Seq: t.hint, Ack: ack, Window: win, HasTS: t.hasTS, TSVal: uint32(t.pTS), TSEcr: t.pEcr}

@@ -130,6 +130,16 @@ func splitOption(list []byte) (option, rest []byte) {
 	return list[:list[1]], list[list[1]:]
 }
 
+// HasOption reports whether the TCP frame buf has an option of this kind.
+func (p *Parsed) HasOption(buf []byte, kind byte) bool {
+	for option, rest := splitOption(buf[p.L4+20 : p.Payload]); option != nil; option, rest = splitOption(rest) {
+		if option[0] == kind {
+			return true
+		}
+	}
+	return false
+}
+
 // isAccountedFor reports whether a TCP option of the segment p stays out of its envelope, because
 // it is rewritten, removed, harmless, or compared by its value.
 func (p *Parsed) isAccountedFor(option []byte) bool {

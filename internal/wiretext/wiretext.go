@@ -51,6 +51,8 @@ const (
 	HeaderDiffers = "TTL, TOS"
 	// EnvelopeDiffers begins the detail if two frames differ in another field of their headers.
 	EnvelopeDiffers = "the headers differ: "
+	// Multipath is the detail if a connection's output waits because it uses Multipath TCP.
+	Multipath = "the connection uses Multipath TCP, so its output waits for checkpoints"
 )
 
 // FormatUnknownRoute returns the API's error for a route that it does not have.

@@ -87,7 +87,7 @@ var advice = map[string]struct{ title, advice string }{
 	KindTCPISN: {"TCP sequence number inside of another packet",
 		"A tunnel in the VM carries TCP that cannot be translated. End the tunnel outside of the VM."},
 	KindTCPOptions: {"options of a SYN",
-		"The network settings of the two copies differ: MTU, window scale or timestamps. They should be equal; find out what changed one of them."},
+		"The network settings of the two copies differ: MTU, window scale or timestamps. They should be equal; find out what changed one of them. Or a connection of Multipath TCP began while the VM was unprotected, and costs checkpoints until it is closed. net.mptcp.enabled=0 in the VM prevents that."},
 	KindEphemeralPort: {"ephemeral port",
 		"The VM opens a connection, and each copy chose another local port. Keep the connection open, or with UDP the socket. Binding the client to a range of ports makes it worse."},
 	KindJSONField: {"JSON field",

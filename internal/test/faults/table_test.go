@@ -1026,6 +1026,12 @@ var pages = []page{
 			{"output-to-other-hop", "TestOtherNextHop", "only frames with equal headers are released",
 				"primary == secondary || e.peerOmitsEnvelopes", "true"},
 		}},
+		{"compare/multipath.go", []fault{
+			{"multipath-offered", "TestNoSYNOffersMultipath", "no SYN offers Multipath TCP",
+				"why == WhyAgreed || !e.lenient", "why == WhyAgreed"},
+			{"multipath-compared", "TestMultipathWaitsForCheckpoints", "output of Multipath TCP waits for a checkpoint",
+				"env.IsUnusual() &&", "false &&"},
+		}},
 		{"compare/wrap.go", []fault{
 			{"covered-after-wrap", "TestHoleIsComparedAfterWrap", "a checkpoint covers no bytes of a later wrap",
 				"t.coverOK && isFar(t.covered, t.pmax)", "false"},
