@@ -131,8 +131,11 @@ func (p *Path) succeed(br, port, tap netlink.Link) error {
 	return p.links.takeSettings(port, was.forUplink(br))
 }
 
-// configure gives the uplink's port what the configuration says of it.
+// configure gives the uplink's port its offloads, and what the configuration says of it.
 func (p *Path) configure(port netlink.Link) error {
+	if err := p.links.splitTunnelFrames(port); err != nil {
+		return err
+	}
 	if len(p.cfg.VLANs) > 0 {
 		var list []vlan
 		for _, v := range p.cfg.VLANs {
