@@ -298,6 +298,7 @@ func TestReplayOfRelease(t *testing.T) {
 	for release, want := range map[string]Run{
 		"5e641e2": {Releases: 213, Divergences: 14}, "8913c78b": {Releases: 41, Divergences: 5}, "14457e66": {Releases: 110, Divergences: 6},
 		"2edf0223": {Releases: 7, Divergences: 1}, "e72ed8ef": {Releases: 41, Divergences: 6},
+		"envelopes": {Releases: 38, Divergences: 3},
 	} {
 		t.Run(release, func(t *testing.T) {
 			res, err := Replay(readStored(t, release), Options{})
