@@ -217,7 +217,7 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 	// a full comparison is due. If all was compared or copied, the images are equal everywhere, and
 	// earlier findings of damage are dropped.
 	if done.Partly {
-		k.copiedChanges(s.With, changes.Moved())
+		k.copiedChanges()
 	} else if since == "" {
 		if differing := k.known().Node; differing != "" && differing != s.With {
 			// The finding that is dropped is about a third host, which did not get this copy. That

@@ -98,11 +98,6 @@ type Disks struct {
 	trying   atomic.Bool              // an attempt to resume the VM waits for its turn
 
 	verifying atomic.Pointer[verification] // the one under way; nil: there is none
-	// inPlace says that the host with the damaged images has answered that it cannot keep them
-	// during the last repair.
-	inPlace atomic.Bool
-	// chosen counts the repairs under way, in which an operator has decided for the images here.
-	chosen atomic.Int32
 
 	trail    atomic.Pointer[trail] // as in its file; nil: there is none
 	trailing sync.Mutex            // held while trail is changed
@@ -124,8 +119,8 @@ type Disks struct {
 	activity atomic.Pointer[disk.Activity]
 
 	hasLaunched atomic.Bool // this colod has launched a QEMU, so it knows of each fault since
-	// keepOther is set by a rollback or a repair: the other host is to keep its images until it has
-	// these. A complete copy clears it, and so does that host's answer that it cannot keep them.
+	// keepOther is set by a rollback: the other host is to keep its images until it has these.
+	// A complete copy clears it, and so does that host's answer that it cannot keep them.
 	keepOther atomic.Bool
 	// wasDeleted says that the VM was deleted since the last launch, so the notes of the images are
 	// those of an earlier VM.

@@ -122,12 +122,11 @@ func (r *Requests) Resize(ctx context.Context) ([]api.DiskResized, error) {
 }
 
 // Repair has the disks of the VM copied to the secondary's host again, and returns when the VM is
-// protected. The images there are kept until the copy is whole, if there is room for both.
+// protected. That host keeps its images, because they may be the good ones.
 //
-// Repair is called for colod disk repair, on the primary's host. By that command an operator
-// decides that the images here are the good ones, which colod cannot always tell. Repair passes the
-// decision on in fields that are read when the other host is asked for a secondary: overwrite by
-// MayOverwrite, and keepOther, chosen and inPlace by Keeps.
+// Repair is called for colod disk repair, on the primary's host. If the other host cannot keep its
+// images, Repair fails with that host's refusal, which names them. Only a Repair after such a
+// refusal allows that they are overwritten (MayOverwrite).
 func (r *Requests) Repair(ctx context.Context) error {
 	if !r.Replicates() {
 		return errors.New("the VM has no replicated disks")
@@ -145,13 +144,7 @@ func (r *Requests) Repair(ctx context.Context) error {
 	case role != pair.Speaker:
 		return fmt.Errorf("the VM does not run on host %s; %s", r.Node, state.Describe(why))
 	case r.known().Node == r.Node && blocked == nil:
-		return errors.New("the VM runs on the damaged disks, so there are no better ones to copy; the other host keeps its undamaged ones: see colod events there")
-	// The findings could not be read. The operator declares the images here intact, and the other
-	// host keeps its own until the copy is whole.
-	case r.known().Unknown != "":
-		r.learn(func(f *findings) { f.damaged("", "") })
-		r.keepOther.Store(true)
-		return r.askWithRetries(ctx, pair.OpProtect, always)
+		return errors.New("the VM already runs on the disks that differed, and the other host keeps its own: see colod disk list " + r.Pair.Name)
 	// No damage is known, but the VM was started from images that may have changed. The operator
 	// vouches for them.
 	case r.known().Node == "" && r.layout.Unchecked():
@@ -161,26 +154,21 @@ func (r *Requests) Repair(ctx context.Context) error {
 		return r.askWithRetries(ctx, pair.OpProtect, always)
 	case blocked != nil: // the permission to overwrite was all that the other host lacked
 		return r.askWithRetries(ctx, pair.OpProtect, always)
-	case r.known().Node == "":
+	case r.known().Node == "" && r.known().Unknown == "":
 		return fmt.Errorf("no damage of the disks is known; colod disk verify %s looks for it", r.Pair.Name)
 	}
-	// The other host's images are damaged. End its secondary, and protect the VM again:
-	//   - At first, each request for a secondary asks the other host to keep its damaged images
-	//     until the copy is whole. A failure is retried, and returned if it lasts.
-	//   - NoteRefusal sets r.inPlace when that host answers that it cannot keep the images. The
-	//     further attempts no longer ask for that, and so overwrite the images in place.
-	r.inPlace.Store(false)
-	r.chosen.Add(1)
-	defer r.chosen.Add(-1)
-	if err := r.Ask(ctx, pair.Ask{Op: pair.OpAlone, Why: "an operator asked to copy the damaged disks of host " + r.known().Node + " again"}); err != nil {
-		return err
+	// The disks differ, or may. End the secondary, and protect the VM again.
+	r.blocked.Store(nil)
+	if state != pair.Solo {
+		if err := r.Ask(ctx, pair.Ask{Op: pair.OpAlone, Why: "an operator asked to copy the disks again, because they differ"}); err != nil {
+			return err
+		}
 	}
-	err := r.askWithRetries(ctx, pair.OpProtect, func() bool { return !r.inPlace.Load() })
-	if err == nil || ctx.Err() != nil || !r.inPlace.Load() {
-		return err
+	err := r.askWithRetries(ctx, pair.OpProtect, func() bool { return r.blocked.Load() == nil })
+	if err != nil && r.blocked.Load() != nil {
+		return fmt.Errorf("nothing was overwritten, and the VM runs unprotected: %w", err)
 	}
-	r.Say("the damaged disks are repaired in place, because they cannot be kept: " + sentence(err))
-	return r.askWithRetries(ctx, pair.OpProtect, always)
+	return err
 }
 
 // NoteAnswer takes a host's answer to a request for a secondary; refusal is "" if the host has
@@ -201,9 +189,6 @@ func (r *Requests) NoteRefusal(host string, refusal pair.Refused) {
 	case pair.CauseCannotSetAside: // the images were to be kept only as a precaution, which now ends
 		r.blocked.Store(&host)
 		r.keepOther.Store(false)
-		if r.known().Node == host {
-			r.inPlace.Store(true)
-		}
 	}
 }
 
@@ -238,21 +223,18 @@ func (r *Requests) askWithRetries(ctx context.Context, op pair.Op, again func() 
 
 // Keeps reports what the host node is to do with its images when the disks here are copied there.
 // The driver calls it for each request for a secondary.
-//   - former says that the disks here are damaged or may be, and that those of that host were not.
-//     That host then keeps its images after the copy too (images.Copy.Keep).
+//   - former says that the images there may be better than those here. That host then keeps its
+//     images after the copy too (images.Copy.Keep).
 //   - doubtful says that the images there are to be kept at least until the copy is whole
 //     (images.Copy.Hold). It is also set after a start from disks that an operator has chosen. A
-//     rollback and an operator's repair ask for it until that host cannot keep the images.
+//     rollback asks for it until that host cannot keep the images.
 func (k *Disks) Keeps(node string) (former, doubtful bool) {
 	if !k.Replicates() {
 		return false, false
 	}
-	known, isChosen := k.known(), k.chosen.Load() > 0
-	// A comparison cannot tell which images are the damaged ones. So the other host's are kept
-	// unless an operator's repair has decided against them. They are kept even then if the VM has
-	// used them before, and they were not compared in full since (findings.Elder).
-	isUndecided := known.Node == node && (!isChosen || known.Elder == node)
-	former = known.worse(k.Node) || isUndecided || k.layout.Unchecked()
-	isRepairedAside := known.Node == node && !k.inPlace.Load()
-	return former, former || k.layout.Doubtful() || isRepairedAside || k.keepOther.Load()
+	// A comparison cannot tell which images are the damaged ones, and an operator who asks for a
+	// repair may not know either. So the other host's are kept, whichever host the finding names.
+	known := k.known()
+	former = known.worse(k.Node) || known.Node == node || k.layout.Unchecked()
+	return former, former || k.layout.Doubtful() || k.keepOther.Load()
 }

@@ -4,48 +4,75 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 
 	"colod/coordinator/pair"
+	"colod/coordinator/platform"
+	"colod/internal/site/identity"
 	"colod/internal/test/must"
 	"colod/qmp/disk"
 )
 
-// A repair overwrites the other host's images only after that host has said that it cannot keep
-// them.
-func TestRepairKeepsImagesUntilThereIsNoRoom(t *testing.T) {
+// A repair asks the other host to keep its images, and never allows that they are overwritten
+// before the operator has seen that host's refusal.
+func TestRepairKeepsWhatItReplaces(t *testing.T) {
 	busy := pair.Refused{Reason: "too little memory", Cause: pair.CauseOther}
-	full := pair.Refused{Reason: "no room", Cause: pair.CauseCannotSetAside}
-	for _, c := range []struct {
+	full := pair.Refused{Reason: "no room", Cause: pair.CauseMustKeepImage}
+	for name, c := range map[string]struct {
+		known    findings
 		refusals []pair.Refused
-		want     []bool // for each request, whether it asks to keep the images
+		want     []bool // for each request, whether it allows to overwrite the images
+		repairs  int    // how many the operator needs
 	}{
-		{[]pair.Refused{busy}, []bool{true, true}},
-		{[]pair.Refused{{Reason: "they may be newer", Cause: pair.CauseMustKeepImage}}, []bool{true, true}},
-		{[]pair.Refused{full}, []bool{true, false}},
-		{[]pair.Refused{busy, full, busy}, []bool{true, true, false, false}},
+		"room":                {findings{Node: "b"}, nil, []bool{false}, 1},
+		"busy":                {findings{Node: "b"}, []pair.Refused{busy}, []bool{false, false}, 1},
+		"no room":             {findings{Node: "b"}, []pair.Refused{busy, full}, []bool{false, false, true}, 2},
+		"unreadable findings": {findings{Unknown: "cut off"}, nil, []bool{false}, 1},
 	} {
 		l := &disk.Layout{Dir: t.TempDir(), Disks: []disk.Disk{{Path: "/i/a", Format: disk.Raw, Kind: disk.Replicated, Size: 1 << 30}}}
 		r := &Requests{Disks: newTestPair().disks(t, l)}
-		r.Restore()
-		r.learn(func(f *findings) { f.damaged("b", "a block differs") })
-		r.Where = func() (pair.State, pair.Role, string) { return pair.Protected, pair.Speaker, "" }
+		r.learn(func(f *findings) { *f = c.known })
+		state := pair.Protected
+		r.Where = func() (pair.State, pair.Role, string) { return state, pair.Speaker, "" }
 		var got []bool
 		r.Ask = func(_ context.Context, a pair.Ask) error {
-			if a.Op != pair.OpProtect {
+			if state = pair.Solo; a.Op != pair.OpProtect {
 				return nil
 			}
-			_, isHeld := r.Keeps("b")
-			if got = append(got, isHeld); len(got) > len(c.refusals) {
+			if isKept, _ := r.Keeps("b"); !isKept {
+				t.Errorf("%s: the images are not to be kept", name)
+			}
+			if got = append(got, r.MayOverwrite("b")); len(got) > len(c.refusals) {
 				return nil
 			}
 			refusal := c.refusals[len(got)-1]
 			r.NoteRefusal("b", refusal)
 			return errors.New(refusal.Reason)
 		}
-		if must.OK(t, r.Repair(t.Context())); !slices.Equal(got, c.want) {
-			t.Errorf("after %v, the images are to be kept: %v, want %v", c.refusals, got, c.want)
+		for n := 1; n <= c.repairs; n++ {
+			if err := r.Repair(t.Context()); (err == nil) != (n == c.repairs) {
+				t.Errorf("%s: repair %d answers %v", name, n, err)
+			}
 		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: the images may be overwritten: %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+// A host that has heard of a difference keeps its images, although the source does not ask for it.
+func TestDifferingImagesAreKeptUnasked(t *testing.T) {
+	b := savedNode(t, "b")
+	b.Opened()
+	b.Left()
+	b.learn(func(f *findings) { f.damaged("b", "a block differs") })
+	b.Session = func() *Session {
+		return &Session{With: "a", Source: &identity.Report{Floor: 1, Images: new(identity.Images)}}
+	}
+	must.OK(t, b.BeforeLaunch(platform.Turn{}, true, true, false))
+	if kept := b.Book.ListKept(); len(kept) != 1 || !strings.Contains(kept[0].Reason, "cannot tell which") {
+		t.Errorf("kept: %+v", kept)
 	}
 }
 

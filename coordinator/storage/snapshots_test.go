@@ -33,7 +33,7 @@ func savedNode(t *testing.T, name string) *Disks {
 	k := newTestPair().disks(t, &disk.Layout{
 		Dir: filepath.Join(dir, "state"), Disks: []disk.Disk{{Path: image, Format: disk.Raw, Size: 1 << 20, Kind: disk.Replicated}},
 	})
-	k.Node = name
+	k.Node, k.Book.Host = name, name
 	return k
 }
 

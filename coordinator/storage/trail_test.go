@@ -148,19 +148,17 @@ func TestNoRoundAfterAFaultOrTheSession(t *testing.T) {
 func TestDamageAfterAMove(t *testing.T) {
 	n := newTrailNode(t)
 	differ := &api.DisksVerified{Primary: "a", Secondary: "b", Differs: 64 << 10}
-	n.chosen.Add(1) // a repair
-	n.copiedChanges("b", true)
+	n.copiedChanges()
 	if !n.known().Owed {
 		t.Error("no comparison follows")
 	}
 	n.noteVerified(differ)
-	if keeps, _ := n.Keeps("b"); !keeps || n.known().Owed || !strings.Contains(n.Status().Damaged, "has used those of host b before") {
+	if keeps, _ := n.Keeps("b"); !keeps || n.known().Owed {
 		t.Errorf("keeps %v, %+v", keeps, n.known())
 	}
 	n.noteVerified(&api.DisksVerified{Primary: "a", Secondary: "b", Equal: true})
-	n.noteVerified(differ)
 	if keeps, _ := n.Keeps("b"); keeps {
-		t.Error("images are kept that were equal after the move")
+		t.Error("images are kept that have become equal")
 	}
 }
 

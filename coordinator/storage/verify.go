@@ -44,11 +44,6 @@ type findings struct {
 	// Owed says that the last copy has compared only what may have changed, so a full comparison
 	// has to follow.
 	Owed bool `json:"owed,omitempty"`
-	// Elder is the host whose images were not compared in full since the VM began to use those
-	// here. For example, the VM moves from host b to this host, and the copy back to b covers only
-	// the changes. If the images differ later, those here may have been damaged all along. So even
-	// a repair keeps the images of b.
-	Elder string `json:"elder,omitempty"`
 	// Origin is set from the VM's start here until the next copy, if only a trail says that its
 	// images are good. A trail is a host's note of when its images were last equal to another
 	// host's (trail.go). checkOrigin compares this trail with the other host's before a copy, and
@@ -131,19 +126,13 @@ func (k *Disks) Heard(m *pair.Machine, s pair.Status) {
 func (k *Disks) copiedWhole() {
 	k.learn(func(f *findings) {
 		f.damaged("", "")
-		f.Owed, f.Elder = false, ""
+		f.Owed = false
 	})
 }
 
-// copiedChanges notes that the images of a host were made equal to those here where they may have
-// differed. elder says that the VM has come here, or was started here, since they were equal.
-func (k *Disks) copiedChanges(node string, elder bool) {
-	k.learn(func(f *findings) {
-		if f.Owed = true; elder {
-			f.Elder = node
-		}
-	})
-}
+// copiedChanges notes that the other host's images were made equal to those here only where they
+// may have differed.
+func (k *Disks) copiedChanges() { k.learn(func(f *findings) { f.Owed = true }) }
 
 var (
 	errVerifying    = errors.New("the disks are being compared already; colod status shows how far that is")
@@ -236,21 +225,16 @@ func resultOf(found *disk.Verified, primary, secondary string) *api.DisksVerifie
 // noteVerified stores the result of a verification, and makes an event of it.
 func (k *Disks) noteVerified(v *api.DisksVerified) {
 	how := describeDifferences(v)
-	// The VM has come from the secondary's images, so those may be the good ones.
-	if k.known().Elder == v.Secondary {
-		how += "; the VM has used those of host " + v.Secondary + " before, so a repair keeps them as PATH.undamaged"
-	}
 	k.learn(func(f *findings) {
 		if f.Last, f.Owed = v, false; v.Equal {
 			f.damaged("", "")
-			f.Elder = ""
 		} else {
 			f.damaged(v.Secondary, how)
 		}
 	})
 	text := fmt.Sprintf("the disks of hosts %s and %s are equal: %s compared", v.Primary, v.Secondary, config.Size(v.Compared))
 	if !v.Equal {
-		text = damageText(v.Secondary, how, k.Pair.Name)
+		text = damageText(how, k.Pair.Name)
 		k.Log.Error().Msg(text)
 	}
 	k.Say(text)
@@ -261,16 +245,16 @@ func (f *findings) text(pair string) string {
 	switch {
 	case f.Unknown != "":
 		return "it is not known whether the disks of a host are damaged: " + f.Unknown +
-			"; so the other host keeps its own when the VM is copied there. If the VM's disks are intact, colod disk repair " + pair + " copies over them instead"
+			"; so the other host keeps its own when the VM is copied there. colod disk repair " + pair + " copies it now"
 	case f.Node != "":
-		return damageText(f.Node, f.How, pair)
+		return damageText(f.How, pair)
 	}
 	return ""
 }
 
-// damageText is what operators read of damaged disks.
-func damageText(node, how, name string) string {
-	return fmt.Sprintf("the disks differ: on host %s, %s. %s", node, how, wiretext.ExplainChoice(name))
+// damageText is what operators read of disks that differ.
+func damageText(how, name string) string {
+	return fmt.Sprintf("the disks differ: %s. %s", how, wiretext.ExplainChoice(name))
 }
 
 // mostNamed is how many differing parts a message names.
@@ -290,7 +274,7 @@ func describeDifferences(v *api.DisksVerified) string {
 	if v.Partly {
 		least = "at least "
 	}
-	return fmt.Sprintf("%s%d KiB differ from the disks of host %s (%s)", least, v.Differs>>10, v.Primary, strings.Join(parts, ", "))
+	return fmt.Sprintf("%s%d KiB differ between hosts %s and %s (%s)", least, v.Differs>>10, v.Primary, v.Secondary, strings.Join(parts, ", "))
 }
 
 const (
@@ -347,12 +331,12 @@ func isVerifyDue(last *api.DisksVerified, every time.Duration, now time.Time) bo
 	return last == nil || now.Sub(last.Time).Abs() >= every
 }
 
-// damagedHere notes damage that was found after a switchover from another host, whose images are
-// the good ones. That host keeps them permanently when the VM is protected again.
+// damagedHere notes a difference that was found after a switchover from another host. That host
+// keeps its images permanently when the VM is protected again.
 func (k *Disks) damagedHere(from string, damage *disk.DamageError) {
 	how := describeDifferences(resultOf(&damage.Verified, from, k.Node))
 	k.learn(func(f *findings) { f.damaged(k.Node, how) })
-	text := fmt.Sprintf("the VM has moved to damaged disks: on host %s, %s; host %s keeps its undamaged ones", k.Node, how, from)
+	text := fmt.Sprintf("the VM has moved to disks that may be damaged: %s; host %s keeps its own", how, from)
 	k.Log.Error().Msg(text)
 	k.Say(text)
 }

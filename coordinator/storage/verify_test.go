@@ -26,16 +26,12 @@ func TestFindings(t *testing.T) {
 	k.learn(func(f *findings) { f.Last = v; f.damaged(v.Secondary, describeDifferences(v)) })
 
 	k = colod()
-	const want = "the disks differ: on host b, 128 KiB differ from the disks of host a (disk 1 bytes 65536 to 196607). colod cannot tell which"
+	const want = "the disks differ: 128 KiB differ between hosts a and b (disk 1 bytes 65536 to 196607). colod cannot tell which"
 	if st := k.Status(); st == nil || !strings.HasPrefix(st.Damaged, want) || st.Verified == nil || st.Verified.Differs != v.Differs {
 		t.Errorf("after a restart: %+v", st)
 	}
 	if former, _ := k.Keeps("b"); !former {
 		t.Error("the images of b may be the good ones, and would be overwritten without anybody's choice")
-	}
-	k.chosen.Add(1)
-	if former, held := k.Keeps("b"); former || !held {
-		t.Error("after an operator's choice, they are not kept just until the copy is whole")
 	}
 	if _, held := k.Keeps("c"); held {
 		t.Error("the repair is not that of the damaged host alone")

@@ -22,10 +22,6 @@ type Changes struct {
 	logged  [][]nbd.Range // for each disk; nil: this QEMU was the primary, and its bitmaps have it all
 }
 
-// Moved reports whether this QEMU was not the session's primary: the guest has come here since, or
-// was started here.
-func (c *Changes) Moved() bool { return c.logged != nil }
-
 // Trail is a node's place in the last session in which its images were equal to another node's.
 // A node that offers one vouches that only the session's primary has written its images since.
 type Trail struct {

@@ -88,7 +88,7 @@ func (c *cli) showVerified(name string, v *api.DisksVerified) {
 		if v.Partly {
 			least = "at least "
 		}
-		fmt.Fprintf(c.out, "%s: the disks differ: on host %s, %s%d KiB differ from those of host %s\n", name, secondary, least, v.Differs>>10, primary)
+		fmt.Fprintf(c.out, "%s: the disks differ: %s%d KiB differ between hosts %s and %s\n", name, least, v.Differs>>10, primary, secondary)
 		var shown int64
 		for _, p := range v.Parts {
 			fmt.Fprintf(c.out, "  disk %d: bytes %d to %d\n", p.Disk, p.Offset, p.Offset+p.Length-1)
@@ -111,13 +111,13 @@ func (c *cli) diskRepairCommand() *cobra.Command {
 	timeout := 24 * time.Hour
 	cmd := &cobra.Command{
 		Use:   "repair [VM]",
-		Short: "Copy the damaged disks of the secondary's host again",
-		Long: `Repair copies the VM's disks to the secondary's host again, after colod disk verify has found that they
-differ there. The VM keeps running, and is unprotected until the copy is complete. Until then, colod
-keeps the damaged images as PATH.former. If there is no room for both, it overwrites what differs.
+		Short: "Copy the primary's disks to the other host again, if they differ",
+		Long: `Repair copies the VM's disks to the secondary's host again, after a comparison has found that they
+differ. The VM keeps running, and is unprotected until the copy is complete. That host keeps its old
+images as PATH.undamaged, because they may be the good ones. colod disk list shows them.
 
-The other host also keeps images that may hold data which the VM lacks. If it has no room for that, or
-they are block devices, colod status says so, and the VM stays unprotected. Repair then overwrites them.`,
+If that host has no room to keep its images, or they are block devices, nothing is overwritten and the
+VM stays unprotected. Repair and colod status then name the images. A repair after that overwrites them.`,
 		Example: "  colod disk repair web1",
 		Args:    rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -130,9 +130,17 @@ func (b *Book) explainUnproven(f *finding, image identity.Image, c Copy) (why st
 		why = b.askJudge(image, c.From)
 	}
 	if why = cmp.Or(why, b.judgePart(r, c.From)); why == "" && c.isDoubted() && !hasOnlyCopiedData {
-		return "the VM's disks on host " + c.From.Host + " are damaged, or may be"
+		return b.explainDoubt(c.From)
 	}
 	return why
+}
+
+// explainDoubt returns why an image is kept that is an ancestor of a source which is in doubt.
+func (b *Book) explainDoubt(source identity.Side) string {
+	if *b.damaged.Load() == b.Host || source.Report != nil && source.Images != nil && source.Images.Damaged == b.Host {
+		return "it differed from the VM's disk, and colod cannot tell which of the two is damaged"
+	}
+	return "the VM's disks on host " + source.Host + " may be damaged"
 }
 
 // askJudge returns why [identity.Judge] finds an image here unproven against the source, or "".

@@ -269,7 +269,8 @@ func (m *vm) judgeUnprotected(reason string) verdict.Issue {
 func (m *vm) judgeDisks() []verdict.Issue {
 	// The other host keeps an old finding until its next session, so only the lead counts.
 	if d := m.lead.Status.Disks; d != nil && d.Damaged != "" {
-		return []verdict.Issue{m.newState(verdict.Damaged, verdict.Warning, "A takeover is not safe", d.Damaged, "Check the disks of both hosts, then run colod disk repair {vm}.")}
+		return []verdict.Issue{m.newState(verdict.Damaged, verdict.Warning, "One of its hosts has damaged data", d.Damaged,
+			"Check the kernel logs of both hosts and the files in the VM, and then choose. The images that you do not choose are kept.")}
 	}
 	return nil
 }

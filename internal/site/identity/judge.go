@@ -80,7 +80,7 @@ func explainBehind(own, other Side, shutDown bool) string {
 	case !own.hasRecords():
 		return ""
 	case isDamaged(own, other) && isSound(other, own):
-		return "the disks here are damaged, and those of host " + other.Host + " are not"
+		return "the disks here differ from those of host " + other.Host + ", and may be damaged"
 	}
 	for _, image := range own.Images.List {
 		if why := explainWorse(image, own, other, shutDown); why != "" {

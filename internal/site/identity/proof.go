@@ -48,7 +48,7 @@ func (p proof) explainUnproven() string {
 	case p.isRecordStale(newest):
 		return "its record is older than what host " + p.source.Host + " knows of it"
 	case isDamaged(p.source, p.own):
-		return "the VM's disks on host " + p.source.Host + " are damaged"
+		return "the VM's disks on host " + p.source.Host + " may be damaged"
 	}
 	return ""
 }

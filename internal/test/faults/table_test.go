@@ -96,6 +96,10 @@ var pages = []page{
 			{"takeover-not-durable", "TestTakeoverRecordsAndSyncs", "a takeover makes the disks durable before output is released",
 				"err = k.layout.Promote(ctx, q);", "err = nil;"},
 		}},
+		{"coordinator/storage/requests.go", []fault{
+			{"repair-deletes-images", "TestRepairKeepsWhatItReplaces", "a repair keeps the images that it replaces",
+				"|| known.Node == node ||", "||"},
+		}},
 		{"coordinator/storage/link.go", []fault{
 			{"copy-keeps-trail", "TestTrailGoesBeforeOtherWrites", "the trail is removed before a copy overwrites the images",
 				"k.removeTrail()", ""},

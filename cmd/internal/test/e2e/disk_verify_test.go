@@ -63,8 +63,8 @@ func TestDiskVerify(t *testing.T) {
 	if out, errs, err := colod(t, "disk", "repair", "--socket", l.Socket(primary)); err != nil {
 		t.Fatalf("repair: %v: %s%s", err, out, errs)
 	}
-	if _, err := os.Stat(l.MoreImage(secondary, 0) + ".former"); err == nil {
-		t.Error("the damaged image is still there")
+	if err := os.Remove(l.MoreImage(secondary, 0) + ".undamaged"); err != nil {
+		t.Errorf("the replaced image was not kept: %v", err)
 	}
 	if v := verify(primary); !v.Equal {
 		t.Errorf("after the repair: %+v", v)
@@ -102,7 +102,7 @@ func TestDiskVerify(t *testing.T) {
 	if kept := readFile(l.MoreImage(secondary, 0) + ".undamaged"); kept != good {
 		t.Errorf("the good image was not kept: %d bytes", len(kept))
 	}
-	if out, errs, err := colod(t, "events", "--socket", l.Socket(primary)); err != nil || !strings.Contains(out, "the VM has moved to damaged disks") {
+	if out, errs, err := colod(t, "events", "--socket", l.Socket(primary)); err != nil || !strings.Contains(out, "the VM has moved to disks that may be damaged") {
 		t.Errorf("the events say nothing of the damage: %v: %s%s", err, out, errs)
 	}
 }

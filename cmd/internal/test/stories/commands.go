@@ -56,8 +56,6 @@ func (p *player) typeCommand(w []string, hasty bool) bool {
 	var given []string
 	if command == "choose" {
 		given = p.listOnlyOn(other(argument))
-	} else if primary, _ := p.findPrimary(); command == "repair" && primary != "" && p.hasRottenPrimary {
-		given = p.listOnlyOn(other(primary))
 	}
 	refused := isRefusal(p.run(command, host, argument))
 	if !refused || p.isParted() {

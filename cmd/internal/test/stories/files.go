@@ -184,7 +184,7 @@ func (p *player) rot(onPrimary bool) {
 	}
 	host := other(primary)
 	if _, hasNoFiles := p.site.(Paths); onPrimary && hasNoFiles {
-		host, p.hasRottenPrimary = primary, true
+		host = primary
 	}
 	f, err := os.OpenFile(filepath.Join(storage(p.site, host), firstImage), os.O_RDWR|os.O_SYNC, 0)
 	must.OK(p.t, err)

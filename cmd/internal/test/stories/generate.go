@@ -58,7 +58,8 @@ var themes = map[string][]string{
 	},
 	"rot": {
 		"rot", "rot; shutdown X; start Z", "rot; cut|halt X", "verify X", "repair X",
-		"rot primary; shutdown X; start Z", "rot primary; cut|halt X; on X",
+		"rot primary; shutdown X; start Z", "rot primary; cut|halt X; on X", "rot primary; repair X", "rot; repair X",
+		"rot primary; repair X!; cut Z",
 	},
 	"paths":     {"move|edit X; start Z", "edit X; force-start X", "mount-late X; reboot Z"},
 	onDevices:   {"set-back|edit X; start Z", "foreign X", "rot primary; cut|halt X; on X", "cut Y; write; reboot X; on Y"},

@@ -29,8 +29,7 @@ type ledger struct {
 	disks   map[string]bool // by file name: true if the VM must have it, false if it was removed
 	touched map[string]bool // machines whose storage the story has changed
 
-	wasCutMidway     bool // a host has lost power while colod changed its role
-	hasRottenPrimary bool // so a repair may choose the wrong disks
+	wasCutMidway bool // a host has lost power while colod changed its role
 }
 
 // locate returns, for each marker, the files of these hosts that have it.

@@ -28,6 +28,7 @@ func TestKnownLosses(t *testing.T) {
 		"history-emptied": {Steps: situations["parted"] + "; cut a; damage a pairs/g/history empty; on a"},
 		"id-unreadable":   {Steps: "write; cut w; cut b; await a claiming; shutdown a; cut all; damage b installation.id unreadable; on w; on b; start b; write; on a"},
 		"site-emptied":    {Steps: "add a; reboot a; await a protected; write; cut b; await a solo; cut a; damage a site empty; on a; write"},
+		"wrong-repair":    {Steps: "write; rot primary; repair a; write; migrate a; await a protected"},
 		"damaged-start":   {Expect: Current, Steps: situations["damage-found"] + "; shutdown a; await b stopped; start b"},
 	})
 }
@@ -71,6 +72,23 @@ func TestRepairEndsTheQuestion(t *testing.T) {
 				t.Error("the devices still differ")
 			}
 		})
+	}
+}
+
+// TestFirstRepairSparesADevice: a block device cannot be kept, so a repair overwrites it only after
+// the operator was shown that.
+func TestFirstRepairSparesADevice(t *testing.T) {
+	t.Parallel()
+	needHosts(t)
+	p := newPlayer(t, newSiteWith(t, true))
+	p.playSteps("write; rot primary; await a damaged")
+	err := p.client("a").RepairDisks(t.Context(), p.site.VM())
+	if err == nil || !strings.Contains(err.Error(), "To overwrite it anyway") || p.locate("b")["MARKER001-0"] == nil {
+		t.Fatalf("the first repair answers %v, and host b has %q", err, p.locate("b"))
+	}
+	must.OK(t, p.client("a").RepairDisks(t.Context(), p.site.VM()))
+	if p.await("a", "protected"); p.seen["a"].Disks.Damaged != "" {
+		t.Errorf("after the second repair: %+v", p.seen["a"])
 	}
 }
 
