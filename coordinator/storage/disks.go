@@ -187,6 +187,13 @@ func (k *Disks) Moved(m *pair.Machine, to pair.State) {
 	if s := k.Session(); s != nil && to == pair.Protected { // as after each checkpoint
 		s.flow.EmptyOverlays()
 	}
+	if to == pair.Solo && k.state != to {
+		k.Go(func() {
+			if err := k.Book.KeepFormer(); err != nil {
+				k.Log.Warn().Err(err).Msg("the former images keep their present names")
+			}
+		})
+	}
 	k.moveLease(to)
 	rec := m.Record()
 	if pair.IsDeleted(rec) {

@@ -354,8 +354,12 @@ func (k *Disks) answer(ctx context.Context, conn net.Conn, s *Session) error {
 	if err := flushed(); err != nil {
 		return fail(err)
 	}
-	if err := k.Book.EndCopy(identity.Side{Host: s.With, Report: s.Source}); err != nil {
+	source := identity.Side{Host: s.With, Report: s.Source}
+	if err := k.Book.EndCopy(source); err != nil {
 		return fail(err)
+	}
+	if w.Keep {
+		k.Book.AwaitSnapshot(source)
 	}
 	k.limitSecondaryWrites(s)
 	k.learn(func(f *findings) { f.Origin = w.Origin })

@@ -41,8 +41,8 @@ type savedRequest struct {
 // and one when they have arrived.
 type savedAnswer struct {
 	All []disk.Saved `json:"all,omitempty"` // of list
-	// Former, in the answer to list, says that the host keeps its former images until it gets the
-	// request "same".
+	// Former, in the answer to list, says that the host waits for the request "same", for example
+	// to delete its former images.
 	Former bool   `json:"former,omitempty"`
 	Error  string `json:"error,omitempty"`
 }
@@ -258,7 +258,7 @@ func (k *Disks) answerSaved(ctx context.Context, conn net.Conn, s *Session) erro
 		return err
 	}
 	answer := func(all []disk.Saved, err error) error {
-		a := savedAnswer{All: all, Former: req.Op == "list" && k.layout.HasFormer()}
+		a := savedAnswer{All: all, Former: req.Op == "list" && k.Book.AwaitsSnapshot()}
 		if err != nil {
 			a.Error = "host " + k.Node + ": " + termsafe.Foreign(sentence(err))
 		}
@@ -268,7 +268,7 @@ func (k *Disks) answerSaved(ctx context.Context, conn net.Conn, s *Session) erro
 	case "list":
 		return answer(k.savedHere())
 	case "same": // both hosts have the same snapshots, so the former images may go
-		return answer(nil, k.Book.DropFormer())
+		return answer(nil, k.Book.NoteSnapshots())
 	// A primary's host may announce that a start follows the shutdown for a rollback. There is
 	// nothing to do, because that host's status brings the stored request (package restart).
 	case "restart":
@@ -283,12 +283,6 @@ func (k *Disks) answerSaved(ctx context.Context, conn net.Conn, s *Session) erro
 	switch req.Op {
 	case "put":
 		err := k.layout.MayReceive(req.Saved)
-		// Deleting the former images makes room.
-		if errors.As(err, new(disk.RoomError)) && k.layout.HasFormer() {
-			if err = k.Book.DropFormer(); err == nil {
-				err = k.layout.MayReceive(req.Saved)
-			}
-		}
 		if err == nil {
 			err = k.refuseNeeded(*req.Saved)
 		}

@@ -53,8 +53,40 @@ func askNode(t *testing.T, from, to *Disks, req savedRequest) (*savedAnswer, err
 // TestReplacedDisksStay: after a rollback, the other host keeps the replaced disks until it has the
 // snapshot that they have become.
 func TestReplacedDisksStay(t *testing.T) {
-	b := savedNode(t, "b")
-	image := b.layout.Disks[0].Path
+	a := savedNode(t, "a")
+	b, image := receiveRollback(t)
+	if list, err := askNode(t, a, b, savedRequest{Op: "list"}); err != nil || !list.Former {
+		t.Errorf("%+v, %v", list, err)
+	}
+	huge := disk.Saved{Format: 1, ID: "1", Name: "huge", Disks: []disk.SavedDisk{{Format: disk.Raw, Size: 1 << 60, Bytes: 1 << 60}}}
+	if _, err := askNode(t, a, b, savedRequest{Op: "put", Saved: &huge}); err == nil {
+		t.Error("a snapshot without room is accepted")
+	}
+	if _, err := os.Stat(image + ".former"); err != nil {
+		t.Errorf("before the snapshot has arrived: %v", err)
+	}
+	if _, err := askNode(t, a, b, savedRequest{Op: "same"}); err != nil {
+		t.Error(err)
+	}
+	if _, err := os.Stat(image + ".former"); !errors.Is(err, fs.ErrNotExist) || b.Book.ListKept() != nil {
+		t.Errorf("when both nodes have the same snapshots: %v, %+v", err, b.Book.ListKept())
+	}
+}
+
+// The primary's host is lost before it has sent the snapshot of the replaced disks.
+func TestTakeoverKeepsReplacedDisks(t *testing.T) {
+	b, image := receiveRollback(t)
+	b.endLease = func() {} // so that no lease is begun
+	b.Moved(newTestPair().machine, pair.Solo)
+	if kept := b.Book.ListKept(); len(kept) != 1 || kept[0].Path != image+".undamaged" || !strings.Contains(kept[0].Reason, "before a rollback") {
+		t.Errorf("kept: %+v", kept)
+	}
+}
+
+// receiveRollback returns a host that has got the disks of a rollback, and no snapshot yet.
+func receiveRollback(t *testing.T) (b *Disks, image string) {
+	b = savedNode(t, "b")
+	image = b.layout.Disks[0].Path
 	b.Opened()
 	b.Left()
 	b.Session = func() *Session {
@@ -76,16 +108,7 @@ func TestReplacedDisksStay(t *testing.T) {
 	if _, left := os.Stat(image + ".former"); left != nil || err != nil || b.layout.Usable() != nil {
 		t.Errorf("after the copy: %v, %v, usable %v", left, err, b.layout.Usable())
 	}
-	a := savedNode(t, "a")
-	if list, err := askNode(t, a, b, savedRequest{Op: "list"}); err != nil || !list.Former {
-		t.Errorf("%+v, %v", list, err)
-	}
-	if _, err := askNode(t, a, b, savedRequest{Op: "same"}); err != nil {
-		t.Error(err)
-	}
-	if _, err := os.Stat(image + ".former"); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("when both nodes have the same snapshots: %v", err)
-	}
+	return b, image
 }
 
 // TestSnapshotsTravel: the primary's host gives the other one a snapshot, gets one from it, and has

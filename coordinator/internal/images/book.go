@@ -66,8 +66,12 @@ type note struct {
 	Removed []record `json:"removed,omitempty"`
 	// Overlaid repeats the ledger's mark Promoted: the VM has taken over here, so the overlays may
 	// hold writes that the images lack. [Book.restoreTakeover] repairs the ledger from it.
-	Overlaid bool       `json:"overlaid,omitempty"`
-	Kept     []keptNote `json:"kept,omitempty"` // why renamed images are kept, the newest first
+	Overlaid bool `json:"overlaid,omitempty"`
+	// Replaced is the generation before which the images lack the VM's writes, while this host has
+	// no snapshot of the disks that a rollback has replaced (replaced.go). Otherwise it is 0.
+	Replaced uint64 `json:"replaced,omitempty"`
+	// Kept is only read. New reasons are stored beside the images (kept.go).
+	Kept []keptNote `json:"kept,omitempty"`
 }
 
 const (
@@ -113,6 +117,10 @@ type Book struct {
 	terms    activitylog.Terms // of the crosscheck that follows the present launch, or nil
 	vanished File              // the last image whose loss has made an event
 	spare    []File            // the former images that are proven to be ancestors
+	// spareFor is the source for which that is proven. isSpareHeld says that the spare images wait
+	// for a snapshot of that host.
+	spareFor    string
+	isSpareHeld bool
 }
 
 func locateNote(l *disk.Layout) string { return filepath.Join(l.Dir, "files.json") }
@@ -248,7 +256,9 @@ func (b *Book) publish(all []finding) {
 	report := &identity.Images{Crosschecks: true, Damaged: *b.damaged.Load(), Unusable: b.findWorth(all).Lost != ""}
 	for _, f := range all {
 		if f.isReplicated() {
-			report.List = append(report.List, f.describe())
+			image := f.describe()
+			image.AddGap(identity.Gap{Before: b.note.Replaced})
+			report.List = append(report.List, image)
 		}
 	}
 	for _, r := range b.listRemoved(all) {

@@ -199,7 +199,8 @@ func TestBookRules(t *testing.T) {
 			1: "end keep, end move keep, end half-copy keep, end copy end lose-history keep, part end ledger-copy, end delete launch edit end keep give-up"}},
 		"files": {func(s *scene) any { all, _ := os.ReadDir(s.b.dir); return len(all) - 1 }, answers{
 			1: "end launch, end hold launch end copy, end delete half-copy hold launch",
-			2: "end hold launch, end hold launch restart copy, end hold launch end keep launch end copy"}},
+			// the image, the former one, and the reason for that
+			3: "end hold launch, end hold launch restart copy, end hold launch end keep launch end copy"}},
 		"kept beside others": {func(s *scene) any { return len(s.b.ListKept()) }, answers{
 			0: "stray, lose-history lose-record former shared", 1: "end hold launch keep-aside, lose-history lose-record former, part end copy end hold launch end copy",
 			2: "part end launch end replace edit launch"}},

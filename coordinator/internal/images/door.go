@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"colod/coordinator/api"
 	"colod/internal/disk/activitylog"
 	"colod/internal/site/identity"
+	"colod/internal/util/realpath"
 	"colod/internal/wiretext"
 	"colod/qmp/disk"
 )
@@ -35,7 +35,8 @@ import (
 //     (examine.go).
 //   - b.spare lists the former images that are proven to be ancestors, and so may be deleted.
 //
-// A copy calls Judge, MakeWay, BeginCopy, EndCopy and DropFormer, in this order.
+// A copy calls Judge, MakeWay, BeginCopy, EndCopy and DropFormer, in this order. After a rollback,
+// AwaitSnapshot takes the place of DropFormer (replaced.go).
 
 // Copy describes a copy that is about to be made to this host.
 type Copy struct {
@@ -171,13 +172,13 @@ func (b *Book) MakeWay(c Copy, v Verdict) error {
 		b.beginCrosscheck(v.Terms)
 	}
 	precious := v.Precious
-	// A source that may be damaged cannot stand in for the former images, so their proofs are
-	// dropped.
-	if c.isDoubted() {
-		b.mu.Lock()
-		b.spare = nil
-		b.mu.Unlock()
+	// Another source, or one that may be damaged, cannot stand in for the former images, so their
+	// proofs are dropped.
+	b.mu.Lock()
+	if c.isDoubted() || c.From.Host != "" && c.From.Host != b.spareFor {
+		b.spare, b.spareFor = nil, c.From.Host
 	}
+	b.mu.Unlock()
 	if precious == nil && !c.Hold {
 		return nil
 	}
@@ -226,6 +227,7 @@ func (b *Book) MakeWay(c Copy, v Verdict) error {
 // the files from before the renaming. If none is precious, the renamed images are proven ancestors,
 // and may be deleted after the copy.
 func (b *Book) noteAside(before []File, precious map[int]string) {
+	reasons := map[int]string{}
 	b.change(func() {
 		all, moved := b.examine(), false
 		for i, f := range all {
@@ -234,19 +236,23 @@ func (b *Book) noteAside(before []File, precious map[int]string) {
 			}
 			moved, all[i].record = true, record{File: f.now, Disk: i, Doubt: doubtEmpty, Partial: true}
 			if precious == nil {
-				b.spare = append(b.spare, before[i])
+				b.spare, b.isSpareHeld = append(b.spare, before[i]), false
+				reasons[i] = "it has the disks from before a copy from host " + b.spareFor + ", which may lack their data"
 				continue
 			}
 			why := cmp.Or(precious[i], "it belongs with another disk's image that is kept")
 			if f.record.Partial && f.record.MayBe(before[i]) {
 				why += " (it is an unfinished copy, so use it only to rescue files)"
 			}
-			b.note.Kept = append([]keptNote{{File: before[i], Reason: why, Time: time.Now()}}, b.note.Kept[:min(len(b.note.Kept), maxKeptNotes-1)]...)
+			reasons[i] = why
 		}
 		if moved {
 			b.rewrite(all, func(*record, *finding) {})
 		}
 	})
+	for i, why := range reasons {
+		b.noteReason(realpath.Resolve(b.Layout.Disks[i].Path), before[i], why)
+	}
 	b.ListKept()
 }
 
@@ -281,6 +287,7 @@ func (b *Book) EndCopy(from identity.Side) error {
 	}
 	b.change(func() {
 		ownHead := b.own.Load().Head()
+		b.note.Replaced = 0 // the gaps of the source take its place
 		for i := range b.note.Files {
 			r := &b.note.Files[i]
 			r.Image = identity.Image{Disk: i, Epoch: ownHead, Copied: true, Over: ownHead, Open: r.Open}
@@ -337,6 +344,11 @@ func (b *Book) DropFormer() error {
 		return nil
 	}
 	defer b.ListKept()
+	b.mu.Lock()
+	if b.isSpareHeld { // the snapshot that they wait for will not come
+		b.spare = nil
+	}
+	b.mu.Unlock()
 	if err := b.keepUnproven(); err != nil {
 		return err
 	}

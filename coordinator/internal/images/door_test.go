@@ -138,6 +138,7 @@ func (h *host) expectKept(markers ...string) {
 		got = append(got, string(bytes.Trim(h.read(filepath.Base(k.Path)), "\x00")))
 	}
 	files, _ := filepath.Glob(h.path("*.*"))
+	files = slices.DeleteFunc(files, func(path string) bool { return strings.HasSuffix(path, reasonsSuffix) })
 	if slices.Sort(got); !slices.Equal(got, markers) || len(files) != len(markers) {
 		h.t.Errorf("host %s keeps %q in %q, want %q", h.name, got, files, markers)
 	}

@@ -7,10 +7,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"colod/coordinator/api"
+	"colod/coordinator/statefile"
 	"colod/internal/util/realpath"
 	"colod/qmp/disk"
 )
@@ -25,7 +27,32 @@ type keptNote struct {
 	Time   time.Time `json:"time"`
 }
 
-const maxKeptNotes = 64
+// The notes of an image's renamed files are stored beside them, in PATH.colod-kept. So they stay
+// with the images if state_dir is lost, or the host leaves the site. STORED FORMAT: a list of
+// keptNote, the newest first.
+const (
+	reasonsSuffix = ".colod-kept"
+	reasonsKind   = "colod-kept-1"
+	maxKeptNotes  = 64
+)
+
+func readReasons(image string) (all []keptNote) {
+	if statefile.Read(image+reasonsSuffix, reasonsKind, &all) != nil {
+		return nil
+	}
+	return all
+}
+
+// noteReason stores why a file is kept that was renamed from the path image.
+func (b *Book) noteReason(image string, file File, why string) {
+	b.kept.noting.Lock()
+	defer b.kept.noting.Unlock()
+	others := slices.DeleteFunc(readReasons(image), func(n keptNote) bool { return n.Is(file) })
+	all := slices.Insert(others[:min(len(others), maxKeptNotes-1)], 0, keptNote{File: file, Reason: why, Time: time.Now()})
+	if err := statefile.Write(image+reasonsSuffix, reasonsKind, all); err != nil {
+		b.Log.Warn().Err(err).Msg("cannot save why an image is kept")
+	}
+}
 
 // Kept is an image that was renamed to make way for a copy.
 type Kept struct {
@@ -40,6 +67,7 @@ type keptList struct {
 	made atomic.Int64 // when it was last made or begun, in ns since 1970
 
 	isListing atomic.Bool // a status has asked for a new list
+	noting    sync.Mutex  // held while the files with the reasons are used
 }
 
 // keptAge is how long the list may show a file that somebody has deleted.
@@ -56,6 +84,8 @@ func (b *Book) findKept() (all []Kept, err error) {
 			places[0].Disk = i
 		}
 	}
+	b.kept.noting.Lock()
+	defer b.kept.noting.Unlock()
 	seen := map[string]bool{"": true}
 	for _, r := range places {
 		if seen[r.Path] {
@@ -69,6 +99,11 @@ func (b *Book) findKept() (all []Kept, err error) {
 		if !errors.Is(unread, fs.ErrNotExist) && r.Inode == 0 {
 			err = errors.Join(err, unread)
 		}
+		hasReasons := slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == filepath.Base(image)+reasonsSuffix })
+		if hasReasons {
+			notes = append(readReasons(image), notes...)
+		}
+		found := len(all)
 		for _, e := range entries {
 			suffix, isBeside := strings.CutPrefix(e.Name(), filepath.Base(image)+".")
 			// Accept PATH.former, PATH.undamaged and PATH.undamaged.ANYTHING.
@@ -84,6 +119,9 @@ func (b *Book) findKept() (all []Kept, err error) {
 				k.Reason, k.Since = notes[i].Reason, notes[i].Time
 			}
 			all = append(all, k)
+		}
+		if hasReasons && unread == nil && len(all) == found {
+			_ = os.Remove(image + reasonsSuffix) // the next list tries again
 		}
 	}
 	return all, err

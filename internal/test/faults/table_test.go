@@ -518,7 +518,13 @@ var pages = []page{
 			{"proof-by-lost-report", "TestProof", "a source that no longer reports its history gives no proof",
 				`p.own.findHolder(p.source.Host).Epoch != ""`, "false"},
 		}},
+		{"coordinator/internal/images/book.go", []fault{
+			{"rollback-without-gap", "TestThirdHostKeepsReplacedDisks", "a third host keeps the disks that a rollback has replaced",
+				`Gap{Before: b.note.Replaced}`, `Gap{}`},
+		}},
 		{"coordinator/internal/images/door.go", []fault{
+			{"replaced-disks-dropped", "TestReplacedDisksOutliveThePrimary", "former images wait for the snapshot of the replaced disks",
+				`if b.isSpareHeld {`, `if false {`},
 			{"difference-not-inherited", "TestDifferenceOutlivesItsFinder", "a third host does not overwrite images that differed",
 				`differing != "" &&`, `false &&`},
 			{"door-open", "TestNoNoteCostsData", "an image without a proof is renamed",
