@@ -28,13 +28,13 @@ func TestImagesOfOtherVMsStay(t *testing.T) {
 	must.OK(t, err)
 	want := map[string]string{
 		"base.raw": "backing file", "base.raw.snapshots/disk.qcow2": "VM web uses", "base.raw.snapshots/cd.raw": "VM web uses",
-		"base.raw.snapshots/kernel.raw": "VM web uses", "own.raw.undamaged": "set aside",
+		"base.raw.snapshots/kernel.raw": "VM web uses", "own.raw.undamaged": "set aside", "own.raw.former": "kept image",
 	}
 	gone := []string{"own.raw", "own.raw.snapshots", "base.raw.snapshots/other.qcow2"}
 	for _, node := range []string{"a", "b"} {
 		p.reload(node, `    disks: [{path: "{dir}/base.raw", format: raw, size: 1M}, {path: "{dir}/own.raw", format: raw, size: 1M}, {path: "{dir}/open.raw", format: raw, size: 1M}]`+"\n")
 		dir := filepath.Join(p.Dir, node)
-		for name := range strings.FieldsSeq("base.raw own.raw open.raw own.raw.undamaged own.raw.snapshots/x.qcow2 " +
+		for name := range strings.FieldsSeq("base.raw own.raw open.raw own.raw.undamaged own.raw.former own.raw.snapshots/x.qcow2 " +
 			"base.raw.snapshots/disk.qcow2 base.raw.snapshots/cd.raw base.raw.snapshots/kernel.raw base.raw.snapshots/other.qcow2") {
 			must.OK(t, os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o700))
 			must.OK(t, os.WriteFile(filepath.Join(dir, name), make([]byte, 1024), 0o600))

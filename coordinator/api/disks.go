@@ -26,11 +26,24 @@ type DiskStatus struct {
 	OneCopy string `json:"one_copy,omitempty"`
 	// Images that this host has renamed, because a copy would have overwritten them.
 	Kept []KeptImage `json:"kept,omitempty"`
+	// The other data of the VM that only this host may have.
+	OnlyHere []KeptImage `json:"only_here,omitempty"`
 }
 
-// KeptImage is an image that may hold data which the VM's present disk lacks. colod never deletes
-// it.
+// The kinds of a [KeptImage] that is not an image which waits for a person under its new name.
+const (
+	KeptFormer     = "former"     // renamed until a copy or a snapshot has arrived
+	KeptDiffering  = "differing"  // at the disk's own path; it differs from another host's image
+	KeptUnfinished = "unfinished" // at the disk's own path; a copy to it was interrupted
+	KeptSnapshot   = "snapshot"   // a file of a snapshot that no other host is known to have
+	KeptBackups    = "backups"    // a directory of backups on the host's own storage
+)
+
+// KeptImage is a file that may hold data which the VM's present disk lacks. colod never deletes one
+// that has no kind.
 type KeptImage struct {
+	// Absent under kept. Otherwise former, differing, unfinished, snapshot or backups.
+	Kind    string    `json:"kind,omitempty"`
 	Host    string    `json:"host"`
 	Disk    int       `json:"disk"`
 	Path    string    `json:"path"`           // present path of the image

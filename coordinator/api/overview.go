@@ -67,6 +67,8 @@ type OverviewGuest struct {
 	CrashNode string `json:"crash_node,omitempty"` // host that keeps that crash
 	// The VM's kept images on all hosts that answer.
 	Kept []KeptImage `json:"kept,omitempty"`
+	// The other data of the VM that only one host may have, on all hosts that answer.
+	OnOneHost []KeptImage `json:"on_one_host,omitempty"`
 }
 
 // GuestMachine is the virtual hardware of a VM.

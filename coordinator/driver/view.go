@@ -255,6 +255,7 @@ func (d *Driver) Status() (api.PairStatus, bool) {
 	if st.Queue != nil && v.state == pair.Solo && v.cause != pair.CauseMustKeepImage {
 		st.Reason = "its copy waits for those of other VMs"
 	}
+	d.disks.NoteBackup(d.backups.Outcome())
 	st.Disks, st.Reason = v.withHistory(d.disks.Status()), d.disks.Why(st.Reason)
 	st.Backup, st.LastBackup = d.backups.Status(), d.backups.Outcome()
 	progress := ReadWish(d)

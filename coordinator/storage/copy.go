@@ -214,17 +214,16 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 	k.Go(k.Book.Measure)
 	k.learn(func(f *findings) { f.Origin = talk.origin })
 	// If only some regions were compared, damage elsewhere would have gone unnoticed, so note that
-	// a full comparison is due. If all was compared or copied, the images are equal everywhere, and
-	// earlier findings of damage are dropped.
+	// a full comparison is due. If all was compared or copied, the images are equal everywhere.
 	if done.Partly {
 		k.copiedChanges()
 	} else if since == "" {
 		if differing := k.known().Node; differing != "" && differing != s.With {
-			// The finding that is dropped is about a third host, which did not get this copy. That
-			// host may have the right images, so no later copy may simply overwrite them.
+			// The finding may be about a third host, which did not get this copy. That host
+			// may have the right images, so no later copy may simply overwrite them.
 			k.Book.Distrust()
 		}
-		k.copiedWhole()
+		k.copiedWhole(s.With)
 	}
 	st, took := stream.Stats(), time.Since(began)
 	k.copied.Store(&api.DiskCopied{Bytes: st.Out, Took: took.Milliseconds(), Changes: done.Changed, Compared: done.Compared, Partly: done.Partly, Read: uint64(done.Read) + st.Out})

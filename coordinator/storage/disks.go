@@ -274,8 +274,8 @@ func (k *Disks) Status() *api.DiskStatus {
 		return nil
 	}
 	known, stream := k.known(), k.Session().Stream()
-	d := &api.DiskStatus{Copied: k.copied.Load(), Verifying: k.verifying.Load().status(), Verified: known.Last, Damaged: known.text(k.Pair.Name)}
-	d.Kept = k.Book.PeekKept(k.Go)
+	d := &api.DiskStatus{Copied: k.copied.Load(), Verifying: k.verifying.Load().status(), Verified: known.Last, Damaged: k.explainFindings(&known)}
+	d.Kept, d.OnlyHere = images.SplitKept(k.Book.PeekKept(k.Go))
 	if f := k.last.Load(); f != nil {
 		d.Fault = &f.DiskFault
 	}
@@ -283,7 +283,7 @@ func (k *Disks) Status() *api.DiskStatus {
 		st := stream.Stats()
 		d.Out, d.In = st.Out, st.In
 	}
-	if stream == nil && d.Fault == nil && d.Copied == nil && d.Verified == nil && d.Damaged == "" && d.Kept == nil {
+	if stream == nil && d.Fault == nil && d.Copied == nil && d.Verified == nil && d.Damaged == "" && d.Kept == nil && d.OnlyHere == nil {
 		return nil
 	}
 	if p := k.progress.Load(); p != nil {

@@ -362,7 +362,10 @@ func (k *Disks) answer(ctx context.Context, conn net.Conn, s *Session) error {
 		k.Book.AwaitSnapshot(source)
 	}
 	k.limitSecondaryWrites(s)
-	k.learn(func(f *findings) { f.Origin = w.Origin })
+	k.learn(func(f *findings) {
+		f.damaged("", "") // the images of which that was found are no longer at the disks' paths
+		f.Origin = w.Origin
+	})
 	// Follow notes in the ledger that the copy is whole, so the VM may now start from these images.
 	if err = k.layout.Follow(s.Name); err == nil && !w.Keep {
 		err = k.Book.DropFormer()

@@ -157,6 +157,9 @@ func (r *Requests) Repair(ctx context.Context) error {
 	case r.known().Node == "" && r.known().Unknown == "":
 		return fmt.Errorf("no damage of the disks is known; colod disk verify %s looks for it", r.Pair.Name)
 	}
+	if (state == pair.Protected || state == pair.Checkpointing) && r.chooseOverThirdHost() {
+		return nil
+	}
 	// The disks differ, or may. End the secondary, and protect the VM again.
 	r.blocked.Store(nil)
 	if state != pair.Solo {
@@ -168,7 +171,21 @@ func (r *Requests) Repair(ctx context.Context) error {
 	if err != nil && r.blocked.Load() != nil {
 		return fmt.Errorf("nothing was overwritten, and the VM runs unprotected: %w", err)
 	}
+	if err == nil { // another host than before may have got the secondary
+		r.chooseOverThirdHost()
+	}
 	return err
+}
+
+// chooseOverThirdHost drops a finding about a host that has no copy of the VM, and reports whether
+// there was one. That host still keeps its images when it gets a copy.
+func (r *Requests) chooseOverThirdHost() bool {
+	if known := r.known(); !r.isAboutThirdHost(&known) {
+		return false
+	}
+	r.Book.Distrust()
+	r.learn(func(f *findings) { f.damaged("", "") })
+	return true
 }
 
 // NoteAnswer takes a host's answer to a request for a secondary; refusal is "" if the host has

@@ -110,7 +110,8 @@ func (k *Disks) makeWay(hold bool) error {
 		c.From, c.Keep, c.Overwrite = identity.Side{Host: s.With, Report: s.Source}, s.KeepFormer, s.Overwrite
 		// This host knows itself that its images have differed. The source may have lost that
 		// finding, and release e72ed8ef does not ask to keep the images in a repair.
-		c.Keep = c.Keep || k.known().Node == k.Node
+		known := k.known()
+		c.Keep = c.Keep || known.concerns(k.Node)
 	}
 	v := k.Book.Judge(c)
 	switch {

@@ -38,6 +38,9 @@ type findings struct {
 	// those images are copied again.
 	Node string `json:"node,omitempty"`
 	How  string `json:"how,omitempty"`
+	// With is the host whose images those of Node differ from. It is "" once a third host has the
+	// same data.
+	With string `json:"with,omitempty"`
 	// Unknown is why it is not known whether the images of a host are damaged. It is kept as long
 	// as Node would be.
 	Unknown string `json:"unknown,omitempty"`
@@ -52,7 +55,48 @@ type findings struct {
 }
 
 // damaged notes which host's images are damaged, and how they differ. With node "", none are.
-func (f *findings) damaged(node, how string) { f.Node, f.How, f.Unknown = node, how, "" }
+func (f *findings) damaged(node, how string) { f.Node, f.How, f.With, f.Unknown = node, how, "", "" }
+
+// differ notes that the images of two hosts differ.
+func (f *findings) differ(node, with, how string) {
+	f.damaged(node, how)
+	f.With = with
+}
+
+// concerns reports whether a host has one of the two sets of images that differ.
+func (f *findings) concerns(host string) bool { return f.Node == host || f.With == host }
+
+// settle notes that the images of the hosts self and other are equal everywhere. A difference from
+// a third host's images stays, because nobody has chosen between them.
+func (f *findings) settle(self, other string) {
+	third := f.Node
+	if third == self {
+		third = f.With
+	}
+	if third == "" || third == other {
+		f.damaged("", "")
+	} else {
+		f.damaged(third, f.How)
+	}
+}
+
+// follow has the findings of the secondary's host follow the primary's status, so that they survive
+// a takeover. Before the copy is complete, the findings are still about this host's old images.
+func (f *findings) follow(self, primary string, s pair.Status) {
+	third := ""
+	if s.Identity != nil && s.Identity.Images != nil {
+		third = s.Identity.Images.Damaged
+	}
+	switch {
+	case s.State != pair.Protected && s.State != pair.Checkpointing:
+	case s.Damage != "":
+		f.differ(self, primary, s.Damage)
+	case third != "" && third != self && third != primary:
+		f.damaged(third, "a comparison has found that the images of host "+third+" are not equal to the VM's")
+	default:
+		f.damaged("", "")
+	}
+}
 
 // worse reports whether the images of the host node are the damaged ones, or it is unknown whose
 // are. A copy from that host must then not overwrite the other host's images.
@@ -60,7 +104,9 @@ func (f *findings) worse(node string) bool { return f.Node == node || f.Unknown 
 
 const findingsKind = "colod-verified-1"
 
-func (k *Disks) findingsPath() string { return filepath.Join(k.layout.Dir, "verified.json") }
+func locateFindings(l *disk.Layout) string { return filepath.Join(l.Dir, "verified.json") }
+
+func (k *Disks) findingsPath() string { return locateFindings(k.layout) }
 
 // known returns the findings. It may be called on any goroutine.
 func (k *Disks) known() findings {
@@ -85,6 +131,7 @@ func (k *Disks) Restore() {
 	}
 	k.findings.Store(&f)
 	k.Book.NoteDamage(f.Node)
+	k.Book.NoteDifference(f.concerns(k.Node))
 	k.Book.Save()
 	k.Post(pair.Damaged{Node: f.Node, How: f.How})
 }
@@ -100,6 +147,7 @@ func (k *Disks) learn(change func(*findings)) {
 	}
 	k.findings.Store(&f)
 	k.Book.NoteDamage(f.Node)
+	k.Book.NoteDifference(f.concerns(k.Node))
 	k.Post(pair.Damaged{Node: f.Node, How: f.How})
 	k.Save(func() {
 		defer k.Book.Save()
@@ -115,17 +163,13 @@ func (k *Disks) Heard(m *pair.Machine, s pair.Status) {
 	if !k.Replicates() || s.Role != pair.Speaker || m.Role() != pair.Secondary || s.Session != m.Session() {
 		return
 	}
-	k.learn(func(f *findings) {
-		if f.damaged("", ""); s.Damage != "" {
-			f.damaged(k.Node, s.Damage)
-		}
-	})
+	k.learn(func(f *findings) { f.follow(k.Node, m.Partner(), s) })
 }
 
-// copiedWhole notes that the other host's images were made equal to those here, whatever they held.
-func (k *Disks) copiedWhole() {
+// copiedWhole notes that a host's images were made equal to those here, whatever they held.
+func (k *Disks) copiedWhole(host string) {
 	k.learn(func(f *findings) {
-		f.damaged("", "")
+		f.settle(k.Node, host)
 		f.Owed = false
 	})
 }
@@ -227,9 +271,9 @@ func (k *Disks) noteVerified(v *api.DisksVerified) {
 	how := describeDifferences(v)
 	k.learn(func(f *findings) {
 		if f.Last, f.Owed = v, false; v.Equal {
-			f.damaged("", "")
+			f.settle(v.Primary, v.Secondary)
 		} else {
-			f.damaged(v.Secondary, how)
+			f.differ(v.Secondary, v.Primary, how)
 		}
 	})
 	text := fmt.Sprintf("the disks of hosts %s and %s are equal: %s compared", v.Primary, v.Secondary, config.Size(v.Compared))
@@ -240,16 +284,25 @@ func (k *Disks) noteVerified(v *api.DisksVerified) {
 	k.Say(text)
 }
 
-// text is what operators read of damage; "" if there is none.
-func (f *findings) text(pair string) string {
-	switch {
+// explainFindings returns what operators read of damage; "" if there is none.
+func (k *Disks) explainFindings(f *findings) string {
+	switch pair := k.Pair.Name; {
 	case f.Unknown != "":
 		return "it is not known whether the disks of a host are damaged: " + f.Unknown +
 			"; so the other host keeps its own when the VM is copied there. colod disk repair " + pair + " copies it now"
+	case k.isAboutThirdHost(f):
+		return fmt.Sprintf("the disks differ: %s. Host %s keeps its images, which may be the good ones: see colod disk list %s. "+
+			"colod disk repair %[3]s chooses the VM's present disks", f.How, f.Node, pair)
 	case f.Node != "":
 		return damageText(f.How, pair)
 	}
 	return ""
+}
+
+// isAboutThirdHost reports whether the images that differ are on neither host of the session.
+func (k *Disks) isAboutThirdHost(f *findings) bool {
+	s := k.Session()
+	return s != nil && f.Node != "" && f.Node != k.Node && f.Node != s.With
 }
 
 // damageText is what operators read of disks that differ.
@@ -335,7 +388,7 @@ func isVerifyDue(last *api.DisksVerified, every time.Duration, now time.Time) bo
 // keeps its images permanently when the VM is protected again.
 func (k *Disks) damagedHere(from string, damage *disk.DamageError) {
 	how := describeDifferences(resultOf(&damage.Verified, from, k.Node))
-	k.learn(func(f *findings) { f.damaged(k.Node, how) })
+	k.learn(func(f *findings) { f.differ(k.Node, from, how) })
 	text := fmt.Sprintf("the VM has moved to disks that may be damaged: %s; host %s keeps its own", how, from)
 	k.Log.Error().Msg(text)
 	k.Say(text)

@@ -36,7 +36,7 @@ func TestFindings(t *testing.T) {
 	if _, held := k.Keeps("c"); held {
 		t.Error("the repair is not that of the damaged host alone")
 	}
-	k.copiedWhole()
+	k.copiedWhole("b")
 	k = colod()
 	if st := k.Status(); st == nil || st.Damaged != "" || st.Verified == nil {
 		t.Errorf("after a copy: %+v", st)
@@ -63,7 +63,7 @@ func TestFindingsUnreadable(t *testing.T) {
 		}
 		k.learn(func(f *findings) { f.Last = &api.DisksVerified{} })
 	}
-	k.copiedWhole()
+	k.copiedWhole("b")
 	if former, _ := k.Keeps("b"); former || k.Status().Damaged != "" {
 		t.Error("it is still not known after a copy")
 	}

@@ -3153,6 +3153,7 @@ components:
         parted: {type: string, description: "Which hosts have disks with writes that the other hosts lack, and how to choose between them."}
         one_copy: {type: string, description: "A text that is present if the VM is shut down and only one host has its disks."}
         kept: {type: array, items: {$ref: "#/components/schemas/KeptImage"}, description: "Images that this host has renamed, because a copy would have overwritten them."}
+        only_here: {type: array, items: {$ref: "#/components/schemas/KeptImage"}, description: "The other data of the VM that only this host may have."}
     DisksVerified:
       type: object
       description: "DisksVerified is the result of comparing a protected VM's disks on both hosts. Sizes and offsets are in bytes."
@@ -3350,9 +3351,10 @@ components:
         what: {type: string}
     KeptImage:
       type: object
-      description: "KeptImage is an image that may hold data which the VM's present disk lacks. colod never deletes it."
+      description: "KeptImage is a file that may hold data which the VM's present disk lacks. colod never deletes one that has no kind."
       required: [host, disk, path, image, reason, written]
       properties:
+        kind: {type: string, description: "Absent under kept. Otherwise former, differing, unfinished, snapshot or backups."}
         host: {type: string}
         disk: {type: integer}
         path: {type: string, description: "present path of the image"}
@@ -3479,6 +3481,7 @@ components:
         crash: {$ref: "#/components/schemas/Crash", description: "The VM's newest crash that any host keeps."}
         crash_node: {type: string, description: "host that keeps that crash"}
         kept: {type: array, items: {$ref: "#/components/schemas/KeptImage"}, description: "The VM's kept images on all hosts that answer."}
+        on_one_host: {type: array, items: {$ref: "#/components/schemas/KeptImage"}, description: "The other data of the VM that only one host may have, on all hosts that answer."}
     OverviewHost:
       type: object
       description: "OverviewHost is one host of the site."

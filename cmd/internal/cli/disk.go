@@ -57,6 +57,7 @@ func (c *cli) diskListCommand() *cobra.Command {
 					defer fmt.Fprintf(c.out, "Disk %d changes at the VM's next start: %s\n", n, safe(path))
 				}
 			}
+			defer printOnOneHost(c.out, vm.OnOneHost)
 			defer printKept(c.out, name, vm.Kept)
 			return w.Flush()
 		},

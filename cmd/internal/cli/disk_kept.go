@@ -12,7 +12,8 @@ import (
 // listedDisk is a disk in the output of colod disk list.
 type listedDisk struct {
 	api.MachineDisk
-	Kept []api.KeptImage `json:"kept,omitempty"`
+	Kept      []api.KeptImage `json:"kept,omitempty"`
+	OnOneHost []api.KeptImage `json:"on_one_host,omitempty"`
 }
 
 // listDisks returns the disks of a VM with their kept images. Scripts count the disks, so images of
@@ -27,7 +28,22 @@ func listDisks(vm *api.OverviewGuest) []listedDisk {
 			disks[n].Kept = append(disks[n].Kept, k)
 		}
 	}
+	for _, k := range vm.OnOneHost {
+		if n := min(k.Disk, len(disks)-1); n >= 0 {
+			disks[n].OnOneHost = append(disks[n].OnOneHost, k)
+		}
+	}
 	return disks
+}
+
+// printOnOneHost lists the data besides kept images that only one host may have.
+func printOnOneHost(w io.Writer, all []api.KeptImage) {
+	if len(all) > 0 {
+		fmt.Fprintln(w, "\nData that only one host may have:")
+	}
+	for _, k := range all {
+		fmt.Fprintf(w, "  %s on host %s: %s\n", safe(k.Path), safe(k.Host), safe(k.Reason))
+	}
 }
 
 func printKept(w io.Writer, name string, all []api.KeptImage) {

@@ -21,6 +21,7 @@ func TestListOfKeptImages(t *testing.T) {
 	}
 	vm := api.OverviewGuest{Machine: &api.GuestMachine{Disks: []api.MachineDisk{{Path: kept.Image, Size: 1 << 30, Kind: "replicated"}}}, Kept: []api.KeptImage{kept}}
 	vm.Status.Pair = "g"
+	vm.OnOneHost = []api.KeptImage{{Kind: api.KeptBackups, Host: "a", Path: "/backup/g", Reason: "they are local"}}
 	socket := serveAnswer(t, api.Overview{Hosts: make([]api.OverviewHost, 1), Guests: []api.OverviewGuest{vm}})
 	code, out, errs := runLine(t, socket, "disk list g")
 	const want = `DISK  SIZE  KIND        IMAGE
@@ -32,6 +33,9 @@ Host b keeps an image of disk 0, last written on 2026-03-04 05:06:07, because co
 
 colod never deletes a kept image. If you use one, the other host keeps the VM's present disks in the same way.
 The image that it replaces stays as IMAGE.~1~, or with a higher number, until you delete it.
+
+Data that only one host may have:
+  /backup/g on host a: they are local
 `
 	if code != exitOK || strings.ReplaceAll(out, dir, "") != want {
 		t.Fatalf("exit status %d:\n%s%s", code, out, errs)

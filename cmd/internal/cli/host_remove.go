@@ -100,7 +100,7 @@ func (c hostCommands) removeHost(ctx context.Context, host string, force bool) e
 	}
 	if result.Removed {
 		for _, image := range removal.Kept {
-			result.Left = append(result.Left, fmt.Sprintf("Host %s has the kept image %s, which may hold data that the VM lacks. Save it if you need it.", host, image.Path))
+			result.Left = append(result.Left, fmt.Sprintf("Only host %s may have the data in %s: %s. Save it if you need it.", host, image.Path, image.Reason))
 		}
 		result.Left = append(result.Left, listLeft(host, answers, result.Cluster)...)
 	}
@@ -135,6 +135,6 @@ func listLeft(host string, answers []api.SiteHost, cl *api.Cluster) (left []stri
 			"Until then, only host "+cl.Node+" has the VMs' entries. Run colod config save there, and keep a copy of its colod.yaml.")
 	}
 	return append(left,
-		fmt.Sprintf("Host %s keeps its images, its certificates and the authorities' keys. Save the kept images and snapshots that you still need. Then run colod setup --undo there, and erase its disks.", host),
+		fmt.Sprintf("Host %s keeps its images, its certificates and the authorities' keys. Save what you still need. Then run colod setup --undo there, and erase its disks.", host),
 		`If somebody else may have its disks, withdraw its certificates: see "Replace the authorities" in docs/reference/certificates.md.`)
 }

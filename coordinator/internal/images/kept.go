@@ -61,13 +61,16 @@ type Kept struct {
 	isFormer bool // it has not got its lasting name yet
 }
 
-// keptList is the last list of kept images.
+// keptList is the last inventory, and what is needed to make the next one.
 type keptList struct {
 	all  atomic.Pointer[[]api.KeptImage]
 	made atomic.Int64 // when it was last made or begun, in ns since 1970
 
 	isListing atomic.Bool // a status has asked for a new list
 	noting    sync.Mutex  // held while the files with the reasons are used
+
+	differs atomic.Bool            // see NoteDifference
+	backups atomic.Pointer[string] // see NoteBackups
 }
 
 // keptAge is how long the list may show a file that somebody has deleted.
@@ -127,35 +130,52 @@ func (b *Book) findKept() (all []Kept, err error) {
 	return all, err
 }
 
-// ListKept returns the images that are kept for a person to decide on.
-func (b *Book) ListKept() (all []api.KeptImage) {
-	b.kept.made.Store(time.Now().UnixNano())
+// listRenamed returns the kept and the former images.
+func (b *Book) listRenamed() (all []api.KeptImage) {
 	found, _ := b.findKept() // the list has what could be read
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, k := range found {
 		// b.spare lists the former images that are proven to be earlier states of the disk that is
 		// being copied here. Such an image is deleted after the copy, and needs no decision.
-		if !k.isFormer || !slices.ContainsFunc(b.spare, k.file.Is) {
-			all = append(all, k.KeptImage)
+		if k.isFormer && slices.ContainsFunc(b.spare, k.file.Is) {
+			k.Kind = api.KeptFormer
+		}
+		all = append(all, k.KeptImage)
+	}
+	return all
+}
+
+// ListKept returns the images that are kept for a person to decide on.
+func (b *Book) ListKept() []api.KeptImage {
+	kept, _ := SplitKept(b.ListInventory())
+	return kept
+}
+
+// SplitKept divides an inventory into the kept images and the rest.
+func SplitKept(inventory []api.KeptImage) (kept, rest []api.KeptImage) {
+	for _, k := range inventory {
+		if k.Kind == "" {
+			kept = append(kept, k)
+		} else {
+			rest = append(rest, k)
 		}
 	}
-	b.kept.all.Store(&all)
-	return all
+	return kept, rest
 }
 
 // keptWait bounds how long a status waits for storage that may hang.
 const keptWait = 100 * time.Millisecond
 
-// PeekKept is ListKept for a status, which gets the last list if the storage is slow. start runs a
-// function on a goroutine of its own.
+// PeekKept is ListInventory for a status, which gets the last list if the storage is slow. start runs
+// a function on a goroutine of its own.
 func (b *Book) PeekKept(start func(func())) []api.KeptImage {
 	if made := b.kept.made.Load(); time.Since(time.Unix(0, made)).Abs() > keptAge && b.kept.isListing.CompareAndSwap(false, true) {
 		done := make(chan struct{})
 		start(func() {
 			defer close(done)
 			defer b.kept.isListing.Store(false)
-			b.ListKept()
+			b.ListInventory()
 		})
 		select {
 		case <-done:

@@ -14,6 +14,7 @@ import (
 	"colod/coordinator/internal/settings"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
+	"colod/coordinator/storage"
 	"colod/internal/site/vmfiles"
 	"colod/internal/util/realpath"
 	"colod/qmp"
@@ -48,7 +49,7 @@ func (r *Roster) cleanRemoved(h *settings.Host, d settings.Description, v *setti
 		}
 		if !removal.Images {
 			if p != nil {
-				r.site.deleted[name] = listImages(h.AddDisks(p, removal))
+				r.site.deleted[name] = r.listImages(h.AddDisks(p, removal))
 			}
 			continue
 		}
@@ -140,12 +141,15 @@ type cleaning struct {
 }
 
 // listImages reports the images of a VM as kept, for a VM that was deleted without its disks.
-func listImages(p *config.Pair) cleaning {
+func (r *Roster) listImages(p *config.Pair) cleaning {
 	c := cleaning{kept: map[string]string{}}
 	for _, d := range p.Disks {
 		if exists(d.Path) {
 			c.kept[d.Path] = "the VM was deleted without --disks"
 		}
+	}
+	for _, item := range storage.ListInventory(guest.Disks(p, r.cfg.StateDir), r.cfg.Node) {
+		c.kept[item.Path] = item.Reason
 	}
 	return c
 }
@@ -169,6 +173,12 @@ func (r *Roster) deleteImages(p *config.Pair, vms []vmfiles.VM) (c cleaning, err
 	others := vmfiles.Find(r.cfg.StateDir, slices.DeleteFunc(slices.Clone(vms), func(vm vmfiles.VM) bool { return vm.Name == p.Name }), "")
 	l := guest.Disks(p, r.cfg.StateDir)
 	c.kept = map[string]string{}
+	// A person has named the VM's disks and snapshots, but not the images that colod has kept.
+	for _, item := range storage.ListInventory(l, r.cfg.Node) {
+		if item.Kind == "" {
+			c.kept[item.Path] = "it was set aside as a kept image: " + item.Reason
+		}
+	}
 	own := listOwnFiles(l)
 	for _, path := range own {
 		if why := others.Explain(path); why != "" {

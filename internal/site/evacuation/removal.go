@@ -1,6 +1,7 @@
 package evacuation
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,7 +31,7 @@ type Removal struct {
 	Drain func(context.Context) error
 	// Force also removes a lost host on which VMs depend.
 	Force bool
-	// Kept are the host's kept images, which no status shows after the removal.
+	// Kept is the data that only the host may have, which no status shows after the removal.
 	Kept []api.KeptImage
 }
 
@@ -82,6 +83,14 @@ func (r *Removal) run(ctx context.Context) ([]api.SiteHost, error) {
 	}
 	if slices.Contains(up, r.Host) {
 		if err := r.moveCopies(ctx, vms, up); err != nil {
+			return nil, err
+		}
+		// A move may have found that the disks differ, or have left a kept image.
+		site, err := r.daemon.FetchOverview(ctx)
+		if err == nil {
+			err = r.noteOwnData(site.Guests)
+		}
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -138,23 +147,54 @@ func (r *Removal) checkLost(ctx context.Context) error {
 }
 
 // noteOwnData looks for data that only the host being removed has, besides the VMs' present disks.
-// It lists the host's kept images. Unless Force is set, it refuses if the hosts of one of that
-// host's VMs have disks with writes that the others lack.
+// It adds the host's inventory to r.Kept. Unless Force is set, it refuses while a person has to
+// choose between the disks of one of that host's VMs.
 func (r *Removal) noteOwnData(vms []api.OverviewGuest) error {
-	r.Kept = nil
 	for _, vm := range vms {
-		if d := vm.Status.Disks; d != nil && d.Parted != "" && !r.Force && (vm.Machine == nil || slices.Contains(vm.Machine.Nodes, r.Host)) {
-			return fmt.Errorf("%s may need that host: %s", vm.Status.Pair, d.Parted)
+		items := slices.DeleteFunc(slices.Concat(vm.Kept, vm.OnOneHost), func(k api.KeptImage) bool { return k.Host != r.Host })
+		mayHaveDisks := vm.Machine == nil || slices.Contains(vm.Machine.Nodes, r.Host) || r.hasCopy(&vm.Status) || len(items) > 0
+		if d := vm.Status.Disks; d != nil && d.Parted+d.Damaged != "" && mayHaveDisks && !r.Force {
+			return fmt.Errorf("%s may need that host: %s", vm.Status.Pair, cmp.Or(d.Parted, d.Damaged))
 		}
-		for _, image := range vm.Kept {
-			if image.Host == r.Host {
-				r.Kept = append(r.Kept, image)
-				// Show it now, because a repeated command may no longer see the image.
-				r.show("host " + r.Host + " has the kept image " + image.Path)
+		for _, item := range items {
+			// The removal waits until the snapshots of the host's copies are on other hosts.
+			isMoved := item.Kind == api.KeptSnapshot && r.hasCopy(&vm.Status) && !r.Force
+			if !isMoved && !slices.ContainsFunc(r.Kept, func(k api.KeptImage) bool { return k.Path == item.Path }) {
+				r.Kept = append(r.Kept, item)
+				// Show it now, because a repeated command may no longer see the item.
+				r.show("host " + r.Host + " has " + item.Path + ": " + item.Reason)
 			}
 		}
 	}
 	return nil
+}
+
+// hasCopy reports whether the host runs a VM's primary or secondary, or is receiving the VM.
+func (r *Removal) hasCopy(p *api.PairStatus) bool {
+	return p.Speaker == r.Host || p.Standby == r.Host || p.State == pair.Syncing.String() && p.Peer.Node == r.Host
+}
+
+// selectAffected returns the running VMs that have to be protected on other hosts first. Besides
+// those with a copy on the host, these are the unprotected VMs that list it, because it may have
+// their only second image. up are the hosts that answer.
+func (r *Removal) selectAffected(vms []api.OverviewGuest, up []string) (affected []api.OverviewGuest, err error) {
+	for _, vm := range vms {
+		p := &vm.Status
+		if vm.Machine == nil || p.Speaker == "" {
+			continue
+		}
+		others := slices.DeleteFunc(slices.Clone(up), func(host string) bool {
+			return host == r.Host || !slices.Contains(vm.Machine.Nodes, host) && host != p.Speaker && host != p.Standby
+		})
+		mayNeedImage := !isProtected(p) && slices.Contains(vm.Machine.Nodes, r.Host)
+		switch {
+		case r.hasCopy(p) && len(others) < 2:
+			return nil, fmt.Errorf("%s would be unprotected, because no further host of it answers: first run colod host add, and see colod status", p.Pair)
+		case r.hasCopy(p), mayNeedImage && len(others) >= 2:
+			affected = append(affected, vm)
+		}
+	}
+	return affected, nil
 }
 
 // ask requests the removal from the daemon. With isCheck, the daemon only lists the obstacles.
@@ -216,19 +256,9 @@ func (r *Removal) replaceInVMs(ctx context.Context, spares []string) ([]api.Over
 // moveCopies drains the host, and waits until its VMs are protected without it. It begins only if
 // each of these VMs has two other hosts that answer.
 func (r *Removal) moveCopies(ctx context.Context, vms []api.OverviewGuest, up []string) error {
-	vms = slices.DeleteFunc(vms, func(vm api.OverviewGuest) bool {
-		return vm.Machine == nil || vm.Status.Speaker == "" || vm.Status.Speaker != r.Host && vm.Status.Standby != r.Host
-	})
+	vms, err := r.selectAffected(vms, up)
 	if len(vms) == 0 {
-		return nil
-	}
-	for _, vm := range vms {
-		others := slices.DeleteFunc(slices.Clone(up), func(host string) bool {
-			return host == r.Host || !slices.Contains(vm.Machine.Nodes, host) && host != vm.Status.Speaker && host != vm.Status.Standby
-		})
-		if len(others) < 2 {
-			return fmt.Errorf("%s would be unprotected, because no further host of it answers: first run colod host add, and see colod status", vm.Status.Pair)
-		}
+		return err
 	}
 	for _, vm := range vms {
 		if err := r.awaitCopies(ctx, &vm, isProtected); err != nil {

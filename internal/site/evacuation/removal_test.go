@@ -26,6 +26,40 @@ func TestRemovalSeesDataThatOnlyTheHostHas(t *testing.T) {
 	if r.noteOwnData([]api.OverviewGuest{vm}) == nil {
 		t.Error("a host with one side of parted disks is removed")
 	}
+	vm.Status.Disks = &api.DiskStatus{Damaged: "the disks differ"}
+	if r.noteOwnData([]api.OverviewGuest{vm}) == nil {
+		t.Error("a host with one side of disks that differ is removed")
+	}
+	vm.Status.Disks, vm.OnOneHost = nil, []api.KeptImage{{Kind: api.KeptBackups, Host: "a", Path: "/backups"}}
+	if err := r.noteOwnData([]api.OverviewGuest{vm}); err != nil || len(r.Kept) != 2 || r.Kept[1].Path != "/backups" {
+		t.Errorf("the inventory: %+v, %v", r.Kept, err)
+	}
+}
+
+func TestRemovalWaitsForUnprotectedVMs(t *testing.T) {
+	r := Removal{Job: NewJob("", "b", func(string) {})}
+	two, three := []string{"a", "b"}, []string{"a", "b", "c"}
+	for name, c := range map[string]struct {
+		state         pair.State
+		other         string
+		hosts         []string
+		waits, refuse bool
+	}{
+		"copied to the host":          {pair.Syncing, "b", three, true, false},
+		"copied to another host":      {pair.Syncing, "c", three, true, false},
+		"waits for its copy":          {pair.Solo, "", three, true, false},
+		"protected by another host":   {pair.Protected, "c", three, false, false},
+		"copied to its only other":    {pair.Syncing, "b", two, false, true},
+		"no other host could take it": {pair.Solo, "", two, false, false},
+	} {
+		vm := api.OverviewGuest{Machine: &api.GuestMachine{Nodes: c.hosts}, Status: api.PairStatus{Node: "a", Speaker: "a", State: c.state.String(), Peer: api.Peer{Node: c.other}}}
+		if c.state == pair.Protected {
+			vm.Status.Standby = c.other
+		}
+		if vms, err := r.selectAffected([]api.OverviewGuest{vm}, c.hosts); (len(vms) > 0) != c.waits || (err != nil) != c.refuse {
+			t.Errorf("%s: waits for %d VMs, %v", name, len(vms), err)
+		}
+	}
 }
 
 // awaitCopiesAt lets a removal of host b wait for the copies of a VM with one replicated disk.

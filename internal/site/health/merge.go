@@ -96,7 +96,7 @@ func mergeVMReports(all []api.OverviewGuest, self string, hosts map[string]api.O
 	if g.Primary != "" && g.Primary != g.Status.Node {
 		g.Cost, g.Note = nil, cmp.Or(hosts[g.Primary].Problem, fmt.Sprintf("host %s does not report this VM", g.Primary))
 	}
-	g.Kept = nil
+	g.Kept, g.OnOneHost = nil, nil
 	for _, o := range all {
 		st := &o.Status
 		g.Here = g.Here || st.Node == self
@@ -109,7 +109,7 @@ func mergeVMReports(all []api.OverviewGuest, self string, hosts map[string]api.O
 			g.Status.LastBackup = b
 		}
 		if st.Disks != nil {
-			g.Kept = append(g.Kept, st.Disks.Kept...)
+			g.Kept, g.OnOneHost = append(g.Kept, st.Disks.Kept...), append(g.OnOneHost, st.Disks.OnlyHere...)
 		}
 		if len(st.Crashes) > 0 && (g.Crash == nil || st.Crashes[0].Time.After(g.Crash.Time)) {
 			g.Crash, g.CrashNode = &st.Crashes[0], st.Node

@@ -339,6 +339,21 @@ func (m *vm) listAlerts(code string) (all []verdict.Issue) {
 	return all
 }
 
+// listKept returns the paths of the images that wait for a person on one host. An image that differs
+// is among them only if the VM's verdict no longer names the difference.
+func (m *vm) listKept(d *api.DiskStatus) (paths []string) {
+	if d == nil {
+		return nil
+	}
+	isNamed := len(m.judgeDisks()) > 0
+	for _, k := range slices.Concat(d.Kept, d.OnlyHere) {
+		if k.Kind == "" || k.Kind == api.KeptDiffering && !isNamed {
+			paths = append(paths, k.Path)
+		}
+	}
+	return paths
+}
+
 // crashShown is how long a crash needs attention, as in the alert ColodGuestCrashed.
 const crashShown = time.Hour
 
@@ -355,11 +370,7 @@ func (m *vm) listNotes(now time.Time) (all []verdict.Issue) {
 		if st.Disks != nil && st.Disks.OneCopy != "" {
 			add("one_copy", verdict.Warning, "It is lost if one disk fails", st.Disks.OneCopy, "Start it, and wait until it is protected.")
 		}
-		if st.Disks != nil && len(st.Disks.Kept) > 0 {
-			var paths []string
-			for _, k := range st.Disks.Kept {
-				paths = append(paths, k.Path)
-			}
+		if paths := m.listKept(st.Disks); len(paths) > 0 {
 			add("kept_images", verdict.Notice, "Host "+st.Node+" keeps former images, because colod cannot prove that the VM has all their data", strings.Join(paths, ", "),
 				"colod disk list {vm} says why, and how to use or delete them.")
 		}

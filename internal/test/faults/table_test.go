@@ -96,6 +96,10 @@ var pages = []page{
 			{"takeover-not-durable", "TestTakeoverRecordsAndSyncs", "a takeover makes the disks durable before output is released",
 				"err = k.layout.Promote(ctx, q);", "err = nil;"},
 		}},
+		{"coordinator/storage/verify.go", []fault{
+			{"difference-forgotten", "TestDifferenceStaysUntilAPersonChooses", "a difference stays known when a third host gets the copy",
+				`if third == "" || third == other {`, "if true {"},
+		}},
 		{"coordinator/storage/requests.go", []fault{
 			{"repair-deletes-images", "TestRepairKeepsWhatItReplaces", "a repair keeps the images that it replaces",
 				"|| known.Node == node ||", "||"},

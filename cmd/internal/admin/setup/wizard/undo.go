@@ -10,6 +10,7 @@ import (
 
 	"colod/cmd/internal/admin/setup"
 	"colod/coordinator/siteconfig"
+	"colod/coordinator/storage"
 	"colod/internal/site/daemon"
 )
 
@@ -63,12 +64,13 @@ func (w *Wizard) undoHost(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	inventory := storage.ListHostInventory(cfg)
 	left, err := setup.CleanStateDir(cfg.StateDir)
 	if err != nil {
 		return err
 	}
 	if w.PrintJSON != nil {
-		w.PrintJSON(map[string]any{"undone": cfg.Node, "kept": kept, "left": left})
+		w.PrintJSON(map[string]any{"undone": cfg.Node, "kept": kept, "left": left, "only_here": inventory})
 		return nil
 	}
 	w.printf("%s is no host of colod any more. The package is still installed.", cfg.Node)
@@ -77,6 +79,9 @@ func (w *Wizard) undoHost(ctx context.Context) error {
 	}
 	if len(left) > 0 {
 		w.printf("These files were not written by setup, and stay: %s", strings.Join(left, ", "))
+	}
+	for _, item := range inventory {
+		w.printf("Save %s before you erase this host, if you need it: %s.", item.Path, item.Reason)
 	}
 	if dir, err := w.findCADir(); err == nil {
 		if there, _ := fileExists(dir); there {
