@@ -77,6 +77,8 @@ type DiskCopy struct {
 	// Nothing is copied yet, because both hosts are still finding out what differs.
 	Comparing bool `json:"comparing,omitempty"`
 	Pace
+	// colod has begun this comparison itself. A request for a comparison takes its place.
+	Background bool `json:"background,omitempty"`
 }
 
 // Pace is the speed of a long copy. The rate and the remaining time are absent while they are not

@@ -258,8 +258,17 @@ type Start struct {
 
 // Verify configures the regular comparison of the disks of both hosts.
 type Verify struct {
-	Every Duration `yaml:"every" default:"0s" encode:"set" doc:"Time between two comparisons of the disks of both hosts, such as 7d for once a week. They run while the VM is protected. 0s means that there is no regular comparison."`
+	Every Duration `yaml:"every" default:"0s" encode:"set" doc:"Time between two comparisons of the disks of both hosts, from 1h to 366d. 0s stands for a week. They run while the VM is protected."`
 	Rate  Size     `yaml:"rate" unit:"/s" default:"32M" encode:"set" doc:"How much of its disks each host reads per second for a comparison. One in the background reads an eighth of that while the VM waits for processors."`
+}
+
+// Interval returns the time between two comparisons. The default stays 0 in the VM's entry, because
+// stored entries and the values that hosts compare must not change with the release.
+func (v Verify) Interval() time.Duration {
+	if v.Every == 0 {
+		return 7 * 24 * time.Hour
+	}
+	return v.Every.D()
 }
 
 // State configures the stream that carries the VM's memory and devices between the hosts.

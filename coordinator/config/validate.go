@@ -508,7 +508,7 @@ func (ck checker) timing(p *Pair, key string) {
 		ck.bad(key+".checkpoint.sync_timeout", fmt.Sprintf("%s is out of range", c.SyncTimeout), "use 1s to 24h")
 	}
 	if v := p.Verify; v.Every != 0 && (v.Every.D() < time.Hour || v.Every.D() > 8784*time.Hour) {
-		ck.bad(key+".verify.every", fmt.Sprintf("%s is out of range", v.Every), "use 1h to 8784h (a year), or 0s for none")
+		ck.bad(key+".verify.every", fmt.Sprintf("%s is out of range", v.Every), "use 1h to 8784h (a year), or 0s for a week")
 	}
 	if p.Verify.Rate < 1<<20 {
 		ck.bad(key+".verify.rate", fmt.Sprintf("%s is out of range", p.Verify.Rate), "use at least 1M")

@@ -67,7 +67,7 @@ func (s *Server) explainBusy(d *driver.Driver, obstacles []string) string {
 		return hostapi.Copying
 	case waitsFor(hostapi.Backup) && st.Backup != nil:
 		return "a backup is under way"
-	case waitsFor(hostapi.Verify) && st.Disks != nil && st.Disks.Verifying != nil:
+	case waitsFor(hostapi.Verify) && st.Disks != nil && st.Disks.Verifying != nil && !st.Disks.Verifying.Background:
 		return "its disks are being compared"
 	}
 	return ""

@@ -63,6 +63,8 @@ func (k *Disks) Serve(ctx context.Context, conn net.Conn, s *Session) error {
 	case forSaved:
 		return k.answerSaved(ctx, conn, s)
 	case forSums:
+		answering.Add(1)
+		defer answering.Add(-1)
 		defer conn.Close()
 		defer context.AfterFunc(s.Ctx, func() { conn.Close() })()
 		defer context.AfterFunc(ctx, func() { conn.Close() })()

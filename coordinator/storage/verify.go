@@ -47,6 +47,8 @@ type findings struct {
 	// Owed says that the last copy has compared only what may have changed, so a full comparison
 	// has to follow.
 	Owed bool `json:"owed,omitempty"`
+	// Copied is when a copy from this host has last made all of the other host's images equal.
+	Copied time.Time `json:"copied,omitzero"`
 	// Origin is set from the VM's start here until the next copy, if only a trail says that its
 	// images are good. A trail is a host's note of when its images were last equal to another
 	// host's (trail.go). checkOrigin compares this trail with the other host's before a copy, and
@@ -170,7 +172,7 @@ func (k *Disks) Heard(m *pair.Machine, s pair.Status) {
 func (k *Disks) copiedWhole(host string) {
 	k.learn(func(f *findings) {
 		f.settle(k.Node, host)
-		f.Owed = false
+		f.Owed, f.Copied = false, time.Now()
 	})
 }
 
@@ -338,6 +340,10 @@ const (
 // verifySlot lets only one regular comparison run on this host at a time, whichever VM it is for.
 var verifySlot = make(chan struct{}, 1)
 
+// answering counts the comparisons for which this host reads a secondary's images. No regular
+// comparison begins here meanwhile.
+var answering atomic.Int32
+
 // keepVerified compares the disks regularly, and after a copy of changes, on a goroutine of its
 // own.
 func (r *Requests) keepVerified() {
@@ -354,12 +360,12 @@ func (r *Requests) keepVerified() {
 		}
 		r.reportDisplaced()
 		state, role, _ := r.Where()
-		known, every := r.known(), settings.ReadLive(r.Ctx, r.Pair).Verify.Every.D()
-		wanted := known.Owed || every != 0 && isVerifyDue(known.Last, every, time.Now())
+		known := r.known()
+		wanted := known.isVerifyDue(settings.ReadLive(r.Ctx, r.Pair).Verify, time.Now())
 		session := r.Session()
 		hasJustFailed := session == failedIn && time.Since(failedAt) < verifyLate
 		cannotVerify := role != pair.Speaker || state != pair.Protected && state != pair.Checkpointing
-		if cannotVerify || !wanted || hasJustFailed {
+		if cannotVerify || !wanted || hasJustFailed || answering.Load() > 0 {
 			continue
 		}
 		select {
@@ -378,10 +384,11 @@ func (r *Requests) keepVerified() {
 	}
 }
 
-// isVerifyDue reports whether the disks are to be compared again. The clock may have been set back
-// since the last comparison.
-func isVerifyDue(last *api.DisksVerified, every time.Duration, now time.Time) bool {
-	return last == nil || now.Sub(last.Time).Abs() >= every
+// isVerifyDue reports whether the disks are to be compared again. A whole copy counts as a
+// comparison. The clock may have been set back since.
+func (f *findings) isVerifyDue(v config.Verify, now time.Time) bool {
+	isRecent := func(t time.Time) bool { return now.Sub(t).Abs() < v.Interval() }
+	return f.Owed || !isRecent(f.Copied) && (f.Last == nil || !isRecent(f.Last.Time))
 }
 
 // damagedHere notes a difference that was found after a switchover from another host. That host
@@ -422,7 +429,7 @@ func (v *verification) note(p disk.Progress) {
 	}
 	v.last = now
 	v.rate.Note(now, p.Done)
-	c := api.DiskCopy{Disk: p.Disk, Done: p.Done, Total: p.Total, Comparing: true, Pace: v.rate.Pace(p.Total)}
+	c := api.DiskCopy{Disk: p.Disk, Done: p.Done, Total: p.Total, Comparing: true, Background: v.background, Pace: v.rate.Pace(p.Total)}
 	v.now.Store(&c)
 	v.tell(c)
 }

@@ -3,10 +3,13 @@ package storage
 import (
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"colod/coordinator/api"
+	"colod/coordinator/config"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/qmp/disk"
@@ -90,17 +93,46 @@ func TestVerifyRefuses(t *testing.T) {
 }
 
 func TestDue(t *testing.T) {
+	const day = 24 * time.Hour
 	now := time.Now()
-	for _, c := range []struct {
-		last time.Duration // ago; 0: never
-		want bool
-	}{{0, true}, {time.Hour, false}, {25 * time.Hour, true}, {-25 * time.Hour, true}} {
-		var last *api.DisksVerified
-		if c.last != 0 {
-			last = &api.DisksVerified{Time: now.Add(-c.last)}
-		}
-		if got := isVerifyDue(last, 24*time.Hour, now); got != c.want {
-			t.Errorf("%s ago: %v", c.last, got)
+	compared := func(ago time.Duration) *api.DisksVerified { return &api.DisksVerified{Time: now.Add(-ago)} }
+	for name, c := range map[string]struct {
+		known findings
+		every time.Duration
+		want  bool
+	}{
+		"never compared":     {findings{}, 0, true},
+		"within the week":    {findings{Last: compared(6 * day)}, 0, false},
+		"a week ago":         {findings{Last: compared(7 * day)}, 0, true},
+		"copied since":       {findings{Last: compared(9 * day), Copied: now.Add(-day)}, 0, false},
+		"copied a week ago":  {findings{Copied: now.Add(-7 * day)}, 0, true},
+		"only changes since": {findings{Last: compared(day), Owed: true}, 0, true},
+		"daily":              {findings{Last: compared(25 * time.Hour)}, day, true},
+		"monthly":            {findings{Last: compared(9 * day)}, 30 * day, false},
+		"clock set back":     {findings{Last: compared(-8 * day)}, 0, true},
+	} {
+		if got := c.known.isVerifyDue(config.Verify{Every: config.Duration(c.every)}, now); got != c.want {
+			t.Errorf("%s: %v", name, got)
 		}
 	}
+}
+
+// A VM without any setting, and without a comparison so far, gets one. It waits while this host
+// compares another VM's disks as the secondary's host.
+func TestComparisonNeedsNoSetting(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &Requests{Disks: savedNode(t, "a")}
+		r.Where = func() (pair.State, pair.Role, string) { return pair.Protected, pair.Speaker, "" }
+		var begun atomic.Bool
+		r.VM = func() *platform.Running { begun.Store(true); return nil }
+		answering.Add(1)
+		go r.keepVerified()
+		if time.Sleep(3 * dueEvery / 2); begun.Load() {
+			t.Error("two comparisons run on one host")
+		}
+		answering.Add(-1)
+		if time.Sleep(dueEvery); !begun.Load() {
+			t.Error("no comparison begins")
+		}
+	})
 }

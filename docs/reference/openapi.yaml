@@ -3111,6 +3111,7 @@ components:
         rate: {type: integer, description: "bytes per second, over the last half minute"}
         left_s: {type: integer, description: "Seconds that the rest of the copy takes at the present rate."}
         stalled_s: {type: integer, description: "Seconds without progress, if there are ten or more; rate is then absent."}
+        background: {type: boolean, description: "colod has begun this comparison itself. A request for a comparison takes its place."}
     DiskFault:
       type: object
       description: "DiskFault is the newest disk error that QEMU has reported on this host."

@@ -26,7 +26,7 @@ keeps running. Writes during the comparison do not count as differences. Ctrl-C 
 If the disks differ, the exit status is 1. colod then keeps both, and refuses to move the VM.
 colod disk repair chooses the primary's disks, and colod migrate --force the secondary's.
 
-To compare them every week, run colod set VM verify.every=7d.`,
+colod also compares them once a week. The setting verify.every changes that interval.`,
 		Example: "  colod disk verify web1\n  colod disk verify web1 --rate 200M\n  colod disk verify web1 --json",
 		Args:    rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
