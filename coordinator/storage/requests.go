@@ -45,6 +45,8 @@ type Requests struct {
 
 	// blocked is the host whose last refusal was for an image that it cannot keep.
 	blocked atomic.Pointer[string]
+	// hasRepairFailed is set once a Repair has shown such a refusal to the operator.
+	hasRepairFailed atomic.Bool
 	// overwrite is the host whose images an operator allows to be overwritten; nil: none.
 	overwrite atomic.Pointer[string]
 }
@@ -135,7 +137,10 @@ func (r *Requests) Repair(ctx context.Context) error {
 	// If a host has refused a secondary because it cannot keep an image, the repair is the
 	// operator's permission to overwrite that image. A protected VM needs no such permission.
 	blocked := r.blocked.Load()
-	if state == pair.Protected || state == pair.Checkpointing {
+	// Images that differ may be the only good ones, so the refusal of an automatic protection is
+	// not enough for them.
+	needsWarning := blocked != nil && r.known().Node == *blocked && !r.hasRepairFailed.Load()
+	if state == pair.Protected || state == pair.Checkpointing || needsWarning {
 		blocked = nil
 	}
 	r.overwrite.Store(blocked)
@@ -169,6 +174,7 @@ func (r *Requests) Repair(ctx context.Context) error {
 	}
 	err := r.askWithRetries(ctx, pair.OpProtect, func() bool { return r.blocked.Load() == nil })
 	if err != nil && r.blocked.Load() != nil {
+		r.hasRepairFailed.Store(true)
 		return fmt.Errorf("nothing was overwritten, and the VM runs unprotected: %w", err)
 	}
 	if err == nil { // another host than before may have got the secondary
@@ -193,6 +199,7 @@ func (r *Requests) chooseOverThirdHost() bool {
 func (r *Requests) NoteAnswer(node, refusal string) {
 	if refusal == "" {
 		r.blocked.Store(nil)
+		r.hasRepairFailed.Store(false)
 		return
 	}
 	r.NoteRefusal(node, pair.Refused{Reason: refusal})

@@ -24,16 +24,22 @@ func TestRepairKeepsWhatItReplaces(t *testing.T) {
 		refusals []pair.Refused
 		want     []bool // for each request, whether it allows to overwrite the images
 		repairs  int    // how many the operator needs
+		refused  bool   // host b has refused an automatic protection before the first repair
 	}{
-		"room":                {findings{Node: "b"}, nil, []bool{false}, 1},
-		"busy":                {findings{Node: "b"}, []pair.Refused{busy}, []bool{false, false}, 1},
-		"no room":             {findings{Node: "b"}, []pair.Refused{busy, full}, []bool{false, false, true}, 2},
-		"unreadable findings": {findings{Unknown: "cut off"}, nil, []bool{false}, 1},
+		"room":                {findings{Node: "b"}, nil, []bool{false}, 1, false},
+		"busy":                {findings{Node: "b"}, []pair.Refused{busy}, []bool{false, false}, 1, false},
+		"no room":             {findings{Node: "b"}, []pair.Refused{busy, full}, []bool{false, false, true}, 2, false},
+		"no room, as known":   {findings{Node: "b"}, []pair.Refused{full}, []bool{false, true}, 2, true},
+		"unreadable findings": {findings{Unknown: "cut off"}, nil, []bool{false}, 1, false},
 	} {
 		l := &disk.Layout{Dir: t.TempDir(), Disks: []disk.Disk{{Path: "/i/a", Format: disk.Raw, Kind: disk.Replicated, Size: 1 << 30}}}
 		r := &Requests{Disks: newTestPair().disks(t, l)}
 		r.learn(func(f *findings) { *f = c.known })
 		state := pair.Protected
+		if c.refused {
+			state = pair.Solo
+			r.NoteRefusal("b", full)
+		}
 		r.Where = func() (pair.State, pair.Role, string) { return state, pair.Speaker, "" }
 		var got []bool
 		r.Ask = func(_ context.Context, a pair.Ask) error {

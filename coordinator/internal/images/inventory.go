@@ -127,6 +127,9 @@ func OpenInventory(l *disk.Layout, host string) *Book {
 // FindBackups is [Book.NoteBackups] for the VM's directory below root, if that exists.
 func (b *Book) FindBackups(root, vm string) {
 	dir := filepath.Join(root, vm)
+	if mounts, _ := os.ReadFile("/proc/self/mountinfo"); isOnShare(string(mounts), dir) {
+		return // a share may hang
+	}
 	if _, err := os.Lstat(dir); root != "" && !errors.Is(err, fs.ErrNotExist) {
 		b.NoteBackups(dir)
 	}
