@@ -254,6 +254,7 @@ func (n *Node) open() error {
 	n.server.Serve()
 	n.roster.Start()
 	go n.timeline.keepAlive() // close does not wait for it, because it may hang with the disk
+	go n.watchBackupMount()   // it may hang with the disk too
 	for _, job := range []func(){n.tellFacts, n.timeline.catchUp, n.keepRegistry, n.watchCertificates, func() { n.trial.Keep(n.ctx) }} {
 		n.work.Go(job)
 	}

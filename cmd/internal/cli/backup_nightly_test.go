@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httputil"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
+	"colod/internal/site/backupdir"
 	"colod/internal/site/vmfiles"
 	"colod/internal/test/must"
 )
@@ -82,7 +84,7 @@ func TestNightly(t *testing.T) {
 		{"no mount", "{to: DIRS/gone}", here, here, "does not exist", "does not exist"},
 		{"a mistake in the file", "{to: nas}", afterB("3", yesterday), here, "not an absolute path", "cannot be read"},
 	} {
-		must.OK(t, os.WriteFile(file, []byte("backup: "+strings.Replace(c.section, "DIRS", dirs, 1)+"\n"+rightConfig), 0o600))
+		must.OK(t, os.WriteFile(file, []byte("state_dir: "+dirs+"\nbackup: "+strings.Replace(c.section, "DIRS", dirs, 1)+"\n"+rightConfig), 0o600))
 		socket, reported := offerNight(t, guest, c.first, c.later)
 		said.Reset()
 		code := execute(t.Context(), "", []string{"backup", "--nightly", "--config", file, "--socket", socket}, &said, &said)
@@ -99,12 +101,34 @@ func TestNightly(t *testing.T) {
 	}
 }
 
+// TestBackupsNeedTheirMount: no way to a backup writes below a mount point whose share is gone.
+func TestBackupsNeedTheirMount(t *testing.T) {
+	state, nas, here := t.TempDir(), t.TempDir(), api.PairStatus{Speaker: "a"}
+	must.OK(t, os.WriteFile(state+"/raw", make([]byte, 1<<20), 0o600))
+	must.OK(t, os.WriteFile(state+"/colod.yaml", []byte("state_dir: "+state+"\nbackup: {to: "+nas+"}\n"+rightConfig), 0o600))
+	must.OK(t, os.WriteFile(filepath.Join(state, backupdir.NotePrefix+url.PathEscape(nas)), nil, 0o600))
+	must.OK(t, os.WriteFile(state+"/backup-wanted.web1", nil, 0o600))
+	for args, isAlerted := range map[string]bool{
+		"--nightly": true, "--all NAS --keep 2": true, "web1 NAS --keep 2": true,
+		"--nightly --wanted " + state: false, "web1": false, "web1 NAS/web1.qcow2": false,
+	} {
+		socket, reported := offerNight(t, offerGuest(t, state+"/raw", time.Now()), here, here)
+		code, out, said := runLine(t, socket, "backup "+strings.Replace(args, "NAS", nas, 1)+" --config "+state+"/colod.yaml")
+		if code != exitFailed || !strings.Contains(said, nas+" is not mounted") || (len(reported) > 0) != isAlerted {
+			t.Errorf("%s: exit status %d, %d reported, %s%s", args, code, len(reported), out, said)
+		}
+		if written, _ := os.ReadDir(nas); len(written) > 0 {
+			t.Fatalf("%s has written %v", args, written)
+		}
+	}
+}
+
 // TestRequestedBackupsLeaveTheNights: the page's backups replace only each other, and silence no
 // alert.
 func TestRequestedBackupsLeaveTheNights(t *testing.T) {
 	dir, to, here := t.TempDir(), t.TempDir(), api.PairStatus{Speaker: "a"}
 	must.OK(t, os.WriteFile(dir+"/raw", make([]byte, 1<<20), 0o600))
-	must.OK(t, os.WriteFile(dir+"/colod.yaml", []byte("backup: {keep: 1, to: "+to+"}\n"+rightConfig), 0o600))
+	must.OK(t, os.WriteFile(dir+"/colod.yaml", []byte("state_dir: "+dir+"\nbackup: {keep: 1, to: "+to+"}\n"+rightConfig), 0o600))
 	for i, flags := range []string{"", " --wanted " + dir, " --wanted " + dir} {
 		must.OK(t, os.WriteFile(dir+"/backup-wanted.web1", nil, 0o600))
 		socket, reported := offerNight(t, offerGuest(t, dir+"/raw", time.Now().Add(time.Duration(i)*time.Minute)), here, here)

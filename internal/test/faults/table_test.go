@@ -922,6 +922,10 @@ var pages = []page{
 			{"exchange-old-disk-unsynced", "TestExchangeSyncsInOrder", "the old disks are synced before they become a snapshot",
 				"atomicfile.SyncFiles(m.Image)", "error(nil)"},
 		}},
+		{"internal/site/backupdir/backupdir.go", []fault{
+			{"backup-without-share", "TestMissingShareIsRefused", "a backup fails if its share is not mounted",
+				`h.explainExpected(point, fstab); cure != ""`, `h.explainExpected(point, fstab); false`},
+		}},
 		{"cmd/internal/admin/backup/nightly.go", []fault{
 			{"request-in-nightly-series", "TestRequestsHaveTheirOwnSeries", "requested backups have their own series",
 				"filepath.Join(cfg.Backup.To, requestedDir)", "cfg.Backup.To"},

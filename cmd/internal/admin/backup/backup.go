@@ -19,6 +19,7 @@ import (
 
 	"colod/cmd/internal/admin/vmimport"
 	"colod/coordinator/api"
+	"colod/internal/site/backupdir"
 	"colod/internal/sys/netconn"
 	"colod/internal/util/atomicfile"
 )
@@ -36,7 +37,8 @@ type Options struct {
 	// Keep, if not 0, adds the backup to a series in the directory To, of which so many are kept.
 	Keep int
 	// StateDir is this host's state_dir, which lists the files that VMs need. Keep and Replace
-	// leave them alone. "" is the usual directory.
+	// leave them alone. "" is the usual directory. Only a directory that is named is asked which
+	// mounts have held backups.
 	StateDir string
 	// ConfigErr says why StateDir is not known. No file is then deleted or replaced.
 	ConfigErr error
@@ -87,11 +89,15 @@ type File struct {
 // Take makes a backup. Files get their names when all of them are complete and checked; what was
 // begun is removed if it cannot be finished.
 func Take(ctx context.Context, c *api.Client, o Options) (*Result, error) {
+	if err := backupdir.CheckMounted(o.To, o.StateDir); err != nil {
+		return nil, err
+	}
 	if o.Keep > 0 {
 		dir, err := openSeries(o.To, o.Pair)
 		if err != nil {
 			return nil, err
 		}
+		noteMount(o.To, o.StateDir)
 		o.To = dir + "/"
 	}
 	if err := o.look(); err != nil {

@@ -12,6 +12,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/siteconfig"
+	"colod/internal/site/backupdir"
 	"colod/internal/site/exitcode"
 	"colod/internal/site/hostapi"
 	"colod/internal/site/policy"
@@ -31,6 +32,7 @@ func (r *Runner) TakeNightly(ctx context.Context, file string) ([]Outcome, error
 	if cfg.Backup.To == "" {
 		return []Outcome{}, nil
 	}
+	noteMount(cfg.Backup.To, cfg.StateDir) // also on a host that runs no VM yet
 	st, err := r.Daemon.FetchStatus(ctx)
 	if err != nil {
 		return nil, err
@@ -106,8 +108,8 @@ func (r *Runner) TakeNow(ctx context.Context, file, name string) ([]Outcome, err
 
 func (r *Runner) takeRequested(ctx context.Context, cfg *config.Config, vms []api.PairStatus) []Outcome {
 	o := Options{To: filepath.Join(cfg.Backup.To, requestedDir), Keep: cfg.Backup.Keep, Compress: cfg.Backup.Compress, StateDir: cfg.StateDir}
-	if len(vms) > 0 {
-		_ = os.Mkdir(o.To, 0o700) // each backup reports a missing directory
+	if len(vms) > 0 && backupdir.CheckMounted(o.To, o.StateDir) == nil {
+		_ = os.Mkdir(o.To, 0o700) // each backup reports a missing directory or mount
 	}
 	return r.takeEach(ctx, vms, o, func(api.PairStatus) string { return "" })
 }

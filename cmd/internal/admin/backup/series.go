@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"colod/internal/site/backupdir"
+	"colod/internal/util/realpath"
 	"colod/internal/vmid"
 )
 
@@ -129,6 +131,12 @@ func openSeries(root, pair string) (string, error) {
 		return "", err
 	}
 	return series, nil
+}
+
+// noteMount makes later backups to dir fail if its present mount is missing. A user who may not
+// write in state_dir still gets the backup.
+func noteMount(dir, stateDir string) {
+	_ = backupdir.NoteMount(realpath.Resolve(makeAbsolute(dir)), stateDir)
 }
 
 // writerPrefix and a mark of the VM name an empty file in the directory of an incomplete backup,

@@ -4,7 +4,10 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
+
+	"colod/internal/site/backupdir"
 )
 
 // CleanStateDir removes the files that a node without pairs keeps in its state directory. It
@@ -31,7 +34,11 @@ func CleanStateDir(dir string) (left []string, err error) {
 		return nil, nil
 	}
 	for _, e := range entries {
-		if path := filepath.Join(dir, e.Name()); syscall.Rmdir(path) != nil { // only if it is an empty directory
+		path := filepath.Join(dir, e.Name())
+		if strings.HasPrefix(e.Name(), backupdir.NotePrefix) && os.Remove(path) == nil {
+			continue
+		}
+		if syscall.Rmdir(path) != nil { // only if it is an empty directory
 			left = append(left, path)
 		}
 	}

@@ -1,0 +1,27 @@
+package coordinator
+
+import (
+	"time"
+
+	"colod/internal/site/backupdir"
+	"colod/internal/util/bounded"
+)
+
+// backupMountInterval is the pause between two looks at the mount of backup.to.
+const backupMountInterval = 5 * time.Second
+
+// watchBackupMount notes on which mount backup.to is. So this host's first backup already fails if
+// the share is gone, however the key was set and whoever has mounted the share.
+func (n *Node) watchBackupMount() {
+	for hasWarned := false; n.ctx.Err() == nil; _ = bounded.Sleep(n.ctx, backupMountInterval) {
+		dir := n.roster.Applied().Backup.To
+		if dir == "" {
+			continue
+		}
+		err := backupdir.NoteMount(dir, n.cfg.StateDir)
+		if err != nil && !hasWarned {
+			n.log.Warn().Err(err).Msg("cannot note the mount of backup.to, so a backup may not notice that it is missing")
+		}
+		hasWarned = err != nil
+	}
+}
