@@ -57,6 +57,7 @@ changes for the VM.`,
 	f.StringVar(&o.Format, "format", "", "format of the image, such as raw (default: detected)")
 	diskFlag(cmd, &o)
 	cpuFlag(cmd, &o)
+	exposureFlag(cmd, &o)
 	f.StringArrayVar(&o.CDROMs, "cdrom", nil, "CD image for the VM, such as a seed for cloud-init; can be repeated")
 	f.BoolVar(&o.UEFI, "uefi", false, "the VM boots by UEFI, or with --uefi=false by BIOS (default: as its file or its disk says)")
 	f.StringVar(&o.NVRAM, "nvram", "", "file of the UEFI variables that belongs to an image")
@@ -122,6 +123,10 @@ func (c *cli) importVM(ctx context.Context, source string, o vmimport.Options) e
 
 func cpuFlag(cmd *cobra.Command, o *vmimport.Options) {
 	cmd.Flags().StringVar(&o.CPU, "cpu", "", "QEMU's CPU model (default: the one that the VM names, or the best that both hosts have)")
+}
+
+func exposureFlag(cmd *cobra.Command, o *vmimport.Options) {
+	cmd.Flags().BoolVar(&o.AllowExposure, "allow-exposure", false, "accept that the VM loses its hypervisor's firewall, or that a disconnected card is connected")
 }
 
 func diskFlag(cmd *cobra.Command, o *vmimport.Options) {

@@ -326,3 +326,12 @@ func TestImportInterrupted(t *testing.T) {
 	}
 	d.expect(out.String(), "interrupted")
 }
+
+// TestImportKeepsShield: only its own flag lets an import drop the VM's packet filter.
+func TestImportKeepsShield(t *testing.T) {
+	need.QEMU(t)
+	d := newImportDir(t)
+	d.sh(`sed -i "s|</interface>|<filterref filter='only-port-443'/>&|" domain.xml`)
+	d.refuses(`import domain.xml --yes`, "add --allow-exposure")
+	d.expect(d.sh(`import domain.xml --allow-exposure`), "the filter only-port-443 of the network card is not carried over", "bridge: br0")
+}

@@ -75,6 +75,7 @@ colod does this automatically, unless auto_protect is off.`,
 	f.BoolVarP(&o.yes, "yes", "y", false, "for a new VM: do not ask")
 	f.StringVar(&o.With, "with", "", "host that gets the copy of a VM, if there are several")
 	cpuFlag(cmd, &o.Options.Options)
+	exposureFlag(cmd, &o.Options.Options)
 	f.StringVar(&o.Name, "name", "", "name of the VM in colod (default: its present name)")
 	f.StringVar(&o.Bridge, "bridge", "", "bridge for a VM that names none; one for each of several network cards: br0,br1")
 	diskFlag(cmd, &o.Options.Options)

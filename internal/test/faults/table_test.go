@@ -922,6 +922,14 @@ var pages = []page{
 			{"exchange-old-disk-unsynced", "TestExchangeSyncsInOrder", "the old disks are synced before they become a snapshot",
 				"atomicfile.SyncFiles(m.Image)", "error(nil)"},
 		}},
+		{"cmd/internal/admin/vmimport/exposure.go", []fault{
+			{"import-drops-filter", "TestExposedVMIsRefused", "an import refuses a VM that would be more exposed",
+				"len(m.exposures) == 0 || o.AllowExposure", "true"},
+		}},
+		{"cmd/internal/admin/vmimport/chain.go", []fault{
+			{"import-other-base", "TestDomainAndHeadersMustAgree", "an import refuses a disk whose header names another base than its domain",
+				"isSameFile(l.path, header.Path) && ", ""},
+		}},
 		{"internal/site/backupdir/backupdir.go", []fault{
 			{"backup-without-share", "TestMissingShareIsRefused", "a backup fails if its share is not mounted",
 				`h.explainExpected(point, fstab); cure != ""`, `h.explainExpected(point, fstab); false`},

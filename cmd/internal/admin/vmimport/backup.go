@@ -147,6 +147,9 @@ func fromBackup(ctx context.Context, path string) (*Machine, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
+	if isFirewallEnabled(b.firewall) {
+		m.noteFirewall("the backup shows that it is enabled")
+	}
 	m.prepare = func(ctx context.Context, dir string, progress Progress) error {
 		return m.unpackBackup(ctx, path, dir, Disk{Source: path, Size: st.Size(), Doing: "unpacking"}, progress)
 	}

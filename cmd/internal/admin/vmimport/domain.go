@@ -118,7 +118,7 @@ func (m *Machine) firmware(os *libvirtxml.DomainOS) {
 	}
 	switch {
 	case n == nil:
-	case n.NVRam != "":
+	case strings.TrimSpace(n.NVRam) != "":
 		m.NVRAM = []Disk{{Source: strings.TrimSpace(n.NVRam), Format: n.Format, Target: "nvram"}}
 	case n.Source != nil && n.Source.File != nil:
 		m.NVRAM = []Disk{{Source: n.Source.File.File, Format: n.Format, Target: "nvram"}}
@@ -186,7 +186,9 @@ func (m *Machine) disks(d *libvirtxml.Domain) error {
 			from.Target, from.bus = k.Target.Dev, k.Target.Bus
 		}
 		if k.Device != "" && k.Device != "disk" && k.Device != "lun" {
-			m.medium(k, from.Target)
+			if err := m.medium(k, from.Target); err != nil {
+				return err
+			}
 			continue
 		}
 		if k.Driver != nil {
@@ -198,6 +200,9 @@ func (m *Machine) disks(d *libvirtxml.Domain) error {
 		var err error
 		if from.Source, err = imageOf(k, from.Target); err != nil {
 			return err
+		}
+		if from.described, err = readChain(k.Source, k.BackingStore); err != nil {
+			return fmt.Errorf("disk %s: %w", from.Target, err)
 		}
 		if k.Shareable != nil {
 			return refuseShared(from.Target, "shareable")
@@ -320,9 +325,9 @@ func (m *Machine) bus(all []source, same bool) {
 var usual = lazyre.New(`^[vsh]d[a-z]$`)
 
 // medium takes the CD over that is in a drive; an empty drive is left out.
-func (m *Machine) medium(k *libvirtxml.DomainDisk, name string) {
+func (m *Machine) medium(k *libvirtxml.DomainDisk, name string) error {
 	if k.Source == nil || k.Source.File != nil && k.Source.File.File == "" {
-		return
+		return nil
 	}
 	format := "raw"
 	if k.Driver != nil && k.Driver.Type != "" {
@@ -334,8 +339,13 @@ func (m *Machine) medium(k *libvirtxml.DomainDisk, name string) {
 	case k.Device != "cdrom":
 		m.differs("%s %s (%s) is not carried over", k.Device, name, file.File)
 	default:
-		m.CDROMs = append(m.CDROMs, Disk{Source: file.File, Format: format, Target: name})
+		described, err := readChain(k.Source, k.BackingStore)
+		if err != nil {
+			return fmt.Errorf("CD %s: %w", name, err)
+		}
+		m.CDROMs = append(m.CDROMs, Disk{Source: file.File, Format: format, Target: name, described: described})
 	}
+	return nil
 }
 
 func (m *Machine) network(d *libvirtxml.Domain) error {
@@ -358,7 +368,7 @@ func (m *Machine) network(d *libvirtxml.Domain) error {
 func (m *Machine) card(i *libvirtxml.DomainInterface, what string) error {
 	k := Card{MAC: hardware.MakeMAC()}
 	if i.Link != nil && i.Link.State == "down" {
-		m.differs("the cable of %s is pulled in the domain, and is plugged in with colod", what)
+		m.exposes("the cable of %s is pulled in the domain, and is plugged in with colod", what)
 	}
 	if i.MAC != nil {
 		a, err := net.ParseMAC(i.MAC.Address)
@@ -388,7 +398,7 @@ func (m *Machine) card(i *libvirtxml.DomainInterface, what string) error {
 		k.VLAN = vlans(i.VLan)
 	}
 	if i.FilterRef != nil {
-		m.differs("interface filter %s is not carried over: the host's firewall has to do it", i.FilterRef.Filter)
+		m.exposes("the filter %s of %s is not carried over", i.FilterRef.Filter, what)
 	}
 	if i.Bandwidth != nil {
 		m.differs("the interface's bandwidth limits are not carried over")

@@ -65,6 +65,9 @@ func (m *Machine) fillDisk(ctx context.Context, d *Disk) error {
 		err = m.rejectNamedFiles(d, img)
 	}
 	if err == nil {
+		err = d.described.compare(img.chain)
+	}
+	if err == nil {
 		err = img.whole(ctx)
 	}
 	if err == nil {
@@ -167,7 +170,7 @@ func (m *Machine) fillCD(ctx context.Context, d *Disk) error {
 	if d.Format != "raw" {
 		img, err := inspect(ctx, d.Source, nil, d.Format, true) // VMs only read it
 		if err == nil {
-			err = img.Doubt
+			err = cmp.Or(img.Doubt, d.described.compare(img.chain))
 		}
 		if err != nil {
 			return err

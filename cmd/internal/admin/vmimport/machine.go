@@ -54,6 +54,9 @@ type Machine struct {
 	start      config.Start
 	topology   string // sockets and threads, as QEMU's option -smp has them; "" for its default
 
+	exposures  []string // those of Differs that take a shield from a network card
+	firewalled []string // the cards that have firewall=1 in Proxmox VE
+
 	domain    string   // its name in libvirt; "" for another source
 	isNew     bool     // colod create makes it
 	foreign   bool     // of another hypervisor than KVM
@@ -101,6 +104,8 @@ type Disk struct {
 	wanted   int64    // the size that it is to get; 0 for that of its source
 	files    []string // as those of Image
 	part     *part    // as that of Image
+	// described is what a libvirt domain says of the source's files; empty for other sources.
+	described describedChain
 }
 
 // Title names the disk's image for people.

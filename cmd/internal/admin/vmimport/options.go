@@ -41,6 +41,7 @@ type Options struct {
 	Nodes         []string          // NAME=ADDRESS
 	DefaultNodes  []config.PairNode // used without Nodes; nil for those of the first pair in Config, or else the connected ones
 	Check         bool              // nothing will be copied, so the VM may run
+	AllowExposure bool              // accept that the VM loses a packet filter, or that a pulled cable is plugged in
 }
 
 // MakeEntry applies the options to m, inspects its disks, and returns its entry for the list pairs.
@@ -58,6 +59,9 @@ func (o *Options) MakeEntry(ctx context.Context, m *Machine) (string, error) {
 	}
 	if err := o.guardDescription(m); err != nil {
 		return "", fmt.Errorf("import %s: %w", m.Name, err)
+	}
+	if err := o.rejectExposure(m); err != nil {
+		return "", exitcode.UsageError(fmt.Errorf("import %s: %w", m.Name, err))
 	}
 	if err := errors.Join(o.addDisks(m), o.addCDROMs(m)); err != nil {
 		return "", exitcode.UsageError(err)

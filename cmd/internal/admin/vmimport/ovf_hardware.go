@@ -203,7 +203,7 @@ func (o *ovf) readCard(i item, adapters []*element) {
 	}
 	o.plug(address, cmp.Or(i["connection"], "unknown"))
 	if connected := cmp.Or(i["linked"], i["automaticallocation"], "true"); !isTrue(connected) {
-		o.differs("the cable of network card %d is pulled in the appliance, and is plugged in with colod", len(o.Cards))
+		o.exposes("the cable of network card %d is pulled in the appliance, and is plugged in with colod", len(o.Cards))
 	}
 }
 

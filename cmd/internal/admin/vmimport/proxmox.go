@@ -203,7 +203,7 @@ func (p *proxmox) system() error {
 	p.Windows = strings.HasPrefix(strings.ToLower(system), "w")
 	p.Local = p.Windows
 	if local := p.left.take("localtime"); local != "" {
-		p.Local = slices.Contains([]string{"1", "on", "yes", "true"}, strings.ToLower(local))
+		p.Local = isProxmoxTrue(local)
 	}
 	switch bios := p.left.take("bios"); strings.ToLower(bios) {
 	case "", "seabios":
@@ -319,7 +319,7 @@ func (p *proxmox) disks() error {
 			p.CDROMs = append(p.CDROMs, d)
 			continue
 		}
-		if slices.Contains([]string{"1", "on", "yes", "true"}, o.take("snapshot")) {
+		if isProxmoxTrue(o.take("snapshot")) {
 			return refuseTransient(name, "snapshot=1")
 		}
 		p.numberDisk(&d, unescapeSerial(o.take("serial")), o.take("wwn"))
@@ -418,8 +418,11 @@ func (p *proxmox) cards() error {
 		} else {
 			p.differs("network card %s is at a different PCI address, so its interface may get a different name in the VM", name)
 		}
-		if o.take("link_down") == "1" {
-			p.differs("the cable of network card %s is pulled in Proxmox VE, and is plugged in with colod", name)
+		if isProxmoxTrue(o["firewall"]) {
+			p.firewalled = append(p.firewalled, name)
+		}
+		if isProxmoxTrue(o.take("link_down")) {
+			p.exposes("the cable of network card %s is pulled in Proxmox VE, and is plugged in with colod", name)
 		}
 		if len(o) > 0 {
 			p.differs("not carried over: %s: %s", name, o)

@@ -63,6 +63,8 @@ domain/devices
 domain/devices/disk type device
 domain/devices/disk/driver name=qemu type
 domain/devices/disk/source file dev index
+domain/devices/disk/source/dataStore/**
+domain/devices/disk/backingStore/**
 domain/devices/disk/target dev bus
 domain/devices/disk/boot order
 domain/devices/disk/serial
@@ -104,7 +106,7 @@ domain/devices/interface/virtualport domain/devices/interface/filterref domain/d
 // hosts are elements that are no settings of the guest: libvirt makes them itself for the host that
 // it runs on, or they place a device that the guest has elsewhere.
 const hosts = `
-domain/resource domain/seclabel domain/devices/emulator domain/devices/audio domain/devices/disk/backingStore domain/devices/disk/address domain/devices/controller/address
+domain/resource domain/seclabel domain/devices/emulator domain/devices/audio domain/devices/disk/address domain/devices/controller/address
 domain/devices/controller/target domain/devices/serial/address domain/devices/input/address domain/devices/memballoon/address
 `
 

@@ -118,6 +118,7 @@ func ReadProxmoxVM(text []byte, source string) (*Machine, error) {
 	if err != nil {
 		return nil, fmt.Errorf("import: %w", err)
 	}
+	m.readFirewall(filepath.Dir(ProxmoxStorages), parseProxmoxID(source))
 	m.Differs = append(m.Differs, "a hook keeps Proxmox VE from starting the VM while colod runs it: see 'No second start' in existing-vms.md")
 	return m, nil
 }

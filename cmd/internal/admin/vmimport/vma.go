@@ -26,9 +26,10 @@ const (
 
 // vma is a backup's header.
 type vma struct {
-	id      [16]byte
-	config  []byte // the VM's, as in /etc/pve/qemu-server
-	devices map[byte]*vmaDevice
+	id       [16]byte
+	config   []byte // the VM's, as in /etc/pve/qemu-server
+	firewall []byte // as in /etc/pve/firewall; nil if the VM has no such file
+	devices  map[byte]*vmaDevice
 }
 
 type vmaDevice struct {
@@ -73,8 +74,12 @@ func readVMA(r io.Reader) (*vma, error) {
 	}
 	v := &vma{id: [16]byte(head[8:]), devices: map[byte]*vmaDevice{}}
 	for i := range 256 {
-		if name := bytes.TrimRight(text(number(2044+4*i)), "\x00"); string(name) == "qemu-server.conf" {
-			v.config = bytes.TrimRight(text(number(3068+4*i)), "\x00")
+		content := bytes.TrimRight(text(number(3068+4*i)), "\x00")
+		switch string(bytes.TrimRight(text(number(2044+4*i)), "\x00")) {
+		case "qemu-server.conf":
+			v.config = content
+		case "qemu-server.fw":
+			v.firewall = content
 		}
 	}
 	var all uint64

@@ -34,6 +34,10 @@ scsihw: virtio-scsi-single
 // writeVMA makes a backup as the format's description has it. The disks are those of the devices 1,
 // 2 and so on.
 func writeVMA(config string, names []string, disks ...[]byte) []byte {
+	return writeVMAWithFirewall(config, "", names, disks...)
+}
+
+func writeVMAWithFirewall(config, firewall string, names []string, disks ...[]byte) []byte {
 	big := binary.BigEndian
 	texts := []byte{0}
 	add := func(s string) uint32 {
@@ -47,6 +51,10 @@ func writeVMA(config string, names []string, disks ...[]byte) []byte {
 	copy(head[8:], id)
 	big.PutUint32(head[2044:], add("qemu-server.conf\x00"))
 	big.PutUint32(head[3068:], add(config))
+	if firewall != "" {
+		big.PutUint32(head[2048:], add("qemu-server.fw\x00"))
+		big.PutUint32(head[3072:], add(firewall))
+	}
 	for i, name := range names {
 		big.PutUint32(head[4096+32*(i+1):], add(name+"\x00"))
 		big.PutUint64(head[4096+32*(i+1)+8:], uint64(len(disks[i])))

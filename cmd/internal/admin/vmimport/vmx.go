@@ -139,7 +139,7 @@ func (m *Machine) fromVMX(v vmx, files *appliance) error {
 			m.plug(v.address(name), cmp.Or(v.get(name+"networkname"), v.get(name+"connectiontype"), "unknown"))
 			v.get(name + "virtualdev") // plug says what the card becomes
 			if v.get(name+"startconnected") != "" && !v.yes(name+"startconnected") {
-				m.differs("the cable of network card %d is pulled in VMware, and is plugged in with colod", len(m.Cards))
+				m.exposes("the cable of network card %d is pulled in VMware, and is plugged in with colod", len(m.Cards))
 			}
 		}
 	}
