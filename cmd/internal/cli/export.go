@@ -22,12 +22,13 @@ import (
 
 func (c *cli) exportCommand() *cobra.Command {
 	var file, to string
+	var force bool
 	cmd := &cobra.Command{
 		Use:   "export VM",
 		Short: "Move a VM to libvirt: write its disk images and a domain",
 		Long: `Export copies the VM's disks, and writes a domain for virsh define. The VM must be shut down
-(colod shutdown VM). Run it on the host that ran the VM last, because its disks are the newest. The
-VM and its images stay as they are.`,
+(colod shutdown VM). Run it on the host that ran the VM last, because its disks are the newest. Export
+asks the witness which host that is. The VM and its images stay as they are.`,
 		Example: `  colod shutdown web1
   colod export web1 --to /srv/vm
   virsh define /srv/vm/web1.xml`,
@@ -35,7 +36,7 @@ VM and its images stay as they are.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, stop := untilHangup(cmd.Context())
 			defer stop()
-			err := c.exportVM(ctx, args[0], file, to)
+			err := c.exportVM(ctx, args[0], file, to, force)
 			if err != nil && ctx.Err() != nil {
 				return fmt.Errorf("%s %s: interrupted; nothing is left of the copies", cmd.Name(), args[0])
 			}
@@ -45,10 +46,11 @@ VM and its images stay as they are.`,
 	f := cmd.Flags()
 	f.StringVar(&file, "config", defaultConfig, "configuration file that describes the VM")
 	f.StringVar(&to, "to", ".", "directory for the images and the domain")
+	f.BoolVar(&force, "force", false, "export this host's disks although the witness does not confirm that they are the newest")
 	return cmd
 }
 
-func (c *cli) exportVM(ctx context.Context, name, file, to string) error {
+func (c *cli) exportVM(ctx context.Context, name, file, to string, force bool) error {
 	cfg, err := siteconfig.Load(file)
 	if err != nil {
 		return usageError(err)
@@ -92,6 +94,15 @@ func (c *cli) exportVM(ctx context.Context, name, file, to string) error {
 	if err := vmimport.Newest(cfg.StateDir, p); err != nil {
 		return fmt.Errorf("export %s: %w", name, err)
 	}
+	var doubt error
+	if len(p.Disks) > 0 {
+		doubt = vmimport.ConfirmNewest(ctx, cfg, name)
+	}
+	if doubt != nil && !force {
+		return fmt.Errorf("export %s: %w. To export these disks anyway, add --force", name, doubt)
+	} else if doubt != nil {
+		m.Differs = append(m.Differs, doubt.Error())
+	}
 	if err := m.Fill(ctx, dir); err != nil {
 		return fmt.Errorf("export %s: %w", name, err)
 	}
@@ -109,6 +120,11 @@ func (c *cli) exportVM(ctx context.Context, name, file, to string) error {
 	bar := newProgress(c.err)
 	err = m.CopyDisks(ctx, func(d vmimport.Disk, share float64) { bar.show(d.Doing+" "+d.Title(), share, d.Size) })
 	bar.end()
+	if err == nil && len(p.Disks) > 0 && !force { // another host may have started the VM during the copy
+		if err = vmimport.ConfirmNewest(ctx, cfg, name); err != nil {
+			err = errors.Join(err, m.Forget())
+		}
+	}
 	if err == nil {
 		if err = writeNew(domain, text); err != nil {
 			err = errors.Join(err, m.Forget())
@@ -122,6 +138,10 @@ func (c *cli) exportVM(ctx context.Context, name, file, to string) error {
 		return nil
 	}
 	fmt.Fprintf(c.out, "%s\n", domain)
+	if doubt != nil {
+		fmt.Fprintf(c.err, "next: virsh define %s; keep the other host's images until you have checked the VM's data, and make sure that no host runs %s\n", domain, name)
+		return nil
+	}
 	fmt.Fprintf(c.err, "next: virsh define %s; also run colod delete %s, so that colod does not start the VM again\n", domain, name)
 	return nil
 }

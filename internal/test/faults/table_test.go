@@ -930,6 +930,10 @@ var pages = []page{
 			{"import-other-base", "TestDomainAndHeadersMustAgree", "an import refuses a disk whose header names another base than its domain",
 				"isSameFile(l.path, header.Path) && ", ""},
 		}},
+		{"cmd/internal/admin/vmimport/witness.go", []fault{
+			{"export-old-disks", "TestWitnessConfirmsNewest", "an export needs the witness's word that this host ran the VM last",
+				"r.Exists() && r.Speaker != cfg.Node", "r.Exists() && false"},
+		}},
 		{"internal/site/backupdir/backupdir.go", []fault{
 			{"backup-without-share", "TestMissingShareIsRefused", "a backup fails if its share is not mounted",
 				`h.explainExpected(point, fstab); cure != ""`, `h.explainExpected(point, fstab); false`},

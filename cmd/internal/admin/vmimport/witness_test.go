@@ -1,0 +1,47 @@
+package vmimport
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"colod/coordinator/arbiter"
+	"colod/coordinator/config"
+	"colod/internal/test/must"
+)
+
+func TestWitnessConfirmsNewest(t *testing.T) {
+	state, records := t.TempDir(), t.TempDir()
+	cfg := &config.Config{Node: "a", StateDir: state}
+	cfg.Arbiter.File = &config.FileArbiter{Path: records}
+	expect := func(want string) {
+		t.Helper()
+		if err := ConfirmNewest(t.Context(), cfg, "web1"); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+	expect("has not used one")
+	witness, err := arbiter.OpenFile(records)
+	must.OK(t, err)
+	must.OK(t, witness.Keep(arbiter.Kept(state+"/arbiter.id")))
+	last, err := witness.Get(t.Context(), "web1")
+	must.OK(t, err)
+	expect("") // no host has run the VM
+	for _, c := range []struct {
+		record arbiter.Record
+		want   string
+	}{
+		{arbiter.Record{Speaker: "b", Standby: "a"}, "names host b"},
+		{arbiter.Record{Speaker: "b", Ended: true}, "names host b"},
+		{arbiter.Record{Speaker: "a", Ended: true}, ""},
+	} {
+		c.record.Pair, c.record.Generation = "web1", last.Generation+1
+		last, err = witness.Swap(t.Context(), last, c.record)
+		must.OK(t, err)
+		expect(c.want)
+	}
+	must.OK(t, os.RemoveAll(records))
+	expect("cannot ask the witness")
+	must.OK(t, os.Mkdir(records, 0o700))
+	expect("not the record directory that this host has used")
+}
