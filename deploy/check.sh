@@ -178,11 +178,12 @@ purging() { # a purge deletes what colod wrote for itself, and nothing else; wha
 	local kept=(var/lib/colod/images/guest1.qcow2 var/lib/colod/guest2.qcow2 var/lib/colod/guests/guest3.img var/lib/colod/pairs/guest1/notes
 		var/lib/colod/disks/guest1/0.active.qcow2 var/lib/colod/disks/guest1/ledger.json var/lib/colod/arbiter/guest1 var/lib/colod/events/my.jsonl var/lib/colod/backups/guest1.qcow2
 		var/lib/colod-images/guest4.qcow2 etc/colod/colod.yaml etc/colod/ca/ca.key srv/guest5.img)
-	local own=(backup-mount.%2Fmnt audit.log needed drain arbiter.id arbiter.address installation.id replaced-hosts notify certificates/node site site-keys site-files/api.tokens events/00000001.jsonl checkpoints/00000001.jsonl reports/guest1/00000000000000000001.reports guests/g7 pairs/guest1/maintenance backups/guest1 backup-ages/guest1)
+	local entries=(needed installation.id replaced-hosts site site-keys guests/g7 pairs/guest1/history)
+	local own=(backup-mount.%2Fmnt audit.log drain arbiter.id arbiter.address notify certificates/node site-files/api.tokens events/00000001.jsonl checkpoints/00000001.jsonl reports/guest1/00000000000000000001.reports backups/guest1 backup-ages/guest1)
 	rm -rf "$tmp/host"
 	for f in "${kept[@]}"; do install -D <(head -c 100000 /dev/zero) "$tmp/host/$f"; done
 	ln -s /srv/guest5.img "$state/guests/guest5.img"
-	for f in "${own[@]}"; do install -D <(printf 'colod-guest-1\n{}\n') "$state/$f"; done
+	for f in "${own[@]}" "${entries[@]}"; do install -D <(printf 'colod-guest-1\n{}\n') "$state/$f"; done
 	script postrm purge 2>"$tmp/said" || { cat "$tmp/said"; return 1; }
 	for f in "${kept[@]}"; do [[ -s $tmp/host/$f ]] || { echo "/$f was deleted"; return 1; }; done
 	for f in "${own[@]}"; do [[ ! -e $state/$f ]] || { echo "$f is left"; return 1; }; done
@@ -190,6 +191,18 @@ purging() { # a purge deletes what colod wrote for itself, and nothing else; wha
 	for f in var/lib/colod/images var/lib/colod/guest2.qcow2 var/lib/colod/disks var/lib/colod-images/guest4.qcow2 etc/colod/colod.yaml etc/colod/ca; do
 		grep -Eq "^  [0-9.]+K[[:space:]]$tmp/host/$f\$" "$tmp/said" || { echo "/$f is not listed with its size:"; cat "$tmp/said"; return 1; }
 	done
+	local image # the entries stay while an image may remain
+	for image in "" /var/lib/colod/guest2.qcow2 /dev/vg/inactive; do
+		[[ -z $image ]] || echo '[{"name":"g","files":[{"path":"/var/lib/colod/gone.qcow2","written":true},{"path":"'"$image"'","written":true}]}]' >"$state/needed"
+		script postrm purge 2>"$tmp/said"
+		for f in "${entries[@]}"; do [[ -s $state/$f ]] || { echo "$f was deleted, although the image ${image:-guest4.qcow2} remains"; return 1; }; done
+		grep -q "purge keeps the VMs' settings" "$tmp/said" && grep -q "$state/site-keys\$" "$tmp/said" || { cat "$tmp/said"; return 1; }
+		rm -rf "$tmp/host/var/lib/colod-images"
+	done
+	echo '[{"name":"g","files":[{"path":"/srv/cd.iso"},{"path":"/var/lib/colod/gone.qcow2","written":true}]}]' >"$state/needed"
+	script postrm purge 2>"$tmp/said"
+	for f in "${entries[@]}"; do [[ ! -e $state/$f ]] || { echo "$f is left without an image"; return 1; }; done
+	[[ -L $state/guests/guest5.img && -s $state/guests/guest3.img && -s $state/pairs/guest1/notes ]] || { ls -R "$state"; return 1; }
 	rm -r "$tmp/host"
 	mkdir -p "$state/events" "$tmp/host/etc/colod" "$tmp/host/run/colod"
 	script postrm purge 2>"$tmp/said"
