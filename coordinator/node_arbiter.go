@@ -22,6 +22,7 @@ import (
 	"colod/coordinator/internal/witness"
 	"colod/coordinator/supervise"
 	"colod/internal/site/witnessaddr"
+	"colod/internal/site/witnessplace"
 )
 
 // This file opens the client of the witness, and checks regularly that the witness would accept a
@@ -145,6 +146,22 @@ func (n *Node) superviseArbiter() {
 	for _, p := range n.arb.Parts() {
 		n.sup.Check(supervise.PartArbiter+"/"+p.Name, 15*time.Second, limit+time.Second, 2, p.Check)
 	}
+	if n.cfg.Arbiter.Etcd != nil {
+		n.sup.Check(supervise.PartArbiter+"/place", 15*time.Second, 30*time.Second, 1, n.checkWitnessPlace)
+	}
+}
+
+// checkWitnessPlace returns an error if the witness would fail together with this host. It is a
+// part of its own, because such a witness still serves every other takeover.
+func (n *Node) checkWitnessPlace(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second) // a silent name server is no finding
+	defer cancel()
+	own, _ := witnessplace.ListOwnAddresses() // without them, nothing is found
+	if !witnessplace.DependsOn(ctx, witnessaddr.Follow(n.cfg).Arbiter.Etcd.Endpoints, own) {
+		return nil
+	}
+	return errors.New("the witness runs on host " + n.cfg.Node + ", so the VMs stop if this host fails: " +
+		"move it to a third machine with colod setup --witness. If etcd has further members, list all of them in arbiter.etcd.endpoints")
 }
 
 // checkSameWitness returns an error that names the hosts that use another witness. No VM can be

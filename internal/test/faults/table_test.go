@@ -934,6 +934,10 @@ var pages = []page{
 			{"export-old-disks", "TestWitnessConfirmsNewest", "an export needs the witness's word that this host ran the VM last",
 				"r.Exists() && r.Speaker != cfg.Node", "r.Exists() && false"},
 		}},
+		{"cmd/internal/admin/setup/cluster.go", []fault{
+			{"witness-on-host", "TestWitnessNeedsItsOwnMachine", "setup refuses a witness on one of the hosts",
+				"c.sharesMachine(ctx, role, address) {", "false {"},
+		}},
 		{"internal/site/backupdir/backupdir.go", []fault{
 			{"backup-without-share", "TestMissingShareIsRefused", "a backup fails if its share is not mounted",
 				`h.explainExpected(point, fstab); cure != ""`, `h.explainExpected(point, fstab); false`},

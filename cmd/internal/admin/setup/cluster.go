@@ -10,12 +10,14 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"colod/internal/certs"
+	"colod/internal/site/witnessplace"
 )
 
 // Cluster is what the first host knows of all hosts, and signs for them.
@@ -31,22 +33,27 @@ type Cluster struct {
 	// Lost are the IP addresses of known hosts that do not answer, by name; nil if there is none
 	// yet.
 	Lost func() map[string]string
+	// HostAddresses are the addresses that a new witness may not have; nil for no such limit.
+	HostAddresses func() []netip.Addr
 
 	mu        sync.Mutex
 	names     map[string]Role
+	addresses map[string]netip.Addr // of the machines in names
 	endpoints []string
 	ready     chan struct{}
 }
 
 // NewCluster makes one whose first host has this name.
 func NewCluster(first string) *Cluster {
-	return &Cluster{First: first, Group: first, names: map[string]Role{}, ready: make(chan struct{})}
+	return &Cluster{First: first, Group: first, names: map[string]Role{}, addresses: map[string]netip.Addr{}, ready: make(chan struct{})}
 }
 
 // Ready says where etcd answers. own sets up the first host. Then hosts that wait for that get
 // their grants.
 func (c *Cluster) Ready(endpoints []string, own func(*Grant) error) error {
+	c.mu.Lock()
 	c.endpoints = endpoints
+	c.mu.Unlock()
 	g, err := c.host(c.First)
 	if err == nil {
 		err = own(g)
@@ -76,7 +83,7 @@ func (c *Cluster) Give(ctx context.Context, role Role, r Request, wait func(what
 		}
 		return &Grant{First: c.First, Keys: c.Keys()}, nil
 	}
-	if err := c.take(role, r); err != nil {
+	if err := c.take(ctx, role, r); err != nil {
 		return nil, err
 	}
 	if role == Witness {
@@ -122,7 +129,7 @@ func (c *Cluster) Towards(name string) (Identity, error) {
 }
 
 // take refuses a host whose certificate would be good for another one.
-func (c *Cluster) take(role Role, r Request) error {
+func (c *Cluster) take(ctx context.Context, role Role, r Request) error {
 	if err := CheckName(r.Name); err != nil {
 		return err
 	}
@@ -140,8 +147,29 @@ func (c *Cluster) take(role Role, r Request) error {
 	if had, ok := c.names[r.Name]; connected || r.Name == c.First || ok && had != role {
 		return fmt.Errorf("the name %s belongs to another host; choose one with --name", r.Name)
 	}
-	c.names[r.Name] = role
+	address, _ := netip.ParseAddr(r.Address) // it was checked above
+	address = address.Unmap()
+	if c.sharesMachine(ctx, role, address) {
+		return fmt.Errorf("%s would be both a host and the witness: %w", r.Address, ErrSharedMachine)
+	}
+	c.names[r.Name], c.addresses[r.Name] = role, address
 	return nil
+}
+
+// ErrSharedMachine refuses a witness on one of the hosts.
+var ErrSharedMachine = errors.New("the witness needs a third machine, because the VMs stop if a host and the witness fail together")
+
+// sharesMachine reports whether a new host has the witness's address, or a new witness a host's.
+func (c *Cluster) sharesMachine(ctx context.Context, role Role, address netip.Addr) bool {
+	for name, had := range c.names {
+		if had != role && c.addresses[name] == address {
+			return true
+		}
+	}
+	if role == Witness {
+		return c.HostAddresses != nil && slices.Contains(c.HostAddresses(), address)
+	}
+	return witnessplace.DependsOn(ctx, c.endpoints, []netip.Addr{address})
 }
 
 // checkReplacement refuses a host with only the name or only the address of a lost one. The running

@@ -97,7 +97,11 @@ func (f *first) join(t *testing.T, c Code, name string, waits func(string)) (*Gr
 	if waits == nil {
 		waits = func(string) {}
 	}
-	err := Join(t.Context(), f.dial(t), c, Request{Name: name, Address: "198.51.100.2"}, waits, func(g *Grant) error {
+	address := "198.51.100.2"
+	if c.Role == Witness {
+		address = "198.51.100.7"
+	}
+	err := Join(t.Context(), f.dial(t), c, Request{Name: name, Address: address}, waits, func(g *Grant) error {
 		got = g
 		return nil
 	})
@@ -150,7 +154,7 @@ func TestJoin(t *testing.T) {
 		t.Fatal(err)
 	}
 	pair, err := tls.X509KeyPair(w.Etcd.Cert, w.Etcd.Key)
-	if err != nil || pair.Leaf.VerifyHostname("198.51.100.2") != nil || w.Node.Key != nil {
+	if err != nil || pair.Leaf.VerifyHostname("198.51.100.7") != nil || w.Node.Key != nil {
 		t.Errorf("witness: %v, %+v", err, w)
 	}
 }

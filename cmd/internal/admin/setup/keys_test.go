@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"fmt"
 	"io/fs"
 	"path/filepath"
 	"strings"
@@ -26,7 +27,7 @@ func newReadyCluster(t *testing.T) *Cluster {
 func TestWhoGetsTheKeys(t *testing.T) {
 	c := newReadyCluster(t)
 	c.Connected = func() []string { return []string{"up"} }
-	for _, tc := range []struct {
+	for i, tc := range []struct {
 		role  Role
 		name  string
 		gets  bool
@@ -36,7 +37,7 @@ func TestWhoGetsTheKeys(t *testing.T) {
 		{Witness, "m", false, "a"}, // the witness knows the hosts by their first name
 		{Share, "up", true, "b"},
 	} {
-		g, err := c.Give(t.Context(), tc.role, Request{Name: tc.name, Address: "198.51.100.9"}, nil)
+		g, err := c.Give(t.Context(), tc.role, Request{Name: tc.name, Address: fmt.Sprint("198.51.100.", 9+i)}, nil)
 		must.OK(t, err)
 		if (g.Keys != nil) != tc.gets || g.First != tc.first {
 			t.Errorf("%s %s: keys %v, first %q", tc.role, tc.name, g.Keys != nil, g.First)

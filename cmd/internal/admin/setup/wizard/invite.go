@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -13,6 +14,7 @@ import (
 	"colod/cmd/internal/admin/setup"
 	"colod/coordinator/api"
 	"colod/internal/site/exitcode"
+	"colod/internal/site/witnessplace"
 	"colod/internal/util/bounded"
 )
 
@@ -47,6 +49,18 @@ func (w *Wizard) awaitMachines(ctx context.Context, cluster *setup.Cluster, n se
 		return listPeersUp(cl)
 	}
 	cluster.Lost = func() map[string]string { return w.findLostHosts(ctx) }
+	own, err := witnessplace.ListOwnAddresses()
+	if err != nil {
+		return err
+	}
+	if witnessplace.DependsOn(ctx, w.Etcd, own) {
+		return fmt.Errorf("etcd runs on this host: %w", setup.ErrSharedMachine)
+	}
+	cluster.HostAddresses = func() []netip.Addr {
+		// A witness that stays at its address gets new certificates wherever it runs.
+		isWitness := func(a netip.Addr) bool { return witnessplace.DependsOn(ctx, endpoints, []netip.Addr{a}) }
+		return slices.DeleteFunc(slices.Concat(own, w.listHostAddresses(ctx)), isWitness)
+	}
 	results := make(chan joinResult)
 	server.Give = func(ctx context.Context, role setup.Role, r setup.Request, wait func(string)) (*setup.Grant, error) {
 		if w.HostName != "" && r.Name != w.HostName {
@@ -279,4 +293,19 @@ func (w *Wizard) configureWithEtcd(ctx context.Context, cluster *setup.Cluster, 
 		}
 	}
 	return cluster.Ready(endpoints, func(g *setup.Grant) error { return w.configureHost(ctx, n, g) })
+}
+
+// listHostAddresses returns the addresses of the hosts that answer. A lost host's address may be
+// given to a new witness.
+func (w *Wizard) listHostAddresses(ctx context.Context) (all []netip.Addr) {
+	cl, err := w.Daemon.FetchCluster(ctx)
+	if err != nil { // colod does not run here yet
+		return nil
+	}
+	for _, n := range cl.Nodes {
+		if at, err := netip.ParseAddrPort(n.Address); err == nil && n.Up {
+			all = append(all, at.Addr())
+		}
+	}
+	return all
 }
