@@ -171,11 +171,12 @@ func toHyperV() *libvirtxml.DomainFeatureHyperV {
 	}
 }
 
-// NotInDomain is what the guest of a pair has, and the domain of ToDomain has not.
+// NotInDomain is what the guest of a pair has, and the domain of ToDomain has not, or not with
+// every libvirt.
 func NotInDomain(p *config.Pair) (all []string) {
 	for i, n := range p.Cards() {
 		if len(n.VLAN) > 0 {
-			all = append(all, fmt.Sprintf("VLAN %s of network card %d is not in the domain: set it on the card's port of bridge %s, or the VM joins another network", n.VLAN, i+1, n.Bridge))
+			all = append(all, fmt.Sprintf("VLAN %s of network card %d needs libvirt 11 on bridge %s, and an older libvirt refuses to start the VM: then replace <vlan> by a bridge of that VLAN", n.VLAN, i+1, n.Bridge))
 		}
 	}
 	var args []string
@@ -194,6 +195,27 @@ func NotInDomain(p *config.Pair) (all []string) {
 	return all
 }
 
+// toVLAN returns nil for a card without VLANs. libvirt has no ranges, so it gets each number.
+func toVLAN(all config.VLANs) *libvirtxml.DomainInterfaceVLan {
+	switch {
+	case len(all) == 0:
+		return nil
+	case len(all) == 1 && all[0].Untagged:
+		return &libvirtxml.DomainInterfaceVLan{Tags: []libvirtxml.DomainInterfaceVLanTag{{ID: uint(all[0].First)}}}
+	}
+	trunk := &libvirtxml.DomainInterfaceVLan{Trunk: "yes"}
+	for _, r := range all {
+		for id := r.First; id <= r.Last; id++ {
+			tag := libvirtxml.DomainInterfaceVLanTag{ID: uint(id)}
+			if r.Untagged {
+				tag.NativeMode = "untagged"
+			}
+			trunk.Tags = append(trunk.Tags, tag)
+		}
+	}
+	return trunk
+}
+
 func toInterface(n *config.Network) (libvirtxml.DomainInterface, error) {
 	nic := libvirtxml.DomainInterface{
 		MAC:    &libvirtxml.DomainInterfaceMAC{Address: n.HardwareAddr().String()},
@@ -203,6 +225,7 @@ func toInterface(n *config.Network) (libvirtxml.DomainInterface, error) {
 	if n.MTU != 0 {
 		nic.MTU = &libvirtxml.DomainInterfaceMTU{Size: uint(n.MTU)}
 	}
+	nic.VLan = toVLAN(n.VLAN)
 	if n.Isolated {
 		nic.PortOptions = &libvirtxml.DomainInterfacePortOptions{Isolated: "yes"}
 	}

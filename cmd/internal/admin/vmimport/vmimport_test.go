@@ -198,6 +198,17 @@ func TestExported(t *testing.T) {
 	}
 }
 
+func TestExportedTrunk(t *testing.T) {
+	for want, given := range map[string]config.VLANs{
+		"[10]":                     {{First: 10, Last: 10}},
+		"[20, 21, 22, 5 untagged]": {{First: 20, Last: 22}, {First: 5, Last: 5, Untagged: true}},
+	} {
+		if got := vlans(toVLAN(given)); got != want {
+			t.Errorf("%s becomes %s", given, got)
+		}
+	}
+}
+
 // TestNewest: who exports from a node whose disks are old is sent to the other one.
 func TestNewest(t *testing.T) {
 	c, err := config.Parse("/etc/colod/colod.yaml", []byte(node+`  - name: web1
@@ -328,7 +339,6 @@ func TestSeveralCards(t *testing.T) {
 	}
 	m.Cards[1].Bridge = "br0" // it had none of the host's
 	m.Cards[1].other = false
-	m.Cards[0].VLAN = "" // libvirt has VLANs with Open vSwitch only
 	if !reflect.DeepEqual(again.Cards, m.Cards) {
 		t.Errorf("there and back: %+v\nwant %+v", again.Cards, m.Cards)
 	}
