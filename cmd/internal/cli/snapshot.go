@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"text/tabwriter"
 
@@ -71,15 +72,26 @@ Ctrl-C ends the command, and leaves nothing behind.`,
 }
 
 func (c snapshotCommands) snapshotDeleteCommand() *cobra.Command {
+	var yes bool
 	cmd := &cobra.Command{
 		Use:               "delete VM NAME",
 		Short:             "Delete a snapshot from all hosts",
 		Example:           "  colod snapshot delete web1 before-update",
 		Args:              rangeArgs(2, 2),
-		RunE:              func(cmd *cobra.Command, args []string) error { return c.deleteSnapshot(cmd.Context(), args) },
 		ValidArgsFunction: c.snapshotNames,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			// A script has named the snapshot, and has nobody to ask.
+			if keys, ok := cmd.InOrStdin().(io.Writer); ok && isTerminal(keys) && !c.json {
+				warning := fmt.Sprintf("Snapshot %s of %s is deleted from all hosts, and cannot be brought back.", safe(args[1]), safe(args[0]))
+				if err := c.confirm(cmd.Context(), cmd.InOrStdin(), warning, "delete", yes); err != nil {
+					return err
+				}
+			}
+			return c.deleteSnapshot(cmd.Context(), args)
+		},
 	}
 	c.socketFlag(cmd)
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask on a terminal")
 	return cmd
 }
 

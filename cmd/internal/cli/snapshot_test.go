@@ -21,3 +21,18 @@ func TestNameMeansPrimarysSnapshot(t *testing.T) {
 		}
 	}
 }
+
+func TestSnapshotDeleteAsksOnTerminal(t *testing.T) {
+	socket, take := recordRequests(t, "web1")
+	args := []string{"snapshot", "delete", "web1", "monday", "--socket", socket}
+	for answer, isDeleted := range map[string]bool{"no\n": false, "delete\n": true} {
+		o := startOnTerminal(t, 100, 24, nil, args...)
+		o.await("Type delete to continue")
+		o.write(answer)
+		o.await(map[bool]string{false: "nothing was done", true: "was deleted"}[isDeleted])
+		if request := take(); (request != "") != isDeleted {
+			t.Errorf("the answer %q leads to the request %q", answer, request)
+		}
+	}
+	startOnTerminal(t, 100, 24, nil, append(args, "--yes")...).await("was deleted")
+}
