@@ -285,6 +285,9 @@ func (m *vm) judgeRisks() []verdict.Issue {
 		if m.findFailure(host, "arbiter") != "" {
 			return risk("Host "+host+" cannot use the witness, so the VM stops if the other host fails", "", "Repair the witness, or the network to it.")
 		}
+		if m.findFailure(host, "arbiter/place") != "" {
+			return risk("The witness runs on host "+host+", so the VM stops if that host fails", "", "Move the witness to a third machine: colod setup --witness.")
+		}
 	}
 	for _, r := range m.live {
 		switch st := &r.Status; {
