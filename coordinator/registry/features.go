@@ -18,6 +18,10 @@ import (
 // The envelope in a frame's descriptor needs no announcement, because it travels in fields that
 // e72ed8ef ignores and leaves 0 (proxy/wire.go). With such a host in either role, envelopes are not
 // compared. The field peerOmitsEnvelopes of compare.Engine can be deleted with the rest.
+//
+// The pair machine is pure, and so does not see [Node.Answers]. It learns from a VM's status whether
+// the other host spares a VM that is slow to shut down. pair.Status.KnowsOrderly and its one reader,
+// explainKill, can be deleted with the rest too.
 
 // requiredFeatures, and rollCall, are the features that every host of e72ed8ef announces.
 var requiredFeatures = [...]string{
