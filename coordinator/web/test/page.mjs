@@ -195,8 +195,8 @@ await inBrowser(async (open) => {
   const none = await judged.page.request.get(`${url}v1/overview/other/details?node=b&optional=true`);
   check(none.ok(), `a host without the VM answers ${none.status()}`);
   await judged.page.unroute("**/v1/overview");
-  for (const [status, note] of [[404, "None recorded."], [503, "The reports of host b are missing."]]) {
-    await judged.page.route("**/details?node=b*", (route) => route.fulfill({ status, json: { error: "no" } }));
+  for (const [status, note] of [[200, "None recorded."], [503, "The reports of host b are missing."]]) {
+    await judged.page.route("**/details?node=b*", (route) => route.fulfill({ status, json: status === 200 ? {} : { error: "no" } }));
     await judged.page.evaluate(`location.hash = "vm=g"`);
     await judged.page.reload();
     await judged.until(`${text("report-note")} === "${note}"`);
