@@ -196,7 +196,7 @@ purging() { # a purge deletes what colod wrote for itself, and nothing else; wha
 		[[ -z $image ]] || echo '[{"name":"g","files":[{"path":"/var/lib/colod/gone.qcow2","written":true},{"path":"'"$image"'","written":true}]}]' >"$state/needed"
 		script postrm purge 2>"$tmp/said"
 		for f in "${entries[@]}"; do [[ -s $state/$f ]] || { echo "$f was deleted, although the image ${image:-guest4.qcow2} remains"; return 1; }; done
-		grep -q "purge keeps the VMs' settings" "$tmp/said" && grep -q "$state/site-keys\$" "$tmp/said" || { cat "$tmp/said"; return 1; }
+		for line in "purge keeps the VMs' settings" "$state/site-keys\$"; do grep -q "$line" "$tmp/said" || { cat "$tmp/said"; return 1; }; done
 		rm -rf "$tmp/host/var/lib/colod-images"
 	done
 	echo '[{"name":"g","files":[{"path":"/srv/cd.iso"},{"path":"/var/lib/colod/gone.qcow2","written":true}]}]' >"$state/needed"
