@@ -11,6 +11,7 @@ import (
 
 	"colod/internal/frame"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 	"colod/proxy/afpacket"
 )
 
@@ -33,9 +34,7 @@ func TestTunnelFramesArriveSplit(t *testing.T) {
 		}
 		return err
 	})
-	if unsupported != nil {
-		t.Skipf("the kernel has no VXLAN: %v", unsupported)
-	}
+	need.That(t, unsupported == nil, "a kernel with VXLAN: sudo modprobe vxlan")
 	s.client.Addr("vx0", "198.51.100.1/24")
 	s.client.Must(func() error {
 		mac, _ := net.ParseMAC(guestMAC)
