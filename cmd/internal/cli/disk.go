@@ -28,9 +28,17 @@ func (c *cli) diskCommand() *cobra.Command {
 }
 
 func (c *cli) diskListCommand() *cobra.Command {
+	var here bool
+	var file string
 	cmd := &cobra.Command{
-		Use: "list [VM]", Short: "List the disks of a VM, and the images that colod keeps for you to decide on", Example: "  colod disk list web1", Args: rangeArgs(0, 1),
+		Use: "list [VM]", Short: "List the disks of a VM, and the images that colod keeps for you to decide on",
+		Example: "  colod disk list web1\n  colod disk list --here", Args: rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if here && len(args) > 0 {
+				return usageError(errors.New("--here lists the data of all VMs, so name none"))
+			} else if here {
+				return c.listHostInventory(file)
+			}
 			name, err := c.onePair(cmd.Context(), args)
 			if err != nil {
 				return err
@@ -63,6 +71,8 @@ func (c *cli) diskListCommand() *cobra.Command {
 		},
 	}
 	c.socketFlag(cmd)
+	cmd.Flags().BoolVar(&here, "here", false, "list the data of all VMs that only this host may have; needs no daemon")
+	cmd.Flags().StringVar(&file, "config", defaultConfig, "with --here: this host's configuration file")
 	return cmd
 }
 

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"colod/coordinator/api"
+	"colod/coordinator/siteconfig"
+	"colod/coordinator/storage"
 	"colod/internal/util/usertext"
 )
 
@@ -37,6 +39,24 @@ func listDisks(vm *api.OverviewGuest) []listedDisk {
 }
 
 // printOnOneHost lists the data besides kept images that only one host may have.
+// listHostInventory prints what only this host may have, or nothing. The package's removal and the
+// playbooks show that text.
+func (c *cli) listHostInventory(file string) error {
+	cfg, err := siteconfig.Load(file)
+	if err != nil {
+		return usageError(err)
+	}
+	all := append([]api.KeptImage{}, storage.ListHostInventory(cfg)...)
+	if c.json {
+		c.printJSON(all)
+		return nil
+	}
+	for _, k := range all {
+		fmt.Fprintf(c.out, "Only this host may have %s: %s.\n", safe(k.Path), safe(k.Reason))
+	}
+	return nil
+}
+
 func printOnOneHost(w io.Writer, all []api.KeptImage) {
 	if len(all) > 0 {
 		fmt.Fprintln(w, "\nData that only one host may have:")

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,9 +14,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/cmd/internal/admin/vmimport"
+	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/guest"
 	"colod/coordinator/siteconfig"
+	"colod/coordinator/storage"
 	"colod/internal/util/atomicfile"
 	"colod/internal/util/termsafe"
 )
@@ -46,7 +49,7 @@ asks the witness which host that is. The VM and its images stay as they are.`,
 	f := cmd.Flags()
 	f.StringVar(&file, "config", defaultConfig, "configuration file that describes the VM")
 	f.StringVar(&to, "to", ".", "directory for the images and the domain")
-	f.BoolVar(&force, "force", false, "export this host's disks although the witness does not confirm that they are the newest")
+	f.BoolVar(&force, "force", false, "export this host's disks although they may be out of date or damaged")
 	return cmd
 }
 
@@ -97,6 +100,13 @@ func (c *cli) exportVM(ctx context.Context, name, file, to string, force bool) e
 	var doubt error
 	if len(p.Disks) > 0 {
 		doubt = vmimport.ConfirmNewest(ctx, cfg, name)
+	}
+	for _, item := range storage.ListInventory(guest.Disks(p, cfg.StateDir), cfg.Node) {
+		if item.Kind == api.KeptDiffering {
+			doubt = cmp.Or(doubt, fmt.Errorf("%s may be damaged: %s; see colod status %s", item.Path, item.Reason, name))
+		} else {
+			m.Differs = append(m.Differs, fmt.Sprintf("%s is not exported, and only this host may have it: %s", item.Path, item.Reason))
+		}
 	}
 	if doubt != nil && !force {
 		return fmt.Errorf("export %s: %w. To export these disks anyway, add --force", name, doubt)

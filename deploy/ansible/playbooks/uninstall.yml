@@ -54,6 +54,14 @@
       changed_when: colod_stop.rc | default(3) == 0 and 'Did not run' not in colod_stop.msg | default('')
       failed_when: colod_stop.rc | default(3) not in [0, 3] # 3: it does not run
 
+    - name: Ask what only this host may have
+      ansible.builtin.command:
+        argv: [colod, disk, list, --here]
+      register: colod_only_here
+      changed_when: false
+      failed_when: false # colod or its configuration may be gone already
+      check_mode: false
+
     - name: See whether the role wrote the configuration
       ansible.builtin.find:
         paths: /etc/colod
@@ -268,6 +276,11 @@
       changed_when: false
       failed_when: false # most of them are not there
       check_mode: false
+
+    - name: List what to save before you delete anything
+      ansible.builtin.debug:
+        msg: "{{ colod_only_here.stdout_lines }}"
+      when: colod_only_here.stdout_lines | default([]) | length > 0
 
     - name: List what is left, to be deleted by hand
       ansible.builtin.debug:
