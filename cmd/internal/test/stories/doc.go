@@ -30,9 +30,11 @@
 //	devices             The first disk is a block device.
 //	foreign HOST        The host boots with another block device.
 //	mount-late HOST     The host boots without its image.
+//	replace HOST        colod host remove runs on the other host. If it succeeds, the files that
+//	                    colod names are saved, the host is erased, and it joins the site again.
 //	start HOST, ...     A command of colod; commands.go lists them. No generated story uses --force.
 //
-// Only the stand-in plays the six steps from move to mount-late.
+// Only the stand-in plays the seven steps from move to replace.
 //
 // colod cannot see a change of an image within its lease (docs/dev/resync.md, "Doubt"). So a story
 // waits 4 s after a backup for fs, 3.5 s before cp, and 0.6 s before a cut in a story with fs.
@@ -42,8 +44,9 @@
 // At the end all machines are switched on, and the VM is started. Each confirmed marker must then
 // be in the running VM, or in a kept image that the status names. An image at its own path counts
 // while the status asks for a person's decision, or if its disk was removed. A marker may be
-// missing if the story has destroyed its last copy, or if colod disk choose, a rollback or a
-// restore has replaced it. The VM must never run without one of its disks.
+// missing if the story has destroyed its last copy, if a person has saved it from a removed host,
+// or if colod disk choose, a rollback or a restore has replaced it. The VM must never run without
+// one of its disks.
 //
 // colod must start and come to rest in every story. It may refuse to start the VM without --force
 // if no host can show that its images are the newest. The test then logs both hosts' reasons. That

@@ -61,13 +61,20 @@ var themes = map[string][]string{
 		"rot primary; shutdown X; start Z", "rot primary; cut|halt X; on X", "rot primary; repair X", "rot; repair X",
 		"rot primary; repair X!; cut Z",
 	},
+	"removal": {
+		"replace X", "cut|halt X; write; replace X", "shutdown Z; replace X", "shutdown Z; cut X; replace X",
+		"cut Y; write; cut X; on Y; replace X", "cut Y; write; shutdown X; on Y; replace Z",
+		"rot; cut X; replace X", "rot primary; cut X; replace X", "rot primary; repair Z; cut X; replace X",
+		"rot primary; shutdown Z; replace X", "snapshot Z; write; rollback Z; cut X; replace X",
+		"snapshot Z; write; rollback Z!; cut X; replace X", "migrate Z!; cut X; replace X",
+	},
 	"paths":     {"move|edit X; start Z", "edit X; force-start X", "mount-late X; reboot Z"},
 	onDevices:   {"set-back|edit X; start Z", "foreign X", "rot primary; cut|halt X; on X", "cut Y; write; reboot X; on Y"},
 	"snapshots": {"snapshot X", "rollback X", "recover X", "rollback|recover X!; cut Z", "cut Y; write; shutdown X; on Y; rollback|recover Z"},
 	"decisions": {"choose X Z", "delete X; create Z", "cut Y; write; delete X; on Y; create Z"},
 }
 
-var themeNames = []string{"witness", "restore", "notes", "disks", "rot", "snapshots", "decisions", "paths"}
+var themeNames = []string{"witness", "restore", "notes", "disks", "rot", "snapshots", "decisions", "paths", "removal"}
 
 // onDevices is the first step of a story whose first disk is a block device, and its only theme.
 const onDevices = "devices"

@@ -142,14 +142,12 @@ func (p *player) listOnlyOn(host string) (markers []string) {
 }
 
 // excuseOwnDamage is called before the story changes a machine's files. The returned function
-// excuses the markers whose last copy that has destroyed. A snapshot is no copy: it cannot keep the
-// VM current.
+// excuses the markers whose last copy that has destroyed.
 func (p *player) excuseOwnDamage(machine string) func() {
 	p.touched[machine] = true
 	if machine == Witness {
 		return func() {}
 	}
-	isCopy := func(path string) bool { return !strings.Contains(path, ".snapshots/") || isReplaced(path) }
 	before := p.locate(machine)
 	return func() {
 		var gone []string
@@ -162,6 +160,9 @@ func (p *player) excuseOwnDamage(machine string) func() {
 		p.excuse(gone, "the story has destroyed the last copy")
 	}
 }
+
+// isCopy reports whether a file can keep the VM current, which a snapshot cannot.
+func isCopy(path string) bool { return !strings.Contains(path, ".snapshots/") || isReplaced(path) }
 
 // isReplaced reports whether a file has the disk that a person has replaced, by a rollback or a
 // restore.

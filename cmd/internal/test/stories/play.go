@@ -100,6 +100,8 @@ func (p *player) playStep(w []string, hasty bool) bool {
 		return p.changePath(w[0], w[1])
 	case "restore":
 		return p.restore(w[1], w[2:])
+	case "replace":
+		return p.replace(w[1])
 	case "give-back":
 		return p.giveBack()
 	case "on":

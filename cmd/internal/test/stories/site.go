@@ -50,9 +50,9 @@ type status struct {
 	}
 }
 
-func (p *player) client(host string) *api.Client {
-	return api.NewClient(filepath.Join(p.site.Dir(host), "r", "api.sock"))
-}
+func (p *player) socket(host string) string { return filepath.Join(p.site.Dir(host), "r", "api.sock") }
+
+func (p *player) client(host string) *api.Client { return api.NewClient(p.socket(host)) }
 
 func (p *player) readStatus(host string) status {
 	if p.off[host] {
