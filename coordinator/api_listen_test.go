@@ -1,17 +1,24 @@
 package coordinator
 
 import (
+	"cmp"
 	"crypto/tls"
 	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"colod/coordinator/api"
+	"colod/coordinator/metrics"
 	"colod/coordinator/platform/platformtest"
 	"colod/coordinator/supervise"
 	"colod/coordinator/web"
+	"colod/internal/site/health/alerts"
 	"colod/internal/test/must"
+	"colod/internal/wiretext"
 )
 
 // TestSetListen starts, moves and ends the API over TLS of a running node, which lets a token of
@@ -51,5 +58,28 @@ func TestSetListen(t *testing.T) {
 	a.node.server.SetListen(second)
 	if answers(first) || answers(second) {
 		t.Error("the API answers after the end")
+	}
+}
+
+// TestAccessEndsReachAllHosts: a token's end and a revocation that one host gets are in the other
+// host's file, and that host warns of the end.
+func TestAccessEndsReachAllHosts(t *testing.T) {
+	t.Parallel()
+	p := newProtectedPair(t)
+	_, line, err := web.NewToken("ops", web.Read)
+	must.OK(t, err)
+	value := strings.TrimPrefix(line, "ops ")
+	if _, err := p.nodes["a"].client.ChangeSite(t.Context(), api.SiteChange{Set: map[string]string{"api.tokens.ops": value + " 2030-13-01T00:00:00Z"}}); err == nil {
+		t.Error("an end that is no time is accepted")
+	}
+	revocation := wiretext.NameRevocation("Jörg M/2")
+	p.mustSet("a", "", "api.tokens.ops", web.AddEnd(value, time.Now().AddDate(0, 0, 20)), "api.tokens."+revocation, wiretext.Revoked)
+	p.await("b", "the warning", func(api.PairStatus) bool {
+		findings := alerts.FindPresent(time.Now(), cmp.Or(p.nodes["b"].node.server.LastSnapshot(), new(metrics.Snapshot)))
+		return slices.ContainsFunc(findings, func(f alerts.Finding) bool { return f.Title == "the token ops expires in 20 days" })
+	})
+	text, err := os.ReadFile(filepath.Join(p.nodes["b"].cfg.StateDir, "site-files", "api.tokens"))
+	if must.OK(t, err); !strings.Contains(string(text), revocation+" revoked\n") {
+		t.Errorf("host b lacks the revocation:\n%s", text)
 	}
 }

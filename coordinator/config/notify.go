@@ -145,7 +145,7 @@ var ignorableAlerts = []string{
 	"ColodArbiterNotReady", "ColodBackupFailed", "ColodBackupOverdue", "ColodCertificateEnds", "ColodClientsNetworkLost", "ColodDisksParted", "ColodEtcdCertificateEnds",
 	"ColodFramesLost", "ColodGuestClockBehind", "ColodHeartbeatsRestart", "ColodHistoryLost", "ColodMaintenanceForgotten",
 	"ColodManyCheckpoints", "ColodPartFailed", "ColodPathLost", "ColodPeerLost", "ColodRolesChanged", "ColodSlowRelease",
-	"ColodStandsStill", "ColodStorageLow", "ColodToleranceHidesTooMuch", "ColodTwoSpeakers", "ColodVMHung",
+	"ColodStandsStill", "ColodStorageLow", "ColodTokenEnds", "ColodToleranceHidesTooMuch", "ColodTwoSpeakers", "ColodVMHung",
 }
 
 func isBelowNotify(key string) bool { return key == "notify" || strings.HasPrefix(key, "notify.") }

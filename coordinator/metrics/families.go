@@ -39,6 +39,11 @@ var families = []Family{
 			s.at(end, member)
 		}
 	}},
+	{"colod_token_expiry_time_seconds", Gauge, "seconds", []string{"token"}, "When a token of the API expires, in Unix time. The label is the token's name.", func(s sink, n *Snapshot) {
+		for name, end := range n.TokenExpires {
+			s.at(end, name)
+		}
+	}},
 	{"colod_events_lost_total", Counter, "", nil, "Events that could not be kept on disk.", func(s sink, n *Snapshot) { s.count(n.EventsLost) }},
 
 	{"colod_supervised_parts", Gauge, "", []string{"state"}, "Supervised parts of the host by their state: new, ok, suspect, failed.", func(s sink, n *Snapshot) {

@@ -20,6 +20,7 @@ type Snapshot struct {
 	Since         time.Time            // start of this colod
 	CertExpires   time.Time            // of the host's certificate
 	EtcdExpires   map[string]time.Time // of the certificate of each member of etcd, by its address
+	TokenExpires  map[string]time.Time // of each token of the API that has an end, by its name
 	EventsLost    uint64               // events that could not be stored on disk
 	Supervision   Supervision
 	Parts         []api.SupervisedPart // with their reasons, for messages

@@ -35,8 +35,15 @@ var requiredFeatures = [...]string{
 // rollCall is announced by a host that writes signs of life to the witness.
 const rollCall = "roll-call-1"
 
+// accessEnds is announced by a host that knows tokens with an end, and revoked certificates.
+const accessEnds = "access-ends-1"
+
+// KnowsAccessEnds reports whether the host that n describes accepts a token with an end, and
+// refuses a revoked certificate. An older host does neither.
+func (n *Node) KnowsAccessEnds() bool { return slices.Contains(n.Answers, accessEnds) }
+
 // Features returns the features that this colod announces.
-func Features() []string { return slices.Concat(requiredFeatures[:], []string{rollCall}) }
+func Features() []string { return slices.Concat(requiredFeatures[:], []string{rollCall, accessEnds}) }
 
 // HasRollCall reports whether the host that n describes writes signs of life, so that their absence
 // means something. n is nil for a host that has not described itself.

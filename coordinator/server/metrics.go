@@ -26,7 +26,7 @@ func (s *Server) snapshot(status api.NodeStatus) metrics.Snapshot {
 	// not be stored.
 	snap := metrics.Snapshot{Node: s.cfg.Node, Version: s.version, Since: api.Moment(s.since), CertExpires: s.id.Expires(), EtcdExpires: s.node.ArbiterCertificates(), EventsLost: s.kept.Lost(),
 		Supervision: s.sup.Sample()}
-	snap.Parts = status.Supervision
+	snap.Parts, snap.TokenExpires = status.Supervision, s.listTokenEnds()
 	var served []api.PairStatus
 	for _, st := range status.Pairs {
 		d := s.node.Driver(st.Pair)

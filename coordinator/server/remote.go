@@ -38,11 +38,22 @@ func (s *Server) openRemote(handler http.Handler) *remote {
 	a := s.cfg.API
 	r := &remote{sup: s.sup, moved: make(chan struct{}, 1), opt: web.Options{
 		Cert: a.Cert, Key: a.Key, ClientCA: a.ClientCA, Kept: s.cfg.KeptCertificate("api"), Handler: handler, Log: s.log,
-		Tokens: a.Tokens, SiteTokens: filepath.Join(s.cfg.StateDir, "site-files", "api.tokens"),
+		Tokens: a.Tokens, SiteTokens: siteTokensFile(s.cfg),
 	}}
 	r.move(a.Listen)
 	r.listen()
 	return r
+}
+
+// siteTokensFile returns the path of the file into which the daemon writes the site's tokens.
+func siteTokensFile(cfg *config.Config) string {
+	return filepath.Join(cfg.StateDir, "site-files", "api.tokens")
+}
+
+// listTokenEnds returns when the tokens expire, by name. It never waits for their files, so that a
+// disk that hangs does not stop the metrics and the alerts.
+func (s *Server) listTokenEnds() map[string]time.Time {
+	return s.tokenEnds.get(time.Second, 0, s.tokens.ListEnds)
 }
 
 // SetListen starts the API over TLS, moves it to another address, or ends it if listen is "". It

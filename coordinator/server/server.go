@@ -117,6 +117,9 @@ type Server struct {
 	operations sync.Map   // a VM's name to its *operations
 	exporting  sync.Mutex // held while a report is exported
 
+	tokens    *web.Tokens
+	tokenEnds cached[map[string]time.Time]
+
 	routes   *routes // nil before Open
 	local    *socket
 	remote   *remote     // nil before Open
@@ -137,6 +140,7 @@ func New(o Options) *Server {
 	s := &Server{
 		node: o.Node, cfg: o.Config, version: o.Version, program: o.Program, since: o.Since, id: o.Identity, audit: o.Audit, sup: o.Supervision, log: o.Log,
 		hub: newHub(), series: metrics.NewSeries(), quit: make(chan struct{}),
+		tokens: web.NewTokens(o.Config.API.Tokens, siteTokensFile(o.Config)),
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.forHosts = s.newHostServer()

@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/x509"
@@ -171,7 +172,7 @@ func (g *Remote) Guard(h http.Handler) http.Handler {
 			if err := g.tokens.Err(); err != nil {
 				sentence = "tokens are refused: colod cannot read its file of tokens; the log has the cause"
 			}
-			refuse(w, http.StatusUnauthorized, sentence)
+			refuse(w, http.StatusUnauthorized, cmp.Or(id.refusal, sentence))
 		case id.Role < need.role:
 			refuse(w, http.StatusForbidden, fmt.Sprintf("%s may %s; this needs the role %s", id.Name, id.Role, need.role))
 		default:
@@ -222,11 +223,29 @@ func public(r *http.Request) bool {
 // identify finds out who the caller is. It tries the client certificate, then a token, then the
 // session's cookie.
 func (g *Remote) identify(r *http.Request) Identity {
-	if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 && g.isStillValid(r.TLS.VerifiedChains[0]) {
-		if id := certificateIdentity(r.TLS.VerifiedChains[0][0]); id.Role != NoRole {
-			return id
-		}
+	byCertificate := g.identifyByCertificate(r)
+	if byCertificate.Role != NoRole {
+		return byCertificate
 	}
+	id := g.identifyByToken(r)
+	if id.Role == NoRole {
+		id.refusal = cmp.Or(id.refusal, byCertificate.refusal)
+	}
+	return id
+}
+
+func (g *Remote) identifyByCertificate(r *http.Request) Identity {
+	if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 || !g.isStillValid(r.TLS.VerifiedChains[0]) {
+		return Identity{}
+	}
+	id := certificateIdentity(r.TLS.VerifiedChains[0][0])
+	if why := g.tokens.explainRevoked(id.Name); why != "" {
+		return Identity{refusal: why}
+	}
+	return id
+}
+
+func (g *Remote) identifyByToken(r *http.Request) Identity {
 	if kind, text, ok := strings.Cut(r.Header.Get("Authorization"), " "); ok && strings.EqualFold(kind, "Bearer") {
 		_, id, _ := g.tokens.check(strings.TrimSpace(text))
 		return id
@@ -315,7 +334,7 @@ func (g *Remote) login(w http.ResponseWriter, r *http.Request) {
 	}
 	hash, id, ok := g.tokens.check(strings.TrimSpace(req.Token))
 	if !ok {
-		refuse(w, http.StatusUnauthorized, "this token is not known here")
+		refuse(w, http.StatusUnauthorized, cmp.Or(id.refusal, "this token is not known here"))
 		return
 	}
 	if id.Role == metricsOnly {

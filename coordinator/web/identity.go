@@ -56,6 +56,8 @@ func upgrades(r *http.Request) bool { return r.Header.Get("Upgrade") != "" }
 type Identity struct {
 	Name string // of the token or certificate; "local" on the unix socket
 	Role Role
+	// refusal says why a token or certificate that this host knows gives no role.
+	refusal string
 }
 
 type identityKey struct{}

@@ -101,6 +101,7 @@ func openStream(t *testing.T, credential, transport string) *streaming {
 func TestStreamEndsWithItsRole(t *testing.T) {
 	revoke := func(s *streaming) { must.OK(t, os.WriteFile(s.tokenFile, nil, 0o640)) }
 	expire := func(s *streaming) { s.hours.Store(13) }
+	endToken := func(s *streaming) { must.OK(t, os.WriteFile(s.tokenFile, []byte(AddEnd(s.line, time.Now())), 0o640)) }
 	lapses := []struct {
 		name, credential string
 		do               func(*streaming)
@@ -113,6 +114,11 @@ func TestStreamEndsWithItsRole(t *testing.T) {
 		{"expired", "session", expire},
 		{"signed out", "session", func(s *streaming) {
 			serve(s.guard.Guard(echo), request("DELETE", "https://a"+sessionPath, "Cookie", s.cookie))
+		}},
+		{"expired", "token", endToken},
+		{"of an expired token", "session", endToken},
+		{"revoked", "certificate", func(s *streaming) {
+			must.OK(t, os.WriteFile(s.tokenFile, []byte("certificate:alice revoked"), 0o640))
 		}},
 		{"expired", "certificate", expire},
 		{"no longer trusted", "certificate", func(s *streaming) { s.authority.Store(x509.NewCertPool()) }},

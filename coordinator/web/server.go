@@ -58,7 +58,7 @@ type Server struct {
 
 // Listen reads the files and takes the address; Serve begins to answer.
 func Listen(opt Options) (*Server, error) {
-	tokens := &Tokens{own: tokenFile{path: opt.Tokens}, site: tokenFile{path: opt.SiteTokens, optional: true}}
+	tokens := NewTokens(opt.Tokens, opt.SiteTokens)
 	if err := tokens.Err(); err != nil {
 		opt.Log.Error().Err(err).Msg("no token of this file is accepted until it is repaired")
 	}

@@ -10,15 +10,18 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"colod/internal/util/usertext"
 	"colod/internal/wiretext"
 )
 
 // This file makes and checks the tokens with which callers use the API over TLS. Each token has a
-// name and a role, which says what its caller may do (identity.go).
+// name and a role, which says what its caller may do (identity.go), and may have an end. The files
+// of tokens also name the clients whose certificates are revoked.
 
 // A token is 32 random bytes; the file of tokens holds only their hashes. No
 // salt and no slow hash are needed for what cannot be guessed.
@@ -31,7 +34,8 @@ const (
 	maxTokensSize = 1 << 20
 )
 
-// NewToken makes a token, to be given to the caller, and the line for the file of tokens.
+// NewToken makes a token, to be given to the caller, and the line for the file of tokens. [AddEnd]
+// makes the token expire.
 func NewToken(name string, role Role) (token, line string, err error) {
 	if err := checkTokenName(name); err != nil {
 		return "", "", err
@@ -48,6 +52,9 @@ func NewToken(name string, role Role) (token, line string, err error) {
 	return token, wiretext.FormatTokenLine(name, role.String()+" "+hex.EncodeToString(sum[:])), nil
 }
 
+// AddEnd returns the line of a token that expires at end.
+func AddEnd(line string, end time.Time) string { return line + " " + end.UTC().Format(time.RFC3339) }
+
 func checkTokenName(name string) error {
 	ok := name != "" && len(name) <= 64
 	for _, c := range name {
@@ -59,12 +66,14 @@ func checkTokenName(name string) error {
 	return nil
 }
 
+// token is one line of a file of tokens. A revocation has only its name, and no role.
 type token struct {
 	id   Identity
 	hash [sha256.Size]byte
+	end  time.Time // zero if the token does not expire
 }
 
-// parseTokens reads a file of tokens: one a line, "NAME ROLE HASH"; empty
+// parseTokens reads a file of tokens: one a line, "NAME ROLE HASH [END]", or a revocation; empty
 // lines and those that begin with # are passed over, except for wiretext.MetricsMark.
 func parseTokens(path string, data []byte) ([]token, error) {
 	data, err := usertext.Decode(data)
@@ -77,12 +86,15 @@ func parseTokens(path string, data []byte) ([]token, error) {
 		n++
 		f := strings.Fields(line)
 		switch {
-		case len(f) == 4 && f[0] == wiretext.MetricsMark && f[2] == metricsOnly.String():
+		case (len(f) == 4 || len(f) == 5) && f[0] == wiretext.MetricsMark && f[2] == metricsOnly.String():
 			f = f[1:]
 		case len(f) == 0 || f[0][0] == '#':
 			continue
-		case len(f) != 3:
-			return nil, fmt.Errorf("%s:%d: %d words, want NAME ROLE HASH as colod access create --print-only prints them", path, n, len(f))
+		case len(f) == 2 && strings.HasPrefix(f[0], wiretext.CertificateMark) && f[1] == wiretext.Revoked:
+			all = append(all, token{id: Identity{Name: f[0]}})
+			continue
+		case len(f) != 3 && len(f) != 4:
+			return nil, fmt.Errorf("%s:%d: %d words, want NAME ROLE HASH END as colod access create --print-only prints them", path, n, len(f))
 		}
 		role, err := ParseRole(f[1])
 		if err == nil {
@@ -96,6 +108,11 @@ func parseTokens(path string, data []byte) ([]token, error) {
 			return nil, fmt.Errorf("%s:%d: the hash is not %d hexadecimal digits; colod access create --print-only prints the whole line", path, n, 2*len(t.hash))
 		} else {
 			copy(t.hash[:], b)
+		}
+		if len(f) == 4 {
+			if t.end, err = time.Parse(time.RFC3339, f[3]); err != nil {
+				return nil, fmt.Errorf("%s:%d: the token's end is not a time such as 2030-01-31T12:00:00Z", path, n)
+			}
 		}
 		if all = append(all, t); len(all) > maxTokens {
 			return nil, fmt.Errorf("%s: more than %d tokens", path, maxTokens)
@@ -126,6 +143,12 @@ type tokenFile struct {
 func OpenTokens(path string) (*Tokens, error) {
 	t := &Tokens{own: tokenFile{path: path}}
 	return t, t.Err()
+}
+
+// NewTokens returns the tokens of this host's file, whose path may be empty, and of the site's
+// file, which may be missing. It reads neither file yet.
+func NewTokens(own, site string) *Tokens {
+	return &Tokens{own: tokenFile{path: own}, site: tokenFile{path: site, optional: true}}
 }
 
 // refresh reads the file if it has changed. A file with a mistake has no tokens.
@@ -171,20 +194,56 @@ func (t *Tokens) check(text string) (hash [sha256.Size]byte, id Identity, ok boo
 	return hash, id, ok
 }
 
-// lookup finds the identity of a token's hash; a token that was taken out of the file has none.
+// lookup finds the identity of a token's hash; a token that has expired, or was taken out of the
+// file, has none.
 func (t *Tokens) lookup(hash [sha256.Size]byte) (Identity, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	var id Identity
-	for _, f := range []*tokenFile{&t.site, &t.own} {
-		f.refresh()
-		for i := range f.all {
-			if subtle.ConstantTimeCompare(f.all[i].hash[:], hash[:]) == 1 {
-				id = f.all[i].id
-			}
+	var found token
+	for _, k := range t.readAll() {
+		if subtle.ConstantTimeCompare(k.hash[:], hash[:]) == 1 {
+			found = k
 		}
 	}
-	return id, id.Role != NoRole
+	if !found.end.IsZero() && !time.Now().Before(found.end) {
+		return Identity{refusal: fmt.Sprintf("the token %s expired on %s: colod access create makes a new one", found.id.Name, found.end.Format(time.DateOnly))}, false
+	}
+	return found.id, found.id.Role != NoRole
+}
+
+// readAll returns the lines of both files. The caller holds the lock.
+func (t *Tokens) readAll() []token {
+	t.site.refresh()
+	t.own.refresh()
+	return slices.Concat(t.site.all, t.own.all)
+}
+
+// ListEnds returns when each token that has an end expires, by name. Of several tokens with one
+// name, the first to expire counts.
+func (t *Tokens) ListEnds() map[string]time.Time {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	ends := map[string]time.Time{}
+	for _, k := range t.readAll() {
+		if first, has := ends[k.id.Name]; !k.end.IsZero() && (!has || k.end.Before(first)) {
+			ends[k.id.Name] = k.end
+		}
+	}
+	return ends
+}
+
+// explainRevoked returns why the certificates of a client are refused, or "".
+func (t *Tokens) explainRevoked(client string) string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	name := wiretext.NameRevocation(client)
+	switch {
+	case slices.ContainsFunc(t.readAll(), func(k token) bool { return k.id.Name == name }):
+		return fmt.Sprintf("all certificates with the name %q are revoked: use a token, or a certificate with another name", client)
+	case t.site.err != nil:
+		return "certificates are refused: colod cannot read which of them are revoked; the log has the cause"
+	}
+	return ""
 }
 
 // Err returns why the tokens of a file are not accepted at present; nil if both files are good.

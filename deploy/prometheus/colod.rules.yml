@@ -204,6 +204,12 @@ groups:
         annotations:
           summary: "the certificate of the etcd member {{ $labels.member }} expires in {{ $value | humanizeDuration }}"
           description: "No host can take over when most members have none. Run colod cert renew, or with playbooks rotate-certificates.yml."
+      - alert: ColodTokenEnds
+        expr: min without (instance, job, host, hostname, node) (colod_token_expiry_time_seconds) - time() < 30 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "the token {{ $labels.token }} expires in {{ $value | humanizeDuration }}"
+          description: "The API refuses it after that. Replace it with colod access create and the same --role, and give the new token to its user. If nobody needs it, run colod access delete {{ $labels.token }}."
       - alert: ColodHistoryLost
         expr: increase(colod_events_lost_total[1h]) > 0
         labels: {severity: warning}

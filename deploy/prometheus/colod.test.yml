@@ -194,6 +194,23 @@ tests:
             exp_annotations:
               summary: "the disks of m have parted"
               description: "Two hosts have writes that the other one lacks, so the VM may be running with old data. colod keeps both disks. Find the right one, then run colod disk choose m HOST."
+  # The token t1 ends in 20 days, and t2 in a year.
+  - interval: 10s
+    input_series:
+      - series: 'colod_token_expiry_time_seconds{token="t1", instance="a"}'
+        values: "1728000x12"
+      - series: 'colod_token_expiry_time_seconds{token="t1", instance="b"}'
+        values: "1728000x12"
+      - series: 'colod_token_expiry_time_seconds{token="t2", instance="a"}'
+        values: "31536000x12"
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: ColodTokenEnds
+        exp_alerts:
+          - exp_labels: {severity: warning, token: t1}
+            exp_annotations:
+              summary: "the token t1 expires in 19d 23h 59m 0s"
+              description: "The API refuses it after that. Replace it with colod access create and the same --role, and give the new token to its user. If nobody needs it, run colod access delete t1."
   # Two nodes see the members of etcd; the certificate of m1 ends in 20 days, that of m2 in a year.
   - interval: 10s
     input_series:

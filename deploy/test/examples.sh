@@ -215,6 +215,7 @@ says colod_
 passes a 'colod access list'
 says 'alice  *operate'
 passes a 'colod access delete alice'
+passes a 'colod access delete alice --certificate'
 gives_json a 'colod access create grafana --print-only --json'
 mail_server
 for n in a b; do echo '198.51.100.254 mail.example.org' >>"$HOSTS_DIR/$n/root/etc/hosts"; done

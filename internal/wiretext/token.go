@@ -1,15 +1,29 @@
 package wiretext
 
-import "strings"
+import (
+	"net/url"
+	"strings"
+)
 
 // MetricsMark is the first word of a line with the role metrics in a file of tokens. Stored files
 // have it, and a host of e72ed8ef refuses such a line without it.
 const MetricsMark = "#+"
 
-// FormatTokenLine returns a token's line in a file of tokens. value is its role and its hash.
+// FormatTokenLine returns a token's line in a file of tokens. value is its role, its hash, and
+// its end if it has one.
 func FormatTokenLine(name, value string) string {
 	if strings.HasPrefix(value, "metrics ") {
 		return MetricsMark + " " + name + " " + value
 	}
 	return name + " " + value
 }
+
+// A client's certificate is revoked by an entry among the tokens. Its name begins with
+// CertificateMark, and its value is Revoked. A host of e72ed8ef stores such an entry and ignores it.
+const (
+	CertificateMark = "certificate:"
+	Revoked         = "revoked"
+)
+
+// NameRevocation returns the name of the entry that revokes all certificates of a client.
+func NameRevocation(client string) string { return CertificateMark + url.QueryEscape(client) }

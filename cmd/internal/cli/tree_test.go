@@ -116,6 +116,8 @@ func TestRequestsOfCommands(t *testing.T) {
 		"release web1":                       `POST pairs/web1/release {"force":false}`,
 		"snapshot create web1 list --memory": `POST pairs/web1/snapshots {"memory":true,"name":"list"}`,
 		"snapshot remove web1 monday":        "DELETE pairs/web1/snapshots/monday null",
+		"access delete a/b --certificate":    `POST site {"set":{"api.tokens.certificate:a%2Fb":"revoked"}}`,
+		"access delete certificate:alice":    "",
 		"access delete alice":                `POST site {"unset":["api.tokens.alice"]}`,
 	} {
 		_, _, errs := runLine(t, socket, line)

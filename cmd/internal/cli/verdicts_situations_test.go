@@ -159,6 +159,9 @@ var situations = []struct {
 		a.fail("certificate", "it expires soon")
 	}},
 	{"the witness's certificate has expired", "ColodEtcdCertificateEnds", func(a, _ *simHost) { a.sample.EtcdExpires["w:2379"] = situationStart }},
+	{"a token expires", "ColodTokenEnds", func(a, _ *simHost) {
+		a.sample.TokenExpires = map[string]time.Time{"prometheus": situationStart.AddDate(0, 0, 20)}
+	}},
 	{"a cannot keep its events", "ColodHistoryLost", func(a, _ *simHost) { a.sample.EventsLost++ }},
 	{"b cannot write state_dir", "ColodPartFailed", func(_, b *simHost) { b.fail("state_dir", "it is read-only") }},
 	{"a QEMU on b hung", "ColodVMHung", func(_, b *simHost) {

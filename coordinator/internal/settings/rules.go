@@ -34,7 +34,7 @@ const (
 	content
 )
 
-// tokenPrefix begins the key of a token of the API. Its value is the token's role and hash.
+// tokenPrefix begins the key of a token of the API. Its value is the token's role, hash and end.
 const tokenPrefix = "api.tokens."
 
 // indexed matches the beginning of a device's key, such as "disks[1].", and captures the list and
@@ -89,7 +89,10 @@ func FormatValue(pair, key, value string) string {
 	case pair == "" && TakesContent(key):
 		return fmt.Sprintf("(%d bytes)", len(value))
 	case pair == "" && strings.HasPrefix(key, tokenPrefix):
-		role, _, _ := strings.Cut(value, " ")
+		role, rest, _ := strings.Cut(value, " ")
+		if _, end, hasEnd := strings.Cut(rest, " "); hasEnd {
+			return role + " " + end
+		}
 		return role
 	case pair == "" && key == "notify.webhook.url":
 		if u, err := url.Parse(value); err == nil && u.Host != "" {

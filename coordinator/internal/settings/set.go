@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
@@ -32,8 +33,20 @@ func refusef(format string, a ...any) error { return Refusal{fmt.Errorf(format, 
 
 var errAdopted = refusef("another program starts this VM (vm.adopt): change its machine there, and in colod.yaml on each host")
 
-// tokenLine matches the name, the role and the hash of a token of the API.
-var tokenLine = lazyre.New(`^[A-Za-z0-9._@-]{1,64} (metrics|read|operate) [0-9a-f]{64}$`)
+// tokenLine matches the name, the role, the hash and the optional end of a token of the API. It
+// also matches the revocation of a client's certificates (wiretext.NameRevocation).
+var tokenLine = lazyre.New(`^(?:[A-Za-z0-9._@-]{1,64} (?:metrics|read|operate) [0-9a-f]{64}(?: (\S+))?|certificate:[A-Za-z0-9._~%+-]{1,800} revoked)$`)
+
+// isTokenLine reports whether a line may go into the site's file of tokens, where one bad line
+// would make all tokens invalid.
+func isTokenLine(line string) bool {
+	m := tokenLine().FindStringSubmatch(line)
+	if m == nil || m[1] == "" {
+		return m != nil
+	}
+	_, err := time.Parse(time.RFC3339, m[1])
+	return err == nil
+}
 
 // Apply makes the settings of a request, and returns their keys. atSocket says that the request has
 // come over the unix socket. Errors are of the type Refusal.
@@ -206,7 +219,7 @@ func (h *Host) normalize(d Description, pair, key, text string) (string, error) 
 	case pair == "" && TakesContent(key):
 		return text, nil
 	case pair == "" && strings.HasPrefix(key, tokenPrefix):
-		if !tokenLine().MatchString(strings.TrimPrefix(key, tokenPrefix) + " " + text) {
+		if !isTokenLine(strings.TrimPrefix(key, tokenPrefix) + " " + text) {
 			return "", errors.New("this is no token: make one with colod access create NAME")
 		}
 		return text, nil

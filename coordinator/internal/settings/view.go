@@ -255,7 +255,7 @@ func (h *Host) resolveNode(d Description, v *View) *config.Config {
 	maps.Copy(settings, d.list(active, ""))
 	var tokens strings.Builder
 	for _, key := range sortKeys(settings) {
-		if name, is := strings.CutPrefix(key, tokenPrefix); is && tokenLine().MatchString(name+" "+settings[key]) {
+		if name, is := strings.CutPrefix(key, tokenPrefix); is && isTokenLine(name+" "+settings[key]) {
 			fmt.Fprintln(&tokens, wiretext.FormatTokenLine(name, settings[key]))
 		}
 	}

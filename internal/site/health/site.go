@@ -40,7 +40,7 @@ const codeDrained = "drained"
 func JudgeHost(now time.Time, st *api.NodeStatus, sample *metrics.Snapshot, trends []alerts.Finding) *verdict.Verdict {
 	s := metrics.Snapshot{Node: st.Node, Parts: st.Supervision}
 	if sample != nil {
-		s.CertExpires, s.EtcdExpires = sample.CertExpires, sample.EtcdExpires
+		s.CertExpires, s.EtcdExpires, s.TokenExpires = sample.CertExpires, sample.EtcdExpires, sample.TokenExpires
 	}
 	for i := range st.Pairs {
 		s.Pairs = append(s.Pairs, metrics.Pair{Status: &st.Pairs[i]})

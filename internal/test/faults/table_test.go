@@ -1173,6 +1173,14 @@ var pages = []page{
 		{"coordinator/web/guard.go", []fault{
 			{"stream-outlasts-role", "TestStreamEndsWithItsRole", "a stream ends with its caller's role",
 				"g.identify(r).Role == id.Role", "true"},
+			{"revoked-certificate-passes", "TestRevokedCertificate", "a revoked certificate has no role",
+				"explainRevoked(id.Name); why != \"\"", "explainRevoked(id.Name); false"},
+		}},
+		{"coordinator/web/tokens.go", []fault{
+			{"token-never-expires", "TestTokensExpire", "an expired token has no role",
+				"!time.Now().Before(found.end)", "false"},
+			{"unread-revocations-pass", "TestRevokedCertificate", "certificates are refused while the revocations cannot be read",
+				"case t.site.err != nil:", "case false:"},
 		}},
 		{"cmd/internal/cli/console/owner.go", []fault{
 			{"viewer-of-any-user", "TestOnlyTheCallerSeesTheScreen", "colod vnc admits only its caller",

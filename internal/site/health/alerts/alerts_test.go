@@ -89,6 +89,8 @@ func TestFind(t *testing.T) {
 		// of one that lives for a day
 		{"", func(s *S, _ *P) { s.CertExpires = start.AddDate(0, 0, 1) }},
 		{"the certificate of the etcd member w:2379 expires in 0 days", func(s *S, _ *P) { s.EtcdExpires["w:2379"] = start.AddDate(0, 0, -3) }},
+		{"the token grafana expires in 20 days", func(s *S, _ *P) { s.TokenExpires = map[string]time.Time{"grafana": start.AddDate(0, 0, 20)} }},
+		{"", func(s *S, _ *P) { s.TokenExpires = map[string]time.Time{"grafana": start.AddDate(0, 0, 40)} }},
 		{"the clock of g has lost 17s", func(_ *S, p *P) { p.Status.TimeLostMS = 17200 }},
 		{"the backup of g on a has failed", func(_ *S, p *P) { p.Status.LastBackup = &api.BackupOutcome{Error: "no room"} }},
 		{"", func(_ *S, p *P) { p.Status.LastBackup = &api.BackupOutcome{} }},

@@ -3,6 +3,7 @@ package alerts
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -129,12 +130,24 @@ func (v *view) expiresSoon(part string, end time.Time) bool {
 }
 
 func (v *view) findExpiry(part string, end time.Time, l labels) []match {
+	return when(v.expiresSoon(part, end), v.describeExpiry(end, l))
+}
+
+func findTokenExpiry(v *view) (all []match) {
+	for _, name := range slices.Sorted(maps.Keys(v.TokenExpires)) {
+		end := v.TokenExpires[name]
+		all = append(all, when(end.Sub(v.now) < expiryWarning, v.describeExpiry(end, labels{"token": name}))...)
+	}
+	return all
+}
+
+func (v *view) describeExpiry(end time.Time, l labels) match {
 	m := match{labels: l, value: fmt.Sprintf("%.0f days", max(end.Sub(v.now).Hours()/24, 0)), reason: "it is valid until "}
 	if end.Before(v.now) {
 		m.reason = "it has expired on "
 	}
 	m.reason += end.UTC().Format("2006-01-02 15:04 MST")
-	return when(v.expiresSoon(part, end), m)
+	return m
 }
 
 func findEtcdExpiry(v *view) (all []match) {

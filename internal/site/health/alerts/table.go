@@ -274,6 +274,13 @@ Second: no host that had the VM until it went down can be scraped, for up to a w
 		Find:        findEtcdExpiry,
 	},
 	{
+		Name: "ColodTokenEnds", Severity: Warning,
+		Expr:        `min without (` + perHost + `) (colod_token_expiry_time_seconds) - time() < 30 * 86400`,
+		Summary:     "the token {{ $labels.token }} expires in {{ $value | humanizeDuration }}",
+		Description: "The API refuses it after that. Replace it with colod access create and the same --role, and give the new token to its user. If nobody needs it, run colod access delete {{ $labels.token }}.",
+		Find:        findTokenExpiry,
+	},
+	{
 		Name: "ColodHistoryLost", Severity: Warning,
 		Expr:        `increase(colod_events_lost_total[1h]) > 0`,
 		Summary:     "{{ $labels.instance }} cannot keep its events",
