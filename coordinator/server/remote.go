@@ -40,6 +40,9 @@ func (s *Server) openRemote(handler http.Handler) *remote {
 		Cert: a.Cert, Key: a.Key, ClientCA: a.ClientCA, Kept: s.cfg.KeptCertificate("api"), Handler: handler, Log: s.log,
 		Tokens: a.Tokens, SiteTokens: siteTokensFile(s.cfg),
 	}}
+	if e := s.cfg.Arbiter.Etcd; e != nil {
+		r.opt.WitnessCA = e.CA
+	}
 	r.move(a.Listen)
 	r.listen()
 	return r

@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"maps"
 	"net/http"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -80,6 +81,35 @@ func TestRevokedCertificate(t *testing.T) {
 	} {
 		g := NewRemote(NewTokens("", tt.site))
 		g.authority = trust(ca)
+		if w := serve(g.Guard(echo), tt.r); w.Code != tt.code || !strings.Contains(w.Body.String(), tt.body) {
+			t.Errorf("%d %s, want %d %s", w.Code, w.Body, tt.code, tt.body)
+		}
+	}
+}
+
+// TestCertificateOfTheWitness: only a certificate that etcd would refuse has a role, also while
+// both authorities are in api.client_ca.
+func TestCertificateOfTheWitness(t *testing.T) {
+	shared, err := certs.NewAuthority("test", time.Hour)
+	must.OK(t, err)
+	own, err := certs.NewAuthority("test", time.Hour)
+	must.OK(t, err)
+	path := filepath.Join(t.TempDir(), "ca.pem")
+	must.OK(t, shared.Save(path, path+".key"))
+	token, line := makeToken(t, "alice", Read)
+	for _, tt := range []struct {
+		witnessCA string
+		r         *http.Request
+		code      int
+		body      string
+	}{
+		{path, requestAs(t, shared, "alice"), 401, "also the witness's"},
+		{path, requestAs(t, shared, "alice", "Authorization", "Bearer "+token), 200, "alice read"},
+		{path, requestAs(t, own, "alice"), 200, "alice operate"},
+		{path + ".missing", requestAs(t, own, "alice"), 401, "cannot read the authority"},
+	} {
+		g := NewRemote(NewTokens(tokensFile(t, line), ""))
+		g.authority, g.witnessCA = trust(shared, own), tt.witnessCA
 		if w := serve(g.Guard(echo), tt.r); w.Code != tt.code || !strings.Contains(w.Body.String(), tt.body) {
 			t.Errorf("%d %s, want %d %s", w.Code, w.Body, tt.code, tt.body)
 		}

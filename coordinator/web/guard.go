@@ -12,6 +12,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"os"
 	"strings"
 	"sync"
 	"time"
@@ -117,6 +118,7 @@ type Remote struct {
 	// authority returns the present authorities of clients' certificates. If it is nil, no
 	// certificate is accepted.
 	authority func() *x509.CertPool
+	witnessCA string // see Options
 
 	mu       sync.Mutex
 	sessions map[[sha256.Size]byte]session
@@ -235,10 +237,18 @@ func (g *Remote) identify(r *http.Request) Identity {
 }
 
 func (g *Remote) identifyByCertificate(r *http.Request) Identity {
-	if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 || !g.isStillValid(r.TLS.VerifiedChains[0]) {
+	if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 || g.authority == nil {
 		return Identity{}
 	}
-	id := certificateIdentity(r.TLS.VerifiedChains[0][0])
+	chain := r.TLS.VerifiedChains[0]
+	id := certificateIdentity(chain[0])
+	// A connection can outlast the certificate, and the trust in its authority.
+	if id.Role == NoRole || !g.isValid(chain, g.authority()) {
+		return Identity{}
+	}
+	if why := g.explainWitnessAccess(chain); why != "" {
+		return Identity{refusal: why}
+	}
 	if why := g.tokens.explainRevoked(id.Name); why != "" {
 		return Identity{refusal: why}
 	}
@@ -271,14 +281,27 @@ func (g *Remote) identifyByToken(r *http.Request) Identity {
 	return Identity{}
 }
 
-// isStillValid reports whether a client's certificate would pass a handshake now. A connection can
-// outlast the certificate, and the trust in its authority.
-func (g *Remote) isStillValid(chain []*x509.Certificate) bool {
-	if g.authority == nil {
-		return false
+// explainWitnessAccess returns why a certificate is refused that etcd would accept too, or "". With
+// such a certificate, a client of any role could decide which host is the primary. colod cannot
+// keep that client from etcd, but nobody hands out certificates that the API does not take.
+func (g *Remote) explainWitnessAccess(chain []*x509.Certificate) string {
+	if g.witnessCA == "" {
+		return ""
 	}
+	roots := x509.NewCertPool()
+	if text, err := os.ReadFile(g.witnessCA); err != nil || !roots.AppendCertsFromPEM(text) {
+		return "certificates are refused: colod cannot read the authority that arbiter.etcd.ca names"
+	}
+	if g.isValid(chain, roots) {
+		return "this certificate is refused, because its authority is also the witness's: use a token, or give etcd an authority of its own"
+	}
+	return ""
+}
+
+// isValid reports whether a client's certificate would pass a handshake with these roots now.
+func (g *Remote) isValid(chain []*x509.Certificate, roots *x509.CertPool) bool {
 	opt := x509.VerifyOptions{
-		Roots: g.authority(), Intermediates: x509.NewCertPool(), CurrentTime: g.now(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+		Roots: roots, Intermediates: x509.NewCertPool(), CurrentTime: g.now(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	}
 	for _, c := range chain[1:] {
 		opt.Intermediates.AddCert(c)

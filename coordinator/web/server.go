@@ -27,6 +27,8 @@ type Options struct {
 	// ClientCA is the file with the authority of clients' certificates. It is read again when it
 	// changes, as are Cert and Key.
 	ClientCA string
+	// WitnessCA is the file with etcd's authority, or empty. Its certificates have no role.
+	WitnessCA string
 	// Tokens is the file of tokens, or empty. While the file has a mistake, none of its tokens is
 	// accepted.
 	Tokens string
@@ -73,6 +75,7 @@ func Listen(opt Options) (*Server, error) {
 	strangers := netconn.NewGate(maxStrangers)
 	s := &Server{ln: strangers.Listener(netutil.LimitListener(ln, maxConns)), tokens: tokens, files: files, log: opt.Log}
 	guard := NewRemote(tokens)
+	guard.witnessCA = opt.WitnessCA
 	guard.authority = func() *x509.CertPool {
 		_, _ = files.Reload() // the last good files stay in use, and Err reports the problem
 		return files.Now().Pool

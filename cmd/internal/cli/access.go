@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/api"
+	"colod/coordinator/config"
 	"colod/coordinator/web"
 	"colod/internal/certs"
 	"colod/internal/wiretext"
@@ -47,6 +48,9 @@ colod access delete NAME --certificate revokes it.`,
 			if err != nil {
 				return explainMissingAuthority(err)
 			}
+			if err := refuseWitnessAuthority(filepath.Join(caDir, "ca.pem"), defaultConfig); err != nil {
+				return err
+			}
 			n, err := a.IssueClient(name, web.RoleURI(r), validity(days))
 			if err != nil {
 				return err
@@ -63,6 +67,15 @@ colod access delete NAME --certificate revokes it.`,
 	cmd.Flags().StringVar(&role, "role", "read", "metrics, read or operate")
 	cmd.Flags().IntVar(&days, "days", 365, "validity in days, at most the authority's")
 	return cmd
+}
+
+// refuseWitnessAuthority fails if the configuration at path names the authority ca for etcd. A
+// machine without a configuration cannot tell, so the hosts refuse such a certificate too.
+func refuseWitnessAuthority(ca, path string) error {
+	if cfg, err := config.Load(path); err == nil && cfg.Arbiter.Etcd != nil && certs.Shared(ca, cfg.Arbiter.Etcd.CA) {
+		return fmt.Errorf("%s is the witness's authority, so this client could decide which host is the primary: use another authority, or make a token with colod access create", ca)
+	}
+	return nil
 }
 
 // tokenKeys begins the site's key of each token.

@@ -11,7 +11,7 @@ import (
 )
 
 // TestOneAuthorityWarned: config check accepts a file whose clients of the API can write to etcd,
-// and says so.
+// and says so. cert client makes no certificate of that authority.
 func TestOneAuthorityWarned(t *testing.T) {
 	dir := t.TempDir()
 	for arbiter, warned := range map[string]bool{"": true, ", ca: etcd.pem": false} {
@@ -25,6 +25,9 @@ spare: {bridge: br0}
 pairs: []
 `
 		must.OK(t, os.WriteFile(path, []byte(text), 0o600))
+		if err := refuseWitnessAuthority(filepath.Join(dir, "ca.pem"), path); (err != nil) != warned {
+			t.Errorf("arbiter%s: a client's certificate of ca.pem: %v", arbiter, err)
+		}
 		var out, errs bytes.Buffer
 		if code := execute(t.Context(), "", []string{"config", "check", path}, &out, &errs); code != 0 {
 			t.Errorf("exit status %d: %s", code, errs.String())

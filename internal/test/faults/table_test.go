@@ -1175,6 +1175,8 @@ var pages = []page{
 				"g.identify(r).Role == id.Role", "true"},
 			{"revoked-certificate-passes", "TestRevokedCertificate", "a revoked certificate has no role",
 				"explainRevoked(id.Name); why != \"\"", "explainRevoked(id.Name); false"},
+			{"witness-certificate-passes", "TestCertificateOfTheWitness", "a certificate that etcd accepts has no role",
+				"if g.isValid(chain, roots) {", "if false {"},
 		}},
 		{"coordinator/web/tokens.go", []fault{
 			{"token-never-expires", "TestTokensExpire", "an expired token has no role",

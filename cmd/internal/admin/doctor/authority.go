@@ -8,17 +8,17 @@ import (
 	"colod/internal/certs"
 )
 
-// Authority says that clients of the API could write to etcd, and the cure; both are "" if they
-// cannot. etcd takes every certificate of its authority, so one with the role read could decide
+// Authority says that the API refuses its clients' certificates, and the cure; both are "" if it
+// accepts them. etcd takes every certificate of its authority, so one with the role read could decide
 // which node is the primary.
 func Authority(c *config.Config) (what, cure string) {
 	e := c.Arbiter.Etcd
 	if e == nil || c.API.Listen == "" || !certs.Shared(c.API.ClientCA, e.CA) {
 		return "", ""
 	}
-	return fmt.Sprintf("one authority (%s) signs the certificates of the API's clients and those of etcd: every client, even with the role read, can write to etcd "+
+	return fmt.Sprintf("the API takes only tokens, because its clients' authority (%s) is also etcd's: whoever has a certificate of it can write to etcd, "+
 			"and so decide which host is the primary", e.CA),
-		"make an authority of its own for etcd (colod cert ca --dir etcd-ca), or one for the clients (api.client_ca)"
+		"if you have handed such certificates out, or want to use them, give etcd an authority of its own (colod cert ca --dir etcd-ca)"
 }
 
 // sharedAuthorities notes a site that depends on one host for new hosts and new certificates.
