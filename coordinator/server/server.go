@@ -122,6 +122,7 @@ type Server struct {
 
 	routes   *routes // nil before Open
 	local    *socket
+	page     *socket     // nil if it could not be opened
 	remote   *remote     // nil before Open
 	forHosts *hostServer // the API for other hosts
 
@@ -170,7 +171,7 @@ func Open(o Options) (*Server, error) {
 	s.ckpts = openCkptHistory(s.cfg.StateDir, s.log)
 	s.routes = s.Routes()
 	s.local.http.Handler = web.Local(s.routes)
-	s.remote = s.openRemote(s.routes)
+	s.page, s.remote = s.openPage(), s.openRemote(s.routes)
 	return s, nil
 }
 
@@ -203,6 +204,13 @@ func (s *Server) Serve() {
 			s.log.Error().Err(err).Msg("the API ended")
 		}
 	})
+	if s.page != nil {
+		s.wg.Go(func() {
+			if err := s.page.serve(); err != nil {
+				s.log.Error().Err(err).Msg("the web page for ssh tunnels ended")
+			}
+		})
+	}
 	s.wg.Go(s.copyLogs)
 	s.wg.Go(func() {
 		if err := s.forHosts.serve(); err != nil {
@@ -221,8 +229,11 @@ func (s *Server) Stop() error {
 	s.stopped.Do(func() {
 		s.cancel()
 		close(s.quit)
-		if s.local != nil {
-			err = s.local.close()
+		// The API's socket comes last, because its lock keeps the next colod out.
+		for _, sock := range []*socket{s.page, s.local} {
+			if sock != nil {
+				err = errors.Join(err, sock.close())
+			}
 		}
 		err = errors.Join(err, s.forHosts.close())
 		s.wg.Wait()

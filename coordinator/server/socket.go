@@ -12,9 +12,11 @@ import (
 
 	"github.com/rs/zerolog"
 	"golang.org/x/sys/unix"
+
+	"colod/coordinator/web"
 )
 
-// socket is the unix socket of the local API.
+// socket is the unix socket of the local API, or that of the web page.
 type socket struct {
 	path string
 	ln   net.Listener
@@ -55,6 +57,19 @@ func takeSocket(path string, log zerolog.Logger) (*socket, error) {
 	return &socket{path: path, ln: &unconfinedListener{Listener: ln, log: log}, lock: lock, http: &http.Server{
 		ReadHeaderTimeout: 10 * time.Second, MaxHeaderBytes: 64 << 10, ConnContext: callerContext,
 	}}, nil
+}
+
+// openPage returns the socket to which ssh tunnels lead, or nil. VMs do not need it, so colod runs
+// without it.
+func (s *Server) openPage() *socket {
+	page, err := takeSocket(filepath.Join(s.cfg.RunDir, "page.sock"), s.log)
+	if err != nil {
+		s.log.Error().Err(err).Msg("colod runs without the web page for ssh tunnels")
+		return nil
+	}
+	// The audit log is to name the token, and not the user of the ssh server.
+	page.http.Handler, page.http.ConnContext = web.Tunnel(s.tokens, s.routes), nil
+	return page
 }
 
 // serve answers until the socket is closed.

@@ -12,6 +12,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"os"
 	"strings"
 	"sync"
@@ -20,8 +21,8 @@ import (
 	"colod/internal/sys/netconn"
 )
 
-// This file has the guards in front of the API: Local for the unix socket, and Remote for TLS, with
-// the sessions of browsers.
+// This file has the guards in front of the API: Local for the unix socket, and Remote for TLS and
+// for ssh tunnels, with the sessions of browsers.
 //
 // identity.go defines the roles. Read may look, and Operate may also change things. metricsOnly may
 // only fetch the metrics. A stranger is a caller without a role, and server.go has the limits for
@@ -39,10 +40,14 @@ func answer(w http.ResponseWriter, code int, v any) {
 	_ = json.NewEncoder(w).Encode(v) // a client that went away needs no answer
 }
 
-// Local guards the unix socket: its file mode has decided who may call. A
-// browser gets there too, through a tunnel such as ssh -L 8080:/run/colod/api.sock.
-// So that no other site's page can make that browser operate colod, requests
-// of foreign origin and for foreign hosts are refused.
+// noPageHere answers a browser that has come to the API's socket through a tunnel.
+const noPageHere = "Close this tunnel: through it, every account of your computer can operate colod.\n" +
+	"Open one to /run/colod/page.sock instead, and sign in with a token from colod access create.\n"
+
+// Local guards the unix socket: its file mode has decided who may call. It cannot tell a command
+// from an ssh tunnel, which would pass that right on to everybody at its other end. So it serves no
+// page to a port, and [Tunnel] does. If a tunnel is open anyway, no other site's page may use it
+// through a browser: requests of foreign origin and for foreign hosts are refused.
 func Local(h http.Handler) http.Handler {
 	cross := http.NewCrossOriginProtection()
 	return secured(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -54,6 +59,10 @@ func Local(h http.Handler) http.Handler {
 			refuse(w, http.StatusForbidden, "the request comes from another site's page")
 			return
 		}
+		if _, _, err := net.SplitHostPort(r.Host); err == nil && public(r) {
+			http.Error(w, noPageHere, http.StatusForbidden)
+			return
+		}
 		id := Identity{Name: "local", Role: Operate}
 		if r.URL.Path == sessionPath {
 			showSession(w, r, id)
@@ -61,6 +70,14 @@ func Local(h http.Handler) http.Handler {
 		}
 		h.ServeHTTP(w, withCaller(r, id))
 	}))
+}
+
+// Tunnel guards the socket to which ssh tunnels lead. Every account of the computer at the other
+// end can use a tunnel, so a caller needs a token.
+func Tunnel(tokens *Tokens, h http.Handler) http.Handler {
+	g := NewRemote(tokens)
+	g.isTunnel = true
+	return g.Guard(h)
 }
 
 // sameSite refuses requests with which another site's page would make a browser operate colod.
@@ -110,7 +127,7 @@ const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src
 // screenPolicy is the policy of the page with a VM's screen, whose parts arrive as images.
 var screenPolicy = strings.Replace(policy, "img-src 'self'", "img-src 'self' data: blob:", 1)
 
-// Remote guards the API over TLS.
+// Remote guards the API over TLS, or behind a tunnel.
 type Remote struct {
 	tokens *Tokens
 	now    func() time.Time
@@ -119,6 +136,7 @@ type Remote struct {
 	// certificate is accepted.
 	authority func() *x509.CertPool
 	witnessCA string // see Options
+	isTunnel  bool   // browsers come without TLS
 
 	mu       sync.Mutex
 	sessions map[[sha256.Size]byte]session
@@ -260,7 +278,7 @@ func (g *Remote) identifyByToken(r *http.Request) Identity {
 		_, id, _ := g.tokens.check(strings.TrimSpace(text))
 		return id
 	}
-	c, err := r.Cookie(cookieName)
+	c, err := r.Cookie(g.nameCookie(r))
 	if err != nil {
 		return Identity{}
 	}
@@ -317,12 +335,12 @@ func (g *Remote) session(w http.ResponseWriter, r *http.Request) {
 	case http.MethodPost:
 		g.login(w, r)
 	case http.MethodDelete:
-		if c, err := r.Cookie(cookieName); err == nil {
+		if c, err := r.Cookie(g.nameCookie(r)); err == nil {
 			g.mu.Lock()
 			delete(g.sessions, sha256.Sum256([]byte(c.Value)))
 			g.mu.Unlock()
 		}
-		setCookie(w, "", -1)
+		g.setCookie(w, r, "", -1)
 		answer(w, http.StatusOK, sessionInfo{Role: NoRole.String()})
 	default:
 		showSession(w, r, g.identify(r))
@@ -369,7 +387,7 @@ func (g *Remote) login(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusServiceUnavailable, err.Error())
 		return
 	}
-	setCookie(w, value, int(sessionLasts/time.Second))
+	g.setCookie(w, r, value, int(sessionLasts/time.Second))
 	answer(w, http.StatusOK, sessionInfo{id.Name, id.Role.String()})
 }
 
@@ -392,10 +410,18 @@ func (g *Remote) begin(token [sha256.Size]byte) (string, error) {
 	return value, nil
 }
 
-// setCookie sets the session's cookie. The prefix __Host- binds it to this host, TLS and the path
-// /.
-func setCookie(w http.ResponseWriter, value string, age int) {
+// nameCookie returns the name of the session's cookie. The prefix __Host- binds it to this host,
+// TLS and the path /. All tunnels of a computer share the cookies of localhost, so there the name
+// has the port.
+func (g *Remote) nameCookie(r *http.Request) string {
+	if !g.isTunnel {
+		return cookieName
+	}
+	return "colod-" + (&url.URL{Host: r.Host}).Port()
+}
+
+func (g *Remote) setCookie(w http.ResponseWriter, r *http.Request, value string, age int) {
 	http.SetCookie(w, &http.Cookie{
-		Name: cookieName, Value: value, Path: "/", MaxAge: age, Secure: true, HttpOnly: true, SameSite: http.SameSiteStrictMode,
+		Name: g.nameCookie(r), Value: value, Path: "/", MaxAge: age, Secure: !g.isTunnel, HttpOnly: true, SameSite: http.SameSiteStrictMode,
 	})
 }

@@ -70,6 +70,8 @@ func TestLocal(t *testing.T) {
 		{"the command line", request("POST", "http://colod/v1/stop"), 200},
 		{"curl", request("GET", "http://localhost/v1/status"), 200},
 		{"a tunnel", request("GET", "http://localhost:8080/v1/status"), 200},
+		{"the page through a tunnel", request("GET", "http://localhost:8080/"), 403},
+		{"a console through a tunnel", request("GET", "http://localhost:8080/console.html"), 403},
 		{"a tunnel over IPv6", request("GET", "http://[::1]:8080/v1/status"), 200},
 		{"the page itself", request("POST", "http://127.0.0.1:8080/v1/stop", "Origin", "http://127.0.0.1:8080", "Sec-Fetch-Site", "same-origin"), 200},
 		{"another site", request("POST", "http://localhost:8080/v1/stop", "Origin", "https://evil.example", "Sec-Fetch-Site", "cross-site"), 403},

@@ -53,11 +53,11 @@ runs_on b
 step "watch"
 typed a switchover
 runs_on a
-on a sh -c "$(recipe tunnel | sed 's/^ssh/& -o ControlPath=none/')" &
-hosts_wait 30 "the tunnel shows no VM" on a sh -c 'curl -sf http://localhost:8080/v1/overview | grep -q web1'
-on a pkill -f 'ssh.* -L 8080'
 typed a tls
 token=$(grep -o 'colod_[^ ]*' "$out")
+on a sh -c "$(recipe tunnel | sed 's/^ssh/& -o ControlPath=none/')" &
+hosts_wait 30 "the tunnel shows no VM" on a sh -c "curl -sf -H 'Authorization: Bearer $token' http://localhost:8080/v1/overview | grep -q web1"
+on a pkill -f 'ssh.* -L 8080'
 hosts_wait 30 "a does not listen" on a sh -c 'ss -ltn | grep -q :7443'
 typed a api-tls "1i TOKEN=$token; cd /etc/colod"
 says '"pair": *"web1"'

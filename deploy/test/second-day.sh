@@ -144,11 +144,12 @@ passes a 'colod notify test'
 unnoticed "mail"
 
 step "the web page, by an ssh tunnel and by TLS"
-controller ssh -f -N -i "$HOSTS_DIR/key" -o "UserKnownHostsFile=$HOSTS_DIR/known_hosts" -o ExitOnForwardFailure=yes -L 8080:/run/colod/api.sock root@198.51.100.2 >/dev/null 2>&1
-controller curl -sf http://localhost:8080/v1/overview | grep -q '"three"' || die "the tunnel shows no guests"
+controller ssh -f -N -i "$HOSTS_DIR/key" -o "UserKnownHostsFile=$HOSTS_DIR/known_hosts" -o ExitOnForwardFailure=yes -L 8080:/run/colod/page.sock root@198.51.100.2 >/dev/null 2>&1
+controller curl -s http://localhost:8080/v1/overview | grep -q 'show a token' || die "the tunnel asks for no token"
 passes a 'colod set api.listen=:7443'
 passes a 'colod access create alice --role operate'
 token=$(grep -o 'colod_[^ ]*' "$out")
+controller curl -sf -H "Authorization: Bearer $token" http://localhost:8080/v1/overview | grep -q '"three"' || die "the tunnel shows no guests"
 on a cat /etc/colod/ca.pem >"$HOSTS_DIR/ca.pem"
 page() { controller curl -sf --cacert "$HOSTS_DIR/ca.pem" --resolve "$1:7443:$2" -H "Authorization: Bearer $token" "https://$1:7443/v1/overview" | grep -q '"three"'; }
 hosts_wait 20 "a has no page" page a 198.51.100.1

@@ -62,7 +62,7 @@ async function look() {
 function pointToHost(name) {
   const page = state.pages.get(name), here = state.site.node;
   const url = page?.startsWith("https://") && URL.canParse(page) ? new URL(page) : null;
-  if (!url) return make("p", "", `The page of host ${name} shows the same site. Open a tunnel to it: `, make("code", "", `ssh -N -L 8080:/run/colod/api.sock root@${name}`));
+  if (!url) return make("p", "", `The page of host ${name} shows the same site. Open a tunnel to it: `, make("code", "", `ssh -N -L 8080:/run/colod/page.sock root@${name}`));
   // If this host was reached by its name, the other one's address may be on a network that only the hosts share.
   if ((location.hostname + ".").startsWith(here + ".")) url.hostname = name + location.hostname.slice(here.length);
   url.hash = location.hash;
@@ -121,7 +121,7 @@ async function begin() {
   const known = who.role !== "none";
   $("login").hidden = known;
   $("content").hidden = !known;
-  $("leave").hidden = !known || who.name === "local";
+  $("leave").hidden = !known;
   set("who", known ? `${who.name}, may ${who.role}` : "");
   set("live", known ? "connecting" : "not signed in", "pill");
   if (!known) { set("node", ""); $("token").focus(); return; }

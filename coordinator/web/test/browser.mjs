@@ -73,6 +73,7 @@ class Tab {
 }
 
 // inBrowser runs fn with a function that opens tabs, and ends Chromium and the script with an exit code.
+// With COLOD_TOKEN, each tab is signed in.
 export async function inBrowser(fn) {
   let browser;
   let code = 0;
@@ -85,6 +86,11 @@ export async function inBrowser(fn) {
     });
     await fn(async (url, options = {}) => {
       const context = await browser.newContext({ ignoreHTTPSErrors: true, viewport: { width: 1280, height: 900 }, ...options });
+      const token = process.env.COLOD_TOKEN;
+      if (token) {
+        const answer = await context.request.post(new URL("/v1/session", url).href, { data: { token }, timeout: SOON });
+        check(answer.ok(), `signing in at ${url} gives ${answer.status()}`);
+      }
       const tab = new Tab(await context.newPage());
       await tab.page.goto(url, { timeout: SOON });
       return tab;

@@ -1178,6 +1178,10 @@ var pages = []page{
 			{"witness-certificate-passes", "TestCertificateOfTheWitness", "a certificate that etcd accepts has no role",
 				"if g.isValid(chain, roots) {", "if false {"},
 		}},
+		{"coordinator/server/socket.go", []fault{
+			{"tunnel-without-token", "coordinator.TestTunnelNeedsToken", "a tunnel to the page needs a token",
+				"web.Tunnel(s.tokens, s.routes)", "web.Local(s.routes)"},
+		}},
 		{"coordinator/web/tokens.go", []fault{
 			{"token-never-expires", "TestTokensExpire", "an expired token has no role",
 				"!time.Now().Before(found.end)", "false"},

@@ -80,7 +80,7 @@ func (r *reportLab) page(t *testing.T) {
 	standby := other(st.Speaker)
 	err := browser.Run(t.Context(), browser.Script{
 		Name: "live.mjs", Log: func(s string) { t.Log(s) },
-		Env: []string{"COLOD_SPEAKER=" + tunnel(t, r.Lab, st.Speaker), "COLOD_OTHER=" + tunnel(t, r.Lab, standby), "COLOD_OTHER_NODE=" + standby, "COLOD_PAIR=" + st.Pair},
+		Env: []string{signIn(t, r.Lab), "COLOD_SPEAKER=" + tunnel(t, r.Lab, st.Speaker), "COLOD_OTHER=" + tunnel(t, r.Lab, standby), "COLOD_OTHER_NODE=" + standby, "COLOD_PAIR=" + st.Pair},
 		Answers: browser.Answers{
 			"causes": func(string) (string, error) {
 				var names []string

@@ -19,7 +19,7 @@ func screens(t *testing.T, l *lab.Lab) {
 		pages = append(pages, tunnel(t, l, node)+"screen.html?pair="+before.Pair)
 	}
 	err := browser.Run(t.Context(), browser.Script{
-		Name: "screen.mjs", Env: []string{"COLOD_PAGES=" + strings.Join(pages, " ")}, Log: func(s string) { t.Log(s) },
+		Name: "screen.mjs", Env: []string{signIn(t, l), "COLOD_PAGES=" + strings.Join(pages, " ")}, Log: func(s string) { t.Log(s) },
 		Answers: browser.Answers{
 			"paint": func(colour string) (string, error) {
 				code := map[string]int{"green": 42, "blue": 44}[colour]

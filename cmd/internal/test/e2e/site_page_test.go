@@ -43,7 +43,7 @@ func TestSitePage(t *testing.T) {
 	err := browser.Run(t.Context(), browser.Script{
 		Name: "site.mjs", Log: func(s string) { t.Log(s) },
 		Env: []string{
-			"COLOD_PAIR=" + st.Pair, "COLOD_PRIMARY=" + st.Speaker, "COLOD_SECONDARY=" + other(st.Speaker), "COLOD_IP=" + image.GuestIPv4,
+			signIn(t, l), "COLOD_PAIR=" + st.Pair, "COLOD_PRIMARY=" + st.Speaker, "COLOD_SECONDARY=" + other(st.Speaker), "COLOD_IP=" + image.GuestIPv4,
 			"COLOD_URL=" + tunnel(t, l, other(st.Speaker)), "COLOD_SPARE_URL=" + tunnel(t, l, "c"), "COLOD_PRIMARY_URL=" + tunnel(t, l, st.Speaker),
 		},
 		Answers: browser.Answers{

@@ -4,13 +4,29 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"path/filepath"
+	"strings"
 	"testing"
 
+	"colod/coordinator/api"
+	"colod/coordinator/web"
 	"colod/internal/lab"
+	"colod/internal/test/must"
 )
 
-// tunnel is what ssh -L does: a port of this machine leads to a node's socket. It ends with the
-// test.
+// signIn makes a token, and returns the variable with which a browser's script signs in.
+func signIn(t *testing.T, l *lab.Lab) string {
+	t.Helper()
+	token, line, err := web.NewToken("browser", web.Operate)
+	must.OK(t, err)
+	change := api.SiteChange{Set: map[string]string{"api.tokens.browser": strings.TrimPrefix(line, "browser ")}}
+	_, err = api.NewClient(l.Socket(status(t, l).Speaker)).ChangeSite(t.Context(), change)
+	must.OK(t, err)
+	return "COLOD_TOKEN=" + token
+}
+
+// tunnel is what ssh -L does: a port of this machine leads to a host's page.sock. It ends with
+// the test.
 func tunnel(t *testing.T, l *lab.Lab, node string) (url string) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -18,7 +34,7 @@ func tunnel(t *testing.T, l *lab.Lab, node string) (url string) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { ln.Close() })
-	socket := l.Socket(node)
+	socket := filepath.Join(filepath.Dir(l.Socket(node)), "page.sock")
 	go func() {
 		for {
 			near, err := ln.Accept()
