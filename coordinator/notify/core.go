@@ -87,7 +87,8 @@ const (
 	holdMoved     = 10 * time.Second // so that all VMs of a host come in one message
 	calm          = time.Minute      // a shorter improvement does not interrupt a bad condition
 	maxPause      = time.Hour
-	holdHeld      = 4 * time.Hour // in maintenance, people know that the VM is unprotected
+	longOutage    = 5 * time.Minute // an outage that lasts so long waits for nothing more
+	holdHeld      = 4 * time.Hour   // in maintenance, people know that the VM is unprotected
 	remindAfter   = 24 * time.Hour
 )
 
@@ -112,10 +113,12 @@ type bookmarks struct {
 type watched struct {
 	told Told
 	bad  [3]spell // by harm: since when the VM is at least that bad
+	down spell    // the present outage, which any interruption ends
 	// better is since when the VM is in a better condition than the last message said.
 	better time.Time
 	// isToldCertain is set if this Core has sent the last message, and has reported on the VM ever
 	// since. Otherwise another host may have sent a later one, and died before anybody heard of it.
+	// It also ends with a reported outage, because people see that the VM serves again.
 	isToldCertain bool
 }
 
@@ -219,12 +222,14 @@ func (c *Core) trackCondition(now time.Time, g *Guest, w *watched) {
 	for h := 1; h < len(w.bad); h++ {
 		w.bad[h].step(now, harm >= h, min(calm, c.after))
 	}
+	w.down.step(now, g.Condition == NotServed, 0)
 	if harm < w.told.Condition.harm() {
 		setIfZero(&w.better, now)
 	} else {
 		w.better = time.Time{}
 	}
-	w.isToldCertain = w.isToldCertain && g.Ours
+	hasOutageEnded := w.told.Condition == NotServed && w.bad[NotServed.harm()].since.IsZero()
+	w.isToldCertain = w.isToldCertain && g.Ours && !hasOutageEnded
 }
 
 // findNews returns the moves and ended outages of a VM that no message has reported yet. They are
@@ -262,7 +267,11 @@ func (c *Core) due(now time.Time, g *Guest, w *watched, early time.Duration) boo
 		return now.Sub(w.better) >= backOff(calm, c.after, w.told.Often) && !w.better.IsZero()
 	case w.isUnsureOfOutage(g):
 		// A second message about one outage does less harm than an outage without a message.
-		return lasts(w.bad[harm].since, holdNotServed) && age >= backOff(holdNotServed, c.after, w.told.Often)
+		pause := backOff(holdNotServed, c.after, w.told.Often)
+		if lasts(w.down.since, longOutage) {
+			pause = min(pause, longOutage)
+		}
+		return lasts(w.bad[harm].since, holdNotServed) && age >= pause
 	case harm == told:
 		// The harm is as reported, so only a reminder can be due.
 		return harm > 0 && age >= remindAfter

@@ -253,3 +253,22 @@ func TestOutageAfterUnheardEnd(t *testing.T) {
 		t.Errorf("a daemon that restarts each minute sends %d messages in a day", count)
 	}
 }
+
+// TestLongOutageIsAlwaysReported: however many messages came before, and although the message about
+// the end of the last outage still waits, people hear of a new outage within five minutes.
+func TestLongOutageIsAlwaysReported(t *testing.T) {
+	const served, began = 1200, 1200 + 1
+	for name, between := range map[string]func(*Core) *Core{
+		"the same daemon":    func(c *Core) *Core { return c },
+		"a restarted daemon": func(c *Core) *Core { return NewCore(c.after, c.Told()) },
+	} {
+		now := start
+		c := NewCore(5*time.Minute, map[string]Told{"g": {Condition: Protected, At: start, Often: 10}})
+		if got := story(t, c, &now, fmt.Sprintf("a! 100s, a+ %ds", served-100)); got != "31 not_served a" {
+			t.Fatalf("%s: the first outage gives %q", name, got)
+		}
+		if got, want := story(t, between(c), &now, "a! 9000s"), fmt.Sprint(began+300, " not_served a"); got != want {
+			t.Errorf("%s: told %q, want %q", name, got, want)
+		}
+	}
+}

@@ -32,7 +32,7 @@ const (
 	maxWaiting = 20
 	maxAge     = 3 * 24 * time.Hour
 	firstRetry = 10 * time.Second
-	lastRetry  = 30 * time.Minute
+	lastRetry  = longOutage // a message about an outage may be in the queue
 )
 
 // closeWait is how long Close waits for the outcome of an attempt. Without the wait, a receiver

@@ -1161,6 +1161,14 @@ var pages = []page{
 				"own[p.Addr()] = true", "_ = p"},
 		}},
 	}},
+	{"Messages", "reference/monitoring.md", []file{
+		{"coordinator/notify/core.go", []fault{
+			{"outage-waits-an-hour", "TestLongOutageIsAlwaysReported", "a long outage is reported whatever came before",
+				"pause = min(pause, longOutage)", ""},
+			{"next-outage-is-old-news", "TestLongOutageIsAlwaysReported", "an outage after a recovery is a new one",
+				"&& !hasOutageEnded", "&& (hasOutageEnded || true)"},
+		}},
+	}},
 	{"Roles", "reference/api.md", []file{
 		{"coordinator/web/rights.go", []fault{
 			{"route-without-row-is-open", "TestRemoteByToken", "a route without a row needs the role operate",
