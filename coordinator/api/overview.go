@@ -37,6 +37,10 @@ type OverviewHost struct {
 	Warnings    []config.Problem `json:"warnings,omitempty"`
 	// URL of the host's web page; absent if api.listen is not set.
 	Page string `json:"page,omitempty"`
+	// When the host's certificate expires.
+	CertificateEnd time.Time `json:"certificate_end,omitzero"`
+	// When the first of the witness's certificates expires, as far as this host has seen them.
+	WitnessCertificateEnd time.Time `json:"witness_certificate_end,omitzero"`
 	// Condition of the host; what concerns a VM or the witness is in their own verdicts.
 	Verdict *verdict.Verdict `json:"verdict,omitempty"`
 }
@@ -50,8 +54,8 @@ type FileSystem struct {
 
 // OverviewGuest is one VM of the site.
 type OverviewGuest struct {
-	// The VM's status on the primary's host, unless note is present. Its last_backup is the newest
-	// of all hosts.
+	// The VM's status on the primary's host, unless note is present. Its last_backup and its
+	// disks.verified are the newest of all hosts.
 	Status  PairStatus `json:"status"`
 	Primary string     `json:"primary"` // host that runs the VM, or ran it last
 	// Why the figures are not those of the primary.

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"maps"
 	"net/http"
 	"net/netip"
 	"slices"
@@ -25,6 +26,10 @@ func (s *Server) makeShare() api.Overview {
 	o := s.shareStatus(&st)
 	o.Hosts[0].Storage = s.cache.storage.get(overviewAge, overviewWait, s.listStorage)
 	o.Hosts[0].Page = s.remote.describeURL(s.cfg)
+	o.Hosts[0].CertificateEnd = s.id.Expires()
+	if ends := slices.Collect(maps.Values(s.node.ArbiterCertificates())); len(ends) > 0 {
+		o.Hosts[0].WitnessCertificateEnd = slices.MinFunc(ends, time.Time.Compare)
+	}
 	if e := witnessaddr.Follow(s.cfg).Arbiter.Etcd; e != nil {
 		o.Witness = e.Endpoints
 	}

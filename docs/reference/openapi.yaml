@@ -3472,7 +3472,7 @@ components:
       description: "OverviewGuest is one VM of the site."
       required: [status, primary, here]
       properties:
-        status: {$ref: "#/components/schemas/PairStatus", description: "The VM's status on the primary's host, unless note is present. Its last_backup is the newest of all hosts."}
+        status: {$ref: "#/components/schemas/PairStatus", description: "The VM's status on the primary's host, unless note is present. Its last_backup and its disks.verified are the newest of all hosts."}
         primary: {type: string, description: "host that runs the VM, or ran it last"}
         note: {type: string, description: "Why the figures are not those of the primary."}
         stale: {type: boolean, description: "No host of the VM can be reached, so the state is the last known state."}
@@ -3500,6 +3500,8 @@ components:
         supervision: {type: array, items: {$ref: "#/components/schemas/SupervisedPart"}}
         warnings: {type: array, items: {$ref: "#/components/schemas/Problem"}}
         page: {type: string, description: "URL of the host's web page; absent if api.listen is not set."}
+        certificate_end: {type: string, format: date-time, description: "When the host's certificate expires."}
+        witness_certificate_end: {type: string, format: date-time, description: "When the first of the witness's certificates expires, as far as this host has seen them."}
         verdict: {$ref: "#/components/schemas/Verdict", description: "Condition of the host; what concerns a VM or the witness is in their own verdicts."}
     Pair:
       type: object

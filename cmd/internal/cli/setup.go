@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"colod/cmd/internal/admin/doctor"
 	"colod/cmd/internal/admin/setup"
 	"colod/cmd/internal/admin/setup/wizard"
 )
@@ -64,7 +65,11 @@ With --json, setup prints an object with the lines to type, and one with the res
 			case undo:
 				return w.Undo(cmd.Context())
 			case len(args) == 0:
-				return w.SetUpFirstHost(cmd.Context())
+				err := w.SetUpFirstHost(cmd.Context())
+				if err == nil {
+					printSetupGaps(w.Out, doctor.ListSetupGaps(cmd.Context(), c.socket))
+				}
+				return err
 			}
 			code, err := setup.ReadCode(args[0], w.In)
 			if err != nil {

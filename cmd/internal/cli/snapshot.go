@@ -154,7 +154,7 @@ func (c snapshotCommands) deleteSnapshot(ctx context.Context, args []string) err
 func (c snapshotCommands) snapshotListCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "list [VM]",
-		Short:   "List the snapshots of a VM",
+		Short:   "List the snapshots of a VM, or of all VMs",
 		Long:    "List shows the snapshots of a VM, the oldest first, with their size and the hosts that have them.",
 		Example: "  colod snapshot list web1\n  colod snapshot list web1 --json",
 		Args:    rangeArgs(0, 1),
@@ -162,10 +162,17 @@ func (c snapshotCommands) snapshotListCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cancel := context.WithTimeout(cmd.Context(), daemon.AnswerTimeout)
 			defer cancel()
-			name, err := c.onePair(ctx, args)
-			if err != nil {
-				return err
+			if len(args) == 0 {
+				vms, err := c.listSiteVMs(ctx)
+				if err != nil {
+					return err
+				}
+				if len(vms) != 1 {
+					return c.listAllSnapshots(cmd.Context(), vms)
+				}
+				args = []string{vms[0].Status.Pair}
 			}
+			name := args[0]
 			all, err := c.client().Snapshots(ctx, name)
 			if err != nil {
 				return daemon.ExplainTimeout(fmt.Errorf("list the snapshots of %s: %w", name, err))
@@ -187,19 +194,40 @@ func (c snapshotCommands) listSnapshots(pair string, all []api.Snapshot) error {
 		return err
 	}
 	w := tabwriter.NewWriter(c.out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "TIME\tNAME\tSIZE\tMEMORY\tHOSTS")
+	fmt.Fprintln(w, snapshotColumns)
 	for _, s := range all {
-		at, nodes := s.Time.Local().Format("2006-01-02 15:04:05"), strings.Join(s.Nodes, ", ")
-		if s.Foreign {
-			nodes += " (of a deleted VM with this name)"
-		}
-		memory := "no"
-		if s.Memory {
-			memory = "yes"
-		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", at, safe(s.Name), usertext.FormatSize(uint64(s.Bytes)), memory, safe(nodes))
+		fmt.Fprintln(w, formatSnapshotRow(s))
 	}
 	return w.Flush()
+}
+
+// listAllSnapshots asks for each VM's details, which any host of the site can get.
+func (c snapshotCommands) listAllSnapshots(ctx context.Context, vms []api.OverviewGuest) error {
+	type listed struct {
+		Pair string `json:"pair"`
+		api.Snapshot
+	}
+	return listForAllVMs(c.cli, vms, snapshotColumns, func(st *api.PairStatus) ([]api.Snapshot, error) {
+		details, err := c.daemon().FetchDetails(ctx, st.Pair, st.Node)
+		if err == nil && details.NoSnapshots != "" {
+			err = errors.New(details.NoSnapshots)
+		}
+		return details.Snapshots, err
+	}, func(vm string, s api.Snapshot) (any, string) { return listed{vm, s}, formatSnapshotRow(s) })
+}
+
+const snapshotColumns = "TIME\tNAME\tSIZE\tMEMORY\tHOSTS"
+
+func formatSnapshotRow(s api.Snapshot) string {
+	at, nodes := s.Time.Local().Format("2006-01-02 15:04:05"), strings.Join(s.Nodes, ", ")
+	if s.Foreign {
+		nodes += " (of a deleted VM with this name)"
+	}
+	memory := "no"
+	if s.Memory {
+		memory = "yes"
+	}
+	return strings.Join([]string{at, safe(s.Name), usertext.FormatSize(uint64(s.Bytes)), memory, safe(nodes)}, "\t")
 }
 
 func (c snapshotCommands) rollbackCommand() *cobra.Command {

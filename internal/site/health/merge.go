@@ -110,6 +110,11 @@ func mergeVMReports(all []api.OverviewGuest, self string, hosts map[string]api.O
 		}
 		if st.Disks != nil {
 			g.Kept, g.OnOneHost = append(g.Kept, st.Disks.Kept...), append(g.OnOneHost, st.Disks.OnlyHere...)
+			// A host knows only the comparisons that it has made as the primary.
+			disks := *cmp.Or(g.Status.Disks, new(api.DiskStatus)) // a copy, because the report may be cached
+			if v := st.Disks.Verified; v != nil && (disks.Verified == nil || v.Time.After(disks.Verified.Time)) {
+				disks.Verified, g.Status.Disks = v, &disks
+			}
 		}
 		if len(st.Crashes) > 0 && (g.Crash == nil || st.Crashes[0].Time.After(g.Crash.Time)) {
 			g.Crash, g.CrashNode = &st.Crashes[0], st.Node

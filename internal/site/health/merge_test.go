@@ -80,3 +80,16 @@ func TestRefusedImageStaysInTheVerdict(t *testing.T) {
 		}
 	}
 }
+
+// TestComparisonSurvivesTakeover: the former primary's host has made the last comparison.
+func TestComparisonSurvivesTakeover(t *testing.T) {
+	compared := &api.DisksVerified{Time: time.Unix(2000, 0), Equal: true}
+	own := &api.DiskStatus{Out: 7, Verified: &api.DisksVerified{Time: time.Unix(1000, 0)}}
+	g := mergeVMReports([]api.OverviewGuest{
+		{Primary: "b", Status: api.PairStatus{Node: "a", Disks: &api.DiskStatus{Verified: compared}}},
+		{Primary: "b", Status: api.PairStatus{Node: "b", Disks: own}},
+	}, "a", nil)
+	if d := g.Status.Disks; d.Verified != compared || d.Out != own.Out || own.Verified == compared {
+		t.Errorf("the disks are %+v, and those of host b %+v", d, own)
+	}
+}

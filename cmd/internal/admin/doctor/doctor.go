@@ -1,5 +1,6 @@
 // Package doctor looks at a host and says what keeps colod from working on
-// it, before anything is started. It changes nothing: its test VMs live in a temporary directory.
+// it, before anything is started. It also says what a running site lacks (ready.go).
+// It changes nothing: its test VMs live in a temporary directory.
 package doctor
 
 import (
@@ -56,6 +57,7 @@ type Options struct {
 	Config *config.Config // nil: the host alone is looked at
 	QEMU   string         // without Config: the binary to look for
 	KVM    bool           // also run small VMs with KVM, which takes a second, or up to 16 s if they hang
+	Socket string         // the daemon's socket; empty means that of Config, or the default
 	Speed  bool           // with Config: also time the witness and state_dir
 }
 
@@ -114,7 +116,7 @@ func Run(ctx context.Context, opt Options) []Finding {
 			add("memory", OK, "", "%d MiB free; a host needs twice a VM's memory plus 256 MiB", free>>20)
 		}
 	}
-	daemon(ctx, add, socket)
+	daemon(ctx, add, cmp.Or(opt.Socket, socket))
 	return fs
 }
 
