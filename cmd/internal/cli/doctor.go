@@ -15,7 +15,7 @@ import (
 )
 
 func (c *cli) doctorCommand() *cobra.Command {
-	var path, qemu string
+	var path, qemu, bundle string
 	cmd := &cobra.Command{
 		Use:   "doctor",
 		Short: "Check this host, and whether the site is ready for a failure",
@@ -29,7 +29,11 @@ disk comparison, the certificates, the messages, the witness, and the room for a
 
 It changes nothing, and names what to do. Exit status 1 means that colod does not work here.
 A gap of the site is a note, and the exit status is 0; --json has the field ready for scripts.
-Without KVM, colod works, but protects no VM: that is a note too.`,
+Without KVM, colod works, but protects no VM: that is a note too.
+
+--bundle writes what a bug report needs from all hosts into a new JSON file: these findings, the
+hosts' versions and hardware, the VMs' states and settings, and the events. It has names and
+addresses, but no passwords, tokens, keys or logs, and nothing that a VM has sent or shown.`,
 		Example: `  colod doctor
   colod doctor --config /etc/colod/colod.yaml --json`,
 		Args: noArgs,
@@ -51,6 +55,16 @@ Without KVM, colod works, but protects no VM: that is a note too.`,
 			opt.Socket = c.socket
 			found, ofSite := doctor.Run(cmd.Context(), opt), doctor.CheckSite(cmd.Context(), c.socket)
 			found, gaps := append(found, ofSite...), doctor.CountGaps(ofSite)
+			if bundle != "" {
+				missing, err := doctor.WriteBundle(cmd.Context(), bundle, c.socket, found)
+				if err != nil {
+					return err
+				}
+				for _, what := range missing {
+					fmt.Fprintln(c.err, "warning: the bundle lacks "+termsafe.Line(what))
+				}
+				defer fmt.Fprintf(c.err, "The bundle is in %s.\n", bundle)
+			}
 			healthy := doctor.Healthy(found)
 			if c.json {
 				c.printJSON(map[string]any{"healthy": healthy, "ready": healthy && gaps == 0, "findings": found})
@@ -73,6 +87,7 @@ Without KVM, colod works, but protects no VM: that is a note too.`,
 	}
 	cmd.Flags().StringVarP(&path, "config", "c", "", "also check this configuration")
 	cmd.Flags().StringVar(&qemu, "qemu", "qemu-system-x86_64", "QEMU binary, without --config")
+	cmd.Flags().StringVar(&bundle, "bundle", "", "also write this file for a bug report")
 	c.socketFlag(cmd)
 	return cmd
 }

@@ -1186,6 +1186,12 @@ var pages = []page{
 			{"witness-certificate-passes", "TestCertificateOfTheWitness", "a certificate that etcd accepts has no role",
 				"if g.isValid(chain, roots) {", "if false {"},
 		}},
+		{"cmd/internal/admin/doctor/bundle.go", []fault{
+			{"bundle-quotes-settings", "cmd/internal/cli.TestBundleHasNoSecrets", "a bundle hides the values in events",
+				"json.MarshalIndent(hideValues(tree),", "json.MarshalIndent(tree,"},
+			{"bundle-has-free-text", "cmd/internal/cli.TestBundleHasNoSecrets", "a bundle hides settings that are free text",
+				"hideFreeText(details.Settings)", "details.Settings"},
+		}},
 		{"coordinator/server/socket.go", []fault{
 			{"tunnel-without-token", "coordinator.TestTunnelNeedsToken", "a tunnel to the page needs a token",
 				"web.Tunnel(s.tokens, s.routes)", "web.Local(s.routes)"},
