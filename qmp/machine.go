@@ -98,11 +98,9 @@ func readMachine(ctx context.Context, q *Monitor) (*Machine, error) {
 	if m.Type, err = machineType(ctx, q); err != nil {
 		return fail(err)
 	}
-	var kvm struct{ Enabled bool }
-	if err := q.Run(ctx, "query-kvm", nil, &kvm); err != nil {
+	if m.KVM, err = q.UsesKVM(ctx); err != nil {
 		return fail(err)
 	}
-	m.KVM = kvm.Enabled
 	if m.Memory, m.CPUs, err = machineSize(ctx, q); err != nil {
 		return fail(err)
 	}

@@ -62,14 +62,28 @@ type Processor struct {
 	Counter bool
 	Vendor  string // such as GenuineIntel
 	Lacks   string // features of the model that the host cannot give, as in "avx2, bmi1"
+	HasTSX  bool   // the VM has transactional memory
+}
+
+// UsesKVM reports whether QEMU runs its VM with KVM. query-accelerators came with QEMU 10.2, and
+// query-kvm is deprecated since QEMU 11.
+func (m *Monitor) UsesKVM(ctx context.Context) (bool, error) {
+	if m.Version().Less(10, 2, 0) {
+		var kvm struct{ Enabled bool }
+		err := m.Run(ctx, "query-kvm", nil, &kvm)
+		return kvm.Enabled, err
+	}
+	var accelerators struct{ Enabled string }
+	err := m.Run(ctx, "query-accelerators", nil, &accelerators)
+	return accelerators.Enabled == KVM.String(), err
 }
 
 // Processor asks a VM for its processor.
 func (v *VM) Processor(ctx context.Context) (Processor, error) {
 	fail := func(err error) (Processor, error) { return Processor{}, fmt.Errorf("ask for the processor: %w", err) }
 	p := Processor{Accel: TCG.String(), CPU: cpuArgument(v.reg.Args)}
-	var kvm struct{ Enabled bool }
-	if err := v.mon.Run(ctx, "query-kvm", nil, &kvm); err != nil {
+	usesKVM, err := v.mon.UsesKVM(ctx)
+	if err != nil {
 		return fail(err)
 	}
 	var cpus []struct {
@@ -82,14 +96,14 @@ func (v *VM) Processor(ctx context.Context) (Processor, error) {
 		return fail(errors.New("QEMU names none"))
 	}
 	var lacks []string
-	for name, to := range map[string]any{"vendor": &p.Vendor, "unavailable-features": &lacks} {
+	for name, to := range map[string]any{"vendor": &p.Vendor, "unavailable-features": &lacks, "rtm": &p.HasTSX} {
 		if err := v.mon.Run(ctx, "qom-get", map[string]string{"path": cpus[0].Path, "property": name}, to); err != nil {
 			return fail(err)
 		}
 	}
 	// qemu64 has AMD's virtualisation, which no protected guest can use.
 	lacks = slices.DeleteFunc(lacks, func(f string) bool { return f == "" || f == "svm" || strings.HasPrefix(f, "vmx") })
-	if p.Lacks = strings.Join(lacks, ", "); !kvm.Enabled {
+	if p.Lacks = strings.Join(lacks, ", "); !usesKVM {
 		return p, nil
 	}
 	p.Accel = KVM.String()

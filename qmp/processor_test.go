@@ -4,8 +4,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"colod/internal/test/must"
+	"colod/qmp/qmptest"
+	"colod/qmp/relay"
 )
 
 // TestSteadyCPU: no guest with KVM runs its timers by the time stamp counter, whatever the model
@@ -55,5 +58,58 @@ func TestRealProcessor(t *testing.T) {
 	cfg.CPU = p.CPU + ",-" + strings.ReplaceAll(p.Lacks, ", ", ",-")
 	if p, err = launch(t, cfg, false).Processor(t.Context()); err != nil || p.Lacks != "" {
 		t.Errorf("without those features: %+v, %v", p, err)
+	}
+}
+
+// TestUsesKVM: a QEMU is only asked with a command that it has, and has not deprecated.
+func TestUsesKVM(t *testing.T) {
+	for _, c := range []struct {
+		version, command, answer string
+		want                     bool
+	}{
+		{`"minor": 1, "major": 10`, "query-kvm", `{"enabled": true, "present": true}`, true},
+		{`"minor": 2, "major": 10`, "query-accelerators", `{"enabled": "tcg", "present": ["kvm", "tcg"]}`, false},
+		{`"minor": 2, "major": 11`, "query-accelerators", `{"enabled": "kvm", "present": ["kvm", "tcg"]}`, true},
+	} {
+		greeting := strings.Replace(qmptest.Greeting, `"minor": 2, "major": 7`, c.version, 1)
+		ctx := testContext(t, 30*time.Second)
+		m, err := Dial(ctx, qmptest.Serve(t, greeting, func(conn *qmptest.Conn, cmd qmptest.Command) {
+			if cmd.Name == c.command {
+				_ = conn.Return(cmd, c.answer)
+			} else {
+				_ = conn.Fail(cmd, "CommandNotFound", "no such command")
+			}
+		}), nil)
+		must.OK(t, err)
+		if got, err := m.UsesKVM(ctx); got != c.want || err != nil {
+			t.Errorf("%s: %v, %v", c.version, got, err)
+		}
+		m.Close()
+	}
+}
+
+// TestRealWithoutDeprecatedCommands: a VM is described, protected and taken over by QEMUs that
+// refuse what a later release may remove.
+func TestRealWithoutDeprecatedCommands(t *testing.T) {
+	ctx := testContext(t, 2*time.Minute)
+	start := func(name string, incoming bool) *VM {
+		cfg := testConfig(t, name)
+		cfg.Args = []string{"-compat", "deprecated-input=reject,deprecated-output=hide"}
+		v := launch(t, cfg, incoming)
+		_, err := v.Processor(ctx)
+		must.OK(t, err)
+		_, err = v.ReadMachine(ctx)
+		must.OK(t, err)
+		return v
+	}
+	x := protect(t, start("p", false), start("s", true), relay.Options{})
+	_, err := x.p.Checkpoint(ctx)
+	must.OK(t, err)
+	killNow(t, x.p)
+	x.cut()
+	_, err = x.s.LostHeartbeat(ctx)
+	must.OK(t, err)
+	if status, err := x.s.QueryStatus(ctx); err != nil || !status.Running {
+		t.Errorf("after the takeover: %+v, %v", status, err)
 	}
 }

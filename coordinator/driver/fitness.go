@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"colod/coordinator/config"
@@ -29,7 +30,8 @@ func describeCPU(p qmp.Processor) string {
 // checkProcessor returns why a new secondary's processor could not continue the primary's work, or
 // "" if it could. QEMU itself only warns of missing features, and leaves them out.
 func checkProcessor(own qmp.Processor, s *protection) string {
-	if own.Lacks != "" && s.asked.CPU != "" {
+	needed := slices.DeleteFunc(strings.Split(own.Lacks, ", "), func(flag string) bool { return !hardware.IsNeeded(flag, own.HasTSX) })
+	if own.Lacks = strings.Join(needed, ", "); own.Lacks != "" && s.asked.CPU != "" {
 		return hardware.LacksFeatures + own.Lacks + ", which the VM uses; give vm.cpu a model that all hosts have"
 	}
 	if hardware.VendorsDiffer(own.Vendor, s.asked.Vendor) {

@@ -24,6 +24,9 @@ func TestCheckProcessor(t *testing.T) {
 	}{
 		"alike":           {qmp.Processor{Vendor: "GenuineIntel"}, "", 0},
 		"older processor": {qmp.Processor{Lacks: "avx2"}, "lacks avx2", 0},
+		"immune":          {qmp.Processor{Lacks: "taa-no, fb-clear, rfds-clear"}, "", 0},
+		"not immune":      {qmp.Processor{Lacks: "mds-no, fb-clear"}, "lacks mds-no, which", 0},
+		"affected by TAA": {qmp.Processor{Lacks: "taa-no", HasTSX: true}, "lacks taa-no", 0},
 		"other vendor":    {qmp.Processor{Vendor: "AuthenticAMD"}, "", 1},
 	} {
 		set := fallback.NewSet(zerolog.Nop())

@@ -319,13 +319,11 @@ func runsWithKVM(ctx context.Context, vm *platform.Running) *bool {
 	if err != nil {
 		return nil
 	}
-	var kvm struct {
-		Enabled bool `json:"enabled"`
-	}
-	if q.Run(ctx, "query-kvm", nil, &kvm) != nil {
+	usesKVM, err := q.UsesKVM(ctx)
+	if err != nil {
 		return nil
 	}
-	return &kvm.Enabled
+	return &usesKVM
 }
 
 // tryRecord measures how long the witness takes to write, or finds out why it would not write.

@@ -147,7 +147,7 @@ func (h *host) tryLaunch(ctx context.Context, incoming bool) error {
 	}
 	vm, err := qmp.Launch(ctx, qmp.VMConfig{
 		Name: "guest", Binary: os.Getenv("COLOD_QEMU"), Machine: h.machine, Accel: qmp.TCG, Memory: 64 << 20, RunDir: filepath.Join(h.dir, "vm"), Env: []string{"LD_PRELOAD=" + so},
-		Args: append(h.layout.Args(incoming), h.devices...), Reach: reach,
+		Args: slices.Concat(h.layout.Args(incoming), h.devices, []string{"-compat", "deprecated-input=reject"}), Reach: reach,
 	}, incoming)
 	if err != nil {
 		return err
