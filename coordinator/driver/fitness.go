@@ -3,12 +3,16 @@ package driver
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"colod/coordinator/config"
 	"colod/coordinator/guest"
+	"colod/coordinator/internal/statedir"
+	"colod/coordinator/pair"
+	"colod/coordinator/platform"
 	"colod/internal/fallback"
 	"colod/internal/hardware"
 	"colod/qmp"
@@ -38,6 +42,19 @@ func checkProcessor(own qmp.Processor, s *protection) string {
 		fallback.TwoVendors.Report(s.Ctx, fmt.Sprintf("the primary has %s, and the secondary %s", s.asked.Vendor, own.Vendor))
 	}
 	return ""
+}
+
+// checkVendor returns an error if this host may not become the secondary of the VM that asked
+// describes, because its processor is of the other vendor. The administrator accepts that risk by
+// naming a vendor in vm.cpu. A host that has run the VM before is accepted too, because a refusal
+// would take the protection from a VM in service. checkProcessor reports such a host.
+func checkVendor(d *Driver, asked *pair.Prepare, cpuInfo []byte) error {
+	model, _ := platform.CPUInfo(cpuInfo)
+	isAtRisk := asked.Accel == qmp.KVM.String() && hardware.VendorsDiffer(model, asked.Vendor)
+	if !isAtRisk || strings.Contains(asked.CPU, ",vendor=") || statedir.ReadWorking(d.stateDir, d.cfg.Name).Values != nil {
+		return nil
+	}
+	return errors.New(hardware.VendorRisk + "; " + hardware.VendorCure)
 }
 
 // listMTUs returns, for each network card of a primary, the MTU that another host's bridge needs.

@@ -7,9 +7,12 @@ import (
 	"github.com/rs/zerolog"
 
 	"colod/coordinator/config"
+	"colod/coordinator/internal/statedir"
+	"colod/coordinator/pair"
 	"colod/coordinator/platform/platformtest"
 	"colod/coordinator/session"
 	"colod/internal/fallback"
+	"colod/internal/test/must"
 	"colod/qmp"
 )
 
@@ -35,6 +38,29 @@ func TestCheckProcessor(t *testing.T) {
 		got := checkProcessor(c.own, s)
 		if !strings.Contains(got, c.refusal) || (got == "") != (c.refusal == "") || len(set.List()) != c.warnings {
 			t.Errorf("%s: %q, %v", name, got, set.List())
+		}
+	}
+}
+
+func TestOtherVendorIsRefused(t *testing.T) {
+	for name, c := range map[string]struct {
+		accel, cpu, vendor string
+		ranHere, refused   bool
+	}{
+		"same vendor":         {"kvm", "Westmere", "AuthenticAMD", false, false},
+		"other vendor":        {"kvm", "Westmere", "GenuineIntel", false, true},
+		"emulated":            {"tcg", "Westmere", "GenuineIntel", false, false},
+		"risk accepted":       {"kvm", "Westmere,vendor=GenuineIntel", "GenuineIntel", false, false},
+		"a pair that has run": {"kvm", "Westmere", "GenuineIntel", true, false},
+	} {
+		d := &Driver{stateDir: t.TempDir(), cfg: &config.Pair{Name: "g"}}
+		if c.ranHere {
+			must.OK(t, statedir.NoteWorking(d.stateDir, d.cfg))
+		}
+		var asked pair.Prepare
+		asked.Accel, asked.CPU, asked.Vendor = c.accel, c.cpu, c.vendor
+		if err := checkVendor(d, &asked, []byte("model name\t: AMD EPYC 7313\n")); (err != nil) != c.refused {
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 }

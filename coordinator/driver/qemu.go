@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"time"
 
@@ -301,6 +302,10 @@ func (d *Driver) launchQEMU(a pair.LaunchVM, s *protection) error {
 	if a.Incoming {
 		if s == nil {
 			return errors.New("the session is over")
+		}
+		cpuInfo, _ := os.ReadFile("/proc/cpuinfo")
+		if err := checkVendor(d, &s.asked, cpuInfo); err != nil {
+			return err
 		}
 		parent = s.Ctx
 	}

@@ -6,9 +6,12 @@ import "strings"
 // for it.
 const LacksFeatures = "its CPU lacks "
 
-// VendorRisk says why two vendors are a warning. KVM gives each copy its host's vendor, whatever
-// the model.
+// VendorRisk says why a host of the other vendor is refused. KVM gives each copy its host's vendor,
+// unless the model names one.
 const VendorRisk = "a VM can crash after a takeover between processors of Intel and AMD"
+
+// VendorCure says what to do about VendorRisk.
+const VendorCure = "use hosts of one vendor, or accept the risk: add ,vendor=GenuineIntel or ,vendor=AuthenticAMD to vm.cpu, and run colod reboot"
 
 // VendorsDiffer reports whether two names of processors, or of their vendors, are of Intel and AMD.
 func VendorsDiffer(a, b string) bool {

@@ -1231,6 +1231,8 @@ var pages = []page{
 		{"coordinator/driver/fitness.go", []fault{
 			{"secondary-lacks-feature", "TestCheckProcessor", "a secondary needs the VM's processor features",
 				"own.Lacks != \"\" &&", "false &&"},
+			{"secondary-other-vendor", "TestOtherVendorIsRefused", "a new secondary needs the primary's vendor",
+				"if !isAtRisk ||", "if true || !isAtRisk ||"},
 			{"secondary-smaller-mtu", "TestSecondaryNeedsThePrimarysMTU", "a secondary needs the primary's MTU",
 				"need = s.asked.MTUs[i]", ""},
 		}},

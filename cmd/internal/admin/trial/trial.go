@@ -336,6 +336,11 @@ func (r *run) protected(ctx context.Context, active string) (*api.Trial, error) 
 				Cure: "The trial has the processor of this host's first VM. Set vm.cpu of that VM to a model that both hosts have."}})
 			return nil, errFound
 		}
+		if strings.Contains(why, hardware.VendorRisk) {
+			r.found([]Obstacle{{Name: "processor", Bad: true, What: "The VM is not protected, because " + hardware.VendorRisk + ".",
+				Cure: "The trial has the processor of this host's first VM. For that VM, " + hardware.VendorCure + "."}})
+			return nil, errFound
+		}
 		if strings.Contains(why, wiretext.NoKVM) { // it will not be protected by waiting
 			r.found([]Obstacle{{Name: "kvm", Bad: true, What: "The VM is not protected: " + strings.TrimPrefix(why, wiretext.NotProtected),
 				Cure: "Enable virtualisation in the firmware of both hosts, or nested virtualisation if they are virtual machines. colod doctor shows more."}})

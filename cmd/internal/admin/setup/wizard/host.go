@@ -158,7 +158,7 @@ func (w *Wizard) warnOfVendors(cl *api.Cluster) {
 	for i, a := range cl.Nodes {
 		for _, b := range cl.Nodes[:i] {
 			if hardware.VendorsDiffer(a.CPU, b.CPU) {
-				w.printf("Warning: %s, as of hosts %s and %s. Try each VM with colod migrate before you rely on it.", hardware.VendorRisk, b.Name, a.Name)
+				w.printf("Warning: hosts %s and %s will not protect each other's new VMs, because %s; %s.", b.Name, a.Name, hardware.VendorRisk, hardware.VendorCure)
 			}
 		}
 	}
