@@ -1,6 +1,6 @@
 #!/bin/bash
-# Shows which VMs of the playbooks get a screen: new ones do, and keep it in later runs, and those in service keep their machine.
-# Each host's colod.yaml is a file here, to which a wrapper leads grep.
+# Shows which VMs of the playbooks get a screen and a CPU model: new ones do, and keep both in later runs. Those in service keep
+# their machine. Each host's colod.yaml is a file here, to which a wrapper leads grep.
 #
 #   deploy/test/screens.sh
 set -euo pipefail
@@ -19,7 +19,7 @@ colod_nodes:
       - {name: 101, nodes: [a, b], vm: {memory: 1G}}
       - {name: old, nodes: [a, b], vm: {memory: 1G}}
       - {name: 102, nodes: [a, b], vm: {memory: 1G}}
-      - {name: refuses, nodes: [a, b], vm: {memory: 1G, screen: false}}
+      - {name: refuses, nodes: [a, b], vm: {memory: 1G, screen: false, cpu: Penryn}}
       - {name: direct, nodes: [a, b], vm: {memory: 1G, kernel: /vmlinuz}}
 END
 cat >"$tmp/play.yml" <<END
@@ -30,6 +30,7 @@ cat >"$tmp/play.yml" <<END
   tasks:
     - ansible.builtin.include_role: {name: node, tasks_from: pairs.yml, public: true}
     - ansible.builtin.include_role: {name: node, tasks_from: screens.yml}
+    - ansible.builtin.include_role: {name: node, tasks_from: processors.yml}
     - ansible.builtin.template: {src: $top/deploy/ansible/roles/node/templates/colod.yaml.j2, dest: "$tmp/{{ inventory_hostname }}.yaml"}
 END
 mkdir "$tmp/bin"
@@ -37,8 +38,12 @@ install -m 755 /dev/stdin "$tmp/bin/grep" <<END
 #!/bin/bash
 exec $(command -v grep) "\${@/#\/etc\/colod\/colod.yaml/\$FILE}"
 END
+install -m 755 /dev/stdin "$tmp/bin/colod" <<'END'
+#!/bin/bash
+exec cat "$FILE.cpus"
+END
 
-# check WHAT runs the play, and looks at the VMs with a screen on both hosts.
+# check WHAT runs the play, and looks at the VMs' screens and CPU models on both hosts.
 check() {
 	local host got
 	(cd "$top/deploy/ansible" && PATH=$tmp/bin:$PATH ANSIBLE_HOME=$tmp/ansible HOME=$tmp ANSIBLE_ROLES_PATH=$PWD/roles \
@@ -46,10 +51,17 @@ check() {
 	for host in a b; do
 		got=$(/usr/bin/python3 -c 'import sys, yaml; print(*[p["name"] for p in yaml.safe_load(sys.stdin)["pairs"] if p["vm"].get("screen")])' <"$tmp/$host.yaml")
 		[[ $got == 'new 101' ]] || { echo "screens.sh: $1: on host $host these have a screen: $got" >&2; exit 1; }
+		got=$(/usr/bin/python3 -c 'import sys, yaml; print(*[p["vm"].get("cpu") for p in yaml.safe_load(sys.stdin)["pairs"]])' <"$tmp/$host.yaml")
+		[[ $got == "$shared $shared None None Penryn $shared" ]] || { echo "screens.sh: $1: host $host has these models: $got" >&2; exit 1; }
 	done
 }
 
 printf '%s\n' pairs: '- name: old' "- {name: '102', vm: {}}" >"$tmp/a.yaml"
+echo '{"guest_cpus": ["Westmere,+avx", "Westmere", "Nehalem"], "guest_cpu_flags": ["pcid", "ssbd", "md-clear"]}' >"$tmp/a.yaml.cpus"
+echo '{"guest_cpus": ["Westmere", "Nehalem"], "guest_cpu_flags": ["pcid", "md-clear", "mds-no"]}' >"$tmp/b.yaml.cpus"
+shared=Westmere,+pcid,+md-clear
 check "the first run"
+cp "$tmp/b.yaml.cpus" "$tmp/a.yaml.cpus"
+sed -i 's/"pcid", //' "$tmp/a.yaml.cpus"
 rm "$tmp/a.yaml"
 check "a later run, after host a was replaced"

@@ -121,7 +121,7 @@ not answer. colod run ends with 78 if the configuration is wrong.`,
 	root.SetHelpCommandGroupID(gettingStarted)
 	root.SetCompletionCommandGroupID(gettingStarted)
 	all := &cobra.Command{Use: "all", Hidden: true} // the topic of colod help all
-	root.AddCommand(all, c.heartbeatCommand(), c.hookCommand())
+	root.AddCommand(all, c.heartbeatCommand(), c.hookCommand(), c.processorCommand())
 	usual := root.HelpFunc()
 	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {
 		if cmd == root || cmd == all {

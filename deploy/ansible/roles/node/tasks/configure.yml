@@ -17,6 +17,9 @@
 - name: Give new VMs a screen
   ansible.builtin.import_tasks: screens.yml
 
+- name: Give new VMs a processor
+  ansible.builtin.import_tasks: processors.yml
+
 - name: See whether the present configuration may hold passwords
   ansible.builtin.command:
     argv: [grep, -Eq, "^ *(- )?(command|args|env):", /etc/colod/colod.yaml]
