@@ -1,6 +1,8 @@
 package proxy
 
 import (
+	"cmp"
+	"encoding/binary"
 	"fmt"
 	"net"
 	"net/netip"
@@ -113,4 +115,49 @@ func FuzzAddresses(f *testing.F) {
 			}
 		}
 	})
+}
+
+// TestAnnouncementsPassARPInspection: a host takes 30 VMs over at once. Each MAC address moves at
+// once, each gets its ARP, and no second has more ARPs than a switch allows.
+func TestAnnouncementsPassARPInspection(t *testing.T) {
+	PaceARPs()
+	defer hostARPs.Store(nil)
+	const start, allowed = int64(3600e9), 15
+	var vms []*Proxy
+	for i := range 30 {
+		p := bareProxy(roleSolo)
+		p.opt.MAC = net.HardwareAddr{0x52, 0x54, 0, 0, 0, byte(i)}
+		vms = append(vms, p)
+	}
+	var arps []int64
+	firstARP := map[*Proxy]int64{}
+	for now := start; now < start+12e9; now += housekeepingEvery {
+		for i, p := range vms {
+			if p.nowMono = now; now == start {
+				p.announceAddresses()
+			} else {
+				p.repeatAnnouncement()
+			}
+			port := p.upTX.tx.(*sink)
+			if now == start && len(port.frames) == 0 {
+				t.Errorf("VM %d is not announced at once", i)
+			}
+			for _, f := range port.frames {
+				if binary.BigEndian.Uint16(f[frame.VnetLen+12:]) == frame.EtherARP {
+					arps, firstARP[p] = append(arps, now), cmp.Or(firstARP[p], now)
+				}
+			}
+			port.frames = nil
+		}
+	}
+	for i := allowed; i < len(arps); i++ {
+		if arps[i]-arps[i-allowed] <= 1e9 {
+			t.Fatalf("more than %d ARPs in the second before %d ms", allowed, (arps[i]-start)/1e6)
+		}
+	}
+	for i, p := range vms {
+		if at := firstARP[p]; at == 0 || at > start+3e9 {
+			t.Errorf("VM %d has had no ARP after 3 s", i)
+		}
+	}
 }

@@ -49,6 +49,7 @@ type Host struct {
 func NewHost(cfg *config.Config) *Host {
 	h := &Host{runDir: cfg.RunDir, stateDir: cfg.StateDir, accel: newAccelChoice(cfg.RunDir)}
 	h.AddPrivateFiles(cfg)
+	proxy.PaceARPs()
 	return h
 }
 

@@ -1228,6 +1228,10 @@ var pages = []page{
 		}},
 	}},
 	{"Unfit hosts", "reference/failures.md", []file{
+		{"proxy/announce.go", []fault{
+			{"arps-unpaced", "TestAnnouncementsPassARPInspection", "announcements do not make a switch shut the host's port",
+				"isFirst && recent < mostARPs", "isFirst"},
+		}},
 		{"coordinator/driver/fitness.go", []fault{
 			{"secondary-lacks-feature", "TestCheckProcessor", "a secondary needs the VM's processor features",
 				"own.Lacks != \"\" &&", "false &&"},
