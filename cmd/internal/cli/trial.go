@@ -34,8 +34,8 @@ func (c *cli) trialCommand() *cobra.Command {
 		Short: "Try these hosts with a temporary VM",
 		Long: `Trial runs a small VM of its own on this host and another one, through the real
 bridges, switch, link and witness. It measures the VM without and with protection. Then
-clients on both hosts check each byte, while the VM is killed twice, is moved there and
-back, and loses a host by silence.
+clients on both hosts check each byte, while the VM is killed twice, is moved once,
+and loses a host by silence.
 
 It prints what happens and any problems with their fixes, and writes a
 report that you can send. Other VMs are not touched. The VM needs no free address: it

@@ -174,13 +174,8 @@ func (r *run) run(ctx context.Context) error {
 	if err := r.load(ctx, t.Target); err != nil {
 		return err
 	}
-	if err := r.travel(ctx, t.Nodes[0], second); err != nil {
+	if err := r.travel(ctx, t); err != nil {
 		return err
-	}
-	if r.Restart != nil {
-		if err := r.restart(ctx); err != nil {
-			return err
-		}
 	}
 	r.report.Clients, err = r.clients.Stop()
 	r.clients = nil
@@ -202,11 +197,15 @@ func (r *run) runUnprotected(ctx context.Context, t *api.Trial) ([]float64, erro
 	return r.timeProbes(ctx, t.Target)
 }
 
+// journey lists the steps that take the VM to the other host; "" kills its QEMU. EVPN blocks a MAC
+// address that moves five times in 180 s (RFC 7432, section 15.1), so there are only four.
+var journey = []string{"", wiretext.TrialMove, wiretext.TrialSilence, ""}
+
 // travel takes the guest there and back, so that its address moves to the switch port of either
 // host.
-func (r *run) travel(ctx context.Context, first api.TrialNode, second string) error {
-	f, hosts := &r.report.Figures, []string{first.Node, second}
-	for i, step := range []string{"", "", wiretext.TrialMove, wiretext.TrialMove, wiretext.TrialSilence} {
+func (r *run) travel(ctx context.Context, t *api.Trial) error {
+	f, hosts := &r.report.Figures, []string{t.Nodes[0].Node, t.Nodes[1].Node}
+	for i, step := range journey {
 		to := hosts[1-i%2]
 		wait, err := r.leave(ctx, api.TrialLook{Step: step, On: hosts[i%2]}, to)
 		if err != nil {
@@ -216,16 +215,21 @@ func (r *run) travel(ctx context.Context, first api.TrialNode, second string) er
 		case wiretext.TrialMove:
 			f.MoveMS = append(f.MoveMS, wait)
 		case wiretext.TrialSilence:
-			f.SilenceMS = wait + float64(max(0, first.TimeoutMS-wiretext.LongestTrialSilence.Milliseconds()))
+			f.SilenceMS = wait + float64(max(0, t.Nodes[0].TimeoutMS-wiretext.LongestTrialSilence.Milliseconds()))
 		default:
 			f.TakeoverMS = append(f.TakeoverMS, wait)
 		}
 		r.step("all clients continue on the same connections; the longest wait was %.0f ms", wait)
-		if err := r.answers(ctx, to, moveLimit); err != nil {
+		if err := r.answers(ctx, to, moveLimit); err != nil || i == len(journey)-1 {
 			return err
 		}
 		if _, err = r.protected(ctx, to); err != nil {
 			return err
+		}
+		if i == 0 && r.Restart != nil { // this host now has the secondary, so the VM does not move
+			if err := r.restart(ctx); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
