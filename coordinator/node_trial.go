@@ -30,7 +30,8 @@ func (n *Node) newTrial() *trial.Node {
 		Pairs: func() []config.Pair { return n.roster.Applied().Pairs },
 		// Hosts that share no VM find each other in the registry, some time after their start.
 		Self: n.roster.Self, Partner: n.trialPartner, Wait: 2*registryEvery + 5*time.Second,
-		Dial: func(ctx context.Context, to string) (net.Conn, error) { return n.Dial(ctx, to, peer.ClassTrial, false) },
+		GivesScreen: func(host string) bool { return n.Peer(host).GivesTrialScreen() },
+		Dial:        func(ctx context.Context, to string) (net.Conn, error) { return n.Dial(ctx, to, peer.ClassTrial, false) },
 		Accept: func(ctx context.Context, raw net.Conn) (*tls.Conn, string, error) {
 			conn, name, err := n.acceptTLS(ctx, netconn.Gather(raw))
 			if err != nil {

@@ -19,6 +19,8 @@ type TrialRequest struct {
 	// Free IPv4 address with prefix length for the test VM; by default it uses link-local
 	// addresses.
 	Address string `json:"address,omitempty"`
+	// Bytes of memory that the test VM gets in addition to its 256 MiB.
+	ExtraMemory uint64 `json:"extra_memory,omitempty"`
 	// The test VM has several processors and a disk, and is protected only by the step protect.
 	Full   bool  `json:"full,omitempty"`
 	Kernel int64 `json:"kernel"` // size of the kernel, in bytes

@@ -43,7 +43,9 @@ const accessEnds = "access-ends-1"
 func (n *Node) KnowsAccessEnds() bool { return slices.Contains(n.Answers, accessEnds) }
 
 // Features returns the features that this colod announces.
-func Features() []string { return slices.Concat(requiredFeatures[:], []string{rollCall, accessEnds}) }
+func Features() []string {
+	return slices.Concat(requiredFeatures[:], []string{rollCall, accessEnds, trialScreen})
+}
 
 // HasRollCall reports whether the host that n describes writes signs of life, so that their absence
 // means something. n is nil for a host that has not described itself.
@@ -63,3 +65,10 @@ func (n *Node) ExplainTooOld() string {
 	}
 	return ""
 }
+
+// trialScreen is announced by a host that gives the VM of a trial the screen that it is described
+// with.
+const trialScreen = "trial-screen-1"
+
+// GivesTrialScreen reports whether the host that n describes has that feature. n may be nil.
+func (n *Node) GivesTrialScreen() bool { return n != nil && slices.Contains(n.Answers, trialScreen) }

@@ -39,6 +39,7 @@ import (
 	"colod/internal/certs"
 	"colod/internal/site/policy"
 	"colod/internal/sys/procstat"
+	"colod/internal/wiretext"
 	"colod/qmp"
 )
 
@@ -50,7 +51,6 @@ const lease = time.Minute
 const (
 	prefix   = "colod-trial-" // of the VM's name, which is never used twice
 	tapName  = "colodtry"
-	memory   = "256M"
 	diskSize = 16 << 20
 	maxSMP   = 4
 	kind     = "colod-trial-1"
@@ -95,6 +95,8 @@ type Options struct {
 	Self func() config.PairNode
 	// Partner returns the other host: the named one, or else the only one that is connected.
 	Partner func(name string) (config.PairNode, error)
+	// GivesScreen reports whether another host gives its copy of the trial's VM a screen.
+	GivesScreen func(host string) bool
 	// Wait is how long it may take until Partner knows a host.
 	Wait   time.Duration
 	Dial   func(ctx context.Context, to string) (net.Conn, error)
@@ -240,7 +242,8 @@ func (n *Node) describe(ctx context.Context, req api.TrialRequest) (*guest, erro
 	for _, p := range []config.PairNode{n.Self(), other} {
 		list = append(list, map[string]any{"name": p.Name, "address": p.Address, "paths": append([]string{}, p.Paths...)})
 	}
-	vm := map[string]any{"memory": memory, "kernel": "/kernel", "append": strings.Join([]string{
+	memory := config.Size(wiretext.TrialMemory + req.ExtraMemory>>20<<20)
+	vm := map[string]any{"memory": memory, "screen": n.GivesScreen(with), "kernel": "/kernel", "append": strings.Join([]string{
 		"console=ttyS0 quiet loglevel=4 nokaslr panic=-1 tsc=reliable no_timer_check mitigations=off audit=0 selinux=0 apparmor=0 nowatchdog ipv6.autoconf=0 net.ifnames=0",
 		"rootfstype=ramfs", "colod.ip4=" + g.IPv4 + prefix, "colod.ip6=" + g.IPv6 + "/64", "colod.seed=" + hex.EncodeToString(seed[:]),
 	}, " ")}
@@ -277,6 +280,7 @@ func (n *Node) pair(g *guest) (*config.Pair, error) {
 	vm := config.VM{
 		QEMU: "qemu-system-x86_64", Allocator: "auto", Kernel: n.file("kernel"), Initrd: n.file("initrd"),
 		Accel: p.VM.Accel, Machine: p.VM.Machine, CPU: p.VM.CPU, SMP: min(p.VM.SMP, maxSMP), DiskBus: "virtio", Memory: p.VM.Memory, Append: p.VM.Append,
+		Screen: p.VM.Screen,
 	}
 	if own := n.findModel(); own != nil {
 		vm.QEMU, vm.Env, vm.Allocator = own.VM.QEMU, own.VM.Env, own.VM.Allocator

@@ -23,14 +23,18 @@ func TestOtherNode(t *testing.T) {
 		Partner: func(string) (config.PairNode, error) {
 			return config.PairNode{Name: "a", Address: "192.0.2.1:7420"}, nil
 		},
+		GivesScreen: func(string) bool { return true },
 	})
-	g, err := n.describe(t.Context(), api.TrialRequest{})
+	g, err := n.describe(t.Context(), api.TrialRequest{ExtraMemory: 1 << 30})
 	must.OK(t, err)
 	g.Config = []byte(strings.Replace(string(g.Config), `"vm":{`, `"fencing":{"command":["/bin/false"]},"vm":{"qemu":"/bin/false","args":["-x"],"env":{"LD_PRELOAD":"x"},`, 1))
 	got, err := n.pair(g)
 	must.OK(t, err)
 	if got.VM.QEMU != "qemu-system-x86_64" || got.VM.Args != nil || got.VM.Env != nil || got.Fencing.Used() {
 		t.Errorf("node b would run %+v, %+v", got.VM, got.Fencing)
+	}
+	if !got.VM.Screen || got.VM.Memory != 1280<<20 {
+		t.Errorf("the VM has %s, and its screen is %v", got.VM.Memory, got.VM.Screen)
 	}
 	n.Config.Spare = config.Spare{QEMU: "/opt/qemu", Env: map[string]string{"A": "b"}}
 	got, err = n.pair(g)

@@ -4035,6 +4035,7 @@ components:
         with: {type: string, description: "The other host; by default the only host that is connected."}
         bridge: {type: string, description: "Bridge for the test VM on both hosts; by default the bridge of the host's own VMs."}
         address: {type: string, description: "Free IPv4 address with prefix length for the test VM; by default it uses link-local addresses."}
+        extra_memory: {type: integer, minimum: 0, description: "Bytes of memory that the test VM gets in addition to its 256 MiB."}
         full: {type: boolean, description: "The test VM has several processors and a disk, and is protected only by the step protect."}
         kernel: {type: integer, description: "size of the kernel, in bytes"}
         initrd: {type: integer, description: "size of the initial file system, in bytes"}

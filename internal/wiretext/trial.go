@@ -11,3 +11,6 @@ const (
 
 // LongestTrialSilence ends before the silent host's own colod would give its frozen QEMU up.
 const LongestTrialSilence = 2 * time.Second
+
+// TrialMemory is the memory of a trial's VM in bytes, without any extra memory that is requested.
+const TrialMemory = 256 << 20

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/cmd/internal/admin/trial"
+	"colod/coordinator/config"
 	"colod/internal/lab/workload/image"
 	"colod/internal/site/daemon"
 	"colod/internal/util/atomicfile"
@@ -27,7 +28,7 @@ const (
 
 func (c *cli) trialCommand() *cobra.Command {
 	var opt trial.Options
-	var guest, report string
+	var guest, report, memory string
 	var restart, remove bool
 	cmd := &cobra.Command{
 		Use:   "trial",
@@ -36,6 +37,10 @@ func (c *cli) trialCommand() *cobra.Command {
 bridges, switch, link and witness. It measures the VM without and with protection. Then
 clients on both hosts check each byte, while the VM is killed twice, is moved once,
 and loses a host by silence.
+
+With --memory, the VM fills that much memory before its last takeover. The report then says
+how much longer clients wait for each GiB. Each host needs 2.4 times that much free memory,
+plus 1 GB.
 
 It prints what happens and any problems with their fixes, and writes a
 report that you can send. Other VMs are not touched. The VM needs no free address: it
@@ -56,6 +61,12 @@ The exit status is 1 if it has found a serious problem.`,
 			opt.Client = c.client()
 			if !remove && (opt.Load <= 0 || opt.Load > time.Hour) {
 				return usageError(errors.New("--load must be above 0s and at most 1h"))
+			}
+			if memory != "" {
+				size, err := config.ParseSize(memory)
+				if opt.Fill = size.Bytes(); err != nil || opt.Fill < trial.LeastFill || opt.Fill > trial.MostFill {
+					return usageError(fmt.Errorf("--memory must be a size from %s to %s, such as 8G", config.Size(trial.LeastFill), config.Size(trial.MostFill)))
+				}
 			}
 			if _, err := c.fetchStatus(ctx, nil); err != nil {
 				return err
@@ -96,7 +107,8 @@ The exit status is 1 if it has found a serious problem.`,
 			if err := r.Save(report); err != nil {
 				return fmt.Errorf("write the report: %w; choose another place with --report", err)
 			}
-			fmt.Fprintf(out, "\nThe report is in %[1]s.txt and %[1]s.json. It holds names, addresses and hardware of both hosts, and nothing of other VMs.\n", report)
+			fmt.Fprintf(out, "\nThe report is in %[1]s.txt and %[1]s.json. To share it, send only the second file.\n"+
+				"It holds names, addresses and hardware of both hosts, no secrets, and nothing of other VMs.\n", report)
 			if !r.OK {
 				return &silentError{exitFailed}
 			}
@@ -109,6 +121,7 @@ The exit status is 1 if it has found a serious problem.`,
 	f.StringVar(&opt.Request.Bridge, "bridge", "", "bridge for the VM on both hosts (default: that of each host's own VMs)")
 	f.StringVar(&opt.Request.Address, "address", "", "free IPv4 address with prefix length for the VM, where IPv6 is switched off on the bridges")
 	f.DurationVar(&opt.Load, "load", 20*time.Second, "how long clients load the VM before its QEMU is killed")
+	f.StringVar(&memory, "memory", "", "memory that the VM fills, such as 8G, to measure the pause per GiB")
 	f.BoolVar(&restart, "restart-colod", false, "also restart colod on this host; its other VMs keep running, unprotected for some seconds")
 	f.StringVar(&guest, "guest", "", "directory with the VM's files, from colod trial image")
 	f.StringVar(&report, "report", "", "write the report into NAME.txt and NAME.json (default: colod-trial-TIME in this directory)")

@@ -36,13 +36,18 @@ var probes = []probe{
 	{"disk-write", "one that waits for a synced disk write", []string{"POST /blocks/vda/scattered?set=1m&places=16&count=1&jobs=1"}},
 }
 
-// timeProbes returns the median of each probe in ms.
-func (r *run) timeProbes(ctx context.Context, target string) (medians []float64, err error) {
-	web := &http.Client{Timeout: client.Stretch(40 * time.Second), Transport: &http.Transport{
+// newWebClient returns a client that sends each request to the VM at target.
+func newWebClient(target string) *http.Client {
+	return &http.Client{Timeout: client.Stretch(40 * time.Second), Transport: &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "tcp", net.JoinHostPort(target, "80"))
 		},
 	}}
+}
+
+// timeProbes returns the median of each probe in ms.
+func (r *run) timeProbes(ctx context.Context, target string) (medians []float64, err error) {
+	web := newWebClient(target)
 	defer web.CloseIdleConnections()
 	for _, p := range probes {
 		var times []float64
@@ -110,6 +115,12 @@ func formatVerdict(r *Report) string {
 		text += fmt.Sprintf("\nThe loss of a host makes clients wait about %.1f s.\nProtection adds %.1f ms to a response, and %.1f ms if the copies differ."+
 			"\nA client whose responses all differ gets about %.0f per second.",
 			f.SilenceMS/1000, max(0, equal.ProtectedMS-equal.UnprotectedMS), max(0, differing.ProtectedMS-differing.UnprotectedMS), 1000/differing.ProtectedMS)
+		if f.Memory != nil {
+			text += fmt.Sprintf("\nWith %d MiB more memory in use, a takeover took %.0f ms instead of %.0f ms.",
+				f.Memory.FilledBytes>>20, f.TakeoverMS[len(f.TakeoverMS)-1], f.TakeoverMS[0])
+		} else {
+			text += "\nA VM that uses much memory waits longer. To measure that, add --memory, such as --memory 8G."
+		}
 	}
 	return text
 }

@@ -53,6 +53,16 @@ func (r *Report) Write(w io.Writer) {
 	if f.SilenceMS > 0 {
 		row("loss of a host, with heartbeat.timeout", "clients wait %.0f ms", f.SilenceMS)
 	}
+	if f.NewConnectionMS > 0 {
+		row("new connections at that loss", "wait %.0f ms, and at least 1 s if a host on gigabit copper loses power", f.NewConnectionMS)
+	}
+	for i, ms := range f.ProtectPauseMS {
+		row(fmt.Sprintf("new protection (%d)", i+1), "clients waited %.0f ms at most", ms)
+	}
+	if m := f.Memory; m != nil {
+		row("each GiB of memory in use", "adds %.0f ms to a takeover, and %.0f ms to a new protection (measured with %d MiB)",
+			m.TakeoverMSPerGiB, m.ProtectMSPerGiB, m.FilledBytes>>20)
+	}
 	if f.RestartMS > 0 {
 		row("restart of colod", "clients waited %.0f ms at most", f.RestartMS)
 	}

@@ -31,6 +31,7 @@ type Options struct {
 	Initrd  string
 	Program string        // colod, whose clients load the guest
 	Load    time.Duration // how long they do before the first VM is killed
+	Fill    uint64        // bytes of memory that the VM fills before its last takeover
 	// Restart restarts colod on this host; nil: that is not tried.
 	Restart func(context.Context) error
 	Say     func(string) // told of each step
@@ -73,6 +74,12 @@ type Figures struct {
 	MoveMS    []float64 `json:"move_ms,omitempty"`    // longest wait of a client, for each planned move
 	SilenceMS float64   `json:"silence_ms,omitempty"` // the same, for the host that fell silent
 	Costs     []Cost    `json:"costs,omitempty"`
+
+	// longest wait of a new connection, for the host that fell silent
+	NewConnectionMS float64 `json:"new_connection_ms,omitempty"`
+	// longest wait of a client, for each new protection after the first
+	ProtectPauseMS []float64   `json:"protect_pause_ms,omitempty"`
+	Memory         *MemoryCost `json:"memory,omitempty"`
 }
 
 // Limits of what is waited for.
@@ -207,32 +214,65 @@ func (r *run) travel(ctx context.Context, t *api.Trial) error {
 	f, hosts := &r.report.Figures, []string{t.Nodes[0].Node, t.Nodes[1].Node}
 	for i, step := range journey {
 		to := hosts[1-i%2]
+		stopDialing := func() (float64, error) { return 0, nil }
+		if step == wiretext.TrialSilence {
+			stopDialing = keepDialing(ctx, func(ctx context.Context) (time.Duration, error) { return dialEcho(ctx, t.Target) })
+		}
 		wait, err := r.leave(ctx, api.TrialLook{Step: step, On: hosts[i%2]}, to)
+		newWait, dialErr := stopDialing()
 		if err != nil {
 			return err
+		}
+		if dialErr != nil && ctx.Err() == nil {
+			r.found([]Obstacle{{Name: "clients", Bad: true, What: fmt.Sprintf("A new connection failed during a takeover: %v.", dialErr),
+				Cure: "Please send this report to the developers of colod."}})
+			return errFound
 		}
 		switch step {
 		case wiretext.TrialMove:
 			f.MoveMS = append(f.MoveMS, wait)
 		case wiretext.TrialSilence:
-			f.SilenceMS = wait + float64(max(0, t.Nodes[0].TimeoutMS-wiretext.LongestTrialSilence.Milliseconds()))
+			notWaited := float64(max(0, t.Nodes[0].TimeoutMS-wiretext.LongestTrialSilence.Milliseconds()))
+			f.SilenceMS, f.NewConnectionMS = wait+notWaited, newWait+notWaited
 		default:
 			f.TakeoverMS = append(f.TakeoverMS, wait)
 		}
 		r.step("all clients continue on the same connections; the longest wait was %.0f ms", wait)
-		if err := r.answers(ctx, to, moveLimit); err != nil || i == len(journey)-1 {
+		if err := r.answers(ctx, to, moveLimit); err != nil {
 			return err
 		}
-		if _, err = r.protected(ctx, to); err != nil {
-			return err
+		switch i {
+		case len(journey) - 1:
+			f.Memory = calculateMemoryCost(f, r.Fill)
+		case len(journey) - 2:
+			err = r.protectFilled(ctx, t.Target, to)
+		default:
+			err = r.protectAgain(ctx, to)
 		}
-		if i == 0 && r.Restart != nil { // this host now has the secondary, so the VM does not move
-			if err := r.restart(ctx); err != nil {
-				return err
-			}
+		if err == nil && i == 0 && r.Restart != nil {
+			err = r.restart(ctx) // this host now has the secondary, so the VM does not move
+		}
+		if err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+// protectAgain protects the VM, whose primary is on host active, and notes the clients' longest
+// wait.
+func (r *run) protectAgain(ctx context.Context, active string) error {
+	if _, err := r.clients.Mark(); err != nil {
+		return err
+	}
+	if _, err := r.protected(ctx, active); err != nil {
+		return err
+	}
+	wait, err := r.goOn(ctx, active)
+	if err == nil {
+		r.report.Figures.ProtectPauseMS = append(r.report.Figures.ProtectPauseMS, wait)
+	}
+	return err
 }
 
 // begin gives the guest to the nodes.
@@ -255,7 +295,7 @@ func (r *run) begin(ctx context.Context) (*api.Trial, error) {
 		*size = st.Size()
 	}
 	r.step("sending the VM to both hosts (%d MB)", (r.Request.Kernel+r.Request.Initrd)/1e6)
-	r.Request.Full = true
+	r.Request.Full, r.Request.ExtraMemory = true, calculateExtraMemory(r.Fill)
 	t, err := r.Client.BeginTrial(ctx, r.Request, kernel, initrd)
 	if err != nil {
 		return nil, err
@@ -265,7 +305,10 @@ func (r *run) begin(ctx context.Context) (*api.Trial, error) {
 	if !t.Full { // the daemon did not know the other host's processors
 		return nil, fmt.Errorf("host %s has not described itself yet: repeat the trial", t.Nodes[1].Node)
 	}
-	return t, nil
+	if r.Fill > 0 {
+		err = checkFreeMemory(t.Nodes, wiretext.TrialMemory+r.Request.ExtraMemory)
+	}
+	return t, err
 }
 
 // look asks how the guest is; a restarted colod may take a moment to answer.
@@ -304,7 +347,8 @@ func countFrom(before, now []api.TrialNode) {
 func (r *run) protected(ctx context.Context, active string) (*api.Trial, error) {
 	last, why := "", ""
 	missing := time.Time{} // since when a node does not answer
-	for end := time.Now().Add(protectLimit); time.Now().Before(end); {
+	limit := protectLimit + time.Duration(r.Fill>>30)*client.Stretch(30*time.Second)
+	for end := time.Now().Add(limit); time.Now().Before(end); {
 		t, err := r.look(ctx, false)
 		if err != nil {
 			return nil, err
@@ -366,7 +410,7 @@ func (r *run) protected(ctx context.Context, active string) (*api.Trial, error) 
 	if err != nil {
 		return nil, err
 	}
-	r.found(append(onHosts(t.Nodes), Obstacle{Name: "unprotected", Bad: true, What: fmt.Sprintf("The VM was not protected within %s: %s.", protectLimit, why),
+	r.found(append(onHosts(t.Nodes), Obstacle{Name: "unprotected", Bad: true, What: fmt.Sprintf("The VM was not protected within %s: %s.", limit, why),
 		Cure: "See the log of colod on both hosts (journalctl -u colod)."}))
 	return nil, errFound
 }
