@@ -69,7 +69,7 @@ func factsOf(e *registry.Node) placement.Facts {
 		CPUFlags: e.CPUFlags, CPUCount: e.CPUs, MemTotal: e.MemTotal, MemFree: e.MemFree, Maintenance: e.Maintenance,
 		// A host that lists no accelerator has not finished learnFacts yet.
 		Pairs: e.Running, Spare: e.Spare, Env: e.Env, Starting: len(e.Accel) == 0,
-		TooOld: e.ExplainTooOld(),
+		TooOld: e.ExplainTooOld(), NoAgentPort: e.LacksAgentPort(),
 	}
 }
 

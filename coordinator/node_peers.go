@@ -307,6 +307,7 @@ func (n *Node) handleHostMessage(from, kind string, body []byte) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if o := n.others[from]; o != nil {
+		n.noteAgentPort(o.entry, &f.Node)
 		// If the two hosts have different settings of the site, the roster has to exchange them.
 		if o.entry, o.site = &f.Node, f.Site; f.Site != "" && f.Site != n.roster.Digest() {
 			n.roster.Wake()

@@ -146,6 +146,7 @@ func (c *VMConfig) args(incoming bool) []string {
 	if c.Crashes {
 		a = append(a, CrashArgs(c.Args)...)
 	}
+	a = append(a, c.defaultAgentArgs()...)
 	if incoming || c.Loads {
 		a = append(a, "-incoming", "defer")
 	}

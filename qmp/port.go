@@ -4,8 +4,11 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 
+	"colod/internal/hardware"
+	"colod/internal/util/lazyre"
 	"colod/qmp/agent"
 )
 
@@ -31,6 +34,30 @@ func AgentArgs(path string) []string {
 		"-device", "virtio-serial-pci,id=" + agentBackend + "-bus,addr=" + agentSlot + ",max_ports=2,use-disabled-flag=off,packed=on",
 		"-device", "virtserialport,bus=" + agentBackend + "-bus.0,nr=1,chardev=" + agentBackend + ",name=" + agent.Port,
 	}
+}
+
+// defaultAgentArgs make the port of [hardware.Traits.AgentPort]. They follow all other devices, so
+// that none of the administrator's serial ports lands on the bus of this one.
+func (c *VMConfig) defaultAgentArgs() []string {
+	if c.Agent || !c.Traits.AgentPort {
+		return nil
+	}
+	a := AgentArgs(c.socket(FileAgent))
+	a[len(a)-1] += hardware.AgentPortID
+	return a
+}
+
+// takesAgentsPlace matches an argument that uses the name, an ID or the PCI slot of the agent's
+// port, as NAME=VALUE or in JSON, where a bare number is slot*8+function. What -readconfig makes is
+// not known.
+var takesAgentsPlace = lazyre.New(`org\.qemu\.guest_agent\.0|^--?readconfig$` +
+	`|(^|[,"])id(=|"\s*:\s*")agent(-bus)?([,"]|$)` +
+	`|[,."]addr(=|"\s*:\s*")(?i:(0x)?0*1c)([.,"]|$)|"addr"\s*:\s*2(2[4-9]|3[01])\b`)
+
+// HasRoomForAgent reports whether the port of [AgentArgs] fits beside the VM's network cards and
+// the administrator's arguments.
+func (c *VMConfig) HasRoomForAgent() bool {
+	return !slices.ContainsFunc(slices.Concat(c.NICArgs(), c.Args), takesAgentsPlace().MatchString)
 }
 
 // AgentSocket is the path of the socket behind the port that [AgentArgs] make; empty: the VM has

@@ -35,6 +35,9 @@ func (k *Backups) freeze(ctx context.Context) (thaw func() (why string), why str
 	if why := k.Stands(); why != "" {
 		return none, why
 	}
+	if a.IsAbsent() {
+		return none, "the VM runs no guest agent (qemu-guest-agent)"
+	}
 	k.freezing.Lock()
 	defer func() {
 		if why != "" {

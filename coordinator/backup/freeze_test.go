@@ -184,3 +184,21 @@ func TestFreezeOfWindows(t *testing.T) {
 	}
 	wait()
 }
+
+// TestOptionalAgent: a backup does not wait for an agent that has never answered, and uses one that
+// has.
+func TestOptionalAgent(t *testing.T) {
+	c := agent.NewOptional(agenttest.Serve(t, func(string, json.RawMessage) (any, error) { return 1, nil }))
+	defer c.Close()
+	k, _ := withAgent(t, c)
+	if _, why := k.freeze(t.Context()); !strings.Contains(why, "no guest agent") {
+		t.Fatalf("before an answer: %q", why)
+	}
+	if err := c.Ping(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	thaw, why := k.freeze(t.Context())
+	if why != "" || thaw() != "" {
+		t.Errorf("after an answer: %q", why)
+	}
+}

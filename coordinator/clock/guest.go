@@ -27,6 +27,7 @@ import (
 // Intervals and limits of the loop that keeps the clock.
 const (
 	every      = 50 * time.Millisecond
+	idleEvery  = time.Second            // in place of every, while there is no agent to ask
 	firstSet   = 200 * time.Millisecond // what the first correction is expected to take
 	askLimit   = 2 * time.Second        // an agent answers in milliseconds
 	setLimit   = 5 * time.Second        // the agent may wait for the hardware clock's next second
@@ -61,7 +62,7 @@ type Guest struct {
 // port. Both hosts of a VM connect, so that a checkpoint finds the port in the same state on both
 // sides. Otherwise the port would lose its client when a checkpoint is loaded, and QEMU would
 // notify the guest through queues that may be gone.
-func OpenAgent(port platform.AgentPort, log zerolog.Logger) *agent.Client {
+func OpenAgent(port platform.AgentPort, open func(path string) *agent.Client, log zerolog.Logger) *agent.Client {
 	ctx, cancel := context.WithTimeout(context.Background(), platform.CheckTimeout)
 	defer cancel()
 	path, err := port.AgentSocket(ctx)
@@ -70,7 +71,7 @@ func OpenAgent(port platform.AgentPort, log zerolog.Logger) *agent.Client {
 		log.Debug().Err(err).Msg("no port for the guest agent was found")
 		return nil
 	}
-	return agent.New(path)
+	return open(path)
 }
 
 // Lost notes that a pause of the VM has ended, and wakes Keep if a correction is due.
@@ -81,10 +82,21 @@ func (c *Guest) Lost(stood time.Duration) {
 	now := time.Since(start)
 	c.keeper.Lost(now, stood)
 	if c.keeper.Due(now) {
-		select {
-		case c.pause <- struct{}{}:
-		default:
-		}
+		c.wakeLocked()
+	}
+}
+
+// Wake tells Keep that this host may have got the primary, and so its agent.
+func (c *Guest) Wake() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.wakeLocked()
+}
+
+func (c *Guest) wakeLocked() {
+	select {
+	case c.pause <- struct{}{}:
+	default:
 	}
 }
 
@@ -103,7 +115,7 @@ func (c *Guest) setPaused(still bool) {
 // agent of the primary, or nil if the primary is not on this host. still reports whether the
 // primary is paused for longer than a checkpoint.
 func (c *Guest) Keep(ctx context.Context, present func() *agent.Client, still func() bool) {
-	tick := time.NewTicker(every)
+	tick := time.NewTimer(every)
 	defer tick.Stop()
 	pause := make(chan struct{}, 1)
 	c.mu.Lock()
@@ -124,6 +136,7 @@ func (c *Guest) Keep(ctx context.Context, present func() *agent.Client, still fu
 		}
 		s.reportProblem(ctx)
 		if a == nil {
+			tick.Reset(idleEvery)
 			continue
 		}
 		if time.Since(s.looked) >= standEvery {
@@ -132,6 +145,11 @@ func (c *Guest) Keep(ctx context.Context, present func() *agent.Client, still fu
 		}
 		if c.due(time.Since(start)) {
 			s.correctClock(ctx)
+		}
+		if a.IsAbsent() {
+			tick.Reset(idleEvery)
+		} else {
+			tick.Reset(every)
 		}
 	}
 }
@@ -221,7 +239,7 @@ func (s *setter) correctClock(ctx context.Context) {
 		lag, within, err = s.agent.Lag(ask)
 	}
 	if err != nil {
-		c.failed(err)
+		s.failed(err)
 		return
 	}
 	c.mu.Lock()
@@ -249,7 +267,7 @@ func (s *setter) correctClock(ctx context.Context) {
 	}
 	advanced, err := s.set(ctx, step)
 	if err != nil {
-		c.failed(err)
+		s.failed(err)
 		return
 	}
 	s.took = time.Since(began)
@@ -328,7 +346,8 @@ func (s *setter) set(ctx context.Context, step time.Duration) (advanced bool, er
 }
 
 // failed notes why the clock cannot be read or set. Earlier measurements are no longer valid.
-func (c *Guest) failed(err error) {
+func (s *setter) failed(err error) {
+	c := s.clock
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.keeper.Forget()
@@ -337,6 +356,9 @@ func (c *Guest) failed(err error) {
 	}
 	c.keeper.Failed(time.Since(start))
 	c.problem = err.Error()
+	if s.agent.IsAbsent() || s.agent.IsOptional() && errors.Is(err, agent.ErrSilent) {
+		c.problem = "" // the VM need not have an agent
+	}
 }
 
 // Status returns the state of the clock for the API. It is nil if the VM is paused, or if this host

@@ -141,7 +141,7 @@ func TestQuestionToPausedGuest(t *testing.T) {
 	await("a known clock", known)
 	paused.Store(true)
 	await("no word of the clock", func(st *api.GuestClock) bool { return st == nil })
-	c.failed(agent.ErrSilent)
+	(&setter{clock: c, agent: new(agent.Client)}).failed(agent.ErrSilent)
 	if st := c.Status(); st != nil {
 		t.Errorf("the clock of a paused guest: %+v", st)
 	}
@@ -255,5 +255,19 @@ func TestClockOfWindows(t *testing.T) {
 	await("a right clock", func(st *api.GuestClock) bool { return known(st) && st.Set > 0 && math.Abs(*st.LagMS) < 100 })
 	if behind := guest.Lag(0); behind > Bound || behind < -Bound {
 		t.Errorf("the clock is %v behind", behind)
+	}
+}
+
+// TestSilenceOfAnOptionalAgent: only an agent that the configuration demands is missed.
+func TestSilenceOfAnOptionalAgent(t *testing.T) {
+	for isMissed, open := range map[bool]func(string) *agent.Client{true: agent.New, false: agent.NewOptional} {
+		s := setter{clock: new(Guest), agent: open(agenttest.Serve(t, func(string, json.RawMessage) (any, error) { return agenttest.Silent{}, nil }))}
+		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+		s.correctClock(ctx)
+		cancel()
+		s.agent.Close()
+		if st := s.clock.Status(); (st != nil) != isMissed {
+			t.Errorf("demanded %t: the status is %+v", isMissed, st)
+		}
 	}
 }

@@ -9,11 +9,11 @@ import (
 	"colod/qmp/agent"
 )
 
-// The guest agent is QEMU's program inside the VM. The key vm.agent is true if colod makes the
-// agent's port, a socket's path if vm.args make the port, and false or empty if the VM has no
-// agent.
+// The guest agent is QEMU's program inside the VM. The key vm.agent is empty if the VM may run
+// an agent, true if it must, a socket's path if vm.args make the agent's port, and false if the VM
+// gets no port. With the empty value, the port is a trait of the machine (hardware.Traits).
 
-// OwnAgent reports whether colod makes the port of the guest agent.
+// OwnAgent reports whether the configuration demands a guest agent, behind a port that colod makes.
 func (vm *VM) OwnAgent() bool {
 	on, _ := usertext.ParseBool(vm.Agent) // a path counts as false
 	return on
@@ -33,13 +33,13 @@ func (vm *VM) AgentSocket() string {
 	return vm.Agent
 }
 
-// completeAgent reduces the spellings of true and false to the one form that other hosts know.
+// completeAgent reduces the spellings of true and false to one form each.
 func (vm *VM) completeAgent() {
 	switch {
 	case vm.OwnAgent():
 		vm.Agent = "true"
-	case vm.noAgent():
-		vm.Agent = ""
+	case vm.noAgent() && vm.Agent != "":
+		vm.Agent = "false"
 	}
 }
 

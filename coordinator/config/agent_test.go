@@ -18,8 +18,8 @@ func TestAgent(t *testing.T) {
 		{"true", "true", "", true},
 		{"True", "true", "", true},
 		{"yes", "true", "", true},
-		{"false", "", "", false},
-		{"no", "", "", false},
+		{"false", "false", "", false},
+		{"no", "false", "", false},
 		{`""`, "", "", false},
 		{"/run/web1/agent.sock", "/run/web1/agent.sock", "/run/web1/agent.sock", false},
 	} {

@@ -80,3 +80,18 @@ func TestShutdownOfWindows(t *testing.T) {
 	a.await("the end of the guest", func(api.PairStatus) bool { return !vm.Lives() })
 	t.Logf("shut down after %v", time.Since(began))
 }
+
+// TestAgentWithoutASetting: a VM without an agent has no fault, and an agent that starts is used.
+func TestAgentWithoutASetting(t *testing.T) {
+	p := newTestPair(t)
+	a := p.start("a")
+	a.awaitState("solo", "speaker")
+	if err := a.checkGuest(t.Context()); err != nil || a.Agent() == nil || !a.Agent().IsAbsent() {
+		t.Fatalf("without an agent: %v, client %v", err, a.Agent())
+	}
+	port := filepath.Join(platform.VMDir(filepath.Join(p.Dir, "a", "run"), "g"), qmp.FileAgent)
+	if err := os.Symlink(agenttest.Serve(t, func(string, json.RawMessage) (any, error) { return time.Now().UnixNano(), nil }), port); err != nil {
+		t.Fatal(err)
+	}
+	a.await("a known clock", func(st api.PairStatus) bool { return st.Clock != nil && st.Clock.LagMS != nil })
+}

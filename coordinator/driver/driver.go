@@ -250,9 +250,7 @@ func New(o Options) (*Driver, error) {
 	d.disks.Start()
 	d.watchers.Go(d.wisher.run) // after Start, which finds an unfinished rollback
 	d.watchers.Go(func() { d.backups.Age.Run(d.ctx) })
-	if cfg.VM.OwnAgent() {
-		d.watchers.Go(func() { d.clock.Keep(d.ctx, d.Agent, func() bool { return d.explainPause() != "" }) })
-	}
+	d.watchers.Go(func() { d.clock.Keep(d.ctx, d.Agent, func() bool { return d.explainPause() != "" }) })
 	return d, nil
 }
 
@@ -477,7 +475,9 @@ func (d *Driver) act(a pair.Action) {
 // parts. The changes into and out of a checkpoint are routine, and are logged only for debugging.
 func (d *Driver) moved(a pair.Moved) {
 	d.Reports.Generation.Store(d.loop.machine.Record().Generation)
-	d.speaking.Store(a.Role == pair.Speaker)
+	if isPrimary := a.Role == pair.Speaker; d.speaking.Swap(isPrimary) != isPrimary {
+		d.clock.Wake()
+	}
 	now := time.Now()
 	routine := a.From == pair.Protected && a.To == pair.Checkpointing || a.From == pair.Checkpointing && a.To == pair.Protected
 	if !routine {

@@ -47,6 +47,7 @@ func needs(cfg *config.Pair, domain string, h *qemuHandle, size guest.Size) plac
 	}
 	if h != nil {
 		n.QEMU, n.Machine, n.Accel = h.Version().String(), cmp.Or(h.machine, n.Machine), cmp.Or(h.processor.Accel, n.Accel)
+		n.AgentPort = h.Traits().AgentPort
 	}
 	// With KVM, the models host and max give the VM the features of this host's processor, so the
 	// secondary's host needs them too.

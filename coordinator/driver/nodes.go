@@ -130,6 +130,9 @@ type Network interface {
 	IfUp(name string, fn func())
 	// MemoryIsShort reports whether a connected host has announced that it is short of memory.
 	MemoryIsShort(node string) bool
+	// FindHostWithoutAgentPort names a host that may be unable to make the port of hardware.Traits,
+	// or returns "". listed are the VM's other hosts. It may wait for a few seconds.
+	FindHostWithoutAgentPort(listed []string) string
 	// Own returns the facts of this host.
 	Own() placement.Facts
 	// ForgetPair removes what is stored of a deleted VM outside this host.

@@ -277,6 +277,8 @@ func (s *testSide) Candidates(ready []string, _ bool) (all []placement.Facts) {
 	return all
 }
 
+func (s *testSide) FindHostWithoutAgentPort([]string) string { return "" }
+
 func (s *testSide) Own() placement.Facts {
 	return placement.Facts{Name: s.name, MemTotal: math.MaxUint64, MemFree: math.MaxUint64 / 2}
 }

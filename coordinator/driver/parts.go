@@ -105,9 +105,9 @@ func (d *Driver) outputs() []supervise.CardOutputs {
 }
 
 // checkGuest is the supervision's check of the guest. It returns an error if the guest's watchdog
-// has expired, if a backup has left the guest frozen, or if the guest agent does not answer. Only
-// the primary's agent is asked, because a question to the secondary would be input that the primary
-// does not get.
+// has expired, if a backup has left the guest frozen, or if a guest agent that vm.agent demands
+// does not answer. Only the primary's agent is asked, because a question to the secondary would be
+// input that the primary does not get.
 func (d *Driver) checkGuest(ctx context.Context) error {
 	if h := d.qemu.Load(); h != nil && d.speaking.Load() && h.resized(ctx) {
 		d.sizes.Found(h.size())
@@ -118,7 +118,7 @@ func (d *Driver) checkGuest(ctx context.Context) error {
 	if err := d.backups.Frozen(); err != nil {
 		return supervise.Certain(err)
 	}
-	if a := d.Agent(); a != nil {
+	if a := d.Agent(); a != nil && !a.IsOptional() {
 		return a.Ping(ctx)
 	}
 	// colod has no connection of its own to the agent. The configuration may name a socket at which

@@ -23,6 +23,7 @@ import (
 	"colod/internal/checkpoint/runahead"
 	"colod/internal/sys/procstat"
 	"colod/qmp"
+	"colod/qmp/agent"
 	"colod/qmp/disk"
 	"colod/qmp/relay"
 )
@@ -69,10 +70,13 @@ func (d *Driver) take(qemu platform.VM, id uint64, want guest.Size) *qemuHandle 
 	events, stop := qemu.Events()
 	h.unwatch = d.superviseQEMU(h)
 	if d.cfg.VM.OwnAgent() {
-		h.agent = clock.OpenAgent(qemu, d.log)
+		h.agent = clock.OpenAgent(qemu, agent.New, d.log)
+	} else if qemu.Traits().AgentPort {
+		h.agent = clock.OpenAgent(qemu, agent.NewOptional, d.log)
 	}
 	endFallbacks := d.reportQEMUFallbacks(h)
 	d.qemu.Store(h)
+	d.clock.Wake()
 	// Read the sizes of the disks, and how QEMU writes them.
 	d.disks.Look(d.turn())
 	if path := guest.Variables(d.cfg, d.stateDir); path != "" {
@@ -336,7 +340,7 @@ func (d *Driver) launchQEMU(a pair.LaunchVM, s *protection) error {
 	if original != nil {
 		cfg = original.pair(d.cfg)
 	} else {
-		cfg.VM.Traits = guest.ChooseTraits(cfg)
+		cfg.VM.Traits = d.chooseTraits(cfg)
 	}
 	if a.Incoming {
 		d.followGenerationID(cfg.VM.Traits.GenerationID)
@@ -553,6 +557,9 @@ func (d *Driver) letQEMUGo(ctx context.Context) error {
 	return nil
 }
 
+// agentShutdownTimeout is how long the guest agent may take to accept a request to shut down.
+const agentShutdownTimeout = time.Minute
+
 // powerDown asks the guest to shut down, by the power button and, where needed, by its agent.
 func (d *Driver) powerDown() {
 	h := d.qemu.Load()
@@ -564,14 +571,17 @@ func (d *Driver) powerDown() {
 	if err := h.SystemPowerdown(ctx); err != nil {
 		d.log.Warn().Err(err).Msg("cannot press the VM's power button")
 	}
-	if a := d.Agent(); a != nil {
+	if a := d.Agent(); a != nil && !a.IsAbsent() {
 		d.watchers.Go(func() {
+			// An agent that starts much later must not find the request, and shut the VM down.
+			ctx, cancel := context.WithTimeout(d.ctx, agentShutdownTimeout)
+			defer cancel()
 			// For a reboot, the agent shuts any guest down. Otherwise the agent is used
 			// only for Windows.
 			if p := ReadWish(d); p.Phase == restart.Ending && p.Wish.Why == restart.Reboot {
 				// Only the VM's state shows whether the agent or the button has worked.
-				_ = a.Shutdown(d.ctx, "powerdown")
-			} else if err := a.ShutDownWindows(d.ctx); err != nil {
+				_ = a.Shutdown(ctx, "powerdown")
+			} else if err := a.ShutDownWindows(ctx); err != nil {
 				// The button may have been enough.
 				d.log.Debug().Err(err).Msg("the guest agent does not shut the VM down")
 			}

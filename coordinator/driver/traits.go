@@ -14,6 +14,19 @@ import (
 // from the configuration alone, such as a network card's MTU. They are chosen when the VM boots,
 // and its secondary must have the same.
 
+// chooseTraits returns the traits of a VM that boots now.
+func (d *Driver) chooseTraits(cfg *config.Pair) hardware.Traits {
+	traits := guest.ChooseTraits(cfg)
+	if !guest.TakesAgentPort(cfg) {
+		return traits
+	}
+	older := d.network.FindHostWithoutAgentPort(d.Config().Peers(d.node))
+	if traits.AgentPort = older == ""; !traits.AgentPort {
+		d.log.Info().Str("peer", older).Msg("the VM gets no port for the guest agent, because this other host has an older colod, or has not connected yet")
+	}
+	return traits
+}
+
 // readTraits returns the traits of a running QEMU. h may be nil.
 func readTraits(h *qemuHandle) hardware.Traits {
 	if h == nil {

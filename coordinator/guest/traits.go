@@ -6,6 +6,7 @@ import (
 
 	"colod/coordinator/config"
 	"colod/internal/hardware"
+	"colod/qmp"
 )
 
 // ChooseTraits returns the hardware traits of a VM that boots on this host now. The usual MTU is
@@ -21,6 +22,14 @@ func ChooseTraits(p *config.Pair) hardware.Traits {
 		}
 	}
 	return t
+}
+
+// TakesAgentPort reports whether a VM can get a port for the guest agent that its configuration
+// does not ask for.
+func TakesAgentPort(p *config.Pair) bool {
+	c := qmp.VMConfig{Binary: p.VM.QEMU, Args: p.VM.Args, Tunnels: true} // Tunnels: QEMU is not asked
+	setNICs(&c, p)
+	return p.VM.Agent == "" && c.HasRoomForAgent()
 }
 
 // FindMTU returns the MTU of a card on this host: that of its bridge, unless a smaller one is

@@ -109,7 +109,7 @@ var families = []Family{
 	{"colod_pair_vm_runs", Gauge, "", []string{"pair"}, "1 while a QEMU of the VM runs on this host.", pairs(func(s sink, p *Pair) { s.flag(p.Status.VM != nil) })},
 	{"colod_pair_generation", Gauge, "", []string{"pair"}, "Generation of the ownership record. It grows at every change of roles.", pairs(func(s sink, p *Pair) { s.gauge(float64(p.Status.Generation)) })},
 
-	{"colod_guest_clock_lag_seconds", Gauge, "seconds", []string{"pair"}, "How far the VM's clock is behind its host's, below 0 if it is ahead. Only on the primary's host, for VMs with `vm.agent: true`.", pairs(func(s sink, p *Pair) {
+	{"colod_guest_clock_lag_seconds", Gauge, "seconds", []string{"pair"}, "How far the VM's clock is behind its host's, below 0 if it is ahead. Only on the primary's host, for VMs whose guest agent answers.", pairs(func(s sink, p *Pair) {
 		if g := p.Status.Clock; g != nil && g.LagMS != nil {
 			s.gauge(*g.LagMS / 1000)
 		}

@@ -31,6 +31,7 @@ type Needs struct {
 	Partner     string   `json:"-"`           // host that had the other copy last; "" = not known
 	Env         []string `json:"Env"`         // names of the variables in the environment of the VM's QEMU
 	File        string   `json:"File"`        // a file outside the images that the VM's arguments name; "" = none
+	AgentPort   bool     `json:"-"`           // the VM has the port of hardware.Traits
 }
 
 // Facts are what a host publishes about itself. An empty list means that the values are not known,
@@ -54,6 +55,7 @@ type Facts struct {
 	Starting    bool     // its colod has just started, and does not know yet what the host can run
 	Unreached   bool     // clients would not reach the VM there
 	TooOld      string   // why its colod cannot protect a VM together with this one; "" = it can
+	NoAgentPort bool     // its colod cannot make the port of hardware.Traits
 }
 
 // Overhead is the memory, in bytes, that a secondary needs besides twice the VM's memory. The VM's
@@ -73,6 +75,9 @@ func Check(n Needs, f Facts) []string {
 	refuse := func(format string, a ...any) { no = append(no, fmt.Sprintf(format, a...)) }
 	if f.Maintenance != "" {
 		refuse("in maintenance: %s", f.Maintenance)
+	}
+	if n.AgentPort && f.NoAgentPort {
+		refuse("its colod is too old for the VM's guest agent port; upgrade colod there, or run colod reboot for the VM")
 	}
 	listed := len(n.Listed) > 0 && slices.Contains(n.Listed, f.Name)
 	if !f.Spare && len(n.Listed) > 0 && !listed {

@@ -2,6 +2,7 @@ package registry
 
 import (
 	"fmt"
+	"path/filepath"
 	"slices"
 )
 
@@ -44,8 +45,22 @@ func (n *Node) KnowsAccessEnds() bool { return slices.Contains(n.Answers, access
 
 // Features returns the features that this colod announces.
 func Features() []string {
-	return slices.Concat(requiredFeatures[:], []string{rollCall, accessEnds, trialScreen})
+	return slices.Concat(requiredFeatures[:], []string{rollCall, accessEnds, trialScreen, agentPort})
 }
+// agentPort is announced by a host that gives a secondary the port of hardware.Traits.
+const agentPort = "agent-port-1"
+
+// LacksAgentPort reports whether the host that n describes is known to lack that feature. The file
+// coordinator/node_agent_port.go can be deleted with this method.
+func (n *Node) LacksAgentPort() bool { return n != nil && !slices.Contains(n.Answers, agentPort) }
+
+// LocateAgentPortNote returns the path of an empty file in a host's state directory. The file exists
+// if the named other host had that feature when it was last seen.
+func LocateAgentPortNote(stateDir, host string) string {
+	return filepath.Join(stateDir, "agent-port-"+host)
+}
+
+// Features returns the features that this colod announces.
 
 // HasRollCall reports whether the host that n describes writes signs of life, so that their absence
 // means something. n is nil for a host that has not described itself.

@@ -125,8 +125,6 @@ typed a resize-vm
 await web1
 qemu_has '-m (size=)?8(192|G)'
 passes a 'colod set web1 memory=64M smp=1'
-typed a agent
-await web1
 qemu_has guest_agent
 passes a 'colod set web1 screen=true disk_bus=scsi network.model=virtio on_crash=reboot --restart'
 await web1

@@ -26,7 +26,12 @@ type Traits struct {
 	// GenerationID replaces the VM generation ID in the administrator's arguments; "" leaves them
 	// as they are.
 	GenerationID string `json:"generation_id,omitempty"`
+	// AgentPort gives the VM a port for the guest agent that its configuration does not ask for.
+	AgentPort bool `json:"agent_port,omitempty"`
 }
+
+// AgentPortID ends the argument that makes the port of [Traits.AgentPort].
+const AgentPortID = ",id=colod-agent-port"
 
 // TellMTU lets the card with this address tell the guest its MTU.
 func (t *Traits) TellMTU(mac string, mtu uint16) {
@@ -76,6 +81,7 @@ var (
 func ReadTraits(args []string) (t Traits) {
 	t.GenerationID, _ = FindGenerationID(args)
 	for _, arg := range args {
+		t.AgentPort = t.AgentPort || strings.HasSuffix(arg, AgentPortID)
 		if m := setsVAPIC().FindStringSubmatch(arg); m != nil {
 			t.NoVAPIC = slices.Contains([]string{"off", "no", "false", "n"}, m[1])
 		}

@@ -46,6 +46,9 @@ func FuzzReadTraits(f *testing.F) {
 	f.Fuzz(func(t *testing.T, line string) {
 		want := ReadTraits(strings.Fields(line))
 		args := append(want.FormatGlobals(nil), WithGenerationID([]string{"-device", "vmgenid"}, want.GenerationID)...)
+		if want.AgentPort {
+			args = append(args, "virtserialport"+AgentPortID)
+		}
 		for mac := range want.MTUs {
 			args = append(args, "virtio-net-pci,mac="+mac+want.FormatCard(mac))
 		}

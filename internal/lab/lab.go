@@ -327,6 +327,9 @@ func Up(ctx context.Context, opt Options) (_ *Lab, err error) {
 		if opt.Unaided {
 			l.state.Append += " colod.network=usual"
 		}
+		if !opt.Agent && !opt.LateAgent && !opt.Defaults {
+			l.state.Append += " colod.agent=none"
+		}
 		if len(l.state.CDROMs) > 0 {
 			l.state.Append += " colod.cdrom=yes"
 		}

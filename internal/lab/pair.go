@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"colod/coordinator/config"
+	"colod/coordinator/registry"
 	"colod/internal/certs"
 )
 
@@ -150,7 +151,27 @@ func (l *Lab) writeNode(node string, authority *certs.Authority) error {
 	if err := os.WriteFile(filepath.Join(dir, "ca.pem"), ca, 0o644); err != nil {
 		return err
 	}
+	if err := l.introduceHosts(node); err != nil {
+		return err
+	}
 	return l.writeConfig(node)
+}
+
+// introduceHosts tells a node what real hosts know of each other after their setup. The lab boots
+// its VM before the other hosts run, and the VM would otherwise get no port for the guest agent.
+func (l *Lab) introduceHosts(node string) error {
+	if err := os.MkdirAll(l.StateDir(node), 0o700); err != nil {
+		return err
+	}
+	for _, other := range l.Nodes() {
+		if other == node || l.state.Releases[other] != "" {
+			continue
+		}
+		if err := os.WriteFile(registry.LocateAgentPortNote(l.StateDir(node), other), nil, 0o600); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // writeConfig writes the configuration file of a node.

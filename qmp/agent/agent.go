@@ -25,6 +25,7 @@ import (
 	"net"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"colod/internal/util/termsafe"
@@ -68,6 +69,9 @@ type Client struct {
 	cancel context.CancelFunc
 	ended  chan struct{}
 
+	isOptional bool                      // see NewOptional
+	answered   atomic.Pointer[time.Time] // when the agent last gave a sign of life; nil: never
+
 	mu   sync.Mutex
 	link *link         // nil while there is no connection
 	up   chan struct{} // closed when there is one
@@ -93,6 +97,26 @@ func New(path string) *Client {
 	c.turn <- struct{}{}
 	go c.keep(ctx)
 	return c
+}
+
+// NewOptional is [New] for a guest that need not have an agent.
+func NewOptional(path string) *Client {
+	c := New(path)
+	c.isOptional = true
+	return c
+}
+
+// IsOptional reports whether the guest need not have an agent, so that silence is no fault.
+func (c *Client) IsOptional() bool { return c.isOptional }
+
+// presence is how long an optional agent counts as present after an answer.
+const presence = time.Minute
+
+// IsAbsent reports whether the agent is optional, and has not answered lately. Callers then need
+// not wait for it. One caller has to keep asking, at least twice a minute.
+func (c *Client) IsAbsent() bool {
+	at := c.answered.Load()
+	return c.isOptional && (at == nil || time.Since(*at) > presence)
 }
 
 // Close ends the connection and every call.
@@ -266,6 +290,7 @@ func (c *Client) ask(ctx context.Context, late bool, cmds []command, answers fun
 			return err
 		}
 		if m.number(int64(id)) {
+			c.answered.Store(new(time.Now()))
 			break
 		}
 	}

@@ -52,6 +52,7 @@ func (noNetwork) Record(time.Time, timeline.Fact)             {}
 func (noNetwork) HasLeft(string) bool                         { return false }
 func (noNetwork) IsInDoubt(string) bool                       { return false }
 func (noNetwork) FindLastHeartbeat(string) time.Time          { return time.Time{} }
+func (noNetwork) FindHostWithoutAgentPort([]string) string    { return "" }
 func (noNetwork) IfUp(string, func())                         {}
 func (noNetwork) MemoryIsShort(string) bool                   { return false }
 func (noNetwork) Own() placement.Facts                        { return placement.Facts{} }

@@ -228,7 +228,7 @@ func checkCPU(_ *check, _, value string) *Refusal {
 // checkAgent allows only a socket on which the VM's own QEMU listens, so that colod cannot be made
 // to connect to any other socket as the guest agent's.
 func (c *check) checkAgent(_, value string) *Refusal {
-	if value == "true" {
+	if value == "true" || value == "false" {
 		return nil
 	}
 	for _, item := range splitArgs(c.given["vm.args"]) {

@@ -1153,6 +1153,12 @@ var pages = []page{
 				"m.out.emit(HoldAll{})", ""},
 		}},
 	}},
+	{"The guest agent", "reference/vm.md", []file{
+		{"coordinator/guest/traits.go", []fault{
+			{"agent-port-in-the-way", "TestTakesAgentPort", "a VM gets no port where that would keep it from starting",
+				" && c.HasRoomForAgent()", ""},
+		}},
+	}},
 	{"Connection tracking", "reference/network.md", []file{
 		{"internal/sys/hostnet/conntrack.go", []fault{
 			{"conntrack-keeps-sequences", "TestForgetSequences", "a host forgets the sequence numbers of a returning VM's connections",

@@ -60,7 +60,7 @@ func Main() error {
 	for _, s := range daemons {
 		go s.onDisk().supervise(ctx)
 	}
-	if hasPort() {
+	if hasPort() && cmdline()["colod.agent"] != "none" {
 		go runAgent(ctx, cmdline()["colod.agent"] == "late")
 	}
 	go powerButton()
