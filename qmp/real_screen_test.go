@@ -3,6 +3,8 @@ package qmp
 import (
 	"bytes"
 	"encoding/binary"
+	"image"
+	"image/png"
 	"io"
 	"net"
 	"os"
@@ -101,16 +103,26 @@ func typed(t *testing.T, v *VM, c net.Conn, key byte) {
 // TestRealScreen: a guest's screen and keyboard can be used by several viewers, while checkpoints
 // are taken and after a takeover.
 func TestRealScreen(t *testing.T) {
+	t.Run("VGA", func(t *testing.T) { testScreen(t, nil) })
+	t.Run("of a new VM", func(t *testing.T) {
+		qemu, err := FindAbilities(t.Context(), testConfig(t, "p").Binary, TCG)
+		must.OK(t, err)
+		testScreen(t, []string{"-device", ChooseDisplay("pc", qemu.Machines)})
+	})
+}
+
+func testScreen(t *testing.T, display []string) {
 	ctx := testContext(t, 2*time.Minute)
 	config := func(name string) VMConfig {
 		cfg := bootConfig(t, name, echoKeys)
-		cfg.Screen = true
+		cfg.Screen, cfg.Args = true, append(cfg.Args, display...)
 		return cfg
 	}
 	p := launch(t, config("p"), false)
 	first, second := viewer(t, p), viewer(t, p)
 	typed(t, p, first, 'a')
 	typed(t, p, second, 'b')
+	size := measureScreen(t, p)
 
 	s := launch(t, config("s"), true)
 	x := protect(t, p, s, relay.Options{})
@@ -125,4 +137,19 @@ func TestRealScreen(t *testing.T) {
 	x.cut()
 	survive(t, s)
 	typed(t, s, viewer(t, s), 'h')
+	if got := measureScreen(t, s); got != size {
+		t.Errorf("the screen had %v pixels, and has %v after the takeover", size, got)
+	}
+}
+
+// measureScreen returns the size of the VM's screen, which shows whether its display has a mode.
+func measureScreen(t *testing.T, v *VM) image.Point {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "screen.png")
+	must.OK(t, v.Picture(testContext(t, time.Minute), path))
+	b, err := os.ReadFile(path)
+	must.OK(t, err)
+	picture, err := png.DecodeConfig(bytes.NewReader(b))
+	must.OK(t, err)
+	return image.Pt(picture.Width, picture.Height)
 }

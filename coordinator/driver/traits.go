@@ -8,6 +8,7 @@ import (
 	"colod/coordinator/guest"
 	"colod/internal/fallback"
 	"colod/internal/hardware"
+	"colod/qmp"
 )
 
 // This file handles the traits of a VM's machine (hardware.Traits): details that do not follow
@@ -38,12 +39,12 @@ func readTraits(h *qemuHandle) hardware.Traits {
 // reportTraits reports the fallbacks that follow from the traits of a running QEMU.
 func reportTraits(ctx context.Context, cfg *config.Pair, h *qemuHandle) {
 	traits := readTraits(h)
-	switch {
+	switch display := qmp.ExplainCostlyDisplay(cfg.VM.Args, cfg.VM.Screen, h.Version()); {
 	case h.processor.Accel != "kvm":
 	case !traits.NoVAPIC && !cfg.VM.UEFI(): // only a BIOS runs kvmvapic's ROM
 		fallback.DroppedMappings.Report(ctx, "it has the device kvmvapic")
-	case cfg.VM.Screen && !h.Version().Less(11, 0, 0):
-		fallback.DroppedMappings.Report(ctx, "QEMU 11 resets its screen before each load")
+	case display != "":
+		fallback.DroppedMappings.Report(ctx, display)
 	}
 	for _, card := range cfg.Cards() {
 		mac := card.HardwareAddr().String()

@@ -59,7 +59,7 @@ guest_images() {
 
 # guest_pair NAME IPV4 IPV6 TAP MAC prints an element of colod_pairs. GUEST_CPU and GUEST_SMP are its processor's model and number;
 # GUEST_DISK=64M gives it a disk of this size, on which redis keeps its data. GUEST_MEMORY is 256M unless it is given. GUEST_AGENT=yes has
-# colod keep the guest's clock. GUEST_APPEND is added to its kernel's parameters.
+# colod keep the guest's clock. GUEST_APPEND is added to its kernel's parameters. GUEST_DISPLAY is the device of a screen.
 guest_pair() {
 	cat <<END
   - name: $1
@@ -77,6 +77,7 @@ END
       kernel: /var/lib/colod-images/vmlinuz
       initrd: /var/lib/colod-images/initrd.img
 END
+	[[ -z ${GUEST_DISPLAY:-} ]] || printf '      %s\n' 'screen: true' "args: [-device, $GUEST_DISPLAY]"
 	[[ -z ${GUEST_AGENT:-} ]] || echo "      agent: true"
 	[[ $guest_accel != tcg ]] || echo "      env: {LD_PRELOAD: /var/lib/colod-images/tcg-shim.so}"
 	echo "      append: console=ttyS0 quiet loglevel=4 nokaslr panic=-1 tsc=reliable no_timer_check mitigations=off audit=0 nowatchdog" \

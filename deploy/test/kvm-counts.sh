@@ -3,13 +3,14 @@
 #
 #   deploy/test/kvm-counts.sh BINARY
 #
-# The guest has GUEST_SMP=4 processors, a disk and the agent. The two hosts are always emulated (kvm-hosts.sh), because the counts are
+# The guest has GUEST_SMP=4 processors, a disk, the agent, and the display GUEST_DISPLAY=bochs-display in a graphics mode.
+# The two hosts are always emulated (kvm-hosts.sh), because the counts are
 # those of a whole kernel. Prints a line of JSON for each count. Fails if a checkpoint drops page mappings, or waits for more than
 # 40 grace periods on both hosts together. Needs root.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 binary=$(realpath "${1:?usage: kvm-counts.sh BINARY}")
-export HOSTS_KVM=yes GUEST_AGENT=yes GUEST_DISK=64M GUEST_SMP=${GUEST_SMP:-4}
+export HOSTS_KVM=yes GUEST_AGENT=yes GUEST_DISK=64M GUEST_SMP=${GUEST_SMP:-4} GUEST_DISPLAY=${GUEST_DISPLAY:-bochs-display}
 # shellcheck source-path=SCRIPTDIR source=hosts.sh
 source "$here/hosts.sh"
 # shellcheck source-path=SCRIPTDIR source=guest.sh
@@ -49,7 +50,8 @@ nodes_unprotected() {
 }
 
 guest_find
-GUEST_APPEND='colod.disk= colod.blocks=1' nodes_up a b 3>&1 >&2 # the disk is not mounted
+# The disk is not mounted. The video mode has 1024 by 768 pixels of 32 bits.
+GUEST_APPEND='colod.disk= colod.blocks=1 vga=0x344' nodes_up a b 3>&1 >&2
 on a colod checkpoint guest1 >&2
 checkpoints=$(count_checkpoints) drops=$(count_calls b drops) waits=$(($(count_calls a waits) + $(count_calls b waits)))
 ((drops > 0 && waits > 0)) || die "the probes have not seen the start of the secondary"

@@ -158,6 +158,9 @@ func (m *Machine) listArgs() (args []string) {
 	if m.getsEntropyDevice() {
 		args = append(args, "-device", qmp.EntropyDevice)
 	}
+	if m.display != "" {
+		args = append(args, "-device", m.display)
+	}
 	return args
 }
 

@@ -183,7 +183,8 @@ func NotInDomain(p *config.Pair) (all []string) {
 	scratch := &libvirtxml.Domain{OS: &libvirtxml.DomainOS{}, CPU: &libvirtxml.DomainCPU{}, VCPU: &libvirtxml.DomainVCPU{}}
 	for i := 0; i < len(p.VM.Args); i++ {
 		a, both := p.VM.Args[i], p.VM.Args[i:min(i+2, len(p.VM.Args))]
-		if a == "-rtc" || qmp.HasEntropyDevice(both) || len(both) == 2 && exportIdentity(scratch, a, both[1]) {
+		isScreen := p.VM.Screen && a == "-device" && (slices.Contains(both, qmp.BochsDisplay) || slices.Contains(both, qmp.RAMDisplay))
+		if a == "-rtc" || isScreen || qmp.HasEntropyDevice(both) || len(both) == 2 && exportIdentity(scratch, a, both[1]) {
 			i++
 		} else {
 			args = append(args, a)

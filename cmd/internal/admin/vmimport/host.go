@@ -15,9 +15,20 @@ func Host(ctx context.Context) placement.Facts {
 }
 
 // FitHost gives the guest another machine type or CPU model if this host's QEMU does not have that
-// of the source, as of a newer release.
+// of the source, as of a newer release. It also chooses the display.
 func (m *Machine) FitHost(ctx context.Context) {
 	m.fitCPU(ctx)
+	m.fitType(ctx)
+	var known []string
+	if m.mayLackVGA {
+		for _, a := range qmp.HostAbilities(ctx, "qemu-system-x86_64") {
+			known = a.Machines
+		}
+	}
+	m.chooseDisplay(known)
+}
+
+func (m *Machine) fitType(ctx context.Context) {
 	kind, _, versioned := strings.Cut(strings.TrimPrefix(m.Type, "pc-"), "-")
 	if !versioned {
 		return

@@ -57,6 +57,9 @@ type Machine struct {
 	exposures  []string // those of Differs that take a shield from a network card
 	firewalled []string // the cards that have firewall=1 in Proxmox VE
 
+	mayLackVGA bool   // the source does not say that the guest has had a VGA display
+	display    string // QEMU's device for the screen; "" for VGA
+
 	domain    string   // its name in libvirt; "" for another source
 	isNew     bool     // colod create makes it
 	foreign   bool     // of another hypervisor than KVM
@@ -144,7 +147,7 @@ func (m *Machine) SetMemory(bytes int64) {
 // ForImage is the machine for a disk image that is all there is of a guest.
 func ForImage(name, path, format string) *Machine {
 	m := &Machine{
-		Type: "pc", SMP: 1, Memory: 1 << 30, Screen: true, otherBoot: true, onlyImage: true,
+		Type: "pc", SMP: 1, Memory: 1 << 30, Screen: true, mayLackVGA: true, otherBoot: true, onlyImage: true,
 		Cards: []Card{{MAC: hardware.MakeMAC(), PCI: "03.0", other: true}},
 		Disks: []Disk{{Source: path, Format: format, Target: "vda", Named: true}},
 	}

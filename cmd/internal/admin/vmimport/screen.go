@@ -5,6 +5,9 @@ import (
 	"strings"
 
 	"libvirt.org/go/libvirtxml"
+
+	"colod/qmp"
+	"colod/qmp/disk"
 )
 
 // This file decides whether an imported VM has a screen. Debian's GRUB draws on one without asking
@@ -22,7 +25,19 @@ func (m *Machine) keepScreen(model string) {
 // replaceDisabledSMM gives a screen to a VM that has had neither a screen nor SMM.
 func (m *Machine) replaceDisabledSMM() {
 	if m.Screen = !m.UEFI; m.Screen {
+		m.mayLackVGA = true
 		m.differs("the VM gets a screen, which its boot loader may need: colod vnc shows it")
+	}
+}
+
+// chooseDisplay gives the VM a display that is cheaper than VGA, unless it may need VGA. known are
+// the machine types of this host's QEMU. Under BIOS, installers and old systems write their text
+// straight into VGA's memory, and no other display would show it.
+func (m *Machine) chooseDisplay(known []string) {
+	hasBlankDisk := len(m.Disks) > 0 && m.Disks[0].part != nil && m.Disks[0].part.blank
+	writesText := !m.UEFI && (hasBlankDisk || m.Bus == disk.IDE)
+	if m.mayLackVGA && !m.Windows && !writesText {
+		m.display = qmp.ChooseDisplay(m.Type, known)
 	}
 }
 

@@ -2,11 +2,14 @@ package vmimport
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
 	"colod/coordinator/config"
 	"colod/internal/test/must"
+	"colod/qmp"
+	"colod/qmp/disk"
 )
 
 func TestDomainKeepsItsScreen(t *testing.T) {
@@ -55,6 +58,29 @@ network: {bridge: br0, tap: vm0, mac: "52:54:00:00:00:01"}, vm: {memory: 1G, mac
 	for part, want := range map[string]bool{`machine="pc"`: true, `<smm state="off"`: true, `name="pcid"`: true, "bhi-no": false} {
 		if strings.Contains(domain, part) != want {
 			t.Errorf("has %s: want %t\n%s", part, want, domain)
+		}
+	}
+}
+
+func TestOnlyAVMThatMayNeedVGAGetsIt(t *testing.T) {
+	change := func(m *Machine, f func(*Machine)) *Machine { f(m); return m }
+	installer := func() *Machine { return ForNew("vm", "", 1<<30, []string{"/installer.iso"}) }
+	for name, c := range map[string]struct {
+		m      *Machine
+		hasVGA bool
+	}{
+		"cloud image":          {ForNew("vm", "/debian.qcow2", 0, nil), false},
+		"disk image":           {ForImage("vm", "/vm.raw", "raw"), false},
+		"installer under UEFI": {change(installer(), func(m *Machine) { m.UEFI = true }), false},
+		"no screen so far":     {change(&Machine{}, func(m *Machine) { m.readDisplay("serial0") }), false},
+		"installer under BIOS": {installer(), true},
+		"old system":           {change(ForImage("vm", "/vm.raw", "raw"), func(m *Machine) { m.Bus = disk.IDE }), true},
+		"Windows":              {change(ForImage("vm", "/vm.raw", "raw"), func(m *Machine) { m.Windows = true }), true},
+		"VGA so far":           {change(&Machine{}, func(m *Machine) { m.readDisplay("std") }), true},
+	} {
+		c.m.chooseDisplay(nil)
+		if args := c.m.listArgs(); slices.Contains(qmp.ScreenDevice(args), "VGA") != c.hasVGA {
+			t.Errorf("%s: %q", name, args)
 		}
 	}
 }
