@@ -42,6 +42,10 @@ With --image, the VM's disk is a copy of that file. cloud-init in the VM gets yo
 user-data from a CD that colod writes. With --cdrom alone, the disk is empty and the VM has a screen.
 It boots the CD until a system is installed.
 
+colod's CD also has cloud-init install and start qemu-guest-agent with apt, dnf or apk, after the
+packages of your user-data and before its commands. Without a mirror, the VM works without the agent.
+To leave the agent out, put vendor_data: {enabled: false} into your user-data.
+
 colod refuses what cloud-init would drop, and names the line:
   --user-data       a wrong first line, broken YAML or a network section, also within gzip, MIME
                     and archives. Includes and the logic of a template are not checked

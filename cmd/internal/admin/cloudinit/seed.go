@@ -8,6 +8,7 @@ package cloudinit
 import (
 	"bytes"
 	"crypto/rand"
+	_ "embed"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -26,6 +27,12 @@ const maxFile = 1 << 20
 
 // label is the name by which cloud-init finds the CD.
 const label = "cidata"
+
+// vendorData installs the guest agent. It is a script, because cloud-init runs that beside any
+// user-data. Of two cloud-configs, the user's packages and runcmd would replace colod's.
+//
+//go:embed vendor-data.sh
+var vendorData []byte
 
 // Options are flags of colod create.
 type Options struct {
@@ -169,7 +176,9 @@ func formatMetaData(name string, keys []publicKey) []byte {
 
 // Write writes the CD's image for a VM.
 func (s *Seed) Write(to io.Writer, name string) (err error) {
-	files := map[string][]byte{"meta-data": formatMetaData(name, s.keys), "user-data": s.userData, "network-config": s.network}
+	files := map[string][]byte{
+		"meta-data": formatMetaData(name, s.keys), "user-data": s.userData, "vendor-data": vendorData, "network-config": s.network,
+	}
 	image, err := iso9660.NewWriter()
 	if err != nil {
 		return err

@@ -53,6 +53,7 @@ func TestFilesOfWindows(t *testing.T) {
 	want := map[string]string{
 		"user-data":      "#!/bin/sh\ntrue\n",
 		"meta-data":      `"local-hostname":"web-1","public-keys":["` + key + ` a\": b"]}`,
+		"vendor-data":    string(vendorData),
 		"network-config": "network:\n  config: disabled\n",
 	}
 	for _, f := range files {
