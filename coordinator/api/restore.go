@@ -15,11 +15,14 @@ type BackupMachine struct {
 	// The VM's description: JSON with the keys of colod.yaml.
 	Config    string `json:"config"`
 	Variables []byte `json:"variables,omitempty"` // the VM's UEFI variables
+	// The contents of the VM's small CD images, such as the one for cloud-init, by their paths.
+	CDROMs map[string][]byte `json:"cdroms,omitempty"`
 	// In the answer to a check: the VM does not run, and its images are missing or empty.
 	NoImages bool `json:"no_images,omitempty"`
 }
 
-// MaxVariables bounds the UEFI variables of a VM, in bytes. Those of OVMF have 528 KiB.
+// MaxVariables bounds the UEFI variables of a VM, in bytes. Those of OVMF have 528 KiB. In a backup,
+// it bounds the variables and the CD images together.
 const MaxVariables = 8 << 20
 
 // RestoreRequest describes the backup that a VM is to be restored from.

@@ -12,7 +12,8 @@ import (
 )
 
 // This file supplies what a backup holds besides the disks: the VM's description, which is its
-// configuration, and the variables of its UEFI firmware. backup.go has the backup itself.
+// configuration, the variables of its UEFI firmware, and its small CD images. backup.go has the
+// backup itself.
 
 // Describe returns the VM's description for a backup, without its UEFI variables.
 func (k *Backups) Describe() (*api.BackupMachine, error) {
@@ -20,8 +21,8 @@ func (k *Backups) Describe() (*api.BackupMachine, error) {
 	return &api.BackupMachine{Config: string(text)}, err
 }
 
-// Machine returns what the backup with this ID contains besides the disks: the VM's description and
-// its UEFI variables.
+// Machine returns what the backup with this ID contains besides the disks: the VM's description,
+// its UEFI variables and its small CD images.
 func (k *Backups) Machine(id string) (*api.BackupMachine, error) {
 	if _, err := k.findBackup(id); err != nil {
 		return nil, err
@@ -32,7 +33,23 @@ func (k *Backups) Machine(id string) (*api.BackupMachine, error) {
 			return nil, fmt.Errorf("read the VM's UEFI variables: %w", err)
 		}
 	}
+	m.CDROMs = readSmallCDs(settings.ReadLive(k.Ctx, k.Config).CDROMs, api.MaxVariables-len(m.Variables))
 	return m, err
+}
+
+// readSmallCDs returns the CD images that fit into room bytes together. An image that cannot be
+// read is left out like a large one, because the disks need their backup in any case.
+func readSmallCDs(paths []string, room int) map[string][]byte {
+	all := map[string][]byte{}
+	for _, path := range paths {
+		if st, err := os.Stat(path); err != nil || !st.Mode().IsRegular() || st.Size() > int64(room) {
+			continue
+		}
+		if data, err := os.ReadFile(path); err == nil && len(data) > 0 {
+			all[path], room = data, room-len(data)
+		}
+	}
+	return all
 }
 
 // readSettled reads a file until two reads in a row are equal. The firmware survives a power cut

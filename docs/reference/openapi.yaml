@@ -2853,6 +2853,7 @@ components:
       properties:
         config: {type: string, description: "The VM's description: JSON with the keys of colod.yaml."}
         variables: {type: string, contentEncoding: base64, description: "the VM's UEFI variables"}
+        cdroms: {type: object, additionalProperties: {type: string, contentEncoding: base64}, description: "The contents of the VM's small CD images, such as the one for cloud-init, by their paths."}
         no_images: {type: boolean, description: "In the answer to a check: the VM does not run, and its images are missing or empty."}
     BackupNote:
       type: object

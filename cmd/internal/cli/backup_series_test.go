@@ -22,16 +22,17 @@ import (
 
 // seriesSite is a host whose VM web1 has the disks of offerGuest.
 type seriesSite struct {
-	t       *testing.T
-	socket  string
-	present api.BackupMachine // what a restore finds
-	asked   chan []byte       // the first lines of requests that change something
+	t        *testing.T
+	socket   string
+	present  api.BackupMachine // what a restore finds
+	backedUp api.BackupMachine // what a backup gets
+	asked    chan []byte       // the first lines of requests that change something
 }
 
 func newSeriesSite(t *testing.T, id string) *seriesSite {
 	raw := filepath.Join(t.TempDir(), "raw")
 	must.OK(t, os.WriteFile(raw, bytes.Repeat([]byte("a disk. "), 1<<17), 0o600))
-	s := &seriesSite{t, filepath.Join(t.TempDir(), "api"), api.BackupMachine{Config: lostGuest}, make(chan []byte, 9)}
+	s := &seriesSite{t, filepath.Join(t.TempDir(), "api"), api.BackupMachine{Config: lostGuest}, api.BackupMachine{Config: lostGuest}, make(chan []byte, 9)}
 	guest, mux := offerGuest(t, raw, time.Now()), http.NewServeMux()
 	answer := func(pattern string, notes bool, v any) {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
@@ -45,6 +46,7 @@ func newSeriesSite(t *testing.T, id string) *seriesSite {
 	answer("/v1/status", false, api.NodeStatus{Node: "a", Pairs: []api.PairStatus{
 		{Pair: "web1", Speaker: "a", Identity: &vmid.VMIdentity{ID: id, Marks: []string{id}}},
 	}})
+	answer("/v1/pairs/web1/backup/1/machine", false, &s.backedUp)
 	answer("/v1/pairs/web1/restore/check", false, &s.present)
 	answer("/v1/pairs/web1/restore", true, api.SnapshotAnswer{Result: &api.Snapshot{Name: "replaced"}})
 	answer("/v1/site", true, api.SiteAnswer{})

@@ -35,13 +35,14 @@ type newPair struct {
 	isBeside bool          // the original is still there
 	// whyNewMACs is "" if the VM keeps the MAC addresses of the backup.
 	whyNewMACs string
+	cds        map[string][]byte // the CD images in the backup, by their paths in pair
 }
 
 func (r *Job) restoreNew(ctx context.Context) error {
 	if r.Backup.Machine == nil {
 		return r.restoreBare(ctx)
 	}
-	n := &newPair{Job: r, hosts: &protect.Installer{Options: &r.o.Options, Reporter: r.user}}
+	n := &newPair{Job: r, hosts: &protect.Installer{Options: &r.o.Options, Reporter: r.user}, cds: r.Backup.Machine.CDROMs}
 	unfit := n.describe(ctx)
 	if unfit != nil && !r.o.Check { // a check is to tell of the backup in any case
 		return unchanged(unfit)
@@ -140,9 +141,10 @@ func (n *newPair) describe(ctx context.Context) (err error) {
 				err = n.findFiles()
 			}
 		}
+		kept := n.placeCDs(files)
 		n.Config = config.FormatEntry(p)
 		n.hosts.Entry = n.Config
-		return p.CDROMs, err
+		return kept, err
 	})
 	return err
 }
@@ -178,10 +180,12 @@ func (n *newPair) guardEntry(cfg *config.Config) error {
 		return fmt.Errorf("this host does not accept the description in the backup: %w", err)
 	}
 	p.Fencing = fencing // without a command, each host's general one applies
+	n.checkCDPlace(cfg)
 	for _, path := range cds {
 		with := *p
 		with.CDROMs = []string{path}
-		if err := cfg.MakeOwn(&with); err != nil {
+		// A CD in the backup gets a path that colod chooses.
+		if err := cfg.MakeOwn(&with); err != nil && len(n.cds[path]) == 0 {
 			n.note("the VM gets no CD %s: %v", path, err)
 			continue
 		}
@@ -243,6 +247,9 @@ func (n *newPair) findFiles() error {
 		}
 	}
 	p.CDROMs = slices.DeleteFunc(p.CDROMs, func(path string) bool {
+		if len(n.cds[path]) > 0 {
+			return false
+		}
 		_, err := os.Stat(path)
 		if err != nil {
 			n.note("the VM gets no CD %s, which is in no backup: to keep it, first copy it there", path)
@@ -314,6 +321,11 @@ func (n *newPair) install(ctx context.Context) (err error) {
 	}
 	if variables := n.Backup.Machine.Variables; n.pair.VM.UEFI() && len(variables) > 0 {
 		if err := write(n.pair.VM.NVRAM, func(f *os.File) error { _, err := f.Write(variables); return err }); err != nil {
+			return err
+		}
+	}
+	for path, data := range n.cds {
+		if err := write(path, func(f *os.File) error { _, err := f.Write(data); return err }); err != nil {
 			return err
 		}
 	}

@@ -236,6 +236,11 @@ func (r *Job) restoreExisting(ctx context.Context, path string, st *api.PairStat
 	if err := r.user.ConfirmPlan(ctx, plan); err != nil || r.o.Check {
 		return err
 	}
+	if present.NoImages && !foreign {
+		if err := r.writeLostCDs(vm.Config); err != nil {
+			return err
+		}
+	}
 	if inherits { // first, because the daemon completes a restore also without this command
 		r.inheritIdentity(ctx)
 	}
