@@ -28,6 +28,7 @@ type createOptions struct {
 	protect.Options
 	seed               cloudinit.Options
 	image, cdrom, disk string
+	vlan               string
 }
 
 func (c *cli) createCommand() *cobra.Command {
@@ -86,6 +87,7 @@ for the name that it lacks. Cards that you add later get no settings.`,
 	f.StringSliceVar(&o.seed.Gateways, "gateway", nil, "with --address: the router, once for each address")
 	f.StringSliceVar(&o.seed.DNS, "dns", nil, "with --address: name servers (default: the router)")
 	f.StringVar(&o.Bridge, "bridge", "", "bridge that the VM joins (default: that of the other VMs)")
+	f.StringVar(&o.vlan, "vlan", "", "its VLAN on a VLAN-aware bridge, a list for a VM that tags its frames, or none; needed if another VM on the bridge has one")
 	f.StringVar(&o.With, "with", "", "host that gets the copy, if there are several")
 	f.StringVar(&o.To, "to", vmimport.ImagesDir, "directory for the VM's files, on both hosts")
 	f.StringVar(&o.Config, "config", defaultConfig, "this host's configuration file")
@@ -135,6 +137,10 @@ func (c *cli) createVM(typed context.Context, o createOptions) error {
 	if err != nil {
 		return usageError(err)
 	}
+	vlan, err := formatVLANs(o.vlan)
+	if err != nil {
+		return usageError(err)
+	}
 	card, cds := hardware.MakeMAC(), []string{}
 	if o.cdrom != "" {
 		cds = append(cds, o.cdrom)
@@ -153,11 +159,14 @@ func (c *cli) createVM(typed context.Context, o createOptions) error {
 	reporter := &protectReporter{cli: c, bar: newProgress(c.err)}
 	job := protect.NewJob(protect.NewBuiltSource(func() (*vmimport.Machine, error) {
 		m := vmimport.ForNew(o.Name, o.image, size, cds)
-		m.Cards[0].MAC = card
+		m.Cards[0].MAC, m.Cards[0].VLAN = card, vlan
 		return m, nil
 	}), o.Options, reporter)
 	if err = job.Check(ctx); err == nil && len(job.Problems) > 0 {
 		err = errors.New(strings.Join(job.Problems, "; "))
+	}
+	if err == nil && o.vlan == "" {
+		err = requireVLAN(o.Config, job.Machine.Cards[0].Bridge)
 	}
 	if err == nil && cloud != nil {
 		err = job.CheckAddresses(ctx, cloud.Addresses)
