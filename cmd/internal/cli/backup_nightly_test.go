@@ -18,6 +18,7 @@ import (
 	"colod/internal/site/backupdir"
 	"colod/internal/site/vmfiles"
 	"colod/internal/test/must"
+	"colod/internal/vmid"
 )
 
 // offerNight is the API of node a, whose guest web1 has the status first at the start of a command,
@@ -26,6 +27,8 @@ func offerNight(t *testing.T, guest string, first, later api.PairStatus) (socket
 	t.Helper()
 	socket, reported = filepath.Join(t.TempDir(), "api"), make(chan api.BackupOutcome, 2)
 	first.Pair, later.Pair = "web1", "web1"
+	identity := &vmid.VMIdentity{ID: "onlysite", Marks: []string{"onlysite"}}
+	first.Identity, later.Identity = identity, identity
 	mux, asked := http.NewServeMux(), make(chan api.PairStatus, 1)
 	asked <- first
 	mux.HandleFunc("/v1/status", func(w http.ResponseWriter, _ *http.Request) {
@@ -64,7 +67,8 @@ func TestNightly(t *testing.T) {
 		return api.PairStatus{Speaker: "a", LastBackup: &api.BackupOutcome{Node: "b", Time: at, Path: filepath.Join(dirs, dir, "web1/x/y")}}
 	}
 	var said bytes.Buffer
-	if execute(t.Context(), "", []string{"backup", "web1", dirs + "/5", "--keep", "1", "--socket", offerGuest(t, raw, yesterday)}, &said, &said) != exitOK {
+	lastNight, _ := offerNight(t, offerGuest(t, raw, yesterday), here, here)
+	if execute(t.Context(), "", []string{"backup", "web1", dirs + "/5", "--keep", "1", "--socket", lastNight}, &said, &said) != exitOK {
 		t.Fatal(said.String())
 	}
 	for _, c := range []struct {

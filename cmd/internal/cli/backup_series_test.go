@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
+	"colod/internal/site/vmfiles"
 	"colod/internal/test/must"
 	"colod/internal/vmid"
 )
@@ -149,5 +150,19 @@ func TestRestoreAfterDiskChanges(t *testing.T) {
 		if !slices.EqualFunc(req.Disks, c.places, func(d api.RestoreDisk, place int) bool { return d.Disk == place }) {
 			t.Errorf("%s: the host gets %+v", c.note, req.Disks)
 		}
+	}
+}
+
+// TestHostWithoutBackupsKeepsWhatItNeeds: its VM runs from a backup that another host rotates.
+func TestHostWithoutBackupsKeepsWhatItNeeds(t *testing.T) {
+	nas, state, s := t.TempDir(), t.TempDir(), newSeriesSite(t, "onlysite")
+	s.expect(exitOK, "", "backup", "web1", nas, "--keep", "1")
+	needed, file := listBackups(nas)[0], filepath.Join(state, "colod.yaml")
+	must.OK(t, vmfiles.Save(state, []vmfiles.VM{{Name: "try", Files: []vmfiles.File{{Path: needed}}}}))
+	must.OK(t, os.WriteFile(file, []byte("state_dir: "+state+"\n"+rightConfig), 0o600))
+	s.expect(exitOK, "", "backup", "--nightly", "--config", file)
+	s.expect(exitOK, "", "backup", "web1", nas, "--keep", "1")
+	if all := listBackups(nas); len(all) != 2 {
+		t.Errorf("%s is needed, and %q are left", needed, all)
 	}
 }

@@ -862,7 +862,9 @@ var pages = []page{
 		}},
 		{"cmd/internal/admin/backup/series.go", []fault{
 			{"sweep-complete-backup", "TestSweepLeavesCompleteBackups", "only incomplete backups are swept",
-				"if complete || recent && !mine {", "if recent && !mine {"},
+				"if complete || !mine {", "if complete && !mine {"},
+			{"sweep-others", "TestBackupsAtOneTime", "a VM sweeps only its own incomplete backups",
+				"if complete || !mine {", "if complete {"},
 		}},
 		{"cmd/internal/admin/backup/owner.go", []fault{
 			{"backup-of-namesake", "TestSharedSeries", "the backup of another VM with the name is foreign",
@@ -870,9 +872,13 @@ var pages = []page{
 		}},
 		{"cmd/internal/admin/backup/retention.go", []fault{
 			{"prune-others", "TestSharedSeries", "a VM deletes only its own backups",
-				"m.relateTo(vm) < least", "false"},
-			{"prune-original-at-once", "TestWhoseBackup", "a restored VM leaves the original's backups for two days",
-				"now.Sub(id.Restored) < originalSilence ||", ""},
+				"return !m.isRotating(vm)", "return false"},
+			{"prune-original", "TestWhoseBackup", "a restored VM leaves the original's backups",
+				"IsSameInstance(m.owner.Identity)", "IsSameVM(m.owner.Identity)"},
+			{"prune-later", "TestSlowHostLeavesLaterBackup", "a host deletes no backup that is later than its own",
+				"all[:end]", "slices.Concat(all[end:], all[:end])"},
+			{"prune-needed-elsewhere", "TestBackupThatAnotherHostNeedsStays", "a backup that another host's VM uses stays",
+				"if m.isKept() || slices", "if slices"},
 			{"prune-base", "TestSeries", "the base of an increment stays",
 				"len(dependents(path)) > 0", "false"},
 			{"prune-last-good", "TestLastGoodBackupStays", "the newest backup with correct checksums stays",

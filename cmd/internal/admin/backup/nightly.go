@@ -29,6 +29,9 @@ func (r *Runner) TakeNightly(ctx context.Context, file string) ([]Outcome, error
 		r.reportUnreadSettings(ctx, err)
 		return nil, err
 	}
+	if err := keepNeeded(cfg.StateDir); err != nil { // also on a host that makes no backups
+		r.Reporter.Warn(fmt.Sprintf("another host may delete a backup that a VM of this host needs: %v", err))
+	}
 	if cfg.Backup.To == "" {
 		return []Outcome{}, nil
 	}

@@ -238,15 +238,15 @@ func TestSeries(t *testing.T) {
 	}
 	must.OK(t, os.WriteFile(filepath.Join(dir(8), writerPrefix+"ours"), nil, 0o600))
 	sweepSeries(filepath.Join(root, "web1"), Owner{Identity: newVM("ours")})
-	deleted, err := pruneSeries(dir(1), Owner{Identity: newVM("ours")}, 3, t.TempDir()) // the clock was set back
+	deleted, err := pruneSeries(dir(7), Owner{Identity: newVM("ours")}, 3, t.TempDir())
 	must.OK(t, err)
-	if want := []string{dir(4), dir(5)}; !slices.Equal(deleted, want) {
+	if want := []string{dir(1), dir(4)}; !slices.Equal(deleted, want) {
 		t.Errorf("deleted %q, want %q", deleted, want)
 	}
-	if left, want := memberDirs(filepath.Join(root, "web1")), []string{dir(1), dir(2), dir(3), dir(6), dir(7)}; !slices.Equal(left, want) {
+	if left, want := memberDirs(filepath.Join(root, "web1")), []string{dir(2), dir(3), dir(5), dir(6), dir(7)}; !slices.Equal(left, want) {
 		t.Errorf("left %q, want %q", left, want)
 	}
-	must.OK(t, os.Rename(disk(1, 1), disk(6, 1)))
+	must.OK(t, os.Rename(disk(5, 1), disk(6, 1)))
 	if _, err := Open(dir(6), "web1"); err == nil || !strings.Contains(err.Error(), "whose disk 1 is missing") {
 		t.Errorf("disks of two backups: %v", err)
 	}

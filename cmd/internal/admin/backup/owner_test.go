@@ -39,15 +39,15 @@ func TestWhoseBackup(t *testing.T) {
 		"its own, with another MAC":       {newVM("x"), newVM("x"), describeVM(2, 2, "2G"), true, true, false},
 		"from before the hosts met":       {&vmid.VMIdentity{ID: "x", Marks: []string{"x", "y"}}, newVM("y"), same, true, true, false},
 		"a namesake's with the same file": {newVM("x"), newVM("y"), same, false, false, true},
-		"a backup without an ID":          {newVM("x"), nil, same, true, true, false},
-		"a VM without an ID":              {nil, newVM("x"), same, true, true, false},
+		"a backup without an ID":          {newVM("x"), nil, same, true, false, false},
+		"a VM without an ID":              {nil, newVM("x"), same, true, false, false},
 		"an old one with another MAC":     {newVM("x"), nil, describeVM(2, 1, "1G"), false, false, true},
 		"an old one of other hosts":       {newVM("x"), nil, describeVM(1, 2, "1G"), false, false, false},
 		"an old one with another disk":    {newVM("x"), nil, describeVM(1, 1, "2G"), false, false, false},
 		"an old one without description":  {newVM("x"), nil, nil, false, false, false},
 		"an old one of a deleted VM":      {&vmid.VMIdentity{ID: "x", Marks: []string{"x"}, Since: now}, nil, same, false, false, true},
 		"the original's, after a drill":   {restored(time.Hour), newVM("x"), same, false, false, false},
-		"the lost original's":             {restored(50 * time.Hour), newVM("x"), same, false, true, false},
+		"the silent original's":           {restored(50 * time.Hour), newVM("x"), same, false, false, false},
 		"the living original's":           {restored(200 * time.Hour), newVM("x"), same, false, false, false},
 		"a restored copy's":               {newVM("x"), restored(200 * time.Hour), same, false, false, false},
 	} {
@@ -57,9 +57,11 @@ func TestWhoseBackup(t *testing.T) {
 		b, err := OpenFor(series, "web1", &vm)
 		must.OK(t, err)
 		counts, warns := hasDay(series, vm, made), describeOthers(series, vm) != ""
-		deleted, err := pruneSeries(filepath.Join(series, "new"), vm, 1, t.TempDir())
+		newest := filepath.Join(series, now.Format(seriesTime))
+		fakeBackupOf(t, newest, now, true, c.vm, same)
+		deleted, err := pruneSeries(newest, vm, 1, t.TempDir())
 		must.OK(t, err)
-		if counts != c.counts || (len(deleted) > 0) != c.deleted || vm.IsForeign(b) != c.refused || c.refused && !warns || c.counts && warns {
+		if counts != c.counts || (len(deleted) > 0) != c.deleted || vm.IsForeign(b) != c.refused || warns == c.deleted {
 			t.Errorf("%s: counts %v, deleted %q, refused %v, warns %v", name, counts, deleted, vm.IsForeign(b), warns)
 		}
 	}
@@ -95,12 +97,13 @@ func TestSharedSeries(t *testing.T) {
 	expect(newVM("x"), 5)
 	expect(copied, 4)
 	expect(newVM("y"), 6)
-	if old := listRotating(series, Owner{copied, NewOwner(nil, same).Config}, day(20)); len(old) != 1 || old[0].dir != dir(4) {
+	if old := listRotating(series, Owner{copied, NewOwner(nil, same).Config}); len(old) != 1 || old[0].dir != dir(4) {
 		t.Errorf("the copy of a living VM may delete %d backups", len(old))
 	}
 }
 
-// TestBackupsAtOneTime: namesakes get different directories, and neither removes the other's.
+// TestBackupsAtOneTime: namesakes get different directories, and neither removes the other's,
+// even after a day without a write.
 func TestBackupsAtOneTime(t *testing.T) {
 	series, now := t.TempDir(), time.Now()
 	var dirs []string
@@ -113,7 +116,7 @@ func TestBackupsAtOneTime(t *testing.T) {
 	for _, path := range []string{filepath.Join(dirs[3], part("web1-disk0.qcow2")), dirs[3]} {
 		must.OK(t, os.Chtimes(path, now, now.Add(-24*time.Hour)))
 	}
-	if sweepSeries(series, Owner{Identity: newVM("x")}); !slices.Equal(memberDirs(series), dirs[1:3]) {
+	if sweepSeries(series, Owner{Identity: newVM("x")}); !slices.Equal(memberDirs(series), dirs[1:]) {
 		t.Errorf("of %q, %q are left", dirs, memberDirs(series))
 	}
 }

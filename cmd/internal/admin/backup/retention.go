@@ -9,30 +9,54 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"time"
 
 	"colod/coordinator/api"
 	"colod/internal/site/vmfiles"
 )
 
-// originalSilence is how long the original of a restored VM must have made no backup before it
-// counts as lost. Until then the restore may have been a drill, and the original needs its backups.
-const originalSilence = 48 * time.Hour
+// isRotating reports whether the VM's retention counts the backup, and may delete it. Only the
+// VM's mark proves that. Another site can have equal settings, and the original of a restored VM
+// may still need its backups, however long it has made none.
+func (m member) isRotating(vm Owner) bool {
+	if vm.Identity == nil && m.owner.Identity == nil { // otherwise such a series would grow without end
+		return m.relateTo(vm) == own
+	}
+	return vm.Identity.IsSameInstance(m.owner.Identity)
+}
 
 // listRotating returns the backups that retention counts and may delete, the oldest first.
-func listRotating(series string, vm Owner, now time.Time) []member {
-	all, least := listSeries(series), own
-	if id := vm.Identity; id != nil && !id.Restored.IsZero() {
-		least = ancestor
-		if now.Sub(id.Restored) < originalSilence || slices.ContainsFunc(all, func(m member) bool { return m.relateTo(vm) == twin }) {
-			least = own
+func listRotating(series string, vm Owner) []member {
+	return slices.DeleteFunc(listSeries(series), func(m member) bool { return !m.isRotating(vm) })
+}
+
+// keepName is a file in the directory of a backup, which no host deletes then.
+const keepName = "keep"
+
+func (m member) isKept() bool {
+	_, err := os.Lstat(filepath.Join(m.dir, keepName))
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+// keepNeeded marks the backups that this host's VMs use as a disk or a backing file. Other hosts
+// with the same share know nothing of these VMs.
+func keepNeeded(stateDir string) error {
+	files, err := loadNeeded(stateDir)
+	for path, why := range files {
+		m := member{dir: filepath.Dir(path)}
+		if !imageNamed().MatchString(filepath.Base(path)) || m.isKept() {
+			continue
 		}
-		// Backups without an ID from before the restore are the original's too.
-		all = slices.DeleteFunc(all, func(m member) bool {
-			return least == own && m.owner.Identity == nil && m.manifest.Time.Before(id.Restored)
-		})
+		if l, bad := readLayer(path); bad != nil || l.manifest == nil || !l.manifest.Series {
+			continue
+		}
+		f, bad := os.OpenFile(filepath.Join(m.dir, keepName), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+		if bad == nil {
+			_, bad = fmt.Fprintf(f, "colod does not delete %s while this file exists: %s\n", filepath.Base(path), why)
+			bad = errors.Join(bad, f.Close())
+		}
+		err = errors.Join(err, bad)
 	}
-	return slices.DeleteFunc(all, func(m member) bool { return m.relateTo(vm) < least })
+	return err
 }
 
 // isBase reports whether an increment needs the backup.
@@ -56,14 +80,14 @@ func loadNeeded(stateDir string) (vmfiles.Files, error) {
 }
 
 // deleteMembers returns the directories of those that it has deleted. A backup stays while a VM
-// uses it as a disk or a backing file, or a QEMU has it open.
+// uses it as a disk or a backing file, a QEMU has it open, or it is marked with keepName.
 func deleteMembers(all []member, stateDir string) (deleted []string, err error) {
 	files, err := loadNeeded(stateDir)
 	if err != nil && len(all) > 0 {
 		return nil, err
 	}
 	for _, m := range all {
-		if slices.ContainsFunc(m.images, func(path string) bool { return files.Explain(path) != "" || vmfiles.IsLocked(path) }) {
+		if m.isKept() || slices.ContainsFunc(m.images, func(path string) bool { return files.Explain(path) != "" || vmfiles.IsLocked(path) }) {
 			continue
 		}
 		for _, path := range m.images {
@@ -78,17 +102,18 @@ func deleteMembers(all []member, stateDir string) (deleted []string, err error) 
 	return deleted, nil
 }
 
-// pruneSeries deletes the VM's oldest backups until keep are left. The one in newest stays,
-// whatever the clock says.
+// pruneSeries deletes the VM's oldest backups until keep are left, counted back from the one in
+// newest. Another host may have added a later backup by now, and may have deleted that in newest.
 func pruneSeries(newest string, vm Owner, keep int, stateDir string) (deleted []string, err error) {
-	older := slices.DeleteFunc(listRotating(filepath.Dir(newest), vm, time.Now()), func(m member) bool { return m.dir == newest })
-	return deleteMembers(listExcess(older, keep-1), stateDir)
+	all := listRotating(filepath.Dir(newest), vm)
+	end := 1 + slices.IndexFunc(all, func(m member) bool { return m.dir == newest })
+	return deleteMembers(listExcess(all[:end], keep), stateDir)
 }
 
 // pruneBefore deletes what exceeds o.Keep before a backup, which may need the space. The new backup
 // may fail, so the newest one whose checksums are right stays too. Without one, nothing is deleted.
 func (o *Options) pruneBefore(ctx context.Context, series string) (deleted []string, err error) {
-	all := listRotating(series, o.vm, time.Now())
+	all := listRotating(series, o.vm)
 	excess := listExcess(all, o.Keep)
 	if len(excess) == 0 || o.ConfigErr != nil {
 		return nil, nil
@@ -112,7 +137,7 @@ func (o *Options) pruneBefore(ctx context.Context, series string) (deleted []str
 // describeOthers tells of the backups in a series that take space and that the VM's retention
 // leaves alone; "" if there are none.
 func describeOthers(series string, vm Owner) string {
-	others := slices.DeleteFunc(listSeries(series), func(m member) bool { return m.relateTo(vm) >= ancestor })
+	others := slices.DeleteFunc(listSeries(series), func(m member) bool { return m.isRotating(vm) })
 	if len(others) == 0 {
 		return ""
 	}

@@ -64,7 +64,7 @@ func listSeries(series string) (all []member) {
 	return all
 }
 
-// listOwn returns the backups that are certainly of this VM at this site, the oldest first.
+// listOwn returns the backups that count as those of this VM at this site, the oldest first.
 func listOwn(series string, vm Owner) []member {
 	return slices.DeleteFunc(listSeries(series), func(m member) bool { return m.relateTo(vm) != own })
 }
@@ -169,22 +169,18 @@ func closeMember(dir string) {
 	os.Remove(dir)
 }
 
-// abandonedAfter is the time without a write after which an incomplete backup of any VM has ended.
-const abandonedAfter = 23 * time.Hour
-
-// sweepSeries removes what backups have left that were killed. No other one of this VM may run, but
-// one of a namesake may.
+// sweepSeries removes what killed backups of this VM have left. No other one of this VM may run.
+// That of a namesake may, and writes nothing for as long as it compares its images.
 func sweepSeries(series string, vm Owner) {
 	for _, dir := range memberDirs(series) {
 		files, _ := os.ReadDir(dir)
-		mine, recent, complete := false, isRecent(dir), false
+		mine, complete := false, false
 		for _, f := range files {
 			mark, isWriter := strings.CutPrefix(f.Name(), writerPrefix)
 			mine = mine || isWriter && vm.Identity.IsSameInstance(&vmid.VMIdentity{Marks: []string{mark}})
-			recent = recent || isRecent(filepath.Join(dir, f.Name()))
 			complete = complete || !isWriter && !strings.HasSuffix(f.Name(), part(".qcow2"))
 		}
-		if complete || recent && !mine {
+		if complete || !mine {
 			continue
 		}
 		for _, f := range slices.Backward(files) { // the writer's name goes last
@@ -192,9 +188,4 @@ func sweepSeries(series string, vm Owner) {
 		}
 		os.Remove(dir)
 	}
-}
-
-func isRecent(path string) bool {
-	st, err := os.Lstat(path)
-	return err != nil || time.Since(st.ModTime()) < abandonedAfter
 }
