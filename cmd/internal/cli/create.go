@@ -51,8 +51,9 @@ colod refuses what cloud-init would drop, and names the line:
   --user-data       a wrong first line, broken YAML or a network section, also within gzip, MIME
                     and archives. Includes and the logic of a template are not checked
   --ssh-key         a damaged key, and one that no user gets, as when users lacks default
-  --network-config  a version other than 1 or 2, an unknown key of a card, a match by MAC address,
-                    and a file without the VM's card
+  --network-config  a version other than 1 or 2, an unknown key or a wrong value, a match by MAC
+                    address, and a file without the VM's card. For systems without netplan, colod
+                    spells a route to default out, and calls an entry eth0 whose match fits that name
 
 It also refuses the address of the router, a host, the witness or another VM on the bridge. A VM that
 is off counts only if it is on this host, and still has its CD from colod create.

@@ -44,9 +44,14 @@ func FuzzNetworkFile(f *testing.F) {
 	for _, c := range networkCases {
 		f.Add(c.text)
 	}
-	f.Fuzz(func(_ *testing.T, body string) {
-		if file, err := parseNetworkFile(body); err == nil {
-			file.describeDoubt()
+	f.Fuzz(func(t *testing.T, body string) {
+		file, err := parseNetworkFile(body)
+		if err != nil {
+			return
+		}
+		file.describeDoubt()
+		if _, err := parseNetworkFile(file.body); err != nil {
+			t.Errorf("the CD gets %q: %v", file.body, err)
 		}
 	})
 }

@@ -71,10 +71,17 @@ var networkCases = []struct{ text, want string }{
 	{"config: disabled\n", "good: invalid IP []"},
 	{"network: {config: disabled}\n", "good"},
 	{version1 + static + "192.0.2.7\n        netmask: 255.255.255.0\n  - {type: nameserver, address: [192.0.2.1]}\n", "good: 192.0.2.7"},
+	{version1 + static + "192.0.2.7/24\n        dns_search:\n", "good"},
 	{version2 + "    dhcp4: yes\n", "good: invalid IP [--network-config calls the card ens3. AlmaLinux"},
 	{"version: 2\nethernets: {eth0: {dhcp4: true}}\n", "Debian and Ubuntu call it ens3"},
-	{"network:\n  version: 2\n  ethernets:\n    lan: {match: {name: 'e*'}, addresses: [192.0.2.7/24: {label: a}]}\n", "good: 192.0.2.7 []"},
-	{"version: 2\nethernets:\n  a: {match: {driver: virtio*}}\n  ens16: {addresses: [192.0.2.7/24]}\n", "good: invalid IP"},
+	{"network:\n  version: 2\n  ethernets:\n    eth0: {match: {name: 'e*'}, addresses: [192.0.2.7/24: {label: a}]}\n", "good: 192.0.2.7 [line 4 of --network-config needs netplan"},
+	{"version: 2\nethernets:\n  lan: {match: {name: 'e*'}, set-name: lan, dhcp4: true}\n", "AlmaLinux and Alpine call it eth0"},
+	{"version: 2\nethernets:\n  lan: {match: {name: 'e*'}, set-name: eth0, dhcp4: true}\n", "good: invalid IP []"},
+	{version2 + "    gateway4: 192.0.2.1\n    mtu: 1400\n    nameservers: {addresses: [192.0.2.1, '2001:db8::1'], search: [example.org]}\n", "good"},
+	{version2 + "    routes: [{to: 0.0.0.0/0, via: 192.0.2.1, on-link: true, metric: 5}, {to: 198.51.100.7}]\n", "good"},
+	{version2 + "    {}\nbonds: {b: {interfaces: [ens3], parameters: {mii-monitor-interval: 100}}}\nvlans: {v: {id: 5, link: b}}\n", "good"},
+	{version1 + static + "192.0.2.7/24\n        dns_nameservers: 192.0.2.1 192.0.2.2\n        routes: [{network: 0.0.0.0/0, gateway: 192.0.2.1}]\n", "good"},
+	{"version: 2\nethernets:\n  eth0: {match: {driver: virtio*}}\n  ens16: {addresses: [192.0.2.7/24]}\n", "good: invalid IP"},
 	{version2 + "    macaddress: 52:54:00:aa:bb:cc\n  lo: {addresses: [127.0.0.1/8]}\n", "good"},
 
 	{"", "needs version"},
@@ -86,7 +93,32 @@ var networkCases = []struct{ text, want string }{
 	{"version: 1\nethernets: {}\n", "version 1 needs a list"},
 	{"version: 2\nconfig: []\n", `line 2: version 2 has no such section "config"`},
 	{version2 + "  dhcp4: true\n", `line 3: "ens3" needs settings`},
-	{version2 + "    gateway: 192.0.2.1\n", `line 4: a card has no setting "gateway"`},
+	{version2 + "    gateway: 192.0.2.1\n", `line 4: ens3 has no setting "gateway"`},
+	{version2 + "    nameservers: [192.0.2.1]\n", "line 4: nameservers needs settings such as addresses"},
+	{version2 + "    nameservers:\n      addresses: 192.0.2.1\n", "line 5: addresses needs a list"},
+	{version2 + "    nameservers: {addresses: [192.0.2.1 192.0.2.2]}\n", "line 4: an item of addresses needs one address"},
+	{version2 + "    nameservers: {address: [192.0.2.1]}\n", `line 4: nameservers has no setting "address"`},
+	{version2 + "    nameservers: {search: example.org}\n", "line 4: search needs a list"},
+	{version2 + "    gateway4: 192.0.2.1/24\n", "line 4: gateway4 needs an IPv4 address without a length"},
+	{version2 + "    gateway4: [192.0.2.1]\n", "line 4: gateway4 needs"},
+	{version2 + "    gateway4:\n", "line 4: gateway4 needs"},
+	{version2 + "    gateway6: 192.0.2.1\n", "line 4: gateway6 needs an IPv6 address"},
+	{version2 + "    routes:\n      - to: default\n      - via: 192.0.2.1\n", "line 6: an item of routes lacks the setting to"},
+	{version2 + "    routes: [{to: default, gateway: 192.0.2.1}]\n", `line 4: an item of routes has no setting "gateway"`},
+	{version2 + "    routes: [{to: default}]\n", "line 4: this route lacks its router"},
+	{version2 + "    routes: [{to: '::/0', via: 192.0.2.1}]\n", "line 4: this route mixes"},
+	{version2 + "    dhcp4: none\n", "line 4: dhcp4 needs true or false"},
+	{version2 + "    mtu: 1500 bytes\n", "line 4: mtu needs a number"},
+	{version2 + "    set-name: lan\n", "line 4: set-name needs a match"},
+	{version2 + "    match: ens3\n", "line 4: match needs settings"},
+	{version2 + "    dhcp4: true\nrenderer: systemd\n", "line 5: renderer needs one of"},
+	{version2 + "    {}\nvlans:\n  v: {link: ens3}\n", "line 6: v lacks the setting id"},
+	{version2 + "    {}\nbridges:\n  b: {interfaces: [ens4]}\n", `line 6: the file has no device "ens4"`},
+	{version1 + static + "192.0.2.7/24\n        gateway: 192.0.2.1/24\n", "line 8: gateway needs an address without a length"},
+	{version1 + static + "192.0.2.7/24\n        gateway4: 192.0.2.1\n", `line 8: a subnet has no setting "gateway4"`},
+	{version1 + static + "192.0.2.7/24\n        routes: [{gateway: 192.0.2.1}]\n", "line 8: this route lacks the setting network"},
+	{version1 + "    subnet: [{type: dhcp}]\n", `line 5: an entry of the type physical has no setting "subnet"`},
+	{version1 + "  - {type: nameserver, address: '192.0.2.1, 192.0.2.2'}\n", "line 5: address needs"},
 	{version2 + "    addresses: 192.0.2.7/24\n", "line 4: addresses needs a list"},
 	{version2 + "    addresses: [192.0.2.7]\n", "line 4: \"192.0.2.7\" is no address with the length"},
 	{version2 + "    addresses: [192.0.2.1/24]\n    routes: [{to: default, via: 192.0.2.1}]\n", "router's own"},
@@ -109,6 +141,29 @@ func TestNetworkFiles(t *testing.T) {
 		if !strings.Contains(got, c.want) || err == nil && string(s.network) != c.text {
 			t.Errorf("%q: %s, want %s", c.text, got, c.want)
 		}
+	}
+}
+
+// TestFilesWorkWithoutNetplan: the CD gets the forms that all of cloud-init's renderers read.
+func TestFilesWorkWithoutNetplan(t *testing.T) {
+	const file = `version: 2
+ethernets:
+    other: {match: {driver: e1000}}
+    %s: {match: {name: "e*"}, dhcp4: no}
+vlans:
+    lan.5:
+        id: 5
+        link: %[1]s
+        addresses: [192.0.2.7/24, '2001:db8::7/64']
+        routes:
+            - {to: %s, via: 192.0.2.1}
+            - to: %s
+              via: fe80::1
+`
+	s, err := Read(Options{NetworkFile: writeFile(t, fmt.Sprintf(file, "lan", "default", "default"))})
+	must.OK(t, err)
+	if want := fmt.Sprintf(file, "eth0", "0.0.0.0/0", "::/0"); string(s.network) != want || len(s.Notes) > 0 {
+		t.Errorf("notes %q, and the CD has\n%s", s.Notes, s.network)
 	}
 }
 

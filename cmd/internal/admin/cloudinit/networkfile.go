@@ -3,6 +3,7 @@ package cloudinit
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net/netip"
 	"path"
 	"slices"
@@ -16,27 +17,20 @@ import (
 type networkFile struct {
 	text
 	isDisabled bool
+	skipsEmpty bool         // cloud-init ignores a key without a value, as in version 1
 	names      []string     // of the VM's card, under which the file finds it
 	addresses  []netip.Addr // fixed ones, of all devices
 	// cardAddresses are those of the card itself, at which the VM is sure to answer.
 	cardAddresses []netip.Addr
+	netplanLine   int  // of a setting at which cloud-init fails on a system without netplan, or 0
+	isRewritten   bool // the document was changed, so that systems without netplan can use it too
 }
 
-// The keys that cloud-init 25.1 and netplan 1.1 know. With another one, they set no network up.
-var (
-	typesOfVersion1 = strings.Fields("physical bond bridge vlan infiniband loopback nameserver route")
-	typesOfSubnets  = strings.Fields("dhcp dhcp4 dhcp6 static static6 manual loopback ipv6_slaac ipv6_dhcpv6-stateful ipv6_dhcpv6-stateless")
-	deviceSections  = strings.Fields("ethernets bonds bridges vlans wifis modems tunnels vrfs nm-devices dummy-devices virtual-ethernets")
-	keysOfEthernets = strings.Fields(`match set-name renderer addresses gateway4 gateway6 nameservers routes routing-policy
-		dhcp4 dhcp6 dhcp-identifier dhcp4-overrides dhcp6-overrides accept-ra ra-overrides link-local macaddress mtu
-		ipv6-address-generation ipv6-address-token ipv6-privacy ipv6-mtu optional optional-addresses critical ignore-carrier
-		activation-mode wakeonlan emit-lldp auth openvswitch networkmanager hairpin port-mac-learning neigh-suppress
-		link virtual-function-count embedded-switch-mode delay-virtual-functions-rebind infiniband-mode
-		receive-checksum-offload transmit-checksum-offload tcp-segmentation-offload tcp6-segmentation-offload
-		generic-segmentation-offload generic-receive-offload large-receive-offload`)
-)
+// With another type of subnet, cloud-init 25.1 sets no network up.
+var typesOfSubnets = strings.Fields("dhcp dhcp4 dhcp6 static static6 manual loopback ipv6_slaac ipv6_dhcpv6-stateful ipv6_dhcpv6-stateless")
 
-// parseNetworkFile refuses a file with which the new VM would have no network by mistake.
+// parseNetworkFile refuses a file with which the new VM would have no network by mistake. The
+// result's body is what belongs on the CD.
 func parseNetworkFile(body string) (*networkFile, error) {
 	f := &networkFile{body: body}
 	root, err := parseYAML(f.text)
@@ -64,24 +58,33 @@ func parseNetworkFile(body string) (*networkFile, error) {
 		line := cmp.Or(top["ethernets"].line, top["config"].line, top["version"].line)
 		err = f.errorAt(line, "no entry is for the VM's card; call it %s for Debian and Ubuntu, or %s for AlmaLinux and Alpine", slotName, kernelName)
 	}
+	if err == nil && f.isRewritten {
+		var data []byte
+		data, err = yaml.Marshal(root)
+		f.body = string(data)
+	}
 	return f, err
 }
 
 func (f *networkFile) readVersion1(top fields) error {
+	f.skipsEmpty = true
 	if !isKind(top["config"].value, yaml.SequenceNode) {
 		return f.errorAt(top["version"].line, "version 1 needs a list with the key config; ethernets belongs to version 2")
 	}
 	for _, item := range listItems(top["config"].value) {
 		entry := readFields(item)
 		kind, isCard := entry.readText("type"), false
-		if !slices.Contains(typesOfVersion1, kind) {
-			return f.errorAt(item.Line, "cloud-init knows no type %q; use one of %s", kind, strings.Join(typesOfVersion1, ", "))
+		if entryShapes[kind] == nil {
+			return f.errorAt(item.Line, "cloud-init knows no type %q; use one of %s", kind, strings.Join(slices.Sorted(maps.Keys(entryShapes)), ", "))
+		}
+		if err := f.checkShape("an entry of the type "+kind, field{item.Line, item}, entryShapes[kind]); err != nil {
+			return err
 		}
 		if kind == "physical" {
 			if entry.readText("mac_address") != "" {
 				return f.refuseMAC(entry["mac_address"].line)
 			}
-			isCard = f.matchCard(entry.readText("name"))
+			isCard = f.matchCard(entry.readText("name"), entry.readText("name"))
 		}
 		for _, item := range listItems(entry["subnets"].value) {
 			if err := f.readSubnet(item, isCard, kind == "loopback"); err != nil {
@@ -97,6 +100,14 @@ func (f *networkFile) readSubnet(n *yaml.Node, isCard, isLoopback bool) error {
 	kind := subnet.readText("type")
 	if !slices.Contains(typesOfSubnets, kind) {
 		return f.errorAt(n.Line, "cloud-init knows no subnet of the type %q; use dhcp4, dhcp6, static or static6", kind)
+	}
+	if err := f.checkShape("a subnet", field{n.Line, n}, subnetShape); err != nil {
+		return err
+	}
+	for _, item := range listItems(subnet["routes"].value) {
+		if route := readFields(item); !route.has("network") && !route.has("destination") {
+			return f.errorAt(item.Line, "this route lacks the setting network, such as network: 0.0.0.0/0")
+		}
 	}
 	if isLoopback || !strings.HasPrefix(kind, "static") {
 		return nil
@@ -122,11 +133,13 @@ func measureMask(word string) string {
 }
 
 func (f *networkFile) readVersion2(top fields) error {
+	var links []*yaml.Node // the places where a device names another one
+	defined := map[string]bool{}
 	for _, section := range top.listKeys() {
 		if slices.Contains([]string{"version", "renderer", "openvswitch"}, section) {
 			continue
 		}
-		if !slices.Contains(deviceSections, section) || !isKind(top[section].value, yaml.MappingNode) {
+		if deviceShapes[section] == nil || !isKind(top[section].value, yaml.MappingNode) {
 			return f.errorAt(top[section].line, "version 2 has no such section %q; list the card by its name below ethernets", section)
 		}
 		devices := top.readMapping(section)
@@ -137,45 +150,87 @@ func (f *networkFile) readVersion2(top fields) error {
 			if !isKind(devices[name].value, yaml.MappingNode) {
 				return f.errorAt(devices[name].line, "%q needs settings that are indented below it, such as dhcp4: true", name)
 			}
-			if err := f.readDevice(name, devices.readMapping(name), section == "ethernets"); err != nil {
+			if err := f.checkShape(name, devices[name], deviceShapes[section]); err != nil {
 				return err
 			}
+			device := devices.readMapping(name)
+			if err := f.readDevice(name, device, section == "ethernets"); err != nil {
+				return err
+			}
+			defined[name] = true
+			links = slices.Concat(links, listItems(device["interfaces"].value), listItems(device["link"].value))
 		}
 	}
-	return nil
+	for _, link := range links {
+		if !defined[link.Value] && !top.has("openvswitch") { // which defines ports of its own
+			return f.errorAt(link.Line, "the file has no device %q; add it below ethernets, as in %[1]s: {}", link.Value)
+		}
+	}
+	if !defined[kernelName] {
+		f.renameCard(top["ethernets"].value, links)
+	}
+	if !top.has("renderer") {
+		return nil
+	}
+	return f.checkShape("renderer", top["renderer"], rendererShape)
+}
+
+// renameCard gives the key eth0 to the first entry whose match fits that name. To netplan the key
+// is only a label then. cloud-init's other renderers ignore the match, and take the key for the
+// card's name.
+func (f *networkFile) renameCard(ethernets *yaml.Node, links []*yaml.Node) {
+	for i := 0; ethernets != nil && i < len(ethernets.Content); i += 2 {
+		key, device := ethernets.Content[i], readFields(resolve(ethernets.Content[i+1]))
+		if key.Tag != "!!str" || device.has("set-name") || !device.has("match") || !fitsName(findPattern(key.Value, device), kernelName) {
+			continue
+		}
+		for _, link := range links {
+			if link != key && link.Value == key.Value {
+				link.SetString(kernelName)
+			}
+		}
+		key.SetString(kernelName)
+		f.names, f.isRewritten = append(f.names, kernelName), true
+		return
+	}
+}
+
+// findPattern returns the pattern of the names by which netplan may find the VM's card for an entry
+// of ethernets. It returns "" if the entry is for another driver.
+func findPattern(name string, device fields) string {
+	switch match := device.readMapping("match"); {
+	case !device.has("match"):
+		return name
+	case !match.has("driver") || slices.ContainsFunc(listItems(match["driver"].value), isCardDriver):
+		return cmp.Or(match.readText("name"), "*")
+	}
+	return ""
 }
 
 func (f *networkFile) readDevice(name string, device fields, isEthernet bool) error {
-	match, isCard := device.readMapping("match"), false
+	isCard := false
 	if isEthernet {
-		for _, key := range device.listKeys() {
-			if !slices.Contains(keysOfEthernets, key) {
-				return f.errorAt(device[key].line, "a card has no setting %q; the usual ones are dhcp4, addresses, routes and nameservers", key)
-			}
-		}
-		switch {
+		switch match := device.readMapping("match"); {
 		case match.has("macaddress"):
 			return f.refuseMAC(match["macaddress"].line)
-		case !device.has("match"):
-			isCard = f.matchCard(name)
-		case !match.has("driver") || slices.ContainsFunc(listItems(match["driver"].value), isCardDriver):
-			isCard = f.matchCard(cmp.Or(match.readText("name"), "*"))
+		case device.has("set-name") && !device.has("match"):
+			return f.errorAt(device["set-name"].line, "set-name needs a match, such as match: {name: %s}", slotName)
 		}
-	}
-	for _, key := range []string{"addresses", "routes"} {
-		if device.has(key) && !isKind(device[key].value, yaml.SequenceNode) {
-			return f.errorAt(device[key].line, "%s needs a list; begin each item with a dash, or put them between [ and ]", key)
-		}
+		isCard = f.matchCard(findPattern(name, device), cmp.Or(device.readText("set-name"), name))
 	}
 	gateways := []string{device.readText("gateway4"), device.readText("gateway6")}
-	for _, route := range listItems(device["routes"].value) {
-		if route := readFields(route); slices.Contains([]string{"default", "0.0.0.0/0", "::/0"}, route.readText("to")) {
+	for _, item := range listItems(device["routes"].value) {
+		route := readFields(item)
+		if err := f.readRoute(item.Line, route); err != nil {
+			return err
+		}
+		if to := route.readText("to"); to == "0.0.0.0/0" || to == "::/0" {
 			gateways = append(gateways, route.readText("via"))
 		}
 	}
 	for _, item := range listItems(device["addresses"].value) {
 		if isKind(item, yaml.MappingNode) && len(item.Content) > 0 { // an address with options
-			item = item.Content[0]
+			item, f.netplanLine = item.Content[0], item.Line
 		}
 		if name == "lo" {
 			continue
@@ -187,19 +242,42 @@ func (f *networkFile) readDevice(name string, device fields, isEthernet bool) er
 	return nil
 }
 
-func isCardDriver(pattern *yaml.Node) bool {
-	matches, _ := path.Match(pattern.Value, cardDriver) // a broken pattern matches nothing
+// readRoute also writes the network in place of the word default. Before version 25.3, cloud-init
+// fails at that word on a system without netplan.
+func (f *networkFile) readRoute(line int, route fields) error {
+	via := parseTarget(cmp.Or(route.readText("via"), route.readText("from")))
+	switch to := route.readText("to"); {
+	case to == "default" && via.IsValid():
+		route["to"].value.SetString(netip.PrefixFrom(via, 0).Masked().String())
+		f.isRewritten = true
+	case to == "default":
+		return f.errorAt(line, "this route lacks its router; add via: ADDRESS without a dash before it")
+	case via.IsValid() && via.Is4() != parseTarget(to).Is4():
+		return f.errorAt(line, "this route mixes IPv4 and IPv6; name a router of the same kind as %s", to)
+	}
+	return nil
+}
+
+func fitsName(pattern, name string) bool {
+	matches, _ := path.Match(pattern, name) // a broken pattern matches nothing
 	return matches
 }
 
-// matchCard notes the names of the VM's card that fit a pattern, and reports whether there is one.
-func (f *networkFile) matchCard(pattern string) (found bool) {
-	for _, name := range []string{kernelName, slotName, pathName} {
-		if matches, _ := path.Match(pattern, name); matches {
-			f.names, found = append(f.names, name), true
+func isCardDriver(pattern *yaml.Node) bool { return fitsName(pattern.Value, cardDriver) }
+
+// matchCard notes the names under which an entry finds the VM's card, and reports whether it does.
+// The systems that call the card eth0 have no netplan, so for them only the entry's name counts.
+func (f *networkFile) matchCard(pattern, name string) bool {
+	before := len(f.names)
+	for _, card := range []string{slotName, pathName} {
+		if fitsName(pattern, card) {
+			f.names = append(f.names, card)
 		}
 	}
-	return found
+	if name == kernelName {
+		f.names = append(f.names, kernelName)
+	}
+	return len(f.names) > before || fitsName(pattern, kernelName)
 }
 
 func (f *networkFile) refuseMAC(line int) error {
@@ -230,6 +308,8 @@ func (f *networkFile) addAddress(line int, word string, isCard bool, gateways []
 // describeDoubt returns a note if only some systems find the VM's card under the file's names.
 func (f *networkFile) describeDoubt() string {
 	switch hasKernelName := slices.Contains(f.names, kernelName); {
+	case hasKernelName && f.netplanLine > 0:
+		return fmt.Sprintf("line %d of --network-config needs netplan. AlmaLinux and Alpine would have no network", f.netplanLine)
 	case f.isDisabled, hasKernelName && slices.Contains(f.names, slotName):
 		return ""
 	case hasKernelName:

@@ -145,13 +145,14 @@ func (s *Seed) setNetworkFile(path string) error {
 	if err != nil {
 		return err
 	}
-	if s.network, err = usertext.Decode(data); err != nil {
+	if data, err = usertext.Decode(data); err != nil {
 		return err
 	}
-	f, err := parseNetworkFile(string(s.network))
+	f, err := parseNetworkFile(string(data))
 	if err != nil {
 		return err
 	}
+	s.network = []byte(f.body)
 	if s.Addresses = f.addresses; len(f.cardAddresses) > 0 {
 		s.LoginAddress = f.cardAddresses[0]
 	}
