@@ -105,6 +105,9 @@ func TestForms(t *testing.T) {
 		"VLAN in VLAN":                    framed(uint32(layers.LinkTypeEthernet), macs+"\x88\xa8\x00\x07\x81\x00\x00\x09\x08\x00"),
 		"VLAN in VLAN, as older switches": framed(uint32(layers.LinkTypeEthernet), macs+"\x91\x00\x00\x07\x81\x00\x00\x09\x08\x00"),
 		"IP without a header":             framed(uint32(layers.LinkTypeRaw), ""),
+		"IPv4 without a header":           framed(228, ""),
+		"tcpdump -i nflog":                framed(239, "\x02\x00\x00\x00"+"\x05\x00\x0a\x00x\x00\x00\x00"+"\xff\x00\x09\x00"),
+		"tcpdump -i nflog, big-endian":    framed(239, "\x02\x00\x00\x00"+"\x00\x05\x00\x0ax\x00\x00\x00"+"\x00\xff\x00\x09"),
 		"gzip":                            packed(gz, false),
 		"gzip, pcapng":                    packed(gz, true),
 		"zstd":                            packed(zst, false),
@@ -124,5 +127,33 @@ func TestForms(t *testing.T) {
 	must.OK(t, os.WriteFile(path, []byte("\xfd7zXZ\x00and so on"), 0o600))
 	if _, err := Read(path, silent); err == nil || !strings.Contains(err.Error(), "xz -d") {
 		t.Errorf("packed by xz: %v", err)
+	}
+}
+
+// TestUnreadableCaptures: the error names the cause, and does not call the packets something else
+// than TCP.
+func TestUnreadableCaptures(t *testing.T) {
+	plain := tape(t, "10.0.0.1", 7, dialog{"10.0.0.9:4000", 80, []string{"a", "b"}, endFIN})
+	for _, c := range []struct {
+		link layers.LinkType
+		size int
+		want string
+	}{{150, 54, "link type"}, {layers.LinkTypeEthernet, 34, "tcpdump -s 0"}} {
+		all, path := packets(t, plain), filepath.Join(t.TempDir(), "x")
+		for i := range all {
+			all[i].data, all[i].ci.CaptureLength = all[i].data[:c.size], c.size
+		}
+		var b bytes.Buffer
+		w := pcapgo.NewWriter(&b)
+		must.OK(t, w.WriteFileHeader(65536, c.link))
+		for _, p := range all {
+			must.OK(t, w.WritePacket(p.ci, p.data))
+		}
+		must.OK(t, os.WriteFile(path, b.Bytes(), 0o600))
+		f, err := Read(path, silent)
+		must.OK(t, err)
+		if _, err := Compare(f, f, capture.Options{}, silent); err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%+v: %v", c, err)
+		}
 	}
 }

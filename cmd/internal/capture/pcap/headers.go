@@ -20,12 +20,44 @@ const (
 	sll2Size = 20
 )
 
-// take is the packet behind its first header, and what takes it apart.
+// nflog is the link type of tcpdump -i nflog.
+const nflog = layers.LinkType(239)
+
+// take is the packet behind its first header, and what takes it apart. That is nil for a link
+// type that colod cannot read.
 func take(data []byte, lt layers.LinkType) (gopacket.Decoder, []byte) {
-	if lt == sll2 && len(data) >= sll2Size {
+	switch {
+	case lt == sll2 && len(data) >= sll2Size:
 		return layers.EthernetType(binary.BigEndian.Uint16(data)), data[sll2Size:]
+	case lt == layers.LinkTypeIPv4, lt == layers.LinkTypeIPv6:
+		return layers.LinkTypeRaw, data
+	case lt == nflog:
+		return layers.LinkTypeRaw, findLoggedPacket(data)
+	case lt != sll2 && lt.String() == unknownLink.String():
+		return nil, nil
 	}
 	return lt, data
+}
+
+// unknownLink is a link type for private use. gopacket has one name for all that it does not know.
+const unknownLink = layers.LinkType(147)
+
+// findLoggedPacket returns the IP packet in a message of NFLOG, or nil. After 4 bytes come
+// attributes, each with its length and its type in the byte order of the capturing machine.
+func findLoggedPacket(data []byte) []byte {
+	const payload = 9 // NFULA_PAYLOAD
+	for at := 4; at+4 <= len(data); {
+		var order binary.ByteOrder = binary.LittleEndian
+		if data[at+2] == 0 { // each type is from 1 to 255
+			order = binary.BigEndian
+		}
+		size := max(int(order.Uint16(data[at:])), 4)
+		if order.Uint16(data[at+2:]) == payload {
+			return data[at+4 : min(at+size, len(data))]
+		}
+		at += (size + 3) &^ 3
+	}
+	return nil
 }
 
 // way is one direction of a connection.

@@ -87,6 +87,7 @@ type File struct {
 	// Cut counts packets that the capture holds only in part, NotTCP those that are not compared.
 	Cut, NotTCP int
 	last        time.Time // its newest packet
+	unknownLink int       // packets of a link type that colod cannot read
 }
 
 // patience is how long a machine may be silent before the comparison calls it a difference.
@@ -238,6 +239,12 @@ type collector struct {
 // whom.
 func (c *collector) parse(data []byte, lt layers.LinkType, a *arrival) *layers.TCP {
 	decoder, data := take(data, lt)
+	if decoder == nil {
+		c.file.unknownLink++
+	}
+	if len(data) == 0 {
+		return nil
+	}
 	p := gopacket.NewPacket(data, decoder, gopacket.DecodeOptions{Lazy: true, NoCopy: true})
 	tcp, ok := p.Layer(layers.LayerTypeTCP).(*layers.TCP)
 	if !ok {

@@ -26,7 +26,7 @@ func Compare(a, b *File, opt capture.Options, show func(capture.Progress)) (*cap
 			*x.addr = guestOf(x.f)
 		}
 		if !x.addr.IsValid() {
-			return nil, fmt.Errorf("%s holds no TCP connection: %d packets, %d of them not TCP", x.f.Name, x.f.Packets, x.f.NotTCP)
+			return nil, x.f.explainEmpty()
 		}
 	}
 	r := &capture.Result{Primary: opt.Primary.String(), Secondary: opt.Secondary.String(), ByCause: map[string]int{}, Reports: []*report.Report{}, Packets: [][2]int{},
@@ -71,6 +71,17 @@ func Compare(a, b *File, opt capture.Options, show func(capture.Progress)) (*cap
 		return r, fmt.Errorf("%d packets are cut, so only %d connections were compared, and are equal; capture whole packets, with tcpdump -s 0", cut, r.Connections)
 	}
 	return r, nil
+}
+
+// explainEmpty says why colod has found no connection in the capture.
+func (f *File) explainEmpty() error {
+	switch {
+	case f.unknownLink > 0:
+		return fmt.Errorf("%s has %d packets of a link type that colod cannot read; capture on an Ethernet device, or with tcpdump -i any", f.Name, f.unknownLink)
+	case f.Cut > 0:
+		return fmt.Errorf("%s holds no TCP connection, but %d of its %d packets are cut; capture whole packets, with tcpdump -s 0", f.Name, f.Cut, f.Packets)
+	}
+	return fmt.Errorf("%s holds no TCP connection: %d packets, %d of them not TCP", f.Name, f.Packets, f.NotTCP)
 }
 
 // incomparable says why no connection of a has a counterpart in b.
