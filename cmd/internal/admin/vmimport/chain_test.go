@@ -72,3 +72,12 @@ func TestVariablesInSourceElement(t *testing.T) {
 		t.Errorf("%+v", m.NVRAM)
 	}
 }
+
+func TestDomainOf32Bits(t *testing.T) {
+	text := strings.Replace(domain, "x86_64", "i686", 1)
+	_, err := FromDomain([]byte(text))
+	must.OK(t, err)
+	if _, err := FromDomain([]byte(strings.Replace(text, "</os>", "<nvram>/d/vars.fd</nvram></os>", 1))); err == nil || !strings.Contains(err.Error(), "BIOS") {
+		t.Errorf("with UEFI: %v", err)
+	}
+}

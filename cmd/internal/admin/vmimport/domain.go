@@ -72,10 +72,15 @@ func (m *Machine) system(d *libvirtxml.Domain) error {
 		return errors.New("os/type: colod runs VMs with their own kernel only (hvm)")
 	}
 	t := d.OS.Type
-	if t.Arch != "" && t.Arch != "x86_64" {
-		return fmt.Errorf("os/type arch %q: colod runs x86_64 VMs only", t.Arch)
-	}
 	m.firmware(d.OS)
+	switch {
+	case t.Arch == "i686" && m.UEFI:
+		return errors.New(`os/type arch "i686": colod has only the UEFI firmware for 64 bits, which cannot boot this system; make it boot by BIOS first`)
+	case t.Arch == "i686":
+		m.differs("arch i686: the VM runs in the QEMU for x86_64, which also runs a 32-bit system")
+	case t.Arch != "" && t.Arch != "x86_64":
+		return fmt.Errorf("os/type arch %q: colod runs x86 VMs only", t.Arch)
+	}
 	m.machineType(t.Machine, t.Machine)
 	m.Kernel, m.Initrd, m.Append = d.OS.Kernel, d.OS.Initrd, d.OS.Cmdline
 	if m.Kernel != "" {
