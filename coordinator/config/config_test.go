@@ -145,6 +145,7 @@ func TestProblems(t *testing.T) {
 		{"hold", "name: guest1", "name: guest1\n    hold: {min: 50ms, max: 10ms}", "pairs[0].hold.max: 10ms is less than hold.min, 50ms; write a larger one"},
 		{"no YAML", "tls: {ca", "tls: {{ca", "x.yaml:3:"},
 		{"pasted space", "node: a", "node:\u00a0a", "x.yaml:1:6: there is a no-break space, as web pages and word processors have them; replace it by an ordinary one"},
+		{"pasted space, lines before the next key", "node: a", "node:\u00a0a\n\n# The port.\n", "x.yaml:1:6: there is a no-break space"},
 		{"tab", "  - name: guest1", "\t- name: guest1", "this is not YAML"},
 		{"anchor", "node: a", "node: &x a", "node: anchors, aliases and merge keys are not used here; write the value out"},
 		{"two documents", "arbiter:", "---\narbiter:", "the file has more than one document"},

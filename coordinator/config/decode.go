@@ -113,10 +113,17 @@ func (d *decoder) parse(data []byte) (body ast.Node) {
 }
 
 // pastedSpace finds a Unicode space that YAML does not accept as a space, in the given line or next
-// to it.
+// to it. One behind a key or in the indentation counts in any line before, because the reader takes
+// the lines that follow it for one text.
 func pastedSpace(text []byte, line int) (place, bool) {
 	for i, l := range strings.Split(string(text), "\n") {
-		if at := strings.IndexAny(l, "\u00a0\u2007\u202f\u3000"); at >= 0 && i+1 >= line-1 && i+1 <= line+1 {
+		at := strings.IndexAny(l, "\u00a0\u2007\u202f\u3000")
+		if at < 0 || i > line {
+			continue
+		}
+		before := strings.TrimLeft(l[:at], " -")
+		isSyntax := before == "" || strings.HasSuffix(before, ":") && !strings.ContainsAny(before, " #")
+		if isSyntax || i+1 >= line-1 {
 			return place{i + 1, 1 + len([]rune(l[:at]))}, true
 		}
 	}
