@@ -120,9 +120,19 @@ func (c *Cards) Open(on func(card int, own string) (tap string, running bool)) e
 	return nil
 }
 
-// UseOwn changes each card to the tap that the configuration names, if it uses another tap.
+// UseOwn changes each card to the tap that the configuration names, if it uses another tap. It
+// makes a tap again that is gone, as that of a released QEMU is after its end. The caller makes sure
+// that no QEMU runs.
 func (c *Cards) UseOwn() error {
-	return c.do(func(w *Network) error { return w.Use(w.Pair.Network.Tap, false) })
+	return c.do(func(w *Network) error {
+		if err := w.Use(w.Pair.Network.Tap, false); err != nil {
+			return err
+		}
+		if gone, _ := w.Keep(); gone { // Watch reports all other faults
+			return w.Renew()
+		}
+		return nil
+	})
 }
 
 // UseForeign changes to the taps of a QEMU that already runs, either for all cards or for none.

@@ -93,3 +93,17 @@ func TestDeletedUplinkIsRepaired(t *testing.T) {
 	}
 	must.OK(t, card.Look())
 }
+
+// The tap of a QEMU that was released and adopted again ends with that QEMU. The next launch may
+// come before Watch has noticed that.
+func TestLaunchGetsItsTap(t *testing.T) {
+	host := &fragileHost{Platform: &platformtest.Platform{}}
+	cards := &Cards{all: []*Network{{Platform: host, Pair: &config.Pair{Name: "g", Network: config.Network{Tap: "vm0"}}}}}
+	must.OK(t, cards.UseOwn())
+	host.isTapGone = true
+	for range 2 {
+		if err := cards.UseOwn(); err != nil || host.isTapGone || host.opens != 2 {
+			t.Errorf("%v; the tap is gone: %t, after %d paths", err, host.isTapGone, host.opens)
+		}
+	}
+}
