@@ -124,7 +124,11 @@ func (s *shutdown) areRolesChanging() bool {
 	case Stopped:
 		return m.stopped.starting || m.wish.isUndecided()
 	case Idle:
-		return !m.owner.ArbiterDown && (m.idle.wait == waitTakeover || m.idle.wait == waitPrimary || m.idle.wait == waitFacts || m.idle.wait == waitCreate)
+		switch m.idle.wait {
+		case waitTakeover, waitPrimary, waitFacts, waitCreate, waitStatus, waitLinks:
+			// After a power cut, the witness may boot a little later than this host.
+			return !m.owner.ArbiterDown || !m.owner.Known
+		}
 	}
 	return false
 }

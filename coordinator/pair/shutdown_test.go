@@ -115,6 +115,20 @@ func (c shutdownCase) run(t *testing.T, op Op, obeys bool) {
 	}
 }
 
+// TestDeleteWaitsForAStartingHost: a host that has just started or connected does not refuse.
+func TestDeleteWaitsForAStartingHost(t *testing.T) {
+	const ask = "; event a Ask ID=9 Op=delete; pass 200ms;"
+	for lines, want := range map[string]string{
+		"start a; event a PeerUp Peer=b; settle" + ask + "pass 3s": "Answer ID=9\n",
+		"away a; start a; settle" + ask + "back a; pass 5s":        "Answer ID=9\n",
+		"away a; start a; settle" + ask + "pass 35s":               "the witness has not answered",
+	} {
+		if shown := newStory(t).tell(lines); !strings.Contains(shown, want) {
+			t.Errorf("%s:\n%s", lines, shown)
+		}
+	}
+}
+
 // TestHostEndsInEveryState: a VM that no other host can take gets its power button too.
 func TestHostEndsInEveryState(t *testing.T) {
 	for _, c := range shutdownCases {
