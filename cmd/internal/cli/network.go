@@ -20,7 +20,9 @@ func (c *cli) networkAddCommand() *cobra.Command {
 		Short: "Give a VM another network card",
 		Long: `Add gives a VM a network card after its others, with a new MAC address, on all hosts. The VM gets it
 at its next start. --restart shuts it down and starts it now. colod show lists the cards, and
-colod set changes them: the second one's keys begin with networks[1].`,
+colod set changes them: the second one's keys begin with networks[1].
+
+On the bridge of the first card, the new card has that card's VLAN, and is isolated if that card is.`,
 		Example: "  colod network add web1 --bridge br0 --restart",
 		Args:    rangeArgs(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -35,7 +37,7 @@ colod set changes them: the second one's keys begin with networks[1].`,
 	}
 	c.socketFlag(cmd)
 	cmd.Flags().String("bridge", "", "bridge that the card joins (default: that of the first card)")
-	cmd.Flags().String("vlan", "", "its VLAN on a VLAN-aware bridge")
+	cmd.Flags().String("vlan", "", "its VLAN on a VLAN-aware bridge, or '' for none")
 	cmd.Flags().BoolVar(&restart, "restart", false, "shut a running VM down and start it again")
 	return cmd
 }

@@ -63,6 +63,15 @@ func (c *Change) addCard(pair string, given values, hosts []values) (keys []stri
 		"bridge": hosts[0]["network.bridge"], "model": hosts[0]["network.model"], "mac": hardware.MakeMAC().String(),
 		"pci": findFreePlace(hosts[0]), "tap": "card" + strings.ToLower(rand.Text()[:6]),
 	}
+	// On the first card's bridge, a card without these two keys would reach more than the VM does.
+	if bridge, isGiven := given["bridge"]; !isGiven || bridge == card["bridge"] {
+		if vlan := hosts[0]["network.vlan"]; vlan != "" {
+			card["vlan"] = vlan
+		}
+		if hosts[0]["network.isolated"] == "true" {
+			card["isolated"] = "true"
+		}
+	}
 	maps.Copy(card, given)
 	for _, key := range sortKeys(card) {
 		c.put(pending, pair, item+"."+key, card[key])

@@ -168,6 +168,9 @@ func (s *testSite) do(step string) error {
 		q.Set, q.Once = map[string]string{key: value}, true
 	case "plug":
 		q.AddCard = map[string]string{}
+		if key != "" {
+			q.AddCard[key] = value
+		}
 	case "unplug":
 		number, _ := strconv.Atoi(rest)
 		q.RemoveCard = &number
@@ -317,6 +320,11 @@ func TestStories(t *testing.T) {
 		{"for good after all", "a once memory=2G; b set memory=2G; a start; a start", "vm.memory", "2G", "", 1},
 		{"a card", "a plug; b start", "networks[1].bridge networks[1].pci", "lo 10.0", "", 5},
 		{"two cards", "a plug; b plug; a set networks[2].mtu=1400; b start", "networks[2].pci networks[2].mtu", "11.0 1400", "", 11},
+		{"a card stays in the VM's network", "a set vlan=7; a set isolated=true; a plug; b start", "networks[1].vlan networks[1].isolated", "7 true", "", 9},
+		{"also if its bridge is named", "a set vlan=[7, 9]; a plug bridge=lo; b start", "networks[1].vlan", "[7, 9]", "", 7},
+		{"a card in another VLAN", "a set vlan=7; a set isolated=true; a plug vlan=8; b start", "networks[1].vlan networks[1].isolated", "8 true", "", 9},
+		{"a card without a VLAN", "a set vlan=7; a plug vlan=; b start", "networks[1].vlan network.vlan", " 7", "", 7},
+		{"a card on another bridge", "a set isolated=true; a plug bridge=colod-test; b start", "networks[1].isolated", "false", "", 6},
 		{"a pending card is removed", "a plug; b unplug 1", "networks[1].bridge", "-", "", 0},
 		{"a card's removal waits", "a plug; a start; b unplug 1", "networks[1].bridge", "lo pending:networks[1].tap", "", 6},
 		{"the last card needs no number", "a plug; a start; b unplug -1; a start", "networks[1].bridge", "-", "", 0},
