@@ -33,9 +33,9 @@ the backup. Its configuration stays. The replaced disks become a snapshot on bot
 colod snapshot rollback returns to them.
 
 If it has no such VM, as on new hosts, the VM is made from the description in the backup, with
-its MAC addresses. Under a new name beside the original, it is on the bridge colod-test, which
-leads nowhere. That is how to test a backup: docs/reference/backups.md shows how to log in.
-With --bridge it gets new MAC addresses.
+its MAC addresses. Under a new name, it is on the bridge colod-test, which leads nowhere. That is
+how to test a backup: docs/reference/backups.md shows how to log in. --bridge names another bridge.
+There the VM gets new MAC addresses if this site has the original.
 
 --check changes nothing. It also works on a machine without colod's service.`,
 		Example: `  colod restore web1 /backup/web1.qcow2 --check
@@ -74,7 +74,7 @@ With --bridge it gets new MAC addresses.
 	f.BoolVarP(&r.yes, "yes", "y", false, "do not ask")
 	f.BoolVar(&r.o.Force, "force", false, "restore a backup that is damaged, or that is of another VM")
 	f.StringVar(&r.o.With, "with", "", "for a new VM: host that gets the copy, if there are several")
-	f.StringVar(&r.o.Bridge, "bridge", "", "for a new VM: its bridge; one for each network card: br0,br1 (default: as in the backup)")
+	f.StringVar(&r.o.Bridge, "bridge", "", "for a new VM: its bridge; one for each network card: br0,br1 (default: as in the backup, or colod-test under a new name)")
 	f.StringVar(&r.o.To, "to", vmimport.ImagesDir, "for a new VM: directory for its disks, on both hosts")
 	f.StringVar(&r.o.Config, "config", defaultConfig, "for a new VM: this host's configuration file")
 	return cmd

@@ -209,13 +209,19 @@ func TestRestoreBeside(t *testing.T) {
 	restore("web1-test", "colod-test", true, "keeps its MAC addresses")
 	restore("second", "colod-test", false, "web1-test has the original's on that bridge")
 
-	// The copy is no original: when that is lost, its backup comes back on its network.
-	for _, file := range []string{"a.yaml", "b.yaml"} {
-		text, err := config.RemovePair(file, []byte(s.read(file)), "web1")
-		must.OK(t, err)
-		s.write(file, string(text))
+	remove := func(name string) {
+		for _, file := range []string{"a.yaml", "b.yaml"} {
+			text, err := config.RemovePair(file, []byte(s.read(file)), name)
+			must.OK(t, err)
+			s.write(file, string(text))
+		}
 	}
-	restore("back", "br0", true, "its old MAC address")
+	// The original may run at another site, so a new name still keeps the VM off the network.
+	remove("web1")
+	remove("web1-test")
+	restore("drill", "colod-test", true, "leads nowhere")
+	// The copy is no original: when that is lost, its backup comes back with its MAC address.
+	restore("back --bridge br0", "br0", true, "its old MAC address")
 }
 
 // TestRestoreGuardsDescription: an edited backup chooses no program and no file of the hosts, also

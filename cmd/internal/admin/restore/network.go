@@ -31,7 +31,7 @@ func (n *newPair) placeCards(cfg *config.Config) error {
 		card := &cards[i]
 		if n.o.Bridge != "" {
 			card.Bridge = bridges[i]
-		} else if n.isBeside || card.Bridge == hardware.TestBridge {
+		} else if n.isBeside || n.isRenamed() || card.Bridge == hardware.TestBridge {
 			card.Bridge = hardware.TestBridge
 		} else if _, err := net.InterfaceByName(card.Bridge); err != nil && len(cards) == 1 && cfg.Spare.Bridge != "" && cfg.Spare.Bridge != card.Bridge {
 			n.note("this host has no bridge %s: the VM joins %s; --bridge names another one", card.Bridge, cfg.Spare.Bridge)
@@ -73,10 +73,14 @@ func findHolder(cfg *config.Config, cards []config.Network) string {
 	return ""
 }
 
+// isRenamed reports whether the backup is of a VM with another name. That VM may still run, also at
+// a site of which these hosts know nothing.
+func (r *Job) isRenamed() bool { return r.Backup.Pair != "" && r.Backup.Pair != r.Pair }
+
 // siteHasOriginal reports whether any host has the backup's VM under another name than the restored
 // one.
 func (n *newPair) siteHasOriginal() bool {
-	return n.Backup.Pair != n.Pair && slices.ContainsFunc(n.hosts.Pairs, func(p registry.Pair) bool {
+	return n.isRenamed() && slices.ContainsFunc(n.hosts.Pairs, func(p registry.Pair) bool {
 		return p.Name == n.Backup.Pair && p.Record.Exists() && !pair.IsDeleted(p.Record)
 	})
 }
@@ -106,7 +110,7 @@ func (n *newPair) explainNetwork() string {
 	switch {
 	case n.whyNewMACs != "":
 		text = "The VM gets new MAC addresses, because " + n.whyNewMACs + ". A system that binds its network settings to a MAC address then has no network.\n"
-	case n.isBeside:
+	case n.isBeside || isCutOff(n.pair.Cards()):
 		text = "The VM keeps its MAC addresses, so its network settings work as in the original.\n"
 	default:
 		return "The VM has its old MAC address: make sure that it no longer runs anywhere else.\n"
@@ -115,5 +119,5 @@ func (n *newPair) explainNetwork() string {
 		return text + "Its disks have any fixed IP address of the original, so its bridge must not lead to the original's network.\n"
 	}
 	return text + fmt.Sprintf("It is on the bridge %s, which leads nowhere, so that it cannot disturb the original. Use colod console %s, "+
-		"or log in as \"Beside the original\" in docs/reference/backups.md shows.\n", hardware.TestBridge, n.Pair)
+		"or log in as \"Beside the original\" in docs/reference/backups.md shows. --bridge names another bridge.\n", hardware.TestBridge, n.Pair)
 }

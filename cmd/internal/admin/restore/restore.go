@@ -265,7 +265,7 @@ func (r *Job) checkOwner(vm backup.Owner, noImages bool) (foreign, inherits bool
 	b := r.Backup
 	var whose string
 	switch {
-	case b.Pair != "" && b.Pair != r.Pair:
+	case r.isRenamed():
 		whose = termsafe.Line(b.Pair)
 	case !vm.IsForeign(b):
 		return false, false, nil
