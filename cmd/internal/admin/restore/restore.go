@@ -97,7 +97,9 @@ func (r *Job) Run(ctx context.Context, path string) (err error) {
 	if unreached == nil {
 		known = st.Pairs
 	}
-	r.noteLaterBackups(known...)
+	if err := r.checkNewest(known...); err != nil {
+		return unchanged(err)
+	}
 	if r.o.Check && errors.Is(unreached, api.ErrUnreachable) {
 		r.note("colod does not run here, so only the backup was checked")
 		if err := r.checkBackup(ctx); err != nil {
@@ -112,12 +114,12 @@ func (r *Job) Run(ctx context.Context, path string) (err error) {
 	return r.restoreNew(ctx)
 }
 
-// noteLaterBackups names what a user who asked for the newest backup may have expected instead.
-// The hosts also know of backups that are in another directory, or on another host.
-func (r *Job) noteLaterBackups(known ...api.PairStatus) {
+// checkNewest refuses a backup that colod has chosen as the newest, if the hosts know of a later
+// one in another directory or on another host. A check only notes that, because it changes nothing.
+func (r *Job) checkNewest(known ...api.PairStatus) error {
 	b := r.Backup
 	if !b.IsChosen {
-		return
+		return nil
 	}
 	for _, dir := range b.Unfinished {
 		r.note("a later backup, %s, is not finished", dir)
@@ -128,10 +130,15 @@ func (r *Job) noteLaterBackups(known ...api.PairStatus) {
 	for _, vm := range known {
 		last := vm.NewestBackup
 		if vm.Pair == b.Pair && last != nil && last.Time.After(b.Time) && shorten(last.Path) != shorten(b.Disks[0].Path) {
-			r.note("the last backup of %s is elsewhere: host %s wrote %s at %s; to restore that one, name it",
-				vm.Pair, last.Node, last.Path, last.Time.Local().Format(time.DateTime))
+			err := fmt.Errorf("the last backup of %s is elsewhere: host %s wrote %s at %s; name that one, or the older %s",
+				vm.Pair, termsafe.Line(last.Node), termsafe.Line(last.Path), last.Time.Local().Format(time.DateTime), termsafe.Line(b.Disks[0].Path))
+			if !r.o.Check {
+				return err
+			}
+			r.note("%v", err)
 		}
 	}
+	return nil
 }
 
 // inheritIdentity makes the VM the one that the backup is of, so that it continues that one's
@@ -207,7 +214,9 @@ func (r *Job) restoreExisting(ctx context.Context, path string, st *api.PairStat
 	if r.Backup, err = backup.OpenFor(path, r.Pair, &vm); err != nil {
 		return unchanged(err)
 	}
-	r.noteLaterBackups(*st)
+	if err := r.checkNewest(*st); err != nil {
+		return unchanged(err)
+	}
 	foreign, inherits, err := r.checkOwner(vm, present != nil && present.NoImages)
 	if err != nil {
 		return unchanged(err)

@@ -124,16 +124,21 @@ func TestOneImageIsNoWholeBackup(t *testing.T) {
 // one.
 func TestLaterBackupElsewhere(t *testing.T) {
 	made := time.Now()
-	for path, wantsNote := range map[string]bool{
+	for path, isLater := range map[string]bool{
 		"/backup/web1/2026-01-02-013000/web1-disk0.qcow2":  true,
 		"/root/before-upgrade.qcow2":                       true,
 		"/mnt/nas/web1/2026-01-01-013000/web1-disk0.qcow2": false,
 	} {
-		r := NewJob("web1", Options{}, silentUser{})
-		r.Backup = &backup.Backup{Pair: "web1", Time: made, IsChosen: true, Disks: []*backup.Disk{{Path: "/backup/web1/2026-01-01-013000/web1-disk0.qcow2"}}}
-		r.noteLaterBackups(api.PairStatus{Pair: "web1", NewestBackup: &api.BackupOutcome{Time: made.Add(time.Minute), Node: "b", Path: path}})
-		if has := len(r.Notes) == 1 && strings.Contains(r.Notes[0], "host b wrote "+path); has != wantsNote {
-			t.Errorf("%s: %q", path, r.Notes)
+		for _, mode := range []string{"restore", "check", "named"} {
+			r := NewJob("web1", Options{Force: true}, silentUser{})
+			r.o.Check = mode == "check"
+			r.Backup = &backup.Backup{Pair: "web1", Time: made, IsChosen: mode != "named", Disks: []*backup.Disk{{Path: "/backup/web1/2026-01-01-013000/web1-disk0.qcow2"}}}
+			err := r.checkNewest(api.PairStatus{Pair: "web1", NewestBackup: &api.BackupOutcome{Time: made.Add(time.Minute), Node: "b", Path: path}})
+			isRefused := err != nil && strings.Contains(err.Error(), "host b wrote "+path) && strings.Contains(err.Error(), r.Backup.Disks[0].Path)
+			isNoted := len(r.Notes) == 1 && strings.Contains(r.Notes[0], "host b wrote "+path)
+			if isRefused != (isLater && mode == "restore") || isRefused != (err != nil) || isNoted != (isLater && mode == "check") {
+				t.Errorf("%s, %s: %v, %q", path, mode, err, r.Notes)
+			}
 		}
 	}
 }
