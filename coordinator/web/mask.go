@@ -2,12 +2,10 @@ package web
 
 import (
 	"bytes"
-	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"net/http"
 
-	"colod/compare"
 	"colod/coordinator/api"
 	"colod/internal/divergence/report"
 )
@@ -32,14 +30,8 @@ func maskHostStatus(st *api.NodeStatus) {
 
 func maskVMStatus(st *api.PairStatus) {
 	if last := st.Divergences.Last; last != nil {
-		last.Primary, last.Secondary = maskHex(last.Primary), maskHex(last.Secondary)
+		last.Primary, last.Secondary = report.MaskHex(last.Primary), report.MaskHex(last.Secondary)
 	}
-}
-
-// maskHex returns the shape of bytes that are written in hexadecimal.
-func maskHex(digits string) string {
-	b, _ := hex.DecodeString(digits) // what follows a wrong digit is dropped
-	return hex.EncodeToString(report.PayloadRedact.Divergence(compare.Divergence{Primary: b}).Primary)
 }
 
 // maskJSON returns a function that decodes a line as a T, masks it, and encodes it again. That

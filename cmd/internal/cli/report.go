@@ -49,7 +49,7 @@ func (f *reportFlags) addRaw(cmd *cobra.Command) {
 }
 
 const maskingHelp = `A terminal shows the bytes as the VM sent them, unless you give --raw=false.
-In a pipe or a file they are masked, unless you give --raw.`
+In a pipe, in a file and in JSON they are masked, unless you give --raw.`
 
 // revealOnTerminal makes --raw the default for text on a terminal. That gives nobody more than the
 // flag does. Text in a pipe or a file is often passed on, so it stays masked.
@@ -191,7 +191,7 @@ func (c *cli) reportList() *cobra.Command {
 					return err
 				}
 				enc := json.NewEncoder(c.out)
-				return f.read(cmd.Context(), c, args, filter, func(r *report.Report) error { return enc.Encode(r) })
+				return f.read(cmd.Context(), c, args, filter, func(r *report.Report) error { return enc.Encode(r.Conceal()) })
 			}
 			f.revealOnTerminal(c, cmd)
 			all, _, err := f.all(cmd.Context(), c, args)
@@ -201,6 +201,7 @@ func (c *cli) reportList() *cobra.Command {
 			return report.WriteList(c.out, all)
 		},
 	}
+	f.addRaw(cmd)
 	f.add(c, cmd)
 	return cmd
 }
@@ -237,7 +238,7 @@ func (c *cli) reportShow() *cobra.Command {
 			case found == nil:
 				return fmt.Errorf("there is no report %d; it may have been removed because of reports.max_size or max_age", n)
 			case c.json:
-				c.printJSON(found)
+				c.printJSON(found.Conceal())
 				return nil
 			}
 			return report.WriteText(c.out, found.Conceal())

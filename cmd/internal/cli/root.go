@@ -3,7 +3,6 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -119,14 +118,6 @@ func (c *cli) note(format string, args ...any) {
 	if !c.json {
 		fmt.Fprintln(c.err, "note:", termsafe.Line(fmt.Sprintf(format, args...)))
 	}
-}
-
-// printJSON writes v as one indented JSON document.
-func (c *cli) printJSON(v any) {
-	enc := json.NewEncoder(c.out)
-	enc.SetIndent("", "  ")
-	enc.SetEscapeHTML(false)
-	_ = enc.Encode(v) // a closed standard output leaves nobody to tell
 }
 
 // noArgs, exactArgs and rangeArgs are cobra's checks with the exit code of

@@ -3,7 +3,6 @@ package cli
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -153,7 +152,7 @@ func writeWatched(ctx context.Context, c *cli, b *bytes.Buffer, args []string) e
 		if err != nil {
 			return err
 		}
-		return json.NewEncoder(b).Encode(st)
+		return writeJSON(b, st)
 	case c.terminal():
 		b.WriteString("\x1b[H\x1b[2J")
 	default:

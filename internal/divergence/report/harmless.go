@@ -1,6 +1,7 @@
 package report
 
 import (
+	"encoding/hex"
 	"net/http"
 	"slices"
 	"strconv"
@@ -66,6 +67,13 @@ func keepHarmless(b []byte) []byte {
 		copy(shown[r[0]:r[1]], b[r[0]:])
 	}
 	return shown
+}
+
+// MaskHex returns the shape of bytes that are written in hexadecimal.
+func MaskHex(digits string) string {
+	b, _ := hex.DecodeString(digits) // what follows a wrong digit is dropped
+	redact(b)
+	return hex.EncodeToString(b)
 }
 
 // Reveal makes all views of the report show its bytes as they are stored.
