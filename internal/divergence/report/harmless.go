@@ -85,7 +85,7 @@ func (r *Report) Conceal() *Report {
 		return r
 	}
 	shown := r.reconsiderCopy()
-	shown.Cause.Field = r.Cause.showField()
+	shown.Cause.Field, shown.Request = r.Cause.showField(), r.showRequest()
 	shown.Bytes, shown.Unpacked = r.Bytes.conceal(), r.Unpacked.conceal()
 	return shown
 }
@@ -118,4 +118,20 @@ func (c *Cause) showField() string {
 	shape := []byte(c.Field)
 	redact(shape)
 	return string(shape)
+}
+
+// plainStart matches an HTTP request up to the end of its path's first part, if that part consists
+// of plain words.
+var plainStart = lazyre.New(`^[A-Z]+ /(?:(?:v\d|[a-z]{0,14}(?:[-_.][a-z]{1,14}){0,2})(?:/|$))?`)
+
+// showRequest returns the request with only the shape of most of its path. A link that grants
+// access often has a short token there, which no rule can tell from a word.
+func (r *Report) showRequest() string {
+	shown := len(plainStart().FindString(r.Request))
+	if r.isRevealed || shown == 0 {
+		return r.Request
+	}
+	rest := []byte(r.Request[shown:])
+	redact(rest)
+	return r.Request[:shown] + string(rest)
 }

@@ -116,6 +116,25 @@ func TestViewsHideSecrets(t *testing.T) {
 	}
 }
 
+// TestViewsHidePaths: a short token in a path is a secret too.
+func TestViewsHidePaths(t *testing.T) {
+	for request, want := range map[string]string{
+		"GET /s/aB3xK9q": "GET /s/aA0aA0a", "GET /aB3xK9q": "GET /aA0aA0a", "GET /meet/abc-defg-hij": "GET /meet/aaa-aaaa-aaa",
+		"PUT /v1/users/*/alice": "PUT /v1/aaaaa/*/aaaaa", "GET /index.php": "GET /index.php", "GET /": "GET /", "SELECT FROM users": "SELECT FROM users",
+	} {
+		v := makeSides(80, "", "HTTP/1.1 200 OK\r\nX-Request-ID: 1\r\n\r\n", "HTTP/1.1 200 OK\r\nX-Request-ID: 2\r\n\r\n")
+		r := Of(v, day)
+		r.Request = request
+		r.Remedy = findRemedy(r, v, nil)
+		if views := writeViews(t, r); !strings.Contains(views, want) || request != want && strings.Contains(views, request) {
+			t.Errorf("%s should be %s, in:\n%.600s", request, want, views)
+		}
+		if r.Reveal(); !strings.Contains(writeViews(t, r), request) {
+			t.Errorf("%s is hidden on request too", request)
+		}
+	}
+}
+
 // TestViewsNameTheField: advice about a field helps only if the reader learns which one it is.
 func TestViewsNameTheField(t *testing.T) {
 	const header, cookie, member = "%s: %d\r\n\r\n", "Set-Cookie: %s=%d\r\n\r\n", "\r\n{\"%s\": %d}"

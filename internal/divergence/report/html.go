@@ -196,7 +196,7 @@ func (p *page) rules(s *Summary) {
 
 func (p *page) detail(r *Report, open bool) {
 	p.f("<details%s><summary><b>%s</b> <span>report %s, %s UTC</span></summary>\n<p class=\"note\">%s</p>\n",
-		map[bool]string{true: " open"}[open], cmp.Or(r.Request, r.Flow.where()), r.name(), r.Time.UTC().Format(stamp), r.Flow.Text+in(r.Card))
+		map[bool]string{true: " open"}[open], cmp.Or(r.showRequest(), r.Flow.where()), r.name(), r.Time.UTC().Format(stamp), r.Flow.Text+in(r.Card))
 	if r.Unpacked != nil {
 		p.f("<p class=\"note\">Body: %s</p>", unpackedNote)
 	}

@@ -66,7 +66,7 @@ func (all suggester) add(r *Report, m *Remedy) {
 		} else if i == 0 {
 			all[rule.Entry].cause = r.Cause.key()
 		}
-		all[rule.Entry].places[cmp.Or(r.Request, r.Flow.where())]++
+		all[rule.Entry].places[cmp.Or(r.showRequest(), r.Flow.where())]++
 	}
 	g := all[lead.Entry]
 	needed := joinEntries(m.Rules)

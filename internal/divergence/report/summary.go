@@ -146,7 +146,7 @@ func Summarize(all iter.Seq[*Report], from, to time.Time) *Summary {
 			g.Sample, g.SampleHost, g.example = r.Number, r.Node, r
 		}
 		if r.Request != "" {
-			g.requests[r.Request]++
+			g.requests[r.showRequest()]++
 		}
 		if !m.Whole {
 			g.rest.add(r)

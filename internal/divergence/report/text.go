@@ -22,7 +22,7 @@ func WriteList(w io.Writer, all []*Report) error {
 	for _, r := range all {
 		r = r.reconsiderCopy()
 		fmt.Fprintf(tw, "%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", r.Number, r.Time.UTC().Format(stamp), Clean(r.Reason, 40), r.Cause.words(80),
-			Clean(r.Flow.where(), 60), r.Position.words(), us(r.Timing.HeldUS), r.Checkpoint.words(), Clean(r.Node, 64), Clean(cmp.Or(r.Request, "-"), 80))
+			Clean(r.Flow.where(), 60), r.Position.words(), us(r.Timing.HeldUS), r.Checkpoint.words(), Clean(r.Node, 64), Clean(cmp.Or(r.showRequest(), "-"), 80))
 	}
 	return tw.Flush()
 }
