@@ -1,14 +1,17 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/api"
+	"colod/coordinator/pair"
 	"colod/internal/site/daemon"
 	"colod/internal/util/termsafe"
 	"colod/internal/util/usertext"
@@ -108,7 +111,7 @@ func (c *cli) showVerified(name string, v *api.DisksVerified) {
 }
 
 func (c *cli) diskRepairCommand() *cobra.Command {
-	timeout := 24 * time.Hour
+	timeout, force := 24*time.Hour, false
 	cmd := &cobra.Command{
 		Use:   "repair [VM]",
 		Short: "Copy the primary's disks to the other host again, if they differ",
@@ -117,7 +120,8 @@ differ. The VM keeps running, and is unprotected until the copy is complete. Tha
 images as PATH.undamaged, because they may be the good ones. colod disk list shows them.
 
 If that host has no room to keep its images, or they are block devices, nothing is overwritten and the
-VM stays unprotected. Repair and colod status then name the images. A repair after that overwrites them.`,
+VM stays unprotected. Repair and colod status then name the images. A repair after that can overwrite
+them. So while the VM is unprotected, repair asks for the VM's name, or needs --force.`,
 		Example: "  colod disk repair web1",
 		Args:    rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -126,6 +130,11 @@ VM stays unprotected. Repair and colod status then name the images. A repair aft
 			name, err := c.answeringPair(ctx, args)
 			if err != nil {
 				return err
+			}
+			if !force {
+				if err := c.confirmRepair(ctx, cmd.InOrStdin(), name); err != nil {
+					return err
+				}
 			}
 			if err := c.client().RepairDisks(ctx, name); err != nil {
 				return unfinished(err, "repair the disks of "+name, timeout)
@@ -140,5 +149,25 @@ VM stays unprotected. Repair and colod status then name the images. A repair aft
 	}
 	c.socketFlag(cmd)
 	cmd.Flags().DurationVar(&timeout, "timeout", timeout, "how long to wait for the outcome")
+	cmd.Flags().BoolVar(&force, "force", false, "do not ask before images that cannot be kept are overwritten")
 	return cmd
+}
+
+// confirmRepair asks before each repair that may overwrite images. The daemon lets only the repair
+// of an unprotected VM do that. --yes is no answer, because a script that retries would give it too.
+func (c *cli) confirmRepair(ctx context.Context, in io.Reader, name string) error {
+	st, err := c.daemon().FindPairStatus(ctx, name)
+	if err != nil {
+		return err
+	}
+	vm := st.Pairs[0]
+	if vm.State == pair.Protected.String() || vm.State == pair.Checkpointing.String() {
+		return nil
+	}
+	warning := fmt.Sprintf("%s is not protected (%s). If the other host cannot keep its old images, a repair overwrites them, and they may be the only good ones",
+		name, termsafe.Line(cmp.Or(vm.Reason, vm.State)))
+	if c.json || !c.isInteractive(in) {
+		return fmt.Errorf("nothing was done: %s; if the VM's data is intact, add --force", warning)
+	}
+	return c.confirm(ctx, in, warning+".", name, false)
 }
