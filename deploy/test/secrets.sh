@@ -1,7 +1,7 @@
 #!/bin/bash
 # Shows that passwords and keys from ansible-vault reach the configuration, but neither what --diff shows nor messages; and that
-# the authorities' keys beside an inventory do not get into the collection. Files are given by paths from where ansible-playbook runs.
-# On the controller alone, in check mode.
+# the authorities' keys beside an inventory get neither into Git nor into the collection. Files are given by paths from where ansible-playbook runs.
+# On the controller alone, and in check mode for all that concerns a host.
 #
 #   deploy/test/secrets.sh BINARY
 set -euo pipefail
@@ -106,6 +106,21 @@ grep -q 'further: hunter2' "$tmp/inventory/ca/etcd.yaml.j2" || { cp "$tmp/invent
 
 play "$tmp/configure.yml" -e '{"colod_settings": {}, "colod_pairs": [{"name": "plain", "nodes": ["a", "b"]}]}' || true
 grep -q '^+ *- name: plain' "$tmp/log" || fail "--diff does not show a configuration without passwords"
+
+cat >"$tmp/issue.yml" <<'END'
+- name: Make a certificate
+  hosts: a
+  gather_facts: false
+  check_mode: false
+  tasks:
+    - name: Make it on the controller
+      ansible.builtin.include_role: {name: certs, tasks_from: issue.yml}
+      vars: {colod_issuer: "{{ colod_ca_dir | realpath }}", colod_identity: {dir: "{{ colod_issuer }}", name: b}}
+END
+play "$tmp/issue.yml" || fail "no certificate is made"
+git -c init.defaultBranch=main init -q "$tmp/git"
+git -C "$tmp/git" --work-tree "$tmp/inventory" ls-files --others --exclude-standard >"$tmp/log"
+if ! grep -q '^ca/b.pem$' "$tmp/log" || grep -q '[.]key' "$tmp/log"; then fail "Git would take a private key, or no certificate"; fi
 
 ansible-vault encrypt "$tmp/inventory/ca/ca.key" 2>/dev/null
 sed -i 's/{name: node, tasks_from: validate.yml}/{name: certs, tasks_from: validate.yml}/' "$tmp/refuse.yml"

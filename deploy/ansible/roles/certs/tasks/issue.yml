@@ -7,6 +7,16 @@
   vars:
     colod_authority: "{{ colod_identity.dir }}"
 
+- name: Keep the keys out of Git
+  ansible.builtin.copy:
+    content: "*.key*\n"
+    dest: "{{ colod_identity.dir }}/.gitignore"
+    mode: "0644"
+    force: false
+  delegate_to: localhost
+  become: false
+  run_once: true
+
 - name: See whether the certificate is there and does not end soon
   ansible.builtin.command:
     argv: [openssl, x509, -noout, -in, "{{ colod_issuer }}/{{ colod_identity.name }}.pem",
