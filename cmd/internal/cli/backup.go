@@ -112,7 +112,7 @@ Without FILE, the VM is backed up there now, into _requested, which pushes out n
 	f.StringVar(&o.Base, "base", "", "write only what differs from this earlier backup, which the new one then needs")
 	f.BoolVar(&o.Replace, "replace", false, "replace a backup of that name, once the new one is complete")
 	f.IntVar(&o.Keep, "keep", 0, "add the backup to a series in the directory FILE, and keep this many")
-	f.BoolVar(&all, "all", false, "back up each VM of this host, in place of VM; needs --keep")
+	f.BoolVar(&all, "all", false, "back up each VM, in place of VM; needs --keep")
 	f.BoolVar(&nightly, "nightly", false, "make this host's nightly backups, in place of VM and FILE")
 	f.StringVar(&file, "config", defaultConfig, "configuration file, for the section backup and for state_dir")
 	f.BoolVar(&o.Compress, "compress", false, "write compressed images: smaller, and slower to write")

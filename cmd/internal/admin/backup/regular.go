@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"colod/coordinator/api"
@@ -82,13 +83,42 @@ func (r *Runner) take(ctx context.Context, o Options) (*Result, error) {
 	return res, nil
 }
 
-// TakeAll backs up each guest of this node, wherever it runs.
+// TakeAll backs up each VM of this host, wherever it runs. Each other VM of the site counts as
+// failed, because its hosts give their disks only to a host that the VM lists.
 func (r *Runner) TakeAll(ctx context.Context, o Options) ([]Outcome, error) {
 	st, err := r.Daemon.FetchStatus(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return r.takeEach(ctx, st.Pairs, o, func(api.PairStatus) string { return "" }), nil
+	site, err := r.Daemon.FetchOverview(ctx)
+	if err != nil {
+		r.Reporter.Warn("the site may have more VMs than this host: " + err.Error())
+		site = new(api.Overview)
+	}
+	all := r.takeEach(ctx, st.Pairs, o, func(api.PairStatus) string { return "" })
+	for _, left := range listLeftOut(st, site) {
+		r.Reporter.ShowOutcome(left)
+		all = append(all, left)
+	}
+	return all, nil
+}
+
+// listLeftOut returns a failure for each VM of the site that has disks, and that this host lacks.
+func listLeftOut(own *api.NodeStatus, site *api.Overview) (all []Outcome) {
+	for _, vm := range site.Guests {
+		name := vm.Status.Pair
+		hasNoDisks := vm.Machine != nil && len(vm.Machine.Disks) == 0
+		if !hasNoDisks && !isUnused(vm.Status) && !slices.ContainsFunc(own.Pairs, func(p api.PairStatus) bool { return p.Pair == name }) {
+			all = append(all, Outcome{Pair: name, Error: fmt.Sprintf("backup %s: host %s is not a host of this VM: "+
+				"back it up on one of its hosts, or first run colod host add %[2]s", name, own.Node)})
+		}
+	}
+	return all
+}
+
+// isUnused reports whether a VM is deleted, or no host has run it.
+func isUnused(p api.PairStatus) bool {
+	return p.State == pair.Stopped.String() && p.Speaker == "" && p.StoppedOn == ""
 }
 
 // takeEach backs up the guests for which skip gives no reason. One that fails does not keep the
@@ -133,7 +163,7 @@ func (r *Runner) takeEach(ctx context.Context, pending []api.PairStatus, o Optio
 }
 
 func (r *Runner) takeIfDue(ctx context.Context, p api.PairStatus, o Options, skip func(api.PairStatus) string) (done Outcome, err error) {
-	if p.State == pair.Stopped.String() && p.Speaker == "" && p.StoppedOn == "" { // it is deleted, or no host has run it
+	if isUnused(p) {
 		return Outcome{Pair: p.Pair, Skipped: "it is shut down"}, nil
 	}
 	if done = (Outcome{Pair: p.Pair, Skipped: skip(p)}); done.Skipped != "" {
