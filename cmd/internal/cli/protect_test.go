@@ -16,6 +16,7 @@ import (
 
 	"colod/cmd/internal/admin/configfile"
 	"colod/cmd/internal/admin/doctor"
+	"colod/cmd/internal/admin/hypervisor"
 	"colod/coordinator/api"
 	"colod/coordinator/arbiter"
 	"colod/coordinator/config"
@@ -52,7 +53,7 @@ set) case $3$4 in
 	esac ;;
 esac`,
 	"pvesm":     `echo "$D/snippets/colod"`,
-	"systemctl": `true`,
+	"systemctl": `[ "$1" != reload ] || echo "$2" >>reloaded`,
 	"qemu-img": `[ "$1" != convert ] || [ ! -e $D/slow ] || exec sleep 60
 exec REAL "$@"`,
 }
@@ -79,6 +80,9 @@ func newProtectSite(t *testing.T) *protectSite {
 		must.OK(t, os.WriteFile(filepath.Join(s.dir, "bin", name), []byte(text), 0o755))
 	}
 	t.Setenv("PATH", filepath.Join(s.dir, "bin")+":"+os.Getenv("PATH"))
+	usualHook := hypervisor.LibvirtHook
+	hypervisor.LibvirtHook = filepath.Join(s.dir, "qemu.d", "colod")
+	t.Cleanup(func() { hypervisor.LibvirtHook = usualHook })
 	head, _, _ := strings.Cut(rightConfig, "pairs:")
 	disk := filepath.Join(s.dir, "web1.img")
 	for name, text := range map[string]string{
@@ -234,6 +238,36 @@ func (s *protectSite) protect(ctx context.Context, args ...string) (int, string)
 		"--shutdown-timeout", "3s"}, args...)
 	code := execute(ctx, "", args, &said, &said)
 	return code, said.String()
+}
+
+// TestProtectNeedsTheHook: no VM is moved unless its hypervisor will refuse to start it again.
+func TestProtectNeedsTheHook(t *testing.T) {
+	s := newProtectSite(t)
+	expect := func(vm string, isMoved bool, want string) {
+		t.Helper()
+		s.write("state", "running\n")
+		code, said := s.protect(t.Context(), vm, "--yes")
+		if (code == exitOK) != isMoved || (s.read("state") != "running\n") != isMoved || !strings.Contains(said, want) {
+			t.Fatalf("%s: exit status %d, %s", vm, code, said)
+		}
+	}
+	s.write("fail-systemctl-reload", "")
+	expect("web1", false, "install the hook")
+	must.OK(t, os.Remove(filepath.Join(s.dir, "fail-systemctl-reload")))
+	expect("web1", true, "")
+	if !strings.Contains(s.read("qemu.d/colod"), "colod hook") || !strings.Contains(s.read("reloaded"), "libvirtd") {
+		t.Error("libvirt does not ask colod")
+	}
+
+	const ownHook = "hookscript: local:snippets/mine\n"
+	s.write("hook", ownHook)
+	must.OK(t, os.Mkdir(filepath.Join(s.dir, "snippets"), 0o755))
+	s.write("snippets/colod", "#!/bin/sh\n") // pvesm gives this path for every volume
+	expect("100", false, "has a hook already")
+	s.write("snippets/colod", "#!/bin/sh\ncolod hook \"$@\" || exit 1\n")
+	if expect("100", true, ""); s.read("hook") != ownHook {
+		t.Errorf("the VM's own hook is replaced: %s", s.read("hook"))
+	}
 }
 
 // TestProtectVM: whatever fails, the old VM runs as before and both configurations are as they

@@ -98,7 +98,7 @@ func (v *VM) ID() string { return v.id }
 type State struct {
 	Off       bool
 	Autostart bool // with the host
-	Guarded   bool // its program asks colod before it starts the VM
+	Guarded   bool // its program is known to ask colod before it starts the VM
 }
 
 // State asks for it. The error names what keeps the VM from being moved.
@@ -111,7 +111,7 @@ func (v *VM) State(ctx context.Context) (State, error) {
 		return State{}, err
 	}
 	info := fields(out)
-	s := State{Off: info["State"] == "shut off", Autostart: info["Autostart"] == "enable", Guarded: true} // by the hook in colod's package
+	s := State{Off: info["State"] == "shut off", Autostart: info["Autostart"] == "enable"}
 	switch {
 	case info["State"] == "":
 		return s, fmt.Errorf("virsh dominfo does not report the state of %s", v)
@@ -135,7 +135,7 @@ func (v *VM) proxmoxState(ctx context.Context) (State, error) {
 		return State{}, err
 	}
 	is, info := fields(status)["status"], fields(text)
-	s := State{Off: is == "stopped", Autostart: info["onboot"] == "1", Guarded: info["hookscript"] == hookVolume}
+	s := State{Off: is == "stopped", Autostart: info["onboot"] == "1", Guarded: callsColod(ctx, info["hookscript"])}
 	switch {
 	case is != "stopped" && is != "running":
 		return s, fmt.Errorf("%s is %q, neither running nor stopped", v, is)
@@ -145,8 +145,21 @@ func (v *VM) proxmoxState(ctx context.Context) (State, error) {
 		return s, fmt.Errorf("the HA manager of Proxmox VE would start %s on another host: take it out first (ha-manager remove vm:%s)", v, v.id)
 	case info["template"] == "1":
 		return s, fmt.Errorf("%s is a template: clone it first", v)
+	case !s.Guarded && info["hookscript"] != "" && info["hookscript"] != hookVolume:
+		return s, fmt.Errorf("%s has a hook already, so colod cannot keep it from starting again. First add this line at the top of %s: "+
+			`colod hook "$@" || [ $? -ne 1 ] || exit 1`, v, info["hookscript"])
 	}
 	return s, nil
+}
+
+// callsColod reports whether the hook script in a volume of Proxmox VE asks colod.
+func callsColod(ctx context.Context, volume string) bool {
+	if volume == "" {
+		return false
+	}
+	path, _ := run(ctx, "pvesm", "path", volume)
+	text, _ := os.ReadFile(strings.TrimSpace(path)) // a script that cannot be read guards nothing
+	return bytes.Contains(text, []byte("colod hook"))
 }
 
 // highlyAvailable is whether Proxmox VE starts the VM on another host if this one is lost.
@@ -172,37 +185,61 @@ func (v *VM) SetAutostart(ctx context.Context, on bool) error {
 	return err
 }
 
-// The script that Proxmox VE runs before it starts a VM. Only a refusal of colod stops a start:
-// where colod is not installed, the VM starts.
+// The script that libvirt and Proxmox VE run before they start a VM. Only a refusal of colod stops a
+// start: where colod is not installed, the VM starts.
 const (
 	hookVolume = "local:snippets/colod"
-	hookScript = "#!/bin/sh\n# Keeps Proxmox VE from starting a VM whose guest colod runs.\ncolod hook \"$@\"\n[ $? -ne 1 ]\n"
+	hookScript = "#!/bin/sh\n# Keeps other programs from starting a VM whose guest colod runs.\ncolod hook \"$@\"\n[ $? -ne 1 ]\n"
 )
 
-// Guard makes Proxmox VE ask colod before it starts the VM, or ends that.
+// LibvirtHook is the path of the script for libvirt. Tests change it.
+var LibvirtHook = "/etc/libvirt/hooks/qemu.d/colod"
+
+// Guard makes the VM's program ask colod before it starts the VM, or ends that. The hook of libvirt
+// stays, because it is one for all domains.
 func (v *VM) Guard(ctx context.Context, on bool) error {
-	if !on {
+	switch {
+	case v.Program == Libvirt && on:
+		return guardLibvirt(ctx)
+	case v.Program == Libvirt:
+		return nil
+	case !on:
 		_, err := run(ctx, "qm", "set", v.id, "--delete", "hookscript")
 		return err
-	}
-	text, err := v.Description(ctx)
-	if err != nil {
-		return err
-	}
-	if other := fields(text)["hookscript"]; other != "" {
-		return fmt.Errorf("it has a hook already: add this line to %s: colod hook \"$@\" || [ $? -ne 1 ] || exit 1", other)
 	}
 	path, err := run(ctx, "pvesm", "path", hookVolume)
 	if err != nil {
 		return err
 	}
-	path = strings.TrimSpace(path)
-	if err := errors.Join(atomicfile.MkdirAll(filepath.Dir(path), 0o755), atomicfile.Replace(path, []byte(hookScript)),
-		os.Chmod(path, 0o755), atomicfile.SyncFiles(path)); err != nil {
+	if err := writeHook(strings.TrimSpace(path)); err != nil {
 		return err
 	}
 	_, err = run(ctx, "qm", "set", v.id, "--hookscript", hookVolume)
 	return err
+}
+
+// guardLibvirt writes the hook unless colod's package has brought it. libvirt's daemon looks for
+// hooks only at its start and at a reload (virHookCall in virhook.c). A reload disturbs no domain.
+func guardLibvirt(ctx context.Context) error {
+	if _, err := os.Stat(LibvirtHook); err != nil {
+		if err := writeHook(LibvirtHook); err != nil {
+			return err
+		}
+	}
+	for _, unit := range []string{"libvirtd.service", "virtqemud.service"} {
+		if _, err := run(ctx, "systemctl", "is-active", unit); err != nil {
+			continue
+		}
+		if _, err := run(ctx, "systemctl", "reload", unit); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func writeHook(path string) error {
+	return errors.Join(atomicfile.MkdirAll(filepath.Dir(path), 0o755), atomicfile.Replace(path, []byte(hookScript)),
+		os.Chmod(path, 0o755), atomicfile.SyncFiles(path))
 }
 
 // Leftovers are what the administrator has to change in the VM's program once colod runs the guest.

@@ -119,7 +119,9 @@ func (j *Job) moveVM(ctx context.Context) error {
 			return err
 		}
 	}
-	j.installHook(ctx)
+	if err := j.installHook(ctx); err != nil {
+		return err
+	}
 	if err := j.keepCopies(); err != nil {
 		return err
 	}
@@ -134,17 +136,16 @@ func (j *Job) moveVM(ctx context.Context) error {
 	return j.AwaitGuest(ctx, offSince)
 }
 
-// installHook makes the hypervisor ask colod before it starts the old VM. A failure is only
-// reported, because the guest is protected without the hook too.
-func (j *Job) installHook(ctx context.Context) {
+// installHook makes the hypervisor ask colod before it starts the old VM.
+func (j *Job) installHook(ctx context.Context) error {
 	if j.Source.vm == nil || j.state.Guarded {
-		return
+		return nil
 	}
 	if err := j.Source.vm.Guard(ctx, true); err != nil {
-		j.reportStep("guard", "do not start the old VM while colod runs the new one: nothing prevents that, because no hook could be set: %v", err)
-		return
+		return fmt.Errorf("install the hook that keeps the old VM from starting again: %w", err)
 	}
 	j.OnFailure(func(ctx context.Context) error { return j.Source.vm.Guard(ctx, false) })
+	return nil
 }
 
 // shutDownVM asks the guest to shut down, and waits for that. It never forces the VM off.
