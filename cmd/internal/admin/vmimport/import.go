@@ -258,6 +258,9 @@ func (m *Machine) BeginCopies(ctx context.Context, progress Progress) error {
 	if err := m.unpack(ctx, progress); err != nil {
 		return err
 	}
+	if err := m.rejectHibernated(ctx); err != nil {
+		return err
+	}
 	for _, list := range []struct {
 		what, format string
 		from         []Disk

@@ -12,7 +12,7 @@ import (
 	"unicode/utf16"
 )
 
-// volume is an NTFS file system, of which only the names of files are read. Everything in it comes
+// volume is an NTFS file system, of which little more than names is read. Everything in it comes
 // from a guest, so nothing is believed without a look at its bounds.
 type volume struct {
 	disk    io.ReaderAt
@@ -339,4 +339,19 @@ func (v *volume) holds(folder map[string]int64, name string) bool {
 	}
 	_, err := v.fileRecord(file)
 	return err == nil
+}
+
+// isHibernated reports whether Windows has saved its memory to the volume, as it also does for a
+// fast startup. The signature is the one that ntfs-3g looks for (ntfs_volume_check_hiberfile).
+func (v *volume) isHibernated() bool {
+	file, ok := v.folder()["hiberfil.sys"]
+	if !ok {
+		return false
+	}
+	all, _ := v.attributes(file, kindContent) // a name may have remained of a deleted file
+	if len(all) == 0 {
+		return false
+	}
+	head, _ := v.read(all[0].where, 0, 4)
+	return strings.EqualFold(string(head), "hibr")
 }

@@ -62,6 +62,24 @@ func findWindows(d io.ReaderAt, volumes []int64) (is windowsFiles) {
 	return is
 }
 
+// rejectHibernated refuses a Windows that would resume with the devices of its old machine. A fast
+// startup hibernates at the shutdown, so this is asked just before the copy.
+func (m *Machine) rejectHibernated(ctx context.Context) error {
+	if !m.Windows || len(m.Disks) == 0 {
+		return nil
+	}
+	r := m.Disks[0].image().reader(ctx, m.InUse)
+	head := make([]byte, bootSectors*512)
+	n, _ := r.ReadAt(head, 0) // the copy says why a disk cannot be read
+	for _, start := range volumesOf(head[:n]) {
+		if v, err := openVolume(r, start); err == nil && v.isHibernated() {
+			return errors.New("the VM's Windows is hibernated, or was shut down for a fast startup, and cannot resume on other devices: " +
+				"start it in its old hypervisor, run powercfg /h off, and shut it down")
+		}
+	}
+	return nil
+}
+
 // lookInside finds out from the first disk what the guest needs, as far as its source does not say
 // it.
 func (m *Machine) lookInside(ctx context.Context) {

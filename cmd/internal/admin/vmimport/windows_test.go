@@ -11,6 +11,7 @@ import (
 	"unicode/utf16"
 
 	"colod/coordinator/config"
+	"colod/internal/test/must"
 	"colod/internal/test/need"
 	"colod/qmp/disk"
 )
@@ -19,6 +20,7 @@ import (
 // directories from cluster 256 on.
 const (
 	testCluster = 4096
+	testMemory  = 2 // the cluster of hiberfil.sys
 	testRecords = 4
 	testNames   = 256
 	testVolume  = 4 << 20
@@ -56,6 +58,8 @@ func ntfsWith(files ...string) []byte {
 				folders[at].names[name] = number
 				if i < len(parts)-1 {
 					folders[number] = &folder{map[string]int{}}
+				} else if name == "hiberfil.sys" {
+					record(number, elsewhere(kindContent, []byte{0x11, 1, testMemory}))
 				} else {
 					record(number)
 				}
@@ -252,6 +256,23 @@ func TestWindows(t *testing.T) {
 				t.Errorf("back to libvirt: %v\n%s", err, back)
 			}
 		})
+	}
+}
+
+// TestHibernated: the file is there whenever hibernation is on. Only its signature tells the state.
+func TestHibernated(t *testing.T) {
+	for signature, isRefused := range map[string]bool{"hibr": true, "HIBR": true, "WAKE": false, "\x00": false} {
+		image := windowsDisk(t, "raw", "hiberfil.sys")
+		m, dir := ForImage("win", image, "raw"), t.TempDir()
+		must.OK(t, m.Fill(t.Context(), dir))
+		b, err := os.ReadFile(image) // colod protect shuts the VM down after Fill
+		must.OK(t, err)
+		copy(b[2<<20+testMemory*testCluster:], signature)
+		must.OK(t, os.WriteFile(image, b, 0o600))
+		err = m.CopyDisks(t.Context(), func(Disk, float64) {})
+		if (err != nil) != isRefused || isRefused && !strings.Contains(err.Error(), "powercfg") {
+			t.Errorf("%q: %v", signature, err)
+		}
 	}
 }
 
