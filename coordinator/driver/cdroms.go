@@ -6,18 +6,19 @@ import (
 	"net"
 
 	"colod/coordinator/guest"
+	"colod/coordinator/pair"
 	"colod/coordinator/peer"
 )
 
 // checkCDs returns why the CD images here differ from those of the primary's host, or "" if they do
 // not. It begins to fetch missing images, so that a later request for a secondary succeeds. fetches
 // reports that such a fetch is under way.
-func (d *Driver) checkCDs(from string, sizes []int64) (why string, fetches bool) {
-	why = guest.OtherCDROM(d.cfg, sizes, d.node, from)
+func (d *Driver) checkCDs(from string, p *pair.Prepare) (why string, fetches bool) {
+	why = guest.OtherCDROM(d.cfg, p, d.node, from)
 	if why == "" {
 		return "", false
 	}
-	job, status, fetches := d.cds.Begin(d.cfg, sizes, func(ctx context.Context) (net.Conn, error) {
+	job, status, fetches := d.cds.Begin(d.cfg, p.CDROMs, func(ctx context.Context) (net.Conn, error) {
 		raw, err := d.network.Dial(ctx, from, peer.ClassAPI, false)
 		if err != nil {
 			return nil, err

@@ -574,7 +574,7 @@ func (d *Driver) offer(from string, p pair.Prepare, disks []int64) bool {
 	if d.qemu.Load() == nil {
 		needs := needs(d.Config(), d.domain, nil, size)
 		needs.Machine, needs.Accel = cmp.Or(p.Machine, needs.Machine), cmp.Or(p.Accel, needs.Accel)
-		why, fetches := d.checkCDs(from, p.CDROMs)
+		why, fetches := d.checkCDs(from, &p)
 		if no := d.reserveMemory(needs); len(no) > 0 {
 			why, fetches = "host "+d.node+" has no room for the secondary: "+strings.Join(no, "; "), false
 		}

@@ -37,7 +37,7 @@ func (d *Driver) describe(p *pair.Prepare, h *qemuHandle) {
 		p.Vendor, p.MTUs = h.processor.Vendor, listMTUs(d.cfg, p.Traits)
 	}
 	p.CDROMs, p.Data = guest.CDROMSizes(d.cfg), preflight.MeasureData(d.cfg, d.stateDir)
-	p.Variables = guest.VariablesSize(d.cfg, d.stateDir)
+	p.CDSamples, p.Variables = guest.SampleCDROMs(d.cfg), guest.VariablesSize(d.cfg, d.stateDir)
 	d.sizes.Propose(p, h.sizeOr(d.sizes))
 }
 
@@ -97,7 +97,7 @@ func (d *Driver) readModel(raw json.RawMessage) (*model, error) {
 	if s.Guest != d.sizes.Fingerprint() {
 		return nil, errors.New("the VM's configuration describes a different machine than the snapshot does")
 	}
-	if why := guest.OtherCDROM(d.cfg, s.CDROMs, d.node, "of the snapshot"); why != "" {
+	if why := guest.OtherCDROM(d.cfg, &s.Prepare, d.node, "of the snapshot"); why != "" {
 		return nil, errors.New(why)
 	}
 	own := d.network.Own()

@@ -1,10 +1,15 @@
 package guest
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
+	"io"
+	"os"
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
+	"colod/coordinator/pair"
 	"colod/qmp"
 )
 
@@ -20,19 +25,49 @@ func CDROMSizes(p *config.Pair) []int64 {
 	return sizes
 }
 
-// OtherCDROM says which CD image on this host is unreadable or differs in size from the primary's;
-// "" if none does. primary has the primary's sizes. here and there are the names of this host and
-// of the primary's host.
-func OtherCDROM(p *config.Pair, primary []int64, here, there string) string {
-	if len(primary) != len(p.CDROMs) {
+// SampleCDROMs returns a short digest of each of the VM's CD images on this host; "" for an image
+// that cannot be read.
+func SampleCDROMs(p *config.Pair) (samples []string) {
+	for _, path := range p.CDROMs {
+		samples = append(samples, sampleCDROM(path))
+	}
+	return samples
+}
+
+// sampleSize is how much of a CD image is read, so that a large image delays nothing. That is all
+// of a seed for cloud-init. Any other ISO 9660 image has the time of its creation there.
+//
+// Snapshots store the digests, so this size must not change.
+const sampleSize = 1 << 20
+
+func sampleCDROM(path string) string {
+	f, err := os.Open(path)
+	if err != nil {
+		return ""
+	}
+	defer f.Close()
+	h := sha256.New()
+	if _, err := io.Copy(h, io.LimitReader(f, sampleSize)); err != nil {
+		return ""
+	}
+	return hex.EncodeToString(h.Sum(nil)[:16])
+}
+
+// OtherCDROM says which CD image on this host is unreadable or differs from the primary's; "" if
+// none does. here and there are the names of this host and of the primary's host.
+func OtherCDROM(p *config.Pair, primary *pair.Prepare, here, there string) string {
+	if len(primary.CDROMs) != len(p.CDROMs) {
 		return "" // the configurations differ, which the fingerprint shows
 	}
 	for i, path := range p.CDROMs {
+		hasSample := i < len(primary.CDSamples) && primary.CDSamples[i] != ""
 		switch size, err := qmp.CDROMSize(path); {
 		case err != nil:
 			return fmt.Sprintf("host %s: %v", here, err)
-		case primary[i] != 0 && size != primary[i]:
-			return fmt.Sprintf("the CD image %s has %d bytes on host %s, and %d on host %s: copy it from host %s", path, size, here, primary[i], there, there)
+		case primary.CDROMs[i] != 0 && size != primary.CDROMs[i]:
+			return fmt.Sprintf("the CD image %s has %d bytes on host %s, and %d on host %s: copy it from host %s", path, size, here, primary.CDROMs[i], there, there)
+		case hasSample && sampleCDROM(path) != primary.CDSamples[i]:
+			return fmt.Sprintf("the CD image %s has other content on host %s than on host %s: copy it from host %[3]s", path, here, there)
 		}
 	}
 	return ""

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"colod/coordinator/config"
+	"colod/coordinator/pair"
 	"colod/internal/test/must"
 	"colod/qmp"
 )
@@ -32,7 +33,7 @@ func TestOtherCDROM(t *testing.T) {
 		{[]string{seed, gone}, []int64{1000, 7}, "host b: the CD image " + gone + " does not exist on this host: copy it"},
 		{nil, nil, ""},
 	} {
-		got := OtherCDROM(&config.Pair{CDROMs: c.cdroms}, c.primary, "b", "a")
+		got := OtherCDROM(&config.Pair{CDROMs: c.cdroms}, &pair.Prepare{CDROMs: c.primary}, "b", "a")
 		if c.want == "" && got != "" || !strings.Contains(got, c.want) {
 			t.Errorf("%v, primary %v: %q, want %q", c.cdroms, c.primary, got, c.want)
 		}
@@ -52,5 +53,21 @@ func TestFingerprintCDROMs(t *testing.T) {
 	none, one, other := Fingerprint(&config.Pair{}), Fingerprint(&config.Pair{CDROMs: []string{"/a"}}), Fingerprint(&config.Pair{CDROMs: []string{"/b"}})
 	if none == one || one != other {
 		t.Errorf("none %s, one %s, another one %s", none, one, other)
+	}
+}
+
+// TestCDROMOfSameSize: a seed that was made again has the size of the old one.
+func TestCDROMOfSameSize(t *testing.T) {
+	p := &config.Pair{CDROMs: []string{filepath.Join(t.TempDir(), "seed.iso")}}
+	image := make([]byte, 366<<10)
+	must.OK(t, os.WriteFile(p.CDROMs[0], image, 0o600))
+	primary := &pair.Prepare{CDROMs: CDROMSizes(p), CDSamples: SampleCDROMs(p)}
+	if why := OtherCDROM(p, primary, "b", "a"); why != "" {
+		t.Errorf("an equal image: %s", why)
+	}
+	image[len(image)-1]++
+	must.OK(t, os.WriteFile(p.CDROMs[0], image, 0o600))
+	if why := OtherCDROM(p, primary, "b", "a"); !strings.Contains(why, "other content on host b than on host a") {
+		t.Errorf("another image: %q", why)
 	}
 }

@@ -141,6 +141,8 @@ type (
 		Vendor string          `json:"vendor,omitempty"` // of the primary's processor
 		MTUs   []int           `json:"mtus,omitempty"`   // that the VM's network cards need
 		Traits hardware.Traits `json:"traits,omitzero"`  // of the primary's machine
+		// digests of the beginning of each CD image; absent or "" if not known
+		CDSamples []string `json:"cd_samples,omitempty"`
 		// as in Status, which a spare has not received yet
 		Identity *identity.Report `json:"identity,omitempty"`
 	}

@@ -20,6 +20,9 @@ import (
 // e72ed8ef ignores and leaves 0 (proxy/wire.go). With such a host in either role, envelopes are not
 // compared. The field peerOmitsEnvelopes of compare.Engine can be deleted with the rest.
 //
+// Nor does pair.Prepare.CDSamples, which e72ed8ef ignores and does not send. With such a host in
+// either role, CD images are compared by their size only.
+//
 // The pair machine is pure, and so does not see [Node.Answers]. It learns from a VM's status whether
 // the other host spares a VM that is slow to shut down. pair.Status.KnowsOrderly and its one reader,
 // explainKill, can be deleted with the rest too.
