@@ -126,7 +126,7 @@ func cpuFlag(cmd *cobra.Command, o *vmimport.Options) {
 }
 
 func exposureFlag(cmd *cobra.Command, o *vmimport.Options) {
-	cmd.Flags().BoolVar(&o.AllowExposure, "allow-exposure", false, "accept that the VM loses its hypervisor's firewall, or that a disconnected card is connected")
+	cmd.Flags().BoolVar(&o.AllowExposure, "allow-exposure", false, "accept that the VM loses its hypervisor's firewall or private network, or that a disconnected card is connected")
 }
 
 func diskFlag(cmd *cobra.Command, o *vmimport.Options) {

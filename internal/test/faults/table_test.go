@@ -931,6 +931,8 @@ var pages = []page{
 		{"cmd/internal/admin/vmimport/exposure.go", []fault{
 			{"import-drops-filter", "TestExposedVMIsRefused", "an import refuses a VM that would be more exposed",
 				"len(m.exposures) == 0 || o.AllowExposure", "true"},
+			{"import-chooses-bridge", "TestPrivateCardNeedsABridge", "only the user puts a private card on a bridge",
+				`at >= 0 && o.Bridge == ""`, "at < -1"},
 		}},
 		{"cmd/internal/admin/vmimport/chain.go", []fault{
 			{"import-other-base", "TestDomainAndHeadersMustAgree", "an import refuses a disk whose header names another base than its domain",

@@ -19,7 +19,24 @@ func (m *Machine) exposes(format string, args ...any) {
 	m.exposures = append(m.exposures, m.Differs[len(m.Differs)-1])
 }
 
+// privateNetworks are what VMware and VirtualBox call networks that the LAN does not reach.
+var privateNetworks = []string{"nat", "natnetwork", "hostonly", "hostonlynetwork", "internal", "custom", "pvn"}
+
+// needsBridge reports whether a card may not join the host's usual bridge unasked. In libvirt and
+// Proxmox VE, a card without a bridge is usually behind NAT. Other hypervisors name no bridges, and
+// a VM has several cards to keep networks apart.
+func (m *Machine) needsBridge(k Card) bool {
+	if m.onlyImage || m.isNew {
+		return false
+	}
+	return k.Bridge == "" && (!m.foreign || len(m.Cards) > 1)
+}
+
 func (o *Options) rejectExposure(m *Machine) error {
+	if at := slices.IndexFunc(m.Cards, m.needsBridge); at >= 0 && o.Bridge == "" {
+		return fmt.Errorf("network card %d may be in a private network now, so colod does not choose its bridge: "+
+			"name it with --bridge br0, or one for each card with --bridge br0,br1", at+1)
+	}
 	if len(m.exposures) == 0 || o.AllowExposure {
 		return nil
 	}

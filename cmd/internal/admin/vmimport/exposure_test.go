@@ -1,6 +1,7 @@
 package vmimport
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -25,10 +26,55 @@ func TestExposedVMIsRefused(t *testing.T) {
 	} {
 		m, err := e.read(t, dir)
 		must.OK(t, err)
-		if err := new(Options).rejectExposure(m); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		if err := (&Options{Bridge: "br0"}).rejectExposure(m); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%v: %v, want %q", e, err, want)
 		}
-		must.OK(t, (&Options{AllowExposure: true}).rejectExposure(m))
+		must.OK(t, (&Options{Bridge: "br0", AllowExposure: true}).rejectExposure(m))
+	}
+}
+
+// TestPrivateCardNeedsABridge: only the user may put a card of a private network on a bridge.
+func TestPrivateCardNeedsABridge(t *testing.T) {
+	const domain = `<domain type='kvm'><name>g</name><memory unit='MiB'>64</memory><os><type>hvm</type></os><devices>
+		<disk type='file' device='disk'><source file='/g.img'/><target dev='vda'/></disk>%s</devices></domain>`
+	libvirt := func(card string) *Machine {
+		m, err := FromDomain(fmt.Appendf(nil, domain, card))
+		must.OK(t, err)
+		return m
+	}
+	proxmox := func(card string) *Machine {
+		m, err := FromProxmox([]byte("memory: 64\nvirtio0: /g.img\nnet0: "+card+"\n"), nil, "100")
+		must.OK(t, err)
+		return m
+	}
+	appliance := func(networks ...string) *Machine {
+		m := &Machine{foreign: true}
+		for _, name := range networks {
+			m.plug("", name)
+		}
+		return m
+	}
+	for i, c := range []struct {
+		m         *Machine
+		isRefused bool
+	}{
+		{libvirt("<interface type='bridge'><source bridge='br0'/></interface>"), false},
+		{libvirt("<interface type='network'><source network='default'/></interface>"), true},
+		{libvirt("<interface type='user'/>"), true},
+		{proxmox("virtio,bridge=vmbr0"), false}, {proxmox("virtio"), true},
+		{appliance("VM Network"), false}, {appliance("WAN", "LAN"), true},
+		{ForImage("g", "/g.img", ""), false},
+	} {
+		err := (&Options{AllowExposure: true}).rejectExposure(c.m)
+		if (err != nil) != c.isRefused || c.isRefused && !strings.Contains(err.Error(), "--bridge") {
+			t.Errorf("case %d: %v", i, err)
+		}
+		must.OK(t, (&Options{Bridge: "br0"}).rejectExposure(c.m))
+	}
+	for _, network := range []string{"NAT", "hostonly"} {
+		if err := new(Options).rejectExposure(appliance(network)); err == nil || !strings.Contains(err.Error(), "leaves the private network") {
+			t.Errorf("%s: %v", network, err)
+		}
 	}
 }
 

@@ -219,6 +219,9 @@ func (m *Machine) plug(address, network string) {
 	} else {
 		m.differs("network card %d has a new MAC address", at+1)
 	}
+	if slices.Contains(privateNetworks, strings.ToLower(network)) {
+		m.exposes("network card %d leaves the private network %q", at+1, network)
+	}
 	if at < 8 {
 		k.PCI = fmt.Sprintf("%02x.0", 3+at)
 	}
