@@ -895,6 +895,8 @@ var pages = []page{
 		{"cmd/internal/admin/restore/restore.go", []fault{
 			{"restore-damaged", "TestDamagedBackupNeedsForce", "a damaged backup needs `--force`",
 				"case damaged && r.o.Force:", "case damaged && true:"},
+			{"restore-older-as-newest", "TestLaterBackupElsewhere", "an older backup is not taken for the newest",
+				"last.Time.After(b.Time)", "false"},
 			{"restore-other-vm", "TestBackupOfAnotherVMNeedsForce", "the backup of another VM needs `--force`",
 				"if !r.o.Force {", "if false {"},
 			{"restore-inherits-over-images", "TestBackupOfAnotherVMNeedsForce", "only a VM without images takes the backup's ID",
@@ -934,6 +936,10 @@ var pages = []page{
 			{"import-chooses-bridge", "TestPrivateCardNeedsABridge", "only the user puts a private card on a bridge",
 				`at >= 0 && o.Bridge == ""`, "at < -1"},
 		}},
+		{"cmd/internal/admin/vmimport/windows.go", []fault{
+			{"import-hibernated", "TestHibernated", "an import refuses a hibernated Windows",
+				"err == nil && v.isHibernated()", "err == nil && v == nil"},
+		}},
 		{"cmd/internal/admin/vmimport/chain.go", []fault{
 			{"import-other-base", "TestDomainAndHeadersMustAgree", "an import refuses a disk whose header names another base than its domain",
 				"isSameFile(l.path, header.Path) && ", ""},
@@ -955,6 +961,8 @@ var pages = []page{
 				"filepath.Join(cfg.Backup.To, requestedDir)", "cfg.Backup.To"},
 		}},
 		{"cmd/internal/admin/backup/regular.go", []fault{
+			{"all-omits-vm", "TestAllOmitsNoVM", "a VM that `--all` cannot back up counts as failed",
+				"all = append(all, left)", ""},
 			{"request-changes-alert", "TestRequestsHaveTheirOwnSeries", "requested backups change no alert",
 				"filepath.Base(o.To) == requestedDir", "false"},
 		}},
@@ -1253,6 +1261,10 @@ var pages = []page{
 				"if !isAtRisk ||", "if true || !isAtRisk ||"},
 			{"secondary-smaller-mtu", "TestSecondaryNeedsThePrimarysMTU", "a secondary needs the primary's MTU",
 				"need = s.asked.MTUs[i]", ""},
+		}},
+		{"coordinator/guest/cdroms.go", []fault{
+			{"secondary-other-cd", "TestCDROMOfSameSize", "a secondary needs the primary's CD images",
+				"case hasSample &&", "case false && hasSample &&"},
 		}},
 		{"qmp/disk/watch.go", []fault{
 			{"secondary-read-only", "TestReplies", "a secondary's read-only disk counts as failed",
