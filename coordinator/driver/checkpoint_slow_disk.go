@@ -23,7 +23,7 @@ import (
 
 const (
 	// mostExcused is how long the primary's disk may complete nothing and still count as only slow.
-	// The checkpoint that follows shows whether it hangs.
+	// The checkpoint that follows shows whether it hangs, if checkStall could not tell.
 	mostExcused = 10 * time.Second
 	// mostPostponed is how long a checkpoint that is due waits for disks that are never idle.
 	mostPostponed = time.Minute
@@ -72,7 +72,7 @@ func (d *Driver) isWaitingForDisk() bool {
 	process, _ := supervise.ReadProcess(h.PID())
 	// A thread of QEMU that waits in the kernel is taken to wait for this host's disk. That counts
 	// until the disk is overdue, or without a limit while no takeover is possible.
-	return process.Blocked && (!d.stall.isOverdue(time.Now(), backlog.Answers) || d.isWitnessOff())
+	return process.Blocked && (!d.stall.isOverdue(time.Now(), backlog.Answers) || d.isTakeoverUseless(s))
 }
 
 // excuseSilence reports whether a slow disk explains that only the secondary has sent some output.
@@ -92,11 +92,21 @@ func (d *Driver) excuseSilence() bool {
 	return isProgressSlow || d.isWaitingForDisk()
 }
 
-// isWitnessOff reports whether the witness is not ready, so that no host could take over now. It is
-// then of no use to detect a disk that hangs.
-func (d *Driver) isWitnessOff() bool {
+// checkStall returns why a primary whose QEMU is blocked in the kernel should leave the VM to the
+// other host, or "". It may be called on any goroutine.
+func (d *Driver) checkStall(blocked time.Duration) string {
+	s := d.Sessions.shared.Load()
+	if s == nil || !d.speaking.Load() {
+		return ""
+	}
+	return d.disks.CheckStall(s.disks, blocked)
+}
+
+// isTakeoverUseless reports whether the witness is not ready, or the other host's disks stall too.
+// It is then of no use to detect a disk that hangs.
+func (d *Driver) isTakeoverUseless(s *protection) bool {
 	witness := d.supervisor.Sample().Arbiter
-	return witness != nil && !witness.Ready
+	return witness != nil && !witness.Ready || s.disks.IsStallShared()
 }
 
 // findMoment posts pair.Moment when a checkpoint that is due would delay the fewest clients. It
@@ -114,7 +124,7 @@ func (d *Driver) findMoment() {
 		// quick counts the successive polls in which the other host has answered a disk request,
 		// and idle those that have found no request open.
 		answers, quick, idle := s.disks.Backlog().Answers, 0, 0
-		for polls := 1; quick < quickPolls && (time.Since(due) < mostPostponed || d.isWitnessOff()); polls++ {
+		for polls := 1; quick < quickPolls && (time.Since(due) < mostPostponed || d.isTakeoverUseless(s)); polls++ {
 			// The moment is no longer needed if the session or the driver has ended, or if another
 			// checkpoint has begun.
 			if time.Sleep(diskPoll); s.Ctx.Err() != nil || d.ctx.Err() != nil || !d.stats.Began().Equal(previous) {

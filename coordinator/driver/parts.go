@@ -54,6 +54,7 @@ func (d *Driver) openParts(o Options) pair.Start {
 		Pair: d.cfg.Name, Loop: func() { d.loop.call(func() {}) }, Data: func() { d.data.Stats() },
 		Looks: d.checkGuest, Network: func() error { return d.cards.Look() },
 		Outputs: d.outputs, Deaf: func(reason string) { d.post(pair.SecondaryDeaf{Reason: reason}) }, HeldBack: d.reportHeldBack,
+		CheckStall: d.checkStall,
 	})
 	for _, card := range d.cards.Each() {
 		card.IsWaitingForDisk = d.excuseSilence

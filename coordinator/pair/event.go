@@ -405,6 +405,12 @@ type (
 	// SecondaryDeaf says, on the primary, that the secondary sends no output any more although
 	// checkpoints complete.
 	SecondaryDeaf struct{ Reason string }
+	// SharedStall says, on the primary, whether QEMU waits for a disk while the disks of the
+	// session's other host do not respond either.
+	SharedStall struct {
+		Session string
+		On      bool
+	}
 	// Network says how many of the VM's network cards no client reaches on this host, and why. It
 	// comes at the start and at every change.
 	Network struct {
@@ -469,6 +475,7 @@ func (VMPaused) isEvent()      {}
 func (VMContinued) isEvent()   {}
 func (VMReset) isEvent()       {}
 func (SecondaryDeaf) isEvent() {}
+func (SharedStall) isEvent()   {}
 func (HeldBack) isEvent()      {}
 func (Network) isEvent()       {}
 func (Chosen) isEvent()        {}

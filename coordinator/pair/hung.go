@@ -81,7 +81,9 @@ func (m *Machine) handleSlowQEMU(reason string) {
 }
 
 // canOfferTakeover reports whether a protected primary has a secondary to leave the VM to.
-func (m *Machine) canOfferTakeover() bool { return m.peers.isUp(m.partner) && !m.remedy.isDropping() }
+func (m *Machine) canOfferTakeover() bool {
+	return m.peers.isUp(m.partner) && !m.remedy.isDropping() && !m.remedy.isStallShared
+}
 
 // endUselessQEMU ends the QEMU of a secondary that is of no use any more, or of a primary that KVM
 // cannot run any more. The other host continues with the VM, or the VM is started again.

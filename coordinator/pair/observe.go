@@ -80,6 +80,11 @@ func (m *Machine) observe(ev Event) bool {
 	case SecondaryDeaf:
 		m.handleSilentSecondary(ev.Reason)
 		return false
+	case SharedStall:
+		if ev.Session == m.session {
+			m.remedy.isStallShared = ev.On
+		}
+		return false
 	case Network:
 		m.handleNetworkReport(ev)
 		return false

@@ -47,6 +47,8 @@ type remedyState struct {
 	offer    takeoverOffer
 	nextDrop string        // the reason of a drop that waits for the end of the offer
 	offerEnd time.Duration // until when the offer is repeated
+	// isStallShared says that a takeover would not help, because the disks of both hosts stall.
+	isStallShared bool
 }
 
 // takeoverOffer is a takeover that the primary offers to the secondary. It waits until the

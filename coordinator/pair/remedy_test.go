@@ -70,3 +70,22 @@ func TestOfferComesBeforeADrop(t *testing.T) {
 		}
 	}
 }
+
+// The VM stays where it is while the disks of both hosts stall, and its QEMU is kept.
+func TestNoTakeoverInASharedStall(t *testing.T) {
+	for name, c := range map[string]struct {
+		lines   []string
+		primary string
+	}{
+		"QEMU hangs":              {[]string{"event a VMHung Slow=true"}, "a"},
+		"the session breaks":      {[]string{"fail a CheckVM silent", "event a COLOExit"}, "a"},
+		"the other disks recover": {[]string{"event a SharedStall", "event a VMHung Slow=true"}, "b"},
+	} {
+		s := newStory(t)
+		s.play("protected", "event a SharedStall On=true", "event a Diverged", "settle")
+		s.play(c.lines...)
+		if s.play("pass 2s"); s.node(c.primary).m.Role() != Speaker || !s.node(c.primary).m.HasVM() {
+			t.Errorf("%s: the VM does not run on host %s:\n%s", name, c.primary, s.out.String())
+		}
+	}
+}

@@ -502,7 +502,7 @@ func (s *story) parseEvent(n *storyNode, name string, args []string) Event {
 	for _, proto := range []Event{
 		VMDied{VM: n.vm}, VMShutdown{VM: n.vm}, VMStopped{VM: n.vm}, VMResumed{VM: n.vm}, COLOExit{VM: n.vm},
 		Diverged{}, MemoryChanged{}, LinkLost{Session: n.m.Session()}, Quit{}, Ask{ID: 1},
-		VMSuspended{VM: n.vm}, VMWoken{VM: n.vm}, GuestReset{VM: n.vm}, GuestCrashed{VM: n.vm}, VMHung{VM: n.vm}, HeldBack{VM: n.vm}, VMMigration{VM: n.vm}, Saving{}, CopyMoved{Session: n.m.Session()}, SecondaryDeaf{}, PeerUp{}, PeerDown{}, Network{}, Damaged{}, ArbiterMoved{}, Reconfigured{},
+		VMSuspended{VM: n.vm}, VMWoken{VM: n.vm}, GuestReset{VM: n.vm}, GuestCrashed{VM: n.vm}, VMHung{VM: n.vm}, HeldBack{VM: n.vm}, VMMigration{VM: n.vm}, Saving{}, CopyMoved{Session: n.m.Session()}, SecondaryDeaf{}, SharedStall{Session: n.m.Session()}, PeerUp{}, PeerDown{}, Network{}, Damaged{}, ArbiterMoved{}, Reconfigured{},
 	} {
 		t := reflect.TypeOf(proto)
 		if t.Name() != name {

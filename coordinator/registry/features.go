@@ -22,6 +22,10 @@ import (
 //
 // Nor does pair.Prepare.CDSamples, which e72ed8ef ignores and does not send. With such a host in
 // either role, CD images are compared by their size only.
+// A probe of the other host's disks needs none either. e72ed8ef ignores the field Probe of the
+// request, only flushes its images, and replies without that field (storage/stall.go). A primary
+// then leaves a hung disk only after a checkpoint has got stuck. storage.errOnlyFlushed can be
+// deleted with the rest.
 //
 // The pair machine is pure, and so does not see [Node.Answers]. It learns from a VM's status whether
 // the other host spares a VM that is slow to shut down. pair.Status.KnowsOrderly and its one reader,

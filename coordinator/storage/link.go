@@ -98,6 +98,9 @@ type word struct {
 	Round uint64 `json:"round,omitempty"`
 	// Unlogged is sent by the primary, on forRound: its activity log has failed.
 	Unlogged bool `json:"unlogged,omitempty"`
+	// Probe is sent by the primary, on forRound: probe the disks (stall.go). The secondary repeats
+	// it when they have responded.
+	Probe bool `json:"probe,omitempty"`
 	// Origin is sent by the primary, with Equal: see findUncheckedOrigin.
 	Origin origin `json:"origin,omitzero"`
 

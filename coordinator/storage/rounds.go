@@ -221,6 +221,9 @@ func (k *Disks) answerRound(ctx context.Context, conn net.Conn, s *Session) erro
 		return err
 	}
 	s.noteClock(w.Clock)
+	if w.Probe {
+		return k.answerProbe(ctx, t, s)
+	}
 	// The primary is about to write without a log, so the trail here would no longer be true.
 	if w.Unlogged {
 		s.faulted.Store(true)

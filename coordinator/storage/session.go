@@ -60,7 +60,8 @@ type Session struct {
 	// they need none.
 	terms atomic.Pointer[activitylog.Terms]
 
-	flow diskflow.Meter // measures the writes that pass the stream
+	flow  diskflow.Meter // measures the writes that pass the stream
+	stall stall          // the probes of both hosts' disks, while the primary's QEMU is blocked
 
 	mu     sync.Mutex
 	cut    bool         // Cut was called

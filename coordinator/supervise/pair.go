@@ -27,6 +27,10 @@ type PairOptions struct {
 	Deaf func(reason string)
 	// HeldBack is called, again and again, while a part of either host holds the VM back.
 	HeldBack func(pace.Verdict)
+	// CheckStall, if set, is called about once a second with the longest time for which a thread of
+	// QEMU has waited in the kernel without being woken. It returns why this host's disk counts as
+	// hung, or "".
+	CheckStall func(blocked time.Duration) string
 }
 
 // CardOutputs holds the counters of one network card.

@@ -44,6 +44,7 @@ type usage struct {
 	span      time.Duration // the time since that look; 0 if this check has not read the usage
 	ran       time.Duration // processor time of all threads
 	queued    time.Duration // the longest time that one thread has waited for a processor
+	blocked   time.Duration // the longest time that one thread has been in the same wait for a disk
 	isStopped bool          // the process is stopped by a signal, at this look
 	disk      diskWork
 }

@@ -19,7 +19,11 @@ type usageMeter struct {
 	reads, writes diskWork
 }
 
-type threadTimes struct{ ran, queued uint64 }
+type threadTimes struct {
+	ran, queued uint64
+	asleep      time.Duration // how long ran has been the same
+	isBlocked   bool          // the thread has spent that time in the kernel's wait for a disk
+}
 
 // readProcess returns what QEMU's threads have used since the last call. A thread counts from its
 // second look on. A thread that cannot be read has ended.
@@ -37,10 +41,22 @@ func (m *usageMeter) readProcess(pid int) (u usage) {
 		if err != nil {
 			continue
 		}
-		m.threads[dir] = threadTimes{ran, queued}
-		if was, isKnown := before[dir]; isKnown {
+		now := threadTimes{ran: ran, queued: queued}
+		was, isKnown := before[dir]
+		if isKnown {
 			u.ran += time.Duration(ran - was.ran)
 			u.queued = max(u.queued, time.Duration(queued-min(was.queued, queued)))
+		}
+		if isKnown && ran == was.ran {
+			now.asleep = was.asleep + min(u.span, 2*strainLook) // a pause of colod does not count
+			// A thread has to run to begin a wait, so the state of an idle thread is read only once.
+			if was.asleep == 0 || was.isBlocked {
+				stat, _ := procstat.Dir(dir)
+				now.isBlocked = stat.State == 'D'
+			}
+		}
+		if m.threads[dir] = now; now.isBlocked {
+			u.blocked = max(u.blocked, now.asleep)
 		}
 	}
 	stat, _ := procstat.Process(pid)

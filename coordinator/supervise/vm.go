@@ -30,6 +30,9 @@ type qemuWatch struct {
 	meter usageMeter // reads what QEMU gets of this host
 	due   bool       // a monitor command has timed out, and its reply is outstanding
 
+	checkStall func(time.Duration) string // see PairOptions
+	stall      string                     // its last result
+
 	verdict atomic.Pointer[paceError] // of the last check; nil if nothing holds the VM back
 	fail    func(error)               // fails the part partPace, which shows the verdict
 }
@@ -44,7 +47,7 @@ func (p *Pair) WatchVM(vm platform.Monitored, waits func() (state bool, disk Awa
 	}
 	// Slowness has a part of its own, so that nothing reports it as a hang of this host's QEMU.
 	paceName := PairPart(p.Pair, partPace)
-	w := &qemuWatch{vm: vm, waits: waits, start: time.Now(), fail: func(err error) { p.by.Recheck(paceName, err) }}
+	w := &qemuWatch{vm: vm, waits: waits, checkStall: p.CheckStall, start: time.Now(), fail: func(err error) { p.by.Recheck(paceName, err) }}
 	endPace := p.by.Add(Part{
 		Name: paceName, Every: 2 * time.Second, Limit: time.Second, Check: w.checkPace, Again: 500 * time.Millisecond,
 		onFailure: func(err error) {
@@ -98,6 +101,9 @@ func (w *qemuWatch) checkQEMU(ctx context.Context) error {
 	var used usage
 	if time.Since(w.meter.at) >= strainLook {
 		used = w.meter.readProcess(w.vm.PID())
+		if w.checkStall != nil {
+			w.stall = w.checkStall(used.blocked)
+		}
 	}
 	state, isAnswered := w.pingMonitor(ctx)
 	if isAnswered {
@@ -117,6 +123,9 @@ func (w *qemuWatch) checkQEMU(ctx context.Context) error {
 	// secondary has opened its disks.
 	v.Answered, v.IsSent, v.Waits, v.Awaits, v.usage = isAnswered, state == "finish-migrate", waits, awaits, used
 	reason, blame := w.judge.Look(time.Since(w.start), v)
+	if w.stall != "" { // the monitor may still respond
+		reason, blame = w.stall, ThisVM
+	}
 	// ThisVM means that this host's QEMU hangs. Any other blame means that the VM is held back,
 	// which fails only partPace. A reason with the blame Nothing is a delay that may become a hang.
 	if blame == Nothing || blame == ThisVM {

@@ -50,3 +50,22 @@ func TestPeerDiskHangs(t *testing.T) {
 		}
 	})
 }
+
+// TestOwnDiskHangs: a hung disk is reported although QEMU's monitor still responds.
+func TestOwnDiskHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := Start(zerolog.Nop())
+		defer s.Close()
+		got := make(chan string, 1)
+		p := s.OfPair(PairOptions{Pair: "g", CheckStall: func(time.Duration) string { return "its disk hangs" }})
+		defer p.WatchVM(answeringVM{}, func() (bool, Awaits) { return false, Awaits{} }, func(reason string) { got <- reason })()
+		select {
+		case reason := <-got:
+			if reason != "the VM does not answer: its disk hangs" {
+				t.Error(reason)
+			}
+		case <-time.After(time.Second):
+			t.Error("the hang is not reported")
+		}
+	})
+}

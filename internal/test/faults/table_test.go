@@ -1248,6 +1248,16 @@ var pages = []page{
 			{"one-stall-decides", "TestOneLongWaitIsForgiven", "one long wait costs no secondary",
 				"s.sumStalls().excess()-s.earlyExcess", "s.sumStalls().excess()"},
 		}},
+		{"coordinator/storage/stall.go", []fault{
+			{"stall-ignores-other-disks", "TestStall", "a hung disk is left only for disks that respond",
+				"ownMisses && isOtherWell", "ownMisses"},
+			{"stall-ignores-own-disks", "TestStall", "a disk that responds to a probe is not left",
+				"&& st.own.misses >= ownMisses", ""},
+		}},
+		{"coordinator/pair/hung.go", []fault{
+			{"takeover-in-shared-stall", "TestNoTakeoverInASharedStall", "no takeover is offered while both hosts' disks stall",
+				"&& !m.remedy.isStallShared", ""},
+		}},
 	}},
 	{"Unfit hosts", "reference/failures.md", []file{
 		{"proxy/announce.go", []fault{

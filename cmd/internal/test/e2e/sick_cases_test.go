@@ -86,7 +86,8 @@ func coverPairs(seed uint64) (chosen []sickCase) {
 const knownHarms = `images,full,primary,copying-memory,on images,full,primary,maintenance,on images,full,both,protected,on
 	images,hung,secondary,copying-disks,on images,slow,secondary,protected,off images,failing,primary,unprotected,on
 	state,hung,primary,protected,on processor,slow,secondary,protected,on images,hung,secondary,protected,off
-	images,copying,secondary,protected,off processor,stuttering,secondary,protected,on`
+	images,copying,secondary,protected,off processor,stuttering,secondary,protected,on
+	images,hung,primary,protected,on images,hung,both,protected,on`
 
 // sickSample is how many cases of the seed join those.
 const sickSample = 3

@@ -21,6 +21,7 @@ import (
 
 const (
 	sickWait     = 15 * time.Second // that a write may wait for a part which an unprotected VM does not need
+	hungWait     = 10 * time.Second // that a write may wait until the VM has left a hung disk
 	sickRecovery = time.Minute      // after which the VM has half of its rate
 	sickAtLeast  = 18 * time.Second // a sickness lasts, so that it outlasts sickWait
 	sickWindow   = 6 * time.Second  // in which a rate is measured
@@ -137,9 +138,15 @@ func (c sickCase) mustMove() bool {
 	return c.host == "primary" && c.isNeeded() && !isSlowDisk && c.witness == "on" && (c.state == "protected" || c.state == "backing-up")
 }
 
+// isHungUnderProtection reports whether the images of a protected VM stop responding.
+func (c sickCase) isHungUnderProtection() bool {
+	return c.part == lab.ImagesDisk && c.sickness == "hung" && c.state == "protected"
+}
+
 // mustStay reports whether a move could only be a guess.
 func (c sickCase) mustStay() bool {
-	return c.state != "taking-over" && (c.witness == "off" || c.part != "processor" && c.isSlowing())
+	isSharedStall := c.isHungUnderProtection() && c.host == "both"
+	return c.state != "taking-over" && (c.witness == "off" || c.part != "processor" && c.isSlowing() || isSharedStall)
 }
 
 // needsWitness reports whether no safe step is left without the witness. A takeover is none. And a
@@ -212,6 +219,9 @@ func (s *sickLab) playCase(t *testing.T, c sickCase) {
 		former, peer.rate, late.rate, time.Since(began).Seconds(), all.longest.Seconds(), mostWait.Seconds(), st.State, st.Speaker, st.Reason)
 	if isWorse() || peer.rate > 0 && all.longest > mostWait {
 		t.Error("the VM is worse off than without protection")
+	}
+	if c.isHungUnderProtection() && c.mustMove() && all.longest > hungWait {
+		t.Error("the VM has left the hung disk too late")
 	}
 	if c.mustStay() && st.Speaker != s.primary {
 		t.Error("the VM has moved to a host that was not seen to do better")
