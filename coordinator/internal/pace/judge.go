@@ -39,6 +39,9 @@ const mostStalled = 20 * time.Second
 // mostOutput keeps a single wait for output, such as one that spans a pause, from reaching MostLag.
 const mostOutput = MostLag / 4
 
+// mostDelay keeps one or two long waits for output from making a secondary look sluggish.
+const mostDelay = 500 * time.Millisecond
+
 // The allowance for a checkpoint. Those for disk requests are [diskflow.Allow] while the VM runs,
 // and [diskflow.AllowInPause] while it is paused.
 const (
@@ -47,6 +50,8 @@ const (
 	// perLateCheckpoint is for a checkpoint that only the secondary's lateness has caused. With the
 	// full allowance, a secondary that is late for every answer would earn as much as it costs.
 	perLateCheckpoint = 50 * time.Millisecond
+	// outputPerCheckpoint is how late a busy host may be with the output that leads to a checkpoint.
+	outputPerCheckpoint = 100 * time.Millisecond
 	// perStateMiB is the least rate at which a large checkpoint counts as alive: 8 MiB a second.
 	perStateMiB = time.Second / 8
 )
@@ -160,6 +165,8 @@ type spell struct {
 	// in a checkpoint, and for its output.
 	pause, checkpoint, late account
 	worked                  time.Duration // the time in which the VM has run without a wait
+	// delays sums up the waits for output as they are reported, each up to mostDelay.
+	delays time.Duration
 	// overlapped is the part of disk.waited that counts as work, because the disk was so far within
 	// its allowance.
 	overlapped time.Duration
@@ -183,17 +190,26 @@ func (s *spell) sumStalls() account {
 	return account{s.pause.waited + s.checkpoint.waited + s.late.waited, s.pause.excused + s.checkpoint.excused + s.late.excused}
 }
 
-// isStalled reports whether all clients have waited for over half of the spell, and for over a
-// quarter of it beyond the allowances.
+// isSluggish reports whether the secondary is late with its output for much of the time between
+// the checkpoints. It is then late with each step of a checkpoint too, so the allowances for those
+// say nothing. Output that only leads to a checkpoint, or is rare beside them, does not count.
+func (s *spell) isSluggish() bool {
+	running := s.late.waited + s.disk.waited + s.worked
+	return s.delays > max(running/3, time.Duration(s.checkpoints)*outputPerCheckpoint, s.span/16)
+}
+
+// isStalled reports whether all clients have waited for over half of the spell, and either for over
+// a quarter of it beyond the allowances, or for a sluggish secondary.
 func (s *spell) isStalled() bool {
 	stalls := s.sumStalls()
-	return stalls.waited > s.span/2 && stalls.excess() > s.span/4
+	return stalls.waited > s.span/2 && (stalls.excess() > s.span/4 || s.isSluggish())
 }
 
 // hasStalledTooLong reports whether the clients have been stalled for mostStalled. The later part
 // of the spell must have its share of the excess, so that one long wait does not decide.
 func (s *spell) hasStalledTooLong() bool {
-	return s.span >= mostStalled && s.isStalled() && s.sumStalls().excess()-s.earlyExcess > (s.span-mostStalled/2)/4
+	isLasting := s.sumStalls().excess()-s.earlyExcess > (s.span-mostStalled/2)/4 || s.isSluggish()
+	return s.span >= mostStalled && s.isStalled() && isLasting
 }
 
 // Look takes the sample at the end of a step of time, updates the lag, and returns the verdict. It
@@ -237,7 +253,8 @@ func (j *Judge) addWait(step time.Duration, s Sample) {
 	j.span += step
 	// OutputWait grows by a whole wait at once, when that wait has ended. j.output stores that
 	// time, and the default case below charges it step by step.
-	j.output = min(j.output+max(s.OutputWait-j.last.OutputWait, 0), mostOutput)
+	reported := max(s.OutputWait-j.last.OutputWait, 0)
+	j.output, j.delays = min(j.output+reported, mostOutput), j.delays+min(reported, mostDelay)
 	// While the disks are copied, their stream counts no answers, and its flush holds nobody up.
 	isRequestOpen := (s.Disks.IsFlushing || s.Disks.OldestWrite != 0 && !s.IsCopying) && s.Disks.Answers > 0
 	var late time.Duration

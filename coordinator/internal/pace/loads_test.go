@@ -22,6 +22,9 @@ var (
 	// allowances, such as that of a queue of 50 ms, looks like a distant host.
 	sickSites = map[string]site{
 		"a starved processor":   {wake: 400 * tick, qemuRate: 15 * mib, linkRate: 110 * mib, seek: tick},
+		"answers 140 ms late":   {wake: 140 * tick, qemuRate: 500 * mib, linkRate: 110 * mib, seek: tick},
+		"answers 200 ms late":   {wake: 200 * tick, qemuRate: 500 * mib, linkRate: 110 * mib, seek: tick},
+		"answers 400 ms late":   {wake: 400 * tick, qemuRate: 500 * mib, linkRate: 110 * mib, seek: tick},
 		"a dying disk":          {wake: tick, qemuRate: 500 * mib, linkRate: 110 * mib, seek: 600 * tick},
 		"a link with 10 Mbit/s": {wake: tick, qemuRate: 500 * mib, linkRate: 1200 << 10, seek: tick},
 	}

@@ -1245,6 +1245,8 @@ var pages = []page{
 				"diskflow.AllowInPause(answers, written)", "diskflow.Allow(answers, written)"},
 			{"stalls-last", "TestNoLoadHidesSickness", "clients are not stalled for long",
 				"&& j.hasStalledTooLong()", "&& false"},
+			{"checkpoints-excuse-delays", "TestNoLoadHidesSickness", "checkpoints do not excuse a secondary that delays each answer",
+				"return s.delays > max(", "return 0 > max("},
 			{"one-stall-decides", "TestOneLongWaitIsForgiven", "one long wait costs no secondary",
 				"s.sumStalls().excess()-s.earlyExcess", "s.sumStalls().excess()"},
 		}},
