@@ -25,7 +25,8 @@ import (
 // A probe of the other host's disks needs none either. e72ed8ef ignores the field Probe of the
 // request, only flushes its images, and replies without that field (storage/stall.go). A primary
 // then leaves a hung disk only after a checkpoint has got stuck. storage.errOnlyFlushed can be
-// deleted with the rest.
+// deleted with the rest. Likewise, e72ed8ef takes the reservation for a regular comparison for a
+// flush, and so is never busy.
 //
 // The pair machine is pure, and so does not see [Node.Answers]. It learns from a VM's status whether
 // the other host spares a VM that is slow to shut down. pair.Status.KnowsOrderly and its one reader,

@@ -101,6 +101,10 @@ type word struct {
 	// Probe is sent by the primary, on forRound: probe the disks (stall.go). The secondary repeats
 	// it when they have responded.
 	Probe bool `json:"probe,omitempty"`
+	// Reserve is sent by the primary, on forRound: a regular comparison is to run for as long as
+	// this connection is open. The secondary replies with Busy if its host takes part in another.
+	Reserve bool `json:"reserve,omitempty"`
+	Busy    bool `json:"busy,omitempty"`
 	// Origin is sent by the primary, with Equal: see findUncheckedOrigin.
 	Origin origin `json:"origin,omitzero"`
 

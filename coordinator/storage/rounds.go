@@ -224,6 +224,9 @@ func (k *Disks) answerRound(ctx context.Context, conn net.Conn, s *Session) erro
 	if w.Probe {
 		return k.answerProbe(ctx, t, s)
 	}
+	if w.Reserve {
+		return holdVerifySlot(t)
+	}
 	// The primary is about to write without a log, so the trail here would no longer be true.
 	if w.Unlogged {
 		s.faulted.Store(true)

@@ -236,6 +236,11 @@ func (r *Requests) verify(ctx context.Context, req api.VerifyRequest, progress *
 	do := r.stepper(vm)
 	var giveWay func() bool
 	if progress.background {
+		free, err := s.reserveOtherHost(ctx)
+		if err != nil {
+			return nil, cmp.Or(context.Cause(ctx), err)
+		}
+		defer free()
 		giveWay = r.watchContention(ctx, vm)
 	}
 	found, err := r.layout.Verify(ctx, disk.Verify{
@@ -337,12 +342,62 @@ const (
 	verifyLate = time.Hour   // the wait after a verification that has failed
 )
 
-// verifySlot lets only one regular comparison run on this host at a time, whichever VM it is for.
+// verifySlot lets this host take part in only one regular comparison at a time, whichever VM it is
+// for, and in either role.
 var verifySlot = make(chan struct{}, 1)
 
 // answering counts the comparisons for which this host reads a secondary's images. No regular
 // comparison begins here meanwhile.
 var answering atomic.Int32
+
+// takeVerifySlot reports whether a regular comparison may begin. The caller then frees the slot.
+func takeVerifySlot() bool {
+	if answering.Load() > 0 {
+		return false
+	}
+	select {
+	case verifySlot <- struct{}{}:
+		return true
+	default:
+		return false
+	}
+}
+
+// reserveOtherHost takes the slot of the secondary's host, until free is called or the session
+// ends. It fails with errVerifying if that host is busy.
+func (s *Session) reserveOtherHost(ctx context.Context) (free func(), err error) {
+	conn, err := s.connect(ctx, forRound)
+	if err != nil {
+		return nil, err
+	}
+	t := newTalker(conn, s)
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	var w word
+	if err = t.send(word{Reserve: true}); err == nil {
+		w, err = t.receive(noteTimeout)
+	}
+	if w.Busy {
+		err = errVerifying
+	}
+	if err != nil {
+		t.close()
+		return nil, err
+	}
+	return t.close, nil
+}
+
+// holdVerifySlot is the secondary's side of reserveOtherHost.
+func holdVerifySlot(t *talker) error {
+	if !takeVerifySlot() {
+		return t.send(word{Busy: true})
+	}
+	defer func() { <-verifySlot }()
+	if err := t.send(word{Done: true}); err != nil {
+		return err
+	}
+	_, _ = t.receive(0) // nothing more is sent, so this waits for the end of the connection
+	return nil
+}
 
 // keepVerified compares the disks regularly, and after a copy of changes, on a goroutine of its
 // own.
@@ -365,18 +420,12 @@ func (r *Requests) keepVerified() {
 		session := r.Session()
 		hasJustFailed := session == failedIn && time.Since(failedAt) < verifyLate
 		cannotVerify := role != pair.Speaker || state != pair.Protected && state != pair.Checkpointing
-		if cannotVerify || !wanted || hasJustFailed || answering.Load() > 0 {
-			continue
-		}
-		select {
-		case verifySlot <- struct{}{}:
-		default:
+		if cannotVerify || !wanted || hasJustFailed || !takeVerifySlot() {
 			continue
 		}
 		_, err := r.verify(r.Ctx, api.VerifyRequest{}, &verification{tell: func(api.DiskCopy) {}, background: true})
 		<-verifySlot
-		// It is no failure if colod ends, the protection ends, or an operator's comparison runs
-		// instead.
+		// It is no failure if colod ends, the protection ends, or another comparison runs instead.
 		if err != nil && r.Ctx.Err() == nil && !errors.Is(err, errNotProtected) && !errors.Is(err, errSuperseded) && !errors.Is(err, errVerifying) {
 			failedAt, failedIn = time.Now(), session
 			r.Log.Warn().Err(err).Msg("the regular comparison of the disks has failed; it is tried again in an hour, or when the VM is protected again")

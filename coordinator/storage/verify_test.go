@@ -1,6 +1,9 @@
 package storage
 
 import (
+	"context"
+	"errors"
+	"net"
 	"os"
 	"strings"
 	"sync/atomic"
@@ -12,6 +15,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
+	"colod/internal/test/must"
 	"colod/qmp/disk"
 )
 
@@ -135,4 +139,26 @@ func TestComparisonNeedsNoSetting(t *testing.T) {
 			t.Error("no comparison begins")
 		}
 	})
+}
+
+// TestSecondaryAnswersOneRegularComparison: two primaries have their secondaries on one host.
+func TestSecondaryAnswersOneRegularComparison(t *testing.T) {
+	reserve := func(name string) (func(), error) {
+		s, end := newSession(name, "b")
+		t.Cleanup(end)
+		s.Dial = func(context.Context) (net.Conn, error) {
+			own, other := net.Pipe()
+			go func() { _ = new(Disks).Serve(t.Context(), other, s) }()
+			return own, nil
+		}
+		return s.reserveOtherHost(t.Context())
+	}
+	free, err := reserve("first")
+	must.OK(t, err)
+	if _, err := reserve("second"); !errors.Is(err, errVerifying) || takeVerifySlot() {
+		t.Fatalf("a second comparison may begin: %v", err)
+	}
+	free()
+	must.Come(t, "the slot is free", takeVerifySlot)
+	<-verifySlot
 }
