@@ -94,6 +94,8 @@ func (m *Machine) askFailover(a Ask) string {
 	switch {
 	case m.state != Protected && m.state != Checkpointing:
 		return "there is no secondary that could take over; " + m.state.Describe(m.reason)
+	case m.awaitsDiskChoice():
+		return m.explainDiskChoice()
 	case m.secondary.heldTakeover != "":
 		// The primary is lost, and only maintenance has kept this secondary from taking over.
 		m.requests.add(a)

@@ -1,13 +1,52 @@
 package pair
 
-// explainDamage returns why the VM should not be moved to a host on request: that host's disks are
-// damaged. It returns "" if no damage is known. If the primary is lost, that host takes over
-// anyway.
+// A comparison may find that the images of two hosts differ. It cannot tell which are damaged, but
+// the VM has been reading the primary's. On the other images it could silently read other bytes
+// than before, so only an operator moves it there. If the primary is lost, the secondary keeps its
+// copy and waits for that choice. The VM is then out of service, as an unprotected VM would be.
+//
+// m.damage.Node is the host whose images the VM did not run on when the difference was found. In
+// the ownership record, Speaker is the primary's host, and Standby the secondary's.
+
+// explainDamage returns why the VM should not be moved to a host: that host's disks differ from the
+// primary's. It returns "" if no difference is known.
 func (m *Machine) explainDamage(node string) string {
 	if m.damage.Node != node || node == "" {
 		return ""
 	}
-	return "the disks of host " + node + " may be damaged: " + m.damage.How + "; colod disk repair " + m.cfg.Pair + " copies them again"
+	return "the disks differ, and colod cannot tell which are damaged: " + m.damage.How + "; colod disk repair " + m.cfg.Pair + " chooses the primary's"
+}
+
+// doDisksDiffer reports whether the disks of the two hosts in the ownership record are known to
+// differ.
+func (m *Machine) doDisksDiffer() bool { return m.explainDamage(m.owner.Record.Standby) != "" }
+
+// explainDiskChoice tells an operator how to continue a VM that has lost its primary while the
+// disks differ.
+func (m *Machine) explainDiskChoice() string {
+	r := &m.owner.Record
+	return "the disks differ, so host " + r.Standby + " does not take over. To continue with its disks, run colod failover " + m.cfg.Pair +
+		" --force on host " + r.Standby + ". To boot from those of host " + r.Speaker + ", run colod start " + m.cfg.Pair + " --force on host " + r.Speaker
+}
+
+// awaitsDiskChoice reports whether the secondary here has lost its primary, and waits for an
+// operator because the disks differ. In Idle, a restarted colod has found that secondary.
+func (m *Machine) awaitsDiskChoice() bool {
+	primary := m.peers.lastStatus(m.owner.Record.Speaker)
+	isFound := m.state == Idle && m.qemu.isActive() && m.owner.Record.Standby == m.cfg.Self && (primary == nil || !primary.HasVM)
+	return m.doDisksDiffer() && (m.secondary.heldTakeover != "" || isFound)
+}
+
+// chooseSecondaryDisks carries out the takeover that has waited for an operator. It still needs the
+// ownership record.
+func (m *Machine) chooseSecondaryDisks(a Ask) {
+	c := claim{how: TakeOver}
+	if m.state == Idle {
+		c = claim{how: Alone, missing: true}
+		m.qemu.keepPaused, m.qemu.resumeWhenFreed = false, m.qemu.paused
+	}
+	m.requests.add(a)
+	m.toClaiming(c, "an operator has chosen the disks of host "+m.cfg.Self)
 }
 
 // describeSecondaryDamage returns how the secondary's disks are damaged, or "". The primary sends

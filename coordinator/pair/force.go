@@ -33,6 +33,9 @@ func (m *Machine) askForce(a Ask) string {
 		m.requests.add(a)
 		m.answerForce()
 		return ""
+	case m.awaitsDiskChoice():
+		m.chooseSecondaryDisks(a)
+		return ""
 	case m.state == Claiming && m.claiming.won:
 		// The record is won, so the force only skips the fencing.
 		m.requests.add(a)

@@ -82,7 +82,8 @@ func (m *Machine) handleSlowQEMU(reason string) {
 
 // canOfferTakeover reports whether a protected primary has a secondary to leave the VM to.
 func (m *Machine) canOfferTakeover() bool {
-	return m.peers.isUp(m.partner) && !m.remedy.isDropping() && !m.remedy.isStallShared
+	areDisksFit := !m.doDisksDiffer() && !m.remedy.isStallShared
+	return m.peers.isUp(m.partner) && !m.remedy.isDropping() && areDisksFit
 }
 
 // endUselessQEMU ends the QEMU of a secondary that is of no use any more, or of a primary that KVM

@@ -281,7 +281,7 @@ func (st *idleState) chooseAsPrimary(hasQEMU bool) {
 			m.clock.set(timerPhase, m.cfg.TakeoverWait)
 			m.sendStatus()
 		}
-		if m.owner.Record.Standby == "" {
+		if m.owner.Record.Standby == "" || m.doDisksDiffer() {
 			m.reportWait(st.explainWait())
 		}
 		st.schedulePoll()
@@ -303,6 +303,11 @@ func (st *idleState) chooseAsSecondary() {
 	if p := m.peers.lastStatus(m.owner.Record.Speaker); p != nil {
 		if p.HasVM {
 			m.toFenced("the VM runs on host " + m.owner.Record.Speaker + "; the secondary found here no longer receives its state")
+			return
+		}
+		if m.doDisksDiffer() {
+			m.setReason(m.explainDiskChoice())
+			st.schedulePoll()
 			return
 		}
 		if m.maint.on {
@@ -344,7 +349,10 @@ func (st *idleState) handleTimeout() {
 		}
 		m.toClaiming(claim{how: Alone, missing: true}, m.owner.OtherCopy()+" did not take over in "+m.cfg.TakeoverWait.String()+": the VM is started again here")
 	case waitPrimary:
-		if m.peers.isUp(m.owner.Record.Speaker) {
+		if m.doDisksDiffer() {
+			m.setReason(m.explainDiskChoice())
+		}
+		if m.peers.isUp(m.owner.Record.Speaker) || m.doDisksDiffer() {
 			m.clock.set(timerPhase, m.cfg.AdoptWait)
 			return
 		}

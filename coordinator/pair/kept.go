@@ -86,6 +86,9 @@ func (m *Machine) confirmHandover() {
 func (st *idleState) explainWait() (why string, needsOperator bool) {
 	m := st.m
 	other := m.owner.OtherCopy()
+	if s := m.peers.lastStatus(other); m.doDisksDiffer() && s != nil && s.HasVM {
+		return m.explainDiskChoice(), true
+	}
 	// Without a secondary in the record, the other host is the one that handed the VM over.
 	if s := m.peers.lastStatus(other); m.owner.Record.Standby == "" && s != nil && s.HasVM {
 		return "host " + other + " has the VM, paused as it was handed over. To resume it: colod failover " + m.cfg.Pair + " --force on host " + other +

@@ -54,7 +54,7 @@ func (m *Machine) adoptMaintenance(n maintenance) {
 		return
 	}
 	switch {
-	case m.secondary.heldTakeover != "" && m.role == Secondary:
+	case m.secondary.heldTakeover != "" && m.role == Secondary && !m.doDisksDiffer():
 		m.toClaiming(claim{how: TakeOver}, m.secondary.heldTakeover)
 	case m.state == Idle:
 		m.idle.retryStart()

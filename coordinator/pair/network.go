@@ -66,8 +66,8 @@ func (m *Machine) moveIfUnreachable() {
 	switch {
 	case m.net.lost == 0 || m.net.now < m.net.lost, m.role != Speaker, m.state != Protected && m.state != Checkpointing:
 		// Clients reach the VM here, the network is recovering, or this is no protected primary.
-	case s == nil || !s.NetworkKnown || s.NetworkLost >= m.net.lost || s.HostEnds:
-		// The other host is not known to be better, or is shutting down.
+	case s == nil || !s.NetworkKnown || s.NetworkLost >= m.net.lost || s.HostEnds, m.doDisksDiffer():
+		// The other host is not known to be better, is shutting down, or has other disks.
 	case m.handover.on, m.maint.on, m.clock.isSet(timerNetTry), m.planner.explainObstacle() != "":
 		// The VM is being moved anyway, may not be moved now, or the last attempt was too recent.
 	default:

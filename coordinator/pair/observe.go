@@ -162,7 +162,7 @@ func (m *Machine) observeDisks(ev Event) {
 		}
 	case Damaged:
 		if ev != m.damage {
-			m.damage = ev
+			m.damage, m.disks.Differ = ev, ev.Node == m.cfg.Self
 			m.sendStatus()
 		}
 	case Noted:

@@ -27,7 +27,7 @@ import "colod/coordinator/pair/internal/ownership"
 type secondaryState struct {
 	m            *Machine
 	mustConfirm  bool   // the primary waits to learn whether this host reaches the witness
-	heldTakeover string // the reason of a takeover that maintenance holds back
+	heldTakeover string // the reason of a takeover that is held back; see takeOver
 	suspicion    string // why the VM's state no longer seems to arrive
 	dismissal    string // why the primary has asked this copy to end
 	waived       waiver // outlasts the session
@@ -75,6 +75,8 @@ func (st *secondaryState) handleEvent(ev Event) {
 				m.peers.refuse(m.partner, msg.Session, "host "+m.cfg.Self+" is being shut down")
 			case isPlanned && m.drain.on:
 				m.peers.refuseAsDrained(m.partner, msg.Session)
+			case msg.Check && !isPlanned && m.doDisksDiffer():
+				m.peers.refuse(m.partner, msg.Session, "its disks differ from those of host "+m.partner)
 			case msg.Check:
 				st.mustConfirm = true
 				m.rereadRecord()
@@ -125,8 +127,7 @@ func (st *secondaryState) handleEvent(ev Event) {
 			m.peers.send(m.partner, COLOBroken{Session: m.session, Reason: clip(st.suspicion), Cause: CauseOther})
 			m.clock.set(timerSuspect, m.cfg.SuspectWait)
 		}
-		// While maintenance holds the takeover back, poll the record, which may cease to name this
-		// host.
+		// While the takeover is held back, poll the record, which may cease to name this host.
 		if ev.t == timerPoll && st.heldTakeover != "" {
 			m.readRecord()
 			m.clock.set(timerPoll, m.cfg.RecordPoll)
@@ -147,8 +148,8 @@ func (st *secondaryState) dismiss(why string) {
 	}
 }
 
-// followCheckpoint moves between Protected and Checkpointing. If maintenance holds a takeover back,
-// the state's reason keeps saying so.
+// followCheckpoint moves between Protected and Checkpointing. If a takeover is held back, the
+// state's reason keeps saying so.
 func (st *secondaryState) followCheckpoint(s State, reason string) {
 	if st.heldTakeover != "" {
 		reason = st.m.reason
@@ -169,10 +170,10 @@ func (st *secondaryState) suspectBreak(reason string) {
 
 // takeOver claims the VM from a lost primary, unless maintenance holds that back. During
 // maintenance (m.maint.on), an operator has switched automatic takeovers off, and can still ask for
-// this one (askFailover).
+// this one (askFailover). Disks that differ hold the takeover back too (damage.go).
 func (st *secondaryState) takeOver(c claim, reason string) {
 	m := st.m
-	if !m.maint.on {
+	if !m.maint.on && !m.doDisksDiffer() {
 		m.toClaiming(c, reason)
 		return
 	}
@@ -182,6 +183,9 @@ func (st *secondaryState) takeOver(c claim, reason string) {
 	}
 	st.heldTakeover = reason
 	m.reason = "secondary of host " + m.partner + "; maintenance holds a takeover back: " + reason
+	if m.doDisksDiffer() {
+		m.reason = m.explainDiskChoice() + "; " + reason
+	}
 	m.out.warn(m.reason)
 	m.clock.set(timerPoll, m.cfg.RecordPoll)
 	m.sendStatus()

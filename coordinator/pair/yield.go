@@ -57,7 +57,7 @@ func (st *promotingState) yield(why string) bool {
 	if to.node == "" || !st.hasFailedToLaunch() || m.forced || m.maint.on || !st.holdsWonRecord() {
 		return false
 	}
-	if s := m.peers.lastStatus(to.node); s == nil || !s.Ready {
+	if s := m.peers.lastStatus(to.node); s == nil || !s.Ready || m.explainDamage(to.node) != "" {
 		return false
 	}
 	var heir uint64 // the generation for which the rival's disks were current as a secondary's

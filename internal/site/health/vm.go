@@ -270,7 +270,7 @@ func (m *vm) judgeDisks() []verdict.Issue {
 	// The other host keeps an old finding until its next session, so only the lead counts.
 	if d := m.lead.Status.Disks; d != nil && d.Damaged != "" {
 		return []verdict.Issue{m.newState(verdict.Damaged, verdict.Warning, "One of its hosts has damaged data", d.Damaged,
-			"Check the kernel logs of both hosts and the files in the VM, and then choose. The images that you do not choose are kept.")}
+			"Check the kernel logs of both hosts and the files in the VM, and then choose. Until then, no host takes over automatically. The images that you do not choose are kept.")}
 	}
 	return nil
 }

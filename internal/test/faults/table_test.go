@@ -1260,6 +1260,10 @@ var pages = []page{
 			{"takeover-in-shared-stall", "TestNoTakeoverInASharedStall", "no takeover is offered while both hosts' disks stall",
 				"&& !m.remedy.isStallShared", ""},
 		}},
+		{"coordinator/pair/secondary.go", []fault{
+			{"takeover-onto-other-disks", "TestDifferingDisksNeedAnOperator", "a secondary whose disks differ waits for an operator",
+				"!m.maint.on && !m.doDisksDiffer()", "!m.maint.on"},
+		}},
 	}},
 	{"Unfit hosts", "reference/failures.md", []file{
 		{"proxy/announce.go", []fault{

@@ -29,6 +29,7 @@ type Images struct {
 // Disks holds what this host knows about its copy of the VM's disks.
 type Disks struct {
 	Files      Images // as the host sees them; Judge adds what their history says
+	Differ     bool   // a comparison has found that these images differ from those that the VM ran on
 	Forced     bool   // an operator chose these images although they may be outdated
 	Generation uint64 // of the record for which the saved note calls them current; 0 = none
 	SaveOp     uint64 // the awaited operation that saves the note; 0 = none
@@ -51,6 +52,7 @@ func New(pair, self string, wait time.Duration, owner *ownership.Tracker) Disks 
 //   - Another machine has replaced this one under the same host name.
 //   - The files are unfit, for example missing or empty.
 //   - The history objects, for example because the disks here are older than another host's.
+//   - This is the secondary's host, and its images differ from the primary's.
 //   - The files are Restored: they hold data, but are not those that the VM left here, as after a
 //     restore from a backup. This comes last, because AcceptImages may accept it without force.
 //
@@ -65,6 +67,9 @@ func (d *Disks) Judge() Images {
 	}
 	if why := id.ObjectToStart(); why != "" {
 		return Images{Lost: why}
+	}
+	if r := &d.owner.Record; d.Differ && r.Standby == d.self {
+		return Images{Lost: "the disks here differ from those of host " + r.Speaker}
 	}
 	return d.Files
 }

@@ -1,0 +1,52 @@
+package pair
+
+import (
+	"strings"
+	"testing"
+)
+
+// TestDifferingDisksNeedAnOperator: whatever befalls host a, the VM never continues on the disks of
+// host b by itself. An operator can then choose either host.
+func TestDifferingDisksNeedAnOperator(t *testing.T) {
+	const differ = "Damaged Node=b How=64-KiB-differ"
+	died := []string{"event a VMDied", "vm a none", "pass 2s"}
+	for name, c := range map[string]struct {
+		lines   []string
+		choices string // the hosts that an operator can choose afterwards
+	}{
+		"QEMU dies":             {died, "ab"},
+		"the host is lost":      {[]string{"cut", "away a", "lose b"}, "b"},
+		"maintenance ends":      {[]string{"event a Ask Op=maintenance On=true", "settle", "event a VMDied", "settle", "event b Ask Op=maintenance"}, "ab"},
+		"colod restarts on b":   {append(died[:3:3], "start b", "event b "+differ), "ab"},
+		"and a does not answer": {[]string{"cut", "away a", "start b", "event b " + differ}, "b"},
+		"QEMU hangs":            {[]string{"event a VMHung Slow=true"}, ""},
+		"a offers a takeover":   {[]string{"event a Damaged", "event a VMHung Slow=true"}, ""},
+		"clients are cut off":   {[]string{"event b Network", "event a Network Lost=1"}, ""},
+		"both lose power":       {[]string{"cut", "away a", "vm b none", "start b", "event b " + differ}, ""},
+	} {
+		play := func() *story {
+			s := newStory(t)
+			s.play("protected", "event a "+differ, "event b "+differ, "settle")
+			s.play(c.lines...)
+			s.play("pass 5m")
+			return s
+		}
+		if s := play(); s.recs[""].Speaker != "a" {
+			t.Errorf("%s: the VM has moved:\n%s", name, s.out.String())
+		}
+		for host := range strings.SplitSeq(c.choices, "") {
+			s := play()
+			if reason := s.node(host).m.Reason(); !strings.Contains(reason, "--force on host "+host) {
+				t.Errorf("%s: host %s only says %q", name, host, reason)
+			}
+			s.play("event b Ask Op=failover", "event a Ask Op=start", "event b Ask Op=start", "pass 2s")
+			if s.recs[""].Standby != "b" || !s.node("b").m.HasVM() {
+				t.Errorf("%s: a command without --force has chosen:\n%s", name, s.out.String())
+			}
+			s.play(map[string]string{"a": "event a Ask Op=start Force=true", "b": "event b Ask Op=force"}[host], "pass 5s")
+			if m := s.node(host).m; s.recs[""].Speaker != host || m.Role() != Speaker || !m.HasVM() {
+				t.Errorf("%s: host %s cannot be chosen:\n%s", name, host, s.out.String())
+			}
+		}
+	}
+}
