@@ -356,6 +356,9 @@ func (p *Path) adoptRules(tap netlink.Link, first Mode) error {
 			return err
 		}
 	}
+	if err := p.rules.setDetour(p.guest, 0); err != nil { // its device has ended with the earlier process
+		return err
+	}
 	g, err := p.rules.look(p.guest)
 	if err != nil {
 		return err

@@ -15,6 +15,8 @@
 //	StealBoth  closed        closed
 //	Mute       closed        closed
 //
+// A [Detour] takes the frames other than TCP out of the way to the tap, in any mode.
+//
 // The one invariant: a frame of the guest never gets past a closed hook, whoever dies. The filters
 // are the kernel's and outlive the process; there is no address and no IPv6 on the devices, so that
 // the host does not speak on them either; devices are up only while filters are on them.

@@ -26,20 +26,8 @@ func (p *Path) OpenInlet(index int) (io.WriteCloser, error) {
 		if !slices.ContainsFunc(ports, func(port net.Interface) bool { return port.Index == index }) {
 			return &Error{Op: "repeat frames at a port of", Device: p.cfg.Bridge, Err: errors.New("the port has left the bridge")}
 		}
-		fd, tap, err := p.links.openNewTap(newTap)
+		fd, h, err := p.openTemporaryTap(arrive, uint32(index))
 		if err != nil {
-			return err
-		}
-		h := hook{device: tap.Attrs().Name, index: uint32(tap.Attrs().Index), target: uint32(index)}
-		_ = p.links.nl.LinkSetIP6AddrGenMode(tap, addrGenNone) // it fails without IPv6
-		if _, err = p.rules.clsact(h); err == nil {
-			err = p.rules.add(h, arrive)
-		}
-		if err == nil {
-			err = set("set up", h.device, p.links.nl.LinkSetUp(tap))
-		}
-		if err != nil {
-			unix.Close(fd)
 			return err
 		}
 		inlet = os.NewFile(uintptr(fd), h.device)
@@ -49,4 +37,25 @@ func (p *Path) OpenInlet(index int) (io.WriteCloser, error) {
 		return nil, err
 	}
 	return inlet, nil
+}
+
+// openTemporaryTap makes a tap that lasts until fd is closed, with one rule on its ingress.
+func (p *Path) openTemporaryTap(v verdict, target uint32) (fd int, h hook, err error) {
+	fd, tap, err := p.links.openNewTap(newTap)
+	if err != nil {
+		return -1, h, err
+	}
+	h = hook{device: tap.Attrs().Name, index: uint32(tap.Attrs().Index), target: target}
+	_ = p.links.nl.LinkSetIP6AddrGenMode(tap, addrGenNone) // it fails without IPv6
+	if _, err = p.rules.clsact(h); err == nil {
+		err = p.rules.add(h, v)
+	}
+	if err == nil {
+		err = set("set up", h.device, p.links.nl.LinkSetUp(tap))
+	}
+	if err != nil {
+		unix.Close(fd)
+		return -1, h, err
+	}
+	return fd, h, nil
 }

@@ -30,6 +30,8 @@ type Path struct {
 	joined *port // the tap is a port of the bridge, and waits for HandOver, which gives it these settings; else nil
 	closed bool
 
+	detour uint32 // the index of the open Detour's device, or 0
+
 	followsMTU bool // none is configured, so cfg.MTU is the largest that the bridge has had
 }
 

@@ -155,5 +155,5 @@ func (p *Path) refill() (bool, error) {
 		p.mode = m // the next Repair goes on
 		return false, err
 	}
-	return true, nil
+	return true, p.rules.setDetour(p.guest, p.detour)
 }

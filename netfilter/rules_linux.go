@@ -244,7 +244,7 @@ func (r *rules) foreign(h hook) error {
 		if err != nil {
 			return err
 		}
-		if len(list) > 0 {
+		if list = slices.DeleteFunc(list, isDetour); len(list) > 0 {
 			s.foreign = describe(list[0], "egress")
 		}
 	}

@@ -104,7 +104,7 @@ func TestDrainEnds(t *testing.T) {
 	p.seqadj.Add(dev.now, compare.Adjusted{HasTS: true}) // clients' frames are read as well, until its clock has passed
 	call("solo", 0, func(ctx context.Context, p *Proxy) error { return p.Solo(ctx) })
 	call("start", waiting, func(ctx context.Context, p *Proxy) error {
-		return p.StartPrimary(ctx, NewDirectLink("b", func([]byte) {}, func() {}), Session{})
+		return p.StartPrimary(ctx, NewDirectLink("b", func([]byte) {}, func() {}), Session{TapFD: -1})
 	})
 	call("begin a checkpoint", waiting, func(ctx context.Context, p *Proxy) error { return p.BeginCheckpoint(ctx, 1) })
 	call("end a checkpoint", waiting, func(ctx context.Context, p *Proxy) error { return p.EndCheckpoint(ctx, 1, time.Unix(0, dev.now)) })

@@ -14,8 +14,8 @@ import (
 // the earliest.
 //
 // When the guest has resumed, the data path injects again those segments that it has not
-// acknowledged. The guest treats any duplicate as a retransmission. Datagrams are not injected
-// again, because the guest might respond twice.
+// acknowledged. The guest treats any duplicate as a retransmission. Datagrams must not arrive
+// twice, so they are held back instead (detour.go).
 func (p *Proxy) Deaf(from, to time.Time) {
 	if !from.IsZero() {
 		p.missedFrom.Store(from.UnixNano())

@@ -155,9 +155,11 @@ func (Covered) event()      {}
 type Session struct {
 	// Key is the key of the digests in descriptors. Each session has a new one.
 	Key [16]byte
-	// TapFD is, on a secondary, a duplicate of QEMU's file descriptor of the tap, or -1. The proxy
-	// takes ownership of it.
+	// TapFD is a duplicate of QEMU's file descriptor of the tap, or -1. The proxy takes ownership
+	// of it.
 	TapFD int
+	// OpenDetour, if set, lets a primary hold datagrams back while QEMU pauses the VM.
+	OpenDetour OpenDetour
 }
 
 // Errors that callers test for.
@@ -219,6 +221,11 @@ type Proxy struct {
 	tapTX *outq
 	// upTX queues frames for the network.
 	upTX *outq
+	// detour carries the input other than TCP, or is nil. It is opened for a primary, and lasts
+	// until the sockets are closed.
+	detour *detour
+	// expectsDatagrams is set if datagrams have come in the epoch before the newest checkpoint.
+	expectsDatagrams atomic.Bool
 
 	// pri is the primary's state. It is nil in all roles but rolePrimary.
 	pri *primary
@@ -240,6 +247,11 @@ type Proxy struct {
 	// linkPaused is set while the link's next messages belong to an epoch that has not begun here.
 	// The link is not read meanwhile.
 	linkPaused bool
+	// formerLink is the link after a promotion, until formerUntil; see readFormerLink. formerMore
+	// is its linkMore.
+	formerLink  *Link
+	formerUntil int64
+	formerMore  bool
 
 	// stats holds the counters. The method Stats fills in the other fields.
 	stats Stats
@@ -347,6 +359,17 @@ func (p *Proxy) preparePoll(set *pollset.Set) time.Duration {
 			set.Add(q.tx.FD(), pollset.Out, q)
 		}
 	}
+	if d := p.detour; d != nil {
+		if !d.isHeld {
+			set.Add(d.rx.FD(), pollset.In, d.rx)
+		}
+		if d.tx.hasUnsent() {
+			set.Add(d.tx.tx.FD(), pollset.Out, d.tx)
+		}
+	}
+	if p.formerLink != nil {
+		set.Add(p.formerLink.t.fd, pollset.In, p.formerLink)
+	}
 	if p.link != nil {
 		var ev uint32
 		if !p.linkPaused {
@@ -359,7 +382,7 @@ func (p *Proxy) preparePoll(set *pollset.Set) time.Duration {
 			set.Add(p.link.t.fd, ev, p.link)
 		}
 	}
-	if p.linkMore && !p.linkPaused {
+	if p.linkMore && !p.linkPaused || p.formerLink != nil && p.formerMore {
 		return 0
 	}
 	return time.Duration(max(p.findDeadline()-p.dev.Monotonic(), 0))
@@ -368,6 +391,12 @@ func (p *Proxy) preparePoll(set *pollset.Set) time.Duration {
 // findDeadline returns when the next turn is due even if no frame or message arrives.
 func (p *Proxy) findDeadline() int64 {
 	at := p.houseKeep
+	if p.detour != nil && p.detour.waitUntil != 0 {
+		at = min(at, p.nowMono+tapPoll)
+	}
+	if p.formerLink != nil {
+		at = min(at, p.formerUntil)
+	}
 	if p.pri != nil {
 		if d := p.pri.engine.Deadline(); d != 0 && d < at {
 			at = d
@@ -395,10 +424,14 @@ func (p *Proxy) runTurn(set *pollset.Set) {
 	if p.link != nil && !p.linkPaused && (p.linkMore || ready(p.link.t.fd)) {
 		p.readLink()
 	}
+	if p.formerLink != nil {
+		p.readFormerLink()
+	}
 	if p.upRX != nil && ready(p.upRX.FD()) {
 		p.readUplink()
 	}
-	if p.tapRX != nil && ready(p.tapRX.FD()) {
+	hasForwarded := p.detour != nil && p.serveDetour(ready(p.detour.rx.FD()))
+	if p.tapRX != nil && (hasForwarded || ready(p.tapRX.FD())) {
 		p.readTap()
 	}
 	if p.pri != nil {
@@ -419,6 +452,9 @@ func (p *Proxy) runTurn(set *pollset.Set) {
 
 // flushQueues sends the queued frames and messages.
 func (p *Proxy) flushQueues() {
+	if p.detour != nil {
+		p.detour.tx.flush(p)
+	}
 	if p.tapTX != nil {
 		p.tapTX.flush(p)
 	}
@@ -544,6 +580,7 @@ func (p *Proxy) loseLink(err error) {
 	p.link, p.linkMore, p.linkPaused = nil, false, false
 	if p.pri != nil {
 		p.pri.failWaiters()
+		p.pri.closeTap()
 	}
 	if p.role == roleOrphan {
 		p.becomeMuted()
@@ -572,7 +609,11 @@ func (p *Proxy) dropRoles() {
 	if p.sec != nil {
 		p.sec.close(p)
 	}
+	if p.pri != nil {
+		p.pri.closeTap()
+	}
 	p.pri, p.sec = nil, nil
+	p.releaseDatagrams()
 	// The held frames never return to the pool, so start a new pool.
 	p.pool = pool{}
 }

@@ -508,11 +508,7 @@ func (p *Proxy) promoteSecondary() error {
 	// stop sending.
 	for i := 0; i < 64 && p.link != nil && !p.linkPaused && p.readLink(); i++ {
 	}
-	if p.link != nil {
-		p.stats.addLink(p.link)
-		p.link.close()
-		p.link, p.linkMore, p.linkPaused = nil, false, false
-	}
+	p.retireLink()
 	p.addrs.follows = false
 	p.drainTap()
 	s.quiet = false

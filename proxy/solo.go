@@ -164,6 +164,10 @@ func (p *Proxy) Mute(ctx context.Context) error {
 		if p.pri != nil {
 			p.pri.failWaiters()
 		}
+		if p.pri != nil && p.detour != nil { // mirror the datagrams that wait
+			p.releaseDatagrams()
+			p.drainTap()
+		}
 		if p.role == rolePrimary && p.link != nil && p.pri.armed && err == nil && p.becomeOrphan() == nil {
 			reply(nil)
 			return

@@ -175,7 +175,7 @@ func (p *pair) protect(a, b int) {
 	var key [16]byte
 	rand.Read(key[:])
 	p.must(p.proxy[b].StartSecondary(ctx, lb, Session{Key: key, TapFD: -1}))
-	p.must(p.proxy[a].StartPrimary(ctx, la, Session{Key: key, TapFD: -1}))
+	p.must(p.proxy[a].StartPrimary(ctx, la, p.makeSession(a, key)))
 	p.checkpoint(a, b)
 }
 

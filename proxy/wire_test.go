@@ -205,7 +205,7 @@ func bareProxy(r role) *Proxy {
 	p.addrs.init()
 	switch r {
 	case rolePrimary:
-		p.pri = &primary{engine: compare.NewObserved(compare.Config{})}
+		p.pri = &primary{tapFD: -1, engine: compare.NewObserved(compare.Config{})}
 	case roleSecondary:
 		p.sec = newSecondary(compare.NewDescriber(compare.Config{}), -1)
 	}

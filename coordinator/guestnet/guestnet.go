@@ -20,6 +20,7 @@ import (
 	"colod/compare"
 	"colod/coordinator/config"
 	"colod/coordinator/platform"
+	"colod/internal/fallback"
 	"colod/proxy"
 )
 
@@ -267,7 +268,18 @@ func (w *Network) Promote(ctx context.Context) error {
 
 // StartPrimary makes the data path the primary's, with the other host at the end of l.
 func (w *Network) StartPrimary(ctx context.Context, l platform.NetLink, s proxy.Session) error {
-	return w.withDataPath(func(d platform.DataPath) error { return d.StartPrimary(ctx, l, s) })
+	return w.withDataPath(func(d platform.DataPath) error {
+		path := w.path
+		s.OpenDetour = func(listen func(string, uint32) error) (proxy.Detour, error) {
+			detour, err := path.OpenDetour(listen)
+			if err != nil {
+				fallback.LostDatagrams.ReportFor(context.WithoutCancel(ctx), 24*time.Hour, err.Error())
+				return nil, err
+			}
+			return detour, nil
+		}
+		return d.StartPrimary(ctx, l, s)
+	})
 }
 
 // StartSecondary makes the data path the secondary's, with the other host at the end of l.

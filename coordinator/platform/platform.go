@@ -91,6 +91,8 @@ type Path interface {
 	Firewall() ([]firewall.Finding, error)
 	// Learned lists the MAC addresses that the bridge knows in the VM's VLANs.
 	Learned() ([]netfilter.Learned, error)
+	// OpenDetour leads the VM's input other than TCP through the data path.
+	OpenDetour(listen func(device string, mark uint32) error) (*netfilter.Detour, error)
 }
 
 // NetLink is a secured connection of class net, to be given to a DataPath.

@@ -155,6 +155,10 @@ func (f guestPath) OpenInlet(int) (io.WriteCloser, error) {
 	return nil, errors.New("the bridge has no such port")
 }
 
+func (f guestPath) OpenDetour(func(string, uint32) error) (*netfilter.Detour, error) {
+	return nil, errors.New("the path has no devices")
+}
+
 func (f guestPath) Verify() error {
 	f.p.mu.Lock()
 	defer f.p.mu.Unlock()

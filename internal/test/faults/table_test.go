@@ -1110,6 +1110,12 @@ var pages = []page{
 			{"checkpoint-covers-later-output", "TestCheckpointCoversNoLaterOutput", "a checkpoint releases no later output",
 				"f != nil && f.KTime < resume", "f != nil"},
 		}},
+		{"proxy/detour.go", []fault{
+			{"datagrams-not-held", "TestDatagramsWhileStopping", "datagrams wait while QEMU pauses the VM",
+				"d.isHeld = true", "d.isHeld = false"},
+			{"datagrams-not-awaited", "TestHoldWaitsForTheGuest", "a checkpoint waits until the VM has its datagrams",
+				"d.isUnconfirmed = true", "d.isUnconfirmed = false"},
+		}},
 		{"proxy/primary.go", []fault{
 			{"output-before-commit", "TestBufferedEpochs", "output waits for the checkpoint's end",
 				"r.holding, r.ready = true, reply", "r.engine.Solo(p.nowMono); r.engine.BeginCheckpoint(p.nowMono); r.holding, r.ready = true, reply"},
