@@ -187,7 +187,7 @@ func (e *Engine) releaseSYN(now int64, fl *flow, f *Frame, why Why) {
 	t, p := &fl.t, &f.P
 	e.removeMultipathOffer(f, why)
 	h := frame.Header{Seq: p.Seq, Ack: p.Ack, Window: p.Window, TSVal: p.TSVal}
-	e.clampTimestamp(fl, p, &h)
+	h.TSVal = e.clampTimestamp(fl, p)
 	p.SetHeader(f.Buf, h)
 	t.v = t.v.Max(t.iss + 1)
 	t.rel = t.rel.Max(t.iss + 1)

@@ -18,8 +18,10 @@ func (d *Describer) describeDatagram(fl *dflow, f *Frame) {
 	d.translateQuoted(f, false)
 	digests := d.appendDigest(start, id, index, f.Buf[from:to])
 	d.translateQuoted(f, true)
-	d.emitDescriptor(Descriptor{Kind: DescribeDatagram, Flow: id, Len: uint32(to - from), Index: index, Meta: meta, Piece: uint32(to - from),
-		Digests: digests, WScale: -1, KTime: f.KTime, Envelope: f.P.ComputeEnvelope(f.Buf, 0)})
+	desc := d.newDescriptor()
+	desc.Kind, desc.Flow, desc.KTime, desc.WScale = DescribeDatagram, id, f.KTime, -1
+	desc.Index, desc.Meta, desc.Envelope = index, meta, f.P.ComputeEnvelope(f.Buf, 0)
+	desc.Len, desc.Piece, desc.Digests = uint32(to-from), uint32(to-from), digests
 	if isHousekeeping(fl.key.Kind) {
 		d.freeFrame(f) // the guest repeats it anyway
 		return

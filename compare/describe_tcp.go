@@ -127,9 +127,11 @@ func (d *Describer) Announce(a Announce) {
 // emitHeader emits a descriptor with the header fields of f, for the caller to complete.
 func (d *Describer) emitHeader(fl *dflow, f *Frame) *Descriptor {
 	p := &f.P
-	desc := d.emitDescriptor(Descriptor{Kind: DescribeTCP, Flow: d.assignNumber(fl), Seq: p.Seq.Add(fl.seqOff), Flags: p.Flags, Ack: p.Ack,
-		Window: p.Window, HasTS: p.HasTS, TSVal: p.TSVal + fl.tsOff, TSEcr: p.TSEcr, WScale: -1, KTime: f.KTime, Mapped: true,
-		Envelope: p.ComputeEnvelope(f.Buf, fl.seqOff)})
+	desc := d.newDescriptor()
+	desc.Kind, desc.Flow, desc.KTime, desc.Mapped = DescribeTCP, d.assignNumber(fl), f.KTime, true
+	desc.Seq, desc.Flags, desc.Ack, desc.Window = p.Seq.Add(fl.seqOff), p.Flags, p.Ack, p.Window
+	desc.HasTS, desc.TSVal, desc.TSEcr, desc.WScale = p.HasTS, p.TSVal+fl.tsOff, p.TSEcr, -1
+	desc.Envelope = p.ComputeEnvelope(f.Buf, fl.seqOff)
 	fl.multipath = fl.multipath || usesMultipath(f, desc.Envelope)
 	if route := desc.Envelope.Route(); route != fl.route {
 		fl.route = route

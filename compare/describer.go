@@ -180,12 +180,16 @@ func (d *Describer) Stats() DescStats {
 // parsed. The describer borrows f; see Frame.
 func (d *Describer) Secondary(now int64, f *Frame) {
 	f.link = heldLink{arrived: now}
-	key := f.P.Key(true)
-	if key.Kind == frame.KindTCP {
-		d.handleTCP(d.lookupFlow(key, true), f)
+	fl := *d.recent.findOutputSlot(&f.P)
+	if fl == nil || !f.P.IsOutputOf(&fl.key) {
+		fl = d.lookupFlow(f.P.Key(true), true)
+	}
+	fl.touched = true
+	if f.P.Kind == frame.KindTCP {
+		d.handleTCP(fl, f)
 		return
 	}
-	d.describeDatagram(d.lookupFlow(key, true), f)
+	d.describeDatagram(fl, f)
 }
 
 // lookupFlow returns the flow of key. If there is none, it creates one if create is set, and
@@ -328,11 +332,19 @@ func (d *Describer) findFlowByID(id uint32) *dflow {
 	return d.byID[i]
 }
 
-func (d *Describer) emitDescriptor(desc Descriptor) *Descriptor {
+func (d *Describer) emitDescriptor(desc Descriptor) {
 	desc.Epoch = d.epoch
+	*d.newDescriptor() = desc
+}
+
+// newDescriptor appends a descriptor to the output that has only its epoch. Filling it in place is
+// quicker than emitDescriptor's copy.
+func (d *Describer) newDescriptor() *Descriptor {
 	d.stats.Descriptors++
-	d.out.Descriptors = append(d.out.Descriptors, desc)
-	return &d.out.Descriptors[len(d.out.Descriptors)-1]
+	d.out.Descriptors = append(d.out.Descriptors, Descriptor{})
+	desc := &d.out.Descriptors[len(d.out.Descriptors)-1]
+	desc.Epoch = d.epoch
+	return desc
 }
 
 // appendDigest appends the digest of data to the output, and returns the output's digests from

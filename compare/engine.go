@@ -218,7 +218,11 @@ func (e *Engine) Primary(now int64, f *Frame) {
 		e.queued.push(f)
 		return
 	}
-	fl := e.lookupFlow(f.P.Key(true), true)
+	fl := *e.recent.findOutputSlot(&f.P)
+	if fl == nil || fl.epoch != e.epoch || !f.P.IsOutputOf(&fl.key) {
+		fl = e.lookupFlow(f.P.Key(true), true)
+	}
+	fl.touched = true
 	e.finishPostponed(now, fl)
 	fl.pTime = f.KTime
 	e.noteEnvelope(f)

@@ -187,7 +187,7 @@ type tcpState struct {
 	sSYNEnvelope frame.Envelope `since:"envelopes"`
 	// sFINEnvelope is the envelope of the secondary's FIN.
 	sFINEnvelope frame.Envelope `since:"envelopes"`
-	// length is how far pmax has moved, without wrapping.
+	// length is how far pmax has moved, without wrapping, to within 1 MiB.
 	length uint64 `since:"envelopes"`
 }
 

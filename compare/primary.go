@@ -21,7 +21,9 @@ func (e *Engine) handlePrimaryTCP(now int64, fl *flow, f *Frame) {
 		e.releaseUnchecked(now, fl, f, WhySolo)
 		return
 	}
-	e.followReroute(fl, f)
+	if fl.sid == 0 {
+		e.followReroute(fl, f)
+	}
 	switch {
 	case p.Flags&frame.RST != 0:
 		e.handlePrimaryRST(now, fl, f)
@@ -99,7 +101,10 @@ func (t *tcpState) noteSentRange(s, end frame.Num) {
 		t.pmax, t.rel, t.base = t.v, t.v, t.v
 	}
 	if end.After(t.pmax) {
-		t.length += uint64(end - t.pmax)
+		// length is far from the other fields in memory, so it is written once per MiB.
+		if moved := end&^(1<<20-1) - t.pmax&^(1<<20-1); moved != 0 {
+			t.length += uint64(moved)
+		}
 		t.pmax = end
 	}
 }
@@ -165,10 +170,14 @@ func (e *Engine) tryReleaseAtOnce(now int64, fl *flow, f *Frame, end frame.Num) 
 	if t.pieces.len() == 0 || p.Flags&frame.FIN != 0 || !t.s.ok || t.syn != nil || fl.broken == e.round {
 		return false
 	}
-	if !e.piecesHaveEnvelope(t, f.link.envelope, end) {
+	pc := t.pieces.at(0)
+	if !e.envelopesAgree(f.link.envelope, pc.envelope) {
 		return false
 	}
-	if pc := t.pieces.at(0); pc.twin != nil {
+	if t.pieces.len() > 1 && t.pieces.at(1).seq.Before(end) && !e.piecesHaveEnvelope(t, f.link.envelope, end) {
+		return false
+	}
+	if pc.twin != nil {
 		n, same := t.matchLocalPieces(p.Seq, f.Buf[p.Payload:p.End])
 		if !same {
 			return false

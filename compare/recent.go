@@ -17,16 +17,25 @@ func newRecent[F any]() recent[F] { return recent[F]{make([]*F, 64), 64 - 6} }
 
 // findSlot returns the slot of k. It may be empty or hold another flow.
 func (r *recent[F]) findSlot(k *frame.FlowKey) **F {
-	h := binary.LittleEndian.Uint64(k.Peer[8:]) + uint64(k.PeerPort)<<16 + uint64(k.GuestPort)
+	return r.findSlotOf(&k.Peer, k.PeerPort, k.GuestPort)
+}
+
+// findOutputSlot is findSlot for the flow in which the guest has sent p.
+func (r *recent[F]) findOutputSlot(p *frame.Parsed) **F {
+	return r.findSlotOf(&p.Dst, p.DstPort, p.SrcPort)
+}
+
+func (r *recent[F]) findSlotOf(peer *[16]byte, peerPort, guestPort uint16) **F {
+	h := binary.LittleEndian.Uint64(peer[8:]) + uint64(peerPort)<<16 + uint64(guestPort)
 	// Fibonacci hashing spreads neighbouring keys.
 	return &r.at[h*0x9e3779b97f4a7c15>>r.shift]
 }
 
-// put stores fl in the slot of k. n is the number of flows. If there are fewer than four slots per
+// put stores fl in the slot of k. n is the number of flows. If there are fewer than eight slots per
 // flow, the cache is first replaced by a larger, empty one.
 func (r *recent[F]) put(k *frame.FlowKey, fl *F, n int) {
 	size := len(r.at)
-	for ; size < 4*n; size *= 2 {
+	for ; size < 8*n; size *= 2 {
 		r.shift--
 	}
 	if size > len(r.at) {

@@ -52,8 +52,10 @@ func (e *Engine) releaseSegment(now int64, fl *flow, f *Frame, from, to frame.Nu
 		}
 		e.noteReleasedAck(fl, h.Ack, h.Window)
 	}
-	e.clampTimestamp(fl, p, &h)
-	p.SetHeader(f.Buf, h)
+	h.TSVal = e.clampTimestamp(fl, p)
+	if h.Ack != p.Ack || h.Window != p.Window || h.TSVal != p.TSVal {
+		p.SetHeader(f.Buf, h)
+	}
 	r := e.newRelease(why)
 	r.F, r.Last, r.Flow, r.Held = f, last, fl.sid, now-f.link.arrived
 	fin := p.Flags & frame.FIN
@@ -86,18 +88,17 @@ func (e *Engine) releaseSegment(now int64, fl *flow, f *Frame, from, to frame.Nu
 	e.countRelease(r)
 }
 
-// clampTimestamp keeps released timestamps from going back, because a client drops a segment with
-// an older timestamp than it has seen (RFC 7323 section 5). Every 64 ticks it schedules a
-// watermark, so that the describer knows the timestamp after a takeover.
-func (e *Engine) clampTimestamp(fl *flow, p *frame.Parsed, h *frame.Header) {
+// clampTimestamp returns the timestamp with which p is released. It never goes back, because a
+// client drops a segment with an older timestamp than it has seen (RFC 7323 section 5). Every 64
+// ticks it schedules a watermark, so that the describer knows the timestamp after a takeover.
+func (e *Engine) clampTimestamp(fl *flow, p *frame.Parsed) uint32 {
 	if !p.HasTS {
-		return
+		return p.TSVal
 	}
 	t := &fl.t
-	ts := frame.Num(h.TSVal)
+	ts := frame.Num(p.TSVal)
 	if t.relTSOK && ts.Before(t.relTS) {
-		h.TSVal = uint32(t.relTS)
-		return
+		return uint32(t.relTS)
 	}
 	if !t.relTSOK {
 		t.markTS = ts
@@ -107,13 +108,14 @@ func (e *Engine) clampTimestamp(fl *flow, p *frame.Parsed, h *frame.Header) {
 		t.markTS = ts
 		e.scheduleWatermark(fl)
 	}
+	return p.TSVal
 }
 
 // releaseWholeSegment is releaseFrame for a TCP segment, whose timestamp must not go back.
 func (e *Engine) releaseWholeSegment(now int64, fl *flow, f *Frame, why Why) {
 	p := &f.P
 	h := frame.Header{Seq: p.Seq, Ack: p.Ack, Window: p.Window, TSVal: p.TSVal}
-	e.clampTimestamp(fl, p, &h)
+	h.TSVal = e.clampTimestamp(fl, p)
 	p.SetHeader(f.Buf, h)
 	e.releaseFrame(now, f, why)
 	e.out.Releases[len(e.out.Releases)-1].Flow = fl.sid
@@ -128,7 +130,7 @@ func (e *Engine) releasePureAck(now int64, fl *flow, f *Frame, ack frame.Num, wi
 		h.Seq = t.rel // the data before it is still held
 	}
 	e.limitSACK(t, f)
-	e.clampTimestamp(fl, p, &h)
+	h.TSVal = e.clampTimestamp(fl, p)
 	e.noteReleasedAck(fl, ack, win)
 	p.SetHeader(f.Buf, h)
 	e.releaseFrame(now, f, why)
@@ -143,7 +145,7 @@ func (e *Engine) releaseHeader(now int64, fl *flow, f *Frame, why Why) {
 		h.Ack, h.Window = t.computeCommonAck()
 		e.limitSACK(t, f)
 	}
-	e.clampTimestamp(fl, p, &h)
+	h.TSVal = e.clampTimestamp(fl, p)
 	p.SetHeader(f.Buf, h)
 	r := e.newRelease(why)
 	r.HeadLen = p.Cut(r.Head[:], f.Buf, 0, 0)

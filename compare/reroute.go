@@ -27,11 +27,11 @@ func (r *reroutes) add(change reroute) {
 }
 
 // followReroute takes the route of f for the secondary's, if f repeats covered output after a
-// covered change of route, and the secondary has sent nothing in the flow since the checkpoint.
+// covered change of route. The secondary must have sent nothing in the flow since the checkpoint.
 func (e *Engine) followReroute(fl *flow, f *Frame) {
 	t, p := &fl.t, &f.P
 	change := reroute{t.s.envelopes.route, f.link.envelope.Route()}
-	if fl.sid != 0 || change.from == change.to {
+	if change.from == change.to {
 		return
 	}
 	isCovered := p.SegEnd() != p.Seq && t.coverOK && p.SegEnd().AtMost(t.covered)

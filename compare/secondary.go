@@ -157,16 +157,24 @@ func (e *Engine) handleSecondaryTCP(now int64, fl *flow, d *Descriptor) {
 	if d.Len > 0 {
 		e.addPieces(now, fl, d)
 	}
-	e.resumeParked(now, fl)
+	if t.parked.len() > 0 {
+		e.resumeParked(now, fl)
+	}
 	if (d.Len > 0 || fl.late) && t.held.len() > 0 && d.Flags&frame.FIN == 0 && !repeated {
 		e.postponeFlow(now, fl)
 		return
 	}
 	e.finishPostponed(now, fl)
-	if d.Len > 0 || d.Flags&frame.FIN != 0 {
+	if (d.Len > 0 || d.Flags&frame.FIN != 0) && !t.isOnlySecondaryAhead() {
 		e.advanceStream(now, fl)
 	}
 	e.serveAcksAndRetransmits(now, fl, repeated)
+}
+
+// isOnlySecondaryAhead reports whether advanceStream has nothing to do, because the primary has
+// no output waiting and no piece is out of date.
+func (t *tcpState) isOnlySecondaryAhead() bool {
+	return t.held.len() == 0 && t.rst == nil && t.pieces.len() > 0 && t.pieces.at(0).end().After(t.v)
 }
 
 // serveAcksAndRetransmits does what a segment of the secondary allows besides releasing data. It
@@ -190,32 +198,39 @@ func (e *Engine) addPieces(now int64, fl *flow, d *Descriptor) {
 		}
 	}
 	if d.Twin != nil {
-		e.addPiece(t, piece{span: span{d.Seq, d.Len}, flow: d.Flow, pos: uint64(d.TwinAt), twin: d.Twin, envelope: d.Envelope})
+		if pc := e.addPiece(t, d, span{d.Seq, d.Len}); pc != nil {
+			pc.pos, pc.twin = uint64(d.TwinAt), d.Twin
+		}
 		return
 	}
 	base := uint64(d.Hi)<<32 | uint64(d.Seq)
 	for i := range d.Digests {
 		at := uint32(i) * d.Piece
-		e.addPiece(t, piece{span: span{d.Seq.Add(at), min(d.Piece, d.Len-at)}, flow: d.Flow, pos: (base + uint64(at)) & posMask,
-			digest: d.Digests[i], envelope: d.Envelope})
+		if pc := e.addPiece(t, d, span{d.Seq.Add(at), min(d.Piece, d.Len-at)}); pc != nil {
+			pc.pos, pc.digest = (base+uint64(at))&posMask, d.Digests[i]
+		}
 	}
 }
 
-// addPiece inserts pc in order of sequence numbers, unless all of it is agreed already.
-func (e *Engine) addPiece(t *tcpState, pc piece) {
-	if t.known && pc.end().AtMost(t.v) {
-		return
+// addPiece inserts a piece for the range s of d, in order of sequence numbers, and returns it for
+// the caller to complete. It returns nil if all of the range is agreed already.
+func (e *Engine) addPiece(t *tcpState, d *Descriptor, s span) *piece {
+	if t.known && s.seq.Add(s.n).AtMost(t.v) {
+		return nil
 	}
 	e.npieces++
 	j := t.pieces.len()
-	for j > 0 && t.pieces.at(j-1).seq.After(pc.seq) {
+	for j > 0 && t.pieces.at(j-1).seq.After(s.seq) {
 		j--
 	}
 	if j == t.pieces.len() {
-		t.pieces.push(pc)
+		t.pieces.push(piece{})
 	} else {
-		t.pieces.insert(j, pc)
+		t.pieces.insert(j, piece{})
 	}
+	pc := t.pieces.at(j)
+	pc.span, pc.flow, pc.envelope = s, d.Flow, d.Envelope
+	return pc
 }
 
 // handleSecondarySYN handles the descriptor of a SYN or SYN+ACK.

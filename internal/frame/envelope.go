@@ -41,6 +41,25 @@ func (h hash) finish() Envelope { return Envelope(max(uint32(h), 1)) }
 // ComputeEnvelope returns the envelope of the frame buf. seqOff translates its sequence numbers
 // into the space in which envelopes are compared.
 func (p *Parsed) ComputeEnvelope(buf []byte, seqOff uint32) Envelope {
+	const l3, l4 = VnetLen + etherLen, VnetLen + etherLen + 20
+	if p.Kind != KindTCP || p.L3 != l3 || p.L4 != l4 {
+		return p.computeAnyEnvelope(buf, seqOff)
+	}
+	// TCP in IPv4 without tags and options, as most frames are. The steps are the same.
+	le, head := binary.LittleEndian, (*[l4 + 20]byte)(buf)
+	fields := uint64(p.TTL)<<8 | uint64(p.TOS&^3) | uint64(head[l3+6]&0xc0)<<16
+	route := hashSeed.addWord(le.Uint64(head[VnetLen+6:])).addWord(le.Uint64(head[VnetLen:])).addWord(fields).finish()
+	if p.Flags&(SYN|RST|URG|ACK) == ACK {
+		// The byte has the header's length, and reserved bits that must be 0.
+		if n := head[l4+12]; n == 5<<4 || n == 8<<4 && binary.BigEndian.Uint32(buf[l4+20:]) == 0x0101080a {
+			return route
+		}
+	}
+	return route | p.hashUnusual(buf, seqOff)<<32
+}
+
+// computeAnyEnvelope is ComputeEnvelope for all kinds of frames.
+func (p *Parsed) computeAnyEnvelope(buf []byte, seqOff uint32) Envelope {
 	le := binary.LittleEndian
 	if p.Kind == KindOther {
 		return hashSeed.addWord(uint64(p.GSOType)<<16 | uint64(p.GSOSize)).finish()

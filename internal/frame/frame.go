@@ -7,6 +7,8 @@
 // (VIRTIO_NET_HDR_F_NEEDS_CSUM).
 package frame
 
+import "encoding/binary"
+
 // VnetLen is the length of the virtio-net header in front of every frame, in bytes
 // (struct virtio_net_hdr without num_buffers; little endian).
 const VnetLen = 10
@@ -199,6 +201,19 @@ func (p *Parsed) SegEnd() Num {
 		n++
 	}
 	return p.Seq.Add(n)
+}
+
+// IsOutputOf reports whether k equals Key(true). It is quicker than that comparison, which would
+// read in whole words what was just written in small fields.
+func (p *Parsed) IsOutputOf(k *FlowKey) bool {
+	return k.PeerPort == p.DstPort && k.GuestPort == p.SrcPort && k.Kind == p.Kind && k.Proto == p.Proto &&
+		k.Ether == p.Ether && k.VLAN == p.VLAN && isSameAddress(&k.Peer, &p.Dst) && isSameAddress(&k.Guest, &p.Src)
+}
+
+// isSameAddress reads the two words that putMapped writes.
+func isSameAddress(a, b *[16]byte) bool {
+	le := binary.LittleEndian
+	return (le.Uint64(a[:])^le.Uint64(b[:]))|(le.Uint64(a[8:])^le.Uint64(b[8:])) == 0
 }
 
 // Key is the flow of the frame; fromGuest says who sent it.
