@@ -180,7 +180,7 @@ func TestContainersComeAndGo(t *testing.T) {
 // TestReplyOffersAddresses: a primary that waits for the offer would otherwise send no address.
 func TestReplyOffersAddresses(t *testing.T) {
 	var reply bytes.Buffer
-	if err := writeHelloReply(&reply, nil); err != nil || reply.String() != "\x00\x0baddresses-1" {
+	if err := writeHelloReply(&reply, nil); err != nil || reply.String() != "\x00\x1baddresses-1 same-envelope-1" {
 		t.Errorf("the reply is %q, %v", &reply, err)
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -159,6 +161,12 @@ type Link struct {
 	// since is when flush first delayed the messages in plain, or 0 if it has not.
 	since int64
 
+	// offersOmit is set on the primary's side if the peer has sent offersOmit, and mayOmit on the
+	// secondary's side once msgOmitAllowed has come.
+	offersOmit, mayOmit bool
+	// envelopes has the same content on both sides.
+	envelopes envelopeCache
+
 	// bytesIn counts the plaintext received.
 	bytesIn uint64
 	// bytesOut counts the plaintext sent.
@@ -181,6 +189,9 @@ const (
 	// offersAddresses, in the text of a positive reply, shows that the server accepts msgAddress.
 	// Every server does, but a peer may send no address without this text.
 	offersAddresses = "addresses-1"
+	// offersOmit there shows that the server accepts msgOmitAllowed. A space separates the offers.
+	offersOmit = "same-envelope-1"
+	offers     = offersAddresses + " " + offersOmit
 )
 
 // Handshake turns raw into a Link. raw is a TCP connection on which only the class preamble was
@@ -240,9 +251,11 @@ func runHandshake(ctx context.Context, raw net.Conn, conf *tls.Config, server bo
 		if err := writeHello(l.tls, hello); err != nil {
 			return nil, err
 		}
-		if err := readHelloReply(l.tls); err != nil {
+		text, err := readHelloReply(l.tls)
+		if err != nil {
 			return nil, err
 		}
+		l.offersOmit = slices.Contains(strings.Fields(text), offersOmit)
 	}
 	if !stop() {
 		return nil, ctx.Err()
@@ -306,7 +319,7 @@ func readHello(r io.Reader) (Hello, error) {
 }
 
 func writeHelloReply(w io.Writer, refusal error) error {
-	b := append([]byte{helloReplyOK, byte(len(offersAddresses))}, offersAddresses...)
+	b := append([]byte{helloReplyOK, byte(len(offers))}, offers...)
 	if refusal != nil {
 		s := refusal.Error()
 		if len(s) > 255 {
@@ -318,20 +331,20 @@ func writeHelloReply(w io.Writer, refusal error) error {
 	return err
 }
 
-// readHelloReply returns an error if the peer has refused the link.
-func readHelloReply(r io.Reader) error {
+// readHelloReply returns the peer's offers, or an error if the peer has refused the link.
+func readHelloReply(r io.Reader) (string, error) {
 	var b [2]byte
 	if _, err := io.ReadFull(r, b[:]); err != nil {
-		return fmt.Errorf("read reply to hello: %w", err)
+		return "", fmt.Errorf("read reply to hello: %w", err)
 	}
 	text := make([]byte, b[1])
 	if _, err := io.ReadFull(r, text); err != nil {
-		return fmt.Errorf("read reply to hello: %w", err)
+		return "", fmt.Errorf("read reply to hello: %w", err)
 	}
 	if b[0] != helloReplyOK {
-		return fmt.Errorf("peer refused: %s", text)
+		return "", fmt.Errorf("peer refused: %s", text)
 	}
-	return nil
+	return string(text), nil
 }
 
 // close ends the link at once.

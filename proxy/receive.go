@@ -67,8 +67,11 @@ func (r *primary) handleMessage(p *Proxy, kind byte, body []byte) error {
 			return err
 		}
 		r.engine.FlowDef(id, key)
-	case msgDescriptor:
+	case msgDescriptor, msgSameEnvelope:
 		if err := parseDescriptor(body, &r.desc, r.digests[:0]); err != nil {
+			return err
+		}
+		if err := p.link.envelopes.complete(&r.desc, kind == msgSameEnvelope); err != nil {
 			return err
 		}
 		if k := r.desc.Kind; k == compare.DescribeTCP || k == compare.DescribeDatagram {
@@ -189,6 +192,11 @@ func (s *secondary) handleMessage(p *Proxy, kind byte, body []byte) error {
 		}
 		s.taken++
 		s.handleWatermark(p, w)
+	case msgOmitAllowed:
+		if err := rd.checkEnd(); err != nil {
+			return err
+		}
+		p.link.mayOmit = true
 	case msgBuffer:
 		on := rd.readUint8() != 0
 		if err := rd.checkEnd(); err != nil {

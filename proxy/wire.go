@@ -27,6 +27,7 @@ const (
 	msgBuffer       byte = 13 // 0 or 1: whether the next epochs are buffered
 	msgInputTracked byte = 12 // as msgInput, and to be answered by msgLogged
 	msgAddress      byte = 14 // MAC, tags, IP, flags: see addressChange
+	msgOmitAllowed  byte = 15 // no fields: the primary accepts msgSameEnvelope
 	// From the secondary.
 	msgFlowDef    byte = 32 // id, key
 	msgDescriptor byte = 33 // see appendDescriptor
@@ -35,6 +36,8 @@ const (
 	msgCkptReady  byte = 36 // n
 	msgCkptDone   byte = 37 // n: later messages belong to epoch n
 	msgLogged     byte = 38 // n, void: see sendLogged
+	// msgSameEnvelope is the msgDescriptor of a segment, without the envelope; see envelopeCache.
+	msgSameEnvelope byte = 39
 )
 
 var errShort = errors.New("message too short")
@@ -171,9 +174,7 @@ func (l *Link) sendDescriptions(out *compare.DescOut) {
 		l.endMessage(at)
 	}
 	for i := range out.Descriptors {
-		at := l.beginMessage(msgDescriptor)
-		l.plain = appendDescriptor(l.plain, &out.Descriptors[i])
-		l.endMessage(at)
+		l.sendDescriptor(&out.Descriptors[i])
 	}
 	for i := range out.Raws {
 		r := &out.Raws[i]
@@ -291,7 +292,8 @@ const (
 )
 
 // appendDescriptor appends d: kind, bits, flow and epoch, then the fields that the kind and the
-// bits call for. An ordinary segment with one digest takes 72 bytes, and an acknowledgement 56.
+// bits call for. An ordinary segment with one digest takes 56 bytes, and an acknowledgement 40.
+// An envelope adds 16.
 //
 // The envelope takes the place of a field that the kind does not use: Meta of a segment, and Seq of
 // a datagram, whose envelope has 32 bits. A host of release e72ed8ef ignores these fields, and

@@ -138,7 +138,7 @@ func FuzzHello(f *testing.F) {
 				t.Fatalf("%+v is written as %x, %v", h, out.Bytes(), err)
 			}
 		}
-		if err := readHelloReply(bytes.NewReader(in)); err != nil && len(err.Error()) > 300 {
+		if _, err := readHelloReply(bytes.NewReader(in)); err != nil && len(err.Error()) > 300 {
 			t.Fatal(err)
 		}
 	})

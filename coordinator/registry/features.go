@@ -18,7 +18,8 @@ import (
 //
 // The envelope in a frame's descriptor needs no announcement, because it travels in fields that
 // e72ed8ef ignores and leaves 0 (proxy/wire.go). With such a host in either role, envelopes are not
-// compared. The field peerOmitsEnvelopes of compare.Engine can be deleted with the rest.
+// compared. The field peerOmitsEnvelopes of compare.Engine can be deleted with the rest. The data
+// paths agree in their greeting whether an unchanged envelope is left out (offersOmit in proxy).
 //
 // Nor does pair.Prepare.CDSamples, which e72ed8ef ignores and does not send. With such a host in
 // either role, CD images are compared by their size only.
