@@ -188,6 +188,23 @@ limited "--limit must name b and the other hosts" evacuate.yml -e colod_host=b
 limited "--limit must name a and the other hosts" return.yml -e colod_host=a
 limited "--limit leaves out b, c" rotate-authority.yml
 
+# No certificate of the role runs out, also where an authority of ten years has issued one of two.
+cat >"$tmp/issue.yml" <<END
+- name: Issue
+  hosts: a
+  gather_facts: false
+  tasks:
+    - name: Issue
+      ansible.builtin.import_role: {name: "$top/deploy/ansible/roles/certs", tasks_from: issue.yml}
+      vars: {colod_issuer: $tmp/aged, colod_identity: {dir: $tmp/aged, name: a}}
+END
+issue() { ansible-playbook -i "$tmp/hosts.yml" "$tmp/issue.yml" >"$tmp/log" 2>&1 </dev/null; }
+{ "$binary" cert ca --dir "$tmp/aged" && "$binary" cert host a --dir "$tmp/aged" && cp "$tmp/aged/ca.pem" "$tmp/former.pem"; } >"$tmp/log"
+issue || fail "a certificate cannot be issued"
+openssl verify -CAfile "$tmp/former.pem" "$tmp/aged/a.pem" >/dev/null || fail "a host with the former ca.pem refuses the new certificate"
+openssl verify -attime "$(date -d '+90 years' +%s)" -CAfile "$tmp/aged/ca.pem" "$tmp/aged/a.pem" >/dev/null || fail "the certificate runs out"
+{ issue && grep -q 'changed=0' "$tmp/log"; } || fail "a second run changes the certificates"
+
 # A playbook of one's own, for hosts of a group of one's own.
 sed 's/hosts: colod_nodes/hosts: vmhosts/' "$tmp/by-path.yml" >"$tmp/by-group.yml"
 cp "$tmp/hosts.yml" "$tmp/groups.yml"

@@ -17,16 +17,15 @@ argument_specs:
         description: Name shown in the authority's certificate.
       colod_ca_days:
         type: int
-        default: 3650
-        description: Validity of a new authority, in days.
+        default: 36500
+        description: Validity of the authority, in days. It is extended when less than half of that is left.
       colod_cert_days:
         type: int
-        default: 730
+        default: 36500
         description: Validity of a new certificate, in days.
       colod_cert_renew_days:
         type: int
-        default: 60
-        description: A certificate that ends within that many days is replaced.
+        description: A certificate that ends within that many days is replaced. The default is a twelfth of colod_cert_days.
       colod_controller_program:
         type: str
         default: colod
