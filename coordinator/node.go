@@ -78,9 +78,11 @@ type Node struct {
 
 	id       *certs.Identity
 	badFiles atomic.Pointer[error] // why the files of id cannot be used; nil if they can
-	arb      roster.Witness
-	listener *peer.Listener
-	server   *server.Server // the API and the web page
+	// replacing is since when the daemon has seen a request to replace the authorities, or nil.
+	replacing atomic.Pointer[time.Time]
+	arb       roster.Witness
+	listener  *peer.Listener
+	server    *server.Server // the API and the web page
 
 	ctx    context.Context // ends with the daemon
 	cancel context.CancelFunc

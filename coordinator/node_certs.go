@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/signal"
@@ -93,22 +94,46 @@ func (n *Node) watchCertificates() {
 // renewalTrigger is the file of run_dir that colod-cert-renew.path waits for.
 const renewalTrigger = "renew-certificates"
 
+// replacementOverdue is the time after which a replacement of the authorities is reported as
+// unfinished. From then on it is also how often the renewal is started while nothing changes.
+const replacementOverdue = 3 * time.Minute
+
+func (n *Node) isReplacementOverdue() bool {
+	since := n.replacing.Load()
+	return since != nil && time.Since(*since) > replacementOverdue
+}
+
 // relayRenewalRequests makes systemd start the renewal when colod cert renew on another host asks
-// for it. The daemon cannot renew by itself, because it may neither read the authorities' keys nor
-// write its certificates.
+// for it, and when a replacement of the authorities has moved on. The daemon cannot renew by
+// itself, because it may neither read the authorities' keys nor write its certificates.
 func (n *Node) relayRenewalRequests() {
 	a, ok := n.arb.(*etcd.Arbiter)
 	if !ok {
 		return
 	}
-	var relayed int64
+	var relayed, relayedChange int64
+	var relayedAt time.Time
 	for n.pause(certificatesEvery) {
 		request, err := a.ReadRenewalRequest(n.ctx, n.cfg.Node)
-		// The supervision reports an unreachable etcd.
-		if err != nil || request == 0 || request == relayed {
+		if err != nil {
+			continue // the supervision reports an unreachable etcd
+		}
+		replacement, err := a.ReadReplacement(n.ctx)
+		if err != nil {
 			continue
 		}
-		relayed = request
+		if replacement.IsOpen {
+			n.replacing.CompareAndSwap(nil, new(time.Now()))
+		} else {
+			n.replacing.Store(nil)
+		}
+		isAsked := request != 0 && request != relayed
+		// A renewal that meets the witness's restart ends at once, so it is started again.
+		isRetried := replacement.IsOpen && (!n.isReplacementOverdue() || time.Since(relayedAt) > replacementOverdue)
+		if !isAsked && !isRetried && replacement.Revision == relayedChange {
+			continue
+		}
+		relayed, relayedChange, relayedAt = request, replacement.Revision, time.Now()
 		if err := os.WriteFile(filepath.Join(n.cfg.RunDir, renewalTrigger), nil, 0o600); err != nil {
 			n.log.Warn().Err(err).Msg("another host asks for new certificates, and the renewal cannot be started: run colod cert renew here")
 		}
@@ -132,6 +157,10 @@ func (n *Node) checkCertificate(context.Context) error {
 	if end := certs.EndsSoon(leaf); end != "" {
 		err := fmt.Errorf("this host's certificate %s, and no other host connects after that: run colod cert renew", end)
 		return supervise.Certain(certs.ExpiryError{Err: err})
+	}
+	// A removed host cannot see the replacement end.
+	if n.isReplacementOverdue() && !n.roster.IsRemoved(n.cfg.Node) {
+		return supervise.Certain(errors.New("the replacement of the authorities has not finished, so the old keys still work: colod cert replace shows what it waits for"))
 	}
 	return nil
 }

@@ -439,6 +439,23 @@ func TestOverviewRecallsNoRemovedHost(t *testing.T) {
 	p.checkGone("a", "b", "c")
 }
 
+// TestHostsOfNewAuthorities: a host that is off counts, and a removed one does not. A removed host
+// lists nobody, because it would otherwise replace the authorities by itself.
+func TestHostsOfNewAuthorities(t *testing.T) {
+	t.Parallel()
+	p := newSetUpSite(t, "a", "b", "c")
+	p.switchOff("c")
+	_, err := p.nodes["b"].client.ChangeSite(t.Context(), api.SiteChange{RemoveHost: "a"})
+	must.OK(t, err)
+	p.checkIdle("a")
+	must.Come(t, "the list of b and c", func() bool {
+		return strings.Join(p.nodes["b"].node.Cluster(t.Context()).SiteHosts, " ") == "b c"
+	})
+	if hosts := p.nodes["a"].node.Cluster(t.Context()).SiteHosts; len(hosts) > 0 {
+		t.Errorf("the removed host lists %v", hosts)
+	}
+}
+
 // checkIdle waits until a removed host has no VM and no link, and says why.
 func (p *testPair) checkIdle(name string) {
 	p.T.Helper()

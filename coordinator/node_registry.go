@@ -183,6 +183,7 @@ func (n *Node) Cluster(ctx context.Context) api.Cluster {
 	// A removed host may have registered again before it learned of its removal.
 	isGone := func(name string) bool { return name != n.cfg.Node && n.IsCutOff(name) }
 	c.Nodes = slices.DeleteFunc(c.Nodes, func(e api.ClusterNode) bool { return isGone(e.Name) })
+	c.SiteHosts = n.listSiteHosts(c.Nodes)
 	for i := range c.Pairs {
 		c.Pairs[i].Views = slices.DeleteFunc(c.Pairs[i].Views, func(v registry.View) bool { return isGone(v.Node) })
 	}
@@ -202,6 +203,20 @@ func (n *Node) Cluster(ctx context.Context) api.Cluster {
 		c.Pairs = []registry.Pair{}
 	}
 	return c
+}
+
+// listSiteHosts returns api.Cluster.SiteHosts. A removed host counts while it is connected, because
+// a VM then still uses it.
+func (n *Node) listSiteHosts(registered []api.ClusterNode) []string {
+	if n.roster.IsRemoved(n.cfg.Node) {
+		return nil
+	}
+	hosts := append(n.peers(), n.cfg.Node)
+	for _, e := range registered {
+		hosts = append(hosts, e.Name)
+	}
+	slices.Sort(hosts)
+	return slices.DeleteFunc(slices.Compact(hosts), func(name string) bool { return n.IsCutOff(name) && !n.Connected(name) })
 }
 
 // findNewestEntry returns a host's current description of itself, if it is this host or connected.

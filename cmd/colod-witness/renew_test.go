@@ -1,8 +1,10 @@
 package main
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"net"
 	"path/filepath"
 	"strings"
@@ -13,6 +15,8 @@ import (
 	"go.uber.org/zap"
 
 	"colod/cmd/internal/admin/setup"
+	"colod/coordinator/arbiter"
+	"colod/coordinator/arbiter/etcd"
 	"colod/internal/certs"
 	"colod/internal/test/must"
 )
@@ -58,5 +62,58 @@ func TestTakesOffer(t *testing.T) {
 		if request, err := daemon.ReadRenewalRequest(t.Context(), "b"); err != nil || (request != 0) != (value == certs.RenewalAsked) {
 			t.Errorf("with %q: request %d, %v", value, request, err)
 		}
+	}
+}
+
+// TestTakesSuccessor: the running witness changes to a new authority, and keeps its records and the
+// token of its cluster. A client that the former authority has admitted loses its connection.
+func TestTakesSuccessor(t *testing.T) {
+	h, dir := newHosts(t, "a"), t.TempDir()
+	r, end := h.join(t, dir)
+	defer end()
+	s, err := choose(dir, "a")
+	must.OK(t, err)
+	token, err := s.token()
+	must.OK(t, err)
+	former := h.arbiter(t, r.Endpoint())
+	_, err = former.Swap(t.Context(), arbiter.Record{}, record(1))
+	must.OK(t, err)
+
+	caDir := filepath.Join(filepath.Dir(h.files.CA), "ca")
+	old, err := certs.LoadAuthority(filepath.Join(caDir, "ca.pem"), filepath.Join(caDir, "ca.key"))
+	must.OK(t, err)
+	next, err := old.NewSuccessor()
+	must.OK(t, err)
+	member, err := s.certificate()
+	must.OK(t, err)
+	cert, err := next.Reissue(member.Leaf, member.Leaf.PublicKey)
+	must.OK(t, err)
+	signed, err := old.Sign(setup.SuccessorPurpose, setup.Successor{Authority: next.Cert.Raw, Cert: cert, Alone: true})
+	must.OK(t, err)
+	files, err := certs.Open(h.files.CA, h.files.Cert, h.files.Key)
+	must.OK(t, err)
+	conf := &tls.Config{RootCAs: files.Now().Pool, Certificates: []tls.Certificate{files.Now().Cert}}
+	client, err := clientv3.New(clientv3.Config{Endpoints: []string{r.Endpoint()}, TLS: conf, Logger: zap.NewNop()})
+	must.OK(t, err)
+	defer client.Close()
+	_, err = client.Put(t.Context(), setup.SuccessorKey(member.Leaf), string(signed))
+	must.OK(t, err)
+
+	at := func(name string) string { return filepath.Join(caDir, "next", name) }
+	host, err := next.Issue("b", 0)
+	must.OK(t, err)
+	must.OK(t, errors.Join(next.Save(at("ca.pem"), at("ca.key")), host.Save(at("b.pem"), at("b.key"))))
+	h.files = etcd.TLS{CA: at("ca.pem"), Cert: at("b.pem"), Key: at("b.key")}
+	if got, err := h.arbiter(t, r.Endpoint()).Get(t.Context(), "guest1"); err != nil || got.Generation != 1 {
+		t.Fatalf("with the new authority: %v, %v", got, err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second) // silence and a refusal are the same here
+	defer cancel()
+	if got, err := former.Get(ctx, "guest1"); err == nil {
+		t.Errorf("the former authority still reads %v", got)
+	}
+	s, err = choose(dir, "a")
+	if must.OK(t, err); s.Token != token {
+		t.Errorf("the token has changed from %s to %q", token, s.Token)
 	}
 }

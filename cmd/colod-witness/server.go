@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
 	"net"
@@ -89,11 +90,26 @@ func (s *site) serve(ctx context.Context, ready func()) error {
 		return err
 	}
 	defer lock.Close()
+	for err = errRestart; errors.Is(err, errRestart); ready = func() {} {
+		err = s.serveOnce(ctx, ready)
+	}
+	return err
+}
+
+// errRestart says that the site has other authorities than those with which etcd has started.
+var errRestart = errors.New("etcd must restart")
+
+// serveOnce is serve for one run of etcd.
+func (s *site) serveOnce(ctx context.Context, ready func()) error {
 	k := &keeper{site: s, now: time.Now}
 	if err := k.room(); err != nil {
 		return err
 	}
-	cfg, err := s.config()
+	stored, err := openSite(s.dir) // with the token that storeToken has written
+	if err != nil {
+		return err
+	}
+	cfg, err := stored.config()
 	if err != nil {
 		return err
 	}
@@ -118,8 +134,11 @@ func (s *site) serve(ctx context.Context, ready func()) error {
 	var follower sync.WaitGroup
 	defer follower.Wait()
 	defer stop()
+	restart := make(chan struct{})
 	follower.Go(func() {
-		setup.FollowOffers(following, k.client, certs.Paths{CA: s.ca(), Cert: s.member(), Key: s.member()}, log.Printf)
+		if setup.FollowOffers(following, k.client, certs.Paths{CA: s.ca(), Cert: s.member(), Key: s.member()}, s.storeToken, log.Printf) {
+			close(restart)
+		}
 	})
 	tick := time.NewTicker(time.Minute)
 	defer tick.Stop()
@@ -132,6 +151,8 @@ func (s *site) serve(ctx context.Context, ready func()) error {
 			return fmt.Errorf("etcd has ended: %w", err)
 		case <-e.Server.StopNotify():
 			return fmt.Errorf("etcd has ended")
+		case <-restart:
+			return errRestart
 		case <-tick.C:
 		}
 	}

@@ -278,6 +278,22 @@ func (s *site) token() (string, error) {
 	return hex.EncodeToString(sum[:16]), nil
 }
 
+// storeToken writes the token into the settings, so that it stays when the authority changes.
+func (s *site) storeToken() error {
+	stored, err := openSite(s.dir) // colod-witness setup may have changed the settings
+	if err != nil || stored.Token != "" {
+		return err
+	}
+	if stored.Token, err = stored.token(); err != nil {
+		return err
+	}
+	text, err := json.MarshalIndent(stored.settings, "", "  ")
+	if err != nil {
+		return err
+	}
+	return atomicfile.Rewrite(filepath.Join(s.dir, "witness.json"), append(text, '\n'))
+}
+
 // lock is held by the process that serves or restores the site.
 func (s *site) lock() (*os.File, error) {
 	f, err := os.OpenFile(filepath.Join(s.dir, "lock"), os.O_RDWR|os.O_CREATE, 0o600)

@@ -12,6 +12,9 @@ type Cluster struct {
 	Source string          `json:"source"`
 	Nodes  []ClusterNode   `json:"nodes"`
 	Pairs  []registry.Pair `json:"pairs"`
+	// Hosts that the site must not cut off, also those that the registry lacks. Absent if the
+	// answering host was removed.
+	SiteHosts []string `json:"site_hosts,omitempty"`
 	// Why the source is not the registry, although the site has a registry.
 	Problem string `json:"problem,omitempty"`
 }

@@ -54,7 +54,7 @@ func (n *Node) KnowsAccessEnds() bool { return slices.Contains(n.Answers, access
 
 // Features returns the features that this colod announces.
 func Features() []string {
-	return slices.Concat(requiredFeatures[:], []string{rollCall, accessEnds, trialScreen, agentPort})
+	return slices.Concat(requiredFeatures[:], []string{rollCall, accessEnds, trialScreen, agentPort, newAuthorities})
 }
 // agentPort is announced by a host that gives a secondary the port of hardware.Traits.
 const agentPort = "agent-port-1"
@@ -68,6 +68,13 @@ func (n *Node) LacksAgentPort() bool { return n != nil && !slices.Contains(n.Ans
 func LocateAgentPortNote(stateDir, host string) string {
 	return filepath.Join(stateDir, "agent-port-"+host)
 }
+
+// Features returns the features that this colod announces.
+// newAuthorities is announced by a host that takes part in a replacement of the authorities.
+const newAuthorities = "new-authorities-1"
+
+// ReplacesAuthorities reports whether the host that n describes takes part in that.
+func (n *Node) ReplacesAuthorities() bool { return slices.Contains(n.Answers, newAuthorities) }
 
 // Features returns the features that this colod announces.
 

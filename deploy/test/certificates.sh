@@ -100,6 +100,20 @@ step "renewed from b, with Debian's etcd, after an upgrade"
 add a --reinstall "/srv/shared/${deb##*/}"
 renew_all b
 
+step "new authorities, with Debian's etcd, and a power cut half way"
+on b cp /etc/colod/etcd.pem /etc/colod/etcd.key /srv/shared/
+typed a replace-authorities
+trusts() { [[ $(on "$1" grep -c BEGIN /etc/colod/ca.pem) == "$2" ]]; }
+on a systemd-run -q --uid=root sh -c 'colod cert replace'
+hosts_wait 60 "b does not trust two authorities" trusts b 2
+hosts_kill b
+hosts_boot b
+replaced() { trusts a 1 && trusts b 1 && ! on a test -e /root/colod-ca/replacement.key; }
+hosts_wait 240 "the replacement does not finish" replaced
+on b sh -c 'sleep 2 | openssl s_client -connect 198.51.100.3:2379 -cert /srv/shared/etcd.pem -key /srv/shared/etcd.key 2>&1' >"$out" || true
+says "alert"
+renew_all b
+
 step "a site with the authorities on one host"
 on b rm -r /root/colod-ca
 on a rm /root/colod-ca/group

@@ -125,7 +125,9 @@ losses() {
 	typed b add-host
 	await_on b c web1
 	hosts_boot a
-	check_idle a
+	hosts_wait 60 "the removed host a still reaches the witness" holds a status "'was removed' in str(j.get('supervision'))"
+	! on a pgrep -a colod-web1 || die "the removed host a runs a VM"
+	typed a clean-host
 	check_gone a web1 b c
 	await_data $address lost
 	passes c 'colod config save; colod reload; grep -A3 nodes: /etc/colod/colod.yaml'

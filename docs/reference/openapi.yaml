@@ -3013,6 +3013,7 @@ components:
         source: {type: string, description: "\"registry\" if the data are what all hosts have written to etcd, or \"links\" if they are what the connected hosts have reported."}
         nodes: {type: [array, "null"], items: {$ref: "#/components/schemas/ClusterNode"}}
         pairs: {type: [array, "null"], items: {$ref: "#/components/schemas/Pair"}}
+        site_hosts: {type: array, items: {type: string}, description: "Hosts that the site must not cut off, also those that the registry lacks. Absent if the answering host was removed."}
         problem: {type: string, description: "Why the source is not the registry, although the site has a registry."}
     ClusterNode:
       type: object

@@ -51,6 +51,11 @@ func NewAuthority(name string, validity time.Duration) (*Authority, error) {
 	if validity <= 0 {
 		validity = DefaultCAValidity
 	}
+	now := time.Now()
+	return newAuthority(pkix.Name{CommonName: name}, now.Add(-backdate), now.Add(validity))
+}
+
+func newAuthority(subject pkix.Name, start, end time.Time) (*Authority, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, fmt.Errorf("make authority key: %w", err)
@@ -59,12 +64,11 @@ func NewAuthority(name string, validity time.Duration) (*Authority, error) {
 	if err != nil {
 		return nil, err
 	}
-	now := time.Now()
 	tmpl := &x509.Certificate{
 		SerialNumber:          serial,
-		Subject:               pkix.Name{CommonName: name},
-		NotBefore:             now.Add(-backdate),
-		NotAfter:              now.Add(validity),
+		Subject:               subject,
+		NotBefore:             start,
+		NotAfter:              end,
 		KeyUsage:              x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 		BasicConstraintsValid: true,
 		IsCA:                  true,
@@ -240,16 +244,25 @@ func LoadAuthority(certPath, keyPath string) (*Authority, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read authority: %w", err)
 	}
-	pair, err := tls.X509KeyPair(cert, key)
+	a, err := ParseAuthority(cert, key)
 	if err != nil {
 		return nil, fmt.Errorf("read authority from %s and %s: %w", certPath, keyPath, err)
 	}
+	return a, nil
+}
+
+// ParseAuthority decodes the content of an authority's files.
+func ParseAuthority(cert, key []byte) (*Authority, error) {
+	pair, err := tls.X509KeyPair(cert, key)
+	if err != nil {
+		return nil, err
+	}
 	private, ok := pair.PrivateKey.(*ecdsa.PrivateKey)
 	if !ok {
-		return nil, fmt.Errorf("read authority from %s: the key is a %T; colod cert ca makes ECDSA keys", keyPath, pair.PrivateKey)
+		return nil, fmt.Errorf("the key is a %T; colod cert ca makes ECDSA keys", pair.PrivateKey)
 	}
 	if !pair.Leaf.IsCA {
-		return nil, fmt.Errorf("read authority from %s: the certificate of %q is not an authority's", certPath, pair.Leaf.Subject.CommonName)
+		return nil, fmt.Errorf("the certificate of %q is not an authority's", pair.Leaf.Subject.CommonName)
 	}
 	return &Authority{Cert: pair.Leaf, Key: private}, nil
 }

@@ -83,8 +83,8 @@ primary.`,
 	node.Flags().StringVar(&caDir, "ca-dir", "", "directory of ca.pem and ca.key (default: --dir)")
 	node.Flags().IPSliceVar(&addresses, "address", nil, "address of a member of etcd; may be given several times")
 	node.Flags().IntVar(&nodeDays, "days", 730, "validity in days, at most the authority's")
-	return group(&cobra.Command{Use: "cert", Short: "Renew certificates, and make those of hosts, etcd members and clients"},
-		c.certRenewCommand(), ca, node, c.certClientCommand(), c.certFollowCommand())
+	return group(&cobra.Command{Use: "cert", Short: "Renew, replace and make certificates"},
+		c.certRenewCommand(), c.certReplaceCommand(), ca, node, c.certClientCommand(), c.certFollowCommand())
 }
 
 // explainMissingAuthority names the existing authority first: the other hosts would not trust a new

@@ -13,6 +13,7 @@ import (
 	"colod/cmd/internal/admin/setup"
 	"colod/coordinator/config"
 	"colod/internal/certs"
+	"colod/internal/site/daemon"
 	"colod/internal/site/exitcode"
 	"colod/internal/site/witnessaddr"
 	"colod/internal/util/termsafe"
@@ -41,6 +42,7 @@ alone. The exit status is 1 if a renewal has failed, or if a machine has not ans
 				return err
 			}
 			h.Config = witnessaddr.Follow(h.Config)
+			h.FetchCluster = daemon.Socket(h.Config.API.Socket).FetchCluster
 			if h.CADir == "" {
 				if h.CADir, err = setup.FindCADir(); err != nil {
 					return err
@@ -111,7 +113,11 @@ func (c *cli) certFollowCommand() *cobra.Command {
 		Hidden: true,
 		Args:   rangeArgs(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return renewal.Follow(cmd.Context(), args[0], files, log.New(c.err, "", 0).Printf)
+			restart, err := renewal.Follow(cmd.Context(), args[0], files, log.New(c.err, "", 0).Printf)
+			if restart {
+				return &silentError{renewal.RestartStatus}
+			}
+			return err
 		},
 	}
 	cmd.Flags().StringVar(&files.CA, "ca", "", "certificate of etcd's authority")

@@ -5,12 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"colod/cmd/internal/admin/renewal"
 	"colod/coordinator/api"
+	"colod/coordinator/config"
 	"colod/internal/site/daemon"
 	"colod/internal/site/evacuation"
 	"colod/internal/util/termsafe"
@@ -18,13 +21,15 @@ import (
 
 func (c hostCommands) hostRemoveCommand() *cobra.Command {
 	var force bool
+	var file string
 	var timeout time.Duration
 	cmd := &cobra.Command{
 		Use:   "remove HOST",
 		Short: "Move a host's copies away, and take it out of the site",
 		Long: `Remove drains the host, waits until its VMs are protected on other hosts, and takes it out of every
 VM. Connections continue. From then on no host asks for it, and it starts no VM, also after a reboot.
-Its images stay. On a terminal it asks first, unless the host is lost or you add --yes.
+Its images stay. Last, it replaces the authorities as colod cert replace does, so that the host's keys
+open nothing. On a terminal it asks first, unless the host is lost or you add --yes.
 
 It also removes a lost host. It refuses while a VM depends on the host, and names the cure. For a lost
 host, --force gives up what only that host has.
@@ -40,10 +45,11 @@ If it fails or is interrupted, run it again, or take the host back with colod ho
 			}
 			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
-			return c.removeHost(ctx, args[0], force)
+			return c.removeHost(ctx, args[0], force, file)
 		},
 	}
 	c.socketFlag(cmd)
+	cmd.Flags().StringVar(&file, "config", defaultConfig, "configuration file, for the replacement of the authorities")
 	cmd.Flags().BoolVar(&force, "force", false, "remove a lost host although it has the newest disks of a VM")
 	cmd.Flags().DurationVar(&timeout, "timeout", 24*time.Hour, "how long it may take, with the copies of the VMs")
 	cmd.Flags().BoolP("yes", "y", false, "do not ask")
@@ -71,9 +77,11 @@ type hostRemoval struct {
 	Removed bool     `json:"removed"`
 	Moved   []string `json:"moved"`
 	Left    []string `json:"left"` // for a person to do
+	// Authorities says whether the host's keys still open anything.
+	Authorities renewal.Replacement `json:"authorities"`
 }
 
-func (c hostCommands) removeHost(ctx context.Context, host string, force bool) error {
+func (c hostCommands) removeHost(ctx context.Context, host string, force bool, file string) error {
 	show := func(step string) {
 		if !c.json {
 			fmt.Fprintln(c.err, termsafe.Line(step))
@@ -103,6 +111,17 @@ func (c hostCommands) removeHost(ctx context.Context, host string, force bool) e
 			result.Left = append(result.Left, fmt.Sprintf("Only host %s may have the data in %s: %s. Save it if you need it.", host, image.Path, image.Reason))
 		}
 		result.Left = append(result.Left, listLeft(host, answers, result.Cluster)...)
+		// The file may belong to another daemon than the one that has removed the host.
+		cfg, err := config.LoadToExtend(file)
+		if err == nil && isSameFile(cfg.API.Socket, c.socket) {
+			result.Authorities = c.replaceAuthorities(ctx, cfg, true)
+		} else {
+			result.Authorities.Reason = "run colod cert replace as root on a remaining host"
+		}
+		result.Left = append(result.Left, describeReplacement(result.Authorities, cfg)...)
+		if !result.Authorities.Hosts && !result.Authorities.Pending {
+			result.Left = append(result.Left, "Until the authorities are replaced, the keys of host "+host+" still work.")
+		}
 	}
 	switch {
 	case c.json:
@@ -134,7 +153,11 @@ func listLeft(host string, answers []api.SiteHost, cl *api.Cluster) (left []stri
 		left = append(left, "Only one host is left, so no VM is protected. Add one: colod host add NAME --ssh NAME",
 			"Until then, only host "+cl.Node+" has the VMs' entries. Run colod config save there, and keep a copy of its colod.yaml.")
 	}
-	return append(left,
-		fmt.Sprintf("Host %s keeps its images, its certificates and the authorities' keys. Save what you still need. Then run colod setup --undo there, and erase its disks.", host),
-		`If somebody else may have its disks, withdraw its certificates: see "Replace the authorities" in docs/reference/certificates.md.`)
+	return append(left, fmt.Sprintf("Host %s keeps its images. Save what you still need. Then run colod setup --undo there, and erase its disks.", host))
+}
+
+func isSameFile(a, b string) bool {
+	infoA, errA := os.Stat(a)
+	infoB, errB := os.Stat(b)
+	return errA == nil && errB == nil && os.SameFile(infoA, infoB)
 }

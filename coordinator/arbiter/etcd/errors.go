@@ -197,7 +197,7 @@ func (a *Arbiter) explain(endpoint string, err error) EndpointError {
 		errors.Is(err, rpctypes.ErrTimeoutDueToConnectionLost), has("raft proposal dropped"):
 		e.Cure = "it has no leader: a majority of the members must run and reach each other"
 	case has("certificate signed by unknown authority"), has("not signed by"), has("certificate is not trusted"):
-		e.Cure = "its certificate is not signed by the authority in " + a.cfg.TLS.CA + ": name etcd's --trusted-ca-file there"
+		e.Cure = "its certificate is not signed by the authority in " + a.cfg.TLS.CA + ": name etcd's --trusted-ca-file there. If this host was removed from the site, run colod setup --undo"
 	case has("certificate is valid for"), has("doesn't contain any IP SANs"), has("not valid for any names"):
 		e.Cure = "its certificate holds neither the endpoint's host nor server_name: set server_name to a name in it, or make a new one"
 	case has("certificate has expired or is not yet valid"):

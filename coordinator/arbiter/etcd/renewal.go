@@ -3,6 +3,8 @@ package etcd
 import (
 	"context"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
 	"colod/internal/certs"
 )
 
@@ -20,4 +22,28 @@ func (a *Arbiter) ReadRenewalRequest(ctx context.Context, node string) (int64, e
 		return res.Kvs[0].ModRevision, nil
 	})
 	return request, err
+}
+
+// Replacement is the state of a replacement of the authorities.
+type Replacement struct {
+	IsOpen   bool  // it is asked for, and has not ended
+	Revision int64 // of its newest change; 0 if there never was a replacement
+}
+
+// ReadReplacement returns that state.
+func (a *Arbiter) ReadReplacement(ctx context.Context) (Replacement, error) {
+	state, _, err := ask(ctx, a, func(ctx context.Context, e *endpoint) (r Replacement, err error) {
+		res, err := e.kv.Get(ctx, certs.ReplacementPrefix(a.cfg.Prefix), clientv3.WithPrefix())
+		if err != nil {
+			return r, err
+		}
+		for _, kv := range res.Kvs {
+			r.Revision = max(r.Revision, kv.ModRevision)
+			if string(kv.Key) == certs.ReplacementKey(a.cfg.Prefix) {
+				r.IsOpen = string(kv.Value) == certs.RenewalAsked
+			}
+		}
+		return r, nil
+	})
+	return state, err
 }

@@ -1028,6 +1028,32 @@ var pages = []page{
 		}},
 	}},
 	{"Renewal of certificates", "reference/certificates.md", []file{
+		{"cmd/internal/admin/renewal/replace.go", []fault{
+			{"replace-forged-report", "TestReplacementWithPlainEtcd", "a host's report needs the authority's signature",
+				"Verify(reportPurpose, kv.Value, &r) == nil &&", "Verify(reportPurpose, kv.Value, &r) != errors.ErrUnsupported &&"},
+			{"replace-forged-plan", "TestReplacementWithPlainEtcd", "a plan needs the authority's signature",
+				"!isTrusted || !p.fits", "!isTrusted && b.plan == nil || !p.fits"},
+			{"replace-before-reload", "TestReplacementWithPlainEtcd", "a step counts when the daemon has read the files",
+				"if !s.findIdentity(nodesFolder).IsKept(", "if false && !s.findIdentity(nodesFolder).IsKept("},
+			{"replace-without-waiting", "TestReplacementWithPlainEtcd", "no host takes a step before all have taken the one before",
+				"done < reached || done == reached && host == self", "host == self"},
+		}},
+		{"coordinator/node_registry.go", []fault{
+			{"removed-host-replaces", "TestHostsOfNewAuthorities", "a removed host does not replace the authorities",
+				"n.roster.IsRemoved(n.cfg.Node) {\n\t\treturn nil\n\t}\n\thosts :=", "false {\n\t\treturn nil\n\t}\n\thosts :="},
+		}},
+		{"cmd/internal/admin/renewal/plan.go", []fault{
+			{"plan-of-removed-host", "TestPlanFits", "a plan that a removed host can open is not used",
+				" && len(p.Copies) == len(reports)", ""},
+		}},
+		{"cmd/internal/admin/renewal/steps.go", []fault{
+			{"journal-not-replayed", "TestInterruptedStepIsCompleted", "an interrupted change of keys is completed",
+				"if err := h.replayJournal(); err != nil {", "if err := error(nil); err != nil {"},
+		}},
+		{"cmd/internal/admin/setup/successor.go", []fault{
+			{"successor-unsigned", "TestWitnessTakesOnlyItsHostsSuccessor", "the witness takes an authority only from one that it trusts",
+				"signed, &offer); err != nil", "signed, &offer); false"},
+		}},
 		{"internal/certs/renew.go", []fault{
 			{"renew-other-key", "TestExtend", "a certificate for another key is refused",
 				"case !bytes.Equal(next.RawSubjectPublicKeyInfo, old.RawSubjectPublicKeyInfo):", "case false:"},

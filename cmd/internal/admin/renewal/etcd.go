@@ -24,6 +24,9 @@ import (
 // requestTimeout bounds one request to etcd.
 const requestTimeout = 5 * time.Second
 
+// pollEvery is how often a host looks whether another machine has done its part.
+const pollEvery = 500 * time.Millisecond
+
 // site is a host's connection with etcd.
 type site struct {
 	*Host
@@ -95,13 +98,32 @@ func newClient(ctx context.Context, endpoints []string, conf *tls.Config) (*clie
 // fetchCertificate returns the valid certificate that a member of etcd shows, and has the key of.
 // An expired one is not renewed: its key may be on a machine that was thrown away long ago.
 func (s *site) fetchCertificate(ctx context.Context, endpoint string) (*x509.Certificate, error) {
+	m, err := s.probe(ctx, endpoint)
+	if err != nil {
+		return nil, err
+	}
+	return m.cert, nil
+}
+
+// member is what a member of etcd shows in a handshake.
+type member struct {
+	cert    *x509.Certificate
+	trusted [][]byte // subjects of the authorities whose clients it admits
+}
+
+func (s *site) probe(ctx context.Context, endpoint string) (*member, error) {
 	u, err := url.Parse(endpoint)
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	conn, err := (&tls.Dialer{Config: s.tls}).DialContext(ctx, "tcp", u.Host)
+	m, conf := &member{}, s.tls.Clone()
+	conf.GetClientCertificate = func(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		m.trusted = request.AcceptableCAs
+		return s.tls.GetClientCertificate(request)
+	}
+	conn, err := (&tls.Dialer{Config: conf}).DialContext(ctx, "tcp", u.Host)
 	if invalid := (x509.CertificateInvalidError{}); errors.As(err, &invalid) && invalid.Reason == x509.Expired {
 		return nil, fmt.Errorf("etcd at %s: %w; check this host's clock, then give the witness a new certificate with colod setup --witness", endpoint, err)
 	}
@@ -109,7 +131,8 @@ func (s *site) fetchCertificate(ctx context.Context, endpoint string) (*x509.Cer
 		return nil, fmt.Errorf("etcd at %s: %w", endpoint, err)
 	}
 	defer conn.Close()
-	return conn.(*tls.Conn).ConnectionState().PeerCertificates[0], nil
+	m.cert = conn.(*tls.Conn).ConnectionState().PeerCertificates[0]
+	return m, nil
 }
 
 func (s *site) get(ctx context.Context, key string, opts ...clientv3.OpOption) (*clientv3.GetResponse, error) {
@@ -137,7 +160,7 @@ func await(ctx context.Context, deadline time.Time, done func() bool) bool {
 		if time.Now().After(deadline) {
 			return false
 		}
-		if bounded.Sleep(ctx, 500*time.Millisecond) != nil {
+		if bounded.Sleep(ctx, pollEvery) != nil {
 			return false
 		}
 	}
@@ -175,18 +198,20 @@ func (s *site) renewWitnesses(ctx context.Context, now bool) (results []Result) 
 	return results
 }
 
-// Follow installs the renewed certificates that hosts leave for the etcd at endpoint, which runs on
-// this machine with these files. It returns when ctx ends.
-func Follow(ctx context.Context, endpoint string, files certs.Paths, logf func(string, ...any)) error {
+// RestartStatus is the exit status with which colod cert follow has systemd restart etcd.
+const RestartStatus = 75
+
+// Follow is setup.FollowOffers for the etcd at endpoint, which runs on this machine with these
+// files.
+func Follow(ctx context.Context, endpoint string, files certs.Paths, logf func(string, ...any)) (restart bool, err error) {
 	conf, err := loadTLS(files)
 	if err != nil {
-		return err
+		return false, err
 	}
 	client, err := newClient(ctx, []string{endpoint}, conf)
 	if err != nil {
-		return err
+		return false, err
 	}
 	defer client.Close()
-	setup.FollowOffers(ctx, client, files, logf)
-	return nil
+	return setup.FollowOffers(ctx, client, files, nil, logf), nil
 }

@@ -1,8 +1,9 @@
-// Package renewal renews the certificates of the hosts and of the witness.
+// Package renewal renews the certificates of the hosts and of the witness, and replaces their
+// authorities (replace.go).
 //
 // Each host holds the authorities, and signs only its own certificates and the one that the witness
 // proves in a handshake. Nothing that is read from etcd is ever signed. So whoever can write there
-// can only make a host renew early.
+// can only make a host renew early, or make the site replace its authorities.
 package renewal
 
 import (
@@ -14,6 +15,7 @@ import (
 	"slices"
 	"time"
 
+	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/internal/certs"
 )
@@ -31,6 +33,7 @@ const (
 	Kept    State = "kept"    // not due, or a new one would not last longer
 	Foreign State = "foreign" // of an authority that the host does not hold
 	Pending State = "pending" // its host has not answered, and renews it later
+	Waiting State = "waiting" // the authorities are being replaced, and another machine is next
 	Failed  State = "failed"
 )
 
@@ -56,8 +59,10 @@ func (r Result) fail(err error) Result {
 // Host is the host on which the renewal runs.
 type Host struct {
 	Config *config.Config
-	CADir  string        // directory of the authorities
+	CADir  string        // directory of the authorities; "" for a user who may not read it
 	Wait   time.Duration // for the other machines
+	// FetchCluster asks the host's daemon. Only a replacement of the authorities needs it.
+	FetchCluster func(context.Context) (*api.Cluster, error)
 }
 
 // RenewAll renews the certificates of all hosts and of the witness now.
@@ -91,8 +96,8 @@ func (h *Host) RenewAll(ctx context.Context) ([]Result, error) {
 const otherHosts = "other hosts"
 
 // RenewDue renews this host's and the witness's certificates if they expire within [Margin], and
-// this host's at once if another host has asked for that. It returns only what it has renewed, or
-// has failed to.
+// this host's at once if another host has asked for that. It also takes this host's steps in a
+// replacement of the authorities. It returns only what it has renewed, or has failed to.
 func (h *Host) RenewDue(ctx context.Context) []Result {
 	if isManaged(h.Config) {
 		return nil
@@ -108,6 +113,7 @@ func (h *Host) RenewDue(ctx context.Context) []Result {
 			}
 		}
 		results = append(results, s.renewWitnesses(ctx, false)...)
+		results = append(results, s.replaceDue(ctx)...)
 	}
 	return slices.DeleteFunc(results, func(r Result) bool { return r.State == Kept || r.State == Foreign })
 }
@@ -150,13 +156,18 @@ func (h *Host) backdateAuthorities() (results []Result) {
 
 // listAuthorityFiles returns where the host may hold authorities. Each has its key beside it.
 func (h *Host) listAuthorityFiles() (paths []string) {
-	for _, name := range []string{"nodes", "etcd", "."} { // "." is for a single authority, as in the lab
+	for _, name := range []string{nodesFolder, etcdFolder, "."} { // "." is for a single authority, as in the lab
 		paths = append(paths, filepath.Join(h.CADir, name, "ca.pem"))
 	}
 	return paths
 }
 
 func (h *Host) renewOwn(now bool) (results []Result) {
+	unlock, err := h.lockFiles()
+	if err != nil {
+		return []Result{Result{Machine: h.Config.Node}.fail(err)}
+	}
+	defer unlock()
 	for _, id := range h.listOwn() {
 		r := Result{Machine: h.Config.Node, Certificate: id.name}
 		if old, err := id.ReadLeaf(); err != nil {
@@ -193,7 +204,7 @@ func (h *Host) renew(r Result, old *x509.Certificate, now bool, install func(*x5
 	if r.NotAfter.Before(a.Cert.NotAfter) {
 		return r
 	}
-	r.Reason = fmt.Sprintf(`no certificate outlasts its authority, which is valid until %s: see "Replace the authorities" in docs/reference/certificates.md`, a.Cert.NotAfter.Format(time.DateOnly))
+	r.Reason = fmt.Sprintf("no certificate outlasts its authority, which is valid until %s: colod cert replace makes a new one", a.Cert.NotAfter.Format(time.DateOnly))
 	if time.Until(a.Cert.NotAfter) < Margin {
 		r.State = Failed
 	}

@@ -55,7 +55,7 @@ func TestTimerWithWitness(t *testing.T) {
 	var follower sync.WaitGroup
 	defer follower.Wait()
 	defer stop()
-	follower.Go(func() { setup.FollowOffers(ctx, inside, member, t.Logf) })
+	follower.Go(func() { setup.FollowOffers(ctx, inside, member, nil, t.Logf) })
 	results := h.RenewDue(t.Context())
 	now, err := member.ReadLeaf()
 	if must.OK(t, err); !Complete(results) || time.Until(now.NotAfter) < Margin || daysLeft(t, h) != 730 {

@@ -66,7 +66,7 @@ func TestRenewEarlyWitness(t *testing.T) {
 	var follower sync.WaitGroup
 	defer follower.Wait()
 	defer stop()
-	follower.Go(func() { setup.FollowOffers(ctx, inside, member, t.Logf) })
+	follower.Go(func() { setup.FollowOffers(ctx, inside, member, nil, t.Logf) })
 
 	results, err := h.RenewAll(t.Context())
 	must.OK(t, err)

@@ -60,6 +60,9 @@ func ReadIdentity(ca, cert, key string) (id Identity, err error) {
 type Authority struct {
 	pem, key []byte
 	a        *certs.Authority
+	// trusted is what a new machine is to trust. It is more than pem while the authority is being
+	// replaced.
+	trusted []byte
 }
 
 // OpenAuthority reads the authority in dir.
@@ -74,7 +77,7 @@ func OpenAuthority(dir string) (*Authority, error) {
 		return nil, err
 	}
 	keyPEM, err := os.ReadFile(key)
-	return &Authority{pem, keyPEM, a}, err
+	return &Authority{pem, keyPEM, a, pem}, err
 }
 
 // MakeAuthority is OpenAuthority, and makes the authority if there is none.
@@ -115,5 +118,5 @@ func (a *Authority) Issue(name string, address net.IP) (Identity, error) {
 	if err != nil {
 		return Identity{}, fmt.Errorf("certificate of %s: %w", name, err)
 	}
-	return Identity{a.pem, n.CertPEM, n.KeyPEM}, nil
+	return Identity{a.trusted, n.CertPEM, n.KeyPEM}, nil
 }

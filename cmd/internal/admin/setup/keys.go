@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 
 	"colod/internal/certs"
 	"colod/internal/util/atomicfile"
@@ -57,7 +58,34 @@ func OpenTrusted(dir, trusted string) (*Authority, error) {
 	if err == nil && !certs.Shared(filepath.Join(dir, "ca.pem"), trusted) {
 		return nil, fmt.Errorf("the authority in %s is not the one in %s", dir, trusted)
 	}
+	if err != nil {
+		return nil, err
+	}
+	if certs.IsBeingReplaced(trusted, a.a.Cert) {
+		a.trusted, err = os.ReadFile(trusted)
+	}
 	return a, err
+}
+
+// LockDir locks a directory until unlock is called, or the process ends. Without wait it fails if
+// somebody else has the lock.
+func LockDir(dir string, wait bool) (unlock func(), err error) {
+	f, err := os.Open(dir)
+	if err != nil {
+		return nil, err
+	}
+	how := syscall.LOCK_EX
+	if !wait {
+		how |= syscall.LOCK_NB
+	}
+	for err = syscall.EINTR; errors.Is(err, syscall.EINTR); {
+		err = syscall.Flock(int(f.Fd()), how)
+	}
+	if err != nil {
+		f.Close()
+		return nil, &fs.PathError{Op: "lock", Path: dir, Err: err}
+	}
+	return func() { f.Close() }, nil
 }
 
 // Keys returns the authorities for another host.

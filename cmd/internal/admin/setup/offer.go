@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/x509"
@@ -19,15 +20,26 @@ func OfferKey(c *x509.Certificate) string {
 	return fmt.Sprintf("/colod-witness/certificates/%x", sha256.Sum256(c.RawSubjectPublicKeyInfo))
 }
 
-// FollowOffers installs the renewed certificates that hosts leave for this witness, until ctx ends.
-// etcd reads the file again at each connection.
-func FollowOffers(ctx context.Context, kv clientv3.KV, files certs.Paths, logf func(string, ...any)) {
+// offerTimeout bounds the witness's requests for one offer.
+const offerTimeout = 5 * time.Second
+
+// FollowOffers installs the certificates and authorities that hosts leave for this witness, until
+// ctx ends. etcd reads its certificate again at each connection, but its authorities only at its
+// start. So FollowOffers returns true when they have changed, and the caller must restart etcd.
+// That also ends the connections that a former authority has admitted. For prepare, see
+// takeSuccessor.
+func FollowOffers(ctx context.Context, kv clientv3.KV, files certs.Paths, prepare func() error, logf func(string, ...any)) (restart bool) {
 	tick := time.NewTicker(5 * time.Second)
 	defer tick.Stop()
 	logged := ""
 	for {
-		switch next, err := takeOffer(ctx, kv, files); {
+		next, errOffer := takeOffer(ctx, kv, files)
+		changed, errSuccessor := takeSuccessor(ctx, kv, files, prepare)
+		switch err := cmp.Or(errSuccessor, errOffer); {
 		case ctx.Err() != nil:
+		case changed:
+			logf("the hosts are replacing their authority, so etcd restarts")
+			return true
 		case err != nil:
 			if err.Error() != logged {
 				logged = err.Error()
@@ -39,7 +51,7 @@ func FollowOffers(ctx context.Context, kv clientv3.KV, files certs.Paths, logf f
 		}
 		select {
 		case <-ctx.Done():
-			return
+			return false
 		case <-tick.C:
 		}
 	}
@@ -51,7 +63,7 @@ func takeOffer(ctx context.Context, kv clientv3.KV, files certs.Paths) (*x509.Ce
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, offerTimeout)
 	defer cancel()
 	res, err := kv.Get(ctx, OfferKey(own))
 	if err != nil || len(res.Kvs) == 0 {

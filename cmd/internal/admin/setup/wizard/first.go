@@ -143,6 +143,12 @@ func (w *Wizard) resumeFirstHost(ctx context.Context) error {
 	if err != nil || net.ParseIP(address) == nil || cfg.Arbiter.Etcd == nil {
 		return fmt.Errorf("%s. It can add hosts only if listen is an IP address and the witness is etcd", here)
 	}
+	// The hosts must not replace the authorities while a machine may still get the present ones.
+	if own, err := setup.FindCADir(); err == nil {
+		if unlock, err := setup.LockDir(own, true); err == nil { // the host may hold none
+			defer unlock()
+		}
+	}
 	cluster := setup.NewCluster(cfg.Node)
 	cluster.Group = w.findGroup(cfg.Node)
 	if cfg.Heartbeat.Timeout.D() >= hostnet.BondTimeout {

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"colod/cmd/internal/admin/renewal"
 	"colod/cmd/internal/admin/setup"
 	"colod/internal/site/daemon"
 	"colod/internal/util/atomicfile"
@@ -26,6 +27,9 @@ PartOf=etcd.service
 
 [Service]
 ExecStart=` + followerProgram + ` cert follow %[1]s --ca /etc/etcd/ca.pem --cert /etc/etcd/%[2]s.pem --key /etc/etcd/%[2]s.key
+# With this status it has installed a new authority, which etcd reads only at its start.
+SuccessExitStatus=%[3]d
+ExecStopPost=+/bin/sh -c '[ "$$EXIT_STATUS" != %[3]d ] || exec systemctl --no-block try-restart etcd.service'
 Restart=always
 RestartSec=10s
 User=etcd
@@ -49,7 +53,7 @@ func installFollower(ctx context.Context, r setup.Request) error {
 	}
 	for _, f := range []setup.File{
 		{Path: followerProgram, Data: self, Mode: 0o755},
-		{Path: followerPath, Data: fmt.Appendf(nil, followerUnit, r.Endpoint(), r.Name), Mode: 0o644},
+		{Path: followerPath, Data: fmt.Appendf(nil, followerUnit, r.Endpoint(), r.Name, renewal.RestartStatus), Mode: 0o644},
 	} {
 		if err := os.MkdirAll(filepath.Dir(f.Path), 0o755); err != nil {
 			return err

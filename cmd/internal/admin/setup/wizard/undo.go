@@ -8,10 +8,12 @@ import (
 	"path/filepath"
 	"strings"
 
+	"colod/cmd/internal/admin/renewal"
 	"colod/cmd/internal/admin/setup"
 	"colod/coordinator/siteconfig"
 	"colod/coordinator/storage"
 	"colod/internal/site/daemon"
+	"colod/internal/site/witnessaddr"
 )
 
 // Undo removes what setup has written on this machine, a host or a witness with Debian's etcd.
@@ -40,6 +42,10 @@ func (w *Wizard) undoHost(ctx context.Context) error {
 	pairs := make([]string, len(cfg.Pairs))
 	for i, p := range cfg.Pairs {
 		pairs[i] = p.Name
+	}
+	// A host that was off during its removal still has the VMs' entries.
+	if h := (renewal.Host{Config: witnessaddr.Follow(cfg)}); len(pairs) > 0 && h.IsShutOut(ctx) {
+		pairs = nil
 	}
 	if len(pairs) == 0 { // a spare host may run the copy of a guest that it has no description of
 		found, err := filepath.Glob(filepath.Join(cfg.RunDir, "vm", "*", "vm.json"))

@@ -1,0 +1,89 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"colod/cmd/internal/admin/renewal"
+	"colod/cmd/internal/admin/setup"
+	"colod/coordinator/config"
+	"colod/internal/site/daemon"
+	"colod/internal/site/witnessaddr"
+	"colod/internal/util/termsafe"
+)
+
+func (c *cli) certReplaceCommand() *cobra.Command {
+	var file string
+	cmd := &cobra.Command{
+		Use:   "replace",
+		Short: "Replace the authorities and all certificates, so that the old keys open nothing",
+		Long: `Replace gives the site new certificate authorities, and each host new keys. Run it on any host.
+It needs no ssh, and the VMs stay protected. The witness restarts twice, for a few seconds.
+colod host remove does this too.
+
+It needs every host. If one is off, or if you interrupt the command, the hosts continue later by
+themselves, and the old keys work until then. The exit status is 0 once both authorities are new.
+
+Certificates that you have made with the old authority, as for clients of the API, stop working.`,
+		Example: "  colod cert replace",
+		Args:    noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			cfg, err := config.LoadToExtend(file)
+			if err != nil {
+				return err
+			}
+			r := c.replaceAuthorities(cmd.Context(), cfg, false)
+			if c.json {
+				c.printJSON(r)
+			} else {
+				for _, line := range describeReplacement(r, cfg) {
+					fmt.Fprintln(c.out, termsafe.Line(line))
+				}
+			}
+			if !r.Hosts || !r.Etcd {
+				return &silentError{exitFailed}
+			}
+			return nil
+		},
+	}
+	cmd.Flags().StringVar(&file, "config", defaultConfig, "configuration file")
+	return cmd
+}
+
+// replacementWait is how long a command waits for the next step of another machine. A daemon needs
+// up to 10 s to notice a request, and as long to read new files.
+const replacementWait = 45 * time.Second
+
+// replaceAuthorities runs renewal.Host.Replace on the host of cfg.
+func (c *cli) replaceAuthorities(ctx context.Context, cfg *config.Config, again bool) renewal.Replacement {
+	h := renewal.Host{Config: witnessaddr.Follow(cfg), Wait: replacementWait, FetchCluster: daemon.Socket(cfg.API.Socket).FetchCluster}
+	if dir, err := setup.FindCADir(); err == nil && os.Geteuid() == 0 {
+		h.CADir = dir
+	}
+	if !c.json {
+		fmt.Fprintln(c.err, "replacing the certificate authorities, which takes about a minute")
+	}
+	return h.Replace(ctx, again)
+}
+
+// describeReplacement says what has become of the authorities, and what is left for a person.
+func describeReplacement(r renewal.Replacement, cfg *config.Config) (lines []string) {
+	switch {
+	case r.Pending:
+		return []string{"The old keys still work, because the authorities are not replaced yet: " + r.Reason + ". The hosts continue by themselves, and colod status warns until they have finished."}
+	case !r.Hosts:
+		return []string{"No authority was replaced: " + r.Reason + "."}
+	case !r.Etcd:
+		lines = []string{"The hosts' authority is replaced, but the old keys still open the witness: " + r.Reason + "."}
+	default:
+		lines = []string{"The authorities are replaced, and the old keys open nothing. Replace your copies of /root/colod-ca."}
+	}
+	if cfg.API.Listen != "" {
+		lines = append(lines, "Give the clients of the API the new "+cfg.TLS.CA+", and new certificates if theirs are from the old authority.")
+	}
+	return lines
+}
