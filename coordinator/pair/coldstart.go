@@ -85,8 +85,8 @@ func (m *Machine) startFromLocalDisks(a Ask) string {
 	losesNothing := m.disks.Judge().Lost == "" && (m.owner.Record.Speaker == m.cfg.Self || m.disks.AreCurrent() && !m.peers.isUp(m.owner.Record.Speaker))
 	// Another host has handed the VM over to this host, and may still keep its paused QEMU.
 	wasHandedOver := m.owner.Record.Speaker == m.cfg.Self && m.owner.HandedOverBy() != ""
-	// The secondary waits for an operator's choice. It ends when this host has won the record.
-	isChoice := m.owner.Record.Speaker == m.cfg.Self && m.doDisksDiffer()
+	// A waiting secondary ends when this host has won the record.
+	isChoice := m.isSecondaryWaiting()
 	switch {
 	case m.peers.explainRunningVM() != "" && !wasHandedOver && !isChoice:
 		return m.peers.explainRunningVM()

@@ -25,8 +25,27 @@ func (m *Machine) doDisksDiffer() bool { return m.explainDamage(m.owner.Record.S
 // disks differ.
 func (m *Machine) explainDiskChoice() string {
 	r := &m.owner.Record
-	return "the disks differ, so host " + r.Standby + " does not take over. To continue with its disks, run colod failover " + m.cfg.Pair +
-		" --force on host " + r.Standby + ". To boot from those of host " + r.Speaker + ", run colod start " + m.cfg.Pair + " --force on host " + r.Speaker
+	return m.explainHeldTakeover() + ". To boot from those of host " + r.Speaker + ", run colod start " + m.cfg.Pair + " --force on host " + r.Speaker
+}
+
+func (m *Machine) explainHeldTakeover() string {
+	host := m.owner.Record.Standby
+	return "the disks differ, so host " + host + " does not take over. To continue with its disks, run colod failover " + m.cfg.Pair + " --force on host " + host
+}
+
+// isSecondaryWaiting reports on the primary's host whether the secondary keeps its copy for an
+// operator's choice. It no longer does once it was chosen, even if the record does not show that.
+func (m *Machine) isSecondaryWaiting() bool {
+	s := m.peers.lastStatus(m.owner.Record.Standby)
+	isIdle := s != nil && s.HasVM && s.Role != Speaker && s.State != Claiming && s.State != Promoting
+	return isIdle && m.owner.Record.Speaker == m.cfg.Self && m.doDisksDiffer()
+}
+
+// mayChooseSecondaryDisks reports whether colod failover --force chooses the disks here. The primary
+// need not be lost for that: it may hang.
+func (m *Machine) mayChooseSecondaryDisks() bool {
+	isFollowing := m.role == Secondary && (m.state == Protected || m.state == Checkpointing)
+	return m.awaitsDiskChoice() || isFollowing && m.doDisksDiffer()
 }
 
 // awaitsDiskChoice reports whether the secondary here has lost its primary, and waits for an

@@ -50,3 +50,32 @@ func TestDifferingDisksNeedAnOperator(t *testing.T) {
 		}
 	}
 }
+
+// TestChoiceBesideAHungPrimary: a primary that hangs cannot hand the VM over, so the secondary's
+// host takes the choice.
+func TestChoiceBesideAHungPrimary(t *testing.T) {
+	const differ = "Damaged Node=b How=64-KiB-differ"
+	s := newStory(t)
+	s.play("protected", "event a "+differ, "event b "+differ, "settle", "event a VMHung Slow=true", "pass 1m")
+	if !strings.Contains(s.out.String(), "colod failover g --force on host b") {
+		t.Errorf("nobody is told:\n%s", s.out.String())
+	}
+	if s.play("event b Ask Op=force", "pass 5s"); s.recs[""].Speaker != "b" || s.node("a").m.Role() == Speaker {
+		t.Errorf("host b cannot be chosen:\n%s", s.out.String())
+	}
+}
+
+// TestOnlyOneChoiceOfDisks: host b was chosen without the witness, so the record still names both
+// hosts. Host a must not boot the VM as well.
+func TestOnlyOneChoiceOfDisks(t *testing.T) {
+	const differ = "Damaged Node=b How=64-KiB-differ"
+	s := newStory(t)
+	s.play("protected", "event a "+differ, "event b "+differ, "settle", "event a VMDied", "vm a none", "pass 2s")
+	s.play("away b", "event b Ask Op=force", "pass 20s", "event b Ask Op=force", "pass 2s")
+	if !s.node("b").m.Forced() {
+		t.Fatalf("host b does not serve:\n%s", s.out.String())
+	}
+	if s.play("event a Ask Op=start Force=true", "settle"); s.node("a").m.Role() == Speaker {
+		t.Errorf("both hosts are primary:\n%s", s.out.String())
+	}
+}

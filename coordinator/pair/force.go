@@ -33,7 +33,7 @@ func (m *Machine) askForce(a Ask) string {
 		m.requests.add(a)
 		m.answerForce()
 		return ""
-	case m.awaitsDiskChoice():
+	case m.mayChooseSecondaryDisks():
 		m.chooseSecondaryDisks(a)
 		return ""
 	case m.state == Claiming && m.claiming.won:

@@ -72,6 +72,8 @@ func (m *Machine) handleSlowQEMU(reason string) {
 	case m.state == Protected || m.state == Checkpointing:
 		if m.canOfferTakeover() {
 			m.remedy.offerTakeover(takeoverOffer{hungQEMU, reason, reason})
+		} else if m.doDisksDiffer() {
+			m.qemu.warnSlow(reason + "; " + m.explainHeldTakeover())
 		}
 	case m.syncing.mayAbort():
 		m.syncing.abort(reason)

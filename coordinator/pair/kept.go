@@ -86,7 +86,7 @@ func (m *Machine) confirmHandover() {
 func (st *idleState) explainWait() (why string, needsOperator bool) {
 	m := st.m
 	other := m.owner.OtherCopy()
-	if s := m.peers.lastStatus(other); m.doDisksDiffer() && s != nil && s.HasVM {
+	if m.isSecondaryWaiting() {
 		return m.explainDiskChoice(), true
 	}
 	// Without a secondary in the record, the other host is the one that handed the VM over.
