@@ -36,6 +36,7 @@ const (
 type prober struct {
 	result  chan error // of the open probe; nil if none is open
 	answers int        // probes in a row that have succeeded
+	returns int        // probes that have ended since one was late, also with an error
 	misses  int        // checks that have found the present probe still open
 }
 
@@ -44,11 +45,12 @@ func (p *prober) check(probe func() error) {
 	if p.result != nil {
 		select {
 		case err := <-p.result:
+			p.returns++
 			if p.answers++; err != nil {
 				p.answers = 0
 			}
 		default:
-			p.misses++
+			p.misses, p.returns = p.misses+1, 0
 			return
 		}
 	}
@@ -62,7 +64,7 @@ type stall struct {
 	mu         sync.Mutex
 	own, other prober
 	// isShared says that the other host's disks have been late with a probe, and have not yet
-	// answered enough of them.
+	// ended enough of them.
 	isShared atomic.Bool
 }
 
@@ -79,7 +81,8 @@ func (st *stall) check(blocked time.Duration, own, other func() error) (isHung b
 	st.own.check(own)
 	st.other.check(other)
 	isOtherWell := st.other.misses == 0 && st.other.answers >= otherAnswers
-	st.isShared.Store(st.other.misses > 0 || st.isShared.Load() && !isOtherWell)
+	// A probe that fails proves no health, but it shows that the other host does not stall.
+	st.isShared.Store(st.other.misses > 0 || st.isShared.Load() && st.other.returns < otherAnswers)
 	return blocked >= mostBlocked && st.own.misses >= ownMisses && isOtherWell
 }
 

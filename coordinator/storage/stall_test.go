@@ -34,6 +34,7 @@ func TestStall(t *testing.T) {
 		"only the disk here hangs":        {hung, disks{takes: 20 * ms}, mostBlocked, false},
 		"and the other one is slow":       {hung, disks{takes: 1500 * ms}, mostBlocked, true},
 		"and the other one fails":         {hung, disks{err: errors.New("full")}, 0, false},
+		"late once, and then failing":     {hung, disks{until: 2500 * ms, err: errOnlyFlushed}, 0, false},
 		"both hang":                       {hung, hung, 0, true},
 		"both stall, and recover in turn": {disks{until: 31500 * ms}, disks{until: 29900 * ms}, 0, true},
 		"only the other one recovers":     {hung, disks{until: 29900 * ms}, 32 * s, true},
