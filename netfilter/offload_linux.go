@@ -8,11 +8,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// tunnelOffloads are the features with which a device takes a tunnel's packets merged into one
-// frame (net/ethtool/common.c).
-var tunnelOffloads = []string{
+// unwantedOffloads are the features with which a device takes merged frames that are not plain TCP
+// (net/ethtool/common.c).
+var unwantedOffloads = []string{
 	"tx-gre-segmentation", "tx-gre-csum-segmentation", "tx-ipxip4-segmentation", "tx-ipxip6-segmentation",
 	"tx-udp_tnl-segmentation", "tx-udp_tnl-csum-segmentation",
+	"tx-udp-segmentation", "tx-gso-list", "tx-sctp-segmentation",
 }
 
 // Numbers of linux/ethtool.h, and a bound on the features of a device. Linux has 64.
@@ -26,10 +27,11 @@ const (
 //
 // Network cards merge segments by default (GRO). The virtio-net header of a packet socket cannot
 // say that a merged frame is a tunnel's. So the kernel would drop such a frame when colod writes it
-// to the tap (net/ipv4/af_inet.c, inet_gso_segment).
+// to the tap (net/ipv4/af_inet.c, inet_gso_segment). Nor can it describe merged SCTP, or merged UDP
+// before Linux 6.2, so these are split too.
 func (l *links) splitTunnelFrames(port netlink.Link) error {
 	name := port.Attrs().Name
-	return set("switch the offloads for tunnels off on", name, l.disableFeatures(name, tunnelOffloads))
+	return set("switch the offloads for tunnels off on", name, l.disableFeatures(name, unwantedOffloads))
 }
 
 // disableFeatures switches off those of the named features that the kernel knows.

@@ -17,7 +17,12 @@ import (
 
 // TestTunnelFramesArriveSplit sends ten packets of a tunnel as one frame, as a card that merges
 // segments passes them on. colod must read them one by one, or it could not write them to the tap.
-func TestTunnelFramesArriveSplit(t *testing.T) {
+func TestTunnelFramesArriveSplit(t *testing.T) { expectSplit(t, true) }
+
+// TestDatagramsArriveSplit does the same without a tunnel, as a QUIC client on the host sends.
+func TestDatagramsArriveSplit(t *testing.T) { expectSplit(t, false) }
+
+func expectSplit(t *testing.T, inTunnel bool) {
 	const packets, size, vxlanPort = 10, 1000, 4789
 	s := newSite(t)
 	s.open(t)
@@ -26,6 +31,7 @@ func TestTunnelFramesArriveSplit(t *testing.T) {
 	defer rx.Close()
 
 	guest, inside := net.IPv4(192, 0, 2, 2), net.IPv4(198, 51, 100, 2)
+	target := map[bool]net.IP{true: inside, false: guest}[inTunnel]
 	var unsupported error
 	s.client.Must(func() error {
 		err := netlink.LinkAdd(&netlink.Vxlan{LinkAttrs: netlink.LinkAttrs{Name: "vx0", Flags: net.FlagUp}, VxlanId: 1, Group: guest, Port: vxlanPort})
@@ -53,7 +59,7 @@ func TestTunnelFramesArriveSplit(t *testing.T) {
 		}
 		defer unix.Close(fd)
 		return errors.Join(unix.SetsockoptInt(fd, unix.IPPROTO_UDP, unix.UDP_SEGMENT, size),
-			unix.Sendto(fd, make([]byte, packets*size), 0, &unix.SockaddrInet4{Addr: [4]byte(inside.To4()), Port: 9}))
+			unix.Sendto(fd, make([]byte, packets*size), 0, &unix.SockaddrInet4{Addr: [4]byte(target.To4()), Port: vxlanPort}))
 	})
 
 	bufs, meta := [][]byte{make([]byte, 1<<17)}, make([]afpacket.Meta, 1)
