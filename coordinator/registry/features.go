@@ -56,6 +56,7 @@ func (n *Node) KnowsAccessEnds() bool { return slices.Contains(n.Answers, access
 func Features() []string {
 	return slices.Concat(requiredFeatures[:], []string{rollCall, accessEnds, trialScreen, agentPort, newAuthorities})
 }
+
 // agentPort is announced by a host that gives a secondary the port of hardware.Traits.
 const agentPort = "agent-port-1"
 
