@@ -77,6 +77,9 @@ var (
 	StaleConnections = define("stale-connections",
 		"after a takeover, the host's firewall may drop connections that it knows from an earlier stay of the VM",
 		"load the kernel module nf_conntrack_netlink, or set the sysctl net.netfilter.nf_conntrack_tcp_be_liberal to 1")
+	LostDatagrams = define("lost-datagrams",
+		"a checkpoint can lose a datagram that arrives while QEMU pauses the VM",
+		"load the kernel module cls_bpf, set kernel.yama.ptrace_scope to 0 or 1, and allow the service pidfd_getfd as colod.service does, then restart colod on that host")
 	TwoVendors = define("two-vendors",
 		"the VM can crash after a takeover, because the hosts' processors are of two vendors",
 		"use hosts of one vendor, or try the VM's programs after colod migrate in both directions")
