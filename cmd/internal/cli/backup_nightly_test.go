@@ -53,6 +53,13 @@ func offerNight(t *testing.T, guest string, first, later api.PairStatus) (socket
 	return socket, reported
 }
 
+// offerIdentified is offerGuest for a VM with an ID, without which retention deletes nothing.
+func offerIdentified(t *testing.T, raw string, now time.Time) (socket string) {
+	t.Helper()
+	socket, _ = offerNight(t, offerGuest(t, raw, now), api.PairStatus{Speaker: "a"}, api.PairStatus{Speaker: "a"})
+	return socket
+}
+
 // TestNightly: a guest gets one backup a day from the host that runs it, and failures are reported.
 func TestNightly(t *testing.T) {
 	raw, file, now := filepath.Join(t.TempDir(), "raw"), filepath.Join(t.TempDir(), "colod.yaml"), time.Now()
@@ -67,8 +74,7 @@ func TestNightly(t *testing.T) {
 		return api.PairStatus{Speaker: "a", LastBackup: &api.BackupOutcome{Node: "b", Time: at, Path: filepath.Join(dirs, dir, "web1/x/y")}}
 	}
 	var said bytes.Buffer
-	lastNight, _ := offerNight(t, offerGuest(t, raw, yesterday), here, here)
-	if execute(t.Context(), "", []string{"backup", "web1", dirs + "/5", "--keep", "1", "--socket", lastNight}, &said, &said) != exitOK {
+	if execute(t.Context(), "", []string{"backup", "web1", dirs + "/5", "--keep", "1", "--socket", offerIdentified(t, raw, yesterday)}, &said, &said) != exitOK {
 		t.Fatal(said.String())
 	}
 	for _, c := range []struct {
@@ -174,7 +180,7 @@ func TestNeededBackupStays(t *testing.T) {
 			backUp := func(at time.Time, typo string, args ...string) (exit int, text string) {
 				must.OK(t, os.WriteFile(file, []byte(typo+"state_dir: "+state+"\n"+rightConfig), 0o600))
 				var said bytes.Buffer
-				args = append([]string{"backup", "web1", "--config", file, "--socket", offerGuest(t, raw, at)}, args...)
+				args = append([]string{"backup", "web1", "--config", file, "--socket", offerIdentified(t, raw, at)}, args...)
 				return execute(t.Context(), "", args, &said, &said), said.String()
 			}
 			args := []string{nas, "--keep", "1"}

@@ -89,13 +89,13 @@ func TestSeriesAfterWrongClock(t *testing.T) {
 		return said.String()
 	}
 	for _, year := range []int{2099, 2025} {
-		run("backup", "web1", backups, "--keep", "2", "--socket", offerGuest(t, raw, time.Date(year, 6, 1, 12, 0, 0, 0, time.UTC)))
+		run("backup", "web1", backups, "--keep", "2", "--socket", offerIdentified(t, raw, time.Date(year, 6, 1, 12, 0, 0, 0, time.UTC)))
 	}
 	if said := run("restore", "web1", backups, "--check", "--socket", "/nowhere"); !strings.Contains(said, "as of 2025-") {
 		t.Errorf("the newest backup: %s", said)
 	}
 	first, _ := filepath.Glob(filepath.Join(backups, "web1", "*"))
-	said := run("backup", "web1", backups, "--keep", "2", "--socket", offerGuest(t, raw, time.Now()))
+	said := run("backup", "web1", backups, "--keep", "2", "--socket", offerIdentified(t, raw, time.Now()))
 	if len(first) != 2 || !strings.Contains(said, first[0]+": deleted") {
 		t.Errorf("of %q, the first is to be deleted: %s", first, said)
 	}

@@ -17,12 +17,7 @@ import (
 // isRotating reports whether the VM's retention counts the backup, and may delete it. Only the
 // VM's mark proves that. Another site can have equal settings, and the original of a restored VM
 // may still need its backups, however long it has made none.
-func (m member) isRotating(vm Owner) bool {
-	if vm.Identity == nil && m.owner.Identity == nil { // otherwise such a series would grow without end
-		return m.relateTo(vm) == own
-	}
-	return vm.Identity.IsSameInstance(m.owner.Identity)
-}
+func (m member) isRotating(vm Owner) bool { return vm.Identity.IsSameInstance(m.owner.Identity) }
 
 // listRotating returns the backups that retention counts and may delete, the oldest first.
 func listRotating(series string, vm Owner) []member {
