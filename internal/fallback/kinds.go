@@ -45,7 +45,7 @@ var (
 		"shut the VM down and start it again; a reboot inside the VM is not enough")
 	DroppedMappings = define("dropped-mappings",
 		"responses are slow after each checkpoint, because KVM drops the secondary's page mappings",
-		"run colod reboot for the VM; with QEMU 11, first turn vm.screen off, and under BIOS append ,smm=off to vm.machine, so that GRUB boots without a screen")
+		"run colod reboot for the VM; if the cause is its display, first make -device bochs-display the only display in vm.args, or -device ramfb with QEMU 11")
 	UntoldMTU = define("untold-mtu",
 		"the VM does not get its MTU from its card, so its large packets may be lost",
 		"run colod reboot for the VM; with network.model e1000e, set the MTU inside the VM instead")
