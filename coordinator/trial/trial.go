@@ -20,6 +20,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -243,7 +244,7 @@ func (n *Node) describe(ctx context.Context, req api.TrialRequest) (*guest, erro
 		list = append(list, map[string]any{"name": p.Name, "address": p.Address, "paths": append([]string{}, p.Paths...)})
 	}
 	memory := config.Size(wiretext.TrialMemory + req.ExtraMemory>>20<<20)
-	vm := map[string]any{"memory": memory, "screen": n.GivesScreen(with), "kernel": "/kernel", "append": strings.Join([]string{
+	vm := map[string]any{"memory": memory, "kernel": "/kernel", "append": strings.Join([]string{
 		"console=ttyS0 quiet loglevel=4 nokaslr panic=-1 tsc=reliable no_timer_check mitigations=off audit=0 selinux=0 apparmor=0 nowatchdog ipv6.autoconf=0 net.ifnames=0",
 		"rootfstype=ramfs", "colod.ip4=" + g.IPv4 + prefix, "colod.ip6=" + g.IPv6 + "/64", "colod.seed=" + hex.EncodeToString(seed[:]),
 	}, " ")}
@@ -256,8 +257,24 @@ func (n *Node) describe(ctx context.Context, req api.TrialRequest) (*guest, erro
 		pair["hold"] = map[string]any{"min": own.Hold.Min, "max": own.Hold.Max}
 		pair["state"] = map[string]any{"encryption": own.State.Encryption, "transport": own.State.Transport}
 	}
+	if n.GivesScreen(with) {
+		vm["screen"], vm["args"] = true, []string{"-device", n.chooseDisplay(ctx)}
+	}
 	g.Config, err = json.Marshal(pair)
 	return g, err
+}
+
+// chooseDisplay returns the display that a new VM would get.
+func (n *Node) chooseDisplay(ctx context.Context) string {
+	vm := config.VM{QEMU: cmp.Or(n.Config.Spare.QEMU, "qemu-system-x86_64")}
+	if own := n.findModel(); own != nil {
+		vm = own.VM
+	}
+	abilities, err := qmp.FindAbilities(ctx, vm.QEMU, qmp.TCG)
+	if err != nil { // the launch will say what is wrong with this QEMU
+		return qmp.BochsDisplay
+	}
+	return qmp.ChooseDisplay(vm.Machine, abilities.Machines)
 }
 
 // pair returns the configuration with which this host runs the trial's VM. The description may come
@@ -281,6 +298,11 @@ func (n *Node) pair(g *guest) (*config.Pair, error) {
 		QEMU: "qemu-system-x86_64", Allocator: "auto", Kernel: n.file("kernel"), Initrd: n.file("initrd"),
 		Accel: p.VM.Accel, Machine: p.VM.Machine, CPU: p.VM.CPU, SMP: min(p.VM.SMP, maxSMP), DiskBus: "virtio", Memory: p.VM.Memory, Append: p.VM.Append,
 		Screen: p.VM.Screen,
+	}
+	for _, display := range []string{qmp.BochsDisplay, qmp.RAMDisplay} {
+		if args := []string{"-device", display}; slices.Equal(p.VM.Args, args) {
+			vm.Args = args
+		}
 	}
 	if own := n.findModel(); own != nil {
 		vm.QEMU, vm.Env, vm.Allocator = own.VM.QEMU, own.VM.Env, own.VM.Allocator

@@ -12,6 +12,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/internal/test/must"
+	"colod/qmp"
 )
 
 // TestOtherNode: another host decides neither what runs here nor what becomes of another VM.
@@ -27,8 +28,13 @@ func TestOtherNode(t *testing.T) {
 	})
 	g, err := n.describe(t.Context(), api.TrialRequest{ExtraMemory: 1 << 30})
 	must.OK(t, err)
-	g.Config = []byte(strings.Replace(string(g.Config), `"vm":{`, `"fencing":{"command":["/bin/false"]},"vm":{"qemu":"/bin/false","args":["-x"],"env":{"LD_PRELOAD":"x"},`, 1))
 	got, err := n.pair(g)
+	must.OK(t, err)
+	if why := qmp.ExplainCostlyDisplay(got.VM.Args, got.VM.Screen, qmp.Version{Major: 10}); why != "" {
+		t.Errorf("a new VM gets another display: %s", why)
+	}
+	g.Config = []byte(strings.NewReplacer(`"vm":{`, `"fencing":{"command":["/bin/false"]},"vm":{"qemu":"/bin/false","env":{"LD_PRELOAD":"x"},`, `"-device"`, `"-x"`).Replace(string(g.Config)))
+	got, err = n.pair(g)
 	must.OK(t, err)
 	if got.VM.QEMU != "qemu-system-x86_64" || got.VM.Args != nil || got.VM.Env != nil || got.Fencing.Used() {
 		t.Errorf("node b would run %+v, %+v", got.VM, got.Fencing)
