@@ -32,7 +32,7 @@
 //	mount-late HOST     The host boots without its image.
 //	replace HOST        colod host remove runs on the other host. If it succeeds, the files that
 //	                    colod names are saved, the host is erased, and it joins the site again.
-//	start HOST, ...     A command of colod; commands.go lists them. No generated story uses --force.
+//	start HOST, ...     A command of colod; commands.go lists them.
 //
 // Only the stand-in plays the seven steps from move to replace.
 //
@@ -41,8 +41,9 @@
 //
 // # The verdict
 //
-// At the end all machines are switched on, and the VM is started. Each confirmed marker must then
-// be in the running VM, or in a kept image that the status names. An image at its own path counts
+// At the end all machines are switched on, and the VM is started. If a takeover waits because the
+// disks differ, either host is chosen with --force. Each confirmed marker must then be in the
+// running VM, or in a kept image that the status names. An image at its own path counts
 // while the status asks for a person's decision, or if its disk was removed. A marker may be
 // missing if the story has destroyed its last copy, if a person has saved it from a removed host,
 // or if colod disk choose, a rollback or a restore has replaced it. The VM must never run without

@@ -204,6 +204,7 @@ func (p *player) settle(limit time.Duration) bool {
 		switch text := strings.Join(states, " "); {
 		case slices.Contains([]string{"", "protected protected", "solo", "stopped", "stopped stopped"}, text), text == "claiming" && p.off[Witness], p.hasRefused():
 			return true
+		case p.awaitsDiskChoice():
 		case strings.Contains(text, "syncing"), strings.Contains(text, "protected"):
 			return false
 		}
@@ -245,6 +246,10 @@ func (p *player) finish() string {
 			return endParted
 		case p.hasRefused():
 			return endAlone
+		case p.awaitsDiskChoice() && strings.Contains(p.seen[host].Reason, "failover "+p.site.VM()+" --force on host "+host):
+			command = "force-failover"
+		case p.awaitsDiskChoice():
+			command = "force-start"
 		case primary != "" && p.expect == Ordinary: // it needs no help
 			time.Sleep(time.Second)
 			continue

@@ -89,6 +89,12 @@ func (p *player) isProtected() bool {
 
 func (p *player) isParted() bool { return p.seen["a"].Disks.Parted+p.seen["b"].Disks.Parted != "" }
 
+// awaitsDiskChoice reports whether a host asks a person with which of the differing disks the VM
+// is to continue.
+func (p *player) awaitsDiskChoice() bool {
+	return strings.Contains(p.seen["a"].Reason+p.seen["b"].Reason, "does not take over. To continue with its disks")
+}
+
 // cannotKeep reports whether the status asks a person about an image that can neither be kept nor
 // overwritten.
 func (p *player) cannotKeep() bool {

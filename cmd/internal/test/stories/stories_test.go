@@ -60,7 +60,7 @@ func TestProofByContent(t *testing.T) {
 // differed.
 func TestRepairEndsTheQuestion(t *testing.T) {
 	t.Parallel()
-	for name, steps := range map[string]string{"set-back": "backup a; write; set-back a; start a", "taken-over": "write; rot primary; cut a; on a"} {
+	for name, steps := range map[string]string{"set-back": "backup a; write; set-back a; start a", "taken-over": "write; rot primary; cut a; force-failover b; on a"} {
 		t.Run(name, func(t *testing.T) {
 			needHosts(t)
 			p := newPlayer(t, newSiteWith(t, true))
