@@ -36,6 +36,10 @@ const MostLag = 12 * time.Second
 // first stall to come, so that a sick host is given up within 30 s.
 const mostStalled = 20 * time.Second
 
+// mostSluggish replaces mostStalled for a sluggish secondary. It is shorter, because the spell of
+// such a host may end and begin again several times in its first seconds.
+const mostSluggish = 15 * time.Second
+
 // mostOutput keeps a single wait for output, such as one that spans a pause, from reaching MostLag.
 const mostOutput = MostLag / 4
 
@@ -208,8 +212,10 @@ func (s *spell) isStalled() bool {
 // hasStalledTooLong reports whether the clients have been stalled for mostStalled. The later part
 // of the spell must have its share of the excess, so that one long wait does not decide.
 func (s *spell) hasStalledTooLong() bool {
-	isLasting := s.sumStalls().excess()-s.earlyExcess > (s.span-mostStalled/2)/4 || s.isSluggish()
-	return s.span >= mostStalled && s.isStalled() && isLasting
+	if s.span >= mostSluggish && s.isSluggish() {
+		return s.isStalled()
+	}
+	return s.span >= mostStalled && s.isStalled() && s.sumStalls().excess()-s.earlyExcess > (s.span-mostStalled/2)/4
 }
 
 // Look takes the sample at the end of a step of time, updates the lag, and returns the verdict. It
