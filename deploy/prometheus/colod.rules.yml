@@ -87,7 +87,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "a disk of {{ $labels.pair }} is damaged on one host"
-          description: "The disks of the two hosts differ. The VM runs, but after a takeover it would read the damaged disk. colod status says what differs. Check the disks of both hosts. colod disk repair VM copies the disks again."
+          description: "The disks of the two hosts differ. The VM runs, but no host takes over until you choose. colod status says what differs. Check the disks of both hosts. colod disk repair VM copies the disks again."
       - alert: ColodDisksParted
         expr: max without (instance, job, host, hostname, node) (colod_pair_disks_parted) == 1
         for: 10s

@@ -176,7 +176,7 @@ tests:
           - exp_labels: {severity: warning, pair: k}
             exp_annotations:
               summary: "a disk of k is damaged on one host"
-              description: "The disks of the two hosts differ. The VM runs, but after a takeover it would read the damaged disk. colod status says what differs. Check the disks of both hosts. colod disk repair VM copies the disks again."
+              description: "The disks of the two hosts differ. The VM runs, but no host takes over until you choose. colod status says what differs. Check the disks of both hosts. colod disk repair VM copies the disks again."
   # Both hosts report that the disks of m have parted.
   - interval: 10s
     input_series:

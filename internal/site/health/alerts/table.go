@@ -96,7 +96,7 @@ Second: no host that had the VM until it went down can be scraped, for up to a w
 		Name: "ColodDisksDamaged", Severity: Warning,
 		Expr:        `max without (` + perHost + `) (colod_pair_disks_damaged and colod_pair_speaker == 1) == 1`,
 		Summary:     "a disk of {{ $labels.pair }} is damaged on one host",
-		Description: "The disks of the two hosts differ. The VM runs, but after a takeover it would read the damaged disk. colod status says what differs. Check the disks of both hosts. colod disk repair VM copies the disks again.",
+		Description: "The disks of the two hosts differ. The VM runs, but no host takes over until you choose. colod status says what differs. Check the disks of both hosts. colod disk repair VM copies the disks again.",
 		SentAs:      "damaged",
 	},
 	{
