@@ -183,7 +183,7 @@ groups:
         labels: {severity: info}
         annotations:
           summary: "the clock of {{ $labels.pair }} has lost {{ $value | humanizeDuration }}"
-          description: "Each checkpoint pauses the VM's clock, and colod cannot set it. Install qemu-guest-agent in the VM. A time service in the VM may have corrected it, which colod cannot see."
+          description: "Each checkpoint pauses the VM's clock, and colod cannot set it. Install qemu-guest-agent in the VM. If it runs already, the VM may lack its port, which colod reboot VM adds. A time service in the VM may have corrected the clock, which colod cannot see."
       - alert: ColodMaintenanceForgotten
         expr: colod_pair_maintenance == 1
         for: 4h

@@ -105,7 +105,8 @@ func describeClock(p *api.PairStatus) string {
 	case p.Clock != nil && p.Clock.LagMS != nil:
 		return figure(*p.Clock.LagMS) + " ms behind the host's"
 	case lost >= time.Second:
-		return fmt.Sprintf("has lost %s in pauses, unless a time service in the VM has corrected that (colod does if the VM runs qemu-guest-agent)", lost.Round(time.Second))
+		return fmt.Sprintf("has lost %s in pauses, unless a time service in the VM has corrected that (colod does if the VM runs qemu-guest-agent; "+
+			"a VM that was started without the agent's port also needs colod reboot %s)", lost.Round(time.Second), p.Pair)
 	}
 	return ""
 }

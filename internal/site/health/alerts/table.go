@@ -239,7 +239,7 @@ Second: no host that had the VM until it went down can be scraped, for up to a w
 		Name: "ColodGuestClockBehind", Severity: Info,
 		Expr:        `max without (` + perHost + `) (colod_guest_time_lost_seconds) > 10`,
 		Summary:     "the clock of {{ $labels.pair }} has lost {{ $value | humanizeDuration }}",
-		Description: "Each checkpoint pauses the VM's clock, and colod cannot set it. Install qemu-guest-agent in the VM. A time service in the VM may have corrected it, which colod cannot see.",
+		Description: "Each checkpoint pauses the VM's clock, and colod cannot set it. Install qemu-guest-agent in the VM. If it runs already, the VM may lack its port, which colod reboot VM adds. A time service in the VM may have corrected the clock, which colod cannot see.",
 		Once:        true,
 		Find: eachVM(func(_ *view, p *metrics.Pair) []match {
 			lost := time.Duration(p.Status.TimeLostMS) * time.Millisecond
