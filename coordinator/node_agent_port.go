@@ -39,12 +39,16 @@ func (n *Node) noteAgentPort(was, now *registry.Node) {
 	}()
 }
 
+func (n *Node) hasAgentPortNote(name string) bool {
+	_, err := os.Stat(registry.LocateAgentPortNote(n.cfg.StateDir, name))
+	return err == nil
+}
+
 // FindHostWithoutAgentPort names a host that lacks the feature, or one of a VM's hosts that was
 // never seen to have it. It returns "" if there is none.
 func (n *Node) FindHostWithoutAgentPort(listed []string) string {
 	for _, name := range n.peers() {
-		_, err := os.Stat(registry.LocateAgentPortNote(n.cfg.StateDir, name))
-		needsProof := err != nil && slices.Contains(listed, name)
+		needsProof := !n.hasAgentPortNote(name) && slices.Contains(listed, name)
 		if e := n.findDescription(name, needsProof); e.LacksAgentPort() || e == nil && needsProof {
 			return name
 		}

@@ -57,6 +57,10 @@ func TestAgentPortBesideAnOlderHost(t *testing.T) {
 	if got := p.nodes["a"].node.FindHostWithoutAgentPort([]string{"b"}); got != "" {
 		t.Errorf("after a restart, host %s counts as older", got)
 	}
+	// Neither host has described itself, and only host b was ever seen to know the port.
+	if all := p.nodes["a"].node.Candidates([]string{"b", "c"}, true); len(all) != 2 || all[0].NoAgentPort || !all[1].NoAgentPort {
+		t.Errorf("the candidates are %+v", all)
+	}
 
 	startOlder()
 	p.await("a", "the refusal", func(s api.PairStatus) bool {

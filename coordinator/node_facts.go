@@ -73,8 +73,8 @@ func factsOf(e *registry.Node) placement.Facts {
 	}
 }
 
-// unknownFacts returns the facts of a host that has not described itself. They do not rule the host
-// out.
-func unknownFacts(name string) placement.Facts {
-	return placement.Facts{Name: name, MemTotal: math.MaxUint64, MemFree: math.MaxUint64}
+// unknownFacts returns the facts of a host that has not described itself. They rule the host out
+// only for a VM with the guest agent's port, if the host was never seen to know that port.
+func (n *Node) unknownFacts(name string) placement.Facts {
+	return placement.Facts{Name: name, MemTotal: math.MaxUint64, MemFree: math.MaxUint64, NoAgentPort: !n.hasAgentPortNote(name)}
 }

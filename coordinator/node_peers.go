@@ -385,7 +385,7 @@ func (n *Node) Candidates(ready []string, only bool) []placement.Facts {
 			f.Maintenance = ""
 			all = append(all, f)
 		} else {
-			all = append(all, unknownFacts(name))
+			all = append(all, n.unknownFacts(name))
 		}
 	}
 	if only {
