@@ -60,3 +60,18 @@ func TestRestoreWritesLostCD(t *testing.T) {
 		}
 	}
 }
+
+// TestRestoreWritesLostCDBesideTheDisk: the VM was created in another directory than the usual one.
+func TestRestoreWritesLostCDBesideTheDisk(t *testing.T) {
+	nas, images, s := t.TempDir(), t.TempDir(), newSeriesSite(t, "onlysite")
+	seed, outside := filepath.Join(images, "seed.iso"), filepath.Join(t.TempDir(), "outside.iso")
+	describe := strings.NewReplacer("/nowhere/seed.iso", seed+`", "`+outside, "/old/a", filepath.Join(images, "web1.qcow2"))
+	s.backedUp.CDROMs = map[string][]byte{seed: []byte("old"), outside: []byte("old")}
+	s.backedUp.Config, s.present.Config = describe.Replace(lostGuest), describe.Replace(lostGuest)
+	s.present.NoImages = true
+	s.expect(exitOK, "", "backup", "web1", nas)
+	s.expect(exitOK, "the CD image "+outside+" is missing", "restore", "web1", nas, "--yes")
+	if got, err := os.ReadFile(seed); string(got) != "old" {
+		t.Errorf("the seed has %q: %v", got, err)
+	}
+}

@@ -2,10 +2,10 @@ package restore
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"colod/coordinator/config"
 	"colod/internal/site/vmfiles"
@@ -39,23 +39,41 @@ func (n *newPair) placeCDs(name string) (others []string) {
 	return others
 }
 
-// writeLostCDs writes the CD images that a VM has lost together with its disks, because it does not
-// start without them. It writes only into the directory of the images, and replaces no file.
-func (r *Job) writeLostCDs(now *config.Pair) error {
-	dir, err := filepath.Abs(r.o.To)
-	if err != nil || now == nil || r.Backup.Machine == nil {
-		return err
+// selectLostCDs returns the CD images that a VM has lost together with its disks, and that the
+// restore writes, because the VM does not start without them. It notes the other missing ones.
+// isHere says that this host has the VM.
+//
+// It selects no file that exists, and only files beside the VM's first disk or in the directory of
+// the images.
+func (r *Job) selectLostCDs(now *config.Pair, isHere bool) (lost []string) {
+	if now == nil {
+		return nil
+	}
+	var dirs []string
+	if dir, err := filepath.Abs(r.o.To); err == nil {
+		dirs = append(dirs, dir)
+	}
+	if len(now.Disks) > 0 {
+		dirs = append(dirs, filepath.Dir(now.Disks[0].Path))
 	}
 	for _, path := range now.CDROMs {
-		data := r.Backup.Machine.CDROMs[path]
-		if _, err := os.Lstat(path); len(data) == 0 || filepath.Dir(path) != dir || !errors.Is(err, fs.ErrNotExist) {
-			continue
-		}
-		if err := writeNewFile(path, data); err != nil {
-			return fmt.Errorf("restore the CD image %s: %w", path, err)
+		const missing = "the CD image %s is missing, and the VM does not start without it: "
+		_, errDir := os.Stat(filepath.Dir(path))
+		switch _, err := os.Lstat(path); {
+		case !isHere:
+			r.note("the CD image %s is not restored, because this host does not have the VM: if its hosts lack the file, restore on one of them", path)
+		case !errors.Is(err, fs.ErrNotExist):
+		case r.Backup.Machine == nil || len(r.Backup.Machine.CDROMs[path]) == 0:
+			r.note(missing+"the backup does not have it, so copy it there", path)
+		case errDir != nil:
+			r.note(missing+"make its directory first, and restore with --to %s", path, filepath.Dir(path))
+		case !slices.Contains(dirs, filepath.Dir(path)):
+			r.note(missing+"to write it, restore with --to %s", path, filepath.Dir(path))
+		default:
+			lost = append(lost, path)
 		}
 	}
-	return nil
+	return lost
 }
 
 func writeNewFile(path string, data []byte) error {

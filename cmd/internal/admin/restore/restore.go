@@ -81,11 +81,11 @@ func (r *Job) Run(ctx context.Context, path string) (err error) {
 	st, unreached := r.o.Daemon.FetchStatus(ctx)
 	if unreached == nil {
 		if at := slices.IndexFunc(st.Pairs, func(p api.PairStatus) bool { return p.Pair == r.Pair }); at >= 0 {
-			return r.restoreExisting(ctx, path, &st.Pairs[at])
+			return r.restoreExisting(ctx, path, &st.Pairs[at], true)
 		}
 		switch elsewhere, err := r.o.Daemon.FindPairStatus(ctx, r.Pair); {
 		case err == nil:
-			return r.restoreExisting(ctx, path, &elsewhere.Pairs[0])
+			return r.restoreExisting(ctx, path, &elsewhere.Pairs[0], false)
 		case !errors.As(err, new(daemon.UnknownVMError)):
 			unreached = err // another host may have the VM
 		}
@@ -200,8 +200,9 @@ func (r *Job) finish(text string) error {
 	return r.user.ShowOutcome(text)
 }
 
-// restoreExisting has the primary's node exchange the guest's disks, as in a rollback.
-func (r *Job) restoreExisting(ctx context.Context, path string, st *api.PairStatus) (err error) {
+// restoreExisting has the primary's node exchange the guest's disks, as in a rollback. isHere says
+// that this host has the VM.
+func (r *Job) restoreExisting(ctx context.Context, path string, st *api.PairStatus, isHere bool) (err error) {
 	identity := st.Identity
 	present, err := r.o.Daemon.NewClient().CheckRestore(ctx, r.Pair, api.RestoreRequest{})
 	if err != nil {
@@ -241,13 +242,17 @@ func (r *Job) restoreExisting(ctx context.Context, path string, st *api.PairStat
 	if differs := differences(r.Backup.Machine, present); len(differs) > 0 {
 		r.note("the VM keeps its present configuration; the backup has %s", strings.Join(differs, ", "))
 	}
+	var lostCDs []string
+	if present.NoImages && !foreign {
+		lostCDs = r.selectLostCDs(vm.Config, isHere)
+	}
 	plan := r.Pair + " will be shut down, and starts with these disks. Its present disks are kept as a snapshot.\n"
 	if err := r.user.ConfirmPlan(ctx, plan); err != nil || r.o.Check {
 		return err
 	}
-	if present.NoImages && !foreign {
-		if err := r.writeLostCDs(vm.Config); err != nil {
-			return err
+	for _, cd := range lostCDs {
+		if err := writeNewFile(cd, r.Backup.Machine.CDROMs[cd]); err != nil {
+			return fmt.Errorf("restore the CD image %s: %w", cd, err)
 		}
 	}
 	if inherits { // first, because the daemon completes a restore also without this command
