@@ -43,7 +43,7 @@ func TestAgentIsInstalled(t *testing.T) {
 		{"apt-get systemctl qemu-ga", "none", systemd},
 		{"dnf systemctl", "whole", dnfFetch + dnfInstall + systemd},
 		{"dnf systemctl", "none", dnfFetch},
-		{"apk rc-update rc-service", "whole", apkFetch + apkAdd + openrc},
+		{"apk rc-update rc-service", "whole", apkFetch + "timeout 300 " + apkAdd + apkAdd + openrc},
 		{"apk rc-update rc-service", "none", apkFetch},
 		{"systemctl", "whole", ""},
 	} {

@@ -4,7 +4,8 @@
 #
 # cloud-init runs it once: after the packages of the user-data, and before its commands. Logins do
 # not wait for it. Downloads have a time limit. The installation has none, because one that is cut
-# off would damage the package database.
+# off would damage the package database. Only apk has one limit for both, because it downloads
+# while it installs.
 package=qemu-guest-agent
 PATH=$PATH:/usr/sbin:/sbin
 
@@ -25,7 +26,7 @@ install_with_dnf() {
 
 install_with_apk() {
 	timeout 30 apk update
-	apk add --simulate $package >/dev/null && apk add $package
+	apk add --simulate $package >/dev/null && timeout 300 apk add $package
 }
 
 if has qemu-ga; then
