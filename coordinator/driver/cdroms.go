@@ -6,9 +6,23 @@ import (
 	"net"
 
 	"colod/coordinator/guest"
+	"colod/coordinator/internal/statedir"
 	"colod/coordinator/pair"
 	"colod/coordinator/peer"
 )
+
+// excuseCDs drops the digests from the request if this host has run the VM before, so that only the
+// sizes of the CD images can refuse the secondary. It returns the difference that they have shown,
+// if any. Seeds that were built on each host differ in their timestamps, and a VM that was
+// protected with them must stay so.
+func (d *Driver) excuseCDs(from string, p *pair.Prepare) (difference string) {
+	if len(p.CDSamples) == 0 || statedir.ReadWorking(d.stateDir, d.cfg.Name).Values == nil {
+		return ""
+	}
+	difference = guest.OtherCDROM(d.cfg, p, d.node, from)
+	p.CDSamples = nil
+	return difference
+}
 
 // checkCDs returns why the CD images here differ from those of the primary's host, or "" if they do
 // not. It begins to fetch missing images, so that a later request for a secondary succeeds. fetches
@@ -33,7 +47,7 @@ func (d *Driver) checkCDs(from string, p *pair.Prepare) (why string, fetches boo
 		})
 	}
 	if status == "" {
-		return why, false
+		return why + "; if the file was replaced there while the VM ran, also run colod reboot for the VM", false
 	}
 	return "host " + d.node + ": " + status, fetches
 }

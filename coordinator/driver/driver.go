@@ -571,6 +571,7 @@ func (d *Driver) offer(from string, p pair.Prepare, disks []int64) bool {
 	}
 	size := guest.SizeOf(d.sizes.Asked(&p))
 	d.reserved.guest = uint64(size.Memory)
+	otherCD := d.excuseCDs(from, &p)
 	if d.qemu.Load() == nil {
 		needs := needs(d.Config(), d.domain, nil, size)
 		needs.Machine, needs.Accel = cmp.Or(p.Machine, needs.Machine), cmp.Or(p.Accel, needs.Accel)
@@ -596,6 +597,9 @@ func (d *Driver) offer(from string, p pair.Prepare, disks []int64) bool {
 		}
 	}
 	made.Ctx = d.entry.Attach(d.fallbacks.Attach(made.Ctx))
+	if otherCD != "" {
+		fallback.OtherCD.Report(made.Ctx, otherCD)
+	}
 	s := protect(made)
 	s.asked, s.size, s.sizes, s.disks.KeepFormer = p, size, disks, p.KeepFormer
 	s.disks.Source, s.disks.Overwrite = p.Identity, p.Overwrite

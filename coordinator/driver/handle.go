@@ -41,6 +41,7 @@ type qemuHandle struct {
 	ended   sync.Once     // notes once that QEMU has left its images
 	unwatch func()        // ends the supervision
 	agent   *agent.Client // nil if the VM has no guest agent
+	cds     guest.OpenCDs // the CD images that this QEMU reads
 	// stopped is the time of the newest STOP that no RESUME has followed. For the watcher only.
 	stopped time.Time
 	colo    atomic.Bool // colod is copying the VM, or has copied it

@@ -31,13 +31,15 @@ type savedGuest struct {
 
 // describe writes into p what a QEMU needs in order to continue from the running VM's memory.
 func (d *Driver) describe(p *pair.Prepare, h *qemuHandle) {
+	var cds guest.OpenCDs
 	if h != nil {
+		cds = h.cds
 		p.NoTunnels, p.Traits = !h.Tunnels(), readTraits(h)
 		p.Machine, p.CPU, p.Accel = h.machine, describeCPU(h.processor), h.processor.Accel
 		p.Vendor, p.MTUs = h.processor.Vendor, listMTUs(d.cfg, p.Traits)
 	}
-	p.CDROMs, p.Data = guest.CDROMSizes(d.cfg), preflight.MeasureData(d.cfg, d.stateDir)
-	p.CDSamples, p.Variables = guest.SampleCDROMs(d.cfg), guest.VariablesSize(d.cfg, d.stateDir)
+	cds.Describe(d.cfg, p)
+	p.Data, p.Variables = preflight.MeasureData(d.cfg, d.stateDir), guest.VariablesSize(d.cfg, d.stateDir)
 	d.sizes.Propose(p, h.sizeOr(d.sizes))
 }
 

@@ -67,6 +67,7 @@ func (d *Driver) take(qemu platform.VM, id uint64, want guest.Size) *qemuHandle 
 	h.sized.Store(&size)
 	h.machine, h.processor = machineType(ctx, qemu, d.log), readProcessor(ctx, qemu, d.log)
 	h.confined, h.confinedWhy = qemu.Confined()
+	h.cds = guest.OpenCDROMs(d.cfg, qemu.PID())
 	events, stop := qemu.Events()
 	h.unwatch = d.superviseQEMU(h)
 	if d.cfg.VM.OwnAgent() {
@@ -84,6 +85,7 @@ func (d *Driver) take(qemu platform.VM, id uint64, want guest.Size) *qemuHandle 
 	}
 	d.watchers.Go(func() {
 		defer close(h.done)
+		defer h.cds.Close()
 		defer endFallbacks()
 		defer stop()
 		h.watch(events, func(e qmp.Event) bool { return d.onQEMUEvent(h, e) }, func() {

@@ -1,11 +1,14 @@
 package guest
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
+	"strings"
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
@@ -25,13 +28,52 @@ func CDROMSizes(p *config.Pair) []int64 {
 	return sizes
 }
 
-// SampleCDROMs returns a short digest of each of the VM's CD images on this host; "" for an image
-// that cannot be read.
-func SampleCDROMs(p *config.Pair) (samples []string) {
-	for _, path := range p.CDROMs {
-		samples = append(samples, sampleCDROM(path))
+// OpenCDs are the CD images that a running QEMU reads, also after other files have taken their
+// paths. An element is nil if the image was not found.
+type OpenCDs []*os.File
+
+// OpenCDROMs opens the VM's CD images as the process pid has them open. If the files of that
+// process cannot be seen, it opens the paths.
+func OpenCDROMs(p *config.Pair, pid int) (all OpenCDs) {
+	if len(p.CDROMs) == 0 {
+		return nil
 	}
-	return samples
+	links, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", pid))
+	byPath := map[string]string{}
+	for _, link := range links {
+		if path, err := os.Readlink(link); err == nil {
+			byPath[strings.TrimSuffix(path, " (deleted)")] = link
+		}
+	}
+	for _, path := range p.CDROMs {
+		if len(byPath) > 0 {
+			target, _ := filepath.EvalSymlinks(path) // fails for a deleted file
+			path = byPath[cmp.Or(target, path)]
+		}
+		f, _ := os.Open(path)
+		all = append(all, f)
+	}
+	return all
+}
+
+// Close closes the images.
+func (all OpenCDs) Close() {
+	for _, f := range all {
+		_ = f.Close() // fails for nil
+	}
+}
+
+// Describe writes the size and a short digest of each image into to. For an image that was not
+// found, it writes the size of the file at its path, and no digest.
+func (all OpenCDs) Describe(p *config.Pair, to *pair.Prepare) {
+	to.CDROMs, to.CDSamples = CDROMSizes(p), nil
+	for i, f := range all[:min(len(all), len(to.CDROMs))] {
+		sample := ""
+		if info, err := f.Stat(); err == nil {
+			to.CDROMs[i], sample = info.Size(), sampleImage(f)
+		}
+		to.CDSamples = append(to.CDSamples, sample)
+	}
 }
 
 // sampleSize is how much of a CD image is read, so that a large image delays nothing. That is all
@@ -46,8 +88,12 @@ func sampleCDROM(path string) string {
 		return ""
 	}
 	defer f.Close()
+	return sampleImage(f)
+}
+
+func sampleImage(f *os.File) string {
 	h := sha256.New()
-	if _, err := io.Copy(h, io.LimitReader(f, sampleSize)); err != nil {
+	if _, err := io.Copy(h, io.NewSectionReader(f, 0, sampleSize)); err != nil {
 		return ""
 	}
 	return hex.EncodeToString(h.Sum(nil)[:16])

@@ -61,7 +61,10 @@ func TestCDROMOfSameSize(t *testing.T) {
 	p := &config.Pair{CDROMs: []string{filepath.Join(t.TempDir(), "seed.iso")}}
 	image := make([]byte, 366<<10)
 	must.OK(t, os.WriteFile(p.CDROMs[0], image, 0o600))
-	primary := &pair.Prepare{CDROMs: CDROMSizes(p), CDSamples: SampleCDROMs(p)}
+	primary := new(pair.Prepare)
+	cds := OpenCDROMs(p, 0) // no such process
+	defer cds.Close()
+	cds.Describe(p, primary)
 	if why := OtherCDROM(p, primary, "b", "a"); why != "" {
 		t.Errorf("an equal image: %s", why)
 	}

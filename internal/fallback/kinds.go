@@ -61,6 +61,9 @@ var (
 	NoAgentPort = define("no-agent-port",
 		"colod can neither set the VM's clock nor freeze its file systems for a backup",
 		"run colod reboot for the VM")
+	OtherCD = define("other-cd",
+		"the VM may read other data from a CD after a takeover",
+		"give both hosts the same file, and then run colod reboot for the VM")
 	GuestClock = define("guest-clock",
 		"the VM's clock is not kept accurate",
 		"install and start qemu-guest-agent in the VM, or set vm.agent to false")
