@@ -252,7 +252,9 @@ func TestProtectNeedsTheHook(t *testing.T) {
 		}
 	}
 	s.write("fail-systemctl-reload", "")
+	s.write("deaf", "") // the hook's failure must come before the shutdown's
 	expect("web1", false, "install the hook")
+	must.OK(t, os.Remove(filepath.Join(s.dir, "deaf")))
 	must.OK(t, os.Remove(filepath.Join(s.dir, "fail-systemctl-reload")))
 	expect("web1", true, "")
 	if !strings.Contains(s.read("qemu.d/colod"), "colod hook") || !strings.Contains(s.read("reloaded"), "libvirtd") {
@@ -264,6 +266,7 @@ func TestProtectNeedsTheHook(t *testing.T) {
 	must.OK(t, os.Mkdir(filepath.Join(s.dir, "snippets"), 0o755))
 	s.write("snippets/colod", "#!/bin/sh\n") // pvesm gives this path for every volume
 	expect("100", false, "has a hook already")
+	expect("100", false, "after its first line")
 	s.write("snippets/colod", "#!/bin/sh\ncolod hook \"$@\" || exit 1\n")
 	if expect("100", true, ""); s.read("hook") != ownHook {
 		t.Errorf("the VM's own hook is replaced: %s", s.read("hook"))

@@ -146,7 +146,8 @@ func (v *VM) proxmoxState(ctx context.Context) (State, error) {
 	case info["template"] == "1":
 		return s, fmt.Errorf("%s is a template: clone it first", v)
 	case !s.Guarded && info["hookscript"] != "" && info["hookscript"] != hookVolume:
-		return s, fmt.Errorf("%s has a hook already, so colod cannot keep it from starting again. First add this line at the top of %s: "+
+		return s, fmt.Errorf("%s has a hook already, so colod cannot keep it from starting again. If %s is a shell script, add the following line after its first line. "+
+			"If it is in another language, such as Perl, make the VM's hook a shell script that has this line and then runs the old hook: "+
 			`colod hook "$@" || [ $? -ne 1 ] || exit 1`, v, info["hookscript"])
 	}
 	return s, nil

@@ -102,6 +102,9 @@ func (j *Job) moveVM(ctx context.Context) error {
 	if err := j.GiveEntry(ctx); err != nil {
 		return err
 	}
+	if err := j.installHook(ctx); err != nil {
+		return err
+	}
 	if err := j.shutDownVM(ctx); err != nil {
 		return err
 	}
@@ -119,9 +122,6 @@ func (j *Job) moveVM(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := j.installHook(ctx); err != nil {
-		return err
-	}
 	if err := j.keepCopies(); err != nil {
 		return err
 	}
@@ -136,16 +136,23 @@ func (j *Job) moveVM(ctx context.Context) error {
 	return j.AwaitGuest(ctx, offSince)
 }
 
-// installHook makes the hypervisor ask colod before it starts the old VM.
-func (j *Job) installHook(ctx context.Context) error {
+// installHook makes the hypervisor ask colod before it starts the old VM. colod agrees until this
+// host has the VM.
+func (j *Job) installHook(ctx context.Context) (err error) {
 	if j.Source.vm == nil || j.state.Guarded {
 		return nil
+	}
+	if err := j.checkUnchanged(ctx); err != nil {
+		return err
 	}
 	if err := j.Source.vm.Guard(ctx, true); err != nil {
 		return fmt.Errorf("install the hook that keeps the old VM from starting again: %w", err)
 	}
 	j.OnFailure(func(ctx context.Context) error { return j.Source.vm.Guard(ctx, false) })
-	return nil
+	if j.Source.vm.Program == hypervisor.Proxmox { // its description now names the hook
+		j.description, err = j.Source.vm.Description(ctx)
+	}
+	return err
 }
 
 // shutDownVM asks the guest to shut down, and waits for that. It never forces the VM off.
@@ -178,9 +185,14 @@ func (j *Job) shutDownVM(ctx context.Context) error {
 			return err
 		}
 	}
-	text, err := vm.Description(ctx)
+	return j.checkUnchanged(ctx)
+}
+
+// checkUnchanged returns an error if the plan no longer describes the old VM.
+func (j *Job) checkUnchanged(ctx context.Context) error {
+	text, err := j.Source.vm.Description(ctx)
 	if err == nil && text != j.description {
-		err = fmt.Errorf("somebody has changed %s meanwhile: run this command again", vm)
+		err = fmt.Errorf("somebody has changed %s meanwhile: run this command again", j.Source.vm)
 	}
 	return err
 }
