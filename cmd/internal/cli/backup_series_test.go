@@ -50,6 +50,7 @@ func newSeriesSite(t *testing.T, id string) *seriesSite {
 	answer("/v1/pairs/web1/backup/1/machine", false, &s.backedUp)
 	answer("/v1/pairs/web1/restore/check", false, &s.present)
 	answer("/v1/pairs/web1/restore", true, api.SnapshotAnswer{Result: &api.Snapshot{Name: "replaced"}})
+	answer("/v1/overview", false, api.Overview{})
 	answer("/v1/site", true, api.SiteAnswer{})
 	mux.Handle("/", &httputil.ReverseProxy{
 		Rewrite:   func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host = "http", "colod" },

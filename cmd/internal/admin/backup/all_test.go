@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"colod/coordinator/api"
@@ -22,6 +23,7 @@ func (outcomeReporter) ShowOutcome(Outcome) {}
 func TestAllOmitsNoVM(t *testing.T) {
 	own, disks := api.PairStatus{Pair: "web1", State: "stopped"}, &api.GuestMachine{Disks: make([]api.MachineDisk, 1)}
 	mux := http.NewServeMux()
+	var isBroken atomic.Bool
 	for path, answer := range map[string]any{
 		"/v1/status": api.NodeStatus{Node: "c", Pairs: []api.PairStatus{own}},
 		"/v1/overview": api.Overview{Guests: []api.OverviewGuest{
@@ -31,7 +33,13 @@ func TestAllOmitsNoVM(t *testing.T) {
 			{Status: api.PairStatus{Pair: "diskless", Speaker: "a"}, Machine: &api.GuestMachine{}},
 		}},
 	} {
-		mux.HandleFunc(path, func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(answer) })
+		mux.HandleFunc(path, func(w http.ResponseWriter, _ *http.Request) {
+			if isBroken.Load() && path == "/v1/overview" {
+				w.WriteHeader(http.StatusInternalServerError)
+				return
+			}
+			_ = json.NewEncoder(w).Encode(answer)
+		})
 	}
 	socket := filepath.Join(t.TempDir(), "s")
 	ln, err := net.Listen("unix", socket)
@@ -42,5 +50,10 @@ func TestAllOmitsNoVM(t *testing.T) {
 	all, err := r.TakeAll(t.Context(), Options{To: t.TempDir(), Keep: 1})
 	if err != nil || len(all) != 2 || all[0].Error != "" || !strings.Contains(all[1].Error, "backup db1: host c is not a host") {
 		t.Errorf("%+v, %v", all, err)
+	}
+	isBroken.Store(true)
+	all, err = r.TakeAll(t.Context(), Options{To: t.TempDir(), Keep: 1})
+	if err != nil || len(all) != 2 || all[0].Pair != "web1" || all[0].Error != "" || !strings.Contains(all[1].Error, "may have more VMs") {
+		t.Errorf("without the overview: %+v, %v", all, err)
 	}
 }

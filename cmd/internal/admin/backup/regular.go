@@ -84,19 +84,21 @@ func (r *Runner) take(ctx context.Context, o Options) (*Result, error) {
 }
 
 // TakeAll backs up each VM of this host, wherever it runs. Each other VM of the site counts as
-// failed, because its hosts give their disks only to a host that the VM lists.
+// failed, because its hosts give their disks only to a host that the VM lists. If the site's VMs
+// cannot be listed, the last outcome is a failure that names no VM.
 func (r *Runner) TakeAll(ctx context.Context, o Options) ([]Outcome, error) {
 	st, err := r.Daemon.FetchStatus(ctx)
 	if err != nil {
 		return nil, err
 	}
-	site, err := r.Daemon.FetchOverview(ctx)
-	if err != nil {
-		r.Reporter.Warn("the site may have more VMs than this host: " + err.Error())
-		site = new(api.Overview)
+	var leftOut []Outcome
+	if site, err := r.Daemon.FetchOverview(ctx); err != nil {
+		leftOut = []Outcome{{Error: "backup --all: the site may have more VMs than this host: " + err.Error()}}
+	} else {
+		leftOut = listLeftOut(st, site)
 	}
 	all := r.takeEach(ctx, st.Pairs, o, func(api.PairStatus) string { return "" })
-	for _, left := range listLeftOut(st, site) {
+	for _, left := range leftOut {
 		r.Reporter.ShowOutcome(left)
 		all = append(all, left)
 	}
