@@ -57,7 +57,13 @@ func (c *Client) VerifyDisks(ctx context.Context, pair string, req VerifyRequest
 var errVerifyCut = errors.New("colod has ended the comparison of the disks: the host that ran the VM has failed, or the VM has moved; start it again when the VM is protected")
 
 // RepairDisks copies the disks of a VM to the secondary's host again, and returns when the VM is
-// protected.
+// protected. It overwrites no image that cannot be kept.
 func (c *Client) RepairDisks(ctx context.Context, pair string) error {
 	return c.do(ctx, http.MethodPost, "/v1/pairs/"+url.PathEscape(pair)+"/disks/repair", nil, nil)
+}
+
+// ForceRepairDisks is [Client.RepairDisks] with the permission to overwrite the images that the
+// secondary's host has refused to overwrite because it cannot keep them.
+func (c *Client) ForceRepairDisks(ctx context.Context, pair string) error {
+	return c.do(ctx, http.MethodPost, "/v1/pairs/"+url.PathEscape(pair)+"/disks/repair?overwrite=true", nil, nil)
 }

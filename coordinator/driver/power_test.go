@@ -44,7 +44,7 @@ func TestRepairEndsDoubt(t *testing.T) {
 	must.OK(t, d.Disks().Layout().NoteUnchecked())
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel() // there is no other host to wait for
-	_ = d.Disks().Repair(ctx)
+	_ = d.Disks().Repair(ctx, false)
 	if former, _ := d.Disks().Keeps("b"); former {
 		t.Error("the other node still has to keep its images")
 	}

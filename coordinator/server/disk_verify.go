@@ -29,7 +29,9 @@ func (s *Server) verifyDisks(w http.ResponseWriter, r *http.Request, d *driver.D
 
 // repairDisks has the damaged disks on the secondary's host copied again.
 func (s *Server) repairDisks(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
-	err := s.audited(api.AuditEntry{Pair: d.Name(), What: "disk repair", Who: caller(r)}, func(*api.AuditEntry) error { return d.Disks().Repair(r.Context()) })
+	err := s.audited(api.AuditEntry{Pair: d.Name(), What: "disk repair", Who: caller(r)}, func(*api.AuditEntry) error {
+		return d.Disks().Repair(r.Context(), r.URL.Query().Get("overwrite") == "true")
+	})
 	if err != nil {
 		refuse(w, http.StatusConflict, err.Error())
 		return

@@ -72,7 +72,7 @@ func TestDifferenceStaysUntilAPersonChooses(t *testing.T) {
 			t.Errorf("%s: keeps %v, status %q", name, keeps, r.Status().Damaged)
 		}
 		r.Where = func() (pair.State, pair.Role, string) { return pair.Protected, pair.Speaker, "" }
-		if must.OK(t, r.Repair(t.Context())); r.Status().Damaged != "" {
+		if must.OK(t, r.Repair(t.Context(), false)); r.Status().Damaged != "" {
 			t.Errorf("%s: after a repair: %q", name, r.Status().Damaged)
 		}
 	}

@@ -128,8 +128,8 @@ func (r *Requests) Resize(ctx context.Context) ([]api.DiskResized, error) {
 //
 // Repair is called for colod disk repair, on the primary's host. If the other host cannot keep its
 // images, Repair fails with that host's refusal, which names them. Only a Repair after such a
-// refusal allows that they are overwritten (MayOverwrite).
-func (r *Requests) Repair(ctx context.Context) error {
+// refusal, and with hasConsent, allows that they are overwritten (MayOverwrite).
+func (r *Requests) Repair(ctx context.Context, hasConsent bool) error {
 	if !r.Replicates() {
 		return errors.New("the VM has no replicated disks")
 	}
@@ -142,6 +142,10 @@ func (r *Requests) Repair(ctx context.Context) error {
 	needsWarning := blocked != nil && r.known().Node == *blocked && !r.hasRepairFailed.Load()
 	if state == pair.Protected || state == pair.Checkpointing || needsWarning {
 		blocked = nil
+	}
+	if blocked != nil && !hasConsent && role == pair.Speaker {
+		return fmt.Errorf("nothing was done: host %s cannot keep its images. Free some space there, or allow to overwrite them: "+
+			"colod disk repair %s --force, or overwrite=true in the API", *blocked, r.Pair.Name)
 	}
 	r.overwrite.Store(blocked)
 	defer r.overwrite.Store(nil)

@@ -57,7 +57,10 @@ func TestRepairKeepsWhatItReplaces(t *testing.T) {
 			return errors.New(refusal.Reason)
 		}
 		for n := 1; n <= c.repairs; n++ {
-			if err := r.Repair(t.Context()); (err == nil) != (n == c.repairs) {
+			if n > 1 && r.Repair(t.Context(), false) == nil {
+				t.Errorf("%s: a retry without consent has succeeded", name)
+			}
+			if err := r.Repair(t.Context(), true); (err == nil) != (n == c.repairs) {
 				t.Errorf("%s: repair %d answers %v", name, n, err)
 			}
 		}

@@ -1403,6 +1403,8 @@ paths:
       summary: Copy the damaged disks of the secondary's node again
       description: >-
         It is answered when the guest is protected again. Until then it is not. Any node of the pair can be asked.
+      parameters:
+        - {name: overwrite, in: query, description: "true: overwrite the images that the other host has refused to overwrite because it cannot keep them", schema: {type: boolean}}
       responses:
         "200":
           description: The disks were copied, and the guest is protected.

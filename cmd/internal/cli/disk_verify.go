@@ -131,12 +131,16 @@ them. So while the VM is unprotected, repair asks for the VM's name, or needs --
 			if err != nil {
 				return err
 			}
+			mayOverwrite, repair := force, c.client().RepairDisks
 			if !force {
-				if err := c.confirmRepair(ctx, cmd.InOrStdin(), name); err != nil {
+				if mayOverwrite, err = c.confirmRepair(ctx, cmd.InOrStdin(), name); err != nil {
 					return err
 				}
 			}
-			if err := c.client().RepairDisks(ctx, name); err != nil {
+			if mayOverwrite {
+				repair = c.client().ForceRepairDisks
+			}
+			if err := repair(ctx, name); err != nil {
 				return unfinished(err, "repair the disks of "+name, timeout)
 			}
 			if c.json {
@@ -155,19 +159,20 @@ them. So while the VM is unprotected, repair asks for the VM's name, or needs --
 
 // confirmRepair asks before each repair that may overwrite images. The daemon lets only the repair
 // of an unprotected VM do that. --yes is no answer, because a script that retries would give it too.
-func (c *cli) confirmRepair(ctx context.Context, in io.Reader, name string) error {
+func (c *cli) confirmRepair(ctx context.Context, in io.Reader, name string) (mayOverwrite bool, err error) {
 	st, err := c.daemon().FindPairStatus(ctx, name)
 	if err != nil {
-		return err
+		return false, err
 	}
 	vm := st.Pairs[0]
 	if vm.State == pair.Protected.String() || vm.State == pair.Checkpointing.String() {
-		return nil
+		return false, nil
 	}
 	warning := fmt.Sprintf("%s is not protected (%s). If the other host cannot keep its old images, a repair overwrites them, and they may be the only good ones",
 		name, termsafe.Line(cmp.Or(vm.Reason, vm.State)))
 	if c.json || !c.isInteractive(in) {
-		return fmt.Errorf("nothing was done: %s; if the VM's data is intact, add --force", warning)
+		return false, fmt.Errorf("nothing was done: %s; if the VM's data is intact, add --force", warning)
 	}
-	return c.confirm(ctx, in, warning+".", name, false)
+	err = c.confirm(ctx, in, warning+".", name, false)
+	return err == nil, err
 }

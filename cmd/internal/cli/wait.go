@@ -52,7 +52,9 @@ func addWaiting(c *cli, cmd *cobra.Command) {
 		f.Duration("timeout", 4*time.Hour, "how long to wait for another operation")
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if f.Changed("force") || f.Changed("check") || f.Changed("nightly") || f.Changed("all") {
+		// The --force of disk repair only answers a question.
+		overrides := f.Changed("force") && cmd.CommandPath() != "colod disk repair"
+		if overrides || f.Changed("check") || f.Changed("nightly") || f.Changed("all") {
 			return run(cmd, args)
 		}
 		lookup, cancel := context.WithTimeout(cmd.Context(), findAskLimit(cmd))

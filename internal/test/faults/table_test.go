@@ -103,6 +103,8 @@ var pages = []page{
 		{"coordinator/storage/requests.go", []fault{
 			{"repair-deletes-images", "TestRepairKeepsWhatItReplaces", "a repair keeps the images that it replaces",
 				"|| known.Node == node ||", "||"},
+			{"repair-without-consent", "TestRepairKeepsWhatItReplaces", "a repair overwrites images only with consent",
+				"blocked != nil && !hasConsent &&", "false && !hasConsent &&"},
 		}},
 		{"coordinator/storage/link.go", []fault{
 			{"copy-keeps-trail", "TestTrailGoesBeforeOtherWrites", "the trail is removed before a copy overwrites the images",

@@ -114,7 +114,7 @@ func (p *player) prepare(command, host, argument string) func() error {
 		case "verify":
 			_, err = c.VerifyDisks(ctx, vm, api.VerifyRequest{}, func(api.DiskCopy) {})
 		case "repair":
-			err = c.RepairDisks(ctx, vm)
+			err = c.ForceRepairDisks(ctx, vm)
 		case "snapshot":
 			_, err = c.TakeSnapshot(ctx, vm, api.SnapshotRequest{NoFreeze: true}, ignore)
 		case "rollback":

@@ -68,7 +68,7 @@ func TestRepairEndsTheQuestion(t *testing.T) {
 				t.Fatalf("nobody is asked: %+v", p.seen)
 			}
 			primary, _ := p.findPrimary()
-			must.OK(t, p.client(primary).RepairDisks(t.Context(), p.site.VM()))
+			must.OK(t, p.client(primary).ForceRepairDisks(t.Context(), p.site.VM()))
 			if !slices.Equal(readTree(storage(p.site, "a"))[firstImage].data, readTree(storage(p.site, "b"))[firstImage].data) {
 				t.Error("the devices still differ")
 			}
@@ -87,9 +87,12 @@ func TestFirstRepairSparesADevice(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "To overwrite it anyway") || p.locate("b")["MARKER001-0"] == nil {
 		t.Fatalf("the first repair answers %v, and host b has %q", err, p.locate("b"))
 	}
-	must.OK(t, p.client("a").RepairDisks(t.Context(), p.site.VM()))
+	if err := p.client("a").RepairDisks(t.Context(), p.site.VM()); err == nil || p.locate("b")["MARKER001-0"] == nil {
+		t.Fatalf("a retry without consent answers %v, and host b has %q", err, p.locate("b"))
+	}
+	must.OK(t, p.client("a").ForceRepairDisks(t.Context(), p.site.VM()))
 	if p.await("a", "protected"); p.seen["a"].Disks.Damaged != "" {
-		t.Errorf("after the second repair: %+v", p.seen["a"])
+		t.Errorf("after the forced repair: %+v", p.seen["a"])
 	}
 }
 
