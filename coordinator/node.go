@@ -16,6 +16,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"colod/coordinator/api"
+	"colod/coordinator/arbiter/etcd"
 	"colod/coordinator/audit"
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
@@ -79,10 +80,11 @@ type Node struct {
 	id       *certs.Identity
 	badFiles atomic.Pointer[error] // why the files of id cannot be used; nil if they can
 	// replacing is since when the daemon has seen a request to replace the authorities, or nil.
-	replacing atomic.Pointer[time.Time]
-	arb       roster.Witness
-	listener  *peer.Listener
-	server    *server.Server // the API and the web page
+	replacing   atomic.Pointer[time.Time]
+	replacement atomic.Pointer[etcd.Replacement] // as last read; nil before that
+	arb         roster.Witness
+	listener    *peer.Listener
+	server      *server.Server // the API and the web page
 
 	ctx    context.Context // ends with the daemon
 	cancel context.CancelFunc

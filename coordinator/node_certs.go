@@ -122,14 +122,16 @@ func (n *Node) relayRenewalRequests() {
 		if err != nil {
 			continue
 		}
-		if replacement.IsOpen {
+		n.replacement.Store(&replacement)
+		isUnderWay := replacement.IsOpen && replacement.LostHost == ""
+		if isUnderWay {
 			n.replacing.CompareAndSwap(nil, new(time.Now()))
 		} else {
 			n.replacing.Store(nil)
 		}
 		isAsked := request != 0 && request != relayed
 		// A renewal that meets the witness's restart ends at once, so it is started again.
-		isRetried := replacement.IsOpen && (!n.isReplacementOverdue() || time.Since(relayedAt) > replacementOverdue)
+		isRetried := isUnderWay && (!n.isReplacementOverdue() || time.Since(relayedAt) > replacementOverdue)
 		if !isAsked && !isRetried && replacement.Revision == relayedChange {
 			continue
 		}
@@ -158,8 +160,11 @@ func (n *Node) checkCertificate(context.Context) error {
 		err := fmt.Errorf("this host's certificate %s, and no other host connects after that: run colod cert renew", end)
 		return supervise.Certain(certs.ExpiryError{Err: err})
 	}
-	// A removed host cannot see the replacement end.
-	if n.isReplacementOverdue() && !n.roster.IsRemoved(n.cfg.Node) {
+	switch r := n.replacement.Load(); {
+	case r == nil || n.roster.IsRemoved(n.cfg.Node): // a removed host cannot see the replacement end
+	case r.IsOpen && r.LostHost != "":
+		return supervise.Certain(errors.New("the old keys still work, because " + certs.ExplainLostHost(r.LostHost)))
+	case n.isReplacementOverdue():
 		return supervise.Certain(errors.New("the replacement of the authorities has not finished, so the old keys still work: colod cert replace shows what it waits for"))
 	}
 	return nil

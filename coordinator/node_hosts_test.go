@@ -1,7 +1,9 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,13 +16,18 @@ import (
 	"testing"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+
 	"colod/coordinator/api"
+	"colod/coordinator/arbiter/etcd"
 	"colod/coordinator/config"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/coordinator/platform/platformtest"
 	"colod/coordinator/registry"
 	"colod/coordinator/siteconfig"
+	"colod/internal/certs"
 	"colod/internal/site/daemon"
 	"colod/internal/site/evacuation"
 	"colod/internal/test/must"
@@ -454,6 +461,51 @@ func TestHostsOfNewAuthorities(t *testing.T) {
 	if hosts := p.nodes["a"].node.Cluster(t.Context()).SiteHosts; len(hosts) > 0 {
 		t.Errorf("the removed host lists %v", hosts)
 	}
+}
+
+// connectEtcd returns a client of the site's etcd, and the prefix of the site's keys.
+func (p *testPair) connectEtcd() (*clientv3.Client, string) {
+	e := p.nodes["a"].cfg.Arbiter.Etcd
+	files, err := certs.Open(e.CA, e.Cert, e.Key)
+	must.OK(p.T, err)
+	conf := &tls.Config{RootCAs: files.Now().Pool, Certificates: []tls.Certificate{files.Now().Cert}}
+	client, err := clientv3.New(clientv3.Config{Endpoints: e.Endpoints, TLS: conf, Logger: zap.NewNop()})
+	must.OK(p.T, err)
+	p.T.Cleanup(func() { client.Close() })
+	return client, cmp.Or(strings.TrimSuffix(e.Prefix, "/"), etcd.DefaultPrefix)
+}
+
+// awaitCertificateWarning waits until host a's warning has these words. With "", it waits until
+// there is no warning.
+func (p *testPair) awaitCertificateWarning(words string) {
+	p.T.Helper()
+	must.Come(p.T, "the warning "+words, func() bool {
+		err := p.nodes["a"].node.checkCertificate(p.T.Context())
+		return err == nil && words == "" || err != nil && words != "" && strings.Contains(err.Error(), words)
+	})
+}
+
+// TestLostHostKeepsTheAuthorities: only the removal of a host that does not answer holds up a
+// replacement, also if the other removal is repeated.
+func TestLostHostKeepsTheAuthorities(t *testing.T) {
+	t.Parallel()
+	p := newSetUpSite(t, "a", "b", "c")
+	client, prefix := p.connectEtcd()
+	a := p.nodes["a"]
+	p.switchOff("b")
+	for _, host := range []string{"b", "c", "c"} {
+		must.Come(t, "the end of the link", func() bool { return !a.node.IsCutOff(host) && host == "c" || !a.node.Connected(host) })
+		_, err := a.client.ChangeSite(t.Context(), api.SiteChange{RemoveHost: host})
+		must.OK(t, err)
+	}
+	res, err := client.Get(t.Context(), certs.LostHostKey(prefix, ""), clientv3.WithPrefix())
+	must.OK(t, err)
+	if len(res.Kvs) != 1 || string(res.Kvs[0].Key) != certs.LostHostKey(prefix, "b") {
+		t.Fatalf("lost hosts: %v", res.Kvs)
+	}
+	_, err = client.Put(t.Context(), certs.ReplacementKey(prefix), certs.RenewalAsked)
+	must.OK(t, err)
+	p.awaitCertificateWarning("the removed host b may still run VMs")
 }
 
 // checkIdle waits until a removed host has no VM and no link, and says why.

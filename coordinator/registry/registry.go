@@ -94,6 +94,8 @@ type Registry interface {
 	RegisterNode(ctx context.Context, n Node) error
 	// ForgetNode removes a host's entry and its views; no error if there are none.
 	ForgetNode(ctx context.Context, name string) error
+	// NoteLostHost keeps the hosts from replacing the authorities until a person asks for that.
+	NoteLostHost(ctx context.Context, name string) error
 	// Nodes lists the hosts, ordered by name.
 	Nodes(ctx context.Context) ([]Node, error)
 	// Publish writes what a host sees of its VMs, where that has changed, in as few requests as it

@@ -12,3 +12,14 @@ func ReplacementPrefix(prefix string) string { return prefix + "/authorities/" }
 
 // ReplacementKey holds [RenewalAsked] while the authorities are being replaced, and then the result.
 func ReplacementKey(prefix string) string { return ReplacementPrefix(prefix) + "request" }
+
+// LostHostKey exists from the removal of a host that does not answer, until a person says that the
+// host is off. The authorities stay for that long. The host may still run a primary, and can learn
+// of its removal only from a witness that admits it.
+func LostHostKey(prefix, host string) string { return ReplacementPrefix(prefix) + "lost/" + host }
+
+// ExplainLostHost says why a replacement waits while a [LostHostKey] exists, and what to do.
+func ExplainLostHost(host string) string {
+	return "the removed host " + host + " may still run VMs, and with new authorities it could not learn that it must end them. " +
+		"Switch it off, and then run colod cert replace"
+}

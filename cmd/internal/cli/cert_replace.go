@@ -23,7 +23,10 @@ func (c *cli) certReplaceCommand() *cobra.Command {
 		Short: "Replace the authorities and all certificates, so that the old keys open nothing",
 		Long: `Replace gives the site new certificate authorities, and each host new keys. Run it on any host.
 It needs no ssh, and the VMs stay protected. The witness restarts twice, for a few seconds.
-colod host remove does this too.
+colod host remove does this too, unless the host is lost.
+
+First switch off each lost host that you have removed. If it is only cut off, it may still run VMs,
+and after the replacement it can no longer learn that it must end them.
 
 It needs every host. If one is off, or if you interrupt the command, the hosts continue later by
 themselves, and the old keys work until then. The exit status is 0 once both authorities are new.

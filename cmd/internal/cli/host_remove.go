@@ -31,8 +31,8 @@ VM. Connections continue. From then on no host asks for it, and it starts no VM,
 Its images stay. Last, it replaces the authorities as colod cert replace does, so that the host's keys
 open nothing. On a terminal it asks first, unless the host is lost or you add --yes.
 
-It also removes a lost host. It refuses while a VM depends on the host, and names the cure. For a lost
-host, --force gives up what only that host has.
+It refuses while a VM depends on the host, and names the cure. It also removes a lost host, and --force
+gives up what only that host has. Then switch the lost host off, and run colod cert replace yourself.
 
 If it fails or is interrupted, run it again, or take the host back with colod host resume.`,
 		Example: "  colod host remove c",
@@ -120,7 +120,7 @@ func (c hostCommands) removeHost(ctx context.Context, host string, force bool, f
 		}
 		result.Left = append(result.Left, describeReplacement(result.Authorities, cfg)...)
 		if !result.Authorities.Hosts && !result.Authorities.Pending {
-			result.Left = append(result.Left, "Until the authorities are replaced, the keys of host "+host+" still work.")
+			result.Left = append(result.Left, "Until the authorities are replaced, the keys of host "+host+" still work. If it is lost, switch it off before you replace them.")
 		}
 	}
 	switch {

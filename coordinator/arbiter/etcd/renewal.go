@@ -2,6 +2,7 @@ package etcd
 
 import (
 	"context"
+	"strings"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -26,8 +27,9 @@ func (a *Arbiter) ReadRenewalRequest(ctx context.Context, node string) (int64, e
 
 // Replacement is the state of a replacement of the authorities.
 type Replacement struct {
-	IsOpen   bool  // it is asked for, and has not ended
-	Revision int64 // of its newest change; 0 if there never was a replacement
+	IsOpen   bool   // it is asked for, and has not ended
+	Revision int64  // of its newest change; 0 if there never was a replacement
+	LostHost string // a host that has a certs.LostHostKey, or ""
 }
 
 // ReadReplacement returns that state.
@@ -39,6 +41,9 @@ func (a *Arbiter) ReadReplacement(ctx context.Context) (Replacement, error) {
 		}
 		for _, kv := range res.Kvs {
 			r.Revision = max(r.Revision, kv.ModRevision)
+			if host, ok := strings.CutPrefix(string(kv.Key), certs.LostHostKey(a.cfg.Prefix, "")); ok {
+				r.LostHost = host
+			}
 			if string(kv.Key) == certs.ReplacementKey(a.cfg.Prefix) {
 				r.IsOpen = string(kv.Value) == certs.RenewalAsked
 			}
@@ -46,4 +51,10 @@ func (a *Arbiter) ReadReplacement(ctx context.Context) (Replacement, error) {
 		return r, nil
 	})
 	return state, err
+}
+
+// NoteLostHost writes the host's certs.LostHostKey.
+func (a *Arbiter) NoteLostHost(ctx context.Context, host string) error {
+	_, err := a.change(ctx, "note the loss of host "+host, clientv3.OpPut(certs.LostHostKey(a.cfg.Prefix, host), ""))
+	return err
 }

@@ -62,10 +62,17 @@ func (r *Roster) removeHost(ctx context.Context, q *api.SiteChange, by string) (
 	var obstacles []api.ConfigChange
 	err := r.commitSite(ctx, settings.Edit{By: by, Do: func(_ *settings.Host, c *settings.Change) (err error) {
 		obstacles, err = r.listObstacles(ctx, c.Description, name, holders)
-		if err == nil && !q.Check && (len(obstacles) == 0 || q.Force) {
-			c.RemoveHost(name)
+		if err != nil || q.Check || len(obstacles) > 0 && !q.Force {
+			return err
 		}
-		return err
+		// This comes first, because a replacement of the authorities may be waiting for that host.
+		if board := r.daemon.Registry(); board != nil && !isUp && !c.IsRemoved(name) {
+			if err := board.NoteLostHost(ctx, name); err != nil {
+				return &settings.ArbiterError{Err: err}
+			}
+		}
+		c.RemoveHost(name)
+		return nil
 	}})
 	if err != nil {
 		return nil, err

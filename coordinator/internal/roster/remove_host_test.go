@@ -1,6 +1,8 @@
 package roster
 
 import (
+	"context"
+	"errors"
 	"strings"
 	"testing"
 
@@ -63,6 +65,24 @@ func TestObstacleKeepsAHost(t *testing.T) {
 	answer, err := r.removeHost(t.Context(), &api.SiteChange{RemoveHost: "b"}, "root")
 	if err != nil || r.IsRemoved("b") || len(answer.Hosts[0].Open) != 1 {
 		t.Errorf("%+v, %v", answer, err)
+	}
+}
+
+// hostWithoutNotes has a registry that cannot note a lost host.
+type hostWithoutNotes struct{ loneHost }
+
+func (hostWithoutNotes) Registry() registry.Registry { return noNotes{} }
+
+type noNotes struct{ registry.Registry }
+
+func (noNotes) NoteLostHost(context.Context, string) error { return context.DeadlineExceeded }
+func (noNotes) ForgetNode(context.Context, string) error   { return nil }
+
+func TestLostHostIsNotedFirst(t *testing.T) {
+	r, _ := openHost(t)
+	r.daemon = hostWithoutNotes{}
+	if _, err := r.removeHost(t.Context(), &api.SiteChange{RemoveHost: "b", Force: true}, "root"); !errors.Is(err, context.DeadlineExceeded) || r.IsRemoved("b") {
+		t.Errorf("without the note: %v, removed: %t", err, r.IsRemoved("b"))
 	}
 }
 

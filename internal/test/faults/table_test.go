@@ -736,7 +736,7 @@ var pages = []page{
 		}},
 		{"coordinator/internal/roster/remove_host.go", []fault{
 			{"host-removed-despite-vm", "TestObstacleKeepsAHost", "a host on which a VM depends is not removed",
-				"(len(obstacles) == 0 || q.Force)", "true"},
+				"len(obstacles) > 0 && !q.Force", "false"},
 			{"primary-is-no-obstacle", "TestHostStaysWhileAVMDependsOnIt", "a VM depends on the host of its primary",
 				"case !record.Ended && record.Speaker == host:", "case false:"},
 			{"old-disks-count", "TestHostStaysWhileAVMDependsOnIt", "another host's disks count only by the present record",
@@ -1033,6 +1033,8 @@ var pages = []page{
 		{"cmd/internal/admin/renewal/replace.go", []fault{
 			{"replace-forged-report", "TestReplacementWithPlainEtcd", "a host's report needs the authority's signature",
 				"Verify(reportPurpose, kv.Value, &r) == nil &&", "Verify(reportPurpose, kv.Value, &r) != errors.ErrUnsupported &&"},
+			{"replace-despite-lost-host", "TestReplacementWaitsForLostHost", "the authorities stay while a removed host may run a primary",
+				`b.request == 0 || b.lostHost != "" {`, "b.request == 0 {"},
 			{"replace-forged-plan", "TestReplacementWithPlainEtcd", "a plan needs the authority's signature",
 				"!isTrusted || !p.fits", "!isTrusted && b.plan == nil || !p.fits"},
 			{"replace-before-reload", "TestReplacementWithPlainEtcd", "a step counts when the daemon has read the files",
@@ -1043,6 +1045,10 @@ var pages = []page{
 		{"coordinator/node_registry.go", []fault{
 			{"removed-host-replaces", "TestHostsOfNewAuthorities", "a removed host does not replace the authorities",
 				"n.roster.IsRemoved(n.cfg.Node) {\n\t\treturn nil\n\t}\n\thosts :=", "false {\n\t\treturn nil\n\t}\n\thosts :="},
+		}},
+		{"coordinator/internal/roster/remove_host.go", []fault{
+			{"lost-host-not-noted", "TestLostHostIsNotedFirst", "the removal of a lost host holds up the replacement of the authorities",
+				"board != nil && !isUp &&", "board != nil && false &&"},
 		}},
 		{"cmd/internal/admin/renewal/plan.go", []fault{
 			{"plan-of-removed-host", "TestPlanFits", "a plan that a removed host can open is not used",

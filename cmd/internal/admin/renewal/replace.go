@@ -36,6 +36,8 @@ import (
 // at any point for a machine that is off, and a new plan can begin at any point. That happens when
 // the site's hosts change, or when there is a new request.
 //
+// Nothing happens while a removed host may still run a primary: see certs.LostHostKey.
+//
 // A removed host still has the former keys while this runs. It gets no copy of the plan, because
 // the daemons no longer list it. One that forges another host's report is a compromised host.
 
@@ -45,6 +47,8 @@ type Replacement struct {
 	Etcd  bool `json:"etcd"`  // etcd's authority was replaced
 	// Pending says that the hosts continue by themselves.
 	Pending bool `json:"pending"`
+	// LostHost is a removed host that must be switched off before colod cert replace continues.
+	LostHost string `json:"lost_host,omitempty"`
 	// Reason is why an authority was not replaced, or what the hosts wait for.
 	Reason string `json:"reason,omitempty"`
 }
@@ -56,6 +60,7 @@ func (r refusal) Error() string { return string(r) }
 
 // Replace asks the hosts to replace the authorities, and waits for as long as they make progress.
 // It joins a replacement that is under way, unless again is set because a host has left since.
+// Without again, it is a person's word that the removed hosts are off.
 func (h *Host) Replace(ctx context.Context, again bool) Replacement {
 	if err := h.checkReplaceable(); err != nil {
 		return Replacement{Reason: err.Error()}
@@ -66,6 +71,11 @@ func (h *Host) Replace(ctx context.Context, again bool) Replacement {
 	}
 	if err == nil {
 		defer s.Close()
+		if !again {
+			err = s.forgetLostHosts(ctx)
+		}
+	}
+	if err == nil {
 		err = s.requestReplacement(ctx, again)
 	}
 	if err != nil {
@@ -102,6 +112,19 @@ func (s *site) requestReplacement(ctx context.Context, again bool) error {
 	return s.put(ctx, certs.ReplacementKey(s.prefix), certs.RenewalAsked)
 }
 
+// forgetLostHosts lets the replacement continue. It repeats the request, which wakes the hosts.
+func (s *site) forgetLostHosts(ctx context.Context) error {
+	if b, err := s.readBoard(ctx); err != nil || b.lostHost == "" {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	_, err := s.Txn(ctx).Then(
+		clientv3.OpDelete(certs.LostHostKey(s.prefix, ""), clientv3.WithPrefix()), clientv3.OpPut(certs.ReplacementKey(s.prefix), certs.RenewalAsked),
+	).Commit()
+	return err
+}
+
 // replaceDue is the timer's part. It asks for a replacement if an authority expires within
 // [Margin], and takes part in one that is under way.
 func (s *site) replaceDue(ctx context.Context) []Result {
@@ -126,7 +149,7 @@ func (s *site) replaceDue(ctx context.Context) []Result {
 	switch {
 	case outcome.Hosts:
 		r.State = Renewed
-	case outcome.Pending:
+	case outcome.Pending, outcome.LostHost != "":
 		r.State = Waiting
 	}
 	return []Result{r}
@@ -159,6 +182,9 @@ func (h *Host) followReplacement(ctx context.Context) Replacement {
 			}
 			return *b.outcome
 		}
+		if b != nil && b.lostHost != "" {
+			return Replacement{LostHost: b.lostHost, Reason: certs.ExplainLostHost(b.lostHost)}
+		}
 		if b != nil && b.revision != seen {
 			seen, deadline = b.revision, time.Now().Add(h.Wait)
 		}
@@ -182,6 +208,7 @@ type board struct {
 	request  int64        // revision of the open request; 0 if there is none
 	outcome  *Replacement // of the last request, if that has ended
 	revision int64        // of the newest change
+	lostHost string       // a host that has a certs.LostHostKey, or ""
 
 	plan         []byte // signed
 	planRevision int64
@@ -206,6 +233,8 @@ func (s *site) readBoard(ctx context.Context) (*board, error) {
 		switch key := string(kv.Key); {
 		case key == s.planKey():
 			b.plan, b.planRevision = kv.Value, kv.ModRevision
+		case strings.HasPrefix(key, certs.LostHostKey(s.prefix, "")):
+			b.lostHost = strings.TrimPrefix(key, certs.LostHostKey(s.prefix, ""))
 		case key != certs.ReplacementKey(s.prefix):
 			if s.findIdentity(nodesFolder).Verify(reportPurpose, kv.Value, &r) == nil && key == s.reportKey(r.Host) {
 				b.reports[r.Host] = r
@@ -271,7 +300,7 @@ func (h *Host) advance(ctx context.Context) (*board, error) {
 	}
 	defer s.Close()
 	b, err := s.readBoard(ctx)
-	if err != nil || b.request == 0 {
+	if err != nil || b.request == 0 || b.lostHost != "" {
 		return b, err
 	}
 	cluster, err := h.FetchCluster(ctx)

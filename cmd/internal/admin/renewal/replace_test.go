@@ -253,6 +253,35 @@ func TestReplacementShutsOutRemovedHosts(t *testing.T) {
 	}
 }
 
+// The removed host c is only cut off. Neither an open request nor a later removal shuts it out.
+func TestReplacementWaitsForLostHost(t *testing.T) {
+	if !runsInNamespace(t) {
+		return
+	}
+	s := newTestSite(t, 0, "a", "b", "c")
+	a, first, inside := s.hosts["a"], s.readAuthority("a"), s.connect("a")
+	s.listed = []string{"a", "b"}
+	must.OK(t, inside.put(t.Context(), certs.LostHostKey(inside.prefix, "c"), ""))
+	if r := a.Replace(t.Context(), true); r.Pending || r.LostHost != "c" || !strings.Contains(r.Reason, "Switch it off") {
+		t.Errorf("colod host remove: %+v", r)
+	}
+	if results := a.RenewDue(t.Context()); len(results) != 1 || results[0].State != Waiting {
+		t.Errorf("the timer: %+v", results)
+	}
+	for range 15 {
+		s.pass("a", "b")
+	}
+	if !bytes.Equal(s.readAuthority("a"), first) {
+		t.Fatal("the authority was replaced while host c may run VMs")
+	}
+	if r := a.Replace(t.Context(), false); !r.Pending {
+		t.Fatalf("colod cert replace: %+v", r)
+	}
+	if r := s.finish("a", "b"); !r.Hosts {
+		t.Errorf("outcome: %+v", r)
+	}
+}
+
 // The witness is a plain etcd, and the hosts' authority is about to expire.
 func TestReplacementWithPlainEtcd(t *testing.T) {
 	if !runsInNamespace(t) {

@@ -10,6 +10,7 @@ import (
 
 	"colod/cmd/internal/admin/renewal"
 	"colod/cmd/internal/admin/setup"
+	"colod/coordinator/config"
 	"colod/coordinator/siteconfig"
 	"colod/coordinator/storage"
 	"colod/internal/site/daemon"
@@ -39,25 +40,9 @@ func (w *Wizard) undoHost(ctx context.Context) error {
 	if cfg.Arbiter.Etcd == nil {
 		return fmt.Errorf("%s was not written by colod setup: its witness is not etcd", setup.Config)
 	}
-	pairs := make([]string, len(cfg.Pairs))
-	for i, p := range cfg.Pairs {
-		pairs[i] = p.Name
-	}
-	// A host that was off during its removal still has the VMs' entries.
-	if h := (renewal.Host{Config: witnessaddr.Follow(cfg)}); len(pairs) > 0 && h.IsShutOut(ctx) {
-		pairs = nil
-	}
-	if len(pairs) == 0 { // a spare host may run the copy of a guest that it has no description of
-		found, err := filepath.Glob(filepath.Join(cfg.RunDir, "vm", "*", "vm.json"))
-		if err != nil {
-			return err
-		}
-		for _, f := range found {
-			pairs = append(pairs, filepath.Base(filepath.Dir(f)))
-		}
-	}
-	if len(pairs) > 0 {
-		return fmt.Errorf("this host is needed for %s: first run colod host remove %s, or delete the VMs; nothing was changed", strings.Join(pairs, ", "), cfg.Node)
+	h := renewal.Host{Config: witnessaddr.Follow(cfg)}
+	if err := checkUnneeded(cfg, func() bool { return h.IsShutOut(ctx) }); err != nil {
+		return err
 	}
 	if err := daemon.Systemctl(ctx, "stop", "colod"); err != nil { // it is enabled by its package, and does not start without a configuration
 		return err
@@ -95,6 +80,35 @@ func (w *Wizard) undoHost(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// checkUnneeded returns an error while the host has VMs, and says how to get rid of them.
+func checkUnneeded(cfg *config.Config, isShutOut func() bool) error {
+	// A spare host may run the copy of a VM that it has no entry of.
+	found, err := filepath.Glob(filepath.Join(cfg.RunDir, "vm", "*", "vm.json"))
+	if err != nil {
+		return err
+	}
+	var running, entries []string
+	for _, f := range found {
+		running = append(running, filepath.Base(filepath.Dir(f)))
+	}
+	for _, p := range cfg.Pairs {
+		entries = append(entries, p.Name)
+	}
+	if len(entries) == 0 {
+		entries = running
+	}
+	switch {
+	case len(entries) == 0:
+		return nil
+	case !isShutOut():
+		return fmt.Errorf("this host is needed for %s: first run colod host remove %s, or delete the VMs; nothing was changed", strings.Join(entries, ", "), cfg.Node)
+	case len(running) > 0:
+		return fmt.Errorf("the site no longer admits this host, but QEMU may still run here for %s. Check with colod status on another host that you do not need these copies. "+
+			"Then reboot this machine, and run this command again; nothing was changed", strings.Join(running, ", "))
+	}
+	return nil // a host that was off during its removal still has the VMs' entries
 }
 
 func (w *Wizard) undoWitness(ctx context.Context) error {
