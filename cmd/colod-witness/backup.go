@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/etcdutl/v3/snapshot"
 
 	"colod/internal/util/atomicfile"
@@ -92,8 +93,9 @@ func (k *keeper) backup(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("back up etcd: %w", err)
 	}
-	if st.Header.Revision <= 1 { // nothing was ever written
-		return nil
+	// The backup of a witness that has lost its data must not become the newest one.
+	if isEmpty, err := k.isEmpty(ctx); err != nil || isEmpty {
+		return err
 	}
 	if len(all) > 0 && (all[0].revision == st.Header.Revision || k.now().Sub(all[0].at).Abs() < backupEvery) {
 		return nil
@@ -112,6 +114,17 @@ func (k *keeper) backup(ctx context.Context) error {
 		err = errors.Join(err, os.Remove(b.path))
 	}
 	return err
+}
+
+// isEmpty reports whether etcd has no keys besides those about the witness's own certificates.
+func (k *keeper) isEmpty(ctx context.Context) (bool, error) {
+	res, err := k.client.Txn(ctx).Then(
+		clientv3.OpGet("", clientv3.WithPrefix(), clientv3.WithCountOnly()), clientv3.OpGet("/colod-witness/", clientv3.WithPrefix(), clientv3.WithCountOnly()),
+	).Commit()
+	if err != nil {
+		return false, fmt.Errorf("back up etcd: %w", err)
+	}
+	return res.Responses[0].GetResponseRange().Count == res.Responses[1].GetResponseRange().Count, nil
 }
 
 func (k *keeper) save(ctx context.Context, path string) error {

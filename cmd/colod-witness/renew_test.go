@@ -117,3 +117,44 @@ func TestTakesSuccessor(t *testing.T) {
 		t.Errorf("the token has changed from %s to %q", token, s.Token)
 	}
 }
+
+// TestNoBackupOfOwnKeys: the key by which a witness announces itself causes no backup, which
+// colod-witness restore would choose after a loss of the data.
+func TestNoBackupOfOwnKeys(t *testing.T) {
+	h := newHosts(t, "a")
+	r, end := h.join(t, t.TempDir())
+	defer end()
+	files, err := certs.Open(h.files.CA, h.files.Cert, h.files.Key)
+	must.OK(t, err)
+	conf := &tls.Config{RootCAs: files.Now().Pool, Certificates: []tls.Certificate{files.Now().Cert}}
+	client, err := clientv3.New(clientv3.Config{Endpoints: []string{r.Endpoint()}, TLS: conf, Logger: zap.NewNop()})
+	must.OK(t, err)
+	defer client.Close()
+	must.Come(t, "the witness's own key", func() bool {
+		res, err := client.Get(t.Context(), "", clientv3.WithPrefix())
+		return err == nil && res.Count > 0
+	})
+	client.Maintenance = atEndpoint{client.Maintenance, r.Endpoint()}
+	k := &keeper{site: &site{dir: t.TempDir()}, client: client, now: time.Now}
+	checkBackups := func(want int) {
+		t.Helper()
+		must.OK(t, k.backup(t.Context()))
+		if all, err := k.backups(); err != nil || len(all) != want {
+			t.Fatalf("backups: %v, %v; want %d", all, err, want)
+		}
+	}
+	checkBackups(0)
+	_, err = h.arbiter(t, r.Endpoint()).Swap(t.Context(), arbiter.Record{}, record(1))
+	must.OK(t, err)
+	checkBackups(1)
+}
+
+// atEndpoint gives a client's Status the endpoint that the witness's own client does not need.
+type atEndpoint struct {
+	clientv3.Maintenance
+	endpoint string
+}
+
+func (m atEndpoint) Status(ctx context.Context, _ string) (*clientv3.StatusResponse, error) {
+	return m.Maintenance.Status(ctx, m.endpoint)
+}
