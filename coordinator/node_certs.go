@@ -164,6 +164,8 @@ func (n *Node) checkCertificate(context.Context) error {
 	case r == nil || n.roster.IsRemoved(n.cfg.Node): // a removed host cannot see the replacement end
 	case r.IsOpen && r.LostHost != "":
 		return supervise.Certain(errors.New("the old keys still work, because " + certs.ExplainLostHost(r.LostHost)))
+	case r.Failure != "":
+		return supervise.Certain(fmt.Errorf("old keys still work, because an authority was not replaced: %s. If you have withdrawn them yourself, run colod cert replace --done", r.Failure))
 	case n.isReplacementOverdue():
 		return supervise.Certain(errors.New("the replacement of the authorities has not finished, so the old keys still work: colod cert replace shows what it waits for"))
 	}

@@ -508,6 +508,20 @@ func TestLostHostKeepsTheAuthorities(t *testing.T) {
 	p.awaitCertificateWarning("the removed host b may still run VMs")
 }
 
+func TestWarnsOfAuthorityThatStayed(t *testing.T) {
+	t.Parallel()
+	p := newSetUpSite(t, "a")
+	client, prefix := p.connectEtcd()
+	for _, c := range []struct{ outcome, warning string }{
+		{`{"hosts":true,"etcd":false,"reason":"update the witness"}`, "update the witness"},
+		{`{"hosts":true,"etcd":true}`, ""},
+	} {
+		_, err := client.Put(t.Context(), certs.ReplacementKey(prefix), c.outcome)
+		must.OK(t, err)
+		p.awaitCertificateWarning(c.warning)
+	}
+}
+
 // checkIdle waits until a removed host has no VM and no link, and says why.
 func (p *testPair) checkIdle(name string) {
 	p.T.Helper()

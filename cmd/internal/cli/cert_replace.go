@@ -18,6 +18,7 @@ import (
 
 func (c *cli) certReplaceCommand() *cobra.Command {
 	var file string
+	var isDone bool
 	cmd := &cobra.Command{
 		Use:   "replace",
 		Short: "Replace the authorities and all certificates, so that the old keys open nothing",
@@ -39,6 +40,9 @@ Certificates that you have made with the old authority, as for clients of the AP
 			if err != nil {
 				return err
 			}
+			if isDone {
+				return c.confirmReplaced(cmd.Context(), cfg)
+			}
 			r := c.replaceAuthorities(cmd.Context(), cfg, false)
 			if c.json {
 				c.printJSON(r)
@@ -54,7 +58,21 @@ Certificates that you have made with the old authority, as for clients of the AP
 		},
 	}
 	cmd.Flags().StringVar(&file, "config", defaultConfig, "configuration file")
+	cmd.Flags().BoolVar(&isDone, "done", false, "replace nothing, and end the warning: you have withdrawn the old keys yourself")
 	return cmd
+}
+
+func (c *cli) confirmReplaced(ctx context.Context, cfg *config.Config) error {
+	h := renewal.Host{Config: witnessaddr.Follow(cfg)}
+	if err := h.ConfirmReplaced(ctx); err != nil {
+		return err
+	}
+	if c.json {
+		c.printJSON(renewal.Replacement{Hosts: true, Etcd: true})
+	} else {
+		fmt.Fprintln(c.out, "Within 10 s, colod status stops warning of the old keys.")
+	}
+	return nil
 }
 
 // replacementWait is how long a command waits for the next step of another machine. A daemon needs
@@ -77,7 +95,7 @@ func (c *cli) replaceAuthorities(ctx context.Context, cfg *config.Config, again 
 func describeReplacement(r renewal.Replacement, cfg *config.Config) (lines []string) {
 	switch {
 	case r.Pending:
-		return []string{"The old keys still work, because the authorities are not replaced yet: " + r.Reason + ". The hosts continue by themselves, and colod status warns until they have finished."}
+		lines = []string{"The old keys still work, because the authorities are not replaced yet: " + r.Reason + ". The hosts continue by themselves, and colod status warns until they have finished."}
 	case !r.Hosts:
 		return []string{"No authority was replaced: " + r.Reason + "."}
 	case !r.Etcd:
@@ -86,7 +104,7 @@ func describeReplacement(r renewal.Replacement, cfg *config.Config) (lines []str
 		lines = []string{"The authorities are replaced, and the old keys open nothing. Replace your copies of /root/colod-ca."}
 	}
 	if cfg.API.Listen != "" {
-		lines = append(lines, "Give the clients of the API the new "+cfg.TLS.CA+", and new certificates if theirs are from the old authority.")
+		lines = append(lines, "The new authority cuts off the clients of the API. Once it is in use, give them the new "+cfg.TLS.CA+", and new certificates if theirs are from the old authority.")
 	}
 	return lines
 }

@@ -2,6 +2,7 @@ package etcd
 
 import (
 	"context"
+	"encoding/json"
 	"strings"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -30,6 +31,8 @@ type Replacement struct {
 	IsOpen   bool   // it is asked for, and has not ended
 	Revision int64  // of its newest change; 0 if there never was a replacement
 	LostHost string // a host that has a certs.LostHostKey, or ""
+	// Failure is why the last replacement has ended without replacing both authorities, or "".
+	Failure string
 }
 
 // ReadReplacement returns that state.
@@ -46,6 +49,10 @@ func (a *Arbiter) ReadReplacement(ctx context.Context) (Replacement, error) {
 			}
 			if string(kv.Key) == certs.ReplacementKey(a.cfg.Prefix) {
 				r.IsOpen = string(kv.Value) == certs.RenewalAsked
+				var outcome struct{ Reason string } // of renewal.Replacement
+				if json.Unmarshal(kv.Value, &outcome) == nil {
+					r.Failure = outcome.Reason
+				}
 			}
 		}
 		return r, nil

@@ -2,6 +2,7 @@ package renewal
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/x509"
@@ -84,6 +85,24 @@ func (h *Host) Replace(ctx context.Context, again bool) Replacement {
 	return h.followReplacement(ctx)
 }
 
+// ConfirmReplaced ends the daemons' warning of a replacement that has left an old authority. It is
+// a person's word that the old keys were withdrawn by other means.
+func (h *Host) ConfirmReplaced(ctx context.Context) error {
+	s, err := h.connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	key := certs.ReplacementKey(s.prefix)
+	res, err := s.Txn(ctx).If(clientv3.Compare(clientv3.Value(key), "=", certs.RenewalAsked)).Else(clientv3.OpPut(key, `{"hosts":true,"etcd":true}`)).Commit()
+	if err == nil && res.Succeeded {
+		err = errors.New("the replacement of the authorities has not ended: colod status shows what it waits for")
+	}
+	return err
+}
+
 // checkReplaceable returns a refusal if the hosts cannot replace their authority.
 func (h *Host) checkReplaceable() error {
 	switch e := h.Config.Arbiter.Etcd; {
@@ -147,7 +166,7 @@ func (s *site) replaceDue(ctx context.Context) []Result {
 	outcome := s.followReplacement(ctx)
 	r := Result{Machine: s.Config.Node, Certificate: "authority", State: Failed, Reason: outcome.Reason}
 	switch {
-	case outcome.Hosts:
+	case outcome.Hosts && outcome.Etcd:
 		r.State = Renewed
 	case outcome.Pending, outcome.LostHost != "":
 		r.State = Waiting
@@ -460,6 +479,7 @@ func (s *site) finishPlan(ctx context.Context, b *board, members []*member) (err
 		if outcome.Reason, err = s.explainEtcdKept(ctx); err != nil {
 			return err
 		}
+		outcome.Reason = cmp.Or(outcome.Reason, "the witness could not install a new authority at the start: run colod cert replace again")
 	}
 	return s.finish(ctx, b, outcome, members...)
 }

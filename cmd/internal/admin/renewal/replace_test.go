@@ -345,8 +345,25 @@ func TestReplacementWithPlainEtcd(t *testing.T) {
 		t.Fatal("host a has not waited for host b")
 	}
 
+	if err := a.ConfirmReplaced(t.Context()); err == nil || read().request == 0 {
+		t.Errorf("a replacement that is under way was confirmed: %v", err)
+	}
+	// The timer takes the last step, and reports that etcd's authority has stayed.
+	s.repeat("the last step", func() bool {
+		return slices.ContainsFunc(s.listed, func(host string) bool {
+			s.pass(host)
+			return read().reports["a"].Step == trustsNew && read().reports["b"].Step == trustsNew
+		})
+	})
+	a.Wait = time.Minute
+	if results := a.RenewDue(t.Context()); Complete(results) {
+		t.Errorf("the timer: %+v", results)
+	}
 	if r := s.finish("a", "b"); !r.Hosts || r.Etcd || !strings.Contains(r.Reason, "colod setup --witness") {
 		t.Errorf("outcome: %+v", r)
+	}
+	if must.OK(t, a.ConfirmReplaced(t.Context())); read().outcome.Reason != "" {
+		t.Errorf("after the confirmation: %+v", read().outcome)
 	}
 	if daysLeft(t, a) != 730 || certs.Trusts(a.Config.TLS.CA, first) {
 		t.Errorf("the certificate is valid for %d days, or the former authority is still trusted", daysLeft(t, a))
