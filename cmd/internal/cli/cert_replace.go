@@ -101,7 +101,11 @@ func describeReplacement(r renewal.Replacement, cfg *config.Config) (lines []str
 	case !r.Etcd:
 		lines = []string{"The hosts' authority is replaced, but the old keys still open the witness: " + r.Reason + "."}
 	default:
-		lines = []string{"The authorities are replaced, and the old keys open nothing. Replace your copies of /root/colod-ca."}
+		lines = []string{"The authorities are replaced, and the old keys open nothing."}
+	}
+	if r.Pending || r.Etcd {
+		lines = append(lines, "After the replacement, save /root/colod-ca and the witness's directory in /var/lib/colod-witness again, because older copies do not work. "+
+			"Without a new copy, replace a lost witness by an empty one: colod setup --witness.")
 	}
 	if cfg.API.Listen != "" {
 		lines = append(lines, "The new authority cuts off the clients of the API. Once it is in use, give them the new "+cfg.TLS.CA+", and new certificates if theirs are from the old authority.")

@@ -14,7 +14,7 @@ func TestReplacementNamesWhatIsLeft(t *testing.T) {
 	cfg.API.Listen = ":7443"
 	for _, r := range []renewal.Replacement{{Pending: true}, {Hosts: true, Etcd: true}} {
 		text := strings.Join(describeReplacement(r, cfg), "\n")
-		for _, want := range []string{"clients of the API"} {
+		for _, want := range []string{"clients of the API", "/root/colod-ca", "/var/lib/colod-witness"} {
 			if !strings.Contains(text, want) {
 				t.Errorf("%+v: %q lacks %q", r, text, want)
 			}
