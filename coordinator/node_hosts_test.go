@@ -455,6 +455,7 @@ func TestHostsOfNewAuthorities(t *testing.T) {
 	_, err := p.nodes["b"].client.ChangeSite(t.Context(), api.SiteChange{RemoveHost: "a"})
 	must.OK(t, err)
 	p.checkIdle("a")
+	must.OK(t, p.nodes["b"].node.Registry().RegisterNode(t.Context(), registry.Node{Name: "of-another-group"}))
 	must.Come(t, "the list of b and c", func() bool {
 		return strings.Join(p.nodes["b"].node.Cluster(t.Context()).SiteHosts, " ") == "b c"
 	})

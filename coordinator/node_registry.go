@@ -206,17 +206,30 @@ func (n *Node) Cluster(ctx context.Context) api.Cluster {
 }
 
 // listSiteHosts returns api.Cluster.SiteHosts. A removed host counts while it is connected, because
-// a VM then still uses it.
+// a VM then still uses it. The registry may also list the hosts of another group, which shares the
+// prefix. Those have never connected, and the site's description does not name them.
 func (n *Node) listSiteHosts(registered []api.ClusterNode) []string {
 	if n.roster.IsRemoved(n.cfg.Node) {
 		return nil
 	}
 	hosts := append(n.peers(), n.cfg.Node)
 	for _, e := range registered {
-		hosts = append(hosts, e.Name)
+		if e.Name == n.cfg.Node || n.roster.Knows(e.Name) || n.hasDescribedItself(e.Name) {
+			hosts = append(hosts, e.Name)
+		} else {
+			hosts = slices.DeleteFunc(hosts, func(name string) bool { return name == e.Name })
+		}
 	}
 	slices.Sort(hosts)
 	return slices.DeleteFunc(slices.Compact(hosts), func(name string) bool { return n.IsCutOff(name) && !n.Connected(name) })
+}
+
+// hasDescribedItself reports whether a host has sent its entry over a link since the daemon's start.
+func (n *Node) hasDescribedItself(name string) bool {
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	o := n.others[name]
+	return o != nil && o.entry != nil
 }
 
 // findNewestEntry returns a host's current description of itself, if it is this host or connected.

@@ -24,6 +24,9 @@ import (
 // IsRemoved reports whether a host was removed from the site. It takes no lock.
 func (r *Roster) IsRemoved(host string) bool { return r.site.Description().IsRemoved(host) }
 
+// Knows reports whether the site's description names a host. It takes no lock.
+func (r *Roster) Knows(host string) bool { return r.site.Description().Knows(host) }
+
 func (r *Roster) explainOwnRemoval() string {
 	return fmt.Sprintf("host %s was removed from the site, and runs no VM. To clean it up, run colod setup --undo here", r.cfg.Node)
 }

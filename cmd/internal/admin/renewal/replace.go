@@ -66,6 +66,11 @@ func (h *Host) Replace(ctx context.Context, again bool) Replacement {
 	if err := h.checkReplaceable(); err != nil {
 		return Replacement{Reason: err.Error()}
 	}
+	if cluster, err := h.FetchCluster(ctx); err == nil { // otherwise the replacement waits for the daemon
+		if err := checkOneGroup(cluster); err != nil {
+			return Replacement{Reason: err.Error()}
+		}
+	}
 	s, err := h.connect(ctx)
 	if h.isSuperseded(err) {
 		return Replacement{Reason: "the site has removed host " + h.Config.Node + ", and has new authorities already"}
@@ -122,6 +127,18 @@ func (h *Host) checkReplaceable() error {
 	defer unlock()
 	_, err = h.openAuthority(nodesFolder)
 	return err
+}
+
+// checkOneGroup returns a refusal if the registry lists a host that may be of another group. The
+// groups would overwrite each other's plans, and a replacement without that host might cut it off.
+func checkOneGroup(cluster *api.Cluster) error {
+	for _, n := range cluster.Nodes {
+		if len(cluster.SiteHosts) > 0 && !slices.Contains(cluster.SiteHosts, n.Name) {
+			return refusal(fmt.Sprintf("the witness lists host %s, which has not connected to this host. If it is of this site, start it or remove it, and then run colod cert replace. "+
+				"If another group of hosts shares the prefix in etcd, replace the authorities by hand", n.Name))
+		}
+	}
+	return nil
 }
 
 func (s *site) requestReplacement(ctx context.Context, again bool) error {
@@ -377,6 +394,9 @@ func explainWait(cluster *api.Cluster, host string) error {
 
 // takePart is advance on a host of the site that may sign.
 func (s *site) takePart(ctx context.Context, b *board, cluster *api.Cluster) error {
+	if err := checkOneGroup(cluster); err != nil {
+		return err
+	}
 	self := s.Config.Node
 	signer, err := s.openAuthority(nodesFolder)
 	if err != nil {

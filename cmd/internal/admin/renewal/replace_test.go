@@ -32,6 +32,7 @@ type testSite struct {
 	listed  []string // the hosts that the daemons list
 	off     string   // a host that is not connected
 	old     string   // a host of a release that cannot replace authorities
+	foreign string   // a host of another group, with the same prefix in etcd
 	etcd    *lab.Cluster
 	witness certs.Paths
 }
@@ -77,6 +78,9 @@ func (s *testSite) describe(self string) *api.Cluster {
 			n.Answers = nil
 		}
 		c.Nodes = append(c.Nodes, n)
+	}
+	if s.foreign != "" {
+		c.Nodes = append(c.Nodes, api.ClusterNode{Node: registry.Node{Name: s.foreign}})
 	}
 	return c
 }
@@ -278,6 +282,25 @@ func TestReplacementWaitsForLostHost(t *testing.T) {
 		t.Fatalf("colod cert replace: %+v", r)
 	}
 	if r := s.finish("a", "b"); !r.Hosts {
+		t.Errorf("outcome: %+v", r)
+	}
+}
+
+func TestReplacementRefusesSharedPrefix(t *testing.T) {
+	if !runsInNamespace(t) {
+		return
+	}
+	s := newTestSite(t, 0, "a", "b")
+	s.foreign = "x"
+	inside := s.connect("a")
+	r := s.hosts["a"].Replace(t.Context(), true)
+	b, err := inside.readBoard(t.Context())
+	if must.OK(t, err); r.Pending || !strings.Contains(r.Reason, "another group") || b.revision != 0 {
+		t.Fatalf("%+v, and etcd has %+v", r, b)
+	}
+	// A request that is open already ends.
+	must.OK(t, inside.requestReplacement(t.Context(), true))
+	if r := s.finish("a", "b"); r.Hosts || !strings.Contains(r.Reason, "another group") {
 		t.Errorf("outcome: %+v", r)
 	}
 }
