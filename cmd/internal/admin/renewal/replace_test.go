@@ -379,7 +379,7 @@ func TestReplacementWithPlainEtcd(t *testing.T) {
 		})
 	})
 	a.Wait = time.Minute
-	if results := a.RenewDue(t.Context()); Complete(results) {
+	if results := a.RenewDue(t.Context()); !strings.Contains(results[len(results)-1].Reason, "colod setup --witness") || results[len(results)-1].State != Failed {
 		t.Errorf("the timer: %+v", results)
 	}
 	if r := s.finish("a", "b"); !r.Hosts || r.Etcd || !strings.Contains(r.Reason, "colod setup --witness") {
