@@ -158,7 +158,7 @@ func TestHeadline(t *testing.T) {
 		"to tolerate the field time in GET /login. ":                     makeDivergence(okHead+end+`{"time": 1«2|3»4}`, 80),
 		"to tolerate the field time and the header Date in GET /login. ": makeDivergence(datedHead+end+`{"time": 1«2|3»4}`, 80),
 		"to tolerate the time of day in GET /login. ":                    makeDivergence(okHead+end+`Now: 10:00:0«1|2»`, 80),
-		`"gzip body: JSON field time (likely)" in GET /login, `:          makeCompressed(okHead, `{"time": 1«2|3»4}`, "gzip", true),
+		`"gzip body: JSON field time (likely)" in GET /login on http (tcp 80), `:          makeCompressed(okHead, `{"time": 1«2|3»4}`, "gzip", true),
 	} {
 		out := new(strings.Builder)
 		WriteVerdict(out, Summarize(slices.Values([]*Report{collect(t, Options{}, v)}), time.Time{}, time.Time{}))

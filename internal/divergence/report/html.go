@@ -88,7 +88,7 @@ func hue(i int) string { return hues[min(i, len(hues)-1)] }
 func ranks(s *Summary) map[causeKey]int {
 	places := make(map[causeKey]int, len(s.Causes))
 	for i := range s.Causes {
-		places[s.Causes[i].Cause.key()] = i
+		places[s.Causes[i].key] = i
 	}
 	return places
 }
@@ -110,7 +110,7 @@ func (p *page) timeline(all []*Report, s *Summary, rank map[causeKey]int) {
 		if counts[i] == nil {
 			counts[i] = map[string]int{}
 		}
-		counts[i][hue(rank[r.Cause.key()])]++
+		counts[i][hue(rank[r.causeKey()])]++
 		totals[i]++
 		most = max(most, totals[i])
 	}
@@ -144,7 +144,7 @@ func (p *page) writeStep(lead string, s step) {
 func (p *page) causes(all []*Report, s *Summary, rank map[causeKey]int) {
 	newest := make([][]*Report, len(s.Causes))
 	for _, r := range slices.Backward(all) {
-		if i := rank[r.Cause.key()]; len(newest[i]) < mostDetails-1 && r != s.Causes[i].example {
+		if i := rank[r.causeKey()]; len(newest[i]) < mostDetails-1 && r != s.Causes[i].example {
 			newest[i] = append(newest[i], r)
 		}
 	}

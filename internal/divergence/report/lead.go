@@ -19,7 +19,7 @@ func (s *Summary) findBestStep() (best step, example *Report) {
 	for i := range s.Causes {
 		if c := &s.Causes[i]; c.rest.Count > 0 && s.weigh(&c.rest) > most {
 			most, best, example = s.weigh(&c.rest), s.listSteps(c)[0], c.example
-			best.text = fmt.Sprintf("to remove the cause %q in %s, with %d of the %d divergences. %s", c.Cause.words(80), c.findPlace(), c.rest.Count, s.Total.Count, best.text)
+			best.text = fmt.Sprintf("to remove the cause %q in %s, with %d of the %d divergences. %s", c.Cause.words(80), c.describePlace(1), c.rest.Count, s.Total.Count, best.text)
 		}
 	}
 	return best, example
@@ -27,7 +27,7 @@ func (s *Summary) findBestStep() (best step, example *Report) {
 
 // findExample returns the example of a cause, or nil.
 func (s *Summary) findExample(key causeKey) *Report {
-	if i := slices.IndexFunc(s.Causes, func(c CauseCost) bool { return c.Cause.key() == key }); i >= 0 {
+	if i := slices.IndexFunc(s.Causes, func(c CauseCost) bool { return c.key == key }); i >= 0 {
 		return s.Causes[i].example
 	}
 	return nil

@@ -61,10 +61,10 @@ func (all suggester) add(r *Report, m *Remedy) {
 	lead := slices.MaxFunc(m.Rules, func(a, b Rule) int { return len(a.Warning) - len(b.Warning) })
 	for i, rule := range m.Rules {
 		if all[rule.Entry] == nil {
-			all[rule.Entry] = &Suggestion{Rule: "- " + rule.Entry, Name: rule.Name, Warning: rule.Warning, Sure: true, Reports: []uint64{}, cause: r.Cause.key(),
+			all[rule.Entry] = &Suggestion{Rule: "- " + rule.Entry, Name: rule.Name, Warning: rule.Warning, Sure: true, Reports: []uint64{}, cause: r.causeKey(),
 				needs: map[string]*Cost{}, places: map[string]int{}}
 		} else if i == 0 {
-			all[rule.Entry].cause = r.Cause.key()
+			all[rule.Entry].cause = r.causeKey()
 		}
 		all[rule.Entry].places[cmp.Or(r.showRequest(), r.Flow.where())]++
 	}
@@ -230,7 +230,7 @@ type step struct{ text, command, risk string }
 func (s *Summary) listSteps(c *CauseCost) (steps []step) {
 	for i := range s.Suggestions {
 		switch g := &s.Suggestions[i]; {
-		case g.cause != c.Cause.key() || len(steps) == maxRules:
+		case g.cause != c.key || len(steps) == maxRules:
 		case len(g.Reports) == 0:
 			steps = append(steps, step{text: "These responses differ elsewhere too, so the commands for the other causes include the tolerance " + g.Name + "."})
 		case g.InForce:

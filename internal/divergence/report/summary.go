@@ -5,6 +5,7 @@ import (
 	"iter"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"colod/compare"
@@ -58,11 +59,11 @@ type Rate struct {
 	Bytes  float64 `json:"bytes"`
 }
 
-// CauseCost is the cost of one cause.
+// CauseCost is the cost of one cause in one service.
 type CauseCost struct {
 	Cause      Cause    `json:"cause"`
 	Cost       Cost     `json:"cost"`
-	Flows      []string `json:"flows"` // services or ports in which it occurs, the commonest first, at most five
+	Flows      []string `json:"flows"` // the service; or at most five ports that change with each connection
 	Sample     uint64   `json:"sample"`
 	SampleHost string   `json:"sample_host,omitempty"`
 	Requests   []string `json:"requests,omitempty"` // that led to it, likewise
@@ -71,12 +72,19 @@ type CauseCost struct {
 	Hindered int    `json:"hindered,omitempty"`
 	Obstacle string `json:"obstacle,omitempty"`
 
+	key     causeKey
 	example *Report
 	rest    Cost // of those for which no saving is promised
 }
 
-// findPlace returns the commonest request, or else the service.
-func (c *CauseCost) findPlace() string { return Clean(slices.Concat(c.Requests, c.Flows)[0], 80) }
+// describePlace names the service, after the commonest requests up to a limit.
+func (c *CauseCost) describePlace(limit int) string {
+	place := strings.Join(c.Flows, ", ")
+	if len(c.Requests) > 0 {
+		place = strings.Join(clean(c.Requests[:min(len(c.Requests), limit)], 80), ", ") + " on " + place
+	}
+	return Clean(place, maxText)
+}
 
 // listCommonest returns at most five keys.
 func listCommonest(counts map[string]int) []string {
@@ -95,8 +103,9 @@ type RuleDoubt struct {
 // of a second says nothing about an hour.
 const RateAfter = 10 * time.Minute
 
-// Summarize adds up reports, which are in order of time, and keeps one of each cause. from and to
-// bound the time that they cover; zero values mean the first and the last report.
+// Summarize adds up reports, which are in order of time, and keeps one of each cause in each
+// service. from and to bound the time that they cover; zero values mean the first and the last
+// report.
 func Summarize(all iter.Seq[*Report], from, to time.Time) *Summary {
 	s := &Summary{Version: Version, From: from, To: to, LeftOut: map[string]uint64{}, Causes: []CauseCost{}, Rules: []RuleDoubt{}}
 	type group struct {
@@ -127,10 +136,10 @@ func Summarize(all iter.Seq[*Report], from, to time.Time) *Summary {
 		}
 		r.Reconsider()
 		r.isIncidental = incidents.isIncidental(r)
-		key := r.Cause.key()
+		key := r.causeKey()
 		g := groups[key]
 		if g == nil {
-			g = &group{CauseCost{Cause: r.Cause}, map[string]int{}, map[string]int{}}
+			g = &group{CauseCost{Cause: r.Cause, key: key}, map[string]int{}, map[string]int{}}
 			groups[key] = g
 		}
 		g.Cause.Sure = g.Cause.Sure && r.Cause.Sure
@@ -178,7 +187,7 @@ func Summarize(all iter.Seq[*Report], from, to time.Time) *Summary {
 	}
 	slices.SortFunc(s.Causes, func(a, b CauseCost) int {
 		return cmp.Or(cmp.Compare(b.Cost.lostMS(), a.Cost.lostMS()), b.Cost.Count-a.Cost.Count, cmp.Compare(a.Cause.Kind, b.Cause.Kind),
-			cmp.Compare(a.Cause.Field, b.Cause.Field), cmp.Compare(a.Cause.Encoding, b.Cause.Encoding))
+			cmp.Compare(a.Cause.Field, b.Cause.Field), cmp.Compare(a.Cause.Encoding, b.Cause.Encoding), cmp.Compare(a.key.service, b.key.service))
 	})
 	for _, d := range rules {
 		s.Rules = append(s.Rules, *d)
@@ -210,10 +219,19 @@ func (s *Summary) orderShare() float64 {
 	return float64(n) / float64(max(s.Total.Count, 1))
 }
 
-// causeKey is what reports of one cause have in common.
-type causeKey struct{ kind, field, encoding string }
+// causeKey is what reports of one cause in one service have in common.
+type causeKey struct{ service, kind, field, encoding string }
 
-func (c *Cause) key() causeKey { return causeKey{c.Kind, c.Field, c.Encoding} }
+// causeKey takes the high ports of reports without bytes for one service. Passive FTP and RTP use
+// another port for each connection, which would split one cause into thousands.
+func (r *Report) causeKey() causeKey {
+	f := &r.Flow
+	service := f.where()
+	if r.Bytes == nil && f.Service == "" && min(f.GuestPort, f.PeerPort) >= ephemeral {
+		service = f.Kind
+	}
+	return causeKey{service, r.Cause.Kind, r.Cause.Field, r.Cause.Encoding}
+}
 
 func (c *Cost) add(r *Report) {
 	before := c.lostMS()

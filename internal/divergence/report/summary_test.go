@@ -122,3 +122,35 @@ func TestGuessIsNeverCutOff(t *testing.T) {
 		t.Errorf("%q", got)
 	}
 }
+
+// TestServicesStayApart: the count and the bytes of a cause are those of the service that it names.
+func TestServicesStayApart(t *testing.T) {
+	var all []*Report
+	for i, port := range []uint16{143, 143, 143, 25, 25} {
+		r := Of(makeDivergence(fmt.Sprintf("port %d says «yes|nay»\r\n", port), port), day.Add(time.Duration(i)*time.Second))
+		r.Checkpoint = &Checkpoint{StopMS: 5, SharedBy: 1}
+		r.Reveal()
+		all = append(all, r)
+	}
+	head, rest, page := writeFirstScreen(t, all)
+	if !strings.Contains(head, "imap (tcp 143), with 3 of the 5") || !strings.Contains(head, "port 143 says") {
+		t.Errorf("%s", head)
+	}
+	_, smtp, _ := strings.Cut(rest, ": smtp (tcp 25)\n")
+	_, section, _ := strings.Cut(page, "<b>2</b> of the divergences, on smtp (tcp 25).")
+	for _, text := range []string{smtp, section} {
+		if !strings.Contains(text, "port 25 says") || strings.Contains(text, "port 143") {
+			t.Errorf("the part on SMTP is %q", text)
+		}
+	}
+	for port := range uint16(3) {
+		all = append(all, &Report{Time: day.Add(time.Minute), Flow: Flow{Kind: "tcp", GuestPort: 50000 + port, PeerPort: 40000}, Cause: cause(KindLag, "", false)})
+	}
+	var got []string
+	for _, c := range Summarize(slices.Values(all), time.Time{}, time.Time{}).Causes {
+		got = append(got, fmt.Sprint(c.Cost.Count, c.Flows))
+	}
+	if want := "3 [imap (tcp 143)], 2 [smtp (tcp 25)], 3 [tcp 50000 tcp 50001 tcp 50002]"; strings.Join(got, ", ") != want {
+		t.Errorf("%q, want %s", got, want)
+	}
+}

@@ -284,16 +284,20 @@ func WriteSummary(w io.Writer, s *Summary) error {
 	if note := s.explainRanking(); note != "" {
 		fmt.Fprintln(w, note)
 	}
-	written := map[step]bool{}
+	type serviceStep struct {
+		service string
+		step
+	}
+	written := map[serviceStep]bool{}
 	for i := range min(len(s.Causes), 5) {
 		c := &s.Causes[i]
-		fmt.Fprintf(w, "\n%s: %s\n", c.Cause.words(80), Clean(cmp.Or(strings.Join(c.Requests, ", "), c.findPlace()), maxText))
+		fmt.Fprintf(w, "\n%s: %s\n", c.Cause.words(80), c.describePlace(len(c.Requests)))
 		writeExcerpt(w, c.example, 4)
 		for _, step := range s.listSteps(c) {
-			if !written[step] {
+			if !written[serviceStep{c.key.service, step}] {
 				step.write(w, "  ")
 			}
-			written[step] = true
+			written[serviceStep{c.key.service, step}] = true
 		}
 	}
 	if text := s.explainSavings(); text != "" {
