@@ -84,7 +84,7 @@ var onThirdHost = []struct {
 	{"maintenance off g", exitOK, "takeovers are on"},
 	{"report list g", exitOK, "NUMBER"},
 	{"report summary g", exitOK, "checkpoint"},
-	{"report suggest g", exitOK, "no tolerance would have helped"},
+	{"report suggest g", exitOK, "colod has no proposal"},
 	{"report show g 1", exitFailed, "no report"},
 	{"report export g --format html", exitOK, "<html"},
 	{"record g --for 10ms --output {dir}/recording", exitOK, "recording"},

@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -143,9 +144,12 @@ func (c *cli) showCompared(r *capture.Result) error {
 	if n := len(r.Reports) - len(shown); n > 0 {
 		fmt.Fprintf(c.out, "%d more: --json shows them\n", n)
 	}
-	if s := report.Suggest(slices.Values(r.Reports)); len(s) > 0 {
-		fmt.Fprintln(c.out, "\ntolerances:")
+	summary := report.Summarize(slices.Values(r.Reports), time.Time{}, time.Time{})
+	fmt.Fprintln(c.out)
+	if s := summary.Suggestions; len(s) > 0 {
+		fmt.Fprintln(c.out, "tolerances:")
 		for _, x := range s[:min(len(s), maxListed)] {
+			fmt.Fprintf(c.out, "  # %s\n", x.DescribeSaving())
 			if x.Warning != "" {
 				fmt.Fprintf(c.out, "  # %s\n", x.Warning)
 			}
@@ -155,6 +159,7 @@ func (c *cli) showCompared(r *capture.Result) error {
 			fmt.Fprintf(c.out, "  # %d more would save less\n", n)
 		}
 	}
+	report.WriteUnproposed(c.out, summary)
 	return nil
 }
 

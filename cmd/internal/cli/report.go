@@ -445,7 +445,11 @@ others it prints the command that adds it.`,
 				c.printJSON(map[string]any{"version": report.Version, "suggestions": s.Suggestions})
 				return nil
 			}
-			return report.WriteSuggestions(c.out, s.Suggestions)
+			if err := report.WriteSuggestions(c.out, s.Suggestions); err != nil {
+				return err
+			}
+			report.WriteUnproposed(c.out, s.Summary)
+			return nil
 		},
 	}
 	cmd.Flags().BoolVar(&apply, "apply", false, "add the tolerances that are sure and risk nothing")

@@ -58,7 +58,7 @@ func TestReportCommands(t *testing.T) {
 		{[]string{"show", "2", "--json"}, []string{`"stream": 47`}},
 		{[]string{"summary"}, []string{"3 divergences, 21 ms of pauses", "HTTP Date header"}},
 		{[]string{"summary", "--json"}, []string{`"count": 3`}},
-		{[]string{"suggest"}, []string{"- {name: date-80, protocol: tcp, port: 80, header: Date}", "would have saved 3 divergences"}},
+		{[]string{"suggest"}, []string{"- {name: date-80, protocol: tcp, port: 80, header: Date}", "would have saved 3 of 3 divergences"}},
 		{[]string{"export"}, []string{"report 1:", "report 3:"}},
 		{[]string{"export", "--format", "json"}, []string{`"number":1`}},
 		{[]string{"export", "--format", "html", "-o", page}, []string{"3 divergences written"}},

@@ -16,7 +16,7 @@ function makeSide(hex, different) {
 }
 
 function describeRemedy({ pair, remedy, cause }) {
-  if (remedy?.obstacle) return [make("p", "", `No tolerance helps, because this response also differs in: ${remedy.obstacle}.`)];
+  if (remedy?.obstacle) return [make("p", "", `colod has no proposal, because this response also differs in: ${remedy.obstacle}.`)];
   if (!remedy?.rules) return [make("p", "", cause.advice)];
   const value = `tolerances+=[${remedy.rules.map((r) => r.entry).join(", ")}]`;
   return [

@@ -93,11 +93,11 @@ var advice = map[string]struct{ title, advice string }{
 	KindJSONField: {"JSON field",
 		"If the VM keeps the value, as it does an identifier or a token, this checkpoint keeps the data right. colod proposes a tolerance only for the present time, and for how long a request took."},
 	KindCounter: {"counter",
-		"The copies have counted differently. Numbers that are close come from serving the same requests in another order. Leave the number out of the response, or let fewer clients ask at once."},
+		"The copies have counted differently. Numbers that are close come from serving the same requests in another order. A tolerance would be unsafe, because the VM keeps the number. Leave the number out of the response, or let fewer clients ask at once."},
 	KindClock: {"time of day in the data",
 		"The copies wrote different times. A tolerance hides that if both are equally long. Otherwise give the time a fixed number of digits, or leave it out."},
 	KindPlainData: {"data",
-		"The bytes show no known pattern. Find what writes the marked ones, such as a duration or a random number, and leave it out of the response."},
+		"colod has no proposal, because it cannot tell whether the VM remembers the marked value. A tolerance is safe only if the VM does not. Find what writes the value, and leave it out of the response if you can."},
 	KindUnknownData: {"data, bytes not known",
 		"The secondary's bytes were not there in time, so that only the range is known."},
 	KindLength: {"length of a stream or datagram",
@@ -141,6 +141,16 @@ var advice = map[string]struct{ title, advice string }{
 	KindManual: {"asked for", "An operator asked for a checkpoint."},
 	KindTimer:  {"timer", "A periodic checkpoint: checkpoint.idle_interval."},
 }
+
+// Advice that replaces that of a kind; see chooseAdvice.
+const (
+	durationAdvice = "The server says how long the request took, and does not remember it. A tolerance hides that if both copies' numbers are equally long. " +
+		"Otherwise leave the duration out of the response."
+	identifierAdvice = "The value looks like an identifier that the VM keeps, such as a mail's queue ID. A tolerance would be unsafe: after a takeover, " +
+		"clients would hold an identifier that the VM does not know. This checkpoint keeps the data right."
+	storedTimeAdvice = "The copies wrote different times, and this service sends stored data. A tolerance would be unsafe: after a takeover, " +
+		"clients could read another time than before. This checkpoint keeps the data right."
+)
 
 // Kinds are all kinds of cause.
 func Kinds() []string { return slices.Sorted(maps.Keys(advice)) }

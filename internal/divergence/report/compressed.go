@@ -19,6 +19,15 @@ const maxUnpacked = 256 << 10
 // seen is all that is known of both sides. Of the text, context bytes are kept around the
 // difference.
 func (r *Report) findCause(seen *Bytes, context int) {
+	r.classifyResponse(seen, context)
+	if r.Bytes != nil {
+		r.refineCause(seen)
+	}
+	r.Cause.Advice = r.chooseAdvice()
+}
+
+// classifyResponse is the part of findCause that looks into a compressed body.
+func (r *Report) classifyResponse(seen *Bytes, context int) {
 	r.Cause = Classify(r.evidence())
 	if r.Flow.Kind != "tcp" || r.Bytes == nil {
 		return
@@ -48,7 +57,6 @@ func (r *Report) findCause(seen *Bytes, context int) {
 		r.Cause = cause(KindCompressed, encoding, true)
 	}
 	r.Cause.Encoding = encoding
-	r.Cause.Advice = r.Cause.chooseAdvice()
 }
 
 // findResponse returns where the last HTTP/1 response before the difference begins, or 0.
@@ -112,13 +120,20 @@ func classifyText(b *Bytes) Cause {
 	return cause(KindPlainData, "", false)
 }
 
-// chooseAdvice returns the advice of the cause's kind, unless that is a tolerance inside a
-// compressed body.
-func (c *Cause) chooseAdvice() string {
-	if c.Encoding != "" && (c.Kind == KindClock || c.Kind == KindJSONField && passingMember().MatchString(c.Field)) {
+// chooseAdvice returns the advice of the cause's kind, unless the service, the value or a
+// compressed body calls for another one.
+func (r *Report) chooseAdvice() string {
+	switch c := &r.Cause; {
+	case c.Encoding != "" && (c.Kind == KindClock || c.Kind == KindJSONField && passingMember().MatchString(c.Field)):
 		return advice[KindCompressed].advice
+	case c.Kind == KindPlainData && c.Field == durationField:
+		return durationAdvice
+	case c.Kind == KindPlainData && c.Field == identifierField:
+		return identifierAdvice
+	case c.Kind == KindClock && c.Field != greetingField && r.Flow.servesStored():
+		return storedTimeAdvice
 	}
-	return advice[c.Kind].advice
+	return advice[r.Cause.Kind].advice
 }
 
 // showBytes returns the bytes that views for people show, or nil.

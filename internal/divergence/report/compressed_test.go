@@ -155,10 +155,10 @@ func TestCutOffResponse(t *testing.T) {
 func TestHeadline(t *testing.T) {
 	const end = "Content-Length: 13\r\n\r\n"
 	for want, v := range map[string]*compare.Divergence{
-		"to tolerate the field time in GET /login. ":                     makeDivergence(okHead+end+`{"time": 1«2|3»4}`, 80),
-		"to tolerate the field time and the header Date in GET /login. ": makeDivergence(datedHead+end+`{"time": 1«2|3»4}`, 80),
-		"to tolerate the time of day in GET /login. ":                    makeDivergence(okHead+end+`Now: 10:00:0«1|2»`, 80),
-		`"gzip body: JSON field time (likely)" in GET /login on http (tcp 80), `:          makeCompressed(okHead, `{"time": 1«2|3»4}`, "gzip", true),
+		"to tolerate the field time in GET /login. ":                             makeDivergence(okHead+end+`{"time": 1«2|3»4}`, 80),
+		"to tolerate the field time and the header Date in GET /login. ":         makeDivergence(datedHead+end+`{"time": 1«2|3»4}`, 80),
+		"to tolerate the time of day in GET /login. ":                            makeDivergence(okHead+end+`Now: 10:00:0«1|2»`, 80),
+		`"gzip body: JSON field time (likely)" in GET /login on http (tcp 80), `: makeCompressed(okHead, `{"time": 1«2|3»4}`, "gzip", true),
 	} {
 		out := new(strings.Builder)
 		WriteVerdict(out, Summarize(slices.Values([]*Report{collect(t, Options{}, v)}), time.Time{}, time.Time{}))

@@ -42,7 +42,7 @@ func TestSavingThatNeedsCheckpoints(t *testing.T) {
 		}
 		out := new(strings.Builder)
 		must.OK(t, WriteSummary(out, Summarize(slices.Values(all), time.Time{}, time.Time{})))
-		for _, want := range []string{"saved " + c.date + ` divergences.*\n.*=\{name: date-80,`, "together would have saved " + c.together + " "} {
+		for _, want := range []string{"saved " + c.date + ` of \d+ divergences.*\n.*=\{name: date-80,`, "together would have saved " + c.together + " "} {
 			if !regexp.MustCompile(want).MatchString(out.String()) {
 				t.Errorf("%s: want %s in:\n%s", name, want, out)
 			}

@@ -7,7 +7,7 @@ import (
 	"colod/internal/test/must"
 )
 
-const footerPage = "HTTP/1.1 200 OK\r\n\r\n<html>\n<footer>Page rendered in 0.01«2345|7311» seconds</footer>\n</html>"
+const footerPage = "HTTP/1.1 200 OK\r\n\r\n<html>\n<footer>The load is 0.01«2345|7311» now</footer>\n</html>"
 
 // series is a number of equal divergences, one per second.
 type series struct {

@@ -55,7 +55,8 @@ func (p Payload) Report(r *Report) {
 	if r.Remedy != nil && slices.ContainsFunc(r.Remedy.Rules, func(rule Rule) bool {
 		isFixed := strings.HasSuffix(rule.Entry, "header: Date}") || strings.HasSuffix(rule.Entry, "header: Set-Cookie}")
 		isNamed := r.Cause.Field != "" && strings.HasSuffix(rule.Entry, "header: "+r.Cause.Field+"}")
-		return !isFixed && !isNamed && (p == PayloadNone || rule.hasPattern() || strings.Contains(rule.Entry, "header: "))
+		isQuoting := rule.hasPattern() && !rule.isForLine()
+		return !isFixed && !isNamed && (p == PayloadNone || isQuoting || strings.Contains(rule.Entry, "header: "))
 	}) {
 		r.Remedy = nil // its rules quote the payload
 	}

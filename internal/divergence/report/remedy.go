@@ -79,20 +79,28 @@ func findRemedy(r *Report, v *compare.Divergence, inForce []compare.Tolerance) *
 		}
 	}
 	if v.Detail != wiretext.LaterDiffers {
-		m.Whole = r.Flow.Kind == "udp" || endsResponse(mine, r)
+		m.Whole = r.Flow.Kind == "udp" || endsResponse(mine, r) || slices.ContainsFunc(m.Rules, Rule.isForStatus)
 	} else if !slices.ContainsFunc(m.Rules, Rule.hasPattern) { // a pattern may hide that difference too
 		return &Remedy{Obstacle: "later segments"}
 	}
 	return m
 }
 
-// guessRemedy is findRemedy for a report that has only its stored bytes.
+// tryStoredBytes is findRemedy on the bytes that a report has stored.
+func tryStoredBytes(r *Report) *Remedy {
+	b := r.Bytes
+	if b == nil || b.Payload != string(PayloadFull) || !r.evidence().hasBytes() {
+		return &Remedy{}
+	}
+	m := findRemedy(r, &compare.Divergence{PrimaryAround: b.Primary, SecondaryAround: b.Secondary, Around: b.At}, nil)
+	m.Whole = m.Whole && r.Detail != wiretext.LaterDiffers && r.Position.Offset-b.At+len(b.Primary) >= int(r.Position.Length)
+	return m
+}
+
+// guessRemedy is for a report on which no tolerance was tried when it was written.
 func guessRemedy(r *Report) *Remedy {
-	if b := r.Bytes; b != nil && b.Payload == string(PayloadFull) && r.evidence().hasBytes() {
-		m := findRemedy(r, &compare.Divergence{PrimaryAround: b.Primary, SecondaryAround: b.Secondary, Around: b.At}, nil)
-		if m.Whole = m.Whole && r.Position.Offset-b.At+len(b.Primary) >= int(r.Position.Length); len(m.Rules) > 0 || m.Obstacle != "" {
-			return m
-		}
+	if m := tryStoredBytes(r); len(m.Rules) > 0 || m.Obstacle != "" {
+		return m
 	}
 	if rules := propose(r); len(rules) == 1 {
 		return &Remedy{Rules: rules}
@@ -154,6 +162,10 @@ func propose(r *Report) (all []Rule) {
 		}
 	}
 	switch k, field := r.Cause.Kind, r.Cause.Field; {
+	case k == KindPlainData && field == durationField, k == KindClock && field == greetingField:
+		if pattern, field := r.findLinePattern(r.Bytes); pattern != "" {
+			add(nameLineRule(pattern, field), "", pattern, "it also hides this number in stored text of the same form on this port, which a client may then read differently after a takeover")
+		}
 	case f.Kind == "udp" && !f.Outgoing && slices.Contains([]string{"ssdp", "mdns"}, f.Service):
 		add(f.Service, "", "", "these datagrams are not compared at all any more")
 	case k == KindHTTPDate:

@@ -83,8 +83,8 @@ func TestCommandPromisesAllThatItSaves(t *testing.T) {
 	}
 	out := new(strings.Builder)
 	must.OK(t, WriteSummary(out, Summarize(slices.Values(all), time.Time{}, time.Time{})))
-	for _, want := range []string{`saved 4 divergences.*\n.*\[\{name: x-runtime-80`, `saved 3 divergences.*\n.*\[\{name: age-80`,
-		`saved 2 divergences.*\n.*=\{name: date-80`, "together would have saved 5 "} {
+	for _, want := range []string{`saved 4 of 5 divergences.*\n.*\[\{name: x-runtime-80`, `saved 3 of 5 divergences.*\n.*\[\{name: age-80`,
+		`saved 2 of 5 divergences.*\n.*=\{name: date-80`, "together would have saved 5 "} {
 		if !regexp.MustCompile(want).MatchString(out.String()) {
 			t.Errorf("want %s in:\n%s", want, out)
 		}

@@ -24,6 +24,8 @@ func (r Rule) isSafe() bool {
 	switch m := ruleTarget().FindStringSubmatch(r.Entry); {
 	case m == nil:
 		return false
+	case r.isForLine():
+		return true
 	case m[1] != "":
 		return passingHeader().MatchString(m[1])
 	case m[2] != "":
@@ -41,6 +43,8 @@ func describeTarget(entry string) string {
 		return "the header " + m[1]
 	case m[2] != "":
 		return "the field " + m[2]
+	case hidesDuration(entry):
+		return "the duration"
 	case m[3] != "":
 		return "the time of day"
 	}
@@ -51,5 +55,11 @@ func describeTarget(entry string) string {
 // stored.
 func (r *Report) mayQuoteStored() bool {
 	verb, _, _ := strings.Cut(r.Request, " ")
-	return !slices.Contains([]string{"", "GET", "HEAD"}, verb) || slices.Contains([]string{"postgresql", "mysql", "redis"}, r.Flow.Service)
+	return !slices.Contains([]string{"", "GET", "HEAD"}, verb) || r.Flow.servesStored()
+}
+
+// servesStored reports whether the flow's service carries what users have stored, such as rows,
+// mails and files.
+func (f *Flow) servesStored() bool {
+	return slices.Contains([]string{"postgresql", "mysql", "redis", "memcached", "mongodb", "ldap", "imap", "pop3", "smtp", "nntp", "ftp"}, f.Service)
 }

@@ -41,6 +41,7 @@ type Suggestion struct {
 	needs map[string]*Cost
 	// alone is what Command saves by itself. That includes responses of other suggestions.
 	alone      Cost
+	inService  int  // all divergences of its service
 	overstated bool // alone is only an upper limit; see drifts
 }
 
@@ -162,6 +163,15 @@ func (s *Summary) MarkInForce(names []string) {
 	}
 }
 
+// DescribeSaving says what the suggestion would have saved, without the times that a capture lacks.
+func (g *Suggestion) DescribeSaving() string {
+	text := fmt.Sprintf("would have saved %d of %d differences in %s", g.Saves.Count, g.inService, Clean(g.cause.service, 60))
+	if g.Unchecked > 0 {
+		text += fmt.Sprintf(", and may help with %d whose response is known only in part", g.Unchecked)
+	}
+	return text
+}
+
 // describeSaving says what the suggestion is known to bring, which is c, and what it only may
 // bring.
 func (g *Suggestion) describeSaving(c *Cost) string {
@@ -171,8 +181,8 @@ func (g *Suggestion) describeSaving(c *Cost) string {
 		if c.hasRate() {
 			perHour = fmt.Sprintf(" (together %s per hour)", length(c.PerHour.StopMS+c.PerHour.WaitMS))
 		}
-		parts = append(parts, fmt.Sprintf("would have saved %s%d divergences, %s of pauses and %s of waiting%s",
-			describeLimit(g.overstated), c.Count, length(c.StopMS), length(c.WaitMS), perHour))
+		parts = append(parts, fmt.Sprintf("would have saved %s%d of %d divergences in %s, %s of pauses and %s of waiting%s",
+			describeLimit(g.overstated), c.Count, g.inService, Clean(g.cause.service, 60), length(c.StopMS), length(c.WaitMS), perHour))
 	}
 	if g.Unchecked > 0 {
 		parts = append(parts, fmt.Sprintf("may help with %d for which nothing is promised, because only a part of their response is known", g.Unchecked))
@@ -240,7 +250,7 @@ func (s *Summary) listSteps(c *CauseCost) (steps []step) {
 		}
 	}
 	if c.Hindered > 0 {
-		steps = append(steps, step{text: fmt.Sprintf("No tolerance helps with %d of them, because these responses also differ in: %s. Remove that difference first.", c.Hindered, c.Obstacle)})
+		steps = append(steps, step{text: fmt.Sprintf("colod has no proposal for %d of them, because these responses also differ in: %s. Remove that difference first.", c.Hindered, c.Obstacle)})
 	}
 	if c.Hindered == c.Cost.Count {
 		return steps

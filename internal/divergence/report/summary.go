@@ -75,12 +75,14 @@ type CauseCost struct {
 	key     causeKey
 	example *Report
 	rest    Cost // of those for which no saving is promised
+	// unproposed counts those that have bytes, but no rule.
+	unproposed int
 }
 
 // describePlace names the service, after the commonest requests up to a limit.
 func (c *CauseCost) describePlace(limit int) string {
 	place := strings.Join(c.Flows, ", ")
-	if len(c.Requests) > 0 {
+	if min(len(c.Requests), limit) > 0 {
 		place = strings.Join(clean(c.Requests[:min(len(c.Requests), limit)], 80), ", ") + " on " + place
 	}
 	return Clean(place, maxText)
@@ -113,7 +115,7 @@ func Summarize(all iter.Seq[*Report], from, to time.Time) *Summary {
 		flows, requests map[string]int
 	}
 	groups := map[causeKey]*group{}
-	rules := map[string]*RuleDoubt{}
+	rules, byService := map[string]*RuleDoubt{}, map[string]int{}
 	suggestions, drifting := suggester{}, drifts{}
 	var back SetBack
 	var incidents incidentFinder
@@ -160,10 +162,14 @@ func Summarize(all iter.Seq[*Report], from, to time.Time) *Summary {
 		if !m.Whole {
 			g.rest.add(r)
 		}
+		if len(m.Rules) == 0 && r.Bytes != nil {
+			g.unproposed++
+		}
 		if m.Obstacle != "" {
 			g.Hindered, g.Obstacle = g.Hindered+1, m.Obstacle
 		}
 		g.flows[r.Flow.where()]++
+		byService[key.service]++
 		if r.Rule != "" {
 			d := rules[r.Rule]
 			if d == nil {
@@ -179,6 +185,10 @@ func Summarize(all iter.Seq[*Report], from, to time.Time) *Summary {
 	s.Total.rate(s.Hours)
 	promised := drifting.indexPromises()
 	s.Suggestions = suggestions.list(s.Pair, s.Hours, promised)
+	for i := range s.Suggestions {
+		g := &s.Suggestions[i]
+		g.inService = byService[g.cause.service]
+	}
 	s.overstated = promised.overstates(slices.Collect(maps.Keys(suggestions)), s.countSaved())
 	for _, g := range groups {
 		g.Cost.rate(s.Hours)

@@ -316,7 +316,7 @@ func WriteSummary(w io.Writer, s *Summary) error {
 // WriteSuggestions writes suggestions as text that can be pasted into the configuration.
 func WriteSuggestions(w io.Writer, all []Suggestion) error {
 	if len(all) == 0 {
-		_, err := fmt.Fprintln(w, "# no tolerance would have helped, as far as the reports show")
+		_, err := fmt.Fprintln(w, "# colod has no proposal for a tolerance")
 		return err
 	}
 	fmt.Fprintln(w, "tolerances:")
@@ -341,6 +341,19 @@ func WriteSuggestions(w io.Writer, all []Suggestion) error {
 		fmt.Fprintf(w, "  # %d further tolerances would have saved less: --json shows them\n", n)
 	}
 	return nil
+}
+
+// WriteUnproposed says for the dearest causes why their differences get no tolerance. The lines are
+// comments of YAML, so that they can follow the suggestions.
+func WriteUnproposed(w io.Writer, s *Summary) {
+	causes := slices.DeleteFunc(s.rankForPeople().Causes, func(c CauseCost) bool { return c.unproposed == 0 })
+	for _, c := range causes[:min(len(causes), 5)] {
+		why := c.Cause.Advice
+		if c.Hindered == c.unproposed {
+			why = "These responses also differ in: " + c.Obstacle + "."
+		}
+		fmt.Fprintf(w, "# no proposal for %d in %s, with the cause %q. %s\n", c.unproposed, c.describePlace(0), c.Cause.words(80), Clean(why, maxText))
+	}
 }
 
 // length is a time in milliseconds, with the unit in which it reads best.

@@ -24,8 +24,8 @@ func packDjango(t *testing.T) string {
 }
 
 var (
-	promisedCommand  = regexp.MustCompile(`This command would have saved (\d+) divergences.*\n +(colod set .*)`)
-	limitedCommand   = regexp.MustCompile(`This command would have saved at most (\d+) divergences.*\n +(colod set .*)`)
+	promisedCommand  = regexp.MustCompile(`This command would have saved (\d+) of \d+ divergences.*\n +(colod set .*)`)
+	limitedCommand   = regexp.MustCompile(`This command would have saved at most (\d+) of \d+ divergences.*\n +(colod set .*)`)
 	promisedTogether = regexp.MustCompile(`All commands together would have saved (\d+) `)
 )
 

@@ -1,0 +1,134 @@
+package report
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"colod/internal/test/must"
+)
+
+const (
+	fetched = "* 1 FETCH (BODY[] {9}\r\nsecret!\r\n)\r\nA7 OK Fetch completed (0.0«15|23» + 0.000 + 0.0«14|22» secs).\r\n"
+	queued  = "250 2.0.0 Ok: queued as «022EE|EC9AA»142\r\n"
+)
+
+// makeTried returns the report of a text as the collector writes it.
+func makeTried(text string, port uint16) *Report {
+	v := makeDivergence(text, port)
+	v.Offset, v.Len = v.Around, uint32(len(v.PrimaryAround))
+	r := Of(v, day)
+	r.Remedy = findRemedy(r, v, nil)
+	return r
+}
+
+func extractPattern(g Suggestion) string {
+	_, pattern, _ := strings.Cut(g.Rule, "pattern: '")
+	return strings.TrimSuffix(pattern, "'}")
+}
+
+// TestTextProtocols: a rule is proposed only for what the server says about this response.
+func TestTextProtocols(t *testing.T) {
+	const unsafe, unknown = "would be unsafe", "has no proposal"
+	const page = "HTTP/1.1 200 OK\r\n\r\n<html>"
+	for _, c := range []struct {
+		port                  uint16
+		text, pattern, advice string
+	}{
+		{143, fetched, `(?m)^[\w.-]+ OK [^\r\n]*\bcompleted \(` + sumGroup + ` secs\)\.\r\n`, ""},
+		{10143, fetched + fetched, `(?m)^[\w.-]+ OK [^\r\n]*\bcompleted \(` + sumGroup + ` secs\)\.\r\n`, ""},
+		{110, "+OK hunter2 done in 1«2|4» ms\r\n", `(?m)^\+OK [^\r\n]*\bdone in ` + millisGroup + ` ms\r\n`, ""},
+		{21, "226 Transfer complete. 512 bytes in 0.0«1|2» seconds.\r\n", `(?m)^2[0-9]{2} [^\r\n]*\bbytes in ` + secondsGroup + ` seconds\.\r\n`, ""},
+		{119, "240 Article posted, took 0.«1|2»s today\r\n", `(?m)^2[0-9]{2} [^\r\n]*\btook ` + secondsGroup + `s\b`, ""},
+		{25, "220 mx ESMTP Exim 4.96 Sat, 21 Nov 2026 15:09:2«5|6» +0000\r\n", greetingTime().String(), ""},
+		{80, page + "<p>Page generated in 0.0«1|2» seconds</p></html>", `\bPage generated in ` + secondsGroup + ` seconds<`, ""},
+
+		{25, queued, "", unsafe},
+		{25, "250 OK id=1rXk2«a-0003Fz|b-0004Ga»-1T\r\n", "", unsafe},
+		{25, "250 Ok: queued as «022EE|EC9AA»142, took 0.«1|2» s\r\n", "", unsafe},
+		{25, "250 Done in 0.«1|2» s, queued as «022EE|EC9AA»142\r\n", "", unknown},
+		{25, "250 Token expires in 3«0|1».5 seconds\r\n", "", unknown},
+		{25, "250 Will be done in 3«0|1» seconds\r\n", "", unsafe},
+		{143, "A1 OK [APPENDUID 17 4«1|2»] Append completed (0.«1|2» + 0.0 secs).\r\n", "", unsafe},
+		{143, "A1 OK Fetch completed («9.999|10.001» + 0.000 secs).\r\n", "", ""},
+		{143, "A1 OK Fetch completed (0.00«1 + 0.000|2 + 0.000 + 0.001» secs).\r\n", "", ""},
+		{143, "* 1 FETCH (BODY[] {30}\r\nBackup completed (0.«5|6» secs).\r\n)\r\nA1 OK Fetch completed (0.1 + 0.0 secs).\r\n", "", unknown},
+		{143, "* 1 FETCH (BODY[] {30}\r\nJob OK and completed (0.«5|6» secs).\r\n)\r\nA1 OK Fetch completed.\r\n", "", unknown},
+		{143, "* 1 FETCH (INTERNALDATE \"21-Nov-2026 15:09:2«5|6» +0000\")\r\nA1 OK Done.\r\n", "", unsafe},
+		{110, "+OK 40 octets\r\n+OK backup took 0.«5|6» secs\r\n.\r\n", "", unknown},
+		{110, "+OK ready <1896.«697170952|123456789»@mx>\r\n", "", unknown},
+		{21, "227 Entering Passive Mode (192,0,2,10,195,«14|27»)\r\n", "", unsafe},
+		{119, "220 1 <a@b>\r\nDate: Sat, 21 Nov 2026 15:09:2«5|6» +0000\r\n\r\ntext\r\n.\r\n", "", unsafe},
+		{6379, "$20\r\n200 job took 0.«5|6» secs\r\n", "", unknown},
+		{11211, "VALUE k 0 19\r\n2026-11-21 15:09:2«5|6»\r\nEND\r\n", "", unsafe},
+		{11211, "STAT rusage_user 0.1«2|3»\r\nEND\r\n", "", ""},
+		{3306, "\x13\x00\x00\x04\x12200 took 0.«5|6» secs\n", "", ""},
+		{5060, "SIP/2.0 200 OK\r\nTo: <sip:a@b>;tag=«a6c8|f00d»5cf\r\n\r\n", "", unsafe},
+		{80, page + "Your build took 0.«5|6» secs</html>", "", unknown},
+		{4711, page + "\n200 rows processed in 0.«5|6» secs\n", "", unknown},
+	} {
+		head, rest, _ := writeFirstScreen(t, []*Report{makeTried(c.text, c.port)})
+		var got string
+		for _, g := range Suggest(slices.Values([]*Report{makeTried(c.text, c.port)})) {
+			if got += extractPattern(g); g.Saves.Count != 1 || g.Warning == "" {
+				t.Errorf("%q: %+v", c.text, g)
+			}
+		}
+		if got != c.pattern || !strings.Contains(head+rest, cmp.Or(c.advice, "help most")) {
+			t.Errorf("%q gets the pattern %s, want %s and %q in\n%s", c.text, got, c.pattern, c.advice, head)
+		}
+	}
+}
+
+// TestPatternSparesContent: the rule for a status line matches no ordinary line of a mail.
+func TestPatternSparesContent(t *testing.T) {
+	pattern := regexp.MustCompile(extractPattern(Suggest(slices.Values([]*Report{makeTried(fetched, 143)}))[0]))
+	for _, line := range []string{"(0.5 secs)", "Backup completed (0.5 + 0.1 secs).", "> A1 OK Fetch completed (0.5 + 0.1 secs).", "A1 OK completed (0.5 + 0.1 secs). Bye"} {
+		if pattern.MatchString("Subject: a\r\n\r\n" + line + "\r\n") {
+			t.Errorf("%s matches %q", pattern, line)
+		}
+	}
+}
+
+// TestNoLineRuleForStoredText: the VM as a client sends what it has stored, and a POST stores.
+func TestNoLineRuleForStoredText(t *testing.T) {
+	for _, c := range []struct {
+		text, request string
+		flow          Flow
+	}{{"250 took 0.«1|2» s\r\n", "", outgoing("tcp", 25)}, {"Rendered in 0.«1|2» s</html>", "POST /jobs", tcpFlow(80)}} {
+		v := makeDivergence(c.text, 80)
+		r := &Report{Flow: c.flow, Request: c.request}
+		if pattern, _ := r.findLinePattern(&Bytes{At: v.Around, Primary: v.PrimaryAround, Secondary: v.SecondaryAround}); pattern != "" {
+			t.Errorf("%q gets %s", c.text, pattern)
+		}
+	}
+}
+
+// TestOneRuleForAService: also reports that were stored without a rule get it, and it survives
+// masking, because it quotes nothing.
+func TestOneRuleForAService(t *testing.T) {
+	var all []*Report
+	for _, text := range []string{fetched, "b.2 OK [READ-WRITE] Select completed (0.00«1|2» + 0.000 secs).\r\n", "* «1|2» EXISTS\r\n"} {
+		r := makeTried(text, 143)
+		r.Cause, r.Remedy = Classify(r.evidence()), &Remedy{}
+		all = append(all, r)
+	}
+	masked := makeTried(fetched, 143)
+	PayloadRedact.Report(masked)
+	s := Summarize(slices.Values(append(all, masked, makeTried(queued, 25))), time.Time{}, time.Time{})
+	var out strings.Builder
+	must.OK(t, WriteSuggestions(&out, s.Suggestions))
+	WriteUnproposed(&out, s)
+	for _, want := range []string{"would have saved 3 of 4 divergences in imap (tcp 143)", `no proposal for 1 in smtp (tcp 25), with the cause "data with an identifier`} {
+		if len(s.Suggestions) != 1 || !strings.Contains(out.String(), want) {
+			t.Errorf("want one rule, and %q in\n%s", want, &out)
+		}
+	}
+	if text := fmt.Sprint(masked.Remedy); strings.Contains(text, "Fetch") || strings.Contains(text, "A7") {
+		t.Errorf("the rule quotes the response: %s", text)
+	}
+}
