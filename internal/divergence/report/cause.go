@@ -148,6 +148,8 @@ const (
 		"Otherwise leave the duration out of the response."
 	identifierAdvice = "The value looks like an identifier that the VM keeps, such as a mail's queue ID. A tolerance would be unsafe: after a takeover, " +
 		"clients would hold an identifier that the VM does not know. This checkpoint keeps the data right."
+	quicAdvice = "UDP port 443 usually carries HTTP/3, whose encrypted packets differ between the copies, so that even one download costs many checkpoints. " +
+		"No tolerance is safe there. Switch HTTP/3 off in the VM: HTTP/2 is used instead, and costs far fewer."
 	storedTimeAdvice = "The copies wrote different times, and this service sends stored data. A tolerance would be unsafe: after a takeover, " +
 		"clients could read another time than before. This checkpoint keeps the data right."
 )

@@ -124,6 +124,8 @@ func classifyText(b *Bytes) Cause {
 // compressed body calls for another one.
 func (r *Report) chooseAdvice() string {
 	switch c := &r.Cause; {
+	case r.Flow.Service == "quic": // datagrams that differ also show as silence or as another order
+		return quicAdvice
 	case c.Encoding != "" && (c.Kind == KindClock || c.Kind == KindJSONField && passingMember().MatchString(c.Field)):
 		return advice[KindCompressed].advice
 	case c.Kind == KindPlainData && c.Field == durationField:

@@ -64,3 +64,18 @@ func writeFirstScreen(t *testing.T, all []*Report) (head, rest, page string) {
 	must.OK(t, WriteHTML(&out[2], all, s))
 	return out[0].String(), out[1].String(), out[2].String()
 }
+
+// TestHTTP3GetsItsOwnAdvice: whatever cause a stored report of QUIC has, HTTP/2 is the remedy.
+func TestHTTP3GetsItsOwnAdvice(t *testing.T) {
+	for _, kind := range []string{KindEncrypted, KindLag, KindAhead, KindOrder, KindLength} {
+		for service, want := range map[string]bool{"quic": true, "wireguard": false} {
+			r := &Report{Time: day, Flow: Flow{Kind: "udp", GuestPort: 443, Service: service}, Cause: cause(kind, "", false)}
+			head, rest, page := writeFirstScreen(t, []*Report{r})
+			for _, text := range []string{head, rest, page} {
+				if strings.Contains(text, "Switch HTTP/3 off") != want {
+					t.Errorf("%s in %s:\n%.600s", kind, service, text)
+				}
+			}
+		}
+	}
+}
