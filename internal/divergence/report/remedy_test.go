@@ -3,6 +3,7 @@ package report
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"os/exec"
 	"regexp"
 	"slices"
@@ -23,6 +24,11 @@ func makeDivergence(text string, port uint16) *compare.Divergence {
 	v.PrimaryAround, v.SecondaryAround = either.ReplaceAll([]byte(text), []byte("$1")), either.ReplaceAll([]byte(text), []byte("$2"))
 	v.Around, v.Key.GuestPort = strings.Index(text, "«"), port
 	return v
+}
+
+// Suggest proposes tolerances from reports, which are in order of time.
+func Suggest(all iter.Seq[*Report]) []Suggestion {
+	return Summarize(all, time.Time{}, time.Time{}).Suggestions
 }
 
 func collect(t *testing.T, opt Options, v *compare.Divergence) *Report {

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 )
 
 func itoa(n uint16) string { return strconv.Itoa(int(n)) }
@@ -43,11 +42,6 @@ type Suggestion struct {
 	alone      Cost
 	inService  int  // all divergences of its service
 	overstated bool // alone is only an upper limit; see drifts
-}
-
-// Suggest proposes tolerances from reports, which are in order of time.
-func Suggest(all iter.Seq[*Report]) []Suggestion {
-	return Summarize(all, time.Time{}, time.Time{}).Suggestions
 }
 
 // suggester collects the suggestions, by their rules.
