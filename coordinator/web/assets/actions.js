@@ -1,6 +1,6 @@
 // Operations on a VM or a host, for those who may operate. Each asks first.
 
-import { $, bytes, clean, make, moment, post, readLines, set } from "/common.js";
+import { $, bytes, clean, contact, make, moment, post, readLines, set, sleep } from "/common.js";
 
 const SUCCESS_SHOWN = 30_000; // milliseconds; a failure stays
 
@@ -91,7 +91,7 @@ $("hosts").addEventListener("click", ({ target: { dataset: { operation, host } }
 
 // awaitVM returns when no copy or other operation is in the way.
 async function awaitVM(name, show) {
-  for (; ; await new Promise((done) => setTimeout(done, 500))) {
+  for (; ; await sleep(500)) {
     const { busy } = await (await post(`/v1/pairs/${encodeURIComponent(name)}/wait`, { for: ["operation", "copy", "backup"], done: true })).json();
     if (!busy) return;
     show(`waiting, because ${busy} ...`, "quiet");
@@ -150,22 +150,29 @@ async function operate(o, outcome = "action-outcome", { p, vm, here, changed } =
   // The answer may come when another VM is shown.
   const show = (text, mood) => set(outcome, `${o.name}${shown?.p.pair === p.pair ? "" : ` (${p.pair})`}: ${text}`, mood);
   show("in progress ...", "quiet");
+  // An operation may take hours, so it has no deadline but the loss of contact. Its request stays
+  // open even then, because a host that was only slow still sends the outcome.
+  const showUnknown = () => show("contact with colod was lost, so the outcome is not known. See the events.", "problem");
+  const lost = contact.ended.signal;
+  lost.addEventListener("abort", showUnknown);
   try {
     const body = o.body?.($("confirm-input").value.trim()) ?? {};
     if (o.waits) await awaitVM(p.pair, show);
     let last = null;
-    for await (last of readLines(await post(o.path?.(p, vm) ?? `/v1/pairs/${encodeURIComponent(p.pair)}/${o.op}`, body, o.method))) {
+    for await (last of readLines(await post(o.path?.(p, vm) ?? `/v1/pairs/${encodeURIComponent(p.pair)}/${o.op}`, body, { method: o.method ?? "POST", signal: null }))) {
       if (last.error) throw new Error(last.error);
       const far = last.progress;
       if (far) show(far.what + (far.total ? `, ${bytes(far.done)} of ${bytes(far.total)}` : ""), "quiet");
     }
-    if (!last || last.progress) throw new Error("the answer broke off, so the outcome is not known");
+    if (!last || last.progress) throw new TypeError("the answer broke off");
     if (last.killed && o.op === "stop") throw new Error(`the VM was killed, because ${last.killed}`);
     show(o.done ? `done. ${o.done(p, here, last)}.` : "done.", "good");
     const { textContent } = $(outcome);
     setTimeout(() => $(outcome).textContent === textContent && set(outcome, ""), SUCCESS_SHOWN);
   } catch (e) {
-    show(e.message, "problem");
+    if ((e.cause ?? e) instanceof TypeError) showUnknown(); // as fetch reports a broken connection
+    else show(e.message, "problem");
   }
+  lost.removeEventListener("abort", showUnknown);
   changed();
 }

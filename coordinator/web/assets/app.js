@@ -1,12 +1,12 @@
 // The page of the site: signing in, and the requests that keep it current. site.js draws all VMs and
 // hosts, vm.js one VM, and events.js what happened.
 
-import { $, call, fill, getJSON, link, make, moment, post, readLines, Refused, set } from "/common.js";
+import { $, ANSWER_LIMIT, call, contact, drawAway, fetchOverview, fill, getJSON, post, readLines, Refused, set, sleep, watchContact } from "/common.js";
 import { drawRawEvents, drawTimeline } from "/events.js";
 import { drawSite, drawTroubles } from "/site.js";
 import { drawVM, refreshFigures } from "/vm.js";
 
-const state = { role: "none", site: null, timeline: null, pages: new Map(), events: [], eventsFrom: null, stop: null };
+const state = { role: "none", site: null, timeline: null, events: [], eventsFrom: null, stop: null };
 const MAX_EVENTS = 300;
 
 // selected is the VM that the address names; null is the whole site.
@@ -38,47 +38,34 @@ async function fetchTimeline(vm) {
   if (list.digest !== known) state.timeline = { ...list, vm };
 }
 
-let looking = false, seen = null;
+// seen is when the overview arrived that is shown. failure is why no newer one has.
+let looking = false, seen = null, failure = null;
 async function look() {
   if (looking || state.role === "none") return;
   looking = true;
   try {
-    [state.site] = await Promise.all([getJSON("/v1/overview"), fetchTimeline(selected())]);
-    for (const h of state.site.hosts) if (h.up) state.pages.set(h.name, h.page);
+    [state.site] = await Promise.all([fetchOverview(), fetchTimeline(selected())]);
     seen = Date.now();
-    set("live", "live", "pill good");
-    $("away").hidden = true;
-    $("content").classList.remove("stale");
+    failure = null;
     draw();
     refreshFigures(selectedVM());
   } catch (e) {
-    showAway(e);
+    failure = e;
+    if (e.status === 401) await begin();
   } finally {
     looking = false;
   }
+  drawContact();
 }
 
-// pointToHost leads to another host's page. Without api.listen there, only a tunnel does.
-function pointToHost(name) {
-  const page = state.pages.get(name), here = state.site.node;
-  const url = page?.startsWith("https://") && URL.canParse(page) ? new URL(page) : null;
-  if (!url) return make("p", "", `The page of host ${name} shows the same site. Open a tunnel to it: `, make("code", "", `ssh -N -L 8080:/run/colod/page.sock root@${name}`));
-  // If this host was reached by its name, the other one's address may be on a network that only the hosts share.
-  if ((location.hostname + ".").startsWith(here + ".")) url.hostname = name + location.hostname.slice(here.length);
-  url.hash = location.hash;
-  return make("p", "", link(url.href, `The page of host ${name}`), " shows the same site.");
-}
-
-function showAway(e) {
-  if (e instanceof Refused && e.status === 401) { begin(); return; }
-  set("live", e instanceof Refused ? "refused" : "not answering", "pill bad");
-  if (!state.site) return;
-  const all = state.site.hosts.filter((h) => h.name !== state.site.node);
-  const others = (all.some((h) => h.up) ? all.filter((h) => h.up) : all).map((h) => h.name);
-  fill($("away"), make("p", "problem", `Host ${state.site.node} has not answered since ${moment(seen)}. Everything below is from that time.`),
-    ...others.map(pointToHost));
-  $("away").hidden = false;
-  $("content").classList.add("stale");
+// drawContact says whether the page is current. A tab that was hidden has old data without a failure.
+function drawContact() {
+  const isSignedIn = state.role !== "none", isOld = contact.isLost || failure !== null || Date.now() - seen > ANSWER_LIMIT;
+  if (contact.isLost) set("live", "not answering", "pill bad");
+  else if (!isSignedIn) set("live", $("login").hidden ? "connecting" : "not signed in", "pill");
+  else if (failure) set("live", failure instanceof Refused && failure.status < 500 ? "refused" : "not answering", "pill bad");
+  else set("live", isOld ? "connecting" : "live", isOld ? "pill" : "pill good");
+  drawAway(isSignedIn && isOld ? seen : null);
 }
 
 // follow reads the stream of events, and comes back when it breaks.
@@ -87,18 +74,15 @@ async function follow(signal) {
   while (!signal.aborted) {
     try {
       const since = state.eventsFrom || "168h";
-      for await (const e of readLines(await call(`/v1/events?routine=false&since=${encodeURIComponent(since)}`, { signal }))) {
+      const options = { signal: AbortSignal.any([signal, contact.ended.signal]) };
+      for await (const e of readLines(await call(`/v1/events?routine=false&since=${encodeURIComponent(since)}`, options))) {
         if (state.events.some((x) => x.id === e.id && x.time === e.time)) continue; // seen before the break
         state.events = [e, ...state.events.slice(0, MAX_EVENTS - 1)];
         state.eventsFrom = e.time;
         due ??= setTimeout(() => { due = null; look(); });
       }
-    } catch (e) {
-      if (signal.aborted) return;
-      showAway(e);
-      if (state.role === "none") return;
-    }
-    await new Promise((done) => setTimeout(done, 1000));
+    } catch { /* look meets the same fault, and shows it */ }
+    await sleep(1000);
   }
 }
 
@@ -109,7 +93,6 @@ async function begin() {
   try {
     who = await getJSON("/v1/session");
   } catch {
-    set("live", "not answering", "pill bad");
     setTimeout(begin, 2000);
     return;
   }
@@ -123,7 +106,8 @@ async function begin() {
   $("content").hidden = !known;
   $("leave").hidden = !known;
   set("who", known ? `${who.name}, may ${who.role}` : "");
-  set("live", known ? "connecting" : "not signed in", "pill");
+  failure = null;
+  drawContact();
   if (!known) { set("node", ""); $("token").focus(); return; }
   state.stop = new AbortController();
   follow(state.stop.signal);
@@ -143,10 +127,21 @@ $("login-form").addEventListener("submit", async (e) => {
 });
 
 $("leave").addEventListener("click", async () => {
-  try { await post("/v1/session", undefined, "DELETE"); } finally { location.reload(); }
+  // End all other requests first, or they would be refused.
+  state.role = "none";
+  state.stop.abort();
+  contact.ended.abort();
+  try { await post("/v1/session", undefined, { method: "DELETE", signal: AbortSignal.timeout(ANSWER_LIMIT) }); } finally { location.reload(); }
 });
 
 $("raw").addEventListener("toggle", draw);
 addEventListener("hashchange", () => { draw(); look(); scrollTo(0, 0); });
-setInterval(() => document.hidden || look(), 1000);
+function refresh() {
+  if (document.hidden) return;
+  drawContact();
+  look();
+}
+document.addEventListener("visibilitychange", refresh);
+setInterval(refresh, 1000);
+watchContact(drawContact);
 begin();

@@ -77,21 +77,88 @@ function compareClocks(date) {
   if (Math.abs(now - ahead) > 2000) ahead = now; // the header has whole seconds
 }
 
+// Deadlines, in milliseconds. A healthy colod answers a probe at once. Another request may wait
+// 5 s for another host.
+const PROBE_EVERY = 1000, PROBE_LIMIT = 3000;
+export const ANSWER_LIMIT = 10_000;
+
+// contact is the result of the latest probe. ended is aborted when a probe fails.
+export const contact = { isLost: false, seen: Date.now(), ended: new AbortController() };
+
+// watchContact probes colod while the page is visible, and calls probed after each probe. Only a
+// probe notices a host that is frozen or powered off, because such a host closes no connection.
+export async function watchContact(probed) {
+  for (; ; await sleep(PROBE_EVERY)) {
+    if (document.hidden) continue;
+    try {
+      await (await call("/v1/session", { signal: AbortSignal.timeout(PROBE_LIMIT) })).text();
+      contact.isLost = false;
+    } catch (e) {
+      contact.isLost = !(e instanceof Refused) || e.status >= 500; // a reverse proxy answers 502 for a dead host
+    }
+    if (contact.isLost) {
+      contact.ended.abort();
+      contact.ended = new AbortController();
+    } else contact.seen = Date.now();
+    probed();
+  }
+}
+
+export const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
+
+// call gives up after ANSWER_LIMIT, or when contact is lost. The option signal replaces both.
 export async function call(path, options = {}) {
-  const r = await fetch(path, { credentials: "same-origin", cache: "no-store", ...options });
-  compareClocks(r.headers.get("Date"));
+  const signal = AbortSignal.any([contact.ended.signal, AbortSignal.timeout(ANSWER_LIMIT)]);
+  const r = await fetch(path, { credentials: "same-origin", cache: "no-store", signal, ...options })
+    .catch((cause) => { throw new Error("colod does not answer", { cause }); });
   if (!r.ok) {
     let text = `colod answered ${r.status}`;
     try { text = (await r.json()).error || text; } catch { /* not colod's own answer */ }
     throw new Refused(r.status, text);
   }
+  compareClocks(r.headers.get("Date"));
   return r;
 }
 
 export const getJSON = async (path) => (await call(path)).json();
 
-export function post(path, body, method = "POST") {
-  return call(path, { method, headers: { "Content-Type": "application/json" }, body: body === undefined ? undefined : JSON.stringify(body) });
+export function post(path, body, options = {}) {
+  return call(path, { method: "POST", headers: { "Content-Type": "application/json" }, body: body === undefined ? undefined : JSON.stringify(body), ...options });
+}
+
+// known is what the latest overview said of the hosts. pages keeps the address of a host that is down.
+let known = { node: location.hostname, hosts: [] };
+const pages = new Map();
+
+export async function fetchOverview() {
+  known = await getJSON("/v1/overview");
+  for (const h of known.hosts) if (h.up) pages.set(h.name, h.page);
+  return known;
+}
+
+// pointToHost leads to this view on another host. Without api.listen there, only a tunnel does.
+function pointToHost({ name }) {
+  const page = pages.get(name), here = known.node;
+  const url = page?.startsWith("https://") ? URL.parse(location.pathname + location.search + location.hash, page) : null;
+  if (!url) return make("p", "", `The page of host ${name} shows the same site. Open a tunnel to it: `, make("code", "", `ssh -N -L 8080:/run/colod/page.sock root@${name}`));
+  // If this host was reached by its name, the other one's address may be on a network that only the hosts share.
+  if ((location.hostname + ".").startsWith(here + ".")) url.hostname = name + location.hostname.slice(here.length);
+  return make("p", "", link(url.href, `The page of host ${name}`), " shows the same site.");
+}
+
+// drawAway says that what the page shows dates from the time seen, and turns its buttons off. With
+// null, the page is current.
+export function drawAway(seen) {
+  $("away").hidden = seen === null;
+  document.body.classList.toggle("stale", seen !== null);
+  for (const e of document.querySelectorAll(".needs-contact")) e.disabled = seen !== null;
+  if (seen === null) return;
+  const all = known.hosts.filter((h) => h.name !== known.node);
+  fill($("away"),
+    make("p", "problem", `Host ${known.node} has not answered since ${moment(seen)}. `,
+      // A screen reader is not to repeat the alert each second.
+      Object.assign(make("b", "", `Everything below is ${duration(Math.floor((Date.now() - seen) / 1000))} old.`), { ariaLive: "off" }), " This page keeps trying."),
+    ...(all.some((h) => h.up) ? all.filter((h) => h.up) : all).map(pointToHost));
 }
 
 // Figures.

@@ -1,6 +1,6 @@
 // A VM's serial console. After a takeover the console of the new primary follows.
 
-import { $, fill, getJSON, sentence, set } from "/common.js";
+import { $, contact, drawAway, fetchOverview, fill, getJSON, sentence, set, watchContact } from "/common.js";
 import { Terminal } from "/terminal.js";
 
 const RECENT = 16384; // bytes printed before, with which the console begins
@@ -21,7 +21,7 @@ async function findProblem() {
     if (who.role !== "operate") fill(view); // the output goes with the role
     if (who.role === "none") return "Sign in on colod's page.";
     if (who.role !== "operate") return `The console needs the role operate. ${who.name} may ${who.role}.`;
-    const site = await getJSON("/v1/overview"), vm = site.guests.find((g) => g.status.pair === pair);
+    const site = await fetchOverview(), vm = site.guests.find((g) => g.status.pair === pair);
     if (!vm?.here) return `Host ${site.node} has no VM of this name.`;
     return vm.status.speaker ? sentence(vm.note || vm.status.reason) : "The VM is shut down.";
   } catch {
@@ -29,6 +29,7 @@ async function findProblem() {
   }
 }
 
+// socket is null between two connections.
 let socket = null, terminal = null, drawing = false;
 
 function draw() {
@@ -44,27 +45,42 @@ function connect() {
   const url = new URL(`/v1/pairs/${encodeURIComponent(pair)}/console?recent=${RECENT}`, location.href);
   url.protocol = url.protocol === "https:" ? "wss:" : "ws:";
   const decoder = new TextDecoder();
+  const { signal } = contact.ended;
   socket = new WebSocket(url);
   socket.binaryType = "arraybuffer";
   socket.addEventListener("open", () => {
     terminal = new Terminal(); // the recent output comes again
     show("live", "good");
     draw();
-  });
+    fetchOverview().catch(() => {}); // only for the links to the other hosts
+  }, { signal });
   socket.addEventListener("message", (e) => {
     terminal.write(decoder.decode(e.data, { stream: true }));
     if (!drawing) requestAnimationFrame(draw);
     drawing = true;
-  });
+  }, { signal });
   socket.addEventListener("close", async () => {
-    show("not connected", "bad", await findProblem());
-    setTimeout(connect, 1000);
-  });
+    set("live", "not connected", "pill bad");
+    const why = await findProblem();
+    if (signal.aborted) return;
+    set("why", why);
+    socket = null;
+  }, { signal });
+}
+
+// A connection to a dead host does not close, so each probe decides whether the console has one.
+function followContact() {
+  drawAway(contact.isLost ? contact.seen : null);
+  if (contact.isLost) {
+    socket?.close();
+    socket = null;
+    show("not answering", "bad");
+  } else if (!socket) connect();
 }
 
 // send reports whether the text went out.
 function send(text) {
-  if (socket.readyState !== WebSocket.OPEN) return false;
+  if (socket?.readyState !== WebSocket.OPEN) return false;
   socket.send(new TextEncoder().encode(text));
   view.scrollTop = view.scrollHeight;
   return true;
@@ -98,5 +114,5 @@ $("type").addEventListener("submit", (e) => {
   if (send($("text").value + "\r")) $("text").value = "";
 });
 
-connect();
+watchContact(followContact);
 view.focus();

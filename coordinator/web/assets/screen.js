@@ -1,7 +1,8 @@
 // A guest's screen and keyboard, with the viewer noVNC of the host's package. After a takeover the screen of the new primary
 // follows.
 
-const $ = (id) => document.getElementById(id);
+import { $, contact, drawAway, fetchOverview, getJSON, Refused, watchContact } from "/common.js";
+
 const pair = new URLSearchParams(location.search).get("pair") ?? "";
 const path = `/v1/pairs/${encodeURIComponent(pair)}`;
 $("name").textContent = pair;
@@ -13,11 +14,9 @@ function show(text, mood, why = "") {
   $("why").textContent = why;
 }
 
-const get = (url) => fetch(url, { credentials: "same-origin", cache: "no-store" });
-
 // refusal is why this person may not see the screen, or "".
 async function refusal() {
-  const who = await (await get("/v1/session")).json();
+  const who = await getJSON("/v1/session");
   if (who.role === "none") return "Sign in on colod's page, then reload this one.";
   return who.role === "operate" ? "" : `The screen needs the role operate. ${who.name} may ${who.role}.`;
 }
@@ -27,29 +26,47 @@ async function problem() {
   try {
     const refused = await refusal();
     if (refused) return refused;
-    const r = await get(path);
-    const answer = await r.json();
-    if (!r.ok) return answer.error;
+    const answer = await getJSON(path);
     if (!answer.screen) return "This VM has no screen. To add one, set vm.screen=true with colod set, and reboot the VM with colod reboot.";
     return answer.speaker ? `The primary is on host ${answer.speaker}: ${answer.reason}` : "The VM is shut down.";
-  } catch {
-    return "colod does not answer.";
+  } catch (e) {
+    return e instanceof Refused ? e.message : "colod does not answer.";
   }
 }
 
+// rfb is null between two connections.
 let rfb = null;
 function connect(RFB) {
   const url = new URL(path + "/screen", location.href);
   url.protocol = url.protocol === "https:" ? "wss:" : "ws:";
   rfb = new RFB($("screen"), url.href, { shared: true });
   rfb.scaleViewport = true;
-  rfb.addEventListener("connect", () => { show("live", "good"); rfb.focus(); });
+  const own = rfb;
+  rfb.addEventListener("connect", () => {
+    show("live", "good");
+    own.focus();
+    fetchOverview().catch(() => {}); // only for the links to the other hosts
+  });
   rfb.addEventListener("disconnect", async () => {
+    if (rfb !== own) return;
     rfb = null;
-    show("not connected", "bad", await problem());
-    setTimeout(connect, 500, RFB);
+    show("not connected", "bad", $("why").textContent);
+    const why = await problem();
+    if ($("live").textContent === "not connected") $("why").textContent = why;
   });
 }
+
+// A connection to a dead host does not close, so each probe decides whether the screen has one.
+function followContact(RFB) {
+  drawAway(contact.isLost ? contact.seen : null);
+  if (contact.isLost) {
+    const old = rfb;
+    rfb = null;
+    old?.disconnect();
+    show("not answering", "bad");
+  } else if (!rfb) connect(RFB);
+}
+
 $("reset").addEventListener("click", () => rfb?.sendCtrlAltDel());
 
 // Text from a clipboard, or from a phone, which has no keys. QEMU finds the keys of a US keyboard: the guest reads them by its own layout.
@@ -82,7 +99,8 @@ $("type").addEventListener("submit", (e) => {
 });
 
 try {
-  connect((await import("/novnc/core/rfb.js")).default);
+  const { default: RFB } = await import("/novnc/core/rfb.js");
+  watchContact(() => followContact(RFB));
 } catch {
   const refused = await refusal().catch(() => "colod does not answer. Reload this page later.");
   show("no viewer", "bad", refused || "Install the package novnc on this host (apt install novnc), or use colod vnc with a viewer of your own.");

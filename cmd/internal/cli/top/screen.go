@@ -24,6 +24,7 @@ type screen struct {
 	vms      []api.PairStatus // of site
 	err      error            // of the last poll; the data of earlier polls stay
 	seen     time.Time        // last successful poll
+	maxAge   time.Duration    // of data that counts as current; 0: no limit
 	points   map[string][]api.Point
 	causes   map[string]map[string]uint64
 	selected string // name of a pair
@@ -41,7 +42,7 @@ func (m *model) applyUpdate(l update) {
 	if l.err != nil {
 		return
 	}
-	m.site, m.vms, m.seen = l.site, nil, time.Now()
+	m.site, m.vms, m.seen = l.site, nil, l.at
 	for _, g := range l.site.Guests {
 		m.vms = append(m.vms, g.Status)
 	}
@@ -119,7 +120,10 @@ func (s *screen) render(now time.Time) string {
 	var lines []string
 	add := func(line string) { lines = append(lines, line) }
 	head := "colod top"
-	if s.site != nil {
+	isOld := s.err != nil || s.maxAge > 0 && now.Sub(s.seen) > s.maxAge
+	if isOld {
+		head += "  lost contact"
+	} else if s.site != nil {
 		for _, h := range s.site.Hosts {
 			head += "  " + h.Name + ": " + h.Verdict.Word
 		}
@@ -127,8 +131,13 @@ func (s *screen) render(now time.Time) string {
 	}
 	clock := now.Format("15:04:05")
 	add(s.paint(bold, fitText(head, width-len(clock)-1)+" "+clock))
-	if s.err != nil {
-		add(s.paint(red+";"+bold, fitText(fmt.Sprintf("not answering since %s: %v", s.seen.Format("15:04:05"), s.err), width)))
+	if isOld {
+		for _, line := range s.explainLoss(now) {
+			add(s.paint(red+";"+bold, fitText(line, width)))
+		}
+		plain := *s // an old "protected" must not be green
+		plain.color = false
+		s = &plain
 	} else {
 		add("")
 	}
@@ -164,6 +173,24 @@ func (s *screen) render(now time.Time) string {
 	add("")
 	lines = append(lines, s.renderDetail(&s.vms[at], width)...)
 	return s.fitHeight(lines, width)
+}
+
+// explainLoss says how old the data is, why, and which other hosts show the site.
+func (s *screen) explainLoss(now time.Time) []string {
+	lines := []string{fmt.Sprintf("colod has not answered since %s. Everything below is %s old.", s.seen.Format("15:04:05"), now.Sub(s.seen).Truncate(time.Second))}
+	if s.err != nil {
+		lines = append(lines, s.err.Error())
+	}
+	var others []string
+	for _, h := range s.site.Hosts {
+		if h.Name != s.site.Node && h.Up {
+			others = append(others, h.Name)
+		}
+	}
+	if len(others) > 0 {
+		lines = append(lines, "colod top on host "+strings.Join(others, " or ")+" shows the same site.")
+	}
+	return lines
 }
 
 // fitHeight cuts or pads the lines to the height, and adds the line of keys.

@@ -27,6 +27,13 @@ type Options struct {
 	Terminal bool          // the output is a terminal
 }
 
+const (
+	// answerWithin is how long a poll may take before the screen marks its data as old.
+	answerWithin = 3 * time.Second
+	// redrawEvery keeps the clock and the data's age running while a poll hangs.
+	redrawEvery = 500 * time.Millisecond
+)
+
 // Run shows the VMs on out until the user quits or ctx ends. It reads keys from standard
 // input.
 func Run(ctx context.Context, socket daemon.Socket, out io.Writer, o Options) error {
@@ -49,6 +56,7 @@ func Run(ctx context.Context, socket daemon.Socket, out io.Writer, o Options) er
 	if !o.Terminal || !isatty.IsTerminal(os.Stdin.Fd()) {
 		return exitcode.UsageError(errors.New("top needs a terminal; for a script there are colod top --once and colod status --json"))
 	}
+	m.maxAge = o.Interval + answerWithin
 	m.poll = func() update { return src.poll(ctx) }
 	p := tea.NewProgram(m, tea.WithOutput(out), tea.WithoutSignalHandler())
 	// Not tea.WithContext, which closes the terminal's reader while its goroutine still uses it.
@@ -74,6 +82,7 @@ func isUnicodeLocale() bool {
 // update is the result of one poll of the daemon.
 type update struct {
 	site   *api.Overview
+	at     time.Time                    // when site arrived
 	series map[string][]api.Point       // new points by pair
 	causes map[string]map[string]uint64 // of divergences, as the reports name them, by pair
 	moved  map[string]bool              // the VMs whose points now come from another host
@@ -104,7 +113,7 @@ func (s *poller) poll(ctx context.Context) update {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	l := update{site: site, series: map[string][]api.Point{}, causes: map[string]map[string]uint64{}, moved: map[string]bool{}}
+	l := update{site: site, at: time.Now(), series: map[string][]api.Point{}, causes: map[string]map[string]uint64{}, moved: map[string]bool{}}
 	client := s.socket.NewClient()
 	for _, g := range site.Guests {
 		name, host := g.Status.Pair, g.Status.Node
@@ -137,9 +146,16 @@ type model struct {
 	want  string // pair to be selected at first
 }
 
-type tickMsg struct{}
+type (
+	tickMsg   struct{}
+	redrawMsg struct{}
+)
 
-func (m model) Init() tea.Cmd { return m.scheduleTick() }
+func (m model) Init() tea.Cmd { return tea.Batch(m.scheduleTick(), scheduleRedraw()) }
+
+func scheduleRedraw() tea.Cmd {
+	return tea.Tick(redrawEvery, func(time.Time) tea.Msg { return redrawMsg{} })
+}
 
 func (m model) scheduleTick() tea.Cmd {
 	return tea.Tick(m.every, func(time.Time) tea.Msg { return tickMsg{} })
@@ -158,6 +174,8 @@ func (m model) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 		case "down", "j":
 			m.moveSelection(1)
 		}
+	case redrawMsg:
+		return m, scheduleRedraw()
 	case tickMsg:
 		poll := m.poll
 		return m, func() tea.Msg { return poll() }

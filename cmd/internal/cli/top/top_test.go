@@ -16,7 +16,7 @@ import (
 
 func sampleModel(st *api.NodeStatus, width, height int) model {
 	m := model{width: width, height: height, unicode: true}
-	l := update{site: clitest.NewSite(st), series: map[string][]api.Point{}}
+	l := update{site: clitest.NewSite(st), at: time.Now(), series: map[string][]api.Point{}}
 	for _, p := range st.Pairs {
 		l.series[p.Pair] = clitest.NewPoints(100)
 	}
@@ -106,13 +106,35 @@ func TestTopKeepsWhatItSaw(t *testing.T) {
 	m := sampleModel(clitest.NewStatus("guest1"), 80, 24)
 	m.applyUpdate(update{err: api.ErrUnreachable})
 	text := m.render(time.Now())
-	if !strings.Contains(text, "not answering since") || !strings.Contains(text, "guest1") {
+	if !strings.Contains(text, "has not answered since") || !strings.Contains(text, "guest1") {
 		t.Errorf("got\n%s", text)
 	}
 	// Another colod, whose points count from 1.
 	m.applyUpdate(update{site: clitest.NewSite(clitest.NewStatus("guest1")), series: map[string][]api.Point{"guest1": clitest.NewPoints(2)}})
 	if n := len(m.points["guest1"]); n != 2 {
 		t.Errorf("%d points, want the new ones only", n)
+	}
+}
+
+// TestTopMarksOldDataWhileAPollHangs: a frozen daemon causes no error, so the age alone decides.
+func TestTopMarksOldDataWhileAPollHangs(t *testing.T) {
+	m := sampleModel(clitest.NewStatus("guest1", "guest2"), 80, 24)
+	m.color, m.maxAge = true, time.Second+answerWithin
+	const greenText = "\x1b[" + green + "m"
+	if text := m.render(m.seen.Add(2 * time.Second)); strings.Contains(text, "lost contact") || !strings.Contains(text, greenText) {
+		t.Errorf("current data:\n%s", text)
+	}
+	text := m.render(m.seen.Add(5*time.Second - redrawEvery))
+	for _, want := range []string{"lost contact", "is 4s old", "colod top on host b", "guest1"} {
+		if !strings.Contains(text, want) {
+			t.Errorf("%q is missing in:\n%s", want, text)
+		}
+	}
+	if strings.Contains(text, "a: up") || strings.Contains(text, greenText) {
+		t.Errorf("old data looks healthy:\n%s", text)
+	}
+	if _, next := m.Update(redrawMsg{}); next == nil {
+		t.Error("the screen is not drawn again while the poll hangs")
 	}
 }
 
