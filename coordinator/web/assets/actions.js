@@ -1,6 +1,6 @@
 // Operations on a VM or a host, for those who may operate. Each asks first.
 
-import { $, bytes, clean, contact, make, moment, post, readLines, set, sleep } from "/common.js";
+import { $, bytes, clean, contact, getJSON, make, moment, post, readLines, set, sleep } from "/common.js";
 
 const SUCCESS_SHOWN = 30_000; // milliseconds; a failure stays
 
@@ -10,9 +10,15 @@ const runs = (p) => isProtected(p) || ["solo", "syncing"].includes(p.state);
 const hasDisks = (p, vm) => (runs(p) || p.stopped_on) && vm.machine?.disks?.some((d) => d.kind === "replicated");
 const showPrinted = (p, here, { result }) => result.trim().replace(/\.$/, "").replaceAll(/\.?\n/g, ". ");
 
-// An operation is offered when its condition holds. ask and done get the status from before it, and this host's name.
+// The answer to Start and to Migrate is the VM's status afterwards.
+const showPrimary = (p, here, { speaker }) => `${p.pair} runs` + (speaker ? ` on host ${speaker}` : "");
+
+// An operation is offered when its condition holds. ask, body and done get the status from before it. done also gets colod's answer.
 const operations = [
-  { name: "Start", op: "start", when: (p) => p.state === "stopped", ask: (p, here) => `Start the VM on host ${here}.`, done: (p, here) => `${p.pair} runs on host ${here}` },
+  {
+    name: "Start", op: "start", when: (p) => p.state === "stopped", done: showPrimary,
+    ask: (p, here) => `Start the VM on host ${here}. If that host is drained or lacks the newest disks, the VM starts on another host.`,
+  },
   { name: "Protect", op: "protect", when: (p) => p.state === "solo", ask: () => "Copy the VM to the other host. It keeps serving clients.", done: (p) => `${p.pair} is protected` },
   {
     name: "Take snapshot", op: "snapshots", when: hasDisks, waits: true,
@@ -20,7 +26,7 @@ const operations = [
     done: (p, here, { result }) => `Its name is ${result.name}` + (result.missing ? `. The other host does not have it yet: ${result.missing}` : ""),
   },
   {
-    name: "Migrate", op: "switchover", waits: true, when: isProtected, done: (p) => `${p.pair} now runs on host ${p.standby}`,
+    name: "Migrate", op: "migrate", waits: true, when: isProtected, body: (input, p) => ({ target: p.standby, role: "speaker" }), done: showPrimary,
     ask: (p) => `Move the VM to host ${p.standby}. Connections stay open. The VM is unprotected until it has been copied back.`,
   },
   {
@@ -33,7 +39,7 @@ const operations = [
     ask: () => "The VM's operating system shuts down properly, and the VM starts again with its pending settings. Clients lose their connections. If it does not shut down, it is not killed.",
   },
   { name: "Hard reset", op: "reboot", danger: true, when: runs, ask: () => "Reset the VM, as the reset button of a computer does. Its operating system does not shut down first, so unsaved data is lost." },
-  { name: "Fail over", op: "failover", danger: true, when: isProtected, ask: (p) => `End the VM on host ${p.speaker}, so that host ${p.standby} takes over as after a fault. For planned work, use Migrate.` },
+  { name: "Fail over", op: "failover", danger: true, needsSamePrimary: true, when: isProtected, ask: (p) => `End the VM on host ${p.speaker}, so that host ${p.standby} takes over as after a fault. For planned work, use Migrate.` },
   { name: "Shut down", op: "stop", danger: true, when: runs, ask: () => "Shut the VM down. No host takes over, and clients are no longer served." },
 ];
 
@@ -98,6 +104,12 @@ async function awaitVM(name, show) {
   }
 }
 
+// checkPrimary refuses if the VM has moved while the question was open. A failover cannot name its host.
+async function checkPrimary(p) {
+  const { speaker } = await getJSON(`/v1/pairs/${encodeURIComponent(p.pair)}`);
+  if (speaker !== p.speaker) throw new Error(`${p.pair} no longer runs on host ${p.speaker}, so nothing was done`);
+}
+
 const viewers = [{ name: "Console", page: "console", when: (p, vm) => runs(p) && !vm.note }, { name: "Screen", page: "screen", when: (p) => runs(p) && p.screen }];
 
 let shown = null; // what drawActions was called with last
@@ -156,8 +168,9 @@ async function operate(o, outcome = "action-outcome", { p, vm, here, changed } =
   const lost = contact.ended.signal;
   lost.addEventListener("abort", showUnknown);
   try {
-    const body = o.body?.($("confirm-input").value.trim()) ?? {};
+    const body = o.body?.($("confirm-input").value.trim(), p) ?? {};
     if (o.waits) await awaitVM(p.pair, show);
+    if (o.needsSamePrimary) await checkPrimary(p);
     let last = null;
     for await (last of readLines(await post(o.path?.(p, vm) ?? `/v1/pairs/${encodeURIComponent(p.pair)}/${o.op}`, body, { method: o.method ?? "POST", signal: null }))) {
       if (last.error) throw new Error(last.error);

@@ -2,7 +2,7 @@
 // and hostile words. COLOD_URL is the page; the tokens are in COLOD_READ and COLOD_OPERATE.
 
 import { readFileSync } from "node:fs";
-import { ask, check, inBrowser, note } from "./browser.mjs";
+import { ask, check, inBrowser, note, SOON } from "./browser.mjs";
 
 const { COLOD_URL: url, COLOD_OTHER_URL: otherURL, COLOD_READ: readToken, COLOD_OPERATE: operateToken } = process.env;
 
@@ -139,9 +139,24 @@ await inBrowser(async (open) => {
   await tab.picture("failover");
   check(await page.locator("main img, main script, table img").count() === 0, "a reason became markup");
   check(!(await page.textContent("body")).includes("\u202e"), "a reason turns the text around");
+
+  // Two more pages ask their questions now, and are confirmed when the VM has moved. They do not move it back.
+  const late = {};
+  for (const name of ["Migrate", "Fail over"]) {
+    late[name] = await open(`${url}#vm=g`, { storageState: await page.context().storageState() });
+    await late[name].page.click(`#actions button:text-is('${name}')`, { timeout: SOON });
+  }
   await page.click("#actions button:text-is('Migrate')");
   await page.click("#confirm-yes");
-  await tab.until(`${text("action-outcome")} === "Migrate: done. g now runs on host a." && ${text("roles")}.startsWith("aprimary")`);
+  await tab.until(`${text("action-outcome")} === "Migrate: done. g runs on host a." && ${text("roles")}.startsWith("aprimary")`);
+  await ask("protected");
+  for (const [name, outcome] of [["Migrate", "done. g runs on host a."], ["Fail over", "g no longer runs on host b, so nothing was done"]]) {
+    await late[name].page.click("#confirm-yes");
+    await late[name].until(`${text("action-outcome")}.endsWith("${outcome}")`);
+    const { speaker } = await (await page.request.get(`${url}v1/pairs/g`)).json();
+    check(speaker === "a", `a late ${name} has moved the VM to host ${speaker}`);
+    await late[name].page.close();
+  }
   tab.clean(url, 10);
 
   // The console's terminal follows a line editor and a full-screen program, and drops the rest.
@@ -202,6 +217,17 @@ await inBrowser(async (open) => {
     await judged.until(`${text("report-note")} === "${note}"`);
   }
   await judged.page.close();
+
+  // Start reports the host that colod names.
+  const starter = await open(`${url}#vm=g`, { storageState: await page.context().storageState() });
+  const stopped = await (await page.request.get(`${url}v1/overview`)).json();
+  stopped.guests[0].status.state = "stopped";
+  await starter.page.route("**/v1/overview", (route) => route.fulfill({ json: stopped }));
+  await starter.page.route("**/v1/pairs/g/start*", (route) => route.fulfill({ body: `{"speaker":"b"}\n` }));
+  await starter.page.click("#actions button:text-is('Start')", { timeout: SOON });
+  await starter.page.click("#confirm-yes");
+  await starter.until(`${text("action-outcome")} === "Start: done. g runs on host b."`);
+  await starter.page.close();
 
   // The host falls silent, and closes no connection. The page and the console say so, and recover.
   const silent = await open(`${process.env.COLOD_RELAY_URL}#vm=g`);
