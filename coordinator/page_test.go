@@ -17,6 +17,7 @@ import (
 	"colod/coordinator/platform/platformtest"
 	"colod/coordinator/web"
 	"colod/internal/frame"
+	"colod/internal/site/health/timeline"
 	"colod/internal/test/browser"
 	"colod/internal/test/must"
 	"colod/internal/util/loghist"
@@ -133,6 +134,10 @@ func TestPageInChromium(t *testing.T) {
 					diverge(a.plat.DataPath(), id+1)
 				}
 				return "", err
+			},
+			"fail a backup": func(why string) (string, error) {
+				a.node.Timeline().Record(time.Now(), timeline.Fact{Kind: timeline.BackupFailed, VM: "g", Host: "a", Detail: why})
+				return "", nil
 			},
 			"silence":             func(string) (string, error) { isSilent.Store(true); return "", nil },
 			"end the silence":     func(string) (string, error) { isSilent.Store(false); return "", nil },

@@ -27,7 +27,9 @@ import (
 // describes them, and web/rights.go has the role that each needs. newHostServer has the routes for
 // other hosts.
 func (s *Server) Routes() *routes {
-	mux := &routes{wrap: s.addRelay}
+	mux := &routes{wrap: func(pattern string, h http.HandlerFunc) http.HandlerFunc {
+		return addDetach(s.ctx, s.recordFact, pattern, s.addRelay(pattern, h))
+	}}
 	for _, op := range pair.Ops {
 		ask := func(w http.ResponseWriter, r *http.Request) { s.ask(w, r, op) }
 		if op == pair.OpStart || op == identity.OpChoose {

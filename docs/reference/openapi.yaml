@@ -868,7 +868,7 @@ paths:
       operationId: drainHost
       tags: [operate]
       summary: Run colod host drain on any host
-      description: The end of the request interrupts it. With ?json=true, the result is that of --json.
+      description: The end of the request interrupts it, except with ?detach=true. With ?json=true, the result is that of --json.
       responses:
         "200": {description: The answer., content: {application/x-ndjson: {schema: {$ref: "#/components/schemas/JobAnswer"}}}}
         "400": {description: The request is wrong., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
@@ -883,7 +883,7 @@ paths:
       operationId: resumeHost
       tags: [operate]
       summary: Run colod host resume on any host
-      description: The end of the request interrupts it. With ?json=true, the result is that of --json.
+      description: The end of the request interrupts it, except with ?detach=true. With ?json=true, the result is that of --json.
       responses:
         "200": {description: The answer., content: {application/x-ndjson: {schema: {$ref: "#/components/schemas/JobAnswer"}}}}
         "400": {description: The request is wrong., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}

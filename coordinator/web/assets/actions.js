@@ -91,7 +91,7 @@ export function makeHostButton(h) {
 $("hosts").addEventListener("click", ({ target: { dataset: { operation, host } } }) => {
   if (!host) return;
   const { name, ask } = hostOperations[operation](host);
-  operate({ name, ask: () => ask() + " Keep this page open until it is done.", path: () => `/v1/hosts/${encodeURIComponent(host)}/${operation}`, done: showPrinted },
+  operate({ name, ask, path: () => `/v1/hosts/${encodeURIComponent(host)}/${operation}`, done: showPrinted },
     "host-outcome", { p: { pair: `host ${host}` }, changed() {} });
 });
 
@@ -100,7 +100,7 @@ async function awaitVM(name, show) {
   for (; ; await sleep(500)) {
     const { busy } = await (await post(`/v1/pairs/${encodeURIComponent(name)}/wait`, { for: ["operation", "copy", "backup"], done: true })).json();
     if (!busy) return;
-    show(`waiting, because ${busy} ...`, "quiet");
+    show(`waiting, because ${busy}. Keep this page open until it has begun ...`, "quiet");
   }
 }
 
@@ -172,7 +172,8 @@ async function operate(o, outcome = "action-outcome", { p, vm, here, changed } =
     if (o.waits) await awaitVM(p.pair, show);
     if (o.needsSamePrimary) await checkPrimary(p);
     let last = null;
-    for await (last of readLines(await post(o.path?.(p, vm) ?? `/v1/pairs/${encodeURIComponent(p.pair)}/${o.op}`, body, { method: o.method ?? "POST", signal: null }))) {
+    const path = o.path?.(p, vm) ?? `/v1/pairs/${encodeURIComponent(p.pair)}/${o.op}`;
+    for await (last of readLines(await post(path + "?detach=true", body, { method: o.method ?? "POST", signal: null }))) {
       if (last.error) throw new Error(last.error);
       const far = last.progress;
       if (far) show(far.what + (far.total ? `, ${bytes(far.done)} of ${bytes(far.total)}` : ""), "quiet");

@@ -25,8 +25,8 @@ function draw() {
   $("unknown").hidden = name === null || !!vm;
   set("unknown", `This site has no VM named ${name}.`);
   drawTroubles(site);
-  if (name === null) drawSite(site, state.role);
-  if (vm) drawVM(site, vm, state.role);
+  if (name === null) drawSite(site, state.role, state.timeline);
+  if (vm) drawVM(site, vm, state.role, state.timeline);
   drawTimeline(site, state.timeline?.vm === name ? state.timeline : null);
   drawRawEvents(site, state.events.filter((e) => name === null || e.pair === name));
 }

@@ -14,7 +14,7 @@ export function drawTroubles(site) {
   fill($("troubles"), ...list.map(makeFinding));
 }
 
-function makeRow(vm) {
+function makeRow(vm, timeline) {
   const p = vm.status, m = vm.machine, { verdict } = p;
   const ips = (m?.cards || []).flatMap((c) => c.ips || []).filter((ip) => !ip.startsWith("fe80:"));
   const disks = (m?.disks || []).reduce((sum, d) => sum + d.size, 0);
@@ -25,7 +25,7 @@ function makeRow(vm) {
     p.speaker && !vm.stale ? [p.speaker, make("span", "quiet", p.standby ? `, copy on ${p.standby}` : ", no copy")] : "-",
     m ? `${bytes(m.memory)}, ${count(m.smp, "processor")}${disks ? `, ${bytes(disks)} disk` : ""}` : "-",
     ips.length ? ips.slice(0, 2).map((ip) => make("div", "", ip)) : make("span", "quiet", m?.cards[0]?.mac ?? "-"),
-    m ? describeBackup(p) : "-",
+    m ? describeBackup(p, timeline) : "-",
   ];
 }
 
@@ -62,11 +62,11 @@ function makeWitness(site) {
     makeFact("Address", ...(site.witness.length ? site.witness.map((w) => make("div", "", w)) : ["none: a directory decides (arbiter.file)"])));
 }
 
-export function drawSite(site, role) {
+export function drawSite(site, role, timeline) {
   const states = new Map();
   for (const { word } of site.guests.map((vm) => vm.status.verdict)) states.set(word, (states.get(word) || 0) + 1);
   set("summary", [...states].map(([word, n]) => `${n} ${word}`).join(" · ") || "None yet. colod create makes one, and colod protect takes an existing one.");
-  fillTable("vms", site.guests.map(makeRow));
+  fillTable("vms", site.guests.map((vm) => makeRow(vm, timeline)));
   fill($("hosts"), ...site.hosts.map((h) => {
     const card = makeHost(site, h);
     if (h.up && role === "operate") card.firstChild.append(make("span", "grow"), makeHostButton(h));

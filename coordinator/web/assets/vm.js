@@ -65,14 +65,14 @@ function listPending(p) {
   return [s.next_memory !== s.memory && `vm.memory=${bytes(s.next_memory)}`, s.next_smp !== s.smp && `vm.smp=${s.next_smp}`].filter(Boolean);
 }
 
-function drawMachine(site, vm, role) {
-  const p = vm.status, m = vm.machine;
+function drawMachine(site, vm, role, timeline) {
+  const p = vm.status, m = vm.machine, backup = findBackup(p, timeline);
   fillFacts("machine", !m ? [] : [
     ["Memory", bytes(m.memory)],
     ["Processors", m.smp, ...(p.vm?.accel === "tcg" ? [make("span", "warn", "emulated, without KVM")] : [])],
     ["Disks", ...(m.disks ? m.disks.map((d) => make("span", "", bytes(d.size) + " ", quiet(d.path.split("/").pop() + (d.kind === "shared" ? ", shared" : "")))) : ["none"])],
     ["Addresses", ...m.cards.flatMap((c) => [...(c.ips || []), quiet(`${c.mac} on ${c.bridge}`)])],
-    ["Last backup", describeBackup(p), ...(findBackup(p) ? [quiet(findBackup(p).path)] : [])],
+    ["Last backup", describeBackup(p, timeline), ...(backup ? [quiet(backup.error || backup.path)] : [])],
     ["Pending until the next start", ...listPending(p)],
     ["Last crash", ...(vm.crash ? [describeCrash(site, vm, role)] : [])],
   ]);
@@ -150,7 +150,7 @@ function drawSnapshots() {
   set("snapshot-note", figures.problem || sentence(d?.no_snapshots || (d?.snapshots?.length === 0 ? "none" : "")));
 }
 
-export function drawVM(site, vm, role) {
+export function drawVM(site, vm, role, timeline) {
   const p = vm.status, { verdict } = p;
   if (figures.name !== p.pair || figures.role !== role) {
     figures = { name: p.pair, role, series: new Map(), details: null, due: 0, problem: "", busy: false };
@@ -166,7 +166,7 @@ export function drawVM(site, vm, role) {
   set("pair-advice", verdict.advice);
   fill($("notes"), ...(verdict.issues ?? []).map(makeFinding), ...listProgress(p).map((text) => make("p", "", sentence(text))));
   drawRoles(site, vm);
-  drawMachine(site, vm, role);
+  drawMachine(site, vm, role, timeline);
   drawActions(site, vm, role, () => figures.details?.snapshots ?? [], () => { figures.due = 0; });
   drawSnapshots();
   drawCost(vm);

@@ -16,11 +16,16 @@ export const makePill = (verdict) => make("span", "pill " + moodOf(verdict.level
 // makeFinding shows a verdict or one of its issues, with its advice.
 export const makeFinding = (f) => make("p", "finding " + moodOf(f.level), make("span", "", f.why), f.advice ? make("span", "quiet", " " + f.advice) : null);
 
-// findBackup returns the newest backup, or a regular one that has failed since.
-export const findBackup = ({ last_backup: regular, newest_backup: any }) => (!any || Date.parse(regular?.time) > Date.parse(any.time) ? regular : any);
+// findBackup returns the newest backup, or one that has failed since. Only the timeline knows the failure of a requested backup.
+export function findBackup({ pair, last_backup: regular, newest_backup: any }, timeline) {
+  const e = timeline?.entries.findLast((e) => e.vm === pair && ["backed-up", "backup-failed", "deleted"].includes(e.kind));
+  const failed = e?.kind === "backup-failed" ? { time: e.time, error: e.what } : null;
+  return [any, regular, failed].filter(Boolean).sort((a, b) => Date.parse(b.time) - Date.parse(a.time))[0];
+}
 
-export function describeBackup(p) {
-  const b = findBackup(p);
+export function describeBackup(p, timeline) {
+  const b = findBackup(p, timeline);
   if (!b) return make("span", "quiet", "none recorded");
-  return make("span", b.error ? "bad" : "", `${b.error ? "failed " : ""}${age(b.time)} ago`);
+  if (!b.error) return make("span", "", `${age(b.time)} ago`);
+  return make("span", "bad", `failed ${age(b.time)} ago`, p.newest_backup ? make("div", "quiet", `last success ${age(p.newest_backup.time)} ago`) : null);
 }

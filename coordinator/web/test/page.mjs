@@ -218,6 +218,11 @@ await inBrowser(async (open) => {
   }
   await judged.page.close();
 
+  // Operations are detached from the page. A failed backup is shown, although only the events know of it.
+  check(tab.requests.includes(`${url}v1/pairs/g/migrate?detach=true`), "a reload would cancel an operation");
+  await ask("fail a backup", "the share is full");
+  await tab.until(`/Last backupfailed \\d+ s ago.*the share is full/.test(${text("machine")})`);
+
   // Start reports the host that colod names.
   const starter = await open(`${url}#vm=g`, { storageState: await page.context().storageState() });
   const stopped = await (await page.request.get(`${url}v1/overview`)).json();

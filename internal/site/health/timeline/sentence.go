@@ -46,6 +46,7 @@ const (
 	Blocked         Kind = "blocked" // its output waits for the witness
 	BackedUp        Kind = "backed-up"
 	BackupFailed    Kind = "backup-failed"
+	RequestFailed   Kind = "request-failed" // after its client had gone
 	HostDown        Kind = "host-down"
 	HostStopped     Kind = "host-stopped"
 	HostBack        Kind = "host-back"
@@ -136,6 +137,7 @@ var kindPhrases = map[Kind]phrase{
 	Blocked:         {"Clients of {vm} get no answer until host {host} can use the witness", true},
 	BackedUp:        {text: "A backup of {vm} was written to {detail} on host {host}"},
 	BackupFailed:    {"A backup of {vm} failed on host {host}: {detail}", true},
+	RequestFailed:   {"The request to {detail}", true},
 	HostDown:        {"Host {host} stopped answering", true},
 	HostStopped:     {text: "colod was stopped on host {host}"},
 	HostBack:        {text: "Host {host} is back"},
