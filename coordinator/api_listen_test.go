@@ -17,6 +17,7 @@ import (
 	"colod/coordinator/supervise"
 	"colod/coordinator/web"
 	"colod/internal/site/health/alerts"
+	"colod/internal/site/health/timeline"
 	"colod/internal/test/must"
 	"colod/internal/wiretext"
 )
@@ -53,6 +54,9 @@ func TestSetListen(t *testing.T) {
 	_, err = a.client.ChangeSite(t.Context(), api.SiteChange{Unset: []string{"api.tokens.ops"}})
 	if must.OK(t, err); answers(first) {
 		t.Error("a revoked token is let in")
+	}
+	if e := a.node.Timeline().FindLast(func(e *timeline.Entry) bool { return e.Kind == timeline.Configured }); !strings.HasSuffix(e.What, ": the token ops was revoked") {
+		t.Errorf("the revocation reads %q", e.What)
 	}
 	a.stop(t)
 	a.node.server.SetListen(second)

@@ -79,6 +79,9 @@ func (t *sharedTimeline) recordChange(vm string, changed []api.Setting) {
 	var all []string
 	for _, s := range changed {
 		text := s.Key + "=" + cmp.Or(s.Value, `""`)
+		if name, isToken := strings.CutPrefix(s.Key, "api.tokens."); isToken && s.Value == "" && !strings.Contains(name, ":") {
+			text = "the token " + name + " was revoked"
+		}
 		if s.Pending {
 			text += " (from its next start)"
 		}

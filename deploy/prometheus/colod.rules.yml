@@ -141,7 +141,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "path {{ $labels.path }} from {{ $labels.instance }} to {{ $labels.peer }} is silent"
-          description: "Another path still works. If that fails too, the host counts as lost."
+          description: "Check that network. The host counts as lost when all of its paths are silent."
       - alert: ColodRolesChanged
         # Not unless this host has seen two faults, because requested changes count as generations too.
         expr: changes(colod_pair_generation[10m]) > 4 unless increase(colod_pair_faults_total[10m]) < 2

@@ -86,7 +86,7 @@ tests:
           - exp_labels: {severity: warning, peer: b, path: "1", instance: a}
             exp_annotations:
               summary: "path 1 from a to b is silent"
-              description: "Another path still works. If that fails too, the host counts as lost."
+              description: "Check that network. The host counts as lost when all of its paths are silent."
 
   # The arbiter is full on one node's word, and well on the other's.
   - interval: 10s

@@ -7,6 +7,7 @@ const SUCCESS_SHOWN = 30_000; // milliseconds; a failure stays
 const isProtected = (p) => ["protected", "checkpointing"].includes(p.state);
 const runs = (p) => isProtected(p) || ["solo", "syncing"].includes(p.state);
 
+const keepsRunning = (p) => (runs(p) ? " The VM keeps running." : "");
 const hasDisks = (p, vm) => (runs(p) || p.stopped_on) && vm.machine?.disks?.some((d) => d.kind === "replicated");
 const showPrinted = (p, here, { result }) => result.trim().replace(/\.$/, "").replaceAll(/\.?\n/g, ". ");
 
@@ -22,7 +23,7 @@ const operations = [
   { name: "Protect", op: "protect", when: (p) => p.state === "solo", ask: () => "Copy the VM to the other host. It keeps serving clients.", done: (p) => `${p.pair} is protected` },
   {
     name: "Take snapshot", op: "snapshots", when: hasDisks, waits: true,
-    field: "Name (optional)", body: (name) => ({ name }), ask: () => "Save the present state of the disks on both hosts. The VM keeps running.",
+    field: "Name (optional)", body: (name) => ({ name }), ask: (p) => "Save the present state of the disks on both hosts." + keepsRunning(p),
     done: (p, here, { result }) => `Its name is ${result.name}` + (result.missing ? `. The other host does not have it yet: ${result.missing}` : ""),
   },
   {
@@ -31,7 +32,7 @@ const operations = [
   },
   {
     name: "Back up", path: (p, vm) => `/v1/hosts/${encodeURIComponent(vm.primary)}/pairs/${encodeURIComponent(p.pair)}/backup`, when: hasDisks, done: showPrinted,
-    ask: () => "Write a backup into the folder _requested of backup.to. It keeps as many as backup.keep says, and the nightly ones stay. The VM keeps running.",
+    ask: (p) => "Write a backup into the folder _requested of backup.to. It keeps as many as backup.keep says, and the nightly ones stay." + keepsRunning(p),
   },
   { name: "Turn takeovers on", op: "maintenance", when: (p) => p.maintenance, body: () => ({ on: false }), ask: () => "Automatic actions resume. A takeover or start that was held happens now." },
   {
@@ -185,7 +186,7 @@ async function operate(o, outcome = "action-outcome", { p, vm, here, changed } =
     setTimeout(() => $(outcome).textContent === textContent && set(outcome, ""), SUCCESS_SHOWN);
   } catch (e) {
     if ((e.cause ?? e) instanceof TypeError) showUnknown(); // as fetch reports a broken connection
-    else show(e.message, "problem");
+    else show(`failed at ${moment(Date.now()).slice(11)}: ${e.message}`, "problem");
   }
   lost.removeEventListener("abort", showUnknown);
   changed();

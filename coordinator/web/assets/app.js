@@ -51,7 +51,10 @@ async function look() {
     refreshFigures(selectedVM());
   } catch (e) {
     failure = e;
-    if (e.status === 401) await begin();
+    if (e.status === 401) {
+      set("login-problem", "You were signed out. A session ends after 12 hours, with its token, and when colod restarts.");
+      await begin();
+    }
   } finally {
     looking = false;
   }

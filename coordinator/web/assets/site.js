@@ -2,7 +2,7 @@
 
 import { makeHostButton } from "/actions.js";
 import { $, age, bytes, count, fill, fillTable, link, make, set } from "/common.js";
-import { describeBackup, isUrgent, makeFinding, makePill } from "/words.js";
+import { describeBackup, isUrgent, listProgress, makeFinding, makePill } from "/words.js";
 
 // listFindings returns what a verdict says beyond "all is well". A verdict without advice only sums up its issues.
 const listFindings = (v) => [...(v.advice || (isUrgent(v) && !v.issues) ? [v] : []), ...(v.issues ?? [])];
@@ -21,6 +21,7 @@ function makeRow(vm, timeline) {
   return [
     link("#" + new URLSearchParams({ vm: p.pair }), p.pair),
     [makePill(verdict), ...[verdict, ...(verdict.issues ?? [])].filter(isUrgent).map((f) => make("div", "why", f.why)),
+      ...listProgress(p).map((text) => make("div", "why quiet", text)),
       p.pending?.length ? make("div", "quiet", count(p.pending.length, "pending setting")) : null],
     p.speaker && !vm.stale ? [p.speaker, make("span", "quiet", p.standby ? `, copy on ${p.standby}` : ", no copy")] : "-",
     m ? `${bytes(m.memory)}, ${count(m.smp, "processor")}${disks ? `, ${bytes(disks)} disk` : ""}` : "-",

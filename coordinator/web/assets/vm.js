@@ -3,9 +3,9 @@
 import { drawActions, makeSnapshotButtons } from "/actions.js";
 import { nameCause, nameKind } from "/causes.js";
 import { Chart } from "/chart.js";
-import { $, age, amount, bytes, duration, fill, fillFacts, fillTable, getJSON, link, make, micros, moment, percent, sentence, set } from "/common.js";
+import { $, age, amount, bytes, fill, fillFacts, fillTable, getJSON, link, make, micros, moment, percent, sentence, set } from "/common.js";
 import { openDivergence } from "/divergence.js";
-import { describeBackup, findBackup, makeFinding, moodOf } from "/words.js";
+import { describeBackup, findBackup, listProgress, makeFinding, moodOf } from "/words.js";
 
 const KEEP = 900; // points, one a second
 const REPORTS = 50;
@@ -26,19 +26,6 @@ const charts = [
 $("charts").append(...charts.map((c) => c.root));
 
 const quiet = (text) => make("span", "quiet", text);
-
-// listProgress tells how far the work under way is.
-function listProgress(p) {
-  const far = (c) => `${Math.round(100 * c.done / Math.max(c.total, 1))} % of ${bytes(c.total)}` + (c.rate && c.left_s ? `, ${bytes(c.rate)}/s, ${duration(c.left_s)} left` : "");
-  const disk = p.disks?.copying, memory = p.memory?.copying;
-  return [
-    p.queue && `Its copy waits in place ${p.queue.place}` + (p.queue.left_s ? `. All VMs of host ${p.node} are protected in about ${duration(p.queue.left_s)}` : ""),
-    disk && `${disk.comparing ? "Comparing" : "Copying"} disk ${disk.disk}: ${far(disk)}`,
-    p.disks?.verifying && `Comparing disk ${p.disks.verifying.disk}: ${far(p.disks.verifying)}`,
-    memory && `Copying the memory: ${far(memory)}` + (memory.slowed_percent ? `. The VM runs ${memory.slowed_percent} % slower until the copy ends` : ""),
-    p.backup && (p.backup.total ? `Backup, ${p.backup.phase} disk ${p.backup.disk}: ${far(p.backup)}` : "A backup has begun"),
-  ].filter(Boolean);
-}
 
 function drawRoles(site, vm) {
   const p = vm.status;
@@ -93,9 +80,9 @@ function drawCost(vm) {
   ]);
 }
 
-function drawBars(id, counts) {
+function drawBars(id, counts, none) {
   const rows = Object.entries(counts || {}).sort((a, b) => b[1] - a[1] || (a[0] < b[0] ? -1 : 1)).slice(0, 12);
-  if (rows.length === 0) { fill($(id), make("p", "quiet", "None since colod started.")); return; }
+  if (rows.length === 0) { fill($(id), make("p", "quiet", none)); return; }
   fill($(id), ...rows.map(([name, n]) => {
     const bar = document.createElement("progress");
     bar.max = rows[0][1];
@@ -111,7 +98,7 @@ function drawReasons(p) {
     const name = p.divergences.by_reason?.[reason] ? "the copies differed" : reason === "arming" ? "protection began" : nameKind(reason);
     reasons[name] = (reasons[name] || 0) + n;
   }
-  drawBars("checkpoints", reasons);
+  drawBars("checkpoints", reasons, `None on host ${p.node} since colod started there.`);
 }
 
 function drawCharts() {
@@ -129,7 +116,7 @@ $("reports").addEventListener("click", ({ target: { dataset } }) => dataset.numb
 
 function drawDetails() {
   const d = figures.details;
-  drawBars("causes", Object.fromEntries(Object.entries(d?.causes ?? {}).map(([kind, n]) => [nameKind(kind), n])));
+  drawBars("causes", d?.causes, d ? "None since colod last started on the VM's hosts." : "Not known yet.");
   fillTable("reports", (d?.reports || []).toReversed().map((r) => [
     makeOpener(r), make("span", "tight", moment(r.time)), r.cause ? nameCause(r.cause) : r.reason, r.request || r.flow?.text || "-",
     [make("div", "tight", r.checkpoint ? `${r.checkpoint.stop_ms.toFixed(1)} ms` : "-"),
@@ -188,7 +175,10 @@ export async function refreshFigures(vm) {
     const known = f.series.get(node) || [], after = known.at(-1)?.id || 0;
     const points = (await get("series", { after })).points.map((p) => ({ ...p, ms: Date.parse(p.time) }));
     f.series.set(node, points[0]?.id <= after ? points : known.concat(points).slice(-KEEP)); // a restarted colod counts from 1
-    if (f.details?.node !== node || Date.now() >= f.due) {
+    // During a move no host lists the snapshots, so each new state asks again.
+    const situation = `${node} ${vm.status.verdict.code}`;
+    if (f.situation !== situation || Date.now() >= f.due) {
+      f.situation = situation;
       f.due = Date.now() + DETAILS_EVERY;
       const d = await get("details");
       // A spare without the VM has no reports.
@@ -196,7 +186,9 @@ export async function refreshFigures(vm) {
       const others = await Promise.all(vm.status.peers.map(async (peer) => (peer.up && await askPeer(peer)) || { missing: peer.node }));
       d.missing = others.flatMap((o) => o.missing ?? []);
       d.reports = [d, ...others].flatMap((o) => o.reports ?? []).sort((a, b) => Date.parse(a.time) - Date.parse(b.time)).slice(-REPORTS);
-      f.details = d;
+      const causes = {};
+      for (const [kind, n] of [d, ...others].flatMap((o) => Object.entries(o.causes ?? {}))) causes[nameKind(kind)] = (causes[nameKind(kind)] ?? 0) + n;
+      f.details = { ...d, causes };
     }
     f.problem = "";
   } catch (e) {

@@ -137,6 +137,7 @@ await inBrowser(async (open) => {
   await ask("protected again");
   await tab.until(`${text("pair-state")} === "protected"`);
   await tab.picture("failover");
+  await tab.until(`${text("source")} === "from host b" && document.querySelectorAll("#causes .bar").length === 3`); // host a has counted them
   check(await page.locator("main img, main script, table img").count() === 0, "a reason became markup");
   check(!(await page.textContent("body")).includes("\u202e"), "a reason turns the text around");
 
@@ -232,6 +233,20 @@ await inBrowser(async (open) => {
   await starter.page.click("#actions button:text-is('Start')", { timeout: SOON });
   await starter.page.click("#confirm-yes");
   await starter.until(`${text("action-outcome")} === "Start: done. g runs on host b."`);
+
+  // A failure has its time, a copy its progress, and a lost session its reason.
+  await starter.page.route("**/v1/pairs/g/start*", (route) => route.fulfill({ status: 409, json: { error: "no room" } }));
+  await starter.page.click("#actions button:text-is('Start')");
+  await starter.page.click("#confirm-yes");
+  await starter.until(`/^Start: failed at [\\d:]{8}: no room$/.test(${text("action-outcome")})`);
+  await starter.page.click("#back");
+  for (const [copying, want] of [[{ done: 0, total: 0 }, "just begun"], [{ done: 1 << 26, total: 1 << 28 }, "25 % of 256 MiB"]]) {
+    stopped.guests[0].status.memory = { copying };
+    await starter.until(`${text("vms")}.includes("Copying the memory: ${want}")`);
+  }
+  await starter.page.unroute("**/v1/overview");
+  await starter.page.context().clearCookies();
+  await starter.until(`${text("login-problem")}.startsWith("You were signed out") && ${text("live")} === "not signed in" && document.getElementById("away").hidden`);
   await starter.page.close();
 
   // The host falls silent, and closes no connection. The page and the console say so, and recover.

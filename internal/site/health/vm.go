@@ -241,7 +241,7 @@ func (m *vm) judgeService() (all []verdict.Issue) {
 // host answers. If another host answers, only the primary's reason says why that host has no copy.
 func (m *vm) judgeUnprotected(reason string) verdict.Issue {
 	reason = strings.TrimPrefix(reason, wiretext.NotProtected)
-	advice := "Fix that cause, and colod protects the VM again."
+	advice := "If this lasts, fix that cause. colod then protects the VM again."
 	var lost []string
 	for _, p := range m.lead.Status.Peers {
 		if !p.Up {

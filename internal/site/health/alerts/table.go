@@ -173,7 +173,7 @@ Second: no host that had the VM until it went down can be scraped, for up to a w
 		Name: "ColodPathLost", Severity: Warning, For: time.Minute,
 		Expr:        `colod_path_up == 0 and ignoring (path) colod_peer_up == 1`,
 		Summary:     "path {{ $labels.path }} from {{ $labels.instance }} to {{ $labels.peer }} is silent",
-		Description: "Another path still works. If that fails too, the host counts as lost.",
+		Description: "Check that network. The host counts as lost when all of its paths are silent.",
 		Find:        findLostPaths,
 	},
 	{
