@@ -93,7 +93,7 @@ witness: ## Build the program for the witness, in dist (ARCH=amd64 or arm64)
 ##@ Lint, and the parts of the first tier
 
 .PHONY: lint
-lint: ## Check format, go vet and staticcheck
+lint: ## Check format, go vet, staticcheck and ESLint
 	@unformatted=$$(gofmt -l $$($(GO) list -f '{{.Dir}}' ./...) cmd/colod-witness); \
 	if [[ -n "$$unformatted" ]]; then echo "not formatted (gofmt -w):"; echo "$$unformatted"; exit 1; fi
 	$(GO) vet ./...
@@ -101,6 +101,7 @@ lint: ## Check format, go vet and staticcheck
 	$(GO) tool -modfile=tools/go.mod staticcheck ./...
 	$(WITNESS) vet .
 	$(WITNESS) tool -modfile=../../tools/go.mod staticcheck .
+	tools/eslint/run.sh
 
 .PHONY: unit
 unit: setup-test ## Run the tests of packages without goroutines
