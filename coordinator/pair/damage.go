@@ -41,11 +41,10 @@ func (m *Machine) isSecondaryWaiting() bool {
 	return isIdle && m.owner.Record.Speaker == m.cfg.Self && m.doDisksDiffer()
 }
 
-// mayChooseSecondaryDisks reports whether colod failover --force chooses the disks here. The primary
-// need not be lost for that: it may hang.
-func (m *Machine) mayChooseSecondaryDisks() bool {
-	isFollowing := m.role == Secondary && (m.state == Protected || m.state == Checkpointing)
-	return m.awaitsDiskChoice() || isFollowing && m.doDisksDiffer()
+// followsOtherDisks reports whether the secondary here has a primary, which may hang, and whether
+// their disks differ.
+func (m *Machine) followsOtherDisks() bool {
+	return m.role == Secondary && (m.state == Protected || m.state == Checkpointing) && m.doDisksDiffer()
 }
 
 // awaitsDiskChoice reports whether the secondary here has lost its primary, and waits for an
@@ -58,13 +57,12 @@ func (m *Machine) awaitsDiskChoice() bool {
 
 // chooseSecondaryDisks carries out the takeover that has waited for an operator. It still needs the
 // ownership record.
-func (m *Machine) chooseSecondaryDisks(a Ask) {
+func (m *Machine) chooseSecondaryDisks() {
 	c := claim{how: TakeOver}
 	if m.state == Idle {
 		c = claim{how: Alone, missing: true}
 		m.qemu.keepPaused, m.qemu.resumeWhenFreed = false, m.qemu.paused
 	}
-	m.requests.add(a)
 	m.toClaiming(c, "an operator has chosen the disks of host "+m.cfg.Self)
 }
 

@@ -60,7 +60,10 @@ func TestChoiceBesideAHungPrimary(t *testing.T) {
 	if !strings.Contains(s.out.String(), "colod failover g --force on host b") {
 		t.Errorf("nobody is told:\n%s", s.out.String())
 	}
-	if s.play("event b Ask Op=force", "pass 5s"); s.recs[""].Speaker != "b" || s.node("a").m.Role() == Speaker {
+	if s.play("away b", "event b Ask Op=force", "pass 20s"); s.node("b").m.Role() != Secondary || s.recs[""].Standby != "b" {
+		t.Errorf("without the witness, host b has left its primary:\n%s", s.out.String())
+	}
+	if s.play("back b", "event b Ask Op=force", "pass 5s"); s.recs[""].Speaker != "b" || s.node("a").m.Role() == Speaker {
 		t.Errorf("host b cannot be chosen:\n%s", s.out.String())
 	}
 }

@@ -33,8 +33,16 @@ func (m *Machine) askForce(a Ask) string {
 		m.requests.add(a)
 		m.answerForce()
 		return ""
-	case m.mayChooseSecondaryDisks():
-		m.chooseSecondaryDisks(a)
+	case m.awaitsDiskChoice():
+		m.requests.add(a)
+		m.chooseSecondaryDisks()
+		return ""
+	case m.followsOtherDisks():
+		// A claim ends the session. If this host then cannot reach the witness, the primary wins,
+		// even if it hangs. So the record is read first.
+		m.requests.add(a)
+		m.secondary.isChosen = true
+		m.rereadRecord()
 		return ""
 	case m.state == Claiming && m.claiming.won:
 		// The record is won, so the force only skips the fencing.

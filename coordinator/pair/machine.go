@@ -336,7 +336,7 @@ func (m *Machine) become(s State, r Role, reason string) {
 	}
 	m.unusable, m.switching.fault = "", ""
 	if s != Protected && s != Checkpointing {
-		m.secondary.heldTakeover, m.secondary.mustConfirm = "", false
+		m.secondary.heldTakeover, m.secondary.mustConfirm, m.secondary.isChosen = "", false, false
 	}
 	m.qemu.checking = 0
 	if m.planner.step != planChoose {

@@ -27,6 +27,7 @@ import "colod/coordinator/pair/internal/ownership"
 type secondaryState struct {
 	m            *Machine
 	mustConfirm  bool   // the primary waits to learn whether this host reaches the witness
+	isChosen     bool   // an operator has chosen the disks here, and the record is being read
 	heldTakeover string // the reason of a takeover that is held back; see takeOver
 	suspicion    string // why the VM's state no longer seems to arrive
 	dismissal    string // why the primary has asked this copy to end
@@ -99,6 +100,10 @@ func (st *secondaryState) handleEvent(ev Event) {
 	case RecordRead:
 		switch {
 		case ev.Err != "":
+			if st.isChosen {
+				st.isChosen = false
+				m.requests.answer(OpForce, "host "+m.cfg.Self+" cannot read the ownership record: "+ev.Err)
+			}
 			if st.mustConfirm {
 				st.mustConfirm = false
 				m.peers.refuse(m.partner, m.session, "host "+m.cfg.Self+" cannot read the ownership record: "+ev.Err)
@@ -107,6 +112,9 @@ func (st *secondaryState) handleEvent(ev Event) {
 			m.toStopped(m.owner.Record.Reason, stopEnd)
 		case m.owner.Record.Speaker != m.partner || m.owner.Record.Standby != m.cfg.Self:
 			m.toFenced("the ownership record no longer names this host: " + m.owner.Record.String())
+		case st.isChosen:
+			st.isChosen = false
+			m.chooseSecondaryDisks()
 		case st.mustConfirm:
 			st.mustConfirm = false
 			m.peers.send(m.partner, Prepared{Session: m.session})
