@@ -36,7 +36,7 @@ const (
 type prober struct {
 	result  chan error // of the open probe; nil if none is open
 	answers int        // probes in a row that have succeeded
-	returns int        // probes that have ended since one was late, also with an error
+	returns int        // like answers, but a flush counts too, and a late probe begins the row anew
 	misses  int        // checks that have found the present probe still open
 }
 
@@ -45,7 +45,9 @@ func (p *prober) check(probe func() error) {
 	if p.result != nil {
 		select {
 		case err := <-p.result:
-			p.returns++
+			if p.returns++; err != nil && !errors.Is(err, errOnlyFlushed) {
+				p.returns = 0
+			}
 			if p.answers++; err != nil {
 				p.answers = 0
 			}
@@ -81,7 +83,7 @@ func (st *stall) check(blocked time.Duration, own, other func() error) (isHung b
 	st.own.check(own)
 	st.other.check(other)
 	isOtherWell := st.other.misses == 0 && st.other.answers >= otherAnswers
-	// A probe that fails proves no health, but it shows that the other host does not stall.
+	// A flush proves no health, but it shows that the other host does not stall.
 	st.isShared.Store(st.other.misses > 0 || st.isShared.Load() && st.other.returns < otherAnswers)
 	return blocked >= mostBlocked && st.own.misses >= ownMisses && isOtherWell
 }
