@@ -17,6 +17,11 @@ import (
 func maskReport(r *report.Report) { report.PayloadRedact.Report(r) }
 
 func maskDetails(d *api.GuestDetails) {
+	for _, key := range []string{"vm.args", "vm.append"} { // they may hold a password
+		if d.Settings[key] != "" {
+			d.Settings[key] = "(hidden)"
+		}
+	}
 	for i := range d.Reports {
 		maskReport(&d.Reports[i])
 	}

@@ -6,6 +6,8 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"colod/coordinator/api"
 	"testing/iotest"
 )
 
@@ -38,5 +40,12 @@ func TestMaskFailsClosed(t *testing.T) {
 				_, _ = io.Copy(w, iotest.OneByteReader(strings.NewReader(c.body))) // the test looks at what has arrived
 			}), w, request("GET", "https://a/"), maskJSON(maskReport))
 		})
+	}
+}
+
+func TestMaskHidesFreeSettings(t *testing.T) {
+	d := api.GuestDetails{Settings: map[string]string{"vm.args": `["-fw_cfg","string=secret"]`, "vm.append": "password=secret", "vm.memory": "1G"}}
+	if maskDetails(&d); strings.Contains(d.Settings["vm.args"]+d.Settings["vm.append"], "secret") || d.Settings["vm.memory"] != "1G" {
+		t.Errorf("the role read gets %v", d.Settings)
 	}
 }
