@@ -165,8 +165,13 @@ func (c *cli) confirmRepair(ctx context.Context, in io.Reader, name string) (may
 		return false, err
 	}
 	vm := st.Pairs[0]
+	for _, other := range vm.Peers {
+		if other.Node == vm.Speaker && other.State != "" { // only the primary's state tells
+			vm.State = other.State
+		}
+	}
 	if vm.State != pair.Solo.String() && vm.State != pair.Syncing.String() {
-		return false, nil // also on a host without a copy: the daemon's refusal then names --force
+		return false, nil
 	}
 	warning := fmt.Sprintf("%s is not protected (%s). If the other host cannot keep its old images, a repair overwrites them, and they may be the only good ones",
 		name, termsafe.Line(cmp.Or(vm.Reason, vm.State)))
