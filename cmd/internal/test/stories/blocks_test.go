@@ -1,6 +1,7 @@
 package stories
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
@@ -97,7 +98,8 @@ func (b *blockLayer) writeAsGuest(disk int, block int64, offset int, text string
 	if log := b.nodes[fmt.Sprint("colod-log", disk)]; disk >= len(b.images) || log != nil && log.remote.write(block, nil) != nil {
 		return false
 	}
-	data := b.images[disk].read(block)
+	// The VM has the block in its cache. If it wrote damage back, it would itself destroy a marker.
+	data := bytes.ReplaceAll(b.images[disk].read(block), []byte(strings.ToLower(markerPrefix)), []byte(markerPrefix))
 	copy(data[offset:], text)
 	b.images[disk].write(block, data)
 	replicated = true
