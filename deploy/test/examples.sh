@@ -587,6 +587,7 @@ passes a 'colod host add c --ssh c'
 hosts_kill c
 await web1
 passes a 'colod host remove c'
+passes a 'colod cert replace --off c'
 passes a 'colod cert replace'
 
 step "the witness is away, and the primary's VM dies"

@@ -122,7 +122,7 @@ losses() {
 	hosts_wait 60 "b does not continue alone" holds b 'status web1' "j['pairs'][0]['state'] == 'solo'"
 	typed b remove-host
 	says 'Switch it off'
-	passes b 'colod cert replace'
+	passes b 'colod cert replace --off a'
 	check_gone a web1 b
 	typed b add-host
 	await_on b c web1

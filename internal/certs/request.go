@@ -21,5 +21,5 @@ func LostHostKey(prefix, host string) string { return ReplacementPrefix(prefix) 
 // ExplainLostHost says why a replacement waits while a [LostHostKey] exists, and what to do.
 func ExplainLostHost(host string) string {
 	return "the removed host " + host + " may still run VMs, and with new authorities it could not learn that it must end them. " +
-		"Switch it off, and then run colod cert replace"
+		"Switch it off, and then run colod cert replace --off " + host
 }

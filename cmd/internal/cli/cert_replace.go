@@ -19,6 +19,7 @@ import (
 func (c *cli) certReplaceCommand() *cobra.Command {
 	var file string
 	var isDone bool
+	var off []string
 	cmd := &cobra.Command{
 		Use:   "replace",
 		Short: "Replace the authorities and all certificates, so that the old keys open nothing",
@@ -26,8 +27,8 @@ func (c *cli) certReplaceCommand() *cobra.Command {
 It needs no ssh, and the VMs stay protected. The witness restarts twice, for a few seconds.
 colod host remove does this too, unless the host is lost.
 
-First switch off each lost host that you have removed. If it is only cut off, it may still run VMs,
-and after the replacement it can no longer learn that it must end them.
+First switch off each lost host that you have removed, and name it with --off. If it is only cut off,
+it may still run VMs, and after the replacement it can no longer learn that it must end them.
 
 It needs every host. If one is off, or if you interrupt the command, the hosts continue later by
 themselves, and the old keys work until then. The exit status is 0 once both authorities are new.
@@ -43,7 +44,7 @@ Certificates that you have made with the old authority, as for clients of the AP
 			if isDone {
 				return c.confirmReplaced(cmd.Context(), cfg)
 			}
-			r := c.replaceAuthorities(cmd.Context(), cfg, false)
+			r := c.replaceAuthorities(cmd.Context(), cfg, false, off...)
 			if c.json {
 				c.printJSON(r)
 			} else {
@@ -58,6 +59,7 @@ Certificates that you have made with the old authority, as for clients of the AP
 		},
 	}
 	cmd.Flags().StringVar(&file, "config", defaultConfig, "configuration file")
+	cmd.Flags().StringSliceVar(&off, "off", nil, "a lost host that you have removed and switched off")
 	cmd.Flags().BoolVar(&isDone, "done", false, "replace nothing, and end the warning: you have withdrawn the old keys yourself")
 	return cmd
 }
@@ -80,7 +82,7 @@ func (c *cli) confirmReplaced(ctx context.Context, cfg *config.Config) error {
 const replacementWait = 45 * time.Second
 
 // replaceAuthorities runs renewal.Host.Replace on the host of cfg.
-func (c *cli) replaceAuthorities(ctx context.Context, cfg *config.Config, again bool) renewal.Replacement {
+func (c *cli) replaceAuthorities(ctx context.Context, cfg *config.Config, again bool, off ...string) renewal.Replacement {
 	h := renewal.Host{Config: witnessaddr.Follow(cfg), Wait: replacementWait, FetchCluster: daemon.Socket(cfg.API.Socket).FetchCluster}
 	if dir, err := setup.FindCADir(); err == nil && os.Geteuid() == 0 {
 		h.CADir = dir
@@ -88,7 +90,7 @@ func (c *cli) replaceAuthorities(ctx context.Context, cfg *config.Config, again 
 	if !c.json {
 		fmt.Fprintln(c.err, "replacing the certificate authorities, which takes about a minute")
 	}
-	return h.Replace(ctx, again)
+	return h.Replace(ctx, again, off...)
 }
 
 // describeReplacement says what has become of the authorities, and what is left for a person.

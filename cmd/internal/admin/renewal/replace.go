@@ -61,8 +61,8 @@ func (r refusal) Error() string { return string(r) }
 
 // Replace asks the hosts to replace the authorities, and waits for as long as they make progress.
 // It joins a replacement that is under way, unless again is set because a host has left since.
-// Without again, it is a person's word that the removed hosts are off.
-func (h *Host) Replace(ctx context.Context, again bool) Replacement {
+// off are the lost hosts that a person has switched off.
+func (h *Host) Replace(ctx context.Context, again bool, off ...string) Replacement {
 	if err := h.checkReplaceable(); err != nil {
 		return Replacement{Reason: err.Error()}
 	}
@@ -77,9 +77,7 @@ func (h *Host) Replace(ctx context.Context, again bool) Replacement {
 	}
 	if err == nil {
 		defer s.Close()
-		if !again {
-			err = s.forgetLostHosts(ctx)
-		}
+		err = s.forgetLostHosts(ctx, off)
 	}
 	if err == nil {
 		err = s.requestReplacement(ctx, again)
@@ -149,15 +147,17 @@ func (s *site) requestReplacement(ctx context.Context, again bool) error {
 }
 
 // forgetLostHosts lets the replacement continue. It repeats the request, which wakes the hosts.
-func (s *site) forgetLostHosts(ctx context.Context) error {
-	if b, err := s.readBoard(ctx); err != nil || b.lostHost == "" {
+func (s *site) forgetLostHosts(ctx context.Context, off []string) error {
+	if b, err := s.readBoard(ctx); err != nil || b.lostHost == "" || len(off) == 0 {
 		return err
+	}
+	ops := []clientv3.Op{clientv3.OpPut(certs.ReplacementKey(s.prefix), certs.RenewalAsked)}
+	for _, host := range off {
+		ops = append(ops, clientv3.OpDelete(certs.LostHostKey(s.prefix, host)))
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	_, err := s.Txn(ctx).Then(
-		clientv3.OpDelete(certs.LostHostKey(s.prefix, ""), clientv3.WithPrefix()), clientv3.OpPut(certs.ReplacementKey(s.prefix), certs.RenewalAsked),
-	).Commit()
+	_, err := s.Txn(ctx).Then(ops...).Commit()
 	return err
 }
 

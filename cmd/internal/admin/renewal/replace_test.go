@@ -278,7 +278,10 @@ func TestReplacementWaitsForLostHost(t *testing.T) {
 	if !bytes.Equal(s.readAuthority("a"), first) {
 		t.Fatal("the authority was replaced while host c may run VMs")
 	}
-	if r := a.Replace(t.Context(), false); !r.Pending {
+	if r := a.Replace(t.Context(), false, "b"); r.Pending || r.LostHost != "c" {
+		t.Fatalf("nobody has said that host c is off: %+v", r)
+	}
+	if r := a.Replace(t.Context(), false, "c"); !r.Pending {
 		t.Fatalf("colod cert replace: %+v", r)
 	}
 	if r := s.finish("a", "b"); !r.Hosts {
