@@ -454,6 +454,7 @@ passes a 'colod disk verify web1'
 passes a 'colod disk resize web1 4G'
 await web1
 passes a 'colod disk add web1 1G --restart'
+passes a 'colod disk list --here'
 passes a 'colod disk list web1'
 says '^1  *1G'
 await web1
