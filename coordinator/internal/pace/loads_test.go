@@ -120,7 +120,11 @@ func TestWorkExcusesOnlyItsOwnWaits(t *testing.T) {
 	} {
 		var j Judge
 		var v Verdict
-		for second := uint64(0); second < 20 && v.Part == None; second++ {
+		limit := uint64(20)
+		if c.wait == "output" { // later, the rule for a sluggish secondary would decide in any case
+			limit = uint64(mostSluggish / time.Second)
+		}
+		for second := uint64(0); second < limit && v.Part == None; second++ {
 			s := Sample{Name: "s"}
 			waits[c.wait](&s, second)
 			works[c.work](&s, second)

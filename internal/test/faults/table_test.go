@@ -1044,7 +1044,7 @@ var pages = []page{
 		}},
 		{"coordinator/node_registry.go", []fault{
 			{"removed-host-replaces", "TestHostsOfNewAuthorities", "a removed host does not replace the authorities",
-				"n.roster.IsRemoved(n.cfg.Node) {\n\t\treturn nil\n\t}\n\thosts :=", "false {\n\t\treturn nil\n\t}\n\thosts :="},
+				"\t\treturn nil\n\t}\n\thosts :=", "\t\treturn []string{n.cfg.Node}\n\t}\n\thosts :="},
 		}},
 		{"coordinator/internal/roster/remove_host.go", []fault{
 			{"lost-host-not-noted", "TestLostHostIsNotedFirst", "the removal of a lost host holds up the replacement of the authorities",
@@ -1292,7 +1292,7 @@ var pages = []page{
 		}},
 		{"coordinator/storage/stall.go", []fault{
 			{"stall-ignores-other-disks", "TestStall", "a hung disk is left only for disks that respond",
-				"ownMisses && isOtherWell", "ownMisses"},
+				"ownMisses && isOtherWell", "ownMisses && (isOtherWell || true)"},
 			{"stall-ignores-own-disks", "TestStall", "a disk that responds to a probe is not left",
 				"&& st.own.misses >= ownMisses", ""},
 		}},
