@@ -5,10 +5,12 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -28,7 +30,32 @@ type streaming struct {
 	cookie    string
 	hours     atomic.Int64 // how far the guard's clock is ahead
 	authority atomic.Pointer[x509.CertPool]
-	ended     chan struct{} // is closed when the handler has returned
+	ended     chan struct{} // is closed when the handler has returned, or a write has failed
+}
+
+// failureListener reports each failed write to one of its connections. That ends a TLS connection for
+// good, but the handler may return only 5 s later: net/http first tries to send TLS's closing alert.
+type failureListener struct {
+	net.Listener
+	report func()
+}
+
+type failureConn struct {
+	net.Conn
+	report func()
+}
+
+func (l failureListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	return failureConn{conn, l.report}, err
+}
+
+func (c failureConn) Write(b []byte) (int, error) {
+	n, err := c.Conn.Write(b)
+	if err != nil {
+		c.report()
+	}
+	return n, err
 }
 
 // openStream starts a stream whose handler ignores its context, and whose client never reads.
@@ -46,8 +73,9 @@ func openStream(t *testing.T, credential, transport string) *streaming {
 	s.guard = NewRemote(tokens)
 	s.guard.authority = s.authority.Load
 	s.guard.now = func() time.Time { return time.Now().Add(time.Duration(s.hours.Load()) * time.Hour) }
+	end := sync.OnceFunc(func() { close(s.ended) })
 	server := httptest.NewUnstartedServer(s.guard.Guard(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		defer close(s.ended)
+		defer end()
 		if !upgrades(r) {
 			for chunk := make([]byte, 64<<10); ; {
 				if _, err := w.Write(chunk); err != nil {
@@ -65,6 +93,7 @@ func openStream(t *testing.T, credential, transport string) *streaming {
 		_, _ = io.Copy(io.Discard, conn)
 	})))
 	server.EnableHTTP2, server.TLS = transport == "HTTP/2", &tls.Config{ClientAuth: tls.VerifyClientCertIfGiven, ClientCAs: pool}
+	server.Listener = failureListener{server.Listener, end}
 	server.StartTLS()
 	t.Cleanup(server.Close)
 	r, err := http.NewRequest("GET", server.URL+"/v1/events", nil)
