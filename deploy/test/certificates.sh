@@ -66,7 +66,7 @@ wipe() {
 replace() {
 	local running
 	running=$(pids "$2")
-	passes "$2" "colod setup --ssh $1"
+	passes "$2" "colod host add $1 --ssh $1"
 	[[ $(pids "$2") == "$running" ]] || die "the daemon of $2 was restarted"
 	has_authorities "$1"
 }
@@ -101,8 +101,17 @@ add a --reinstall "/srv/shared/${deb##*/}"
 renew_all b
 
 step "new authorities, with Debian's etcd, and a power cut half way"
-on b cp /etc/colod/etcd.pem /etc/colod/etcd.key /srv/shared/
+# is_refused ADDRESS:PORT node|etcd: the keys in /srv/shared do not open this port.
+is_refused() {
+	on b sh -c "sleep 2 | openssl s_client -connect $1 -cert /srv/shared/$2.pem -key /srv/shared/$2.key 2>&1" >"$out" || true
+	grep -q '^subject=' "$out" || die "$1 does not answer"
+	grep -qE 'alert (unknown ca|bad certificate|certificate required)' "$out"
+}
+doors=("198.51.100.1:7420 node" "198.51.100.2:7420 node" "198.51.100.3:2379 etcd")
 typed a replace-authorities
+on b cp /etc/colod/{node,etcd}.{pem,key} /srv/shared/
+# shellcheck disable=SC2086 # a door is two arguments
+for door in "${doors[@]}"; do ! is_refused $door || die "the present keys do not open $door"; done
 trusts() { [[ $(on "$1" grep -c BEGIN /etc/colod/ca.pem) == "$2" ]]; }
 on a systemd-run -q --uid=root sh -c 'colod cert replace'
 hosts_wait 60 "b does not trust two authorities" trusts b 2
@@ -110,9 +119,9 @@ hosts_kill b
 hosts_boot b
 replaced() { trusts a 1 && trusts b 1 && ! on a test -e /root/colod-ca/replacement.key; }
 hosts_wait 240 "the replacement does not finish" replaced
-on b sh -c 'sleep 2 | openssl s_client -connect 198.51.100.3:2379 -cert /srv/shared/etcd.pem -key /srv/shared/etcd.key 2>&1' >"$out" || true
-says "alert"
 renew_all b
+# shellcheck disable=SC2086 # a door is two arguments
+for door in "${doors[@]}"; do is_refused $door || die "the old keys open $door"; done
 
 step "a site with the authorities on one host"
 on b rm -r /root/colod-ca
