@@ -117,7 +117,7 @@ func loseTime(t *testing.T, statement, hold time.Duration, prepare func(*Engine)
 
 // TestEvidenceSavesTime: with fast statements and with slow ones, the VM loses no more time than
 // with the timeout alone, or with a patience that also runs while it serves others. With -v it
-// prints the table of decision 18.
+// prints the time that the VM loses under each rule.
 func TestEvidenceSavesTime(t *testing.T) {
 	for _, c := range []struct{ statement, hold time.Duration }{
 		{140 * time.Microsecond, 2 * checkpointTime}, {time.Millisecond, 2 * checkpointTime}, {7 * time.Millisecond, 200 * time.Millisecond},

@@ -23,7 +23,7 @@ const maxLine = 16 << 20
 
 // transport is the QMP wire: one JSON object per line each way, replies matched to commands by id
 // (QEMU docs/interop/qmp-spec). One goroutine reads for the whole life of the connection and waits
-// for nobody. docs/decisions/0003-qmp-transport.md says why this is not a library's.
+// for nobody. docs/decisions/README.md says why this is not a library's.
 type transport struct {
 	conn    net.Conn
 	version Version

@@ -199,5 +199,5 @@ func row(t *rig.TB, p *protection, many int, bound float64, sh *report.Sheet) {
 	sh.Add(name, fmt.Sprintf("in a row: longer than %.0f ms", bound), "%", "less", 100*float64(late)/float64(len(periods)))
 }
 
-// tightBound is the latency bound that decision 12 examines, in ms.
+// tightBound is the latency bound for checkpoints in a row, in ms.
 const tightBound = 5

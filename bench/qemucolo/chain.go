@@ -109,7 +109,7 @@ func Start(ctx context.Context, l *lab.Lab, o Options) (*Chain, error) {
 }
 
 // promptHelpers gives the threads that take checkpoints and compare output the priority that they
-// have under colod (docs/decisions/0011-batch-main-loop.md).
+// have under colod (docs/decisions/README.md).
 func (c *Chain) promptHelpers() error {
 	for _, vm := range []*qmp.VM{c.Primary, c.Secondary} {
 		heirs, err := priority.Heirs(vm.PID())

@@ -21,7 +21,7 @@ import (
 //   - checkpoint_long_pauses.go handles checkpoints that take longer than their limits.
 //
 // The steps themselves are holdOutput (path.go), trigger (qemu.go), and then cover and
-// finishCheckpoint (path.go). docs/decisions/0019-early-checkpoints.md gives the reasons.
+// finishCheckpoint (path.go). docs/decisions/README.md gives the reasons.
 //
 // Without the code below, a checkpoint would begin with two round trips. In the first, the data
 // paths of the two hosts exchange the marks "begin" and "ready". In the second, the primary's QEMU

@@ -21,7 +21,7 @@ const echoWaits = "COLOD_TEST_ECHO_WAITS"
 
 // BenchmarkMonitor counts what a request costs a process that waits in ppoll(2) or in a Set, with
 // and without priority.Calm. The server is a process of its own, because Calm cannot be undone. The
-// figures are in docs/decisions/0010-wait-in-the-runtime.md.
+// reasons are in docs/decisions/README.md.
 func BenchmarkMonitor(b *testing.B) {
 	if how := os.Getenv(echoWaits); how != "" {
 		serveEcho(b, how)

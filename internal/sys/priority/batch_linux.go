@@ -14,7 +14,7 @@ import (
 //
 // It is for the main loop of a QEMU whose virtual CPUs use up the host's: each frame wakes it two
 // or three times, and a virtual CPU that is interrupted so often computes at half its speed
-// (docs/decisions/0011-batch-main-loop.md).
+// (docs/decisions/README.md).
 //
 // A thread whose policy somebody has chosen, a real-time one for instance, keeps it. tid 0 is the
 // calling thread.

@@ -25,7 +25,7 @@ func goyield()
 // every 20 µs until the process is idle again. With Go 1.27, the monitor of a daemon with one idle
 // VM wakes 740 times per second without Calm, and 98 times with it. That halves the daemon's
 // context switches, and saves a quarter of its processor time. The counts are from the threads'
-// schedstat files in a lab; docs/decisions/0010-wait-in-the-runtime.md has the method.
+// schedstat files in a lab; docs/decisions/README.md has the method.
 //
 // It takes one of the GOMAXPROCS places: a goroutine is in a system call of which the runtime does
 // not know, so that the process is never idle. The garbage collector has to stop the goroutine for

@@ -16,7 +16,7 @@ import (
 // virtual CPUs. More than this takes the processor from a guest for each frame; measured in the
 // lab, two emulated guests on two processors: at 0 threads of colod waited up to 20 ms for a
 // virtual CPU's turn to end, at -10 redis served 6 to 11 % fewer requests, at -4 as many
-// (docs/decisions/0011-batch-main-loop.md).
+// (docs/decisions/README.md).
 const SessionNiceness = -4
 
 const autogroup = "/proc/self/autogroup"

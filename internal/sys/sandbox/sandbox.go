@@ -3,7 +3,7 @@
 // of other guests, of colod or of other hosts.
 //
 // A user or a namespace of its own for each guest would need rights that colod does not have. What
-// any process may take away from itself is enough (docs/decisions/0015-a-cell-for-each-guest.md):
+// any process may take away from itself is enough (docs/decisions/README.md):
 // Landlock for files, and a filter of system calls for what Landlock does not know, such as
 // truncate(2) before Linux 6.2, changes of modes, signals and addresses of sockets.
 //

@@ -969,7 +969,7 @@ var pages = []page{
 				"filepath.Base(o.To) == requestedDir", "false"},
 		}},
 	}},
-	{"Running ahead", "decisions/0019-early-checkpoints.md", []file{
+	{"Running ahead", "decisions/README.md", []file{
 		{"qmp/relay/lead.go", []fault{
 			{"ahead-before-the-drain", "TestRunAhead", "the disks are held only after QEMU has drained them",
 				"beginsState && r.opt", "(beginsState || n > 0) && r.opt"},

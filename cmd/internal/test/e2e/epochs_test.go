@@ -12,7 +12,7 @@ import (
 )
 
 // TestSecondaryRunsInEpochs: pausing it would race with the next checkpoint, and can hang a
-// takeover (decision 12). So its busy guest needs about as much processor time as the primary's.
+// takeover. So its busy guest needs about as much processor time as the primary's.
 func TestSecondaryRunsInEpochs(t *testing.T) {
 	beside(t)
 	l := up(t, "runs", lab.Options{Mode: "epoch", Interval: 500 * time.Millisecond})
