@@ -21,7 +21,7 @@ import (
 	"colod/qmp"
 )
 
-// These tests pin the steps of "A guest that runs without colod" in docs/dev/arbitration.md.
+// These tests pin the steps of "A VM that runs without colod" in docs/dev/arbitration.md.
 
 // outsider is a VM whose process is only looked at, and the host on which it runs. It fits the
 // pair, and cannot be claimed.
