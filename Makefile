@@ -259,16 +259,22 @@ fuzz: ## Give each parser random input for ten minutes (FOR=1m for less, AT_ONCE
 ##@ Benchmarks
 
 BENCH = $(GO) run ./bench/cmd/bench -program $(or $(COLOD_PROGRAM),$(abspath $(BIN))) $(if $(ONLY),-only $(ONLY)) $(if $(CASE),-case $(CASE)) \
-	$(if $(BASE),-base $(BASE)) $(if $(LIMIT),-limit $(LIMIT)) $(if $(SYSTEM),-system $(SYSTEM)) $(if $(PART),-part $(PART))
+	$(if $(BASE),-base $(BASE)) $(if $(LIMIT),-limit $(LIMIT)) $(if $(SYSTEM),-system $(SYSTEM)) $(if $(PART),-part $(PART)) \
+	$(if $(PASSES),-passes $(PASSES)) $(if $(ROWS),-rows $(ROWS))
 
 .PHONY: bench
-bench: setup setup-native build ## Measure bench/REPORT.md, over an hour (root; LIMIT=60m, PART=loads); ONLY=NAME,NAME or CASE=write/1 only prints
+bench: setup $(if $(ONLY)$(CASE)$(PART),setup-native) build ## Measure the headline figures beside QEMU's COLO in 15 minutes (root; BASE=REVISION, ROWS=equal,direct, PASSES=3)
 	$(BENCH)
 
+.PHONY: bench-full
+bench-full: setup setup-native build ## Measure bench/REPORT.md, over an hour (root; LIMIT=60m, PART=loads); ONLY=NAME,NAME or CASE=write/1 only prints
+	$(BENCH) -full
+
 .PHONY: bench-quick
-bench-quick: setup setup-native build ## The same with small amounts, into a temporary directory: shows that it works
+bench-quick: setup setup-native build ## Both with small amounts, into a temporary directory: shows that they work
+	$(if $(ONLY)$(CASE)$(SYSTEM)$(PART)$(LIMIT),,$(BENCH) -quick)
 	$(if $(ONLY)$(CASE)$(SYSTEM)$(PART),,$(BENCH) -quick -only native-speed -case real-pair)
-	$(BENCH) -quick
+	$(BENCH) -quick -full
 
 .PHONY: bench-report
 bench-report: ## Write bench/REPORT.md again from bench/results

@@ -53,7 +53,7 @@ func (r *Result) compareWithBase(c Case) (compared int, worse []string) {
 			if theirs.beats(ours.Min) && theirs.beats(ours.Max) {
 				value = "**" + value + "**"
 			}
-			worse = append(worse, fmt.Sprintf("%s %s (%s)", ours.Name, value, theirs.formatRange()))
+			worse = append(worse, fmt.Sprintf("%s %s (%s)", ours.Name, value, theirs.FormatRange()))
 		}
 	}
 	return compared, worse

@@ -35,52 +35,79 @@ const headlineLegend = "Bars start at zero, and each panel has its own scale. " 
 
 var (
 	faintText = color.Gray{100}
-	// barColours are in the order of headlineSystems.
-	barColours = []color.Color{colours[0], colours[1], colours[4], color.Gray{160}}
+	// barColours are in the order of a panel's bars. An unprotected VM's bar is grey.
+	barColours = []color.Color{colours[0], colours[1], colours[4]}
+	greyBar    = color.Gray{160}
 )
 
+// Panel shows one figure of up to four systems.
+type Panel struct {
+	Title string
+	Bars  []Bar
+}
+
+// Bar is one system's figure. Missing are the words that stand in its place if there is none.
+type Bar struct {
+	Label   string
+	Figure  Figure
+	Missing string
+}
+
 // plotHeadlines draws a panel for each headline that colod has run. It returns one plot, or none if
-// there is no panel. The background is white, so that the plot is legible on a dark page too.
+// there is no panel.
 func plotHeadlines(results []*Result) ([]Plot, error) {
-	shown := slices.DeleteFunc(slices.Clone(headlines), func(h headline) bool {
-		_, missing := h.findFigure(results, headlineSystems[0].name)
-		return missing == notMeasured
-	})
-	if len(shown) == 0 {
+	var panels []Panel
+	for _, h := range headlines {
+		panel := Panel{Title: h.label}
+		for _, s := range headlineSystems {
+			f, missing := h.findFigure(results, s.name)
+			panel.Bars = append(panel.Bars, Bar{s.label, f, missing})
+		}
+		if panel.Bars[0].Missing != notMeasured {
+			panels = append(panels, panel)
+		}
+	}
+	if len(panels) == 0 {
 		return nil, nil
 	}
+	svg, err := PlotPanels(panels, headlineNote)
+	return []Plot{{"headline.svg", "The headline figures of colod, QEMU's own COLO and an unprotected VM", svg}}, err
+}
+
+// PlotPanels returns an SVG of some panels, with a note below them. The background is white, so
+// that the plot is legible on a dark page too.
+func PlotPanels(panels []Panel, note string) ([]byte, error) {
 	const width = panelsPerRow*(panelWidth+panelGap) - panelGap
 	style := makeTextStyle(9, faintText)
-	notes := slices.Concat(wrapText(style, headlineLegend, width), wrapText(style, headlineNote, width))
-	rows := (len(shown) + panelsPerRow - 1) / panelsPerRow
+	notes := slices.Concat(wrapText(style, headlineLegend, width), wrapText(style, note, width))
+	rows := (len(panels) + panelsPerRow - 1) / panelsPerRow
 	height := vg.Length(2*margin + rows*panelHeight + len(notes)*lineHeight)
-	svg, err := renderCanvas(width+2*margin, height, func(c draw.Canvas) {
+	return renderCanvas(width+2*margin, height, func(c draw.Canvas) {
 		c.SetColor(color.White)
 		c.Fill(c.Rectangle.Path())
-		for i, h := range shown {
+		for i, p := range panels {
 			x, y := margin+i%panelsPerRow*(panelWidth+panelGap), margin+i/panelsPerRow*panelHeight
-			h.drawPanel(c, vg.Point{X: vg.Length(x), Y: height - vg.Length(y)}, results)
+			p.draw(c, vg.Point{X: vg.Length(x), Y: height - vg.Length(y)})
 		}
 		for i, line := range notes {
 			c.FillText(style, vg.Point{X: margin, Y: vg.Length(margin + (len(notes)-i-1)*lineHeight)}, line)
 		}
 	})
-	return []Plot{{"headline.svg", "The headline figures of colod, QEMU's own COLO and an unprotected VM", svg}}, err
 }
 
-// drawPanel draws the title and a bar for each system, from the panel's top left corner.
-func (h headline) drawPanel(c draw.Canvas, corner vg.Point, results []*Result) {
+// draw draws the title and a bar for each system, from the panel's top left corner.
+func (p Panel) draw(c draw.Canvas, corner vg.Point) {
 	var highest float64
 	var better string
-	for _, s := range headlineSystems {
-		if f, missing := h.findFigure(results, s.name); missing == "" {
+	for _, b := range p.Bars {
+		if f := b.Figure; b.Missing == "" {
 			highest, better = max(highest, f.Max), f.Better+" is better"
 		}
 	}
 	title, plain, faint := makeTextStyle(titleSize, color.Black), makeTextStyle(9, color.Black), makeTextStyle(9, faintText)
 	c.StrokeLine2(draw.LineStyle{Color: color.Gray{210}, Width: 0.75}, corner.X, corner.Y, corner.X+panelWidth, corner.Y)
 	at := vg.Point{X: corner.X, Y: corner.Y - 0.8*lineHeight}
-	for _, line := range wrapText(title, strings.ToUpper(h.label[:1])+h.label[1:], panelWidth) {
+	for _, line := range wrapText(title, strings.ToUpper(p.Title[:1])+p.Title[1:], panelWidth) {
 		c.FillText(title, at, line)
 		at.Y -= lineHeight
 	}
@@ -94,23 +121,27 @@ func (h headline) drawPanel(c draw.Canvas, corner vg.Point, results []*Result) {
 		return zero + vg.Length(v/highest)*(panelWidth-labelWidth-valueWidth)
 	}
 	thin := draw.LineStyle{Color: color.Black, Width: 0.6}
-	for i, s := range headlineSystems {
+	for i, b := range p.Bars {
 		y := top - (vg.Length(i)+0.5)*lineHeight
 		textY := y + 1 // centres the digits, which have no descenders
-		f, missing := h.findFigure(results, s.name)
-		if missing != "" {
-			c.FillText(faint, vg.Point{X: corner.X, Y: textY}, s.label)
-			c.FillText(faint, vg.Point{X: zero + 4, Y: textY}, missing)
+		f := b.Figure
+		if b.Missing != "" {
+			c.FillText(faint, vg.Point{X: corner.X, Y: textY}, b.Label)
+			c.FillText(faint, vg.Point{X: zero + 4, Y: textY}, b.Missing)
 			continue
 		}
-		c.FillText(plain, vg.Point{X: corner.X, Y: textY}, s.label)
+		c.FillText(plain, vg.Point{X: corner.X, Y: textY}, b.Label)
 		bar := vg.Rectangle{Min: vg.Point{X: zero, Y: y - barHeight/2.0}, Max: vg.Point{X: locate(f.Median), Y: y + barHeight/2.0}}
-		c.SetColor(barColours[i])
+		if strings.HasPrefix(b.Label, unprotectedSystem) {
+			c.SetColor(greyBar)
+		} else {
+			c.SetColor(barColours[i%len(barColours)])
+		}
 		c.Fill(bar.Path())
 		c.StrokeLine2(thin, locate(f.Min), y, locate(f.Max), y)
 		c.FillText(plain, vg.Point{X: locate(f.Max) + 4, Y: textY}, formatHeadline(f))
 	}
-	c.StrokeLine2(draw.LineStyle{Color: faintText, Width: 0.4}, zero, top, zero, top-vg.Length(len(headlineSystems))*lineHeight)
+	c.StrokeLine2(draw.LineStyle{Color: faintText, Width: 0.4}, zero, top, zero, top-vg.Length(len(p.Bars))*lineHeight)
 }
 
 func makeTextStyle(size vg.Length, colour color.Color) text.Style {

@@ -54,7 +54,7 @@ func formatFigures(t *testing.T, results []*Result) string {
 		b.WriteByte('\n')
 	}
 	missed, all := countGoals(results)
-	fmt.Fprintf(&b, "\nThese are medians from one `make bench` at revision %s. A dash means that there is no measurement. "+
+	fmt.Fprintf(&b, "\nThese are medians from one `make bench-full` at revision %s. A dash means that there is no measurement. "+
 		"[The report](bench/REPORT.md) has a plot, the method, the ranges, and the %d of %d goals that colod misses.\n\n%s\n",
 		results[0].Machine.Revision, missed, all, headlineNote)
 	return b.String()

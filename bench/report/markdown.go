@@ -9,7 +9,7 @@ import (
 )
 
 // intro says what all figures have in common.
-const intro = "Written by `make bench`. Values are medians, with the lowest and the highest in brackets. There are three rounds, unless a table says otherwise. " +
+const intro = "Written by `make bench-full`. Values are medians, with the lowest and the highest in brackets. There are three rounds, unless a table says otherwise. " +
 	"[benchmarks.md](../docs/dev/benchmarks.md) says how to repeat them, and what bounds them."
 
 // leastRounds is how many rounds a ratio needs. With fewer, the machine's spread cannot be seen.
@@ -83,11 +83,11 @@ func formatUnit(unit string) string {
 // where says when and on what the result was measured.
 func (r *Result) where() string {
 	return fmt.Sprintf("%s, %s s; %s; load %.1f before, %.1f after.",
-		r.Start.UTC().Format("2006-01-02 15:04 UTC"), number(math.Round(r.Seconds)), r.Machine.describe(), r.Machine.LoadFrom, r.Machine.LoadTo)
+		r.Start.UTC().Format("2006-01-02 15:04 UTC"), number(math.Round(r.Seconds)), r.Machine.Describe(), r.Machine.LoadFrom, r.Machine.LoadTo)
 }
 
-// describe names the machine and the programs.
-func (m *Machine) describe() string {
+// Describe names the machine and the programs.
+func (m *Machine) Describe() string {
 	kind := "machine"
 	if m.Virtual {
 		kind = "virtual machine"
@@ -162,7 +162,7 @@ func (s *System) cell(name string) string {
 		if f.Name != name {
 			continue
 		}
-		t := f.formatRange()
+		t := f.FormatRange()
 		if f.P99 != nil {
 			t += fmt.Sprintf(" p99 %s", number(*f.P99))
 		}

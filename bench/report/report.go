@@ -196,7 +196,7 @@ func revision(dir string) string {
 	}
 	r := strings.TrimSpace(string(out))
 	out, err = exec.Command("git", "-C", dir, "status", "--porcelain", "--untracked-files=no", "--", ":(top)",
-		":(top,exclude)bench/results", ":(top,exclude)bench/plots", ":(top,exclude)bench/REPORT.md").Output()
+		":(top,exclude)bench/headline", ":(top,exclude)bench/results", ":(top,exclude)bench/plots", ":(top,exclude)bench/REPORT.md").Output()
 	if err != nil || len(out) > 0 {
 		r += "+changes"
 	}
@@ -221,6 +221,11 @@ func Median(v []float64) float64 {
 		return (s[n/2-1] + s[n/2]) / 2
 	}
 	return s[len(s)/2]
+}
+
+// Summarize returns the median and the range of at least one value.
+func Summarize(values []float64) Figure {
+	return Figure{Median: Median(values), Min: slices.Min(values), Max: slices.Max(values), Rounds: values}
 }
 
 // Sheet gathers the values of one case, round by round.
@@ -250,12 +255,13 @@ func (s *Sheet) Case() Case {
 	c := Case{Name: s.name}
 	for i, name := range s.systems {
 		sys := System{Name: name}
-		for _, f := range s.figures {
-			f.Rounds = s.values[[2]string{name, f.Name}]
-			if len(f.Rounds) == 0 {
+		for _, kind := range s.figures {
+			rounds := s.values[[2]string{name, kind.Name}]
+			if len(rounds) == 0 {
 				continue
 			}
-			f.Median, f.Min, f.Max = Median(f.Rounds), slices.Min(f.Rounds), slices.Max(f.Rounds)
+			f := Summarize(rounds)
+			f.Name, f.Unit, f.Better = kind.Name, kind.Unit, kind.Better
 			if f.Median != 0 {
 				f.Spread = (f.Max - f.Min) / f.Median
 			}
@@ -327,15 +333,23 @@ func (r *Result) Write(dir string) error {
 			}
 		}
 	}
-	b, err := json.MarshalIndent(r, "", " ")
-	if err != nil {
+	if err := WriteJSON(filepath.Join(dir, r.Name+".json"), r); err != nil {
 		return fmt.Errorf("write results of %s: %w", r.Name, err)
+	}
+	return nil
+}
+
+// WriteJSON writes a file with one line for each figure. It makes the file's directory.
+func WriteJSON(file string, results any) error {
+	b, err := json.MarshalIndent(results, "", " ")
+	if err != nil {
+		return err
 	}
 	b = figures.ReplaceAllFunc(b, func(figure []byte) []byte { return breaks.ReplaceAll(figure, []byte(" ")) })
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return fmt.Errorf("write results of %s: %w", r.Name, err)
+	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
+		return err
 	}
-	return os.WriteFile(filepath.Join(dir, r.Name+".json"), append(b, '\n'), 0o644)
+	return os.WriteFile(file, append(b, '\n'), 0o644)
 }
 
 // Read reads all results in dir, by name.

@@ -157,7 +157,7 @@ func TestRevision(t *testing.T) {
 			t.Fatalf("git %v: %v: %s", words, err, out)
 		}
 	}
-	results := []string{"bench/results/link.json", "bench/plots/link.svg", "bench/REPORT.md"}
+	results := []string{"bench/headline/passes.json", "bench/results/link.json", "bench/plots/link.svg", "bench/REPORT.md"}
 	for _, name := range append(results, "code.go") {
 		write(name, "one")
 	}

@@ -44,7 +44,7 @@ func (r *Result) writeTable(b *strings.Builder) {
 			}
 			label := s.formatLabel()
 			if s.Failed != "" {
-				message := shorten(s.Failed)
+				message := Shorten(s.Failed)
 				if !slices.Contains(failures, message) {
 					failures = append(failures, message)
 				}
@@ -79,8 +79,8 @@ func (s *System) formatLabel() string {
 	return fmt.Sprintf("%s, %d rounds", s.Name, s.Rounds)
 }
 
-// shorten makes the beginning of a message fit into a span of code.
-func shorten(message string) string {
+// Shorten makes the beginning of a message fit into a span of code.
+func Shorten(message string) string {
 	words := strings.Fields(strings.ReplaceAll(message, "`", "'"))
 	if len(words) > failureWords {
 		words = append(words[:failureWords], "...")
@@ -92,13 +92,14 @@ func shorten(message string) string {
 func (s *System) rangeOf(name string) string {
 	for _, f := range s.Values {
 		if f.Name == name {
-			return f.formatRange()
+			return f.FormatRange()
 		}
 	}
 	return ""
 }
 
-func (f Figure) formatRange() string {
+// FormatRange returns the median, and the lowest and the highest value if they differ.
+func (f Figure) FormatRange() string {
 	if number(f.Min) == number(f.Max) {
 		return number(f.Median)
 	}
@@ -110,7 +111,7 @@ func (r *Result) Failures() (all []string) {
 	for _, c := range r.Cases {
 		for _, s := range c.Systems {
 			if s.Failed != "" {
-				all = append(all, fmt.Sprintf("%s of %s: %s", c.Name, s.Name, shorten(s.Failed)))
+				all = append(all, fmt.Sprintf("%s of %s: %s", c.Name, s.Name, Shorten(s.Failed)))
 			}
 		}
 	}
@@ -120,11 +121,11 @@ func (r *Result) Failures() (all []string) {
 // checkAlike refuses results of several revisions or machines: their figures cannot be compared.
 func checkAlike(results []*Result) error {
 	setting := func(r *Result) string {
-		return fmt.Sprintf("%s (quick: %t)", r.Machine.describe(), r.Quick)
+		return fmt.Sprintf("%s (quick: %t)", r.Machine.Describe(), r.Quick)
 	}
 	for _, r := range results {
 		if first := results[0]; setting(r) != setting(first) {
-			return fmt.Errorf("a report is of one revision and one machine, but %s is of %s, and %s of %s: remove the older results, or run make bench again",
+			return fmt.Errorf("a report is of one revision and one machine, but %s is of %s, and %s of %s: remove the older results, or run make bench-full again",
 				first.Name, setting(first), r.Name, setting(r))
 		}
 	}

@@ -80,20 +80,30 @@ func answerRows(z sizes) []row {
 	}
 }
 
-func (s *subject) measureAnswers(t *rig.TB, add addFunc, path string, n int) {
+// measureMedian returns the median time of n requests of one client, in ms.
+func (c webClient) measureMedian(t *rig.TB, path string, n int) float64 {
+	all, err := c.time(t.Context(), path, n, 5*time.Millisecond)
+	t.Must(err)
+	return report.Median(all)
+}
+
+// timeAnswers records what n answers cost, and returns the client that has asked for them.
+func (s *subject) timeAnswers(t *rig.TB, add addFunc, path string, n int) webClient {
 	c := newWebClient(t, s.lab, "http", guest.PortHTTP)
-	median := func(n int) float64 {
-		all, err := c.time(t.Context(), path, n, 5*time.Millisecond)
-		t.Must(err)
-		return report.Median(all)
-	}
-	median(n / 5) // an emulated guest is slow until its code is translated
+	c.measureMedian(t, path, n/5) // an emulated guest is slow until its code is translated
 	finish := s.watchAnswers(t, add)
-	add(answerMS, median(n))
-	if finish(n); !s.system.isColod() {
+	add(answerMS, c.measureMedian(t, path, n))
+	finish(n)
+	return c
+}
+
+// measureAnswers also counts the round trips that an answer needs under colod.
+func (s *subject) measureAnswers(t *rig.TB, add addFunc, path string, n int) {
+	c := s.timeAnswers(t, add, path, n)
+	if !s.system.isColod() {
 		return
 	}
-
+	median := func(n int) float64 { return c.measureMedian(t, path, n) }
 	wire, err := s.lab.DelayWire(t.Context())
 	t.Must(err)
 	defer func() { t.Must(wire.Close()) }()
@@ -146,16 +156,24 @@ func (s *subject) readDaemonCPU(t *rig.TB) (primary, both time.Duration) {
 	}
 	st, err := s.lab.Status(t.Context())
 	t.Must(err)
-	for _, node := range lab.Nodes {
-		pid, err := s.lab.Daemon(node)
-		t.Must(err)
-		cpu, err := rig.ProcessCPU(pid)
-		t.Must(err)
+	for node, cpu := range s.readDaemons(t) {
 		if both += cpu.Total; node == st.Speaker {
 			primary = cpu.Total
 		}
 	}
 	return primary, both
+}
+
+// readDaemons returns what each host's daemon has used.
+func (s *subject) readDaemons(t *rig.TB) map[string]rig.CPU {
+	all := map[string]rig.CPU{}
+	for _, node := range lab.Nodes {
+		pid, err := s.lab.Daemon(node)
+		t.Must(err)
+		all[node], err = rig.ProcessCPU(pid)
+		t.Must(err)
+	}
+	return all
 }
 
 const (

@@ -78,7 +78,7 @@ func checkReadsCount(dir string) error {
 	if _, err := os.ReadFile(path); err != nil {
 		return err
 	}
-	if readUsage(os.Getpid()).bytes-before.bytes < mib {
+	if readUsage(os.Getpid()).amount-before.amount < mib {
 		return fmt.Errorf("the kernel does not count reads in %s: it has to be on a local disk", dir)
 	}
 	return nil
@@ -140,10 +140,11 @@ func (s *subject) measureResync(t *rig.TB, add addFunc, change func(*lab.Status)
 	t.Must(s.lab.Files().Remove(t.Context(), f))
 }
 
-// usage is what a process has read from storage, with its children that have ended.
+// usage is what a process has used, with its children that have ended: bytes from storage, or ticks
+// of processor time.
 type usage struct {
 	parent int
-	bytes  int64
+	amount int64
 }
 
 // readUsage is zero for a process that has ended.
@@ -166,18 +167,18 @@ func nodeUsage(l *lab.Lab, node string) map[int]usage {
 	return all
 }
 
-// readSince is what a node's processes have read between two looks at them. The kernel adds all
-// that a child has ever read to the parent that collects it, so its earlier reads are taken off.
-func readSince(before, after map[int]usage) (bytes int64) {
+// readSince is what some processes have used between two looks at them. The kernel adds all that a
+// child has ever used to the parent that collects it, so its earlier use is taken off.
+func readSince(before, after map[int]usage) (amount int64) {
 	for _, u := range after {
-		bytes += u.bytes
+		amount += u.amount
 	}
 	for pid, u := range before {
 		_, lives := after[pid]
 		_, parentLives := after[u.parent]
 		if lives || parentLives {
-			bytes -= u.bytes
+			amount -= u.amount
 		}
 	}
-	return bytes
+	return amount
 }

@@ -36,12 +36,7 @@ func loadRows(z sizes) []row {
 			s.measureLoad(t, add, z.write, 0, func() error { return s.lab.Files().WriteDiffering(t.Context(), f, z.write, loadRate) })
 			t.Must(s.lab.Files().Remove(t.Context(), f))
 		}},
-		{"upload", loadsTable, uploads, loadLimit, func(t *rig.TB, s *subject, add addFunc) {
-			f := s.newFile(guest.InMemory)
-			// The secondary gets a copy of all input. That is no state, and every system sends it.
-			s.measureLoad(t, add, z.upload, z.upload, func() error { return s.lab.Files().Upload(t.Context(), f, z.upload, loadRate) })
-			t.Must(s.lab.Files().Remove(t.Context(), f))
-		}},
+		uploadRow(z.upload),
 		{"read", loadsTable, reads, loadLimit, func(t *rig.TB, s *subject, add addFunc) {
 			// Each round has a file of its own. The secondary may still have the bytes of an
 			// earlier one.
@@ -52,6 +47,15 @@ func loadRows(z sizes) []row {
 			t.Must(s.lab.Files().Remove(t.Context(), f))
 		}},
 	}
+}
+
+func uploadRow(size int64) row {
+	return row{"upload", loadsTable, uploads, loadLimit, func(t *rig.TB, s *subject, add addFunc) {
+		f := s.newFile(guest.InMemory)
+		// The secondary gets a copy of all input. That is no state, and every system sends it.
+		s.measureLoad(t, add, size, size, func() error { return s.lab.Files().Upload(t.Context(), f, size, loadRate) })
+		t.Must(s.lab.Files().Remove(t.Context(), f))
+	}}
 }
 
 // addDiskFiles gives a lab a disk with one file for each round.

@@ -1,6 +1,9 @@
 package scale
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -30,6 +33,19 @@ func findPrograms(t *rig.TB, asked string, needsBase bool) programs {
 		p.base, p.baseName = harness.FindRelease(t, asked)
 	}
 	return p
+}
+
+// computeDigest identifies both builds, also if they have changes that no revision has.
+func (p programs) computeDigest(t *rig.TB) string {
+	digest := sha256.New()
+	for _, path := range []string{p.current, p.base} {
+		if path != "" {
+			program, err := os.ReadFile(path)
+			t.Must(err)
+			digest.Write(program)
+		}
+	}
+	return hex.EncodeToString(digest.Sum(nil)[:8])
 }
 
 // labels are the systems' names in the report.

@@ -111,11 +111,18 @@ func peerLossRow(memory, used int64, fault string) row {
 	return r
 }
 
-// measurePeerTakeover returns an open connection's wait in ms. QEMU leaves it to others to detect a
-// loss, so it gets the order when colod would know: at once, or after the heartbeat timeout.
+// measurePeerTakeover returns an open connection's wait in ms.
 func (s *subject) measurePeerTakeover(t *rig.TB, add addFunc, fault string) float64 {
 	p, finishConnecting := harness.StartProbe(t, s.lab), s.watchNewConnections(t, add, fault)
 	t.Must(sleep(t.Context(), afterwards))
+	s.loseChainPrimary(t, fault)
+	finishConnecting()
+	return harness.LongestWait(p.Stop(t))
+}
+
+// loseChainPrimary makes a fault and the takeover. QEMU leaves it to others to detect a loss, so it
+// gets the order when colod would know: at once, or after the heartbeat timeout.
+func (s *subject) loseChainPrimary(t *rig.TB, fault string) {
 	detected := time.Now().Add(detection)
 	_, err := s.lab.Fault(t.Context(), fault, lab.NodeA)
 	t.Must(err)
@@ -123,8 +130,6 @@ func (s *subject) measurePeerTakeover(t *rig.TB, add addFunc, fault string) floa
 		t.Must(sleep(t.Context(), time.Until(detected)))
 	}
 	t.Must(s.chain.TakeOver(t.Context()))
-	finishConnecting()
-	return harness.LongestWait(p.Stop(t))
 }
 
 func resident(t *rig.TB, pid int) float64 {

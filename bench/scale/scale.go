@@ -1,6 +1,6 @@
 // Package scale measures how long clients wait for a VM that changes much memory, has much memory
 // or has a large disk. It runs the daemons as they are shipped, beside QEMU's own COLO and, on
-// request, beside an earlier release.
+// request, beside an earlier release. It has the headline benchmark, and the report's first tables.
 package scale
 
 import (
@@ -58,6 +58,7 @@ type session struct {
 	rounds  int
 	lab     lab.Options
 	prepare func(t *rig.TB, s *session, dir string) // before the boot, with a directory that lasts for the run; may be nil
+	warmUp  func(t *rig.TB, s *subject)             // after each boot; may be nil
 	rows    []row
 	used    int64 // bytes of memory that the guest writes before QEMU's own COLO copies it
 	extra   bool  // it is not in the report, and runs only on request
@@ -129,6 +130,17 @@ type runner struct {
 	dir      string // on a disk, for images
 }
 
+// newRunner builds the programs, and makes a directory that lasts as long as t.
+func newRunner(t *rig.TB, o rig.Options, needsBase bool) *runner {
+	t.Must(vmlab.Sweep(t.Context(), o.Log))
+	r := &runner{Options: o, programs: findPrograms(t, o.Base, needsBase)}
+	var err error
+	r.dir, err = os.MkdirTemp("/var/tmp", "colod-bench-") // /tmp may be in memory
+	t.Must(err)
+	t.Cleanup(func() { os.RemoveAll(r.dir) })
+	return r
+}
+
 func run(ctx context.Context, o rig.Options) ([]*report.Result, error) {
 	sessions, err := selectSessions(o)
 	if err != nil {
@@ -140,13 +152,9 @@ func run(ctx context.Context, o rig.Options) ([]*report.Result, error) {
 		limited, cancel = context.WithTimeout(ctx, o.Limit)
 		defer cancel()
 	}
-	r := &runner{Options: o}
+	var r *runner
 	err = rig.Run(ctx, "report", o.Log, func(t *rig.TB) {
-		t.Must(vmlab.Sweep(ctx, o.Log))
-		r.programs = findPrograms(t, o.Base, slices.ContainsFunc(sessions, func(s session) bool { return s.system == base }))
-		r.dir, err = os.MkdirTemp("/var/tmp", "colod-bench-") // /tmp may be in memory
-		t.Must(err)
-		t.Cleanup(func() { os.RemoveAll(r.dir) })
+		r = newRunner(t, o, slices.ContainsFunc(sessions, func(s session) bool { return s.system == base }))
 		r.results = newResults(sessions, r.programs)
 		for _, s := range sessions {
 			t.Must(r.runSession(limited, s))

@@ -63,6 +63,9 @@ func (r *runner) boot(t *rig.TB, s session) *subject {
 		sub.startChain(ctx, t, opt, s.used)
 	}
 	r.Log("%s: a guest with %d vCPU and %s is ready after %.0f s", s.system, opt.SMP, opt.Memory, time.Since(began).Seconds())
+	if s.warmUp != nil {
+		s.warmUp(t, sub)
+	}
 	return sub
 }
 

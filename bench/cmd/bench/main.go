@@ -1,8 +1,10 @@
 // Command bench measures colod on this machine, its peers beside it in the same run, and writes the
 // results and a report. It needs root.
 //
-//	go run ./bench/cmd/bench                               the report
-//	go run ./bench/cmd/bench -quick                        the same, too short for claims
+//	go run ./bench/cmd/bench                               the headline figures
+//	go run ./bench/cmd/bench -rows equal -passes 3         one of them, printed
+//	go run ./bench/cmd/bench -full                         the report
+//	go run ./bench/cmd/bench -full -quick                  the same, too short for claims
 //	go run ./bench/cmd/bench -part loads                   one part again, into the results that there are
 //	go run ./bench/cmd/bench -case write/1 -system colod   one line of it, printed
 //	go run ./bench/cmd/bench -only colo-compare            another benchmark, printed
@@ -51,9 +53,12 @@ func main() {
 func run(ctx context.Context, args []string) int {
 	var o rig.Options
 	fs := flag.NewFlagSet("bench", flag.ContinueOnError)
-	only := fs.String("only", "", "run these benchmarks in place of the report, separated by commas")
+	passCount := fs.Uint("passes", 0, "passes of the headline benchmark (default: as many as fit into about 15 minutes)")
+	rows := fs.String("rows", "", "measure only these rows of the headline benchmark: "+strings.Join(scale.ListHeadlineRows(), ", "))
+	full := fs.Bool("full", false, "measure the whole report in place of the headline benchmark")
+	only := fs.String("only", "", "run these benchmarks in place of the headline benchmark, separated by commas")
 	part := fs.String("part", "", "measure only these parts of the report, and keep the results of the others: "+strings.Join(parts.Names(), ", "))
-	out := fs.String("out", "bench/results", "directory for the results; single lines of the report and other benchmarks are written only if it is given")
+	out := fs.String("out", "bench/results", "directory for the results ("+headlineDir+" for the headline benchmark); partial runs and other benchmarks are written only if it is given")
 	rep := fs.String("report", "bench/REPORT.md", "the report of all results in -out; empty for none")
 	list := fs.Bool("list", false, "list the benchmarks and their cases")
 	render := fs.Bool("render", false, "measure nothing: write the report of the results that there are")
@@ -61,7 +66,7 @@ func run(ctx context.Context, args []string) int {
 	fs.IntVar(&o.Rounds, "rounds", 0, "rounds (default: each benchmark's own)")
 	fs.DurationVar(&o.Each, "each", 0, "time of one measurement (default: each benchmark's own)")
 	fs.StringVar(&o.Case, "case", "", "run only this case; several of the report, disk-writes, line or native-speed are separated by commas")
-	fs.StringVar(&o.System, "system", "", "run only this system of the report: colod, base, qemu, qemu-250 or native; disk-writes and line take several")
+	fs.StringVar(&o.System, "system", "", "run only this system of the report: colod, base, qemu, qemu-250 or native; the headline benchmark, disk-writes and line take several")
 	fs.StringVar(&o.Base, "base", "", "the base to check the figures against: a revision, or the path of a program (-system base takes "+lab.BaseRelease+")")
 	fs.DurationVar(&o.Limit, "limit", 0, "time after which the report's remaining lines are left out; 0 for none")
 	program := fs.String("program", "", "the colod to measure, as COLOD_PROGRAM (default: built from this tree)")
@@ -74,6 +79,7 @@ func run(ctx context.Context, args []string) int {
 		return 2
 	}
 	if *list {
+		fmt.Printf("%-14s rows: %s\n", "(headline)", strings.Join(scale.ListHeadlineRows(), ", "))
 		for _, b := range benchmarks {
 			fmt.Printf("%-14s %s", b.Name, b.What)
 			if b.Peer != "" {
@@ -96,6 +102,29 @@ func run(ctx context.Context, args []string) int {
 	}
 	set := map[string]bool{}
 	fs.Visit(func(f *flag.Flag) { set[f.Name] = true })
+	began := time.Now()
+	o.Log = func(format string, args ...any) {
+		fmt.Fprintf(os.Stderr, "%6.1fs  %s\n", time.Since(began).Seconds(), fmt.Sprintf(format, args...))
+	}
+	isHeadline := !*full && !*render && *only+*part+o.Case == ""
+	if err := checkFlags(set, isHeadline); err != nil {
+		fmt.Fprintf(os.Stderr, "bench: %v\n", err)
+		return 2
+	}
+	if isHeadline {
+		o.Rounds, o.Case = int(*passCount), *rows
+		if !set["out"] {
+			*out = ""
+			if o.Rounds == 0 && o.Case+o.System == "" && !o.Quick {
+				*out = headlineDir
+			}
+		}
+		if err := runHeadline(ctx, o, *out); err != nil {
+			fmt.Fprintf(os.Stderr, "bench: %v\n", err)
+			return 1
+		}
+		return 0
+	}
 	// Only a whole run of the report replaces the results in the tree.
 	whole := len(todo) == 1 && todo[0].Name == scale.Benchmark.Name && o.Case == "" && o.System == ""
 	if *part != "" {
@@ -124,10 +153,6 @@ func run(ctx context.Context, args []string) int {
 			return 1
 		}
 	}
-	began := time.Now()
-	o.Log = func(format string, args ...any) {
-		fmt.Fprintf(os.Stderr, "%6.1fs  %s\n", time.Since(began).Seconds(), fmt.Sprintf(format, args...))
-	}
 	var failed []error
 	for _, b := range todo {
 		if *render || ctx.Err() != nil {
@@ -151,6 +176,20 @@ func run(ctx context.Context, args []string) int {
 		return 1
 	}
 	return 0
+}
+
+// checkFlags refuses a flag that the chosen benchmark would ignore.
+func checkFlags(set map[string]bool, isHeadline bool) error {
+	refused, why := []string{"passes", "rows"}, "is only for the headline benchmark (make bench, without ONLY, CASE or PART)"
+	if isHeadline {
+		refused, why = []string{"limit", "rounds", "each", "report", "cpuprofile"}, "is not for the headline benchmark: add -full (make bench-full), -only or -case"
+	}
+	for _, name := range refused {
+		if set[name] {
+			return fmt.Errorf("-%s %s", name, why)
+		}
+	}
+	return nil
 }
 
 // takeSeveralCases are the benchmarks whose -case is a list. The others take one case.

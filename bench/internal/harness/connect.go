@@ -81,7 +81,7 @@ func (p *ConnectingProbe) connectAndAsk(ctx context.Context) error {
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	_, err = askEcho(conn, 1)
+	_, err = askEcho(conn, 1, 1)
 	return err
 }
 

@@ -1,10 +1,13 @@
 package harness
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net"
+	"slices"
 	"time"
 
 	"colod/bench/rig"
@@ -23,19 +26,29 @@ type Exchange struct{ Sent, Answered time.Time }
 // Probe is a client that asks the guest's echo service again and again over one connection.
 type Probe struct {
 	conn       net.Conn
+	rest       time.Duration // from an answer to the next request
+	sizes      []int         // of the requests, chosen at random
 	quit, done chan struct{}
 	exchanges  []Exchange
 	err        error
 }
 
 // StartProbe returns when the guest has answered once. That answer does not count.
-func StartProbe(t *rig.TB, l *lab.Lab) *Probe {
+func StartProbe(t *rig.TB, l *lab.Lab) *Probe { return startProbe(t, l, probeEvery, 1) }
+
+// StartBusyProbe is like StartProbe, but its client hardly rests, and some of its requests need
+// many segments.
+func StartBusyProbe(t *rig.TB, l *lab.Lab) *Probe {
+	return startProbe(t, l, 4*time.Millisecond, 100, 1500, 16000, 48000)
+}
+
+func startProbe(t *rig.TB, l *lab.Lab, rest time.Duration, sizes ...int) *Probe {
 	conn, err := l.DialGuest(t.Context(), guest.PortEcho)
 	t.Must(err)
 	t.Cleanup(func() { conn.Close() })
 	context.AfterFunc(t.Context(), func() { conn.Close() })
-	p := &Probe{conn: conn, quit: make(chan struct{}), done: make(chan struct{})}
-	_, err = askEcho(conn, 0)
+	p := &Probe{conn: conn, rest: rest, sizes: sizes, quit: make(chan struct{}), done: make(chan struct{})}
+	_, err = askEcho(conn, 0, 1)
 	t.Must(err)
 	go p.run()
 	return p
@@ -48,18 +61,18 @@ func (p *Probe) run() {
 		select {
 		case <-p.quit:
 			last = true
-		case <-time.After(probeEvery):
+		case <-time.After(p.rest):
 		}
 		var e Exchange
-		if e, p.err = askEcho(p.conn, n); p.err != nil {
+		if e, p.err = askEcho(p.conn, n, p.sizes[rand.N(len(p.sizes))]); p.err != nil {
 			return
 		}
 		p.exchanges = append(p.exchanges, e)
 	}
 }
 
-func askEcho(conn net.Conn, n byte) (Exchange, error) {
-	e, b := Exchange{Sent: time.Now()}, []byte{n}
+func askEcho(conn net.Conn, n byte, size int) (Exchange, error) {
+	e, b := Exchange{Sent: time.Now()}, bytes.Repeat([]byte{n}, size)
 	_, err := conn.Write(b)
 	if err == nil {
 		_, err = io.ReadFull(conn, b)
@@ -67,8 +80,8 @@ func askEcho(conn net.Conn, n byte) (Exchange, error) {
 	if err != nil {
 		return e, fmt.Errorf("the client's connection broke: %w", err)
 	}
-	if b[0] != n {
-		return e, fmt.Errorf("the client sent %d and got %d", n, b[0])
+	if wrong := slices.IndexFunc(b, func(got byte) bool { return got != n }); wrong >= 0 {
+		return e, fmt.Errorf("the client sent %d and got %d", n, b[wrong])
 	}
 	e.Answered = time.Now()
 	return e, nil

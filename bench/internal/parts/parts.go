@@ -97,7 +97,7 @@ func runParts(ctx context.Context, chosen []part, o rig.Options) (all []*report.
 		all = append(all, tables...)
 		outcome := "is complete"
 		if slices.ContainsFunc(tables, func(r *report.Result) bool { return len(r.Failures()) > 0 }) {
-			outcome = "has FAILED lines: repeat it with make bench PART=" + p.name
+			outcome = "has FAILED lines: repeat it with make bench-full PART=" + p.name
 			if o.Base != "" {
 				outcome += " BASE=" + o.Base
 			}

@@ -102,7 +102,7 @@ func TestPartWithBaseIsStopped(t *testing.T) {
 	o := rig.Options{Base: "0123abcd", Log: func(format string, args ...any) { last = fmt.Sprintf(format, args...) }}
 	_, err := runParts(context.Background(), []part{{"hangs", time.Millisecond, hang, nil}}, o)
 	must.OK(t, err)
-	if !strings.HasSuffix(last, "make bench PART=hangs BASE=0123abcd") {
+	if !strings.HasSuffix(last, "make bench-full PART=hangs BASE=0123abcd") {
 		t.Errorf("the last message is %q", last)
 	}
 }
