@@ -173,12 +173,28 @@ func readSince(before, after map[int]usage) (amount int64) {
 	for _, u := range after {
 		amount += u.amount
 	}
+	lives := func(pid int) bool {
+		_, ok := after[pid]
+		return ok
+	}
 	for pid, u := range before {
-		_, lives := after[pid]
-		_, parentLives := after[u.parent]
-		if lives || parentLives {
+		if isAtOrBelow(before, pid, lives) {
 			amount -= u.amount
 		}
 	}
 	return amount
+}
+
+// isAtOrBelow reports whether a process or one of its ancestors matches. The steps are bounded,
+// because a number that was used again can make a loop.
+func isAtOrBelow(all map[int]usage, pid int, matches func(pid int) bool) bool {
+	for range len(all) + 1 {
+		if matches(pid) {
+			return true
+		}
+		if pid = all[pid].parent; pid == 0 {
+			break
+		}
+	}
+	return false
 }

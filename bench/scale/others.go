@@ -71,11 +71,7 @@ func parseTicks(stat string) (u usage, ok bool) {
 func dropDescendants(all map[int]usage, root int) map[int]usage {
 	others := map[int]usage{}
 	for pid, u := range all {
-		ancestor := pid
-		for steps := len(all); steps > 0 && ancestor != root && ancestor != 0; steps-- {
-			ancestor = all[ancestor].parent
-		}
-		if ancestor != root {
+		if !isAtOrBelow(all, pid, func(pid int) bool { return pid == root }) {
 			others[pid] = u
 		}
 	}

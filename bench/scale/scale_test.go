@@ -251,3 +251,11 @@ func TestReadSince(t *testing.T) {
 		t.Errorf("read %d", got)
 	}
 }
+
+// TestEndedTreeAddsOnlyItsNewUse: 3 is a child of 2, and both end. 1 collects all of their use.
+func TestEndedTreeAddsOnlyItsNewUse(t *testing.T) {
+	before := map[int]usage{1: {0, 100}, 2: {1, 10}, 3: {2, 5000}}
+	if got := readSince(before, map[int]usage{1: {0, 100 + 10 + 5000 + 7}}); got != 7 {
+		t.Errorf("used %d, want 7", got)
+	}
+}
