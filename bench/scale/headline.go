@@ -16,9 +16,6 @@ import (
 // This file runs the headline benchmark: a few rows, in short passes in which the systems take
 // turns.
 
-// usualPasses fit into a quarter of an hour on two processors.
-const usualPasses = 9
-
 // ListHeadlineRows returns the names that Options.Case takes for the headline benchmark.
 func ListHeadlineRows() (names []string) {
 	for _, b := range listHeadlineBoots() {
@@ -88,10 +85,10 @@ func (b headlineBoot) makeSession(sys system) session {
 	return s
 }
 
-// MeasureHeadline runs Options.Rounds passes, and repeats disturbed ones. After an interruption it
-// returns the passes that were finished, together with the error.
+// MeasureHeadline runs Options.Rounds passes, or as many as fit its time, and repeats disturbed
+// ones. After an interruption it returns the passes that were finished, together with the error.
 func MeasureHeadline(ctx context.Context, o rig.Options) (*passes.Run, error) {
-	run := &passes.Run{Start: time.Now().UTC(), Machine: report.ThisMachine(), Wanted: o.RoundsOr(usualPasses, 1)}
+	run := &passes.Run{Start: time.Now().UTC(), Machine: report.ThisMachine(), Wanted: max(o.Rounds, 1)}
 	plan, err := planHeadline(o)
 	if err != nil {
 		return run, err
@@ -112,12 +109,16 @@ func MeasureHeadline(ctx context.Context, o rig.Options) (*passes.Run, error) {
 			pass := r.runPass(t, plan, len(run.Passes))
 			run.Passes = append(run.Passes, pass)
 			run.Seconds, run.Machine.LoadTo = math.Round(time.Since(run.Start).Seconds()), report.Load()
+			each := time.Since(began) / time.Duration(len(run.Passes))
+			if o.Rounds == 0 && !o.Quick {
+				run.FitWanted(each)
+			}
 			verdict := "quiet"
 			if pass.IsDisturbed() {
 				verdict = "DISTURBED"
 			}
 			o.Log("pass %d was %s: other programs used %.2f processors. %d of %d quiet passes are done, and a pass takes %.0f s",
-				len(run.Passes), verdict, pass.Others, run.CountQuiet(), run.Wanted, time.Since(began).Seconds()/float64(len(run.Passes)))
+				len(run.Passes), verdict, pass.Others, run.CountQuiet(), run.Wanted, each.Seconds())
 		}
 	})
 }

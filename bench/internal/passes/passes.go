@@ -22,6 +22,8 @@ const (
 	QuietLimit = 0.1
 	// leastPasses is how many values are needed to judge their spread.
 	leastPasses = 3
+	// A run has mostPasses, unless they would take longer than runLength.
+	mostPasses, runLength = 9, 15 * time.Minute
 )
 
 // Run is a benchmark's plan, and its passes so far. It is stored as JSON.
@@ -92,6 +94,11 @@ func (r *Run) CountQuiet() int { return len(r.Passes) - countDisturbed(r.Passes)
 // a third at most, so that it also ends on a machine that is never quiet.
 func (r *Run) NeedsPass() bool {
 	return r.CountQuiet() < r.Wanted && len(r.Passes) < r.Wanted+r.Wanted/3
+}
+
+// FitWanted wants as many passes as fit into a quarter of an hour, if each takes so long.
+func (r *Run) FitWanted(each time.Duration) {
+	r.Wanted = max(min(int(runLength/each), mostPasses), leastPasses, r.CountQuiet())
 }
 
 // Rotate returns the order of the systems in pass n, counted from 0. Each gets each place in turn.

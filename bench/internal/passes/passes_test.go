@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"colod/bench/report"
 	"colod/internal/test/must"
@@ -59,6 +60,18 @@ func TestDisturbedPassesAreRepeated(t *testing.T) {
 		}
 		if len(r.Passes) != c.want {
 			t.Errorf("%s: %d passes, want %d", c.name, len(r.Passes), c.want)
+		}
+	}
+}
+
+func TestPassesFitTheTime(t *testing.T) {
+	for _, c := range []struct {
+		each       time.Duration
+		done, want int
+	}{{time.Second, 1, 9}, {100 * time.Second, 1, 9}, {2 * time.Minute, 1, 7}, {time.Hour, 1, 3}, {time.Hour, 5, 5}} {
+		r := &Run{Passes: make([]Pass, c.done)}
+		if r.FitWanted(c.each); r.Wanted != c.want {
+			t.Errorf("after %d passes of %s, %d are wanted, not %d", c.done, c.each, r.Wanted, c.want)
 		}
 	}
 }
