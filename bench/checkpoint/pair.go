@@ -3,7 +3,6 @@ package checkpoint
 import (
 	"bytes"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -14,49 +13,28 @@ import (
 	"colod/bench/rig"
 	"colod/internal/lab"
 	"colod/internal/lab/workload/guest"
-	"colod/internal/sys/netconn"
 	"colod/qmp"
 	"colod/qmp/relay"
 )
 
 // channel is how the state goes from one QEMU to the other.
 type channel struct {
-	name         string
-	relay        bool
-	secure, copy bool
-	pages        int  // differences to so many of them
-	tcp          bool // QEMU's own
-	several      int  // so many channels for memory (multifd); 0: all goes over one
+	name  string
+	relay bool // through colod's relays and the wire, and not through a unix socket
 }
 
 const (
-	ownUnix = "QEMU, unix socket"
-	ownMany = "QEMU, 4 unix sockets"
-	ownTCP  = "QEMU, TCP"
-	plain   = "colod, spliced"
-	copied  = "colod, copied"
-	secured = "colod, TLS"
-
+	ownUnix     = "QEMU, unix socket"
 	differences = "colod, differences"
 )
 
-// channels in the order of the report; the first is the reference.
-var channels = []channel{
-	{name: ownUnix},
-	{name: ownMany, several: 4},
-	{name: ownTCP, tcp: true},
-	{name: plain, relay: true},
-	{name: copied, relay: true, copy: true},
-	{name: secured, relay: true, secure: true},
-	{name: differences, relay: true, pages: 64 << 10},
-}
+var channels = []channel{{name: ownUnix}, {name: differences, relay: true}}
 
-// host is the lab's two nodes with a guest on node a that keeps a known amount of memory changing.
+// host is the lab's two nodes with a guest on node a that keeps memory changing.
 type host struct {
 	t       *rig.TB
 	lab     *lab.Lab
 	dir     string
-	certs   string
 	cfg     qmp.VMConfig // of either side, but for its run directory
 	primary *qmp.VM
 	n       int // protections so far
@@ -71,15 +49,14 @@ const (
 // newHost makes the guests' taps, and boots a guest with further arguments of its kernel, until it
 // has said that it is ready. The guest may have more than others, which change arranges.
 func newHost(t *rig.TB, l *lab.Lab, args, ready string, change ...func(*qmp.VMConfig)) *host {
-	h := &host{t: t, lab: l, certs: t.TempDir()}
+	h := &host{t: t, lab: l}
 	var err error
 	h.dir, err = os.MkdirTemp(l.Dir(), "k") // the sockets' paths are short: lab directories are
 	t.Must(err)
-	t.Must(rig.Certificates(h.certs, lab.NodeA, lab.NodeB))
 	kernel, initrd, cmdline := l.Boot()
 	h.cfg = qmp.VMConfig{
 		Name: "guest", Binary: os.Getenv("COLOD_QEMU"), Accel: qmp.TCG, CPU: l.CPU(), Memory: memory, Kernel: kernel, Initrd: initrd,
-		Append: cmdline + " " + args, Tap: vmTap, MAC: lab.GuestMAC, Reach: []string{qmp.ReachEverything}, // channels of many kinds are compared
+		Append: cmdline + " " + args, Tap: vmTap, MAC: lab.GuestMAC, Reach: []string{qmp.ReachEverything}, // the sockets are outside of its directory
 	}
 	if accel, _ := l.Accel(); accel == "kvm" {
 		h.cfg.Accel = qmp.KVM
@@ -106,9 +83,6 @@ func newHost(t *rig.TB, l *lab.Lab, args, ready string, change ...func(*qmp.VMCo
 	h.await(ready)
 	return h
 }
-
-// hasSeveral reports whether QEMU can send checkpoints over several channels.
-func (h *host) hasSeveral() bool { return !h.primary.Version().Less(11, 0, 0) }
 
 // await waits for what the guest says on its console.
 func (h *host) await(text string) {
@@ -157,7 +131,6 @@ type protection struct {
 	second  *qmp.VM
 	relays  []interface{ Cut() }
 	records chan relay.Checkpoint
-	began   time.Duration // from the first command to both guests running
 }
 
 // protect starts a secondary on node b and COLO over ch.
@@ -168,32 +141,15 @@ func (h *host) protect(t *rig.TB, ch channel) *protection {
 	p := &protection{h: h, ch: ch, records: make(chan relay.Checkpoint, 16)}
 	p.second = h.launch(t, lab.NodeB, fmt.Sprintf("s%d", h.n), true)
 	t.Cleanup(p.end)
-	if h.hasSeveral() {
-		for _, v := range []*qmp.VM{h.primary, p.second} {
-			on := []map[string]any{{"capability": "multifd", "state": ch.several > 0}}
-			t.Must(v.Monitor().Run(ctx, "migrate-set-capabilities", map[string]any{"capabilities": on}, nil))
-			t.Must(v.Monitor().Run(ctx, "migrate-set-parameters", map[string]int{"multifd-channels": max(ch.several, 1)}, nil))
-		}
-	}
-	began := time.Now()
 	in, out := filepath.Join(h.dir, fmt.Sprintf("i%d", h.n)), filepath.Join(h.dir, fmt.Sprintf("o%d", h.n))
-	switch {
-	case ch.tcp:
-		uri := fmt.Sprintf("tcp:%s:%d", lab.NodeBIPv4, 4400+h.n%500)
-		t.Must(p.second.PrepareSecondaryAt(ctx, uri))
-		_, err := h.primary.StartColoAt(ctx, uri)
-		t.Must(err)
-	case !ch.relay:
-		t.Must(p.second.PrepareSecondary(ctx, in))
-		_, err := h.primary.StartColo(ctx, in)
-		t.Must(err)
-	default:
-		t.Must(p.second.PrepareSecondary(ctx, in))
+	t.Must(p.second.PrepareSecondary(ctx, in))
+	to := in
+	if ch.relay {
 		p.join(t, ctx, in, out)
-		_, err := h.primary.StartColo(ctx, out)
-		t.Must(err)
+		to = out
 	}
-	p.began = time.Since(began)
+	_, err := h.primary.StartColo(ctx, to)
+	t.Must(err)
 	return p
 }
 
@@ -220,18 +176,7 @@ func (h *host) wire(ctx context.Context) (a, b net.Conn, err error) {
 func (p *protection) join(t *rig.TB, ctx context.Context, in, out string) {
 	a, b, err := p.h.wire(ctx)
 	t.Must(err)
-	if p.ch.secure {
-		ida, err := rig.Identity(p.h.certs, lab.NodeA)
-		t.Must(err)
-		idb, err := rig.Identity(p.h.certs, lab.NodeB)
-		t.Must(err)
-		ca, cb := tls.Client(netconn.Gather(a), ida.Client(lab.NodeB)), tls.Server(netconn.Gather(b), idb.Server([]string{lab.NodeA}))
-		done := make(chan error, 1)
-		go func() { done <- cb.HandshakeContext(ctx) }()
-		t.Must(errors.Join(ca.HandshakeContext(ctx), <-done))
-		a, b = ca, cb
-	}
-	opt := relay.Options{Copy: p.ch.copy, Pages: p.ch.pages}
+	opt := relay.Options{Pages: 64 << 10}
 	rs, err := relay.NewSecondary(ctx, b, in, opt)
 	t.Must(err)
 	p.relays = append(p.relays, rs)

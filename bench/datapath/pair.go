@@ -60,7 +60,6 @@ type Pair struct {
 	epoch              uint64
 	mode               Mode
 	soloed             bool
-	congestion         string
 	line               int // Mbit/s, of the client's line; 0: what the devices can
 
 	fault chan struct{} // gets a value at a fault of a data path
@@ -73,8 +72,7 @@ func (a pathAdapter) SetMode(m proxy.Mode) error { return a.Path.SetMode(netfilt
 // New makes the topology: client -- bridge of the host -- two taps, and a link between two
 // addresses of its own.
 func New(t *rig.TB, o Options) *Pair {
-	p := &Pair{t: t, client: netnstest.New(t, "client"), host: netnstest.New(t, "host"), peer: netnstest.New(t, "peer"), fault: make(chan struct{}, 1),
-		congestion: o.congestion()}
+	p := &Pair{t: t, client: netnstest.New(t, "client"), host: netnstest.New(t, "host"), peer: netnstest.New(t, "peer"), fault: make(chan struct{}, 1)}
 	netnstest.Veth(p.client, "eth0", p.host, "lan")
 	p.client.Addr("eth0", "192.0.2.1/24")
 	p.host.Bridge("br0", "lan")
@@ -128,7 +126,7 @@ func neighbour(t *rig.TB, ns *netnstest.NS, dev, ip, mac string) {
 func (p *Pair) serve(i int) {
 	self, err := os.Executable()
 	p.t.Must(err)
-	c := p.guest[i].Command(p.t.Context(), self, "load", "-serve", "-ip", guestIP, "-congestion", p.congestion)
+	c := p.guest[i].Command(p.t.Context(), self, "load", "-serve", "-ip", guestIP)
 	c.Stderr = os.Stderr
 	in, err := c.StdinPipe() // open until this process ends, however it ends
 	p.t.Must(err)
@@ -140,21 +138,6 @@ func (p *Pair) serve(i int) {
 	var ready [6]byte
 	if _, err := io.ReadFull(out, ready[:]); err != nil {
 		p.t.Fatalf("servers of a guest do not start: %v", err)
-	}
-	if redis, err := exec.LookPath("redis-server"); err == nil {
-		c := p.guest[i].Command(p.t.Context(), redis, "--bind", guestIP, "--save", "", "--appendonly", "no", "--protected-mode", "no", "--dir", p.t.TempDir())
-		p.t.Must(p.guest[i].Start(c))
-		p.servers[i] = append(p.servers[i], c)
-		for end := time.Now().Add(20 * time.Second); ; time.Sleep(20 * time.Millisecond) {
-			conn, err := p.guest[i].Dial(p.t.Context(), "tcp", guestIP+":6379")
-			if err == nil {
-				conn.Close()
-				break
-			}
-			if time.Now().After(end) {
-				p.t.Fatalf("redis does not start: %v", err)
-			}
-		}
 	}
 }
 
@@ -263,7 +246,7 @@ func (p *Pair) Load(kind string, each time.Duration) (Sample, error) {
 	p.takeFaults()
 	ctx, cancel := context.WithTimeout(p.t.Context(), each+20*time.Second)
 	defer cancel()
-	c := p.client.Command(ctx, self, "load", "-kind", kind, "-ip", guestIP, "-time", each.String(), "-congestion", p.congestion)
+	c := p.client.Command(ctx, self, "load", "-kind", kind, "-ip", guestIP, "-time", each.String())
 	var out, text bytes.Buffer
 	c.Stdout, c.Stderr = &out, &text
 	var s Sample

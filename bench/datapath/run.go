@@ -3,7 +3,6 @@ package datapath
 import (
 	"context"
 	"fmt"
-	"os/exec"
 	"slices"
 	"strings"
 	"time"
@@ -20,17 +19,7 @@ type Options struct {
 	Each    time.Duration // of one load in one mode
 	Only    string        // names of loads, separated by commas
 	Profile string        // file for a CPU profile of the data path that is the primary
-	// Congestion is the congestion control of client and guests; default cubic, that of most
-	// distributions.
-	Congestion string
-	Log        func(format string, args ...any)
-}
-
-func (o Options) congestion() string {
-	if o.Congestion == "" {
-		return "cubic"
-	}
-	return o.Congestion
+	Log     func(format string, args ...any)
 }
 
 // tries bounds how often a void sample is taken again.
@@ -92,9 +81,8 @@ func Run(ctx context.Context, o Options) (*report.Result, error) {
 // Loads are those to run.
 func Loads(only string) []load.Kind {
 	var out []load.Kind
-	_, err := exec.LookPath("redis-server")
 	for _, k := range load.Kinds {
-		if only != "" && !slices.Contains(strings.Split(only, ","), k.Name) || k.Name == "redis" && err != nil {
+		if only != "" && !slices.Contains(strings.Split(only, ","), k.Name) {
 			continue
 		}
 		out = append(out, k)
@@ -169,9 +157,6 @@ func (s *Sample) note(sh *report.Sheet, k load.Kind, m Mode, kernel *Sample) {
 			add("changes of context to proxy B per operation", "", "less", float64(s.B.Switches)/ops)
 		}
 		add("CPU of all parts per operation", "us", "less", s.All().Seconds()*1e6/ops)
-		if s.Again > 0 {
-			add("sent again", "", "less", float64(s.Again))
-		}
 	}
 	add(used, "", "", s.All().Seconds()/s.Seconds)
 	if m != Kernel {
@@ -181,7 +166,7 @@ func (s *Sample) note(sh *report.Sheet, k load.Kind, m Mode, kernel *Sample) {
 }
 
 const (
-	// fastestLine is that of the loads, in Gbit/s. One core should carry it.
+	// fastestLine is the fastest that most hosts have, in Gbit/s. One core should carry it.
 	fastestLine = 2.5
 	// wakeUpRatio is what a request should cost: six wake-ups in a row in lockstep, and two with
 	// the kernel.
@@ -217,8 +202,8 @@ var how = []string{
 		"guest works. *proxy alone*: the proxy takes the output from its packet socket, parses it and sends it on at once, as in `StartPrimary` before the first checkpoint: " +
 		"the floor of any comparison outside of the kernel. *lockstep*: both guests work, input is mirrored and output compared over a real TLS link between two addresses. All " +
 		"three in turn in each round, on the same devices. Each data path runs in a process of its own, with the priority that colod's has; *CPU of proxy A* and *B* are those " +
-		"processes'. TCP's congestion control is cubic everywhere unless said otherwise.",
-	"A *line of 1 Gbit/s* (2.5) is a token bucket (tbf) at the client and at the host's port towards it: what most hosts have, and what leaves " +
+		"processes'. TCP's congestion control is cubic everywhere.",
+	"A *line of 1 Gbit/s* is a token bucket (tbf) at the client and at the host's port towards it: what most hosts have, and what leaves " +
 		"processors free. Without one the devices carry what the processors can, and all parts of the benchmark share them.",
 	"*Changes of context* count how often any thread of a proxy's process was given a processor.",
 }

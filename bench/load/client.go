@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/http"
 	"runtime"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -24,16 +24,9 @@ type Outcome struct {
 	Ops     int     `json:"ops"`
 	Bytes   int64   `json:"bytes"` // of replies, or sent by an upload
 	Seconds float64 `json:"seconds"`
-	Mean    float64 `json:"mean_us"`
 	P50     float64 `json:"p50_us"`
 	P99     float64 `json:"p99_us"`
-	Max     float64 `json:"max_us"`
-	Again   int     `json:"again"` // datagrams sent again
 	CPU     float64 `json:"cpu_s"` // of the client
-	// Unserved are requests of an open loop that had no reply in the end.
-	Unserved int `json:"unserved,omitempty"`
-	// Parts are the rates of a load's parts, in operations a second.
-	Parts map[string]float64 `json:"parts,omitempty"`
 }
 
 // Kind is a load.
@@ -50,15 +43,9 @@ var Kinds = []Kind{
 	{"down", "bulk download, 1 connection", 1, true, (*client).down, 0},
 	{"up", "bulk upload, 1 connection", 1, true, (*client).up, 0},
 	{"down-1g", "bulk download, 1 connection, a line of 1 Gbit/s", 1, true, (*client).down, 1000},
-	{"up-1g", "bulk upload, 1 connection, a line of 1 Gbit/s", 1, true, (*client).up, 1000},
-	{"down-2g5", "bulk download, 1 connection, a line of 2.5 Gbit/s", 1, true, (*client).down, 2500},
-	{"up-2g5", "bulk upload, 1 connection, a line of 2.5 Gbit/s", 1, true, (*client).up, 2500},
 	{"tcp-rr", "TCP request and response of 1 byte, 1 connection", 1, false, (*client).rr, 0},
 	{"tcp-rr-16", "TCP request and response of 1 byte, 16 connections", 16, false, (*client).rr, 0},
-	{"udp-rr", "UDP request and response of 1 byte", 1, false, (*client).udp, 0},
-	{"connect", "short connections, 64 bytes asked and 512 answered, 4 at a time", 4, false, (*client).connect, 0},
 	{"http", "HTTP, 10 KiB replies, 16 connections kept", 16, false, (*client).http, 0},
-	{"redis", "redis, 1 SET to 9 GET of 100 bytes, 16 connections", 16, false, (*client).redis, 0},
 }
 
 // Single says whether one request at a time is under way, and its time is that of the path.
@@ -66,17 +53,15 @@ func (k Kind) Single() bool { return !k.Bulk && k.Conns == 1 }
 
 // Find finds a load by its name.
 func Find(name string) (Kind, bool) {
-	all := slices.Concat(Kinds, GuestKinds)
-	i := slices.IndexFunc(all, func(k Kind) bool { return k.Name == name })
+	i := slices.IndexFunc(Kinds, func(k Kind) bool { return k.Name == name })
 	if i < 0 {
 		return Kind{}, false
 	}
-	return all[i], true
+	return Kinds[i], true
 }
 
 type client struct {
 	ip    string
-	guest Guest
 	each  time.Duration
 	start time.Time
 
@@ -86,8 +71,8 @@ type client struct {
 }
 
 // Run puts the load k on the servers at ip for the time each.
-func Run(k Kind, ip string, each time.Duration, guest Guest) (Outcome, error) {
-	c := &client{ip: ip, guest: guest, each: each, start: time.Now()}
+func Run(k Kind, ip string, each time.Duration) (Outcome, error) {
+	c := &client{ip: ip, each: each, start: time.Now()}
 	errs := make(chan error, k.Conns)
 	for range k.Conns {
 		go func() { errs <- k.run(c) }()
@@ -100,12 +85,7 @@ func Run(k Kind, ip string, each time.Duration, guest Guest) (Outcome, error) {
 	if n := len(c.all); n > 0 {
 		slices.Sort(c.all)
 		us := func(d time.Duration) float64 { return float64(d) / 1e3 }
-		var sum time.Duration
-		for _, d := range c.all {
-			sum += d
-		}
-		c.out.Ops, c.out.Mean = n, us(sum)/float64(n)
-		c.out.P50, c.out.P99, c.out.Max = us(c.all[n/2]), us(c.all[n*99/100]), us(c.all[n-1])
+		c.out.Ops, c.out.P50, c.out.P99 = n, us(c.all[n/2]), us(c.all[n*99/100])
 	}
 	var ru unix.Rusage
 	if unix.Getrusage(unix.RUSAGE_SELF, &ru) == nil {
@@ -116,8 +96,8 @@ func Run(k Kind, ip string, each time.Duration, guest Guest) (Outcome, error) {
 
 func (c *client) over() bool { return time.Since(c.start) >= c.each }
 
-func (c *client) dial(network string, port int) (net.Conn, error) {
-	conn, err := (&net.Dialer{Timeout: c.each + 10*time.Second, Control: control}).Dial(network, net.JoinHostPort(c.ip, strconv.Itoa(port)))
+func (c *client) dial(port int) (net.Conn, error) {
+	conn, err := (&net.Dialer{Timeout: c.each + 10*time.Second, Control: control}).Dial("tcp", net.JoinHostPort(c.ip, strconv.Itoa(port)))
 	if err == nil {
 		conn.SetDeadline(time.Now().Add(c.each + 15*time.Second))
 	}
@@ -133,7 +113,7 @@ func (c *client) done(all []time.Duration, bytes int64) {
 }
 
 func (c *client) down() error {
-	conn, err := c.dial("tcp", portDown)
+	conn, err := c.dial(portDown)
 	if err != nil {
 		return err
 	}
@@ -164,7 +144,7 @@ func (c *client) down() error {
 }
 
 func (c *client) up() error {
-	conn, err := c.dial("tcp", portUp)
+	conn, err := c.dial(portUp)
 	if err != nil {
 		return err
 	}
@@ -190,7 +170,7 @@ func (c *client) up() error {
 }
 
 func (c *client) rr() error {
-	conn, err := c.dial("tcp", portEcho)
+	conn, err := c.dial(portEcho)
 	if err != nil {
 		return err
 	}
@@ -235,116 +215,38 @@ func timeout(fd int, d time.Duration) error {
 	return unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &tv)
 }
 
-func (c *client) udp() error {
-	conn, err := c.dial("udp", portEcho)
-	if err != nil {
-		return err
-	}
-	f, fd, err := blocking(conn.(syscall.Conn))
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	conn.Close()
-	if err := timeout(fd, 300*time.Millisecond); err != nil {
-		return err
-	}
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
-	all := make([]time.Duration, 0, 1<<16)
-	var b [8]byte
-	for i := uint64(1); !c.over(); i++ {
-		start := time.Now()
-		binary.BigEndian.PutUint64(b[:], i)
-		if _, err := unix.Write(fd, b[:]); err != nil {
-			return err
-		}
-		for {
-			n, err := read(fd, b[:])
-			if err == unix.EAGAIN {
-				c.out.Again++
-				if c.out.Again > 20 {
-					return errors.New("datagrams are not answered")
-				}
-				binary.BigEndian.PutUint64(b[:], i)
-				unix.Write(fd, b[:])
-				continue
-			}
-			if err != nil {
-				return err
-			}
-			if n == 8 && binary.BigEndian.Uint64(b[:]) == i {
-				break
-			}
-		}
-		all = append(all, time.Since(start))
-	}
-	c.done(all, 8*int64(len(all)))
-	return nil
-}
-
-func (c *client) connect() error {
-	var all []time.Duration
-	buf := make([]byte, 2*shortReply)
-	for !c.over() {
-		start := time.Now()
-		conn, err := c.dial("tcp", portShort)
-		if err != nil {
-			return err
-		}
-		_, err = conn.Write(bulk[:64])
-		n := 0
-		for err == nil {
-			var k int
-			k, err = conn.Read(buf[n:])
-			n += k
-		}
-		conn.Close()
-		if err != io.EOF || n != shortReply {
-			return fmt.Errorf("connection %d: %d bytes, %w", len(all), n, err)
-		}
-		all = append(all, time.Since(start))
-	}
-	c.done(all, int64(len(all))*shortReply)
-	return nil
-}
-
-func (c *client) http() error { return c.get(portHTTP, "/", httpReply) }
-
-func (c *client) redis() error {
-	conn, err := c.dial("tcp", portRedis)
+// http asks for the same page over one connection, one request at a time.
+func (c *client) http() error {
+	conn, err := c.dial(portHTTP)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
-	r := bufio.NewReader(conn)
-	// A key of each connection's own, so that the order in which a server serves its connections
-	// does not show.
-	_, port, _ := net.SplitHostPort(conn.LocalAddr().String())
-	value := strings.Repeat("x", 100)
-	set := fmt.Sprintf("*3\r\n$3\r\nSET\r\n$%d\r\n%s\r\n$%d\r\n%s\r\n", len(port), port, len(value), value)
-	get := fmt.Sprintf("*2\r\n$3\r\nGET\r\n$%d\r\n%s\r\n", len(port), port)
+	replies := bufio.NewReaderSize(conn, 1<<16)
 	var all []time.Duration
-	for i := 0; !c.over(); i++ {
+	for !c.over() {
 		start := time.Now()
-		req, want := get, fmt.Sprintf("$%d\r\n", len(value))
-		if i%10 == 0 {
-			req, want = set, "+OK\r\n"
-		}
-		if _, err := io.WriteString(conn, req); err != nil {
-			return err
-		}
-		got, err := r.ReadString('\n')
-		if err != nil || got != want {
-			return fmt.Errorf("redis answers %q: %w", got, err)
-		}
-		if i%10 != 0 {
-			if _, err := r.Discard(len(value) + 2); err != nil {
-				return err
-			}
+		if n, err := fetchPage(conn, replies); err != nil || n != httpReply {
+			return fmt.Errorf("HTTP reply %d of %d bytes: %w", len(all), n, err)
 		}
 		all = append(all, time.Since(start))
 	}
-	c.done(all, int64(len(all))*int64(len(value)))
+	c.done(all, int64(len(all))*httpReply)
 	return nil
+}
+
+// fetchPage reads a whole reply and returns its length.
+func fetchPage(conn net.Conn, replies *bufio.Reader) (int64, error) {
+	if _, err := io.WriteString(conn, "GET / HTTP/1.1\r\nHost: guest\r\n\r\n"); err != nil {
+		return 0, err
+	}
+	resp, err := http.ReadResponse(replies, nil)
+	if err != nil {
+		return 0, err
+	}
+	n, err := io.Copy(io.Discard, resp.Body)
+	if err == nil && resp.StatusCode != http.StatusOK {
+		err = fmt.Errorf("status %s", resp.Status)
+	}
+	return n, err
 }

@@ -9,22 +9,18 @@ import (
 	"net"
 	"os"
 	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
 )
 
-// congestion is the congestion control of all sockets; set once at the start.
-var congestion string
+// congestion is the congestion control of all sockets, as in most distributions.
+const congestion = "cubic"
 
 // control sets it. The sysctl of a network namespace takes only what the host allows to everyone,
 // the socket's option what root may.
-func control(network, _ string, c syscall.RawConn) error {
-	if congestion == "" || !strings.HasPrefix(network, "tcp") {
-		return nil
-	}
+func control(_, _ string, c syscall.RawConn) error {
 	var err error
 	if e := c.Control(func(fd uintptr) {
 		err = unix.SetsockoptString(int(fd), unix.IPPROTO_TCP, unix.TCP_CONGESTION, congestion)
@@ -51,11 +47,6 @@ func Main(args []string, stderr io.Writer) int {
 	ip := fs.String("ip", "", "address of the servers")
 	name := fs.String("kind", "", "load to put on them")
 	each := fs.Duration("time", time.Second, "how long")
-	var guest Guest
-	fs.IntVar(&guest.Rate, "rate", 100, "requests a second of http-open")
-	fs.StringVar(&guest.Key, "key", "", "private key for scp")
-	fs.StringVar(&guest.Known, "known", "", "known_hosts for scp")
-	fs.StringVar(&congestion, "congestion", "", "TCP congestion control; empty for the kernel's default")
 	if err := fs.Parse(args); err != nil {
 		return 2
 	}
@@ -73,7 +64,7 @@ func Main(args []string, stderr io.Writer) int {
 	if !ok {
 		return fail(fmt.Errorf("no load %q", *name))
 	}
-	out, err := Run(k, *ip, *each, guest)
+	out, err := Run(k, *ip, *each)
 	if err != nil {
 		return fail(err)
 	}

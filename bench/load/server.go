@@ -10,23 +10,18 @@ import (
 	"net/http"
 	"os"
 	"runtime"
-	"strconv"
 	"syscall"
-	"time"
 
 	"golang.org/x/sys/unix"
 )
 
 // Ports of the servers.
 const (
-	portEcho   = 7
-	portDown   = 80
-	portUp     = 81
-	portShort  = 82
-	portHTTP   = 8080
-	portRedis  = 6379
-	shortReply = 512
-	httpReply  = 10 << 10
+	portEcho  = 7
+	portDown  = 80
+	portUp    = 81
+	portHTTP  = 8080
+	httpReply = 10 << 10
 )
 
 // bulk is what downloads and uploads consist of.
@@ -41,7 +36,7 @@ var bulk = func() []byte {
 // Serve runs all servers on an address, says "ready" on standard output and ends with standard
 // input.
 func Serve(ip string) error {
-	for port, handle := range map[int]func(net.Conn){portEcho: echo, portDown: down, portUp: up, portShort: short} {
+	for port, handle := range map[int]func(net.Conn){portEcho: echo, portDown: down, portUp: up} {
 		l, err := listen(ip, port)
 		if err != nil {
 			return err
@@ -59,11 +54,6 @@ func Serve(ip string) error {
 			}
 		}()
 	}
-	u, err := net.ListenPacket("udp", net.JoinHostPort(ip, strconv.Itoa(portEcho)))
-	if err != nil {
-		return err
-	}
-	go echoUDP(u.(*net.UDPConn))
 	hl, err := listen(ip, portHTTP)
 	if err != nil {
 		return err
@@ -117,26 +107,6 @@ func writeAll(fd int, b []byte) error {
 	return nil
 }
 
-func echoUDP(u *net.UDPConn) {
-	f, fd, err := blocking(u)
-	if err != nil {
-		return
-	}
-	defer f.Close()
-	runtime.LockOSThread()
-	buf := make([]byte, 1<<16)
-	for {
-		n, from, err := unix.Recvfrom(fd, buf, 0)
-		if err == unix.EINTR {
-			continue
-		}
-		if err != nil {
-			return
-		}
-		unix.Sendto(fd, buf[:n], 0, from)
-	}
-}
-
 // down sends as many bytes as each request of 8 bytes says.
 func down(c net.Conn) {
 	var req [8]byte
@@ -169,13 +139,4 @@ func up(c net.Conn) {
 		}
 	}
 	c.Write(binary.BigEndian.AppendUint64(nil, n))
-}
-
-// short answers one request and closes.
-func short(c net.Conn) {
-	var req [64]byte
-	if _, err := io.ReadFull(c, req[:]); err == nil {
-		c.SetDeadline(time.Now().Add(30 * time.Second))
-		c.Write(bulk[:shortReply])
-	}
 }

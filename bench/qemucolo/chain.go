@@ -41,10 +41,7 @@ const announceRounds = 5
 // Options of a chain.
 type Options struct {
 	Memory int64 // bytes
-	// State, if not empty, is a file of a saved guest from which the primary starts, in place of
-	// booting.
-	State string
-	SMP   int // processors of the guest; 1
+	SMP    int   // processors of the guest; 1
 	// Disk, if not empty, is a raw image. It is not replicated: each side writes to a layer of its
 	// own.
 	Disk string
@@ -59,8 +56,6 @@ type Chain struct {
 	Primary, Secondary *qmp.VM
 	lab                *lab.Lab
 	dir                string
-	// Comparing tells that output goes through the comparison: no longer after a takeover.
-	Comparing bool
 }
 
 // tap is the guests' tap on either node.
@@ -80,15 +75,10 @@ func Start(ctx context.Context, l *lab.Lab, o Options) (*Chain, error) {
 			return c, err
 		}
 	}
-	if c.Primary, err = c.launch(ctx, lab.NodeA, o, primaryChardevs(c.dir), o.State != ""); err != nil {
+	if c.Primary, err = c.launch(ctx, lab.NodeA, o, primaryChardevs(c.dir), false); err != nil {
 		return c, err
 	}
-	if o.State != "" {
-		err = c.restore(ctx, o.State)
-	} else {
-		err = l.AwaitGuest(ctx)
-	}
-	if err != nil {
+	if err := l.AwaitGuest(ctx); err != nil {
 		return c, fmt.Errorf("start QEMU's COLO: %w", err)
 	}
 	if o.BeforeCopy != nil {
@@ -123,13 +113,6 @@ func (c *Chain) promptHelpers() error {
 		}
 	}
 	return nil
-}
-
-// Checkpoint takes a checkpoint, and returns when it is done. The parameter that asks for one is
-// QEMU's period, so there are no periodic ones afterwards.
-func (c *Chain) Checkpoint(ctx context.Context) error {
-	_, err := c.Primary.Checkpoint(ctx)
-	return err
 }
 
 func (c *Chain) runDir(node string) string { return filepath.Join(c.lab.Dir(), node, "q") }
@@ -213,70 +196,6 @@ func secondaryChardevs() []string {
 		"-object", "filter-rewriter,id=rew0,netdev=net0,queue=all,vnet_hdr_support=on"}
 }
 
-// restore continues the primary from a saved guest.
-func (c *Chain) restore(ctx context.Context, file string) error {
-	m := c.Primary.Monitor()
-	if err := m.Run(ctx, "migrate-incoming", map[string]string{"uri": "exec:cat " + file}, nil); err != nil {
-		return err
-	}
-	for {
-		st, err := c.Primary.QueryStatus(ctx)
-		if err != nil {
-			return err
-		}
-		if st.Running {
-			return c.lab.AwaitGuest(ctx)
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("continue the saved guest: it is %s: %w", st.Status, ctx.Err())
-		case <-time.After(10 * time.Millisecond):
-		}
-	}
-}
-
-// Save boots a guest alone on node a and keeps its state in a file; the guest is ended.
-func Save(ctx context.Context, l *lab.Lab, o Options, file string) error {
-	c := &Chain{lab: l}
-	defer c.Close()
-	var err error
-	if c.dir, err = os.MkdirTemp(l.Dir(), "q"); err != nil {
-		return err
-	}
-	if err := c.makeTap(ctx, lab.NodeA); err != nil {
-		return err
-	}
-	if c.Primary, err = c.launch(ctx, lab.NodeA, o, primaryChardevs(c.dir), false); err != nil {
-		return err
-	}
-	if err := l.AwaitGuest(ctx); err != nil {
-		return err
-	}
-	m := c.Primary.Monitor()
-	if err := m.Run(ctx, "migrate-set-parameters", map[string]any{"max-bandwidth": int64(10 << 30)}, nil); err != nil {
-		return fmt.Errorf("save the guest: %w", err)
-	}
-	if err := m.Run(ctx, "migrate", map[string]string{"uri": "exec:cat > " + file}, nil); err != nil {
-		return fmt.Errorf("save the guest: %w", err)
-	}
-	for {
-		st, err := c.Primary.QueryMigrate(ctx)
-		switch {
-		case err != nil:
-			return fmt.Errorf("save the guest: %w", err)
-		case st.Status == "completed":
-			return nil
-		case st.Status == "failed":
-			return fmt.Errorf("save the guest: %s", st.ErrorDesc)
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("save the guest: %w", ctx.Err())
-		case <-time.After(10 * time.Millisecond):
-		}
-	}
-}
-
 // protect adds the primary's filters and starts COLO, by default over a unix socket, which is the
 // fastest channel that QEMU has. The filters come last: before COLO runs, nothing would release
 // what the comparison holds.
@@ -315,7 +234,6 @@ func (c *Chain) protect(ctx context.Context, o Options) error {
 			return fmt.Errorf("add QEMU's %v: %w", o["qom-type"], err)
 		}
 	}
-	c.Comparing = true
 	// A write of this parameter is a checkpoint as well: both guests stand at one point when the
 	// comparison begins.
 	if err := m.Run(ctx, "migrate-set-parameters", map[string]int{"x-checkpoint-delay": checkpointDelay}, nil); err != nil {
@@ -328,7 +246,6 @@ func (c *Chain) protect(ctx context.Context, o Options) error {
 // and goes on, then its redirectors are taken away; the rewriter stays for the connections that
 // there are.
 func (c *Chain) TakeOver(ctx context.Context) error {
-	c.Comparing = false
 	m := c.Secondary.Monitor()
 	if len(c.lab.UnformattedDisks(lab.NodeB)) > 0 {
 		if err := m.Run(ctx, "nbd-server-stop", nil, nil); err != nil {

@@ -35,8 +35,9 @@ const headlineLegend = "Bars start at zero, and each panel has its own scale. " 
 
 var (
 	faintText = color.Gray{100}
-	// barColours are in the order of a panel's bars. An unprotected VM's bar is grey.
-	barColours = []color.Color{colours[0], colours[1], colours[4]}
+	// barColours are in the order of a panel's bars, and also differ for readers who see no red or
+	// green (P. Okabe, K. Ito). An unprotected VM's bar is grey.
+	barColours = []color.Color{color.RGBA{0, 114, 178, 255}, color.RGBA{213, 94, 0, 255}, color.RGBA{230, 159, 0, 255}}
 	greyBar    = color.Gray{160}
 )
 

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"encoding/xml"
 	"flag"
 	"fmt"
 	"os"
@@ -130,6 +131,7 @@ func TestPlotNamesWhatIsMissing(t *testing.T) {
 		t.Errorf("the report does not open with the plot:\n%s", text)
 	}
 	svg := read(t, filepath.Join(dir, "plots", "headline.svg"))
+	must.OK(t, xml.Unmarshal([]byte(svg), new(struct{})))
 	for text, want := range map[string]int{"1,234 ms": 1, "less is better": 1, hasFailed: 1, "77 ms": 0, notMeasured: 1, h.unprotected: 1} {
 		if got := strings.Count(svg, ">"+text+"<"); got != want {
 			t.Errorf("the plot has %q %d times, want %d", text, got, want)

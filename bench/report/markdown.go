@@ -17,15 +17,17 @@ const leastRounds = 3
 
 // Markdown is the report of some results, without plots.
 func Markdown(results []*Result) string {
-	return markdown(results, "", nil, nil) + formatBaseCheck(results)
+	return markdown(results, "", nil) + formatBaseCheck(results)
 }
 
-// markdown is the report of all results. It opens with the pictures of opening, and plots are the
-// others by result. It refers to both as dir/NAME.
-func markdown(results []*Result, dir string, opening []Plot, plots map[*Result][]Plot) string {
+// markdown is the report of all results. It opens with the pictures of opening, and refers to
+// them as dir/NAME.
+func markdown(results []*Result, dir string, opening []Plot) string {
 	var b strings.Builder
 	b.WriteString("# Benchmarks of colod\n\n")
-	writePlots(&b, dir, opening)
+	for _, p := range opening {
+		fmt.Fprintf(&b, "![%s](%s/%s)\n\n", p.Title, dir, p.Name)
+	}
 	b.WriteString(intro + "\n")
 	if len(results) == 0 {
 		return b.String() + "\nThere are no results yet.\n"
@@ -44,15 +46,9 @@ func markdown(results []*Result, dir string, opening []Plot, plots map[*Result][
 	}
 	writeMissedGoals(&b, results)
 	for _, r := range results {
-		r.markdown(&b, dir, plots[r])
+		r.markdown(&b)
 	}
 	return b.String()
-}
-
-func writePlots(b *strings.Builder, dir string, plots []Plot) {
-	for _, p := range plots {
-		fmt.Fprintf(b, "![%s](%s/%s)\n\n", p.Title, dir, p.Name)
-	}
 }
 
 func sortByTable(results []*Result) []*Result {
@@ -96,7 +92,7 @@ func (m *Machine) Describe() string {
 		kind, m.CPUs, m.CPU, float64(m.Memory)/(1<<30), m.Kernel, m.Go, m.QEMU, m.Revision)
 }
 
-func (r *Result) markdown(b *strings.Builder, dir string, plots []Plot) {
+func (r *Result) markdown(b *strings.Builder) {
 	fmt.Fprintf(b, "\n## %s\n\n", r.Title)
 	if r.Rounds > 0 {
 		fmt.Fprintf(b, "Rounds: %d.\n\n", r.Rounds)
@@ -109,7 +105,6 @@ func (r *Result) markdown(b *strings.Builder, dir string, plots []Plot) {
 		r.writeReachedGoals(b)
 		return
 	}
-	writePlots(b, dir, plots)
 	for _, c := range r.Cases {
 		fmt.Fprintf(b, "### %s\n\n| |", c.Name)
 		for _, s := range c.Systems {

@@ -1,4 +1,4 @@
-// Package report is the form of the benchmarks' results: JSON for machines, Markdown with plots for
+// Package report is the form of the benchmarks' results: JSON for machines, Markdown and a plot for
 // readers.
 package report
 
@@ -38,46 +38,13 @@ type Result struct {
 	Limits []string `json:"limits"`
 	Cases  []Case   `json:"cases"`
 	Goals  []Goal   `json:"goals"`
-	// Curves show how something grows, or a distribution; each becomes a plot.
-	Curves []Curve `json:"curves,omitempty"`
-	// Table, from 1 on, is the place of a result that is shown as one table without plots; 0: a
-	// table for each case.
+	// Table, from 1 on, is the place of a result that is shown as one table; 0: a table
+	// for each case.
 	Table int `json:"table,omitempty"`
 	// Columns are the figures that a Table shows, in their order; none: all.
 	Columns []string `json:"columns,omitempty"`
 	// Preface are paragraphs for the top of the report.
 	Preface []string `json:"preface,omitempty"`
-}
-
-// Curve is one plot of lines over an axis of numbers.
-type Curve struct {
-	Name   string   `json:"name"` // lower case, no blanks: a part of the plot's file name
-	Title  string   `json:"title"`
-	X      Axis     `json:"x"`
-	Y      Axis     `json:"y"`
-	Series []Series `json:"series"`
-}
-
-// Axis of a curve. Values that are not above 0 cannot stand on a logarithmic one and are left out
-// of the plot.
-type Axis struct {
-	Label string `json:"label"` // with the unit
-	Log   bool   `json:"log,omitempty"`
-}
-
-// Series is a line of a curve.
-type Series struct {
-	Name   string  `json:"name"`
-	Points []Point `json:"points"`
-}
-
-// Point of a series: the median of its rounds and their range; Min = Max = Y where there was one
-// round.
-type Point struct {
-	X   float64 `json:"x"`
-	Y   float64 `json:"y"`
-	Min float64 `json:"min"`
-	Max float64 `json:"max"`
 }
 
 // Case is one load with the figures of each system under test.
@@ -221,6 +188,15 @@ func Median(v []float64) float64 {
 		return (s[n/2-1] + s[n/2]) / 2
 	}
 	return s[len(s)/2]
+}
+
+// Percentile is the value that p % of the values are not above: the nearest rank, 0 for no values.
+func Percentile(values []float64, p float64) float64 {
+	if len(values) == 0 {
+		return 0
+	}
+	v := slices.Sorted(slices.Values(values))
+	return v[max(0, min(len(v)-1, int(math.Ceil(p/100*float64(len(v))))-1))]
 }
 
 // Summarize returns the median and the range of at least one value.

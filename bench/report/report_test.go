@@ -2,9 +2,7 @@ package report
 
 import (
 	"bytes"
-	"encoding/xml"
 	"errors"
-	"io"
 	"math"
 	"os"
 	"os/exec"
@@ -32,20 +30,12 @@ func sample() *Result {
 		How:     []string{"Measured with `care`, *kernel* first."}, Limits: []string{"Nothing of < or &."},
 		Cases: []Case{sh.Case(), up.Case()},
 	}
-	var memory []Point
-	for _, n := range []float64{10, 100, 1000, 10000} {
-		memory = append(memory, PointOf(n, []float64{3 * n, 2.9 * n, 3.1 * n}))
-	}
-	r.Curves = []Curve{
-		{Name: "memory", Title: "Memory by connections", X: Axis{"connections", true}, Y: Axis{"bytes", true}, Series: []Series{{Name: "proxy", Points: memory}, {Name: "empty"}}},
-		{Name: "pause", Title: "Pauses", X: Axis{"ms", false}, Y: Axis{"% of runs", false}, Series: []Series{Distribution("colod", []float64{3, 1, 2})}},
-	}
 	r.AtLeast("throughput of the kernel's", 0.8, 0.75, "x")
 	r.AtMost("false checkpoints", 0, 0, "")
 	return r
 }
 
-// TestReport: what a result holds is in the report, with its plots.
+// TestReport: what a result holds is in the report.
 func TestReport(t *testing.T) {
 	dir := t.TempDir()
 	must.OK(t, sample().Write(filepath.Join(dir, "results")))
@@ -60,25 +50,11 @@ func TestReport(t *testing.T) {
 	md := read(t, filepath.Join(dir, "REPORT.md"))
 	for _, want := range []string{
 		"| [sample](#a-sample-beside-the-kernel) | throughput of the kernel's | at least 0.8 x | 0.75 x |",
-		"Goals reached:\n\n- false checkpoints: 0 (at most 0)", "## A sample, beside the kernel", "![Memory by connections](plots/sample-memory.svg)",
+		"Goals reached:\n\n- false checkpoints: 0 (at most 0)", "## A sample, beside the kernel",
 		"| throughput, Gbit/s | 11 [10..12] p99 12 | 9 [8..10] p99 10 = **0.818** x |", "- Nothing of < or &.", "Linux 6.1", "colod abc", "load 0.1 before",
 	} {
 		if !strings.Contains(md, want) {
 			t.Errorf("the Markdown has no %q:\n%s", want, md)
-		}
-	}
-	plots, err := filepath.Glob(filepath.Join(dir, "plots", "*.svg"))
-	if err != nil || len(plots) != 3 {
-		t.Fatalf("plots: %v, %v", plots, err)
-	}
-	for _, p := range plots {
-		d := xml.NewDecoder(strings.NewReader(read(t, p)))
-		for {
-			if _, err := d.Token(); err == io.EOF {
-				break
-			} else if err != nil {
-				t.Fatalf("%s: %v", p, err)
-			}
 		}
 	}
 }
@@ -107,16 +83,6 @@ func TestNothing(t *testing.T) {
 		if err := WriteAll(filepath.Join(t.TempDir(), "REPORT.md"), results); err != nil {
 			t.Error(err)
 		}
-	}
-}
-
-func TestLine(t *testing.T) {
-	a, b, r2, ok := Line([]float64{1, 2, 4, 8}, []float64{6.5, 8, 11, 17})
-	if !ok || math.Abs(a-5) > 1e-9 || math.Abs(b-1.5) > 1e-9 || math.Abs(r2-1) > 1e-9 {
-		t.Errorf("line %g + %g x, r² %g, %v", a, b, r2, ok)
-	}
-	if _, _, _, ok := Line([]float64{2, 2}, []float64{1, 3}); ok {
-		t.Error("a line through one x")
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 )
 
 // WriteAll writes the report of results: file as Markdown, and its plots into the directory plots
@@ -30,22 +29,12 @@ func WriteAll(file string, results []*Result) error {
 			return err
 		}
 	}
-	shown, plots := hideBase(results), map[*Result][]Plot{}
+	shown := hideBase(results)
 	opening, err := plotHeadlines(shown)
 	if err != nil {
 		return fmt.Errorf("plot the headline figures: %w", err)
 	}
-	all := slices.Clone(opening)
-	for _, r := range shown {
-		if r.Table > 0 { // it is shown without plots
-			continue
-		}
-		if plots[r], err = r.Plots(); err != nil {
-			return fmt.Errorf("plots of %s: %w", r.Name, err)
-		}
-		all = append(all, plots[r]...)
-	}
-	for _, p := range all {
+	for _, p := range opening {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			return err
 		}
@@ -53,5 +42,5 @@ func WriteAll(file string, results []*Result) error {
 			return err
 		}
 	}
-	return os.WriteFile(file, []byte(markdown(shown, sub, opening, plots)+formatBaseCheck(results)), 0o644)
+	return os.WriteFile(file, []byte(markdown(shown, sub, opening)+formatBaseCheck(results)), 0o644)
 }

@@ -18,8 +18,8 @@ type Benchmark struct {
 	Peer string // beside what; "" where there is nothing to stand beside
 	// Cases are the names that Options.Case takes; nil where there is one case.
 	Cases func() []string
-	// Run measures and fills the results' Name, Title, Rounds, How, Limits, Cases, Curves and
-	// Goals. The caller adds machine and time and writes them. It leaves nothing behind, however it
+	// Run measures and fills the results' Name, Title, Rounds, How, Limits, Cases and Goals.
+	// The caller adds machine and time and writes them. It leaves nothing behind, however it
 	// ends.
 	Run func(context.Context, Options) ([]*report.Result, error)
 	// Parts are programs that the benchmark runs in processes of their own: os.Executable with the
@@ -29,12 +29,11 @@ type Benchmark struct {
 
 // Options of a run, as the command line has them.
 type Options struct {
-	Quick      bool          // show that it works, in 20 s or less; no figure is quoted
-	Rounds     int           // 0 = the benchmark's own: see Or
-	Each       time.Duration // of one measurement; 0 = the benchmark's own
-	Case       string        // only these cases, separated by commas; "" = all
-	Profile    string        // file for a CPU profile of colod's part; "" = none
-	Congestion string        // TCP congestion control of client and guests; "" = cubic
+	Quick   bool          // show that it works, in 20 s or less; no figure is quoted
+	Rounds  int           // 0 = the benchmark's own: see Or
+	Each    time.Duration // of one measurement; 0 = the benchmark's own
+	Case    string        // only these cases, separated by commas; "" = all
+	Profile string        // file for a CPU profile of colod's part; "" = none
 	// System, Base, Limit and Save are for the report.
 	System string                       // one system only; "" = all
 	Base   string                       // revision or program of the earlier release; "" = the report's own

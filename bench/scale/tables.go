@@ -106,6 +106,7 @@ var loadsTable = &table{
 			for _, load := range []string{writes, differingWrites, uploads, reads} {
 				g.atMost(rowTitle(load, smp), longestWaitMS, 100)
 			}
+			// Under uploads and reads, each shorter wait raises the wire share, so they have no such goal.
 			g.atMost(rowTitle(writes, smp), wireShare, .15)
 		}
 		g.limit(differingWrites, pausedShare.name, pausedShare, typical, 12)

@@ -1,11 +1,9 @@
-// Package vmlab makes labs for benchmarks with real virtual machines: named after this process,
-// always taken down, and with the load clients in them.
+// Package vmlab makes labs for benchmarks with real virtual machines: named after this process, and
+// always taken down.
 package vmlab
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
@@ -16,10 +14,8 @@ import (
 	"syscall"
 	"time"
 
-	"colod/bench/load"
 	"colod/bench/rig"
 	"colod/internal/lab"
-	"colod/internal/lab/workload/image"
 	"colod/internal/sys/priority"
 )
 
@@ -91,31 +87,4 @@ func Down(l *lab.Lab) error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	return l.Down(ctx)
-}
-
-// Load runs a load on the lab's client host, in a process of its own.
-func Load(ctx context.Context, l *lab.Lab, kind string, each time.Duration, rate int) (load.Outcome, error) {
-	var out load.Outcome
-	self, err := os.Executable()
-	if err != nil {
-		return out, err
-	}
-	// No load takes much longer than it is told to, unless the guest is gone.
-	ctx, cancel := context.WithTimeout(ctx, each+90*time.Second)
-	defer cancel()
-	cmd := l.Command(ctx, lab.Client, self, "load", "-kind", kind, "-ip", image.GuestIPv4, "-time", each.String(), "-rate", strconv.Itoa(rate),
-		"-key", l.SSHKey(), "-known", l.KnownHosts())
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
-	// The client is a child of ip(8): both end together.
-	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
-	var stdout, stderr bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &stdout, &stderr
-	if err := cmd.Run(); err != nil {
-		said := strings.TrimSpace(stderr.String())
-		return out, fmt.Errorf("load %s: %w: %s", kind, err, said[:min(len(said), 300)])
-	}
-	if err := json.Unmarshal(stdout.Bytes(), &out); err != nil {
-		return out, fmt.Errorf("load %s: %w", kind, err)
-	}
-	return out, nil
 }

@@ -15,7 +15,7 @@ type load struct {
 // wire is a model of a checkpoint's way: Gbit/s.
 type wire float64
 
-// The model's other times, in ms per MiB, are near those of the benchmark checkpoint-loads.
+// The model's other times, in ms per MiB, are near those of real checkpoints of busy VMs.
 const (
 	simFixed   = 2.  // ms
 	simQEMU    = 1.1 // both QEMUs, and the relays as they move bytes

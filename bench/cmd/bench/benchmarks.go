@@ -15,7 +15,6 @@ import (
 	"colod/bench/internal/parts"
 	"colod/bench/internal/services"
 	"colod/bench/load"
-	"colod/bench/moment"
 	"colod/bench/report"
 	"colod/bench/rig"
 )
@@ -26,10 +25,7 @@ var benchmarks = []rig.Benchmark{
 	parts.NewBenchmark(""),
 	coloCompare,
 	dataPath,
-	checkpoint.Benchmark,
-	checkpoint.Loads,
 	checkpoint.Pause,
-	moment.Benchmark,
 	services.Benchmark,
 	services.Captures,
 	diskwrites.Benchmark,
@@ -49,8 +45,8 @@ var coloCompare = rig.Benchmark{
 var dataPath = rig.Benchmark{
 	Name: "data-path", What: "data path without VMs", Peer: "plain kernel forwarding", Cases: loads,
 	Run: func(ctx context.Context, o rig.Options) ([]*report.Result, error) {
-		return one(datapath.Run(ctx, datapath.Options{Rounds: o.RoundsOr(3, 1), Each: o.EachOr(2*time.Second, 300*time.Millisecond), Only: o.Case, Profile: o.Profile,
-			Congestion: o.Congestion, Log: o.Log}))
+		return one(datapath.Run(ctx, datapath.Options{Rounds: o.RoundsOr(3, 1), Each: o.EachOr(2*time.Second, 300*time.Millisecond), Only: o.Case,
+			Profile: o.Profile, Log: o.Log}))
 	},
 	Parts: map[string]func([]string, io.Writer) int{"load": load.Main, "datapath-node": datapath.NodeMain},
 }

@@ -53,7 +53,7 @@ func main() {
 func run(ctx context.Context, args []string) int {
 	var o rig.Options
 	fs := flag.NewFlagSet("bench", flag.ContinueOnError)
-	passCount := fs.Uint("passes", 0, "passes of the headline benchmark (default: as many as fit into about 15 minutes)")
+	passCount := fs.Uint("passes", 0, "passes of the headline benchmark (default: three to nine, as fit into 15 minutes)")
 	rows := fs.String("rows", "", "measure only these rows of the headline benchmark: "+strings.Join(scale.ListHeadlineRows(), ", "))
 	full := fs.Bool("full", false, "measure the whole report in place of the headline benchmark")
 	only := fs.String("only", "", "run these benchmarks in place of the headline benchmark, separated by commas")
@@ -70,7 +70,6 @@ func run(ctx context.Context, args []string) int {
 	fs.StringVar(&o.Base, "base", "", "the base to check the figures against: a revision, or the path of a program (-system base takes "+lab.BaseRelease+")")
 	fs.DurationVar(&o.Limit, "limit", 0, "time after which the report's remaining lines are left out; 0 for none")
 	program := fs.String("program", "", "the colod to measure, as COLOD_PROGRAM (default: built from this tree)")
-	fs.StringVar(&o.Congestion, "congestion", "", "TCP congestion control in data-path (default cubic)")
 	fs.StringVar(&o.Profile, "cpuprofile", "", "write a CPU profile of colod's part to this file")
 	if err := fs.Parse(args); err != nil {
 		if errors.Is(err, flag.ErrHelp) {

@@ -19,7 +19,7 @@ import (
 var Benchmark = rig.Benchmark{
 	Name: "disk-writes", What: "large disks, bulk writes and a database's scattered writes",
 	Peer:  "an earlier release, an unprotected VM and QEMU's own block replication",
-	Cases: func() []string { return slices.Concat(loads, formats, fileSystems) }, Run: run,
+	Cases: func() []string { return loads }, Run: run,
 }
 
 // The systems, by the names that -system takes.
@@ -38,31 +38,21 @@ const (
 	scattered  = "scattered"
 	bulkDirect = "bulk-direct"
 	bulkCached = "bulk-cached"
-	bulkRead   = "bulk-read"
 	reprotect  = "reprotect"
 )
 
 var (
-	systems     = []string{native, qemu, careful, base, current}
-	loads       = []string{idlePause, idleWrites, scattered, bulkDirect, bulkCached, bulkRead, reprotect}
-	formats     = []string{"raw", "qcow2"}
-	fileSystems = []string{"ext4", "xfs"}
+	systems = []string{native, qemu, careful, base, current}
+	loads   = []string{idlePause, idleWrites, scattered, bulkDirect, bulkCached, reprotect}
 )
 
-// storage is the format of the images, and the hosts' file system.
-type storage struct{ format, fileSystem string }
-
-func (s storage) String() string { return s.format + " on " + s.fileSystem }
+// fileSystem is that of the hosts. The images are raw.
+const fileSystem = "ext4"
 
 // plan is what a run measures.
-type plan struct {
-	systems, loads []string
-	writes, pauses []storage // for the loads that write or read, and for idlePause
-	idle           []storage // for idleWrites
-}
+type plan struct{ systems, loads []string }
 
-// makePlan reads -system and -case. Of each kind of word, none means all. But a run that names no
-// format and no file system has each of them only once, and a quick one has only the first.
+// makePlan reads -system and -case. For each, none means all.
 func makePlan(o rig.Options) (plan, error) {
 	choose := func(all []string, words string) []string {
 		named := slices.DeleteFunc(slices.Clone(all), func(w string) bool { return !slices.Contains(strings.Split(words, ","), w) })
@@ -79,28 +69,6 @@ func makePlan(o rig.Options) (plan, error) {
 	p := plan{systems: choose(systems, o.System), loads: choose(loads, o.Case)}
 	if o.Quick && o.System == "" {
 		p.systems = []string{current}
-	}
-	if o.Case != "" && slices.ContainsFunc(slices.Concat(formats, fileSystems), o.Wants) {
-		for _, format := range choose(formats, o.Case) {
-			for _, fileSystem := range choose(fileSystems, o.Case) {
-				p.writes = append(p.writes, storage{format, fileSystem})
-			}
-		}
-		p.pauses = p.writes
-	} else {
-		p.writes = []storage{{"raw", "ext4"}, {"qcow2", "xfs"}}
-		if p.pauses = p.writes[:1]; o.Quick {
-			p.writes = p.pauses
-		}
-	}
-	if p.has(idleWrites) {
-		p.idle = p.pauses
-	}
-	if !p.has(idlePause) {
-		p.pauses = nil
-	}
-	if !p.has(reprotect) && !slices.ContainsFunc(p.loads, isForAll) {
-		p.writes = nil
 	}
 	return p, nil
 }
@@ -131,28 +99,23 @@ func run(ctx context.Context, o rig.Options) ([]*report.Result, error) {
 		if slices.Contains(p.systems, base) {
 			r.baseProgram, r.baseName = harness.FindRelease(t, r.baseName)
 		}
-		if len(p.writes) > 0 {
+		isWritten := slices.ContainsFunc(p.loads, isForAll)
+		if isWritten || p.has(reprotect) {
 			r.template = r.makeTemplate(t)
 		}
-		for _, st := range p.writes {
-			for _, system := range p.systems {
-				if system == base || system == current || slices.ContainsFunc(p.loads, isForAll) {
-					r.runLab(ctx, system, st.String(), func(t *rig.TB) { r.measureWrites(t, system, st) })
-				}
+		for _, system := range p.systems {
+			if isWritten || p.has(reprotect) && isColod(system) {
+				r.runLab(ctx, system, "writes", func(t *rig.TB) { r.measureWrites(t, system) })
 			}
 		}
-		for _, st := range p.pauses {
-			for _, system := range p.systems {
-				if system != native && system != careful { // these checkpoints are requested, so no interval matters
-					r.measurePauses(ctx, system, st)
-				}
+		for _, system := range p.systems {
+			if p.has(idlePause) && system != native && system != careful { // these checkpoints are requested, so no interval matters
+				r.measurePauses(ctx, system)
 			}
 		}
-		for _, st := range p.idle {
-			for _, system := range p.systems {
-				if system == base || system == current { // the others have no daemon that writes
-					r.runLab(ctx, system, st.String()+", idle", func(t *rig.TB) { r.measureIdleWrites(t, system, st) })
-				}
+		for _, system := range p.systems {
+			if p.has(idleWrites) && isColod(system) { // the others have no daemon that writes
+				r.runLab(ctx, system, "idle", func(t *rig.TB) { r.measureIdleWrites(t, system) })
 			}
 		}
 	})
@@ -162,7 +125,9 @@ func run(ctx context.Context, o rig.Options) ([]*report.Result, error) {
 	return []*report.Result{r.summarize()}, nil
 }
 
-// isForAll reports whether a load writes or reads, and needs no colod.
+func isColod(system string) bool { return system == base || system == current }
+
+// isForAll reports whether a load writes, and needs no colod.
 func isForAll(load string) bool { return load != idlePause && load != idleWrites && load != reprotect }
 
 // runLab keeps a failure for the result, so that it does not take the other labs' figures away.

@@ -11,17 +11,14 @@ import (
 func TestPlan(t *testing.T) {
 	for _, c := range []struct {
 		options rig.Options
-		want    string // systems, number of loads, storage of the writes, the pauses and the idle writes
+		want    string // systems and number of loads
 	}{
-		{rig.Options{}, "[native qemu qemu-250 base colod] 7 [raw on ext4 qcow2 on xfs] [raw on ext4] [raw on ext4]"},
-		{rig.Options{Quick: true}, "[colod] 7 [raw on ext4] [raw on ext4] [raw on ext4]"},
-		{rig.Options{System: "colod,native", Case: "scattered,xfs"}, "[native colod] 1 [raw on xfs qcow2 on xfs] [] []"},
-		{rig.Options{System: "base", Case: "idle-pause,qcow2,ext4"}, "[base] 1 [] [qcow2 on ext4] []"},
-		{rig.Options{System: "colod", Case: "idle-writes"}, "[colod] 1 [] [] [raw on ext4]"},
-		{rig.Options{System: "colod", Case: "reprotect,ext4,raw"}, "[colod] 1 [raw on ext4] [] []"},
+		{rig.Options{}, "[native qemu qemu-250 base colod] 6"},
+		{rig.Options{Quick: true}, "[colod] 6"},
+		{rig.Options{System: "colod,native", Case: "scattered,reprotect"}, "[native colod] 2"},
 	} {
 		p, err := makePlan(c.options)
-		if got := fmt.Sprint(p.systems, len(p.loads), p.writes, p.pauses, p.idle); err != nil || got != c.want {
+		if got := fmt.Sprint(p.systems, len(p.loads)); err != nil || got != c.want {
 			t.Errorf("-system %q -case %q: got %s, %v; want %s", c.options.System, c.options.Case, got, err, c.want)
 		}
 	}

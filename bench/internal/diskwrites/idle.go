@@ -17,10 +17,10 @@ import (
 // This file measures what an idle VM makes its hosts write.
 
 // measureIdleWrites records the figures of the host that has more of each.
-func (r *runner) measureIdleWrites(t *rig.TB, system string, st storage) {
+func (r *runner) measureIdleWrites(t *rig.TB, system string) {
 	// The disk is small, because the hosts' file systems grow with it. A new ext4 writes its inode
 	// tables in the background, and has to finish that before the first round.
-	s := r.boot(t, system, st, "", "64M")
+	s := r.boot(t, system, "", "64M")
 	t.Must(bounded.Sleep(t.Context(), time.Duration(r.choose(15, 1))*time.Second))
 	var dirs []string
 	for _, node := range s.lab.Nodes() {
@@ -46,8 +46,8 @@ func (r *runner) measureIdleWrites(t *rig.TB, system string, st storage) {
 		}
 		hours := time.Since(began).Hours()
 		s.checkProtected(t)
-		r.add(nameCase(idleWritesTitle, st), system, writtenPerHour, float64(most.bytes)/mib/hours)
-		r.add(nameCase(idleWritesTitle, st), system, flushesPerHour, float64(most.flushes)/hours)
+		r.add(idleWritesTitle, system, writtenPerHour, float64(most.bytes)/mib/hours)
+		r.add(idleWritesTitle, system, flushesPerHour, float64(most.flushes)/hours)
 	}
 }
 

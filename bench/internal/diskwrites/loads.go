@@ -56,15 +56,14 @@ func (r *runner) makeTemplate(t *rig.TB) string {
 type writer struct {
 	*runner
 	*subject
-	storage
 	t      *rig.TB
 	blocks client.Blocks
 	next   int64 // number of the next scattered write
 }
 
-func (r *runner) measureWrites(t *rig.TB, system string, st storage) {
-	s := r.boot(t, system, st, r.template, fmt.Sprintf("%dG", diskSize/gib))
-	w := &writer{runner: r, subject: s, storage: st, t: t, blocks: client.Blocks{Dial: s.lab.DialGuest, Disk: "vda", Set: workingSet, Places: r.places()}}
+func (r *runner) measureWrites(t *rig.TB, system string) {
+	s := r.boot(t, system, r.template, fmt.Sprintf("%dG", diskSize/gib))
+	w := &writer{runner: r, subject: s, t: t, blocks: client.Blocks{Dial: s.lab.DialGuest, Disk: "vda", Set: workingSet, Places: r.places()}}
 	repeat := func(load string, measure func()) {
 		for range r.RoundsOr(3, 1) {
 			if r.has(load) {
@@ -81,21 +80,13 @@ func (r *runner) measureWrites(t *rig.TB, system string, st storage) {
 	size := r.choose(gib, 32*mib)
 	repeat(bulkDirect, func() { w.measureBulk(directTitle, directArea, size, false) })
 	repeat(bulkCached, func() { w.measureBulk(cachedTitle, cachedArea, size, true) })
-	if r.has(bulkRead) && !r.has(bulkDirect) {
-		runStep(t, func(ctx context.Context) error { return w.blocks.Write(ctx, directArea, size, false) })
-	}
-	repeat(bulkRead, func() {
-		took := runStep(t, func(ctx context.Context) error { return w.blocks.Read(ctx, directArea, size) })
-		took += s.checkpoint(t)
-		w.record(readTitle, byteRate, float64(size)/mib/took.Seconds())
-	})
 	if s.status != nil { // last, because a VM that has taken over has another block graph
 		repeat(reprotect, w.measureReprotection)
 	}
 }
 
 func (w *writer) record(title string, f figure, value float64) {
-	w.add(nameCase(title, w.storage), w.system, f, value)
+	w.add(title, w.system, f, value)
 }
 
 func (w *writer) scatter(count int64, jobs int) time.Duration {
@@ -108,7 +99,7 @@ func (w *writer) scatter(count int64, jobs int) time.Duration {
 // time.
 func (w *writer) measureOneByOne(title string, count int64) {
 	processes := w.listProcesses(w.t)
-	syncs, err := countSyncs(w.fileSystem, processes)
+	syncs, err := countSyncs(fileSystem, processes)
 	if err != nil {
 		w.Log("syncs are not counted: %v", err)
 	}
@@ -198,17 +189,17 @@ var idleDisks = []struct {
 }
 
 // measurePauses boots a VM for each round, because two boots differ by more than most sizes do.
-func (r *runner) measurePauses(ctx context.Context, system string, st storage) {
+func (r *runner) measurePauses(ctx context.Context, system string) {
 	for range r.RoundsOr(3, 1) {
 		var reference float64
 		for i, disks := range idleDisks[:r.choose(int64(len(idleDisks)), 2)] {
-			r.runLab(ctx, system, st.String()+", "+disks.name, func(t *rig.TB) {
-				least := r.boot(t, system, st, "", disks.sizes...).measureLeastPause(t, r.choose(36, 5))
-				r.add(nameCase(idleTitle, st), system, leastPause(disks.name), least)
+			r.runLab(ctx, system, disks.name, func(t *rig.TB) {
+				least := r.boot(t, system, "", disks.sizes...).measureLeastPause(t, r.choose(36, 5))
+				r.add(idleTitle, system, leastPause(disks.name), least)
 				if i == 0 {
 					reference = least
 				} else if reference > 0 {
-					r.add(nameCase(idleTitle, st), system, pauseGrowth(disks.name), least/reference)
+					r.add(idleTitle, system, pauseGrowth(disks.name), least/reference)
 				}
 			})
 		}

@@ -14,11 +14,8 @@ const (
 	atOnceTitle     = "Scattered synced writes, 8 at once"
 	directTitle     = "Bulk write with O_DIRECT"
 	cachedTitle     = "Bulk write through the guest's page cache"
-	readTitle       = "Bulk read"
 	reprotectTitle  = "Takeover under scattered writes"
 )
-
-func nameCase(title string, st storage) string { return title + " (" + st.String() + ")" }
 
 // figure is a row of a case's table.
 type figure struct {
@@ -56,7 +53,7 @@ func (r *runner) summarize() *report.Result {
 	res := &report.Result{
 		Name: "disk-writes", Title: "Disk writes", Rounds: r.Options.Rounds,
 		How: []string{
-			"The VM has 1 processor and 256 MiB. The daemons have the shipped defaults, with TLS and etcd, but a heartbeat timeout of " + heartbeatTimeout.String() + ". " +
+			"The VM has 1 processor and 256 MiB, and its images are raw on ext4. The daemons have the shipped defaults, with TLS and etcd, but a heartbeat timeout of " + heartbeatTimeout.String() + ". " +
 				"The system base is " + r.baseName + ", and qemu is QEMU's own COLO with its own block replication; qemu-250 has a checkpoint every 250 ms. Ratios are to a table's first column.",
 			"Scattered writes have 4 KiB, in a working set of 4 GiB on a disk of 64 GiB. A bulk write has 1 GiB and no sync. Processor times leave out the vCPUs.",
 			harness.ClosingCheckpoint,
@@ -91,21 +88,16 @@ func (r *runner) summarize() *report.Result {
 		}
 	}
 	median, worst := func(f report.Figure) float64 { return f.Median }, func(f report.Figure) float64 { return f.Max }
-	for _, st := range r.pauses {
-		for _, disks := range idleDisks[1:] {
-			if len(disks.sizes) > 1 { // each further device lengthens the pause, whatever its size
-				continue
-			}
-			atMost(nameCase(idleTitle, st), pauseGrowth(disks.name), 1/1.2, 1.2, median) // a larger disk cannot shorten a pause
+	for _, disks := range idleDisks[1:] {
+		if len(disks.sizes) == 1 { // each further device lengthens the pause, whatever its size
+			atMost(idleTitle, pauseGrowth(disks.name), 1/1.2, 1.2, median) // a larger disk cannot shorten a pause
 		}
 	}
-	for _, st := range r.writes {
-		for _, title := range []string{nameCase(directTitle, st), nameCase(cachedTitle, st)} {
-			atMost(title, longestWait, 0, 100, worst)
-			compare(res.AtLeast, title, byteRate, 0.9)
-		}
-		atMost(nameCase(warmTitle, st), syncsPerWrite, 1.95, 2.05, median) // one on each host
-		compare(res.AtMost, nameCase(warmTitle, st), busiestThread, 1)
+	for _, title := range []string{directTitle, cachedTitle} {
+		atMost(title, longestWait, 0, 100, worst)
+		compare(res.AtLeast, title, byteRate, 0.9) // an unprotected VM only fills one page cache
 	}
+	atMost(warmTitle, syncsPerWrite, 1.95, 2.05, median) // one on each host
+	compare(res.AtMost, warmTitle, busiestThread, 1)
 	return res
 }

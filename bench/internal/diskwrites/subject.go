@@ -33,14 +33,14 @@ type subject struct {
 }
 
 // boot returns when the VM serves and, unless it is native, is protected.
-func (r *runner) boot(t *rig.TB, system string, st storage, template string, sizes ...string) *subject {
+func (r *runner) boot(t *rig.TB, system string, template string, sizes ...string) *subject {
 	began := time.Now()
 	opt := lab.Options{
-		Program: r.program, Defaults: system == base || system == current, Bare: system == qemu || system == careful, Native: system == native,
-		FileSystems: []string{st.fileSystem}, Timeout: heartbeatTimeout,
+		Program: r.program, Defaults: isColod(system), Bare: system == qemu || system == careful, Native: system == native,
+		FileSystems: []string{fileSystem}, Timeout: heartbeatTimeout,
 	}
 	for _, size := range sizes {
-		opt.MoreDisks = append(opt.MoreDisks, lab.Disk{Size: size, Kind: "replicated", Format: st.format, Unformatted: true, From: template})
+		opt.MoreDisks = append(opt.MoreDisks, lab.Disk{Size: size, Kind: "replicated", Unformatted: true, From: template})
 	}
 	if system == base {
 		opt.Releases = map[string]string{lab.NodeA: r.baseProgram, lab.NodeB: r.baseProgram}
@@ -60,7 +60,7 @@ func (r *runner) boot(t *rig.TB, system string, st storage, template string, siz
 	default:
 		s.awaitProtected(t, 0)
 	}
-	r.Log("%s, %s: a VM with disks of %v is ready after %.0f s", system, st, sizes, time.Since(began).Seconds())
+	r.Log("%s: a VM with disks of %v is ready after %.0f s", system, sizes, time.Since(began).Seconds())
 	return s
 }
 

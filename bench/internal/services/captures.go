@@ -20,8 +20,21 @@ import (
 	"colod/internal/lab"
 )
 
-// Captures measures nothing. It leaves what is needed to check the causes that reports name: see
-// docs/dev/benchmarks.md.
+// Captures measures nothing. It leaves what is needed to check the causes that reports name. A
+// report gives only the connection, the place and the time. Its true cause comes from the captures:
+//
+//   - Different bytes: the field that differs in both copies' decoded messages. TLS is decrypted
+//     with the clients' keys. SSLKEYLOGFILE names a file within the clients' root directory, and
+//     pgbench needs a preloaded library to write it.
+//   - WireGuard is not decrypted, but its cipher leaves a difference in its place. The cause
+//     "encrypted" counts as right if that place is encrypted.
+//   - Order: since the last checkpoint, the secondary has answered a client that the primary
+//     answered later or not at all. The VM's scheduler causes that as well as a lock.
+//   - Lag: the secondary sends the same bytes in the same order, but later.
+//   - Undecided, which counts as not right: for example, the secondary has the request, and sends
+//     nothing before the checkpoint.
+//
+// The loads have no NFS 4, TLS 1.2, or signed or encrypted SMB.
 var Captures = rig.Benchmark{
 	Name: "captures", What: "reports of Debian's servers, a random draw of them, and captures of both guests",
 	Run: func(ctx context.Context, o rig.Options) ([]*report.Result, error) {
