@@ -258,22 +258,16 @@ fuzz: ## Give each parser random input for ten minutes (FOR=1m for less, AT_ONCE
 
 ##@ Benchmarks
 
-BENCH = $(GO) run ./bench/cmd/bench -program $(or $(COLOD_PROGRAM),$(abspath $(BIN))) $(if $(ONLY),-only $(ONLY)) $(if $(CASE),-case $(CASE)) \
-	$(if $(BASE),-base $(BASE)) $(if $(LIMIT),-limit $(LIMIT)) $(if $(SYSTEM),-system $(SYSTEM)) $(if $(PART),-part $(PART)) \
-	$(if $(PASSES),-passes $(PASSES)) $(if $(ROWS),-rows $(ROWS))
+BENCH = $(GO) run ./bench/cmd/bench -program $(or $(COLOD_PROGRAM),$(abspath $(BIN))) \
+	$(foreach v,ONLY CASE BASE LIMIT SYSTEM PART PASSES ROWS,$(if $($v),-$(shell echo $v | tr A-Z a-z) $($v)))
 
-.PHONY: bench
-bench: setup $(if $(ONLY)$(CASE)$(PART),setup-native) build ## Measure the headline figures beside QEMU's COLO in 15 minutes (root; BASE=REVISION, ROWS=equal,direct, PASSES=3)
+.PHONY: bench bench-full bench-quick
+bench: setup $(if $(ONLY)$(CASE)$(PART),setup-native) build ## Measure the headline in 15 minutes (root; BASE=REVISION, ROWS=equal, PASSES=3)
 	$(BENCH)
-
-.PHONY: bench-full
-bench-full: setup setup-native build ## Measure bench/REPORT.md, over an hour (root; LIMIT=60m, PART=loads); ONLY=NAME,NAME or CASE=write/1 only prints
+bench-full: setup setup-native build ## Measure bench/REPORT.md, over an hour (root; LIMIT=60m, PART=loads)
 	$(BENCH) -full
-
-.PHONY: bench-quick
-bench-quick: setup setup-native build ## Both with small amounts, into a temporary directory: shows that they work
-	$(if $(ONLY)$(CASE)$(SYSTEM)$(PART)$(LIMIT),,$(BENCH) -quick)
-	$(if $(ONLY)$(CASE)$(SYSTEM)$(PART),,$(BENCH) -quick -only native-speed -case real-pair)
+bench-quick: setup setup-native build ## Show that both work, with small amounts
+	$(if $(ONLY)$(CASE)$(SYSTEM)$(PART)$(LIMIT),,$(BENCH) -quick && $(BENCH) -quick -only native-speed -case real-pair)
 	$(BENCH) -quick -full
 
 .PHONY: bench-report
