@@ -58,6 +58,7 @@ var apiTypes = map[string]any{
 	"BackupMachine": api.BackupMachine{}, "BackupOutcome": api.BackupOutcome{}, "RestoreRequest": api.RestoreRequest{},
 	"Snapshot": api.Snapshot{}, "SnapshotRequest": api.SnapshotRequest{}, "RollbackRequest": api.RollbackRequest{}, "SnapshotAnswer": api.SnapshotAnswer{},
 	"DiskResized": api.DiskResized{}, "VerifyRequest": api.VerifyRequest{}, "VerifyAnswer": api.VerifyAnswer{},
+	"ExecRequest": api.ExecRequest{}, "ExecAnswer": api.ExecAnswer{},
 	"Timeline": timeline.List{}, "TimelineEntry": timeline.Entry{},
 	"WaitRequest": hostapi.WaitRequest{}, "WaitAnswer": hostapi.WaitAnswer{}, "JobAnswer": hostapi.JobAnswer{}, "BackupNote": timeline.BackupNote{},
 	"Drain":    hostapi.DrainState{},

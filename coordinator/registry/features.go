@@ -54,7 +54,7 @@ func (n *Node) KnowsAccessEnds() bool { return slices.Contains(n.Answers, access
 
 // Features returns the features that this colod announces.
 func Features() []string {
-	return slices.Concat(requiredFeatures[:], []string{rollCall, accessEnds, trialScreen, agentPort, newAuthorities})
+	return slices.Concat(requiredFeatures[:], []string{rollCall, accessEnds, trialScreen, agentPort, newAuthorities, exec})
 }
 
 // agentPort is announced by a host that gives a secondary the port of hardware.Traits.
@@ -104,3 +104,9 @@ const trialScreen = "trial-screen-1"
 
 // GivesTrialScreen reports whether the host that n describes has that feature. n may be nil.
 func (n *Node) GivesTrialScreen() bool { return n != nil && slices.Contains(n.Answers, trialScreen) }
+
+// exec is announced by a host that runs commands in its VMs.
+const exec = "exec-1"
+
+// LacksExec reports whether the host that n describes is known to lack that feature. n may be nil.
+func (n *Node) LacksExec() bool { return n != nil && !slices.Contains(n.Answers, exec) }

@@ -40,6 +40,7 @@ type fromNode struct{}
 func (s *Server) primaryRoutes(register func(pattern string, h func(http.ResponseWriter, *http.Request))) {
 	register("GET /v1/pairs/{name}/console", s.atPrimaryFor("console", s.console))
 	register("GET /v1/pairs/{name}/screen", s.atPrimaryFor("screen", s.screen))
+	register("POST /v1/pairs/{name}/exec", s.ofPair(s.routeExec))
 	register("POST /v1/pairs/{name}/wait", s.serveWait)
 	register("POST /v1/pairs/{name}/record", s.preferPrimary(s.ofPair(s.record)))
 	register("POST /v1/pairs/{name}/release", s.preferPrimary(s.release))

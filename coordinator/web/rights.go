@@ -54,6 +54,7 @@ var rights = map[string]right{
 	"GET /v1/pairs/{name}/screen":                             {role: Operate},
 	"POST /v1/pairs/{name}/backup/{id}/machine":               {role: Operate},
 	"POST /v1/pairs/{name}/backup/{id}/read":                  {role: Operate},
+	"POST /v1/pairs/{name}/exec":                              {role: Operate},
 	"POST /v1/pairs/{name}/record":                            {role: Operate},
 	"POST /v1/pairs/{name}/snapshots/{snapshot}/disks/{disk}": {role: Operate},
 

@@ -59,6 +59,8 @@ for way in protect create import; do
 			await drill web1
 			passes "$second" 'colod show drill; colod status'
 			says ' on colod-test'
+			fails "$second" 'colod exec web1 -- uname -a' # this VM has no system
+			says 'not started: the guest agent does not answer'
 			passes "$second" 'colod delete drill --disks --yes; colod network add web1 --restart'
 			await web1
 			count_cards 2

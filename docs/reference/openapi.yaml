@@ -1349,6 +1349,56 @@ paths:
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Error"}
+  /v1/pairs/{name}/exec:
+    parameters:
+      - {$ref: "#/components/parameters/name"}
+    post:
+      operationId: exec
+      tags: [operate]
+      summary: Run a command in the VM, through its guest agent
+      description: >-
+        The first line of the answer has the command's PID. The last line has the result, or says why it is not known.
+        The command keeps running if the client closes the connection. Any host of the VM can be asked.
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/ExecRequest"}
+      responses:
+        "200":
+          description: One JSON object per line.
+          content:
+            application/x-ndjson:
+              schema: {$ref: "#/components/schemas/ExecAnswer"}
+        "400":
+          description: The request is wrong.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "401":
+          description: The caller is not known (over TLS).
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "403":
+          description: The caller may not do this.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "404":
+          description: There is no such VM.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "409":
+          description: The command was not started; the sentence says why.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "503":
+          description: The host that runs the VM does not answer. The command may have been started.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
   /v1/pairs/{name}/disks/verify:
     parameters:
       - {$ref: "#/components/parameters/name"}
@@ -3248,6 +3298,29 @@ components:
         generation: {type: integer, minimum: 0}
         reason: {type: string}
         routine: {type: boolean, description: "The event is the begin or end of a checkpoint; such events are not stored."}
+    ExecAnswer:
+      type: object
+      description: "ExecAnswer is one line of the answer to an ExecRequest. The line with the PID says that the command has started. The last line has the result, or says why it is not known."
+      properties:
+        pid: {type: integer, description: "of the command in the VM"}
+        result: {$ref: "#/components/schemas/ExecResult"}
+        error: {type: string}
+    ExecRequest:
+      type: object
+      description: "ExecRequest asks a VM's guest agent to run a command."
+      properties:
+        command: {type: [array, "null"], items: {type: string}, description: "The program and its arguments; no shell reads them."}
+        stdin: {type: string, contentEncoding: base64, description: "standard input, at most 1 MiB"}
+    ExecResult:
+      type: object
+      description: "ExecResult is how a command in a VM has ended."
+      required: [exit_code, stdout, stderr, truncated]
+      properties:
+        exit_code: {type: integer, description: "Exit status of the program; 128 plus the signal if a signal has ended it."}
+        signal: {type: integer, description: "Signal that has ended the program, or the exception in Windows."}
+        stdout: {type: string, contentEncoding: base64}
+        stderr: {type: string, contentEncoding: base64}
+        truncated: {type: boolean, description: "One of the two outputs has reached 16 MiB, and the guest agent has dropped the rest."}
     Fallback:
       type: object
       description: "Fallback is a way in which colod works slower or weaker at present than its manual says."

@@ -80,6 +80,9 @@ type Client struct {
 	following sync.Mutex // held by whoever uses the setter
 	setter    *setter    // nil: none
 	started   time.Time  // when the last one was
+
+	starting  sync.Mutex // held while [Client.Exec] starts a command
+	processes sync.Map   // a PID to the *Process that has it, as far as this client knows
 }
 
 // link is one connection.
@@ -88,6 +91,7 @@ type link struct {
 	lost    chan struct{} // closed at its end
 	replies chan []byte   // what the agent says while somebody asks
 	asked   chan struct{} // holds a token while somebody asks
+	isLarge atomic.Bool   // a reply of up to maxResult bytes is expected
 }
 
 // New connects to the socket at path, now and whenever it has lost the connection, until Close.
@@ -164,16 +168,10 @@ func (l *link) read(conn io.Reader) {
 	r := bufio.NewReaderSize(conn, maxReply)
 	for {
 		line, err := r.ReadSlice('\n')
-		switch {
-		case errors.Is(err, bufio.ErrBufferFull):
-			for errors.Is(err, bufio.ErrBufferFull) {
-				_, err = r.ReadSlice('\n')
-			}
-			if err == nil {
-				continue
-			}
-			return
-		case err != nil:
+		if errors.Is(err, bufio.ErrBufferFull) {
+			line, err = l.readLong(r, line)
+		}
+		if err != nil {
 			return
 		}
 		line = bytes.TrimSpace(line[bytes.LastIndexByte(line, flush)+1:])
@@ -185,6 +183,21 @@ func (l *link) read(conn io.Reader) {
 		default: // whoever asks has been told enough that is no answer
 		}
 	}
+}
+
+// readLong reads the rest of a line that is longer than maxReply. It returns nil for the line,
+// unless a command's output is expected and the line is within maxResult.
+func (l *link) readLong(r *bufio.Reader, beginning []byte) (line []byte, err error) {
+	line = bytes.Clone(beginning)
+	for err = bufio.ErrBufferFull; errors.Is(err, bufio.ErrBufferFull); {
+		var more []byte
+		if more, err = r.ReadSlice('\n'); line != nil && l.isLarge.Load() && len(line) < maxResult {
+			line = append(line, more...)
+		} else {
+			line = nil
+		}
+	}
+	return line, err
 }
 
 // connection waits for one.
@@ -216,6 +229,8 @@ type command struct {
 	late bool
 	// mute says that the agent answers only if it refuses, for which it has that long.
 	mute time.Duration
+	// isLarge says that the answer may be longer than maxReply.
+	isLarge bool
 }
 
 // Run has the agent carry out a command of its protocol (qga/qapi-schema.json) and decodes what it
@@ -284,6 +299,7 @@ func (c *Client) ask(ctx context.Context, late bool, cmds []command, answers fun
 		return err
 	}
 	defer l.end()
+	l.isLarge.Store(len(cmds) > 0 && cmds[0].isLarge)
 	for {
 		m, err := l.reply(ctx)
 		if err != nil {
@@ -347,6 +363,7 @@ func (c *Client) begin(ctx context.Context, text []byte) (*link, error) {
 
 // end gives up what else the agent answers to the call.
 func (l *link) end() {
+	l.isLarge.Store(false)
 	<-l.asked
 	for len(l.replies) > 0 {
 		<-l.replies

@@ -82,6 +82,7 @@ type program struct {
 func (c *Client) start(ctx context.Context, path string, args ...string) (program, error) {
 	var started struct{ PID int }
 	err := c.Run(ctx, "guest-exec", map[string]any{"path": path, "arg": args}, &started)
+	c.processes.Delete(started.PID) // a command that had this PID has ended
 	return program{path, started.PID}, err
 }
 

@@ -73,6 +73,7 @@ var onThirdHost = []struct {
 	{"events g", exitOK, "protected"},
 	{"console g --log", exitOK, "login:"},
 	{"console --log", exitOK, "login:"},
+	{"exec g --socket {socket} -- true", exitNoResult, "no port for the VM's guest agent"},
 	{"checkpoint g", exitOK, "g runs on host a, protected by host b"},
 	{"audit g", exitOK, "through host c"},
 	{"protect g", exitOK, "protected by host b"},
@@ -135,7 +136,7 @@ func TestEveryCommandOnThirdHost(t *testing.T) {
 	s, dir := startThreeHosts(t, "a", "b", "c"), t.TempDir()
 	s.print("a", "login: ")
 	for _, step := range onThirdHost {
-		code, out, errs := runLine(t, s.socket["c"], strings.ReplaceAll(step.line, "{dir}", dir))
+		code, out, errs := runLine(t, s.socket["c"], strings.NewReplacer("{dir}", dir, "{socket}", s.socket["c"]).Replace(step.line))
 		if said := out + errs; code != step.code || !strings.Contains(said, step.want) || strings.Contains(said, "has no VM") {
 			t.Errorf("%s: exit status %d, %q; want %d and %q", step.line, code, said, step.code, step.want)
 		}
@@ -149,7 +150,7 @@ func TestEveryCommandOnSpare(t *testing.T) {
 	s, dir := startThreeHosts(t), t.TempDir()
 	works := []string{"status", "list", "show", "events", "crashes", "backup list", "disk list", "disk add", "disk remove", "disk resize", "network", "set g grace=2s", "restore"}
 	for _, step := range onThirdHost {
-		code, out, errs := runLine(t, s.socket["c"], strings.ReplaceAll(step.line, "{dir}", dir))
+		code, out, errs := runLine(t, s.socket["c"], strings.NewReplacer("{dir}", dir, "{socket}", s.socket["c"]).Replace(step.line))
 		said := out + errs
 		isNamed := strings.Contains(said, "run the command on host a")
 		if slices.ContainsFunc(works, func(command string) bool { return strings.HasPrefix(step.line, command) }) {

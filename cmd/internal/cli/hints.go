@@ -28,6 +28,7 @@ var neighbours = []struct{ words, command string }{
 	{"edit change update setmem setmaxmem setvcpus autostart change-media", "set VM KEY=VALUE"},
 	{"move relocate switchover", "migrate VM [HOST]"},
 	{"terminal serial attach", "console VM"},
+	{"agent shell", "exec VM -- COMMAND"},
 	{"vncdisplay vncproxy screen", "vnc VM"},
 	{"vzdump dump backups", "backup VM FILE"},
 	{"qmrestore", "restore VM FILE --check"},

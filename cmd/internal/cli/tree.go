@@ -44,7 +44,7 @@ func (c *cli) listSections() []section {
 		{"Commands for other things:", true, []*cobra.Command{snapshot.snapshotCommand(), c.diskCommand(), host.hostCommand(), c.reportCommand()}},
 		{gettingStarted, true, []*cobra.Command{c.setupCommand(), c.doctorCommand(), labs}},
 		{"More commands for a VM:", false, []*cobra.Command{
-			c.listCommand(), c.topCommand(), c.vncCommand(), requireVM(vm.resetCommand()), vm.crashesCommand(), c.auditCommand(), vm.checkpointCommand(), vm.failoverCommand(),
+			c.listCommand(), c.topCommand(), c.vncCommand(), c.execCommand(), requireVM(vm.resetCommand()), vm.crashesCommand(), c.auditCommand(), vm.checkpointCommand(), vm.failoverCommand(),
 			c.importCommand(), c.exportCommand(), c.adoptCommand(), requireVM(vm.releaseCommand()), c.recordCommand(),
 		}},
 		{"More commands for other things:", false, []*cobra.Command{

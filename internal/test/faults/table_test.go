@@ -1214,6 +1214,16 @@ var pages = []page{
 			{"agent-port-in-the-way", "TestTakesAgentPort", "a VM gets no port where that would keep it from starting",
 				" && c.HasRoomForAgent()", ""},
 		}},
+		{"qmp/agent/exec.go", []fault{
+			{"exec-takes-later-result", "TestExecTakesNoResultOfALaterProgram", "a command does not get the result of a later program with its PID",
+				"case owner != p:", "case owner != p && false:"},
+			{"exec-takes-old-result", "TestExecReturnsItsOwnResult", "a command does not get the result of an earlier program with its PID",
+				"found, answered = result, time.Now()", "return result, nil"},
+		}},
+		{"coordinator/driver/exec.go", []fault{
+			{"exec-result-uncovered", "TestResultWaitsForACheckpoint", "a command's result waits for a checkpoint that began after its end",
+				"needed := 2", "needed := 1"},
+		}},
 	}},
 	{"Connection tracking", "reference/network.md", []file{
 		{"internal/sys/hostnet/conntrack.go", []fault{

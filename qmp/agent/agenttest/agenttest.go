@@ -6,6 +6,7 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net"
 	"testing"
@@ -19,6 +20,9 @@ type Agent func(name string, args json.RawMessage) (any, error)
 
 // Silent is the answer of an agent that does not answer.
 type Silent struct{}
+
+// ErrDisabled is the answer to a command that is forbidden, or not allowed during a freeze.
+var ErrDisabled = errors.New("the command has been disabled")
 
 // Serve listens on a new unix socket until the end of the test and returns its path. As behind
 // QEMU's port there is one agent, however often a client connects: what it has read of a command
@@ -63,6 +67,10 @@ func serve(c net.Conn, rest []byte, answer Agent) []byte {
 		}
 		v, err := answer(m.Execute, m.Arguments)
 		if _, silent := v.(Silent); silent {
+			continue
+		}
+		if errors.Is(err, ErrDisabled) {
+			fmt.Fprintf(c, `{"error": {"class": "CommandNotFound", "desc": %q}}`+"\n", err)
 			continue
 		}
 		if err != nil {
