@@ -61,6 +61,9 @@ for way in protect create import; do
 			says ' on colod-test'
 			fails "$second" 'colod exec web1 -- uname -a' # this VM has no system
 			says 'not started: the guest agent does not answer'
+			passes "$second" 'colod clone web1 web2'
+			await web2 web1
+			passes "$first" 'colod delete web2 --disks --yes'
 			passes "$second" 'colod delete drill --disks --yes; colod network add web1 --restart'
 			await web1
 			count_cards 2

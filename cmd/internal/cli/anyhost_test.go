@@ -90,6 +90,7 @@ var onThirdHost = []struct {
 	{"report export g --format html", exitOK, "<html"},
 	{"record g --for 10ms --output {dir}/recording", exitOK, "recording"},
 	{"backup g {dir}/g.qcow2", exitFailed, "colod manages no disks"},
+	{"clone g g2 --with b", exitFailed, "colod manages no disks"},
 	{"backup list g", exitOK, "no backup of g"},
 	{"restore g {dir}/none.qcow2 --check", exitFailed, "none.qcow2"},
 	{"snapshot create g s1", exitFailed, "colod manages no disks"},

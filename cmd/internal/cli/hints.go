@@ -36,7 +36,7 @@ var neighbours = []struct{ words, command string }{
 	{"listsnapshot snapshot-list snapshots", "snapshot list VM"},
 	{"delsnapshot snapshot-delete", "snapshot delete VM NAME"},
 	{"revert snapshot-revert rollback", "snapshot rollback VM NAME"},
-	{"clone", "snapshot clone VM NAME FILE"},
+	{"copy duplicate virt-clone", "clone VM NAME"},
 	{"resize blockresize grow enlarge", "disk resize VM SIZE"},
 	{"attach-disk", "disk add VM SIZE"},
 	{"detach-disk unlink", "disk remove VM --disk NUMBER"},

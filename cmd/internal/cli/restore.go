@@ -45,15 +45,8 @@ There the VM gets new MAC addresses if this site has the original.
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, stop := untilHangup(cmd.Context())
 			defer stop()
-			steps := &cli{out: io.Discard, err: c.err} // with --json the answer is one object
-			if c.json {
-				steps.err = io.Discard
-			}
-			r.cmd, r.bar, r.o.Daemon = cmd, newProgress(c.err), c.daemon()
-			r.steps = &protectReporter{cli: steps, bar: r.bar}
-			r.Reporter = r.steps
-			r.exchange, r.endExchange = c.snapshotProgress()
-			r.job, r.path = restore.NewJob(args[0], r.o, r), args[1]
+			r.begin(cmd, args[0])
+			r.path = args[1]
 			err := r.job.Run(ctx, r.path)
 			r.EndCopy()
 			if err != nil {
@@ -93,6 +86,19 @@ type restoreUser struct {
 	steps       *protectReporter
 	exchange    func(api.SnapshotProgress)
 	endExchange func()
+}
+
+// begin makes the job for the VM with this name, and what shows its progress.
+func (r *restoreUser) begin(cmd *cobra.Command, name string) {
+	steps := &cli{out: io.Discard, err: r.err} // with --json the answer is one object
+	if r.json {
+		steps.err = io.Discard
+	}
+	r.cmd, r.bar, r.o.Daemon = cmd, newProgress(r.err), r.daemon()
+	r.steps = &protectReporter{cli: steps, bar: r.bar}
+	r.Reporter = r.steps
+	r.exchange, r.endExchange = r.snapshotProgress()
+	r.job = restore.NewJob(name, r.o, r)
 }
 
 func (r *restoreUser) ShowDisk(doing string, d *backup.Disk, done int64) {

@@ -45,7 +45,7 @@ func (c *cli) listSections() []section {
 		{gettingStarted, true, []*cobra.Command{c.setupCommand(), c.doctorCommand(), labs}},
 		{"More commands for a VM:", false, []*cobra.Command{
 			c.listCommand(), c.topCommand(), c.vncCommand(), c.execCommand(), requireVM(vm.resetCommand()), vm.crashesCommand(), c.auditCommand(), vm.checkpointCommand(), vm.failoverCommand(),
-			c.importCommand(), c.exportCommand(), c.adoptCommand(), requireVM(vm.releaseCommand()), c.recordCommand(),
+			vm.cloneCommand(), c.importCommand(), c.exportCommand(), c.adoptCommand(), requireVM(vm.releaseCommand()), c.recordCommand(),
 		}},
 		{"More commands for other things:", false, []*cobra.Command{
 			c.networkCommand(), access.accessCommand(), c.maintenanceCommand(), c.notifyCommand(), c.certCommand(), c.witnessCommand(), c.configCommand(), c.siteCommand(),

@@ -1225,6 +1225,14 @@ var pages = []page{
 				"needed := 2", "needed := 1"},
 		}},
 	}},
+	{"Clones", "reference/vm.md", []file{
+		{"cmd/internal/admin/restore/clone.go", []fault{
+			{"clone-takes-address", "TestCloneLeavesTheOriginalItsAddress", "a clone with the original's fixed address stays off its bridge",
+				"len(fixed) > 0 &&", "false &&"},
+			{"clone-fills-disk", "TestCloneLeavesRoom", "a clone leaves room for the images of running VMs",
+				"left < cloneReserve", "left < 0"},
+		}},
+	}},
 	{"Connection tracking", "reference/network.md", []file{
 		{"internal/sys/hostnet/conntrack.go", []fault{
 			{"conntrack-keeps-sequences", "TestForgetSequences", "a host forgets the sequence numbers of a returning VM's connections",

@@ -51,6 +51,8 @@ type Disk struct {
 	Verified bool   `json:"verified"` // the backup has a checksum, and it is right
 
 	chain *chain
+	// copyLive takes the place of chain for a disk of [ReadLive].
+	copyLive func(f *os.File, progress func(done int64)) error
 }
 
 // DamageError says that a backup can be read, but is not, or may not be, as it was written.

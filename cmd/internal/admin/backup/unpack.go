@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 
@@ -11,6 +12,9 @@ import (
 // Unpack writes a disk that was checked into f, as a qcow2 image that needs no other file. It reads
 // the image back, and syncs it.
 func (d *Disk) Unpack(ctx context.Context, f *os.File, progress func(done int64)) error {
+	if d.copyLive != nil {
+		return errors.Join(d.copyLive(f, progress), f.Sync())
+	}
 	err := vmimport.WorkOn(ctx, f, d.chain.files(), func(share float64) { progress(int64(share * float64(d.Size) / 2)) },
 		"convert", "-p", "-O", "qcow2", d.chain.name(), vmimport.Output)
 	sum := ""

@@ -16,7 +16,12 @@ func ListAddresses(path string) []netip.Addr {
 		return nil
 	}
 	defer f.Close()
-	network, _ := parseNetworkFile(readNetworkOfCD(f))
+	return ReadAddresses(f)
+}
+
+// ReadAddresses is [ListAddresses] for the content of a CD.
+func ReadAddresses(cd io.ReaderAt) []netip.Addr {
+	network, _ := parseNetworkFile(readNetworkOfCD(cd))
 	if network == nil {
 		return nil
 	}

@@ -50,7 +50,7 @@ func (n *newPair) placeCards(cfg *config.Config) error {
 	if n.isBeside || findHolder(cfg, cards) != "" {
 		n.whyNewMACs = explainNewMACs(cfg, cards, isOriginalHere)
 	}
-	if n.whyNewMACs != "" {
+	if n.whyNewMACs != "" || n.isClone {
 		for i := range cards {
 			cards[i].MAC = hardware.MakeMAC().String()
 		}

@@ -33,6 +33,7 @@ type newPair struct {
 	pair     *config.Pair
 	there    *api.SiteHost // the other host's trial
 	isBeside bool          // the original is still there
+	isClone  bool          // see clone.go
 	// whyNewMACs is "" if the VM keeps the MAC addresses of the backup.
 	whyNewMACs string
 	cds        map[string][]byte // the CD images in the backup, by their paths in pair
@@ -124,6 +125,9 @@ func (n *newPair) describe(ctx context.Context) (err error) {
 	p := n.pair
 	p.Name, p.Nodes = n.Pair, nil
 	renewGenerationID(p)
+	if n.isClone {
+		p.VM.Args = renewUUID(p.VM.Args)
+	}
 	for _, node := range []*api.ClusterNode{self, other} {
 		p.Nodes = append(p.Nodes, config.PairNode{Name: node.Name, Address: node.Address, Paths: node.Node.Paths})
 	}
@@ -176,7 +180,9 @@ func (n *newPair) guardEntry(cfg *config.Config) error {
 	p.VM.Env, p.VM.Adopt, p.CDROMs = nil, false, nil
 	fencing := p.Fencing
 	fencing.Command, fencing.Required = nil, false
-	if err := cfg.MakeOwn(p); err != nil {
+	if err := cfg.MakeOwn(p); err != nil && n.isClone {
+		return fmt.Errorf("this host does not accept the settings for a new VM: %w", err)
+	} else if err != nil {
 		return fmt.Errorf("this host does not accept the description in the backup: %w", err)
 	}
 	p.Fencing = fencing // without a command, each host's general one applies
@@ -276,6 +282,9 @@ func (n *newPair) checkHosts(ctx context.Context) error {
 	}
 	problems, notes := protect.JudgeHosts(here, n.there, need)
 	n.Notes = append(n.Notes, notes...)
+	if n.isClone {
+		return refuseClone(problems, min(here.Free, n.there.Free)-need)
+	}
 	if len(problems) > 0 && !n.o.Force {
 		return fmt.Errorf("%s; --force restores the VM anyway", strings.Join(problems, "; "))
 	}
@@ -344,8 +353,10 @@ func (n *newPair) install(ctx context.Context) (err error) {
 	if err := atomicfile.SyncDir(n.o.To); err != nil {
 		return err
 	}
-	if err := n.hosts.PrepareService(ctx); err != nil {
-		return err
+	if !n.isClone { // a restart of colod would cost the original its protection
+		if err := n.hosts.PrepareService(ctx); err != nil {
+			return err
+		}
 	}
 	if err = n.hosts.AddHere(ctx); err != nil {
 		if mayRun = n.hosts.TakeBack(context.WithoutCancel(ctx)) != nil; mayRun {

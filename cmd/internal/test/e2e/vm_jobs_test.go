@@ -27,6 +27,7 @@ func TestVMJobs(t *testing.T) {
 	}()
 	j.awaitAgent(t, lab.NodeB, "guest")
 	t.Run("exec", j.testExec)
+	t.Run("clone", j.testClone)
 	t.Run("exec and takeover", j.testExecTakeover)
 	t.Run("much output", func(t *testing.T) {
 		if out := j.shell(t, lab.NodeA, "guest", "head -c 17000000 /dev/zero").expect(t, 255, "keeps only 16 MiB"); len(out) != 16<<20 {
@@ -127,6 +128,62 @@ func (j jobs) testExec(t *testing.T) {
 
 	if audit := j.start(t, host, "", "audit", "guest").expect(t, 0, `exit_code=7 program="sh"`); strings.Contains(audit+j.Logs(1000), "secret") {
 		t.Errorf("the audit log or colod's log has an argument:\n%s", audit)
+	}
+}
+
+// clone starts colod clone with a host's own file and directory.
+func (j jobs) clone(t *testing.T, host string, args ...string) *job {
+	t.Helper()
+	images := filepath.Join(j.StateDir(host), "images")
+	return j.start(t, host, "", "clone", append(args, "--config", filepath.Join(j.Dir(), host, "colod.yaml"), "--to", images)...)
+}
+
+// testClone clones the running VM, and then that clone while it is shut down.
+func (j jobs) testClone(t *testing.T) {
+	before := awaitRoles(t, j.Lab, "", "")
+	listImages := func() []string {
+		all, _ := filepath.Glob(filepath.Join(j.StateDir(lab.NodeA), "images", "*"))
+		more, _ := filepath.Glob(filepath.Join(j.StateDir(lab.NodeB), "images", "*"))
+		return append(all, more...)
+	}
+	for _, host := range j.Nodes() {
+		must.OK(t, os.MkdirAll(filepath.Join(j.StateDir(host), "images"), 0o700))
+	}
+	j.clone(t, before.Standby, "guest", "guest").expect(t, 2, "there is a VM guest already")
+	j.clone(t, before.Standby, "guest", "twin", "--bridge", "nosuch").expect(t, 1, "nothing was changed")
+	c := j.clone(t, before.Standby, "guest", "twin")
+	for end := time.Now().Add(stepLimit); len(listImages()) == 0 && time.Now().Before(end); {
+		time.Sleep(2 * time.Millisecond)
+	}
+	must.OK(t, c.Process.Signal(os.Interrupt))
+	if c.expect(t, 1, "nothing was changed: interrupted"); len(listImages()) > 0 {
+		t.Fatalf("an interrupted clone has left %q", listImages())
+	}
+
+	const read = "cat /data/day /sys/class/net/eth0/address"
+	original := strings.Fields(j.shell(t, before.Speaker, "guest", "echo monday >/data/day; "+read).expect(t, 0, "")) // not synced
+	j.clone(t, before.Standby, "guest", "twin").expect(t, 0, "twin has no network")
+	j.awaitAgent(t, before.Speaker, "twin")
+	if twin := strings.Fields(j.shell(t, before.Speaker, "twin", read).expect(t, 0, "")); twin[0] != "monday" || twin[1] == original[1] {
+		t.Errorf("the clone has %q, and the original %q", twin, original)
+	}
+	j.start(t, before.Speaker, "", "show", "twin").expect(t, 0, " on colod-test")
+	j.shell(t, before.Speaker, "twin", "echo tuesday >/data/day; sync").expect(t, 0, "")
+	j.start(t, before.Speaker, "", "shutdown", "twin", "--now").expect(t, 0, "")
+	j.start(t, before.Speaker, "", "set", "twin", "auto_protect=false").expect(t, 0, "")
+	var third struct{ Pair, Source string }
+	must.OK(t, json.Unmarshal([]byte(j.clone(t, before.Speaker, "twin", "third", "--json").expect(t, 0, "")), &third))
+	j.start(t, before.Speaker, "", "delete", "twin", "--disks", "--yes").expect(t, 0, "")
+	j.start(t, before.Speaker, "", "shutdown", third.Pair, "--now").expect(t, 0, "")
+	raw := filepath.Join(t.TempDir(), "third.raw")
+	imageTool(t, "qemu-img", "convert", "-f", "qcow2", "-O", "raw", filepath.Join(j.StateDir(before.Speaker), "images", "third.qcow2"), raw)
+	if day := fileOn(t, raw, "/day"); day != "tuesday\n" || third.Source != "twin" {
+		t.Errorf("the clone of the stopped VM has %q: %+v", day, third)
+	}
+	j.start(t, before.Speaker, "", "delete", third.Pair, "--disks", "--yes").expect(t, 0, "")
+	j.shell(t, before.Speaker, "guest", read).expect(t, 0, "monday")
+	if now := status(t, j.Lab); now.Generation != before.Generation {
+		t.Errorf("the original was not protected throughout: %+v", now)
 	}
 }
 
