@@ -24,7 +24,7 @@ var liveValues = map[string]string{
 	"checkpoint.idle_interval": "9s", "checkpoint.dirty_limit": "8M", "checkpoint.max_pause": "0s", "checkpoint.max_slowdown_percent": "20",
 	"checkpoint.timeout": "50s", "checkpoint.retrigger": "2s", "checkpoint.sync_timeout": "11m",
 	"verify.every": "168h", "verify.rate": "16M", "state.transport": "copy", "state.differences": "32M",
-	"keep_slow_secondary": "true", "start.order": "2", "start.delay": "5s",
+	"keep_slow_secondary": "true", "start.order": "2", "start.delay": "5s", "description": "The shop\nof Büro 7",
 }
 
 // TestSettingsKeepTheProtection sets all those keys from both hosts at once, while checkpoints are

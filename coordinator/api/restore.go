@@ -17,6 +17,8 @@ type BackupMachine struct {
 	Variables []byte `json:"variables,omitempty"` // the VM's UEFI variables
 	// The contents of the VM's small CD images, such as the one for cloud-init, by their paths.
 	CDROMs map[string][]byte `json:"cdroms,omitempty"`
+	// Value of the VM's key description, which config lacks.
+	Description string `json:"description,omitempty"`
 	// In the answer to a check: the VM does not run, and its images are missing or empty.
 	NoImages bool `json:"no_images,omitempty"`
 }

@@ -17,8 +17,9 @@ import (
 
 // Describe returns the VM's description for a backup, without its UEFI variables.
 func (k *Backups) Describe() (*api.BackupMachine, error) {
-	text, err := config.EncodePair(settings.ReadLive(k.Ctx, k.Config))
-	return &api.BackupMachine{Config: string(text)}, err
+	p := settings.ReadLive(k.Ctx, k.Config)
+	text, err := config.EncodePair(p)
+	return &api.BackupMachine{Config: string(text), Description: p.Description}, err
 }
 
 // Machine returns what the backup with this ID contains besides the disks: the VM's description,

@@ -132,6 +132,7 @@ type FileArbiter struct {
 // Pair is the configuration of one protected VM.
 type Pair struct {
 	Name        string      `yaml:"name" required:"true" example:"guest1" doc:"Name of the VM: letters, digits, dot, dash and underscore, at most 48."`
+	Description string      `yaml:"description" default:"" doc:"Text for people, such as the VM's purpose and owner, of at most 8192 bytes. colod show and the web page show it, also to the role read."`
 	Nodes       []PairNode  `yaml:"nodes" required:"true" doc:"The hosts that may run the VM, two or more, in order of preference. The first starts a new VM. Two hosts run it at any time, and the others wait."`
 	Network     Network     `yaml:"network" required:"true" unless:"networks" doc:"The VM's connection to the network on this host."`
 	Networks    []Network   `yaml:"networks" other:"true" doc:"Instead of network, for a VM with several network cards: one item per card, with the keys of network. Order, MAC addresses and places must be the same on all hosts."`
@@ -150,6 +151,9 @@ type Pair struct {
 	Start       Start       `yaml:"start" doc:"The order in which VMs start again after a power cut."`
 	Fencing     Fencing     `yaml:"fencing" doc:"Fencing for this VM. Without a command, the general one applies."`
 }
+
+// MaxDescription bounds a VM's description, in bytes. Proxmox VE has the same limit.
+const MaxDescription = 8192
 
 // PairNode is one host of a VM.
 type PairNode struct {

@@ -381,6 +381,9 @@ func (d *decoder) scalar(n ast.Node, v reflect.Value, key string, sf reflect.Str
 		d.add(at(n), key, what, cure)
 		return
 	}
+	if sf.Name == "Description" && len(text) > MaxDescription {
+		d.add(at(n), key, fmt.Sprintf("the text has %d bytes", len(text)), fmt.Sprintf("write at most %d", MaxDescription))
+	}
 	// The tag refused names a value that colod knows and does not offer, with the reason.
 	if word, why, ok := strings.Cut(sf.Tag.Get("refused"), "="); ok && strings.EqualFold(text, word) {
 		what, cure, _ := strings.Cut(why, "; ")

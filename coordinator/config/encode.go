@@ -26,7 +26,8 @@ func EncodePair(p *Pair) ([]byte, error) {
 	out := plain(reflect.ValueOf(described))
 	if keys, ok := out.(map[string]any); ok {
 		delete(keys, "fencing")
-		// The site's description stores these three apart from the entry.
+		// The site's description stores these keys apart from the entry.
+		delete(keys, "description")
 		delete(keys, "start")
 		delete(keys, "keep_slow_secondary")
 		delete(keys["vm"].(map[string]any), "boot_cd")

@@ -2906,6 +2906,7 @@ components:
         config: {type: string, description: "The VM's description: JSON with the keys of colod.yaml."}
         variables: {type: string, contentEncoding: base64, description: "the VM's UEFI variables"}
         cdroms: {type: object, additionalProperties: {type: string, contentEncoding: base64}, description: "The contents of the VM's small CD images, such as the one for cloud-init, by their paths."}
+        description: {type: string, description: "Value of the VM's key description, which config lacks."}
         no_images: {type: boolean, description: "In the answer to a check: the VM does not run, and its images are missing or empty."}
     BackupNote:
       type: object

@@ -62,6 +62,10 @@ func printVM(w io.Writer, vm *shownVM) {
 	for _, line := range display.FormatCopies(p) {
 		s.addLine(line)
 	}
+	s.heading = "Description"
+	for line := range strings.Lines(vm.Settings["description"]) {
+		s.addLine(strings.ReplaceAll(strings.TrimRight(line, "\r\n"), "\t", "    "))
+	}
 	s.addMachine(vm)
 	s.addProtection(vm)
 	s.addSaved(vm)
@@ -190,7 +194,9 @@ func (s *sheet) addSettings(vm *shownVM) {
 		s.addLine("not known: " + vm.NoSettings)
 	}
 	for _, key := range slices.Sorted(maps.Keys(vm.Settings)) {
-		s.addLine(key + "=" + vm.Settings[key])
+		if key != "description" || vm.Settings[key] == "" { // a text has its own section
+			s.addLine(key + "=" + vm.Settings[key])
+		}
 	}
 }
 

@@ -78,7 +78,7 @@ func (r *Roster) giveEntry(ctx context.Context, q *api.SiteChange, by string) (*
 				}
 				theirs, bad := config.CheckPair("the entry of host "+host.Node, []byte(host.Entry))
 				if err = cmp.Or(err, bad); err == nil {
-					theirs.Name, theirs.Start, theirs.KeepSlow = p.Name, p.Start, p.KeepSlow
+					theirs.Name, theirs.Start, theirs.KeepSlow, theirs.Description = p.Name, p.Start, p.KeepSlow, p.Description
 					err = c.Give(host.Node, theirs)
 				}
 			}

@@ -40,6 +40,7 @@ const (
 var rules = map[string]rule{
 	// The VM as a whole.
 	"name":        {ways: Description, effect: newOwner},
+	"description": {ways: byAnyone, effect: atOnce},
 	"nodes":       {ways: Description, effect: atOnce},
 	"start.delay": {ways: byAnyone, effect: atOnce},
 	"start.order": {ways: byAnyone, effect: atOnce},
@@ -245,5 +246,5 @@ func (c *check) checkAgent(_, value string) *Refusal {
 // IsNewer reports whether the site's description stores a key in the kinds that begin with
 // "newer-". The list is a stored format.
 func IsNewer(key string) bool {
-	return strings.HasPrefix(key, "start.") || key == "keep_slow_secondary" || key == "copy_rate" || key == "vm.boot_cd"
+	return strings.HasPrefix(key, "start.") || slices.Contains([]string{"keep_slow_secondary", "copy_rate", "vm.boot_cd", "description"}, key)
 }

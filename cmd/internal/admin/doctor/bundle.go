@@ -119,10 +119,10 @@ func fetchJSON(ctx context.Context, socket, route string, v any) error {
 var oneWord = lazyre.New(`^[\w.-]{0,32}$`)
 
 // hideFreeText hides the settings that could hold a password: lists, paths and other texts. The
-// kernel's command line is free text even if it is one word.
+// kernel's command line and the description are free text even if they are one word.
 func hideFreeText(settings map[string]string) map[string]string {
 	for key, value := range settings {
-		if !oneWord().MatchString(value) || key == "vm.append" && value != "" {
+		if !oneWord().MatchString(value) || (key == "vm.append" || key == "description") && value != "" {
 			settings[key] = hidden
 		}
 	}

@@ -123,7 +123,7 @@ func (n *newPair) describe(ctx context.Context) (err error) {
 		}
 	}
 	p := n.pair
-	p.Name, p.Nodes = n.Pair, nil
+	p.Name, p.Nodes, p.Description = n.Pair, nil, n.Backup.Machine.Description
 	renewGenerationID(p)
 	if n.isClone {
 		p.VM.Args = renewUUID(p.VM.Args)

@@ -32,6 +32,9 @@ func (m *Machine) Describe(at Place) (string, error) {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
 	line("name: %s", word(m.Name))
+	if m.description != "" {
+		line("description: %s", word(m.description))
+	}
 	line("nodes:")
 	for _, n := range at.Nodes {
 		paths := ""

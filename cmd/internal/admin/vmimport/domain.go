@@ -46,6 +46,7 @@ func FromDomain(text []byte) (*Machine, error) {
 	}
 	m := &Machine{UUID: d.UUID, SMP: 1, domain: d.Name}
 	m.call(d.Name)
+	m.setDescription(d.Title, d.Description)
 	for _, step := range []func(*libvirtxml.Domain) error{m.system, m.processor, m.disks, m.network} {
 		if err := step(d); err != nil {
 			return nil, fmt.Errorf("domain %s: %w", d.Name, err)

@@ -42,7 +42,7 @@ func Newest(stateDir string, p *config.Pair) error {
 func ToDomain(p *config.Pair, disks, cdroms []string, firmware *qmp.Firmware) (string, error) {
 	machine, options := hardware.SplitMachine(p.VM.Machine)
 	d := &libvirtxml.Domain{
-		Type: "kvm", Name: p.Name,
+		Type: "kvm", Name: p.Name, Description: p.Description,
 		Memory: &libvirtxml.DomainMemory{Value: uint(p.VM.Memory.Bytes() >> 10), Unit: "KiB"},
 		VCPU:   &libvirtxml.DomainVCPU{Value: uint(p.VM.SMP)},
 		OS: &libvirtxml.DomainOS{

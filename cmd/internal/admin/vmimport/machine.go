@@ -54,6 +54,8 @@ type Machine struct {
 	start      config.Start
 	topology   string // sockets and threads, as QEMU's option -smp has them; "" for its default
 
+	description string // for people; see setDescription
+
 	exposures  []string // those of Differs that take a shield from a network card
 	firewalled []string // the cards that have firewall=1 in Proxmox VE
 

@@ -37,6 +37,7 @@ func FromOVF(text []byte, files *appliance, otherwise string) (*Machine, error) 
 		return nil, err
 	}
 	o.call(cmp.Or(o.system.text("Name"), o.system.attribute("id"), otherwise))
+	o.setDescription(cmp.Or(o.system.text("AnnotationSection", "Annotation"), o.system.text("Description"))) // the second is oVirt's
 	if err := o.readSystem(); err != nil {
 		return nil, fmt.Errorf("appliance %s: %w", o.Name, err)
 	}

@@ -119,6 +119,7 @@ func fromProxmox(text, storages []byte, id string, backup func(drive string) *Di
 		return nil, fmt.Errorf("VM %s of Proxmox VE is hibernated, so its disks lack what is still in its memory: resume it, and shut it down", cmp.Or(name, id))
 	}
 	p.call(cmp.Or(name, "vm"+id))
+	p.setDescription(readNotes(string(text), p.left.take("description")))
 	for _, step := range []func() error{p.system, p.readIdentity, p.processor, p.disks, p.cards, p.readStartOrder} {
 		if err := step(); err != nil {
 			return nil, fmt.Errorf("VM %s of Proxmox VE: %w", cmp.Or(name, id), err)
@@ -131,7 +132,7 @@ func fromProxmox(text, storages []byte, id string, backup func(drive string) *Di
 	if len(snapshots) > 0 {
 		p.differs("snapshots of the VM are not carried over: %s", strings.Join(snapshots, ", "))
 	}
-	for _, n := range []string{"parent", "snaptime", "meta", "digest", "description", "tags"} { // say nothing of the guest
+	for _, n := range []string{"parent", "snaptime", "meta", "digest", "tags"} { // say nothing of the guest
 		delete(p.left, n)
 	}
 	if p.left["numa"] == "0" { // the web page writes it for every VM

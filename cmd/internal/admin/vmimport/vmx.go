@@ -98,6 +98,7 @@ func FromVMX(text []byte, files *appliance, otherwise string) (*Machine, error) 
 	}
 	m := &Machine{SMP: 1, Type: "pc", Screen: true, foreign: true}
 	m.call(cmp.Or(strings.TrimSpace(v.get("displayname")), otherwise))
+	m.setDescription(v.get("annotation"))
 	if err := m.fromVMX(v, files); err != nil {
 		return nil, fmt.Errorf("VM %s of VMware: %w", m.Name, err)
 	}

@@ -30,6 +30,7 @@ func listNewValues(dir, kernel string) map[string][]string {
 		"checkpoint.idle_interval": {"5 s"}, "checkpoint.dirty_limit": {"32MB"}, "checkpoint.max_pause": {"0"},
 		"checkpoint.max_slowdown_percent": {"25%"}, "checkpoint.timeout": {"1min"}, "checkpoint.retrigger": {"3s"}, "checkpoint.sync_timeout": {"1h30m"},
 		"verify.every": {"7d"}, "verify.rate": {"+8M"}, "vm.grace": {"40s"}, "keep_slow_secondary": {"yes"}, "start.order": {"2"}, "start.delay": {"1min"},
+		"description":     {"The shop: new, and <not> #1"},
 		"state.transport": {"copy"}, "state.differences": {"32 MiB"}, "state.encryption": {"TLS"}, "disks[0].size": {"+16M"},
 
 		"vm.accel": {"auto"}, "vm.machine": {"q35"}, "vm.cpu": {"Nehalem,-rdrand"}, "vm.smp": {"3"}, "vm.memory": {"0.375G"}, "vm.firmware": {"UEFI"},

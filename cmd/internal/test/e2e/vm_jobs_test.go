@@ -160,6 +160,10 @@ func (j jobs) testClone(t *testing.T) {
 		t.Fatalf("an interrupted clone has left %q", listImages())
 	}
 
+	j.start(t, before.Standby, "", "set", "guest", "description=The shop: <new>\nof Büro 7").expect(t, 0, "")
+	const shown = "Description\n  The shop: <new>\n  of Büro 7\n"
+	j.start(t, before.Speaker, "", "show", "guest").expect(t, 0, shown)
+
 	const read = "cat /data/day /sys/class/net/eth0/address"
 	original := strings.Fields(j.shell(t, before.Speaker, "guest", "echo monday >/data/day; "+read).expect(t, 0, "")) // not synced
 	j.clone(t, before.Standby, "guest", "twin").expect(t, 0, "twin has no network")
@@ -180,6 +184,8 @@ func (j jobs) testClone(t *testing.T) {
 	if day := fileOn(t, raw, "/day"); day != "tuesday\n" || third.Source != "twin" {
 		t.Errorf("the clone of the stopped VM has %q: %+v", day, third)
 	}
+	// The description has come through the entry that the clone's other host was given.
+	j.start(t, before.Standby, "", "show", third.Pair).expect(t, 0, shown)
 	j.start(t, before.Speaker, "", "delete", third.Pair, "--disks", "--yes").expect(t, 0, "")
 	j.shell(t, before.Speaker, "guest", read).expect(t, 0, "monday")
 	if now := status(t, j.Lab); now.Generation != before.Generation {
