@@ -55,6 +55,7 @@ function listPending(p) {
 function drawMachine(site, vm, role, timeline) {
   const p = vm.status, m = vm.machine, backup = findBackup(p, timeline);
   fillFacts("machine", !m ? [] : [
+    ["Description", ...(figures.details?.settings?.description ?? "").split(/\r?\n/).filter(Boolean)],
     ["Memory", bytes(m.memory)],
     ["Processors", m.smp, ...(p.vm?.accel === "tcg" ? [make("span", "warn", "emulated, without KVM")] : [])],
     ["Disks", ...(m.disks ? m.disks.map((d) => make("span", "", bytes(d.size) + " ", quiet(d.path.split("/").pop() + (d.kind === "shared" ? ", shared" : "")))) : ["none"])],
