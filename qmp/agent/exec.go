@@ -110,10 +110,11 @@ func (c *Client) yieldPrecedence(ctx context.Context) (restore func()) {
 	defer cancel()
 	// The 19th field of stat is the nice value (proc_pid_stat(5)).
 	p, err := c.start(ask, "/bin/sh", "-c", `read -r s </proc/$$/stat; set -- $s; [ "${19}" = -19 ] && renice 0 -p $PPID`)
-	if err == nil {
-		_, err = c.wait(ask, p)
+	if err != nil {
+		return func() {}
 	}
-	if err != nil { // the agent has no such priority
+	// A shell whose end is not known may have taken the priority.
+	if ended, err := c.wait(ask, p); ended && err != nil { // the agent has no such priority
 		return func() {}
 	}
 	return func() {
