@@ -894,6 +894,12 @@ var pages = []page{
 			{"backup-directory-unsynced", "TestBackupIsSyncedInOrder", "a backup is durable before older ones are deleted",
 				"atomicfile.SyncDir(dir)", "error(nil)"},
 		}},
+		{"cmd/internal/admin/backup/increment.go", []fault{
+			{"increment-keeps-discarded", "TestIncrementReadsNoHoles", "what the base has and the VM has discarded is restored as zeros",
+				"return w.out.putZeros(off)", "return nil"},
+			{"increment-ends-with-base", "TestIncrementOfResizedLastBlock", "an increment has what a grown disk holds behind the end of the base",
+				" && isZero(block[shared:])", ""},
+		}},
 		{"cmd/internal/admin/restore/restore.go", []fault{
 			{"restore-damaged", "TestDamagedBackupNeedsForce", "a damaged backup needs `--force`",
 				"case damaged && r.o.Force:", "case damaged && true:"},

@@ -280,7 +280,7 @@ func (o *Options) write(ctx context.Context, c *api.Client, s *api.BackupSnapsho
 		return nil, err
 	}
 	defer stop()
-	source := func(d api.BackupDisk) string { return fmt.Sprintf("nbd+unix:///%s?socket=%s", d.Export, sock) }
+	source := func(d api.BackupDisk) export { return export{sock, d.Export} }
 	if err := o.room(ctx, s, paths, source); err != nil {
 		return nil, err
 	}
@@ -335,14 +335,14 @@ func (o *Options) write(ctx context.Context, c *api.Client, s *api.BackupSnapsho
 
 // room compares what all disks need with what is free, before anything is copied. Nobody knows
 // before how much differs from a base.
-func (o *Options) room(ctx context.Context, s *api.BackupSnapshot, paths []string, source func(api.BackupDisk) string) error {
+func (o *Options) room(ctx context.Context, s *api.BackupSnapshot, paths []string, source func(api.BackupDisk) export) error {
 	if o.Base != "" {
 		return nil
 	}
 	dir := filepath.Dir(paths[0])
 	var all, free int64
 	for _, d := range s.Disks {
-		need, is, err := vmimport.Room(ctx, "raw", source(d), dir)
+		need, is, err := vmimport.Room(ctx, "raw", source(d).url(), dir)
 		if err != nil {
 			return fmt.Errorf("read the snapshot of disk %d: %w", d.Disk, err)
 		}
@@ -395,7 +395,7 @@ func (o *Options) own(path string) error {
 	return nil
 }
 
-func (o *Options) writeDisk(ctx context.Context, c *api.Client, s *api.BackupSnapshot, d api.BackupDisk, source, path string, base *vmimport.Image) error {
+func (o *Options) writeDisk(ctx context.Context, c *api.Client, s *api.BackupSnapshot, d api.BackupDisk, source export, path string, base *vmimport.Image) error {
 	f, err := o.create(path)
 	if err != nil {
 		return err
@@ -411,7 +411,7 @@ func (o *Options) writeDisk(ctx context.Context, c *api.Client, s *api.BackupSna
 		return err
 	}
 	if !o.NoCheck {
-		if err := check(ctx, f, source, path, base, o.teller(ctx, c, s, d, path, api.BackupChecking)); err != nil {
+		if err := check(ctx, f, source.url(), path, base, o.teller(ctx, c, s, d, path, api.BackupChecking)); err != nil {
 			return err
 		}
 	}
@@ -444,15 +444,17 @@ func (o *Options) writeDisk(ctx context.Context, c *api.Client, s *api.BackupSna
 	return nil
 }
 
-func (o *Options) copyDisk(ctx context.Context, f *os.File, source string, size int64, base *vmimport.Image, tell func(float64)) error {
+func (o *Options) copyDisk(ctx context.Context, f *os.File, source export, size int64, base *vmimport.Image, tell func(float64)) error {
 	if base != nil {
-		return vmimport.Layer(ctx, f, source, size, base, o.Compress, tell)
+		return vmimport.Layer(ctx, f, size, base, o.Compress, func(layer *os.File) error {
+			return writeIncrement(ctx, layer, source, size, base, tell)
+		})
 	}
 	args := []string{"convert", "-p", "-f", "raw", "-O", "qcow2"}
 	if o.Compress {
 		args = append(args, "-c")
 	}
-	return vmimport.WorkOn(ctx, f, nil, tell, append(args, source, vmimport.Output)...)
+	return vmimport.WorkOn(ctx, f, nil, tell, append(args, source.url(), vmimport.Output)...)
 }
 
 // check compares an image with the disk that it is a copy of.
@@ -487,6 +489,12 @@ func (o *Options) teller(ctx context.Context, c *api.Client, s *api.BackupSnapsh
 		}
 	}
 }
+
+// export is where a disk of the snapshot is read, with NBD.
+type export struct{ socket, name string }
+
+// url is how qemu-img names the export.
+func (e export) url() string { return fmt.Sprintf("nbd+unix:///%s?socket=%s", e.name, e.socket) }
 
 // serve opens a unix socket of this user's alone at which qemu-img finds the snapshot.
 func serve(ctx context.Context, c *api.Client, s *api.BackupSnapshot, p *pace) (sock string, stop func(), err error) {

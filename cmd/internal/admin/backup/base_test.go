@@ -23,7 +23,7 @@ import (
 const kib, mib = 1 << 10, 1 << 20
 
 // offer serves a raw disk as a guest's node does, until the end of the returned function.
-func offer(t *testing.T, disk string) (source string, end func()) {
+func offer(t *testing.T, disk string) (source export, end func()) {
 	t.Helper()
 	need.Programs(t, "qemu-nbd")
 	sock := filepath.Join(t.TempDir(), "s")
@@ -38,7 +38,7 @@ func offer(t *testing.T, disk string) (source string, end func()) {
 		}
 		return err == nil
 	})
-	return "nbd+unix:///disk?socket=" + sock, end
+	return export{sock, "disk"}, end
 }
 
 // backUp writes a backup as Take does once colod has taken the snapshot.

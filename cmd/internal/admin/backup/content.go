@@ -24,26 +24,38 @@ import (
 // blockSize is part of the definition of the checksum.
 const blockSize = 64 << 10
 
-// digester computes the checksum of a disk: SHA-256 over the offset and the content of each block
-// that is not all zeros, and at last the disk's size. It does not depend on how the disk is stored,
-// and empty parts cost no time.
-type digester struct {
+// blockCutter cuts the content of a disk into blocks, and passes on those that are not all zeros.
+type blockCutter struct {
 	size  int64
-	each  func(off int64, block []byte) error // is given those blocks
-	hash  hash.Hash
+	each  func(off int64, block []byte) error
 	block [blockSize]byte
 	start int64 // of block
 	next  int64 // end of what was written
 }
 
+// digester computes the checksum of a disk: SHA-256 over the offset and the content of each block
+// that is not all zeros, and at last the disk's size. It does not depend on how the disk is stored,
+// and empty parts cost no time.
+type digester struct {
+	blockCutter
+	hash hash.Hash
+}
+
 var zeros [blockSize]byte
 
+// newDigester also gives the blocks to each.
 func newDigester(size int64, each func(off int64, block []byte) error) *digester {
-	return &digester{size: size, each: each, hash: sha256.New()}
+	d := &digester{hash: sha256.New()}
+	d.size, d.each = size, func(off int64, block []byte) error {
+		d.hash.Write(binary.BigEndian.AppendUint64(nil, uint64(off)))
+		d.hash.Write(block)
+		return each(off, block)
+	}
+	return d
 }
 
 // fill reads n bytes that the disk has at off. The parts must come in ascending order.
-func (d *digester) fill(r io.Reader, off, n int64) error {
+func (d *blockCutter) fill(r io.Reader, off, n int64) error {
 	if off < d.next || n > d.size-off {
 		return fmt.Errorf("%d bytes at %d are out of order, or beyond the disk's end", n, off)
 	}
@@ -63,15 +75,12 @@ func (d *digester) fill(r io.Reader, off, n int64) error {
 	return nil
 }
 
-func (d *digester) flush() error {
+func (d *blockCutter) flush() error {
 	if d.block == zeros {
 		return nil
 	}
 	defer clear(d.block[:])
-	block := d.block[:min(blockSize, d.size-d.start)]
-	d.hash.Write(binary.BigEndian.AppendUint64(nil, uint64(d.start)))
-	d.hash.Write(block)
-	return d.each(d.start, block)
+	return d.each(d.start, d.block[:min(blockSize, d.size-d.start)])
 }
 
 func (d *digester) sum() (string, error) {
@@ -81,9 +90,17 @@ func (d *digester) sum() (string, error) {
 }
 
 // readContent gives each block of an image that is not all zeros to each, and returns the checksum.
-// qemu-img reads the image, confined to files, and copies it in order to an NBD server here.
 func readContent(ctx context.Context, name string, files []string, size int64, each func(off int64, block []byte) error) (string, error) {
 	d := newDigester(size, each)
+	if err := readBlocks(ctx, name, files, &d.blockCutter); err != nil {
+		return "", err
+	}
+	return d.sum()
+}
+
+// readBlocks gives the content of an image to d. qemu-img reads the image, confined to files, and
+// copies it in order to an NBD server here.
+func readBlocks(ctx context.Context, name string, files []string, d *blockCutter) error {
 	var one sync.Mutex
 	var refused error
 	sock, stop, err := netconn.ServePrivate("colod-backup-", func(conn net.Conn) {
@@ -94,26 +111,26 @@ func readContent(ctx context.Context, name string, files []string, size int64, e
 		}
 	})
 	if err != nil {
-		return "", err
+		return err
 	}
 	_, err = imageTool(ctx, sandbox.Spec{Read: files}, "convert", "-n", "--target-is-zero", "-O", "raw", name, "nbd+unix:///?socket="+sock)
 	stop()
 	switch {
 	case ctx.Err() != nil:
-		return "", ctx.Err()
+		return ctx.Err()
 	case refused != nil:
-		return "", refused
+		return refused
 	case err != nil:
-		return "", err
+		return err
 	}
-	return d.sum()
+	return d.flush()
 }
 
 // isHangup reports whether qemu-img has closed the connection. Its exit status tells why.
 func isHangup(err error) bool { return err == io.EOF || err == io.ErrUnexpectedEOF } //nolint:errorlint // not those of others
 
 // serveSink is an NBD server that can only be written to. See doc/proto.md of the NBD project.
-func serveSink(conn io.ReadWriter, d *digester) error {
+func serveSink(conn io.ReadWriter, d *blockCutter) error {
 	const (
 		optionExportName, optionReply, unsupported = 1, 0x3e889045565a9, 1<<31 + 1
 		commandWrite, commandDisconnect            = 1, 2

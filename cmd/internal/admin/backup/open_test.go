@@ -338,7 +338,7 @@ func FuzzSink(f *testing.F) {
 		_ = serveSink(struct {
 			io.Reader
 			io.Writer
-		}{bytes.NewReader(sent), io.Discard}, d)
+		}{bytes.NewReader(sent), io.Discard}, &d.blockCutter)
 		_, _ = d.sum()
 	})
 }

@@ -30,33 +30,30 @@ func (i *Image) Check(ctx context.Context) error {
 // Files are all that the content of the image comes from.
 func (i *Image) Files() []string { return i.files }
 
-// Layer writes to f an image with the content of source, a raw disk of this size, that holds only
-// what differs from base. The name of base in it is a whole path, see NameBase.
-func Layer(ctx context.Context, f *os.File, source string, size int64, base *Image, compress bool, progress func(share float64)) error {
+// Layer writes to f an image of this size on base. It makes an empty layer, to which fill adds what
+// differs from base. The name of base in the image is a whole path, see NameBase.
+func Layer(ctx context.Context, f *os.File, size int64, base *Image, compress bool, fill func(layer *os.File) error) error {
 	if !compress {
-		return layer(ctx, f, source, size, base, progress)
+		return layer(ctx, f, size, base, fill)
 	}
 	plain, err := unnamed(filepath.Dir(f.Name()))
 	if err != nil {
 		return err
 	}
 	defer plain.Close()
-	if err := layer(ctx, plain, source, size, base, progress); err != nil {
+	if err := layer(ctx, plain, size, base, fill); err != nil {
 		return err
 	}
 	return workOn(ctx, f, plain, sandbox.Spec{Read: append([]string{Input}, base.files...)}, nil,
 		"convert", "-c", "-f", "qcow2", "-O", "qcow2", "-B", base.Path, "-F", base.Format, Input, Output)
 }
 
-// layer begins with an empty layer on source. A change of its backing file then has qemu-img write
-// to it what is different in the two.
-func layer(ctx context.Context, f *os.File, source string, size int64, base *Image, progress func(share float64)) error {
-	err := WorkOn(ctx, f, nil, nil, "create", "-q", "-u", "-f", "qcow2", "-b", source, "-F", "raw", Output, strconv.FormatInt(size, 10))
+func layer(ctx context.Context, f *os.File, size int64, base *Image, fill func(*os.File) error) error {
+	err := WorkOn(ctx, f, nil, nil, "create", "-q", "-u", "-f", "qcow2", "-b", base.Path, "-F", base.Format, Output, strconv.FormatInt(size, 10))
 	if err != nil {
 		return err
 	}
-	return WorkOn(ctx, f, base.files, progress, "rebase", "-p", "--image-opts", "-b", base.Path, "-F", base.Format,
-		"driver=qcow2,detect-zeroes=on,file.filename="+Output) // zeros take no space
+	return fill(f)
 }
 
 // NameBase writes into the layer f, which is to have the name path, how base is found from there:
