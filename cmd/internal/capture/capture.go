@@ -2,6 +2,7 @@ package capture
 
 import (
 	"context"
+	"fmt"
 	"net/netip"
 
 	"colod/compare"
@@ -39,16 +40,28 @@ type Result struct {
 	// Requests are the first different lines of two clients, if they are text.
 	Requests []string `json:"different_requests,omitempty"`
 
-	// Reports are the divergences, as a protected pair reports them. Packets are the places where
-	// they begin: the packet's number in each capture.
-	Reports []*report.Report `json:"reports"`
-	Packets [][2]int         `json:"packets"`
+	// Packets are the places where the divergences begin: the packet's number in each capture.
+	Packets [][2]int `json:"packets"`
 }
 
 // Compare says what would diverge if two machines were copies of one guest. It reads a capture of
 // each. If that takes long, show is called from time to time.
-func Compare(ctx context.Context, primary, secondary string, opt Options, show func(Progress)) (*Result, error) {
-	a, err := ask(ctx, Request{Compare: &Comparison{primary, secondary, opt}}, show)
+//
+// found gets each divergence, as a protected VM reports it. The reports are no part of the result,
+// because those of a busy server would not fit into memory together.
+func Compare(ctx context.Context, primary, secondary string, opt Options, show func(Progress), found func(*report.Report)) (*Result, error) {
+	reports := 0
+	a, err := ask(ctx, Request{Compare: &Comparison{primary, secondary, opt}}, func(a Answer) {
+		if a.Progress != nil {
+			show(*a.Progress)
+			return
+		}
+		reports++
+		found(a.Report)
+	})
+	if a.Compared != nil && a.Compared.Divergences != reports {
+		return nil, fmt.Errorf("%s does not answer as this release does: install both programs of one release", Program)
+	}
 	return a.Compared, err
 }
 
@@ -62,6 +75,6 @@ type Converted struct {
 
 // Convert writes the frames of a recording to a new file in the format pcapng.
 func Convert(ctx context.Context, from, to string) (*Converted, error) {
-	a, err := ask(ctx, Request{Convert: &Conversion{from, to}}, func(Progress) {})
+	a, err := ask(ctx, Request{Convert: &Conversion{from, to}}, func(Answer) {})
 	return a.Converted, err
 }

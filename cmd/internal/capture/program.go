@@ -12,6 +12,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"colod/internal/divergence/report"
 )
 
 // Program is the name of the program that works with captures.
@@ -32,12 +34,13 @@ type Comparison struct {
 // Conversion names a recording, and the capture to be written.
 type Conversion struct{ From, To string }
 
-// Answer is what the program prints. Answers with Progress come before the last one.
+// Answer is what the program prints. Answers with Progress or a Report come before the last one.
 type Answer struct {
-	Progress  *Progress  `json:",omitempty"`
-	Compared  *Result    `json:",omitempty"`
-	Converted *Converted `json:",omitempty"`
-	Error     string     `json:",omitempty"`
+	Progress  *Progress      `json:",omitempty"`
+	Report    *report.Report `json:",omitempty"`
+	Compared  *Result        `json:",omitempty"`
+	Converted *Converted     `json:",omitempty"`
+	Error     string         `json:",omitempty"`
 }
 
 // Progress says how far a request is that takes long.
@@ -50,7 +53,7 @@ type Progress struct {
 // errInterrupted says that somebody has ended the command.
 var errInterrupted = errors.New("interrupted")
 
-func ask(ctx context.Context, req Request, show func(Progress)) (Answer, error) {
+func ask(ctx context.Context, req Request, interim func(Answer)) (Answer, error) {
 	path, err := find()
 	if err != nil {
 		return Answer{}, err
@@ -72,7 +75,7 @@ func ask(ctx context.Context, req Request, show func(Progress)) (Answer, error) 
 	if err := cmd.Start(); err != nil {
 		return Answer{}, err
 	}
-	answer, unread := last(json.NewDecoder(out), show)
+	answer, unread := last(json.NewDecoder(out), interim)
 	err = cmd.Wait()
 	switch {
 	case ctx.Err() != nil:
@@ -87,14 +90,14 @@ func ask(ctx context.Context, req Request, show func(Progress)) (Answer, error) 
 	return answer, nil
 }
 
-// last shows the answers with progress, and returns the one behind them.
-func last(in *json.Decoder, show func(Progress)) (a Answer, err error) {
+// last gives the answers with progress or a report to interim, and returns the one behind them.
+func last(in *json.Decoder, interim func(Answer)) (a Answer, err error) {
 	for {
 		a = Answer{}
-		if err := in.Decode(&a); err != nil || a.Progress == nil {
+		if err := in.Decode(&a); err != nil || a.Progress == nil && a.Report == nil {
 			return a, err
 		}
-		show(*a.Progress)
+		interim(a)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"colod/internal/divergence/report"
 	"colod/internal/test/must"
 )
 
@@ -18,6 +19,8 @@ func TestProgram(t *testing.T) {
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
 	for _, c := range []struct{ script, shown, want string }{
 		{`echo '{"Progress":{"What":"reading a","Share":0.5,"Size":7}}'; echo '{"Progress":{"What":"comparing"}}'; echo '{"Compared":{"equal":3}}'`, "reading a comparing", ""},
+		{`echo '{"Report":{"reason":"flags"}}'; echo '{"Compared":{"equal":3,"divergences":1}}'`, "flags", ""},
+		{`echo '{"Compared":{"divergences":1,"reports":[{}]}}'`, "", "as this release does"},
 		{`echo '{"Error":"no capture"}'`, "", "no capture"},
 		{`kill -9 $$`, "", "too little memory"},
 		{`echo "fatal error: out of memory" >&2; seq 1000 >&2; exit 2`, "", "too little memory"},
@@ -26,7 +29,8 @@ func TestProgram(t *testing.T) {
 	} {
 		must.OK(t, os.WriteFile(filepath.Join(dir, Program), []byte("#!/bin/sh\ncat > /dev/null\n"+c.script+"\n"), 0o700))
 		var shown []string
-		r, err := Compare(t.Context(), "a", "b", Options{}, func(p Progress) { shown = append(shown, p.What) })
+		r, err := Compare(t.Context(), "a", "b", Options{}, func(p Progress) { shown = append(shown, p.What) },
+			func(r *report.Report) { shown = append(shown, r.Reason) })
 		if c.want == "" && (err != nil || r.Equal != 3) || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want) || len(err.Error()) > 200) {
 			t.Errorf("%s: %+v, %v", c.script, r, err)
 		}
@@ -43,7 +47,7 @@ func TestInterrupted(t *testing.T) {
 	script := "#!/bin/sh\ncat > /dev/null\necho '{\"Progress\":{}}'\nexec sleep 600\n"
 	must.OK(t, os.WriteFile(filepath.Join(dir, Program), []byte(script), 0o700))
 	ctx, end := context.WithCancel(t.Context())
-	if _, err := Compare(ctx, "a", "b", Options{}, func(Progress) { end() }); !errors.Is(err, errInterrupted) {
+	if _, err := Compare(ctx, "a", "b", Options{}, func(Progress) { end() }, nil); !errors.Is(err, errInterrupted) {
 		t.Error(err)
 	}
 }

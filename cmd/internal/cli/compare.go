@@ -1,7 +1,9 @@
 package cli
 
 import (
+	"bytes"
 	"cmp"
+	"encoding/json/jsontext"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -59,16 +61,18 @@ The exit status is 1 if something differs, or if no response could be compared.`
 					return err
 				}
 			}
-			bar := newProgress(c.err)
-			res, err := capture.Compare(cmd.Context(), args[0], args[1], opt, func(p capture.Progress) { bar.show(p.What, p.Share, p.Size) })
-			bar.end()
+			compare := func(found func(*report.Report)) (*capture.Result, error) {
+				bar := newProgress(c.err)
+				defer bar.end()
+				return capture.Compare(cmd.Context(), args[0], args[1], opt, func(p capture.Progress) { bar.show(p.What, p.Share, p.Size) }, found)
+			}
+			show := c.compareAsText
+			if c.json {
+				show = c.compareAsJSON
+			}
+			res, err := show(compare)
 			if err != nil {
 				return fmt.Errorf("compare: %w", err)
-			}
-			if c.json {
-				c.printJSON(res)
-			} else if err := c.showCompared(res); err != nil {
-				return err
 			}
 			if res.Divergences > 0 || res.Bytes == 0 {
 				return &silentError{exitFailed}
@@ -85,7 +89,53 @@ The exit status is 1 if something differs, or if no response could be compared.`
 // maxListed bounds the tables of divergences and tolerances; --json has all divergences.
 const maxListed = 50
 
-func (c *cli) showCompared(r *capture.Result) error {
+// captureComparison compares two captures, and gives each report to found.
+type captureComparison func(found func(*report.Report)) (*capture.Result, error)
+
+// compareAsJSON prints one object. The reports come first, because each is printed when it is
+// found, and is not kept.
+func (c *cli) compareAsJSON(compare captureComparison) (*capture.Result, error) {
+	const opening = "{\n  \"reports\": ["
+	var text bytes.Buffer
+	before := opening
+	res, err := compare(func(r *report.Report) {
+		text.Reset()
+		_ = writeJSON(&text, r, jsontext.WithIndent("  "), jsontext.WithIndentPrefix("    "), jsontext.EscapeForHTML(false)) // it was read from JSON
+		fmt.Fprintf(c.out, "%s\n    %s", before, bytes.TrimSpace(text.Bytes()))
+		before = ","
+	})
+	if err != nil {
+		return nil, err
+	}
+	text.Reset()
+	if err := writeJSON(&text, res, jsontext.WithIndent("  "), jsontext.EscapeForHTML(false)); err != nil {
+		return nil, err
+	}
+	if before != opening {
+		before = "\n  "
+	}
+	fmt.Fprintf(c.out, "%s],%s", before, bytes.TrimPrefix(text.Bytes(), []byte("{")))
+	return res, nil
+}
+
+// compareAsText adds up all reports, and keeps only those for the table.
+func (c *cli) compareAsText(compare captureComparison) (res *capture.Result, err error) {
+	var listed []*report.Report
+	summary := report.Summarize(func(yield func(*report.Report) bool) {
+		res, err = compare(func(r *report.Report) {
+			if len(listed) < maxListed {
+				listed = append(listed, new(*r)) // Summarize changes the report
+			}
+			yield(r) // Summarize takes all
+		})
+	}, time.Time{}, time.Time{})
+	if err != nil {
+		return nil, err
+	}
+	return res, c.showCompared(res, listed, summary)
+}
+
+func (c *cli) showCompared(r *capture.Result, listed []*report.Report, summary *report.Summary) error {
 	fmt.Fprintf(c.out, "%s and %s: %s compared, %d of them equal, %s of responses\n", r.Primary, r.Secondary, countOf(r.Connections, "connection"), r.Equal, usertext.FormatSize(r.Bytes))
 	asked := "%s: the clients sent different bytes; compared up to there"
 	if len(r.Requests) == 2 {
@@ -137,14 +187,12 @@ func (c *cli) showCompared(r *capture.Result) error {
 		sep = ", "
 	}
 	fmt.Fprint(c.out, "\n\n")
-	shown := r.Reports[:min(len(r.Reports), maxListed)]
-	if err := report.WriteDifferences(c.out, shown, r.Packets); err != nil {
+	if err := report.WriteDifferences(c.out, listed, r.Packets); err != nil {
 		return err
 	}
-	if n := len(r.Reports) - len(shown); n > 0 {
+	if n := r.Divergences - len(listed); n > 0 {
 		fmt.Fprintf(c.out, "%d more: --json shows them\n", n)
 	}
-	summary := report.Summarize(slices.Values(r.Reports), time.Time{}, time.Time{})
 	fmt.Fprintln(c.out)
 	if s := summary.Suggestions; len(s) > 0 {
 		fmt.Fprintln(c.out, "tolerances:")

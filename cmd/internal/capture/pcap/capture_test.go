@@ -18,6 +18,7 @@ import (
 
 	"colod/cmd/internal/capture"
 	"colod/compare"
+	"colod/internal/divergence/report"
 	"colod/internal/frame"
 	"colod/internal/sys/osthread"
 	"colod/internal/test/must"
@@ -76,13 +77,21 @@ func tape(t testing.TB, server string, isn uint32, all ...dialog) string {
 	return path
 }
 
-func compared(t *testing.T, a, b string, rules ...compare.Tolerance) *capture.Result {
+func discard(*report.Report) {}
+
+// comparison is a result with its reports.
+type comparison struct {
+	*capture.Result
+	Reports []*report.Report
+}
+
+func compared(t *testing.T, a, b string, rules ...compare.Tolerance) (r comparison) {
 	t.Helper()
 	fa, err := Read(a, silent)
 	must.OK(t, err)
 	fb, err := Read(b, silent)
 	must.OK(t, err)
-	r, err := Compare(fa, fb, capture.Options{Tolerances: rules}, silent)
+	r.Result, err = Compare(fa, fb, capture.Options{Tolerances: rules}, silent, func(d *report.Report) { r.Reports = append(r.Reports, d) })
 	must.OK(t, err)
 	return r
 }
@@ -200,7 +209,7 @@ func TestIncomparable(t *testing.T) {
 		write(t, path, uint32(layers.LinkTypeEthernet), c.change(packets(t, whole)))
 		a, err := Read(path, silent)
 		must.OK(t, err)
-		if _, err := Compare(a, a, capture.Options{}, silent); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := Compare(a, a, capture.Options{}, silent, discard); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -214,7 +223,7 @@ func TestCutConnectionIsNotEqual(t *testing.T) {
 	write(t, path, uint32(layers.LinkTypeEthernet), all)
 	a, err := Read(path, silent)
 	must.OK(t, err)
-	if _, err := Compare(a, a, capture.Options{}, silent); err == nil || !strings.Contains(err.Error(), "only 1 connections") {
+	if _, err := Compare(a, a, capture.Options{}, silent, discard); err == nil || !strings.Contains(err.Error(), "only 1 connections") {
 		t.Error(err)
 	}
 }
@@ -293,6 +302,6 @@ func FuzzRead(f *testing.F) {
 		if err != nil {
 			return
 		}
-		_, _ = Compare(x, x, capture.Options{}, silent)
+		_, _ = Compare(x, x, capture.Options{}, silent, discard)
 	})
 }

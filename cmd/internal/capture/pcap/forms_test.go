@@ -118,7 +118,7 @@ func TestForms(t *testing.T) {
 			make(path)
 			f, err := Read(path, silent)
 			must.OK(t, err)
-			if r, err := Compare(f, f, capture.Options{}, silent); err != nil || r.Equal != 1 || r.Bytes != 1 || r.NotTCP != 0 {
+			if r, err := Compare(f, f, capture.Options{}, silent, discard); err != nil || r.Equal != 1 || r.Bytes != 1 || r.NotTCP != 0 {
 				t.Errorf("%+v, %v", r, err)
 			}
 		})
@@ -152,7 +152,7 @@ func TestUnreadableCaptures(t *testing.T) {
 		must.OK(t, os.WriteFile(path, b.Bytes(), 0o600))
 		f, err := Read(path, silent)
 		must.OK(t, err)
-		if _, err := Compare(f, f, capture.Options{}, silent); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := Compare(f, f, capture.Options{}, silent, discard); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}

@@ -35,7 +35,7 @@ func TestProgressOfFiles(t *testing.T) {
 	path := tape(t, "10.0.0.1", 7, dialog{"10.0.0.9:4000", 80, []string{"a", "1"}, endFIN}, dialog{"10.0.0.9:4001", 80, []string{"a", "1"}, endFIN})
 	seen := map[string]float64{}
 	note := func(p capture.Progress) { seen[p.What] = p.Share }
-	if _, err := compareFiles(&capture.Comparison{Primary: path, Secondary: path}, note); err != nil {
+	if _, err := compareFiles(&capture.Comparison{Primary: path, Secondary: path}, note, discard); err != nil {
 		t.Fatal(err)
 	}
 	if len(seen) != 2 || seen["reading "+path] != 1 || seen["comparing"] != 0.5 {

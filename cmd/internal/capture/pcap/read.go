@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"os"
 	"slices"
+	"sort"
 	"time"
 
 	"github.com/google/gopacket"
@@ -56,14 +57,11 @@ type packetAt struct{ at, number int }
 
 // packet is the number of the packet that brought the byte at, as Wireshark counts.
 func (s *side) packet(at int) int {
-	n := 0
-	for _, p := range s.packets {
-		if p.at > at {
-			break
-		}
-		n = p.number
+	n := sort.Search(len(s.packets), func(i int) bool { return s.packets[i].at > at })
+	if n == 0 {
+		return 0
 	}
-	return n
+	return s.packets[n-1].number
 }
 
 // end is how a side closed its direction.

@@ -16,8 +16,8 @@ import (
 )
 
 // Compare says what would diverge if the two machines were copies of one guest. It calls show for
-// each connection.
-func Compare(a, b *File, opt capture.Options, show func(capture.Progress)) (*capture.Result, error) {
+// each connection, and found for each divergence.
+func Compare(a, b *File, opt capture.Options, show func(capture.Progress), found func(*report.Report)) (*capture.Result, error) {
 	for _, x := range []struct {
 		addr *netip.Addr
 		f    *File
@@ -29,7 +29,7 @@ func Compare(a, b *File, opt capture.Options, show func(capture.Progress)) (*cap
 			return nil, x.f.explainEmpty()
 		}
 	}
-	r := &capture.Result{Primary: opt.Primary.String(), Secondary: opt.Secondary.String(), ByCause: map[string]int{}, Reports: []*report.Report{}, Packets: [][2]int{},
+	r := &capture.Result{Primary: opt.Primary.String(), Secondary: opt.Secondary.String(), ByCause: map[string]int{}, Packets: [][2]int{},
 		NotTCP: a.NotTCP + b.NotTCP}
 	for _, x := range []struct {
 		f    *File
@@ -65,7 +65,7 @@ func Compare(a, b *File, opt capture.Options, show func(capture.Progress)) (*cap
 		done += t.size()
 		peer, guest := t.sides()
 		t.cut = [2]bool{a.cutShort(t.a, peer, guest), b.cutShort(t.b, peer, guest)}
-		run(r, t, opt.Tolerances)
+		run(r, t, opt.Tolerances, found)
 	}
 	if cut := a.Cut + b.Cut; cut > 0 && r.Incomplete > 0 && r.Divergences == 0 { // the longest responses are the ones that were left out
 		return r, fmt.Errorf("%d packets are cut, so only %d connections were compared, and are equal; capture whole packets, with tcpdump -s 0", cut, r.Connections)
@@ -106,7 +106,7 @@ const (
 )
 
 // run compares one connection with its counterpart, and adds what it finds to r.
-func run(r *capture.Result, t *twin, tolerances []compare.Tolerance) {
+func run(r *capture.Result, t *twin, tolerances []compare.Tolerance, found func(*report.Report)) {
 	turns, same := t.turns()
 	peer, guest := t.sides()
 	askedA, askedB := len(t.a.sides[peer].data), len(t.b.sides[peer].data)
@@ -118,14 +118,22 @@ func run(r *capture.Result, t *twin, tolerances []compare.Tolerance) {
 		}
 	}
 	r.Connections++
-	l := newLab(t, tolerances)
+	l := newLab(t, tolerances, func(d *compare.Divergence, off int) {
+		rep := report.Of(d, t.a.Began)
+		r.Divergences++
+		r.ByCause[rep.Cause.Kind]++
+		at := int(uint32(d.Seq)-firstSeq-1) + d.Offset
+		r.Packets = append(r.Packets, [2]int{t.a.sides[guest].packet(at), t.b.sides[guest].packet(at - off)})
+		rep.Number, rep.Timing = uint64(r.Divergences), report.Timing{}
+		found(rep)
+	})
 	l.open()
 	outA, outB := t.a.sides[guest].data, t.b.sides[guest].data
 	skipped := false // the rest of the last turn, because it began to differ
 	for _, x := range turns {
 		l.receive(t.a.sides[peer].data[x.in[0]:x.in[1]], x.in[0], x.a[0])
-		before := len(l.found)
-		for pa, pb := x.a[0], x.b[0]; (pa < x.a[1] || pb < x.b[1]) && len(l.found) == before; {
+		before := l.found
+		for pa, pb := x.a[0], x.b[0]; (pa < x.a[1] || pb < x.b[1]) && l.found == before; {
 			na, nb := min(pa+chunk, x.a[1]), min(pb+chunk, x.b[1])
 			l.send(true, outA[pa:na], pa, x.in[1])
 			l.send(false, outB[pb:nb], pb+l.off, x.in[1])
@@ -134,7 +142,7 @@ func run(r *capture.Result, t *twin, tolerances []compare.Tolerance) {
 			l.acknowledge(min(pa, pb+l.off), x.in[1])
 		}
 		r.Bytes += uint64(x.a[1] - x.a[0])
-		if skipped = len(l.found) > before; skipped {
+		if skipped = l.found > before; skipped {
 			l.off = x.a[1] - x.b[1]
 		}
 	}
@@ -153,19 +161,8 @@ func run(r *capture.Result, t *twin, tolerances []compare.Tolerance) {
 		r.Unfinished++
 	}
 	r.Tolerated += l.tolerated
-	if len(l.found) == 0 {
+	if l.found == 0 {
 		r.Equal++
-	}
-	for i := range l.found {
-		d := &l.found[i]
-		at := int(uint32(d.Seq)-firstSeq-1) + d.Offset
-		rep := report.Of(d, t.a.Began)
-		rep.Number = uint64(len(r.Reports) + 1)
-		rep.Timing = report.Timing{}
-		r.Reports = append(r.Reports, rep)
-		r.Packets = append(r.Packets, [2]int{t.a.sides[guest].packet(at), t.b.sides[guest].packet(at - l.offs[i])})
-		r.Divergences++
-		r.ByCause[rep.Cause.Kind]++
 	}
 }
 
@@ -198,15 +195,15 @@ type lab struct {
 	got       uint64 // messages that the describer has had
 	key       frame.FlowKey
 	twin      *twin
-	found     []compare.Divergence
-	offs      []int // off at each of them
-	off       int   // from a place in the secondary's output to the one in the primary's that a checkpoint has put it to
+	diverged  func(d *compare.Divergence, off int)
+	found     int // divergences
+	off       int // from a place in the secondary's output to the one in the primary's that a checkpoint has put it to
 	tolerated uint64
 }
 
-func newLab(t *twin, rules []compare.Tolerance) *lab {
+func newLab(t *twin, rules []compare.Tolerance, diverged func(d *compare.Divergence, off int)) *lab {
 	cfg := compare.Config{MaxFlows: 8, MaxPieces: 1024, Tolerances: rules, Context: report.CheckedContext, Key: [16]byte{1}}
-	l := &lab{e: compare.NewEngine(cfg), d: compare.NewDescriber(cfg), now: int64(time.Second), twin: t}
+	l := &lab{e: compare.NewEngine(cfg), d: compare.NewDescriber(cfg), now: int64(time.Second), twin: t, diverged: diverged}
 	l.out = gopacket.NewSerializeBuffer()
 	l.guest, l.peer = t.a.Server, t.a.Client
 	if t.outgoing {
@@ -330,7 +327,8 @@ func (l *lab) exchange() (moved bool) {
 	diverged := false
 	for _, d := range out.Divergences {
 		if d.Final {
-			l.found, l.offs = append(l.found, d), append(l.offs, l.off)
+			l.found++
+			l.diverged(&d, l.off)
 			diverged = true
 		}
 	}
@@ -357,10 +355,10 @@ func (l *lab) checkpoint() {
 
 // patience lets the time pass in which one side may still send what the other has sent.
 func (l *lab) patience() {
-	before := len(l.found)
+	before := l.found
 	for range 64 {
 		next := l.e.Deadline()
-		if next == 0 || len(l.found) > before {
+		if next == 0 || l.found > before {
 			return
 		}
 		l.now = max(l.now+1, next)

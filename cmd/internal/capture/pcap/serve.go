@@ -27,7 +27,9 @@ func Serve(in io.Reader, out io.Writer) error {
 	var err error
 	switch {
 	case req.Compare != nil:
-		a.Compared, err = compareFiles(req.Compare, teller(answers, time.Now))
+		a.Compared, err = compareFiles(req.Compare, teller(answers, time.Now), func(r *report.Report) {
+			_ = answers.Encode(capture.Answer{Report: r}) // colod counts the reports
+		})
 	case req.Convert != nil:
 		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 		defer stop()
@@ -41,7 +43,7 @@ func Serve(in io.Reader, out io.Writer) error {
 	return answers.Encode(a)
 }
 
-func compareFiles(c *capture.Comparison, show func(capture.Progress)) (*capture.Result, error) {
+func compareFiles(c *capture.Comparison, show func(capture.Progress), found func(*report.Report)) (*capture.Result, error) {
 	a, err := Read(c.Primary, show)
 	if err != nil {
 		return nil, err
@@ -50,7 +52,7 @@ func compareFiles(c *capture.Comparison, show func(capture.Progress)) (*capture.
 	if err != nil {
 		return nil, err
 	}
-	return Compare(a, b, c.Options, show)
+	return Compare(a, b, c.Options, show, found)
 }
 
 // convert writes the frames of a recording as a capture. If it is interrupted, it leaves nothing.
