@@ -63,8 +63,12 @@ const (
 	// is the part of its planned run that it may spend so. Output flows only in the rest.
 	mostAhead = 0.6
 	// The secondary lacks the pages that the VM changes while it runs ahead. So that part is only
-	// mostAheadEqual while digests show that the secondary already has one page in equalPart.
+	// mostAheadEqual while digests show that the secondary already has one page in equalPart, and
+	// the VM needs them: the network could not carry all of its changes within mostAhead of its
+	// run. That holds for a file that is read into memory, but not for a usual upload.
 	mostAheadEqual, equalPart = 0.15, 4
+	// A higher cost of the pages that the secondary lacks is learned over about so many checkpoints.
+	unaidedMemory = 16
 	// However far the VM has run ahead, the secondary gets 1/catchUpPart of the longest pause to
 	// respond.
 	catchUpPart = 5
@@ -95,6 +99,9 @@ type Controller struct {
 	price   priceLimit
 	details Details // of the checkpoint that comes next
 	paused  float64 // share of the time in which the VM was paused, lately
+	// What a byte costs that the secondary lacks, in nanoseconds; 0: not known. Unlike bound.wire,
+	// it also shows a network that is slower than assumedPerByte.
+	unaided float64
 }
 
 // New makes a controller.
@@ -127,7 +134,9 @@ func (c *Controller) Checkpoint(now time.Duration, bytes uint64, cost, after tim
 	zeros := c.details.Zeros * zeroWeight
 	t := c.describeTurn(max(ran, 0)+late, cost-late, float64(bytes-min(c.base, mostBase)+zeros))
 	c.bound.observe(t.ran, t.changed, t.cost)
-	c.bound.learnWire(float64(cmp.Or(c.details.Wire, bytes)), t.cost)
+	sent := float64(cmp.Or(c.details.Wire, bytes))
+	c.bound.learnWire(sent, t.cost)
+	c.learnUnaided(t, sent)
 	c.paused += (divide(t.lost, t.ran+t.lost) - c.paused) / 4
 	if c.cfg.Limit != 0 {
 		c.next = c.computeUsual(ran, bytes-c.base+zeros, cost)
@@ -135,11 +144,28 @@ func (c *Controller) Checkpoint(now time.Duration, bytes uint64, cost, after tim
 	if c.cfg.MaxPause != 0 {
 		c.price.observe(t, &c.bound, cmp.Or(c.details.Usual, c.next, most))
 		c.Relaxed = c.price.least != 0
-		part := mostAhead
-		if c.details.Equal > bytes/equalPart {
-			part = mostAheadEqual
-		}
-		c.Brakes = t.cost > scale(c.boundRun(most), part)
+		c.Brakes = t.cost > scale(c.boundRun(most), c.findAheadPart(t, bytes))
+	}
+}
+
+// findAheadPart returns the part of its planned run that the VM may run ahead, after a turn whose
+// checkpoint has carried so many bytes.
+func (c *Controller) findAheadPart(t turn, bytes uint64) float64 {
+	needsDigests := t.changed*cmp.Or(c.unaided, assumedPerByte) > mostAhead*float64(t.ran)
+	if needsDigests && c.details.Equal > bytes/equalPart {
+		return mostAheadEqual
+	}
+	return mostAhead
+}
+
+// learnUnaided learns from a turn whose checkpoint has sent so many bytes over the network. Only a
+// large checkpoint that digests have helped little shows the network's speed. A lower cost counts
+// at once, and a higher cost only in part, because the host may have been busy.
+func (c *Controller) learnUnaided(t turn, sent float64) {
+	if sent > max(leastAllowed, t.changed/2) {
+		seen := float64(t.cost) / sent
+		before := cmp.Or(c.unaided, seen)
+		c.unaided = min(seen, before+(seen-before)/unaidedMemory)
 	}
 }
 

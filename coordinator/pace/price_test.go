@@ -28,6 +28,7 @@ type machine struct {
 	lag    time.Duration
 	unseen float64
 	random *rand.Rand
+	found  float64 // share of the changes that digests find, if the secondary is in step
 	// runsAhead lets the VM resume when QEMU has written its state. ahead is for how long it last
 	// did.
 	runsAhead bool
@@ -56,6 +57,7 @@ const (
 	deviceState = 200 << 10
 	writeRate   = 1600 // MiB per second at which QEMU writes its state
 	zeroRate    = 3600 // MiB per second at which checkpoints handle zeros
+	digestRate  = 200  // the same for pages that digests find, unless the wire is faster
 )
 
 // run takes checkpoints as the controller and the sampler ask for them.
@@ -101,7 +103,11 @@ func (m *machine) takeTurn(l load, ran time.Duration) (cost time.Duration) {
 		m.c.SetRewritten(min(again/max(data, 1), 1))
 	}
 	m.at += l.heapRate * ran.Seconds()
-	cost += m.fixed + time.Duration(data/m.wire*1e9)
+	equal := data * m.found * max(1-2*divide(m.ahead, ran), 0) // a late secondary lacks pages
+	cost += m.fixed + time.Duration(((data-equal)/m.wire+equal/max(digestRate, m.wire))*1e9)
+	if m.found > 0 {
+		d.Equal, d.Wire = uint64(equal*mib), deviceState+uint64((data-equal)*mib)
+	}
 	if m.runsAhead && !m.c.Brakes {
 		d.Ahead = max(cost-m.fixed/3-time.Duration(max(data/writeRate, (data-256)/m.wire)*1e9), 0)
 	}
@@ -350,16 +356,63 @@ func TestRunningAhead(t *testing.T) {
 }
 
 // TestEqualPagesKeepTheCopiesInStep: a secondary that began each short run late would lack many of
-// them.
+// them. That does no harm if the wire can carry them.
 func TestEqualPagesKeepTheCopiesInStep(t *testing.T) {
-	for equal, brakes := range map[uint64]bool{0: false, 3 << 20: true} {
-		c := New(defaults)
-		for n := range time.Duration(10) {
-			c.SetDetails(Details{Equal: equal, Fresh: 5 << 20})
-			c.Checkpoint(n*160*ms, 6<<20, 40*ms, 0)
+	for _, x := range []struct {
+		name           string
+		lacking        []time.Duration // costs of earlier checkpoints, which sent 6 MiB each
+		changed, equal uint64          // MiB in 120 ms
+		cost           time.Duration
+		brakes         bool
+	}{
+		{"an upload", nil, 6, 3, 40 * ms, false},
+		{"an upload on a wire of 1 Gbit/s", []time.Duration{66 * ms}, 5, 3, 40 * ms, false},
+		{"an upload after the host was busy once", []time.Duration{66 * ms, 150 * ms}, 5, 3, 40 * ms, false},
+		{"an upload on a wire of 250 Mbit/s", []time.Duration{220 * ms}, 5, 4, 40 * ms, true},
+		{"an upload whose checkpoints take most of its run", nil, 6, 3, 100 * ms, true},
+		{"a read", nil, 12, 10, 40 * ms, true},
+		{"a read on a wire of 10 Gbit/s", []time.Duration{12 * ms}, 12, 10, 40 * ms, false},
+		{"as many changes that digests do not find", nil, 12, 0, 40 * ms, false},
+	} {
+		c, now := New(defaults), time.Duration(0)
+		c.Checkpoint(now, deviceState, 5*ms, 0)
+		take := func(changed, equal uint64, cost time.Duration) {
+			now += 120*ms + cost
+			c.SetDetails(Details{Equal: equal << 20, Wire: (changed - equal) << 20, Fresh: changed << 20})
+			c.Checkpoint(now, deviceState+changed<<20, cost, 0)
 		}
-		if c.Brakes != brakes {
-			t.Errorf("%d equal bytes: brakes: %t", equal, c.Brakes)
+		for _, cost := range x.lacking {
+			take(6, 0, cost)
+		}
+		for range 10 {
+			take(x.changed, x.equal, x.cost)
+		}
+		if c.Brakes != x.brakes {
+			t.Errorf("%s: brakes: %t", x.name, c.Brakes)
+		}
+	}
+}
+
+// TestBrakeOnlyWhereNeeded: a VM whose changes the wire carries loses little time. The clients of
+// any VM wait no longer than the bound, or than with a VM that waits for each checkpoint.
+func TestBrakeOnlyWhereNeeded(t *testing.T) {
+	for _, wire := range []float64{28, 56, 112, 1000} {
+		for _, x := range []struct{ rate, found float64 }{{25, 0.6}, {25, 0.95}, {60, 0.95}, {200, 0.95}} {
+			l := load{newRate: x.rate}
+			measure := func(runsAhead bool) outcome {
+				m := newMachine(defaults, 10*ms, wire)
+				m.runsAhead = runsAhead
+				m.run(load{newRate: 5}, 10*time.Second)
+				m.found = x.found
+				m.run(l, 10*time.Second)
+				return m.run(l, time.Minute)
+			}
+			waiting, ahead := measure(false), measure(true)
+			t.Logf("wire %4.0f, %3.0f MiB/s, %.2f found: paused %4.1f %%, longest %v; always braked: %4.1f %%, %v",
+				wire, x.rate, x.found, 100*ahead.paused, ahead.longest.Round(ms), 100*waiting.paused, waiting.longest.Round(ms))
+			if isCarried := x.rate == 25 && wire >= 112; ahead.longest > max(maxPause, waiting.longest*11/10) || isCarried && ahead.paused > 0.09 {
+				t.Errorf("wire %v, %+v: %+v; without running ahead %+v", wire, x, ahead, waiting)
+			}
 		}
 	}
 }
