@@ -7,6 +7,9 @@ import "time"
 const (
 	shortStretch = 64 << 20
 	longStretch  = 16 * shortStretch
+	// The stretch that is sent as it is ends early, once it has fallen behind the first stretch by
+	// 1/mostLossPart of that one's time. On a slow wire it does so within a few MiB.
+	mostLossPart = 8
 )
 
 // firstCopy finds out how the guest's first copy gets ahead faster. On a slow wire that is by
@@ -31,14 +34,21 @@ func (f *firstCopy) next(bytes uint64, now time.Duration) (whole bool) {
 	if f.stretch == 2 {
 		length = longStretch
 	}
-	if bytes-f.base < length {
+	isLost := f.stretch == 1 && f.isFarBehind(bytes, now)
+	if bytes-f.base < length && !isLost {
 		return f.whole
 	}
 	if f.stretch < 2 {
 		f.took[f.stretch] = now - f.since
 	}
 	f.stretch = (f.stretch + 1) % 3
-	f.whole = f.stretch == 1 || f.stretch == 2 && f.took[1] < f.took[0]
+	f.whole = f.stretch == 1 || f.stretch == 2 && !isLost && f.took[1] < f.took[0]
 	f.base, f.since = bytes, now
 	return f.whole
+}
+
+// isFarBehind compares the present stretch with the pace of the first one.
+func (f *firstCopy) isFarBehind(bytes uint64, now time.Duration) bool {
+	due := time.Duration(float64(f.took[0]) * float64(bytes-f.base) / shortStretch)
+	return now-f.since-due > f.took[0]/mostLossPart
 }

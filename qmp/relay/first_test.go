@@ -34,3 +34,37 @@ func TestFirstCopyTakesTheFasterWay(t *testing.T) {
 		}
 	}
 }
+
+// TestFirstCopyEndsASlowTrial: little of a small VM crosses a slow wire uncompressed. A short stall
+// on a fast wire does not end the trial.
+func TestFirstCopyEndsASlowTrial(t *testing.T) {
+	const ms = time.Millisecond
+	for _, wire := range []struct {
+		name                string
+		coded, whole, stall time.Duration // that a piece of 1 MiB takes, and the first whole one besides
+		want                int           // whole pieces of 256
+	}{
+		{"250 Mbit/s", 12 * ms, 36 * ms, 0, 5},
+		{"1 Gbit/s", 5 * ms, 9 * ms, 0, 11},
+		{"compression gains little", 9 * ms, 9*ms + ms/10, 0, 64},
+		{"a fast wire", 2 * ms, ms / 2, 0, 192},
+		{"a fast wire that stalls", 2 * ms, ms / 2, 15 * ms, 192},
+	} {
+		var f firstCopy
+		var now time.Duration
+		whole := 0
+		for piece := range uint64(256) {
+			if !f.next(piece<<20, now) {
+				now += wire.coded
+				continue
+			}
+			if whole++; whole == 1 {
+				now += wire.stall
+			}
+			now += wire.whole
+		}
+		if whole != wire.want {
+			t.Errorf("%s: %d MiB are sent as they are, want %d", wire.name, whole, wire.want)
+		}
+	}
+}
