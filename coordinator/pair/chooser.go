@@ -97,8 +97,21 @@ func (c *chooser) backoff(how How) time.Duration {
 	if n > 0 {
 		return doubled(c.cfg.RetryMin, c.cfg.RetryMax, n-1)
 	}
-	if how == TakeOver || how == Released {
-		return c.cfg.SettleWait // clients are served first
+	switch how {
+	case TakeOver: // clients get the output and the responses that have waited, before a copy begins
+		return c.cfg.SettleWait / settleSteps
+	case Released: // this also paces a secondary that fails each time it has become protected
+		return c.cfg.SettleWait
 	}
 	return 0
+}
+
+// settleSteps is how often within SettleWait a new primary's host looks whether the other hosts are
+// ready after a takeover.
+const settleSteps = 5
+
+// areAllReady reports whether some host could run a secondary, and every connected host could.
+func (c *chooser) areAllReady() bool {
+	ready := c.peers.listReady()
+	return len(ready) > 0 && !slices.ContainsFunc(c.peers.order, func(node string) bool { return c.peers.isUp(node) && !slices.Contains(ready, node) })
 }

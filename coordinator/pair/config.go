@@ -35,8 +35,8 @@ type Config struct {
 	// how long a secondary that was found at colod's start waits for the primary, and how long the
 	// start of a VM waits for the other hosts; default 2 s
 	AdoptWait time.Duration
-	// how long after a takeover the next synchronisation waits, so that clients are served first;
-	// default 500 ms
+	// how long the next synchronisation waits after the loss of a secondary, and at most after a
+	// takeover; default 500 ms
 	SettleWait time.Duration
 	// how long a secondary that no longer receives the VM's state waits for a message from the
 	// primary, default 500 ms

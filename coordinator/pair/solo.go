@@ -84,7 +84,11 @@ func (m *Machine) stepSolo(ev Event) {
 	case expired:
 		switch ev.t {
 		case timerRetry:
-			m.protectAgain()
+			if m.awaitsFormerPrimary() {
+				m.clock.set(timerRetry, m.cfg.SettleWait/settleSteps)
+			} else {
+				m.protectAgain()
+			}
 		case timerPoll:
 			m.readRecord()
 			m.clock.set(timerPoll, soloPoll)
@@ -115,6 +119,12 @@ func (m *Machine) protectAgain() {
 	default:
 		m.choice.begin(false) // asks the driver for a host; false = no operator has asked
 	}
+}
+
+// awaitsFormerPrimary reports whether a host may still be ending its QEMU after a takeover. A choice
+// without that host would fail, or would take a host to which all disks must be copied.
+func (m *Machine) awaitsFormerPrimary() bool {
+	return m.promoting.how == TakeOver && m.clock.now-m.soloAt < m.cfg.SettleWait && !m.choice.areAllReady()
 }
 
 // autoProtects reports whether the VM is to be protected without being asked.
