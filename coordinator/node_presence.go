@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"colod/internal/site/health/timeline"
+	"colod/internal/util/coarse"
 )
 
 // This file writes into the timeline when a host or the witness is lost, and when it returns.
@@ -53,13 +54,11 @@ func (t *sharedTimeline) recordStart() {
 
 // keepAlive renews the time of the alive file until the daemon ends.
 func (t *sharedTimeline) keepAlive() {
-	tick := time.NewTicker(aliveEvery)
-	defer tick.Stop()
 	for {
 		select {
 		case <-t.node.ctx.Done():
 			return
-		case now := <-tick.C:
+		case now := <-coarse.After(aliveEvery):
 			_ = os.Chtimes(t.findAliveFile(), now, now)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"colod/coordinator/platform"
 	"colod/coordinator/tally"
 	"colod/internal/fallback"
+	"colod/internal/util/coarse"
 	"colod/qmp/agent"
 )
 
@@ -136,7 +137,7 @@ func (c *Guest) Keep(ctx context.Context, present func() *agent.Client, still fu
 		}
 		s.reportProblem(ctx)
 		if a == nil {
-			tick.Reset(idleEvery)
+			tick.Reset(coarse.Shorten(idleEvery))
 			continue
 		}
 		if time.Since(s.looked) >= standEvery {
@@ -147,9 +148,9 @@ func (c *Guest) Keep(ctx context.Context, present func() *agent.Client, still fu
 			s.correctClock(ctx)
 		}
 		if a.IsAbsent() {
-			tick.Reset(idleEvery)
+			tick.Reset(coarse.Shorten(idleEvery))
 		} else {
-			tick.Reset(every)
+			tick.Reset(coarse.Shorten(every))
 		}
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/internal/sys/priority"
+	"colod/internal/util/coarse"
 )
 
 // A process that does much else is a bad place for heartbeats: when its garbage is collected, all
@@ -266,8 +267,6 @@ func (p *process) restorePeers() {
 
 // feed regularly shows the heartbeat process that colod still runs.
 func (p *process) feed(end <-chan struct{}) {
-	t := time.NewTicker(feedEvery)
-	defer t.Stop()
 	p.mu.Lock()
 	conn := p.conn
 	p.mu.Unlock()
@@ -278,7 +277,7 @@ func (p *process) feed(end <-chan struct{}) {
 		select {
 		case <-end:
 			return
-		case <-t.C:
+		case <-coarse.After(feedEvery):
 		}
 		if _, err := conn.Write(feedMessage); err != nil {
 			return // the reading side ends too

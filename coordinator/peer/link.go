@@ -15,6 +15,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"colod/internal/certs"
+	"colod/internal/util/coarse"
 )
 
 // The peer is the other host. A frame is one unit on the connection: a hello, a heartbeat or a
@@ -337,14 +338,12 @@ func (l *Link) limit() time.Duration {
 // watch counts silence and sends heartbeats.
 func (l *Link) watch() {
 	defer l.wg.Done()
-	t := time.NewTicker(l.o.Interval / 2)
-	defer t.Stop()
 	var seq uint64
 	for i := 0; ; i++ {
 		select {
 		case <-l.ctx.Done():
 			return
-		case <-t.C:
+		case <-coarse.After(l.o.Interval / 2):
 		}
 		now, limit := time.Since(l.start), l.limit()
 		isExcused := l.o.IsExcused != nil && l.o.IsExcused()

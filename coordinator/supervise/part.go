@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"colod/internal/certs"
+	"colod/internal/util/coarse"
 )
 
 // State is the health of a part.
@@ -137,7 +138,7 @@ func (s *Supervisor) watchPart(ctx context.Context, p *part) {
 		case <-ctx.Done():
 			return
 		case <-wake:
-		case <-time.After(wait):
+		case <-coarse.After(wait):
 		}
 		s.mu.Lock()
 		p.doubted = false
