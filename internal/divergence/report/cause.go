@@ -144,8 +144,8 @@ var advice = map[string]struct{ title, advice string }{
 
 // Advice that replaces that of a kind; see chooseAdvice.
 const (
-	durationAdvice = "The server says how long the request took, and does not remember it. A tolerance hides that if both copies' numbers are equally long. " +
-		"Otherwise leave the duration out of the response."
+	durationAdvice = "The server says how long the request took, and does not remember it. A tolerance hides that if both copies' numbers are equally long, " +
+		"and the line is not split between two TCP segments. Otherwise leave the duration out of the response, if you can."
 	identifierAdvice = "The value looks like an identifier that the VM keeps, such as a mail's queue ID. A tolerance would be unsafe: after a takeover, " +
 		"clients would hold an identifier that the VM does not know. This checkpoint keeps the data right."
 	quicAdvice = "UDP port 443 usually carries HTTP/3, whose encrypted packets differ between the copies, so that even one download costs many checkpoints. " +

@@ -2,6 +2,7 @@ package report
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"hash/crc32"
 	"regexp"
@@ -27,7 +28,9 @@ const (
 // a lifetime that the VM keeps, so seconds need a fraction.
 const (
 	secondsGroup = `([0-9]+\.[0-9]+)`
-	sumGroup     = `([0-9]+\.[0-9]+(?: \+ [0-9]+\.[0-9]+)+)` // Dovecot's
+	sumGroup     = `([0-9]+\.[0-9]+(?: \+ [0-9]+\.[0-9]+)+)`          // Dovecot's
+	timesGroup   = `([0-9]+\.[0-9]+r [0-9]+\.[0-9]+u [0-9]+\.[0-9]+)` // dictd's real, user and system time
+	rateGroup    = `([0-9]+\.[0-9]+ [kKMG]?)`
 	millisGroup  = `([0-9]+(?:\.[0-9]+)?)`
 	clockGroup   = `([0-9]{2}:[0-9]{2}:[0-9]{2})`
 )
@@ -35,16 +38,39 @@ const (
 const (
 	lineStart = `(?m)^`
 	anyWords  = `[^\r\n]*`
+	// tookForm has the words with which a status line introduces a duration.
+	tookForm = `\b((?:[Cc]ompleted?|[Dd]one|[Ff]inished|[Pp]rocessed|[Ee]xecuted|[Tt]ransferred|sent|received|bytes)(?: in | \()|(?:[Tt]ook|[Ee]lapsed)(?: |: |=))`
 	// amountForm has the number, the unit, and what closes them.
-	amountForm = `(\d+(?:\.\d+)?(?: \+ \d+\.\d+)*)( ?(?:s|secs?|seconds?|ms|msecs?|milliseconds?|us))\b([.)\]]{0,3})(\r?\n|<)?`
+	amountForm  = `(\d+(?:\.\d+)?(?: \+ \d+\.\d+)*)( ?(?:s|secs?|seconds?|ms|msecs?|milliseconds?|us))\b` + closingForm
+	closingForm = `([.)\]]{0,3})(\r?\n|<)?`
 )
 
 var (
 	// statusDuration and pageDuration begin with words that say how long this response took.
-	statusDuration = lazyre.New(`\b((?:[Cc]ompleted?|[Dd]one|[Ff]inished|[Pp]rocessed|[Ee]xecuted|[Tt]ransferred|sent|received|bytes)(?: in | \()|(?:[Tt]ook|[Ee]lapsed)(?: |: |=))` + amountForm)
+	statusDuration = lazyre.New(tookForm + amountForm)
 	pageDuration   = lazyre.New(`\b((?:[Pp]age (?:generated|created|built|rendered|served)|[Rr]endered|[Ss]erved) in )` + amountForm)
 	greetingTime   = lazyre.New(lineStart + `220 ` + anyWords + ` [0-9]{4} ` + clockGroup + ` [-+][0-9]{4}`)
+	// cutDuration is what is left of a statusDuration if the bytes end before its unit does.
+	cutDuration = lazyre.New(tookForm + `\d+\.[\d. +]*[a-z]{0,6}$`)
 )
+
+// measureForm is a measurement that the words behind its number identify.
+type measureForm struct {
+	status string // how the line must begin, or "" for every status
+	group  string
+	find   func() *regexp.Regexp
+}
+
+func makeMeasureForm(status, group, words string) measureForm {
+	return measureForm{status, group, lazyre.New(`\b` + group + `(` + words + `)` + closingForm)}
+}
+
+var measureForms = []measureForm{
+	makeMeasureForm("", secondsGroup, ` ?(?:s|secs?|seconds?) (?:\(measured here\)|elapsed\b)`),
+	makeMeasureForm("", timesGroup, `s\b`),
+	// The rate of a finished transfer follows from its duration. Another rate may be a limit.
+	makeMeasureForm("226 ", rateGroup, `(?:[Bb]ytes|B)(?: per second|/s|/sec)\b`),
+}
 
 // statusForms are how the line begins with which a server confirms a command: IMAP's (RFC 9051
 // section 7.1), POP3's, and the reply codes of SMTP, FTP and NNTP.
@@ -78,7 +104,8 @@ func cutLine(b []byte, at int) (line []byte, offset int) {
 }
 
 // findLinePattern returns a pattern for the first difference in b, and the field that says what it
-// hides. Both are "" unless the VM forgets the value. The pattern has not been tried yet.
+// hides. Both are "" unless the VM forgets the value. A line whose end is missing has only a field.
+// The pattern has not been tried yet.
 func (r *Report) findLinePattern(b *Bytes) (pattern, field string) {
 	if b == nil || b.At < 0 || b.At >= min(len(b.Primary), len(b.Secondary)) || r.Flow.Kind != "tcp" || r.Flow.Outgoing || r.Cause.Encoding != "" {
 		return "", ""
@@ -98,6 +125,14 @@ func (r *Report) findLinePattern(b *Bytes) (pattern, field string) {
 			pattern, field = greetingTime().String(), greetingField
 		} else if pattern = buildDurationPattern(statusDuration(), line, at); pattern != "" {
 			pattern, field = lineStart+form.pattern+anyWords+pattern, durationField
+		} else if pattern = buildMeasurePattern(form.pattern, line, at); pattern != "" {
+			field = durationField
+		}
+		if isCut := !bytes.HasSuffix(line, []byte("\n")) && len(line)-at < lineReach; isCut {
+			if m := cutDuration().FindSubmatchIndex(line); m != nil && m[3] <= at {
+				field = durationField
+			}
+			return "", field
 		}
 		// A line of a mail or a file can look like a status, but it does not end the response.
 		last, _ := cutLine(b.Primary, len(b.Primary)-1)
@@ -125,12 +160,30 @@ func buildDurationPattern(form *regexp.Regexp, line []byte, at int) string {
 		default:
 			continue
 		}
-		if closing+end == "" {
-			end = `\b`
-		}
-		return `\b` + regexp.QuoteMeta(words) + group + regexp.QuoteMeta(unit+closing) + strings.NewReplacer("\r", `\r`, "\n", `\n`).Replace(end)
+		return `\b` + regexp.QuoteMeta(words) + group + quoteEnding(unit+closing+end)
 	}
 	return ""
+}
+
+// buildMeasurePattern returns a pattern for the status line whose measurement has the byte at, or "".
+func buildMeasurePattern(status string, line []byte, at int) string {
+	for _, form := range measureForms {
+		for _, m := range form.find().FindAllSubmatchIndex(line, -1) {
+			if m[2] <= at && at < m[3] && bytes.HasPrefix(line, []byte(form.status)) {
+				return lineStart + cmp.Or(form.status, status) + anyWords + `\b` + form.group + quoteEnding(string(line[m[3]:m[1]]))
+			}
+		}
+	}
+	return ""
+}
+
+// quoteEnding returns a pattern for the text behind a number. Its last word must end there.
+func quoteEnding(text string) string {
+	pattern := strings.NewReplacer("\r", `\r`, "\n", `\n`).Replace(regexp.QuoteMeta(text))
+	if letter(text[len(text)-1]) {
+		pattern += `\b`
+	}
+	return pattern
 }
 
 // nameLineRule gives each pattern a name of its own, because a service can need several.
@@ -138,13 +191,18 @@ func nameLineRule(pattern, field string) string {
 	name := "duration"
 	if field == greetingField {
 		name = "greeting"
+	} else if hidesRate(pattern) {
+		name = "rate"
 	}
 	return fmt.Sprintf("%s-%04x", name, uint16(crc32.ChecksumIEEE([]byte(pattern))))
 }
 
-// hidesDuration reports whether a rule's entry has a pattern of buildDurationPattern.
+// hidesRate reports whether a rule's entry has the pattern for a transfer rate.
+func hidesRate(entry string) bool { return strings.Contains(entry, rateGroup) }
+
+// hidesDuration reports whether a rule's entry has a pattern for a duration.
 func hidesDuration(entry string) bool {
-	return slices.ContainsFunc([]string{secondsGroup, sumGroup, millisGroup}, func(group string) bool { return strings.Contains(entry, group) })
+	return slices.ContainsFunc([]string{secondsGroup, sumGroup, timesGroup, millisGroup}, func(group string) bool { return strings.Contains(entry, group) })
 }
 
 // isForStatus reports whether the rule matches only the line that ends a response.
@@ -152,7 +210,7 @@ func (r Rule) isForStatus() bool { return strings.Contains(r.Entry, ", pattern: 
 
 // isForLine reports whether the rule has a pattern of findLinePattern.
 func (r Rule) isForLine() bool {
-	return hidesDuration(r.Entry) || strings.HasSuffix(r.Entry, ", pattern: '"+greetingTime().String()+"'}")
+	return hidesDuration(r.Entry) || hidesRate(r.Entry) || strings.HasSuffix(r.Entry, ", pattern: '"+greetingTime().String()+"'}")
 }
 
 var (

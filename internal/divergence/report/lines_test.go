@@ -15,6 +15,8 @@ import (
 const (
 	fetched = "* 1 FETCH (BODY[] {9}\r\nsecret!\r\n)\r\nA7 OK Fetch completed (0.0«15|23» + 0.000 + 0.0«14|22» secs).\r\n"
 	queued  = "250 2.0.0 Ok: queued as «022EE|EC9AA»142\r\n"
+	// transferred is how Pure-FTPd begins to confirm a download.
+	transferred = "226-File successfully transferred\r\n226 "
 )
 
 // makeTried returns the report of a text as the collector writes it.
@@ -44,6 +46,10 @@ func TestTextProtocols(t *testing.T) {
 		{110, "+OK hunter2 done in 1«2|4» ms\r\n", `(?m)^\+OK [^\r\n]*\bdone in ` + millisGroup + ` ms\r\n`, ""},
 		{21, "226 Transfer complete. 512 bytes in 0.0«1|2» seconds.\r\n", `(?m)^2[0-9]{2} [^\r\n]*\bbytes in ` + secondsGroup + ` seconds\.\r\n`, ""},
 		{119, "240 Article posted, took 0.«1|2»s today\r\n", `(?m)^2[0-9]{2} [^\r\n]*\btook ` + secondsGroup + `s\b`, ""},
+		{2628, "250 ok [d/m/c = 1/0/15; «0|1».000r 0.000u 0.000s]\r\n", `(?m)^2[0-9]{2} [^\r\n]*\b` + timesGroup + `s\]\r\n`, ""},
+		{21, transferred + "0.001 seconds (measured here), «7.00|6.41» Mbytes per second\r\n", `(?m)^226 [^\r\n]*\b` + rateGroup + `bytes per second\r\n`, ""},
+		{21, "226 Transfer complete («12.50|13.25» KB/s).\r\n", `(?m)^226 [^\r\n]*\b` + rateGroup + `B/s\)\.\r\n`, ""},
+		{25, "250 Ok, 0.«1|2» s elapsed\r\n", `(?m)^2[0-9]{2} [^\r\n]*\b` + secondsGroup + ` s elapsed\r\n`, ""},
 		{25, "220 mx ESMTP Exim 4.96 Sat, 21 Nov 2026 15:09:2«5|6» +0000\r\n", greetingTime().String(), ""},
 		{80, page + "<p>Page generated in 0.0«1|2» seconds</p></html>", `\bPage generated in ` + secondsGroup + ` seconds<`, ""},
 
@@ -59,6 +65,12 @@ func TestTextProtocols(t *testing.T) {
 		{143, "* 1 FETCH (BODY[] {30}\r\nBackup completed (0.«5|6» secs).\r\n)\r\nA1 OK Fetch completed (0.1 + 0.0 secs).\r\n", "", unknown},
 		{143, "* 1 FETCH (BODY[] {30}\r\nJob OK and completed (0.«5|6» secs).\r\n)\r\nA1 OK Fetch completed.\r\n", "", unknown},
 		{143, "* 1 FETCH (INTERNALDATE \"21-Nov-2026 15:09:2«5|6» +0000\")\r\nA1 OK Done.\r\n", "", unsafe},
+		{2628, "250 ok [d/m/c = 1/0/1«5|6»; «0|1».000r 0.000u 0.000s]\r\n", "", unsafe},
+		{2628, "200 ok; «0|1».000r 0.000u 0.000s]\r\n.\r\n250 ok\r\n", "", unknown},
+		{21, "230 Your limit is «12.50|13.25» KB/s\r\n", "", unknown},
+		{21, "226 «12.50|13.25» Kbytes used of your quota\r\n", "", unknown},
+		{21, "226 «12.50|13.25» seconds until the file expires\r\n", "", unknown},
+		{143, "A1 OK Fetch of version 0.1«2|3»", "", unknown},
 		{110, "+OK 40 octets\r\n+OK backup took 0.«5|6» secs\r\n.\r\n", "", unknown},
 		{110, "+OK ready <1896.«697170952|123456789»@mx>\r\n", "", unknown},
 		{21, "227 Entering Passive Mode (192,0,2,10,195,«14|27»)\r\n", "", unsafe},
@@ -80,6 +92,40 @@ func TestTextProtocols(t *testing.T) {
 		}
 		if got != c.pattern || !strings.Contains(head+rest, cmp.Or(c.advice, "help most")) {
 			t.Errorf("%q gets the pattern %s, want %s and %q in\n%s", c.text, got, c.pattern, c.advice, head)
+		}
+	}
+}
+
+// TestDurationAndRate: Pure-FTPd's line needs two rules, and one command adds both.
+func TestDurationAndRate(t *testing.T) {
+	for _, numbers := range []string{
+		"0.0«30|35» seconds (measured here), «56.20|48.50» K",
+		"0.0«00|25» seconds (measured here), «15.28 M|20.84 K»",
+	} {
+		head, _, _ := writeFirstScreen(t, []*Report{makeTried(transferred+numbers+"bytes per second\r\n", 21)})
+		for _, want := range []string{"to tolerate the duration and the transfer rate in ftp (tcp 21)", "saved 1 of the 1", secondsGroup, rateGroup} {
+			if !strings.Contains(head, want) {
+				t.Errorf("%q: want %q in\n%s", numbers, want, head)
+			}
+		}
+	}
+}
+
+// TestDurationThatNoRuleHides: the compared bytes end inside the line if a TCP segment ends there,
+// or if the other copy's line is shorter. The report still names the duration.
+func TestDurationThatNoRuleHides(t *testing.T) {
+	for _, c := range []struct {
+		port uint16
+		text string
+	}{
+		{143, ")\r\nKDDE86 OK Fetch completed (0.1«87|25» + 0.000 + 0.1"},
+		{143, ")\r\nKDDE28 OK Fetch completed (0.«278|177»"},
+		{21, transferred + "0.0«43|01» seconds (measured here), «30.26 Kbytes per second\r|1.35 Mbytes per second\r\n»"},
+		{21, transferred + "0.0«01|67» seconds (measured here), «3.35 Mbytes per second\r\n|33.78 Kbytes per second\r»"},
+	} {
+		r := makeTried(c.text, c.port)
+		if r.Cause.Advice != durationAdvice || len(r.Remedy.Rules) > 0 || r.Remedy.Obstacle != "" {
+			t.Errorf("%q has the cause %+v and the remedy %+v", c.text, r.Cause, r.Remedy)
 		}
 	}
 }

@@ -195,8 +195,8 @@ func (b *Bytes) sameLength() bool {
 	if b.At >= min(len(b.Primary), len(b.Secondary)) {
 		return true
 	}
-	p, s := bytes.IndexByte(b.Primary[b.At:], '\n'), bytes.IndexByte(b.Secondary[b.At:], '\n')
-	return p < 0 || s < 0 || p == s
+	end := min(len(b.Primary), len(b.Secondary))
+	return bytes.IndexByte(b.Primary[b.At:end], '\n') == bytes.IndexByte(b.Secondary[b.At:end], '\n')
 }
 
 // simpleName says whether s can stand in YAML and in a pattern without quoting.

@@ -20,7 +20,7 @@ import (
 // makeDivergence makes both sides of a text in which «a|b» is a on the primary and b on the
 // secondary.
 func makeDivergence(text string, port uint16) *compare.Divergence {
-	v, either := diverged(1, 0, true), regexp.MustCompile(`«(.*?)\|(.*?)»`)
+	v, either := diverged(1, 0, true), regexp.MustCompile(`(?s)«(.*?)\|(.*?)»`)
 	v.PrimaryAround, v.SecondaryAround = either.ReplaceAll([]byte(text), []byte("$1")), either.ReplaceAll([]byte(text), []byte("$2"))
 	v.Around, v.Key.GuestPort = strings.Index(text, "«"), port
 	return v

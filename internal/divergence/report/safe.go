@@ -45,6 +45,8 @@ func describeTarget(entry string) string {
 		return "the field " + m[2]
 	case hidesDuration(entry):
 		return "the duration"
+	case hidesRate(entry):
+		return "the transfer rate"
 	case m[3] != "":
 		return "the time of day"
 	}
