@@ -130,6 +130,14 @@ func TestDurationThatNoRuleHides(t *testing.T) {
 	}
 }
 
+// TestDiscoveryHasNoLines: a byte of a datagram that happens to be a line end changes no proposal.
+func TestDiscoveryHasNoLines(t *testing.T) {
+	r := &Report{Flow: Flow{Kind: "udp", GuestPort: 5353, Service: "mdns"}, Bytes: &Bytes{Primary: []byte{1, '\n'}, Secondary: []byte{2, 3}}}
+	if rules := propose(r); len(rules) != 1 || !strings.Contains(rules[0].Entry, "uncompared") {
+		t.Errorf("the proposal is %+v", rules)
+	}
+}
+
 // TestPatternSparesContent: the rule for a status line matches no ordinary line of a mail.
 func TestPatternSparesContent(t *testing.T) {
 	pattern := regexp.MustCompile(extractPattern(Suggest(slices.Values([]*Report{makeTried(fetched, 143)}))[0]))

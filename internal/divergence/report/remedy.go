@@ -138,7 +138,10 @@ var timePatterns = []timePattern{
 // propose returns safe rules that may hide the first difference of r, the narrowest first.
 func propose(r *Report) (all []Rule) {
 	f := &r.Flow
-	if f.Kind != "tcp" && f.Kind != "udp" || r.Cause.Encoding != "" || r.Bytes != nil && !r.Bytes.sameLength() {
+	isDiscovery := f.Kind == "udp" && !f.Outgoing && slices.Contains([]string{"ssdp", "mdns"}, f.Service)
+	// The rule for discovery compares nothing, so it also hides lines of two lengths.
+	hasTwoLengths := r.Bytes != nil && !r.Bytes.sameLength() && !isDiscovery
+	if f.Kind != "tcp" && f.Kind != "udp" || r.Cause.Encoding != "" || hasTwoLengths {
 		return nil
 	}
 	// Rules that differ need different names, or the configuration refuses the second one.
@@ -166,7 +169,7 @@ func propose(r *Report) (all []Rule) {
 		if pattern, field := r.findLinePattern(r.Bytes); pattern != "" {
 			add(nameLineRule(pattern, field), "", pattern, "it also hides this number in stored text of the same form on this port, which a client may then read differently after a takeover")
 		}
-	case f.Kind == "udp" && !f.Outgoing && slices.Contains([]string{"ssdp", "mdns"}, f.Service):
+	case isDiscovery:
 		add(f.Service, "", "", "these datagrams are not compared at all any more")
 	case k == KindHTTPDate:
 		add("date", "Date", "", "")
