@@ -130,6 +130,17 @@ func TestDurationThatNoRuleHides(t *testing.T) {
 	}
 }
 
+// TestDurationRaisesNoDoubt: a duration that a rule has missed does not speak against the rule.
+func TestDurationRaisesNoDoubt(t *testing.T) {
+	for text, doubts := range map[string]int{"A1 OK Fetch completed (0.«278|177»": 0, "* «1|2» EXISTS\r\n": 1} {
+		r := makeTried(text, 143)
+		r.Rule = "duration"
+		if s := Summarize(slices.Values([]*Report{r}), time.Time{}, time.Time{}); len(s.Rules) != doubts {
+			t.Errorf("%q raises the doubts %+v, want %d", text, s.Rules, doubts)
+		}
+	}
+}
+
 // TestDiscoveryHasNoLines: a byte of a datagram that happens to be a line end changes no proposal.
 func TestDiscoveryHasNoLines(t *testing.T) {
 	r := &Report{Flow: Flow{Kind: "udp", GuestPort: 5353, Service: "mdns"}, Bytes: &Bytes{Primary: []byte{1, '\n'}, Secondary: []byte{2, 3}}}

@@ -53,6 +53,12 @@ func describeTarget(entry string) string {
 	return "all datagrams"
 }
 
+// mayFollowRule reports whether a difference that a rule has hidden may have caused this one. A
+// duration differs anyway, and only its length or its place has kept the rule from hiding it.
+func (r *Report) mayFollowRule() bool {
+	return r.Rule != "" && (r.Cause.Kind != KindPlainData || r.Cause.Field != durationField)
+}
+
 // mayQuoteStored reports whether a time in the body of a response is probably one that the VM has
 // stored.
 func (r *Report) mayQuoteStored() bool {

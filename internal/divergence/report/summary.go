@@ -170,7 +170,7 @@ func Summarize(all iter.Seq[*Report], from, to time.Time) *Summary {
 		}
 		g.flows[r.Flow.where()]++
 		byService[key.service]++
-		if r.Rule != "" {
+		if r.mayFollowRule() {
 			d := rules[r.Rule]
 			if d == nil {
 				d = &RuleDoubt{Rule: r.Rule}

@@ -126,7 +126,7 @@ func WriteText(w io.Writer, r *Report) error {
 		line("checkpoint", "%d: VM paused %.2f ms, %.2f ms in all, %d bytes, asked for %.2f ms after, shared by %d", c.Number, c.StopMS, c.CostMS,
 			c.Bytes, c.DelayMS, c.SharedBy)
 	}
-	if r.Rule != "" {
+	if r.mayFollowRule() {
 		line("tolerance", "rule %s had hidden a difference in this connection before: it may hide too much", r.Rule)
 	}
 	if len(r.LeftOut) > 0 {
