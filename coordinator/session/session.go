@@ -311,17 +311,22 @@ func (s *Session) Quiet() bool {
 	return s.relay != nil && s.relay.Stats().Phase == relay.Idle && s.taken() == s.told
 }
 
-// End closes the relay hard, and ends whatever waits for the other host. cutDisks is called before
-// the relay is cut, because a disk request that waits for the other host would block all else in
-// QEMU.
+// End closes the relay hard, and ends whatever waits for the other host. On the secondary's host,
+// cutDisks is called first, because that relay may wait for QEMU's monitor, which a disk request
+// can block. On the primary's host it is called last. QEMU may be waiting in the flush of a
+// checkpoint, and would then send a state that relies on writes which the other host lacks.
 func (s *Session) End(cutDisks func()) {
 	s.mu.Lock()
 	s.cut = true
 	r := s.relay
 	s.mu.Unlock()
 	s.cancel()
+	isPrimary := r != nil && r.Stats().Primary
+	if isPrimary {
+		r.Cut()
+	}
 	cutDisks()
-	if r != nil {
+	if r != nil && !isPrimary {
 		r.Cut()
 	}
 }
