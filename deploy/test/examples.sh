@@ -575,7 +575,7 @@ ANSWER=web1 passes a 'colod delete web1'
 step "a third host"
 fails a 'colod setup --ssh c'
 says 'colod host add NAME --ssh c'
-passes a 'colod setup --add --ssh c'
+passes a 'colod setup --add --ssh c' # a hidden flag for existing scripts, which makes a spare
 patient c
 passes a 'colod protect ./web1.qcow2 --memory 64M --with b --yes'
 on_a

@@ -25,7 +25,7 @@ later ones. No VM is moved, and all stay protected. The new host gets a copy whe
 Without --ssh, it shows a line to type on that machine.
 
 With the name and the address of a lost host, the machine replaces that host. A host that is connected
-already, such as a spare, is not set up again.
+already is not set up again.
 
 It ends with exit status 1 if the host cannot carry a VM, and says why. The host keeps trying.`,
 		Example: "  colod host add c --ssh c",
@@ -62,7 +62,7 @@ func (c hostCommands) addHost(cmd *cobra.Command, w *wizard.Wizard) error {
 	}
 	answer, err := c.client().ChangeSite(ctx, api.SiteChange{AddHost: name})
 	if err != nil {
-		return fmt.Errorf("host %s is set up, and serves as a spare until you run colod host add %[1]s again: %w", name, explainSiteError(err))
+		return fmt.Errorf("host %s is set up, but is not a host of the VMs until you run colod host add %[1]s again: %w", name, explainSiteError(err))
 	}
 	var refusals []error
 	for _, host := range answer.Hosts {

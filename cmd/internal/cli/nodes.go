@@ -66,9 +66,6 @@ func printNodes(w io.Writer, cl *api.Cluster) {
 		if cl.Problem != "" {
 			pairs = "unknown"
 		}
-		if n.Spare {
-			pairs = strings.TrimPrefix(pairs+",(spare)", ",")
-		}
 		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%d\t%s/%s\t%s\n", safe(n.Name), link, safe(n.Address), safe(n.QEMU),
 			safe(strings.Join(n.Accel, ",")), n.CPUs, usertext.FormatSize(n.MemFree), usertext.FormatSize(n.MemTotal), safe(pairs))
 	}

@@ -26,10 +26,9 @@ there. Setup waits until all of them are connected.
 
 Each question has a default, and a flag. Nothing is asked with --yes or without a terminal.
 Setup installs no packages, changes no network, and replaces no configuration. Ctrl-C ends it.
-Run it again to continue. With --add it adds a spare, and colod host add a host of every VM. It fails if the witness cannot be used.
+Run it again to continue. It fails if the witness cannot be used.
 
-To replace a lost host, give the new machine its name and address, install colod there, and run
-colod setup --ssh NAME on the host that is left.
+To add a further host, or to replace a lost one, use colod host add.
 
 To replace a lost witness, run colod setup --witness on either host. It also renews the
 certificate of an existing one. docs/reference/witness.md has the steps.
@@ -45,7 +44,6 @@ With --json, setup prints an object with the lines to type, and one with the res
 		Example: `  colod setup
   colod setup --ssh b --witness-ssh m --yes
   colod setup --ssh b --witness-ssh m --witness-program colod-witness-1.0.0-linux-amd64
-  colod setup --ssh b
   colod setup --share --ssh b
   colod setup --witness
   colod setup --witness --witness-ssh m --witness-program colod-witness-1.0.0-linux-amd64
@@ -93,7 +91,8 @@ With --json, setup prints an object with the lines to type, and one with the res
 	f.StringVar(&w.EtcdCA, "etcd-ca", "", "with --etcd: certificate of its authority")
 	f.StringVar(&w.EtcdCert, "etcd-cert", "", "with --etcd: certificate for the hosts")
 	f.StringVar(&w.EtcdKey, "etcd-key", "", "with --etcd: key of that certificate")
-	f.BoolVar(&w.AddHost, "add", false, "add a host to those that are connected")
+	f.BoolVar(&w.AddHost, "add", false, "add a host that no VM lists")
+	f.Lookup("add").Hidden = true // for existing scripts; people use colod host add
 	f.BoolVar(&w.Share, "share", false, "copy the authorities to a connected host that lacks them")
 	f.BoolVar(&undo, "undo", false, "take this machine back to where only packages are installed")
 	f.DurationVar(&w.Valid, "valid", time.Hour, "how long the codes are valid, and setup waits")

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"colod/coordinator/api"
 	"colod/internal/test/need"
 	"colod/internal/wiretext"
 )
@@ -36,5 +37,21 @@ func TestSetupRefuses(t *testing.T) {
 func TestSetupHelp(t *testing.T) {
 	if !strings.Contains((&cli{}).setupCommand().Long, wiretext.CodeOnStdin) {
 		t.Errorf("the help lacks %q, by which other hosts know that this program reads the code", wiretext.CodeOnStdin)
+	}
+}
+
+// TestOneWayToAddHost: neither the help nor the list of hosts shows a way beside colod host add.
+func TestOneWayToAddHost(t *testing.T) {
+	var shown bytes.Buffer
+	for _, args := range [][]string{{"setup", "--help"}, {"host", "add", "--help"}} {
+		if code := execute(t.Context(), "", args, &shown, &shown); code != 0 {
+			t.Fatalf("%v: exit code %d, %s", args, code, &shown)
+		}
+	}
+	printNodes(&shown, &api.Cluster{Node: "a", Nodes: []api.ClusterNode{{Name: "a", Spare: true}}})
+	for _, other := range []string{"spare", "--add ", "setup --ssh NAME", "setup --ssh b\n"} {
+		if strings.Contains(shown.String(), other) {
+			t.Errorf("%q is shown:\n%s", other, &shown)
+		}
 	}
 }

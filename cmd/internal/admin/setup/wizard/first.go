@@ -130,7 +130,7 @@ func (w *Wizard) resumeFirstHost(ctx context.Context) error {
 				return fmt.Errorf("nothing was changed: %s is not among the connected hosts (%s). To add it, or to replace a lost host with it, run colod host add NAME --ssh %[1]s",
 					w.HostSSH, strings.Join(append([]string{cl.Node}, up...), ", "))
 			}
-			w.printf("%s. To add a host, use colod host add.", strings.ToUpper(here[:1])+here[1:])
+			w.printf("%s. To add or replace a host, use colod host add.", strings.ToUpper(here[:1])+here[1:])
 			w.adviseSharing(cfg)
 			return w.reportConfigured(ctx, cl, up)
 		}

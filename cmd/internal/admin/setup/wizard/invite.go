@@ -2,7 +2,6 @@ package wizard
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -29,7 +28,7 @@ type joinResult struct {
 // configures the first host as soon as etcd answers, unless that host uses endpoints already.
 func (w *Wizard) awaitMachines(ctx context.Context, cluster *setup.Cluster, n setup.Node, roles []setup.Role, endpoints ...string) error {
 	outer := ctx
-	ctx, cancel := context.WithTimeoutCause(ctx, w.Valid, errors.New("the codes have expired; run colod setup again to continue"))
+	ctx, cancel := context.WithTimeoutCause(ctx, w.Valid, fmt.Errorf("the codes have expired; run %s again to continue", w.nameCommand()))
 	defer cancel()
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
@@ -91,7 +90,7 @@ func (w *Wizard) awaitMachines(ctx context.Context, cluster *setup.Cluster, n se
 
 	if len(w.Etcd) > 0 {
 		if err := w.configureWithEtcd(ctx, cluster, n, w.Etcd); err != nil {
-			return explainEnd(outer, ctx, err)
+			return w.explainEnd(outer, ctx, err)
 		}
 	}
 	typed, err := w.sendCodes(ctx, stop, server, n, roles)
@@ -102,14 +101,14 @@ func (w *Wizard) awaitMachines(ctx context.Context, cluster *setup.Cluster, n se
 	for _, role := range roles {
 		r, err := w.awaitMachine(ctx, server, n, results, role)
 		if err != nil {
-			return explainEnd(outer, ctx, err)
+			return w.explainEnd(outer, ctx, err)
 		}
 		if role == setup.Witness && len(endpoints) > 0 {
 			return w.reportRenewal(ctx, r, endpoints)
 		}
 		if role == setup.Witness {
 			if err := w.configureWithEtcd(ctx, cluster, n, []string{r.Endpoint()}); err != nil {
-				return explainEnd(outer, ctx, err)
+				return w.explainEnd(outer, ctx, err)
 			}
 		}
 		if role != setup.Witness {
@@ -120,7 +119,7 @@ func (w *Wizard) awaitMachines(ctx context.Context, cluster *setup.Cluster, n se
 	select {
 	case <-typed:
 	case <-ctx.Done():
-		return explainEnd(outer, ctx, ctx.Err())
+		return w.explainEnd(outer, ctx, ctx.Err())
 	}
 	if w.Share {
 		return w.reportShared(n.Name, other)
@@ -157,10 +156,10 @@ func (w *Wizard) reportRenewal(ctx context.Context, r setup.Request, endpoints [
 }
 
 // explainEnd replaces err by the reason why ctx has ended, if it has. outer ends by Ctrl-C.
-func explainEnd(outer, ctx context.Context, err error) error {
+func (w *Wizard) explainEnd(outer, ctx context.Context, err error) error {
 	switch {
 	case outer.Err() != nil:
-		return fmt.Errorf("%w; run colod setup again to continue", exitcode.ErrInterrupted)
+		return fmt.Errorf("%w; run %s again to continue", exitcode.ErrInterrupted, w.nameCommand())
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	}
@@ -225,6 +224,14 @@ func (w *Wizard) formatName() string {
 		return ""
 	}
 	return " --name " + w.HostName
+}
+
+// nameCommand returns the command that has started the wizard.
+func (w *Wizard) nameCommand() string {
+	if w.HostName == "" {
+		return "colod setup"
+	}
+	return "colod host add"
 }
 
 // nameOther returns the words for the host that joins.

@@ -19,7 +19,7 @@ import (
 
 func (w *Wizard) checkShareOptions() error {
 	if w.Share && (w.AddHost || w.RenewWitness || w.WitnessSSH != "" || len(w.Etcd) > 0) {
-		return errors.New("--share only copies the authorities: use it without --add and the options for the witness and etcd")
+		return errors.New("--share only copies the authorities: use it without the options for a new host, the witness and etcd")
 	}
 	return nil
 }

@@ -55,13 +55,13 @@ func (w *Wizard) joinOverSSH(ctx context.Context, to string, code setup.Code) er
 	pw.Close()
 	<-shown
 	if exit := new(exec.ExitError); errors.As(err, &exit) && exit.ExitCode() == 127 {
-		return fmt.Errorf("colod is not installed on %[1]s. Copy its package there (scp colod_VERSION_amd64.deb %[1]s:), install it as docs/getting-started.md shows, and run colod setup again", to)
+		return fmt.Errorf("colod is not installed on %[1]s. Copy its package there (scp colod_VERSION_amd64.deb %[1]s:), install it as docs/getting-started.md shows, and run %[2]s again", to, w.nameCommand())
 	}
 	if exit := new(exec.ExitError); errors.As(err, &exit) && exit.ExitCode() == 126 && w.WitnessProgram != "" {
 		return fmt.Errorf("%s cannot run %s: take the file for its processor (uname -m shows it)", to, w.WitnessProgram)
 	}
 	if err != nil {
-		return fmt.Errorf("ssh %s: %w; correct what it reports, and run colod setup again", to, err)
+		return fmt.Errorf("ssh %s: %w; correct what it reports, and run %s again", to, err, w.nameCommand())
 	}
 	return nil
 }
