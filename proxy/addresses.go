@@ -99,12 +99,8 @@ type addressChange struct {
 }
 
 func (a *addresses) init() {
-	*a = addresses{stations: newRecent[station, struct{}](), own: newRecent[address, [6]byte]()}
-	a.forgetUse()
+	*a = addresses{stations: newRecent[station, struct{}](), own: newRecent[address, [6]byte](), inUse: newRecent[address, struct{}]()}
 }
-
-// forgetUse hides each IP address until the guest uses it again.
-func (a *addresses) forgetUse() { a.inUse, a.lastIP = newRecent[address, struct{}](), [16]byte{} }
 
 // addressLife is how long (ns) an unused IP address is shown at least, and half as long as at most.
 const addressLife = int64(300e9)

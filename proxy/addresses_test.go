@@ -2,11 +2,13 @@ package proxy
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"net"
 	"net/netip"
 	"slices"
 	"testing"
+	"time"
 
 	"colod/internal/frame"
 	"colod/internal/frame/frametest"
@@ -143,12 +145,6 @@ func TestSecondaryKnowsAllAddresses(t *testing.T) {
 				x.b.addrs.expireUnused(i * addressLife)
 			}
 		}, []string{"0001 vlan 0", "0002 vlan 0", "192.0.2.20"}},
-		"after a time without protection": {func(x *addressPair) {
-			guestSends(x.a, containerARP(1, "192.0.2.21"), containerARP(1, "192.0.2.20"))
-			x.a.addrs.forgetUse()
-			x.connect()
-			guestSends(x.a, containerData(1))
-		}, []string{"0001 vlan 0", "192.0.2.20"}},
 		"known to the bridge only": {func(x *addressPair) {
 			guestSends(x.a, containerData(3))
 			x.connect()
@@ -206,5 +202,21 @@ func TestLearningAllocatesNothing(t *testing.T) {
 	})
 	if allocs != 0 || x.a.link.hasUnflushed() {
 		t.Errorf("known addresses cost %v allocations and %d bytes on the link", allocs, len(x.a.link.plain))
+	}
+}
+
+// TestAddressOutlastsNewCopy: the address of a quiet VM is still shown when protection begins
+// again.
+func TestAddressOutlastsNewCopy(t *testing.T) {
+	dev := &torrent{t: t, now: int64(time.Hour), frame: containerData(2)}
+	p := OpenDirect(Options{Tap: "tap", Uplink: "up", MAC: testCard, Path: dev, Events: func(Event) {}}, dev)
+	p.Do(func(err error) { must.OK(t, err) }, func(ctx context.Context, p *Proxy) error { return p.Solo(ctx) })
+	guestSends(p.Proxy, containerARP(1, "192.0.2.21"))
+	if p.mode != Pass {
+		t.Fatalf("the mode without protection is %v", p.mode)
+	}
+	must.OK(t, p.takeOutputFromKernel())
+	if got := p.addrs.listIPs(); !slices.Equal(got, []netip.Addr{netip.MustParseAddr("192.0.2.21")}) {
+		t.Errorf("%v is shown", got)
 	}
 }

@@ -147,7 +147,6 @@ func (p *Proxy) takeOutputFromKernel() error {
 		return err
 	}
 	p.tapRX.since = seam.Last() + 1
-	p.addrs.forgetUse() // they may have gone to other machines unseen
 	return nil
 }
 
