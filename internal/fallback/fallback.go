@@ -10,6 +10,7 @@ package fallback
 import (
 	"context"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -93,6 +94,7 @@ func (k *Kind) Report(ctx context.Context, cause string) { k.ReportFor(ctx, 0, c
 // ReportFor is Report for something that has happened, and need not happen again. It is in force
 // for d at most.
 func (k *Kind) ReportFor(ctx context.Context, d time.Duration, cause string) {
+	cause = strings.ReplaceAll(cause, "\n", "; ") // joined errors have a line each
 	s, ok := ctx.Value(contextKey{}).(*Set)
 	if ok && ctx.Err() == nil && s.add(ctx, k, d, cause) {
 		s.log.Warn().Str("fallback", k.Name).Str("cause", cause).Str("fix", k.Fix).Msg(k.Effect)

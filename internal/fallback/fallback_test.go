@@ -95,3 +95,12 @@ func TestPage(t *testing.T) {
 		t.Errorf("%s is out of date: go test ./internal/fallback -update", page)
 	}
 }
+
+// TestCauseIsOneLine: a cause that is made of joined errors shows no line break in the status.
+func TestCauseIsOneLine(t *testing.T) {
+	set := NewSet(zerolog.Nop())
+	FullResync.Report(set.Attach(t.Context()), "first\nsecond")
+	if all := set.List(); len(all) != 1 || all[0].Cause != "first; second" {
+		t.Errorf("%+v", all)
+	}
+}

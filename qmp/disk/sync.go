@@ -111,7 +111,7 @@ func (l *Layout) Start(ctx context.Context, q QMP, s Sync) (Copied, error) {
 		done.Compared, done.Read = done.Whole == nil, s.read
 		done.Partly = done.Compared && s.Changes != nil
 		if err := ctx.Err(); err != nil {
-			return done, fmt.Errorf("compare the images: %w", err)
+			return Copied{}, fmt.Errorf("compare the images: %w", err)
 		}
 		if damage := (*DamageError)(nil); errors.As(done.Whole, &damage) {
 			return done, damage
@@ -122,14 +122,17 @@ func (l *Layout) Start(ctx context.Context, q QMP, s Sync) (Copied, error) {
 	}
 	if s.Crosscheck != nil {
 		if !done.Compared {
-			return done, cmp.Or(done.Whole, errors.New("the images were not compared"))
+			return Copied{}, cmp.Or(done.Whole, errors.New("the images were not compared"))
 		}
 		if err := s.Crosscheck.Passed(); err != nil {
 			return done, err
 		}
 	}
 	done.Changed = s.Since != "" && len(s.all) == 0
-	return done, l.copy(ctx, q, &s)
+	if err := l.copy(ctx, q, &s); err != nil {
+		return Copied{}, err
+	}
+	return done, nil
 }
 
 // copy brings the other images up to date, and has them follow.
