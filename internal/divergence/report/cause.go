@@ -148,6 +148,8 @@ const (
 		"and the line is not split between two TCP segments. Otherwise leave the duration out of the response, if you can."
 	identifierAdvice = "The value looks like an identifier that the VM keeps, such as a mail's queue ID. A tolerance would be unsafe: after a takeover, " +
 		"clients would hold an identifier that the VM does not know. This checkpoint keeps the data right."
+	bodyAdvice = "The body of the response differs too, and this header may only follow from it, as a checksum does. Without the header, the copies would still differ. " +
+		"Find what differs in the body, and leave that out of the response if you can."
 	quicAdvice = "UDP port 443 usually carries HTTP/3, whose encrypted packets differ between the copies, so that even one download costs many checkpoints. " +
 		"No tolerance is safe there. Switch HTTP/3 off in the VM: HTTP/2 is used instead, and costs far fewer."
 	storedTimeAdvice = "The copies wrote different times, and this service sends stored data. A tolerance would be unsafe: after a takeover, " +

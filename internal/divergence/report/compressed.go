@@ -3,6 +3,7 @@ package report
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"compress/flate"
 	"compress/gzip"
 	"compress/zlib"
@@ -134,8 +135,26 @@ func (r *Report) chooseAdvice() string {
 		return identifierAdvice
 	case c.Kind == KindClock && c.Field != greetingField && r.Flow.servesStored():
 		return storedTimeAdvice
+	// A stored report may no longer have the bytes that showed the body.
+	case c.Kind == KindHTTPHeader && (c.Advice == bodyAdvice || cmp.Or(r.Unpacked, r.Bytes).hasDifferingBody()):
+		return bodyAdvice
 	}
 	return advice[r.Cause.Kind].advice
+}
+
+// hasDifferingBody reports whether the bodies differ behind a head that has the first difference,
+// as far as both are in sight. b may be nil.
+func (b *Bytes) hasDifferingBody() bool {
+	if b == nil {
+		return false
+	}
+	cutBody := func(side []byte) []byte {
+		_, body, _ := bytes.Cut(side[min(max(b.At, 0), len(side)):], []byte("\r\n\r\n"))
+		body, _, _ = bytes.Cut(body, []byte("HTTP/1.")) // the next response
+		return body
+	}
+	mine, theirs := cutBody(b.Primary), cutBody(b.Secondary)
+	return !bytes.HasPrefix(mine, theirs) && !bytes.HasPrefix(theirs, mine)
 }
 
 // showBytes returns the bytes that views for people show, or nil.

@@ -167,3 +167,15 @@ func TestHeadline(t *testing.T) {
 		}
 	}
 }
+
+// TestHeaderOfDifferingBody: switching a header off is advised only if the bodies agree.
+func TestHeaderOfDifferingBody(t *testing.T) {
+	const head = okHead + "X-Sha256: «ab|cd»\r\nContent-Type: text/plain\r\n\r\n"
+	for body, isAdvised := range map[string]bool{"": true, "equal": true, "equal" + head: true, "«one|two»": false} {
+		r := collect(t, Options{}, makeDivergence(head+body, 80))
+		r.Reconsider()
+		if r.Cause.Kind != KindHTTPHeader || strings.Contains(r.Cause.Advice, "Switch the header off") != isAdvised {
+			t.Errorf("%q: %+v", body, r.Cause)
+		}
+	}
+}
