@@ -25,20 +25,20 @@ import (
 var ErrUnreachable = errors.New("cannot connect to colod")
 
 // Client sends requests to a daemon over its API socket. A parameter called pair is the name of a
-// VM.
+// VM. If the daemon goes silent, each request and stream but HandOver ends with [ErrLostContact]
+// within 5 s.
 type Client struct {
 	socket string
 	http   *http.Client
 }
 
 // NewClient makes a client; nothing is connected yet.
-func NewClient(socket string) *Client {
+func NewClient(socket string) *Client { return newClient(socket, dialWatched) }
+
+func newClient(socket string, dial func(ctx context.Context, socket string) (net.Conn, error)) *Client {
 	return &Client{socket: socket, http: &http.Client{Transport: &http.Transport{
 		DisableKeepAlives: true,
-		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			var d net.Dialer
-			return d.DialContext(ctx, "unix", socket)
-		},
+		DialContext:       func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx, socket) },
 	}}}
 }
 
@@ -98,10 +98,14 @@ func (c *Client) Stop(ctx context.Context, withGuests bool) error {
 }
 
 // HandOver asks the daemon to prepare for the shutdown of its host, and waits until the daemon is
-// prepared.
+// prepared. It also waits for a daemon that is silent, because the shutdown would end the VMs of
+// one that is only stalled.
 func (c *Client) HandOver(ctx context.Context, within time.Duration) (*NodeStatus, error) {
+	patient := newClient(c.socket, func(ctx context.Context, socket string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "unix", socket)
+	})
 	st := new(NodeStatus)
-	return st, c.do(ctx, http.MethodPost, "/v1/handover", HandoverRequest{Within: within.String()}, st)
+	return st, patient.do(ctx, http.MethodPost, "/v1/handover", HandoverRequest{Within: within.String()}, st)
 }
 
 // Events calls fn for each recent event and for all that follow, until ctx
@@ -161,7 +165,7 @@ func (c *Client) send(r *http.Request) (*http.Response, error) {
 	}
 	resp, err := c.http.Do(r)
 	if err != nil {
-		return nil, c.unreachable(r.Context(), err)
+		return nil, c.unreachable(r, err)
 	}
 	if resp.StatusCode >= 400 {
 		defer resp.Body.Close()
@@ -171,9 +175,14 @@ func (c *Client) send(r *http.Request) (*http.Response, error) {
 }
 
 // unreachable explains why a request had no answer.
-func (c *Client) unreachable(ctx context.Context, err error) error {
-	if ctx.Err() != nil {
-		return ctx.Err()
+func (c *Client) unreachable(r *http.Request, err error) error {
+	switch isLost := errors.Is(err, ErrLostContact); {
+	case r.Context().Err() != nil:
+		return r.Context().Err()
+	case isLost && r.Method == http.MethodGet:
+		return ErrLostContact
+	case isLost:
+		return errOutcomeUnknown
 	}
 	if op, ok := errors.AsType[*net.OpError](err); ok {
 		todo := "is the service running? See systemctl status colod"

@@ -135,7 +135,7 @@ func (c *Client) upgrade(ctx context.Context, path, protocol string) (io.ReadWri
 	r.Header.Set("Upgrade", protocol)
 	resp, err := c.http.Do(r)
 	if err != nil {
-		return nil, nil, c.unreachable(ctx, err)
+		return nil, nil, c.unreachable(r, err)
 	}
 	if conn, ok := resp.Body.(io.ReadWriteCloser); ok && resp.StatusCode == http.StatusSwitchingProtocols {
 		return conn, resp.Header, nil

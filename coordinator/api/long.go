@@ -28,7 +28,9 @@ func readLong[A, P, R any](ctx context.Context, resp *http.Response, cut error, 
 		if ctx.Err() != nil {
 			break
 		}
-		if err != nil {
+		if errors.Is(err, ErrLostContact) {
+			return nil, errOutcomeUnknown
+		} else if err != nil {
 			return nil, fmt.Errorf("%w: %w", cut, err)
 		}
 		so, result, problem := parts(a)

@@ -183,6 +183,9 @@ func (c *cli) enlargeDisk(ctx context.Context, change api.SiteChange, timeout ti
 		if err = c.daemon().Call(ctx, http.MethodPost, "/v1/pairs/"+url.PathEscape(name)+"/disks/resize?poll=true", nil, new(any)); ctx.Err() == nil {
 			enlarged, last = err == nil, err
 		}
+		if errors.Is(err, api.ErrLostContact) {
+			return fmt.Errorf("the size is set, but the VM may not have it yet: %w", api.ErrLostContact)
+		}
 		if !enlarged && protect.WaitForPoll(ctx) != nil {
 			return fmt.Errorf("the size is set, but the VM does not have it after %s: %w", timeout, last)
 		}

@@ -151,7 +151,7 @@ func (c eventPrinter) showTimeline(ctx context.Context, q api.EventQuery) (shown
 			time.Sleep(timelinePoll)
 			list, err = fetchTimeline(ctx, client, q.Pair, known)
 		}
-		if err != nil {
+		if err != nil && !errors.Is(err, api.ErrLostContact) {
 			return shown, nil // the daemon has stopped, which also ends a stream of raw events
 		}
 	}

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -33,6 +34,8 @@ func (r *protectReporter) awaitNewVM(ctx context.Context, in *protect.Installer,
 		}
 		if now, err := in.FetchPair(ctx); err == nil {
 			p = now
+		} else if errors.Is(err, api.ErrLostContact) {
+			return unfinished(err, "protect "+in.Name, timeout)
 		}
 		if err := in.CheckOn(p); err != nil {
 			return err

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -109,6 +110,8 @@ func (r *protectReporter) followProtection(ctx context.Context, in *protect.Inst
 		p, err := in.FetchPair(ctx)
 		if err == nil && p.Protected() {
 			return p, nil
+		} else if errors.Is(err, api.ErrLostContact) {
+			return nil, unfinished(err, "protect "+in.Name, timeout)
 		}
 		if err == nil {
 			if err := in.CheckOn(p); err != nil {

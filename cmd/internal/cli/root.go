@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/internal/site/exitcode"
 	"colod/internal/util/termsafe"
@@ -91,6 +92,8 @@ func (c *cli) report(err error) int {
 	var coded *exitcode.Error
 	if errors.As(err, &coded) {
 		code = coded.Code
+	} else if errors.Is(err, api.ErrLostContact) {
+		code = exitUnreachable
 	}
 	var problems config.Problems
 	isConfig := errors.As(err, &problems)

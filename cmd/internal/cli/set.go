@@ -133,7 +133,7 @@ func (c *cli) changeSite(ctx context.Context, change api.SiteChange, restart boo
 		done.Restarted, err = c.client().Restart(ctx, change.Pair)
 		if end(); err != nil && ctx.Err() != nil {
 			return fmt.Errorf("interrupted: the change is made, and a restart that has begun continues; see colod status %s", name)
-		} else if errors.Is(err, api.ErrUnreachable) {
+		} else if errors.Is(err, api.ErrUnreachable) || errors.Is(err, api.ErrLostContact) {
 			return fmt.Errorf("the change is made, and a restart that has begun continues: %w; see colod status %s", err, name)
 		} else if err != nil {
 			return fmt.Errorf("the change is made, but the restart has failed: %w; see colod status %s", err, change.Pair)

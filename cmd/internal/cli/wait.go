@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/cmd/internal/cli/display"
+	"colod/coordinator/api"
 	"colod/internal/site/daemon"
 	"colod/internal/site/hostapi"
 	"colod/internal/util/termsafe"
@@ -60,7 +61,9 @@ func addWaiting(c *cli, cmd *cobra.Command) {
 		lookup, cancel := context.WithTimeout(cmd.Context(), findAskLimit(cmd))
 		defer cancel()
 		name, err := c.onePair(lookup, args[:min(len(args), 1)])
-		if err != nil || strings.Contains(name, "=") { // the command explains what is wrong
+		if errors.Is(err, api.ErrLostContact) && !f.Changed("keep") {
+			return err
+		} else if err != nil || strings.Contains(name, "=") { // the command explains what is wrong
 			return run(cmd, args)
 		}
 		w := waiter{c, name, findAskLimit(cmd)}
@@ -69,7 +72,7 @@ func addWaiting(c *cli, cmd *cobra.Command) {
 			return fmt.Errorf("%s %s: %w; nothing was done", strings.TrimPrefix(cmd.CommandPath(), "colod "), name, err)
 		}
 		if asked {
-			defer w.ask(cmd.Context(), hostapi.WaitRequest{Done: true})
+			defer func() { _, _ = w.ask(cmd.Context(), hostapi.WaitRequest{Done: true}) }()
 		}
 		return run(cmd, args)
 	}
@@ -88,13 +91,13 @@ type waiter struct {
 	askWithin time.Duration
 }
 
-// ask returns false if the daemon does not answer, or does not know the VM.
-func (w waiter) ask(ctx context.Context, q hostapi.WaitRequest) (busy string, ok bool) {
+// ask fails if the daemon does not answer, or does not know the VM.
+func (w waiter) ask(ctx context.Context, q hostapi.WaitRequest) (busy string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, w.askWithin)
 	defer cancel()
 	var a hostapi.WaitAnswer
-	err := w.daemon().Call(ctx, http.MethodPost, "/v1/pairs/"+url.PathEscape(w.vm)+"/wait", q, &a)
-	return a.Busy, err == nil
+	err = w.daemon().Call(ctx, http.MethodPost, "/v1/pairs/"+url.PathEscape(w.vm)+"/wait", q, &a)
+	return a.Busy, err
 }
 
 // await returns when the command can begin. A --timeout that was given bounds the wait, and loses
@@ -108,7 +111,8 @@ func (w waiter) await(cmd *cobra.Command, minded []string) (asked bool, err erro
 		every, format = time.Second, "\r%.79s\x1b[K"
 	}
 	for due, shown := began.Add(time.Second), false; ; time.Sleep(waitPoll) {
-		busy, ok := w.ask(ctx, hostapi.WaitRequest{For: minded})
+		busy, unanswered := w.ask(ctx, hostapi.WaitRequest{For: minded})
+		ok := unanswered == nil
 		if busy == hostapi.Copying && !f.Changed("timeout") {
 			began = time.Now()
 		}
@@ -119,6 +123,8 @@ func (w waiter) await(cmd *cobra.Command, minded []string) (asked bool, err erro
 		switch {
 		case ctx.Err() != nil:
 			return ok, errors.New("interrupted")
+		case errors.Is(unanswered, api.ErrLostContact):
+			return ok, api.ErrLostContact
 		case busy == "" && f.Changed("timeout") && !isLate:
 			return ok, f.Set("timeout", (limit - time.Since(began).Truncate(time.Second)).String())
 		case busy == "":

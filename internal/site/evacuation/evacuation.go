@@ -276,10 +276,14 @@ func (j *Job) store(ctx context.Context) error {
 	return err
 }
 
-// retry repeats step until it succeeds. patience counts from its first failure.
+// retry repeats step until it succeeds, or the daemon goes silent. patience counts from its first
+// failure.
 func retry(ctx context.Context, patience time.Duration, step func() error) error {
 	err := step()
-	for end := time.Now().Add(patience); err != nil && time.Now().Before(end) && bounded.Sleep(ctx, pollEvery) == nil; {
+	for end := time.Now().Add(patience); err != nil && time.Now().Before(end); {
+		if errors.Is(err, api.ErrLostContact) || bounded.Sleep(ctx, pollEvery) != nil {
+			break
+		}
 		err = step()
 	}
 	return err

@@ -138,7 +138,8 @@ func (r *Runner) takeEach(ctx context.Context, pending []api.PairStatus, o Optio
 			done, err := watchBackup(ctx, o, func(ctx context.Context, o Options) (Outcome, error) {
 				return r.takeIfDue(ctx, p, o, skip)
 			})
-			if time.Now().Before(end) && api.CodeOf(err) == api.CodeTemporary {
+			isTemporary := api.CodeOf(err) == api.CodeTemporary || errors.Is(err, api.ErrLostContact)
+			if time.Now().Before(end) && isTemporary {
 				r.Reporter.Warn(err.Error() + "; colod tries again")
 				again = append(again, p)
 				continue

@@ -118,7 +118,7 @@ func Run(ctx context.Context, o Options) *Report {
 		err = errors.New("interrupted")
 	}
 	// A colod that refused to begin has nothing of this trial, but maybe another one.
-	if r.begun || ctx.Err() != nil || errors.Is(err, api.ErrUnreachable) {
+	if r.begun || ctx.Err() != nil || errors.Is(err, api.ErrUnreachable) || errors.Is(err, api.ErrLostContact) {
 		r.step("removing the VM")
 		ectx, cancel := context.WithTimeout(context.WithoutCancel(ctx), endLimit)
 		defer cancel()

@@ -94,6 +94,7 @@ type session struct {
 	typed  chan []byte   // closed at the end of the input
 	left   chan struct{} // closed when the user leaves
 	unsent []byte        // taken from typed, and not sent yet
+	broken error         // why the output of the last connection has ended
 }
 
 // printNotice writes a line of colod between the guest's. A raw terminal needs the carriage return.
@@ -198,7 +199,7 @@ func (s *session) relay(ctx context.Context, conn *api.Console) (over bool) {
 // copyOutput writes the guest's output, and signals each piece on printed.
 func (s *session) copyOutput(conn *api.Console, printed chan<- struct{}) {
 	earlier := make([]byte, conn.Recent)
-	if _, err := io.ReadFull(conn, earlier); err != nil {
+	if _, s.broken = io.ReadFull(conn, earlier); s.broken != nil {
 		return
 	}
 	_, _ = io.WriteString(s.Out, StripControls(string(earlier)))
@@ -207,6 +208,7 @@ func (s *session) copyOutput(conn *api.Console, printed chan<- struct{}) {
 		n, err := conn.Read(b)
 		s.screen.observe(b[:n])
 		if _, werr := s.Out.Write(b[:n]); err != nil || werr != nil {
+			s.broken = err
 			return
 		}
 		select {
@@ -242,10 +244,13 @@ func (s *session) sendInput(conn io.Writer, stop <-chan struct{}) (all bool) {
 // reconnect opens the console again at the place where it was lost. It returns nil if the user has
 // left.
 func (s *session) reconnect(ctx context.Context, place api.ConsolePlace) (*api.Console, error) {
-	began, told := time.Now(), false
+	began, told := time.Now(), errors.Is(s.broken, api.ErrLostContact)
+	if told {
+		s.printNotice("the console is disconnected and will reconnect: %v", api.ErrLostContact)
+	}
 	for {
 		conn, err := s.connect(ctx, place)
-		silent := errors.Is(err, context.DeadlineExceeded)
+		silent := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, api.ErrLostContact)
 		switch {
 		case err == nil:
 			return conn, nil

@@ -145,6 +145,9 @@ func (g *Guest) relayScreen(ctx context.Context, viewer net.Conn) (lost bool) {
 	first := make(chan bool, 2)
 	go func() {
 		_, err := io.Copy(viewer, screen)
+		if errors.Is(err, api.ErrLostContact) {
+			fmt.Fprintf(g.Err, "colod: screen of %s: %v\n", g.Pair, api.ErrLostContact)
+		}
 		first <- err == nil // the screen's end, not the viewer's
 		viewer.Close()
 		screen.Close()
