@@ -301,7 +301,7 @@ func startQEMU(reg *registry, cfg *VMConfig, taps []*os.File, start func(*exec.C
 	if err := log.Truncate(0); err != nil {
 		return nil, fmt.Errorf("open QEMU's log: %w", err)
 	}
-	fmt.Fprintf(log, "%s%s\n", cmdPrefix, strings.Join(reg.Args, " "))
+	fmt.Fprintf(log, "%s%s\n", cmdPrefix, strings.ReplaceAll(strings.Join(reg.Args, " "), "\n", `\n`)) // logTail skips one line
 	cmd, err := cfg.command(reg.Args)
 	if err != nil {
 		return nil, err

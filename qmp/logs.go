@@ -1,6 +1,7 @@
 package qmp
 
 import (
+	"bufio"
 	"io"
 	"os"
 	"path/filepath"
@@ -75,17 +76,18 @@ func logTail(path string) string {
 	if err != nil {
 		return ""
 	}
-	off := max(0, st.Size()-logTailBytes)
+	var begin int64 // the end of the command line, which may be longer than the tail
+	if first, _ := bufio.NewReader(f).ReadString('\n'); strings.HasPrefix(first, cmdPrefix) {
+		begin = int64(len(first))
+	}
+	off := max(begin, st.Size()-logTailBytes)
 	b, err := io.ReadAll(io.NewSectionReader(f, off, logTailBytes))
 	if err != nil {
 		return ""
 	}
 	lines := strings.Split(strings.TrimSpace(string(b)), "\n")
-	if off > 0 && len(lines) > 1 {
+	if off > begin && len(lines) > 1 {
 		lines = lines[1:] // cut in the middle
-	}
-	if off == 0 && strings.HasPrefix(lines[0], cmdPrefix) {
-		lines = lines[1:]
 	}
 	lines = slices.DeleteFunc(lines, func(l string) bool {
 		// The second is about each backup, whose clusters are as large as the default that it

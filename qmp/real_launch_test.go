@@ -452,8 +452,9 @@ func TestLogsAreBounded(t *testing.T) {
 func TestLogTail(t *testing.T) {
 	path := filepath.Join(t.TempDir(), FileLog)
 	for text, want := range map[string]string{
-		"":                      "",
-		"+ qemu -x\n":           "",
+		"":            "",
+		"+ qemu -x\n": "",
+		"+ qemu " + strings.Repeat("x", 1500) + " -append secret\n": "",
 		"+ qemu -x\none\ntwo\n": "one; two",
 		"+ qemu -x\nwarning: The target block device doesn't provide information about the block size ...\n": "",
 		"+ qemu\nqemu: -object secret,id=s,data=hunter2,format=x: Invalid parameter 'x'\n":                   "qemu: -object secret,id=s,data=***,format=x: Invalid parameter 'x'",

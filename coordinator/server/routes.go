@@ -28,7 +28,7 @@ import (
 // other hosts.
 func (s *Server) Routes() *routes {
 	mux := &routes{wrap: func(pattern string, h http.HandlerFunc) http.HandlerFunc {
-		return addDetach(s.ctx, s.recordFact, pattern, s.addRelay(pattern, h))
+		return addHiding(pattern, addDetach(s.ctx, s.recordFact, pattern, s.addRelay(pattern, h)))
 	}}
 	for _, op := range pair.Ops {
 		ask := func(w http.ResponseWriter, r *http.Request) { s.ask(w, r, op) }
