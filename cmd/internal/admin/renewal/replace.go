@@ -227,7 +227,7 @@ func (h *Host) followReplacement(ctx context.Context) Replacement {
 		if err == nil {
 			err = errors.New("the hosts are at work")
 		}
-		isStuck := errors.As(err, new(absence)) || time.Now().After(deadline)
+		isStuck := errors.As(err, new(absence)) || errors.Is(err, api.ErrLostContact) || time.Now().After(deadline)
 		if isStuck || bounded.Sleep(ctx, pollEvery) != nil {
 			return Replacement{Pending: true, Reason: err.Error()}
 		}
@@ -351,6 +351,12 @@ func (h *Host) advance(ctx context.Context) (*board, error) {
 		}
 		return b, errors.New("the hosts have not finished. To see why, run colod cert replace as root on a host of the site")
 	}
+	if err := checkOneGroup(cluster); err != nil { // waiting would not end that
+		if b.plan != nil {
+			err = fmt.Errorf("the replacement has stopped half way, which cuts no machine off, but leaves the old keys working, because %w", err)
+		}
+		return b, errors.Join(err, s.finish(ctx, b, Replacement{Reason: err.Error()}))
+	}
 	err = s.takePart(ctx, b, cluster)
 	if why := refusal(""); errors.As(err, &why) && b.plan == nil {
 		return b, errors.Join(err, s.finish(ctx, b, Replacement{Reason: string(why)}))
@@ -394,9 +400,6 @@ func explainWait(cluster *api.Cluster, host string) error {
 
 // takePart is advance on a host of the site that may sign.
 func (s *site) takePart(ctx context.Context, b *board, cluster *api.Cluster) error {
-	if err := checkOneGroup(cluster); err != nil {
-		return err
-	}
 	self := s.Config.Node
 	signer, err := s.openAuthority(nodesFolder)
 	if err != nil {

@@ -445,3 +445,26 @@ func TestInterruptedStepIsCompleted(t *testing.T) {
 		}
 	}
 }
+
+// A second group appears when only host a has the new keys. The replacement ends, cuts no machine
+// off, and can be repeated once that group is gone.
+func TestReplacementEndsAtSecondGroup(t *testing.T) {
+	if !runsInNamespace(t) {
+		return
+	}
+	s := newTestSite(t, 0, "a", "b")
+	s.follow()
+	first, inside := s.readAuthority("a"), s.connect("a")
+	must.OK(t, inside.requestReplacement(t.Context(), true))
+	s.repeat("a has new keys", func() bool { s.pass("b", "a"); return !bytes.Equal(s.readAuthority("a"), first) })
+	s.foreign = "x"
+	r := s.pass("a", "b")
+	if r == nil || r.Hosts || r.Pending || !strings.Contains(r.Reason, "half way") || !strings.Contains(r.Reason, "another group") {
+		t.Fatalf("outcome: %+v", r)
+	}
+	s.foreign = ""
+	must.OK(t, s.connect("a").requestReplacement(t.Context(), false))
+	if r := s.finish("a", "b"); !r.Hosts || !r.Etcd {
+		t.Errorf("the second attempt: %+v", r)
+	}
+}
