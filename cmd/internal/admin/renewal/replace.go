@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -21,6 +22,7 @@ import (
 	"colod/cmd/internal/admin/setup"
 	"colod/coordinator/api"
 	"colod/internal/certs"
+	"colod/internal/util/atomicfile"
 	"colod/internal/util/bounded"
 )
 
@@ -215,6 +217,7 @@ func (h *Host) followReplacement(ctx context.Context) Replacement {
 		if b != nil && b.outcome != nil {
 			if h.CADir != "" {
 				_ = os.Remove(h.planKeyFile()) // another process of this host may have done that
+				_ = os.Remove(h.unknownHostFile())
 			}
 			return *b.outcome
 		}
@@ -351,17 +354,44 @@ func (h *Host) advance(ctx context.Context) (*board, error) {
 		}
 		return b, errors.New("the hosts have not finished. To see why, run colod cert replace as root on a host of the site")
 	}
-	if err := checkOneGroup(cluster); err != nil { // waiting would not end that
+	if err := checkOneGroup(cluster); err != nil {
 		if b.plan != nil {
+			if wait := h.awaitUnknownHost(b, err); wait != nil {
+				return b, wait
+			}
 			err = fmt.Errorf("the replacement has stopped half way, which cuts no machine off, but leaves the old keys working, because %w", err)
 		}
 		return b, errors.Join(err, s.finish(ctx, b, Replacement{Reason: err.Error()}))
 	}
+	_ = os.Remove(h.unknownHostFile()) // there is usually none
 	err = s.takePart(ctx, b, cluster)
 	if why := refusal(""); errors.As(err, &why) && b.plan == nil {
 		return b, errors.Join(err, s.finish(ctx, b, Replacement{Reason: string(why)}))
 	}
 	return b, err
+}
+
+// unknownHostPatience is how long a plan outlives an unknown host in the registry. A host that
+// colod host add is adding registers before all other hosts know it.
+const unknownHostPatience = 5 * time.Minute
+
+// unknownHostFile has the request and the refusal of checkOneGroup, and was written when they were
+// first seen together. One run of the service is shorter than unknownHostPatience.
+func (h *Host) unknownHostFile() string { return filepath.Join(h.CADir, "replacement.unknown") }
+
+// awaitUnknownHost returns a reason to wait until the refusal has lasted for unknownHostPatience.
+func (h *Host) awaitUnknownHost(b *board, refused error) error {
+	file, seen := h.unknownHostFile(), fmt.Appendln(nil, b.request, refused)
+	if before, _ := os.ReadFile(file); !bytes.Equal(before, seen) {
+		if err := atomicfile.Replace(file, seen); err != nil {
+			return err
+		}
+	}
+	info, err := os.Stat(file)
+	if err == nil && time.Since(info.ModTime()) < unknownHostPatience {
+		return errors.New("the witness lists a host that has not connected to this host yet: see colod host list")
+	}
+	return err
 }
 
 // collectReports returns the reports of all hosts of the site, or says whose report is missing.

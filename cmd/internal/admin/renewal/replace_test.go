@@ -446,8 +446,9 @@ func TestInterruptedStepIsCompleted(t *testing.T) {
 	}
 }
 
-// A second group appears when only host a has the new keys. The replacement ends, cuts no machine
-// off, and can be repeated once that group is gone.
+// A second group appears when only host a has the new keys. The replacement ends after some
+// minutes, cuts no machine off, and can be repeated once that group is gone. A host that is being
+// added is unknown for a shorter time, and ends nothing.
 func TestReplacementEndsAtSecondGroup(t *testing.T) {
 	if !runsInNamespace(t) {
 		return
@@ -457,7 +458,23 @@ func TestReplacementEndsAtSecondGroup(t *testing.T) {
 	first, inside := s.readAuthority("a"), s.connect("a")
 	must.OK(t, inside.requestReplacement(t.Context(), true))
 	s.repeat("a has new keys", func() bool { s.pass("b", "a"); return !bytes.Equal(s.readAuthority("a"), first) })
-	s.foreign = "x"
+	passWith := func(foreign string) {
+		t.Helper()
+		if s.foreign = foreign; s.pass("a", "b", "a") != nil {
+			t.Fatalf("the replacement has ended at once, with the unknown host %q", foreign)
+		}
+	}
+	age := func() {
+		then := time.Now().Add(-unknownHostPatience)
+		must.OK(t, os.Chtimes(s.hosts["a"].unknownHostFile(), then, then))
+	}
+	passWith("x")
+	age()
+	passWith("") // the host has connected, so its time starts again
+	passWith("x")
+	age()
+	passWith("y") // each host has its own time
+	age()
 	r := s.pass("a", "b")
 	if r == nil || r.Hosts || r.Pending || !strings.Contains(r.Reason, "half way") || !strings.Contains(r.Reason, "another group") {
 		t.Fatalf("outcome: %+v", r)
