@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"net"
 	"net/http"
 	"net/url"
@@ -25,20 +26,22 @@ import (
 var ErrUnreachable = errors.New("cannot connect to colod")
 
 // Client sends requests to a daemon over its API socket. A parameter called pair is the name of a
-// VM. If the daemon goes silent, each request and stream but HandOver ends with [ErrLostContact]
-// within 5 s.
+// VM. If the daemon is silent for [SilenceLimit], each request and stream but HandOver ends with
+// [ErrLostContact].
 type Client struct {
 	socket string
 	http   *http.Client
 }
 
 // NewClient makes a client; nothing is connected yet.
-func NewClient(socket string) *Client { return newClient(socket, dialWatched) }
+func NewClient(socket string) *Client { return newClient(socket, SilenceLimit) }
 
-func newClient(socket string, dial func(ctx context.Context, socket string) (net.Conn, error)) *Client {
+func newClient(socket string, silenceLimit time.Duration) *Client {
 	return &Client{socket: socket, http: &http.Client{Transport: &http.Transport{
 		DisableKeepAlives: true,
-		DialContext:       func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx, socket) },
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return dialWatched(ctx, socket, silenceLimit)
+		},
 	}}}
 }
 
@@ -101,9 +104,7 @@ func (c *Client) Stop(ctx context.Context, withGuests bool) error {
 // prepared. It also waits for a daemon that is silent, because the shutdown would end the VMs of
 // one that is only stalled.
 func (c *Client) HandOver(ctx context.Context, within time.Duration) (*NodeStatus, error) {
-	patient := newClient(c.socket, func(ctx context.Context, socket string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "unix", socket)
-	})
+	patient := newClient(c.socket, math.MaxInt64)
 	st := new(NodeStatus)
 	return st, patient.do(ctx, http.MethodPost, "/v1/handover", HandoverRequest{Within: within.String()}, st)
 }

@@ -13,12 +13,15 @@ import (
 	"colod/internal/test/must"
 )
 
+// shortLimit stands in for SilenceLimit.
+const shortLimit = noticeAfter + 2*probeTick
+
 func listen(t *testing.T) (net.Listener, *Client) {
 	socket := filepath.Join(t.TempDir(), "s")
 	l, err := net.Listen("unix", socket)
 	must.OK(t, err)
 	t.Cleanup(func() { l.Close() })
-	return l, NewClient(socket)
+	return l, newClient(socket, shortLimit)
 }
 
 // TestSlowAnswerIsNoSilence: an operation may take any time while the daemon is alive.
@@ -27,7 +30,7 @@ func TestSlowAnswerIsNoSilence(t *testing.T) {
 	l, c := listen(t)
 	go func() {
 		_ = http.Serve(l, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
-			time.Sleep(2*probeEvery + probeTicks*probeTick)
+			time.Sleep(2*probeEvery + shortLimit)
 		}))
 	}()
 	must.OK(t, c.Stop(t.Context(), false))
@@ -37,7 +40,7 @@ func TestSlowAnswerIsNoSilence(t *testing.T) {
 func TestHandOverOutlastsSilence(t *testing.T) {
 	t.Parallel()
 	l, c := listen(t)
-	time.AfterFunc(2*probeEvery+probeTicks*probeTick, func() {
+	time.AfterFunc(2*probeEvery+shortLimit, func() {
 		_ = http.Serve(l, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "{}") }))
 	})
 	_, err := c.HandOver(t.Context(), time.Minute)

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"colod/coordinator/api"
 	"colod/internal/test/must"
 )
 
@@ -60,8 +61,10 @@ func serveUntilFrozen(t *testing.T, at, begun string) (socket string) {
 	return socket
 }
 
-// TestDaemonFreezes: a command that waits says that it has lost contact, and reports no result.
+// TestDaemonFreezes: after a long silence, a command ends and reports no result.
 func TestDaemonFreezes(t *testing.T) {
+	defer func(was time.Duration) { api.SilenceLimit = was }(api.SilenceLimit)
+	api.SilenceLimit = 4 * time.Second
 	const stream = "HTTP/1.1 200 OK\r\n\r\n"
 	var wg sync.WaitGroup
 	for _, c := range []struct{ line, at, begun, want string }{
@@ -78,16 +81,95 @@ func TestDaemonFreezes(t *testing.T) {
 	} {
 		args := append(strings.Fields(c.line), "--socket", serveUntilFrozen(t, c.at, c.begun))
 		wg.Go(func() {
-			// The margin above 5 s is for a busy machine. It is less than a second wait would take.
-			ctx, cancel := context.WithTimeout(t.Context(), 9*time.Second)
+			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 			defer cancel()
-			var out, said bytes.Buffer
+			var out, said sharedText
 			code := execute(ctx, "", args, &out, &said)
 			isTold := strings.Contains(said.String(), "lost contact") && strings.Contains(said.String(), c.want)
-			if code != exitUnreachable || !isTold || out.Len() > 0 || ctx.Err() != nil {
+			if code != exitUnreachable || !isTold || out.String() != "" || ctx.Err() != nil {
 				t.Errorf("%s: exit status %d, %v, %q, %q", c.line, code, ctx.Err(), &out, &said)
 			}
 		})
 	}
 	wg.Wait()
+}
+
+// sharedText is an output that a test reads while a command writes it.
+type sharedText struct {
+	mu   sync.Mutex
+	text bytes.Buffer
+}
+
+func (s *sharedText) Write(b []byte) (int, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.text.Write(b)
+}
+
+func (s *sharedText) String() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.text.String()
+}
+
+// TestDaemonStalls: a command says that it has lost contact, and outlasts the stall.
+func TestDaemonStalls(t *testing.T) {
+	const stall = 12 * time.Second
+	const lost, back = "colod: lost contact with colod; still waiting\n", "colod: contact with colod is back\n"
+	var wg sync.WaitGroup
+	for line, want := range map[string]int{
+		"status --json": exitOK, "checkpoint g": exitOK, "shutdown g": exitOK, "host handover": exitOK,
+		"checkpoint g --timeout 9s": exitUnreachable, "shutdown g --timeout 9s": exitUnreachable,
+	} {
+		socket := filepath.Join(t.TempDir(), "s")
+		l, err := net.Listen("unix", socket)
+		must.OK(t, err)
+		server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			fmt.Fprint(w, `{"node":"a","pair":"g","pairs":[{"pair":"g","node":"a","state":"protected","role":"speaker"}]}`)
+		})}
+		defer server.Close()
+		var out, said sharedText
+		time.AfterFunc(stall, func() { _ = server.Serve(l) })
+		wg.Go(func() {
+			code := execute(t.Context(), "", append(strings.Fields(line), "--socket", socket), &out, &said)
+			if code != want || !strings.HasPrefix(said.String(), lost) || strings.Contains(said.String(), back) != (want == exitOK) {
+				t.Errorf("%s: exit status %d, %q", line, code, &said)
+			}
+		})
+	}
+	wg.Wait()
+}
+
+// TestWatchOutlastsRestart: status --watch continues after systemd has restarted a frozen daemon.
+func TestWatchOutlastsRestart(t *testing.T) {
+	socket := filepath.Join(t.TempDir(), "s")
+	frozen, err := net.Listen("unix", socket)
+	must.OK(t, err)
+	defer frozen.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	var out, said sharedText
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer cancel()
+	wg.Go(func() {
+		defer cancel()
+		execute(ctx, "", []string{"status", "--watch", "--json", "--socket", socket}, &out, &said)
+	})
+	await := func(in *sharedText, want string) {
+		for ; !strings.Contains(in.String(), want); time.Sleep(waitPoll) {
+			if ctx.Err() != nil {
+				t.Fatalf("no %q: %q, %q", want, &out, &said)
+			}
+		}
+	}
+	await(&said, "still waiting")
+	frozen.Close()
+	l, err := net.Listen("unix", socket)
+	must.OK(t, err)
+	defer l.Close()
+	go func() {
+		_ = http.Serve(l, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"node":"a"}`) }))
+	}()
+	await(&said, "is back")
+	await(&out, `"node"`)
 }

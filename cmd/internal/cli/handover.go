@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -54,15 +53,7 @@ The service ` + handoverUnit + ` does this at every reboot and poweroff.`,
 func (c hostCommands) handover(ctx context.Context, within time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
-	var watcher sync.WaitGroup
-	watcher.Go(func() { // HandOver keeps waiting for a silent daemon, so a second request notices that
-		if err := c.client().Events(ctx, func(api.Event) error { return nil }); errors.Is(err, api.ErrLostContact) {
-			fmt.Fprintf(c.err, "colod: %v; still waiting\n", api.ErrLostContact)
-		}
-	})
 	st, err := c.client().HandOver(ctx, within)
-	cancel()
-	watcher.Wait()
 	if err != nil {
 		return unfinished(err, "handover", within)
 	}

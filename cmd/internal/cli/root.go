@@ -10,12 +10,14 @@ import (
 	"os/signal"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
+	"colod/internal/site/daemon"
 	"colod/internal/site/exitcode"
 	"colod/internal/util/termsafe"
 )
@@ -36,6 +38,8 @@ type cli struct {
 	version string // set by the linker; empty in other builds
 	out     io.Writer
 	err     io.Writer
+
+	isContactLost atomic.Bool // the daemon has gone silent, and has not answered since
 }
 
 func usageError(err error) error  { return exitcode.UsageError(err) }
@@ -71,13 +75,22 @@ func execute(ctx context.Context, version string, args []string, out, errOut io.
 	root.SetOut(out)
 	preferVMToVerb(ctx, root, args)
 	root.SetErr(errOut)
-	err := root.ExecuteContext(ctx)
+	err := root.ExecuteContext(api.WithContactNotice(ctx, c.reportContact))
 	code := c.report(explainNoSetup(err, c.socket, defaultConfig))
 	if code == exitOK && answer.err != nil {
 		fmt.Fprintf(errOut, "colod: the output is not complete: %v\n", answer.err)
 		return exitFailed
 	}
 	return code
+}
+
+// reportContact says that the daemon has gone silent, or that it answers again.
+func (c *cli) reportContact(isLost bool) {
+	c.isContactLost.Store(isLost)
+	if isTerminal(c.err) {
+		fmt.Fprint(c.err, "\r\x1b[K") // over a line of progress
+	}
+	fmt.Fprintln(c.err, "colod:", daemon.DescribeContact(isLost))
 }
 
 // report shows err and turns it into the exit code.
@@ -92,7 +105,7 @@ func (c *cli) report(err error) int {
 	var coded *exitcode.Error
 	if errors.As(err, &coded) {
 		code = coded.Code
-	} else if errors.Is(err, api.ErrLostContact) {
+	} else if errors.Is(err, api.ErrLostContact) || c.isContactLost.Load() {
 		code = exitUnreachable
 	}
 	var problems config.Problems

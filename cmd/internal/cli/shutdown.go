@@ -39,6 +39,8 @@ func (c *cli) shutDown(cmd *cobra.Command, args []string, op pair.Op, req api.Op
 	var before api.PairStatus
 	if st, err := c.fetchStatus(lookup, []string{name}); err == nil { // else the request explains what is wrong
 		before = st.Pairs[0]
+	} else if c.isContactLost.Load() {
+		return nil, fmt.Errorf("%s %s: %w; nothing was done", typed(op), name, api.ErrLostContact)
 	}
 	grace, err := time.ParseDuration(req.Grace)
 	if err != nil { // no flag has set it

@@ -7,6 +7,7 @@ import (
 	"io"
 	"strings"
 	"text/tabwriter"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -323,7 +324,7 @@ func (c snapshotCommands) snapshotNames(cmd *cobra.Command, args []string, begun
 	if len(args) == 0 {
 		return c.pairNames(cmd.Context(), begun), cobra.ShellCompDirectiveNoFileComp
 	}
-	ctx, cancel := context.WithTimeout(cmd.Context(), daemon.AnswerTimeout/5)
+	ctx, cancel := context.WithTimeout(cmd.Context(), 2*time.Second)
 	defer cancel()
 	all, err := c.client().Snapshots(ctx, args[0])
 	if err != nil || len(args) > 1 {

@@ -133,7 +133,7 @@ func (c *cli) watchStatus(ctx context.Context, args []string, every time.Duratio
 		if err == nil {
 			_, err = c.out.Write(b.Bytes())
 		}
-		if err != nil {
+		if err != nil && !c.isContactLost.Load() { // a silent daemon recovers, or systemd restarts it
 			return err
 		}
 		select {

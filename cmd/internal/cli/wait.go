@@ -61,7 +61,7 @@ func addWaiting(c *cli, cmd *cobra.Command) {
 		lookup, cancel := context.WithTimeout(cmd.Context(), findAskLimit(cmd))
 		defer cancel()
 		name, err := c.onePair(lookup, args[:min(len(args), 1)])
-		if errors.Is(err, api.ErrLostContact) && !f.Changed("keep") {
+		if err != nil && c.isContactLost.Load() && !f.Changed("keep") {
 			return err
 		} else if err != nil || strings.Contains(name, "=") { // the command explains what is wrong
 			return run(cmd, args)
@@ -81,7 +81,7 @@ func addWaiting(c *cli, cmd *cobra.Command) {
 // findAskLimit bounds a question before the command itself, which reports a daemon that hangs.
 func findAskLimit(cmd *cobra.Command) time.Duration {
 	limit, _ := cmd.Flags().GetDuration("timeout")
-	return min(limit, daemon.AnswerTimeout, 6*time.Second)
+	return min(limit, daemon.AnswerTimeout)
 }
 
 // waiter waits for one VM.
@@ -123,7 +123,7 @@ func (w waiter) await(cmd *cobra.Command, minded []string) (asked bool, err erro
 		switch {
 		case ctx.Err() != nil:
 			return ok, errors.New("interrupted")
-		case errors.Is(unanswered, api.ErrLostContact):
+		case !ok && w.isContactLost.Load():
 			return ok, api.ErrLostContact
 		case busy == "" && f.Changed("timeout") && !isLate:
 			return ok, f.Set("timeout", (limit - time.Since(began).Truncate(time.Second)).String())

@@ -15,8 +15,9 @@ import (
 	"colod/internal/site/exitcode"
 )
 
-// AnswerTimeout bounds a request that a healthy daemon answers at once. Tests change it.
-var AnswerTimeout = 10 * time.Second
+// AnswerTimeout bounds a request that a healthy daemon answers at once. It outlasts a stall for
+// which the client waits, because long commands make such requests too. Tests change it.
+var AnswerTimeout = api.SilenceLimit + 5*time.Second
 
 // Socket is the path of the daemon's API socket.
 type Socket string
@@ -160,4 +161,12 @@ func ExplainTimeout(err error) error {
 		return &exitcode.Error{Code: exitcode.Unreachable, Err: err}
 	}
 	return MarkUnreachable(err)
+}
+
+// DescribeContact returns the text for [api.WithContactNotice].
+func DescribeContact(isLost bool) string {
+	if isLost {
+		return "lost contact with colod; still waiting"
+	}
+	return "contact with colod is back"
 }

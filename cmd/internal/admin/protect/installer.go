@@ -224,10 +224,6 @@ func (in *Installer) AwaitGuest(ctx context.Context, offSince time.Time) error {
 		p, err := in.FetchPair(ctx)
 		switch {
 		case err != nil:
-			// The wait continues, because an error would undo a VM that colod may have started.
-			if errors.Is(err, api.ErrLostContact) && !errors.Is(last, api.ErrLostContact) {
-				in.reportStep("wait", "%v; still waiting", err)
-			}
 			last = err
 		case in.CheckOn(p) != nil: // it has run between two requests, and must not be started again
 			in.undo = nil

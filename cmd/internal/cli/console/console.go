@@ -56,6 +56,7 @@ func (g *Guest) Attach(ctx context.Context, in io.Reader) error {
 	s := session{Guest: g, typed: make(chan []byte, 256), left: make(chan struct{})}
 	f, ok := in.(*os.File)
 	s.tty = ok && term.IsTerminal(f.Fd())
+	ctx = api.WithContactNotice(ctx, func(isLost bool) { s.printNotice("%s", daemon.DescribeContact(isLost)) })
 	recent := 0
 	if s.tty {
 		recent = recentBytes
@@ -94,7 +95,6 @@ type session struct {
 	typed  chan []byte   // closed at the end of the input
 	left   chan struct{} // closed when the user leaves
 	unsent []byte        // taken from typed, and not sent yet
-	broken error         // why the output of the last connection has ended
 }
 
 // printNotice writes a line of colod between the guest's. A raw terminal needs the carriage return.
@@ -199,7 +199,7 @@ func (s *session) relay(ctx context.Context, conn *api.Console) (over bool) {
 // copyOutput writes the guest's output, and signals each piece on printed.
 func (s *session) copyOutput(conn *api.Console, printed chan<- struct{}) {
 	earlier := make([]byte, conn.Recent)
-	if _, s.broken = io.ReadFull(conn, earlier); s.broken != nil {
+	if _, err := io.ReadFull(conn, earlier); err != nil {
 		return
 	}
 	_, _ = io.WriteString(s.Out, StripControls(string(earlier)))
@@ -208,7 +208,6 @@ func (s *session) copyOutput(conn *api.Console, printed chan<- struct{}) {
 		n, err := conn.Read(b)
 		s.screen.observe(b[:n])
 		if _, werr := s.Out.Write(b[:n]); err != nil || werr != nil {
-			s.broken = err
 			return
 		}
 		select {
@@ -244,10 +243,7 @@ func (s *session) sendInput(conn io.Writer, stop <-chan struct{}) (all bool) {
 // reconnect opens the console again at the place where it was lost. It returns nil if the user has
 // left.
 func (s *session) reconnect(ctx context.Context, place api.ConsolePlace) (*api.Console, error) {
-	began, told := time.Now(), errors.Is(s.broken, api.ErrLostContact)
-	if told {
-		s.printNotice("the console is disconnected and will reconnect: %v", api.ErrLostContact)
-	}
+	began, told := time.Now(), false
 	for {
 		conn, err := s.connect(ctx, place)
 		silent := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, api.ErrLostContact)

@@ -57,6 +57,7 @@ func Run(ctx context.Context, socket daemon.Socket, out io.Writer, o Options) er
 		return exitcode.UsageError(errors.New("top needs a terminal; for a script there are colod top --once and colod status --json"))
 	}
 	m.maxAge = o.Interval + answerWithin
+	ctx = api.WithContactNotice(ctx, func(bool) {}) // the screen itself marks old data
 	m.poll = func() update { return src.poll(ctx) }
 	p := tea.NewProgram(m, tea.WithOutput(out), tea.WithoutSignalHandler())
 	// Not tea.WithContext, which closes the terminal's reader while its goroutine still uses it.
