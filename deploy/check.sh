@@ -131,12 +131,13 @@ too_old() { # a host of a site is upgraded only from e72ed8ef or later
 own_units() { # an upgrade is refused while a unit of the administrator calls a removed command
 	local line unit=$tmp/host/etc/systemd/system/colod.service.d/own.conf
 	rm -rf "$tmp/host"
-	for line in 'ExecStop=/usr/bin/colod handover --at-shutdown' 'ExecStop=-colod stop web1' "ExecStopPost = /bin/sh -c 'sync; colod vm shutdown'"; do
+	for line in 'ExecStop=/usr/bin/colod handover --at-shutdown' 'ExecStop=-colod stop web1' "ExecStopPost = /bin/sh -c 'sync; colod vm shutdown'" 'ExecStart=colod clone web1 monday /srv/a.qcow2'; do
 		install -D <(echo "$line") "$unit"
 		! script preinst upgrade 1:0.3.0 2>"$tmp/said" || { echo "accepted: $line"; return 1; }
 		grep -F "$unit:1:" "$tmp/said"
 	done
-	for line in 'ExecStop=/usr/bin/colod host handover' '#ExecStop=/usr/bin/colod handover' 'ExecStop=/usr/sbin/service colod stop' 'ExecStart=/usr/bin/colod snapshot clone a b c'; do
+	for line in 'ExecStop=/usr/bin/colod host handover' '#ExecStop=/usr/bin/colod handover' 'ExecStop=/usr/sbin/service colod stop' 'ExecStart=/usr/bin/colod snapshot clone a b c' \
+		'ExecStart=colod clone web1 web2 --bridge br0'; do
 		install -D <(echo "$line") "$unit"
 		script preinst upgrade 1:0.3.0
 	done
