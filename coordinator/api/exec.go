@@ -56,7 +56,9 @@ func (c *Client) Exec(ctx context.Context, pair string, req ExecRequest) (*ExecR
 	resp, err := c.Open(ctx, http.MethodPost, pairPath(pair)+"/exec", req)
 	if err != nil {
 		// The request may have arrived although its answer has not.
-		if ctx.Err() != nil || errors.Is(err, ErrUnreachable) || CodeOf(err) == CodeTemporary {
+		if errors.Is(err, ErrLostContact) {
+			err = &UnknownResultError{Cause: ErrLostContact}
+		} else if ctx.Err() != nil || errors.Is(err, ErrUnreachable) || CodeOf(err) == CodeTemporary {
 			err = &UnknownResultError{Cause: err}
 		}
 		return nil, err
@@ -68,6 +70,8 @@ func (c *Client) Exec(ctx context.Context, pair string, req ExecRequest) (*ExecR
 		switch err := lines.Decode(&a); {
 		case err != nil && ctx.Err() != nil:
 			unknown.Cause = ctx.Err()
+		case errors.Is(err, ErrLostContact):
+			unknown.Cause = ErrLostContact
 		case err != nil:
 			unknown.Cause = errors.New("the host that ran the VM has failed, or the VM has moved")
 		case a.Error != "":

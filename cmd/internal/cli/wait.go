@@ -32,7 +32,7 @@ var obstacles = map[string][]string{
 	"pause": afterOperation, "reboot": afterOperation, "set": afterOperation, "disk add": afterOperation,
 	"disk remove": afterOperation, "snapshot delete": afterOperation, "snapshot rollback": afterOperation, "restore": afterOperation,
 	"protect": afterCopy, "checkpoint": afterCopy, "failover": afterCopy, "record": afterCopy, "release": afterCopy, "disk repair": afterCopy,
-	"migrate": afterCopy, "disk resize": afterBackup, "backup": afterBackup, "snapshot create": afterBackup,
+	"migrate": afterCopy, "disk resize": afterBackup, "backup": afterBackup, "snapshot create": afterBackup, "clone": afterBackup,
 	"disk verify": {hostapi.Operation, hostapi.Copy, hostapi.Verify},
 }
 
