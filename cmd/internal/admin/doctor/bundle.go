@@ -15,6 +15,7 @@ import (
 	"colod/coordinator/api"
 	sitedaemon "colod/internal/site/daemon"
 	"colod/internal/site/health/timeline"
+	"colod/internal/site/policy"
 	"colod/internal/util/lazyre"
 )
 
@@ -57,7 +58,7 @@ func WriteBundle(ctx context.Context, path, socket string, findings []Finding) (
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.UseNumber() // a float64 would round the IDs
 	if err = decoder.Decode(&tree); err == nil {
-		text, err = json.MarshalIndent(hideValues(tree), "", " ")
+		text, err = json.MarshalIndent(hideValues(policy.HideArguments(tree)), "", " ")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("make the bundle: %w", err)
