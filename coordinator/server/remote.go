@@ -38,7 +38,7 @@ func (s *Server) openRemote(handler http.Handler) *remote {
 	a := s.cfg.API
 	r := &remote{sup: s.sup, moved: make(chan struct{}, 1), opt: web.Options{
 		Cert: a.Cert, Key: a.Key, ClientCA: a.ClientCA, Kept: s.cfg.KeptCertificate("api"), Handler: handler, Log: s.log,
-		Tokens: a.Tokens, SiteTokens: siteTokensFile(s.cfg),
+		Tokens: a.Tokens, SiteTokens: siteTokensFile(s.cfg), Sessions: filepath.Join(s.cfg.StateDir, "sessions"),
 	}}
 	if e := s.cfg.Arbiter.Etcd; e != nil {
 		r.opt.WitnessCA = e.CA

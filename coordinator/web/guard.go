@@ -27,6 +27,7 @@ import (
 // identity.go defines the roles. Read may look, and Operate may also change things. metricsOnly may
 // only fetch the metrics. A stranger is a caller without a role, and server.go has the limits for
 // strangers. tokens.go checks the tokens, and rights.go has the role that each route needs.
+// sessions.go stores the sessions.
 
 // refuse answers with an error in the API's format.
 func refuse(w http.ResponseWriter, code int, sentence string) {
@@ -140,6 +141,7 @@ type Remote struct {
 
 	mu       sync.Mutex
 	sessions map[[sha256.Size]byte]session
+	stored   sessionFile
 }
 
 // session is a browser that has shown a token.
@@ -335,10 +337,8 @@ func (g *Remote) session(w http.ResponseWriter, r *http.Request) {
 	case http.MethodPost:
 		g.login(w, r)
 	case http.MethodDelete:
-		if c, err := r.Cookie(g.nameCookie(r)); err == nil {
-			g.mu.Lock()
-			delete(g.sessions, sha256.Sum256([]byte(c.Value)))
-			g.mu.Unlock()
+		if c, err := r.Cookie(g.nameCookie(r)); err == nil && g.end(c.Value) {
+			g.saveSessions()
 		}
 		g.setCookie(w, r, "", -1)
 		answer(w, http.StatusOK, sessionInfo{Role: NoRole.String()})
@@ -387,6 +387,7 @@ func (g *Remote) login(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusServiceUnavailable, err.Error())
 		return
 	}
+	g.saveSessions()
 	g.setCookie(w, r, value, int(sessionLasts/time.Second))
 	answer(w, http.StatusOK, sessionInfo{id.Name, id.Role.String()})
 }
@@ -408,6 +409,16 @@ func (g *Remote) begin(token [sha256.Size]byte) (string, error) {
 	}
 	g.sessions[sha256.Sum256([]byte(value))] = session{token: token, until: now.Add(sessionLasts)}
 	return value, nil
+}
+
+// end reports whether there was such a session.
+func (g *Remote) end(value string) bool {
+	key := sha256.Sum256([]byte(value))
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	_, existed := g.sessions[key]
+	delete(g.sessions, key)
+	return existed
 }
 
 // nameCookie returns the name of the session's cookie. The prefix __Host- binds it to this host,

@@ -35,6 +35,7 @@ type Options struct {
 	// SiteTokens is a second such file, which the daemon writes. It may be missing.
 	SiteTokens string
 	Kept       string // where the last certificate that could be used is kept; may be empty
+	Sessions   string // the file of the browsers' sessions; if it is empty, they end with the server
 	Handler    http.Handler
 	Log        zerolog.Logger
 }
@@ -75,6 +76,7 @@ func Listen(opt Options) (*Server, error) {
 	strangers := netconn.NewGate(maxStrangers)
 	s := &Server{ln: strangers.Listener(netutil.LimitListener(ln, maxConns)), tokens: tokens, files: files, log: opt.Log}
 	guard := NewRemote(tokens)
+	guard.loadSessions(opt.Sessions, opt.Log)
 	guard.witnessCA = opt.WitnessCA
 	guard.authority = func() *x509.CertPool {
 		_, _ = files.Reload() // the last good files stay in use, and Err reports the problem

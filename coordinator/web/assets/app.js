@@ -52,7 +52,7 @@ async function look() {
   } catch (e) {
     failure = e;
     if (e.status === 401) {
-      set("login-problem", "You were signed out. A session ends after 12 hours, with its token, and when colod restarts.");
+      set("login-problem", "You were signed out. A session ends after 12 hours, and with its token. Through a tunnel, it also ends when colod restarts.");
       await begin();
     }
   } finally {

@@ -1271,6 +1271,8 @@ var pages = []page{
 				"explainRevoked(id.Name); why != \"\"", "explainRevoked(id.Name); false"},
 			{"witness-certificate-passes", "TestCertificateOfTheWitness", "a certificate that etcd accepts has no role",
 				"if g.isValid(chain, roots) {", "if false {"},
+			{"sign-out-not-stored", "TestSessionOutlivesTheServer", "a session that was ended does not return with a restart",
+				"err == nil && g.end(c.Value) {", "err == nil && g.end(c.Value) && false {"},
 		}},
 		{"cmd/internal/admin/doctor/bundle.go", []fault{
 			{"bundle-quotes-settings", "cmd/internal/cli.TestBundleHasNoSecrets", "a bundle hides the values in events",

@@ -13,7 +13,7 @@ import (
 // CleanStateDir removes the files that a node without pairs keeps in its state directory. It
 // returns the paths of all other files there.
 func CleanStateDir(dir string) (left []string, err error) {
-	for _, name := range []string{"arbiter.id", "arbiter.address", "installation.id", "replaced-hosts", "audit.log", "notify", "certificates", "events", "checkpoints", "trial", "site", "site-keys", "site-files", "needed"} {
+	for _, name := range []string{"arbiter.id", "arbiter.address", "installation.id", "replaced-hosts", "audit.log", "notify", "certificates", "events", "checkpoints", "trial", "site", "site-keys", "site-files", "sessions", "needed"} {
 		if err := os.RemoveAll(filepath.Join(dir, name)); err != nil {
 			return nil, err
 		}
