@@ -62,6 +62,16 @@ func diverge(d *platformtest.DataPath, id uint32) {
 		Primary: []byte("Date: Sat, 21 Nov 2026 12:00:01 GMT"), Secondary: []byte("Date: Sat, 21 Nov 2026 12:00:02 GMT"), Detail: "<img src=x onerror=alert(1)>"})
 }
 
+// divergeInIMAP reports a difference that a tolerance would hide.
+func divergeInIMAP(d *platformtest.DataPath, id uint32) {
+	key := frame.FlowKey{Kind: frame.KindTCP, Guest: netip.MustParseAddr("192.0.2.10").As16(), Peer: netip.MustParseAddr("192.0.2.1").As16(), GuestPort: 143, PeerPort: 43211}
+	const before, after = "A7 OK Fetch completed (0.0", " + 0.000 secs).\r\n"
+	d.Tell(proxy.Diverged{
+		Around: len(before), PrimaryAround: []byte(before + "15" + after), SecondaryAround: []byte(before + "23" + after),
+		ID: id, Reason: compare.ReasonPayload, Key: key, Exact: true, Position: uint64(len(before)),
+		Offset: len(before), Len: uint32(len(before + "15" + after))})
+}
+
 // startRelay forwards TCP connections to an address, and returns its own. While isSilent is true,
 // it forwards nothing and closes nothing, like the network to a host that is frozen.
 func startRelay(t *testing.T, to string, isSilent *atomic.Bool) string {
@@ -134,6 +144,12 @@ func TestPageInChromium(t *testing.T) {
 					diverge(a.plat.DataPath(), id+1)
 				}
 				return "", err
+			},
+			"diverge in IMAP": func(string) (string, error) {
+				for id := range uint32(2) {
+					divergeInIMAP(a.plat.DataPath(), 100+id)
+				}
+				return "", nil
 			},
 			"fail a backup": func(why string) (string, error) {
 				a.node.Timeline().Record(time.Now(), timeline.Fact{Kind: timeline.BackupFailed, VM: "g", Host: "a", Detail: why})

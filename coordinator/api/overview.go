@@ -121,8 +121,10 @@ type GuestDetails struct {
 	// The last 50 divergence reports, oldest first, without the bytes that the VM sent.
 	Reports []report.Report `json:"reports"`
 	// Number of divergences by cause, since colod started.
-	Causes    map[string]uint64 `json:"causes"`
-	Snapshots []Snapshot        `json:"snapshots"`
+	Causes map[string]uint64 `json:"causes"`
+	// The causes of the last 500 divergence reports in each service; only with by_service=true.
+	ByService []report.ServiceCause `json:"by_service,omitempty"`
+	Snapshots []Snapshot            `json:"snapshots"`
 	// Why the snapshots cannot be listed.
 	NoSnapshots string `json:"no_snapshots,omitempty"`
 	// All keys of the VM, with the values in force on this host; the values of vm.env and

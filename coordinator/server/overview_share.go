@@ -143,6 +143,10 @@ func listSettings(p *config.Pair) map[string]string {
 // detailReports is how many of the latest divergence reports a VM's details include.
 const detailReports = 50
 
+// countedReports is how many of the latest divergence reports are counted by service. The page asks
+// for that every few seconds, so it cannot be all of them.
+const countedReports = 500
+
 // serveOptionalDetails is serveDetails, but with optional=true it answers with empty details if
 // this host does not have the VM. So the page can ask every host that a VM has used, although a
 // spare may have forgotten the VM.
@@ -173,10 +177,26 @@ func (s *Server) serveDetails(w http.ResponseWriter, q *http.Request, d *driver.
 	if err != nil {
 		s.log.Warn().Err(err).Msg("read reports")
 	}
+	if q.URL.Query().Get("by_service") == "true" {
+		a.ByService = s.countByService(d)
+	}
 	if slices.ContainsFunc(d.Config().Disks, func(d config.Disk) bool { return d.Kind == "replicated" }) {
 		if a.Snapshots, err = d.Disks().Snapshots(); err != nil {
 			a.NoSnapshots = err.Error()
 		}
 	}
 	reply(w, http.StatusOK, a)
+}
+
+// countByService adds a VM's latest reports up, as colod report summary does.
+func (s *Server) countByService(d *driver.Driver) []report.ServiceCause {
+	var latest []*report.Report
+	err := d.Reports.Read(report.Filter{Last: countedReports}, func(r *report.Report) error {
+		latest = append(latest, r)
+		return nil
+	})
+	if err != nil {
+		s.log.Warn().Err(err).Msg("read reports")
+	}
+	return report.Summarize(slices.Values(latest), time.Time{}, time.Time{}).ListByService()
 }

@@ -25,6 +25,11 @@ func maskDetails(d *api.GuestDetails) {
 	for i := range d.Reports {
 		maskReport(&d.Reports[i])
 	}
+	for i := range d.ByService {
+		r := report.Report{Cause: d.ByService[i].Cause}
+		maskReport(&r)
+		d.ByService[i].Cause = r.Cause
+	}
 }
 
 func maskHostStatus(st *api.NodeStatus) {

@@ -6,9 +6,10 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/iotest"
 
 	"colod/coordinator/api"
-	"testing/iotest"
+	"colod/internal/divergence/report"
 )
 
 // TestMaskFailsClosed: a reader gets nothing of another host's response that has not been masked,
@@ -47,5 +48,12 @@ func TestMaskHidesFreeSettings(t *testing.T) {
 	d := api.GuestDetails{Settings: map[string]string{"vm.args": `["-fw_cfg","string=secret"]`, "vm.append": "password=secret", "vm.memory": "1G"}}
 	if maskDetails(&d); strings.Contains(d.Settings["vm.args"]+d.Settings["vm.append"], "secret") || d.Settings["vm.memory"] != "1G" {
 		t.Errorf("the role read gets %v", d.Settings)
+	}
+}
+
+func TestMaskHidesFieldsOfCauses(t *testing.T) {
+	d := api.GuestDetails{ByService: []report.ServiceCause{{Cause: report.Cause{Kind: report.KindJSONField, Field: "secret"}, Count: 2}}}
+	if maskDetails(&d); d.ByService[0].Cause.Field != "" || d.ByService[0].Count != 2 {
+		t.Errorf("the role read gets %+v", d.ByService)
 	}
 }

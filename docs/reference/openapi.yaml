@@ -324,6 +324,7 @@ paths:
       parameters:
         - {name: node, in: query, description: "the node that is asked, usually the primary of the overview; without it, this one", schema: {type: string}}
         - {name: optional, in: query, description: "a node that has no such pair answers with empty details", schema: {type: boolean}}
+        - {name: by_service, in: query, description: "also count the causes of the latest divergences in each service", schema: {type: boolean}}
       responses:
         "200":
           description: The details.
@@ -3374,6 +3375,7 @@ components:
         node: {type: string, description: "name of the host"}
         reports: {type: [array, "null"], items: {$ref: "#/components/schemas/Report"}, description: "The last 50 divergence reports, oldest first, without the bytes that the VM sent."}
         causes: {type: [object, "null"], additionalProperties: {type: integer, minimum: 0}, description: "Number of divergences by cause, since colod started."}
+        by_service: {type: array, items: {$ref: "#/components/schemas/ServiceCause"}, description: "The causes of the last 500 divergence reports in each service; only with by_service=true."}
         snapshots: {type: [array, "null"], items: {$ref: "#/components/schemas/Snapshot"}}
         no_snapshots: {type: string, description: "Why the snapshots cannot be listed."}
         settings: {type: object, additionalProperties: {type: string}, description: "All keys of the VM, with the values in force on this host; the values of vm.env and fencing.command are hidden."}
@@ -3866,6 +3868,16 @@ components:
         pair: {type: string, description: "name of the VM"}
         every_ms: {type: integer, description: "time between two points"}
         points: {type: [array, "null"], items: {$ref: "#/components/schemas/Point"}}
+    ServiceCause:
+      type: object
+      description: "ServiceCause is one cause of divergences in one service. The figures of several hosts can be added."
+      required: [service, cause, count, saved]
+      properties:
+        service: {type: string, description: "The service, such as \"imap (tcp 143)\"; \"-\" for divergences outside of any connection."}
+        cause: {$ref: "#/components/schemas/Cause"}
+        count: {type: integer, description: "number of divergences"}
+        saved: {type: integer, description: "Number of the service's divergences that the tolerances proposed for this cause would have saved."}
+        at_most: {type: boolean, description: "The saving is only an upper limit."}
     Session:
       type: object
       required: [name, role]

@@ -1,6 +1,7 @@
 // One VM: first the VM itself, then the instruments of its protection.
 
 import { drawActions, makeSnapshotButtons } from "/actions.js";
+import { drawBars, drawCauses } from "/bars.js";
 import { nameCause, nameKind } from "/causes.js";
 import { Chart } from "/chart.js";
 import { $, age, amount, bytes, fill, fillFacts, fillTable, getJSON, link, make, micros, moment, percent, sentence, set } from "/common.js";
@@ -81,17 +82,6 @@ function drawCost(vm) {
   ]);
 }
 
-function drawBars(id, counts, none) {
-  const rows = Object.entries(counts || {}).sort((a, b) => b[1] - a[1] || (a[0] < b[0] ? -1 : 1)).slice(0, 12);
-  if (rows.length === 0) { fill($(id), make("p", "quiet", none)); return; }
-  fill($(id), ...rows.map(([name, n]) => {
-    const bar = document.createElement("progress");
-    bar.max = rows[0][1];
-    bar.value = n;
-    return make("div", "bar", make("span", "", name), bar, make("span", "", amount(n)));
-  }));
-}
-
 function drawReasons(p) {
   // The divergences are beside this, by cause. Here they are one row.
   const reasons = {};
@@ -99,7 +89,7 @@ function drawReasons(p) {
     const name = p.divergences.by_reason?.[reason] ? "the copies differed" : reason === "arming" ? "protection began" : nameKind(reason);
     reasons[name] = (reasons[name] || 0) + n;
   }
-  drawBars("checkpoints", reasons, `None on host ${p.node} since colod started there.`);
+  drawBars("checkpoints", Object.entries(reasons).map(([name, count]) => ({ name, count })), `None on host ${p.node} since colod started there.`);
 }
 
 function drawCharts() {
@@ -117,7 +107,7 @@ $("reports").addEventListener("click", ({ target: { dataset } }) => dataset.numb
 
 function drawDetails() {
   const d = figures.details;
-  drawBars("causes", d?.causes, d ? "None since colod last started on the VM's hosts." : "Not known yet.");
+  drawCauses(d?.causes ?? [], d?.reports.length === 0 ? "None recorded." : "Not known yet.");
   fillTable("reports", (d?.reports || []).toReversed().map((r) => [
     makeOpener(r), make("span", "tight", moment(r.time)), r.cause ? nameCause(r.cause) : r.reason, r.request || r.flow?.text || "-",
     [make("div", "tight", r.checkpoint ? `${r.checkpoint.stop_ms.toFixed(1)} ms` : "-"),
@@ -177,19 +167,19 @@ export async function refreshFigures(vm) {
     const points = (await get("series", { after })).points.map((p) => ({ ...p, ms: Date.parse(p.time) }));
     f.series.set(node, points[0]?.id <= after ? points : known.concat(points).slice(-KEEP)); // a restarted colod counts from 1
     // During a move no host lists the snapshots, so each new state asks again.
-    const situation = `${node} ${vm.status.verdict.code}`;
+    // The causes cost the hosts some work, so they are only counted while they can be seen.
+    const counted = { by_service: $("instruments").open };
+    const situation = `${node} ${vm.status.verdict.code} ${counted.by_service}`;
     if (f.situation !== situation || Date.now() >= f.due) {
       f.situation = situation;
       f.due = Date.now() + DETAILS_EVERY;
-      const d = await get("details");
+      const d = await get("details", counted);
       // A spare without the VM has no reports.
-      const askPeer = (peer) => get("details", { node: peer.node, optional: true }).catch(() => null);
+      const askPeer = (peer) => get("details", { node: peer.node, optional: true, ...counted }).catch(() => null);
       const others = await Promise.all(vm.status.peers.map(async (peer) => (peer.up && await askPeer(peer)) || { missing: peer.node }));
       d.missing = others.flatMap((o) => o.missing ?? []);
       d.reports = [d, ...others].flatMap((o) => o.reports ?? []).sort((a, b) => Date.parse(a.time) - Date.parse(b.time)).slice(-REPORTS);
-      const causes = {};
-      for (const [kind, n] of [d, ...others].flatMap((o) => Object.entries(o.causes ?? {}))) causes[nameKind(kind)] = (causes[nameKind(kind)] ?? 0) + n;
-      f.details = { ...d, causes };
+      f.details = { ...d, causes: [d, ...others].flatMap((o) => o.by_service ?? []) };
     }
     f.problem = "";
   } catch (e) {

@@ -26,7 +26,7 @@ await inBrowser(async (open) => {
   await here.until(`document.querySelectorAll("#reports tbody tr").length > 3 && document.querySelectorAll("#causes .bar").length > 1`);
   const causes = await here.page.locator("#causes .bar span:first-child").allTextContents();
   const provoked = (await ask("causes")).split("\n");
-  const named = provoked.filter((cause) => causes.includes(cause)); // the page shows the commonest
+  const named = provoked.filter((cause) => causes.some((bar) => bar.includes(`: ${cause}`))); // the page shows the commonest
   check(named.length >= Math.min(3, provoked.length), `the page names ${causes}, and of ${provoked} only ${named}`);
   const rows = await here.page.locator("#reports tbody").innerText();
   check(/GET \//.test(rows) && /\d ms/.test(rows), `no request or no cost in ${rows}`);

@@ -64,13 +64,18 @@ await inBrowser(async (open) => {
 
   // The bars and the table name a cause alike. The role read sees only the shape of the bytes.
   await page.click("#instruments summary");
-  await tab.until(`document.querySelectorAll("#reports tbody tr").length === 12 && document.querySelectorAll("#causes .bar").length === 3`);
+  const bars = `document.querySelectorAll("#causes .bar").length`;
+  await tab.until(`document.querySelectorAll("#reports tbody tr").length === 12 && ${bars} === 3`);
   const listed = (await page.locator("#reports td[data-name=Cause]").allTextContents()).map((name) => name.replace(" (likely)", ""));
   const barred = await page.locator("#causes .bar span:first-child").allTextContents();
-  check(barred.every((name) => listed.includes(name)), `the bars have ${barred}, and the table has ${listed}`);
+  check(barred.every((bar) => listed.some((name) => bar.startsWith(`http (tcp 80): ${name}`))), `the bars have ${barred}, and the table has ${listed}`);
+
+  // Another service has its own bar, with what its tolerance would have saved.
+  await ask("diverge in IMAP");
+  await tab.until(`${bars} === 4 && /imap \\(tcp 143\\): [^:]*?2The proposed tolerances would have saved 2 of 2 divergences in imap/.test(${text("causes")})`);
   await tab.picture("causes");
   const openDivergence = async () => {
-    await page.locator("#reports tr:has-text('data (likely)') button").first().click();
+    await page.locator("#reports tr:has-text('data (likely)'):has-text(':80') button").first().click();
     await tab.until(`${text("divergence-body")}.includes("Secondary")`);
     return (await page.locator("#divergence mark").allTextContents()).join();
   };
@@ -85,8 +90,9 @@ await inBrowser(async (open) => {
   await page.click("#leave");
   await signIn(operateToken);
   await tab.until(`!document.getElementById("actions").hidden`);
-  await tab.until(`document.querySelectorAll("#reports tbody tr").length > 0 && document.querySelectorAll("#causes .bar").length > 0`);
+  await tab.until(`document.querySelectorAll("#reports tbody tr").length > 0`);
   await page.click("#instruments summary");
+  await tab.until(`${bars} === 4`);
 
   // The role operate sees the bytes, and they stay text.
   const marked = await openDivergence();
@@ -137,7 +143,7 @@ await inBrowser(async (open) => {
   await ask("protected again");
   await tab.until(`${text("pair-state")} === "protected"`);
   await tab.picture("failover");
-  await tab.until(`${text("source")} === "from host b" && document.querySelectorAll("#causes .bar").length === 3`); // host a has counted them
+  await tab.until(`${text("source")} === "from host b" && ${bars} === 4`); // host a has counted them
   check(await page.locator("main img, main script, table img").count() === 0, "a reason became markup");
   check(!(await page.textContent("body")).includes("\u202e"), "a reason turns the text around");
 
