@@ -300,7 +300,7 @@ install: build ## Install the programs in PREFIX/bin (PREFIX=/usr/local, DESTDIR
 
 .PHONY: setup setup-web
 setup: ## Install what most tests need, from Debian's packages (root)
-setup-web: setup-browser ## Install Chromium and Playwright for the tests of the pages, which need Node.js 26 (root)
+setup-web: setup-browser ## Install Chromium, Playwright and nginx for the tests of the pages, which need Node.js 26 (root)
 	@$(INSTALL_PLAYWRIGHT)
 
 .PHONY: clean

@@ -4,12 +4,10 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"strconv"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -72,42 +70,6 @@ func divergeInIMAP(d *platformtest.DataPath, id uint32) {
 		Offset: len(before), Len: uint32(len(before + "15" + after))})
 }
 
-// startRelay forwards TCP connections to an address, and returns its own. While isSilent is true,
-// it forwards nothing and closes nothing, like the network to a host that is frozen.
-func startRelay(t *testing.T, to string, isSilent *atomic.Bool) string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must.OK(t, err)
-	t.Cleanup(func() { l.Close() })
-	forward := func(dst, src net.Conn) {
-		defer dst.Close()
-		for buf := make([]byte, 32<<10); ; {
-			n, err := src.Read(buf)
-			for isSilent.Load() && t.Context().Err() == nil {
-				time.Sleep(10 * time.Millisecond)
-			}
-			if _, failed := dst.Write(buf[:n]); err != nil || failed != nil {
-				return
-			}
-		}
-	}
-	go func() {
-		for {
-			client, err := l.Accept()
-			if err != nil {
-				return
-			}
-			server, err := net.Dial("tcp", to)
-			if err != nil {
-				client.Close()
-				continue
-			}
-			go forward(client, server)
-			go forward(server, client)
-		}
-	}()
-	return l.Addr().String()
-}
-
 // TestPageInChromium drives the page: sign in, live values, a failover as
 // it happens, an operation, and hostile words; no error, no foreign host.
 // With COLOD_PICTURES it leaves pictures in that directory.
@@ -132,11 +94,9 @@ func TestPageInChromium(t *testing.T) {
 	defer cancel()
 	overviews, err := filepath.Abs("../internal/site/health/testdata/overviews.json")
 	must.OK(t, err)
-	var isSilent atomic.Bool
-	relay := startRelay(t, address, &isSilent)
 	err = browser.Run(ctx, browser.Script{
 		Name: "page.mjs", Log: func(s string) { t.Log(s) },
-		Env: []string{"COLOD_URL=https://" + address + "/", "COLOD_OTHER_URL=https://" + otherAddress + "/", "COLOD_RELAY_URL=https://" + relay + "/", "COLOD_OVERVIEWS=" + overviews, "COLOD_READ=" + readToken, "COLOD_OPERATE=" + opToken},
+		Env: []string{"COLOD_URL=https://" + address + "/", "COLOD_OTHER_URL=https://" + otherAddress + "/", "COLOD_OVERVIEWS=" + overviews, "COLOD_READ=" + readToken, "COLOD_OPERATE=" + opToken},
 		Answers: browser.Answers{
 			"diverge": func(n string) (string, error) {
 				last, err := strconv.ParseUint(n, 10, 32)
@@ -155,8 +115,6 @@ func TestPageInChromium(t *testing.T) {
 				a.node.Timeline().Record(time.Now(), timeline.Fact{Kind: timeline.BackupFailed, VM: "g", Host: "a", Detail: why})
 				return "", nil
 			},
-			"silence":             func(string) (string, error) { isSilent.Store(true); return "", nil },
-			"end the silence":     func(string) (string, error) { isSilent.Store(false); return "", nil },
 			"take state_dir away": func(string) (string, error) { return "", os.Rename(a.cfg.StateDir, a.cfg.StateDir+".away") },
 			"give state_dir back": func(string) (string, error) { return "", os.Rename(a.cfg.StateDir+".away", a.cfg.StateDir) },
 			"protected": func(string) (string, error) {

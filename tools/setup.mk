@@ -10,7 +10,7 @@ TOOLS := $(LAB) /dev/loop-control:loop /dev/fuse:fuse \
 # Those that only the second tier of the tests needs.
 MORE_TOOLS := tmux:tmux mmdebstrap:mmdebstrap
 # The same for the tests of the pages.
-WEB_TOOLS := node chromium:chromium
+WEB_TOOLS := node chromium:chromium nginx:nginx
 # The same for the demo, which is the first thing that people run.
 DEMO_TOOLS := $(LAB) qemu-system-x86_64:qemu-system-x86 ip:iproute2 ssh:openssh-client cc:gcc
 # Files, and their packages.

@@ -17,7 +17,7 @@ cd "$(dirname "$0")/.."
 PATH=$(tools/path.sh)
 goal=${GOAL:-make setup}
 # These packages would bring a service. They are only unpacked, so that no server of this machine is added, started or stopped.
-servers=' etcd-server prometheus iperf3 postgresql '
+servers=' etcd-server prometheus iperf3 postgresql nginx '
 unpacked=/var/cache/colod-tools
 
 problems=() packages=() needs_root='' needs_apt=''
@@ -77,7 +77,7 @@ unpack_server() (
 	for deb in *.deb; do dpkg-deb -x "$deb" root; done
 	rm -rf "${unpacked:?}/$1"
 	mv root "$unpacked/$1"
-	find "$unpacked/$1" -path "$unpacked/$1/usr/bin/*" -type f -exec ln -sft "$unpacked/bin" {} +
+	find "$unpacked/$1" -regex "$unpacked/$1/usr/s?bin/.*" -type f -exec ln -sft "$unpacked/bin" {} +
 )
 
 echo "setup: installing ${packages[*]}"

@@ -23,7 +23,7 @@ E2E_MAIN      := ^Test(Status|StaticAgrees|RandomDiverges|Transcripts|LossOf(Pri
 E2E_SAMPLES   := ^TestPartitions$$/^both-ways$$|^TestPlannedOperations$$/^switchover$$
 E2E_FAULTS    := ^Test(Torture.*|SlowCopy|HungVM|Power.*|Lives|Partitions|Blips|PlannedOperations|ArbiterNotReady|.*Spare|FailoversInARow|MuteSecondary|FrozenColod|Night|BackToBack|ClientsNetwork)$$
 E2E_DISKS     := ^Test(Disk.+|Large|Care|Resync|Restore|RestoreAfterChanges|NBDClientDuringADrain)$$
-E2E_WEB       := ^Test(Reports|SitePage)$$
+E2E_WEB       := ^Test(Reports|SitePage|PageLosesItsHost)$$
 E2E_ADVICE    := ^TestAdvice$$
 # These tests of test-lab read the manual, and are the unit lab/pages.
 E2E_PAGES     := ^Test(OrdinaryVM|OrderlyReboot|DrainHost|Upgrade|UpgradeOfSite)$$

@@ -36,7 +36,9 @@ async function problem() {
 
 // rfb is null between two connections.
 let rfb = null;
+const lastPicture = document.createElement("canvas");
 function connect(RFB) {
+  lastPicture.remove();
   const url = new URL(path + "/screen", location.href);
   url.protocol = url.protocol === "https:" ? "wss:" : "ws:";
   rfb = new RFB($("screen"), url.href, { shared: true });
@@ -56,12 +58,21 @@ function connect(RFB) {
   });
 }
 
+// keepPicture shows a copy of the last picture, because noVNC removes its own with the connection.
+function keepPicture() {
+  const own = $("screen").querySelector("canvas");
+  if (!own?.width) return;
+  Object.assign(lastPicture, { width: own.width, height: own.height }).getContext("2d").drawImage(own, 0, 0);
+  $("screen").prepend(lastPicture);
+}
+
 // A connection to a dead host does not close, so each probe decides whether the screen has one.
 function followContact(RFB) {
   drawAway(contact.isLost ? contact.seen : null);
   if (contact.isLost) {
     const old = rfb;
     rfb = null;
+    if (old) keepPicture();
     old?.disconnect();
     show("not answering", "bad");
   } else if (!rfb) connect(RFB);

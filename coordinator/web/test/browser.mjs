@@ -32,6 +32,14 @@ export function check(ok, text) {
   if (!ok) throw new Error(text);
 }
 
+// showsColour is an expression: whether the middle of the VM's screen is dark green or dark blue.
+export const showsColour = (colour, state = "live") => `(() => {
+  const c = document.querySelector("#screen canvas");
+  const [r, g, b] = c.getContext("2d").getImageData(c.width / 2, c.height / 2, 1, 1).data;
+  const seen = r + g < 40 && b > 100 ? "blue" : r + b < 40 && g > 100 ? "green" : "";
+  return document.getElementById("live").textContent === "${state}" && seen === "${colour}";
+})()`;
+
 // Tab is a page that keeps what it complained of and whom it called.
 class Tab {
   constructor(page) {
@@ -43,6 +51,13 @@ class Tab {
     });
     page.on("pageerror", (e) => this.problems.push(`exception: ${e.stack}`));
     page.on("request", (r) => this.requests.push(r.url()));
+  }
+
+  // openBeside opens another tab with the same session and connections.
+  async openBeside(url) {
+    const tab = new Tab(await this.page.context().newPage());
+    await tab.page.goto(url, { timeout: SOON });
+    return tab;
   }
 
   // until waits for an expression to become true in the page. One that fails, as while the page is being loaded, is not true

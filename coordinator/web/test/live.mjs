@@ -1,4 +1,4 @@
-// The pages of a real pair's two nodes, as a tunnel to their sockets shows them: live values under load, the reports, and a
+// The pages of a real pair's two nodes: live values under load, the reports, and a
 // failover as it happens. COLOD_SPEAKER and COLOD_OTHER are the pages, COLOD_PAIR and COLOD_OTHER_NODE the names.
 
 import { ask, check, inBrowser, LATER, note } from "./browser.mjs";

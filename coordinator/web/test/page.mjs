@@ -2,7 +2,7 @@
 // and hostile words. COLOD_URL is the page; the tokens are in COLOD_READ and COLOD_OPERATE.
 
 import { readFileSync } from "node:fs";
-import { ask, check, inBrowser, note, SOON } from "./browser.mjs";
+import { ask, check, inBrowser, SOON } from "./browser.mjs";
 
 const { COLOD_URL: url, COLOD_OTHER_URL: otherURL, COLOD_READ: readToken, COLOD_OPERATE: operateToken } = process.env;
 
@@ -255,34 +255,14 @@ await inBrowser(async (open) => {
   await starter.until(`${text("login-problem")}.startsWith("You were signed out") && ${text("live")} === "not signed in" && document.getElementById("away").hidden`);
   await starter.page.close();
 
-  // The host falls silent, and closes no connection. The page and the console say so, and recover.
-  const silent = await open(`${process.env.COLOD_RELAY_URL}#vm=g`);
-  await silent.page.fill("#token", operateToken);
-  await silent.page.click("#login-form button");
-  await silent.until(`${text("pair-state")} === "protected"`);
-  const terminal = await open(`${process.env.COLOD_RELAY_URL}console.html?pair=g`, { storageState: await silent.page.context().storageState() });
-  await terminal.until(`${text("live")} === "live" && performance.getEntriesByName(location.origin + "/v1/overview").length`);
-  await silent.page.click("#actions button:text-is('Shut down')");
-  await ask("silence");
-  const began = Date.now();
-  for (const t of [silent, terminal]) await t.until(`${text("live")} === "not answering" && /is \\d+ s old/.test(${text("away")})`, 20_000);
-  await note(`the loss of contact was shown after ${Date.now() - began} ms`);
-  check(await silent.page.isDisabled("#confirm-yes"), "an open question can be confirmed without contact");
-  await silent.page.click("#confirm-no");
-  for (const [t, name, view] of [[silent, "silent", "#vm=g"], [terminal, "silent-console", "console.html?pair=g"]]) {
-    const offered = await t.page.locator(":is(main, #type) :is(button:enabled, a.button):visible, #interrupt:enabled").allTextContents();
-    check(offered.length === 0, `without contact, ${view} offers ${offered}`);
-    check(await t.page.getAttribute("#away a", "href") === otherURL + view, `${view} does not link to the other host`);
-    await t.picture(name, false);
-  }
-  await ask("end the silence");
-  for (const t of [silent, terminal]) await t.until(`${text("live")} === "live" && document.getElementById("away").hidden`);
-  await silent.until(`!document.querySelector("#actions button:disabled")`);
-  for (const t of [silent, terminal]) await t.page.close();
-
-  // The node goes away, and the page says so.
+  // The node goes away, and the page says so. Without api.listen on the other host, it names a tunnel.
+  const tunnelled = await open("about:blank", { storageState: await page.context().storageState() });
+  await tunnelled.page.route("**/v1/overview", (route) => route.fulfill({ json: { ...stopped, hosts: stopped.hosts.map((h) => ({ ...h, page: undefined })) } }));
+  await tunnelled.page.goto(url);
+  await tunnelled.until(`${text("live")} === "live"`);
   await ask("stop");
   await tab.until(`${text("live")} === "not answering" && ${text("away")}.includes("The page of host b")`);
+  await tunnelled.until(`${text("away")}.includes("page.sock root@b")`);
   const link = await page.getAttribute("#away a", "href");
   check(link === `${otherURL}#vm=g`, `the link to the other host is ${link}`);
 });

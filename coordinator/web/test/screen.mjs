@@ -1,14 +1,6 @@
 // The screen and keyboard of a real pair's guest in the pages of both nodes, which COLOD_PAGES names, before and after a takeover.
 
-import { ask, check, inBrowser, LATER, note } from "./browser.mjs";
-
-// shows is whether the middle of the guest's screen is dark green or dark blue.
-const shows = (colour) => `(() => {
-  const c = document.querySelector("#screen canvas");
-  const [r, g, b] = c.getContext("2d").getImageData(c.width / 2, c.height / 2, 1, 1).data;
-  const seen = r + g < 40 && b > 100 ? "blue" : r + b < 40 && g > 100 ? "green" : "";
-  return document.getElementById("live").textContent === "live" && seen === "${colour}";
-})()`;
+import { ask, check, inBrowser, LATER, note, showsColour } from "./browser.mjs";
 
 await inBrowser(async (open) => {
   const tabs = [];
@@ -17,7 +9,7 @@ await inBrowser(async (open) => {
   const used = async (colour) => {
     await ask("paint", colour);
     for (const [i, tab] of tabs.entries()) {
-      await tab.until(shows(colour), LATER);
+      await tab.until(showsColour(colour), LATER);
       await tab.picture(`screen-${colour}-${i}`);
       const word = `${colour}${i}`;
       // A key may be lost if the guest is paused in that very moment. A person then ends the line and types the word again.

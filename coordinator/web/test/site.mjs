@@ -113,7 +113,7 @@ await inBrowser(async (open) => {
   await tab.until(has("snapshots", "before-update"));
   await tab.until(has("takeover-text", `${pair} moved to host ${secondary} at `, `because host ${primary} stopped answering. Clients waited `));
   await pictures("takeover");
-  await dying.until(has("away", `Host ${primary} has not answered`, `root@${secondary}`));
+  await dying.until(has("away", `Host ${primary} has not answered`, `The page of host ${secondary}`));
   await dying.picture("dead-host");
   await dying.page.close();
   await converse("after");

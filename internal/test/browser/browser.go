@@ -38,6 +38,9 @@ type Script struct {
 	Env     []string // more of its environment, NAME=value
 	Answers Answers
 	Log     func(string) // told what the script notes; may be nil
+	// Command prepares the script's process, for example on a host of a lab. If it is nil, the
+	// script runs in this process's network.
+	Command func(ctx context.Context, argv ...string) *exec.Cmd
 }
 
 // request is what a script asks.
@@ -108,6 +111,9 @@ func Run(ctx context.Context, s Script) error {
 	}
 	defer os.RemoveAll(tmp)
 	cmd := exec.CommandContext(ctx, "node", filepath.Join(scripts(), s.Name))
+	if s.Command != nil {
+		cmd = s.Command(ctx, cmd.Args...)
+	}
 	cmd.Env = append(append(os.Environ(), "COLOD_WEB_MODULES="+dir, "COLOD_CHROMIUM="+Chromium, "TMPDIR="+tmp), s.Env...)
 	// A group of its own: Chromium is many processes, all of which have to end.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}

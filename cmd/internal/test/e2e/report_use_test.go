@@ -78,9 +78,9 @@ func (r *reportLab) page(t *testing.T) {
 	st := r.protected()
 	s := begin(t, r.Lab, nil, client.Load{Kind: client.Echo, Rate: 32 << 10}, client.Load{Kind: client.Counter, Rate: 10})
 	standby := other(st.Speaker)
-	err := browser.Run(t.Context(), browser.Script{
-		Name: "live.mjs", Log: func(s string) { t.Log(s) },
-		Env: []string{signIn(t, r.Lab), "COLOD_SPEAKER=" + tunnel(t, r.Lab, st.Speaker), "COLOD_OTHER=" + tunnel(t, r.Lab, standby), "COLOD_OTHER_NODE=" + standby, "COLOD_PAIR=" + st.Pair},
+	err := browse(t, r.Lab, servePages(t, r.Lab), browser.Script{
+		Name: "live.mjs",
+		Env:  []string{"COLOD_SPEAKER=" + pageURL(r.Lab, st.Speaker), "COLOD_OTHER=" + pageURL(r.Lab, standby), "COLOD_OTHER_NODE=" + standby, "COLOD_PAIR=" + st.Pair},
 		Answers: browser.Answers{
 			"causes": func(string) (string, error) {
 				var names []string

@@ -16,10 +16,10 @@ func screens(t *testing.T, l *lab.Lab) {
 	guest := func(command string) (string, error) { return strings.TrimSpace(inGuest(t, l, command)), nil }
 	var pages []string
 	for _, node := range l.Nodes() {
-		pages = append(pages, tunnel(t, l, node)+"screen.html?pair="+before.Pair)
+		pages = append(pages, pageURL(l, node)+"screen.html?pair="+before.Pair)
 	}
-	err := browser.Run(t.Context(), browser.Script{
-		Name: "screen.mjs", Env: []string{signIn(t, l), "COLOD_PAGES=" + strings.Join(pages, " ")}, Log: func(s string) { t.Log(s) },
+	err := browse(t, l, servePages(t, l), browser.Script{
+		Name: "screen.mjs", Env: []string{"COLOD_PAGES=" + strings.Join(pages, " ")},
 		Answers: browser.Answers{
 			"paint": func(colour string) (string, error) {
 				code := map[string]int{"green": 42, "blue": 44}[colour]

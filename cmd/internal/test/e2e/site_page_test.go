@@ -39,12 +39,13 @@ func TestSitePage(t *testing.T) {
 		awaitPairProtected(t, l, lab.NodeA, name, 0)
 	}
 	runProgram(t, program, "set", "backup.to="+t.TempDir(), "--socket", l.Socket(lab.NodeA))
+	token := servePages(t, l)
 	s := begin(t, l, nil, client.Load{Kind: client.Echo, Rate: 32 << 10}, client.Load{Kind: client.Random, Size: 2000, Rate: 1})
-	err := browser.Run(t.Context(), browser.Script{
-		Name: "site.mjs", Log: func(s string) { t.Log(s) },
+	err := browse(t, l, token, browser.Script{
+		Name: "site.mjs",
 		Env: []string{
-			signIn(t, l), "COLOD_PAIR=" + st.Pair, "COLOD_PRIMARY=" + st.Speaker, "COLOD_SECONDARY=" + other(st.Speaker), "COLOD_IP=" + image.GuestIPv4,
-			"COLOD_URL=" + tunnel(t, l, other(st.Speaker)), "COLOD_SPARE_URL=" + tunnel(t, l, "c"), "COLOD_PRIMARY_URL=" + tunnel(t, l, st.Speaker),
+			"COLOD_PAIR=" + st.Pair, "COLOD_PRIMARY=" + st.Speaker, "COLOD_SECONDARY=" + other(st.Speaker), "COLOD_IP=" + image.GuestIPv4,
+			"COLOD_URL=" + pageURL(l, other(st.Speaker)), "COLOD_SPARE_URL=" + pageURL(l, "c"), "COLOD_PRIMARY_URL=" + pageURL(l, st.Speaker),
 		},
 		Answers: browser.Answers{
 			"kill host":       func(node string) (string, error) { return l.Fault(t.Context(), lab.KillNode, node) },
