@@ -48,6 +48,7 @@ $(STORY_UNITS): setup-test
 
 run/deploy/libvirt/%: setup setup-libvirt build
 	$(@:run/%=%) $(BIN)
+run/deploy/test/page-backup.sh: setup-web
 run/%: setup setup-hosts setup-check build
 	$* $(BIN)
 $(PLAYS:%=playbooks/%): setup-hosts build

@@ -32,6 +32,7 @@ const operations = [
   },
   {
     name: "Back up", path: (p, vm) => `/v1/hosts/${encodeURIComponent(vm.primary)}/pairs/${encodeURIComponent(p.pair)}/backup`, when: hasDisks, done: showPrinted,
+    mayContinue: true, // under systemd, colod answers before the backup is made
     ask: (p) => "Write a backup into the folder _requested of backup.to. It keeps as many as backup.keep says, and the nightly ones stay." + keepsRunning(p),
   },
   { name: "Turn takeovers on", op: "maintenance", when: (p) => p.maintenance, body: () => ({ on: false }), ask: () => "Automatic actions resume. A takeover or start that was held happens now." },
@@ -181,7 +182,8 @@ async function operate(o, outcome = "action-outcome", { p, vm, here, changed } =
     }
     if (!last || last.progress) throw new TypeError("the answer broke off");
     if (last.killed && o.op === "stop") throw new Error(`the VM was killed, because ${last.killed}`);
-    show(o.done ? `done. ${o.done(p, here, last)}.` : "done.", "good");
+    if (o.mayContinue) show(`${o.done(p, here, last)}.`, "");
+    else show(o.done ? `done. ${o.done(p, here, last)}.` : "done.", "good");
     const { textContent } = $(outcome);
     setTimeout(() => $(outcome).textContent === textContent && set(outcome, ""), SUCCESS_SHOWN);
   } catch (e) {

@@ -23,7 +23,7 @@ await inBrowser(async (open) => {
     await page.click("#confirm-yes");
     await tab.until(`${text(id)}.startsWith("${name}") && document.getElementById("${id}").className !== "quiet"`, LATER);
     const outcome = await page.textContent("#" + id);
-    check(outcome.startsWith(`${name}: done`), outcome);
+    check(name === "Back up" ? outcome.includes("_requested") && !outcome.includes("failed") : outcome.startsWith(`${name}: done`), outcome);
   };
   const operate = async (name, input) => {
     await page.click(`#actions button:text-is('${name}')`);
