@@ -27,6 +27,7 @@ func TestPure(t *testing.T) {
 		"bytes":                   "snapshots",
 		"slices":                  "snapshots",
 		"regexp":                  "patterns of tolerances",
+		"regexp/syntax":           "matches of patterns that a segment has cut",
 		"strings":                 "names in tolerances",
 		"time":                    "durations only: see below",
 		"unsafe":                  "snapshots: reading and setting unexported fields of this package and of frame",

@@ -30,6 +30,11 @@ type place struct{ pos, off int }
 // reportDivergence adds d to Out, once per flow and round. If fl is nil, d concerns no flow, and is
 // reported once per reason and round.
 func (e *Engine) reportDivergence(now int64, fl *flow, d Divergence) {
+	e.reportExamined(now, fl, d, nil)
+}
+
+// reportExamined is reportDivergence with the window on which the flow's rules have failed, or nil.
+func (e *Engine) reportExamined(now int64, fl *flow, d Divergence, w *window) {
 	if e.solo {
 		return
 	}
@@ -44,6 +49,9 @@ func (e *Engine) reportDivergence(now int64, fl *flow, d Divergence) {
 		}
 		fl.reported = e.round
 		e.addFlowDetails(now, fl, &d)
+		if fl.tol != nil {
+			d.Rule = e.blameRule(fl, &d, w)
+		}
 	} else {
 		if e.reported[d.Reason] == e.round {
 			return
@@ -76,22 +84,22 @@ func (e *Engine) handleMismatch(now int64, fl *flow, s span) {
 	if fl.tol != nil && e.doubtRange(fl, s) {
 		return
 	}
-	if id := e.reportMismatch(now, fl, s); id != 0 {
+	if id := e.reportMismatch(now, fl, s, nil); id != 0 {
 		e.sendMessage(Message{Kind: MessageAskRaw, Ask: Ask{Flow: fl.sid, Seq: s.seq, Len: s.n, ID: id}})
 	}
 }
 
 // reportMismatch reports that the range s differs. It returns the ID with which Raw completes the
-// report, or 0 if no bytes need to be requested.
-func (e *Engine) reportMismatch(now int64, fl *flow, s span) uint32 {
+// report, or 0 if no bytes need to be requested. w is as in reportExamined.
+func (e *Engine) reportMismatch(now int64, fl *flow, s span, w *window) uint32 {
 	t := &fl.t
 	d := Divergence{Reason: ReasonPayload, Seq: s.seq, Len: s.n}
 	if fl.reported == e.round || len(e.reports) >= maxReports {
 		d.Final = len(e.reports) >= maxReports
-		e.reportDivergence(now, fl, d)
+		e.reportExamined(now, fl, d, w)
 		return 0
 	}
-	e.reportDivergence(now, fl, d)
+	e.reportExamined(now, fl, d, w)
 	r := report{d: e.out.Divergences[len(e.out.Divergences)-1]}
 	add := func(f *Frame) {
 		p := &f.P
@@ -126,8 +134,7 @@ func (e *Engine) reportMismatch(now int64, fl *flow, s span) uint32 {
 	return r.d.ID
 }
 
-// addFlowDetails fills in when each guest sent its output, and which tolerance was used in the
-// flow.
+// addFlowDetails fills in when each guest sent its output.
 func (e *Engine) addFlowDetails(now int64, fl *flow, d *Divergence) {
 	d.PrimaryTime, d.SecondaryTime = fl.pTime, fl.sTime
 	var oldest *Frame
@@ -145,9 +152,6 @@ func (e *Engine) addFlowDetails(now int64, fl *flow, d *Divergence) {
 	}
 	if oldest != nil {
 		d.PrimaryTime, d.Waited = oldest.KTime, max(now-oldest.link.arrived, 0)
-	}
-	if fl.tol != nil {
-		d.Rule = e.blameRule(fl)
 	}
 }
 

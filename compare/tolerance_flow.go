@@ -21,8 +21,8 @@ type ToleranceStats struct {
 	Uses uint64
 	// Bytes counts the hidden bytes.
 	Bytes uint64
-	// Followed counts the divergences in flows in which the rule had hidden something since the
-	// last checkpoint. They suggest that it hides more than it should.
+	// Followed counts the divergences that can be a consequence of what the rule has hidden in the
+	// same flow since the last checkpoint. They suggest that it hides more than it should.
 	Followed uint64
 }
 
@@ -55,6 +55,9 @@ type tolerance struct {
 	usedEpoch uint32
 	// usedOK is set if used and usedEpoch are valid.
 	usedOK bool
+	// onlyMeasurements is set if the rules have hidden only measurements in usedEpoch. It decides
+	// no verdict, so a snapshot can do without it.
+	onlyMeasurements bool `snapshot:"-"`
 }
 
 // selectRules returns the state for the rules that apply to the flow with key k, or nil if none
@@ -147,7 +150,7 @@ func (e *Engine) expireDoubt(now int64, fl *flow) bool {
 		if fl.key.Kind != frame.KindTCP {
 			continue
 		}
-		if id := e.reportMismatch(now, fl, s); id != 0 {
+		if id := e.reportMismatch(now, fl, s, nil); id != 0 {
 			e.sendMessage(Message{Kind: MessageAskRaw, Ask: Ask{Flow: fl.sid, Seq: s.seq, Len: s.n, ID: id}})
 		}
 		return true
@@ -190,8 +193,9 @@ func (e *Engine) settleData(now int64, fl *flow, s span, raw *Raw) {
 		e.advanceStream(now, fl) // the position has moved in the meantime
 		return
 	}
-	if first, ok := e.applyRules(fl, e.buildHeldWindow(t, s, raw.Data), s, false); !ok {
-		e.reportUntolerated(now, fl, s, raw, first)
+	w := e.buildHeldWindow(t, s, raw.Data)
+	if first, ok := e.applyRules(fl, w, s, false); !ok {
+		e.reportUntolerated(now, fl, s, raw, w, first)
 		return
 	}
 	t.v = end
@@ -216,7 +220,7 @@ func (e *Engine) settleRetransmission(now int64, fl *flow, s span, raw *Raw) {
 			w.starts = append(w.starts, 0)
 		}
 		if first, ok := e.applyRules(fl, w, s, true); !ok {
-			e.reportUntolerated(now, fl, s, raw, first)
+			e.reportUntolerated(now, fl, s, raw, w, first)
 			return
 		}
 		t.again.remove(i)
@@ -232,8 +236,8 @@ func (e *Engine) settleRetransmission(now int64, fl *flow, s span, raw *Raw) {
 
 // reportUntolerated reports the difference in s with its exact position, because the secondary's
 // bytes are at hand. The bytes before offset first are equal or tolerated.
-func (e *Engine) reportUntolerated(now int64, fl *flow, s span, raw *Raw, first int) {
-	if id := e.reportMismatch(now, fl, s); id != 0 {
+func (e *Engine) reportUntolerated(now int64, fl *flow, s span, raw *Raw, w *window, first int) {
+	if id := e.reportMismatch(now, fl, s, w); id != 0 {
 		e.locateDifference(&Raw{ID: id, Flow: raw.Flow, Seq: raw.Seq, Data: raw.Data}, first)
 	}
 }
@@ -301,9 +305,11 @@ func (e *Engine) applyRules(fl *flow, w *window, s span, again bool) (first int,
 	if !ok {
 		return first, false
 	}
+	tl := fl.tol
+	tl.onlyMeasurements = (tl.onlyMeasurements || !tl.wasUsedIn(e.epoch)) && w.differsOnlyInMeasurements()
 	for i, n := range by {
 		if n > 0 {
-			e.countRuleUse(fl, fl.tol.rules[i], n, s.seq, again)
+			e.countRuleUse(fl, tl.rules[i], n, s.seq, again)
 		}
 	}
 	return 0, true
@@ -319,17 +325,6 @@ func (e *Engine) countRuleUse(fl *flow, rule, n int, seq frame.Num, again bool) 
 	e.tolerated[rule].Uses++
 	e.tolerated[rule].Bytes += uint64(n)
 	e.out.Tolerated = append(e.out.Tolerated, Tolerated{Rule: rule, Key: fl.key, Epoch: e.epoch, Bytes: n, Seq: seq, Again: again})
-}
-
-// blameRule returns the name of the rule that last hid something in fl since the last checkpoint,
-// or "". The current divergence may follow from that, so it counts in the rule's Followed.
-func (e *Engine) blameRule(fl *flow) string {
-	tl := fl.tol
-	if !tl.usedOK || tl.usedEpoch != e.epoch {
-		return ""
-	}
-	e.tolerated[tl.used].Followed++
-	return e.cfg.Tolerances[tl.used].Name
 }
 
 // releaseUncompared releases a datagram of the primary if an Uncompared rule applies, and reports

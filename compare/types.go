@@ -286,7 +286,7 @@ type Divergence struct {
 	// Waited is how long that frame of the primary has been held, in ns.
 	Waited int64
 	// Rule names the tolerance that has hidden a difference in this flow since the last checkpoint.
-	// It is "" if none has.
+	// It is "" if none has, or if this divergence cannot be a consequence.
 	Rule string
 	// Overtaken, with ReasonSilenceSecondary, means that the secondary is not slow: it has
 	// continued in other flows and skipped this output. The guests serve their clients in different
