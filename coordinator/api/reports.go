@@ -16,6 +16,6 @@ type ToleranceUses struct {
 	Name  string `json:"name"`
 	Uses  uint64 `json:"uses"`
 	Bytes uint64 `json:"bytes"` // bytes that differed, and that the tolerance has hidden
-	// Divergences in connections in which the tolerance had hidden a difference.
+	// Divergences that can be a consequence of what the tolerance has hidden in the same connection.
 	Followed uint64 `json:"followed"`
 }

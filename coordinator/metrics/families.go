@@ -162,6 +162,6 @@ var families = []Family{
 	{"colod_divergence_reports_total", Counter, "", []string{"pair", "cause"}, "Divergences with a report, by cause.", pairs(func(s sink, p *Pair) { s.reasons(p.Reports.Reports.ByCause) })},
 	{"colod_tolerance_uses_total", Counter, "", []string{"pair", "rule"}, "Differences that a tolerance hid.", tolerances(func(t *api.ToleranceUses) uint64 { return t.Uses })},
 	{"colod_tolerance_bytes_total", Counter, "bytes", []string{"pair", "rule"}, "Differing bytes that a tolerance hid. For datagrams that are not compared, all bytes.", tolerances(func(t *api.ToleranceUses) uint64 { return t.Bytes })},
-	{"colod_tolerance_divergences_total", Counter, "", []string{"pair", "rule"}, "Divergences in connections in which a tolerance had hidden something since the last checkpoint: it may hide too much.", tolerances(func(t *api.ToleranceUses) uint64 { return t.Followed })},
+	{"colod_tolerance_divergences_total", Counter, "", []string{"pair", "rule"}, "Divergences that can be a consequence of what a tolerance has hidden in the same connection: it may hide too much.", tolerances(func(t *api.ToleranceUses) uint64 { return t.Followed })},
 	{"colod_divergence_reports_left_out_total", Counter, "", []string{"pair", "why"}, "Divergences without a report: too many at once (rate, queue), or no space (disk).", pairs(func(s sink, p *Pair) { s.reasons(p.Reports.Reports.LeftOut) })},
 }

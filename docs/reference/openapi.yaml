@@ -4067,7 +4067,7 @@ components:
         name: {type: string}
         uses: {type: integer, minimum: 0}
         bytes: {type: integer, minimum: 0, description: "bytes that differed, and that the tolerance has hidden"}
-        followed: {type: integer, minimum: 0, description: "Divergences in connections in which the tolerance had hidden a difference."}
+        followed: {type: integer, minimum: 0, description: "Divergences that can be a consequence of what the tolerance has hidden in the same connection."}
     Trial:
       type: object
       description: "Trial is the test VM of a trial."
