@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
+	"colod/coordinator/config"
 	"colod/internal/test/must"
 )
 
@@ -92,6 +94,22 @@ func TestDaemonFreezes(t *testing.T) {
 		})
 	}
 	wg.Wait()
+}
+
+// TestHookRefusesWhileTheDaemonIsFrozen: the VM may run on another host by now.
+func TestHookRefusesWhileTheDaemonIsFrozen(t *testing.T) {
+	defer func(was time.Duration) { api.SilenceLimit = was }(api.SilenceLimit)
+	api.SilenceLimit = 5 * time.Second
+	dir := t.TempDir()
+	must.OK(t, os.Symlink(serveUntilFrozen(t, "/v1/status", ""), filepath.Join(dir, "api.sock")))
+	adopted := strings.NewReplacer("# adopt: false", "adopt: true", "# run_dir: /run/colod", "run_dir: "+dir).Replace(config.Example())
+	must.OK(t, os.WriteFile(filepath.Join(dir, "colod.yaml"), []byte(adopted), 0o600))
+	must.OK(t, os.WriteFile(filepath.Join(dir, "100.conf"), []byte("net0: virtio=52:54:00:12:34:56\n"), 0o600))
+	var out, said sharedText
+	code := execute(t.Context(), "", []string{"hook", "--config", filepath.Join(dir, "colod.yaml"), "--vms", dir, "100", "pre-start"}, &out, &said)
+	if code != exitFailed || !strings.Contains(said.String(), "lost contact") {
+		t.Errorf("exit status %d, %q", code, &said)
+	}
 }
 
 // sharedText is an output that a test reads while a command writes it.

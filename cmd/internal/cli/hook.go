@@ -19,6 +19,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/siteconfig"
 	"colod/internal/site/daemon"
+	"colod/internal/site/exitcode"
 )
 
 // proxmoxVMs is where Proxmox VE has the configurations of its VMs.
@@ -44,10 +45,12 @@ func (c *cli) hookCommand() *cobra.Command {
 			if why == "" {
 				return nil
 			}
+			refusal := fmt.Errorf("the VM %s is not started here, because two VMs would have the same network address: %s", args[0], why)
 			if args[1] == "pre-start" && lockedForBackup(string(vm)) {
-				return fmt.Errorf("the disks of VM %s are out of date, because colod runs it; %s", args[0], hypervisor.BackupAdvice(args[0]))
+				refusal = fmt.Errorf("the disks of VM %s are out of date, because colod runs it; %s", args[0], hypervisor.BackupAdvice(args[0]))
 			}
-			return fmt.Errorf("the VM %s is not started here, because two VMs would have the same network address: %s", args[0], why)
+			// The hooks' scripts refuse the start only for this exit status, so lost contact must not change it.
+			return &exitcode.Error{Code: exitFailed, Err: refusal}
 		},
 	}
 	cmd.Flags().StringVar(&path, "config", defaultConfig, "configuration file")

@@ -52,7 +52,14 @@
         removes: /run/colod/api.sock
       register: colod_stop
       changed_when: colod_stop.rc | default(3) == 0 and 'Did not run' not in colod_stop.msg | default('')
-      failed_when: colod_stop.rc | default(3) not in [0, 3] # 3: it does not run
+      failed_when: colod_stop.rc | default(3) not in [0, 3] # 3: it does not answer
+
+    - name: Make sure that a daemon which did not answer does not run
+      ansible.builtin.systemd:
+        name: colod
+      register: colod_unit
+      when: colod_stop.rc | default(0) == 3
+      failed_when: colod_unit.status.ActiveState | default('') == 'active'
 
     - name: Ask what only this host may have
       ansible.builtin.command:
