@@ -58,7 +58,7 @@ passes a "qemu-img compare $first /srv/shared/disk.img"
 
 step "a backup that fails"
 fails a "cat /dev/zero >$backups/filler"
-press_back_up 'space left'
+press_back_up 'has 0 KiB free'
 hosts_wait 30 "the unit has not failed" unit_is failed
 [[ $(list_backups) == "$first" ]] || die "after the failure, the backups are: $(list_backups)"
 passes a 'systemctl is-active colod-backup-wanted.path'
