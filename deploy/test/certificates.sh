@@ -101,17 +101,32 @@ add a --reinstall "/srv/shared/${deb##*/}"
 renew_all b
 
 step "new authorities, with Debian's etcd, and a power cut half way"
-# is_refused ADDRESS:PORT node|etcd: the keys in /srv/shared do not open this port.
-is_refused() {
-	on b sh -c "sleep 2 | openssl s_client -connect $1 -cert /srv/shared/$2.pem -key /srv/shared/$2.key 2>&1" >"$out" || true
-	grep -q '^subject=' "$out" || die "$1 does not answer"
-	grep -qE 'alert (unknown ca|bad certificate|certificate required)' "$out"
+# knock ADDRESS PORT KEYS prints whether these keys in /srv/shared open a port. The hosts' port wants a preamble before TLS.
+knock() {
+	on b python3 - "$@" <<-'END'
+		import socket, ssl, sys
+		address, port, keys = sys.argv[1:]
+		context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+		context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+		context.load_cert_chain(f"/srv/shared/{keys}.pem", f"/srv/shared/{keys}.key")
+		raw = socket.create_connection((address, port), 30)
+		raw.sendall(b"COLOD\1\5".ljust(16, b"\0") if port == "7420" else b"")
+		try:
+		    conn = context.wrap_socket(raw)
+		    conn.settimeout(5)
+		    conn.recv(1) # a refusal comes after the client's part of the handshake
+		    print("open")
+		except TimeoutError:
+		    print("open")
+		except ssl.SSLError as e:
+		    print("refused" if "ALERT" in e.reason else e)
+	END
 }
-doors=("198.51.100.1:7420 node" "198.51.100.2:7420 node" "198.51.100.3:2379 etcd")
+knock_all() { echo "$(knock 198.51.100.1 7420 b-node) $(knock 198.51.100.2 7420 a-node) $(knock 198.51.100.3 2379 b-etcd)"; }
 typed a replace-authorities
-on b cp /etc/colod/{node,etcd}.{pem,key} /srv/shared/
-# shellcheck disable=SC2086 # a door is two arguments
-for door in "${doors[@]}"; do ! is_refused $door || die "the present keys do not open $door"; done
+for n in a b; do on "$n" sh -c "cd /etc/colod; for f in node.pem node.key etcd.pem etcd.key; do cp \$f /srv/shared/$n-\$f; done"; done
+doors=$(knock_all)
+[[ $doors == "open open open" ]] || die "with the present keys, a, b and the witness are: $doors"
 trusts() { [[ $(on "$1" grep -c BEGIN /etc/colod/ca.pem) == "$2" ]]; }
 on a systemd-run -q --uid=root sh -c 'colod cert replace'
 hosts_wait 60 "b does not trust two authorities" trusts b 2
@@ -120,8 +135,8 @@ hosts_boot b
 replaced() { trusts a 1 && trusts b 1 && ! on a test -e /root/colod-ca/replacement.key; }
 hosts_wait 240 "the replacement does not finish" replaced
 renew_all b
-# shellcheck disable=SC2086 # a door is two arguments
-for door in "${doors[@]}"; do is_refused $door || die "the old keys open $door"; done
+doors=$(knock_all)
+[[ $doors == "refused refused refused" ]] || die "with the old keys, a, b and the witness are: $doors"
 
 step "a site with the authorities on one host"
 on b rm -r /root/colod-ca
