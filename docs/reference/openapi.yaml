@@ -2155,6 +2155,13 @@ paths:
       summary: The terminal of the console
       responses:
         "200": {description: The file., content: {text/javascript: {schema: {type: string}}}}
+  /bars.js:
+    get:
+      operationId: barsScript
+      tags: [page]
+      summary: Its bars of the causes of divergences
+      responses:
+        "200": {description: The file., content: {text/javascript: {schema: {type: string}}}}
   /causes.js:
     get:
       operationId: causesScript
