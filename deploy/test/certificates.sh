@@ -66,7 +66,7 @@ wipe() {
 replace() {
 	local running
 	running=$(pids "$2")
-	passes "$2" "colod host add $1 --ssh $1"
+	passes "$2" "colod setup --ssh $1" # as existing scripts do; manual-hosts.sh types colod host add
 	[[ $(pids "$2") == "$running" ]] || die "the daemon of $2 was restarted"
 	has_authorities "$1"
 }
