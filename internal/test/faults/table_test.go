@@ -1276,7 +1276,7 @@ var pages = []page{
 		}},
 		{"cmd/internal/admin/doctor/bundle.go", []fault{
 			{"bundle-quotes-settings", "cmd/internal/cli.TestBundleHasNoSecrets", "a bundle hides the values in events",
-				"json.MarshalIndent(hideValues(tree),", "json.MarshalIndent(tree,"},
+				"json.MarshalIndent(hideValues(policy.HideArguments(tree)),", "json.MarshalIndent(policy.HideArguments(tree),"},
 			{"bundle-has-free-text", "cmd/internal/cli.TestBundleHasNoSecrets", "a bundle hides settings that are free text",
 				"hideFreeText(details.Settings)", "details.Settings"},
 		}},
