@@ -54,6 +54,7 @@ func TestBundleHasNoSecrets(t *testing.T) {
 	s.expect("a", "shutdown g --now", exitOK, "")
 	s.expect("a", "start g", exitOK, "")
 	s.expect("a", "set g vm.args=[-smbios,'type=11,value=next"+secret+"']", exitOK, "pending")
+	s.expect("a", "set g description="+secret, exitOK, "")
 	_, out, _ := runLine(t, s.socket["a"], "access create alice --json")
 	var made struct{ Token, Line string }
 	must.OK(t, json.Unmarshal([]byte(out), &made))
