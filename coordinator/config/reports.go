@@ -107,7 +107,7 @@ func (ck checker) tolerances(all []Tolerance, key string) {
 		}
 		names[t.Name] = true
 		if _, why := t.compile(); why != "" {
-			ck.bad(k, "the rule is not safe: "+why, `see "Rules for tolerances" in docs/reference/reports.md`)
+			ck.bad(k, "the rule is not safe: "+why, `see "Rules for tolerances" in docs/divergences.md`)
 		}
 	}
 }

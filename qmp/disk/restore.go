@@ -64,7 +64,7 @@ func (l *Layout) FitRestore(disks []SavedDisk) error {
 			return fmt.Errorf("the backup has disk %d twice", i)
 		case d.Device:
 			return fmt.Errorf("disk %d is the block device %s, whose content colod cannot keep: see \"Restore to a block device\" "+
-				"in docs/reference/backups.md", i, d.Path)
+				"in docs/backups.md", i, d.Path)
 		case from.Size <= 0 || from.Bytes < 0 || from.Bytes > from.Size:
 			return fmt.Errorf("disk %d of the backup has %d bytes, with %d bytes of data", i, from.Size, from.Bytes)
 		case from.Size > d.Size:

@@ -61,7 +61,7 @@ func TestRestoreToDevice(t *testing.T) {
 	if err := l.FitRestore(s.Disks); err == nil || !strings.Contains(err.Error(), section) {
 		t.Errorf("a block device: %v", err)
 	}
-	if page, err := os.ReadFile("../../docs/reference/backups.md"); err != nil || !strings.Contains(string(page), "# "+section+"\n") {
+	if page, err := os.ReadFile("../../docs/backups.md"); err != nil || !strings.Contains(string(page), "# "+section+"\n") {
 		t.Errorf("backups.md lacks %q: %v", section, err)
 	}
 }

@@ -36,7 +36,10 @@ has several disks, FILE is a directory, and the images are VM-disk0.qcow2, VM-di
 Each image is compared with the disk before it gets its name, so a failed backup leaves nothing.
 
 With --base, the images hold only what differs from an earlier backup, and need it as their backing
-file. Name the earlier backup's file, or its directory if the VM has several disks.
+file. Name the earlier backup's file, or its directory if the VM has several disks. You may rename
+a base within its directory. colod refuses to overwrite a base, or a file that a VM needs.
+
+A VM that is shut down can be backed up too. Starting it cancels the backup, and so does a takeover.
 
 With --keep, FILE is a directory that exists. Each backup goes into FILE/VM/TIME, and the oldest ones
 are deleted when it is complete. If it fails, colod sends a message. --all does this for each VM.

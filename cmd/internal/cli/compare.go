@@ -31,6 +31,7 @@ Each difference would cost a protected VM a checkpoint. Nothing has to be instal
 Capture each machine while the same requests are sent to it, and begin before the clients connect. The machines
 can have different addresses. Only TCP is compared, and time plays no part. Connections whose clients sent
 different bytes, such as TLS and SSH, are compared up to the first difference between the clients.
+For HTTP, send the same Host header to both machines. A capture may hold up to 1 GiB of TCP payload.
 
 The exit status is 1 if something differs, or if no response could be compared.`,
 		Example: `  tcpdump -i eth0 -s 0 -w web1.pcap tcp port 80     # on one machine, and the same on the other

@@ -17,7 +17,8 @@ func (c *cli) consoleCommand() *cobra.Command {
 colod finds the primary. The console begins with the last lines that the VM printed.
 Press Ctrl-] to leave.
 
-After a takeover, the console continues on the new primary, and one line says so.
+After a takeover, the console continues on the new primary, and one line says so. The
+last second of your input can be lost.
 
 Several people can use a console at the same time. All see the same output, and all can
 type.
@@ -25,7 +26,11 @@ type.
 Without a terminal, console sends its standard input to the VM. It exits when the
 input has ended and the VM has printed nothing for a second.
 
-With --log, it prints the log of the VM's output and exits.`,
+With --log, it prints the log of the VM's output and exits. The log is emptied at 8 MiB,
+except for its last MiB. A host loses its log when it reboots.
+
+A serial port does not know the size of your terminal. If an editor uses only a part of
+the window, run stty rows 50 cols 160 in the VM.`,
 		Example: `  colod console web1
   colod console web1 --log
   echo reboot | colod console web1`,

@@ -32,7 +32,11 @@ network for that. No shell reads the arguments, so write sh -c '...' for a pipe 
 
 The output appears when the program has ended, up to 16 MiB. The exit status is the program's, or 255
 if colod has no complete result. After Ctrl-C or --timeout, the program keeps running in the VM.
-The audit log gets the program's name, but not its arguments.`,
+The audit log gets the program's name, but not its arguments. The agent writes them into the VM's own
+log, so pass a password with --stdin.
+
+A takeover, a move or a reboot before the result leaves it unknown whether the program has done its
+work. colod never starts the program again.`,
 		Example: "  colod exec web1 -- uname -a",
 		Args: func(cmd *cobra.Command, args []string) error {
 			// Without the dashes, colod would take a flag of the command, such as -y, for its own.

@@ -383,9 +383,10 @@ func (f *reportFlags) summarize(ctx context.Context, c *cli, args []string, with
 func (c *cli) reportSummary() *cobra.Command {
 	var f reportFlags
 	cmd := &cobra.Command{
-		Use:     "summary [VM]",
-		Short:   "Show what protection costs, and what would help",
-		Long:    "Summary begins with what would help most while the VM serves, and with the bytes that differ.\n\n" + maskingHelp,
+		Use:   "summary [VM]",
+		Short: "Show what protection costs, and what would help",
+		Long: "Summary begins with what would help most while the VM serves, and with the bytes that differ.\n" +
+			"Do not add up the savings of its commands, because two of them can count the same response.\n\n" + maskingHelp,
 		Example: `  colod report summary --since 24h`,
 		Args:    rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {

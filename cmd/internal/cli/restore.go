@@ -30,11 +30,11 @@ newest is taken, whether it is a nightly one or was made on request.
 
 If this host has the VM, it is shut down and starts with the disks and UEFI variables of
 the backup. Its configuration stays. The replaced disks become a snapshot on both hosts, and
-colod snapshot rollback returns to them.
+colod snapshot rollback returns to them. A disk that was added after the backup keeps its content.
 
 If it has no such VM, as on new hosts, the VM is made from the description in the backup, with
 its MAC addresses. Under a new name, it is on the bridge colod-test, which leads nowhere. That is
-how to test a backup: docs/reference/backups.md shows how to log in. --bridge names another bridge.
+how to test a backup: docs/backups.md shows how to log in. --bridge names another bridge.
 There the VM gets new MAC addresses if this site has the original.
 
 --check changes nothing. It also works on a machine without colod's service.`,

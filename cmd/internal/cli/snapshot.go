@@ -53,7 +53,8 @@ With --memory, it saves the VM's memory as well. After a rollback, the VM then c
 programs running. The VM keeps running while its memory is saved, and is paused at the end, mostly
 for less than a second. It is unprotected until it has been copied to the other host again.
 
-A snapshot is kept until you delete it, and takes as much space as the data on the disks.
+A snapshot is kept until you delete it, and takes as much space as the data on the disks. With
+--memory, the host also needs room for 1.25 times the VM's memory.
 Ctrl-C ends the command, and leaves nothing behind.`,
 		Example: "  colod snapshot create web1 before-update\n  colod snapshot create web1 before-update --memory\n  colod snapshot create web1",
 		Args:    rangeArgs(1, 2),
@@ -240,9 +241,15 @@ func (c snapshotCommands) rollbackCommand() *cobra.Command {
 		Short:   "Roll a VM back to a snapshot",
 		Long: `Rollback asks, shuts the VM down, gives it the disks of a snapshot, and starts it. A VM that was off
 is started too. The replaced disks become a snapshot themselves, so you can undo the rollback.
+A disk that was added after the snapshot keeps its content. The UEFI variables stay, unless the
+snapshot has memory or undoes a restore.
 
-If the snapshot has the VM's memory, the VM continues at the moment of the snapshot. With --boot,
-it boots from the snapshot's disks instead.
+If the snapshot has the VM's memory, the VM continues at the moment of the snapshot. That needs the
+same disks and network cards, and no older major version of QEMU. With --boot, it boots from the
+snapshot's disks instead.
+
+Rollback refuses a block device, an image with a backing file, and an image that another VM needs.
+If the other host takes over meanwhile, the VM keeps its disks, and you have to repeat the command.
 
 The snapshot is copied first, while the VM runs, so the VM is only down for its shutdown and start.
 Then colod protects it again.`,

@@ -16,6 +16,9 @@ import (
 func TestTranscripts(t *testing.T) {
 	pages, err := transcript.Pages("../../../docs")
 	must.OK(t, err)
+	others, err := transcript.Pages("testdata/transcripts.md")
+	must.OK(t, err)
+	pages = append(pages, others...)
 	dir := t.TempDir()
 	for name, text := range map[string]string{"right.yaml": rightConfig, "wrong.yaml": wrongConfig} {
 		must.OK(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644))

@@ -30,7 +30,8 @@ starts a viewer, and starts it again after a takeover.
 Only your own programs can connect, including your ssh tunnel. With --unix, vnc opens a
 unix socket instead of a port.
 
-The VM needs vm.screen: true.`,
+The VM needs vm.screen: true. If your pointer and the VM's drift apart, add a tablet to
+vm.args: -device virtio-tablet-pci.`,
 		Example: `  colod vnc web1
   colod vnc web1 --viewer
   colod vnc web1 --port 5901

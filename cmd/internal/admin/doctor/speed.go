@@ -22,7 +22,9 @@ import (
 const (
 	slowWitness = 50 * time.Millisecond // for one write; see docs/reference/witness.md
 	// A takeover during a large write has so many requests and bytes for state_dir, with one disk
-	// and the defaults. docs/reference/disks.md has the formula.
+	// and the defaults. In general it has 20 requests, 20 more per disk, and one for each separate
+	// place that is written in each of the two overlays. Its bytes are those of the overlays: twice
+	// what the VM may write between two checkpoints, plus 16 MiB.
 	takeoverRequests, takeoverBytes = 40, 150 << 20
 	slowTakeover                    = time.Second
 

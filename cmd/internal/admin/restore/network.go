@@ -119,5 +119,5 @@ func (n *newPair) explainNetwork() string {
 		return text + "Its disks have any fixed IP address of the original, so its bridge must not lead to the original's network.\n"
 	}
 	return text + fmt.Sprintf("It is on the bridge %s, which leads nowhere, so that it cannot disturb the original. Use colod console %s, "+
-		"or log in as \"Beside the original\" in docs/reference/backups.md shows. --bridge names another bridge.\n", hardware.TestBridge, n.Pair)
+		"or log in as \"Beside the original\" in docs/backups.md shows. --bridge names another bridge.\n", hardware.TestBridge, n.Pair)
 }

@@ -78,7 +78,7 @@ func needsShutdown(st *lab.Status) string {
 	return ""
 }
 
-// TestQEMUUpgrade follows "Upgrade QEMU" in docs/operations.md, from 7.2 to 10.0 to 11, with one
+// TestQEMUUpgrade follows "Upgrade QEMU" in docs/install.md, from 7.2 to 10.0 to 11, with one
 // checked connection and a file on the disk.
 func TestQEMUUpgrade(t *testing.T) {
 	beside(t)

@@ -282,7 +282,8 @@ func (s *sickLab) measureOverlays(t *testing.T) (bytes int64) {
 	return bytes
 }
 
-// estimateTakeover is the formula of docs/reference/disks.md, for two disks and scattered writes.
+// estimateTakeover is the formula at takeoverRequests in package doctor, for two disks and
+// scattered writes.
 func (s *sickLab) estimateTakeover(t *testing.T) time.Duration {
 	const disks, place = 2, 64 << 10
 	return time.Duration(20+20*disks+s.overlays/place) * s.timeRequest(t)

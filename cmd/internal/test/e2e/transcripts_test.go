@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -31,9 +32,11 @@ func TestTranscripts(t *testing.T) {
 	beside(t)
 	pages, err := transcript.Pages("../../../../docs")
 	readme, errReadme := transcript.Pages("../../../../README.md")
-	if pages = append(readme, pages...); err != nil || errReadme != nil {
-		t.Fatal(err, errReadme)
+	others, errOthers := transcript.Pages("../../cli/testdata/transcripts.md")
+	if err := errors.Join(err, errReadme, errOthers); err != nil {
+		t.Fatal(err)
 	}
+	pages = slices.Concat(readme, pages, others)
 	l := up(t, "pages", lab.Options{Arbiter: "etcd", Members: 1})
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
