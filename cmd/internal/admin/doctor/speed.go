@@ -20,7 +20,7 @@ import (
 // A takeover waits for the witness, and for the disk of state_dir. This file times both.
 
 const (
-	slowWitness = 50 * time.Millisecond // for one write; see docs/reference/witness.md
+	slowWitness = 50 * time.Millisecond // for one write; see docs/install.md
 	// A takeover during a large write has so many requests and bytes for state_dir, with one disk
 	// and the defaults. In general it has 20 requests, 20 more per disk, and one for each separate
 	// place that is written in each of the two overlays. Its bytes are those of the overlays: twice
