@@ -168,7 +168,7 @@ func (k *keeper) database(ctx context.Context) error {
 	}
 	for _, a := range alarms.Alarms {
 		if a.Alarm != pb.AlarmType_NOSPACE || st.DbSize > quota/2 {
-			return fmt.Errorf("etcd has the alarm %s, with a database of %d MiB: see \"A full etcd\" in docs/reference/failures.md", a.Alarm, st.DbSize>>20)
+			return fmt.Errorf("etcd has the alarm %s, with a database of %d MiB: see \"A full etcd\" in docs/troubleshooting.md", a.Alarm, st.DbSize>>20)
 		}
 		if _, err := k.client.AlarmDisarm(ctx, (*clientv3.AlarmMember)(a)); err != nil {
 			return fmt.Errorf("let etcd write again: %w", err)

@@ -38,7 +38,7 @@ type NodeStatus struct {
 type PairStatus struct {
 	Pair    string `json:"pair"`    // name of the VM
 	Node    string `json:"node"`    // host that reports this status
-	State   string `json:"state"`   // see docs/reference/states.md
+	State   string `json:"state"`   // see docs/reference/verdicts.md
 	Role    string `json:"role"`    // this host's role: none, speaker (the primary) or secondary
 	Speaker string `json:"speaker"` // the primary's host
 	Standby string `json:"standby"` // the secondary's host

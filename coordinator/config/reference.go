@@ -13,13 +13,13 @@ func Reference() string {
 
 This page lists all keys of ` + "`/etc/colod/colod.yaml`" + `. Among the keys, ` + "`pairs`" + ` is the list of VMs, a ` + "`node`" + ` is a host, and ` + "`arbiter`" + ` is the witness.
 
-colod reads the file when it starts, and on ` + "`colod reload`" + `. [Settings](settings.md) made with ` + "`colod set`" + ` override the file.
+colod reads the file when it starts, and on ` + "`colod reload`" + `. [Settings](../hosts.md#settings-and-the-file) made with ` + "`colod set`" + ` override the file.
 ` + "`colod config example`" + ` prints a file with all keys, and ` + "`colod config schema`" + ` a JSON Schema for editors.
 ` + "`man colod.yaml`" + ` shows the keys on a host.
 <!-- generated: go test ./coordinator/config -update -->
 
 Each host has its own file. The files of a VM's hosts must describe the same virtual hardware: machine type, CPU model, MAC address, kernel, arguments and disks.
-They may differ in memory and processors, because the VM gets [the values of the host that starts it](settings.md#apply-an-edited-file).
+They may differ in memory and processors, because the VM gets the values of the host that starts it.
 
 ` + "`colod config check`" + ` reports every mistake with its place and the correction:
 
@@ -34,7 +34,7 @@ $ colod config check colod.yaml
 colod.yaml: correct (host a, 1 VM)
 ` + "```" + `
 
-Durations are written like 250ms, 10s or 7d, and sizes like 256M or 1.5G. See [all spellings](settings.md#how-to-write-values).
+Durations are written like 250ms, 10s or 7d, and sizes like 256M or 1.5G. All sizes are binary, so 1G and 1GB are 1024 MiB. colod refuses a value that could mean two things, such as 4096 without a unit.
 
 `)
 	for _, s := range Sections() {

@@ -1,7 +1,6 @@
 package metrics
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 )
@@ -11,26 +10,26 @@ func Markdown() string {
 	var b strings.Builder
 	b.WriteString(`# Metrics
 
-This page lists the metrics that Prometheus can read from each host. Their names use older words for the VM, the host, the primary and the witness, which [the glossary](glossary.md) explains.
+Each host serves these metrics at ` + "`/metrics`" + `, for [Prometheus](../monitoring.md#prometheus). In their names, a ` + "`pair`" + ` is a VM, a ` + "`node`" + ` a host, the ` + "`speaker`" + ` the primary, and the ` + "`arbiter`" + ` the witness.
+<!-- generated: go test ./coordinator/metrics -update -->
 
-colod serves the metrics at ` + "`/metrics`" + ` of the API: on the unix socket, and with ` + "`api.listen`" + ` also over TLS.
-Tests keep this table equal to the code (` + "`go test ./coordinator/metrics -update`" + `).
-
-| name | type | unit | labels | what |
-|---|---|---|---|---|
+| name and labels | type and unit | meaning |
+|---|---|---|
 `)
 	for _, f := range families {
-		unit, labels := f.Unit, strings.Join(f.Labels, ", ")
-		unit = cmp.Or(unit, "-")
-		labels = cmp.Or(labels, "-")
-		fmt.Fprintf(&b, "| `%s` | %s | %s | %s | %s |\n", f.Name, f.Type, unit, labels, f.Help)
+		name, kind := f.Name, string(f.Type)
+		if f.Unit != "" {
+			kind += ", " + f.Unit
+		}
+		if len(f.Labels) > 0 {
+			name += "{" + strings.Join(f.Labels, ",") + "}"
+		}
+		fmt.Fprintf(&b, "| `%s` | %s | %s |\n", name, kind, f.Help)
 	}
 	b.WriteString(`
 Histograms have buckets from 8 µs to 67 s, each twice as wide as the previous one. Counters begin at 0 when colod starts.
 The metrics of frames count only traffic that passes through colod. The kernel usually forwards the traffic of an unprotected VM, so these metrics then stop growing.
 colod also serves metrics of the Go runtime (` + "`go_`" + `) and of the process (` + "`process_`" + `).
-
-[Metrics and alerts](monitoring.md#metrics-and-alerts) shows how to scrape them, and where alert rules and a Grafana dashboard are.
 `)
 	return b.String()
 }

@@ -84,8 +84,12 @@ type Transition struct {
 	When     string
 }
 
-// Transitions lists all legal moves; Machine.become reports any other as a fault. The table in
-// docs/reference/states.md is generated from this list.
+// Transitions lists all legal moves; Machine.become reports any other as a fault. A case that
+// begins with (primary) or (secondary) applies only to the host with that role.
+//
+// Output reaches clients without comparison only in Promoting and Solo, and on the primary in
+// Syncing. The record then names this host, and no secondary or one that has left for good. The one
+// exception is OpForce, which does not wait for the record.
 var Transitions = []Transition{
 	{Idle, Standby, "the record names the other host as primary, or there is none and this host is not the VM's first host"},
 	{Idle, Promoting, "the record names this host and no secondary: colod adopts the QEMU that runs here, or starts one"},

@@ -69,8 +69,7 @@ type wishing struct {
 	failures      int           // failed attempts of this host to start the VM
 }
 
-// The rules further down are made of these conditions. docs/reference/glossary.md explains their
-// words.
+// The rules further down are made of these conditions.
 
 func (w *wishing) isCancelled() bool { return w.Stage == restart.Cancelled }
 

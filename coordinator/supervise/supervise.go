@@ -1,6 +1,9 @@
 // Package supervise checks the parts of a host periodically, and detects a QEMU that hangs, a host
 // that holds a VM back, or a secondary that has stopped sending. It only reports failures; the VM's
 // pair machine decides what to do.
+//
+// A system that hangs inside the VM is only reported, because it hangs in both copies. A VM that an
+// operator has paused does not count as hung, because QEMU's monitor still answers.
 package supervise
 
 import (

@@ -1,4 +1,4 @@
-# Alerts on colod. Scrape every node with the job name "colod"; docs/reference/monitoring.md shows how.
+# Alerts on colod. Scrape every node with the job name "colod"; docs/monitoring.md shows how.
 # severity critical: clients are without service, or soon may be. warning: protection or comfort suffers. info: it may be harmless.
 # Alerts keep your own labels, such as site. Of these, only host, hostname and node may differ between the hosts of one pair.
 # For another one, such as rack: sed -i 's/hostname,/hostname, rack,/g' colod.rules.yml

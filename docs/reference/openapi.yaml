@@ -31,7 +31,7 @@ paths:
     get:
       operationId: status
       tags: [look]
-      summary: Where this node stands with its pairs
+      summary: The status of this host and its VMs
       responses:
         "200":
           description: The status.
@@ -49,7 +49,7 @@ paths:
     get:
       operationId: pair
       tags: [look]
-      summary: Where this node stands with one pair
+      summary: The status of one VM on this host
       responses:
         "200":
           description: The status.
@@ -72,7 +72,7 @@ paths:
     get:
       operationId: checkpoints
       tags: [look]
-      summary: The checkpoints that were taken here as speaker, with their phases
+      summary: The checkpoints that this host has taken, with their phases
       parameters:
         - {name: since, in: query, description: "a duration such as 90m or 7d, a time, or all; without it, the last 1024", schema: {type: string}}
       responses:
@@ -102,7 +102,7 @@ paths:
     get:
       operationId: console
       tags: [look]
-      summary: The guest's serial console
+      summary: The VM's serial console
       description: |-
         Without an upgrade, the answer is what is kept of everything that the guest printed. This needs the role operate.
 
@@ -171,7 +171,7 @@ paths:
     get:
       operationId: screen
       tags: [operate]
-      summary: The guest's screen and keyboard
+      summary: The VM's screen and keyboard
       description: |-
         The connection is upgraded (HTTP/1.1) and carries VNC's protocol (RFC 6143) afterwards: as it is with
         `Upgrade: colod-screen`, in binary messages with `Upgrade: websocket`. This needs the role operate. A node that does
@@ -220,7 +220,7 @@ paths:
     get:
       operationId: series
       tags: [look]
-      summary: What a pair did in the last 15 minutes, second by second
+      summary: What a VM did in the last 15 minutes, second by second
       parameters:
         - {name: after, in: query, description: "only points with a greater id", schema: {type: integer, minimum: 0}}
       responses:
@@ -248,7 +248,7 @@ paths:
     get:
       operationId: cluster
       tags: [look]
-      summary: All nodes and pairs
+      summary: All hosts and VMs
       description: From the registry in etcd, or else as the connected nodes tell.
       responses:
         "200":
@@ -265,7 +265,7 @@ paths:
     get:
       operationId: overview
       tags: [look]
-      summary: The whole site, each guest with the figures of its primary
+      summary: The whole site, each VM with the figures of its primary
       description: All connected nodes are asked. What is known of the others comes from the registry, with a note.
       responses:
         "200":
@@ -284,7 +284,7 @@ paths:
     get:
       operationId: overviewSeries
       tags: [look]
-      summary: The series of a pair on any node
+      summary: The last 15 minutes of a VM on any host
       parameters:
         - {name: node, in: query, description: "the node that is asked, usually the primary of the overview; without it, this one", schema: {type: string}}
         - {name: after, in: query, description: "only points with a greater id", schema: {type: integer, minimum: 0}}
@@ -320,7 +320,7 @@ paths:
     get:
       operationId: overviewDetails
       tags: [look]
-      summary: The latest reports and the snapshots of a pair on any node
+      summary: The latest reports and the snapshots of a VM on any host
       parameters:
         - {name: node, in: query, description: "the node that is asked, usually the primary of the overview; without it, this one", schema: {type: string}}
         - {name: optional, in: query, description: "a node that has no such pair answers with empty details", schema: {type: boolean}}
@@ -409,7 +409,7 @@ paths:
     get:
       operationId: audit
       tags: [look]
-      summary: Who asked for what, and what came of it
+      summary: The audit log of this host
       parameters:
         - {name: limit, in: query, description: "how many", schema: {type: integer, minimum: 1, maximum: 10000, default: 100}}
         - {name: pair, in: query, description: "only of this pair", schema: {type: string}}
@@ -457,7 +457,7 @@ paths:
     post:
       operationId: adopt
       tags: [operate]
-      summary: Take a running VM that somebody else started
+      summary: Adopt a running VM that another program has started
       description: The pair's guest must not run. What of the VM does not fit is listed, and then nothing is done.
       requestBody:
         content:
@@ -500,7 +500,7 @@ paths:
     post:
       operationId: release
       tags: [operate]
-      summary: Stop protecting the guest and let its VM go
+      summary: Stop protecting the VM, and let its QEMU run without colod
       description: On the node that speaks. The guest runs on, and the pair is stopped.
       requestBody:
         content:
@@ -541,7 +541,7 @@ paths:
     post:
       operationId: maintenanceAll
       tags: [operate]
-      summary: Maintenance of all pairs of this node
+      summary: Begin or end maintenance for all VMs of this host
       requestBody:
         content:
           application/json:
@@ -578,7 +578,7 @@ paths:
     delete:
       operationId: forgetNode
       tags: [operate]
-      summary: Remove a node from the registry
+      summary: Remove a host from the registry
       description: Only one that is not connected.
       responses:
         "200":
@@ -636,7 +636,7 @@ paths:
     post:
       operationId: acceptWitness
       tags: [operate]
-      summary: Make all nodes use the new, empty etcd at their endpoints, with the ownership records that they know
+      summary: Make all hosts use the new, empty etcd at their endpoints, with the ownership records that they know
       description: No generation changes. It can be repeated, and brings in a node that was off.
       requestBody:
         content:
@@ -677,7 +677,7 @@ paths:
     post:
       operationId: reload
       tags: [operate]
-      summary: Read this node's configuration file, and apply the changes under pairs, notify and backup
+      summary: Read this host's configuration file, and apply the changes to VMs, messages and backups
       description: Pairs whose entry is unchanged are not touched. A guest whose entry has changed keeps running, and is protected again. Edits of keys that the nodes have in common reach the other nodes too.
       responses:
         "200":
@@ -704,7 +704,7 @@ paths:
     get:
       operationId: site
       tags: [operate]
-      summary: The settings that all nodes share, and what each node has made of them
+      summary: The settings that all hosts share, and what each host has made of them
       responses:
         "200":
           description: The newest description that this node can get.
@@ -719,7 +719,7 @@ paths:
     post:
       operationId: changeSite
       tags: [operate]
-      summary: Change a guest, the messages or the backups on all nodes
+      summary: Change a VM, the messages or the backups on all hosts
       description: >-
         The connected nodes check the change first. It is confirmed when the arbiter and this node's disk have it. A node that is off catches up.
         vm.args, vm.kernel, vm.initrd, vm.append, state.encryption, backup.to and the keys below api can be changed only at the unix socket.
@@ -759,7 +759,7 @@ paths:
     post:
       operationId: restart
       tags: [operate]
-      summary: Shut the guest down and start it on the same node, with its pending settings
+      summary: Shut the VM down and start it on the same host, with its pending settings
       description: Any node of the pair can be asked. Of the request, only grace and orderly count. It is stored first, and continues if the caller leaves or a node fails.
       requestBody:
         content:
@@ -1003,7 +1003,7 @@ paths:
     post:
       operationId: handOver
       tags: [operate]
-      summary: Prepare this node for the end of its host
+      summary: Move the VMs away, because this host shuts down
       description: A guest that runs on this node is given to another node, or shut down if none can take it. From then on the node takes no guest, until colod is started again.
       requestBody:
         content:
@@ -1039,7 +1039,7 @@ paths:
     post:
       operationId: beginTrial
       tags: [operate]
-      summary: Run a temporary guest on this node and another one
+      summary: Run a temporary VM on this host and another one
       description: The first line of the body is a TrialRequest. The guest's kernel and its initial file system follow it. Without a question about it (/v1/trial/look) the guest is removed after a minute.
       requestBody:
         content:
@@ -1074,7 +1074,7 @@ paths:
     delete:
       operationId: endTrial
       tags: [operate]
-      summary: Remove the guest of the trial from both nodes
+      summary: Remove the VM of the trial from both hosts
       responses:
         "200":
           description: There is none any more.
@@ -1100,7 +1100,7 @@ paths:
     post:
       operationId: lookAtTrial
       tags: [operate]
-      summary: Say how the guest of the trial is, and let it run for another minute
+      summary: Get the state of the trial's VM, and let it run for another minute
       requestBody:
         content:
           application/json:
@@ -1228,7 +1228,7 @@ paths:
     get:
       operationId: primaryReports
       tags: [reports]
-      summary: Reports of divergences that the primary's node has
+      summary: Reports of divergences that the primary's host has
       description: Any node of the pair can be asked. It takes the parameters of the route without /primary.
       responses:
         "200":
@@ -1287,7 +1287,7 @@ paths:
     get:
       operationId: crashFile
       tags: [pairs]
-      summary: What the guest's console or screen showed when the guest crashed
+      summary: What the VM's console or screen showed when the VM crashed
       description: Each node keeps the last 5 crashes of its own copy of the guest.
       responses:
         "200":
@@ -1318,7 +1318,7 @@ paths:
     post:
       operationId: resizeDisks
       tags: [disks]
-      summary: Give the disks of a running, unprotected guest their configured sizes
+      summary: Give the disks of a running, unprotected VM their configured sizes
       description: >-
         The sizes are those in the configuration of the node that runs the guest. Any node of the pair can be asked. The answer lists the disks
         that were enlarged. Disks of a protected guest grow as soon as both nodes have the new size. With ?poll=true, a refusal is not audited.
@@ -1406,7 +1406,7 @@ paths:
     post:
       operationId: verifyDisks
       tags: [disks]
-      summary: Compare the disks of both nodes while the guest is protected
+      summary: Compare the disks of both hosts while the VM is protected
       description: >-
         Each line of the answer says how far the comparison is. The last one has the result, or says why there is none. The comparison ends when
         the client closes the connection. Any node of the pair can be asked.
@@ -1451,7 +1451,7 @@ paths:
     post:
       operationId: repairDisks
       tags: [disks]
-      summary: Copy the damaged disks of the secondary's node again
+      summary: Copy the damaged disks of the secondary's host again
       description: >-
         It is answered when the guest is protected again. Until then it is not. Any node of the pair can be asked.
       parameters:
@@ -1488,7 +1488,7 @@ paths:
     get:
       operationId: snapshots
       tags: [disks]
-      summary: The snapshots of the guest's disks, the oldest first
+      summary: The snapshots of the VM's disks, the oldest first
       responses:
         "200":
           description: The snapshots.
@@ -1518,7 +1518,7 @@ paths:
     post:
       operationId: takeSnapshot
       tags: [disks]
-      summary: Save what the guest's disks, and its memory if wanted, hold at one moment
+      summary: Save what the VM's disks, and its memory if wanted, hold at one moment
       description: >-
         Each line of the answer says how far it is. The last one has the snapshot, or says why there is none. If the client closes the connection
         before, nothing is left of it. Any node of the pair can be asked.
@@ -1564,7 +1564,7 @@ paths:
     delete:
       operationId: deleteSnapshot
       tags: [disks]
-      summary: Delete a snapshot from all nodes
+      summary: Delete a snapshot from all hosts
       responses:
         "200":
           description: Done.
@@ -1640,7 +1640,7 @@ paths:
     post:
       operationId: rollback
       tags: [disks]
-      summary: Shut the guest down, and start it with the disks of a snapshot, and with its memory if the snapshot has it
+      summary: Shut the VM down, and start it with the disks of a snapshot, and with its memory if the snapshot has it
       description: >-
         Each line of the answer says how far it is. The last one has the snapshot that the replaced disks have become, or says what went wrong. If the
         client closes the connection before the guest is shut down, nothing changes. Any node of the pair can be asked.
@@ -1685,7 +1685,7 @@ paths:
     post:
       operationId: backup
       tags: [disks]
-      summary: Take a snapshot of the guest's disks, to be read while the guest runs
+      summary: Take a snapshot of the VM's disks, to be read while the VM runs
       description: >-
         The first line of the answer describes the snapshot. The snapshot ends when the client closes the connection. If it ends before, a
         line with the reason follows. Any node of the pair can be asked. colod backup does all of it. A guest that is shut down is read from its images, and its start ends the snapshot.
@@ -1763,7 +1763,7 @@ paths:
     post:
       operationId: backupProgress
       tags: [disks]
-      summary: Tell how far the reader of a snapshot is, for the status
+      summary: Report the progress of a backup, for the status
       requestBody:
         content:
           application/json:
@@ -1806,7 +1806,7 @@ paths:
     post:
       operationId: backupMachine
       tags: [disks]
-      summary: Get the guest's description and UEFI variables for a backup
+      summary: Get the VM's description and UEFI variables for a backup
       responses:
         "200":
           description: They belong to the snapshot.
@@ -1876,7 +1876,7 @@ paths:
     post:
       operationId: checkRestore
       tags: [disks]
-      summary: Check whether the guest can be restored from such a backup
+      summary: Check whether the VM can be restored from a backup
       description: A request without disks only asks for the description.
       requestBody:
         content:
@@ -1919,7 +1919,7 @@ paths:
     post:
       operationId: restore
       tags: [disks]
-      summary: Shut the guest down, and start it with the disks of a backup
+      summary: Shut the VM down, and start it with the disks of a backup
       description: >-
         The body is a RestoreRequest in one line, and then the raw content of each disk: its size (8 bytes), its data as pieces in ascending order,
         and an empty piece. A piece is its offset (8 bytes), its length (4 bytes, at most 1 MiB) and its data. Numbers are big endian. If the body is
@@ -2006,7 +2006,7 @@ paths:
     get:
       operationId: session
       tags: [page]
-      summary: Who calls, and what they may do
+      summary: The caller's name and role
       responses:
         "200":
           description: The caller; role none if nobody known.
@@ -2124,7 +2124,7 @@ paths:
     get:
       operationId: vmScript
       tags: [page]
-      summary: Its view of a guest
+      summary: Its view of a VM
       responses:
         "200": {description: The file., content: {text/javascript: {schema: {type: string}}}}
   /actions.js:
@@ -2184,7 +2184,7 @@ paths:
     get:
       operationId: screenPage
       tags: [page]
-      summary: A guest's screen; parameter pair
+      summary: A VM's screen; parameter VM
       responses:
         "200":
           description: The file.
@@ -3606,7 +3606,7 @@ components:
       properties:
         pair: {type: string, description: "name of the VM"}
         node: {type: string, description: "host that reports this status"}
-        state: {type: string, description: "see docs/reference/states.md"}
+        state: {type: string, description: "see docs/reference/verdicts.md"}
         role: {type: string, description: "this host's role: none, speaker (the primary) or secondary"}
         speaker: {type: string, description: "the primary's host"}
         standby: {type: string, description: "the secondary's host"}

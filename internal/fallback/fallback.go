@@ -5,6 +5,9 @@
 // A [Set] travels in a context, because a fallback lasts as long as the thing that it concerns: the
 // daemon, a VM's process, or a session between two hosts. Whoever has that context reports it, and
 // nobody has to take it back.
+//
+// A slower way is no fallback if the user has chosen it, cannot change it, or loses very little by
+// it. Examples are a snapshot without reflinks, and a kernel that gives colod no huge pages.
 package fallback
 
 import (

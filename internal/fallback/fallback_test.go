@@ -4,7 +4,6 @@ import (
 	"context"
 	"flag"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -13,7 +12,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"colod/internal/test/must"
+	"colod/internal/test/generated"
 )
 
 var update = flag.Bool("update", false, "write the table in docs/reference/fallbacks.md")
@@ -77,7 +76,6 @@ func TestAddRemote(t *testing.T) {
 
 // TestPage: the reference has the table of the code, and no name is in it twice.
 func TestPage(t *testing.T) {
-	const page, begin, end = "../../docs/reference/fallbacks.md", "<!-- begin of fallbacks -->\n", "<!-- end of fallbacks -->\n"
 	table := "| name | effect | fix |\n|---|---|---|\n"
 	for i, k := range kinds {
 		if slices.ContainsFunc(kinds[:i], func(o *Kind) bool { return o.Name == k.Name }) {
@@ -85,15 +83,7 @@ func TestPage(t *testing.T) {
 		}
 		table += fmt.Sprintf("| `%s` | %s | %s |\n", k.Name, k.Effect, k.Fix)
 	}
-	text, err := os.ReadFile(page)
-	must.OK(t, err)
-	before, rest, _ := strings.Cut(string(text), begin)
-	got, after, _ := strings.Cut(rest, end)
-	if *update {
-		must.OK(t, os.WriteFile(page, []byte(before+begin+table+end+after), 0o644))
-	} else if got != table {
-		t.Errorf("%s is out of date: go test ./internal/fallback -update", page)
-	}
+	generated.CheckPart(t, "../../docs/reference/fallbacks.md", "fallbacks", table, *update)
 }
 
 // TestCauseIsOneLine: a cause that is made of joined errors shows no line break in the status.

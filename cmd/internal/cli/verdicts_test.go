@@ -28,12 +28,11 @@ import (
 )
 
 const (
-	verdictsPage    = "../../../docs/reference/verdicts.md"
-	verdictsFollow  = "<!-- The rest is generated: go test ./cmd/internal/cli -run TestVerdicts -verdicts -->\n"
+	verdictsTable   = "testdata/verdicts.txt"
 	verdictsFixture = "../../../internal/site/health/testdata/overviews.json" // the browser test of the web page renders it
 )
 
-var updateVerdicts = flag.Bool("verdicts", false, "write the table of docs/reference/verdicts.md, and the fixture of the web page")
+var updateVerdicts = flag.Bool("verdicts", false, "write testdata/verdicts.txt, and the fixture of the web page")
 
 // simSite is two hosts after a situation has lasted for some time.
 type simSite struct {
@@ -234,9 +233,10 @@ func checkMessages(t *testing.T, s *simSite, o *api.Overview, alert *alerts.Cond
 }
 
 // TestVerdicts: in each state and for each alert, status, show, top, the page, the metrics and the
-// messages agree, on every host. The table of docs/reference/verdicts.md is made of it.
+// messages agree, on every host. testdata/verdicts.txt has what they show. Host a begins as the
+// primary, and host b as the secondary.
 func TestVerdicts(t *testing.T) {
-	table := "\n| situation | shown | metric | messages | alert |\n|---|---|---|---|---|\n"
+	table := "| situation | shown | metric | messages | alert |\n|---|---|---|---|---|\n"
 	var fixture []string
 	seen := map[string]bool{}
 	for _, c := range situations {
@@ -289,10 +289,7 @@ func TestVerdicts(t *testing.T) {
 			t.Errorf("no situation has the state %s", state)
 		}
 	}
-	page, err := os.ReadFile(verdictsPage)
-	must.OK(t, err)
-	head, _, _ := strings.Cut(string(page), verdictsFollow)
-	for path, want := range map[string]string{verdictsPage: head + verdictsFollow + table, verdictsFixture: "[\n" + strings.Join(fixture, ",\n") + "\n]\n"} {
+	for path, want := range map[string]string{verdictsTable: table, verdictsFixture: "[\n" + strings.Join(fixture, ",\n") + "\n]\n"} {
 		if *updateVerdicts {
 			must.OK(t, os.WriteFile(path, []byte(want), 0o644))
 		}

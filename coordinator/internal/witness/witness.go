@@ -52,7 +52,7 @@ var ErrAbsent = errors.New("it does not answer")
 // ErrSilent is the cause if the new witness cannot be reached. It may still be starting.
 var ErrSilent = errors.New("the witness cannot be reached")
 
-const manualWay = `see "Another etcd cluster" in docs/reference/failures.md`
+const manualWay = `see "Another etcd cluster" in docs/troubleshooting.md`
 
 // survey has the hosts' answers, by their names.
 type survey struct {

@@ -31,9 +31,6 @@ const (
 	alertParted      = "ColodDisksParted"
 )
 
-// codeDrained is the issue of a host that was emptied for maintenance.
-const codeDrained = "drained"
-
 // JudgeHost returns what a host finds wrong with itself and its VMs. sample is the host's latest
 // snapshot of metrics. It supplies the certificates' expiry, and may be nil. trends are the
 // findings of the host's alerts.Evaluator.
@@ -55,7 +52,7 @@ func JudgeHost(now time.Time, st *api.NodeStatus, sample *metrics.Snapshot, tren
 	}
 	for _, w := range st.Warnings {
 		v.Issues = append(v.Issues, verdict.Issue{
-			Code: "unsafe_config", Level: verdict.Warning, Host: st.Node, Key: w.Key,
+			Code: verdict.UnsafeConfig, Level: verdict.Warning, Host: st.Node, Key: w.Key,
 			Why:    sentence("The configuration of host " + st.Node + " is not safe: " + w.String()),
 			Advice: "Correct it, then run colod reload there.",
 		})
@@ -69,7 +66,7 @@ func JudgeHost(now time.Time, st *api.NodeStatus, sample *metrics.Snapshot, tren
 // MarkDrained adds to the verdict of JudgeHost that the host was emptied for maintenance.
 func MarkDrained(h *api.OverviewHost) {
 	h.Verdict.Issues = append(h.Verdict.Issues, verdict.Issue{
-		Code: codeDrained, Level: verdict.Notice, Host: h.Name,
+		Code: verdict.Drained, Level: verdict.Notice, Host: h.Name,
 		Why: "It is drained, so it takes no VM and no secondary.", Advice: "After the maintenance, run colod host resume on host " + h.Name + ".",
 	})
 }
@@ -78,7 +75,7 @@ func MarkDrained(h *api.OverviewHost) {
 func MarkUncarried(h *api.OverviewHost, whyByVM map[string]string) {
 	for _, vm := range slices.Sorted(maps.Keys(whyByVM)) {
 		h.Verdict.Issues = append(h.Verdict.Issues, verdict.Issue{
-			Code: "cannot_carry", Level: verdict.Notice, VM: vm, Host: h.Name, Key: h.Name + " " + vm,
+			Code: verdict.CannotCarry, Level: verdict.Notice, VM: vm, Host: h.Name, Key: h.Name + " " + vm,
 			Why:    sentence("Host " + h.Name + " cannot run a copy of it: " + whyByVM[vm]),
 			Advice: "Fix that on host " + h.Name + ". Until then, that host cannot protect the VM after the loss of another one.",
 		})
@@ -108,7 +105,7 @@ func convertFinding(f *alerts.Finding, host string) verdict.Issue {
 
 func convertFallback(f fallback.Fallback, host string) verdict.Issue {
 	return verdict.Issue{
-		Code: "fallback", Level: verdict.Notice, Host: cmp.Or(f.Node, host), Key: f.Name,
+		Code: verdict.Fallback, Level: verdict.Notice, Host: cmp.Or(f.Node, host), Key: f.Name,
 		Why: fmt.Sprintf("On host %s, %s: %s (fallback %s).", cmp.Or(f.Node, host), f.Effect, f.Cause, f.Name), Advice: sentence(capitalize(f.Fix)),
 	}
 }
@@ -163,7 +160,7 @@ func finishHost(o *api.Overview, h *api.OverviewHost) *verdict.Verdict {
 		return isOfVM || isOfLost || i.Code == alertWitness || i.Code == alertWitnessCert
 	})
 	if h.Problem != "" {
-		v.Issues = append(v.Issues, verdict.Issue{Code: "no_details", Level: verdict.Notice, Host: h.Name, Why: sentence(h.Problem), Advice: "Run colod status on host " + h.Name + "."})
+		v.Issues = append(v.Issues, verdict.Issue{Code: verdict.NoDetails, Level: verdict.Notice, Host: h.Name, Why: sentence(h.Problem), Advice: "Run colod status on host " + h.Name + "."})
 	}
 	return summarize(&v)
 }
@@ -203,7 +200,7 @@ var labels = map[string]string{
 	verdict.Copying: "copying", verdict.Damaged: "damaged disks", verdict.AtRisk: "at risk", verdict.Maintenance: "maintenance",
 	alertTwoPrimary: "two primaries", alertParted: "parted disks", "ColodBackupFailed": "backup failed", "ColodBackupOverdue": "backup overdue",
 	"ColodGuestCrashed": "crashed", "ColodStorageLow": "low on space",
-	"one_copy": "one copy", "kept_images": "kept images", "pending": "settings pending", "undone": "settings undone", "no_details": "no details", "drained": "drained",
+	verdict.OneCopy: "one copy", verdict.KeptImages: "kept images", verdict.Pending: "settings pending", verdict.Undone: "settings undone", verdict.NoDetails: "no details", verdict.Drained: "drained",
 }
 
 // summarize orders the issues and removes repetitions. The worst issue that counts (see labels)

@@ -250,7 +250,7 @@ func (m *vm) judgeUnprotected(reason string) verdict.Issue {
 	}
 	var drained []string
 	for _, h := range m.hosts {
-		if h.Name != m.primary && h.Up && h.Verdict != nil && h.Verdict.Has(codeDrained) {
+		if h.Name != m.primary && h.Up && h.Verdict != nil && h.Verdict.Has(verdict.Drained) {
 			drained = append(drained, h.Name)
 		}
 	}
@@ -371,18 +371,18 @@ func (m *vm) listNotes(now time.Time) (all []verdict.Issue) {
 			add("ColodGuestCrashed", verdict.Warning, "It crashed within the last hour", st.Crashes[0].What, "colod crashes {vm} on host "+st.Node+" shows the last lines of its console.")
 		}
 		if st.Disks != nil && st.Disks.OneCopy != "" {
-			add("one_copy", verdict.Warning, "It is lost if one disk fails", st.Disks.OneCopy, "Start it, and wait until it is protected.")
+			add(verdict.OneCopy, verdict.Warning, "It is lost if one disk fails", st.Disks.OneCopy, "Start it, and wait until it is protected.")
 		}
 		if paths := m.listKept(st.Disks); len(paths) > 0 {
-			add("kept_images", verdict.Notice, "Host "+st.Node+" keeps former images, because colod cannot prove that the VM has all their data", strings.Join(paths, ", "),
+			add(verdict.KeptImages, verdict.Notice, "Host "+st.Node+" keeps former images, because colod cannot prove that the VM has all their data", strings.Join(paths, ", "),
 				"colod disk list {vm} says why, and how to use or delete them.")
 		}
 		if st.Undone != "" {
-			add("undone", verdict.Warning, "A change was undone", st.Undone, "Correct the settings with colod set {vm}.")
+			add(verdict.Undone, verdict.Warning, "A change was undone", st.Undone, "Correct the settings with colod set {vm}.")
 		}
 	}
 	if h := m.findHost(m.primary); h.Up && h.Problem != "" {
-		add("no_details", verdict.Notice, "Only its state is known here", h.Problem, "Run colod status on host {primary}.")
+		add(verdict.NoDetails, verdict.Notice, "Only its state is known here", h.Problem, "Run colod status on host {primary}.")
 	}
 	st := &m.lead.Status
 	if len(st.Pending) > 0 {
@@ -390,16 +390,16 @@ func (m *vm) listNotes(now time.Time) (all []verdict.Issue) {
 		if st.Speaker == "" {
 			advice = ""
 		}
-		add("pending", verdict.Notice, "These settings wait for its next start", strings.Join(st.Pending, " "), advice)
+		add(verdict.Pending, verdict.Notice, "These settings wait for its next start", strings.Join(st.Pending, " "), advice)
 	}
 	if c := &st.Checkpoints; c.SlowedPercent > 0 {
-		add("slowed", verdict.Notice, fmt.Sprintf("It changes memory fast and is slowed by %d %%, because colod shortens its pauses with more checkpoints", c.SlowedPercent), "",
+		add(verdict.Slowed, verdict.Notice, fmt.Sprintf("It changes memory fast and is slowed by %d %%, because colod shortens its pauses with more checkpoints", c.SlowedPercent), "",
 			"A higher checkpoint.max_pause slows it less.")
 	}
 	if why, advice := explainLink(st); why != "" {
-		add("link", verdict.Notice, why, "", advice)
+		add(verdict.Link, verdict.Notice, why, "", advice)
 	} else if c := &st.Checkpoints; c.Missed > 0 {
-		add("long_pauses", verdict.Notice, fmt.Sprintf("%d of the last %d pauses took longer than checkpoint.max_pause (%g ms), up to %.0f ms", c.Missed, c.Recent, c.MaxPauseMS, math.Ceil(c.MissedLongestMS)), "", "")
+		add(verdict.LongPauses, verdict.Notice, fmt.Sprintf("%d of the last %d pauses took longer than checkpoint.max_pause (%g ms), up to %.0f ms", c.Missed, c.Recent, c.MaxPauseMS, math.Ceil(c.MissedLongestMS)), "", "")
 		all[len(all)-1].Advice = c.MissedAdvice
 	}
 	for _, f := range st.Fallbacks {

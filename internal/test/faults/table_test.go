@@ -847,7 +847,7 @@ var pages = []page{
 				"return w.Reach(Over)", "return w"},
 		}},
 	}},
-	{"Backup and restore", "reference/backups.md", []file{
+	{"Backup and restore", "backups.md", []file{
 		{"cmd/internal/admin/backup/open.go", []fault{
 			{"restore-changed", "TestDamage", "only the content that was checked is sent",
 				"err == nil && sum != d.Digest", `err == nil && sum == ""`},
@@ -1035,7 +1035,7 @@ var pages = []page{
 				", s.secret[:]...))", ", s.Name...))"},
 		}},
 	}},
-	{"Renewal of certificates", "reference/certificates.md", []file{
+	{"Renewal of certificates", "hosts.md", []file{
 		{"cmd/internal/admin/renewal/replace.go", []fault{
 			{"replace-forged-report", "TestReplacementWithPlainEtcd", "a host's report needs the authority's signature",
 				"Verify(reportPurpose, kv.Value, &r) == nil &&", "Verify(reportPurpose, kv.Value, &r) != errors.ErrUnsupported &&"},
@@ -1215,7 +1215,7 @@ var pages = []page{
 				"m.out.emit(HoldAll{})", ""},
 		}},
 	}},
-	{"The guest agent", "reference/vm.md", []file{
+	{"The guest agent", "operations.md", []file{
 		{"coordinator/guest/traits.go", []fault{
 			{"agent-port-in-the-way", "TestTakesAgentPort", "a VM gets no port where that would keep it from starting",
 				" && c.HasRoomForAgent()", ""},
@@ -1231,7 +1231,7 @@ var pages = []page{
 				"needed := 2", "needed := 1"},
 		}},
 	}},
-	{"Clones", "reference/vm.md", []file{
+	{"Clones", "operations.md", []file{
 		{"cmd/internal/admin/restore/clone.go", []fault{
 			{"clone-takes-address", "TestCloneLeavesTheOriginalItsAddress", "a clone with the original's fixed address stays off its bridge",
 				"len(fixed) > 0 &&", "false &&"},
@@ -1239,7 +1239,7 @@ var pages = []page{
 				"left < cloneReserve", "left < 0"},
 		}},
 	}},
-	{"Connection tracking", "reference/network.md", []file{
+	{"Connection tracking", "install.md", []file{
 		{"internal/sys/hostnet/conntrack.go", []fault{
 			{"conntrack-keeps-sequences", "TestForgetSequences", "a host forgets the sequence numbers of a returning VM's connections",
 				"!mayBeStale(e.Data[nl.SizeofNfgenmsg:], own)", "!mayBeStale(nil, own)"},
@@ -1247,7 +1247,7 @@ var pages = []page{
 				"own[p.Addr()] = true", "_ = p"},
 		}},
 	}},
-	{"Messages", "reference/monitoring.md", []file{
+	{"Messages", "monitoring.md", []file{
 		{"coordinator/notify/core.go", []fault{
 			{"outage-waits-an-hour", "TestLongOutageIsAlwaysReported", "a long outage is reported whatever came before",
 				"pause = min(pause, longOutage)", ""},
@@ -1255,7 +1255,7 @@ var pages = []page{
 				"&& !hasOutageEnded", "&& (hasOutageEnded || true)"},
 		}},
 	}},
-	{"Roles", "reference/api.md", []file{
+	{"Roles", "monitoring.md", []file{
 		{"coordinator/web/rights.go", []fault{
 			{"route-without-row-is-open", "TestRemoteByToken", "a route without a row needs the role operate",
 				"return right{role: Operate}", "return right{role: Read}"},
@@ -1303,7 +1303,7 @@ var pages = []page{
 				"if !d.HasPart(from) {", "if false {"},
 		}},
 	}},
-	{"Sick hosts", "reference/disks.md", []file{
+	{"Sick hosts", "troubleshooting.md", []file{
 		{"coordinator/internal/pace/judge.go", []fault{
 			{"writes-excuse-output", "TestWorkExcusesOnlyItsOwnWaits", "disk work excuses only waits for the disk",
 				"min(j.overlapped+left, j.disk.waited)", "j.overlapped + left"},
@@ -1331,7 +1331,7 @@ var pages = []page{
 				"!m.maint.on && !m.doDisksDiffer()", "!m.maint.on"},
 		}},
 	}},
-	{"Unfit hosts", "reference/failures.md", []file{
+	{"Unfit hosts", "limits.md", []file{
 		{"proxy/announce.go", []fault{
 			{"arps-unpaced", "TestAnnouncementsPassARPInspection", "announcements do not make a switch shut the host's port",
 				"isFirst && recent < mostARPs", "isFirst"},

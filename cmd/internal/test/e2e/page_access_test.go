@@ -75,7 +75,7 @@ func browse(t *testing.T, l *lab.Lab, token string, s browser.Script) error {
 func startReverseProxy(t *testing.T, l *lab.Lab, node, token string) (url string) {
 	t.Helper()
 	need.Programs(t, "nginx")
-	page, err := os.ReadFile("../../../../docs/reference/monitoring.md")
+	page, err := os.ReadFile("../../../../docs/monitoring.md")
 	must.OK(t, err)
 	blocks := transcript.FindCode(string(page))
 	at := slices.IndexFunc(blocks, func(c transcript.Code) bool { return c.Name == "nginx" })

@@ -3,7 +3,7 @@
 // same conditions.
 //
 // To add a condition, add its row in table.go and a case in TestFind. Then
-// go test ./internal/site/health/alerts -update writes the rules.
+// go test ./internal/site/health/alerts -update writes the rules and the reference.
 package alerts
 
 import (

@@ -7,16 +7,18 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"colod/coordinator/config"
+	"colod/internal/test/generated"
 	"colod/internal/test/must"
 )
 
-var update = flag.Bool("update", false, "write deploy/prometheus/colod.rules.yml")
+var update = flag.Bool("update", false, "write deploy/prometheus/colod.rules.yml and docs/reference/alerts.md")
 
 const rulesFile = "../../../../deploy/prometheus/colod.rules.yml"
 
-const rulesHead = `# Alerts on colod. Scrape every node with the job name "colod"; docs/reference/monitoring.md shows how.
+const rulesHead = `# Alerts on colod. Scrape every node with the job name "colod"; docs/monitoring.md shows how.
 # severity critical: clients are without service, or soon may be. warning: protection or comfort suffers. info: it may be harmless.
 # Alerts keep your own labels, such as site. Of these, only host, hostname and node may differ between the hosts of one pair.
 # For another one, such as rack: sed -i 's/hostname,/hostname, rack,/g' colod.rules.yml
@@ -25,6 +27,10 @@ groups:
   - name: colod
     rules:
 `
+
+func formatWait(d time.Duration) string {
+	return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(d.String())
+}
 
 func formatRules() string {
 	var b strings.Builder
@@ -36,7 +42,7 @@ func formatRules() string {
 		}
 		fmt.Fprintf(&b, "        expr: %s\n", strings.ReplaceAll(c.Expr, "\n", "\n          "))
 		if c.For > 0 {
-			fmt.Fprintf(&b, "        for: %s\n", strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(c.For.String()))
+			fmt.Fprintf(&b, "        for: %s\n", formatWait(c.For))
 		}
 		fmt.Fprintf(&b, "        labels: {severity: %s}\n        annotations:\n          summary: %q\n          description: %q\n", c.Severity, c.Summary, c.Description)
 	}
@@ -64,14 +70,29 @@ func TestRulesKeepLabels(t *testing.T) {
 	}
 }
 
-func TestManualHasAllAlerts(t *testing.T) {
-	page, err := os.ReadFile("../../../../docs/troubleshooting.md")
-	must.OK(t, err)
+// TestPage: the reference has each alert, with a word in the place of each label and value.
+func TestPage(t *testing.T) {
+	placeholders := strings.NewReplacer(
+		"{{ $labels.pair }}", "VM", "{{ $labels.instance }}", "HOST", "{{ $labels.peer }}", "OTHER",
+		"{{ $labels.path }}", "N", "{{ $labels.member }}", "ADDRESS", "{{ $labels.token }}", "NAME", "{{ $labels.rule }}", "NAME",
+		"{{ $value }}", "N", "{{ $value | humanize }}", "N", "{{ $value | humanizeDuration }}", "TIME")
+	var b strings.Builder
+	b.WriteString("| alert | severity | summary | what to do |\n|---|---|---|---|\n")
 	for _, c := range table {
-		if !strings.Contains(string(page), "*"+c.Name+"*") {
-			t.Errorf("troubleshooting.md lacks %s", c.Name)
+		severity, advice := c.Severity, c.Description
+		if c.For > 0 {
+			severity += ", after " + formatWait(c.For)
 		}
+		if advice == "{{ $labels.problem }}" {
+			advice = c.Advice
+		}
+		row := placeholders.Replace(fmt.Sprintf("| `%s` | %s | %s | %s |\n", c.Name, severity, c.Summary, advice))
+		if strings.Contains(row, "{{") {
+			t.Errorf("a template has no placeholder: %s", row)
+		}
+		b.WriteString(row)
 	}
+	generated.CheckPart(t, "../../../../docs/reference/alerts.md", "alerts", b.String(), *update)
 }
 
 // TestIgnorable: notify.ignore takes exactly the alerts that have messages of their own.

@@ -27,10 +27,12 @@ type Entry struct {
 	// Why it happened, such as request, host-lost or qemu-ended; absent if that is not known.
 	Cause Cause  `json:"cause,omitempty"`
 	Level string `json:"level"` // info, or warning if a fault caused what happened
-	// How long no output left the VM; absent if that was not measured.
+	// How long no output left the VM; absent if that was not measured. It counts from the lost
+	// host's last heartbeat, or from the moment when the primary gave the VM up. A client that has
+	// to retransmit may wait longer.
 	WaitedMS int64 `json:"waited_ms,omitempty"`
 	// How long the VM, the host or the witness was unavailable; for a VM, this includes its
-	// shutdown but not its boot.
+	// shutdown but not its boot. It is right only if the hosts' clocks agree.
 	DownMS int64  `json:"down_ms,omitempty"`
 	Path   string `json:"path,omitempty"` // path of a backup, on the host that wrote the entry
 	// Directories of older backups that were deleted for this backup.

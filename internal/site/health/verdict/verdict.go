@@ -55,24 +55,42 @@ func (l Level) Rank() int {
 	return Warning.Rank()
 }
 
-// Codes of a VM's verdict.
+// Codes of a VM's verdict. Each comment has the level and the meaning, for
+// docs/reference/verdicts.md.
 const (
-	Unknown     = "unknown"     // the host that ran it last does not answer
-	Down        = "down"        // it runs nowhere, and nobody has shut it down
-	Halted      = "halted"      // it has stopped by itself, or its QEMU hangs
-	NoNetwork   = "no_network"  // clients cannot reach it
-	Starting    = "starting"    // a host is starting it, or opening its network
-	Moving      = "moving"      // a takeover or a switchover is under way
-	Paused      = "paused"      // by an operator
-	Unprotected = "unprotected" // it runs on one host only
-	Copying     = "copying"     // unprotected, and the secondary is being made
-	Damaged     = "damaged"     // the disks of one host are damaged
-	AtRisk      = "at_risk"     // it has a secondary, but a takeover would fail
-	Maintenance = "maintenance" // it has a secondary, but takeovers are off
-	Protected   = "protected"
-	Stopped     = "stopped"
-	Deleted     = "deleted"
-	Released    = "released" // another program manages it
+	Stopped     = "stopped"     // off: it was shut down on purpose
+	Deleted     = "deleted"     // off: it was deleted, and is still listed
+	Released    = "released"    // off: another program manages it
+	Unknown     = "unknown"     // critical: the host that ran it last does not answer, colod there hangs, or a shutdown cannot be confirmed
+	Moving      = "moving"      // warning: a takeover or a switchover is under way
+	Starting    = "starting"    // warning: a host is making it ready for clients
+	Down        = "down"        // critical: no host serves it, and nobody has shut it down
+	Halted      = "halted"      // critical: its system has crashed, a full or failing disk has stopped it, or its only QEMU hangs
+	NoNetwork   = "no_network"  // critical: clients cannot reach it on the primary's host
+	Paused      = "paused"      // warning: an operator has paused it
+	Unprotected = "unprotected" // warning: it runs on one host only
+	Copying     = "copying"     // warning: it is being copied to the other host, and is unprotected until the copy is complete
+	Damaged     = "damaged"     // warning: it has a secondary, but the disks of one host are damaged
+	AtRisk      = "at_risk"     // warning: it has a secondary, but a takeover would fail, for example because the witness is unusable
+	Maintenance = "maintenance" // warning: it has a secondary, but maintenance suspends automatic takeovers
+	Protected   = "protected"   // ok: either host may fail now
+)
+
+// Codes that only issues have. Each comment has the level and the meaning, for
+// docs/reference/verdicts.md.
+const (
+	OneCopy      = "one_copy"      // warning: only one host has the disks of a stopped VM
+	Undone       = "undone"        // warning: settings were undone, because the VM did not start with them
+	UnsafeConfig = "unsafe_config" // warning: a host's configuration has a mistake with which the daemon still runs
+	KeptImages   = "kept_images"   // notice: a host keeps old images, because colod cannot prove that the VM has all their data
+	Pending      = "pending"       // notice: settings wait for the VM's next start
+	Drained      = "drained"       // notice: a host was emptied with colod host drain
+	NoDetails    = "no_details"    // notice: a host is connected but does not report, for example because its colod is older
+	CannotCarry  = "cannot_carry"  // notice: a third host could not run a copy of the VM
+	Fallback     = "fallback"      // notice: colod works in a slower or weaker way, because a host lacks something
+	Slowed       = "slowed"        // notice: the VM changes memory fast, and the checkpoints that keep its pauses short slow it down
+	LongPauses   = "long_pauses"   // notice: pauses took longer than checkpoint.max_pause
+	Link         = "link"          // notice: the network between the VM's hosts is full, or loses packets
 )
 
 // Codes of the verdict of a host or of the witness. The witness may also be Unknown.
