@@ -5,15 +5,15 @@ argument_specs:
     options:
       colod_etcd_name:
         type: str
-        description: Name of the member; the inventory name by default.
+        description: Name of the member. The default is the inventory name.
       colod_etcd_address:
         type: str
         required: true
-        description: IP address on which nodes and other members reach it; colod_address by default.
+        description: IP address on which hosts and other members reach it. The default is colod_address.
       colod_etcd_client_port:
         type: int
         default: 2379
-        description: TCP port for nodes.
+        description: TCP port for hosts.
       colod_etcd_peer_port:
         type: int
         default: 2380
@@ -25,7 +25,7 @@ argument_specs:
       colod_etcd_election_ms:
         type: int
         default: 1000
-        description: Silence after which another leader is elected, in milliseconds.
+        description: Silence after which another leader is elected, in milliseconds. On slow disks, raise both times.
       colod_etcd_settings:
         type: dict
         default: {}
@@ -33,7 +33,9 @@ argument_specs:
       colod_witness_program:
         type: str
         default: ""
-        description: Path of colod-witness on the controller, to use it in place of Debian's etcd.
+        description: >-
+          Path of colod-witness on the controller, to use it in place of Debian's etcd. The peer port, times and
+          settings of etcd are then not used.
       colod_witness_hosts:
         type: str
-        description: Name of the hosts in colod-witness status; by default the first host at the first run.
+        description: Name of these hosts in colod-witness status. The default is the first host at the first run.

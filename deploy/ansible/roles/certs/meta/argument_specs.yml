@@ -7,10 +7,12 @@ argument_specs:
         type: str
         default: own
         choices: [own, files]
-        description: Whether the controller makes the certificates, or is given them.
+        description: With own, the controller makes the certificates. With files, it is given them.
       colod_ca_dir:
         type: path
-        description: Directory of the authority on the controller; ca beside the inventory by default.
+        description: >-
+          Directory of the authorities on the controller. The default is ca beside the inventory. If the inventory is a
+          directory, ansible.cfg needs inventory_ignore_patterns = ^ca$.
       colod_ca_name:
         type: str
         default: colod authority
@@ -29,11 +31,13 @@ argument_specs:
       colod_controller_program:
         type: str
         default: colod
-        description: The colod program on the controller.
+        description: The colod program on the controller, which checks the configuration. It must be as new as colod_deb.
       colod_cert_files:
         type: dict
         default: {}
-        description: With files, the paths on the controller.
+        description: >-
+          With files, each host's paths on the controller, as ca, cert and key. With etcd, add etcd_ca, etcd_cert and
+          etcd_key. A member also needs member_cert and member_key.
         options:
           ca: {type: path, description: Certificate of the nodes' authority.}
           cert: {type: path, description: The host's certificate as a node.}

@@ -6,18 +6,18 @@ argument_specs:
       colod_firewall:
         type: bool
         default: false
-        description: Whether there is to be a table of rules; false removes it.
+        description: Whether the host has the rules. With false, they are removed.
       colod_firewall_api_port:
         type: int
         default: 7443
-        description: Port of the API over TLS, if colod_settings.api.listen names one.
+        description: Port of api.listen in colod_settings, if there is one.
       colod_firewall_api_from:
         type: list
         elements: str
         default: []
-        description: Addresses and networks that may reach the API, besides the nodes.
+        description: Addresses and networks that may reach the API, besides the hosts.
       colod_firewall_nodes_from:
         type: list
         elements: str
         default: []
-        description: Addresses of nodes that are not in this inventory.
+        description: Addresses of hosts that are not in the inventory.
