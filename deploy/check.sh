@@ -308,7 +308,7 @@ check "package: lintian" lintian --allow-root "${aliased[@]}" --fail-on error,wa
 deploy/tarball/build.sh 1.0.0 "$binary" "$tmp/two" >/dev/null
 check "tarball: two builds are equal" cmp <(head -n 2 "$tmp/one/SHA256SUMS") "$tmp/two/SHA256SUMS"
 # shellcheck disable=SC2317 # called by check
-verified() ( # with the commands of docs/reference/installation.md
+verified() ( # with the commands of docs/install.md
 	deploy/test/recipe.sh verify-release >"$tmp/verify"
 	[[ $(wc -l <"$tmp/verify") == 2 ]]
 	cd "$tmp/one" && bash -e "$tmp/verify"

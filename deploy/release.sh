@@ -4,7 +4,7 @@
 #
 #   deploy/release.sh VERSION BINARY OUTDIR KEY [RECEIPTS]
 #
-# KEY is a private key of ssh-keygen, or the public one of a key in the agent. docs/reference/installation.md says how users verify a release.
+# KEY is a private key of ssh-keygen, or the public one of a key in the agent. docs/install.md says how users verify a release.
 # RECEIPTS is the file in which make release lists the stamps of the tests that have passed.
 set -euo pipefail
 fail() { echo "release.sh: $*" >&2; exit 1; }

@@ -16,7 +16,7 @@ import (
 	"colod/internal/test/must"
 )
 
-// offeredPackages are the packages that reference/api.md offers to other programs.
+// offeredPackages are the packages that monitoring.md offers to other programs.
 var offeredPackages = []string{"colod/coordinator/api", "colod/coordinator/config", "colod/compare"}
 
 // goAPI has a line "package.Name description" for each exported name, field and method.

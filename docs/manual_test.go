@@ -14,9 +14,22 @@ import (
 	"colod/internal/test/transcript"
 )
 
-// maxWords bounds README and the task pages together, counted as wc does. Details belong in the
-// reference.
-const maxWords = 14000
+// maxWords bounds each page for users, counted as wc does. A page that outgrows its limit should
+// leave things to --help, to the generated reference or to the comment of a package.
+var maxWords = map[string]int{
+	"../README.md":       1400,
+	"backups.md":         1440,
+	"divergences.md":     1800,
+	"existing-vms.md":    1800,
+	"getting-started.md": 840,
+	"hosts.md":           1680,
+	"install.md":         2640,
+	"limits.md":          1440,
+	"monitoring.md":      1300,
+	"operations.md":      2400,
+	"sizing.md":          1800,
+	"troubleshooting.md": 2900,
+}
 
 // readFiles returns the texts of the files that match the patterns, by path.
 func readFiles(t *testing.T, patterns ...string) map[string]string {
@@ -36,17 +49,20 @@ func readFiles(t *testing.T, patterns ...string) map[string]string {
 	return texts
 }
 
-func countWords(t *testing.T, patterns ...string) (words int) {
-	t.Helper()
-	for _, text := range readFiles(t, patterns...) {
-		words += len(strings.Fields(text))
+func TestPagesAreShort(t *testing.T) {
+	texts := readFiles(t, "../README.md", "*.md")
+	for page, text := range texts {
+		limit, hasLimit := maxWords[page]
+		if words := len(strings.Fields(text)); !hasLimit {
+			t.Errorf("%s has no limit in maxWords", page)
+		} else if words > limit {
+			t.Errorf("%s has %d words, want at most %d", page, words, limit)
+		}
 	}
-	return words
-}
-
-func TestManualIsShort(t *testing.T) {
-	if words := countWords(t, "../README.md", "*.md"); words > maxWords {
-		t.Errorf("README and the task pages have %d words, want at most %d", words, maxWords)
+	for page := range maxWords {
+		if _, exists := texts[page]; !exists {
+			t.Errorf("maxWords has a limit for %s, which does not exist", page)
+		}
 	}
 }
 

@@ -291,7 +291,7 @@ func TestSettingsOfHosts(t *testing.T) {
 	need.Root(t)
 	need.Programs(t, "ip")
 	page, text := "", ""
-	pages, err := filepath.Glob("../docs/reference/*.md")
+	pages, err := filepath.Glob("../docs/dev/*.md")
 	must.OK(t, err)
 	for _, f := range pages {
 		b, err := os.ReadFile(f)

@@ -321,7 +321,7 @@ func compareProcess(p *config.Pair, got *Running) []api.Misfit {
 			"its KVM logs changed memory in a ring, and QEMU ends such a VM at the first checkpoint")
 	}
 	for _, why := range got.Process.Deny {
-		bad(proc, "run QEMU and colod as the same user, or give colod CAP_KILL, CAP_SYS_PTRACE and CAP_DAC_READ_SEARCH (docs/reference/adoption.md)",
+		bad(proc, "run QEMU and colod as the same user, or give colod CAP_KILL, CAP_SYS_PTRACE and CAP_DAC_READ_SEARCH (docs/existing-vms.md)",
 			"colod may not %s", why)
 	}
 	// The checks of the taps need access to the process, whose lack was reported above.

@@ -36,17 +36,17 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// TestWhoMayReach checks the table in docs/reference/installation.md. A program in QEMU's place
+// TestWhoMayReach checks the table in SECURITY.md. A program in QEMU's place
 // tries the rows of QEMU and of the user colod, with and without a cell. Requests try the rows of
 // the API's roles and of the VM, which has only its disks and the network. A real etcd serves for
 // the row of etcd's client. coordinator.TestNoPart has the row of another host.
 func TestWhoMayReach(t *testing.T) {
-	page, err := os.ReadFile("../../docs/reference/installation.md")
+	page, err := os.ReadFile("../../SECURITY.md")
 	must.OK(t, err)
 	_, text, _ := strings.Cut(string(page), "<!-- access:")
 	text, _, ok := strings.Cut(text, "<!-- end of access -->")
 	if !ok {
-		t.Fatal("docs/reference/installation.md has no table of who may reach what")
+		t.Fatal("SECURITY.md has no table of who may reach what")
 	}
 	var head []string
 	want := map[string]map[string]bool{}

@@ -1,4 +1,7 @@
-<!-- A domain that colod can adopt; docs/reference/adoption.md says what each part is for. Its pair's configuration:
+<!-- A domain that colod can adopt (docs/existing-vms.md). It has a second monitor, because libvirt uses its own.
+     Its network card uses no vhost, so that colod can hold each frame back. It has no USB controller, balloon or
+     video, because it must be the same machine as its entry in colod.yaml. Replicated disks go into QEMU's command
+     line, with the arguments that colod adopt prints for them. This is its entry:
 
      vm: {adopt: true, machine: pc-i440fx-7.2, cpu: qemu64, smp: 1, memory: 256M,
           kernel: /var/lib/guests/vmlinuz, initrd: /var/lib/guests/initrd, append: console=ttyS0}

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Runs the commands of docs/reference/installation.md, "By hand", as they stand there, on three fresh hosts of
+# Runs the commands of docs/install.md, "By hand", as they stand there, on three fresh hosts of
 # deploy/test/hosts.sh: until the VM is protected, over the loss of its host, and back to libvirt.
 #
 #   deploy/test/byhand.sh BINARY

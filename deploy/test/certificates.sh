@@ -243,7 +243,7 @@ step "one host is left, and nobody has the authorities"
 on b rm -r /root/colod-ca
 wipe a b
 fails b 'colod setup --ssh a'
-says "Replacing a host"
+says "Lost authorities"
 typed b new-authorities
 on m sh -c 'systemctl disable --now colod-witness@a; rm -rf /var/lib/colod-witness /var/lib/private/colod-witness'
 fails b "colod setup --witness $witness"

@@ -71,7 +71,7 @@ step "adopt and release"
 guest_pair web1 192.0.2.10 2001:db8::10 vm0 52:54:00:12:34:56 |
 	sed "s|\[a, b\]|[{name: a, address: '198.51.100.1:7420'}, {name: b, address: '198.51.100.2:7420'}]|; s|$images/tcg|/usr/lib/tcg|; s|$images|/usr/share|; s|^    vm:|&\n      adopt: true|" >"$home/web1.yaml"
 # shellcheck disable=SC2016 # the fence of Markdown
-sed -n '/^```ini$/,/^```$/{/^```/!p}' "$top/docs/reference/adoption.md" | install -D -m 644 /dev/stdin "$HOSTS_DIR/a/root/etc/systemd/system/colod.service.d/adopt.conf"
+sed -n '/^```ini$/,/^```$/{/^```/!p}' "$top/docs/existing-vms.md" | install -D -m 644 /dev/stdin "$HOSTS_DIR/a/root/etc/systemd/system/colod.service.d/adopt.conf"
 passes a 'systemctl daemon-reload; systemctl restart colod; mkdir /run/guests'
 emulated=''
 [[ $guest_accel == kvm ]] || emulated='s|type="kvm"|type="qemu"|; s|</qemu:commandline>|<qemu:env name="LD_PRELOAD" value="/usr/lib/tcg-shim.so"/>&|'

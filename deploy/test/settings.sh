@@ -1,5 +1,5 @@
 #!/bin/bash
-# Writes the table of bridge settings in docs/reference/network.md. Debian's own kernel, in a VM, tries the settings that this machine's kernel
+# Writes the table of bridge settings in docs/dev/testing.md. Debian's own kernel, in a VM, tries the settings that this machine's kernel
 # may lack, such as VLAN-aware bridges and bonds. This machine tries the others, and measures.
 #
 #   deploy/test/settings.sh
@@ -8,13 +8,13 @@
 # This is a tool, not a test.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-page=docs/reference/network.md
+page=docs/dev/testing.md
 if [[ -z ${2:-} ]]; then
 	disk=$(deploy/test/disk.sh)
 	tmp=$(mktemp -d --tmpdir=/var/tmp)
 	trap 'rm -rf "$tmp"' EXIT
-	mkdir "$tmp/docs" "$tmp/netfilter"
-	cp "$page" "$tmp/docs/"
+	mkdir -p "$tmp/docs/dev" "$tmp/netfilter"
+	cp "$page" "$tmp/$page"
 	CGO_ENABLED=0 go test -c -o "$tmp/netfilter/tests" ./netfilter
 	# In namespaces of its own, with which the VM ends.
 	TMPDIR=$tmp unshare --net --pid --fork --kill-child --mount-proc "$0" "$disk" "$tmp"

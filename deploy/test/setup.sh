@@ -1,7 +1,7 @@
 #!/bin/bash
 # Runs "colod setup" on three fresh hosts of deploy/test/hosts.sh, with the packages that docs/getting-started.md installs: with lines typed
 # on each of them, interrupted, repeated and undone, and over ssh. It has to leave the same files, owners and modes as the commands of
-# docs/reference/installation.md, "By hand". At last the witness is colod-witness, which renews its certificate, is restored from a backup, and outlives a
+# docs/install.md, "By hand". At last the witness is colod-witness, which renews its certificate, is restored from a backup, and outlives a
 # restart of its machine. Then "colod protect" has to protect a VM.
 #
 #   deploy/test/setup.sh BINARY

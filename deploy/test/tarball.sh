@@ -1,5 +1,5 @@
 #!/bin/bash
-# Installs the tarball with the commands of docs/reference/installation.md, in a copy of this system that ends with the script (root).
+# Installs the tarball with the commands of docs/install.md, in a copy of this system that ends with the script (root).
 #
 #   deploy/test/tarball.sh TARBALL
 set -euo pipefail

@@ -29,7 +29,7 @@ correction, and changes nothing.
 A VM that virt-install or virt-manager made does not fit. Shut it down once, and use colod import.
 
 The monitor is a QMP socket on which QEMU itself listens, and that no other program uses. libvirt
-uses its own, so give the domain a second one (docs/reference/adoption.md). Without --monitor, adopt
+uses its own, so give the domain a second one (docs/existing-vms.md). Without --monitor, adopt
 takes back the VM that colod release has released on this host.
 
 colod itself must not run this VM yet: shut that one down, or set vm.adopt.`,

@@ -31,7 +31,7 @@ Run it again to continue. It fails if the witness cannot be used.
 To add a further host, or to replace a lost one, use colod host add.
 
 To replace a lost witness, run colod setup --witness on either host. It also renews the
-certificate of an existing one. docs/reference/witness.md has the steps.
+certificate of an existing one. docs/troubleshooting.md has the steps.
 
 The other machines connect to TCP port 7419 of the first host. A code is valid once. Each host
 keeps the authorities' keys in colod-ca in root's home directory. The witness never gets them.

@@ -123,7 +123,7 @@ func Run(ctx context.Context, opt Options) []Finding {
 type adder func(check string, level Level, cure, format string, a ...any)
 
 // capabilities that colod needs, with what for (capabilities(7)): those of
-// deploy/systemd/colod.service, and of docs/reference/installation.md.
+// deploy/systemd/colod.service, and of docs/install.md.
 var capabilities = []struct {
 	bit  int
 	name string

@@ -18,7 +18,7 @@ import (
 const inService = "COLOD_TEST_DOCTOR_IN_SERVICE"
 
 // TestRightsOfTheService: the rights that the unit gives are those that doctor wants and that
-// docs/reference/installation.md names, and with them alone nothing is missing.
+// docs/install.md names, and with them alone nothing is missing.
 func TestRightsOfTheService(t *testing.T) {
 	if os.Getenv(inService) != "" {
 		must.OK(t, json.NewEncoder(os.Stdout).Encode(Run(context.Background(), Options{})))
@@ -27,7 +27,7 @@ func TestRightsOfTheService(t *testing.T) {
 	need.Root(t)
 	unit, err := os.ReadFile("../../../../deploy/systemd/colod.service")
 	must.OK(t, err)
-	page, err := os.ReadFile("../../../../docs/reference/installation.md")
+	page, err := os.ReadFile("../../../../docs/install.md")
 	must.OK(t, err)
 	var want []string
 	for _, c := range capabilities {
@@ -42,11 +42,11 @@ func TestRightsOfTheService(t *testing.T) {
 		t.Errorf("the unit lacks %q", ambient)
 	}
 	if words := "the capabilities " + strings.Join(want, " and "); !strings.Contains(string(page), words) {
-		t.Errorf("docs/reference/installation.md does not say %q", words)
+		t.Errorf("docs/install.md does not say %q", words)
 	}
 
 	if !strings.Contains(string(page), optional) {
-		t.Errorf("docs/reference/installation.md does not name %s", optional)
+		t.Errorf("docs/install.md does not name %s", optional)
 	}
 
 	set := "-all"

@@ -13,10 +13,10 @@ import (
 	"colod/internal/test/need"
 )
 
-// written is the text that docs/reference/installation.md writes into a file by hand.
+// written is the text that docs/install.md writes into a file by hand.
 func written(t *testing.T, file string) string {
 	t.Helper()
-	page, err := os.ReadFile("../../../../docs/reference/installation.md")
+	page, err := os.ReadFile("../../../../docs/install.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -24,12 +24,12 @@ func written(t *testing.T, file string) string {
 	_, rest, ok2 := strings.Cut(rest, "<<'END'\n")
 	text, _, ok3 := strings.Cut(rest, "END\n")
 	if !ok || !ok2 || !ok3 {
-		t.Fatalf("docs/reference/installation.md does not write %s", file)
+		t.Fatalf("docs/install.md does not write %s", file)
 	}
 	return text
 }
 
-// TestAsByHand: colod setup writes what docs/reference/installation.md writes by hand.
+// TestAsByHand: colod setup writes what docs/install.md writes by hand.
 // deploy/test/setup.sh compares owners and modes.
 func TestAsByHand(t *testing.T) {
 	g := &Grant{Endpoints: []string{Request{Address: "198.51.100.3"}.Endpoint()}}

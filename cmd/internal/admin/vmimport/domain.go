@@ -385,7 +385,7 @@ func (m *Machine) card(i *libvirtxml.DomainInterface, what string) error {
 	}
 	switch s := i.Source; {
 	case s != nil && s.Bridge != nil && i.VirtualPort != nil:
-		m.differs("%s leaves bridge %s, which belongs to Open vSwitch: colod needs a Linux bridge (docs/reference/network.md, Open vSwitch)", what, s.Bridge.Bridge)
+		m.differs("%s leaves bridge %s, which belongs to Open vSwitch: colod needs a Linux bridge (docs/install.md, Open vSwitch)", what, s.Bridge.Bridge)
 	case s != nil && s.Bridge != nil:
 		k.Bridge = s.Bridge.Bridge
 	case s != nil && s.Network != nil:

@@ -111,7 +111,7 @@ func (m *Machine) lookInside(ctx context.Context) {
 
 // fitWindows gives Windows the devices for which it has drivers.
 func (m *Machine) fitWindows(has windowsFiles) {
-	m.differs("the VM seems to be Windows, which nobody has tried with colod yet: docs/reference/import.md, Windows")
+	m.differs("the VM seems to be Windows, which nobody has tried with colod yet: docs/existing-vms.md, Windows")
 	if has.locked {
 		m.differs("a disk is encrypted by BitLocker: have its recovery key ready for the first start")
 	}

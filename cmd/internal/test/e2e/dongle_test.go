@@ -17,7 +17,7 @@ import (
 	"colod/internal/test/transcript"
 )
 
-const pageOfDongles = "../../../../docs/reference/import.md"
+const pageOfDongles = "../../../../docs/existing-vms.md"
 
 // dongle is a licence dongle: what is behind a serial port on USB has a secret, and answers each
 // line with what only it can say.

@@ -156,7 +156,7 @@ func (w *Wizard) resumeFirstHost(ctx context.Context) error {
 	}
 	if cluster.Nodes, err = setup.OpenTrusted(filepath.Join(dir, "nodes"), cfg.TLS.CA); err != nil {
 		return fmt.Errorf("this host (%s) does not hold the authorities: %w. If another host has them, run colod setup --share there. "+
-			"If you have a copy of its directory colod-ca, name it with --ca-dir. Otherwise see \"Replacing a host\" in docs/reference/hosts.md", cfg.Node, err)
+			"If you have a copy of its directory colod-ca, name it with --ca-dir. Otherwise see \"Lost authorities\" in docs/hosts.md", cfg.Node, err)
 	}
 	e := cfg.Arbiter.Etcd
 	id, err := setup.ReadIdentity(e.CA, e.Cert, e.Key)
