@@ -77,6 +77,10 @@ func run(ctx context.Context, args []string) int {
 		}
 		return 2
 	}
+	if fs.NArg() > 0 {
+		fmt.Fprintf(os.Stderr, "bench: %q is no flag: name a benchmark with -only, or see -list\n", fs.Arg(0))
+		return 2
+	}
 	if *list {
 		fmt.Printf("%-14s rows: %s\n", "(headline)", strings.Join(scale.ListHeadlineRows(), ", "))
 		for _, b := range benchmarks {

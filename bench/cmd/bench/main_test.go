@@ -56,7 +56,7 @@ func TestErrorOfTheMethodFailsTheRun(t *testing.T) {
 func TestFlagsOfAnotherBenchmarkAreRefused(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel() // a run that is not refused ends at once, with another code
-	for _, args := range []string{"-limit 5m", "-rounds 3", "-full -passes 3", "-only pause -rows equal", "-part loads -rows equal"} {
+	for _, args := range []string{"-limit 5m", "-rounds 3", "-full -passes 3", "-only pause -rows equal", "-part loads -rows equal", "data-path -h"} {
 		if code := run(ctx, strings.Fields(args)); code != 2 {
 			t.Errorf("%s: exit code %d, want 2", args, code)
 		}
