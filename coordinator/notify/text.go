@@ -59,7 +59,7 @@ var wordings = map[string]wording{
 	string(Damaged): {
 		"{guest} has damaged disks",
 		"The VM {guest} runs on host {node}. Its disks differ from those of its copy on another host, so one of them is damaged.",
-		"They notice nothing now. If host {node} fails, the VM continues with the other disks.",
+		"They notice nothing now. If host {node} fails, the service is interrupted until you choose the disks.",
 		"Find the cause. If the VM's data is intact, run 'colod disk repair {guest}'.",
 		"A VM has damaged disks",
 	},
