@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// headline is a row of README's table, and a panel of the plot that opens the report.
+// headline is a panel of the plot that opens the report.
 type headline struct {
 	label string
 	// table, row and figure say where the results have it: the file, the case and the column.
@@ -22,8 +22,7 @@ const (
 	hasFailed    = "failed"
 )
 
-// headlines are in the order of README. After a change, run make bench-report and
-// go test ./bench/report -update.
+// headlines are in the order of the plot. After a change, run make bench-report.
 var headlines = []headline{
 	{"clients wait when a host dies", "recovery", "256 MiB, host lost", "wait at takeover", untilBack},
 	{"new connections wait when a host dies", "recovery", "256 MiB, host lost", "new connection's wait", untilBack},
@@ -71,8 +70,8 @@ func (h headline) findFigure(results []*Result, system string) (f Figure, missin
 	return Figure{}, notMeasured
 }
 
-// formatHeadline returns a figure's median with its unit, in fewer digits than the tables have.
-func formatHeadline(f Figure) string {
+// FormatMedian returns a figure's median with its unit, in fewer digits than the tables have.
+func FormatMedian(f Figure) string {
 	text := fmt.Sprintf("%.0f", f.Median)
 	switch {
 	case f.Median < 0.95:

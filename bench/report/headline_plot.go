@@ -140,7 +140,7 @@ func (p Panel) draw(c draw.Canvas, corner vg.Point) {
 		}
 		c.Fill(bar.Path())
 		c.StrokeLine2(thin, locate(f.Min), y, locate(f.Max), y)
-		c.FillText(plain, vg.Point{X: locate(f.Max) + 4, Y: textY}, formatHeadline(f))
+		c.FillText(plain, vg.Point{X: locate(f.Max) + 4, Y: textY}, FormatMedian(f))
 	}
 	c.StrokeLine2(draw.LineStyle{Color: faintText, Width: 0.4}, zero, top, zero, top-vg.Length(len(p.Bars))*lineHeight)
 }

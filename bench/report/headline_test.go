@@ -2,22 +2,11 @@ package report
 
 import (
 	"encoding/xml"
-	"flag"
-	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"colod/internal/test/must"
-)
-
-var update = flag.Bool("update", false, "write the figures in README.md from the results")
-
-const (
-	readmePage   = "../../README.md"
-	figuresBegin = "<!-- figures: go test ./bench/report -update -->\n"
-	figuresEnd   = "<!-- end of figures -->\n"
 )
 
 func readStoredResults(t *testing.T) []*Result {
@@ -28,57 +17,7 @@ func readStoredResults(t *testing.T) []*Result {
 	return results
 }
 
-// formatFigures returns README's table, and the sentences below it that depend on the results.
-func formatFigures(t *testing.T, results []*Result) string {
-	var b strings.Builder
-	b.WriteString("| |")
-	for _, s := range headlineSystems {
-		fmt.Fprintf(&b, " %s |", s.label)
-	}
-	b.WriteString("\n|---|" + strings.Repeat("--:|", len(headlineSystems)) + "\n")
-	for _, h := range headlines {
-		fmt.Fprintf(&b, "| %s |", h.label)
-		for i, s := range headlineSystems {
-			f, cell := h.findFigure(results, s.name)
-			switch {
-			case i == 0 && cell != "":
-				t.Fatalf("colod's figure for %+v: %s", h, cell)
-			case i == 0:
-				cell = "**" + formatHeadline(f) + "**"
-			case cell == "":
-				cell = formatHeadline(f)
-			case cell == notMeasured || cell == inapplicable:
-				cell = "–"
-			}
-			fmt.Fprintf(&b, " %s |", cell)
-		}
-		b.WriteByte('\n')
-	}
-	missed, all := countGoals(results)
-	fmt.Fprintf(&b, "\nThese are medians from one `make bench-full` at revision %s. A dash means that there is no measurement. "+
-		"[The report](bench/REPORT.md) has a plot, the method, the ranges, and the %d of %d goals that colod misses.\n\n%s\n",
-		results[0].Machine.Revision, missed, all, headlineNote)
-	return b.String()
-}
-
-// TestReadmeHasTheResults: README's table has the stored figures.
-func TestReadmeHasTheResults(t *testing.T) {
-	text, err := os.ReadFile(readmePage)
-	must.OK(t, err)
-	before, rest, begins := strings.Cut(string(text), figuresBegin)
-	have, after, ends := strings.Cut(rest, figuresEnd)
-	if !begins || !ends {
-		t.Fatalf("%s has no place for the figures", readmePage)
-	}
-	switch want := formatFigures(t, readStoredResults(t)); {
-	case *update:
-		must.OK(t, os.WriteFile(readmePage, []byte(before+figuresBegin+want+figuresEnd+after), 0o644))
-	case have != want:
-		t.Errorf("%s has\n%s\nbut the results give\n%s\nRun go test ./bench/report -update", readmePage, have, want)
-	}
-}
-
-// TestWorstCaseIsTheWorst: no service keeps less of its unprotected rate than the one that README
+// TestWorstCaseIsTheWorst: no service keeps less of its unprotected rate than the one that the plot
 // calls the worst case.
 func TestWorstCaseIsTheWorst(t *testing.T) {
 	results, worst := readStoredResults(t), headlines[len(headlines)-1]
