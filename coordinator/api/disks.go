@@ -8,6 +8,9 @@ import (
 type DiskStatus struct {
 	Out uint64 `json:"out"` // bytes from the primary's QEMU to the secondary's
 	In  uint64 `json:"in"`  // bytes from the secondary's QEMU to the primary's
+	// Writes that the primary's host has confirmed to the VM before the other host had them, since
+	// the last copy of the disks.
+	EarlyWrites uint64 `json:"early_writes,omitempty"`
 	// Copy of the disks that is under way on the primary's host.
 	Copying *DiskCopy `json:"copying,omitempty"`
 	// The last copy of the disks from this host to another host, since colod started.

@@ -205,6 +205,7 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 	// confirm a write that only this host has. The pair machine cuts a broken stream at once, see
 	// streamEnded.
 	stream.HideBreak(5 * time.Second)
+	stream.ConfirmEarly()
 	// Start has waited for AwaitCommit, so what a takeover had left in the overlays is in the
 	// images.
 	if err := errors.Join(k.layout.Committed(), k.layout.Copied()); err != nil {
@@ -274,12 +275,20 @@ func (k *Disks) renewBitmaps(s *Session, q *qmp.Monitor) {
 		case <-t.C:
 		}
 		ctx, cancel := context.WithTimeout(s.Ctx, platform.CheckTimeout)
-		err := k.layout.Renew(ctx, q, s.Name)
+		err := k.renewBitmapsOnce(ctx, s, q)
 		cancel()
 		if err != nil && s.Ctx.Err() == nil {
 			k.Log.Warn().Err(err).Msg("cannot renew the bitmaps of disk changes; more will be copied next time")
 		}
 	}
+}
+
+// renewBitmapsOnce drops the older bitmap, when the other host has all writes that it names.
+func (k *Disks) renewBitmapsOnce(ctx context.Context, s *Session, q disk.QMP) error {
+	if err := s.awaitWrites(ctx); err != nil {
+		return err
+	}
+	return k.layout.Renew(ctx, q, s.Name)
 }
 
 // streamEnded reports to the pair machine that the disk stream has broken, unless it was cut on

@@ -281,7 +281,7 @@ func (k *Disks) Status() *api.DiskStatus {
 	}
 	if stream != nil {
 		st := stream.Stats()
-		d.Out, d.In = st.Out, st.In
+		d.Out, d.In, d.EarlyWrites = st.Out, st.In, st.Early
 	}
 	if stream == nil && d.Fault == nil && d.Copied == nil && d.Verified == nil && d.Damaged == "" && d.Kept == nil && d.OnlyHere == nil {
 		return nil

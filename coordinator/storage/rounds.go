@@ -177,7 +177,11 @@ func sleep(ctx context.Context, d time.Duration) error {
 
 // sendRound has the secondary's host flush its images and note a round. With 0 it only flushes.
 func (s *Session) sendRound(ctx context.Context, round uint64) error {
-	if err := s.askSecondary(ctx, word{Round: round}); err != nil {
+	err := s.awaitWrites(ctx) // the request has a connection of its own, and could overtake them
+	if err == nil {
+		err = s.askSecondary(ctx, word{Round: round})
+	}
+	if err != nil {
 		return fmt.Errorf("flush the other host's disks: %w", err)
 	}
 	return nil

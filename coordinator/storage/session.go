@@ -134,6 +134,15 @@ func (s *Session) Backlog() diskflow.Backlog {
 	return b
 }
 
+// awaitWrites returns when the other host's images have all writes that the VM has completed until
+// now. The stream confirms some writes before that host has them.
+func (s *Session) awaitWrites(ctx context.Context) error {
+	if stream := s.Stream(); stream != nil {
+		return stream.AwaitWrites(ctx)
+	}
+	return nil
+}
+
 // lost returns the error that broke the stream, or nil if the stream works or was cut on purpose.
 func (s *Session) lost() error {
 	stream := s.Stream()

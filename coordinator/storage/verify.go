@@ -245,7 +245,7 @@ func (r *Requests) verify(ctx context.Context, req api.VerifyRequest, progress *
 	}
 	found, err := r.layout.Verify(ctx, disk.Verify{
 		Dial:   func(ctx context.Context) (io.ReadWriteCloser, error) { return s.connect(ctx, forSums) },
-		Secret: s.Key("sums"), Server: r.server(), Do: do,
+		Secret: s.Key("sums"), Server: r.server(), Do: do, AwaitWrites: s.awaitWrites,
 		Rate: cmp.Or(req.Rate, int64(settings.ReadLive(r.Ctx, r.Pair).Verify.Rate)), GiveWay: giveWay, Progress: progress.note,
 	})
 	if err != nil {

@@ -3208,6 +3208,7 @@ components:
       properties:
         out: {type: integer, minimum: 0, description: "bytes from the primary's QEMU to the secondary's"}
         in: {type: integer, minimum: 0, description: "bytes from the secondary's QEMU to the primary's"}
+        early_writes: {type: integer, minimum: 0, description: "Writes that the primary's host has confirmed to the VM before the other host had them, since the last copy of the disks."}
         copying: {$ref: "#/components/schemas/DiskCopy", description: "Copy of the disks that is under way on the primary's host."}
         copied: {$ref: "#/components/schemas/DiskCopied", description: "The last copy of the disks from this host to another host, since colod started."}
         fault: {$ref: "#/components/schemas/DiskFault", description: "The newest disk error that QEMU has reported on this host, since colod started."}

@@ -228,6 +228,7 @@ type protection struct {
 	streamP, streamS *Stream
 	refused          chan error   // what the secondary's node saw of refusals
 	flushes          atomic.Int64 // requests of the primary to write the other images out to the disk
+	wire             sync.RWMutex // see stopWire
 	given            bool         // the primary has given the guest away, paused
 }
 
@@ -259,7 +260,7 @@ func prepare(t testing.TB, p, s *host) *protection {
 				x.flushes.Add(1)
 			}
 		}
-		return count, x.streamS.Join(ctx, b, server)
+		return count, x.streamS.Join(ctx, delayedConn{b, &x.wire}, server)
 	}, nil)
 	must.OK(t, err)
 	t.Cleanup(x.streamP.Cut)
@@ -330,6 +331,7 @@ func protect(t testing.TB, p, s *host) *protection {
 	began := time.Now()
 	changed, n := x.copyDisks()
 	t.Logf("session %s: disks copied in %v, changes only %v, %d bytes", x.session, time.Since(began).Round(time.Millisecond), changed, n)
+	x.streamP.ConfirmEarly()
 	x.copyGuest()
 	return x
 }

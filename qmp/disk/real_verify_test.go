@@ -23,7 +23,7 @@ func (x *protection) verify() Verify {
 	c.Conn.Close()
 	return Verify{
 		Dial:   func(context.Context) (io.ReadWriteCloser, error) { return x.compare().Conn, nil },
-		Secret: c.Secret, Server: c.Server,
+		Secret: c.Secret, Server: c.Server, AwaitWrites: x.streamP.AwaitWrites,
 		Do: func(ctx context.Context, f func(context.Context, QMP) error) error { return f(ctx, x.p.vm.Monitor()) },
 	}
 }

@@ -26,6 +26,8 @@ type Verify struct {
 	Server string
 	// Do has QEMU do something that takes a moment, while nobody else changes its block graph.
 	Do func(context.Context, func(context.Context, QMP) error) error
+	// AwaitWrites is [Stream.AwaitWrites] of the session's stream.
+	AwaitWrites func(context.Context) error
 	// Rate is how many bytes are read in a second on each node; 0: as many as there are.
 	Rate int64
 	// GiveWay, if set, is asked before each read. While it returns true, Rate is divided by
@@ -119,6 +121,10 @@ func (l *Layout) look(ctx context.Context, v *Verify, i int, parts []nbd.Range, 
 		return err
 	})
 	if err != nil {
+		return nil, nil, err
+	}
+	// A write that was confirmed before the bitmap began may still be on its way.
+	if err := v.AwaitWrites(ctx); err != nil {
 		return nil, nil, err
 	}
 	differs, err := l.compareParts(ctx, v, i, lent, parts, done)

@@ -79,6 +79,17 @@ func (r *replies) saw(b []byte) (err error) {
 	return err
 }
 
+// countPart returns how many of the next n bytes belong to the same header, or to the same payload.
+func (r *replies) countPart(n int) int {
+	switch {
+	case r.stage == replyUnknown:
+		return n
+	case r.skip > 0:
+		return int(min(r.skip, uint64(n)))
+	}
+	return min(r.want()-len(r.buf), n)
+}
+
 // want is how many bytes of header make the next step possible.
 func (r *replies) want() int {
 	switch {

@@ -7,6 +7,8 @@ type Request struct {
 	Range
 	Cookie  uint64
 	command uint16
+	flags   uint16
+	isLong  bool // it has an extended header
 }
 
 // IsChange reports whether the request writes data or zeros, or discards.
@@ -16,6 +18,38 @@ func (r Request) IsChange() bool {
 
 // IsFlush reports whether the request asks for all earlier writes to be durable.
 func (r Request) IsFlush() bool { return r.command == cmdFlush }
+
+// IsDisconnect reports whether the client gives the connection up.
+func (r Request) IsDisconnect() bool { return r.command == cmdDisconnect }
+
+// IsPlainWrite reports whether the request writes data, and has no flag that asks for more, as FUA
+// does.
+func (r Request) IsPlainWrite() bool { return r.command == cmdWrite && r.flags&^flagPayload == 0 }
+
+// AppendConfirmation appends the reply that reports the success of a write or a flush. A client
+// that sends long requests takes only long replies.
+func (r Request) AppendConfirmation(b []byte) []byte {
+	be := binary.BigEndian
+	if !r.isLong {
+		return be.AppendUint64(be.AppendUint64(b, magicSimple<<32), r.Cookie)
+	}
+	const lastEmptyChunk = 1 << 16 // the flag DONE, and the type NONE
+	b = be.AppendUint64(be.AppendUint64(b, magicLongReply<<32|lastEmptyChunk), r.Cookie)
+	return be.AppendUint64(be.AppendUint64(b, uint64(r.Off)), 0)
+}
+
+// parseRequest reads a header of requestLen or longRequestLen bytes.
+func parseRequest(h []byte) Request {
+	be := binary.BigEndian
+	r := Request{
+		Range:  Range{int64(be.Uint64(h[16:])), int64(be.Uint32(h[24:]))},
+		Cookie: be.Uint64(h[8:]), command: be.Uint16(h[6:]), flags: be.Uint16(h[4:]), isLong: len(h) == longRequestLen,
+	}
+	if r.isLong {
+		r.Len = int64(be.Uint64(h[24:]))
+	}
+	return r
+}
 
 // Follower follows what a client sends far enough to tell its requests apart. What it does not
 // understand ends that, not the connection.
@@ -45,20 +79,29 @@ func (f *Follower) HasLeft() bool { return f.left }
 // IsLost reports whether the client has sent something that was not understood.
 func (f *Follower) IsLost() bool { return f.lost }
 
-// AnswerFlush returns the reply that confirms b, if b is one whole flush and comes next. Otherwise
-// it returns nil. A client that sends long requests takes only long replies.
-func (f *Follower) AnswerFlush(b []byte) []byte {
-	be := binary.BigEndian
-	if !f.began || f.lost || f.skip > 0 || len(f.head) > 0 || len(b) < requestLen || be.Uint32(b[4:]) != cmdFlush { // with no flags
-		return nil
+// CountData returns how many of the client's next bytes are data of its last request or option.
+func (f *Follower) CountData() uint64 { return f.skip }
+
+// Peek returns the request that comes next, and the size of its header, if b begins with all of
+// that header. Otherwise the size is 0.
+func (f *Follower) Peek(b []byte) (r Request, size int) {
+	if !f.began || f.lost || f.skip > 0 || len(f.head) > 0 || len(b) < requestLen {
+		return r, 0
 	}
-	cookie := b[8:16]
-	switch magic := be.Uint32(b); {
-	case magic == magicRequest && len(b) == requestLen:
-		return append(be.AppendUint64(nil, magicSimple<<32), cookie...)
-	case magic == magicLongRequest && len(b) == longRequestLen:
-		const lastEmptyChunk = 1 << 16 // the flag DONE, and the type NONE
-		return append(append(be.AppendUint64(nil, magicLongReply<<32|lastEmptyChunk), cookie...), make([]byte, 16)...)
+	switch magic := binary.BigEndian.Uint32(b); {
+	case magic == magicRequest:
+		return parseRequest(b[:requestLen]), requestLen
+	case magic == magicLongRequest && len(b) >= longRequestLen:
+		return parseRequest(b[:longRequestLen]), longRequestLen
+	}
+	return r, 0
+}
+
+// AnswerFlush returns the reply that confirms b, if b is one whole flush and comes next. Otherwise
+// it returns nil.
+func (f *Follower) AnswerFlush(b []byte) []byte {
+	if r, size := f.Peek(b); size == len(b) && r.IsFlush() && r.flags == 0 {
+		return r.AppendConfirmation(nil)
 	}
 	return nil
 }
@@ -105,15 +148,12 @@ func (f *Follower) takeHeader() {
 	case len(h) == optionLen:
 		f.skip, f.left = uint64(be.Uint32(h[12:])), be.Uint32(h[8:]) == optAbort
 	default:
-		command, length := be.Uint16(h[6:]), uint64(be.Uint32(h[24:]))
-		if len(h) == longRequestLen {
-			length = be.Uint64(h[24:])
+		r := parseRequest(h)
+		if r.command == cmdWrite || r.isLong && r.flags&flagPayload != 0 {
+			f.skip = uint64(r.Len)
 		}
-		if command == cmdWrite || len(h) == longRequestLen && be.Uint16(h[4:])&flagPayload != 0 {
-			f.skip = length
-		}
-		if f.left = command == cmdDisconnect; !f.left {
-			f.Asked(Request{Range{int64(be.Uint64(h[16:])), int64(length)}, be.Uint64(h[8:]), command})
+		if f.left = r.IsDisconnect(); !f.left {
+			f.Asked(r)
 		}
 	}
 	f.head = f.head[:0]

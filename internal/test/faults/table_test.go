@@ -167,6 +167,48 @@ var pages = []page{
 				"if err := a.lockOpening(ctx); err != nil {\n\t\treturn err\n\t}\n\ta.log.Rotate()\n\t<-a.opening", "a.log.Rotate()"},
 		}},
 	}},
+	{"Early confirmation of writes", "dev/disks.md", []file{
+		{"qmp/disk/early.go", []fault{
+			{"early-flush-overtakes", "TestEarlyWritesAgainstModel", "a flush waits for all early writes",
+				"isForAll := r.IsFlush() || ", "isForAll := "},
+			{"early-overlap-overtakes", "TestEarlyWritesAgainstModel", "a request waits for the early writes that it overlaps",
+				"w.Off < r.Off+r.Len", "w.Off <= r.Off"},
+			{"early-split-header-overtakes", "TestEarlyWritesAgainstModel", "a request that arrives in pieces waits too",
+				"size == 0 && len(e.open) > 0", "size == 0 && false"},
+			{"early-any-request", "TestEarlyWritesAgainstModel", "only writes without flags are early",
+				"r.IsPlainWrite() && isFlushRare", "r.IsChange() && isFlushRare"},
+			{"early-unbounded", "TestEarlyWritesAgainstModel", "the bytes that the other host lacks are bounded",
+				"bytes > mostEarlyBytes || ", ""},
+			{"early-before-data", "TestEarlyWritesAgainstModel", "a write is confirmed only with all of its data",
+				" || !w.isWhole", ""},
+			{"early-inside-reply", "TestEarlyWritesAgainstModel", "a confirmation does not land in the data of a read",
+				"e.err != nil || e.replies.skip > 0", "e.err != nil"},
+			{"early-failure-ignored", "TestEarlyWritesAgainstModel", "a failed early write stops all requests",
+				"!e.isGood || e.replies.skip > 0", "e.replies.skip > 0"},
+			{"early-in-copy", "TestStreamConfirmsEarly", "no write of a copy is early",
+				"mayConfirm && e.mayBeEarly(r)", "e.mayBeEarly(r)"},
+		}},
+		{"qmp/disk/stream.go", []fault{
+			{"early-loss-forgotten", "TestStreamConfirmsEarly", "a write that was lost with its connection never counts as arrived",
+				"s.hasLostWrites || !hasAll", "s.hasLostWrites && !hasAll"},
+		}},
+		{"qmp/disk/verify.go", []fault{
+			{"early-looks-damaged", "TestVerifyAwaitsWrites", "a comparison waits for the early writes",
+				"v.AwaitWrites(ctx); err != nil", "v.AwaitWrites(ctx); false"},
+		}},
+		{"coordinator/storage/rounds.go", []fault{
+			{"early-round-overtakes", "TestRecordsOutliveEarlyWrites", "a round waits for the early writes",
+				"err := s.awaitWrites(ctx)", "err := error(nil)"},
+		}},
+		{"coordinator/storage/copy.go", []fault{
+			{"early-bitmap-dropped", "TestRecordsOutliveEarlyWrites", "a bitmap stays until its writes have arrived",
+				"s.awaitWrites(ctx); err != nil", "s.awaitWrites(ctx); false"},
+		}},
+		{"coordinator/session/session.go", []fault{
+			{"disks-cut-before-state", "TestOrderOfCuts", "no checkpoint leaves after the disk stream was cut",
+				"r != nil && r.Stats().Primary", "false"},
+		}},
+	}},
 	{"Disks and notes", "dev/disks.md", []file{
 		{"internal/disk/nbd/connect.go", []fault{
 			{"nbd-unasked", "TestConnectionInADrainIsMadeAgain", "a connection to QEMU's NBD server counts only after its monitor has answered",
