@@ -29,11 +29,11 @@ import (
 
 // TestPowerCuts cuts the power of hosts with ext4 and XFS, so that they lose what they had not
 // synced. Redis writes to the first disk. In the random rounds, a database's scattered writes go to
-// the second.
+// the second, and direct writes with rare syncs to the third.
 func TestPowerCuts(t *testing.T) {
 	besideEarly(t)
 	timeout := max(500*time.Millisecond, heartbeatTimeout)
-	l := up(t, "cuts", lab.Options{Disk: "32M", MoreDisks: []lab.Disk{scatteredDisk}, FileSystems: []string{"ext4", "xfs"}, Timeout: timeout})
+	l := up(t, "cuts", lab.Options{Disk: "32M", MoreDisks: []lab.Disk{scatteredDisk, directDisk}, FileSystems: []string{"ext4", "xfs"}, Timeout: timeout})
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(l.Logs(80))
@@ -181,20 +181,26 @@ func cutAtRandom(t *testing.T, l *lab.Lab, w *writer, timeout time.Duration) {
 		_, err := l.Fault(t.Context(), lab.Heal, "")
 		must.OK(t, err)
 	}
-	s := newScatterer(t, l, "vdb")
+	s, direct := newScatterer(t, l, "vdb"), newDirectWriter(t, l, "vdc")
+	var early uint64 // writes that were confirmed before the other host had them
 	for i := range n {
 		began := time.Now()
 		kind := kinds[i%len(kinds)]
 		if i%len(kinds) == 0 || random.IntN(3) > 0 {
 			awaitRoles(t, l, "", "")
 			wantEqualImages(t, l)
+			direct.start()
 			s.startAndSpread(t)
 		} else {
+			direct.start()
 			s.start()
 		}
 		time.Sleep(within(time.Second))
 		st := status(t, l)
 		primary, secondary := st.Speaker, other(st.Speaker)
+		if st.Disks != nil {
+			early += st.Disks.EarlyWrites
+		}
 		// From 10 ms to 3 s after the loss is noticed, and most often early.
 		apart := func() {
 			time.Sleep(timeout + time.Duration(float64(10*time.Millisecond)*math.Pow(300, random.Float64())))
@@ -240,6 +246,7 @@ func cutAtRandom(t *testing.T, l *lab.Lab, w *writer, timeout time.Duration) {
 		}
 		if both || kind == "primary" && st.State != "protected" {
 			s.stop()
+			direct.stop()
 			w.reconnect(false)
 		}
 		counts[kind]++
@@ -259,7 +266,9 @@ func cutAtRandom(t *testing.T, l *lab.Lab, w *writer, timeout time.Duration) {
 			t.Logf("forced: %v: %s", err, out)
 			must.OK(t, w.await(t, 3*time.Minute))
 		}
+		direct.stop()
 		s.check(t)
+		direct.check(t)
 		heal()
 		t.Logf("round %d: %s of a pair that was %s %v: %d writes are there, %.1f s", i, kind, st.State, found, w.confirmed.Load(), time.Since(began).Seconds())
 	}
@@ -267,7 +276,14 @@ func cutAtRandom(t *testing.T, l *lab.Lab, w *writer, timeout time.Duration) {
 	wantEqualImages(t, l)
 	writes := w.confirmed.Load() - first
 	t.Logf("%d rounds %v: %d confirmed writes and %d scattered ones, none lost; %d clean file systems; %d rounds needed a person", n, counts, writes, s.confirmed.Load(), checked, persons)
-	record(t, map[string]any{"rounds": n, "kinds": counts, "confirmed": writes, "scattered": s.confirmed.Load(), "checked_images": checked, "needed_a_person": persons})
+	t.Logf("%d direct writes were synced, none lost; %d writes were confirmed early", direct.confirmed.Load(), early)
+	if early == 0 {
+		t.Error("no write was confirmed early")
+	}
+	record(t, map[string]any{
+		"rounds": n, "kinds": counts, "confirmed": writes, "scattered": s.confirmed.Load(), "direct": direct.confirmed.Load(), "early": early,
+		"checked_images": checked, "needed_a_person": persons,
+	})
 }
 
 // cutWhileResizing enlarges the disk by the manual's steps. Both hosts lose power after the second

@@ -26,11 +26,23 @@ const (
 	scatteredJobs   = 4
 )
 
+// directDisk is for a scatterer that rarely syncs, so that most of its writes are confirmed before
+// the other host has them.
+var directDisk = lab.Disk{Size: "4M", Kind: "replicated"}
+
+const (
+	directSet   = 4 << 20
+	directBatch = 128
+	directJobs  = 2
+)
+
 // scatterer writes to a scatteredDisk as a database does: synced blocks of 4 KiB all over it. It
 // rests from check until the next start, so that no new write covers a difference between the
 // images.
 type scatterer struct {
 	blocks    client.Blocks
+	batch     int64
+	write     func(ctx context.Context, first int64) error // one batch
 	confirmed atomic.Int64
 	stop      func()
 	failure   atomic.Pointer[error] // that has ended the writes since start
@@ -45,7 +57,20 @@ func newScatterer(t *testing.T, l *lab.Lab, disk string) *scatterer {
 		return c, err
 	}
 	s := &scatterer{blocks: client.Blocks{Dial: dial, Disk: disk, Set: scatteredSet, Places: scatteredPlaces}, stop: func() {}}
+	s.batch, s.write = scatteredBatch, func(ctx context.Context, first int64) error {
+		return s.blocks.Scatter(ctx, first, s.batch, scatteredJobs)
+	}
 	t.Cleanup(func() { s.stop() })
+	return s
+}
+
+// newDirectWriter returns a scatterer for a directDisk. Its jobs sync only at the end of a batch.
+func newDirectWriter(t *testing.T, l *lab.Lab, disk string) *scatterer {
+	s := newScatterer(t, l, disk)
+	s.blocks.Set = directSet
+	s.batch, s.write = directBatch, func(ctx context.Context, first int64) error {
+		return s.blocks.ScatterUnsynced(ctx, first, s.batch, directJobs)
+	}
 	return s
 }
 
@@ -57,11 +82,11 @@ func (s *scatterer) start() {
 	s.failure.Store(nil)
 	running.Go(func() {
 		for {
-			if err := s.blocks.Scatter(ctx, s.confirmed.Load(), scatteredBatch, scatteredJobs); err != nil {
+			if err := s.write(ctx, s.confirmed.Load()); err != nil {
 				s.failure.Store(&err)
 				return
 			}
-			s.confirmed.Add(scatteredBatch)
+			s.confirmed.Add(s.batch)
 		}
 	})
 }
@@ -88,7 +113,7 @@ func (s *scatterer) check(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	end := s.confirmed.Load()
-	first := max(end+scatteredBatch-scatteredPlaces, 0)
+	first := max(end+s.batch-scatteredPlaces, 0)
 	must.OK(t, s.blocks.Check(ctx, first, end-first))
 }
 

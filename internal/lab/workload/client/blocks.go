@@ -21,6 +21,11 @@ func (c Blocks) Scatter(ctx context.Context, first, count int64, jobs int) error
 	return c.call(ctx, http.MethodPost, count, "scattered?set=%d&places=%d&first=%d&count=%d&jobs=%d", c.Set, c.Places, first, count, jobs)
 }
 
+// ScatterUnsynced is Scatter, but each job syncs only after its last write.
+func (c Blocks) ScatterUnsynced(ctx context.Context, first, count int64, jobs int) error {
+	return c.call(ctx, http.MethodPost, count, "scattered?set=%d&places=%d&first=%d&count=%d&jobs=%d&once=1", c.Set, c.Places, first, count, jobs)
+}
+
 // Check fails unless the disk holds count scattered writes from number first on.
 func (c Blocks) Check(ctx context.Context, first, count int64) error {
 	return c.call(ctx, http.MethodGet, count, "scattered?set=%d&places=%d&first=%d&count=%d", c.Set, c.Places, first, count)

@@ -30,6 +30,7 @@ const (
 //
 //	POST /blocks/vdb/scattered?set=4096m&places=1024&first=0&count=32&jobs=4   synced writes
 //	GET  /blocks/vdb/scattered?set=4096m&places=1024&first=0&count=32          check them
+//	POST /blocks/vdb/scattered?set=4096m&places=1024&count=32&jobs=4&once=1    one sync per job
 //	POST /blocks/vdb/bulk?first=0&size=1024m&cached=1                          write in a row, no sync
 //	GET  /blocks/vdb/bulk?first=0&size=1024m                                   read in a row
 //
@@ -38,7 +39,7 @@ const (
 type blockDevices string
 
 // blockRequest has the numbers of a request's query; those that it lacks are 0.
-type blockRequest struct{ set, places, first, count, jobs, size, cached int64 }
+type blockRequest struct{ set, places, first, count, jobs, size, cached, once int64 }
 
 func (d blockDevices) register(mux *http.ServeMux) {
 	mux.HandleFunc("POST /blocks/{disk}/scattered", d.serve(writeScattered))
@@ -62,6 +63,7 @@ func (d blockDevices) run(r *http.Request, do func(*os.File, blockRequest) (int6
 	var q blockRequest
 	for name, to := range map[string]*int64{
 		"set": &q.set, "places": &q.places, "first": &q.first, "count": &q.count, "jobs": &q.jobs, "size": &q.size, "cached": &q.cached,
+		"once": &q.once,
 	} {
 		if value := r.URL.Query().Get(name); value != "" {
 			if *to, err = ParseSize(value); err != nil {
@@ -137,7 +139,8 @@ func writeScattered(f *os.File, q blockRequest) (int64, error) {
 				for n := q.first + job; n < q.first+q.count && err == nil; n += q.jobs {
 					off := q.locate(n)
 					fillBlock(block, n, off)
-					if _, err = f.WriteAt(block, off); err == nil {
+					isLast := n+q.jobs >= q.first+q.count
+					if _, err = f.WriteAt(block, off); err == nil && (q.once == 0 || isLast) {
 						err = unix.Fdatasync(fd)
 					}
 				}

@@ -35,6 +35,8 @@ func TestBlocks(t *testing.T) {
 		{"GET", scattered + "first=1&count=16", "write 16 is not at byte"},
 		{"POST", scattered + "first=16&count=1&jobs=1", "1"},
 		{"GET", scattered + "first=1&count=16", "16"},
+		{"POST", scattered + "first=17&count=5&jobs=2&once=1", "5"},
+		{"GET", scattered + "first=6&count=16", "16"},
 		{"POST", "vdb/bulk?size=1m", "1048576"},
 		{"GET", scattered + "first=1&count=16", "write 1 is not at byte"},
 		{"GET", "vdb/bulk?first=4k&size=2m", "1044480"},
