@@ -78,6 +78,7 @@ func (d *Driver) openHistory(saved identity.History) *identity.Tracker {
 	t := identity.New(identity.Options{
 		Pair: d.cfg.Name, Self: identity.Machine{Name: d.node, Installation: id}, Run: rand.Uint64()>>16 | 1,
 		HasDisks: d.disks.Replicates(), Saved: saved, IDFile: statedir.LocateInstallation(d.stateDir),
+		LacksWrites: func() bool { return d.Sessions.disks().LacksWrites() },
 	})
 	if d.disks.Replicates() {
 		t.NoteImages(d.disks.Book.Report())

@@ -1,15 +1,19 @@
 package driver
 
 import (
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
+	"colod/coordinator/session"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
+	"colod/internal/test/qemutest"
 	"colod/internal/wiretext"
+	"colod/qmp/disk"
 )
 
 // TestKillIsReportedByBothHosts: right after the answer, also by the host that has only forwarded
@@ -54,5 +58,30 @@ func TestRestSparesASlowVM(t *testing.T) {
 	vm.Lock()
 	if a.Rest(true); vm.Presses() == 0 || !vm.Lives() {
 		t.Errorf("after %d presses, the VM lives: %t", vm.Presses(), vm.Lives())
+	}
+}
+
+func TestHistoryLearnsOfEarlyWrites(t *testing.T) {
+	p := newTestPair(t)
+	a := p.start("a")
+	a.awaitState("solo", "speaker")
+	s, err := session.New("s", "b")
+	must.OK(t, err)
+	sock, link, now := filepath.Join(t.TempDir(), "s"), qemutest.NewSlowLink(), protect(s)
+	defer now.end()
+	stream, err := disk.NewPrimaryStream(sock, link.Dial, nil)
+	must.OK(t, err)
+	now.disks.Carry(stream)
+	stream.ConfirmEarly()
+	answer := link.WriteEarly(t, sock)
+	a.Sessions.shared.Store(now)
+	if !a.history.LacksWrites() {
+		t.Error("the history does not learn of a write that is on its way")
+	}
+
+	answer()
+	must.OK(t, stream.AwaitWrites(t.Context()))
+	if a.history.LacksWrites() {
+		t.Error("the history misses a write that has arrived")
 	}
 }

@@ -29,8 +29,8 @@ func (k *Disks) planCrosscheck(talk *talker, begin func() error) *activitylog.Cr
 	// A log excuses the writes that a crash has cut off. After a shutdown it would only hide an
 	// image that was set back. So the logs count unless the VM was booted after an end of QEMU that
 	// colod saw. The origin describes the images of that boot (doubt.go), and its Until is 0 in
-	// that case.
-	if from := k.known().Origin; from == (origin{}) || from.Until != 0 {
+	// that case. They also count if that QEMU has ended before its last writes had arrived.
+	if from := k.known().Origin; from == (origin{}) || from.Until != 0 || from.Ahead {
 		own, _ := k.layout.ReadActivity() // only the session's primary has a log
 		a.Logs = [][]byte{talk.activity, own}
 	}

@@ -73,6 +73,7 @@ type origin struct {
 	With string `json:"with"`
 	// Until is the end of the trail's lease, if colod had not seen QEMU end.
 	Until int64 `json:"until_ns,omitempty"`
+	Ahead bool  `json:"ahead,omitempty"` // as in the trail
 }
 
 func (k *Disks) forgetOrigin() { k.learn(func(f *findings) { f.Origin = origin{} }) }

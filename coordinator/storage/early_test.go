@@ -2,59 +2,24 @@ package storage
 
 import (
 	"context"
-	"encoding/binary"
-	"io"
-	"net"
 	"path/filepath"
 	"testing"
-	"time"
 
+	"colod/coordinator/platform"
+	"colod/internal/disk/activitylog"
 	"colod/internal/test/must"
+	"colod/internal/test/qemutest"
 	"colod/qmp/disk"
 )
 
-// loseWrite gives a session a stream that has confirmed a write which never arrives.
-func loseWrite(t *testing.T, s *Session) {
-	pack := func(values ...any) (b []byte) {
-		for _, v := range values {
-			b, _ = binary.Append(b, binary.BigEndian, v)
-		}
-		return b
-	}
-	const size = 1 << 20
-	greeting := pack([]byte("NBDMAGICIHAVEOPT"), uint16(3), uint64(0x3e889045565a9), uint32(7), uint32(1), uint32(0))
-	write := func(n uint64) []byte {
-		return pack(uint32(0x25609513), uint32(1), n, n*size, uint32(size), make([]byte, size))
-	}
-	sock := filepath.Join(t.TempDir(), "s")
-	stream, err := disk.NewPrimaryStream(sock, func(context.Context) (net.Conn, error) {
-		here, there := net.Pipe()
-		go func() {
-			_, _ = there.Write(greeting)
-			_, _ = io.Copy(io.Discard, there)
-		}()
-		return here, nil
-	}, nil)
+// delayWrite gives a session a stream that has confirmed a write, which arrives only with answer.
+func delayWrite(t *testing.T, s *Session) (answer func()) {
+	sock, link := filepath.Join(t.TempDir(), "s"), qemutest.NewSlowLink()
+	stream, err := disk.NewPrimaryStream(sock, link.Dial, nil)
 	must.OK(t, err)
 	s.Carry(stream)
 	stream.ConfirmEarly()
-	qemu, err := net.Dial("unix", sock)
-	must.OK(t, err)
-	t.Cleanup(func() { qemu.Close() })
-	must.OK(t, qemu.SetDeadline(time.Now().Add(time.Minute)))
-	_, err = io.ReadFull(qemu, make([]byte, len(greeting)))
-	must.OK(t, err)
-	// Each part is read before the next is sent, because a write with a split header is not early.
-	for _, b := range [][]byte{pack(uint32(3)), write(1), write(2)} {
-		want := stream.Stats().Out + uint64(len(b))
-		_, err = qemu.Write(b)
-		must.OK(t, err)
-		for stream.Stats().Out < want && stream.Err() == nil {
-			time.Sleep(time.Millisecond)
-		}
-	}
-	_, err = io.ReadFull(qemu, make([]byte, 16)) // the confirmation of the second write
-	must.OK(t, err)
+	return link.WriteEarly(t, sock)
 }
 
 // TestRecordsOutliveEarlyWrites: neither a round nor a new bitmap forgets a write that the other
@@ -67,12 +32,36 @@ func TestRecordsOutliveEarlyWrites(t *testing.T) {
 	must.OK(t, s.sendRound(t.Context(), 2))
 	must.OK(t, primary.renewBitmapsOnce(t.Context(), s, emptyQEMU{}))
 
-	loseWrite(t, s)
+	delayWrite(t, s)
 	s.Stream().Cut()
 	if err := s.sendRound(t.Context(), 3); err == nil || secondary.savedRound() != 2 {
 		t.Errorf("the other host has noted round %d: %v", secondary.savedRound(), err)
 	}
 	if primary.renewBitmapsOnce(t.Context(), s, emptyQEMU{}) == nil {
 		t.Error("the bitmaps were renewed")
+	}
+}
+
+// TestCrosscheckAfterAPowerOff: the activity log excuses a difference only if a write was lost.
+func TestCrosscheckAfterAPowerOff(t *testing.T) {
+	for _, arrives := range []bool{true, false} {
+		n := newTrailNode(t)
+		if answer := delayWrite(t, n.session); arrives {
+			answer()
+			must.OK(t, n.session.awaitWrites(t.Context()))
+		}
+		n.session.Cut()
+		n.Left()
+
+		n.Disks = New(n.Options)
+		must.OK(t, n.BeforeLaunch(platform.Turn{}, false, false, false))
+		n.followTrail(t.Context(), emptyQEMU{})
+		if from := n.known().Origin; from.Session != n.session.Name {
+			t.Fatalf("the VM has booted from %+v", from)
+		}
+		check := n.planCrosscheck(&talker{terms: activitylog.Terms{0: activitylog.Logged}}, nil)
+		if counts := check.Logs != nil; counts == arrives {
+			t.Errorf("the write has arrived: %t; the log counts: %t", arrives, counts)
+		}
 	}
 }

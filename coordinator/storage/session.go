@@ -143,6 +143,13 @@ func (s *Session) awaitWrites(ctx context.Context) error {
 	return nil
 }
 
+// LacksWrites reports whether the other host's images may lack a write that the VM has completed
+// in this session, because the stream has confirmed it early. s may be nil.
+func (s *Session) LacksWrites() bool {
+	stream := s.Stream()
+	return stream != nil && stream.LacksWrites()
+}
+
 // lost returns the error that broke the stream, or nil if the stream works or was cut on purpose.
 func (s *Session) lost() error {
 	stream := s.Stream()

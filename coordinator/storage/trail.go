@@ -45,6 +45,9 @@ type trail struct {
 	With  string        `json:"with,omitempty"` // the session's other host
 	Sizes []int64       `json:"sizes"`          // of the disks in that round, in bytes
 	Files []images.File `json:"files"`          // as they were synced in the round
+	// Ahead says that QEMU has ended with writes that the other host may lack. The activity log has
+	// their regions.
+	Ahead bool `json:"ahead,omitempty"`
 	// The lease is exact once QEMU has Ended. [statefile.Renew] needs the lease near the end of the
 	// file.
 	images.Lease
@@ -157,9 +160,13 @@ func (k *Disks) renewLease(s *Session) {
 // endTrail notes in the trail when a QEMU that has ended last changed the images. The trail stays
 // valid.
 func (k *Disks) endTrail() {
-	last := k.lastChange()
+	last, s := k.lastChange(), k.Session()
+	isAhead := s.LacksWrites()
 	err := k.changeTrail(func(t *trail) bool {
 		t.Until, t.Ended = last, true
+		if isAhead && s.Name == t.Session {
+			t.Ahead = true
+		}
 		return t.Session != ""
 	})
 	if err != nil {
@@ -272,7 +279,7 @@ func (k *Disks) followTrail(ctx context.Context, q disk.QMP) {
 		return
 	}
 	if t != noTrail {
-		from := origin{Trail: t.Trail, With: t.With}
+		from := origin{Trail: t.Trail, With: t.With, Ahead: t.Ahead}
 		if !t.Ended {
 			from.Until = t.Until
 		}

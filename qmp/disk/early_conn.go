@@ -111,6 +111,13 @@ func (c *earlyConn) close() (hasAll bool) {
 	return c.rules.hasArrived(c.rules.numbered)
 }
 
+// lacksWrites reports whether an early write is unanswered.
+func (c *earlyConn) lacksWrites() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return !c.rules.hasArrived(c.rules.numbered)
+}
+
 // awaitWrites returns when the other host has the early writes that were made before the call.
 func (c *earlyConn) awaitWrites(ctx context.Context) error {
 	defer context.AfterFunc(ctx, func() {

@@ -195,6 +195,23 @@ func TestShutdownAfterACutIsAnEpoch(t *testing.T) {
 	}
 }
 
+func TestShutdownWithWritesOnTheirWay(t *testing.T) {
+	for _, isBehind := range []bool{false, true} {
+		s, a, b := newProtected()
+		a.LacksWrites = func() bool { return isBehind }
+		a.End()
+		a.Leave()
+		s.write(a, Record{Ended: true}, Write{})
+		meet(a, b)
+		if b.Observe(s.record); b.HasLastState() == isBehind || (b.ObjectToStart() != "") != isBehind {
+			t.Errorf("b is behind: %t; it has the last state: %t; %q", isBehind, b.HasLastState(), b.ObjectToStart())
+		}
+		if why := a.ObjectToStart() + a.CheckTarget("b"); why != "" {
+			t.Errorf("b is behind: %t; %s", isBehind, why)
+		}
+	}
+}
+
 // However many gaps an image gets, it never forgets one.
 func TestGapsOnlyGrow(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))

@@ -20,6 +20,9 @@ type Options struct {
 	HasDisks bool    // without disks, no history is worth keeping
 	Saved    History // the history that the previous run saved
 	IDFile   string  // the file that holds the installation's ID, for messages
+	// LacksWrites reports whether the last secondary's host may lack a write that the VM has
+	// completed here. It must not block, and may be nil.
+	LacksWrites func() bool
 }
 
 // Tracker keeps the history of this host's copy of a VM's disks, and the last reports of the other
@@ -145,6 +148,12 @@ func (t *Tracker) Stamp(next Record, w Write) string {
 	shares, savesWork := next.Standby != "" && t.open, t.saved == t.history.Head()
 	if shares {
 		t.history.Epochs = addMissing(t.history.Epochs, maxEpochs, t.makeEpoch(next.Generation))
+	}
+	// Writes that were still on their way when the primary ended count as unheard ones.
+	endsHere := next.Ended && !t.record.Ended && t.record.Speaker == t.Self.Name
+	if endsHere && t.LacksWrites != nil && t.LacksWrites() {
+		t.Cut()
+		t.End()
 	}
 	// If the VM ends with unheard writes, the record gets an epoch for them, so that no other host
 	// counts as having the VM's last state.

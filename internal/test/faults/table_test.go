@@ -204,6 +204,18 @@ var pages = []page{
 			{"early-bitmap-dropped", "TestRecordsOutliveEarlyWrites", "a bitmap stays until its writes have arrived",
 				"s.awaitWrites(ctx); err != nil", "s.awaitWrites(ctx); false"},
 		}},
+		{"coordinator/driver/identity.go", []fault{
+			{"early-loss-unseen", "TestHistoryLearnsOfEarlyWrites", "the history learns of early writes that have not arrived",
+				"return d.Sessions.disks().LacksWrites()", "return false"},
+		}},
+		{"coordinator/storage/crosscheck.go", []fault{
+			{"early-loss-unexplained", "TestCrosscheckAfterAPowerOff", "the activity log excuses the early writes that a shutdown has lost",
+				" || from.Ahead", ""},
+		}},
+		{"internal/site/identity/tracker.go", []fault{
+			{"early-loss-is-last-state", "TestShutdownWithWritesOnTheirWay", "a host that lacks early writes does not have the VM's last state",
+				"endsHere && t.LacksWrites != nil", "endsHere && false"},
+		}},
 		{"coordinator/session/session.go", []fault{
 			{"disks-cut-before-state", "TestOrderOfCuts", "no checkpoint leaves after the disk stream was cut",
 				"r != nil && r.Stats().Primary", "false"},
