@@ -20,7 +20,6 @@ import (
 
 	"colod/bench/rig"
 	"colod/internal/frame"
-	"colod/internal/sys/osthread"
 	"colod/internal/sys/priority"
 	"colod/internal/test/conntest"
 	"colod/internal/test/netnstest"
@@ -36,7 +35,6 @@ import (
 type Settings struct {
 	Side string // a or b
 	Dir  string // of the path's file
-	Peer string // file of the network namespace in which a link is listened for
 	Keys conntest.Keys
 }
 
@@ -52,7 +50,6 @@ type Moment struct {
 // Node is the process's service. Its methods are those of net/rpc.
 type Node struct {
 	side string
-	peer string
 	px   *proxy.Proxy
 	path *netfilter.Path
 	conf *tls.Config
@@ -124,7 +121,7 @@ type None struct{}
 
 // Open makes the data path.
 func (n *Node) Open(s Settings, _ *None) (err error) {
-	n.side, n.peer = s.Side, s.Peer
+	n.side = s.Side
 	if n.conf, err = s.Keys.Config(); err != nil {
 		return err
 	}
@@ -154,12 +151,8 @@ func (n *Node) end() error {
 }
 
 // Listen answers at which address Accept will wait.
-func (n *Node) Listen(_ None, addr *string) error {
-	err := osthread.InNetns(n.peer, func() (err error) {
-		n.ln, err = net.Listen("tcp", linkAddr)
-		return err
-	})
-	if err == nil {
+func (n *Node) Listen(_ None, addr *string) (err error) {
+	if n.ln, err = net.Listen("tcp", linkAddr); err == nil {
 		*addr = n.ln.Addr().String()
 	}
 	return err

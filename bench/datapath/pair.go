@@ -50,7 +50,7 @@ var modeNames = [...]string{"kernel", "proxy alone", "lockstep"}
 
 func (m Mode) String() string { return modeNames[m] }
 
-// Pair is two data paths on one host.
+// Pair is two data paths, each in the network namespace of its host.
 type Pair struct {
 	t                  *rig.TB
 	client, host, peer *netnstest.NS
@@ -69,13 +69,15 @@ type pathAdapter struct{ *netfilter.Path }
 
 func (a pathAdapter) SetMode(m proxy.Mode) error { return a.Path.SetMode(netfilter.Mode(m)) }
 
-// New makes the topology: client -- bridge of the host -- two taps, and a link between two
-// addresses of its own.
+// New makes the topology: a client, two hosts with a bridge and a tap each, and a link between the
+// hosts. The client's frames reach only the primary's bridge, as behind a switch. On a shared bridge
+// the secondary would keep each of them as a flooded segment (proxy/internal/flooded).
 func New(t *rig.TB, o Options) *Pair {
 	p := &Pair{t: t, client: netnstest.New(t, "client"), host: netnstest.New(t, "host"), peer: netnstest.New(t, "peer"), fault: make(chan struct{}, 1)}
 	netnstest.Veth(p.client, "eth0", p.host, "lan")
 	p.client.Addr("eth0", "192.0.2.1/24")
 	p.host.Bridge("br0", "lan")
+	p.peer.Bridge("br0")
 	netnstest.Veth(p.host, "rep", p.peer, "rep")
 	p.host.Addr("rep", "198.51.100.1/24")
 	p.peer.Addr("rep", "198.51.100.2/24")
@@ -84,7 +86,7 @@ func New(t *rig.TB, o Options) *Pair {
 	set(t, p.client, "ipv4/ip_local_port_range", "1024 65535")
 	set(t, p.client, "ipv4/tcp_tw_reuse", "1")
 	set(t, p.client, "ipv4/tcp_no_metrics_save", "1")
-	for i := range p.node {
+	for i, host := range []*netnstest.NS{p.host, p.peer} {
 		side := string(rune('a' + i))
 		p.guest[i] = netnstest.New(t, "guest-"+side)
 		set(t, p.guest[i], "ipv4/tcp_no_metrics_save", "1") // one round must not change the next
@@ -93,12 +95,12 @@ func New(t *rig.TB, o Options) *Pair {
 		if o.Profile != "" && i == 0 {
 			args = []string{"-cpuprofile", o.Profile}
 		}
-		p.node[i] = start(t, p.host, args...)
+		p.node[i] = start(t, host, args...)
 		ctx, cancel := p.ctx()
-		p.node[i].must(ctx, "Open", Settings{Side: side, Dir: t.TempDir(), Peer: p.peer.Path(), Keys: keys}, nil)
+		p.node[i].must(ctx, "Open", Settings{Side: side, Dir: t.TempDir(), Keys: keys}, nil)
 		cancel()
 		go p.faults(p.node[i])
-		netnstest.NewVM(p.host, p.guest[i], netnstest.VMConfig{Tap: "tap" + side, MAC: guestMAC, Addrs: []string{guestIP + "/24"}})
+		netnstest.NewVM(host, p.guest[i], netnstest.VMConfig{Tap: "tap" + side, MAC: guestMAC, Addrs: []string{guestIP + "/24"}})
 		// What a copied state would bring along: the second guest's questions for its neighbours
 		// stay unanswered.
 		neighbour(t, p.guest[i], netnstest.GuestDevice, "192.0.2.1", p.client.Device("eth0").Attrs().HardwareAddr.String())

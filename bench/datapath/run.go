@@ -197,7 +197,7 @@ func goals(r *report.Result) {
 }
 
 var how = []string{
-	"A client, a bridge and two guests, each a network stack of its own behind a real tap with 64 KiB segments and partial checksums, serving the " +
+	"A client, two hosts with a bridge each, and two guests, each a network stack of its own behind a real tap with 64 KiB segments and partial checksums, serving the " +
 		"same; the frames of a tap are carried to its guest by two goroutines in place of QEMU and virtio. *kernel*: tc redirects between tap and uplink, one " +
 		"guest works. *proxy alone*: the proxy takes the output from its packet socket, parses it and sends it on at once, as in `StartPrimary` before the first checkpoint: " +
 		"the floor of any comparison outside of the kernel. *lockstep*: both guests work, input is mirrored and output compared over a real TLS link between two addresses. All " +
