@@ -11,7 +11,7 @@ import (
 )
 
 func main() {
-	// Nearly all memory is payload that stays. The collector's default would double it.
+	// Nearly all that is read into memory stays there. The collector's default would double it.
 	debug.SetGCPercent(25)
 	if err := pcap.Serve(os.Stdin, os.Stdout); err != nil {
 		fmt.Fprintf(os.Stderr, "colod-capture: %v\n", err)

@@ -24,6 +24,8 @@ type blocks struct {
 	in   *bufio.Reader
 	left int // of the present block
 	big  bool
+	// fromPacket is the length of the present block without what precedes its packet.
+	fromPacket int
 }
 
 func (b *blocks) Read(to []byte) (int, error) {
@@ -58,9 +60,9 @@ func (b *blocks) next() error {
 	length, packet := number(4), uint64(0)
 	switch number(0) {
 	case blockPacket, blockEnhanced:
-		packet = number(20)
+		packet, b.fromPacket = number(20), int(length)-28
 	case blockSimple:
-		packet = number(8)
+		packet, b.fromPacket = number(8), int(length)-12
 	}
 	if length < 12 || max(length, packet) > maxPacket {
 		return fmt.Errorf("a block says that it has %d bytes, and its packet %d: the file is damaged", length, packet)

@@ -89,8 +89,10 @@ func compared(t *testing.T, a, b string, rules ...compare.Tolerance) (r comparis
 	t.Helper()
 	fa, err := Read(a, silent)
 	must.OK(t, err)
+	defer fa.Close()
 	fb, err := Read(b, silent)
 	must.OK(t, err)
+	defer fb.Close()
 	r.Result, err = Compare(fa, fb, capture.Options{Tolerances: rules}, silent, func(d *report.Report) { r.Reports = append(r.Reports, d) })
 	must.OK(t, err)
 	return r
@@ -298,7 +300,7 @@ func FuzzRead(f *testing.F) {
 	f.Add(good)
 	f.Add([]byte("\x0a\x0d\x0d\x0a\x1c\x00\x00\x00\x4d\x3c\x2b\x1a\x01\x00\x00\x00\xff\xff\xff\xff\xff\xff\xff\xff\x1c\x00\x00\x00"))
 	f.Fuzz(func(_ *testing.T, data []byte) {
-		x, err := read(bytes.NewReader(data))
+		x, err := read(&shown{in: bytes.NewReader(data), show: silent}, false)
 		if err != nil {
 			return
 		}

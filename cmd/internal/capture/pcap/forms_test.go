@@ -61,6 +61,10 @@ func write(t *testing.T, path string, link uint32, all []packet) {
 	}
 }
 
+type unclosed struct{ io.Writer }
+
+func (unclosed) Close() error { return nil }
+
 // TestForms: captures come with the headers of any device, and packed.
 func TestForms(t *testing.T) {
 	plain := tape(t, "10.0.0.1", 7, dialog{"10.0.0.9:4000", 80, []string{"a", "b"}, endFIN})
@@ -96,6 +100,7 @@ func TestForms(t *testing.T) {
 		}
 	}
 	gz := func(w io.Writer) (io.WriteCloser, error) { return gzip.NewWriter(w), nil }
+	asItIs := func(w io.Writer) (io.WriteCloser, error) { return unclosed{w}, nil }
 	zst := func(w io.Writer) (io.WriteCloser, error) { return zstd.NewWriter(w) }
 	const macs = "\x02\x00\x00\x00\x00\x01\x02\x00\x00\x00\x00\x02"
 	for name, make := range map[string]func(string){
@@ -108,6 +113,7 @@ func TestForms(t *testing.T) {
 		"IPv4 without a header":           framed(228, ""),
 		"tcpdump -i nflog":                framed(239, "\x02\x00\x00\x00"+"\x05\x00\x0a\x00x\x00\x00\x00"+"\xff\x00\x09\x00"),
 		"tcpdump -i nflog, big-endian":    framed(239, "\x02\x00\x00\x00"+"\x00\x05\x00\x0ax\x00\x00\x00"+"\x00\xff\x00\x09"),
+		"pcapng":                          packed(asItIs, true),
 		"gzip":                            packed(gz, false),
 		"gzip, pcapng":                    packed(gz, true),
 		"zstd":                            packed(zst, false),
@@ -120,6 +126,10 @@ func TestForms(t *testing.T) {
 			must.OK(t, err)
 			if r, err := Compare(f, f, capture.Options{}, silent, discard); err != nil || r.Equal != 1 || r.Bytes != 1 || r.NotTCP != 0 {
 				t.Errorf("%+v, %v", r, err)
+			}
+			compressed := strings.HasPrefix(name, "gzip") || strings.HasPrefix(name, "zstd")
+			if f.isInMemory() != compressed {
+				t.Errorf("the payload is in memory: %v", f.isInMemory())
 			}
 		})
 	}

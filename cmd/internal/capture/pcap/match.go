@@ -1,9 +1,6 @@
 package pcap
 
-import (
-	"hash/maphash"
-	"net/netip"
-)
+import "net/netip"
 
 // guestOf finds the machine that a capture was made of: the address that most connections have, as
 // a server if they all have both. The zero address says that there is no connection.
@@ -61,14 +58,14 @@ type twin struct {
 // size is what there is to compare.
 func (t *twin) size() int64 {
 	_, guest := t.sides()
-	return int64(len(t.a.sides[guest].data))
+	return int64(t.a.sides[guest].size)
 }
 
 // match finds the counterparts: for each connection the first one left of the same service whose
 // peer sent the same, else the first one left whose peer began with the same bytes, else the first
 // one left.
 func match(a, b *File, guestA, guestB netip.Addr) (twins []twin, onlyA, onlyB int) {
-	left := pool{seed: maphash.MakeSeed(), waiting: map[trait][]*Conn{}, taken: map[*Conn]bool{}}
+	left := pool{waiting: map[trait][]*Conn{}, taken: map[*Conn]bool{}}
 	for _, c := range b.Conns {
 		if s, ok := c.of(guestB); ok && c.Whole {
 			left.add(s, c)
@@ -118,33 +115,31 @@ type trait struct {
 
 // pool holds the connections that have no counterpart yet, in their order.
 type pool struct {
-	seed    maphash.Seed
 	waiting map[trait][]*Conn
 	taken   map[*Conn]bool
 }
 
-func (p *pool) trait(s service, c *Conn, how likeness) trait {
+func traitOf(s service, c *Conn, how likeness) trait {
 	peer, _ := s.sides()
-	data := c.sides[peer].data
 	switch how {
+	case likeAll:
+		return trait{s, how, c.sides[peer].sum}
 	case likeBegin:
-		data = data[:min(len(data), 16)]
-	case likeService:
-		data = nil
+		return trait{s, how, c.sides[peer].headSum}
 	}
-	return trait{s, how, maphash.Bytes(p.seed, data)}
+	return trait{s, how, 0}
 }
 
 func (p *pool) add(s service, c *Conn) {
 	for how := range likeness(likenesses) {
-		t := p.trait(s, c, how)
+		t := traitOf(s, c, how)
 		p.waiting[t] = append(p.waiting[t], c)
 	}
 }
 
 // take removes the first connection that is like c, and returns nil when there is none.
 func (p *pool) take(s service, c *Conn, how likeness) *Conn {
-	t := p.trait(s, c, how)
+	t := traitOf(s, c, how)
 	all := p.waiting[t]
 	for len(all) > 0 && p.taken[all[0]] {
 		all = all[1:]
@@ -161,11 +156,11 @@ func (p *pool) take(s service, c *Conn, how likeness) *Conn {
 // the two machines sent.
 type turn struct{ in, a, b [2]int }
 
-// turns cuts a connection and its counterpart where both peers went on at the same place. same is
-// how many bytes of the peers are equal: nothing can be said of what follows.
-func (t *twin) turns() (all []turn, same int) {
+// turns cuts a connection and its counterpart where both peers went on at the same place. inA and inB
+// are what the peers sent. same is how many of those bytes are equal: nothing can be said of what
+// follows.
+func (t *twin) turns(inA, inB []byte) (all []turn, same int) {
 	peer, guest := t.sides()
-	inA, inB := t.a.sides[peer].data, t.b.sides[peer].data
 	for same < len(inA) && same < len(inB) && inA[same] == inB[same] {
 		same++
 	}
@@ -187,7 +182,7 @@ func (t *twin) turns() (all []turn, same int) {
 		}
 	}
 	if same == len(inA) && same == len(inB) {
-		add(same, len(t.a.sides[guest].data), len(t.b.sides[guest].data))
+		add(same, t.a.sides[guest].size, t.b.sides[guest].size)
 	}
 	return all, same
 }

@@ -2,13 +2,13 @@ package pcap
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"net/netip"
 	"os"
 	"slices"
-	"sort"
 	"time"
 
 	"github.com/google/gopacket"
@@ -19,8 +19,8 @@ import (
 	"colod/cmd/internal/capture"
 )
 
-// MaxPayload bounds the bytes of TCP payload that are taken out of one capture: they are kept in
-// memory.
+// MaxPayload bounds the bytes of TCP payload that are taken out of one capture, because all of them
+// may have to be in memory at once; see payload.
 const MaxPayload = 1 << 30
 
 // maxGap is how many packets of one direction of a connection wait for one that is missing before
@@ -47,21 +47,8 @@ const (
 
 // side is one direction of a connection.
 type side struct {
-	data    []byte
-	packets []packetAt
-	end     end
-}
-
-// packetAt says which packet of the capture brought the bytes from a place on.
-type packetAt struct{ at, number int }
-
-// packet is the number of the packet that brought the byte at, as Wireshark counts.
-func (s *side) packet(at int) int {
-	n := sort.Search(len(s.packets), func(i int) bool { return s.packets[i].at > at })
-	if n == 0 {
-		return 0
-	}
-	return s.packets[n-1].number
+	payload
+	end end
 }
 
 // end is how a side closed its direction.
@@ -86,7 +73,11 @@ type File struct {
 	Cut, NotTCP int
 	last        time.Time // its newest packet
 	unknownLink int       // packets of a link type that colod cannot read
+	in          *os.File
 }
+
+// Close closes the capture. Its connections cannot be compared afterwards.
+func (f *File) Close() error { return f.in.Close() }
 
 // patience is how long a machine may be silent before the comparison calls it a difference.
 const patience = time.Second
@@ -98,22 +89,26 @@ func (f *File) cutShort(c *Conn, peer, guest int) bool {
 }
 
 // Read reads a capture in the format pcap or pcapng, compressed or not. It calls show again and
-// again.
-func Read(path string, show func(capture.Progress)) (*File, error) {
+// again. The caller must close the result.
+func Read(path string, show func(capture.Progress)) (_ *File, err error) {
 	in, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
-	defer in.Close()
+	defer func() {
+		if err != nil {
+			in.Close()
+		}
+	}()
 	st, err := in.Stat()
 	if err != nil {
 		return nil, err
 	}
-	f, err := read(&shown{in: in, size: st.Size(), what: "reading " + path, show: show})
+	f, err := read(&shown{in: in, size: st.Size(), what: "reading " + path, show: show}, st.Mode().IsRegular())
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	f.Name = path
+	f.Name, f.in = path, in
 	return f, nil
 }
 
@@ -121,8 +116,12 @@ func Read(path string, show func(capture.Progress)) (*File, error) {
 var ErrFormat = errors.New("not a capture in the format pcap or pcapng, as tcpdump -w writes it")
 
 // source is what both readers have in common.
-type source interface {
-	ReadPacketData() ([]byte, gopacket.CaptureInfo, error)
+type source struct {
+	gopacket.PacketDataSource
+	link func() layers.LinkType
+	// behind is how many bytes were taken from the input since the start of the last packet, which
+	// has size bytes.
+	behind func(size int) int
 }
 
 // nextPacket reads the next packet. The readers panic at options that are too short.
@@ -135,7 +134,7 @@ func nextPacket(from source) (data []byte, ci gopacket.CaptureInfo, err error) {
 	return from.ReadPacketData()
 }
 
-func open(r *bufio.Reader) (_ source, _ func() layers.LinkType, err error) {
+func open(r *bufio.Reader) (_ source, err error) {
 	defer func() {
 		if why := recover(); why != nil {
 			err = fmt.Errorf("%w: %v", ErrFormat, why)
@@ -143,30 +142,32 @@ func open(r *bufio.Reader) (_ source, _ func() layers.LinkType, err error) {
 	}()
 	magic, err := r.Peek(4)
 	if err != nil {
-		return nil, nil, ErrFormat
+		return source{}, ErrFormat
 	}
 	if string(magic) == "\x0a\x0d\x0d\x0a" {
 		// Interfaces of several link types are all read; each packet is taken apart by its own.
-		ng, err := pcapgo.NewNgReader(&blocks{in: r}, pcapgo.NgReaderOptions{WantMixedLinkType: true, SkipUnknownVersion: true})
+		in := &blocks{in: r}
+		ng, err := pcapgo.NewNgReader(in, pcapgo.NgReaderOptions{WantMixedLinkType: true, SkipUnknownVersion: true})
 		if err != nil {
-			return nil, nil, fmt.Errorf("%w: %v", ErrFormat, err)
+			return source{}, fmt.Errorf("%w: %v", ErrFormat, err)
 		}
-		return ng, ng.LinkType, nil
+		return source{ng, ng.LinkType, func(int) int { return in.fromPacket - in.left }}, nil
 	}
-	old, err := pcapgo.NewReader(r)
+	old, err := pcapgo.NewReader(r) // it adds no buffer to one of bufio
 	if err != nil {
-		return nil, nil, fmt.Errorf("%w: %v", ErrFormat, err)
+		return source{}, fmt.Errorf("%w: %v", ErrFormat, err)
 	}
 	old.SetSnaplen(min(old.Snaplen(), maxPacket))
-	return old, old.LinkType, nil
+	return source{old, old.LinkType, func(size int) int { return size }}, nil
 }
 
-func read(in io.Reader) (*File, error) {
-	plain, err := unpack(in)
+// read takes the connections out of in. seekable says that its bytes can be read again.
+func read(in *shown, seekable bool) (*File, error) {
+	plain, compressed, err := unpack(in)
 	if err != nil {
 		return nil, err
 	}
-	src, link, err := open(plain)
+	src, err := open(plain)
 	if err != nil {
 		return nil, err
 	}
@@ -189,7 +190,7 @@ func read(in io.Reader) (*File, error) {
 		if ci.CaptureLength < ci.Length {
 			f.Cut++
 		}
-		lt := link()
+		lt := src.link()
 		if len(ci.AncillaryData) > 0 {
 			if own, ok := ci.AncillaryData[0].(layers.LinkType); ok {
 				lt = own
@@ -202,6 +203,10 @@ func read(in io.Reader) (*File, error) {
 			continue
 		}
 		a.ci.AncillaryData = []any{f.Packets}
+		if seekable && !compressed {
+			start := in.at - int64(plain.Buffered()+src.behind(len(data)))
+			c.noteSegment(data, start, tcp.Payload)
+		}
 		flow := c.uses.flow(a.src, a.dst, tcp, f.Packets)
 		c.numbers.shift(flow, tcp)
 		asm.AssembleWithContext(flow, tcp, a)
@@ -211,7 +216,7 @@ func read(in io.Reader) (*File, error) {
 	}
 	asm.FlushAll()
 	// The last acknowledgement of a connection that is closed looks like the middle of a new one.
-	f.Conns = slices.DeleteFunc(f.Conns, func(c *Conn) bool { return !c.Whole && len(c.sides[client].data)+len(c.sides[server].data) == 0 })
+	f.Conns = slices.DeleteFunc(f.Conns, func(c *Conn) bool { return !c.Whole && c.sides[client].size+c.sides[server].size == 0 })
 	return f, nil
 }
 
@@ -231,6 +236,26 @@ type collector struct {
 	numbers numbers
 	uses    uses
 	payload int
+	// newest is the newest packet up to the end of its TCP payload, and newestAt its place in the
+	// capture. It is nil if the capture cannot be read again.
+	newest   []byte
+	newestAt int64
+}
+
+// noteSegment records the packet that the capture has at offset. payload is a slice of it.
+func (c *collector) noteSegment(packet []byte, offset int64, payload []byte) {
+	c.newest, c.newestAt = nil, offset
+	if start := cap(packet) - cap(payload); start >= 0 && start+len(payload) <= len(packet) {
+		c.newest = packet[:start+len(payload)]
+	}
+}
+
+// locate returns the place of data in the capture, or inMemory if the newest segment lacks it.
+func (c *collector) locate(data []byte) int64 {
+	if before, ok := bytes.CutSuffix(c.newest, data); ok {
+		return c.newestAt + int64(len(before))
+	}
+	return inMemory
 }
 
 // parse finds the TCP segment in a packet, nil when there is none, and notes in a who sent it to
@@ -321,15 +346,13 @@ func (s *stream) ReassembledSG(sg reassembly.ScatterGather, _ reassembly.Assembl
 	who := s.who(dir)
 	if s.last != who+1 {
 		if s.last != 0 {
-			s.conn.marks[who] = append(s.conn.marks[who], mark{len(s.conn.sides[client].data), len(s.conn.sides[server].data)})
+			s.conn.marks[who] = append(s.conn.marks[who], mark{s.conn.sides[client].size, s.conn.sides[server].size})
 		}
 		s.last = who + 1
 	}
-	side := &s.conn.sides[who]
-	if number, ok := sg.CaptureInfo(0).AncillaryData[0].(int); ok {
-		side.packets = append(side.packets, packetAt{len(side.data), number})
-	}
-	side.data = append(side.data, sg.Fetch(n)...)
+	number, _ := sg.CaptureInfo(0).AncillaryData[0].(int)
+	data := sg.Fetch(n)
+	s.conn.sides[who].add(data, number, s.c.locate(data))
 	s.c.payload += n
 }
 

@@ -65,7 +65,15 @@ func Compare(a, b *File, opt capture.Options, show func(capture.Progress), found
 		done += t.size()
 		peer, guest := t.sides()
 		t.cut = [2]bool{a.cutShort(t.a, peer, guest), b.cutShort(t.b, peer, guest)}
-		run(r, t, opt.Tolerances, found)
+		sentA, err := a.load(t.a)
+		if err != nil {
+			return nil, err
+		}
+		sentB, err := b.load(t.b)
+		if err != nil {
+			return nil, err
+		}
+		run(r, t, sentA, sentB, opt.Tolerances, found)
 	}
 	if cut := a.Cut + b.Cut; cut > 0 && r.Incomplete > 0 && r.Divergences == 0 { // the longest responses are the ones that were left out
 		return r, fmt.Errorf("%d packets are cut, so only %d connections were compared, and are equal; capture whole packets, with tcpdump -s 0", cut, r.Connections)
@@ -106,15 +114,15 @@ const (
 )
 
 // run compares one connection with its counterpart, and adds what it finds to r.
-func run(r *capture.Result, t *twin, tolerances []compare.Tolerance, found func(*report.Report)) {
-	turns, same := t.turns()
+func run(r *capture.Result, t *twin, sentA, sentB contents, tolerances []compare.Tolerance, found func(*report.Report)) {
 	peer, guest := t.sides()
-	askedA, askedB := len(t.a.sides[peer].data), len(t.b.sides[peer].data)
+	turns, same := t.turns(sentA[peer], sentB[peer])
+	askedA, askedB := len(sentA[peer]), len(sentB[peer])
 	unfinished := askedA < askedB && same == askedA && t.cut[0] || askedB < askedA && same == askedB && t.cut[1]
 	if !unfinished && (same < askedA || same < askedB) {
 		r.Asked++
 		if r.Requests == nil {
-			r.Requests = differentLines(t.a.sides[peer].data, t.b.sides[peer].data, same)
+			r.Requests = differentLines(sentA[peer], sentB[peer], same)
 		}
 	}
 	r.Connections++
@@ -128,10 +136,10 @@ func run(r *capture.Result, t *twin, tolerances []compare.Tolerance, found func(
 		found(rep)
 	})
 	l.open()
-	outA, outB := t.a.sides[guest].data, t.b.sides[guest].data
+	outA, outB := sentA[guest], sentB[guest]
 	skipped := false // the rest of the last turn, because it began to differ
 	for _, x := range turns {
-		l.receive(t.a.sides[peer].data[x.in[0]:x.in[1]], x.in[0], x.a[0])
+		l.receive(sentA[peer][x.in[0]:x.in[1]], x.in[0], x.a[0])
 		before := l.found
 		for pa, pb := x.a[0], x.b[0]; (pa < x.a[1] || pb < x.b[1]) && l.found == before; {
 			na, nb := min(pa+chunk, x.a[1]), min(pb+chunk, x.b[1])
@@ -148,7 +156,7 @@ func run(r *capture.Result, t *twin, tolerances []compare.Tolerance, found func(
 	}
 	if n := len(turns); n > 0 {
 		last := turns[n-1]
-		if last.in[1] == len(t.a.sides[peer].data) && last.in[1] == len(t.b.sides[peer].data) {
+		if last.in[1] == askedA && last.in[1] == askedB {
 			l.close(t.a.sides[guest].end, t.b.sides[guest].end, last.a[1], last.b[1]+l.off, last.in[1])
 		}
 		if missing := last.a[1] - (last.b[1] + l.off); missing < 0 && t.cut[0] || missing > 0 && t.cut[1] {

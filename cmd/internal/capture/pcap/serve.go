@@ -8,6 +8,8 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"runtime"
+	"runtime/debug"
 	"syscall"
 	"time"
 
@@ -48,9 +50,16 @@ func compareFiles(c *capture.Comparison, show func(capture.Progress), found func
 	if err != nil {
 		return nil, err
 	}
+	defer a.Close()
 	b, err := Read(c.Secondary, show)
 	if err != nil {
 		return nil, err
+	}
+	defer b.Close()
+	if !a.isInMemory() && !b.isInMemory() {
+		// The heap is small, so the setting for reading would make the collector run all the time.
+		runtime.GC() // the tables that reading needed must not count for the next limit
+		defer debug.SetGCPercent(debug.SetGCPercent(100))
 	}
 	return Compare(a, b, c.Options, show, found)
 }

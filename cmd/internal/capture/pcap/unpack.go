@@ -33,21 +33,21 @@ var packings = []packing{
 const bufferSize = 1 << 20
 
 // unpack reads what in holds, decompressed.
-func unpack(in io.Reader) (*bufio.Reader, error) {
+func unpack(in io.Reader) (_ *bufio.Reader, compressed bool, _ error) {
 	r := bufio.NewReaderSize(in, bufferSize)
 	head, _ := r.Peek(6) // a file that is too short is no capture: open says so
 	for _, p := range packings {
 		switch {
 		case !bytes.HasPrefix(head, []byte(p.magic)):
 		case p.reader == nil:
-			return nil, fmt.Errorf("the file is compressed: unpack it first (%s)", p.tool)
+			return nil, true, fmt.Errorf("the file is compressed: unpack it first (%s)", p.tool)
 		default:
 			plain, err := p.reader(r)
 			if err != nil {
-				return nil, fmt.Errorf("decompress: %w", err)
+				return nil, true, fmt.Errorf("decompress: %w", err)
 			}
-			return bufio.NewReaderSize(plain, bufferSize), nil
+			return bufio.NewReaderSize(plain, bufferSize), true, nil
 		}
 	}
-	return r, nil
+	return r, false, nil
 }
