@@ -1,8 +1,10 @@
 package report
 
 import (
+	"bytes"
 	"encoding/hex"
 	"net/http"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -39,7 +41,7 @@ var (
 	wholeName  = lazyre.New(`^(?:` + nameForm + `)$`)
 	headerName = lazyre.New(`^(?:` + headerForm + `)$`)
 	statusLine = lazyre.New(`HTTP/1\.[01] ([1-5]\d\d) `)
-	namedValue = lazyre.New(`\r\n(` + headerForm + `): |[{,]\s*"(` + nameForm + `)"\s*:`)
+	httpDate   = lazyre.New(`(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun), [0-3]\d `)
 )
 
 // findHarmless returns the ranges of b that may be shown.
@@ -50,14 +52,83 @@ func findHarmless(b []byte) (ranges [][]int) {
 			ranges = append(ranges, []int{m[0], m[1] + len(text)})
 		}
 	}
-	for _, m := range namedValue().FindAllSubmatchIndex(b, -1) {
-		ranges = append(ranges, []int{max(m[2], m[4]), max(m[3], m[5])})
+	// A regular expression that has no fixed beginning takes long for each byte. So the others see
+	// only the places at which they can match.
+	for at, c := range b {
+		if name, ok := findName(b, at); ok {
+			ranges = append(ranges, name)
+		}
+		if c == ',' && hasShape(b[at:], ", 00 ") {
+			ranges = appendMatches(ranges, httpDate(), b, max(at-len("Mon"), 0), at+len(", 00 "))
+		}
 	}
-	ranges = append(ranges, httpDate().FindAllIndex(b, -1)...)
-	return append(ranges, timeForms()[0].FindAllIndex(b, -1)...)
+	for _, near := range listNearTimes(b) {
+		ranges = appendMatches(ranges, timeForms()[0], b, near[0], near[1])
+	}
+	return ranges
 }
 
-var httpDate = lazyre.New(`(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun), [0-3]\d `)
+// findName returns the range of the name of a header or of a JSON member, if the separator before
+// such a name begins at b[at].
+func findName(b []byte, at int) (_ []int, ok bool) {
+	const space = " \t\n\f\r"
+	var name, rest []byte
+	switch b[at] {
+	case '\r':
+		if rest, ok = bytes.CutPrefix(b[at:], []byte("\r\n")); ok {
+			name, _, _ = bytes.Cut(rest, []byte(":"))
+			ok = bytes.HasPrefix(rest[len(name):], []byte(": ")) && headerName().Match(name)
+		}
+	case '{', ',':
+		if rest, ok = bytes.CutPrefix(bytes.TrimLeft(b[at+1:], space), []byte(`"`)); ok {
+			var after []byte
+			name, after, _ = bytes.Cut(rest, []byte(`"`))
+			ok = bytes.HasPrefix(bytes.TrimLeft(after, space), []byte(":")) && wholeName().Match(name)
+		}
+	}
+	if !ok {
+		return nil, false
+	}
+	from := len(b) - len(rest)
+	return []int{from, from + len(name)}, true
+}
+
+// listNearTimes returns the ranges of b in which a time of day can be, with its date and zone. They
+// do not overlap.
+func listNearTimes(b []byte) (near [][2]int) {
+	// The longest time that timeForms()[0] matches.
+	const date, clock, rest = "31 Dec 2026: ", "00:00:00", ".123456789 +01:00"
+	for at := range b {
+		if !digit(b[at]) || !hasShape(b[at:], clock) {
+			continue
+		}
+		from, to := max(at-len(date), 0), min(at+len(clock+rest), len(b))
+		if last := len(near) - 1; last >= 0 && from <= near[last][1] {
+			near[last][1] = to
+		} else {
+			near = append(near, [2]int{from, to})
+		}
+	}
+	return near
+}
+
+// hasShape reports whether b begins with shape, in which 0 stands for any digit.
+func hasShape(b []byte, shape string) bool {
+	for i := range len(shape) {
+		if i == len(b) || b[i] != shape[i] && (shape[i] != '0' || !digit(b[i])) {
+			return false
+		}
+	}
+	return true
+}
+
+// appendMatches adds the ranges of b that form matches within b[from:to].
+func appendMatches(ranges [][]int, form *regexp.Regexp, b []byte, from, to int) [][]int {
+	for _, m := range form.FindAllIndex(b[from:to], -1) {
+		ranges = append(ranges, []int{from + m[0], from + m[1]})
+	}
+	return ranges
+}
 
 // keepHarmless returns the shape of b, with what is harmless left as it is.
 func keepHarmless(b []byte) []byte {

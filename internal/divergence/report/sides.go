@@ -6,8 +6,7 @@ import (
 	"io"
 	"slices"
 	"strings"
-
-	"colod/internal/util/lazyre"
+	"unicode/utf8"
 )
 
 // isText reports whether people read the bytes better as text than as numbers. The messages of a
@@ -36,12 +35,13 @@ type textLine struct{ text, marks []byte }
 func splitSides(b *Bytes) (rows [][2]textLine) {
 	sides := [2][][]byte{slices.Collect(bytes.Lines(b.Primary)), slices.Collect(bytes.Lines(b.Secondary))}
 	var offsets [2]int
+	var words [2][][]byte
 	for n := range max(len(sides[0]), len(sides[1])) {
-		var words [2][][]byte
 		var row [2]textLine
 		for i, lines := range sides {
-			if n < len(lines) {
-				words[i] = wordForm().FindAll(lines[n], -1)
+			if words[i] = words[i][:0]; n < len(lines) {
+				row[i] = textLine{make([]byte, 0, len(lines[n])), make([]byte, 0, len(lines[n]))}
+				words[i] = appendWords(words[i], lines[n])
 			}
 		}
 		for k := range max(len(words[0]), len(words[1])) {
@@ -67,11 +67,29 @@ func listDifferentRows(b *Bytes, limit int) [][2]textLine {
 	return rows[:min(len(rows), limit)]
 }
 
-var wordForm = lazyre.New(`(?s)\w+|.`)
+// appendWords adds the words of a line. A word is a run of ASCII letters, digits and underscores,
+// or any other single character.
+func appendWords(words [][]byte, line []byte) [][]byte {
+	for len(line) > 0 {
+		n := 0
+		for n < len(line) && (letter(line[n]) || digit(line[n]) || line[n] == '_') {
+			n++
+		}
+		if n == 0 {
+			_, n = utf8.DecodeRune(line)
+		}
+		words, line = append(words, line[:n]), line[n:]
+	}
+	return words
+}
 
 func (l *textLine) add(word []byte, differs bool) {
+	mark := byte(' ')
+	if differs {
+		mark = '^'
+	}
 	for _, c := range word {
-		l.text, l.marks = append(l.text, dumpByte{Value: c, There: true}.text()), append(l.marks, map[bool]byte{true: '^', false: ' '}[differs])
+		l.text, l.marks = append(l.text, dumpByte{Value: c, There: true}.text()), append(l.marks, mark)
 	}
 }
 
