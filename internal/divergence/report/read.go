@@ -1,10 +1,13 @@
 package report
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"iter"
+	"math"
 	"net/url"
 	"os"
 	"slices"
@@ -41,6 +44,9 @@ func readFrom(dir string, first uint64, f Filter, fn func(*Report) error) (skipp
 			return skipped, unreadable(err)
 		}
 		_, err = scanSegment(file, func(body []byte) error {
+			if f.isOutside(body) {
+				return nil
+			}
 			r := decode(body)
 			switch {
 			case r == nil:
@@ -77,18 +83,23 @@ func readLast(dir string, f Filter, fn func(*Report) error) (skipped int, err er
 		if err != nil {
 			return skipped, unreadable(err)
 		}
-		bodies, err := bodiesOf(file)
-		if err != nil {
-			return skipped, err
-		}
-		for i := len(bodies) - 1; i >= 0 && found < f.Last; i-- {
-			switch r := decode(bodies[i]); {
+		for body, err := range readBackward(file) {
+			if err != nil {
+				return skipped, err
+			}
+			if f.isOutside(body) {
+				continue
+			}
+			switch r := decode(body); {
 			case r == nil:
 				skipped++
 			case f.admits(r):
 				if found, oldest = found+1, r.Number; found <= mostKept {
 					last = append(last, r)
 				}
+			}
+			if found == f.Last {
+				break
 			}
 		}
 		if found == f.Last {
@@ -113,21 +124,52 @@ func readLast(dir string, f Filter, fn func(*Report) error) (skipped int, err er
 	return skipped, nil
 }
 
-// bodiesOf are the whole records of a file, which all lie in one piece of memory.
-func bodiesOf(file io.Reader) (bodies [][]byte, err error) {
-	var all []byte
-	var ends []int
-	_, err = scanSegment(file, func(body []byte) error {
-		all = append(all, body...)
-		ends = append(ends, len(all))
-		return nil
-	})
-	from := 0
-	for _, end := range ends {
-		bodies = append(bodies, all[from:end])
-		from = end
+// readBackward returns the bodies of a file's whole records, newest first. Each is valid until the
+// next one. A file has megabytes, so only the records' places are kept in memory.
+func readBackward(file io.ReaderAt) iter.Seq2[[]byte, error] {
+	return func(yield func([]byte, error) bool) {
+		from := func(start int64) io.Reader { return io.NewSectionReader(file, start, math.MaxInt64-start) }
+		var starts []int64
+		next := int64(len(segmentMagic))
+		_, err := scanSegment(from(0), func(body []byte) error {
+			starts, next = append(starts, next), next+int64(recordHead+len(body))
+			return nil
+		})
+		if err != nil {
+			yield(nil, err)
+			return
+		}
+		var body []byte
+		for _, start := range slices.Backward(starts) {
+			if body, err = readRecord(from(start), body); errors.Is(err, io.EOF) || errors.Is(err, errTorn) {
+				continue // the writer has cut off a write that failed
+			}
+			if !yield(body, err) || err != nil {
+				return
+			}
+		}
 	}
-	return bodies, err
+}
+
+// recordStart is how Store.Append begins each record's body. The number follows, and then the time.
+var recordStart = fmt.Appendf(nil, `{"version":%d,"number":`, Version)
+
+// isOutside reports whether the beginning of a record shows that its report is before the wanted
+// number, or not in the wanted time. That spares decoding it. Any other record must be decoded.
+func (f *Filter) isOutside(body []byte) bool {
+	rest, ok := bytes.CutPrefix(body, recordStart)
+	if !ok {
+		return false
+	}
+	digits, rest, _ := bytes.Cut(rest, []byte(`,"time":"`))
+	stamp, _, _ := bytes.Cut(rest, []byte(`"`))
+	var r Report
+	var err error
+	if r.Number, err = strconv.ParseUint(string(digits), 10, 64); err != nil || r.Time.UnmarshalText(stamp) != nil {
+		return false
+	}
+	isPastNumber := f.Number > 0 && r.Number > f.Number // that record ends the scan
+	return !isPastNumber && !f.admits(&r)
 }
 
 // decode is the report in a record, nil if it has a version that is not known here.

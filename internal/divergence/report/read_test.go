@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"testing"
+	"time"
 
 	"colod/internal/test/must"
 )
@@ -44,6 +45,36 @@ func TestReadOnlyWhatIsWanted(t *testing.T) {
 		skipped, err := Read(dir, x.f, func(r *Report) error { got = append(got, r); return nil })
 		if err != nil || len(got) != x.found || got[0].Number != uint64(x.first) || skipped != x.skipped {
 			t.Errorf("%+v: %d reports, %d skipped, %v", x.f, len(got), skipped, err)
+		}
+	}
+}
+
+// TestFewReportsTakeLittleMemory: a reader of a few reports neither decodes nor copies the others.
+// The daemon does this for each open web page, and its garbage collections delay the VMs' output.
+func TestFewReportsTakeLittleMemory(t *testing.T) {
+	const stored = 3000
+	dir := t.TempDir()
+	fill(t, dir, Limits{}, stored)
+	for _, x := range []struct {
+		f            Filter
+		found, first int
+	}{
+		{Filter{Last: 3}, 3, stored - 2},
+		{Filter{Number: stored - 1}, 1, stored - 1},
+		{Filter{Since: day.Add((stored - 2) * time.Second)}, 2, stored - 1},
+		{Filter{Until: day.Add(2 * time.Second)}, 2, 1},
+		{Filter{Until: day.Add(2 * time.Second), Last: 1}, 1, 2},
+	} {
+		var before, after runtime.MemStats
+		var got []*Report
+		runtime.ReadMemStats(&before)
+		_, err := Read(dir, x.f, func(r *Report) error { got = append(got, r); return nil })
+		runtime.ReadMemStats(&after)
+		if err != nil || len(got) != x.found || got[0].Number != uint64(x.first) {
+			t.Errorf("%+v: %d reports, %v", x.f, len(got), err)
+		}
+		if each := (after.TotalAlloc - before.TotalAlloc) / stored; each > 300 {
+			t.Errorf("%+v: %d bytes are allocated for each stored report", x.f, each)
 		}
 	}
 }
