@@ -42,6 +42,8 @@ type Book struct {
 	store   *history.Store[timeline.Entry] // nil after Close; its methods accept nil
 	entries []timeline.Entry               // sorted by compareEntries
 	digest  uint64                         // the XOR of the hashes of all entries' IDs
+	// completed returns the entries for people. It is nil if nobody has asked since the last entry.
+	completed func() []timeline.Entry
 }
 
 // OpenBook reads the book in dir. The book works even after an error, but its entries may then be
@@ -104,7 +106,7 @@ func (b *Book) insert(e timeline.Entry) {
 	if known || checkEntry(e) != nil || i == 0 && len(b.entries) == maxEntries {
 		return
 	}
-	b.entries = slices.Insert(b.entries, i, e)
+	b.entries, b.completed = slices.Insert(b.entries, i, e), nil
 	b.digest ^= hashEntry(e)
 	if len(b.entries) > maxEntries {
 		b.digest ^= hashEntry(b.entries[0])
@@ -179,8 +181,10 @@ const mergeBatch = 256
 func (b *Book) Digest() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return fmt.Sprintf("%016x", b.digest)
+	return formatDigest(b.digest)
 }
+
+func formatDigest(digest uint64) string { return fmt.Sprintf("%016x", digest) }
 
 // FindLast returns the newest entry that matches, or an empty one.
 func (b *Book) FindLast(matches func(*timeline.Entry) bool) timeline.Entry {
@@ -198,30 +202,50 @@ func (b *Book) FindLast(matches func(*timeline.Entry) bool) timeline.Entry {
 func (b *Book) All() timeline.List {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return timeline.List{Digest: fmt.Sprintf("%016x", b.digest), Entries: append([]timeline.Entry{}, b.entries...)}
+	return timeline.List{Digest: formatDigest(b.digest), Entries: append([]timeline.Entry{}, b.entries...)}
 }
 
-// Select returns the entries for people: those since a time, of one VM if it is named.
+// complete returns all entries for people. Each open web page asks every second, so its callers
+// share them until the next entry arrives.
+func (b *Book) complete() timeline.List {
+	b.mu.Lock()
+	if b.completed == nil {
+		all := slices.Clone(b.entries)
+		// Complete adds the lengths of outages, and merges what several hosts have noticed.
+		b.completed = sync.OnceValue(func() []timeline.Entry { return slices.Clip(timeline.Complete(all)) })
+	}
+	digest, completed := b.digest, b.completed
+	b.mu.Unlock()
+	return timeline.List{Digest: formatDigest(digest), Entries: completed()}
+}
+
+// Select returns the entries for people: those since a time, of one VM if it is named. The caller
+// must not change them.
 func (b *Book) Select(vm string, since time.Time) timeline.List {
-	list := b.All()
-	// Complete adds the lengths of outages, and merges what several hosts have noticed.
-	list.Entries = append(list.Entries[:0], timeline.Complete(list.Entries)...)
-	list.LastOutage = timeline.FindLastOutage(list.Entries, vm)
-	for _, e := range list.Entries {
-		if e.IsTakeover() && (vm == "" || e.VM == vm) {
-			list.LastTakeover = &e
+	list := b.complete()
+	all := list.Entries
+	list.LastOutage = timeline.FindLastOutage(all, vm)
+	for i := range all {
+		if e := &all[i]; e.IsTakeover() && (vm == "" || e.VM == vm) {
+			list.LastTakeover = e
 		}
 	}
 	// The same host's takeovers of other VMs within a minute count as part of the last takeover.
 	if last := list.LastTakeover; last != nil && vm == "" {
-		for _, e := range list.Entries {
+		for _, e := range all {
 			if e.IsTakeover() && e.VM != last.VM && e.Host == last.Host && last.Time.Sub(e.Time).Abs() < time.Minute {
 				list.MovedAlong = append(list.MovedAlong, e)
 			}
 		}
 	}
-	list.Entries = slices.DeleteFunc(list.Entries, func(e timeline.Entry) bool {
-		return vm != "" && e.VM != vm || e.Time.Before(since)
-	})
+	isUnwanted := func(e timeline.Entry) bool { return vm != "" && e.VM != vm || e.Time.Before(since) }
+	if len(all) == 0 || slices.ContainsFunc(all, isUnwanted) {
+		list.Entries = []timeline.Entry{}
+		for _, e := range all {
+			if !isUnwanted(e) {
+				list.Entries = append(list.Entries, e)
+			}
+		}
+	}
 	return list
 }

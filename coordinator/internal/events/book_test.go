@@ -92,3 +92,28 @@ func FuzzDecode(f *testing.F) {
 		must.OK(t, err)
 	})
 }
+
+// TestSelectCompletesOnce: each open web page asks every second, mostly when nothing has changed.
+func TestSelectCompletesOnce(t *testing.T) {
+	b := open(t, t.TempDir(), "a")
+	if got := b.Select("", time.Time{}).Entries; got == nil {
+		t.Error("an empty book has null as its entries")
+	}
+	record := func(vm string) {
+		b.Record(time.Now(), timeline.Fact{Kind: timeline.BackedUp, VM: vm, Detail: "/backup"})
+	}
+	for range maxEntries {
+		record("web1")
+	}
+	if n := testing.AllocsPerRun(5, func() { b.Select("", time.Time{}) }); n > 10 {
+		t.Errorf("%v allocations for a book that has not changed", n)
+	}
+	before := b.Select("", time.Time{})
+	record("web2")
+	if got := b.Select("web2", time.Time{}); len(got.Entries) != 1 || got.Digest != b.Digest() {
+		t.Errorf("after a new entry: %+v", got)
+	}
+	if got := b.Select("", time.Time{}).Entries; len(got) != maxEntries || got[0].ID != before.Entries[1].ID || got[maxEntries-1].VM != "web2" {
+		t.Errorf("%d entries, from %+v to %+v", len(got), got[0], got[len(got)-1])
+	}
+}
