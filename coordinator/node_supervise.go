@@ -9,6 +9,7 @@ import (
 
 	"colod/coordinator/heartbeat"
 	"colod/coordinator/supervise"
+	"colod/internal/util/coarse"
 )
 
 // This file registers the host's regular checks with package supervise, whose results appear in the
@@ -48,8 +49,6 @@ func (n *Node) superviseNodes() {
 		ends  []func()
 	}
 	all := map[string]*watched{}
-	t := time.NewTicker(time.Second)
-	defer t.Stop()
 	for {
 		names := n.peers()
 		for name, w := range all {
@@ -89,7 +88,7 @@ func (n *Node) superviseNodes() {
 		select {
 		case <-n.ctx.Done():
 			return
-		case <-t.C:
+		case <-coarse.After(time.Second):
 		case <-n.forgot:
 		}
 	}

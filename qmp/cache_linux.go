@@ -10,6 +10,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"colod/internal/util/coarse"
 )
 
 // A secondary's QEMU keeps the last checkpoint in a cache as large as the guest's memory. At a
@@ -60,7 +62,7 @@ func (r *RAM) CollapseCache(ctx context.Context, busy func() bool) error {
 	var examined int64 // QEMU's size at that time
 	var retry time.Time
 	backOff := collapseEvery
-	for sleep(ctx, collapseEvery) {
+	for sleep(ctx, coarse.Shorten(collapseEvery)) {
 		size := c.readResidentSize()
 		if size-examined < collapseGrowth && (retry.IsZero() || time.Now().Before(retry)) {
 			continue

@@ -147,9 +147,12 @@ func (c *Guest) Keep(ctx context.Context, present func() *agent.Client, still fu
 		if c.due(time.Since(start)) {
 			s.correctClock(ctx)
 		}
-		if a.IsAbsent() {
+		switch {
+		case a.IsAbsent():
 			tick.Reset(coarse.Shorten(idleEvery))
-		} else {
+		case c.mayRest(time.Since(start)):
+			tick.Reset(coarse.Shorten(coarse.Rest))
+		default:
 			tick.Reset(coarse.Shorten(every))
 		}
 	}
@@ -178,6 +181,7 @@ func (c *Guest) Resume() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.isResumed = true
+	c.wakeLocked()
 }
 
 func (c *Guest) due(now time.Duration) bool {
@@ -185,6 +189,10 @@ func (c *Guest) due(now time.Duration) bool {
 	defer c.mu.Unlock()
 	return !c.isPaused && c.keeper.Due(now)
 }
+
+// mayRest reports whether only a pause can make a measurement due within [coarse.Rest]. Lost wakes
+// Keep then.
+func (c *Guest) mayRest(now time.Duration) bool { return !c.due(now) && !c.due(now+coarse.Rest) }
 
 // setter looks after the clock of the guest behind one agent.
 type setter struct {

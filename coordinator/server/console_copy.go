@@ -12,6 +12,7 @@ import (
 	"colod/coordinator/console"
 	"colod/coordinator/driver"
 	"colod/coordinator/pair"
+	"colod/internal/util/coarse"
 )
 
 // The secondary's host keeps a copy of the primary's console log, so that the log survives the loss
@@ -20,8 +21,6 @@ import (
 // copyLogs keeps one copyLog running for each VM whose secondary is on this host, until the server
 // stops.
 func (s *Server) copyLogs() {
-	t := time.NewTicker(time.Second)
-	defer t.Stop()
 	copying := map[*driver.Driver]<-chan struct{}{}
 	for {
 		for _, d := range s.node.Drivers() {
@@ -44,7 +43,7 @@ func (s *Server) copyLogs() {
 		select {
 		case <-s.quit:
 			return
-		case <-t.C:
+		case <-coarse.After(time.Second):
 		}
 	}
 }
@@ -60,7 +59,7 @@ func (s *Server) copyLog(d *driver.Driver) error {
 	defer cancel()
 	go func() {
 		defer cancel()
-		s.whileConnected(ctx, from, func() bool { return d.LastRecord().Speaker == from })
+		s.whileConnected(ctx, from, coarse.Rest, func() bool { return d.LastRecord().Speaker == from })
 	}()
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://colod/v1/pairs/"+url.PathEscape(d.Name())+"/console?follow=true", nil)
 	if err != nil {

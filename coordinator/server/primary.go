@@ -16,6 +16,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/driver"
 	"colod/coordinator/internal/carry"
+	"colod/internal/util/coarse"
 )
 
 // Some requests can be answered only by the host of a VM's primary, such as those for its console.
@@ -108,14 +109,13 @@ func (s *Server) toNode(name string) http.RoundTripper {
 }
 
 // whileConnected blocks until the host is no longer connected, isRight returns false, or ctx ends.
-func (s *Server) whileConnected(ctx context.Context, node string, isRight func() bool) {
-	t := time.NewTicker(lookEvery)
-	defer t.Stop()
+// every is the time between two checks.
+func (s *Server) whileConnected(ctx context.Context, node string, every time.Duration, isRight func() bool) {
 	for s.node.Connected(node) && isRight() {
 		select {
 		case <-ctx.Done():
 			return
-		case <-t.C:
+		case <-coarse.After(every):
 		}
 	}
 }
@@ -157,7 +157,7 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, to string, isRi
 	defer context.AfterFunc(s.ctx, cancel)()
 	go func() {
 		defer cancel()
-		s.whileConnected(ctx, to, isRight)
+		s.whileConnected(ctx, to, lookEvery, isRight)
 	}()
 	p := httputil.ReverseProxy{
 		Rewrite: func(q *httputil.ProxyRequest) {

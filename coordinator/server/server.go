@@ -35,6 +35,7 @@ import (
 	"colod/coordinator/web"
 	"colod/internal/certs"
 	"colod/internal/site/health/alerts"
+	"colod/internal/util/coarse"
 )
 
 // servedNode is what the server needs from the rest of the daemon. coordinator.Node provides it.
@@ -182,8 +183,6 @@ func (s *Server) Publish(e api.Event, routine bool) { s.hub.publish(e, routine) 
 // Serve starts the goroutines that sample the metrics, copy console logs and answer requests.
 func (s *Server) Serve() {
 	s.wg.Go(func() {
-		t := time.NewTicker(sampleEvery)
-		defer t.Stop()
 		var past alerts.Evaluator
 		for {
 			snap := s.snapshot(s.node.Status())
@@ -195,7 +194,7 @@ func (s *Server) Serve() {
 			select {
 			case <-s.quit:
 				return
-			case <-t.C:
+			case <-coarse.After(sampleEvery):
 			}
 		}
 	})

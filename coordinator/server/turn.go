@@ -143,7 +143,7 @@ func (s *Server) takeRemoteTurn(ctx context.Context, d *driver.Driver, host stri
 	watch.Go(func() {
 		// Give up the wait if the host is lost or the primary moves. Once the turn is granted, this
 		// watch ends, and the request stays open until release.
-		if s.whileConnected(waiting, host, func() bool { return d.LastRecord().Speaker == host }); waiting.Err() == nil {
+		if s.whileConnected(waiting, host, lookEvery, func() bool { return d.LastRecord().Speaker == host }); waiting.Err() == nil {
 			cancel()
 		}
 	})

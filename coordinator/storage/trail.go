@@ -14,6 +14,7 @@ import (
 	"colod/coordinator/statefile"
 	"colod/internal/sys/procstat"
 	"colod/internal/util/atomicfile"
+	"colod/internal/util/coarse"
 	"colod/qmp/disk"
 )
 
@@ -133,15 +134,13 @@ func (k *Disks) lastChange() int64 { return images.FindLastChange(k.layout) }
 // renewLease keeps the trail's lease ahead of the VM's writes, and saves Written each second in
 // which there are any.
 func (k *Disks) renewLease(s *Session) {
-	tick := time.NewTicker(images.LeasePoll)
-	defer tick.Stop()
 	for {
 		select {
 		case <-s.Ctx.Done():
 			return
 		case <-k.Ctx.Done():
 			return
-		case <-tick.C:
+		case <-coarse.After(images.LeasePoll):
 		}
 		last := k.lastChange()
 		err := k.changeTrailBy(statefile.Renew, func(t *trail) bool {

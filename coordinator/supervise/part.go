@@ -138,7 +138,7 @@ func (s *Supervisor) watchPart(ctx context.Context, p *part) {
 		case <-ctx.Done():
 			return
 		case <-wake:
-		case <-coarse.After(wait):
+		case <-time.After(wait):
 		}
 		s.mu.Lock()
 		p.doubted = false
@@ -156,7 +156,7 @@ func (s *Supervisor) watchPart(ctx context.Context, p *part) {
 				return
 			case err := <-result:
 				s.handleResult(p, err)
-				if waiting, wait, wake = false, p.Every, p.wake; err != nil {
+				if waiting, wait, wake = false, coarse.Shorten(p.Every), p.wake; err != nil {
 					wait, wake = cmp.Or(p.Retry, p.Every), nil // its own failure must not wake it
 				}
 			case <-time.After(overdueAfter):

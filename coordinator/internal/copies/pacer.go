@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"colod/internal/sys/netconn"
+	"colod/internal/util/coarse"
 )
 
 // This file keeps a host's bulk streams, which are its first copies and backups, from delaying the
@@ -29,7 +30,7 @@ const (
 	// After idleAfter without an active stream, the peak rate is forgotten, and the streams are
 	// polled only every idleEvery.
 	idleAfter = time.Second
-	idleEvery = 250 * time.Millisecond
+	idleEvery = coarse.Rest
 	// The link counts as full while the streams carry at least busyShare of their peak rate. The
 	// share is well below 1 because the peak includes a burst.
 	busyShare = 0.6
@@ -110,7 +111,7 @@ func chooseWindow(peak float64, leastRTT time.Duration) int {
 // watch polls the streams until none is left.
 func (l *Pacer) watch() {
 	for last, wait := time.Now(), pacerPoll; wait > 0; {
-		time.Sleep(wait)
+		time.Sleep(coarse.Shorten(wait))
 		wait, last = l.share(last)
 	}
 }

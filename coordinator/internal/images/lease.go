@@ -11,6 +11,7 @@ import (
 	"colod/coordinator/statefile"
 	"colod/internal/site/identity"
 	"colod/internal/sys/procstat"
+	"colod/internal/util/coarse"
 	"colod/qmp/disk"
 )
 
@@ -93,8 +94,6 @@ func (b *Book) locateLease() string { return filepath.Join(b.Layout.Dir, "lease.
 
 // KeepLease renews the lease of an unprotected VM, until ctx ends. cut is aloneLease.Cut, or nil.
 func (b *Book) KeepLease(ctx context.Context, cut []File) {
-	tick := time.NewTicker(LeasePoll)
-	defer tick.Stop()
 	saved := aloneLease{Epoch: b.own.Load().Head(), Cut: cut,
 		Boot: b.boot} // without it, the lease vouches for nothing
 	for ctx.Err() == nil {
@@ -103,7 +102,7 @@ func (b *Book) KeepLease(ctx context.Context, cut []File) {
 		}
 		select {
 		case <-ctx.Done():
-		case <-tick.C:
+		case <-coarse.After(LeasePoll):
 		}
 	}
 }

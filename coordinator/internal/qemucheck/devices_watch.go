@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"colod/coordinator/platform"
+	"colod/internal/util/coarse"
 )
 
 const (
@@ -36,11 +37,9 @@ type DeviceWatch struct {
 
 // Run watches until ctx ends.
 func (w *DeviceWatch) Run(ctx context.Context) {
-	tick := time.NewTicker(devicePoll)
-	defer tick.Stop()
 	for {
 		select {
-		case <-tick.C:
+		case <-coarse.After(devicePoll):
 		case <-ctx.Done():
 			return
 		}

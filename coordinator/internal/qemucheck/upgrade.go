@@ -10,6 +10,7 @@ import (
 
 	"colod/coordinator/platform"
 	"colod/internal/fallback"
+	"colod/internal/util/coarse"
 	"colod/qmp"
 )
 
@@ -40,15 +41,13 @@ type UpgradeWatch struct {
 
 // Run reports the fallback NeedsShutdown while it holds, until ctx ends.
 func (w *UpgradeWatch) Run(ctx context.Context) {
-	tick := time.NewTicker(upgradePoll)
-	defer tick.Stop()
 	var installed platform.HostFacts
 	var stamp string
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-coarse.After(upgradePoll):
 		}
 		if now := stampProgram(w.Binary); now != stamp {
 			stamp, installed = now, w.Facts(ctx, w.Binary)

@@ -32,6 +32,7 @@ import (
 	"colod/coordinator/registry"
 	"colod/coordinator/supervise"
 	"colod/internal/site/preflight"
+	"colod/internal/util/coarse"
 )
 
 // Daemon is what a roster needs of the rest of colod. The roster never calls it with Roster.mu
@@ -279,7 +280,7 @@ func (r *Roster) pause(d time.Duration) bool {
 	select {
 	case <-r.ctx.Done():
 		return false
-	case <-time.After(d):
+	case <-coarse.After(d):
 		return true
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"colod/compare"
+	"colod/internal/util/coarse"
 )
 
 // Options of a Collector.
@@ -40,7 +41,7 @@ const (
 	// checkpoint, and for the checkpoint.
 	waitBytes      = time.Second
 	waitCheckpoint = 20 * time.Second
-	housekeeping   = 250 * time.Millisecond
+	housekeeping   = coarse.Rest
 )
 
 // Stats are a collector's counters since it began.
@@ -249,7 +250,7 @@ func (c *Collector) Close() error {
 
 func (c *Collector) run() {
 	defer close(c.done)
-	t := time.NewTicker(housekeeping)
+	t := time.NewTimer(coarse.Shorten(housekeeping))
 	defer t.Stop()
 	for {
 		select {
@@ -257,6 +258,7 @@ func (c *Collector) run() {
 			c.take(it)
 		case <-t.C:
 			c.tick(c.now())
+			t.Reset(coarse.Shorten(housekeeping))
 		case <-c.quit:
 			for {
 				select {

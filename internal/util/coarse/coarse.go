@@ -6,23 +6,28 @@ package coarse
 
 import "time"
 
-const (
-	// grain is the distance between the moments at which waits end. The link between two hosts looks
-	// for silence that often by default, so the daemon is awake at these moments anyway.
-	grain = 25 * time.Millisecond
-	// Timers do not follow a step of the wall clock, so a wait can end just before its moment. Up
-	// to early before it, the next wait counts from that moment all the same.
-	early = time.Millisecond
-)
+// Rest is the distance between the moments at which an idle daemon is awake. Each QEMU is checked
+// that often, so work with this period, or a multiple of it, adds no moment.
+const Rest = 200 * time.Millisecond
+
+// grains are the distances between the moments at which waits end. A wait gets the first one of
+// which it is a multiple.
+var grains = [...]time.Duration{Rest, 500 * time.Millisecond, 25 * time.Millisecond}
+
+// Timers do not follow a step of the wall clock, so a wait can end just before its moment. Up to
+// early before it, the next wait counts from that moment all the same.
+const early = time.Millisecond
 
 // Shorten returns the part of a wait that lasts until the last shared moment within it. A loop that
-// waits so keeps the period d, as with a [time.Ticker], while its work takes less than 24 ms. A wait
-// that is no multiple of 25 ms stays as it is.
+// waits so keeps the period d, as with a [time.Ticker], while its work takes less than a grain. A
+// wait that is no multiple of 25 ms stays as it is.
 func Shorten(d time.Duration) time.Duration {
-	if d <= 0 || d%grain != 0 {
-		return d
+	for _, grain := range grains {
+		if d > 0 && d%grain == 0 {
+			return d + early - time.Duration(time.Now().Add(early).UnixNano())%grain
+		}
 	}
-	return d + early - time.Duration(time.Now().Add(early).UnixNano())%grain
+	return d
 }
 
 // After is [time.After] with a shortened wait.

@@ -15,6 +15,9 @@ func TestShorten(t *testing.T) {
 		{3 * ms, 25 * ms, 22 * ms},
 		{3 * ms, time.Second, 997 * ms},
 		{24*ms + ms/2, 25 * ms, 25*ms + ms/2},
+		{130 * ms, time.Second, 870 * ms},
+		{130 * ms, 500 * ms, 370 * ms},
+		{130 * ms, 100 * ms, 95 * ms},
 		{3 * ms, 40 * ms, 40 * ms},
 		{3 * ms, 0, 0},
 	} {
