@@ -3,6 +3,7 @@ package qmp
 import (
 	"context"
 	"fmt"
+	"os"
 	"strconv"
 	"strings"
 
@@ -20,6 +21,7 @@ type RAM struct {
 	anonymous bool
 	unmapped  error              // why QEMU's mappings are not known
 	pieces    []unix.RemoteIovec // for Gather
+	alarm     chan os.Signal     // for AwaitCPUTime
 }
 
 // RAM finds the guest's memory. Reading it needs the rights of ptrace, as TapFD does. Without them

@@ -2,10 +2,13 @@ package qmp
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
+	"os/signal"
+	"runtime"
 	"strconv"
 	"strings"
 	"time"
@@ -149,6 +152,46 @@ func (r *RAM) Touched() ([]uint64, error) {
 // CPUTime is the processor time that the VM's process has used; 0 after its end.
 func (r *RAM) CPUTime() time.Duration {
 	var ts unix.Timespec
-	_ = unix.ClockGettime(int32(^r.pid<<3|2), &ts) // the clock of clock_getcpuclockid(3)
+	_ = unix.ClockGettime(r.cpuClock(), &ts)
 	return time.Duration(ts.Nano())
+}
+
+// cpuClock is the clock of clock_getcpuclockid(3) for the VM's process.
+func (r *RAM) cpuClock() int32 { return int32(^r.pid<<3 | 2) }
+
+// sigevent is the struct of sigevent(3type), for the notification SIGEV_SIGNAL, which is 0.
+type sigevent struct {
+	value          uintptr
+	signal, notify int32
+	_              [48]byte
+}
+
+// AwaitCPUTime returns when CPUTime has reached total, when limit has passed, or when ctx ends. The
+// kernel compares the times at its ticks. The alarms of all VMs use one signal, so the call may
+// return early. It returns an error at once if the kernel sets no alarm. Only one goroutine may call
+// it at a time.
+func (r *RAM) AwaitCPUTime(ctx context.Context, total, limit time.Duration) error {
+	if r.alarm == nil {
+		r.alarm = make(chan os.Signal, 1)
+		signal.Notify(r.alarm, unix.SIGVTALRM) // once, because it wakes several threads
+		runtime.AddCleanup(r, func(c chan os.Signal) { signal.Stop(c) }, r.alarm)
+	}
+	var timer int32
+	event := sigevent{signal: int32(unix.SIGVTALRM)}
+	_, _, errno := unix.RawSyscall(unix.SYS_TIMER_CREATE, uintptr(r.cpuClock()), uintptr(unsafe.Pointer(&event)), uintptr(unsafe.Pointer(&timer)))
+	if errno != 0 {
+		return os.NewSyscallError("timer_create", errno)
+	}
+	defer unix.RawSyscall(unix.SYS_TIMER_DELETE, uintptr(timer), 0, 0)
+	at := unix.ItimerSpec{Value: unix.NsecToTimespec(int64(total))}
+	_, _, errno = unix.RawSyscall6(unix.SYS_TIMER_SETTIME, uintptr(timer), unix.TIMER_ABSTIME, uintptr(unsafe.Pointer(&at)), 0, 0, 0)
+	if errno != 0 {
+		return os.NewSyscallError("timer_settime", errno)
+	}
+	select {
+	case <-r.alarm:
+	case <-time.After(limit):
+	case <-ctx.Done():
+	}
+	return nil
 }

@@ -1,10 +1,13 @@
 package qmp
 
 import (
+	"context"
 	"errors"
 	"os"
+	"os/exec"
 	"strings"
 	"testing"
+	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -30,6 +33,33 @@ func TestReadsEndWithTheVM(t *testing.T) {
 	close(died)
 	if _, err := r.ReadAt(read, 0); !errors.Is(err, ErrVMDied) {
 		t.Errorf("after the end: %v", err)
+	}
+}
+
+// TestAwaitCPUTime: the wait follows the processor time of the other process, and not the clock.
+func TestAwaitCPUTime(t *testing.T) {
+	cmd := exec.Command("sh", "-c", "read line; while :; do :; done")
+	in, err := cmd.StdinPipe()
+	must.OK(t, err)
+	must.OK(t, cmd.Start())
+	end := func() { _, _ = cmd.Process.Kill(), cmd.Wait() }
+	defer end()
+	const total, limit = 100 * time.Millisecond, 200 * time.Millisecond
+	r, began := &RAM{pid: cmd.Process.Pid}, time.Now()
+	must.OK(t, r.AwaitCPUTime(t.Context(), total, limit))
+	if took := time.Since(began); took < limit {
+		t.Errorf("the wait for an idle process has ended after %v", took)
+	}
+	must.OK(t, in.Close())
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	must.OK(t, r.AwaitCPUTime(ctx, total, time.Hour))
+	if used := r.CPUTime(); ctx.Err() != nil || used < total {
+		t.Errorf("the wait for a busy process has ended at %v of its time: %v", used, ctx.Err())
+	}
+	end()
+	if r.AwaitCPUTime(ctx, total, time.Hour) == nil {
+		t.Error("an alarm was set for a process that has ended")
 	}
 }
 

@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"sync/atomic"
 	"time"
+
+	"colod/internal/util/coarse"
 )
 
 // The size of a checkpoint is known only afterwards, and QEMU does not report changed memory during
@@ -40,6 +42,10 @@ const (
 	// new. The order is random, so a load of 20 MiB escapes that in 3 of 1,000 tries, and only
 	// until the next look.
 	calmPart = 4
+	// While QEMU uses less than restBudget of processor time in coarse.Rest, the sampler looks only
+	// that often. An alarm ends the wait as soon as QEMU has used restBudget, so a sudden load has
+	// done less work by then than it can do in sampleEvery. restBudget earns the credit of one look.
+	restBudget = sampleMost * guestPart
 )
 
 // Memory is the primary's main memory.
@@ -49,6 +55,9 @@ type Memory interface {
 	Gather(dst []byte, offsets []int64) error
 	// CPUTime is the processor time that QEMU has used.
 	CPUTime() time.Duration
+	// AwaitCPUTime returns when QEMU's processor time has reached total, when limit has passed, or
+	// when ctx ends. It may return earlier. It returns an error at once if it cannot wait so.
+	AwaitCPUTime(ctx context.Context, total, limit time.Duration) error
 }
 
 // epoch is the time from one checkpoint to the next, as Cadence describes it to the sampler.
@@ -210,11 +219,22 @@ func (w *memoryWatch) run(ctx context.Context, m Memory, due func(number uint32)
 	// the first credit comes from all of QEMU's time so far, for the first pass over the memory
 	var used, credit time.Duration
 	var reported uint32
+	isIdle, looked := false, time.Now()
 	for {
-		select {
-		case <-ctx.Done():
+		if isIdle && m.AwaitCPUTime(ctx, used+restBudget, coarse.Shorten(coarse.Rest)) == nil {
+			// The looks that were left out have found nothing.
+			for range min(int(time.Since(looked)/sampleEvery), len(s.before)) - 1 {
+				s.beginEpoch(s.epoch)
+			}
+			tick.Reset(sampleEvery)
+		} else {
+			select {
+			case <-ctx.Done():
+			case <-tick.C:
+			}
+		}
+		if ctx.Err() != nil {
 			return nil
-		case <-tick.C:
 		}
 		e := w.epoch.Load()
 		if e == nil {
@@ -222,8 +242,9 @@ func (w *memoryWatch) run(ctx context.Context, m Memory, due func(number uint32)
 		}
 		s.beginEpoch(*e)
 		now := m.CPUTime()
-		credit, used = min(credit+(now-used)/guestPart, time.Second), now
 		began := time.Now()
+		isIdle = float64(now-used)/float64(restBudget) < min(float64(began.Sub(looked))/float64(coarse.Rest), 1)
+		credit, used, looked = min(credit+(now-used)/guestPart, time.Second), now, began
 		s.calm = 0
 		// This is one "look". It ends when all samples are read, when enough samples in a row have
 		// shown nothing new, or when its time is used up. credit is the time that the sampler may
@@ -240,6 +261,8 @@ func (w *memoryWatch) run(ctx context.Context, m Memory, due func(number uint32)
 		// Once each sample has been read, credit is no longer saved up beyond one look.
 		if s.samples[len(s.samples)-1].read != 0 {
 			credit = min(credit, sampleMost)
+		} else if credit > 0 {
+			isIdle = false // the first pass has saved up credit
 		}
 		w.rewritten.Store(int32(100*s.rewritten + 0.5))
 		w.fresh.Add(uint64(s.unsent))

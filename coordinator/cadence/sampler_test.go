@@ -3,6 +3,7 @@ package cadence
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"math"
 	"math/rand/v2"
 	"sync"
@@ -25,6 +26,9 @@ type countingMemory struct {
 	written map[int64]uint64
 	cpu     time.Duration
 	reads   int
+
+	hasAlarm bool // AwaitCPUTime works
+	looks    int  // calls of CPUTime
 }
 
 func newMemory(size int64) *countingMemory {
@@ -42,7 +46,24 @@ func (m *countingMemory) countReads() int {
 func (m *countingMemory) CPUTime() time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.looks++
 	return m.cpu
+}
+
+func (m *countingMemory) AwaitCPUTime(ctx context.Context, total, limit time.Duration) error {
+	if !m.hasAlarm {
+		return errors.ErrUnsupported
+	}
+	const kernelTick = 4 * time.Millisecond
+	for end := time.Now().Add(limit); ctx.Err() == nil && time.Now().Before(end); time.Sleep(min(kernelTick, time.Until(end))) {
+		m.mu.Lock()
+		used := m.cpu
+		m.mu.Unlock()
+		if used >= total {
+			break
+		}
+	}
+	return nil
 }
 
 func (m *countingMemory) Gather(dst []byte, offsets []int64) error {
@@ -213,6 +234,45 @@ func TestWatchMemory(t *testing.T) {
 			t.Error("the burst was not reported once, for its epoch")
 		}
 	})
+}
+
+// TestSamplerRests: an idle VM is looked at five times per second, and a load that begins at any
+// time of a rest is found within sampleEvery all the same. Without an alarm the sampler does not rest.
+func TestSamplerRests(t *testing.T) {
+	const ms = time.Millisecond
+	for hasAlarm, want := range map[bool]int{true: 5, false: 25} {
+		for phase := ms; phase < 200*ms; phase += 22 * ms {
+			synctest.Test(t, func(t *testing.T) {
+				ctx, cancel := context.WithCancel(t.Context())
+				m := newMemory(256 * mib)
+				m.hasAlarm, m.cpu = hasAlarm, time.Second
+				var w memoryWatch
+				w.epoch.Store(&epoch{number: 1, allowed: 10 * mib})
+				due, ended := make(chan uint32, 1), make(chan error)
+				go func() { ended <- w.run(ctx, m, func(number uint32) { due <- number }) }()
+				countLooks := func(after time.Duration) int {
+					time.Sleep(after)
+					synctest.Wait()
+					m.mu.Lock()
+					defer m.mu.Unlock()
+					return m.looks
+				}
+				before := countLooks(time.Second + phase)
+				if got := countLooks(time.Second) - before; got != want {
+					t.Errorf("alarm %v: %d looks in a second, want %d", hasAlarm, got, want)
+				}
+				for part := range int64(4) { // one processor is busy for sampleEvery
+					m.write(part*40*mib, 40*mib, 1)
+					countLooks(sampleEvery / 4)
+				}
+				if len(due) == 0 {
+					t.Errorf("alarm %v: a load that began at %v was not found in time", hasAlarm, phase)
+				}
+				cancel()
+				must.OK(t, <-ended)
+			})
+		}
+	}
 }
 
 // TestCalmGuestIsReadLess: a VM that rewrites the same pages costs a quarter of the reads, and a
