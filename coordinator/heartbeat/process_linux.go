@@ -34,7 +34,7 @@ const (
 	processFD = 3
 	// colod "feeds" the heartbeat process every feedEvery, to show that colod still runs. After
 	// feedLimit without that, the process stops sending heartbeats.
-	feedEvery = 100 * time.Millisecond
+	feedEvery = coarse.Rest
 	feedLimit = 2 * time.Second
 	// maxMessage bounds a message; eight paths make about 3 KiB.
 	maxMessage   = 64 << 10

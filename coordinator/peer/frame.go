@@ -41,6 +41,9 @@ type beat struct {
 	Echo int64  `json:"echo,omitempty"` // time in the last beat received
 	// how long ago that beat was received, by the sender's clock
 	Held int64 `json:"held,omitempty"`
+	// Steady says that the sender knows by other means that the receiver is alive, and so needs
+	// only one beat in restEvery.
+	Steady bool `json:"steady,omitempty"`
 }
 
 // note is a message between the pair machines of one VM.

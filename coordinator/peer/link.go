@@ -79,6 +79,8 @@ const (
 	// reconnectTime is left for a connection over another path, after Timeout has shown that one is
 	// dead.
 	reconnectTime = time.Second
+	// restEvery is the time between two beats while the link rests (see Link.watch).
+	restEvery = coarse.Rest
 )
 
 // closeTimeout is how long Close waits for the peer to read what was sent. Tests on a busy machine
@@ -103,6 +105,8 @@ type Link struct {
 	conn *linkConn // the present connection, or nil
 	up   bool      // Up was called and Down was not
 	live *liveness
+	// the last beat had Steady set, and this host has not ended the rest since
+	isPeerSteady bool
 
 	rtt     atomic.Int64 // of the last heartbeat, ns
 	heard   atomic.Int64 // when the last frame came, ns since start
@@ -134,6 +138,8 @@ type linkConn struct {
 	once sync.Once
 	why  error
 	echo atomic.Pointer[echo] // of the last beat received
+
+	roused chan struct{} // gets a value for a beat without Steady, which ends a rest
 }
 
 // echo is what is sent back of a heartbeat.
@@ -308,7 +314,7 @@ func (l *Link) greeted(c *linkConn) {
 	up := l.conn == c && !c.ended()
 	if up {
 		l.up = true
-		l.live.noteFrame()
+		l.live.noteFrame(time.Since(l.start))
 	}
 	l.mu.Unlock()
 	if up {
@@ -336,25 +342,40 @@ func (l *Link) limit() time.Duration {
 }
 
 // watch counts silence and sends heartbeats.
+//
+// While both hosts say in their beats that the other one is steady, the beats only have to show
+// within SteadyTimeout that the connection works. The link then rests: it sends and looks once in
+// restEvery. The rest ends when either host stops saying so, a beat is late, or the connection ends.
 func (l *Link) watch() {
 	defer l.wg.Done()
 	var seq uint64
-	for i := 0; ; i++ {
-		select {
-		case <-l.ctx.Done():
-			return
-		case <-coarse.After(l.o.Interval / 2):
-		}
+	var resting *linkConn // the connection, while the link rests
+	wasSteady := false
+	for i := 0; l.awaitLook(resting); i++ {
 		now, limit := time.Since(l.start), l.limit()
 		isExcused := l.o.IsExcused != nil && l.o.IsExcused()
+		isSteady := limit > l.o.Timeout && !isExcused && l.o.Interval < restEvery
+		isBeatDue := i%2 == 0 || resting != nil || isSteady != wasSteady
+		wasSteady = isSteady
 		l.mu.Lock()
 		c := l.conn
+		if resting != nil {
+			l.live.endRest(now)
+		}
+		if l.isPeerSteady && !isSteady { // the peer learns only from the next beat that its rest is over
+			l.isPeerSteady = false
+			l.live.forgiveRest()
+		}
 		l.live.timeout = limit
 		lost := !isExcused && l.live.look(now)
+		resting = nil
+		if c != nil && !c.ended() && l.isPeerSteady && l.live.isTimely() {
+			resting = c
+		}
 		l.mu.Unlock()
-		if c != nil && i%2 == 0 {
+		if c != nil && isBeatDue {
 			seq++
-			b := &beat{Seq: seq, Time: int64(now)}
+			b := &beat{Seq: seq, Time: int64(now), Steady: isSteady}
 			if e := c.echo.Load(); e != nil {
 				b.Echo, b.Held = e.time, int64(now-e.at)
 			}
@@ -364,6 +385,23 @@ func (l *Link) watch() {
 			l.declareSilent(limit)
 		}
 	}
+}
+
+// awaitLook waits until watch has to look again. It returns false if the link is closed.
+func (l *Link) awaitLook(resting *linkConn) bool {
+	wait := l.o.Interval / 2
+	var ended, roused <-chan struct{}
+	if resting != nil {
+		wait, ended, roused = restEvery, resting.done, resting.roused
+	}
+	select {
+	case <-l.ctx.Done():
+		return false
+	case <-coarse.After(wait):
+	case <-ended:
+	case <-roused:
+	}
+	return true
 }
 
 func (l *Link) dialLoop() {
@@ -468,7 +506,7 @@ func (l *Link) run(raw net.Conn, conn *tls.Conn) error {
 	l.trouble.Store(nil)
 	_ = raw.SetDeadline(time.Time{})
 
-	c := &linkConn{tls: conn, out: make(chan *frame, sendQueue), done: make(chan struct{})}
+	c := &linkConn{tls: conn, out: make(chan *frame, sendQueue), done: make(chan struct{}), roused: make(chan struct{}, 1)}
 	if !l.adopt(c) {
 		return errors.New("link is being closed")
 	}
@@ -499,8 +537,8 @@ func (l *Link) adopt(c *linkConn) bool {
 	if l.conn != nil {
 		l.conn.end(errors.New("replaced by a newer connection"))
 	}
-	l.conn = c
-	l.live.noteFrame()
+	l.conn, l.isPeerSteady = c, false
+	l.live.noteFrame(time.Since(l.start))
 	return true
 }
 
@@ -520,10 +558,19 @@ func (l *Link) read(c *linkConn, r *bufio.Reader, buf []byte) error {
 			l.mu.Unlock()
 			return errors.New("replaced by a newer connection")
 		}
-		l.live.noteFrame()
+		l.live.noteFrame(time.Since(l.start))
+		if f.Beat != nil {
+			l.isPeerSteady = f.Beat.Steady
+		}
 		l.mu.Unlock()
 		switch {
 		case f.Beat != nil:
+			if !f.Beat.Steady {
+				select {
+				case c.roused <- struct{}{}:
+				default:
+				}
+			}
 			now := time.Since(l.start)
 			c.echo.Store(&echo{time: f.Beat.Time, at: now})
 			if f.Beat.Echo > 0 {

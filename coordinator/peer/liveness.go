@@ -14,6 +14,7 @@ type liveness struct {
 
 	silence time.Duration
 	looked  time.Duration // time of the last look
+	heard   time.Duration // time of the last frame
 	lost    bool
 }
 
@@ -22,10 +23,25 @@ func newLiveness(interval, timeout, now time.Duration) *liveness {
 }
 
 // noteFrame notes that a frame has arrived.
-func (l *liveness) noteFrame() {
-	l.silence = 0
+func (l *liveness) noteFrame(now time.Duration) {
+	l.silence, l.heard = 0, now
 	l.lost = false
 }
+
+// endRest advances the time to now, after a wait that was meant to last for restEvery at most. If it
+// has lasted longer, this host was not awake, and the wait is left to look.
+func (l *liveness) endRest(now time.Duration) {
+	if now-l.looked <= restEvery+l.maxStep {
+		l.silence += max(now-max(l.looked, l.heard), 0)
+		l.looked = now
+	}
+}
+
+// isTimely reports whether the silence is no longer than that of a peer which rests.
+func (l *liveness) isTimely() bool { return l.silence <= restEvery+l.maxStep }
+
+// forgiveRest takes the time for which the peer was allowed to rest out of the silence.
+func (l *liveness) forgiveRest() { l.silence = max(l.silence-restEvery, 0) }
 
 // look advances the time to now. It reports true once, when the silence reaches the timeout.
 func (l *liveness) look(now time.Duration) bool {

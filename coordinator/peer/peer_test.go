@@ -169,7 +169,7 @@ func TestLiveness(t *testing.T) {
 	now := time.Duration(0)
 	look := func(d time.Duration) bool { now += d; return l.look(now) }
 	for range 100 { // heard of all the time
-		l.noteFrame()
+		l.noteFrame(now)
 		if look(50 * ms) {
 			t.Fatal("lost although heard of")
 		}
@@ -185,13 +185,13 @@ func TestLiveness(t *testing.T) {
 		t.Error("lost twice")
 	}
 	// Our own sleep is not the peer's silence.
-	l.noteFrame()
+	l.noteFrame(now)
 	for range 4 {
 		if look(time.Minute) {
 			t.Fatal("lost because we slept")
 		}
 	}
-	l.noteFrame()
+	l.noteFrame(now)
 	if look(50 * ms) {
 		t.Error("lost although heard of again")
 	}

@@ -29,6 +29,9 @@ import (
 // deleted with the rest. Likewise, e72ed8ef takes the reservation for a regular comparison for a
 // flush, and so is never busy.
 //
+// The link between two hosts rests only while the other host's beats have the field Steady, which
+// e72ed8ef ignores and does not send (peer/link.go). Such a host gets a beat in every interval.
+//
 // The pair machine is pure, and so does not see [Node.Answers]. It learns from a VM's status whether
 // the other host spares a VM that is slow to shut down. pair.Status.KnowsOrderly and its one reader,
 // explainKill, can be deleted with the rest too.
