@@ -22,10 +22,9 @@ func goyield()
 
 // Calm keeps the runtime's monitor thread (sysmon) at its slowest: it looks every 10 ms then. Left
 // alone it sleeps while the process is idle, and whenever a system call ends that sleep, looks
-// every 20 µs until the process is idle again. With Go 1.27, the monitor of a daemon with one idle
-// VM wakes 740 times per second without Calm, and 98 times with it. That halves the daemon's
-// context switches, and saves a quarter of its processor time. The counts are from the threads'
-// schedstat files in a lab; docs/decisions/README.md has the method.
+// every 20 µs until the process is idle again. So without Calm, each request after a pause has to
+// wake the monitor, and is answered later. The price is 210 wake-ups per second, of Calm and the
+// monitor together, also in an idle daemon. docs/decisions/README.md has the figures and the method.
 //
 // It takes one of the GOMAXPROCS places: a goroutine is in a system call of which the runtime does
 // not know, so that the process is never idle. The garbage collector has to stop the goroutine for
