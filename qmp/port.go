@@ -28,21 +28,27 @@ const (
 // queues since 5.0.
 //
 // use-disabled-flag=off is there for the reason that [VMConfig.NICArgs] gives.
-func AgentArgs(path string) []string {
+func AgentArgs(path string) []string { return formatAgentArgs(path, "packed=on") }
+
+func formatAgentArgs(path, queues string) []string {
 	return []string{
 		"-chardev", "socket,id=" + agentBackend + ",path=" + path + ",server=on,wait=off",
-		"-device", "virtio-serial-pci,id=" + agentBackend + "-bus,addr=" + agentSlot + ",max_ports=2,use-disabled-flag=off,packed=on",
+		"-device", "virtio-serial-pci,id=" + agentBackend + "-bus,addr=" + agentSlot + ",max_ports=2,use-disabled-flag=off," + queues,
 		"-device", "virtserialport,bus=" + agentBackend + "-bus.0,nr=1,chardev=" + agentBackend + ",name=" + agent.Port,
 	}
 }
 
 // defaultAgentArgs make the port of [hardware.Traits.AgentPort]. They follow all other devices, so
 // that none of the administrator's serial ports lands on the bus of this one.
+//
+// This port is a legacy virtio device. Of a newer one, QEMU saves all 1,024 possible queues in each
+// checkpoint, which nearly doubles the shortest pause. A legacy device has no packed queues, so it
+// relies on the secondary's reset after a reboot, as network cards and disks do (package qemucheck).
 func (c *VMConfig) defaultAgentArgs() []string {
 	if c.Agent || !c.Traits.AgentPort {
 		return nil
 	}
-	a := AgentArgs(c.socket(FileAgent))
+	a := formatAgentArgs(c.socket(FileAgent), "disable-modern=on,disable-legacy=off")
 	a[len(a)-1] += hardware.AgentPortID
 	return a
 }

@@ -10,15 +10,20 @@ import (
 )
 
 // TestAgentAfterReboot: the guest agent answers after a reboot and a takeover. That is where the
-// fault strikes that packed queues prevent (see qmp.AgentArgs). qmp.TestRealPortHasPackedQueues
-// checks the setting.
+// fault strikes that qmp.AgentArgs describes. Packed queues prevent it for the port of vm.agent, and
+// the secondary's reset for the default port.
 //
 // The fault needs a secondary that knows the queues from before the reboot, and that takes over
 // between the kernel's reset of the device and the loading of its driver. So a checkpoint must take
 // it past that reset, which happens only if it lags. The guest loads the driver when the test asks.
 func TestAgentAfterReboot(t *testing.T) {
 	beside(t)
-	l := up(t, "agent", lab.Options{Mode: "epoch", Interval: 500 * time.Millisecond, Accel: "tcg", Agent: true, LateAgent: true})
+	t.Run("configured port", func(t *testing.T) { askAgentAfterReboot(t, true) })
+	t.Run("default port", func(t *testing.T) { askAgentAfterReboot(t, false) })
+}
+
+func askAgentAfterReboot(t *testing.T, isConfigured bool) {
+	l := up(t, "agent", lab.Options{Mode: "epoch", Interval: 500 * time.Millisecond, Accel: "tcg", Agent: isConfigured, LateAgent: true})
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	told := func() (*lab.Status, bool) {
