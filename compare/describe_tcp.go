@@ -13,6 +13,7 @@ func (d *Describer) handleTCP(fl *dflow, f *Frame) {
 		d.describeSYN(fl, f)
 		return
 	}
+	d.fastClock = d.fastClock || fl.showsFastClock(f)
 	fl.noteHeader(f)
 	if fl.born && !fl.mapped {
 		if fl.waiting.len() >= maxUnmapped {
@@ -45,7 +46,7 @@ func (fl *dflow) noteHeader(f *Frame) {
 		fl.nxt, fl.nxtOK = end, true
 	}
 	if p.HasTS {
-		fl.hasTS, fl.ts, fl.ecr = true, p.TSVal, p.TSEcr
+		fl.hasTS, fl.ts, fl.ecr, fl.tsAt = true, p.TSVal, p.TSEcr, f.link.arrived
 	}
 }
 

@@ -40,6 +40,8 @@ type Describer struct {
 	early map[frame.FlowKey]Announce
 	// faulted records which reasons were reported in this epoch.
 	faulted [reasonEnd]bool
+	// fastClock is set once the guest's timestamps were seen to tick at least every fastTick.
+	fastClock bool
 	// stats holds the counters. The method Stats fills in the gauges.
 	stats DescStats
 }
@@ -91,6 +93,8 @@ type dflow struct {
 	ts uint32
 	// ecr is the timestamp that the guest last echoed.
 	ecr uint32
+	// tsAt is when the segment with ts arrived.
+	tsAt int64
 	// win is the guest's newest window, unscaled as in the header.
 	win uint16
 	// resets tracks whether the client has reset the connection.

@@ -14,9 +14,10 @@ import "colod/internal/frame"
 // loss probe (RFC 8985 section 7). The client's response shows the guest what is missing, long
 // before a timer would.
 //
-// adjusted are the connections whose space differs from the primary's. They are in the order of
-// their first frames, unless flows were evicted.
-func (d *Describer) Promote(int64) (unreleased []*Frame, adjusted []Adjusted) {
+// adjusted are the connections whose space differs from the primary's, and the busy ones whose
+// client may have seen newer timestamps than this guest's. They are in the order of their first
+// frames, unless flows were evicted.
+func (d *Describer) Promote(now int64) (unreleased []*Frame, adjusted []Adjusted) {
 	for _, fl := range d.flows {
 		if !isTCP(fl) || !fl.relOK {
 			continue
@@ -39,9 +40,9 @@ func (d *Describer) Promote(int64) (unreleased []*Frame, adjusted []Adjusted) {
 		if !isTCP(fl) || d.flows[fl.key] != fl {
 			continue
 		}
-		if fl.mapped && (fl.seqOff != 0 || fl.tsOff != 0) {
+		if fl.seqOff != 0 || fl.tsOff != 0 || fl.mayLagPrimary(now) {
 			adjusted = append(adjusted, Adjusted{Key: fl.key, SeqOff: fl.seqOff, TSOff: fl.tsOff, HasTS: fl.hasTS,
-				LastTS: uint32(fl.lastTS), Closed: fl.isClosed()})
+				LastTS: d.boundTimestamp(now, fl), Closed: fl.isClosed()})
 		}
 		if canMakeAck := fl.acked && fl.tmpl.Known() && !fl.multipath; canMakeAck && !fl.isClosed() && (!fl.born || fl.mapped) {
 			unreleased = append(unreleased, fl.synthesizeAck())
@@ -52,6 +53,52 @@ func (d *Describer) Promote(int64) (unreleased []*Frame, adjusted []Adjusted) {
 	clear(d.recent.at)
 	d.ring = d.ring[:0]
 	return unreleased, adjusted
+}
+
+// The former primary's last timestamp may be beyond the newest one that is known here. Its clock is
+// ahead by as long as the secondary has needed to load the checkpoint. Its last watermark is up to
+// 64 ticks old, or is lost with its host. The slack covers that, in ticks of the guest's TCP clock.
+// RFC 7323 allows ticks of 1 ms, as in Linux, up to 1 s, so only a fast clock gets a large slack.
+const (
+	slowSlack = 2
+	fastSlack = 100
+	fastTick  = int64(15e6) // in ns
+)
+
+// showsFastClock reports whether the guest's clock has ticked at least every fastTick between the
+// flow's previous segment and f. A tick or two can fall between any two segments.
+func (fl *dflow) showsFastClock(f *Frame) bool {
+	ticks := int64(frame.Num(f.P.TSVal).Diff(frame.Num(fl.ts)))
+	return fl.hasTS && f.P.HasTS && ticks > 2 && f.link.arrived-fl.tsAt <= ticks*fastTick
+}
+
+// busyTime is how long (ns) after the guest's last segment a connection counts as busy at a
+// takeover. It covers the detection of a host's loss.
+const busyTime = int64(5e9)
+
+// mayLagPrimary reports whether the client may wait for a segment of this guest that has an older
+// timestamp than the primary's last one.
+func (fl *dflow) mayLagPrimary(now int64) bool {
+	isOpen := (!fl.born || fl.mapped) && !fl.isClosed()
+	return isOpen && fl.hasTS && (fl.kept.len() > 0 || now-fl.tsAt < busyTime)
+}
+
+// boundTimestamp returns the newest timestamp that the former primary may have sent. Anyone can
+// send an echo, so fl.lastTS counts only if the primary's clock can have reached it. That clock
+// ticks at most once per millisecond (RFC 7323 section 5.4).
+func (d *Describer) boundTimestamp(now int64, fl *dflow) uint32 {
+	const maxLead = int64(1e9) // of the primary's clock over this guest's
+	if !fl.hasTS {
+		return 0
+	}
+	newest := frame.Num(fl.ts + fl.tsOff)
+	if lead := int64(fl.lastTS.Diff(newest)); fl.tsSeen && lead > 0 && lead*1e6 <= now-fl.tsAt+maxLead {
+		newest = fl.lastTS
+	}
+	if d.fastClock {
+		return uint32(newest) + fastSlack
+	}
+	return uint32(newest) + slowSlack
 }
 
 // synthesizeAck returns a new frame with the guest's newest acknowledgement, in the guest's own

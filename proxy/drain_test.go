@@ -101,7 +101,7 @@ func TestDrainEnds(t *testing.T) {
 		}
 	}
 	const waiting = torrentLag / 1000
-	p.seqadj.Add(dev.now, compare.Adjusted{HasTS: true}) // clients' frames are read as well, until its clock has passed
+	p.seqadj.Add(dev.now, compare.Adjusted{SeqOff: 1, Closed: true}) // clients' frames are read as well, until it expires
 	call("solo", 0, func(ctx context.Context, p *Proxy) error { return p.Solo(ctx) })
 	call("start", waiting, func(ctx context.Context, p *Proxy) error {
 		return p.StartPrimary(ctx, NewDirectLink("b", func([]byte) {}, func() {}), Session{TapFD: -1})
@@ -109,7 +109,7 @@ func TestDrainEnds(t *testing.T) {
 	call("begin a checkpoint", waiting, func(ctx context.Context, p *Proxy) error { return p.BeginCheckpoint(ctx, 1) })
 	call("end a checkpoint", waiting, func(ctx context.Context, p *Proxy) error { return p.EndCheckpoint(ctx, 1, time.Unix(0, dev.now)) })
 	call("go solo", waiting, func(ctx context.Context, p *Proxy) error { return p.GoSolo(ctx) })
-	dev.now += int64(time.Minute)
+	dev.now += int64(time.Hour)
 	dev.do("give the traffic to the kernel", waiting, p.Turn)
 	if p.mode != Pass {
 		t.Errorf("the path's mode is %v", p.mode)

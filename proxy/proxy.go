@@ -497,7 +497,7 @@ func (p *Proxy) runHousekeeping() {
 		p.becomeMuted()
 	}
 	empty := p.expireAdjusted()
-	if p.role == roleSolo && p.mode != Pass && p.nowMono > p.kernelAt && p.owed == nil && empty {
+	if p.role == roleSolo && p.mode != Pass && p.nowMono > p.kernelAt && p.owed == nil && !p.seqadj.RewritesOutput() {
 		was := p.mode
 		if err := p.returnToKernel(); err != nil {
 			p.log.Error().Err(err).Msg("give the traffic back to the kernel")
@@ -519,7 +519,7 @@ const saveEvery = int64(10e9)
 
 // expireAdjusted forgets rewritten connections that have ended, and reports whether none is left.
 func (p *Proxy) expireAdjusted() (empty bool) {
-	if p.seqadj.Len() == 0 || p.role != roleSolo && p.role != rolePrimary {
+	if !p.seqadj.RewritesOutput() || p.role != roleSolo && p.role != rolePrimary {
 		return p.seqadj.Len() == 0
 	}
 	empty = p.seqadj.Expire(p.nowMono)

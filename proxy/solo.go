@@ -29,7 +29,7 @@ func (p *Proxy) Solo(ctx context.Context) error {
 				// A guest that is new on this host may send nothing by itself.
 				p.announceAddresses()
 			}
-			if err == nil && p.seqadj.Len() == 0 {
+			if err == nil && !p.seqadj.RewritesOutput() {
 				err = p.returnToKernel()
 			}
 			reply(err)

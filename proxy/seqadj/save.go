@@ -39,9 +39,10 @@ func (t *Table) Save() []byte {
 		b = be.AppendUint32(b, k.VLAN)
 		b = be.AppendUint32(b, e.seqOff)
 		b = be.AppendUint32(b, e.tsOff)
-		b = be.AppendUint32(b, e.lastTS)
+		f, hasFloor := t.floors[k]
+		b = be.AppendUint32(b, f.ts)
 		var bits byte
-		if e.hasTS {
+		if hasFloor {
 			bits |= 1
 		}
 		if e.closedAt != 0 {

@@ -12,7 +12,7 @@ func TestSaveAndLoad(t *testing.T) {
 	a := New()
 	for i := range 1000 {
 		a.Add(1, compare.Adjusted{Key: frame.FlowKey{Proto: 6, Kind: frame.KindTCP, Ether: frame.EtherIPv4, PeerPort: uint16(i), VLAN: uint32(i)},
-			SeqOff: uint32(i) * 77, TSOff: uint32(i) * 3, HasTS: i&1 != 0, LastTS: uint32(i), Closed: i == 7})
+			SeqOff: uint32(i)*77 + 1, TSOff: uint32(i) * 3, HasTS: i&1 != 0, LastTS: uint32(i), Closed: i == 7})
 	}
 	saved := a.Save()
 	adjusted, err := Load(saved)
@@ -25,7 +25,9 @@ func TestSaveAndLoad(t *testing.T) {
 	}
 	for k, e := range a.flows {
 		g := b.flows[k]
-		if g == nil || g.seqOff != e.seqOff || g.tsOff != e.tsOff || g.hasTS != e.hasTS || (g.closedAt != 0) != (e.closedAt != 0) {
+		_, hadFloor := a.floors[k]
+		_, hasFloor := b.floors[k]
+		if g == nil || g.seqOff != e.seqOff || g.tsOff != e.tsOff || hasFloor != hadFloor || (g.closedAt != 0) != (e.closedAt != 0) {
 			t.Fatalf("connection %+v: %+v became %+v", k, e, g)
 		}
 	}

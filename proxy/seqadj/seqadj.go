@@ -24,22 +24,17 @@ const (
 	// linger is how long (ns) a closed connection must be idle before it is forgotten. Its last
 	// segments may be retransmitted for 2 MSL (RFC 9293 section 3.4.2).
 	linger = int64(240e9)
-	// clocks is how far (ns) a promoted guest's clock may be behind the former primary's. They have
-	// drifted apart only since the last checkpoint.
-	clocks = int64(10e9)
 	// sweep is how many connections one call of Expire examines. No frame is forwarded meanwhile.
 	sweep = 4096
-	// tsSlack is added to the newest known timestamp of the former primary, because its last frames
-	// may not have been reported. It is in ticks of the guest's TCP clock (1 ms in Linux).
-	tsSlack = 4
 )
 
 // Table rewrites the connections that have survived a takeover. A client uses the sequence space of
 // the guest that opened the connection, and the promoted guest has a different one. The offset
 // lasts as long as the connection.
 type Table struct {
-	flows map[frame.FlowKey]*flow // the rewritten connections
-	gone  []frame.FlowKey         // the connections that the next Gone reports
+	flows  map[frame.FlowKey]*flow // the rewritten connections
+	gone   []frame.FlowKey         // the connections that the next Gone reports
+	floors map[frame.FlowKey]floor // the timestamp floors, also of connections that are not in flows
 }
 
 // flow is the state of one rewritten connection.
@@ -49,16 +44,6 @@ type flow struct {
 	// tsOff is the same for timestamps.
 	tsOff uint32
 
-	// lastTS is the highest timestamp that the client may have seen. No lower one is sent, because
-	// the client's PAWS check would drop the segment (RFC 7323 section 5).
-	lastTS uint32
-	// hasTS is set if lastTS is valid.
-	hasTS bool
-	// floor is set while lastTS comes from the former primary, and the guest has not reached it.
-	floor bool
-
-	// since is when Add last entered the connection.
-	since int64
 	// touched is when the connection last had a frame, or was added.
 	touched int64
 	// finOut is set if the guest has sent a FIN, so that finSeq is valid.
@@ -86,10 +71,15 @@ type flow struct {
 }
 
 // New returns an empty table.
-func New() *Table { return &Table{flows: make(map[frame.FlowKey]*flow)} }
+func New() *Table {
+	return &Table{flows: make(map[frame.FlowKey]*flow), floors: make(map[frame.FlowKey]floor)}
+}
 
-// Len returns the number of rewritten connections.
+// Len returns the number of rewritten connections. While there are any, all input must pass In.
 func (t *Table) Len() int { return len(t.flows) }
+
+// RewritesOutput reports whether the guest's output must pass Out.
+func (t *Table) RewritesOutput() bool { return len(t.flows) > 0 || len(t.floors) > 0 }
 
 // Each calls f for every connection, in any order. Gone later reports the closed ones again.
 func (t *Table) Each(f func(key frame.FlowKey, seqOff, tsOff uint32)) {
@@ -108,32 +98,27 @@ func (t *Table) Gone() []frame.FlowKey {
 	return g
 }
 
-// Add enters a connection at a takeover.
+// Add enters a connection at a takeover. One without offsets only gets a floor for its timestamps.
 func (t *Table) Add(now int64, f compare.Adjusted) {
-	e := t.flows[f.Key]
-	if e == nil {
+	e, known := t.flows[f.Key]
+	if !known {
 		e = &flow{}
-		t.flows[f.Key] = e
+	}
+	if f.HasTS {
+		t.floors[f.Key] = floor{f.LastTS + e.tsOff, now}
 	}
 	// Offsets add up over takeovers: from this guest's space to the former primary's, and from
 	// there to the client's.
 	e.seqOff += f.SeqOff
 	e.tsOff += f.TSOff
-	if f.HasTS {
-		ts := f.LastTS + tsSlack
-		if !e.hasTS || int32(ts-e.lastTS) > 0 {
-			e.lastTS, e.hasTS, e.floor = ts, true, true
-		}
+	if e.seqOff == 0 && e.tsOff == 0 {
+		delete(t.flows, f.Key)
+		return
 	}
+	t.flows[f.Key] = e
 	e.ended = e.ended || f.Closed
 	e.updateClosed(now)
-	e.since, e.touched = now, now
-}
-
-// needsNoRewrite reports whether the connection has no offset, and the guest's clock has passed the
-// former primary's. After the time clocks, that is assumed even without a segment that shows it.
-func (e *flow) needsNoRewrite(now int64) bool {
-	return e.seqOff == 0 && e.tsOff == 0 && (!e.floor || now-e.since > clocks)
+	e.touched = now
 }
 
 func (t *Table) forgetFlow(key frame.FlowKey) {
@@ -150,25 +135,24 @@ func (t *Table) Out(now int64, buf []byte, p *frame.Parsed, n int) {
 	}
 	key := p.Key(true)
 	e := t.flows[key]
-	if e == nil {
-		return
-	}
-	e.touched = now
-	if p.Flags&frame.SYN != 0 && (p.Flags&frame.ACK == 0 || e.closedAt != 0) {
+	if e != nil && p.Flags&frame.SYN != 0 && (p.Flags&frame.ACK == 0 || e.closedAt != 0) {
 		t.forgetFlow(key) // a new connection reuses the ports
-		return
+		e = nil
 	}
 	var ed frame.Edit
-	ed.SeqAdd = e.seqOff
-	if p.HasTS {
-		ts := p.TSVal + e.tsOff
-		if e.hasTS && int32(ts-e.lastTS) < 0 {
-			ts = e.lastTS
-		} else {
-			e.lastTS, e.hasTS, e.floor = ts, true, false
-		}
-		ed.TSValAdd = ts - p.TSVal
+	if e != nil {
+		ed.SeqAdd, ed.TSValAdd = e.seqOff, e.tsOff
+		e.noteOutput(now, p, n)
 	}
+	if p.HasTS {
+		ed.TSValAdd = t.applyFloor(now, key, p, p.TSVal+ed.TSValAdd) - p.TSVal
+	}
+	ed.Rewrite(buf, p)
+}
+
+// noteOutput updates the connection's state from a segment of the guest with n bytes of payload.
+func (e *flow) noteOutput(now int64, p *frame.Parsed, n int) {
+	e.touched = now
 	if p.Flags&frame.FIN != 0 {
 		e.finOut, e.finSeq = true, p.Seq.Add(uint32(n)+1)
 	}
@@ -180,7 +164,6 @@ func (t *Table) Out(now int64, buf []byte, p *frame.Parsed, n int) {
 		e.ackOut = e.ackOut || e.finIn && p.Ack == e.finPeer
 	}
 	e.updateClosed(now)
-	ed.Rewrite(buf, p)
 }
 
 // In rewrites a client's frame for the guest.
@@ -270,16 +253,17 @@ func (e *flow) updateClosed(now int64) {
 	}
 }
 
-// Expire forgets the connections that have ended or need no rewriting, and reports whether the
-// table is empty. In a large table it examines only a random part.
+// Expire forgets the connections that have ended, and reports whether Len is 0. In a large table it
+// examines only a random part.
 func (t *Table) Expire(now int64) (empty bool) {
+	t.expireFloors(now)
 	looked := 0
 	for k, e := range t.flows {
 		if looked++; looked > sweep {
 			break
 		}
 		switch silent := now - e.touched; {
-		case e.needsNoRewrite(now), silent > e.findIdleLimit(), len(t.flows) > maxFlows:
+		case silent > e.findIdleLimit(), len(t.flows) > maxFlows:
 			t.forgetFlow(k)
 		case !e.reported && silent > finishTime && (e.ended || e.ackIn && e.ackOut):
 			e.reported = true

@@ -101,7 +101,7 @@ func TestInvariant4Timestamps(t *testing.T) {
 	if last != 519 {
 		t.Errorf("the guest's own time 519 is sent as %d", last)
 	}
-	if !f.Expire(2) {
+	if f.RewritesOutput() {
 		t.Error("a connection that needs no rewriting any more is still in the table")
 	}
 }
@@ -145,11 +145,14 @@ func TestForgetsClosedConnections(t *testing.T) {
 func TestIdleConnection(t *testing.T) {
 	f := New()
 	f.Add(5, compare.Adjusted{Key: frame.FlowKey{Proto: 6, Kind: frame.KindTCP}, HasTS: true, LastTS: 9})
-	if f.Expire(5 + clocks) {
+	if f.Len() != 0 {
+		t.Error("its input is rewritten, although it has no offset")
+	}
+	if f.Expire(5 + floorTime); !f.RewritesOutput() {
 		t.Error("forgotten before the guests' clocks have surely met")
 	}
-	if !f.Expire(6+clocks) || len(f.gone) != 1 {
-		t.Error("not forgotten, or the peer is not told")
+	if f.Expire(6 + floorTime); f.RewritesOutput() {
+		t.Error("not forgotten")
 	}
 }
 

@@ -1,0 +1,46 @@
+package seqadj
+
+import "colod/internal/frame"
+
+// A client drops a segment whose timestamp is older than one that it has seen (PAWS, RFC 7323
+// section 5). After a takeover, that would hit the frames that the secondary has kept, because the
+// former primary's last acknowledgement is often newer. The client would then wait for the guest's
+// retransmission timer. So the guest's timestamps are raised to a floor until its clock passes it.
+
+// floorTime is how long (ns) an unused floor is kept. The guest's clock has passed it by then; see
+// compare.Adjusted.
+const floorTime = int64(2e9)
+
+// floor is the lowest timestamp that one connection may send. It concerns only the guest's output.
+type floor struct {
+	ts   uint32 // in the client's space
+	used int64  // when it was set, or last applied
+}
+
+// applyFloor returns the timestamp to send in place of ts, which is in the client's space.
+func (t *Table) applyFloor(now int64, key frame.FlowKey, p *frame.Parsed, ts uint32) uint32 {
+	f, ok := t.floors[key]
+	if !ok {
+		return ts
+	}
+	// A SYN begins the connection's timestamps, and the guest may check their echo.
+	if p.Flags&frame.SYN != 0 || int32(ts-f.ts) >= 0 {
+		delete(t.floors, key)
+		return ts
+	}
+	t.floors[key] = floor{f.ts, now}
+	return f.ts
+}
+
+// expireFloors forgets the floors of idle connections. Of many floors it examines a random part.
+func (t *Table) expireFloors(now int64) {
+	looked := 0
+	for key, f := range t.floors {
+		if looked++; looked > sweep {
+			break
+		}
+		if now-f.used > floorTime {
+			delete(t.floors, key)
+		}
+	}
+}
