@@ -1,10 +1,14 @@
 package proxy
 
-import "colod/internal/frame"
+import (
+	"colod/internal/frame"
+	"colod/proxy/seqadj"
+)
 
 // After a switchover or a takeover, switches send the clients' frames to the former primary's host
-// until the announcement reaches them. That host still mirrors the frames. Clients repeat their TCP
-// segments, but nobody repeats a datagram. So the new primary keeps reading the link for a while.
+// until the announcement reaches them. That host still mirrors the frames. Nobody repeats a datagram,
+// and a client repeats a TCP segment only after 200 ms. So the new primary keeps reading the link
+// for a while.
 
 // formerLinkTime is how long (ns) the link is read after a promotion. The former primary's host
 // sees the link end only then.
@@ -18,7 +22,7 @@ func (p *Proxy) retireLink() {
 	}
 	p.stats.addLink(p.link)
 	p.closeFormerLink()
-	p.formerLink, p.formerUntil = p.link, p.nowMono+formerLinkTime
+	p.formerLink, p.formerUntil, p.formerOffsets = p.link, p.nowMono+formerLinkTime, p.sec.inherited
 	p.link, p.linkMore, p.linkPaused = nil, false, false
 	if p.direct != nil {
 		p.closeFormerLink()
@@ -28,11 +32,11 @@ func (p *Proxy) retireLink() {
 func (p *Proxy) closeFormerLink() {
 	if p.formerLink != nil {
 		p.formerLink.close()
-		p.formerLink = nil
+		p.formerLink, p.formerOffsets = nil, nil
 	}
 }
 
-// readFormerLink gives the guest the datagrams that have gone to the former primary's host. It
+// readFormerLink gives the guest the frames that have gone to the former primary's host. It
 // leaves out broadcast and multicast, which reach this host too.
 func (p *Proxy) readFormerLink() {
 	const timeLen = 8 // before the frame in msgInput
@@ -46,14 +50,21 @@ func (p *Proxy) readFormerLink() {
 			p.tapTX.flush(p) // the frames point into the link's buffer
 			break
 		}
-		if b[0] != msgInput || len(b) < 1+timeLen+frame.VnetLen+14 {
+		if b[0] != msgInput && b[0] != msgInputTracked || len(b) < 1+timeLen+frame.VnetLen+14 {
 			continue
 		}
 		buf := b[1+timeLen:]
-		var pd frame.Parsed
-		if frame.Parse(buf, &pd); pd.Kind != frame.KindTCP && buf[frame.VnetLen]&1 == 0 {
-			p.forwardInput(buf)
+		if buf[frame.VnetLen]&1 != 0 {
+			continue
 		}
+		var pd frame.Parsed
+		frame.Parse(buf, &pd)
+		// The former primary's host has rewritten the segment for its own guest. Undo that, because
+		// forwardInput expects the client's numbers.
+		if a, ok := p.formerOffsets[pd.Key(false)]; ok {
+			seqadj.ToGuest(-a.SeqOff, -a.TSOff).Rewrite(buf, &pd)
+		}
+		p.forwardInput(buf)
 	}
 	if p.formerMore = more; err != nil || p.tapTX == nil || p.nowMono >= p.formerUntil {
 		p.closeFormerLink()

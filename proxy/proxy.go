@@ -14,6 +14,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"colod/compare"
+	"colod/internal/frame"
 	"colod/internal/sys/pollset"
 	"colod/internal/util/loghist"
 	"colod/proxy/afpacket"
@@ -252,6 +253,8 @@ type Proxy struct {
 	formerLink  *Link
 	formerUntil int64
 	formerMore  bool
+	// formerOffsets are the offsets with which that link's segments are rewritten.
+	formerOffsets map[frame.FlowKey]compare.Adjusted
 
 	// stats holds the counters. The method Stats fills in the other fields.
 	stats Stats

@@ -159,7 +159,13 @@ const orphanTime = int64(3e9)
 // receives the frames that are in flight during the takeover.
 func (p *Proxy) Mute(ctx context.Context) error {
 	return p.callAndWait(ctx, func(reply func(error)) {
+		// The socket on the uplink must be open before the kernel stops forwarding the input.
+		kernelForwards := p.upRX == nil
+		mirrors := p.role == rolePrimary && p.link != nil && p.pri.armed && p.openUplinkRX() == nil
 		err := p.setMode(Mute)
+		if mirrors && kernelForwards {
+			p.upRX.since = p.dev.Realtime()
+		}
 		if p.pri != nil {
 			p.pri.failWaiters()
 		}
@@ -167,26 +173,22 @@ func (p *Proxy) Mute(ctx context.Context) error {
 			p.releaseDatagrams()
 			p.drainTap()
 		}
-		if p.role == rolePrimary && p.link != nil && p.pri.armed && err == nil && p.becomeOrphan() == nil {
-			reply(nil)
-			return
+		if mirrors && p.link != nil && err == nil {
+			p.becomeOrphan()
+		} else {
+			p.becomeMuted()
 		}
-		p.becomeMuted()
 		reply(err)
 	})
 }
 
 // becomeOrphan keeps only the link and the uplink's sockets, to forward input to the peer.
-func (p *Proxy) becomeOrphan() error {
-	if err := p.openUplinkRX(); err != nil {
-		return err
-	}
+func (p *Proxy) becomeOrphan() {
 	p.dropRoles()
 	p.tapRX.Close()
 	p.tapRX = nil
 	p.linkPaused = false
 	p.role, p.orphanEnd = roleOrphan, p.nowMono+orphanTime
-	return nil
 }
 
 // becomeMuted closes the link and the sockets, and drops the state of the role. The thread keeps
