@@ -7,14 +7,19 @@ import "colod/internal/frame"
 // former primary's last acknowledgement is often newer. The client would then wait for the guest's
 // retransmission timer. So the guest's timestamps are raised to a floor until its clock passes it.
 
-// floorTime is how long (ns) an unused floor is kept. The guest's clock has passed it by then; see
-// compare.Adjusted.
-const floorTime = int64(2e9)
+const (
+	// floorTime is how long (ns) a floor is kept that no segment has needed.
+	floorTime = int64(2e9)
+	// slowestTick is the longest tick (ns) of a TCP clock (RFC 7323 section 5.4). A floor that the
+	// client has seen is kept until such a clock has passed it, because the connection may be that
+	// of any machine behind a router VM.
+	slowestTick = int64(1e9)
+)
 
 // floor is the lowest timestamp that one connection may send. It concerns only the guest's output.
 type floor struct {
-	ts   uint32 // in the client's space
-	used int64  // when it was set, or last applied
+	ts    uint32 // in the client's space
+	until int64  // when it is forgotten
 }
 
 // applyFloor returns the timestamp to send in place of ts, which is in the client's space.
@@ -28,7 +33,7 @@ func (t *Table) applyFloor(now int64, key frame.FlowKey, p *frame.Parsed, ts uin
 		delete(t.floors, key)
 		return ts
 	}
-	t.floors[key] = floor{f.ts, now}
+	t.floors[key] = floor{f.ts, now + int64(f.ts-ts)*slowestTick}
 	return f.ts
 }
 
@@ -39,7 +44,7 @@ func (t *Table) expireFloors(now int64) {
 		if looked++; looked > sweep {
 			break
 		}
-		if now-f.used > floorTime {
+		if now > f.until {
 			delete(t.floors, key)
 		}
 	}

@@ -11,8 +11,7 @@ import (
 
 // takeOver gives a describer one response with the timestamp 1000, in a connection that is older
 // than the checkpoint. The guest's clock ticks every tick ns. The client then echoes a timestamp.
-// It returns the table after a takeover,
-// and the timestamps of the frames that the takeover sends.
+// It returns the table after a takeover, and the timestamps of the frames that the takeover sends.
 func takeOver(t *testing.T, tick int64, echo, inheritedOff uint32) (table *Table, sent []uint32) {
 	t.Helper()
 	const answered, promoted = int64(10e9), int64(10.25e9)
@@ -65,20 +64,23 @@ func TestKeptFramesPassPAWS(t *testing.T) {
 }
 
 // TestClockPassesFloor: whatever the rate of the guest's clock, it never falls below the timestamps
-// of the takeover, and an idle connection soon needs no rewriting.
+// of the takeover, and an idle connection needs no rewriting in the end. That also holds if the
+// describer has seen a faster clock, such as that of another machine behind a router VM.
 func TestClockPassesFloor(t *testing.T) {
 	for _, tick := range []int64{1e6, 10e6, 15e6, 100e6, 500e6, 1e9} {
-		for _, idle := range []int64{0.3e9, 1e9, 2.3e9} {
-			table, sent := takeOver(t, tick, 990, 0)
-			now := int64(10e9) + idle
-			table.Expire(now)
-			if idle > 2.25e9 && table.RewritesOutput() {
-				t.Errorf("tick of %d ns: the floor is kept after %d ns", tick, idle)
-			}
-			b, p := tcpFrame(t, true, layers.TCP{Options: timestamps(1000+uint32(idle/tick), 1)}, nil)
-			table.Out(now, b, p, 0)
-			if got := reparse(t, b).TSVal; got < sent[1] {
-				t.Errorf("tick of %d ns: after %d ns, timestamp %d follows %d", tick, idle, got, sent[1])
+		for _, seenTick := range []int64{tick, 1e6} {
+			for _, idle := range []int64{0.3e9, 1e9, 2.3e9, 30e9, 101e9} {
+				table, sent := takeOver(t, seenTick, 990, 0)
+				now := int64(10e9) + idle
+				table.Expire(now)
+				if idle > 100.25e9 && table.RewritesOutput() {
+					t.Errorf("tick of %d ns: the floor is kept after %d ns", tick, idle)
+				}
+				b, p := tcpFrame(t, true, layers.TCP{Options: timestamps(1000+uint32(idle/tick), 1)}, nil)
+				table.Out(now, b, p, 0)
+				if got := reparse(t, b).TSVal; got < sent[1] {
+					t.Errorf("tick of %d ns: after %d ns, timestamp %d follows %d", tick, idle, got, sent[1])
+				}
 			}
 		}
 	}

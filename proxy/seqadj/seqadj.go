@@ -105,7 +105,7 @@ func (t *Table) Add(now int64, f compare.Adjusted) {
 		e = &flow{}
 	}
 	if f.HasTS {
-		t.floors[f.Key] = floor{f.LastTS + e.tsOff, now}
+		t.floors[f.Key] = floor{f.LastTS + e.tsOff, now + floorTime}
 	}
 	// Offsets add up over takeovers: from this guest's space to the former primary's, and from
 	// there to the client's.

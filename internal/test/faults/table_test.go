@@ -1156,6 +1156,10 @@ var pages = []page{
 		}},
 	}},
 	{"Release of output", "dev/architecture.md", []file{
+		{"proxy/seqadj/floor.go", []fault{
+			{"floor-ends-too-soon", "TestClockPassesFloor", "a timestamp floor stays until the slowest clock has passed it",
+				"now + int64(f.ts-ts)*slowestTick", "now + floorTime"},
+		}},
 		{"compare/advance.go", []fault{
 			{"output-unequal", "TestScenarios", "only equal bytes are released",
 				"*e.dig.sum(pc.flow, pc.pos, b) == pc.digest", "true"},
