@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"colod/compare"
+	"colod/internal/frame"
 	"colod/internal/frame/frametest"
 	"colod/proxy/afpacket"
 )
@@ -110,6 +111,7 @@ func TestDrainEnds(t *testing.T) {
 	call("end a checkpoint", waiting, func(ctx context.Context, p *Proxy) error { return p.EndCheckpoint(ctx, 1, time.Unix(0, dev.now)) })
 	call("go solo", waiting, func(ctx context.Context, p *Proxy) error { return p.GoSolo(ctx) })
 	dev.now += int64(time.Hour)
+	p.seqadj.Add(dev.now, compare.Adjusted{Key: frame.FlowKey{Proto: 6}, HasTS: true}) // a floor keeps no traffic from the kernel
 	dev.do("give the traffic to the kernel", waiting, p.Turn)
 	if p.mode != Pass {
 		t.Errorf("the path's mode is %v", p.mode)

@@ -500,7 +500,9 @@ func (p *Proxy) runHousekeeping() {
 		p.becomeMuted()
 	}
 	empty := p.expireAdjusted()
-	if p.role == roleSolo && p.mode != Pass && p.nowMono > p.kernelAt && p.owed == nil && !p.seqadj.RewritesOutput() {
+	// A timestamp floor may last for minutes, but a release cannot wait so long. The usual TCP clocks
+	// have passed their floors by kernelAt.
+	if p.role == roleSolo && p.mode != Pass && p.nowMono > p.kernelAt && p.owed == nil && empty {
 		was := p.mode
 		if err := p.returnToKernel(); err != nil {
 			p.log.Error().Err(err).Msg("give the traffic back to the kernel")
