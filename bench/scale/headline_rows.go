@@ -68,7 +68,7 @@ func listHeadlineBoots() []headlineBoot {
 		{losses, []headlineRow{
 			{"protected", "time until protected again after a takeover", unprotectedS,
 				map[system]row{current: lossRow(smallMemory, 0, lab.KillVM), qemu: firstCopyRow()}},
-			{"host-loss", "longest wait of eight busy connections when a host dies", takeoverWaitMS, share(busyLossRow(), current, qemu)},
+			{"host-loss", "longest wait of eight busy connections when a host dies", takeoverWaitMS, share(busyLossRow(), current)},
 		}},
 	}
 }
@@ -185,13 +185,8 @@ func busyLossRow() row {
 		t.Must(sleep(t.Context(), around))
 		w.close()
 		began := time.Now()
-		if s.system.isColod() {
-			before := s.awaitProtected(t, 0)
-			_, err := s.lab.Fault(t.Context(), lab.KillNode, before.Speaker)
-			t.Must(err)
-		} else {
-			s.loseChainPrimary(t, lab.KillNode)
-		}
+		_, err := s.lab.Fault(t.Context(), lab.KillNode, s.awaitProtected(t, 0).Speaker)
+		t.Must(err)
 		t.Must(sleep(t.Context(), around))
 		var all []harness.Exchange
 		for _, p := range probes {

@@ -21,7 +21,7 @@ func TestHeadlinePlan(t *testing.T) {
 		want    string // each boot of a pass, or the error
 	}{
 		{rig.Options{}, "colod: " + loads + "; qemu: equal differing upload direct synced; native: equal differing direct synced; " +
-			"colod: protected host-loss; qemu: protected host-loss"},
+			"colod: protected host-loss; qemu: protected"},
 		{rig.Options{Case: "equal", Base: "HEAD"}, "colod: equal; qemu: equal; base: equal; native: equal"},
 		{rig.Options{Case: "host-loss,wake-ups", System: "base"}, "colod: wake-ups; base: wake-ups; colod: host-loss; base: host-loss"},
 		{rig.Options{Case: "direct", System: "colod"}, "colod: direct"},

@@ -24,7 +24,7 @@ const (
 )
 
 // readmeRows are in the order of README.
-var readmeRows = []string{"host-loss", "protected", "equal", "differing", "upload", "direct"}
+var readmeRows = []string{"equal", "differing", "upload", "direct", "synced", "protected"}
 
 func formatReadme(t *testing.T, r *Run) string {
 	var b strings.Builder
@@ -42,7 +42,9 @@ func formatReadme(t *testing.T, r *Run) string {
 		}
 		b.WriteByte('\n')
 	}
-	fmt.Fprintf(&b, "\nThese are medians of %d passes of `make bench`, with emulated VMs that share %d processors, and a link of 1 Gbit/s "+
+	loss := report.Figure{Median: report.Median(r.listValues("host-loss", r.Systems[0])), Unit: "ms"}
+	fmt.Fprintf(&b, "\nWhen a host dies, the slowest of eight busy connections waits **%s**.\n", report.FormatMedian(loss))
+	fmt.Fprintf(&b, "These are medians of %d passes of `make bench`, with emulated VMs that share %d processors, and a link of 1 Gbit/s "+
 		"([ranges](bench/figures/%s), [method](docs/dev/benchmarks.md)).\n", len(r.choosePasses()), r.Machine.CPUs, tableFile)
 	return b.String()
 }
