@@ -24,11 +24,11 @@ const (
 )
 
 // readmeRows are in the order of README.
-var readmeRows = []string{"equal", "differing", "upload", "direct", "synced", "protected"}
+var readmeRows = []string{"equal", "differing", "upload", "direct", "synced"}
 
 func formatReadme(t *testing.T, r *Run) string {
 	var b strings.Builder
-	b.WriteString("![The figures of the table below, and two more, as bars](bench/figures/" + plotFile + ")\n\n")
+	b.WriteString("![The figures of the table below, and three more, as bars](bench/figures/" + plotFile + ")\n\n")
 	b.WriteString("| | colod | QEMU's COLO |\n|---|--:|--:|\n")
 	for _, name := range readmeRows {
 		row := r.Rows[slices.IndexFunc(r.Rows, func(row Row) bool { return row.Name == name })]
