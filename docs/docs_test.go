@@ -105,7 +105,7 @@ func pages(t *testing.T) []string {
 
 // packaged are what the package and the tarball install of the tree for readers, with the same
 // places to each other.
-var packaged = regexp.MustCompile(`^(docs|(README|CHANGELOG|CONTRIBUTING|SECURITY)\.md|bench/(README|REPORT)\.md)(/|$)`)
+var packaged = regexp.MustCompile(`^(docs|(README|CHANGELOG|CONTRIBUTING|SECURITY)\.md|bench/(README|REPORT)\.md|bench/figures/(plot\.svg|table\.md))(/|$)`)
 
 // TestLinksOfPackage: no link of an installed page leads out of the package.
 func TestLinksOfPackage(t *testing.T) {

@@ -68,6 +68,7 @@ install -m 644 "$top"/deploy/prometheus/*.yml "$top/deploy/grafana/colod.json" "
 install -D -m 644 -t "$doc" "$top"/{README,CHANGELOG,CONTRIBUTING,SECURITY}.md
 install -D -m 644 -t "$doc/bench" "$top"/bench/{README,REPORT}.md
 install -D -m 644 -t "$doc/bench/plots" "$top/bench/plots/headline.svg"
+install -D -m 644 -t "$doc/bench/figures" "$top"/bench/figures/{plot.svg,table.md}
 for page in $(cd "$top/docs" && find . -name '*.md' -o -name '*.json' -o -name '*.yaml' -o -name '*.svg' -o -name '*.png'); do
 	install -D -m 644 "$top/docs/$page" "$doc/docs/$page"
 done

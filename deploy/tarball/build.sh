@@ -38,6 +38,7 @@ install -m 644 "$top/LICENSE" "$root/LICENSE"
 install -D -m 644 -t "$root" "$top"/{README,CHANGELOG,CONTRIBUTING,SECURITY}.md
 install -D -m 644 -t "$root/bench" "$top"/bench/{README,REPORT}.md
 install -D -m 644 -t "$root/bench/plots" "$top/bench/plots/headline.svg"
+install -D -m 644 -t "$root/bench/figures" "$top"/bench/figures/{plot.svg,table.md}
 for page in $(cd "$top/docs" && find . -name '*.md' -o -name '*.json' -o -name '*.yaml' -o -name '*.svg' -o -name '*.png'); do
 	install -D -m 644 "$top/docs/$page" "$root/docs/$page"
 done
