@@ -247,7 +247,7 @@ campaign: setup setup-web ## One end-to-end campaign in full: make campaign TEST
 
 .PHONY: test-long
 test-long: setup setup-web ## The end-to-end campaigns in full, with their figures (hours)
-	COLOD_LONG=1 CGO_ENABLED=1 $(GO) test -race -count=1 -v -timeout 1h -run '^Test(Hammer|RealLossesUnderLoad|RealPause|TwoContenders|Flips)$$' ./qmp ./coordinator/arbiter/etcd ./netfilter
+	COLOD_LONG=1 CGO_ENABLED=1 $(GO) test -race -count=1 -v -timeout 1h -run '^Test(Hammer|RealLossesUnderLoad|RealPause|TwoContenders|Flips)$$' ./qmp ./coordinator/witness/etcd ./netfilter
 	COLOD_LONG=1 COLOD_RESULTS=$(RESULTS) $(GO) test -count=1 -v -timeout 12h ./cmd/internal/test/e2e
 
 .PHONY: fuzz

@@ -8,7 +8,7 @@ base=${1:?usage: bench/compare.sh REVISION [BENCHMARK-REGEXP]}
 what=${2:-.}
 rounds=${ROUNDS:-10}
 time=${TIME:-0.2s}
-packages=${PACKAGES:-"compare proxy proxy/afpacket proxy/inputlog internal/frame netfilter qmp/relay coordinator/placement"}
+packages=${PACKAGES:-"compare proxy proxy/afpacket proxy/inputlog internal/frame netfilter qmp/relay coordinator/site/placement"}
 
 cd "$(git rev-parse --show-toplevel)"
 rev=$(git rev-parse --verify --short "$base^{commit}")

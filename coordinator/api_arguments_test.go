@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"colod/coordinator/api"
-	"colod/coordinator/platform/platformtest"
-	"colod/coordinator/web"
+	"colod/coordinator/host/platformtest"
+	"colod/coordinator/server/web"
 	"colod/internal/test/must"
 )
 

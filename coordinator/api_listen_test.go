@@ -12,12 +12,12 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/coordinator/metrics"
-	"colod/coordinator/platform/platformtest"
-	"colod/coordinator/supervise"
-	"colod/coordinator/web"
-	"colod/internal/site/health/alerts"
-	"colod/internal/site/health/timeline"
+	"colod/coordinator/driver/supervise"
+	"colod/coordinator/health/alerts"
+	"colod/coordinator/health/metrics"
+	"colod/coordinator/health/timeline"
+	"colod/coordinator/host/platformtest"
+	"colod/coordinator/server/web"
 	"colod/internal/test/must"
 	"colod/internal/wiretext"
 )

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/coordinator/api"
-	"colod/coordinator/metrics"
-	"colod/coordinator/supervise"
+	"colod/coordinator/driver/supervise"
+	"colod/coordinator/health/metrics"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
 )

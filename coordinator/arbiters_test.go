@@ -9,9 +9,9 @@ import (
 	"testing"
 
 	"colod/coordinator/api"
-	"colod/coordinator/arbiter"
+	"colod/coordinator/driver/supervise"
 	"colod/coordinator/pair"
-	"colod/coordinator/supervise"
+	"colod/coordinator/witness"
 	"colod/internal/test/must"
 )
 

@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"colod/coordinator/api"
+	"colod/coordinator/host/platformtest"
 	"colod/coordinator/pair"
-	"colod/coordinator/platform/platformtest"
-	"colod/coordinator/web"
+	"colod/coordinator/server/web"
 	"colod/internal/test/must"
 )
 

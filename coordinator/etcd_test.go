@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/coordinator/platform/platformtest"
-	"colod/internal/lab/etcd"
+	"colod/coordinator/host/platformtest"
+	"colod/deploy/lab/etcd"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
 )

@@ -14,12 +14,12 @@ import (
 	"testing"
 
 	"colod/coordinator/api"
-	"colod/coordinator/arbiter"
-	"colod/coordinator/internal/restart"
+	"colod/coordinator/client"
+	"colod/coordinator/client/evacuation"
 	"colod/coordinator/pair"
-	"colod/internal/site/daemon"
-	"colod/internal/site/evacuation"
-	"colod/internal/site/identity"
+	"colod/coordinator/pair/identity"
+	"colod/coordinator/pair/restart"
+	"colod/coordinator/witness"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
 )

@@ -9,9 +9,9 @@ import (
 	"testing"
 
 	"colod/coordinator/api"
-	"colod/coordinator/platform/platformtest"
+	"colod/coordinator/host/platformtest"
 	"colod/coordinator/server"
-	"colod/coordinator/web"
+	"colod/coordinator/server/web"
 	"colod/internal/test/must"
 )
 

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"colod/coordinator/driver"
+	"colod/coordinator/driver/session"
 	"colod/coordinator/peer"
-	"colod/coordinator/session"
 	"colod/internal/certs"
 	"colod/internal/sys/netconn"
 	"colod/proxy"

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"colod/coordinator/host"
-	"colod/coordinator/registry"
+	"colod/coordinator/witness/registry"
 )
 
 // This file keeps a VM from booting with a port for the guest agent while the site has a host that

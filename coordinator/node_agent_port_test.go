@@ -7,7 +7,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
-	"colod/coordinator/registry"
+	"colod/coordinator/witness/registry"
 	"colod/internal/test/must"
 )
 

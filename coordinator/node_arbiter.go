@@ -14,15 +14,15 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"colod/coordinator/arbiter"
-	"colod/coordinator/arbiter/etcd"
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
-	"colod/coordinator/internal/roster"
-	"colod/coordinator/internal/witness"
-	"colod/coordinator/supervise"
-	"colod/internal/site/witnessaddr"
-	"colod/internal/site/witnessplace"
+	"colod/coordinator/driver/supervise"
+	"colod/coordinator/roster"
+	"colod/coordinator/site/witnessaddr"
+	"colod/coordinator/site/witnessmove"
+	"colod/coordinator/witness"
+	"colod/coordinator/witness/etcd"
+	"colod/coordinator/witness/witnessplace"
 )
 
 // This file opens the client of the witness, and checks regularly that the witness would accept a

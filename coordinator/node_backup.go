@@ -3,7 +3,7 @@ package coordinator
 import (
 	"time"
 
-	"colod/internal/site/backupdir"
+	"colod/coordinator/host/backupdir"
 	"colod/internal/util/bounded"
 )
 

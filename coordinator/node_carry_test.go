@@ -12,13 +12,13 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
-	"colod/coordinator/internal/carry"
+	"colod/coordinator/host/carry"
+	"colod/coordinator/host/platform"
 	"colod/coordinator/pair"
-	"colod/coordinator/platform"
-	"colod/coordinator/registry"
-	"colod/coordinator/statefile"
+	"colod/coordinator/witness/registry"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
+	"colod/internal/util/statefile"
 )
 
 func isProtectedBy(host string) func(api.PairStatus) bool {

@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"time"
 
-	"colod/coordinator/arbiter/etcd"
-	"colod/coordinator/supervise"
+	"colod/coordinator/driver/supervise"
+	"colod/coordinator/witness/etcd"
 	"colod/internal/certs"
 )
 

@@ -11,7 +11,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
-	"colod/internal/test/qemutest"
+	"colod/qmp/qemutest"
 )
 
 // newSpareSite is a and b with the VM g. b takes entries that its file lacks.

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"colod/coordinator/driver"
-	"colod/coordinator/placement"
-	"colod/coordinator/platform"
-	"colod/coordinator/registry"
+	"colod/coordinator/host/platform"
+	"colod/coordinator/site/placement"
+	"colod/coordinator/witness/registry"
 	"colod/internal/sys/procstat"
 	"colod/qmp/relay"
 )

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"colod/coordinator/arbiter"
+	"colod/coordinator/witness"
 )
 
 // This file connects the drivers to package fencing. A fencing command switches a whole host off,

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"colod/coordinator/api"
-	"colod/coordinator/platform"
+	"colod/coordinator/host/platform"
 	"colod/internal/test/must"
 )
 

@@ -9,9 +9,9 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
-	"colod/coordinator/heartbeat"
-	"colod/coordinator/internal/rollcall"
-	"colod/coordinator/tally"
+	"colod/coordinator/health/tally"
+	"colod/coordinator/peer/heartbeat"
+	"colod/coordinator/witness/rollcall"
 	"colod/internal/fallback"
 )
 

@@ -4,7 +4,7 @@ import (
 	"net"
 	"runtime"
 
-	"colod/coordinator/internal/copies"
+	"colod/coordinator/peer/copies"
 )
 
 // sharedLink shares the network to the other hosts among the copies and backups of all VMs. bulk

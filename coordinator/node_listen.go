@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"net"
 
-	"colod/coordinator/supervise"
+	"colod/coordinator/driver/supervise"
 	"colod/internal/sys/netconn"
 )
 

@@ -9,10 +9,10 @@ import (
 	"testing"
 
 	"colod/coordinator/api"
-	"colod/coordinator/internal/statedir"
+	"colod/coordinator/config/policy"
+	"colod/coordinator/host/statedir"
 	"colod/coordinator/pair"
-	"colod/internal/site/hostapi"
-	"colod/internal/site/policy"
+	"colod/coordinator/site/hostapi"
 	"colod/internal/test/must"
 )
 

@@ -5,13 +5,13 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/coordinator/notify"
+	"colod/coordinator/driver/supervise"
+	"colod/coordinator/health"
+	"colod/coordinator/health/notify"
+	"colod/coordinator/health/timeline"
 	"colod/coordinator/pair"
-	"colod/coordinator/registry"
-	"colod/coordinator/supervise"
 	"colod/coordinator/trial"
-	"colod/internal/site/health"
-	"colod/internal/site/health/timeline"
+	"colod/coordinator/witness/registry"
 )
 
 // This file connects the daemon to package notify, which sends mail and other messages to

@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/coordinator/notify"
+	"colod/coordinator/health/notify"
 	"colod/coordinator/pair"
-	"colod/internal/lab/etcd"
+	"colod/deploy/lab/etcd"
 	"colod/internal/test/must"
 )
 

@@ -13,14 +13,14 @@ import (
 
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
-	"colod/coordinator/internal/events"
-	"colod/coordinator/internal/statedir"
-	"colod/coordinator/notify"
+	"colod/coordinator/health/events"
+	"colod/coordinator/health/notify"
+	"colod/coordinator/host/statedir"
 	"colod/coordinator/pair"
 	"colod/coordinator/peer"
-	"colod/coordinator/placement"
-	"colod/coordinator/registry"
+	"colod/coordinator/site/placement"
 	"colod/coordinator/trial"
+	"colod/coordinator/witness/registry"
 )
 
 // This file keeps one link to each other host. It reports a host's arrival and loss to the drivers,

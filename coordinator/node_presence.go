@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"colod/internal/site/health/timeline"
+	"colod/coordinator/health/timeline"
 	"colod/internal/util/coarse"
 )
 

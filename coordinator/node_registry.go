@@ -10,9 +10,9 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
-	"colod/coordinator/internal/statedir"
-	"colod/coordinator/registry"
-	"colod/internal/site/identity"
+	"colod/coordinator/host/statedir"
+	"colod/coordinator/pair/identity"
+	"colod/coordinator/witness/registry"
 )
 
 // This file writes this host's entries to the registry, and reads those of the other hosts. The

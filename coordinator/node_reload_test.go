@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/coordinator/arbiter"
 	"colod/coordinator/pair"
+	"colod/coordinator/witness"
 	"colod/internal/test/must"
 )
 

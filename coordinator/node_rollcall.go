@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"colod/coordinator/internal/rollcall"
 	"colod/coordinator/peer"
+	"colod/coordinator/witness/rollcall"
 )
 
 // This file runs the roll calls of package rollcall. When a host's heartbeats are late, both hosts

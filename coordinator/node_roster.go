@@ -7,9 +7,9 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
-	"colod/coordinator/internal/settings"
-	"colod/coordinator/registry"
+	"colod/coordinator/site"
 	"colod/coordinator/trial"
+	"colod/coordinator/witness/registry"
 )
 
 // This file connects the daemon to the roster, which keeps the VMs' drivers and applies changes of

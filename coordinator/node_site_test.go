@@ -13,7 +13,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/pair"
-	"colod/coordinator/siteconfig"
+	"colod/coordinator/site/siteconfig"
 	"colod/internal/test/must"
 )
 

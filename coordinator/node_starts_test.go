@@ -10,7 +10,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"colod/coordinator/platform/platformtest"
+	"colod/coordinator/host/platformtest"
 	"colod/internal/test/must"
 )
 

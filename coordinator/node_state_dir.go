@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/coordinator/config"
-	"colod/coordinator/supervise"
-	"colod/internal/disk/diskspace"
+	"colod/coordinator/driver/supervise"
+	"colod/internal/sys/diskspace"
 )
 
 // checkStateDir returns an error if state_dir cannot be written. The VMs keep running without it,

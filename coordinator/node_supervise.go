@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"colod/coordinator/heartbeat"
-	"colod/coordinator/supervise"
+	"colod/coordinator/driver/supervise"
+	"colod/coordinator/peer/heartbeat"
 	"colod/internal/util/coarse"
 )
 

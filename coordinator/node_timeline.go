@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/coordinator/internal/events"
+	"colod/coordinator/health/events"
+	"colod/coordinator/health/timeline"
 	"colod/coordinator/peer"
-	"colod/internal/site/health/timeline"
 )
 
 // sharedTimeline keeps the timeline, the site's list of notable events, equal on all hosts. A new

@@ -12,10 +12,10 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
+	"colod/coordinator/driver/supervise"
+	"colod/coordinator/host/platform"
 	"colod/coordinator/pair"
 	"colod/coordinator/peer"
-	"colod/coordinator/platform"
-	"colod/coordinator/supervise"
 	"colod/coordinator/trial"
 	"colod/internal/sys/netconn"
 )

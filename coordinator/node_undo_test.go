@@ -14,7 +14,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
-	"colod/internal/test/qemutest"
+	"colod/qmp/qemutest"
 )
 
 // refusedValue fails the launches of VMs with a value that the trial has let through.

@@ -8,13 +8,13 @@ import (
 	"slices"
 
 	"colod/coordinator/api"
-	"colod/coordinator/arbiter"
-	"colod/coordinator/arbiter/etcd"
 	"colod/coordinator/driver"
-	"colod/coordinator/internal/witness"
 	"colod/coordinator/pair"
+	"colod/coordinator/site/witnessaddr"
+	"colod/coordinator/site/witnessmove"
 	"colod/coordinator/trial"
-	"colod/internal/site/witnessaddr"
+	"colod/coordinator/witness"
+	"colod/coordinator/witness/etcd"
 )
 
 // This file has the daemon's side of colod witness accept, with which the hosts change to a new

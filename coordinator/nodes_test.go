@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/coordinator/arbiter"
+	"colod/coordinator/host/platform"
 	"colod/coordinator/pair"
-	"colod/coordinator/platform"
-	"colod/coordinator/registry"
+	"colod/coordinator/witness"
+	"colod/coordinator/witness/registry"
 	"colod/internal/sys/procstat"
 	"colod/internal/test/must"
 )

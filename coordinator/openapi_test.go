@@ -27,13 +27,13 @@ import (
 	"github.com/goccy/go-yaml"
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
+	"colod/compare/report"
 	"colod/coordinator/api"
+	"colod/coordinator/health/timeline"
+	"colod/coordinator/host/platformtest"
 	"colod/coordinator/pair"
-	"colod/coordinator/platform/platformtest"
 	"colod/coordinator/server"
-	"colod/internal/divergence/report"
-	"colod/internal/site/health/timeline"
-	"colod/internal/site/hostapi"
+	"colod/coordinator/site/hostapi"
 	"colod/internal/test/generated"
 	"colod/internal/test/must"
 )
@@ -91,7 +91,7 @@ type schemas struct {
 func newSchemas(t *testing.T) *schemas {
 	t.Helper()
 	s := &schemas{names: map[reflect.Type]string{}, done: map[string]string{}, docs: map[string]string{}}
-	for _, dir := range []string{"api", "config", "metrics", "registry", "placement", "heartbeat", "../internal/fallback", "../internal/divergence/report", "../internal/vmid", "../internal/site/hostapi", "../internal/site/hostapi", "../internal/site/health/timeline", "../internal/site/health/verdict"} {
+	for _, dir := range []string{"api", "config", "health/metrics", "witness/registry", "site/placement", "peer/heartbeat", "../internal/fallback", "../compare/report", "../internal/vmid", "site/hostapi", "site/hostapi", "health/timeline", "api/verdict"} {
 		files, err := filepath.Glob(filepath.Join(dir, "*.go"))
 		must.OK(t, err)
 		for _, f := range files {

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"colod/coordinator/api"
-	"colod/coordinator/web"
+	"colod/coordinator/server/web"
 	"colod/internal/test/must"
 )
 

@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"colod/compare"
-	"colod/coordinator/platform/platformtest"
-	"colod/coordinator/web"
+	"colod/coordinator/health/timeline"
+	"colod/coordinator/host/platformtest"
+	"colod/coordinator/server/web"
 	"colod/internal/frame"
-	"colod/internal/site/health/timeline"
 	"colod/internal/test/browser"
 	"colod/internal/test/must"
 	"colod/internal/util/loghist"
@@ -92,7 +92,7 @@ func TestPageInChromium(t *testing.T) {
 	busy(a.plat.DataPath())
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
-	overviews, err := filepath.Abs("../internal/site/health/testdata/overviews.json")
+	overviews, err := filepath.Abs("health/testdata/overviews.json")
 	must.OK(t, err)
 	err = browser.Run(ctx, browser.Script{
 		Name: "page.mjs", Log: func(s string) { t.Log(s) },

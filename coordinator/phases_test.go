@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"colod/coordinator/api"
+	"colod/coordinator/health/tally"
 	"colod/coordinator/pair"
-	"colod/coordinator/tally"
 	"colod/internal/test/must"
 )
 

@@ -9,8 +9,8 @@ import (
 	"github.com/goccy/go-yaml"
 
 	"colod/compare"
+	"colod/compare/report"
 	"colod/coordinator/pair"
-	"colod/internal/divergence/report"
 	"colod/internal/test/must"
 	"colod/internal/test/released"
 )

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"colod/compare"
+	"colod/compare/report"
 	"colod/coordinator/api"
-	"colod/internal/divergence/report"
 	"colod/internal/frame"
 	"colod/internal/test/must"
 	"colod/proxy"

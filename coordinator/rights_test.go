@@ -19,10 +19,10 @@ import (
 
 	"colod/compare"
 	"colod/coordinator/api"
+	"colod/coordinator/host/platformtest"
 	"colod/coordinator/pair"
-	"colod/coordinator/platform/platformtest"
 	"colod/coordinator/server"
-	"colod/coordinator/web"
+	"colod/coordinator/server/web"
 	"colod/internal/frame"
 	"colod/internal/test/must"
 	"colod/proxy"

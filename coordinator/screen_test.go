@@ -13,7 +13,7 @@ import (
 	"github.com/coder/websocket"
 
 	"colod/coordinator/api"
-	"colod/coordinator/platform/platformtest"
+	"colod/coordinator/host/platformtest"
 )
 
 // TestScreen: the screen is that of the primary through either node, for programs and in a

@@ -8,9 +8,9 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
-	"colod/coordinator/internal/roster"
+	"colod/coordinator/host/platform"
 	"colod/coordinator/pair"
-	"colod/coordinator/platform"
+	"colod/coordinator/roster"
 	"colod/internal/test/must"
 )
 

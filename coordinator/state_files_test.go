@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"colod/coordinator/api"
-	"colod/coordinator/arbiter"
 	"colod/coordinator/pair"
+	"colod/coordinator/witness"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
 )

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/coordinator/arbiter"
+	"colod/coordinator/witness"
 	"colod/internal/test/must"
 	"colod/proxy"
 )

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/coordinator/heartbeat"
-	"colod/coordinator/supervise"
+	"colod/coordinator/driver/supervise"
+	"colod/coordinator/peer/heartbeat"
 )
 
 // TestSupervision: the parts of a node and its pair are watched, and said to be

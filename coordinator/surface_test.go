@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/coordinator/platform/platformtest"
-	"colod/coordinator/web"
+	"colod/coordinator/host/platformtest"
+	"colod/coordinator/server/web"
 	"colod/internal/test/must"
 )
 

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"colod/coordinator/api"
+	"colod/coordinator/health/timeline"
 	"colod/coordinator/pair"
-	"colod/internal/site/health/timeline"
 	"colod/internal/test/must"
 )
 

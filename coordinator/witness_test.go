@@ -12,12 +12,12 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/coordinator/arbiter"
-	arbiteretcd "colod/coordinator/arbiter/etcd"
-	"colod/coordinator/internal/witness"
+	"colod/coordinator/driver/supervise"
 	"colod/coordinator/pair"
-	"colod/coordinator/supervise"
-	"colod/internal/lab/etcd"
+	"colod/coordinator/site/witnessmove"
+	"colod/coordinator/witness"
+	arbiteretcd "colod/coordinator/witness/etcd"
+	"colod/deploy/lab/etcd"
 	"colod/internal/test/must"
 )
 

@@ -15,7 +15,7 @@ var floors = [][]string{
 	{"compare"},
 	{"proxy", "qmp", "netfilter"},
 	{"coordinator", "internal/site", "internal/divergence"},
-	{"internal/lab"},
+	{"deploy/lab"},
 	{"cmd", "bench", "deploy", "docs"},
 }
 
@@ -70,16 +70,16 @@ func TestFloors(t *testing.T) {
 func TestPureCores(t *testing.T) {
 	all := packages(t)
 	for core, may := range map[string][]string{
-		"coordinator/pair":                    {"coordinator/arbiter", "internal/hardware", "internal/site/identity", "coordinator/internal/rollcall", "internal/wiretext", "coordinator/internal/restart", "coordinator/pair/internal/coldstart", "coordinator/pair/internal/ownership"},
+		"coordinator/pair":                    {"coordinator/witness", "internal/hardware", "coordinator/pair/identity", "coordinator/witness/rollcall", "internal/wiretext", "coordinator/pair/restart", "coordinator/pair/internal/coldstart", "coordinator/pair/internal/ownership"},
 		"coordinator/pair/internal/coldstart": {"coordinator/pair/internal/ownership"},
-		"coordinator/pair/internal/ownership": {"coordinator/arbiter", "internal/site/identity"},
+		"coordinator/pair/internal/ownership": {"coordinator/witness", "coordinator/pair/identity"},
 		"internal/hardware":                   {"internal/util/lazyre"},
-		"coordinator/internal/rollcall":       nil,
-		"coordinator/internal/restart":        nil,
-		"internal/site/identity":              {"internal/vmid"},
+		"coordinator/witness/rollcall":        nil,
+		"coordinator/pair/restart":            nil,
+		"coordinator/pair/identity":           {"internal/vmid"},
 
 		"compare": {"internal/frame", "internal/wiretext"}, "proxy/seqadj": {"internal/frame", "compare"},
-		"proxy/inputlog": {"internal/frame", "compare"}, "coordinator/mode": nil, "coordinator/pace": nil, "coordinator/placement": {"internal/hardware"},
+		"proxy/inputlog": {"internal/frame", "compare"}, "coordinator/driver/cadence/mode": nil, "coordinator/driver/cadence/pace": nil, "coordinator/site/placement": {"internal/hardware"},
 	} {
 		if all[core] == nil {
 			t.Errorf("there is no package %s", core)

@@ -16,7 +16,7 @@ const strangersMachine = `
 goroot=$(go env GOROOT) cache=$(go env GOCACHE)
 mkdir -p $T/{bin,go,src/cmd/{colod,colod-capture},deb/{DEBIAN,usr/bin}}
 cp -r ../Makefile ../tools $T/src
-install -D -t $T/src/coordinator/web/test ../coordinator/web/test/package.json
+install -D -t $T/src/coordinator/server/web/test ../coordinator/server/web/test/package.json
 head -n 3 ../go.mod >$T/src/go.mod
 cp -sn /usr/bin/* /usr/sbin/* $T/bin 2>/dev/null || true
 cd $T/src

@@ -34,34 +34,34 @@ var (
 // keptTerms are texts that keep an old term, by file or directory. An empty text stands for all.
 var keptTerms = []struct{ path, text, why string }{
 	{"compare/", "the secondary's node", "reports store it"},
-	{"coordinator/supervise/part.go", "tell the pair", "it is a value in JSON and in the log"},
+	{"coordinator/driver/supervise/part.go", "tell the pair", "it is a value in JSON and in the log"},
 	{"coordinator/server/operations.go", "forget node", "it is a value in the JSON of the audit log"},
-	{"coordinator/guest/fingerprint.go", "colod guest 1", "it is hashed"},
+	{"coordinator/host/machine/fingerprint.go", "colod guest 1", "it is hashed"},
 	{"coordinator/pair/internal/ownership/reason.go", "the guest is to go on", "the witness stores it"},
 	{"cmd/internal/admin/hypervisor/hypervisor.go", "a VM whose guest colod runs", "colod knows its hook by the content"},
 	{"internal/wiretext/", "", "these texts are stored, or other hosts look for them"},
 	{"qmp/disk/errors.go", "Failed to find node", "QEMU sends it"},
-	{"internal/site/preflight/qemu.go", "guest memory", "QEMU sends it"},
+	{"coordinator/host/preflight/qemu.go", "guest memory", "QEMU sends it"},
 	{"cmd/internal/admin/cloudinit/yaml.go", "!!pairs", "a tag of YAML"},
-	{"coordinator/storage/size.go", "of the running guest was enlarged", "released scripts look for it"},
+	{"coordinator/driver/storage/size.go", "of the running guest was enlarged", "released scripts look for it"},
 	{"cmd/internal/admin/doctor/reboot.go", "shuts down guest", "released scripts look for it"},
 	{"cmd/internal/cli/hook.go", "colod runs its guest as", "released scripts look for it"},
 	{"cmd/internal/cli/hints.go", "hosts node nodes nodeinfo", "these are words that people may type"},
 	{"cmd/internal/cli/trial.go", "  colod trial", "guest is the name of a directory in the examples"},
-	{"internal/lab/own.go", ", guest %s, ", "released scripts look for it"},
-	{"coordinator/metrics/families.go", "a supervised part failed, by its kind", "it lists the values of a label"},
-	{"internal/site/health/alerts/table.go", "hostname, node", "it is a list of labels"},
-	{"internal/site/health/alerts/table.go", `up{job="colod"}`, "it is PromQL"},
-	{"internal/site/health/alerts/table.go", "colod_pair_speaker", "it is PromQL"},
-	{"internal/lab/workload/image/etc.go", "", "these are files inside the lab's VM, whose name is guest"},
-	{"internal/lab/workload/image/keys.go", "colod lab guest", "it is the comment of a key"},
-	{"internal/lab/pair.go", "# Node {{.Node}}", "it is a configuration file"},
-	{"internal/lab/schedule.go", "", "only developers run campaigns"},
-	{"internal/lab/torture", "", "only developers run campaigns"},
+	{"deploy/lab/own.go", ", guest %s, ", "released scripts look for it"},
+	{"coordinator/health/metrics/families.go", "a supervised part failed, by its kind", "it lists the values of a label"},
+	{"coordinator/health/alerts/table.go", "hostname, node", "it is a list of labels"},
+	{"coordinator/health/alerts/table.go", `up{job="colod"}`, "it is PromQL"},
+	{"coordinator/health/alerts/table.go", "colod_pair_speaker", "it is PromQL"},
+	{"deploy/lab/workload/image/etc.go", "", "these are files inside the lab's VM, whose name is guest"},
+	{"deploy/lab/workload/image/keys.go", "colod lab guest", "it is the comment of a key"},
+	{"deploy/lab/pair.go", "# Node {{.Node}}", "it is a configuration file"},
+	{"deploy/lab/schedule.go", "", "only developers run campaigns"},
+	{"deploy/lab/torture", "", "only developers run campaigns"},
 }
 
 // notInstalled matches the directories whose texts no administrator reads.
-var notInstalled = regexp.MustCompile(`^(bench|docs|tools|internal/test|internal/lab/workload/guest|\..+)$|test(data)?$`)
+var notInstalled = regexp.MustCompile(`^(bench|docs|tools|internal/test|deploy/lab/workload/guest|\..+)$|test(data)?$`)
 
 // TestTermsOfProgram: help, output, errors and log say VM, host and witness.
 func TestTermsOfProgram(t *testing.T) {

@@ -23,7 +23,7 @@ func TestKilledTestsAreTidied(t *testing.T) {
 		return slices.Compact(dirs)
 	}
 	tidied := findPackages(`qmptest\.Tidy\(|unix\.MS_PRIVATE`) // private mounts end with their process
-	for _, dir := range findPackages(`unix\.Mount\(.*"tmpfs"|"-o", +"loop"|"colod/internal/lab/(etcd)"`) {
+	for _, dir := range findPackages(`unix\.Mount\(.*"tmpfs"|"-o", +"loop"|"colod/deploy/lab/(etcd)"`) {
 		if !slices.Contains(tidied, dir) {
 			t.Errorf("the tests of %s mount a file system or start etcd: call qmptest.Tidy in their TestMain", dir)
 		}

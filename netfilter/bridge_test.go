@@ -15,8 +15,8 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"colod/internal/test/must"
-	"colod/internal/test/netnstest"
 	"colod/netfilter"
+	"colod/proxy/netnstest"
 )
 
 // adopt opens the path on the tap of a guest that runs on the bridge.

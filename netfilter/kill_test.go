@@ -15,9 +15,9 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"colod/internal/test/must"
-	"colod/internal/test/netnstest"
 	"colod/netfilter"
 	"colod/proxy/afpacket"
+	"colod/proxy/netnstest"
 )
 
 // childKey is the environment variable by which this test program is told to be the process that

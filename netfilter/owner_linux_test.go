@@ -8,7 +8,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"colod/internal/test/netnstest"
+	"colod/proxy/netnstest"
 )
 
 // TestTapBelongsToTheUser makes a tap as a user with CAP_NET_ADMIN, as the service has it, and

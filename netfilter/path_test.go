@@ -20,9 +20,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/internal/test/must"
-	"colod/internal/test/netnstest"
 	"colod/netfilter"
 	"colod/proxy/afpacket"
+	"colod/proxy/netnstest"
 )
 
 // patience bounds every wait for something that must happen.

@@ -3,8 +3,8 @@ package netfilter_test
 import (
 	"testing"
 
-	"colod/internal/test/netnstest"
 	"colod/netfilter"
+	"colod/proxy/netnstest"
 )
 
 // TestProbe checks that the probe's verdict is true, and that it changes nothing where it runs.

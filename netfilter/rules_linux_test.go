@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/internal/test/must"
-	"colod/internal/test/netnstest"
+	"colod/proxy/netnstest"
 )
 
 // bench is a namespace with a device to put rules on.

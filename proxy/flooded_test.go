@@ -11,8 +11,8 @@ import (
 	"colod/internal/frame/frametest"
 	"colod/internal/test/conntest"
 	"colod/internal/test/must"
-	"colod/internal/test/netnstest"
 	"colod/proxy/afpacket"
+	"colod/proxy/netnstest"
 )
 
 // newSwitchedPair gives each side a bridge of its own, with a cable to a switch.

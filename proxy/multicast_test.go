@@ -7,8 +7,8 @@ import (
 
 	"colod/internal/frame"
 	"colod/internal/test/must"
-	"colod/internal/test/netnstest"
 	"colod/proxy/afpacket"
+	"colod/proxy/netnstest"
 )
 
 // TestGroupsAfterTakeover: the guest reports its multicast groups at its new port at once, where a

@@ -22,9 +22,9 @@ import (
 	"colod/internal/frame"
 	"colod/internal/test/conntest"
 	"colod/internal/test/must"
-	"colod/internal/test/netnstest"
 	"colod/netfilter"
 	"colod/proxy/afpacket"
+	"colod/proxy/netnstest"
 )
 
 func TestMain(m *testing.M) { netnstest.Main(m) }

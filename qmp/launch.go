@@ -15,11 +15,11 @@ import (
 	"syscall"
 	"time"
 
-	"colod/internal/disk/nbd"
 	"colod/internal/sys/netconn"
 	"colod/internal/sys/procstat"
 	"colod/internal/sys/sandbox"
 	"colod/internal/util/lazyre"
+	"colod/qmp/nbd"
 
 	"golang.org/x/sys/unix"
 )

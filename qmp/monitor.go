@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"colod/internal/disk/nbd"
+	"colod/qmp/nbd"
 )
 
 // Options of a monitor connection; nil means all defaults.

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/disk/nbd"
 	"colod/internal/test/must"
+	"colod/qmp/nbd"
 	"colod/qmp/qmptest"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"colod/internal/sys/procstat"
 	"colod/internal/test/must"
-	"colod/internal/test/qemutest"
+	"colod/qmp/qemutest"
 	"colod/qmp/relay"
 )
 

@@ -12,7 +12,7 @@ import (
 	"colod/internal/test/conntest"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
-	"colod/internal/test/netnstest"
+	"colod/proxy/netnstest"
 	"colod/qmp/relay"
 )
 

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/internal/test/must"
-	"colod/internal/test/netnstest"
+	"colod/proxy/netnstest"
 	"colod/qmp/relay"
 )
 

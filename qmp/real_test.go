@@ -76,7 +76,7 @@ var buildShim = sync.OnceValues(func() (string, error) {
 		return "", err
 	}
 	so := filepath.Join(dir, "tcg-shim.so")
-	out, err := exec.Command("cc", "-O2", "-shared", "-fPIC", "-o", so, "../internal/lab/shim/tcg-shim.c", "-ldl").CombinedOutput()
+	out, err := exec.Command("cc", "-O2", "-shared", "-fPIC", "-o", so, "../deploy/lab/shim/tcg-shim.c", "-ldl").CombinedOutput()
 	if err != nil {
 		return "", fmt.Errorf("compile TCG shim: %w: %s", err, out)
 	}

@@ -20,7 +20,7 @@ type Accel uint8
 const (
 	_   Accel = iota
 	KVM       // in hardware; see [CheckKVM] for what counts as having it
-	TCG       // in software; QEMU 7.2 and 10.0 need the shim of internal/lab for COLO
+	TCG       // in software; QEMU 7.2 and 10.0 need the shim of deploy/lab for COLO
 )
 
 func (a Accel) String() string {

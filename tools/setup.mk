@@ -34,12 +34,12 @@ CHECK_TOOLS := ip:iproute2 systemd-analyze:systemd shellcheck:shellcheck yamllin
 # Where the modules of npm are that drive the pages; never in the tree.
 WEB := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/colod/web
 
-INSTALL_PLAYWRIGHT = if ! cmp -s coordinator/web/test/package-lock.json $(WEB)/installed; then \
+INSTALL_PLAYWRIGHT = if ! cmp -s coordinator/server/web/test/package-lock.json $(WEB)/installed; then \
 	echo "setup: installing Playwright in $(WEB)"; \
 	mkdir -p $(WEB); \
-	cp coordinator/web/test/{package.json,package-lock.json,.npmrc} $(WEB)/; \
+	cp coordinator/server/web/test/{package.json,package-lock.json,.npmrc} $(WEB)/; \
 	npm ci --no-audit --no-fund --loglevel=error --prefix $(WEB); \
-	cp coordinator/web/test/package-lock.json $(WEB)/installed; \
+	cp coordinator/server/web/test/package-lock.json $(WEB)/installed; \
 	fi
 
 .PHONY: setup-browser setup-test setup-check setup-demo setup-root setup-hosts setup-native setup-libvirt setup-model

@@ -31,7 +31,7 @@ for need; do
 	root) needs_root=yes ;;
 	apt) needs_apt=yes ;;
 	node)
-		wanted=$(sed -n 's/.*"node": ">=\(.*\)"/\1/p' coordinator/web/test/package.json) found=$(node --version 2>/dev/null || echo none)
+		wanted=$(sed -n 's/.*"node": ">=\(.*\)"/\1/p' coordinator/server/web/test/package.json) found=$(node --version 2>/dev/null || echo none)
 		[[ $found =~ ^v([0-9]+) ]] && ((BASH_REMATCH[1] >= wanted)) ||
 			problems+=("Node.js $wanted or newer (found: $found). Debian's own is too old: unpack the archive from https://nodejs.org/en/download into /usr/local. For a Node.js elsewhere, run 'sudo env \"PATH=\$PATH\" $goal'")
 		;;

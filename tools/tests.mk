@@ -6,7 +6,7 @@ CONCURRENT = { grep -rlE --include='*.go' '^\s*go [[:alpha:](]|\.Go\(|\.AfterFun
 TESTED = $(eval TESTED := $(filter-out ./cmd/internal/test/e2e,$(patsubst colod/%,./%,$(shell $(EXPORTS) $(GO) list -buildvcs=false -find ./...))))$(TESTED)
 RACED = $(eval RACED := $(filter $(shell $(CONCURRENT) | xargs dirname),$(TESTED)))$(RACED)
 # Those of them that take longest. They begin first, so that none of them ends alone.
-SLOW_RACE := ./coordinator ./cmd/internal/cli ./coordinator/arbiter/etcd ./proxy
+SLOW_RACE := ./coordinator ./cmd/internal/cli ./coordinator/witness/etcd ./proxy
 # Many tests wait for a time limit, so one package more is tested at once than there are processors.
 PACKAGES_AT_ONCE := $(shell echo $$(($$(nproc) + 1)))
 # All others but the end-to-end tests, which run alone.
@@ -60,7 +60,7 @@ concurrent/colod:
 concurrent/witness:
 	@$(WITNESS) $(GO_TEST) -timeout 10m .
 packages/colod:
-	@$(call test_concurrent,,|^TestInjectedFaults$$) $(SLOW_RACE) ./netfilter ./qmp ./docs ./coordinator/internal/test/sim $(RACED) $(UNIT)
+	@$(call test_concurrent,,|^TestInjectedFaults$$) $(SLOW_RACE) ./netfilter ./qmp ./docs ./coordinator/sim $(RACED) $(UNIT)
 
 # 'make test' compiles the other tests in the time that the labs leave. Their own stage reports an error.
 COMPILE = list $(FAST_TOOLS) -e -export -test -f ' '

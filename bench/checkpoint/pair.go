@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"colod/bench/rig"
-	"colod/internal/lab"
-	"colod/internal/lab/workload/guest"
+	"colod/deploy/lab"
+	"colod/deploy/lab/workload/guest"
 	"colod/qmp"
 	"colod/qmp/relay"
 )

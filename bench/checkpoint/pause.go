@@ -11,9 +11,9 @@ import (
 	"colod/bench/report"
 	"colod/bench/rig"
 	"colod/bench/vmlab"
-	"colod/internal/lab"
-	"colod/internal/lab/workload/guest"
-	"colod/internal/lab/workload/image"
+	"colod/deploy/lab"
+	"colod/deploy/lab/workload/guest"
+	"colod/deploy/lab/workload/image"
 	"colod/qmp"
 )
 

@@ -9,7 +9,7 @@ import (
 	"os/exec"
 	"time"
 
-	"colod/bench/internal/harness"
+	"colod/bench/harness"
 	"colod/bench/report"
 	"colod/bench/rig"
 )

@@ -22,9 +22,9 @@ import (
 	"colod/internal/frame"
 	"colod/internal/sys/priority"
 	"colod/internal/test/conntest"
-	"colod/internal/test/netnstest"
 	"colod/netfilter"
 	"colod/proxy"
+	"colod/proxy/netnstest"
 )
 
 // A data path runs in a process of its own, as in service: in one process two of them, and what

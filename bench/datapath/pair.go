@@ -20,9 +20,9 @@ import (
 	"colod/bench/load"
 	"colod/bench/rig"
 	"colod/internal/test/conntest"
-	"colod/internal/test/netnstest"
 	"colod/netfilter"
 	"colod/proxy"
+	"colod/proxy/netnstest"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"colod/bench/internal/harness"
+	"colod/bench/harness"
 	"colod/bench/load"
 	"colod/bench/report"
 	"colod/bench/rig"

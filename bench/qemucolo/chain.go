@@ -18,7 +18,7 @@ import (
 	"strings"
 	"time"
 
-	"colod/internal/lab"
+	"colod/deploy/lab"
 	"colod/internal/sys/priority"
 	"colod/qmp"
 )

@@ -8,7 +8,7 @@ import (
 	"strconv"
 
 	"colod/coordinator/config"
-	"colod/internal/lab"
+	"colod/deploy/lab"
 )
 
 // The lab's further disks are replicated with the graph of QEMU's docs/block-replication.txt. Both

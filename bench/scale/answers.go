@@ -17,8 +17,8 @@ import (
 
 	"colod/bench/report"
 	"colod/bench/rig"
-	"colod/internal/lab"
-	"colod/internal/lab/workload/guest"
+	"colod/deploy/lab"
+	"colod/deploy/lab/workload/guest"
 )
 
 const (

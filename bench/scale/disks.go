@@ -13,13 +13,13 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/bench/internal/harness"
+	"colod/bench/harness"
 	"colod/bench/rig"
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
-	"colod/internal/lab"
-	"colod/internal/lab/workload/guest"
-	"colod/internal/lab/workload/pattern"
+	"colod/deploy/lab"
+	"colod/deploy/lab/workload/guest"
+	"colod/deploy/lab/workload/pattern"
 )
 
 // diskChange is how much the guest writes to its disk before each change of roles.

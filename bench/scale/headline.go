@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"colod/bench/internal/passes"
+	"colod/bench/passes"
 	"colod/bench/report"
 	"colod/bench/rig"
 )

@@ -7,11 +7,11 @@ import (
 	"slices"
 	"time"
 
-	"colod/bench/internal/harness"
+	"colod/bench/harness"
 	"colod/bench/rig"
-	"colod/internal/lab"
-	"colod/internal/lab/workload/client"
-	"colod/internal/lab/workload/guest"
+	"colod/deploy/lab"
+	"colod/deploy/lab/workload/client"
+	"colod/deploy/lab/workload/guest"
 )
 
 // headlineRow is one figure of the headline benchmark. The floors of its row's table apply.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/bench/internal/passes"
+	"colod/bench/passes"
 	"colod/bench/rig"
 	"colod/internal/test/must"
 )

@@ -3,7 +3,7 @@ package scale
 import (
 	"slices"
 
-	"colod/internal/lab"
+	"colod/deploy/lab"
 )
 
 const (

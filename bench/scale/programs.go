@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"colod/bench/internal/harness"
+	"colod/bench/harness"
 	"colod/bench/rig"
 	"colod/bench/vmlab"
 )

@@ -3,10 +3,10 @@ package scale
 import (
 	"time"
 
-	"colod/bench/internal/harness"
+	"colod/bench/harness"
 	"colod/bench/rig"
-	"colod/internal/lab"
-	"colod/internal/lab/workload/guest"
+	"colod/deploy/lab"
+	"colod/deploy/lab/workload/guest"
 	"colod/internal/sys/procstat"
 )
 

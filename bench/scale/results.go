@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"colod/bench/internal/harness"
+	"colod/bench/harness"
 	"colod/bench/report"
 )
 

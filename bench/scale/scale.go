@@ -14,7 +14,7 @@ import (
 	"colod/bench/report"
 	"colod/bench/rig"
 	"colod/bench/vmlab"
-	"colod/internal/lab"
+	"colod/deploy/lab"
 )
 
 // Benchmark has the report's first tables. Its cases are their lines, and their names.

@@ -9,15 +9,15 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"colod/bench/internal/harness"
+	"colod/bench/harness"
 	"colod/bench/qemucolo"
 	"colod/bench/rig"
 	"colod/bench/vmlab"
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/pair"
-	"colod/internal/lab"
-	"colod/internal/lab/workload/guest"
+	"colod/deploy/lab"
+	"colod/deploy/lab/workload/guest"
 	"colod/qmp"
 )
 

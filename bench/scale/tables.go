@@ -5,9 +5,9 @@ import (
 	"math"
 	"strings"
 
-	"colod/bench/internal/harness"
+	"colod/bench/harness"
 	"colod/bench/report"
-	"colod/internal/lab"
+	"colod/deploy/lab"
 )
 
 // table is a section of the report.

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"colod/bench/rig"
-	"colod/internal/lab"
+	"colod/deploy/lab"
 	"colod/internal/sys/priority"
 )
 

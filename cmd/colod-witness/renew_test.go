@@ -15,8 +15,8 @@ import (
 	"go.uber.org/zap"
 
 	"colod/cmd/internal/admin/setup"
-	"colod/coordinator/arbiter"
-	"colod/coordinator/arbiter/etcd"
+	"colod/coordinator/witness"
+	"colod/coordinator/witness/etcd"
 	"colod/internal/certs"
 	"colod/internal/test/must"
 )

@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"colod/cmd/internal/admin/setup"
-	"colod/coordinator/arbiter"
-	"colod/coordinator/arbiter/etcd"
-	"colod/coordinator/registry"
+	"colod/coordinator/witness"
+	"colod/coordinator/witness/etcd"
+	"colod/coordinator/witness/registry"
 	"colod/internal/test/must"
 )
 

@@ -1,6 +1,6 @@
 package api
 
-import "colod/internal/divergence/report"
+import "colod/compare/report"
 
 // The methods of Client take these types of an internal package, which other modules cannot import.
 type (

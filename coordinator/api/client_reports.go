@@ -7,7 +7,7 @@ import (
 	"net/url"
 	"time"
 
-	"colod/internal/divergence/report"
+	"colod/compare/report"
 )
 
 // Reports calls fn with each of the VM's divergence reports that f admits, oldest first.

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"colod/coordinator/history"
+	"colod/internal/util/history"
 )
 
 // Select calls fn for each event that q selects, until ctx ends, fn returns an error or the daemon

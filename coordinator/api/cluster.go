@@ -1,7 +1,7 @@
 package api
 
 import (
-	"colod/coordinator/registry"
+	"colod/coordinator/witness/registry"
 )
 
 // Cluster is what one host knows of all hosts and VMs.

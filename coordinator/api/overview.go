@@ -3,9 +3,9 @@ package api
 import (
 	"time"
 
+	"colod/compare/report"
+	"colod/coordinator/api/verdict"
 	"colod/coordinator/config"
-	"colod/internal/divergence/report"
-	"colod/internal/site/health/verdict"
 )
 
 // Overview is the whole site as one host sees it: all hosts, the witness, and each VM with the

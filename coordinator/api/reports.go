@@ -1,7 +1,7 @@
 package api
 
 import (
-	"colod/internal/divergence/report"
+	"colod/compare/report"
 )
 
 // ReportStats is what GET /v1/VMs/{name}/reports/stats answers.

@@ -12,10 +12,10 @@ package api
 import (
 	"time"
 
+	"colod/coordinator/api/verdict"
 	"colod/coordinator/config"
 	"colod/coordinator/pair"
 	"colod/internal/fallback"
-	"colod/internal/site/health/verdict"
 	"colod/internal/vmid"
 )
 

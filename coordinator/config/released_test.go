@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/site/policy"
+	"colod/coordinator/config/policy"
 	"colod/internal/test/must"
 	"colod/internal/test/released"
 )

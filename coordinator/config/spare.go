@@ -8,7 +8,7 @@ import (
 	"reflect"
 	"slices"
 
-	"colod/internal/site/policy"
+	"colod/coordinator/config/policy"
 )
 
 // This file decides what a host accepts of a VM's description that comes from elsewhere: from

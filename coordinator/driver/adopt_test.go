@@ -6,8 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"colod/coordinator/internal/statedir"
-	"colod/coordinator/platform"
+	"colod/coordinator/host/platform"
+	"colod/coordinator/host/statedir"
 	"colod/qmp"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
+	"colod/coordinator/host/platform"
 	"colod/coordinator/pair"
-	"colod/coordinator/platform"
 	"colod/qmp"
 	"colod/qmp/agent/agenttest"
 )

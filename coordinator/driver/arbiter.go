@@ -6,9 +6,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"colod/coordinator/arbiter"
-	"colod/coordinator/notes"
+	"colod/coordinator/driver/notes"
 	"colod/coordinator/pair"
+	"colod/coordinator/witness"
 )
 
 // This file carries out the pair machine's requests to the witness, which the code calls arbiter:

@@ -3,9 +3,9 @@ package driver
 import (
 	"context"
 
-	"colod/coordinator/internal/qemucheck"
+	"colod/coordinator/driver/qemucheck"
+	"colod/coordinator/host/platform"
 	"colod/coordinator/pair"
-	"colod/coordinator/platform"
 )
 
 // This file keeps the devices of a secondary usable. It prepares them for the load of each

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"colod/compare"
+	"colod/compare/report"
 	"colod/coordinator/api"
-	"colod/internal/divergence/report"
 	"colod/proxy"
 )
 

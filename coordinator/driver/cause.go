@@ -3,7 +3,7 @@ package driver
 import (
 	"errors"
 
-	"colod/coordinator/internal/images"
+	"colod/coordinator/driver/storage/images"
 	"colod/coordinator/pair"
 	"colod/qmp/disk"
 )

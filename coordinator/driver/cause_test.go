@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"colod/coordinator/internal/images"
+	"colod/coordinator/driver/storage/images"
 	"colod/coordinator/pair"
 	"colod/internal/wiretext"
 	"colod/qmp/disk"

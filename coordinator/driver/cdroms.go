@@ -5,8 +5,8 @@ import (
 	"crypto/tls"
 	"net"
 
-	"colod/coordinator/guest"
-	"colod/coordinator/internal/statedir"
+	"colod/coordinator/host/machine"
+	"colod/coordinator/host/statedir"
 	"colod/coordinator/pair"
 	"colod/coordinator/peer"
 )

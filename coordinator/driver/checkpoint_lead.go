@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"time"
 
-	"colod/internal/checkpoint/runahead"
 	"colod/internal/fallback"
 	"colod/qmp"
 	"colod/qmp/relay"
+	"colod/qmp/relay/runahead"
 )
 
 // This file lets the primary run ahead: it resumes before the secondary has received and loaded the

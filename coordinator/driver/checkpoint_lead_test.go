@@ -12,15 +12,15 @@ import (
 	"time"
 
 	"colod/coordinator/api"
+	"colod/coordinator/driver/session"
+	"colod/coordinator/host/platform"
+	"colod/coordinator/host/platformtest"
 	"colod/coordinator/pair"
-	"colod/coordinator/platform"
-	"colod/coordinator/platform/platformtest"
-	"colod/coordinator/session"
-	"colod/internal/checkpoint/runahead"
 	"colod/internal/test/must"
 	"colod/qmp"
 	"colod/qmp/disk"
 	"colod/qmp/relay"
+	"colod/qmp/relay/runahead"
 )
 
 // countedPath counts the checkpoints whose output was released.

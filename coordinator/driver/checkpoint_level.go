@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"colod/coordinator/pair"
-	"colod/internal/checkpoint/runahead"
 	"colod/proxy"
+	"colod/qmp/relay/runahead"
 )
 
 // This file releases the output that a checkpoint covers, and chooses which checkpoints are level.

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"colod/coordinator/api"
+	"colod/coordinator/health"
+	"colod/coordinator/health/tally"
 	"colod/coordinator/pair"
-	"colod/coordinator/tally"
-	"colod/internal/site/health"
 	"colod/qmp/relay"
 )
 

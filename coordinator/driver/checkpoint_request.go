@@ -5,7 +5,7 @@ import (
 
 	"colod/compare"
 	"colod/coordinator/config"
-	"colod/coordinator/mode"
+	"colod/coordinator/driver/cadence/mode"
 	"colod/coordinator/pair"
 )
 

@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"colod/coordinator/driver/supervise"
 	"colod/coordinator/pair"
-	"colod/coordinator/supervise"
 )
 
 // QEMU flushes the disks of both hosts when it pauses the VM. So a checkpoint makes all clients

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"colod/coordinator/platform"
+	"colod/coordinator/host/platform"
 )
 
 // This file gives other parts of colod, such as backups, their turns at QEMU (platform.Turn)

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"colod/coordinator/config"
+	"colod/coordinator/driver/session"
+	"colod/coordinator/host/platform"
 	"colod/coordinator/pair"
-	"colod/coordinator/platform"
-	"colod/coordinator/session"
 	"colod/internal/test/must"
 )
 

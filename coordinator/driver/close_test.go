@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"colod/coordinator/host/platformtest"
 	"colod/coordinator/pair"
-	"colod/coordinator/platform/platformtest"
 	"colod/qmp/relay"
 )
 

@@ -12,9 +12,9 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
-	"colod/coordinator/internal/fencing"
+	"colod/coordinator/health/timeline"
 	"colod/coordinator/pair"
-	"colod/internal/site/health/timeline"
+	"colod/coordinator/peer/fencing"
 	"colod/internal/test/must"
 )
 

@@ -1,7 +1,7 @@
 package driver
 
 import (
-	"colod/coordinator/internal/statedir"
+	"colod/coordinator/host/statedir"
 	"colod/coordinator/pair"
 	"colod/internal/wiretext"
 )

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"colod/coordinator/config"
-	"colod/coordinator/platform"
+	"colod/coordinator/host/platform"
 	"colod/internal/wiretext"
 )
 

@@ -11,9 +11,9 @@ import (
 	"github.com/rs/zerolog"
 
 	"colod/coordinator/api"
-	"colod/coordinator/audit"
 	"colod/coordinator/config"
-	"colod/coordinator/internal/fencing"
+	"colod/coordinator/health/audit"
+	"colod/coordinator/peer/fencing"
 	"colod/internal/util/bounded"
 )
 

@@ -9,10 +9,10 @@ import (
 	"strings"
 
 	"colod/coordinator/config"
-	"colod/coordinator/guest"
-	"colod/coordinator/internal/statedir"
+	"colod/coordinator/host/machine"
+	"colod/coordinator/host/platform"
+	"colod/coordinator/host/statedir"
 	"colod/coordinator/pair"
-	"colod/coordinator/platform"
 	"colod/internal/fallback"
 	"colod/internal/hardware"
 	"colod/qmp"

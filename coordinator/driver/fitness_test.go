@@ -7,10 +7,10 @@ import (
 	"github.com/rs/zerolog"
 
 	"colod/coordinator/config"
-	"colod/coordinator/internal/statedir"
+	"colod/coordinator/driver/session"
+	"colod/coordinator/host/platformtest"
+	"colod/coordinator/host/statedir"
 	"colod/coordinator/pair"
-	"colod/coordinator/platform/platformtest"
-	"colod/coordinator/session"
 	"colod/internal/fallback"
 	"colod/internal/test/must"
 	"colod/qmp"

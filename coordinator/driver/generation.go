@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"uuid"
 
-	"colod/coordinator/statefile"
 	"colod/internal/hardware"
+	"colod/internal/util/statefile"
 )
 
 // This file keeps the VM generation ID, for a VM whose vm.args have the device for one. The ID

@@ -7,8 +7,8 @@ import (
 	"os"
 	"time"
 
+	"colod/coordinator/host/platform"
 	"colod/coordinator/pair"
-	"colod/coordinator/platform"
 	"colod/internal/fallback"
 	"colod/qmp"
 	"colod/qmp/relay"

@@ -10,10 +10,10 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"colod/coordinator/guest"
-	"colod/coordinator/internal/qemucheck"
+	"colod/coordinator/driver/qemucheck"
+	"colod/coordinator/host/machine"
+	"colod/coordinator/host/platform"
 	"colod/coordinator/pair"
-	"colod/coordinator/platform"
 	"colod/internal/sys/procstat"
 	"colod/qmp"
 	"colod/qmp/agent"

@@ -15,10 +15,10 @@ import (
 	"github.com/rs/zerolog"
 
 	"colod/coordinator/api"
-	"colod/coordinator/internal/statedir"
+	"colod/coordinator/host/statedir"
 	"colod/coordinator/pair"
-	"colod/coordinator/statefile"
-	"colod/internal/site/identity"
+	"colod/coordinator/pair/identity"
+	"colod/internal/util/statefile"
 )
 
 // This file loads and saves the history of the VM's disks: which host wrote them in which period.

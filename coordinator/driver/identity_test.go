@@ -4,8 +4,8 @@ import (
 	"os"
 	"testing"
 
-	"colod/coordinator/internal/statedir"
-	"colod/internal/site/identity"
+	"colod/coordinator/host/statedir"
+	"colod/coordinator/pair/identity"
 	"colod/internal/test/must"
 )
 

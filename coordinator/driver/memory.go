@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"colod/coordinator/config"
-	"colod/coordinator/guest"
+	"colod/coordinator/host/machine"
+	"colod/coordinator/host/preflight"
 	"colod/coordinator/pair"
-	"colod/coordinator/placement"
-	"colod/internal/site/preflight"
+	"colod/coordinator/site/placement"
 )
 
 // This file describes a running VM, so that another QEMU can be launched to continue from its

@@ -10,11 +10,11 @@ import (
 	"sync/atomic"
 
 	"colod/coordinator/config"
-	"colod/coordinator/guest"
+	"colod/coordinator/host/machine"
+	"colod/coordinator/host/platform"
+	"colod/coordinator/host/preflight"
 	"colod/coordinator/pair"
-	"colod/coordinator/placement"
-	"colod/coordinator/platform"
-	"colod/internal/site/preflight"
+	"colod/coordinator/site/placement"
 	"colod/internal/sys/procstat"
 )
 

@@ -5,10 +5,10 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
-	"colod/coordinator/guest"
+	"colod/coordinator/driver/session"
+	"colod/coordinator/host/machine"
 	"colod/coordinator/pair"
-	"colod/coordinator/placement"
-	"colod/coordinator/session"
+	"colod/coordinator/site/placement"
 )
 
 // TestReservation: what is kept for secondaries that are being made is not free for others, and

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"colod/coordinator/arbiter"
+	"colod/coordinator/witness"
 )
 
 // TestArbiterRestored: the witness is set back to a record that names another host, and colod is

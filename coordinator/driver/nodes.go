@@ -10,13 +10,13 @@ import (
 	"time"
 
 	"colod/coordinator/config"
-	"colod/coordinator/internal/copies"
-	"colod/coordinator/internal/statedir"
+	"colod/coordinator/health/timeline"
+	"colod/coordinator/host/statedir"
 	"colod/coordinator/pair"
 	"colod/coordinator/peer"
-	"colod/coordinator/placement"
-	"colod/coordinator/statefile"
-	"colod/internal/site/health/timeline"
+	"colod/coordinator/peer/copies"
+	"colod/coordinator/site/placement"
+	"colod/internal/util/statefile"
 )
 
 // This file has the driver's dealings with the site's other hosts, which the code calls nodes: the

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"colod/coordinator/internal/qemucheck"
+	"colod/coordinator/driver/qemucheck"
 	"colod/coordinator/pair"
-	"colod/coordinator/placement"
+	"colod/coordinator/site/placement"
 )
 
 // This file sends and takes notices. These are messages between the two drivers that the pair

@@ -9,9 +9,9 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
+	"colod/coordinator/host/platform"
+	"colod/coordinator/host/platformtest"
 	"colod/coordinator/pair"
-	"colod/coordinator/platform"
-	"colod/coordinator/platform/platformtest"
 	"colod/internal/test/must"
 	"colod/qmp"
 )

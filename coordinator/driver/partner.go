@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 
 	"colod/coordinator/pair"
-	"colod/coordinator/statefile"
+	"colod/internal/util/statefile"
 )
 
 // The partner is the host that last had the VM's other copy. It is preferred for the next

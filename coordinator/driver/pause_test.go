@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"colod/coordinator/driver/session"
+	"colod/coordinator/host/platform"
 	"colod/coordinator/pair"
-	"colod/coordinator/platform"
-	"colod/coordinator/session"
 )
 
 // TestPause: a caller that waits until the VM runs is not held up by a deliberate pause.

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"sync"
 
-	"colod/coordinator/internal/rollcall"
 	"colod/coordinator/pair"
+	"colod/coordinator/witness/rollcall"
 )
 
 // Peers are the other hosts that have a part in a VM. Peers tells the pair machine when one of them

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/coordinator/platform"
+	"colod/coordinator/host/platform"
 )
 
 // endingQEMU is a QEMU that has died, and whose process is gone when exited is closed.

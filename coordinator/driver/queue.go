@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/coordinator/internal/copies"
 	"colod/coordinator/pair"
 	"colod/coordinator/peer"
+	"colod/coordinator/peer/copies"
 	"colod/internal/sys/procstat"
 )
 

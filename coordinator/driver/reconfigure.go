@@ -6,8 +6,8 @@ import (
 	"reflect"
 
 	"colod/coordinator/config"
-	"colod/coordinator/internal/settings"
 	"colod/coordinator/pair"
+	"colod/coordinator/site"
 )
 
 // Reconfigure makes p the VM's entry, and keeps the VM's protection. It refuses an entry that

@@ -2,7 +2,7 @@ package driver
 
 import (
 	"colod/coordinator/api"
-	"colod/coordinator/metrics"
+	"colod/coordinator/health/metrics"
 )
 
 // Sample returns the VM's metrics: its status st, and the counters that the status lacks.

@@ -5,10 +5,10 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/coordinator/internal/events"
-	"colod/coordinator/internal/qemucheck"
+	"colod/coordinator/driver/qemucheck"
+	"colod/coordinator/health/events"
+	"colod/coordinator/health/timeline"
 	"colod/coordinator/pair"
-	"colod/internal/site/health/timeline"
 )
 
 // This file writes what happens to the VM into the host's timeline, in sentences for people. It

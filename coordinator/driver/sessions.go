@@ -7,9 +7,9 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"colod/coordinator/driver/session"
+	"colod/coordinator/driver/storage"
 	"colod/coordinator/peer"
-	"colod/coordinator/session"
-	"colod/coordinator/storage"
 	"colod/proxy"
 )
 

@@ -7,13 +7,13 @@ import (
 	"time"
 
 	"colod/coordinator/api"
+	"colod/coordinator/driver/session"
 	"colod/coordinator/pair"
-	"colod/coordinator/session"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
-	"colod/internal/test/qemutest"
 	"colod/internal/wiretext"
 	"colod/qmp/disk"
+	"colod/qmp/qemutest"
 )
 
 // TestKillIsReportedByBothHosts: right after the answer, also by the host that has only forwarded

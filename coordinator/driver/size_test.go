@@ -7,7 +7,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
-	"colod/coordinator/guest"
+	"colod/coordinator/host/machine"
 	"colod/coordinator/pair"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"colod/coordinator/api"
-	"colod/coordinator/platform/platformtest"
+	"colod/coordinator/host/platformtest"
 	"colod/qmp/relay"
 )
 

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/coordinator/arbiter"
 	"colod/coordinator/config"
 	"colod/coordinator/pair"
+	"colod/coordinator/witness"
 	"colod/internal/test/must"
 )
 

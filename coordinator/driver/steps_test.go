@@ -6,12 +6,12 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"colod/coordinator/arbiter"
+	"colod/coordinator/host/platform"
 	"colod/coordinator/pair"
-	"colod/coordinator/platform"
-	"colod/coordinator/statefile"
-	"colod/internal/site/identity"
+	"colod/coordinator/pair/identity"
+	"colod/coordinator/witness"
 	"colod/internal/test/must"
+	"colod/internal/util/statefile"
 	"colod/qmp"
 	"colod/qmp/qmptest"
 )

@@ -4,13 +4,13 @@ import (
 	"context"
 	"path/filepath"
 
-	"colod/coordinator/arbiter"
-	"colod/coordinator/backup"
-	"colod/coordinator/internal/restart"
-	"colod/coordinator/internal/statedir"
+	"colod/coordinator/driver/backup"
+	"colod/coordinator/driver/storage"
+	"colod/coordinator/host/statedir"
 	"colod/coordinator/pair"
-	"colod/coordinator/storage"
-	"colod/internal/site/identity"
+	"colod/coordinator/pair/identity"
+	"colod/coordinator/pair/restart"
+	"colod/coordinator/witness"
 )
 
 // openDisks creates the parts that manage the VM's disks and backups, and gives them what they need

@@ -5,9 +5,9 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"colod/coordinator/internal/test/stored"
-	"colod/coordinator/statefile"
+	"colod/coordinator/host/stored"
 	"colod/internal/test/must"
+	"colod/internal/util/statefile"
 )
 
 func TestStoredHistory(t *testing.T) {

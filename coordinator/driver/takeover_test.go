@@ -11,8 +11,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"colod/coordinator/config"
-	"colod/coordinator/platform"
-	"colod/coordinator/storage"
+	"colod/coordinator/driver/storage"
+	"colod/coordinator/host/platform"
 	"colod/internal/test/must"
 	"colod/qmp"
 	"colod/qmp/qmptest"

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"colod/coordinator/config"
-	"colod/coordinator/guest"
+	"colod/coordinator/host/machine"
 	"colod/internal/fallback"
 	"colod/internal/hardware"
 	"colod/qmp"

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"colod/coordinator/config"
-	"colod/coordinator/guest"
+	"colod/coordinator/host/machine"
 	"colod/internal/hardware"
 	"colod/internal/test/must"
 )

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"colod/coordinator/api"
-	"colod/coordinator/arbiter"
 	"colod/coordinator/pair"
+	"colod/coordinator/witness"
 )
 
 // TestUnheard: a spare host does not say that the VM runs when nobody who could run it answers.

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"colod/compare"
-	"colod/coordinator/internal/pace"
+	"colod/coordinator/driver/supervise"
+	"colod/coordinator/driver/supervise/lag"
 	"colod/coordinator/pair"
-	"colod/coordinator/supervise"
 	"colod/proxy"
 	"colod/qmp/relay"
 )

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"colod/compare"
-	"colod/coordinator/internal/pace"
+	"colod/coordinator/driver/supervise/lag"
 )
 
 // TestTimeoutDecidesNoVerdict: each answer waits for the whole comparison timeout, and the VM then

@@ -8,10 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"colod/coordinator/internal/restart"
+	"colod/coordinator/driver/storage"
 	"colod/coordinator/pair"
-	"colod/coordinator/statefile"
-	"colod/coordinator/storage"
+	"colod/coordinator/pair/restart"
+	"colod/internal/util/statefile"
 )
 
 // This file stores a wish, and carries it out. A wish is a request to restart the VM. All hosts of

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"colod/coordinator/platform"
+	"colod/coordinator/host/platform"
 )
 
 // This file has the driver's workers. The loop (loop.go) must never block, so it gives each long

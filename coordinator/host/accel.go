@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/coordinator/config"
-	"colod/coordinator/platform"
+	"colod/coordinator/host/platform"
 	"colod/internal/sys/kvmprobe"
 	"colod/internal/sys/procstat"
 	"colod/qmp"

@@ -10,8 +10,8 @@ import (
 	"path/filepath"
 
 	"colod/coordinator/config"
-	"colod/coordinator/guest"
-	"colod/coordinator/platform"
+	"colod/coordinator/host/machine"
+	"colod/coordinator/host/platform"
 	"colod/internal/hardware"
 	"colod/netfilter"
 	"colod/qmp"

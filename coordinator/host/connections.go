@@ -12,7 +12,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"colod/coordinator/statefile"
+	"colod/internal/util/statefile"
 	"colod/proxy"
 	"colod/qmp"
 )

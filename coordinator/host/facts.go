@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"colod/coordinator/placement"
-	"colod/coordinator/platform"
+	"colod/coordinator/host/platform"
+	"colod/coordinator/site/placement"
 	"colod/internal/util/lazyre"
 	"colod/qmp"
 )

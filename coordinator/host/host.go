@@ -16,10 +16,10 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"colod/compare/report"
 	"colod/coordinator/config"
-	"colod/coordinator/guest"
-	"colod/coordinator/platform"
-	"colod/internal/divergence/report"
+	"colod/coordinator/host/machine"
+	"colod/coordinator/host/platform"
 	"colod/internal/fallback"
 	"colod/internal/sys/hostnet"
 	"colod/internal/sys/priority"

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"colod/coordinator/platform"
+	"colod/coordinator/host/platform"
 	"colod/internal/sys/priority"
 	"colod/qmp"
 )

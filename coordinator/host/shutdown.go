@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"sync"
 
-	"colod/coordinator/platform"
+	"colod/coordinator/host/platform"
 	"colod/qmp"
 	"colod/qmp/agent"
 )

@@ -3,7 +3,7 @@ package pair
 import (
 	"time"
 
-	"colod/coordinator/arbiter"
+	"colod/coordinator/witness"
 )
 
 // This file lists the output of the pair machine, and event.go has the results that the comments

@@ -3,8 +3,8 @@ package pair
 import (
 	"cmp"
 
-	"colod/coordinator/arbiter"
 	"colod/coordinator/pair/internal/ownership"
+	"colod/coordinator/witness"
 )
 
 // This file handles the state Claiming, which decides a takeover. A host that has lost the other

@@ -3,7 +3,7 @@ package pair
 import (
 	"time"
 
-	"colod/internal/site/identity"
+	"colod/coordinator/pair/identity"
 )
 
 // Config configures a Machine. Durations of zero take the defaults. Pair is the name of the VM, and

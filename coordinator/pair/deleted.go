@@ -1,8 +1,8 @@
 package pair
 
 import (
-	"colod/coordinator/arbiter"
 	"colod/coordinator/pair/internal/ownership"
+	"colod/coordinator/witness"
 )
 
 // IsDeleted reports whether an ownership record says that its VM was deleted.

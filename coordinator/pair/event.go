@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"colod/coordinator/arbiter"
+	"colod/coordinator/witness"
 )
 
 // This file lists the input of the pair machine. action.go lists its output, which the comments

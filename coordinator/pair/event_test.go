@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"testing"
 
-	"colod/coordinator/arbiter"
+	"colod/coordinator/witness"
 )
 
 // TestSwapResult: only what a witness is sure of is won, lost or failed.

@@ -1,6 +1,6 @@
 package pair
 
-import "colod/coordinator/arbiter"
+import "colod/coordinator/witness"
 
 // This file handles colod failover --force. An operator may make a host the primary although it
 // cannot win the ownership record, because the witness does not answer. This is the one exception

@@ -3,8 +3,8 @@ package pair
 import (
 	"time"
 
-	"colod/coordinator/arbiter"
 	"colod/coordinator/pair/internal/ownership"
+	"colod/coordinator/witness"
 )
 
 // This file handles the state Idle, in which this host has no role yet. Every run of colod begins

@@ -1,6 +1,6 @@
 package pair
 
-import "colod/coordinator/arbiter"
+import "colod/coordinator/witness"
 
 // This file handles the old primary's host at the end of a switchover. For a moment, the ownership
 // record names only the new primary, and the old primary does not know yet whether the new one

@@ -29,10 +29,10 @@ import (
 	"fmt"
 	"time"
 
-	"colod/coordinator/arbiter"
+	"colod/coordinator/pair/identity"
 	"colod/coordinator/pair/internal/coldstart"
 	"colod/coordinator/pair/internal/ownership"
-	"colod/internal/site/identity"
+	"colod/coordinator/witness"
 	"colod/internal/wiretext"
 )
 

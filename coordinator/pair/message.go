@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"colod/coordinator/arbiter"
-	"colod/coordinator/internal/restart"
+	"colod/coordinator/pair/identity"
+	"colod/coordinator/pair/restart"
+	"colod/coordinator/witness"
 	"colod/internal/hardware"
-	"colod/internal/site/identity"
 )
 
 // This file has the protocol between the pair machines of a VM's hosts. A session is one copy of

@@ -8,7 +8,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"colod/coordinator/arbiter"
+	"colod/coordinator/witness"
 	"colod/internal/test/must"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"colod/internal/site/identity"
+	"colod/coordinator/pair/identity"
 )
 
 // namesakes handles two machines that have the same host name, as when a host was replaced and the

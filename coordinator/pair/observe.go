@@ -1,8 +1,8 @@
 package pair
 
 import (
-	"colod/coordinator/internal/restart"
 	"colod/coordinator/pair/internal/coldstart"
+	"colod/coordinator/pair/restart"
 	"colod/internal/wiretext"
 )
 

@@ -1,7 +1,7 @@
 package pair
 
 import (
-	"colod/internal/site/identity"
+	"colod/coordinator/pair/identity"
 	"colod/internal/wiretext"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"colod/coordinator/arbiter"
+	"colod/coordinator/witness"
 )
 
 // standby makes a machine that is ready to run a secondary for host a.

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"time"
 
-	"colod/coordinator/arbiter"
+	"colod/coordinator/pair/identity"
 	"colod/coordinator/pair/internal/ownership"
-	"colod/internal/site/identity"
+	"colod/coordinator/witness"
 	"colod/internal/wiretext"
 )
 

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"testing"
 
-	"colod/coordinator/arbiter"
+	"colod/coordinator/pair/identity"
 	"colod/coordinator/pair/internal/ownership"
-	"colod/internal/site/identity"
+	"colod/coordinator/witness"
 )
 
 // newPeerSet returns the peers of host a, which knows generation 5 of witness x. Host b is

@@ -3,7 +3,7 @@ package pair
 import (
 	"slices"
 
-	"colod/coordinator/arbiter"
+	"colod/coordinator/witness"
 )
 
 // This file has the planned changes of roles, which the primary's host drives. Each runs through

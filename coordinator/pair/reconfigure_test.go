@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/coordinator/arbiter"
+	"colod/coordinator/witness"
 )
 
 // The next attempt to protect the VM may be a minute away.

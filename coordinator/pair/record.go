@@ -3,8 +3,8 @@ package pair
 import (
 	"fmt"
 
-	"colod/coordinator/arbiter"
-	"colod/internal/site/identity"
+	"colod/coordinator/pair/identity"
+	"colod/coordinator/witness"
 )
 
 // This file reads and writes the ownership record for all states. A swap is a compare-and-swap at

@@ -1,8 +1,8 @@
 package pair
 
 import (
-	"colod/coordinator/arbiter"
 	"colod/coordinator/pair/internal/ownership"
+	"colod/coordinator/witness"
 )
 
 // A release lets the VM's QEMU keep running without colod. It gives the secondary up, as a move to

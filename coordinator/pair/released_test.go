@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/coordinator/arbiter"
+	"colod/coordinator/witness"
 )
 
 // A released VM may still run on the host that has released it. Any other host starts it only with

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"colod/coordinator/arbiter"
+	"colod/coordinator/witness"
 )
 
 // To drop the secondary is to write the ownership record without it. If the witness does not

@@ -12,7 +12,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"colod/coordinator/arbiter"
+	"colod/coordinator/witness"
 )
 
 // The scenarios in testdata/scenarios are stories of two hosts. The commands:

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"colod/coordinator/internal/restart"
-	"colod/internal/site/identity"
+	"colod/coordinator/pair/identity"
+	"colod/coordinator/pair/restart"
 )
 
 // This file carries out an operator's choice between two hosts' disks, and passes a start on to the

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/site/identity"
+	"colod/coordinator/pair/identity"
 )
 
 // Host b is starting the VM from its own disks when somebody chooses those of a there.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"colod/coordinator/arbiter"
+	"colod/coordinator/witness"
 )
 
 // show is an event, action or message as one readable line: its name and its

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"colod/coordinator/internal/restart"
+	"colod/coordinator/pair/restart"
 	"colod/internal/wiretext"
 )
 

@@ -1,6 +1,6 @@
 package pair
 
-import "colod/coordinator/internal/rollcall"
+import "colod/coordinator/witness/rollcall"
 
 // Stake returns what this host has of the VM: its role, its copy and the state of its network
 // cards. The hosts' roll call (package rollcall) uses that.

@@ -3,7 +3,7 @@ package pair
 import (
 	"testing"
 
-	"colod/coordinator/arbiter"
+	"colod/coordinator/witness"
 )
 
 // TestWithdrawnRequestLaunchesNothing: a request for a secondary waits while the host gets ready.

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"colod/coordinator/arbiter"
-	"colod/internal/site/identity"
+	"colod/coordinator/pair/identity"
+	"colod/coordinator/witness"
 	"colod/internal/wiretext"
 )
 

@@ -1,8 +1,8 @@
 package pair
 
 import (
-	"colod/coordinator/arbiter"
 	"colod/coordinator/pair/internal/ownership"
+	"colod/coordinator/witness"
 )
 
 // This file handles Stopped. The host blocks the VM's output, ends or releases QEMU, and writes the

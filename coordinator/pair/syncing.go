@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"colod/coordinator/arbiter"
+	"colod/coordinator/witness"
 	"colod/internal/wiretext"
 )
 

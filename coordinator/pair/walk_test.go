@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/coordinator/arbiter"
+	"colod/coordinator/witness"
 )
 
 // walker is a story in which only a has a machine. What it asks for is mostly done, and it is

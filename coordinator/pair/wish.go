@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"colod/coordinator/internal/restart"
+	"colod/coordinator/pair/identity"
 	"colod/coordinator/pair/internal/ownership"
-	"colod/internal/site/identity"
+	"colod/coordinator/pair/restart"
 )
 
 // This file carries out restarts. A wish goes through the stages ShutDown (the primary's host shuts

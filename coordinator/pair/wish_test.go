@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"colod/coordinator/arbiter"
-	"colod/coordinator/internal/restart"
+	"colod/coordinator/pair/restart"
+	"colod/coordinator/witness"
 )
 
 // wishHost is the machine of host a, with a witness and a QEMU that do what they are asked.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/coordinator/internal/restart"
+	"colod/coordinator/pair/restart"
 )
 
 // wishFacts change a host that runs the VM alone by generation 5, and has just taken a reboot.

@@ -1,8 +1,8 @@
 package pair
 
 import (
-	"colod/coordinator/arbiter"
-	"colod/internal/site/identity"
+	"colod/coordinator/pair/identity"
+	"colod/coordinator/witness"
 )
 
 // While the ownership record names two hosts, the disks of both hold every write that clients saw

@@ -19,12 +19,12 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"colod/coordinator/arbiter"
-	"colod/coordinator/arbiter/etcd"
-	"colod/coordinator/platform/platformtest"
-	"colod/coordinator/web"
+	"colod/coordinator/host/platformtest"
+	"colod/coordinator/server/web"
+	"colod/coordinator/witness"
+	"colod/coordinator/witness/etcd"
+	lab "colod/deploy/lab/etcd"
 	"colod/internal/certs"
-	lab "colod/internal/lab/etcd"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
 	"colod/qmp"

@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"strings"
 
-	"colod/coordinator/web"
-	"colod/internal/site/policy"
+	"colod/coordinator/config/policy"
+	"colod/coordinator/server/web"
 )
 
 // addHiding wraps a handler, so that a caller with the role read gets no value of vm.args or

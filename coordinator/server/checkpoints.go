@@ -13,7 +13,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/driver"
-	"colod/coordinator/history"
+	"colod/internal/util/history"
 	"colod/internal/util/usertext"
 )
 

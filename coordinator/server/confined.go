@@ -8,7 +8,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"colod/coordinator/audit"
+	"colod/coordinator/health/audit"
 	"colod/internal/sys/sandbox"
 )
 

@@ -13,8 +13,8 @@ import (
 	"github.com/coder/websocket"
 
 	"colod/coordinator/api"
-	"colod/coordinator/console"
 	"colod/coordinator/driver"
+	"colod/coordinator/driver/console"
 )
 
 // maxRecent is the most bytes of earlier output that a client may ask for when it opens a console.

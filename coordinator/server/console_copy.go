@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/coordinator/console"
 	"colod/coordinator/driver"
+	"colod/coordinator/driver/console"
 	"colod/coordinator/pair"
 	"colod/internal/util/coarse"
 )

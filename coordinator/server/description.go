@@ -10,11 +10,11 @@ import (
 
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
-	"colod/coordinator/guest"
-	"colod/coordinator/internal/carry"
+	"colod/coordinator/host/carry"
+	"colod/coordinator/host/machine"
+	"colod/coordinator/host/preflight"
 	"colod/coordinator/pair"
-	"colod/coordinator/registry"
-	"colod/internal/site/preflight"
+	"colod/coordinator/witness/registry"
 )
 
 // A spare has no entry of a VM until it is asked for a copy. This file lets it fetch the VM's

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"colod/coordinator/api"
-	"colod/internal/site/health/timeline"
+	"colod/coordinator/health/timeline"
 )
 
 // With the query detach=true, an operation outlives its request. The web page asks for that,

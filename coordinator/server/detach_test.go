@@ -8,8 +8,8 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"colod/coordinator/web"
-	"colod/internal/site/health/timeline"
+	"colod/coordinator/health/timeline"
+	"colod/coordinator/server/web"
 )
 
 // goneWriter is the response to a client that has gone.

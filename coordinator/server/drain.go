@@ -10,11 +10,11 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/driver"
-	"colod/coordinator/internal/statedir"
+	"colod/coordinator/driver/supervise"
+	"colod/coordinator/health/timeline"
+	"colod/coordinator/host/statedir"
 	"colod/coordinator/pair"
-	"colod/coordinator/supervise"
-	"colod/internal/site/health/timeline"
-	"colod/internal/site/hostapi"
+	"colod/coordinator/site/hostapi"
 	"colod/internal/wiretext"
 )
 

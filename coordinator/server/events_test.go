@@ -13,8 +13,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"colod/coordinator/api"
-	"colod/coordinator/history"
 	"colod/internal/test/must"
+	"colod/internal/util/history"
 )
 
 // slowReader is a client that reads when it is told to.

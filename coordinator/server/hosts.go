@@ -17,7 +17,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/driver"
-	"colod/internal/site/hostapi"
+	"colod/coordinator/site/hostapi"
 	"colod/internal/sys/priority"
 )
 

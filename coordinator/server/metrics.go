@@ -6,9 +6,9 @@ import (
 	"strconv"
 
 	"colod/coordinator/api"
-	"colod/coordinator/metrics"
+	"colod/coordinator/health"
+	"colod/coordinator/health/metrics"
 	"colod/coordinator/pair"
-	"colod/internal/site/health"
 )
 
 // stateNames returns the names of all states of the pair machine.

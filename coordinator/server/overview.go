@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/internal/site/health"
+	"colod/coordinator/health"
 )
 
 // The overview shows the whole site on any host. Each host makes a share, which is the overview of

@@ -8,13 +8,13 @@ import (
 	"slices"
 	"time"
 
+	"colod/compare/report"
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
-	"colod/coordinator/placement"
-	"colod/internal/disk/diskspace"
-	"colod/internal/divergence/report"
-	"colod/internal/site/witnessaddr"
+	"colod/coordinator/site/placement"
+	"colod/coordinator/site/witnessaddr"
+	"colod/internal/sys/diskspace"
 )
 
 // This file collects what this host contributes to the overview (overview.go): its share, and the

@@ -15,7 +15,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/driver"
-	"colod/coordinator/internal/carry"
+	"colod/coordinator/host/carry"
 	"colod/internal/util/coarse"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/driver"
-	"colod/coordinator/internal/restart"
 	"colod/coordinator/pair"
+	"colod/coordinator/pair/restart"
 	"colod/internal/wiretext"
 )
 

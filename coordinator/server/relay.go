@@ -9,10 +9,10 @@ import (
 	"sync"
 
 	"colod/coordinator/api"
-	"colod/coordinator/arbiter"
 	"colod/coordinator/driver"
 	"colod/coordinator/pair"
-	"colod/coordinator/registry"
+	"colod/coordinator/witness"
+	"colod/coordinator/witness/registry"
 )
 
 // A host that does not have a VM relays each request about it to a host that does. The receiving

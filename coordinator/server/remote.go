@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"colod/coordinator/config"
-	"colod/coordinator/supervise"
-	"colod/coordinator/web"
+	"colod/coordinator/driver/supervise"
+	"colod/coordinator/server/web"
 )
 
 // remoteEvery is the time between two attempts to serve the API over TLS.

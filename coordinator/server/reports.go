@@ -9,9 +9,9 @@ import (
 	"strconv"
 	"time"
 
+	"colod/compare/report"
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
-	"colod/internal/divergence/report"
 	"colod/internal/util/usertext"
 )
 

@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"colod/coordinator/api"
-	"colod/coordinator/console"
 	"colod/coordinator/driver"
-	"colod/coordinator/rfb"
+	"colod/coordinator/driver/console"
+	"colod/coordinator/server/rfb"
 )
 
 // screen serves a VM's screen and keyboard by VNC, on an upgraded connection. Programs get VNC's

@@ -23,19 +23,19 @@ import (
 	"github.com/rs/zerolog"
 
 	"colod/coordinator/api"
-	"colod/coordinator/audit"
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
-	"colod/coordinator/history"
-	"colod/coordinator/internal/events"
-	"colod/coordinator/metrics"
-	"colod/coordinator/registry"
-	"colod/coordinator/supervise"
+	"colod/coordinator/driver/supervise"
+	"colod/coordinator/health/alerts"
+	"colod/coordinator/health/audit"
+	"colod/coordinator/health/events"
+	"colod/coordinator/health/metrics"
+	"colod/coordinator/server/web"
 	"colod/coordinator/trial"
-	"colod/coordinator/web"
+	"colod/coordinator/witness/registry"
 	"colod/internal/certs"
-	"colod/internal/site/health/alerts"
 	"colod/internal/util/coarse"
+	"colod/internal/util/history"
 )
 
 // servedNode is what the server needs from the rest of the daemon. coordinator.Node provides it.

@@ -11,7 +11,7 @@ import (
 	"slices"
 
 	"colod/coordinator/api"
-	"colod/coordinator/internal/settings"
+	"colod/coordinator/site"
 )
 
 // The site's description holds the settings that all hosts share (docs/dev/site.md). This file has

@@ -9,7 +9,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/driver"
-	"colod/coordinator/storage"
+	"colod/coordinator/driver/storage"
 	"colod/internal/util/sparse"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sys/unix"
 
-	"colod/coordinator/web"
+	"colod/coordinator/server/web"
 )
 
 // socket is the unix socket of the local API, or that of the web page.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"colod/coordinator/internal/test/stored"
+	"colod/coordinator/host/stored"
 	"colod/internal/test/must"
 )
 

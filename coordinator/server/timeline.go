@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"time"
 
-	"colod/internal/site/health/timeline"
+	"colod/coordinator/health/timeline"
 )
 
 // The timeline tells in plain sentences what has happened to the site's VMs and hosts. This file

@@ -13,7 +13,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/driver"
-	"colod/coordinator/internal/restart"
+	"colod/coordinator/pair/restart"
 )
 
 // Operations that change a VM's disks or settings, or restart it, run one at a time. Each VM has a

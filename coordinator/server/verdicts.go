@@ -4,9 +4,9 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/coordinator/internal/statedir"
-	"colod/internal/site/health"
-	"colod/internal/site/health/alerts"
+	"colod/coordinator/health"
+	"colod/coordinator/health/alerts"
+	"colod/coordinator/host/statedir"
 )
 
 // A verdict is the summary of a VM's health in its status. It depends on what all of the VM's hosts

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"colod/coordinator/driver"
-	"colod/coordinator/internal/restart"
-	"colod/internal/site/hostapi"
+	"colod/coordinator/pair/restart"
+	"colod/coordinator/site/hostapi"
 )
 
 // A command asks here whether a VM is busy, and waits until it is not, instead of being refused. If

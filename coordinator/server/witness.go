@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/coordinator/internal/witness"
+	"colod/coordinator/site/witnessmove"
 )
 
 // This file answers colod witness accept, which makes all hosts change to a new witness. Package

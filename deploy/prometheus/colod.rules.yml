@@ -2,7 +2,7 @@
 # severity critical: clients are without service, or soon may be. warning: protection or comfort suffers. info: it may be harmless.
 # Alerts keep your own labels, such as site. Of these, only host, hostname and node may differ between the hosts of one pair.
 # For another one, such as rack: sed -i 's/hostname,/hostname, rack,/g' colod.rules.yml
-# Generated from internal/site/health/alerts.
+# Generated from coordinator/health/alerts.
 groups:
   - name: colod
     rules:

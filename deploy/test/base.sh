@@ -8,7 +8,7 @@
 set -euo pipefail
 target=${1:?usage: base.sh TARGET DIR} dir=${2:?usage: base.sh TARGET DIR}
 top=$(cd "$(dirname "$0")/../.." && pwd)
-base=${COLOD_BASE:-$(sed -n 's/^const BaseRelease = "\(.*\)"$/\1/p' "$top/internal/lab/release.go")}
+base=${COLOD_BASE:-$(sed -n 's/^const BaseRelease = "\(.*\)"$/\1/p' "$top/deploy/lab/release.go")}
 commit=$(git -C "$top" rev-parse --verify --quiet --short "$base^{commit}") || {
 	echo "base.sh: revision $base is not in the history of this clone: a shallow clone needs git fetch --unshallow" >&2
 	exit 1

@@ -90,7 +90,7 @@ guest_answers() {
 	client timeout "$limit" curl -sf -o /dev/null http://192.0.2.10/static/1 && client timeout "$limit" bash -c '</dev/tcp/192.0.2.10/7'
 }
 
-# load_start begins, with the program $binary, connections that stay open until load_stop: those of $loads, which internal/lab/workload/client
+# load_start begins, with the program $binary, connections that stay open until load_stop: those of $loads, which deploy/lab/workload/client
 # explains. The first two are one that is echoed and one that counts.
 loads='[{"kind": "echo", "host": "192.0.2.10", "rate": 4000}, {"kind": "counter", "host": "192.0.2.10", "rate": 4}]'
 load_start() {

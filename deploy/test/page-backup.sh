@@ -23,7 +23,7 @@ press_back_up() { # [ERROR]
 	rm -f "$gate" "$gate.reached"
 	controller env TMPDIR="$HOSTS_DIR" COLOD_WEB_MODULES="${COLOD_WEB_MODULES:-${XDG_CACHE_HOME:-$HOME/.cache}/colod/web}" \
 		COLOD_CHROMIUM=/usr/bin/chromium COLOD_URL=https://198.51.100.2:7443/ COLOD_TOKEN="$token" COLOD_PAIR=web1 COLOD_GATE="$gate" \
-		COLOD_FAILURE="${1:-}" node "$here/../../coordinator/web/test/backup.mjs" </dev/null
+		COLOD_FAILURE="${1:-}" node "$here/../../coordinator/server/web/test/backup.mjs" </dev/null
 }
 has_page() { controller curl -sfk --noproxy '*' -o /dev/null -H "Authorization: Bearer $token" https://198.51.100.2:7443/v1/status; }
 unit_is() { [[ $(on a systemctl show -P ActiveState colod-backup-wanted.service) == "$1" ]]; }

@@ -11,7 +11,7 @@ import (
 	"github.com/google/nftables/expr"
 	"github.com/google/nftables/xt"
 
-	"colod/internal/test/netnstest"
+	"colod/proxy/netnstest"
 )
 
 func TestMain(m *testing.M) { netnstest.Main(m) }

@@ -19,8 +19,8 @@ import (
 
 	"colod/internal/frame/frametest"
 	"colod/internal/test/must"
-	"colod/internal/test/netnstest"
 	"colod/proxy/afpacket"
+	"colod/proxy/netnstest"
 )
 
 func TestMain(m *testing.M) { netnstest.Main(m) }

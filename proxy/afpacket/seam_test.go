@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"colod/internal/test/must"
-	"colod/internal/test/netnstest"
 	"colod/proxy/afpacket"
+	"colod/proxy/netnstest"
 )
 
 // TestSeam checks that only what leaves is noted, with times between those of what came before and

@@ -12,10 +12,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"colod/internal/disk/activitylog"
-	"colod/internal/disk/nbd"
 	"colod/internal/sys/netconn"
 	"colod/internal/util/bounded"
+	"colod/qmp/disk/activitylog"
+	"colod/qmp/nbd"
 )
 
 // The activity log names the regions in which the two images may differ after the loss of the

@@ -14,8 +14,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/disk/nbd"
 	"colod/internal/sys/osthread"
+	"colod/qmp/nbd"
 )
 
 // Two images are compared by digests of their blocks, which are as large as what a bit of QEMU's

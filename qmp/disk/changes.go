@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"slices"
 
-	"colod/internal/disk/activitylog"
-	"colod/internal/disk/nbd"
+	"colod/qmp/disk/activitylog"
+	"colod/qmp/nbd"
 )
 
 // Changes says where the images of two nodes may differ that were last equal in a session: in the

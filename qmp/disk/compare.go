@@ -9,7 +9,7 @@ import (
 	"fmt"
 	"io"
 
-	"colod/internal/disk/nbd"
+	"colod/qmp/nbd"
 )
 
 // The primary's node asks the other one for the digests of one chunk after the other, some ahead,

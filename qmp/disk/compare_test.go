@@ -11,9 +11,9 @@ import (
 
 	"pgregory.net/rapid"
 
-	"colod/internal/disk/nbd"
 	"colod/internal/test/conntest"
 	"colod/internal/test/must"
+	"colod/qmp/nbd"
 )
 
 // memoryImage is one in memory; a block without content is a hole, one in bad cannot be read.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"strings"
 
-	"colod/internal/disk/activitylog"
-	"colod/internal/disk/nbd"
+	"colod/qmp/disk/activitylog"
+	"colod/qmp/nbd"
 )
 
 func (s *Sync) isCrosschecked(i int) bool { return s.Crosscheck != nil && s.Crosscheck.Terms[i] != "" }

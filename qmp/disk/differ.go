@@ -8,7 +8,7 @@ import (
 	"io"
 	"strings"
 
-	"colod/internal/disk/nbd"
+	"colod/qmp/nbd"
 )
 
 // Compare says how to find out what the other node's images lack, where no bitmap here tells.

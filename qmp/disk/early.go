@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"slices"
 
-	"colod/internal/disk/nbd"
+	"colod/qmp/nbd"
 )
 
 // A VM that waits for each write leaves the link idle while the other host writes. So the primary's

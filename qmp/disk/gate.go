@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"syscall"
 
-	"colod/internal/disk/diskflow"
+	"colod/qmp/disk/diskflow"
 )
 
 // While both images take every write, the guest's writes pass these nodes on their way to the

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"colod/internal/disk/nbd"
+	"colod/qmp/nbd"
 )
 
 // When the guest moves to the other node as planned, it is paused while both images are equal. From

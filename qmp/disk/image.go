@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/disk/diskspace"
+	"colod/internal/sys/diskspace"
 	"colod/internal/sys/qemutool"
 	"colod/internal/util/atomicfile"
 )

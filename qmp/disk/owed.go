@@ -5,8 +5,8 @@ import (
 	"io"
 	"sync"
 
-	"colod/internal/disk/diskflow"
-	"colod/internal/disk/nbd"
+	"colod/qmp/disk/diskflow"
+	"colod/qmp/nbd"
 )
 
 // owed are the requests of one NBD connection that the server has not answered.

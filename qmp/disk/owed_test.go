@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"colod/internal/disk/diskflow"
+	"colod/qmp/disk/diskflow"
 )
 
 const (

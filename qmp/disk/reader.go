@@ -7,7 +7,7 @@ import (
 	"io"
 	"sync"
 
-	"colod/internal/disk/nbd"
+	"colod/qmp/nbd"
 )
 
 // maxBacklog bounds what one reader of a snapshot has asked for and not taken. qemu-img asks for 16

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/disk/diskspace"
+	"colod/internal/sys/diskspace"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
 )

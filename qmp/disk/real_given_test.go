@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/disk/nbd"
 	"colod/internal/test/must"
+	"colod/qmp/nbd"
 )
 
 // TestRealGiven: after a planned move only what the guest has written since goes back to the former

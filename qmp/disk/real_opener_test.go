@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/disk/nbd"
 	"colod/internal/test/must"
+	"colod/qmp/nbd"
 )
 
 // awaitOpen returns when the trap of the first disk is open at an offset. The opener refuses to

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/lab/volume"
+	"colod/deploy/lab/volume"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
 )

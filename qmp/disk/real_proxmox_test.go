@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"colod/internal/test/must"
-	"colod/internal/test/qemutest"
+	"colod/qmp/qemutest"
 )
 
 // TestRealCheckOnProxmox: a bad image is explained although qemu-img ends with status 0.

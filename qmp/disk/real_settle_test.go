@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/disk/diskflow"
 	"colod/internal/test/must"
+	"colod/qmp/disk/diskflow"
 )
 
 // countCompleted returns how many writes the first disk has completed.

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/disk/nbd"
 	"colod/internal/test/must"
+	"colod/qmp/nbd"
 )
 
 // TestRealStopDuringAHandshake: a comparison that is just connecting does not freeze a takeover.

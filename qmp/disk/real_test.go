@@ -19,12 +19,12 @@ import (
 
 	"go.uber.org/goleak"
 
-	"colod/internal/disk/nbd"
 	"colod/internal/sys/netconn"
 	"colod/internal/test/conntest"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
 	"colod/qmp"
+	"colod/qmp/nbd"
 	"colod/qmp/qmptest"
 	"colod/qmp/relay"
 )
@@ -57,7 +57,7 @@ var buildShim = sync.OnceValues(func() (string, error) {
 		return "", err
 	}
 	var libs []string
-	for _, src := range []string{"../../internal/lab/shim/tcg-shim.c", lines} {
+	for _, src := range []string{"../../deploy/lab/shim/tcg-shim.c", lines} {
 		so := filepath.Join(dir, filepath.Base(src)+".so")
 		out, err := exec.Command("cc", "-O2", "-shared", "-fPIC", "-o", so, src, "-ldl").CombinedOutput()
 		if err != nil {

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/disk/nbd"
 	"colod/internal/test/must"
+	"colod/qmp/nbd"
 )
 
 // verify is how the two hosts verify their images.

@@ -18,13 +18,13 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/disk/activitylog"
-	"colod/internal/disk/nbd"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
-	"colod/internal/test/qemutest"
 	"colod/internal/test/syncwatch"
 	"colod/qmp"
+	"colod/qmp/disk/activitylog"
+	"colod/qmp/nbd"
+	"colod/qmp/qemutest"
 )
 
 // These tests pin the steps of docs/dev/resync.md, of a takeover and of a restore, without a VM.

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 
-	"colod/internal/disk/activitylog"
+	"colod/qmp/disk/activitylog"
 )
 
 // Progress of a synchronisation.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"colod/internal/disk/nbd"
+	"colod/qmp/nbd"
 )
 
 // While a guest is protected, both images take every write, so they are equal but for writes under

@@ -6,8 +6,8 @@ import (
 
 	"pgregory.net/rapid"
 
-	"colod/internal/disk/nbd"
 	"colod/internal/test/must"
+	"colod/qmp/nbd"
 )
 
 // rowsOf are the parts that a set of blocks makes.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"sync"
 
-	"colod/internal/checkpoint/differ"
+	"colod/qmp/relay/differ"
 )
 
 // The answer to a round travels on the back channel, between QEMU's own messages. It has the form

@@ -3,7 +3,7 @@ package relay
 import (
 	"fmt"
 
-	"colod/internal/checkpoint/differ"
+	"colod/qmp/relay/differ"
 )
 
 // Memory that compresses well takes next to no room in socket buffers, but the secondary's QEMU

@@ -4,8 +4,8 @@ import (
 	"context"
 	"io"
 
-	"colod/internal/checkpoint/differ"
 	"colod/internal/fallback"
+	"colod/qmp/relay/differ"
 	"colod/qmp/relay/internal/zeros"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/checkpoint/differ"
 	"colod/internal/sys/netconn"
+	"colod/qmp/relay/differ"
 )
 
 // encode moves the forward stream to the other node's relay as differences to what was sent before

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"testing"
 
-	"colod/internal/checkpoint/differ"
 	"colod/internal/test/must"
+	"colod/qmp/relay/differ"
 )
 
 const msgRequest = 1

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/checkpoint/differ"
 	"colod/internal/test/conntest"
 	"colod/internal/test/must"
+	"colod/qmp/relay/differ"
 )
 
 // TestLargeCheckpointsInEachManner: bytes keep their order when the relays change between one

@@ -6,8 +6,8 @@ import (
 	"net"
 	"time"
 
-	"colod/internal/checkpoint/runahead"
 	"colod/internal/sys/netconn"
+	"colod/qmp/relay/runahead"
 )
 
 // ownAnswers are what the primary's QEMU needs to resume. It reads them when it has written its

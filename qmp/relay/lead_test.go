@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/checkpoint/differ"
-	"colod/internal/checkpoint/runahead"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
+	"colod/qmp/relay/differ"
+	"colod/qmp/relay/runahead"
 )
 
 const msgSend = 3

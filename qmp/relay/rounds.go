@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"colod/internal/checkpoint/differ"
+	"colod/qmp/relay/differ"
 )
 
 const (

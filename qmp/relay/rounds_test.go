@@ -13,9 +13,9 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"colod/internal/checkpoint/differ"
 	"colod/internal/fallback"
 	"colod/internal/test/must"
+	"colod/qmp/relay/differ"
 )
 
 // twinMemory is the memory of a guest that has done the same work as the primary's.

@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"testing"
 
-	"colod/internal/checkpoint/differ"
+	"colod/qmp/relay/differ"
 )
 
 // TestZerosAreCounted: in each way in which a checkpoint passes through the primary's relay.

@@ -8,8 +8,8 @@ export default [
     ignores: [
       ".cache/", "dist/", "receipts/",
       // The files of e72ed8ef. Add none.
-      "coordinator/web/assets/{actions,app,causes,chart,common,console,divergence,events,screen,site,terminal,vm,words}.js",
-      "coordinator/web/test/{browser,live,page,screen,site,view}.mjs",
+      "coordinator/server/web/assets/{actions,app,causes,chart,common,console,divergence,events,screen,site,terminal,vm,words}.js",
+      "coordinator/server/web/test/{browser,live,page,screen,site,view}.mjs",
     ],
   },
   js.configs.recommended,

@@ -8,15 +8,15 @@ import (
 	"colod/bench/checkpoint"
 	"colod/bench/colocompare"
 	"colod/bench/datapath"
+	"colod/bench/diskwrites"
 	"colod/bench/drop"
-	"colod/bench/internal/diskwrites"
-	"colod/bench/internal/lossy"
-	"colod/bench/internal/nativespeed"
-	"colod/bench/internal/parts"
-	"colod/bench/internal/services"
 	"colod/bench/load"
+	"colod/bench/lossy"
+	"colod/bench/nativespeed"
+	"colod/bench/parts"
 	"colod/bench/report"
 	"colod/bench/rig"
+	"colod/bench/services"
 )
 
 // benchmarks are all that -only can name. The first makes the report, and the others are tools that

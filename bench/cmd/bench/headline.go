@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"colod/bench/internal/passes"
+	"colod/bench/passes"
 	"colod/bench/rig"
 	"colod/bench/scale"
 )

@@ -24,16 +24,16 @@ import (
 	"syscall"
 	"time"
 
-	"colod/bench/internal/diskwrites"
-	"colod/bench/internal/harness"
-	"colod/bench/internal/lossy"
-	"colod/bench/internal/nativespeed"
-	"colod/bench/internal/parts"
-	"colod/bench/internal/services"
+	"colod/bench/diskwrites"
+	"colod/bench/harness"
+	"colod/bench/lossy"
+	"colod/bench/nativespeed"
+	"colod/bench/parts"
 	"colod/bench/report"
 	"colod/bench/rig"
 	"colod/bench/scale"
-	"colod/internal/lab"
+	"colod/bench/services"
+	"colod/deploy/lab"
 )
 
 func main() {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/bench/internal/harness"
+	"colod/bench/harness"
 	"colod/bench/report"
 	"colod/bench/rig"
 	"colod/internal/test/must"

@@ -6,7 +6,7 @@ import (
 	"net/netip"
 
 	"colod/compare"
-	"colod/internal/divergence/report"
+	"colod/compare/report"
 )
 
 // Options of a comparison.

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"colod/internal/divergence/report"
+	"colod/compare/report"
 )
 
 // Program is the name of the program that works with captures.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/divergence/report"
+	"colod/compare/report"
 	"colod/internal/test/must"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
-	"colod/coordinator/web"
+	"colod/coordinator/server/web"
 	"colod/internal/certs"
 	"colod/internal/wiretext"
 )

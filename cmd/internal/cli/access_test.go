@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/coordinator/registry"
+	"colod/coordinator/witness/registry"
 	"colod/internal/test/must"
 )
 

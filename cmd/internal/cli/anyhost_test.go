@@ -16,8 +16,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/api"
-	"colod/coordinator/platform/platformtest"
-	"colod/internal/lab/etcd"
+	"colod/coordinator/host/platformtest"
+	"colod/deploy/lab/etcd"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
 )

@@ -16,9 +16,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/api"
-	"colod/internal/site/daemon"
-	"colod/internal/site/health"
-	"colod/internal/site/hostapi"
+	"colod/coordinator/client"
+	"colod/coordinator/health"
+	"colod/coordinator/site/hostapi"
 	"colod/internal/util/termsafe"
 )
 

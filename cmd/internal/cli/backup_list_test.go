@@ -10,7 +10,7 @@ import (
 
 	"colod/cmd/internal/cli/clitest"
 	"colod/coordinator/api"
-	"colod/internal/site/health/timeline"
+	"colod/coordinator/health/timeline"
 )
 
 // TestListsOfAllVMs: without a name, each VM is listed, and one that fails hides no other.

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/internal/site/backupdir"
-	"colod/internal/site/vmfiles"
+	"colod/coordinator/host/backupdir"
+	"colod/coordinator/host/vmfiles"
 	"colod/internal/test/must"
 	"colod/internal/vmid"
 )

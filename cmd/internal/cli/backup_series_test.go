@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/internal/site/vmfiles"
+	"colod/coordinator/host/vmfiles"
 	"colod/internal/test/must"
 	"colod/internal/vmid"
 )

@@ -11,11 +11,11 @@ import (
 
 	"colod/cmd/internal/admin/renewal"
 	"colod/cmd/internal/admin/setup"
+	"colod/coordinator/client"
 	"colod/coordinator/config"
+	"colod/coordinator/site/witnessaddr"
 	"colod/internal/certs"
-	"colod/internal/site/daemon"
-	"colod/internal/site/exitcode"
-	"colod/internal/site/witnessaddr"
+	"colod/internal/exitcode"
 	"colod/internal/util/termsafe"
 )
 

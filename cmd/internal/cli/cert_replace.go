@@ -10,9 +10,9 @@ import (
 
 	"colod/cmd/internal/admin/renewal"
 	"colod/cmd/internal/admin/setup"
+	"colod/coordinator/client"
 	"colod/coordinator/config"
-	"colod/internal/site/daemon"
-	"colod/internal/site/witnessaddr"
+	"colod/coordinator/site/witnessaddr"
 	"colod/internal/util/termsafe"
 )
 

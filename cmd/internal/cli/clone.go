@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/api"
-	"colod/internal/site/daemon"
+	"colod/coordinator/client"
 	"colod/internal/util/atomicfile"
 	"colod/internal/util/termsafe"
 )

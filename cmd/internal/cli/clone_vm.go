@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/cmd/internal/admin/vmimport"
-	"colod/internal/site/daemon"
+	"colod/coordinator/client"
 )
 
 func (c vmCommands) cloneCommand() *cobra.Command {

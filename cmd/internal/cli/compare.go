@@ -15,8 +15,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/cmd/internal/capture"
+	"colod/compare/report"
 	"colod/coordinator/config"
-	"colod/internal/divergence/report"
 	"colod/internal/util/usertext"
 )
 

@@ -12,7 +12,7 @@ import (
 	"weak"
 
 	"colod/cmd/internal/capture"
-	"colod/internal/divergence/report"
+	"colod/compare/report"
 	"colod/internal/test/must"
 )
 

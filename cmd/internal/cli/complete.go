@@ -11,7 +11,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
-	"colod/internal/site/policy"
+	"colod/coordinator/config/policy"
 	"colod/internal/util/termsafe"
 )
 

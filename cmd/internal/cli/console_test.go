@@ -17,7 +17,7 @@ import (
 
 	"colod/coordinator"
 	"colod/coordinator/api"
-	"colod/coordinator/platform/platformtest"
+	"colod/coordinator/host/platformtest"
 	"colod/internal/test/must"
 )
 

@@ -13,8 +13,8 @@ import (
 
 	"colod/cmd/internal/cli/console"
 	"colod/coordinator/api"
+	"colod/coordinator/client"
 	"colod/coordinator/pair"
-	"colod/internal/site/daemon"
 	"colod/internal/util/termsafe"
 )
 

@@ -17,11 +17,11 @@ import (
 	"colod/cmd/internal/admin/vmimport"
 	"colod/coordinator/api"
 	"colod/coordinator/config"
+	"colod/coordinator/host/preflight"
 	"colod/coordinator/pair"
-	"colod/coordinator/siteconfig"
+	"colod/coordinator/site/siteconfig"
+	"colod/internal/exitcode"
 	"colod/internal/hardware"
-	"colod/internal/site/exitcode"
-	"colod/internal/site/preflight"
 )
 
 type createOptions struct {

@@ -9,7 +9,7 @@ import (
 
 	"colod/coordinator/config"
 	"colod/internal/test/must"
-	"colod/internal/test/qemutest"
+	"colod/qmp/qemutest"
 )
 
 func TestCreate(t *testing.T) {

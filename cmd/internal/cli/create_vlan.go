@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"colod/coordinator/config"
-	"colod/coordinator/siteconfig"
+	"colod/coordinator/site/siteconfig"
 )
 
 // formatVLANs returns the value of --vlan as a VM's entry has it, or "" for none.

@@ -16,9 +16,9 @@ import (
 	"colod/cmd/internal/admin/protect"
 	"colod/cmd/internal/cli/display"
 	"colod/coordinator/api"
+	"colod/coordinator/client"
 	"colod/coordinator/config"
 	"colod/coordinator/pair"
-	"colod/internal/site/daemon"
 	"colod/internal/util/termsafe"
 )
 

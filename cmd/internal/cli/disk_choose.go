@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/api"
-	"colod/internal/site/identity"
+	"colod/coordinator/pair/identity"
 )
 
 func (c *cli) diskChooseCommand() *cobra.Command {

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/coordinator/siteconfig"
-	"colod/coordinator/storage"
+	"colod/coordinator/driver/storage"
+	"colod/coordinator/site/siteconfig"
 	"colod/internal/util/usertext"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"colod/cmd/internal/admin/doctor"
 	"colod/coordinator/config"
-	"colod/coordinator/siteconfig"
-	"colod/internal/site/witnessaddr"
+	"colod/coordinator/site/siteconfig"
+	"colod/coordinator/site/witnessaddr"
 	"colod/internal/util/termsafe"
 )
 

@@ -15,7 +15,7 @@ import (
 	"colod/compare"
 	"colod/coordinator"
 	"colod/coordinator/api"
-	"colod/coordinator/platform/platformtest"
+	"colod/coordinator/host/platformtest"
 	"colod/internal/frame"
 	"colod/internal/test/must"
 	"colod/proxy"

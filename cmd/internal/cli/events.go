@@ -13,9 +13,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/api"
+	"colod/coordinator/client"
+	"colod/coordinator/health/timeline"
 	"colod/coordinator/pair"
-	"colod/internal/site/daemon"
-	"colod/internal/site/health/timeline"
 	"colod/internal/util/termsafe"
 	"colod/internal/util/usertext"
 )

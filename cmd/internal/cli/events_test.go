@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/internal/site/health/timeline"
+	"colod/coordinator/health/timeline"
 )
 
 // TestFollowSentences: each sentence is printed once, also one that arrives late from another host.

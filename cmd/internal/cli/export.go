@@ -16,9 +16,9 @@ import (
 	"colod/cmd/internal/admin/vmimport"
 	"colod/coordinator/api"
 	"colod/coordinator/config"
-	"colod/coordinator/guest"
-	"colod/coordinator/siteconfig"
-	"colod/coordinator/storage"
+	"colod/coordinator/driver/storage"
+	"colod/coordinator/host/machine"
+	"colod/coordinator/site/siteconfig"
 	"colod/internal/util/atomicfile"
 	"colod/internal/util/termsafe"
 )

@@ -9,10 +9,10 @@ import (
 	"syscall"
 	"testing"
 
-	"colod/coordinator/arbiter"
-	"colod/coordinator/statefile"
+	"colod/coordinator/witness"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
+	"colod/internal/util/statefile"
 )
 
 // writeExportedHost makes the files of host a, whose VM guest1 has one disk.

@@ -14,7 +14,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/host"
 	"colod/coordinator/pair"
-	"colod/coordinator/siteconfig"
+	"colod/coordinator/site/siteconfig"
 	"colod/internal/util/termsafe"
 )
 

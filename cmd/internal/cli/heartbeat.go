@@ -3,7 +3,7 @@ package cli
 import (
 	"github.com/spf13/cobra"
 
-	"colod/coordinator/heartbeat"
+	"colod/coordinator/peer/heartbeat"
 )
 
 // heartbeatProcess is the name of the command that colod run starts for itself.

@@ -17,9 +17,9 @@ import (
 	"colod/cmd/internal/admin/hypervisor"
 	"colod/cmd/internal/admin/vmimport"
 	"colod/coordinator/api"
-	"colod/coordinator/siteconfig"
-	"colod/internal/site/daemon"
-	"colod/internal/site/exitcode"
+	"colod/coordinator/client"
+	"colod/coordinator/site/siteconfig"
+	"colod/internal/exitcode"
 )
 
 // proxmoxVMs is where Proxmox VE has the configurations of its VMs.

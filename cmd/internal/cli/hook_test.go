@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"colod/coordinator/config"
-	"colod/coordinator/statefile"
 	"colod/internal/test/must"
+	"colod/internal/util/statefile"
 )
 
 // TestHook: a VM with a network card of a guest of colod is not started by others, whatever else is

@@ -13,9 +13,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/api"
-	"colod/internal/site/daemon"
-	"colod/internal/site/evacuation"
-	"colod/internal/site/hostapi"
+	"colod/coordinator/client"
+	"colod/coordinator/client/evacuation"
+	"colod/coordinator/site/hostapi"
 	"colod/internal/util/termsafe"
 )
 

@@ -13,9 +13,9 @@ import (
 
 	"colod/cmd/internal/admin/renewal"
 	"colod/coordinator/api"
+	"colod/coordinator/client"
+	"colod/coordinator/client/evacuation"
 	"colod/coordinator/config"
-	"colod/internal/site/daemon"
-	"colod/internal/site/evacuation"
 	"colod/internal/util/termsafe"
 )
 

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/coordinator/api"
-	"colod/coordinator/platform/platformtest"
+	"colod/coordinator/host/platformtest"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
 )

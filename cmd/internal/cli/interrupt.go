@@ -4,7 +4,7 @@ import (
 	"context"
 	"io"
 
-	"colod/internal/site/exitcode"
+	"colod/internal/exitcode"
 )
 
 // interruptible is a file whose reader Ctrl-C ends: the signal itself only ends the context.

@@ -6,8 +6,8 @@ import (
 	"encoding/json/v2"
 	"io"
 
+	"colod/compare/report"
 	"colod/coordinator/api"
-	"colod/internal/divergence/report"
 )
 
 // printJSON writes v as one indented JSON document.

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"colod/cmd/internal/admin/vmimport"
-	"colod/internal/lab"
+	"colod/deploy/lab"
 )
 
 // inspectForLab lets colod lab up accept the same images as colod import.

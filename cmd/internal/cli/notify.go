@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"colod/internal/site/daemon"
+	"colod/coordinator/client"
 	"colod/internal/util/termsafe"
 )
 

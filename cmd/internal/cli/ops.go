@@ -11,10 +11,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"colod/compare/report"
 	"colod/coordinator/api"
+	"colod/coordinator/client"
 	"colod/coordinator/pair"
-	"colod/internal/divergence/report"
-	"colod/internal/site/daemon"
 	"colod/internal/util/jsonl"
 )
 

@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"colod/coordinator/api"
+	"colod/coordinator/api/verdict"
 	"colod/coordinator/config"
 	"colod/coordinator/pair"
-	"colod/coordinator/siteconfig"
-	"colod/internal/site/health/verdict"
+	"colod/coordinator/site/siteconfig"
 	"colod/internal/util/termsafe"
 )
 

@@ -3,7 +3,7 @@ package cli
 import (
 	"github.com/spf13/cobra"
 
-	"colod/coordinator/placement"
+	"colod/coordinator/site/placement"
 	"colod/qmp"
 )
 

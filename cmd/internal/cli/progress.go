@@ -7,7 +7,7 @@ import (
 
 	"colod/cmd/internal/cli/display"
 	"colod/coordinator/api"
-	"colod/coordinator/tally"
+	"colod/coordinator/health/tally"
 	"colod/internal/util/termsafe"
 )
 

@@ -14,8 +14,8 @@ import (
 	"colod/cmd/internal/admin/protect"
 	"colod/cmd/internal/admin/vmimport"
 	"colod/coordinator/api"
+	"colod/coordinator/client"
 	"colod/coordinator/pair"
-	"colod/internal/site/daemon"
 )
 
 type protectOptions struct {

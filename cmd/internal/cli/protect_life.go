@@ -9,8 +9,8 @@ import (
 
 	"colod/cmd/internal/admin/protect"
 	"colod/coordinator/api"
+	"colod/coordinator/client"
 	"colod/coordinator/pair"
-	"colod/internal/site/daemon"
 	"colod/internal/util/termsafe"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"colod/cmd/internal/admin/configfile"
 	"colod/cmd/internal/admin/doctor"
-	"colod/internal/test/qemutest"
+	"colod/qmp/qemutest"
 )
 
 // TestProtectProvesCOLO: the VM keeps running where QEMU could not protect it, on either host.

@@ -18,13 +18,13 @@ import (
 	"colod/cmd/internal/admin/doctor"
 	"colod/cmd/internal/admin/hypervisor"
 	"colod/coordinator/api"
-	"colod/coordinator/arbiter"
+	"colod/coordinator/api/verdict"
 	"colod/coordinator/config"
-	"colod/coordinator/registry"
-	"colod/internal/site/health/verdict"
+	"colod/coordinator/witness"
+	"colod/coordinator/witness/registry"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
-	"colod/internal/test/qemutest"
+	"colod/qmp/qemutest"
 )
 
 // The programs of a host with a domain and a VM of Proxmox VE. Each fails if there is a file

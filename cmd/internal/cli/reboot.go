@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/api"
+	"colod/coordinator/client"
 	"colod/coordinator/pair"
-	"colod/internal/site/daemon"
 )
 
 func (c vmCommands) rebootCommand() *cobra.Command {

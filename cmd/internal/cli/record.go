@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"colod/internal/site/daemon"
+	"colod/coordinator/client"
 	"colod/internal/util/atomicfile"
 	"colod/internal/util/termsafe"
 	"colod/internal/util/usertext"

@@ -12,10 +12,10 @@ import (
 	"colod/cmd/internal/capture"
 	"colod/cmd/internal/cli/display"
 	"colod/compare"
+	"colod/compare/recording"
+	"colod/compare/report"
 	"colod/coordinator/config"
-	"colod/internal/divergence/recording"
-	"colod/internal/divergence/report"
-	"colod/internal/site/exitcode"
+	"colod/internal/exitcode"
 	"colod/internal/util/termsafe"
 )
 

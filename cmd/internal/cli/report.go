@@ -17,10 +17,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/cmd/internal/cli/display"
+	"colod/compare/report"
 	"colod/coordinator/api"
-	"colod/internal/divergence/report"
-	"colod/internal/site/daemon"
-	"colod/internal/site/exitcode"
+	"colod/coordinator/client"
+	"colod/internal/exitcode"
 	"colod/internal/util/atomicfile"
 	"colod/internal/util/termsafe"
 	"colod/internal/util/usertext"

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"strings"
 
+	"colod/compare/report"
 	"colod/coordinator/api"
-	"colod/internal/divergence/report"
 	"colod/internal/util/termsafe"
 )
 

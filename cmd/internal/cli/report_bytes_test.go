@@ -11,8 +11,8 @@ import (
 
 	"colod/cmd/internal/cli/clitest"
 	"colod/compare"
+	"colod/compare/report"
 	"colod/coordinator/api"
-	"colod/internal/divergence/report"
 	"colod/internal/frame"
 	"colod/internal/test/must"
 )

@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"colod/cmd/internal/cli/display"
+	"colod/compare/report"
 	"colod/coordinator/api"
-	"colod/coordinator/placement"
-	"colod/internal/divergence/report"
-	"colod/internal/site/daemon"
-	"colod/internal/site/health"
+	"colod/coordinator/client"
+	"colod/coordinator/health"
+	"colod/coordinator/site/placement"
 	"colod/internal/util/usertext"
 )
 

@@ -10,9 +10,9 @@ import (
 	"slices"
 	"time"
 
+	"colod/compare/report"
 	"colod/coordinator/api"
-	"colod/internal/divergence/report"
-	"colod/internal/site/hostapi"
+	"colod/coordinator/site/hostapi"
 	"colod/internal/util/termsafe"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/divergence/report"
+	"colod/compare/report"
 	"colod/internal/test/must"
 )
 

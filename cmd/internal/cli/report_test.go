@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"colod/compare"
-	"colod/internal/divergence/recording"
-	"colod/internal/divergence/report"
+	"colod/compare/recording"
+	"colod/compare/report"
 	"colod/internal/frame"
 	"colod/internal/test/must"
 )

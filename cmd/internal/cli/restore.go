@@ -14,7 +14,7 @@ import (
 	"colod/cmd/internal/admin/restore"
 	"colod/cmd/internal/admin/vmimport"
 	"colod/coordinator/api"
-	"colod/internal/site/daemon"
+	"colod/coordinator/client"
 	"colod/internal/util/termsafe"
 	"colod/internal/util/usertext"
 )

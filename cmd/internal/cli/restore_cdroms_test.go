@@ -9,7 +9,7 @@ import (
 
 	"colod/coordinator/config"
 	"colod/internal/test/must"
-	"colod/internal/test/qemutest"
+	"colod/qmp/qemutest"
 )
 
 // TestRestoreBringsTheCD: the CD for cloud-init comes back without the hosts that had it.

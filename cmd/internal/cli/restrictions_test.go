@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/site/preflight"
+	"colod/coordinator/host/preflight"
 	"colod/internal/test/need"
 )
 

@@ -16,9 +16,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/api"
+	"colod/coordinator/client"
 	"colod/coordinator/config"
-	"colod/internal/site/daemon"
-	"colod/internal/site/exitcode"
+	"colod/internal/exitcode"
 	"colod/internal/util/termsafe"
 )
 

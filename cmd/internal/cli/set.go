@@ -11,9 +11,9 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
+	"colod/coordinator/config/policy"
 	"colod/coordinator/pair"
-	"colod/coordinator/siteconfig"
-	"colod/internal/site/policy"
+	"colod/coordinator/site/siteconfig"
 	"colod/internal/util/termsafe"
 )
 

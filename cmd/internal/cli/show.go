@@ -9,11 +9,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/cmd/internal/cli/display"
+	"colod/compare/report"
 	"colod/coordinator/api"
+	"colod/coordinator/client"
 	"colod/coordinator/config"
-	"colod/internal/divergence/report"
-	"colod/internal/site/daemon"
-	"colod/internal/site/health/timeline"
+	"colod/coordinator/health/timeline"
 	"colod/internal/util/lazyre"
 )
 

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"colod/cmd/internal/cli/clitest"
+	"colod/compare/report"
 	"colod/coordinator/api"
-	"colod/internal/divergence/report"
 	"colod/internal/test/must"
 )
 

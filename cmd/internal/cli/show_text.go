@@ -11,8 +11,8 @@ import (
 
 	"colod/cmd/internal/cli/display"
 	"colod/coordinator/api"
+	"colod/coordinator/api/verdict"
 	"colod/coordinator/config"
-	"colod/internal/site/health/verdict"
 	"colod/internal/util/termsafe"
 	"colod/internal/util/usertext"
 )

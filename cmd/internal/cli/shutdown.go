@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/api"
+	"colod/coordinator/client"
 	"colod/coordinator/pair"
-	"colod/internal/site/daemon"
 	"colod/internal/util/termsafe"
 	"colod/internal/wiretext"
 )

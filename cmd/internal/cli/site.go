@@ -13,7 +13,7 @@ import (
 
 	"colod/cmd/internal/admin/configfile"
 	"colod/coordinator/api"
-	"colod/internal/site/daemon"
+	"colod/coordinator/client"
 	"colod/internal/util/termsafe"
 )
 

@@ -14,8 +14,8 @@ import (
 
 	"colod/cmd/internal/cli/display"
 	"colod/coordinator/api"
+	"colod/coordinator/client"
 	"colod/coordinator/pair"
-	"colod/internal/site/daemon"
 )
 
 func (c *cli) statusCommand() *cobra.Command {

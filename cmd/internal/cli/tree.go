@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/cmd/internal/flaghelp"
-	"colod/internal/lab"
+	"colod/deploy/lab"
 )
 
 func init() { cobra.EnableCommandSorting = false } // the help lists the everyday commands first

@@ -13,9 +13,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/cmd/internal/admin/trial"
+	"colod/coordinator/client"
 	"colod/coordinator/config"
-	"colod/internal/lab/workload/image"
-	"colod/internal/site/daemon"
+	"colod/deploy/lab/workload/image"
 	"colod/internal/util/atomicfile"
 	"colod/internal/util/termsafe"
 )

@@ -5,7 +5,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
-	"colod/coordinator/metrics"
+	"colod/coordinator/health/metrics"
 	"colod/internal/fallback"
 	"colod/internal/util/loghist"
 )

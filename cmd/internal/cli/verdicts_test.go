@@ -16,20 +16,20 @@ import (
 
 	"colod/cmd/internal/cli/display"
 	"colod/coordinator/api"
-	"colod/coordinator/metrics"
-	"colod/coordinator/notify"
+	"colod/coordinator/api/verdict"
+	"colod/coordinator/health"
+	"colod/coordinator/health/alerts"
+	"colod/coordinator/health/metrics"
+	"colod/coordinator/health/notify"
+	"colod/coordinator/health/timeline"
 	"colod/coordinator/pair"
-	"colod/coordinator/registry"
-	"colod/internal/site/health"
-	"colod/internal/site/health/alerts"
-	"colod/internal/site/health/timeline"
-	"colod/internal/site/health/verdict"
+	"colod/coordinator/witness/registry"
 	"colod/internal/test/must"
 )
 
 const (
 	verdictsTable   = "testdata/verdicts.txt"
-	verdictsFixture = "../../../internal/site/health/testdata/overviews.json" // the browser test of the web page renders it
+	verdictsFixture = "../../../coordinator/health/testdata/overviews.json" // the browser test of the web page renders it
 )
 
 var updateVerdicts = flag.Bool("verdicts", false, "write testdata/verdicts.txt, and the fixture of the web page")

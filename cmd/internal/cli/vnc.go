@@ -10,7 +10,7 @@ import (
 
 	"colod/cmd/internal/cli/console"
 	"colod/coordinator/api"
-	"colod/internal/site/daemon"
+	"colod/coordinator/client"
 )
 
 func (c *cli) vncCommand() *cobra.Command {

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/coordinator/platform/platformtest"
+	"colod/coordinator/host/platformtest"
 	"colod/internal/test/must"
 )
 

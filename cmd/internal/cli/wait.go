@@ -13,8 +13,8 @@ import (
 
 	"colod/cmd/internal/cli/display"
 	"colod/coordinator/api"
-	"colod/internal/site/daemon"
-	"colod/internal/site/hostapi"
+	"colod/coordinator/client"
+	"colod/coordinator/site/hostapi"
 	"colod/internal/util/termsafe"
 )
 

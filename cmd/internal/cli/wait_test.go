@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"colod/cmd/internal/cli/clitest"
-	"colod/internal/site/hostapi"
+	"colod/coordinator/site/hostapi"
 )
 
 // TestWaiting: a command begins when its obstacle has ended, and never if it may not wait that

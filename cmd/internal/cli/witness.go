@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/api"
-	"colod/internal/site/daemon"
+	"colod/coordinator/client"
 	"colod/internal/util/termsafe"
 )
 

@@ -1,5 +1,5 @@
 /*
- * A witness and hosts that are set back, and two machines of one name. After internal/site/identity.
+ * A witness and hosts that are set back, and two machines of one name. After coordinator/pair/identity.
  *
  * Machine 0 is host a. Machines 1 and 2 are both called b: 2 is a new installation, and either can
  * have the cable to a. A set of epochs is a set of bits. Each epoch has one confirmed write, so the

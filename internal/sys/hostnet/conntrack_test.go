@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/internal/test/must"
-	"colod/internal/test/netnstest"
+	"colod/proxy/netnstest"
 )
 
 func TestMain(m *testing.M) { netnstest.Main(m) }

@@ -1,4 +1,4 @@
-// Package browser runs the Playwright scripts of coordinator/web/test, which
+// Package browser runs the Playwright scripts of coordinator/server/web/test, which
 // drive pages in Debian's Chromium, for tests. make setup-web installs what they need.
 //
 // A script ends with exit code 0 when all that it looked for is there. While it
@@ -34,7 +34,7 @@ type Answers map[string]func(argument string) (string, error)
 
 // Script is a script with its surroundings.
 type Script struct {
-	Name    string   // in coordinator/web/test, such as live.mjs
+	Name    string   // in coordinator/server/web/test, such as live.mjs
 	Env     []string // more of its environment, NAME=value
 	Answers Answers
 	Log     func(string) // told what the script notes; may be nil
@@ -71,7 +71,7 @@ func modules() (string, error) {
 
 // scripts is the directory of the scripts.
 func scripts() string {
-	const below = "coordinator/web/test"
+	const below = "coordinator/server/web/test"
 	_, file, _, _ := runtime.Caller(0)
 	if filepath.IsAbs(file) {
 		return filepath.Join(filepath.Dir(file), "..", "..", "..", below)

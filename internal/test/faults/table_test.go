@@ -4,7 +4,7 @@ package faults
 // name, test, step; and below them the old text and the new text.
 var pages = []page{
 	{"Protecting the disks again", "dev/resync.md", []file{
-		{"internal/disk/activitylog/activity.go", []fault{
+		{"qmp/disk/activitylog/activity.go", []fault{
 			{"log-span", "TestMarkWaitsForTheSync", "each region of a write is logged",
 				"(r.Off+r.Len-1)/RegionSize", "r.Off/RegionSize"},
 			{"log-no-sync", "TestMarkWaitsForTheSync", "the log is synced before a write passes",
@@ -22,7 +22,7 @@ var pages = []page{
 			{"log-of-any-session", "TestParseRefuses", "a log of another session is refused",
 				"session, sizes))}", "sizes))}"},
 		}},
-		{"coordinator/storage/rounds.go", []fault{
+		{"coordinator/driver/storage/rounds.go", []fault{
 			{"round-no-flush", "TestSecondaryFlushesBeforeItNotesARound", "round, step 2: the secondary flushes its images",
 				"if err = k.writeOut(s.Ctx, s); err == nil && w.Round > 0 {", "if w.Round > 0 {"},
 			{"round-ignores-failed-flush", "TestSecondaryFlushesBeforeItNotesARound", "round, step 3: a failed flush of the secondary ends no round",
@@ -40,7 +40,7 @@ var pages = []page{
 			{"unlogged-secondary-keeps-trail", "TestFailedLogEndsBothTrails", "a write that is not logged ends the secondary's trail",
 				"if w.Unlogged {", "if false {"},
 		}},
-		{"coordinator/storage/trail.go", []fault{
+		{"coordinator/driver/storage/trail.go", []fault{
 			{"round-after-fault", "TestFailedLogEndsBothTrails", "round, step 3: after a failed write no round is noted",
 				"s.Replicates() && !s.faulted.Load()", "s.Replicates()"},
 			{"round-after-cut", "TestNoRoundAfterAFaultOrTheSession", "a session that has ended notes no round",
@@ -80,33 +80,33 @@ var pages = []page{
 			{"takeover-records-nothing", "TestTakeoverRecordsAndSyncs", "a bitmap begins before the overlays are committed",
 				"err = k.layout.Record(ctx, q, t.Trail)", ""},
 		}},
-		{"coordinator/storage/trailfile.go", []fault{
+		{"coordinator/driver/storage/trailfile.go", []fault{
 			{"trail-removal-unsynced", "TestTrailIsSynced", "the trail is removed durably",
 				"k.removeTrailBy(statefile.Remove)", "k.removeTrailBy(func(string) error { return nil })"},
 			{"lease-not-outlasted", "TestTrailThatStaysIsOutlasted", "no write follows within the lease of a trail that cannot be removed",
 				"k.outlastLease(t),", ""},
 		}},
-		{"coordinator/storage/flow.go", []fault{
+		{"coordinator/driver/storage/flow.go", []fault{
 			{"hold-after-takeover", "TestNoHoldAfterTheCut", "no writes are held once a takeover may have begun",
 				"!s.Replicates() { // a takeover", "false { // a takeover"},
 		}},
-		{"coordinator/storage/copy.go", []fault{
+		{"coordinator/driver/storage/copy.go", []fault{
 			{"alone-keeps-trail", "TestTrailGoesBeforeOtherWrites", "the trail is removed before the primary continues alone",
 				"k.removeTrail()", ""},
 			{"takeover-not-durable", "TestTakeoverRecordsAndSyncs", "a takeover makes the disks durable before output is released",
 				"err = k.layout.Promote(ctx, q);", "err = nil;"},
 		}},
-		{"coordinator/storage/verify.go", []fault{
+		{"coordinator/driver/storage/verify.go", []fault{
 			{"difference-forgotten", "TestDifferenceStaysUntilAPersonChooses", "a difference stays known when a third host gets the copy",
 				`if third == "" || third == other {`, "if true {"},
 		}},
-		{"coordinator/storage/requests.go", []fault{
+		{"coordinator/driver/storage/requests.go", []fault{
 			{"repair-deletes-images", "TestRepairKeepsWhatItReplaces", "a repair keeps the images that it replaces",
 				"|| known.Node == node ||", "||"},
 			{"repair-without-consent", "TestRepairKeepsWhatItReplaces", "a repair overwrites images only with consent",
 				"blocked != nil && !hasConsent &&", "false && !hasConsent &&"},
 		}},
-		{"coordinator/storage/link.go", []fault{
+		{"coordinator/driver/storage/link.go", []fault{
 			{"copy-keeps-trail", "TestTrailGoesBeforeOtherWrites", "the trail is removed before a copy overwrites the images",
 				"k.removeTrail()", ""},
 			{"copy-not-noted", "TestReplacedDisksStay", "a copy is noted before it begins",
@@ -114,7 +114,7 @@ var pages = []page{
 			{"copy-complete-unflushed", "TestDiskTalk", "a copy counts only after a flush",
 				"if err := flushed(); err != nil {", "if err := flushed(); false {"},
 		}},
-		{"coordinator/storage/doubt.go", []fault{
+		{"coordinator/driver/storage/doubt.go", []fault{
 			{"origin-ignores-lease", "TestHostSetBackWithinARound", "doubt: the other host has a write from after the lease",
 				"written <= own.Until", "written >= 0"},
 			{"origin-ignores-round", "TestHostSetBack", "doubt: the other host keeps images that may be newer",
@@ -196,11 +196,11 @@ var pages = []page{
 			{"early-looks-damaged", "TestVerifyAwaitsWrites", "a comparison waits for the early writes",
 				"v.AwaitWrites(ctx); err != nil", "v.AwaitWrites(ctx); false"},
 		}},
-		{"coordinator/storage/rounds.go", []fault{
+		{"coordinator/driver/storage/rounds.go", []fault{
 			{"early-round-overtakes", "TestRecordsOutliveEarlyWrites", "a round waits for the early writes",
 				"err := s.awaitWrites(ctx)", "err := error(nil)"},
 		}},
-		{"coordinator/storage/copy.go", []fault{
+		{"coordinator/driver/storage/copy.go", []fault{
 			{"early-bitmap-dropped", "TestRecordsOutliveEarlyWrites", "a bitmap stays until its writes have arrived",
 				"s.awaitWrites(ctx); err != nil", "s.awaitWrites(ctx); false"},
 		}},
@@ -208,25 +208,25 @@ var pages = []page{
 			{"early-loss-unseen", "TestHistoryLearnsOfEarlyWrites", "the history learns of early writes that have not arrived",
 				"return d.Sessions.disks().LacksWrites()", "return false"},
 		}},
-		{"coordinator/storage/crosscheck.go", []fault{
+		{"coordinator/driver/storage/crosscheck.go", []fault{
 			{"early-loss-unexplained", "TestCrosscheckAfterAPowerOff", "the activity log excuses the early writes that a shutdown has lost",
 				" || from.Ahead", ""},
 		}},
-		{"internal/site/identity/tracker.go", []fault{
+		{"coordinator/pair/identity/tracker.go", []fault{
 			{"early-loss-is-last-state", "TestShutdownWithWritesOnTheirWay", "a host that lacks early writes does not have the VM's last state",
 				"endsHere && t.LacksWrites != nil", "endsHere && false"},
 		}},
-		{"coordinator/session/session.go", []fault{
+		{"coordinator/driver/session/session.go", []fault{
 			{"disks-cut-before-state", "TestOrderOfCuts", "no checkpoint leaves after the disk stream was cut",
 				"r != nil && r.Stats().Primary", "false"},
 		}},
 	}},
 	{"Disks and notes", "dev/disks.md", []file{
-		{"internal/disk/nbd/connect.go", []fault{
+		{"qmp/nbd/connect.go", []fault{
 			{"nbd-unasked", "TestConnectionInADrainIsMadeAgain", "a connection to QEMU's NBD server counts only after its monitor has answered",
 				"err == nil && ping != nil", "false"},
 		}},
-		{"internal/disk/nbd/stop.go", []fault{
+		{"qmp/nbd/stop.go", []fault{
 			{"nbd-stop-keeps-handshakes", "TestStopEndsOnlyItsHandshakes", "handshakes are ended before QEMU's NBD server stops",
 				"server == pid", "server == pid && false"},
 			{"nbd-stop-not-awaited", "TestNoHandshakeDuringAStop", "a new connection waits while an NBD server stops",
@@ -280,7 +280,7 @@ var pages = []page{
 			{"new-directory-unsynced", "TestNewNamesAreSynced", "a new directory survives a power cut",
 				"return SyncFiles(parents...)", "return nil"},
 		}},
-		{"coordinator/statefile/statefile.go", []fault{
+		{"internal/util/statefile/statefile.go", []fault{
 			{"note-removal-unsynced", "TestWriteAndRemovalAreSynced", "the removal of a note survives a power cut",
 				"atomicfile.SyncDir(filepath.Dir(path))", "error(nil)"},
 			{"renewal-unsynced", "TestRenewalIsSynced", "a renewed lease survives a power cut",
@@ -290,11 +290,11 @@ var pages = []page{
 			{"note-no-checksum", "TestTorn", "a torn note is refused",
 				"lines[2] != want", `want == ""`},
 		}},
-		{"internal/disk/diskflow/hold.go", []fault{
+		{"qmp/disk/diskflow/hold.go", []fault{
 			{"hold-stays-after-cancel", "TestCancelledHoldEnds", "a cancelled hold releases the writes",
 				"context.WithoutCancel(ctx)", "ctx"},
 		}},
-		{"coordinator/internal/carry/cd.go", []fault{
+		{"coordinator/host/carry/cd.go", []fault{
 			{"cd-unsynced", "TestCopyIsSynced", "a CD's copy is synced before it appears",
 				"part.Sync()", "error(nil)"},
 			{"cd-name-unsynced", "TestCopyIsSynced", "a CD's directory is synced",
@@ -302,7 +302,7 @@ var pages = []page{
 		}},
 	}},
 	{"Arbitration", "dev/arbitration.md", []file{
-		{"coordinator/arbiter/file.go", []fault{
+		{"coordinator/witness/file.go", []fault{
 			{"file-swap-no-compare", "TestSwap", "rule 1: the record changes only by compare-and-swap",
 				"if cur != prev {", "if false {"},
 			{"file-swap-no-lock", "TestLockIsWaitedFor", "rule 1: two swaps exclude each other",
@@ -310,17 +310,17 @@ var pages = []page{
 			{"file-swap-unsynced-is-failed", "TestUnsyncedSwapIsUnknown", "a swap that may have been applied has an unknown outcome",
 				"if renamed {", "if false && renamed {"},
 		}},
-		{"coordinator/arbiter/arbiter.go", []fault{
+		{"coordinator/witness/arbiter.go", []fault{
 			{"swap-same-generation", "TestSwap", "rule 1: each change raises the generation",
 				"next.Generation <= prev.Generation", "next.Generation < prev.Generation"},
 		}},
-		{"coordinator/arbiter/file_identity.go", []fault{
+		{"coordinator/witness/file_identity.go", []fault{
 			{"file-any-directory", "TestOtherRecordDirectory", "a host keeps its record directory",
 				"if have != i.id {", "if false {"},
 			{"file-identity-unsynced", "TestIdentityIsSyncedBeforeItIsKept", "the identity is on the disk before a host keeps it",
 				"atomicfile.SyncDir(filepath.Dir(path))", "error(nil)"},
 		}},
-		{"coordinator/arbiter/etcd/swap.go", []fault{
+		{"coordinator/witness/etcd/swap.go", []fault{
 			{"etcd-swap-no-compare", "TestEtcdComparesEachSwap", "rule 1: etcd compares the revision",
 				`clientv3.Compare(clientv3.ModRevision(key), "=", base.revision),`, ""},
 			{"etcd-swap-after-restore", "TestEtcdComparesEachSwap", "rule 1: etcd compares the value, as a restore repeats revisions",
@@ -336,7 +336,7 @@ var pages = []page{
 			{"etcd-late-answer-of-old-cluster", "TestLateAnswerOfFormerCluster", "new witness, step 3: answers of the old cluster are discarded",
 				"if from != a.identity {", "if false {"},
 		}},
-		{"coordinator/arbiter/etcd/identity.go", []fault{
+		{"coordinator/witness/etcd/identity.go", []fault{
 			{"etcd-any-token", "TestFill", "an answer of another cluster is an error",
 				"if have != want.token {", "if false {"},
 			{"etcd-any-cluster-id", "TestClusterOfABackup", "a cluster that was made from a backup is another one",
@@ -344,11 +344,11 @@ var pages = []page{
 			{"etcd-identity-not-kept", "TestClusterOfABackup", "a host keeps its witness across a restart",
 				"a.cfg.Kept.Write(id.String())", "error(nil)"},
 		}},
-		{"coordinator/arbiter/etcd/settle.go", []fault{
+		{"coordinator/witness/etcd/settle.go", []fault{
 			{"etcd-half-decides", "TestHalfOfTheEndpointsDoNotDecide", "more than half of the endpoints decide",
 				"if 2*votes > len(s.ids) {", "if 2*votes >= len(s.ids) {"},
 		}},
-		{"coordinator/arbiter/etcd/replace.go", []fault{
+		{"coordinator/witness/etcd/replace.go", []fault{
 			{"etcd-fill-over-records", "TestOnlyAnEmptyClusterIsFilled", "new witness, step 4: only an empty cluster is filled",
 				`clientv3.Compare(clientv3.CreateRevision(records), "=", 0).WithPrefix(),`, ""},
 			{"etcd-second-reservation", "TestFill", "new witness, step 2: the first reservation stays",
@@ -356,7 +356,7 @@ var pages = []page{
 			{"etcd-move-not-kept", "TestFill", "new witness, step 3: the identity is written first",
 				"a.cfg.Kept.Write(id)", "error(nil)"},
 		}},
-		{"coordinator/internal/witness/witness.go", []fault{
+		{"coordinator/site/witnessmove/witness.go", []fault{
 			{"accept-without-a-host", "TestRefusals", "new witness, step 1: each host must answer",
 				"force || len(s.missing) == 0", "true"},
 			{"accept-skips-named-hosts", "TestRefusals", "new witness, step 1: the hosts of a record are asked",
@@ -466,7 +466,7 @@ var pages = []page{
 			{"unknown-swap-is-failed", "TestScenarios", "after an unknown outcome the host stays blocked",
 				"m.owner.FailSwap(ev.Outcome != SwapFailed)", "m.owner.FailSwap(false)"},
 		}},
-		{"coordinator/notes/notes.go", []fault{
+		{"coordinator/driver/notes/notes.go", []fault{
 			{"newest-record-not-kept", "TestSecondaryIsNamedAfterItsNote", "each host keeps the newest record that it knows",
 				"n.Save(func() { n.writeNewest(now) })", ""},
 			{"naming-not-noted", "TestSecondaryIsNamedAfterItsNote", "a host notes that it is about to name a secondary",
@@ -498,7 +498,7 @@ var pages = []page{
 			{"yield-after-output", "TestScenarios", "a winner that may have released output does not give way",
 				"!ev.IsUntouched", "ev.IsUntouched"},
 		}},
-		{"internal/site/identity/yield.go", []fault{
+		{"coordinator/pair/identity/yield.go", []fault{
 			{"yield-to-old-disks", "TestYieldNeedsTheCommonEpoch", "a winner gives way only to a host with their common epoch",
 				"|| r.Head() != epochs[len(epochs)-2]", ""},
 			{"yield-taken-with-old-disks", "TestYieldNeedsTheCommonEpoch", "a host takes the VM back only with that epoch",
@@ -506,27 +506,27 @@ var pages = []page{
 			{"yield-to-no-heir", "TestYieldToASecondaryNeedsItsNote", "a former secondary takes it only as the heir",
 				"&& (y.Heir == 0 || y.Heir == t.heir)", ""},
 		}},
-		{"coordinator/storage/touched.go", []fault{
+		{"coordinator/driver/storage/touched.go", []fault{
 			{"boot-after-unsaved-takeover", "TestNoLaunchAfterAnUnsavedTakeover", "no VM boots while the ledger on the disk lacks a takeover",
 				"&& !g.Promoted &&", "&& (true || g.Promoted) &&"},
 		}},
-		{"coordinator/custody/release.go", []fault{
+		{"coordinator/driver/custody/release.go", []fault{
 			{"release-without-note", "TestReleasedVMIsNotedFirst", "a VM is let go only after its process is noted",
 				"letGoKind, &l); err != nil", "letGoKind, &l); false"},
 		}},
-		{"coordinator/custody/custody.go", []fault{
+		{"coordinator/driver/custody/custody.go", []fault{
 			{"launch-beside-released", "TestNoLaunchWhileTheReleasedVMLives", "no VM is launched while the released process lives",
 				"!l.Process.Alive()", "true"},
 			{"unreadable-note-is-none", "TestNoLaunchWhileTheNoteIsUnreadable", "no VM is launched while the note of a release cannot be read",
 				"if err != nil {\n\t\treturn nil, err", "if err != nil {\n\t\treturn nil, nil"},
 		}},
-		{"coordinator/custody/adopt.go", []fault{
+		{"coordinator/driver/custody/adopt.go", []fault{
 			{"adoption-without-note", "TestAdoptionIsNotedBeforeTheRecord", "an adoption notes the process before it writes the record",
 				"statefile.Write(c.file(), letGoKind, l)", "error(nil)"},
 			{"adopt-beside-released", "TestNoAdoptionBesideTheReleasedVM", "no other VM is adopted while the released process lives",
 				"was.Process.PID != p.PID", "false"},
 		}},
-		{"coordinator/custody/launch.go", []fault{
+		{"coordinator/driver/custody/launch.go", []fault{
 			{"failed-claim-forgets", "TestFailedClaimKeepsTheNote", "the note stays until the VM is taken",
 				"vm, err := c.Host.ClaimVM(", "c.forget()\n\tvm, err := c.Host.ClaimVM("},
 			{"launch-for-other-program", "TestVMOfAnotherProgramIsNotLaunched", "a VM that another program starts is launched only on request",
@@ -534,13 +534,13 @@ var pages = []page{
 		}},
 	}},
 	{"Identities", "dev/identity.md", []file{
-		{"internal/site/identity/history.go", []fault{
+		{"coordinator/pair/identity/history.go", []fault{
 			{"parted-history-overwritten", "TestForceDropsOnlyTheRecord", "rule 4: a copy overwrites only an ancestor",
 				"sameVM && o.Head().Generation() <= h.Floor", "sameVM"},
 			{"floor-covers-other-vm", "TestNamesakeVM", "the floor says nothing about another VM",
 				"|| sameVM && o.Head()", "|| (sameVM || true) && o.Head()"},
 		}},
-		{"internal/site/identity/tracker.go", []fault{
+		{"coordinator/pair/identity/tracker.go", []fault{
 			{"no-epoch-alone", "TestForceDropsOnlyTheRecord", "rule 1: a new epoch before the VM runs alone",
 				"t.history.Epochs = addMissing(t.history.Epochs, maxEpochs, t.pending)", ""},
 			{"shutdown-without-epoch", "TestShutdownAfterACutIsAnEpoch", "rule 1: the end of a VM has an epoch for the writes since a cut",
@@ -556,7 +556,7 @@ var pages = []page{
 			{"replacement-not-noted", "TestNewInstallationReplacesTheOld", "another installation under a name replaces the first",
 				"t.NoteReplaced(was.Machine)", ""},
 		}},
-		{"internal/site/identity/judge.go", []fault{
+		{"coordinator/pair/identity/judge.go", []fault{
 			{"start-beside-newer-host", "TestNoStartBesideNewerDisks", "no start while a connected host has more",
 				`other.contains(own.Head())`, `false`},
 			{"start-from-doubted-image", "TestBestImages", "no start from another file while a host has the right one",
@@ -564,7 +564,7 @@ var pages = []page{
 			{"start-from-damaged-image", "TestBestImages", "no start from damaged images while a host has good ones",
 				`isDamaged(own, other) && isSound(other, own)`, `false`},
 		}},
-		{"internal/site/identity/proof.go", []fault{
+		{"coordinator/pair/identity/proof.go", []fault{
 			{"doubt-not-inherited", "TestDoubtReachesThirdHost", "a third host inherits the doubt",
 				`e.Generation() < p.source.Doubted`, `false`},
 			{"proof-by-record-alone", "TestProof", "the history has to bear the proof too",
@@ -578,11 +578,11 @@ var pages = []page{
 			{"proof-by-lost-report", "TestProof", "a source that no longer reports its history gives no proof",
 				`p.own.findHolder(p.source.Host).Epoch != ""`, "false"},
 		}},
-		{"coordinator/internal/images/book.go", []fault{
+		{"coordinator/driver/storage/images/book.go", []fault{
 			{"rollback-without-gap", "TestThirdHostKeepsReplacedDisks", "a third host keeps the disks that a rollback has replaced",
 				`Gap{Before: b.note.Replaced}`, `Gap{}`},
 		}},
-		{"coordinator/internal/images/door.go", []fault{
+		{"coordinator/driver/storage/images/door.go", []fault{
 			{"replaced-disks-dropped", "TestReplacedDisksOutliveThePrimary", "former images wait for the snapshot of the replaced disks",
 				`if b.isSpareHeld {`, `if false {`},
 			{"difference-not-inherited", "TestDifferenceOutlivesItsFinder", "a third host does not overwrite images that differed",
@@ -602,7 +602,7 @@ var pages = []page{
 			{"gaps-not-inherited", "TestSourceIsNotWhatItWas", "a copy inherits the gaps of its source",
 				`source.Gaps, source.Made`, `nil, source.Made`},
 		}},
-		{"coordinator/internal/images/crosscheck.go", []fault{
+		{"coordinator/driver/storage/images/crosscheck.go", []fault{
 			{"blind-boot-trusted", "TestWhoNeedsACrosscheck", "a boot from an image without times is followed by a crosscheck",
 				`|| f.isBlindSince(source)`, ``},
 		}},
@@ -610,7 +610,7 @@ var pages = []page{
 			{"crosscheck-excuses-all", "TestDifferenceNeedsARecord", "a crosscheck fails at a difference without a record",
 				`len(differs) > 0 && err == nil`, `len(differs) < 0`},
 		}},
-		{"coordinator/internal/images/use.go", []fault{
+		{"coordinator/driver/storage/images/use.go", []fault{
 			{"adopted-by-path", "TestAdoptedImageIsTheOpenOne", "an adopted QEMU vouches only for the file that it has open",
 				`!isHeld(f.disk)`, `false`},
 			{"changed-images-unnoticed", "TestSourceIsNotWhatItWas", "a boot from a changed image leaves a gap",
@@ -618,21 +618,21 @@ var pages = []page{
 			{"returned-disk-without-gap", "TestRemovedDiskKeepsItsOwnEpochs", "an image lacks the epochs in which it was out of use",
 				`r.Rejoin(&b.own.Load().History, generation)`, ``},
 		}},
-		{"coordinator/internal/images/lease.go", []fault{
+		{"coordinator/driver/storage/images/lease.go", []fault{
 			{"lease-never-ends", "TestPowerCutOfTheOnlyHost", "a lease vouches only for writes within its time",
 				"last <= l.Until &&", ""},
 			{"lease-of-same-boot", "TestPowerCutOfTheOnlyHost", "a lease vouches only after a power cut",
 				"&& lease.Boot != b.boot", ""},
 		}},
-		{"coordinator/internal/images/examine.go", []fault{
+		{"coordinator/driver/storage/images/examine.go", []fault{
 			{"shortened-image-starts", "TestSpoiledImageStartsNothing", "no VM starts from a shortened image",
 				`case f.now.Length < f.record.Length:`, `case false:`},
 		}},
-		{"internal/site/identity/mark.go", []fault{
+		{"coordinator/pair/identity/mark.go", []fault{
 			{"copied-mark-counts", "TestStoredMark", "a mark counts only in its own generation",
 				"|| m.Generation != r.Generation", ""},
 		}},
-		{"internal/site/identity/verdict.go", []fault{
+		{"coordinator/pair/identity/verdict.go", []fault{
 			{"source-unchecked", "TestForceDropsOnlyTheRecord", "rule 4: the target checks the source",
 				"t.HasDisks && Judge(t.own(), t.side(host), false).Ahead", "false"},
 			{"target-unchecked", "TestForceDropsOnlyTheRecord", "rule 4: the source checks the target",
@@ -682,7 +682,7 @@ var pages = []page{
 			{"unreadable-id-changes", "TestUnreadableInstallationKeepsTheHistory", "such a host takes its identity from the history",
 				"saved.FindInstallation(d.node)", `""`},
 		}},
-		{"coordinator/internal/statedir/installation.go", []fault{
+		{"coordinator/host/statedir/installation.go", []fault{
 			{"installation-not-kept", "TestInstallationOutlastsARestart", "an installation keeps its identity",
 				"err = statefile.Write(LocateInstallation(stateDir), idKind, id)", "err = nil"},
 			{"replaced-machine-admitted", "TestReplacedMachineGetsNoLink", "the other hosts refuse the link of a replaced machine",
@@ -692,7 +692,7 @@ var pages = []page{
 		}},
 	}},
 	{"The description of the site", "dev/site.md", []file{
-		{"coordinator/internal/settings/keeper.go", []fault{
+		{"coordinator/site/keeper.go", []fault{
 			{"site-lost-swap", "TestLostSwapIsMadeAgain", "change, step 3: a lost swap is made again",
 				"!bytes.Equal(data, next) && !c.isIn(after) {", "false && !c.isIn(after) {"},
 			{"site-unconfirmed-change", "TestUnconfirmedChangeStaysUnseen", "nothing unconfirmed leaves a host",
@@ -706,7 +706,7 @@ var pages = []page{
 			{"site-delete-again", "TestImagesAreDeletedOncePerRemoval", "images are deleted once per removal",
 				"r.Images && k.state.Cleaned[pair] != r.Revision,", "r.Images,"},
 		}},
-		{"coordinator/internal/settings/description.go", []fault{
+		{"coordinator/site/description.go", []fault{
 			{"site-older-entry-wins", "TestNewerEntryWinsEachMerge", "in a merge the newer entry wins",
 				"!ok || compareEntries(e, old) > 0", "!ok || compareEntries(e, old) != 0"},
 			{"site-no-marker", "TestNewerEntryWinsEachMerge", "a dropped entry stays as a marker",
@@ -716,45 +716,45 @@ var pages = []page{
 			{"site-revision-only-time", "TestClocksDoNotOrderOneHistory", "a revision is higher than all that its host knows",
 				"return max(after+1,", "return max(1,"},
 		}},
-		{"coordinator/internal/settings/state.go", []fault{
+		{"coordinator/site/state.go", []fault{
 			{"site-drops-other-groups", "TestStrangersShareAWitness", "groups that never meet can share one prefix",
 				"maps.Copy(e.Sealed, rest.Sealed)", ""},
 			{"site-forged-setting", "TestEnvelopeOpensOnlyWithItsKey", "the witness cannot forge a setting",
 				"err == nil && unpack(packed, &part) == nil", "err == nil && unpack(packed, &part) == nil || unpack(sealed, &part) == nil"},
 		}},
-		{"coordinator/internal/settings/remove_vm.go", []fault{
+		{"coordinator/site/remove_vm.go", []fault{
 			{"site-cleans-later-removal", "TestImagesAreDeletedOncePerRemoval", "a deletion settles only its own removal",
 				"is && e.Revision == r.Revision", "is && e.Revision > 0"},
 		}},
-		{"coordinator/internal/settings/rules.go", []fault{
+		{"coordinator/site/rules.go", []fault{
 			{"site-sets-programs", "TestRefusals", "no setting names a program or an image's path",
 				"|| !policy.Allows(policy.Setting, key)", ""},
 		}},
-		{"coordinator/internal/settings/set.go", []fault{
+		{"coordinator/site/set.go", []fault{
 			{"site-machine-changes-at-once", "TestStories", "the keys of the machine wait for the next start",
 				"diskWaits || ruleOf(pair, key)&atStart != 0", "diskWaits"},
 		}},
-		{"coordinator/internal/settings/file.go", []fault{
+		{"coordinator/site/file.go", []fault{
 			{"site-conflict-ignored", "TestStories", "an edit against another setting is a conflict",
 				"(was == target || d.isUndo(pair, key)) &&", ""},
 		}},
-		{"coordinator/internal/settings/undo.go", []fault{
+		{"coordinator/site/undo.go", []fault{
 			{"undo-forces-own-value", "TestUndoLeavesOwnValuesToTheFile", "an undo forces no value of one file on other hosts",
 				"case r&local != 0, r&perHost != 0 && !set:", "case r&local != 0, false && set:"},
 		}},
-		{"coordinator/internal/settings/identity.go", []fault{
+		{"coordinator/site/identity.go", []fault{
 			{"deleted-vm-keeps-id", "TestNamesakes", "a deleted VM that is started gets a new ID",
 				"c.dropMarks(pair)\n\tc.addMark(pair, followsDeleted)", "c.addMark(pair, followsDeleted)"},
 		}},
-		{"coordinator/arbiter/site.go", []fault{
+		{"coordinator/witness/site.go", []fault{
 			{"file-site-no-compare", "TestSiteSwapCompares", "change, step 3: the file witness compares",
 				"|| !bytes.Equal(now, prev)", ""},
 		}},
-		{"coordinator/arbiter/etcd/site.go", []fault{
+		{"coordinator/witness/etcd/site.go", []fault{
 			{"etcd-site-no-compare", "TestEtcdComparesEachSwap", "change, step 3: etcd compares",
 				"[]clientv3.Cmp{unchanged}", "[]clientv3.Cmp{unchanged}[:0]"},
 		}},
-		{"coordinator/internal/settings/lost.go", []fault{
+		{"coordinator/site/lost.go", []fault{
 			{"site-keys-not-copied", "TestLostCopyComesBackFromTheWitness", "the keys to the witness's description are in a second file",
 				"maps.Copy(s.Keys, copied)", "maps.Copy(s.Keys, s.Keys)"},
 			{"site-loss-forgotten", "TestLostKeysAreRemembered", "a loss counts until the witness's description is open",
@@ -762,13 +762,13 @@ var pages = []page{
 			{"site-new-key-copied", "TestLostKeysAreRemembered", "a key that was made after a loss does not pass for the lost one",
 				"!k.state.Lost && len(", "len("},
 		}},
-		{"coordinator/internal/roster/hold.go", []fault{
+		{"coordinator/roster/hold.go", []fault{
 			{"start-with-old-settings", "TestStartWaitsForTheWitnessDescription", "the first start needs the witness's settings",
 				"if r.awaitsApply(p) {", "if false {"},
 			{"removed-host-starts", "TestRemovedHostStartsNoVM", "a removed host starts no VM",
 				"if r.IsRemoved(r.cfg.Node) {", "if false {"},
 		}},
-		{"coordinator/internal/roster/delete.go", []fault{
+		{"coordinator/roster/delete.go", []fault{
 			{"delete-by-old-removal", "TestOldRemovalDeletesNothing", "a removal counts only if the witness has it",
 				"r.confirmRemoval(name, removal); err == nil", "nil; err == nil"},
 			{"delete-living-vm", "TestImagesGoOnlyWithADeletedVM", "images are deleted only while the record says so",
@@ -778,17 +778,17 @@ var pages = []page{
 			{"delete-while-served", "TestImagesOfAServedVMStay", "a VM with a driver keeps its images",
 				"alive || r.Driver(p.Name) != nil", "alive"},
 		}},
-		{"coordinator/internal/roster/give.go", []fault{
+		{"coordinator/roster/give.go", []fault{
 			{"entry-of-living-vm-replaced", "TestNewVMReplacesNoOtherEntry", "a new VM replaces the entry of no other one",
 				"if c.HasOtherVM(r.cfg.Node, p) {", "if false {"},
 			{"vm-with-record-taken-back", "TestOnlyAVMThatFailsToStartIsTakenBack", "only a VM that fails to start is taken back",
 				"return !record.Exists()\n", "return true\n"},
 		}},
-		{"coordinator/internal/roster/add_host.go", []fault{
+		{"coordinator/roster/add_host.go", []fault{
 			{"member-joins-over-a-file", "TestMemberJoinsOverNoFile", "a member joins no VM whose images would replace its files",
 				"checkVacant(resolved, r.cfg.StateDir), ", ""},
 		}},
-		{"coordinator/internal/roster/remove_host.go", []fault{
+		{"coordinator/roster/remove_host.go", []fault{
 			{"host-removed-despite-vm", "TestObstacleKeepsAHost", "a host on which a VM depends is not removed",
 				"len(obstacles) > 0 && !q.Force", "false"},
 			{"primary-is-no-obstacle", "TestHostStaysWhileAVMDependsOnIt", "a VM depends on the host of its primary",
@@ -800,27 +800,27 @@ var pages = []page{
 			{"lost-primary-counts", "TestHostStaysWhileAVMDependsOnIt", "a host may have the last disks of a VM that is down",
 				"!record.Ended && !isRunning:", "!record.Ended && !isRunning && false:"},
 		}},
-		{"coordinator/internal/roster/start.go", []fault{
+		{"coordinator/roster/start.go", []fault{
 			{"pending-under-running-vm", "TestVMIsOffOnlyIfNoOtherHostCanRunIt", "pending settings apply only while no other host can run the VM",
 				`&& (!record.Exists() || record.Ended || record.Speaker == r.cfg.Node && record.Standby == "")`, "&& (true || record.Ended)"},
 		}},
-		{"internal/site/preflight/qemu.go", []fault{
+		{"coordinator/host/preflight/qemu.go", []fault{
 			{"trial-opens-host-resources", "TestTrialGetsNothingOfTheRunningVM", "the trial opens no socket or log of the running VM",
 				"omitHostResources(c.Args)", "c.Args"},
 			{"trial-opens-images", "TestTrialGetsNothingOfTheRunningVM", "the trial opens no image",
 				"emptyDisks(guest.Disks(p, h.StateDir))", "guest.Disks(p, h.StateDir).Args(false)"},
 		}},
-		{"coordinator/internal/roster/undo.go", []fault{
+		{"coordinator/roster/undo.go", []fault{
 			{"undo-under-running-vm", "TestNoUndoUnderARunningVM", "settings are undone only after a failed start",
 				`case why == "" || r.Driver(name) != d:`, "case r.Driver(name) != d:"},
 			{"undo-drops-used-disk", "TestUndoKeepsAnAddedDiskWithData", "an undo takes an added disk away only while it is empty",
 				"Blank(); !blank {", "Blank(); false && !blank {"},
 		}},
-		{"coordinator/internal/statedir/working.go", []fault{
+		{"coordinator/host/statedir/working.go", []fault{
 			{"undo-changes-image", "TestUndoLeavesDataAndLimitsAlone", "an undo changes no key that names the VM's data",
 				`key != "cdroms" &&`, `key != "cdroms" && !strings.HasPrefix(key, "disks") &&`},
 		}},
-		{"coordinator/internal/roster/check.go", []fault{
+		{"coordinator/roster/check.go", []fault{
 			{"restart-on-drained-host", "TestNoRestartOfAVMThatWouldStayOff", "no restart on a drained host",
 				"r.cfg.Node); err != nil", "r.cfg.Node); false"},
 			{"restart-without-witness", "TestNoRestartOfAVMThatWouldStayOff", "no restart without the witness",
@@ -830,17 +830,17 @@ var pages = []page{
 			{"restart-without-image", "TestNoRestartOfAVMThatWouldStayOff", "no restart of a VM whose image was deleted",
 				"err = gone", "_ = gone"},
 		}},
-		{"coordinator/internal/roster/protection.go", []fault{
+		{"coordinator/roster/protection.go", []fault{
 			{"change-drops-paused-copy", "TestPausedVMKeepsItsSecondary", "no setting costs a paused VM its secondary",
 				"r.checkUndisturbed(old.Name)", "nil"},
 		}},
-		{"coordinator/storage/rollback.go", []fault{
+		{"coordinator/driver/storage/rollback.go", []fault{
 			{"rollback-without-witness", "TestNoShutdownForARollbackWithoutTheWitness", "no shutdown for a rollback without the witness",
 				"return r.Arbiter(ctx)", "return nil"},
 			{"rollback-checked-once", "TestNoShutdownForARollbackWithoutTheWitness", "a rollback checks the start again after its copy",
 				"err = r.checkStart(ctx)", ""},
 		}},
-		{"internal/site/policy/files.go", []fault{
+		{"coordinator/config/policy/files.go", []fault{
 			{"guard-follows-no-link", "TestFiles", "a link is checked by its target",
 				"realpath.Resolve(path)\n\tif c.isPrivate", "filepath.Clean(path)\n\tif c.isPrivate"},
 			{"guard-takes-private-file", "TestFiles", "the host's private files are refused",
@@ -848,7 +848,7 @@ var pages = []page{
 			{"guard-takes-foreign-disk", "TestFiles", "another VM's disks are refused",
 				"owner != \"\"", "false"},
 		}},
-		{"internal/site/policy/guard.go", []fault{
+		{"coordinator/config/policy/guard.go", []fault{
 			{"guard-takes-any-key", "TestEveryKey", "only the host's file names programs",
 				"rule.ways&way == 0", "false"},
 		}},
@@ -896,7 +896,7 @@ var pages = []page{
 			{"wished-start-insists", "TestWishedStartYieldsToShutdown", "a start for a wish does not overrule a changed record",
 				"&& st.wished", "&& false"},
 		}},
-		{"coordinator/internal/restart/wish.go", []fault{
+		{"coordinator/pair/restart/wish.go", []fault{
 			{"wish-never-expires", "TestAge", "a wish expires",
 				"return w.Reach(Over)", "return w"},
 		}},
@@ -1014,7 +1014,7 @@ var pages = []page{
 			{"witness-on-host", "TestWitnessNeedsItsOwnMachine", "setup refuses a witness on one of the hosts",
 				"c.sharesMachine(ctx, role, address) {", "false {"},
 		}},
-		{"internal/site/backupdir/backupdir.go", []fault{
+		{"coordinator/host/backupdir/backupdir.go", []fault{
 			{"backup-without-share", "TestMissingShareIsRefused", "a backup fails if its share is not mounted",
 				`h.explainExpected(point, fstab); cure != ""`, `h.explainExpected(point, fstab); false`},
 		}},
@@ -1064,7 +1064,7 @@ var pages = []page{
 		}},
 	}},
 	{"Digests of memory", "dev/architecture.md", []file{
-		{"internal/checkpoint/differ/offer.go", []fault{
+		{"qmp/relay/differ/offer.go", []fault{
 			{"digest-short", "TestDigestCoversEachByte", "a digest covers the whole page",
 				"d.nonce[:], nil, page)", "d.nonce[:], nil, page[:len(page)-64])"},
 			{"digest-without-key", "TestDigestCoversEachByte", "a digest depends on the session's key",
@@ -1074,17 +1074,17 @@ var pages = []page{
 			{"answer-of-any-length", "TestWrongAnswersEndTheRound", "an answer fits its offers",
 				"len(answer) != (len(pages)+7)/8", "len(answer) < (len(pages)+7)/8"},
 		}},
-		{"internal/checkpoint/differ/find.go", []fault{
+		{"qmp/relay/differ/find.go", []fault{
 			{"digest-stale", "TestCopiesEndWithTheirRound", "the copies of the last round are void",
 				"clear(f.slots)", ""},
 			{"offers-no-checksum", "TestChangedBitsAreRefused", "damaged offers are refused",
 				"crc32.Checksum(body, castagnoli) != binary.BigEndian.Uint32(head[8:])", "false"},
 		}},
-		{"internal/checkpoint/differ/code.go", []fault{
+		{"qmp/relay/differ/code.go", []fault{
 			{"block-no-checksum", "TestChangedBitsAreRefused", "each decoded block is compared with its checksum",
 				"crc32.Checksum(raw, castagnoli) != binary.BigEndian.Uint32(head[8:])", "false"},
 		}},
-		{"coordinator/session/session.go", []fault{
+		{"coordinator/driver/session/session.go", []fault{
 			{"key-without-secret", "TestKeysDependOnSecretAndPurpose", "the key of the digests is a secret of the session",
 				", s.secret[:]...))", ", s.Name...))"},
 		}},
@@ -1106,7 +1106,7 @@ var pages = []page{
 			{"removed-host-replaces", "TestHostsOfNewAuthorities", "a removed host does not replace the authorities",
 				"\t\treturn nil\n\t}\n\thosts :=", "\t\treturn []string{n.cfg.Node}\n\t}\n\thosts :="},
 		}},
-		{"coordinator/internal/roster/remove_host.go", []fault{
+		{"coordinator/roster/remove_host.go", []fault{
 			{"lost-host-not-noted", "TestLostHostIsNotedFirst", "the removal of a lost host holds up the replacement of the authorities",
 				"board != nil && !isUp &&", "board != nil && false &&"},
 		}},
@@ -1274,7 +1274,7 @@ var pages = []page{
 		}},
 	}},
 	{"The guest agent", "operations.md", []file{
-		{"coordinator/guest/traits.go", []fault{
+		{"coordinator/host/machine/traits.go", []fault{
 			{"agent-port-in-the-way", "TestTakesAgentPort", "a VM gets no port where that would keep it from starting",
 				" && c.HasRoomForAgent()", ""},
 		}},
@@ -1306,7 +1306,7 @@ var pages = []page{
 		}},
 	}},
 	{"Messages", "monitoring.md", []file{
-		{"coordinator/notify/core.go", []fault{
+		{"coordinator/health/notify/core.go", []fault{
 			{"outage-waits-an-hour", "TestLongOutageIsAlwaysReported", "a long outage is reported whatever came before",
 				"pause = min(pause, longOutage)", ""},
 			{"next-outage-is-old-news", "TestLongOutageIsAlwaysReported", "an outage after a recovery is a new one",
@@ -1314,15 +1314,15 @@ var pages = []page{
 		}},
 	}},
 	{"Roles", "monitoring.md", []file{
-		{"coordinator/web/rights.go", []fault{
+		{"coordinator/server/web/rights.go", []fault{
 			{"route-without-row-is-open", "TestRemoteByToken", "a route without a row needs the role operate",
 				"return right{role: Operate}", "return right{role: Read}"},
 		}},
-		{"coordinator/web/mask.go", []fault{
+		{"coordinator/server/web/mask.go", []fault{
 			{"reader-unmasked", "TestMaskFailsClosed", "a reader gets only the shape of the VM's data",
 				"mask(v)", "_ = mask"},
 		}},
-		{"coordinator/web/guard.go", []fault{
+		{"coordinator/server/web/guard.go", []fault{
 			{"stream-outlasts-role", "TestStreamEndsWithItsRole", "a stream ends with its caller's role",
 				"g.identify(r).Role == id.Role", "true"},
 			{"revoked-certificate-passes", "TestRevokedCertificate", "a revoked certificate has no role",
@@ -1342,7 +1342,7 @@ var pages = []page{
 			{"tunnel-without-token", "coordinator.TestTunnelNeedsToken", "a tunnel to the page needs a token",
 				"web.Tunnel(s.tokens, s.routes)", "web.Local(s.routes)"},
 		}},
-		{"coordinator/web/tokens.go", []fault{
+		{"coordinator/server/web/tokens.go", []fault{
 			{"token-never-expires", "TestTokensExpire", "an expired token has no role",
 				"!time.Now().Before(found.end)", "false"},
 			{"unread-revocations-pass", "TestRevokedCertificate", "certificates are refused while the revocations cannot be read",
@@ -1362,7 +1362,7 @@ var pages = []page{
 		}},
 	}},
 	{"Sick hosts", "troubleshooting.md", []file{
-		{"coordinator/internal/pace/judge.go", []fault{
+		{"coordinator/driver/supervise/lag/judge.go", []fault{
 			{"writes-excuse-output", "TestWorkExcusesOnlyItsOwnWaits", "disk work excuses only waits for the disk",
 				"min(j.overlapped+left, j.disk.waited)", "j.overlapped + left"},
 			{"pause-allowed-as-running", "TestNoLoadHidesSickness", "a disk has less time while the VM is paused",
@@ -1374,7 +1374,7 @@ var pages = []page{
 			{"one-stall-decides", "TestOneLongWaitIsForgiven", "one long wait costs no secondary",
 				"s.sumStalls().excess()-s.earlyExcess", "s.sumStalls().excess()"},
 		}},
-		{"coordinator/storage/stall.go", []fault{
+		{"coordinator/driver/storage/stall.go", []fault{
 			{"stall-ignores-other-disks", "TestStall", "a hung disk is left only for disks that respond",
 				"ownMisses && isOtherWell", "ownMisses && (isOtherWell || true)"},
 			{"stall-ignores-own-disks", "TestStall", "a disk that responds to a probe is not left",
@@ -1402,7 +1402,7 @@ var pages = []page{
 			{"secondary-smaller-mtu", "TestSecondaryNeedsThePrimarysMTU", "a secondary needs the primary's MTU",
 				"need = s.asked.MTUs[i]", ""},
 		}},
-		{"coordinator/guest/cdroms.go", []fault{
+		{"coordinator/host/machine/cdroms.go", []fault{
 			{"secondary-other-cd", "TestCDROMOfSameSize", "a secondary needs the primary's CD images",
 				"case hasSample &&", "case false && hasSample &&"},
 		}},

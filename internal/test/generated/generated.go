@@ -1,7 +1,7 @@
 // Package generated keeps a part of a page of the manual equal to what a test makes from the code.
 // The part stands between two comments, and the first one has the command that writes it:
 //
-//	<!-- alerts: go test ./internal/site/health/alerts -update -->
+//	<!-- alerts: go test ./coordinator/health/alerts -update -->
 //	<!-- end of alerts -->
 package generated
 

@@ -14,9 +14,9 @@ import (
 	"colod/internal/frame"
 	"colod/internal/frame/frametest"
 	"colod/internal/test/must"
-	"colod/internal/test/netnstest"
 	"colod/netfilter"
 	"colod/proxy/afpacket"
+	"colod/proxy/netnstest"
 )
 
 func TestMain(m *testing.M) { netnstest.Main(m) }

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"colod/coordinator/api"
-	"colod/internal/site/daemon"
+	"colod/coordinator/client"
 	"colod/internal/test/must"
 )
 

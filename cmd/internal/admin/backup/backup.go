@@ -19,7 +19,7 @@ import (
 
 	"colod/cmd/internal/admin/vmimport"
 	"colod/coordinator/api"
-	"colod/internal/site/backupdir"
+	"colod/coordinator/host/backupdir"
 	"colod/internal/sys/netconn"
 	"colod/internal/util/atomicfile"
 )

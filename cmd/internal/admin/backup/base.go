@@ -12,7 +12,7 @@ import (
 
 	"colod/cmd/internal/admin/vmimport"
 	"colod/coordinator/api"
-	"colod/internal/site/vmfiles"
+	"colod/coordinator/host/vmfiles"
 )
 
 // bases are the earlier backups that this one is based on, one for each disk; nil for a whole

@@ -7,7 +7,7 @@ import (
 	"os"
 
 	"colod/cmd/internal/admin/vmimport"
-	"colod/internal/disk/nbd"
+	"colod/qmp/nbd"
 )
 
 // An increment is not left to qemu-img rebase, which reads and compares the whole virtual size of

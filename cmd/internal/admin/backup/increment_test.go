@@ -13,7 +13,7 @@ import (
 
 	"colod/internal/test/must"
 	"colod/internal/test/need"
-	"colod/internal/test/qemutest"
+	"colod/qmp/qemutest"
 )
 
 const gib = 1 << 30

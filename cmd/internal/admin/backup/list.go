@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"colod/coordinator/api"
-	"colod/internal/site/health/timeline"
+	"colod/coordinator/health/timeline"
 )
 
 // List returns the backups of a VM, the oldest first: those that its events name, and those among

@@ -11,11 +11,11 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
-	"colod/coordinator/siteconfig"
-	"colod/internal/site/backupdir"
-	"colod/internal/site/exitcode"
-	"colod/internal/site/hostapi"
-	"colod/internal/site/policy"
+	"colod/coordinator/config/policy"
+	"colod/coordinator/host/backupdir"
+	"colod/coordinator/site/hostapi"
+	"colod/coordinator/site/siteconfig"
+	"colod/internal/exitcode"
 )
 
 // Every host runs the nightly backup several times a night. A run takes the guests whose primary is

@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"colod/coordinator/api"
-	"colod/internal/site/daemon"
-	"colod/internal/site/hostapi"
+	"colod/coordinator/client"
+	"colod/coordinator/site/hostapi"
 	"colod/internal/test/must"
 )
 

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"colod/coordinator/api"
+	"colod/coordinator/client"
+	"colod/coordinator/health/timeline"
 	"colod/coordinator/pair"
-	"colod/internal/site/daemon"
-	"colod/internal/site/health/timeline"
 	"colod/internal/util/bounded"
 	"colod/internal/util/termsafe"
 )

@@ -11,7 +11,7 @@ import (
 	"slices"
 
 	"colod/coordinator/api"
-	"colod/internal/site/vmfiles"
+	"colod/coordinator/host/vmfiles"
 )
 
 // isRotating reports whether the VM's retention counts the backup, and may delete it. Only the

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/site/vmfiles"
+	"colod/coordinator/host/vmfiles"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
 )

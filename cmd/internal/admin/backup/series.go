@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"colod/internal/site/backupdir"
+	"colod/coordinator/host/backupdir"
 	"colod/internal/util/realpath"
 	"colod/internal/vmid"
 )

@@ -16,8 +16,8 @@ import (
 	"colod/coordinator/api"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
-	"colod/internal/test/qemutest"
 	"colod/internal/test/syncwatch"
+	"colod/qmp/qemutest"
 )
 
 // serveSnapshot is a daemon that joins each reader of a snapshot with the NBD server that pick

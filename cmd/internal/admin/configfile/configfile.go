@@ -14,9 +14,9 @@ import (
 	"colod/cmd/internal/admin/doctor"
 	"colod/coordinator/api"
 	"colod/coordinator/config"
-	"colod/coordinator/siteconfig"
+	"colod/coordinator/host/preflight"
+	"colod/coordinator/site/siteconfig"
 	"colod/internal/hardware"
-	"colod/internal/site/preflight"
 	"colod/internal/util/atomicfile"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"colod/cmd/internal/admin/doctor"
 	"colod/coordinator/config"
-	"colod/coordinator/siteconfig"
-	"colod/internal/site/preflight"
+	"colod/coordinator/host/preflight"
+	"colod/coordinator/site/siteconfig"
 )
 
 // newHostChecks returns the checks of this host that package config reports with their lines.

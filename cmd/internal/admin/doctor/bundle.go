@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	sitedaemon "colod/internal/site/daemon"
-	"colod/internal/site/health/timeline"
-	"colod/internal/site/policy"
+	sitedaemon "colod/coordinator/client"
+	"colod/coordinator/config/policy"
+	"colod/coordinator/health/timeline"
 	"colod/internal/util/lazyre"
 )
 

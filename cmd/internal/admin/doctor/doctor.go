@@ -18,10 +18,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/coordinator/config"
-	"colod/coordinator/guest"
+	"colod/coordinator/host/machine"
+	"colod/coordinator/host/preflight"
 	"colod/internal/certs"
 	"colod/internal/fallback"
-	"colod/internal/site/preflight"
 	"colod/internal/sys/kvmprobe"
 	"colod/internal/sys/netconn"
 	"colod/internal/sys/sandbox"

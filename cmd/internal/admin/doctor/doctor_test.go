@@ -12,14 +12,14 @@ import (
 	"github.com/google/nftables"
 
 	"colod/coordinator/config"
-	"colod/coordinator/guest"
-	"colod/coordinator/statefile"
+	"colod/coordinator/host/machine"
+	"colod/coordinator/host/preflight"
 	"colod/internal/certs"
-	"colod/internal/site/preflight"
 	"colod/internal/sys/kvmprobe"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
-	"colod/internal/test/netnstest"
+	"colod/internal/util/statefile"
+	"colod/proxy/netnstest"
 )
 
 func TestMain(m *testing.M) { netnstest.Main(m) }

@@ -2,7 +2,7 @@ package doctor
 
 import (
 	"colod/coordinator/config"
-	"colod/internal/disk/diskspace"
+	"colod/internal/sys/diskspace"
 )
 
 // freeSpace notes file systems that the images are about to fill.

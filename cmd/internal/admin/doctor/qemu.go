@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"colod/coordinator/config"
-	"colod/internal/site/preflight"
+	"colod/coordinator/host/preflight"
 	"colod/qmp"
 )
 

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/site/preflight"
+	"colod/coordinator/host/preflight"
 	"colod/internal/test/must"
-	"colod/internal/test/qemutest"
+	"colod/qmp/qemutest"
 )
 
 func qemuFindings(ctx context.Context, withDisk bool) (fs []Finding) {

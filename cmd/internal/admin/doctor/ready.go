@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"colod/coordinator/api"
+	"colod/coordinator/api/verdict"
+	sitedaemon "colod/coordinator/client"
 	"colod/coordinator/config"
-	"colod/coordinator/placement"
-	sitedaemon "colod/internal/site/daemon"
-	"colod/internal/site/health/verdict"
+	"colod/coordinator/site/placement"
 	"colod/internal/util/usertext"
 )
 

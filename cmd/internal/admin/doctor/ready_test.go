@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/internal/site/health/verdict"
+	"colod/coordinator/api/verdict"
 )
 
 // makeReadySite returns two hosts with two VMs that lack nothing.

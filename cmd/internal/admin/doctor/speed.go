@@ -11,9 +11,9 @@ import (
 	"syscall"
 	"time"
 
-	"colod/coordinator/arbiter"
-	"colod/coordinator/arbiter/etcd"
 	"colod/coordinator/config"
+	"colod/coordinator/witness"
+	"colod/coordinator/witness/etcd"
 	"colod/internal/util/bounded"
 )
 

@@ -11,9 +11,9 @@ import (
 	"colod/cmd/internal/admin/cloudinit"
 	"colod/coordinator/api"
 	"colod/coordinator/config"
-	"colod/coordinator/siteconfig"
-	"colod/internal/site/exitcode"
-	"colod/internal/site/vmfiles"
+	"colod/coordinator/host/vmfiles"
+	"colod/coordinator/site/siteconfig"
+	"colod/internal/exitcode"
 )
 
 // CheckAddresses refuses fixed addresses for the job's VM that a host, the witness or another VM on

@@ -10,8 +10,8 @@ import (
 	"colod/cmd/internal/admin/cloudinit"
 	"colod/coordinator/api"
 	"colod/coordinator/config"
-	"colod/coordinator/registry"
-	"colod/internal/site/vmfiles"
+	"colod/coordinator/host/vmfiles"
+	"colod/coordinator/witness/registry"
 	"colod/internal/test/must"
 )
 

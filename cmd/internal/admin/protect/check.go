@@ -18,9 +18,9 @@ import (
 	"colod/cmd/internal/admin/vmimport"
 	"colod/coordinator/api"
 	"colod/coordinator/config"
-	"colod/coordinator/placement"
-	"colod/coordinator/siteconfig"
-	"colod/internal/site/exitcode"
+	"colod/coordinator/site/placement"
+	"colod/coordinator/site/siteconfig"
+	"colod/internal/exitcode"
 	"colod/internal/util/usertext"
 )
 

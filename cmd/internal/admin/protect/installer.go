@@ -12,10 +12,10 @@ import (
 
 	"colod/cmd/internal/admin/vmimport"
 	"colod/coordinator/api"
+	"colod/coordinator/client"
 	"colod/coordinator/pair"
-	"colod/coordinator/registry"
-	"colod/internal/site/daemon"
-	"colod/internal/site/exitcode"
+	"colod/coordinator/witness/registry"
+	"colod/internal/exitcode"
 	"colod/internal/util/bounded"
 )
 

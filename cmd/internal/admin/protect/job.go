@@ -14,7 +14,7 @@ import (
 
 	"colod/cmd/internal/admin/hypervisor"
 	"colod/cmd/internal/admin/vmimport"
-	"colod/internal/site/exitcode"
+	"colod/internal/exitcode"
 	"colod/internal/util/usertext"
 )
 

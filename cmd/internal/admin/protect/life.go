@@ -12,9 +12,9 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"colod/coordinator/api"
+	"colod/coordinator/api/verdict"
 	"colod/coordinator/config"
-	"colod/coordinator/registry"
-	"colod/internal/site/health/verdict"
+	"colod/coordinator/witness/registry"
 )
 
 // LifeTimeout is how long after its start a new VM is watched for a sign of life. With KVM, a

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"colod/coordinator/api"
-	"colod/internal/test/netnstest"
 	"colod/proxy/afpacket"
+	"colod/proxy/netnstest"
 )
 
 func TestMain(m *testing.M) { netnstest.Main(m) }

@@ -11,7 +11,7 @@ import (
 	"colod/cmd/internal/admin/hypervisor"
 	"colod/cmd/internal/admin/vmimport"
 	"colod/coordinator/config"
-	"colod/internal/site/exitcode"
+	"colod/internal/exitcode"
 )
 
 // Source is a VM that colod does not run yet: a VM of a hypervisor on this host, or a file.

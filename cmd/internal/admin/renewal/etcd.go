@@ -16,7 +16,7 @@ import (
 	"google.golang.org/grpc"
 
 	"colod/cmd/internal/admin/setup"
-	"colod/coordinator/arbiter/etcd"
+	"colod/coordinator/witness/etcd"
 	"colod/internal/certs"
 	"colod/internal/util/bounded"
 )

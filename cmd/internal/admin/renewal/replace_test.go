@@ -18,9 +18,9 @@ import (
 	"colod/cmd/internal/admin/setup"
 	"colod/coordinator/api"
 	"colod/coordinator/config"
-	"colod/coordinator/registry"
+	"colod/coordinator/witness/registry"
+	lab "colod/deploy/lab/etcd"
 	"colod/internal/certs"
-	lab "colod/internal/lab/etcd"
 	"colod/internal/test/must"
 )
 

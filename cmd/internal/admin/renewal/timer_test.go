@@ -13,8 +13,8 @@ import (
 
 	"colod/cmd/internal/admin/setup"
 	"colod/coordinator/config"
+	lab "colod/deploy/lab/etcd"
 	"colod/internal/certs"
-	lab "colod/internal/lab/etcd"
 	"colod/internal/test/must"
 )
 

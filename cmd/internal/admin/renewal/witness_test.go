@@ -11,10 +11,10 @@ import (
 
 	"colod/cmd/internal/admin/setup"
 	"colod/coordinator/config"
+	lab "colod/deploy/lab/etcd"
 	"colod/internal/certs"
-	lab "colod/internal/lab/etcd"
 	"colod/internal/test/must"
-	"colod/internal/test/netnstest"
+	"colod/proxy/netnstest"
 	"colod/qmp/qmptest"
 )
 

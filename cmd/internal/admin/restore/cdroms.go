@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"colod/coordinator/config"
-	"colod/internal/site/vmfiles"
+	"colod/coordinator/host/vmfiles"
 	"colod/internal/util/atomicfile"
 )
 

@@ -14,9 +14,9 @@ import (
 	"colod/cmd/internal/admin/cloudinit"
 	"colod/cmd/internal/admin/protect"
 	"colod/coordinator/api"
+	"colod/coordinator/client"
 	"colod/coordinator/config"
-	"colod/internal/site/daemon"
-	"colod/internal/site/exitcode"
+	"colod/internal/exitcode"
 	"colod/internal/util/lazyre"
 	"colod/internal/util/usertext"
 )

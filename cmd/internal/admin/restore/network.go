@@ -8,9 +8,9 @@ import (
 
 	"colod/coordinator/config"
 	"colod/coordinator/pair"
-	"colod/coordinator/registry"
+	"colod/coordinator/witness/registry"
+	"colod/internal/exitcode"
 	"colod/internal/hardware"
-	"colod/internal/site/exitcode"
 )
 
 // placeCards gives the network cards bridges and free taps of these hosts.

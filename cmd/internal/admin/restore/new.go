@@ -19,8 +19,8 @@ import (
 	"colod/cmd/internal/admin/protect"
 	"colod/coordinator/api"
 	"colod/coordinator/config"
-	"colod/coordinator/registry"
-	"colod/coordinator/siteconfig"
+	"colod/coordinator/site/siteconfig"
+	"colod/coordinator/witness/registry"
 	"colod/internal/hardware"
 	"colod/internal/util/atomicfile"
 )

@@ -16,9 +16,9 @@ import (
 	"colod/cmd/internal/admin/backup"
 	"colod/cmd/internal/admin/protect"
 	"colod/coordinator/api"
+	"colod/coordinator/client"
 	"colod/coordinator/config"
-	"colod/internal/site/daemon"
-	"colod/internal/site/exitcode"
+	"colod/internal/exitcode"
 	"colod/internal/util/termsafe"
 )
 

@@ -17,8 +17,8 @@ import (
 
 	"colod/cmd/internal/admin/backup"
 	"colod/coordinator/api"
+	"colod/coordinator/client"
 	"colod/coordinator/config"
-	"colod/internal/site/daemon"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
 	"colod/internal/vmid"

@@ -16,8 +16,8 @@ import (
 	"sync"
 	"time"
 
+	"colod/coordinator/witness/witnessplace"
 	"colod/internal/certs"
-	"colod/internal/site/witnessplace"
 )
 
 // Cluster is what the first host knows of all hosts, and signs for them.

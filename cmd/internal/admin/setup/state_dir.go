@@ -7,7 +7,7 @@ import (
 	"strings"
 	"syscall"
 
-	"colod/internal/site/backupdir"
+	"colod/coordinator/host/backupdir"
 )
 
 // CleanStateDir removes the files that a node without pairs keeps in its state directory. It

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"colod/internal/lab/workload/client"
+	"colod/deploy/lab/workload/client"
 )
 
 // Cost is the median response time of one kind of request, without and with protection.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"colod/coordinator/reach"
+	"colod/coordinator/trial/reach"
 )
 
 const dialEvery = 50 * time.Millisecond

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/coordinator/placement"
+	"colod/coordinator/site/placement"
 )
 
 // This file measures what memory in use costs. With KVM, QEMU starts the kernel's log of changed

@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"colod/coordinator/api"
+	"colod/deploy/lab/workload/client"
+	"colod/deploy/lab/workload/guest"
 	"colod/internal/hardware"
-	"colod/internal/lab/workload/client"
-	"colod/internal/lab/workload/guest"
 	"colod/internal/util/bounded"
 	"colod/internal/wiretext"
 )

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"colod/internal/site/preflight"
+	"colod/coordinator/host/preflight"
 	"colod/internal/util/realpath"
 	"colod/qmp"
 )

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"colod/coordinator/config"
-	"colod/coordinator/placement"
+	"colod/coordinator/site/placement"
 	"colod/internal/util/lazyre"
 	"colod/qmp"
 	"colod/qmp/disk"

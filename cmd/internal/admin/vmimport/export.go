@@ -10,7 +10,7 @@ import (
 	"libvirt.org/go/libvirtxml"
 
 	"colod/coordinator/config"
-	"colod/coordinator/guest"
+	"colod/coordinator/host/machine"
 	"colod/internal/hardware"
 	"colod/qmp"
 	"colod/qmp/agent"

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"colod/coordinator/config"
-	"colod/coordinator/siteconfig"
-	"colod/internal/site/policy"
+	"colod/coordinator/config/policy"
+	"colod/coordinator/site/siteconfig"
 )
 
 // guardDescription refuses what the description of a VM must not choose on this host. It comes

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"colod/coordinator/placement"
+	"colod/coordinator/site/placement"
 	"colod/qmp"
 )
 

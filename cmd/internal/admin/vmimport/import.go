@@ -12,8 +12,8 @@ import (
 	"strings"
 	"syscall"
 
-	"colod/internal/site/preflight"
-	"colod/internal/site/vmfiles"
+	"colod/coordinator/host/preflight"
+	"colod/coordinator/host/vmfiles"
 	"colod/qmp"
 	"colod/qmp/disk"
 )

@@ -5,7 +5,7 @@ import (
 	"encoding/xml"
 	"io"
 
-	"colod/internal/site/preflight"
+	"colod/coordinator/host/preflight"
 	"colod/internal/util/lazyre"
 	"colod/internal/util/usertext"
 )

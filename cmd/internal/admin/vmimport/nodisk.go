@@ -3,7 +3,7 @@ package vmimport
 import (
 	"fmt"
 
-	"colod/internal/site/preflight"
+	"colod/coordinator/host/preflight"
 )
 
 // smallestDisk is less than any disk that a system is installed on, and the least that a pair's

@@ -10,10 +10,10 @@ import (
 	"slices"
 	"strings"
 
+	"colod/coordinator/client"
 	"colod/coordinator/config"
-	"colod/internal/site/daemon"
-	"colod/internal/site/exitcode"
-	"colod/internal/site/preflight"
+	"colod/coordinator/host/preflight"
+	"colod/internal/exitcode"
 	"colod/qmp"
 )
 

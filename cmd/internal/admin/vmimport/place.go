@@ -12,7 +12,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
-	"colod/coordinator/siteconfig"
+	"colod/coordinator/site/siteconfig"
 )
 
 // choosePlace chooses the nodes, bridge and taps of a new pair.

@@ -7,7 +7,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
-	"colod/coordinator/placement"
+	"colod/coordinator/site/placement"
 	"colod/internal/hardware"
 )
 

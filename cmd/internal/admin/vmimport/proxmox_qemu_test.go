@@ -9,7 +9,7 @@ import (
 
 	"colod/internal/test/must"
 	"colod/internal/test/need"
-	"colod/internal/test/qemutest"
+	"colod/qmp/qemutest"
 )
 
 // TestInspectOnProxmox: a bad image is explained although qemu-img ends with status 0.

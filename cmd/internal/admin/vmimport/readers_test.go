@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"colod/coordinator/config"
-	"colod/coordinator/guest"
+	"colod/coordinator/host/machine"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
 	"colod/qmp"

@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"colod/coordinator/config"
-	"colod/coordinator/siteconfig"
-	"colod/internal/site/preflight"
+	"colod/coordinator/host/preflight"
+	"colod/coordinator/site/siteconfig"
 )
 
 // TryEntry runs this host's checks on the entry that [Options.MakeEntry] has returned, before

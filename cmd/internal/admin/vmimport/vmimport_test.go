@@ -16,9 +16,9 @@ import (
 
 	"colod/coordinator/config"
 	"colod/internal/test/need"
-	"colod/internal/test/qemutest"
 	"colod/qmp"
 	"colod/qmp/disk"
+	"colod/qmp/qemutest"
 )
 
 const domain = `<domain type='kvm' id='3'>

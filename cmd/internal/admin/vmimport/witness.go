@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"colod/coordinator/arbiter"
-	"colod/coordinator/arbiter/etcd"
 	"colod/coordinator/config"
-	"colod/internal/site/witnessaddr"
+	"colod/coordinator/site/witnessaddr"
+	"colod/coordinator/witness"
+	"colod/coordinator/witness/etcd"
 )
 
 // witnessPatience limits the question to the witness, which includes a new connection.

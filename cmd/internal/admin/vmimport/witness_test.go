@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"colod/coordinator/arbiter"
 	"colod/coordinator/config"
+	"colod/coordinator/witness"
 	"colod/internal/test/must"
 )
 

@@ -18,7 +18,7 @@ import (
 
 	"colod/cmd/internal/capture"
 	"colod/compare"
-	"colod/internal/divergence/report"
+	"colod/compare/report"
 	"colod/internal/frame"
 	"colod/internal/sys/osthread"
 	"colod/internal/test/must"

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"colod/cmd/internal/capture"
-	"colod/internal/divergence/report"
+	"colod/compare/report"
 	"colod/internal/test/must"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"colod/cmd/internal/capture"
 	"colod/compare"
-	"colod/internal/divergence/report"
+	"colod/compare/report"
 	"colod/internal/frame"
 )
 

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"colod/cmd/internal/capture"
-	"colod/internal/divergence/recording"
-	"colod/internal/divergence/report"
+	"colod/compare/recording"
+	"colod/compare/report"
 )
 
 // Serve does what in asks for, and writes the answer to out.

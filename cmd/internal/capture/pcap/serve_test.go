@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"colod/compare"
-	"colod/internal/divergence/recording"
+	"colod/compare/recording"
 	"colod/internal/frame"
 	"colod/internal/test/must"
 )

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/internal/site/health"
+	"colod/coordinator/health"
 )
 
 // HostileText has control sequences of a terminal, as a name or a reason may at worst.

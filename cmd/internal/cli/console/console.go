@@ -17,7 +17,7 @@ import (
 	"github.com/charmbracelet/x/term"
 
 	"colod/coordinator/api"
-	"colod/internal/site/daemon"
+	"colod/coordinator/client"
 )
 
 // Guest is the guest whose console is wanted, and the output of the command.

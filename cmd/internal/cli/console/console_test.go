@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/internal/site/daemon"
+	"colod/coordinator/client"
 	"colod/internal/test/must"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/site/daemon"
+	"colod/coordinator/client"
 	"colod/internal/test/must"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"colod/coordinator/api"
-	"colod/internal/site/health/verdict"
+	"colod/coordinator/api/verdict"
 	"colod/internal/util/termsafe"
 )
 

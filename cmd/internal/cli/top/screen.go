@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"colod/cmd/internal/cli/display"
+	"colod/compare/report"
 	"colod/coordinator/api"
-	"colod/internal/divergence/report"
-	"colod/internal/site/health/verdict"
+	"colod/coordinator/api/verdict"
 	"colod/internal/util/termsafe"
 )
 

@@ -15,8 +15,8 @@ import (
 
 	"colod/cmd/internal/cli/display"
 	"colod/coordinator/api"
-	"colod/internal/site/daemon"
-	"colod/internal/site/exitcode"
+	"colod/coordinator/client"
+	"colod/internal/exitcode"
 )
 
 // Options choose what is shown, and how.

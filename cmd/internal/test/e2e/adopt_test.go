@@ -16,7 +16,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
-	"colod/internal/lab"
+	"colod/deploy/lab"
 )
 
 // handMade starts the pair's guest on a node as an operator does by hand: on a

@@ -21,9 +21,9 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/lab"
-	"colod/internal/lab/workload/client"
-	"colod/internal/lab/workload/image"
+	"colod/deploy/lab"
+	"colod/deploy/lab/workload/client"
+	"colod/deploy/lab/workload/image"
 	"colod/internal/test/must"
 )
 

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/divergence/report"
-	"colod/internal/lab"
-	"colod/internal/lab/workload/image"
+	"colod/compare/report"
+	"colod/deploy/lab"
+	"colod/deploy/lab/workload/image"
 	"colod/internal/test/must"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/divergence/report"
+	"colod/compare/report"
 )
 
 // adviceCase provokes some kinds of divergence, and follows their advice.

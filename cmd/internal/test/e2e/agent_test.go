@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/lab"
-	"colod/internal/lab/workload/image"
+	"colod/deploy/lab"
+	"colod/deploy/lab/workload/image"
 )
 
 // TestAgentAfterReboot: the guest agent answers after a reboot and a takeover. That is where the

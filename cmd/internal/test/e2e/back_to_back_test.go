@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/lab"
+	"colod/deploy/lab"
 )
 
 // changingCommands are the commands that change a VM or a host. Those in one row need each other's

@@ -5,10 +5,10 @@ import (
 	"testing"
 	"time"
 
+	"colod/compare/report"
 	"colod/coordinator/api"
-	"colod/internal/divergence/report"
-	"colod/internal/lab"
-	"colod/internal/lab/workload/client"
+	"colod/deploy/lab"
+	"colod/deploy/lab/workload/client"
 )
 
 // TestTwoCards: a guest with two network cards and clients on both, some of whose answers differ on

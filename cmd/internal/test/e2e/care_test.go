@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"colod/cmd/internal/admin/backup"
-	"colod/internal/lab"
+	"colod/deploy/lab"
 	"colod/internal/test/must"
 )
 

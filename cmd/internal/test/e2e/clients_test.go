@@ -4,9 +4,9 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/lab"
-	"colod/internal/lab/workload/client"
-	"colod/internal/lab/workload/image"
+	"colod/deploy/lab"
+	"colod/deploy/lab/workload/client"
+	"colod/deploy/lab/workload/image"
 )
 
 // ordinary is what most tests have on the guest while something happens to it:

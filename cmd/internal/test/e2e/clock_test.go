@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/coordinator/clock"
+	"colod/coordinator/driver/clock"
 )
 
 // clockUses are the ways in which a guest loses time: one checkpoint for each new connection, or a

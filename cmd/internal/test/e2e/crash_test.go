@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/lab"
+	"colod/deploy/lab"
 )
 
 // TestRebootAfterCrash: colod reboots a protected guest whose kernel panics. A long run also hangs

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/lab"
+	"colod/deploy/lab"
 )
 
 // TestDemo runs the demonstration as 'make demo' does.

@@ -18,9 +18,9 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/peer"
-	"colod/internal/lab"
-	"colod/internal/lab/workload/client"
-	"colod/internal/lab/workload/image"
+	"colod/deploy/lab"
+	"colod/deploy/lab/workload/client"
+	"colod/deploy/lab/workload/image"
 	"colod/internal/sys/procstat"
 	"colod/internal/test/must"
 )

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/internal/lab"
+	"colod/deploy/lab"
 	"colod/qmp"
 	"colod/qmp/disk"
 )

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/lab"
-	"colod/internal/lab/workload/client"
+	"colod/deploy/lab"
+	"colod/deploy/lab/workload/client"
 )
 
 // TestDisk: a guest whose redis has each write on a replicated disk before it answers, with a

@@ -15,7 +15,7 @@ import (
 
 	"colod/cmd/internal/admin/doctor"
 	"colod/coordinator/config"
-	"colod/internal/lab"
+	"colod/deploy/lab"
 	"colod/internal/test/must"
 )
 

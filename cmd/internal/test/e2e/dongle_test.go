@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/lab"
-	"colod/internal/lab/workload/image"
+	"colod/deploy/lab"
+	"colod/deploy/lab/workload/image"
 	"colod/internal/test/transcript"
 )
 

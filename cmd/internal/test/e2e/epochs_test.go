@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/lab"
+	"colod/deploy/lab"
 	"colod/internal/test/must"
 )
 

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/lab"
-	"colod/internal/lab/workload/client"
+	"colod/deploy/lab"
+	"colod/deploy/lab/workload/client"
 )
 
 // TestLossesUnderFileLoads: a guest writes new memory, receives an upload, and writes and reads its

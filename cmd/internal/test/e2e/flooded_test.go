@@ -9,7 +9,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"colod/internal/lab"
+	"colod/deploy/lab"
 	"colod/internal/test/conntest"
 	"colod/internal/test/must"
 )

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"colod/coordinator/api"
-	"colod/internal/lab"
+	"colod/deploy/lab"
 	"colod/internal/test/must"
 )
 

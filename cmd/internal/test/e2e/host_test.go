@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/lab"
+	"colod/deploy/lab"
 	"colod/internal/test/must"
 	"colod/internal/test/transcript"
 )

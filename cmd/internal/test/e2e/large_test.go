@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/lab"
-	"colod/internal/lab/workload/client"
+	"colod/deploy/lab"
+	"colod/deploy/lab/workload/client"
 )
 
 // TestLarge: a guest with eight disks and four network cards, with clients on all of them, loses

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/lab"
-	"colod/internal/lab/transfer"
+	"colod/deploy/lab"
+	"colod/deploy/lab/transfer"
 	"colod/internal/test/must"
 )
 

@@ -11,9 +11,9 @@ import (
 	"github.com/google/gopacket/layers"
 	"golang.org/x/sys/unix"
 
-	"colod/internal/lab"
-	"colod/internal/lab/line"
-	"colod/internal/lab/transfer"
+	"colod/deploy/lab"
+	"colod/deploy/lab/line"
+	"colod/deploy/lab/transfer"
 	"colod/internal/test/must"
 )
 

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/lab"
-	"colod/internal/lab/workload/image"
+	"colod/deploy/lab"
+	"colod/deploy/lab/workload/image"
 )
 
 // TestLives gives two hosts random lives: power, disks, cables, bridges and etcd are lost and come

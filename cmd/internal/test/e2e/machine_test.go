@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"colod/deploy/lab"
+	"colod/deploy/lab/workload/image"
 	"colod/internal/hardware"
-	"colod/internal/lab"
-	"colod/internal/lab/workload/image"
 	"colod/internal/sys/hostnet"
 	"colod/internal/test/must"
 )

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/lab"
+	"colod/deploy/lab"
 	"colod/internal/test/need"
 	"colod/qmp/qmptest"
 )

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/internal/lab"
-	"colod/internal/lab/workload/client"
-	"colod/internal/lab/workload/guest"
+	"colod/deploy/lab"
+	"colod/deploy/lab/workload/client"
+	"colod/deploy/lab/workload/guest"
 	"colod/qmp"
 )
 

@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/coordinator/notify"
-	"colod/coordinator/notify/notifytest"
-	"colod/internal/lab"
-	"colod/internal/site/health/timeline"
+	"colod/coordinator/health/notify"
+	"colod/coordinator/health/notify/notifytest"
+	"colod/coordinator/health/timeline"
+	"colod/deploy/lab"
 	"colod/internal/test/must"
 )
 

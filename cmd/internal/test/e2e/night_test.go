@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/lab"
-	"colod/internal/lab/workload/image"
-	"colod/internal/site/health/timeline"
+	"colod/coordinator/health/timeline"
+	"colod/deploy/lab"
+	"colod/deploy/lab/workload/image"
 	"colod/internal/test/must"
 )
 

@@ -16,9 +16,9 @@ import (
 
 	"colod/cmd/internal/admin/backup"
 	"colod/coordinator/config"
-	"colod/internal/lab"
-	"colod/internal/lab/workload/client"
-	"colod/internal/lab/workload/image"
+	"colod/deploy/lab"
+	"colod/deploy/lab/workload/client"
+	"colod/deploy/lab/workload/image"
 )
 
 // ordinaryVM is an administrator's own VM in a lab.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/lab"
+	"colod/deploy/lab"
 )
 
 // TestOwnThatCannotStart: an administrator learns at once why a VM does not start, and after Ctrl-C

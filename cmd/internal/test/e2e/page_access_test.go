@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/coordinator/web"
-	"colod/internal/lab"
+	"colod/coordinator/server/web"
+	"colod/deploy/lab"
 	"colod/internal/test/browser"
 	"colod/internal/test/must"
 	"colod/internal/test/need"

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/lab"
+	"colod/deploy/lab"
 	"colod/internal/test/browser"
 	"colod/internal/test/must"
 )

@@ -21,8 +21,8 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/lab"
-	"colod/internal/lab/workload/image"
+	"colod/deploy/lab"
+	"colod/deploy/lab/workload/image"
 	"colod/internal/test/must"
 	"colod/qmp/disk"
 )

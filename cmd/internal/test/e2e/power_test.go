@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/lab"
+	"colod/deploy/lab"
 )
 
 // TestPowerFailure walks through the tables of "Both hosts lost power" in docs/troubleshooting.md:

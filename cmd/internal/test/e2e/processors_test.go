@@ -12,8 +12,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"colod/internal/lab"
-	"colod/internal/lab/workload/image"
+	"colod/deploy/lab"
+	"colod/deploy/lab/workload/image"
 )
 
 // service is a way to use a guest over some connections at once. Threads on several processors take

@@ -3,7 +3,7 @@ package e2e
 import (
 	"testing"
 
-	"colod/internal/lab"
+	"colod/deploy/lab"
 )
 
 // TestQ35: a guest has the machine that most VMs of libvirt have. It loses its VM under use, stays

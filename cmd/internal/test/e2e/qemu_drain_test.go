@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/disk/nbd"
 	"colod/internal/test/must"
 	"colod/qmp"
+	"colod/qmp/nbd"
 )
 
 // TestNBDClientDuringADrain: a connection whose handshake ends while QEMU waits for a slow disk

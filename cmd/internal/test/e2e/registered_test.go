@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/lab"
+	"colod/deploy/lab"
 	"colod/qmp"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/lab"
+	"colod/deploy/lab"
 )
 
 // TestReplaceWitness gives a pair a new, empty witness under load. Nothing is restarted, the

@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/divergence/report"
-	"colod/internal/lab"
-	"colod/internal/lab/workload/client"
-	"colod/internal/lab/workload/image"
+	"colod/compare/report"
+	"colod/deploy/lab"
+	"colod/deploy/lab/workload/client"
+	"colod/deploy/lab/workload/image"
 )
 
 // headers are the lengths, in bytes, of what is before the stream's bytes in an Ethernet frame of

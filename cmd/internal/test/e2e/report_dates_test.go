@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"time"
 
-	"colod/internal/lab/workload/image"
+	"colod/deploy/lab/workload/image"
 )
 
 // aroundChange is how long before and after a change of the guest's second it is asked for the

@@ -13,10 +13,10 @@ import (
 	"testing"
 	"time"
 
+	"colod/compare/report"
 	"colod/coordinator/api"
-	"colod/internal/divergence/report"
-	"colod/internal/lab"
-	"colod/internal/lab/workload/image"
+	"colod/deploy/lab"
+	"colod/deploy/lab/workload/image"
 	"colod/internal/test/browser"
 )
 

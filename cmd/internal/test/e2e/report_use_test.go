@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
-	rec "colod/internal/divergence/recording"
-	"colod/internal/divergence/report"
-	"colod/internal/lab"
-	"colod/internal/lab/workload/client"
+	rec "colod/compare/recording"
+	"colod/compare/report"
+	"colod/deploy/lab"
+	"colod/deploy/lab/workload/client"
 	"colod/internal/test/browser"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/lab"
+	"colod/deploy/lab"
 	"colod/internal/test/must"
 )
 

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/internal/lab"
-	"colod/internal/lab/workload/client"
+	"colod/deploy/lab"
+	"colod/deploy/lab/workload/client"
 	"colod/internal/test/must"
 )
 

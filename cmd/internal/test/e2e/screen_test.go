@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/lab"
+	"colod/deploy/lab"
 	"colod/internal/test/browser"
 )
 

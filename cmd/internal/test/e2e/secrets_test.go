@@ -15,10 +15,10 @@ import (
 	"time"
 
 	"colod/coordinator/peer"
+	"colod/deploy/lab"
+	"colod/deploy/lab/workload/client"
+	"colod/deploy/lab/workload/image"
 	"colod/internal/certs"
-	"colod/internal/lab"
-	"colod/internal/lab/workload/client"
-	"colod/internal/lab/workload/image"
 )
 
 // TestSecrets: with the default encryption nothing that the guest has in memory or on disk, or

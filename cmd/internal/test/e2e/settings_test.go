@@ -11,10 +11,10 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
-	"colod/internal/lab"
-	"colod/internal/site/policy"
+	"colod/coordinator/config/policy"
+	"colod/deploy/lab"
 	"colod/internal/test/must"
-	"colod/internal/test/qemutest"
+	"colod/qmp/qemutest"
 )
 
 // listNewValues returns what TestEveryKey types for each key: its value, and then other settings

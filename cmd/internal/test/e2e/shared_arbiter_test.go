@@ -18,9 +18,9 @@ import (
 	"google.golang.org/grpc"
 
 	"colod/coordinator/api"
+	"colod/deploy/lab"
+	"colod/deploy/lab/etcd"
 	"colod/internal/certs"
-	"colod/internal/lab"
-	"colod/internal/lab/etcd"
 )
 
 // etcdRoot is etcd's administrator, whose certificate the lab's authority signs.

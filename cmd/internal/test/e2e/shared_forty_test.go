@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
-	"colod/internal/lab"
-	"colod/internal/lab/workload/client"
+	"colod/deploy/lab"
+	"colod/deploy/lab/workload/client"
 )
 
 // TestFailoversInARow takes the speaker away again and again, in turn by its

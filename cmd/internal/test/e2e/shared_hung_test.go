@@ -7,7 +7,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
-	"colod/internal/lab"
+	"colod/deploy/lab"
 )
 
 // TestHungVM stops a QEMU process, of either side, idle and while a checkpoint is

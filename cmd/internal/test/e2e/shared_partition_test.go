@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/lab"
-	"colod/internal/lab/wiretap"
+	"colod/deploy/lab"
+	"colod/deploy/lab/wiretap"
 )
 
 // partitionCase is one way for nodes to lose each other, with the arbiter there

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/internal/lab"
-	"colod/internal/lab/workload/client"
-	"colod/internal/lab/workload/image"
+	"colod/deploy/lab"
+	"colod/deploy/lab/workload/client"
+	"colod/deploy/lab/workload/image"
 )
 
 // operation is a planned operation as an operator asks for it.

@@ -14,10 +14,10 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/lab"
-	"colod/internal/lab/workload/client"
-	"colod/internal/lab/workload/image"
-	"colod/internal/lab/workload/pattern"
+	"colod/deploy/lab"
+	"colod/deploy/lab/workload/client"
+	"colod/deploy/lab/workload/image"
+	"colod/deploy/lab/workload/pattern"
 )
 
 // staticFile writes the first n bytes of the guest's static content to a file

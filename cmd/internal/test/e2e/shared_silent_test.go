@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/internal/lab"
+	"colod/deploy/lab"
 )
 
 // TestMuteSecondary takes the device of the secondary's guest down. Its VM runs on, and checkpoints

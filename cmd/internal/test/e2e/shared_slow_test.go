@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/lab"
+	"colod/deploy/lab"
 )
 
 // TestSlowCopy: the only copy of the guest does not answer for longer than any of colod's limits,

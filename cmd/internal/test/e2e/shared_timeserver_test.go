@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/lab"
-	"colod/internal/lab/workload/image"
+	"colod/deploy/lab"
+	"colod/deploy/lab/workload/image"
 )
 
 // serveTime answers on a UDP port of the client host as a time server does (RFC 5905), and counts

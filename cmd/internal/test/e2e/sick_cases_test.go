@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/lab"
+	"colod/deploy/lab"
 )
 
 // sickCase is a part that gets sick on a host, while the VM is in a state and the witness is on or

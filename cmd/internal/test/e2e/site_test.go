@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/lab"
+	"colod/deploy/lab"
 	"colod/internal/test/must"
 )
 

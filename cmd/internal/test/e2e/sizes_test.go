@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/lab"
+	"colod/deploy/lab"
 )
 
 // TestSizes: guests of several processors and of more memory survive the loss of the speaker's

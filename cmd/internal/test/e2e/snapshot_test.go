@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/internal/lab"
+	"colod/deploy/lab"
 )
 
 // backInTime goes back to a snapshot after the node that took it has lost the guest: the disks are

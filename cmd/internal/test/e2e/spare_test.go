@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/internal/lab"
+	"colod/deploy/lab"
 )
 
 // awaitRoles waits until the pair is protected with the given roles; "" stands

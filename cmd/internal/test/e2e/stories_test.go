@@ -15,9 +15,9 @@ import (
 
 	"colod/cmd/internal/test/stories"
 	"colod/coordinator/api"
-	"colod/internal/lab"
-	"colod/internal/lab/workload/client"
-	"colod/internal/lab/workload/image"
+	"colod/deploy/lab"
+	"colod/deploy/lab/workload/client"
+	"colod/deploy/lab/workload/image"
 	"colod/internal/test/must"
 )
 

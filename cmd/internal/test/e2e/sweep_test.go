@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"testing"
 
-	"colod/internal/lab"
+	"colod/deploy/lab"
 )
 
 // sweeperEnv makes this program the sweeper of the run with that process number.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/lab"
+	"colod/deploy/lab"
 )
 
 // tortureSeed is the schedule of the short run. A fixed one: what it finds has

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/lab"
+	"colod/deploy/lab"
 	"colod/internal/test/transcript"
 )
 

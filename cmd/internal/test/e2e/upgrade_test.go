@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"colod/internal/lab"
+	"colod/deploy/lab"
 )
 
 // root is the project's directory, seen from this package.

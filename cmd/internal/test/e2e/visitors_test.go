@@ -19,8 +19,8 @@ import (
 
 	"github.com/lib/pq"
 
-	"colod/internal/lab"
-	"colod/internal/lab/workload/image"
+	"colod/deploy/lab"
+	"colod/deploy/lab/workload/image"
 )
 
 // visitors use an ordinary VM's web server, on each of its network cards, and its database over one

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/internal/lab"
+	"colod/deploy/lab"
 	"colod/internal/test/must"
 )
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"colod/coordinator/peer"
-	"colod/internal/lab"
+	"colod/deploy/lab"
 )
 
 // preamblesOnly is a filter of tcpdump's for segments that begin as a connection between nodes does

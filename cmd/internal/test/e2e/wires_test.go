@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/lab"
+	"colod/deploy/lab"
 	"colod/internal/test/must"
 )
 

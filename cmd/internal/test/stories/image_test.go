@@ -14,7 +14,7 @@ import (
 	"strings"
 
 	"colod/cmd/internal/test/stories/imagetool"
-	"colod/internal/disk/nbd"
+	"colod/qmp/nbd"
 )
 
 // blockSize is what a bit of QEMU's bitmaps stands for.

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"colod/coordinator/api"
+	"colod/coordinator/client"
+	"colod/coordinator/client/evacuation"
 	"colod/coordinator/config"
-	disks "colod/coordinator/storage"
-	"colod/internal/site/daemon"
-	"colod/internal/site/evacuation"
+	disks "colod/coordinator/driver/storage"
 	"colod/internal/test/must"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/coordinator/platform/platformtest"
+	"colod/coordinator/host/platformtest"
 	"colod/qmp"
 	"colod/qmp/disk"
 )

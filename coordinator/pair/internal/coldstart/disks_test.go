@@ -4,9 +4,9 @@ import (
 	"testing"
 	"time"
 
-	"colod/coordinator/arbiter"
+	"colod/coordinator/pair/identity"
 	"colod/coordinator/pair/internal/ownership"
-	"colod/internal/site/identity"
+	"colod/coordinator/witness"
 )
 
 const wait = 30 * time.Second

@@ -3,9 +3,9 @@ package coldstart
 import (
 	"testing"
 
-	"colod/coordinator/arbiter"
+	"colod/coordinator/pair/identity"
 	"colod/coordinator/pair/internal/ownership"
-	"colod/internal/site/identity"
+	"colod/coordinator/witness"
 )
 
 func TestImagesNeedTheHistoryOfTheRecord(t *testing.T) {

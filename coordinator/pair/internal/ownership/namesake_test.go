@@ -3,8 +3,8 @@ package ownership
 import (
 	"testing"
 
-	"colod/coordinator/arbiter"
-	"colod/internal/site/identity"
+	"colod/coordinator/pair/identity"
+	"colod/coordinator/witness"
 )
 
 // The other run may be alive on another machine, so a read of its record gives no right to send.

@@ -3,7 +3,7 @@ package ownership
 import (
 	"strings"
 
-	"colod/internal/site/identity"
+	"colod/coordinator/pair/identity"
 )
 
 // STORED FORMAT: never reword these texts. They are part of the reason in the witness's record, and

@@ -1,8 +1,8 @@
 package ownership
 
 import (
-	"colod/coordinator/arbiter"
-	"colod/internal/site/identity"
+	"colod/coordinator/pair/identity"
+	"colod/coordinator/witness"
 )
 
 // This file handles a witness that was set back or replaced.

@@ -8,8 +8,8 @@ package ownership
 import (
 	"time"
 
-	"colod/coordinator/arbiter"
-	"colod/internal/site/identity"
+	"colod/coordinator/pair/identity"
+	"colod/coordinator/witness"
 )
 
 // In a record, Speaker is the primary's host and Standby the secondary's. Ended says that the VM

@@ -3,8 +3,8 @@ package ownership
 import (
 	"testing"
 
-	"colod/coordinator/arbiter"
-	"colod/internal/site/identity"
+	"colod/coordinator/pair/identity"
+	"colod/coordinator/witness"
 )
 
 func record(gen uint64, primary, secondary string) arbiter.Record {

@@ -1,6 +1,6 @@
 package ownership
 
-import "colod/coordinator/arbiter"
+import "colod/coordinator/witness"
 
 // unconfirmedWrite tracks whether a write may still reach the witness: one with an unknown outcome,
 // or one by the previous run of colod.

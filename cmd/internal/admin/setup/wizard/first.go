@@ -13,10 +13,10 @@ import (
 
 	"colod/cmd/internal/admin/setup"
 	"colod/coordinator/api"
+	"colod/coordinator/client"
 	"colod/coordinator/config"
-	"colod/internal/site/daemon"
-	"colod/internal/site/exitcode"
-	"colod/internal/site/witnessaddr"
+	"colod/coordinator/site/witnessaddr"
+	"colod/internal/exitcode"
 	"colod/internal/sys/hostnet"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"colod/cmd/internal/admin/renewal"
 	"colod/cmd/internal/admin/setup"
-	"colod/internal/site/daemon"
+	"colod/coordinator/client"
 	"colod/internal/util/atomicfile"
 )
 

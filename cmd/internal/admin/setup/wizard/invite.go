@@ -12,8 +12,8 @@ import (
 
 	"colod/cmd/internal/admin/setup"
 	"colod/coordinator/api"
-	"colod/internal/site/exitcode"
-	"colod/internal/site/witnessplace"
+	"colod/coordinator/witness/witnessplace"
+	"colod/internal/exitcode"
 	"colod/internal/util/bounded"
 )
 

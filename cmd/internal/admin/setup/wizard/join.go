@@ -8,8 +8,8 @@ import (
 	"os/exec"
 
 	"colod/cmd/internal/admin/setup"
-	"colod/internal/site/daemon"
-	"colod/internal/site/exitcode"
+	"colod/coordinator/client"
+	"colod/internal/exitcode"
 )
 
 // Join sets up this machine as the host or the witness that the code is for.

@@ -10,11 +10,11 @@ import (
 
 	"colod/cmd/internal/admin/renewal"
 	"colod/cmd/internal/admin/setup"
+	"colod/coordinator/client"
 	"colod/coordinator/config"
-	"colod/coordinator/siteconfig"
-	"colod/coordinator/storage"
-	"colod/internal/site/daemon"
-	"colod/internal/site/witnessaddr"
+	"colod/coordinator/driver/storage"
+	"colod/coordinator/site/siteconfig"
+	"colod/coordinator/site/witnessaddr"
 )
 
 // Undo removes what setup has written on this machine, a host or a witness with Debian's etcd.

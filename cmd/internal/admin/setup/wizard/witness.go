@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/coordinator/arbiter"
-	"colod/coordinator/arbiter/etcd"
+	"colod/coordinator/client"
 	"colod/coordinator/config"
-	"colod/internal/site/daemon"
-	"colod/internal/site/witnessaddr"
+	"colod/coordinator/site/witnessaddr"
+	"colod/coordinator/witness"
+	"colod/coordinator/witness/etcd"
 	"colod/internal/util/bounded"
 	"colod/internal/util/termsafe"
 )

@@ -17,9 +17,9 @@ import (
 	"time"
 
 	"colod/cmd/internal/admin/setup"
+	"colod/coordinator/client"
 	"colod/coordinator/config"
-	"colod/internal/site/daemon"
-	"colod/internal/site/exitcode"
+	"colod/internal/exitcode"
 	"colod/internal/util/termsafe"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"colod/cmd/internal/admin/setup"
 	"colod/coordinator/api"
-	"colod/internal/site/exitcode"
+	"colod/internal/exitcode"
 )
 
 // TestAsk: an Enter takes the default, Ctrl-C ends the question, and without a terminal nobody is

@@ -1,0 +1,75 @@
+package notes
+
+import (
+	"os"
+	"slices"
+	"testing"
+
+	"github.com/rs/zerolog"
+
+	"colod/coordinator/pair"
+	"colod/coordinator/witness"
+	"colod/internal/test/must"
+)
+
+// host is the notes of a VM, whose writes wait until the test lets them run.
+type host struct {
+	*Notes
+	waiting []func()
+	posted  []pair.Event
+}
+
+func newHost(t *testing.T) *host {
+	h := new(host)
+	h.Notes, _ = Open(Options{
+		Dir: t.TempDir(), Log: zerolog.Nop(), Arbiter: func() string { return "x" },
+		Save: func(write func()) { h.waiting = append(h.waiting, write) },
+		Post: func(ev pair.Event) { h.posted = append(h.posted, ev) },
+	}, 1)
+	return h
+}
+
+// restart completes the writes, and returns what the next colod begins with.
+func (h *host) restart() pair.Start {
+	for _, write := range h.waiting {
+		write()
+	}
+	h.waiting = nil
+	_, start := Open(h.Options, 2)
+	return start
+}
+
+func TestSecondaryIsNamedAfterItsNote(t *testing.T) {
+	h, alone := newHost(t), arbiter.Record{Pair: "g", Generation: 5, Speaker: "a"}
+	if h.Newest(alone); h.restart().Last != (pair.Newest{Record: alone, Arbiter: "x"}) {
+		t.Errorf("the next colod knows %+v", h.restart().Last)
+	}
+	kept := h.Named(alone, arbiter.Record{Speaker: "a", Standby: "b"})
+	select {
+	case <-kept:
+		t.Fatal("the swap may begin before the note is on the disk")
+	default:
+	}
+	if h.Keep(alone, "x"); !h.restart().Last.Named {
+		t.Error("the next colod would write its record again, although the secondary may have taken over")
+	}
+	<-kept
+}
+
+func TestHeirsNoteIsReportedAfterItsWrite(t *testing.T) {
+	h := newHost(t)
+	for _, generation := range []uint64{5, 0} {
+		h.posted = nil
+		if h.Inherit(pair.Inherit{Op: 1, Generation: generation}); len(h.posted) > 0 {
+			t.Error("the note is reported before it is written")
+		}
+		if heir := h.restart().Heir; heir != generation || !slices.Equal(h.posted, []pair.Event{pair.Noted{Op: 1}}) {
+			t.Errorf("the note has generation %d, want %d; reported: %+v", heir, generation, h.posted)
+		}
+	}
+	must.OK(t, os.MkdirAll(h.file("heir/in the way"), 0o700))
+	h.Inherit(pair.Inherit{Op: 2})
+	if h.restart(); h.posted[1].(pair.Noted).Err == "" {
+		t.Error("a note that stays is reported as deleted")
+	}
+}

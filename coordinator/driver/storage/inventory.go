@@ -1,0 +1,47 @@
+package storage
+
+import (
+	"os"
+	"path/filepath"
+
+	"colod/coordinator/api"
+	"colod/coordinator/config"
+	"colod/coordinator/driver/storage/images"
+	"colod/coordinator/host/machine"
+	"colod/internal/util/statefile"
+	"colod/qmp/disk"
+)
+
+// This file gives access to the inventory of what only this host may have (package images).
+
+// NoteBackup takes the outcome of this host's last regular backup of the VM, which may be nil.
+func (k *Disks) NoteBackup(o *api.BackupOutcome) {
+	if k != nil && o != nil && o.Error == "" && o.Path != "" {
+		k.Book.NoteBackups(filepath.Dir(o.Path))
+	}
+}
+
+func openInventory(l *disk.Layout, host string) *images.Book {
+	book := images.OpenInventory(l, host)
+	var f findings
+	book.NoteDifference(statefile.Read(locateFindings(l), findingsKind, &f) == nil && f.concerns(host))
+	return book
+}
+
+// ListInventory returns what only this host may have of a VM that no driver serves.
+func ListInventory(l *disk.Layout, host string) []api.KeptImage {
+	return openInventory(l, host).ListInventory()
+}
+
+// ListHostInventory returns what only this host may have of all VMs that it has had. It needs no
+// daemon, and no entries of the VMs.
+func ListHostInventory(cfg *config.Config) (all []api.KeptImage) {
+	root := guest.Disks(&config.Pair{}, cfg.StateDir).Dir
+	vms, _ := os.ReadDir(root) // a host that never had a VM has no such directory
+	for _, vm := range vms {
+		book := openInventory(&disk.Layout{Dir: filepath.Join(root, vm.Name())}, cfg.Node)
+		book.FindBackups(cfg.Backup.To, vm.Name())
+		all = append(all, book.ListInventory()...)
+	}
+	return all
+}

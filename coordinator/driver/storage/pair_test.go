@@ -1,0 +1,122 @@
+package storage
+
+import (
+	"context"
+	"crypto/sha256"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/rs/zerolog"
+	"go.uber.org/goleak"
+
+	"colod/coordinator/config"
+	"colod/coordinator/host/platform"
+	"colod/coordinator/pair"
+	"colod/coordinator/pair/identity"
+	"colod/internal/vmid"
+	"colod/qmp/disk"
+	"colod/qmp/qmptest"
+)
+
+func TestMain(m *testing.M) {
+	defer qmptest.Tidy()()
+	goleak.VerifyTestMain(m)
+}
+
+// testPair stands for the driver of a VM whose disks are tested, on host a.
+type testPair struct {
+	machine *pair.Machine
+	vm      *platform.Running
+	session *Session
+	turns   platform.Turns
+
+	mu     sync.Mutex
+	posted []pair.Event
+}
+
+func newTestPair() *testPair {
+	p := &testPair{machine: pair.New(pair.Config{Pair: "g", Self: "a"})}
+	p.turns = func(_ time.Duration, job func(platform.Turn)) error {
+		job(platform.Turn{VM: p.vm})
+		return nil
+	}
+	return p
+}
+
+func (p *testPair) options(t *testing.T, cfg *config.Pair, stateDir string) Options {
+	return Options{
+		Pair: cfg, Node: "a", StateDir: stateDir, VMDir: t.TempDir(), Log: zerolog.New(zerolog.NewTestWriter(t)),
+		Ctx: t.Context(), Go: func(fn func()) { fn() }, Save: func(fn func()) { fn() },
+		VM: func() *platform.Running { return p.vm }, Turns: p.turns, Session: func() *Session { return p.session },
+		Post: func(ev pair.Event) {
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			p.posted = append(p.posted, ev)
+		},
+		Loop: func(fn func(*pair.Machine)) { fn(p.machine) }, Say: func(string) {}, Enlarging: func() {},
+		Identity: func() *vmid.VMIdentity { return nil }, Publish: func(*identity.Images) {}, IsPauseLong: func() bool { return false },
+	}
+}
+
+// disks are those of a VM whose disks are described by l.
+func (p *testPair) disks(t *testing.T, l *disk.Layout) *Disks {
+	k := &Disks{
+		Options: p.options(t, &config.Pair{Name: "g"}, ""), layout: l,
+		writeOut: func(context.Context, *Session) error { return nil },
+	}
+	if l != nil {
+		k.openBook()
+	}
+	return k
+}
+
+func newSession(name, with string) (s *Session, end func()) {
+	ctx, end := context.WithCancel(context.Background())
+	return &Session{Name: name, With: with, Ctx: ctx, Key: func(purpose string) [sha256.Size]byte { return sha256.Sum256([]byte(purpose)) }}, end
+}
+
+// protect makes this host the primary's of a protected VM, whose QEMU has the number it returns.
+func (p *testPair) protect(t *testing.T) (vm uint64) {
+	t.Helper()
+	m := pair.New(pair.Config{Pair: "g", Self: "a", Peers: []string{"b"}, First: true, AutoProtect: true})
+	p.machine = m
+	events := []pair.Event{pair.Start{Boot: 1}, pair.PeerUp{Peer: "b"}, pair.Received{From: "b", Msg: pair.Status{Boot: 1, State: pair.Standby, Ready: true}}}
+	for ; len(events) > 0 && m.State() != pair.Protected; events = events[1:] {
+		for _, a := range m.Step(events[0]) {
+			switch a := a.(type) {
+			case pair.ReadRecord:
+				events = append(events, pair.RecordRead{Op: a.Op, Record: m.Record()})
+			case pair.Swap:
+				events = append(events, pair.Swapped{Op: a.Op, Outcome: pair.SwapWon, Record: a.Next})
+			case pair.FindVM:
+				events = append(events, pair.VMFound{Op: a.Op})
+			case pair.LaunchVM:
+				vm = a.Op
+				events = append(events, pair.VMLaunched{Op: a.Op})
+			case pair.Speak:
+				events = append(events, pair.Speaking{Op: a.Op}, pair.Tick{Now: time.Second})
+			case pair.Choose:
+				events = append(events, pair.Chosen{Op: a.Op, Peer: "b"})
+			case pair.Send:
+				if msg, ok := a.Msg.(pair.Prepare); ok {
+					events = append(events, pair.Received{From: "b", Msg: pair.Prepared{Session: msg.Session}})
+				}
+			case pair.Link:
+				events = append(events, pair.Linked{Session: a.Session})
+			case pair.Copy:
+				events = append(events, pair.Copied{Session: a.Session})
+			case pair.Hold:
+				events = append(events, pair.Held{N: a.N})
+			case pair.Trigger:
+				events = append(events, pair.Triggered{N: a.N}, pair.VMStopped{VM: vm}, pair.VMResumed{VM: vm})
+			case pair.Cover:
+				events = append(events, pair.Covered{N: a.N})
+			}
+		}
+	}
+	if m.State() != pair.Protected {
+		t.Fatalf("the pair is %s: %s", m.State(), m.Reason())
+	}
+	return vm
+}

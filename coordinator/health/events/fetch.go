@@ -1,0 +1,39 @@
+package events
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"time"
+
+	"colod/coordinator/health/timeline"
+)
+
+const (
+	fetchLimit = 30 * time.Second
+	maxAnswer  = 8 * maxEntries * maxText // JSON may need six bytes for one
+)
+
+// FetchEntries gets all entries of another host, over a connection to its API for hosts.
+func FetchEntries(ctx context.Context, dial func(context.Context) (net.Conn, error)) (list timeline.List, err error) {
+	ctx, cancel := context.WithTimeout(ctx, fetchLimit)
+	defer cancel()
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://colod"+timeline.Route, nil)
+	if err != nil {
+		return list, err
+	}
+	transport := http.Transport{DisableKeepAlives: true, DialContext: func(context.Context, string, string) (net.Conn, error) { return dial(ctx) }}
+	resp, err := transport.RoundTrip(r)
+	if err != nil {
+		return list, err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return list, fmt.Errorf("the host answered %s", resp.Status)
+	}
+	err = json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(&list)
+	return list, err
+}

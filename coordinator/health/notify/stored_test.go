@@ -1,0 +1,17 @@
+package notify
+
+import (
+	"testing"
+
+	"colod/coordinator/host/stored"
+	"colod/internal/test/must"
+	"colod/internal/util/statefile"
+)
+
+func TestStoredState(t *testing.T) {
+	f := stored.Copy(t, "a/notify")
+	n := &Notifier{opt: Options{StateDir: f.StateDir}}
+	var k kept
+	must.OK(t, statefile.Read(n.file(), fileKind, &k))
+	f.CheckWhole(t, k)
+}

@@ -1,0 +1,22 @@
+package platform
+
+import (
+	"context"
+
+	"colod/coordinator/config"
+	"colod/coordinator/host/machine"
+	"colod/qmp"
+)
+
+// Adopter takes over VMs that another program has started.
+type Adopter interface {
+	// TakePath is OpenPath for the tap of a running VM. The tap may be a port of the VM's bridge.
+	TakePath(p *config.Pair) (Path, error)
+	// CleanPaths removes what is left of a VM's network paths.
+	CleanPaths(p *config.Pair) error
+	// InspectVM inspects the QEMU behind a monitor socket, and also returns the machine that the
+	// VM's configuration produces.
+	InspectVM(ctx context.Context, p *config.Pair, monitor string) (*guest.Running, *qmp.Machine, error)
+	// ClaimVM registers that QEMU in the run directory dir, so that colod manages it.
+	ClaimVM(ctx context.Context, dir string, f qmp.Foreign) (VM, error)
+}

@@ -1,0 +1,297 @@
+// Package platformtest is a platform without a kernel and QEMU. Its QEMUs (type VM) only imitate
+// the monitor, and its data paths only keep track of their role. Links and state relays are real.
+// The package also makes the certificates, addresses and configurations of hosts that meet on the
+// loopback device.
+package platformtest
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"colod/coordinator/config"
+	"colod/coordinator/host"
+	"colod/coordinator/host/platform"
+	"colod/netfilter"
+	"colod/netfilter/firewall"
+	"colod/proxy"
+	"colod/qmp"
+)
+
+// Hosts holds the fake QEMUs of all hosts of a test. They outlive a Platform, as real ones outlive
+// a colod that is restarted.
+type Hosts struct {
+	mu  sync.Mutex
+	vms map[string]*VM // by directory
+	all []*VM
+
+	accel string // of the QEMUs that are launched; "" if it is not known
+}
+
+func NewHosts() *Hosts { return &Hosts{vms: map[string]*VM{}} }
+
+// VM returns the QEMU that was launched last in a directory, or nil.
+func (h *Hosts) VM(dir string) *VM {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.vms[dir]
+}
+
+// Emulate makes the QEMUs that are launched from now on run without KVM.
+func (h *Hosts) Emulate() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.accel = "tcg"
+}
+
+// End ends all QEMUs.
+func (h *Hosts) End() {
+	h.mu.Lock()
+	all := slices.Clone(h.all)
+	h.mu.Unlock()
+	for _, v := range all {
+		v.Die("end of test")
+	}
+}
+
+// Platform is the platform of one host.
+type Platform struct {
+	*host.Host
+	hosts *Hosts
+
+	mu           sync.Mutex
+	launchErr    error
+	pathErr      map[string]error // by bridge
+	data         []*DataPath
+	paths        []string // what was done with the path
+	isUplinkGone bool
+	facts        platform.HostFacts
+	factsTake    time.Duration
+}
+
+// PartialFailure is an error for FailLaunches that does not affect every VM.
+type PartialFailure interface {
+	error
+	Spares(*config.Pair) bool
+}
+
+// FailLaunches makes each launch of a QEMU fail with err, until it is called with nil. If err is a
+// [PartialFailure], the VMs that it spares still start.
+func (p *Platform) FailLaunches(err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.launchErr = err
+}
+
+// FailPaths makes each opening of a path to a bridge fail with err, until it is called with nil.
+func (p *Platform) FailPaths(bridge string, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.pathErr == nil {
+		p.pathErr = map[string]error{}
+	}
+	p.pathErr[bridge] = err
+}
+
+// SetFacts changes what the host can run, and how long it takes to find that out. It must be called
+// before colod asks for the facts.
+func (p *Platform) SetFacts(f platform.HostFacts, takes time.Duration) {
+	p.facts, p.factsTake = f, takes
+}
+
+// PathCalls returns, in order, the modes that the VM's network path was given, and how it was
+// closed.
+func (p *Platform) PathCalls() []string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Clone(p.paths)
+}
+
+// NewPlatform returns the platform of the host with this configuration.
+func NewPlatform(cfg *config.Config, hosts *Hosts) *Platform {
+	return &Platform{Host: host.NewHost(cfg), hosts: hosts, facts: platform.HostFacts{
+		QEMU: "7.2.0", Machines: []string{"pc", "pc-i440fx-7.2"}, Models: []string{"qemu64", "Penryn", "Nehalem", "Westmere"}, Accel: []string{"tcg"},
+	}}
+}
+
+// DeleteUplink imitates a program that deletes the uplink of the VM's path.
+func (p *Platform) DeleteUplink() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.isUplinkGone = true
+}
+
+// guestPath is a network path that notes what is done with it. Its bridge has no firewall, no STP
+// and no other ports.
+type guestPath struct{ p *Platform }
+
+func (f guestPath) SetMode(m proxy.Mode) error {
+	f.p.note(m.String())
+	return nil
+}
+func (f guestPath) Detach() error { f.p.note("detach"); return nil }
+func (f guestPath) Remove() error { f.p.note("remove"); return nil }
+func (f guestPath) Leave() error  { f.p.note("leave"); return nil }
+
+func (f guestPath) Join() (bool, error)                   { return true, nil }
+func (f guestPath) Firewall() ([]firewall.Finding, error) { return nil, nil }
+func (f guestPath) Learned() ([]netfilter.Learned, error) { return nil, nil }
+func (f guestPath) Carrier() error                        { return f.Verify() }
+
+// WatchOuterPorts reports a bridge without outer ports.
+func (f guestPath) WatchOuterPorts(found func([]net.Interface, error)) (func(), error) {
+	found(nil, nil)
+	return func() {}, nil
+}
+
+func (f guestPath) OpenInlet(int) (io.WriteCloser, error) {
+	return nil, errors.New("the bridge has no such port")
+}
+
+func (f guestPath) OpenDetour(func(string, uint32) error) (*netfilter.Detour, error) {
+	return nil, errors.New("the path has no devices")
+}
+
+func (f guestPath) Verify() error {
+	f.p.mu.Lock()
+	defer f.p.mu.Unlock()
+	if f.p.isUplinkGone {
+		return errors.New("the uplink was deleted")
+	}
+	return nil
+}
+
+func (f guestPath) Repair() (repairs string, isNewUplink bool, err error) {
+	f.p.mu.Lock()
+	defer f.p.mu.Unlock()
+	if !f.p.isUplinkGone {
+		return "", false, nil
+	}
+	f.p.isUplinkGone = false
+	return "made the uplink again", true, nil
+}
+
+// HandOver notes that the VM keeps its network without colod.
+func (f guestPath) HandOver() error { f.p.note("hand over"); return nil }
+
+func (p *Platform) note(s string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.paths = append(p.paths, s)
+}
+
+func (p *Platform) OpenPath(c *config.Pair) (platform.Path, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return guestPath{p}, p.pathErr[c.Network.Bridge]
+}
+
+func (p *Platform) OpenDataPath(_ *config.Pair, _ platform.Path, _ zerolog.Logger, events func(proxy.Event)) (platform.DataPath, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	d := &DataPath{events: events, role: "idle"}
+	p.data = append(p.data, d)
+	return d, nil
+}
+
+// DataPath is the data path that was opened last.
+func (p *Platform) DataPath() *DataPath {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.data) == 0 {
+		return nil
+	}
+	return p.data[len(p.data)-1]
+}
+
+// DataPaths are all data paths that were opened, in order.
+func (p *Platform) DataPaths() []*DataPath {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Clone(p.data)
+}
+
+func (p *Platform) LaunchVM(_ context.Context, cfg *config.Pair, dir string, _ bool) (platform.VM, error) {
+	p.mu.Lock()
+	err := p.launchErr
+	p.mu.Unlock()
+	if some, is := errors.AsType[PartialFailure](err); err != nil && (!is || !some.Spares(cfg)) {
+		return nil, err
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, err
+	}
+	var state []byte
+	if path := cfg.VM.State; path != "" {
+		if state, err = os.ReadFile(path); err != nil || len(state) == 0 {
+			return nil, errors.Join(errors.New("load the guest's memory: there is none"), err)
+		}
+	}
+	h := p.hosts
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if old := h.vms[dir]; old != nil && old.Lives() {
+		return nil, qmp.ErrVMRunning
+	}
+	port, err := openSerial(dir)
+	if err != nil {
+		return nil, err
+	}
+	var view *screen
+	if cfg.VM.Screen {
+		if view, err = openScreen(dir); err != nil {
+			port.close()
+			return nil, err
+		}
+	}
+	v := &VM{hosts: h, state: string(state), serial: port, screen: view, dir: dir, id: len(h.all), alive: true, tunnels: cfg.VM.Tunnels, traits: cfg.VM.Traits, accel: h.accel, machine: cfg.VM.Machine, memory: int64(cfg.VM.Memory), cpus: cfg.VM.SMP, processor: qmp.Processor{Accel: h.accel, CPU: cfg.VM.CPU}, subs: map[chan qmp.Event]bool{}, died: make(chan struct{})}
+	for _, c := range cfg.Cards() {
+		v.taps = append(v.taps, c.Tap)
+	}
+	h.all = append(h.all, v)
+	h.vms[dir] = v
+	return v, nil
+}
+
+func (p *Platform) AdoptVM(_ context.Context, dir string) (platform.VM, error) {
+	h := p.hosts
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if v := h.vms[dir]; v != nil && v.Lives() {
+		return v, nil
+	}
+	return nil, qmp.ErrNoVM
+}
+
+// ClaimVM registers a QEMU that colod has given up in the run directory dir again.
+func (p *Platform) ClaimVM(_ context.Context, dir string, f qmp.Foreign) (platform.VM, error) {
+	h := p.hosts
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, v := range h.all {
+		if v.Sockets().Monitor == f.Monitor && v.Lives() {
+			h.vms[dir] = v
+			return v, nil
+		}
+	}
+	return nil, qmp.ErrNoVM
+}
+
+// TakePath is OpenPath.
+func (p *Platform) TakePath(c *config.Pair) (platform.Path, error) { return p.OpenPath(c) }
+
+func (p *Platform) Facts(context.Context, string) platform.HostFacts {
+	time.Sleep(p.factsTake)
+	return p.facts
+}
+
+func (p *Platform) EndStale(context.Context, string) error { return nil }
+
+var _ platform.Platform = (*Platform)(nil)

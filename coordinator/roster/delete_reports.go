@@ -1,0 +1,32 @@
+package roster
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+
+	"colod/coordinator/driver/reports"
+	"colod/coordinator/site"
+)
+
+// deleteReports deletes the reports and the crash records of the VMs that were removed from the
+// site, because both hold what a VM has sent or shown. A VM's driver deletes them too, but a host
+// that was off during the deletion has no driver for the VM any more. The caller holds r.changing.
+func (r *Roster) deleteReports(d settings.Description) {
+	removals := d.ListRemovals(r.cfg.Node)
+	// Each VM that this host has had has a directory here, and a new host has none.
+	dirs, _ := os.ReadDir(filepath.Join(r.cfg.StateDir, "reports"))
+	for _, dir := range dirs {
+		name := dir.Name()
+		if _, isRemoved := removals[name]; !isRemoved || r.Driver(name) != nil {
+			continue
+		}
+		err := errors.Join(
+			reports.Delete(filepath.Join(r.cfg.StateDir, "reports", name)),
+			os.RemoveAll(filepath.Join(r.cfg.StateDir, "pairs", name, "crashes")),
+		)
+		if err != nil {
+			r.log.Warn().Err(err).Str("pair", name).Msg("cannot remove the reports and the crash records of the removed VM")
+		}
+	}
+}

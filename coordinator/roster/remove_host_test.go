@@ -1,0 +1,99 @@
+package roster
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+
+	"colod/coordinator/api"
+	"colod/coordinator/site"
+	"colod/coordinator/witness"
+	"colod/coordinator/witness/registry"
+	"colod/internal/test/must"
+)
+
+func TestHostStaysWhileAVMDependsOnIt(t *testing.T) {
+	r, _ := openHost(t)
+	alone := r.site.Description()
+	commit(t, r, func(_ *settings.Host, c *settings.Change) error { return c.Give("b", &r.cfg.Pairs[0]) })
+	type holders = map[string]map[string]uint64
+	ended := arbiter.Record{Generation: 5, Speaker: "b", Ended: true}
+	solo := arbiter.Record{Generation: 5, Speaker: "b"}
+	for name, c := range map[string]struct {
+		record  arbiter.Record
+		holders holders
+		want    string // "" if the VM does not depend on a
+	}{
+		"it runs elsewhere":         {arbiter.Record{Generation: 5, Speaker: "b", Standby: "c"}, holders{"b": {"g": 4}}, ""},
+		"b lists no VMs":            {solo, holders{"b": nil}, "last disks"},
+		"its primary is lost":       {solo, holders{"a": {}}, "last disks"},
+		"b cannot start it":         {solo, holders{"a": {}, "b": {}}, "last disks"},
+		"primary":                   {arbiter.Record{Generation: 5, Speaker: "a", Standby: "b"}, nil, "its primary"},
+		"secondary":                 {arbiter.Record{Generation: 5, Speaker: "b", Standby: "a"}, nil, "its secondary"},
+		"never run":                 {arbiter.Record{}, nil, "has never run"},
+		"deleted":                   {arbiter.Record{Generation: 5, Speaker: "a", Ended: true, Reason: "deleted by an operator"}, nil, ""},
+		"ran last there":            {arbiter.Record{Generation: 5, Speaker: "a", Ended: true}, holders{"b": {"g": 5}}, "ran last"},
+		"both have its disks":       {ended, holders{"a": {"g": 5}, "b": {"g": 5}}, ""},
+		"only a has them":           {ended, holders{"a": {"g": 5}, "b": {}}, "present disks"},
+		"a is lost, b has none":     {ended, holders{"b": {}}, "present disks"},
+		"b judges by an old record": {ended, holders{"a": {"g": 5}, "b": {"g": 3}}, "present disks"},
+		"b is lost, a has old ones": {ended, holders{"a": {}}, "present disks"},
+		"only b has them":           {ended, holders{"a": {}, "b": {"g": 5}}, ""},
+	} {
+		if _, why := judgeDependence(r.site.Description(), c.record, "g", "a", c.holders); (why == "") != (c.want == "") || !strings.Contains(why, c.want) {
+			t.Errorf("%s: %q, want %q", name, why, c.want)
+		}
+	}
+	for _, record := range []arbiter.Record{solo, ended} {
+		if _, why := judgeDependence(r.site.Description(), record, "g", "c", holders{"a": {}, "c": {}}); why == "" {
+			t.Errorf("a former spare goes, although the VM's last host is lost: %v", record)
+		}
+	}
+	if _, why := judgeDependence(alone, arbiter.Record{Generation: 5, Speaker: "c"}, "g", "a", holders{"c": {"g": 5}}); why == "" {
+		t.Error("the only entry goes with its host")
+	}
+}
+
+func (loneHost) Connected(string) bool       { return false }
+func (loneHost) Registry() registry.Registry { return nil }
+
+func TestObstacleKeepsAHost(t *testing.T) {
+	r, _ := openHost(t)
+	_, err := r.arb.Swap(t.Context(), arbiter.Record{}, arbiter.Record{Pair: "g", Generation: 1, Speaker: "b"})
+	must.OK(t, err)
+	answer, err := r.removeHost(t.Context(), &api.SiteChange{RemoveHost: "b"}, "root")
+	if err != nil || r.IsRemoved("b") || len(answer.Hosts[0].Open) != 1 {
+		t.Errorf("%+v, %v", answer, err)
+	}
+}
+
+// hostWithoutNotes has a registry that cannot note a lost host.
+type hostWithoutNotes struct{ loneHost }
+
+func (hostWithoutNotes) Registry() registry.Registry { return noNotes{} }
+
+type noNotes struct{ registry.Registry }
+
+func (noNotes) NoteLostHost(context.Context, string) error { return context.DeadlineExceeded }
+func (noNotes) ForgetNode(context.Context, string) error   { return nil }
+
+func TestLostHostIsNotedFirst(t *testing.T) {
+	r, _ := openHost(t)
+	r.daemon = hostWithoutNotes{}
+	if _, err := r.removeHost(t.Context(), &api.SiteChange{RemoveHost: "b", Force: true}, "root"); !errors.Is(err, context.DeadlineExceeded) || r.IsRemoved("b") {
+		t.Errorf("without the note: %v, removed: %t", err, r.IsRemoved("b"))
+	}
+}
+
+// The host has made its drivers before it has learned of its removal.
+func TestRemovedHostStartsNoVM(t *testing.T) {
+	r, _ := openHost(t)
+	commit(t, r, func(_ *settings.Host, c *settings.Change) error { c.RemoveHost("a"); return nil })
+	if r.ExplainUnknownSettings(t.Context(), &r.cfg.Pairs[0], false) == "" {
+		t.Error("the driver that it has made at its start may start the VM")
+	}
+	if pairs := r.resolveAtStart().Pairs; len(pairs) > 0 {
+		t.Errorf("it serves %s after its next start", pairs[0].Name)
+	}
+}

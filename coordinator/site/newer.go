@@ -1,0 +1,43 @@
+package settings
+
+import (
+	"encoding/json"
+
+	"colod/coordinator/config"
+	"colod/coordinator/config/policy"
+)
+
+// STORED FORMAT: the description has the keys of policy.IsNewer in kinds of their own, both as
+// settings and as parts of a VM's entry. Stored descriptions have them there, and the other hosts
+// look for them there, so a key stays in these kinds for good.
+const (
+	newer      = "newer-"     // newer-set/PAIR/KEY is set/PAIR/KEY, and newer-next/ is next/
+	filedNewer = "newer-file" // newer-file/NODE/PAIR has what file/NODE/PAIR leaves out
+)
+
+// fileNewerKeys records the newer keys of a host's entry that do not have their defaults.
+func (c *Change) fileNewerKeys(node string, p *config.Pair) {
+	defaults, own := new(config.Pair).ListValues(), values{}
+	for key, value := range p.ListValues() {
+		if policy.IsNewer(key) && value != defaults[key] {
+			own[key] = value
+		}
+	}
+	if text, _ := json.Marshal(own); len(own) > 0 { // cannot fail for a map of strings
+		c.put(filedNewer, node, p.Name, string(text))
+	} else {
+		c.drop(filedNewer, node, p.Name)
+	}
+}
+
+// addNewerKeys adds the newer keys to a VM's entry that was read from file/.
+func (d Description) addNewerKeys(node string, p *config.Pair) {
+	var own values
+	if e, is := d.get(filedNewer, node, p.Name); is && json.Unmarshal([]byte(e.Value), &own) == nil {
+		for key, value := range own {
+			if policy.IsNewer(key) {
+				_ = p.SetValue(key, value) // a key or value that this colod does not know is left out
+			}
+		}
+	}
+}

@@ -1,0 +1,297 @@
+package etcd
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"colod/coordinator/witness/registry"
+)
+
+// This file implements registry.Registry in etcd. The registry lists the site's hosts and VMs. A
+// view is what one host reports of one VM.
+
+// Keys of the registry:
+//
+//	<prefix>/nodes/<node>               registry.Node
+//	<prefix>/alive/<node>               since when the host runs; expires with its lease (see alive.go)
+//	<prefix>/views/<node>/<pair>        registry.View
+//	<prefix>/specs/<pair>               a VM's description that an older colod has stored; only deleted
+//	<prefix>/pairs/<pair>/record        the ownership record
+
+const (
+	// maxEntry bounds an entry, in bytes.
+	maxEntry = 16 << 10
+	// maxEntries bounds what a list reads: far more than one cluster serves.
+	maxEntries = 10000
+	// maxList bounds the total size of the entries of one list, in bytes.
+	maxList = 64 << 20
+)
+
+func (a *Arbiter) nodeKey(node string) string { return a.cfg.Prefix + "/nodes/" + node }
+
+func (a *Arbiter) viewKey(node, pair string) string {
+	return a.cfg.Prefix + "/views/" + node + "/" + pair
+}
+
+// RegisterNode reports that the host is alive, and writes its entry if it has changed.
+func (a *Arbiter) RegisterNode(ctx context.Context, n registry.Node) error {
+	op := "register host " + n.Name
+	if err := checkName("node", n.Name); err != nil {
+		return fmt.Errorf("%s: %w", op, err)
+	}
+	a.register.Lock()
+	defer a.register.Unlock()
+	// o remembers what was written for this host before (alive.go).
+	o := a.own(n.Name)
+	if err := a.renewSignOfLife(ctx, n.Name, o); err != nil {
+		return named(op, false, err)
+	}
+	key := a.nodeKey(n.Name)
+	// etcd still has the entry as it was written from here, and nothing in it has changed.
+	if o.revisions[key] != 0 && n.Same(o.node) {
+		return nil
+	}
+	revision, err := a.write(ctx, op, key, n)
+	if err == nil {
+		o.revisions[key], o.node = revision, n
+	}
+	return err
+}
+
+// maxOps bounds the operations of one transaction: half of what etcd takes (server/embed/config.go,
+// DefaultMaxTxnOps = 128).
+const maxOps = 64
+
+// Publish writes those views of a host that have changed. One transaction writes up to maxOps
+// views, either all or none of them.
+func (a *Arbiter) Publish(ctx context.Context, views ...registry.View) error {
+	a.register.Lock()
+	defer a.register.Unlock()
+	changed := slices.DeleteFunc(slices.Clone(views), func(v registry.View) bool {
+		o := a.own(v.Node)
+		return o.revisions[a.viewKey(v.Node, v.Pair)] != 0 && v.Same(o.views[v.Pair])
+	})
+	for some := range slices.Chunk(changed, maxOps) {
+		op := "publish VM " + some[0].Pair
+		if len(some) > 1 {
+			op = fmt.Sprintf("publish %d VMs", len(some))
+		}
+		var ops []clientv3.Op
+		for _, v := range some {
+			if err := checkName("node", v.Node); err != nil {
+				return fmt.Errorf("%s: %w", op, err)
+			}
+			if err := checkName("pair", v.Pair); err != nil {
+				return fmt.Errorf("%s: %w", op, err)
+			}
+			put, err := put(a.viewKey(v.Node, v.Pair), v)
+			if err != nil {
+				return fmt.Errorf("%s: %w", op, err)
+			}
+			ops = append(ops, put)
+		}
+		revision, err := a.change(ctx, op, ops...)
+		if err != nil {
+			return err
+		}
+		for _, v := range some {
+			o := a.own(v.Node)
+			o.revisions[a.viewKey(v.Node, v.Pair)], o.views[v.Pair] = revision, v
+		}
+	}
+	return nil
+}
+
+func (a *Arbiter) write(ctx context.Context, op, key string, entry any) (revision int64, err error) {
+	put, err := put(key, entry)
+	if err != nil {
+		return 0, fmt.Errorf("%s: %w", op, err)
+	}
+	return a.change(ctx, op, put)
+}
+
+// put returns the operation that writes an entry as JSON.
+func put(key string, entry any) (clientv3.Op, error) {
+	value, err := json.Marshal(entry)
+	if err != nil {
+		return clientv3.Op{}, err
+	}
+	if len(value) > maxEntry {
+		return clientv3.Op{}, fmt.Errorf("entry of %d bytes, at most %d allowed", len(value), maxEntry)
+	}
+	return clientv3.OpPut(key, string(value)), nil
+}
+
+// ForgetNode removes a host's entry and views.
+func (a *Arbiter) ForgetNode(ctx context.Context, name string) error {
+	op := "forget host " + name
+	if err := checkName("node", name); err != nil {
+		return fmt.Errorf("%s: %w", op, err)
+	}
+	_, err := a.change(ctx, op, clientv3.OpDelete(a.nodeKey(name)), clientv3.OpDelete(a.aliveKey(name)), clientv3.OpDelete(a.viewKey(name, ""), clientv3.WithPrefix()),
+		clientv3.OpDelete(a.signKey(name, ""), clientv3.WithPrefix()))
+	return err
+}
+
+// Forget removes a host's view of a VM.
+func (a *Arbiter) Forget(ctx context.Context, pair, node string) error {
+	op := "forget VM " + pair
+	if err := checkName("node", node); err != nil {
+		return fmt.Errorf("%s: %w", op, err)
+	}
+	if err := checkName("pair", pair); err != nil {
+		return fmt.Errorf("%s: %w", op, err)
+	}
+	_, err := a.change(ctx, op, clientv3.OpDelete(a.viewKey(node, pair)))
+	return err
+}
+
+func (a *Arbiter) specKey(pair string) string { return a.cfg.Prefix + "/specs/" + pair }
+
+// ForgetPair removes what the registry has of a VM. Its record stays.
+func (a *Arbiter) ForgetPair(ctx context.Context, pair string) error {
+	op := "forget VM " + pair
+	if err := checkName("pair", pair); err != nil {
+		return fmt.Errorf("%s: %w", op, err)
+	}
+	all, err := a.Pairs(ctx)
+	if err != nil {
+		return fmt.Errorf("%s: %w", op, err)
+	}
+	ops := []clientv3.Op{clientv3.OpDelete(a.specKey(pair))}
+	for _, p := range all {
+		if p.Name == pair {
+			for _, v := range p.Views {
+				ops = append(ops, clientv3.OpDelete(a.viewKey(v.Node, pair)))
+			}
+		}
+	}
+	_, err = a.change(ctx, op, ops...)
+	return err
+}
+
+// Remove deletes the ownership record of a VM. arbiter.Arbiter says when that is allowed.
+func (a *Arbiter) Remove(ctx context.Context, pair string) error {
+	op := "remove record of VM " + pair
+	if err := checkName("pair", pair); err != nil {
+		return fmt.Errorf("%s: %w", op, err)
+	}
+	_, err := a.change(ctx, op, clientv3.OpDelete(a.recordKey(pair)))
+	if err == nil {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		delete(a.seen, pair)
+	}
+	return err
+}
+
+// change carries out operations that are safe to repeat, and returns the revision that they made. A
+// request that arrives late can undo a newer one of the same host. The host notices that when it
+// next renews its sign of life.
+func (a *Arbiter) change(ctx context.Context, op string, ops ...clientv3.Op) (revision int64, err error) {
+	revision, _, err = ask(ctx, a, func(ctx context.Context, e *endpoint) (int64, error) {
+		res, err := e.kv.Txn(ctx).Then(ops...).Commit()
+		if err != nil {
+			return 0, err
+		}
+		return res.Header.Revision, nil
+	})
+	return revision, named(op, false, err)
+}
+
+// Nodes lists the hosts.
+func (a *Arbiter) Nodes(ctx context.Context) ([]registry.Node, error) {
+	const op = "list hosts"
+	kvs, err := a.list(ctx, a.nodeKey(""), a.aliveKey(""))
+	if err != nil {
+		return nil, named(op, false, err)
+	}
+	seen := a.seenAlive(kvs[1])
+	var nodes []registry.Node
+	for _, kv := range kvs[0] {
+		var n registry.Node
+		name := strings.TrimPrefix(string(kv.Key), a.nodeKey(""))
+		if err := json.Unmarshal(kv.Value, &n); err != nil || n.Name != name {
+			// The entry is another program's, or that of a newer colod. List its name at least.
+			n = registry.Node{Name: name}
+		}
+		n.Updated = lastSeen(n.Updated, seen[name])
+		nodes = append(nodes, n)
+	}
+	return nodes, nil
+}
+
+// Pairs lists the VMs.
+func (a *Arbiter) Pairs(ctx context.Context) ([]registry.Pair, error) {
+	const op = "list VMs"
+	kvs, err := a.list(ctx, a.cfg.Prefix+"/pairs/", a.cfg.Prefix+"/views/", a.aliveKey(""))
+	if err != nil {
+		return nil, named(op, false, err)
+	}
+	seen := a.seenAlive(kvs[2])
+	pairs := map[string]*registry.Pair{}
+	entryOf := func(name string) *registry.Pair {
+		if pairs[name] == nil {
+			pairs[name] = &registry.Pair{Name: name}
+		}
+		return pairs[name]
+	}
+	for _, kv := range kvs[0] {
+		name, ok := strings.CutSuffix(strings.TrimPrefix(string(kv.Key), a.cfg.Prefix+"/pairs/"), "/record")
+		if !ok || checkName("pair", name) != nil {
+			continue
+		}
+		st, why := decodeRecord(kv.Value, name)
+		p := entryOf(name)
+		if p.Broken = why; why == "" {
+			p.Record = st.Record
+		}
+	}
+	for _, kv := range kvs[1] {
+		node, pair, ok := strings.Cut(strings.TrimPrefix(string(kv.Key), a.cfg.Prefix+"/views/"), "/")
+		if !ok || checkName("pair", pair) != nil || checkName("node", node) != nil {
+			continue
+		}
+		var v registry.View
+		if err := json.Unmarshal(kv.Value, &v); err != nil || v.Pair != pair || v.Node != node {
+			v = registry.View{Pair: pair, Node: node, Reason: "its entry cannot be read"}
+		}
+		v.Updated = lastSeen(v.Updated, seen[node])
+		entryOf(pair).Views = append(entryOf(pair).Views, v) // in the keys' order: by host
+	}
+	var all []registry.Pair
+	for _, p := range pairs {
+		all = append(all, *p)
+	}
+	slices.SortFunc(all, func(x, y registry.Pair) int { return strings.Compare(x.Name, y.Name) })
+	return all, nil
+}
+
+// list reads all keys with the prefixes, at one moment.
+func (a *Arbiter) list(ctx context.Context, prefixes ...string) ([][]*mvccpb.KeyValue, error) {
+	var ops []clientv3.Op
+	for _, p := range prefixes {
+		ops = append(ops, clientv3.OpGet(p, clientv3.WithPrefix(), clientv3.WithLimit(maxEntries)))
+	}
+	kvs, _, err := ask(ctx, a, func(ctx context.Context, e *endpoint) ([][]*mvccpb.KeyValue, error) {
+		res, err := e.kv.Txn(ctx).Then(ops...).Commit()
+		if err != nil {
+			return nil, err
+		}
+		if len(res.Responses) != len(ops) {
+			return nil, fmt.Errorf("transaction answered with %d parts, not %d", len(res.Responses), len(ops))
+		}
+		var all [][]*mvccpb.KeyValue
+		for _, r := range res.Responses {
+			all = append(all, r.GetResponseRange().GetKvs())
+		}
+		return all, nil
+	})
+	return kvs, err
+}

@@ -1,0 +1,118 @@
+package lab
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"time"
+
+	"colod/deploy/lab/volume"
+)
+
+// The faults that make a part of a host sick. Those of disks need Options.Frail.
+const (
+	SlowDisk = "slow-disk"
+	HangDisk = "hang-disk"
+	FillDisk = "fill-disk"
+	FailDisk = "fail-disk"
+	StarveVM = "starve-vm"
+)
+
+// The disks of a host with Options.Frail.
+const (
+	ImagesDisk = "images"
+	StateDisk  = "state"
+)
+
+// defaultDelay is what a dying disk takes for a write.
+const defaultDelay = 200 * time.Millisecond
+
+func (l *Lab) findFrail(node, disk string) volume.Frail {
+	return volume.Frail{File: filepath.Join(l.layers(node), disk), Dir: filepath.Join(l.nodeDir(node), disk+"-fs")}
+}
+
+func (l *Lab) listFrail(nodes ...string) (all []volume.Frail) {
+	for _, node := range nodes {
+		all = append(all, l.findFrail(node, ImagesDisk), l.findFrail(node, StateDisk))
+	}
+	return all
+}
+
+func (l *Lab) sickenDisk(ctx context.Context, f Fault) (string, error) {
+	which := cmp.Or(f.Disk, ImagesDisk)
+	disk, name := l.findFrail(f.Node, which), fmt.Sprintf("the disk for the %s of host %s", which, f.Node)
+	switch {
+	case !l.state.Frail:
+		return "", errors.New("the hosts of this lab have no disks of their own: make it with lab up --frail")
+	case which != ImagesDisk && which != StateDisk:
+		return "", fmt.Errorf("disk %q: want %s or %s", which, ImagesDisk, StateDisk)
+	case f.Kind == SlowDisk:
+		delay := cmp.Or(f.Delay, defaultDelay)
+		return fmt.Sprintf("%s takes %v for each write", name, delay), disk.Slow(ctx, delay)
+	case f.Kind == HangDisk:
+		return name + " does not answer", disk.Hang()
+	case f.Kind == FillDisk:
+		return name + " is full", disk.Fill()
+	}
+	return name + " fails each write", disk.Fail(ctx)
+}
+
+// cpuGroup is the cgroup that starves a node's QEMU.
+type cpuGroup struct{ dir, quotaFile, unlimited string }
+
+func (l *Lab) findCPUGroup(node string) cpuGroup {
+	if _, err := os.Stat("/sys/fs/cgroup/cpu/cpu.cfs_quota_us"); err == nil { // cgroup v1
+		return cpuGroup{"/sys/fs/cgroup/cpu/" + l.ns(node), "cpu.cfs_quota_us", "-1"}
+	}
+	return cpuGroup{"/sys/fs/cgroup/" + l.ns(node), "cpu.max", "max"}
+}
+
+func (g cpuGroup) writeFile(name, value string) error {
+	return os.WriteFile(filepath.Join(g.dir, name), []byte(value), 0o644)
+}
+
+func (l *Lab) starveVM(node string) (string, error) {
+	pid, err := l.VM(node)
+	if err != nil {
+		return "", err
+	}
+	g := l.findCPUGroup(node)
+	const quota = "3000" // microseconds of each 100,000
+	if err := cmp.Or(os.MkdirAll(g.dir, 0o755), g.writeFile(g.quotaFile, quota), g.writeFile("cgroup.procs", strconv.Itoa(pid))); err != nil {
+		return "", fmt.Errorf("%w (it needs the cgroup controller cpu)", err)
+	}
+	return fmt.Sprintf("QEMU (process %d) of host %s gets 3 %% of a processor", pid, node), nil
+}
+
+func (l *Lab) healParts(ctx context.Context, node string) error {
+	g := l.findCPUGroup(node)
+	err := g.writeFile(g.quotaFile, g.unlimited)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = nil
+	}
+	if l.state.Frail {
+		for _, disk := range l.listFrail(node) {
+			err = errors.Join(err, disk.Heal(ctx))
+		}
+	}
+	return err
+}
+
+// removeCPUGroup waits for the last threads of a killed QEMU.
+func (l *Lab) removeCPUGroup(node string) error {
+	g := l.findCPUGroup(node)
+	if _, err := os.Stat(g.dir); err != nil {
+		return nil
+	}
+	_ = g.writeFile(g.quotaFile, g.unlimited) // they only end sooner
+	for end := time.Now().Add(10 * time.Second); ; time.Sleep(10 * time.Millisecond) {
+		if err := os.Remove(g.dir); err == nil || time.Now().After(end) {
+			return err
+		}
+	}
+}

@@ -1,0 +1,94 @@
+package lab
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"colod/deploy/lab/workload/client"
+	"colod/deploy/lab/workload/image"
+)
+
+const maxVMs = 32
+
+// Guest is one of a lab's VMs.
+type Guest struct {
+	Name string `json:"name"`
+	IPv4 string `json:"ipv4"`
+	IPv6 string `json:"ipv6"`
+}
+
+// ListGuests returns all VMs. The lab's status, and the faults of a single VM, are about the first.
+func ListGuests(l *Lab) []Guest {
+	all := []Guest{{pairName, image.GuestIPv4, image.GuestIPv6}}
+	for n := 2; n <= l.state.VMs; n++ {
+		all = append(all, Guest{fmt.Sprint(pairName, n), fmt.Sprint("192.0.2.", 100+n), fmt.Sprint("2001:db8::", 100+n)})
+	}
+	return all
+}
+
+// listMoreDisks returns the disk of each VM but the first, if they have one.
+func listMoreDisks(l *Lab, node string) (all []diskConfig) {
+	for _, g := range ListGuests(l)[1:] {
+		if l.state.Disk != "" {
+			all = append(all, diskConfig{filepath.Join(l.storageDir(node), g.Name+".raw"), "raw", l.state.Disk, "replicated", false})
+		}
+	}
+	return all
+}
+
+// listEntries returns the values of nodeConfig for each VM, from those of the first.
+func listEntries(l *Lab, node string, first map[string]any) []map[string]any {
+	all, disks := []map[string]any{maps.Clone(first)}, listMoreDisks(l, node)
+	for i, g := range ListGuests(l)[1:] {
+		entry, st := maps.Clone(first), l.state
+		st.Append = strings.NewReplacer(image.GuestIPv4+"/", g.IPv4+"/", image.GuestIPv6+"/", g.IPv6+"/").Replace(st.Append)
+		entry["Pair"], entry["Tap"], entry["MAC"], entry["State"], entry["Disks"] = g.Name, g.Name, fmt.Sprintf("52:54:00:c1:00:%02x", i+2), st, nil
+		if len(disks) > 0 {
+			entry["Disks"] = disks[i : i+1]
+		}
+		all = append(all, entry)
+	}
+	return all
+}
+
+// ReadPrimaries returns the status of each VM on its primary's host, by name.
+func ReadPrimaries(ctx context.Context, l *Lab) map[string]Status {
+	all := map[string]Status{}
+	for _, node := range l.Nodes() {
+		pairs, _ := l.readPairs(ctx, node) // a host that is off has no primaries
+		for _, st := range pairs {
+			if st.Speaker == node && st.Generation >= all[st.Pair].Generation {
+				all[st.Pair] = st
+			}
+		}
+	}
+	return all
+}
+
+// AwaitSite returns when all VMs are protected at the same time, with the status of each.
+func AwaitSite(ctx context.Context, l *Lab) (map[string]Status, error) {
+	guests := ListGuests(l)
+	for most, grownAt := 0, time.Now(); ; time.Sleep(500 * time.Millisecond) {
+		all, count, why := ReadPrimaries(ctx, l), 0, ""
+		for _, g := range guests {
+			if st := all[g.Name]; st.Protected() {
+				count++
+			} else {
+				why = g.Name + ": " + orNone(st.Reason)
+			}
+		}
+		switch {
+		case count == len(guests):
+			return all, nil
+		case count > most:
+			most, grownAt = count, time.Now()
+			l.progress(fmt.Sprintf("%d of %d VMs are protected", count, len(guests)))
+		case ctx.Err() != nil || time.Since(grownAt) > client.Stretch(3*time.Minute):
+			return nil, fmt.Errorf("only %d of %d VMs are protected; %s", count, len(guests), why)
+		}
+	}
+}
