@@ -18,7 +18,7 @@ import (
 	"colod/coordinator/driver"
 	"colod/coordinator/driver/supervise"
 	"colod/coordinator/roster"
-	"colod/coordinator/site/witnessaddr"
+	"colod/coordinator/site"
 	"colod/coordinator/site/witnessmove"
 	"colod/coordinator/witness"
 	"colod/coordinator/witness/etcd"
@@ -48,7 +48,7 @@ func openArbiter(ctx context.Context, cfg *config.Config, log zerolog.Logger, do
 		}
 		return a, a.Keep(kept)
 	}
-	if e := witnessaddr.Follow(cfg).Arbiter.Etcd; e != nil {
+	if e := settings.FollowWitness(cfg).Arbiter.Etcd; e != nil {
 		return etcd.Open(ctx, etcd.Config{
 			Endpoints: e.Endpoints, Prefix: strings.TrimSuffix(e.Prefix, "/"), Timeout: e.Timeout.D(), Kept: kept, Doubt: doubt,
 			TLS: etcd.TLS{CA: e.CA, Cert: e.Cert, Key: e.Key, ServerName: e.ServerName, Kept: cfg.KeptCertificate("arbiter")},
@@ -157,7 +157,7 @@ func (n *Node) checkWitnessPlace(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second) // a silent name server is no finding
 	defer cancel()
 	own, _ := witnessplace.ListOwnAddresses() // without them, nothing is found
-	if !witnessplace.DependsOn(ctx, witnessaddr.Follow(n.cfg).Arbiter.Etcd.Endpoints, own) {
+	if !witnessplace.DependsOn(ctx, settings.FollowWitness(n.cfg).Arbiter.Etcd.Endpoints, own) {
 		return nil
 	}
 	return errors.New("the witness runs on host " + n.cfg.Node + ", so the VMs stop if this host fails: " +

@@ -26,7 +26,7 @@ import (
 	"colod/coordinator/host/platform"
 	"colod/coordinator/host/platformtest"
 	"colod/coordinator/pair"
-	"colod/coordinator/site/siteconfig"
+	"colod/coordinator/site"
 	"colod/coordinator/witness/etcd"
 	"colod/coordinator/witness/registry"
 	"colod/internal/certs"
@@ -123,7 +123,7 @@ func (p *testPair) awaitServed(name string, hosts ...string) {
 	for _, host := range hosts {
 		_, err := p.nodes[host].client.Site(p.T.Context())
 		must.OK(p.T, err)
-		cfg, err := siteconfig.LayOver(p.nodes[host].cfg)
+		cfg, err := settings.LayOver(p.nodes[host].cfg)
 		if must.OK(p.T, err); !slices.ContainsFunc(cfg.Pairs, func(o config.Pair) bool { return o.Name == name }) {
 			p.T.Fatalf("the programs beside the daemon of %s do not see %s", host, name)
 		}
@@ -152,7 +152,7 @@ func TestVMInNoFile(t *testing.T) {
 			t.Errorf("after the loss on %s, the VM is %+v, and it was %+v", lost, now.Identity, st.Identity)
 		}
 	}
-	text, saved, err := siteconfig.FormatFile(p.nodes["a"].cfg.File)
+	text, saved, err := settings.FormatFile(p.nodes["a"].cfg.File)
 	if err != nil || !slices.Equal(saved, []string{"h"}) || !strings.Contains(string(text), "52:54:00:00:01:01") {
 		t.Errorf("config save: %q, %v\n%s", saved, err, text)
 	}
@@ -605,7 +605,7 @@ func TestLostHostIsRemoved(t *testing.T) {
 	}
 	p.awaitHosts("g", "b")
 	p.checkGone("a", "b")
-	if _, saved, err := siteconfig.FormatFile(b.cfg.File); err != nil {
+	if _, saved, err := settings.FormatFile(b.cfg.File); err != nil {
 		t.Errorf("config save with one host: %q, %v", saved, err)
 	}
 	_, err := b.client.Do(t.Context(), "g", pair.OpStop, api.OpRequest{})

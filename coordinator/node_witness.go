@@ -10,7 +10,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/driver"
 	"colod/coordinator/pair"
-	"colod/coordinator/site/witnessaddr"
+	"colod/coordinator/site"
 	"colod/coordinator/site/witnessmove"
 	"colod/coordinator/trial"
 	"colod/coordinator/witness"
@@ -49,7 +49,7 @@ func (n *Node) AnswerWitness(ctx context.Context, move *witness.Move) (witness.R
 		return n.reportRecords(a)
 	}
 	if move.Endpoint != "" {
-		if err := a.Relocate(ctx, move.Endpoint, func(from, to string) error { return witnessaddr.Save(n.cfg.StateDir, from, to) }); err != nil {
+		if err := a.Relocate(ctx, move.Endpoint, func(from, to string) error { return settings.SaveWitnessAddress(n.cfg.StateDir, from, to) }); err != nil {
 			return witness.Report{}, err
 		}
 		n.log.Info().Str("endpoint", move.Endpoint).Msg("the witness has a new address")
@@ -85,7 +85,7 @@ func (n *Node) AnswerWitness(ctx context.Context, move *witness.Move) (witness.R
 // no driver, or no answer from the witness, in this run.
 func (n *Node) reportRecords(a *etcd.Arbiter) (witness.Report, error) {
 	report := witness.Report{Arbiter: a.ID(), Peers: n.peers()}
-	if e := witnessaddr.Follow(n.cfg).Arbiter.Etcd; e != nil {
+	if e := settings.FollowWitness(n.cfg).Arbiter.Etcd; e != nil {
 		report.Endpoint = e.Endpoints[0]
 	}
 	saved, err := driver.ListSavedRecords(n.cfg.StateDir)

@@ -17,7 +17,6 @@ import (
 	"colod/coordinator/host/platform"
 	"colod/coordinator/pair"
 	"colod/coordinator/site"
-	"colod/coordinator/site/witnessaddr"
 	"colod/internal/hardware"
 	"colod/qmp"
 )
@@ -213,7 +212,7 @@ func (r *Roster) reloadNode(v *settings.View) (changes []api.ConfigChange) {
 	next.Accept, next.CopyRate = file.Accept, file.CopyRate
 	// Follow gives the witness's address that the host really uses. An edit that leads to the same
 	// address needs no restart.
-	if !reflect.DeepEqual(next.Arbiter, file.Arbiter) && reflect.DeepEqual(witnessaddr.Follow(&next).Arbiter, witnessaddr.Follow(file).Arbiter) {
+	if !reflect.DeepEqual(next.Arbiter, file.Arbiter) && reflect.DeepEqual(settings.FollowWitness(&next).Arbiter, settings.FollowWitness(file).Arbiter) {
 		next.Arbiter = file.Arbiter // the file has caught up with the witness's address
 	}
 	r.applied.Store(&next)

@@ -12,8 +12,8 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
+	"colod/coordinator/site"
 	"colod/coordinator/site/placement"
-	"colod/coordinator/site/witnessaddr"
 	"colod/internal/sys/diskspace"
 )
 
@@ -30,7 +30,7 @@ func (s *Server) makeShare() api.Overview {
 	if ends := slices.Collect(maps.Values(s.node.ArbiterCertificates())); len(ends) > 0 {
 		o.Hosts[0].WitnessCertificateEnd = slices.MinFunc(ends, time.Time.Compare)
 	}
-	if e := witnessaddr.Follow(s.cfg).Arbiter.Etcd; e != nil {
+	if e := settings.FollowWitness(s.cfg).Arbiter.Etcd; e != nil {
 		o.Witness = e.Endpoints
 	}
 	for i := range o.Guests {

@@ -13,7 +13,7 @@ import (
 	"colod/cmd/internal/admin/setup"
 	"colod/coordinator/client"
 	"colod/coordinator/config"
-	"colod/coordinator/site/witnessaddr"
+	"colod/coordinator/site"
 	"colod/internal/certs"
 	"colod/internal/exitcode"
 	"colod/internal/util/termsafe"
@@ -41,7 +41,7 @@ alone. The exit status is 1 if a renewal has failed, or if a machine has not ans
 			if h.Config, err = config.LoadToExtend(file); err != nil {
 				return err
 			}
-			h.Config = witnessaddr.Follow(h.Config)
+			h.Config = settings.FollowWitness(h.Config)
 			h.FetchCluster = daemon.Socket(h.Config.API.Socket).FetchCluster
 			if h.CADir == "" {
 				if h.CADir, err = setup.FindCADir(); err != nil {

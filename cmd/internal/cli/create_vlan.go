@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"colod/coordinator/config"
-	"colod/coordinator/site/siteconfig"
+	"colod/coordinator/site"
 )
 
 // formatVLANs returns the value of --vlan as a VM's entry has it, or "" for none.
@@ -31,7 +31,7 @@ func formatVLANs(word string) (string, error) {
 // requireVLAN refuses to leave the VLAN open on a bridge whose VMs have one. The new VM would join
 // the bridge's default VLAN, which is often that of the hosts.
 func requireVLAN(configFile, bridge string) error {
-	cfg, err := siteconfig.Load(configFile)
+	cfg, err := settings.LoadConfig(configFile)
 	if err != nil {
 		return err
 	}

@@ -9,8 +9,7 @@ import (
 
 	"colod/cmd/internal/admin/doctor"
 	"colod/coordinator/config"
-	"colod/coordinator/site/siteconfig"
-	"colod/coordinator/site/witnessaddr"
+	"colod/coordinator/site"
 	"colod/internal/util/termsafe"
 )
 
@@ -42,12 +41,12 @@ addresses, but no passwords, tokens, keys or logs, and nothing that a VM has sen
 			if path != "" {
 				cfg, err := config.Load(path)
 				if err == nil {
-					cfg, err = siteconfig.LayOver(cfg)
+					cfg, err = settings.LayOver(cfg)
 				}
 				if err != nil {
 					return usageError(err)
 				}
-				opt.Config = witnessaddr.Follow(cfg)
+				opt.Config = settings.FollowWitness(cfg)
 			}
 			if opt.Config != nil && !cmd.Flags().Changed("socket") {
 				c.socket = opt.Config.API.Socket

@@ -18,7 +18,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/driver/storage"
 	"colod/coordinator/host/machine"
-	"colod/coordinator/site/siteconfig"
+	"colod/coordinator/site"
 	"colod/internal/util/atomicfile"
 	"colod/internal/util/termsafe"
 )
@@ -54,7 +54,7 @@ asks the witness which host that is. The VM and its images stay as they are.`,
 }
 
 func (c *cli) exportVM(ctx context.Context, name, file, to string, force bool) error {
-	cfg, err := siteconfig.Load(file)
+	cfg, err := settings.LoadConfig(file)
 	if err != nil {
 		return usageError(err)
 	}

@@ -14,7 +14,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/host"
 	"colod/coordinator/pair"
-	"colod/coordinator/site/siteconfig"
+	"colod/coordinator/site"
 	"colod/internal/util/termsafe"
 )
 
@@ -83,7 +83,7 @@ func (c hostCommands) handoverAtShutdown(ctx context.Context, path string) error
 		fmt.Fprintf(c.err, "colod: %s\n", termsafe.Text(err.Error()))
 	} else {
 		c.socket, runDir = cfg.API.Socket, cfg.RunDir
-		if running, err := siteconfig.LayOver(cfg); err == nil {
+		if running, err := settings.LayOver(cfg); err == nil {
 			cfg = running
 		}
 		for i := range cfg.Pairs {

@@ -18,7 +18,7 @@ import (
 	"colod/cmd/internal/admin/vmimport"
 	"colod/coordinator/api"
 	"colod/coordinator/client"
-	"colod/coordinator/site/siteconfig"
+	"colod/coordinator/site"
 	"colod/internal/exitcode"
 )
 
@@ -90,7 +90,7 @@ func (c *cli) ownGuest(ctx context.Context, path, vm string) string {
 	for _, mac := range macAddress.FindAllString(vm, -1) {
 		macs[strings.ToLower(mac)] = true
 	}
-	cfg, err := siteconfig.Load(path)
+	cfg, err := settings.LoadConfig(path)
 	if errors.Is(err, fs.ErrNotExist) || len(macs) == 0 {
 		return ""
 	}

@@ -11,7 +11,7 @@ import (
 	"colod/coordinator/api/verdict"
 	"colod/coordinator/config"
 	"colod/coordinator/pair"
-	"colod/coordinator/site/siteconfig"
+	"colod/coordinator/site"
 	"colod/internal/util/termsafe"
 )
 
@@ -132,7 +132,7 @@ func (c vmCommands) removeGuest(ctx context.Context, st *api.PairStatus, images 
 
 // findDisks returns the disks of a pair, if file is the configuration of its node and has the pair.
 func findDisks(file string, st *api.PairStatus) (disks []config.Disk, known bool) {
-	cfg, err := siteconfig.Load(file)
+	cfg, err := settings.LoadConfig(file)
 	if err != nil || cfg.Node != st.Node {
 		return nil, false
 	}

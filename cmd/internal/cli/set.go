@@ -13,7 +13,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/config/policy"
 	"colod/coordinator/pair"
-	"colod/coordinator/site/siteconfig"
+	"colod/coordinator/site"
 	"colod/internal/util/termsafe"
 )
 
@@ -90,7 +90,7 @@ func parseSettings(args []string) (api.SiteChange, error) {
 		}
 		var err error
 		if change.Pair == "" {
-			value, err = siteconfig.ReadContent(key, value)
+			value, err = settings.ResolveValue(key, value)
 		}
 		if to[key] = value; err != nil {
 			return change, fmt.Errorf("%s: %w", key, err)

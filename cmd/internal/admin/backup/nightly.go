@@ -13,8 +13,8 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/config/policy"
 	"colod/coordinator/host/backupdir"
+	"colod/coordinator/site"
 	"colod/coordinator/site/hostapi"
-	"colod/coordinator/site/siteconfig"
 	"colod/internal/exitcode"
 )
 
@@ -52,7 +52,7 @@ func (r *Runner) TakeNightly(ctx context.Context, file string) ([]Outcome, error
 // loadSettings also follows the links of backup.to, which the daemon leaves alone. The host's own
 // file may name any directory.
 func loadSettings(file string) (*config.Config, error) {
-	cfg, err := siteconfig.Load(file)
+	cfg, err := settings.LoadConfig(file)
 	if err != nil {
 		return nil, err
 	}

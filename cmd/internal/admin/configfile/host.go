@@ -12,7 +12,7 @@ import (
 	"colod/cmd/internal/admin/doctor"
 	"colod/coordinator/config"
 	"colod/coordinator/host/preflight"
-	"colod/coordinator/site/siteconfig"
+	"colod/coordinator/site"
 )
 
 // newHostChecks returns the checks of this host that package config reports with their lines.
@@ -44,7 +44,7 @@ func Check(ctx context.Context, path string) (cfg *config.Config, warnings confi
 		}
 	}
 	if file, err := config.Parse(path, text); err == nil { // else its own mistakes come first
-		running, err := siteconfig.LayOver(file)
+		running, err := settings.LayOver(file)
 		if err != nil {
 			running = file
 		}

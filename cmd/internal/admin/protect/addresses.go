@@ -12,7 +12,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/host/vmfiles"
-	"colod/coordinator/site/siteconfig"
+	"colod/coordinator/site"
 	"colod/internal/exitcode"
 )
 
@@ -30,7 +30,7 @@ func (j *Job) CheckAddresses(ctx context.Context, wanted []netip.Addr) error {
 	if err != nil {
 		return err
 	}
-	cfg, err := siteconfig.Load(j.Options.Config)
+	cfg, err := settings.LoadConfig(j.Options.Config)
 	if err != nil {
 		return err
 	}

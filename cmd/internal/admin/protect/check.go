@@ -18,8 +18,8 @@ import (
 	"colod/cmd/internal/admin/vmimport"
 	"colod/coordinator/api"
 	"colod/coordinator/config"
+	"colod/coordinator/site"
 	"colod/coordinator/site/placement"
-	"colod/coordinator/site/siteconfig"
 	"colod/internal/exitcode"
 	"colod/internal/util/usertext"
 )
@@ -47,7 +47,7 @@ func (j *Job) Check(ctx context.Context) (err error) {
 	}
 	j.Options.DefaultNodes = []config.PairNode{vmimport.NewPairNode(self), vmimport.NewPairNode(other)}
 	name := cmp.Or(j.Options.Name, j.Machine.Name)
-	cfg, err := siteconfig.Load(j.Options.Config)
+	cfg, err := settings.LoadConfig(j.Options.Config)
 	if err != nil {
 		return err
 	}

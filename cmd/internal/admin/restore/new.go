@@ -19,7 +19,7 @@ import (
 	"colod/cmd/internal/admin/protect"
 	"colod/coordinator/api"
 	"colod/coordinator/config"
-	"colod/coordinator/site/siteconfig"
+	"colod/coordinator/site"
 	"colod/coordinator/witness/registry"
 	"colod/internal/hardware"
 	"colod/internal/util/atomicfile"
@@ -106,7 +106,7 @@ func (n *newPair) describe(ctx context.Context) (err error) {
 	if n.pair, err = config.CheckPair("the description in the backup", []byte(n.Backup.Machine.Config)); err != nil {
 		return err
 	}
-	cfg, err := siteconfig.Load(n.o.Config)
+	cfg, err := settings.LoadConfig(n.o.Config)
 	if err != nil {
 		return err
 	}

@@ -6,14 +6,14 @@ import (
 
 	"colod/coordinator/config"
 	"colod/coordinator/host/preflight"
-	"colod/coordinator/site/siteconfig"
+	"colod/coordinator/site"
 )
 
 // TryEntry runs this host's checks on the entry that [Options.MakeEntry] has returned, before
 // anything is copied, and returns what they find. Nothing is refused, because the entry can still
 // be edited. A machine without colod's configuration will not run the VM, and is not checked.
 func (o *Options) TryEntry(ctx context.Context, entry string) (notes []string) {
-	cfg, err := siteconfig.Load(o.Config)
+	cfg, err := settings.LoadConfig(o.Config)
 	if err != nil {
 		return nil
 	}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"colod/coordinator/config"
-	"colod/coordinator/site/witnessaddr"
+	"colod/coordinator/site"
 	"colod/coordinator/witness"
 	"colod/coordinator/witness/etcd"
 )
@@ -41,7 +41,7 @@ func readRecord(ctx context.Context, cfg *config.Config, name string) (none arbi
 	} else if id == "" { // only the daemon may name a new witness
 		return none, errors.New("colod has not used one on this host yet")
 	}
-	if e := witnessaddr.Follow(cfg).Arbiter.Etcd; e != nil {
+	if e := settings.FollowWitness(cfg).Arbiter.Etcd; e != nil {
 		a, err := etcd.Open(ctx, etcd.Config{
 			Endpoints: e.Endpoints, Prefix: strings.TrimSuffix(e.Prefix, "/"), Timeout: witnessPatience, Kept: kept,
 			TLS: etcd.TLS{CA: e.CA, Cert: e.Cert, Key: e.Key, ServerName: e.ServerName},

@@ -15,7 +15,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/client"
 	"colod/coordinator/config"
-	"colod/coordinator/site/witnessaddr"
+	"colod/coordinator/site"
 	"colod/internal/exitcode"
 	"colod/internal/sys/hostnet"
 )
@@ -121,7 +121,7 @@ func (w *Wizard) resumeFirstHost(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	cfg = witnessaddr.Follow(cfg)
+	cfg = settings.FollowWitness(cfg)
 	w.configured = cfg
 	here := fmt.Sprintf("this host is configured already (%s, as %s), and colod setup replaces no configuration", setup.Config, cfg.Node)
 	if cl, err := w.Daemon.FetchCluster(ctx); err == nil && !w.AddHost && !w.RenewWitness && !w.Share {

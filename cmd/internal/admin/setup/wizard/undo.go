@@ -13,8 +13,7 @@ import (
 	"colod/coordinator/client"
 	"colod/coordinator/config"
 	"colod/coordinator/driver/storage"
-	"colod/coordinator/site/siteconfig"
-	"colod/coordinator/site/witnessaddr"
+	"colod/coordinator/site"
 )
 
 // Undo removes what setup has written on this machine, a host or a witness with Debian's etcd.
@@ -33,14 +32,14 @@ func (w *Wizard) Undo(ctx context.Context) error {
 }
 
 func (w *Wizard) undoHost(ctx context.Context) error {
-	cfg, err := siteconfig.Load(setup.Config) // the file still has the entries of deleted guests
+	cfg, err := settings.LoadConfig(setup.Config) // the file still has the entries of deleted guests
 	if err != nil {
 		return err
 	}
 	if cfg.Arbiter.Etcd == nil {
 		return fmt.Errorf("%s was not written by colod setup: its witness is not etcd", setup.Config)
 	}
-	h := renewal.Host{Config: witnessaddr.Follow(cfg)}
+	h := renewal.Host{Config: settings.FollowWitness(cfg)}
 	if err := checkUnneeded(cfg, func() bool { return h.IsShutOut(ctx) }); err != nil {
 		return err
 	}

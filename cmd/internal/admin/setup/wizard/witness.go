@@ -12,7 +12,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/client"
 	"colod/coordinator/config"
-	"colod/coordinator/site/witnessaddr"
+	"colod/coordinator/site"
 	"colod/coordinator/witness"
 	"colod/coordinator/witness/etcd"
 	"colod/internal/util/bounded"
@@ -63,7 +63,7 @@ func checkWitnessIdentity(ctx context.Context, cfg *config.Config) error {
 	if id, err := kept.Read(); err != nil || id == "" { // only the daemon may create the file
 		return nil
 	}
-	e := witnessaddr.Follow(cfg).Arbiter.Etcd
+	e := settings.FollowWitness(cfg).Arbiter.Etcd
 	// The arbiter retries until the deadline of ctx, which may be that of setup's codes.
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(e.Timeout.D(), etcd.DefaultTimeout))
 	defer cancel()

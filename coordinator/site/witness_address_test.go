@@ -1,4 +1,4 @@
-package witnessaddr
+package settings
 
 import (
 	"testing"
@@ -7,7 +7,7 @@ import (
 	"colod/internal/test/must"
 )
 
-func TestFollow(t *testing.T) {
+func TestFollowWitness(t *testing.T) {
 	dir := t.TempDir()
 	for _, step := range []struct{ from, to, file, want string }{
 		{"a", "b", "a", "b"},
@@ -16,9 +16,9 @@ func TestFollow(t *testing.T) {
 		{"d", "a", "a", "a"},
 		{"d", "a", "c", "a"},
 	} {
-		must.OK(t, Save(dir, step.from, step.to))
+		must.OK(t, SaveWitnessAddress(dir, step.from, step.to))
 		file := &config.Config{StateDir: dir, Arbiter: config.Arbiter{Etcd: &config.EtcdArbiter{Endpoints: []string{step.file}}}}
-		if got := Follow(file).Arbiter.Etcd.Endpoints[0]; got != step.want || file.Arbiter.Etcd.Endpoints[0] != step.file {
+		if got := FollowWitness(file).Arbiter.Etcd.Endpoints[0]; got != step.want || file.Arbiter.Etcd.Endpoints[0] != step.file {
 			t.Errorf("%+v: %s, and the file has %s", step, got, file.Arbiter.Etcd.Endpoints[0])
 		}
 	}

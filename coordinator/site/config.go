@@ -1,6 +1,4 @@
-// Package siteconfig gives programs other than the daemon the configuration that the daemon runs
-// with: the host's configuration file, overridden by the site's settings (colod set).
-package siteconfig
+package settings
 
 import (
 	"bytes"
@@ -14,14 +12,15 @@ import (
 	"slices"
 
 	"colod/coordinator/config"
-	"colod/coordinator/site"
-	"colod/coordinator/site/witnessaddr"
 )
 
-// Load returns the configuration that this host's daemon runs with, given its file. The file may
+// This file gives the commands the configuration that the daemon runs with: the host's
+// configuration file, overridden by the site's settings (colod set).
+
+// LoadConfig returns the configuration that this host's daemon runs with, given its file. The file may
 // still be without a VM. Only root and the daemon's user may read the site's settings, so other
 // users get the file alone.
-func Load(path string) (*config.Config, error) {
+func LoadConfig(path string) (*config.Config, error) {
 	file, err := config.LoadToExtend(path)
 	if err != nil {
 		return nil, err
@@ -29,9 +28,9 @@ func Load(path string) (*config.Config, error) {
 	return LayOver(file)
 }
 
-// LayOver is Load for a file that was read already.
+// LayOver is LoadConfig for a file that was read already.
 func LayOver(file *config.Config) (*config.Config, error) {
-	v, err := settings.Load(file)
+	v, err := Load(file)
 	if err != nil && !errors.Is(err, fs.ErrPermission) {
 		return nil, fmt.Errorf("read the site's settings: %w; colod writes them again when it reaches another host", err)
 	}
@@ -41,7 +40,7 @@ func LayOver(file *config.Config) (*config.Config, error) {
 // ListRemoved returns the names of the VMs that the file still lists, although they were removed
 // from the site.
 func ListRemoved(file *config.Config) (names []string) {
-	v, _ := settings.Load(file) // without a description nothing was removed
+	v, _ := Load(file) // without a description nothing was removed
 	for _, p := range file.Pairs {
 		if v.Removed[p.Name] != nil || slices.Contains(v.Leftovers, p.Name) {
 			names = append(names, p.Name)
@@ -50,14 +49,14 @@ func ListRemoved(file *config.Config) (names []string) {
 	return names
 }
 
-// ReadContent returns the content of the file that value names, if the site stores a file's content
+// ResolveValue returns the content of the file that value names, if the site stores a file's content
 // for this key. Otherwise it returns value. key may be the short form.
-func ReadContent(key, value string) (string, error) {
+func ResolveValue(key, value string) (string, error) {
 	full, err := config.FindKey(key, slices.Collect(maps.Keys(new(config.Config).ListValues())))
-	if err != nil || value == "" || !settings.TakesContent(full) {
+	if err != nil || value == "" || !TakesContent(full) {
 		return value, nil
 	}
-	return settings.ReadContent(value)
+	return ReadContent(value)
 }
 
 // FormatFile returns the text of a configuration file with the site's settings for the VMs and for
@@ -72,7 +71,7 @@ func FormatFile(path string) (text []byte, changed []string, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	v, err := settings.Load(file)
+	v, err := Load(file)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -116,7 +115,7 @@ func FormatFile(path string) (text []byte, changed []string, err error) {
 	if v.Problems[""] == nil && !reflect.DeepEqual(v.Config.Notify, file.Notify) {
 		text, changed = config.ReplaceNotify(text, &v.Config.Notify), append(changed, "notify")
 	}
-	if moved := witnessaddr.Follow(file); moved != file {
+	if moved := FollowWitness(file); moved != file {
 		text = bytes.ReplaceAll(text, []byte(file.Arbiter.Etcd.Endpoints[0]), []byte(moved.Arbiter.Etcd.Endpoints[0]))
 		changed = append(changed, "arbiter")
 	}
