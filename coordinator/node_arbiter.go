@@ -22,7 +22,6 @@ import (
 	"colod/coordinator/site/witnessmove"
 	"colod/coordinator/witness"
 	"colod/coordinator/witness/etcd"
-	"colod/coordinator/witness/witnessplace"
 )
 
 // This file opens the client of the witness, and checks regularly that the witness would accept a
@@ -156,8 +155,8 @@ func (n *Node) superviseArbiter() {
 func (n *Node) checkWitnessPlace(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second) // a silent name server is no finding
 	defer cancel()
-	own, _ := witnessplace.ListOwnAddresses() // without them, nothing is found
-	if !witnessplace.DependsOn(ctx, settings.FollowWitness(n.cfg).Arbiter.Etcd.Endpoints, own) {
+	own, _ := arbiter.ListOwnAddresses() // without them, nothing is found
+	if !arbiter.DependsOn(ctx, settings.FollowWitness(n.cfg).Arbiter.Etcd.Endpoints, own) {
 		return nil
 	}
 	return errors.New("the witness runs on host " + n.cfg.Node + ", so the VMs stop if this host fails: " +

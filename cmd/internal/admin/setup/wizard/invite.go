@@ -12,7 +12,7 @@ import (
 
 	"colod/cmd/internal/admin/setup"
 	"colod/coordinator/api"
-	"colod/coordinator/witness/witnessplace"
+	"colod/coordinator/witness"
 	"colod/internal/exitcode"
 	"colod/internal/util/bounded"
 )
@@ -48,16 +48,16 @@ func (w *Wizard) awaitMachines(ctx context.Context, cluster *setup.Cluster, n se
 		return listPeersUp(cl)
 	}
 	cluster.Lost = func() map[string]string { return w.findLostHosts(ctx) }
-	own, err := witnessplace.ListOwnAddresses()
+	own, err := arbiter.ListOwnAddresses()
 	if err != nil {
 		return err
 	}
-	if witnessplace.DependsOn(ctx, w.Etcd, own) {
+	if arbiter.DependsOn(ctx, w.Etcd, own) {
 		return fmt.Errorf("etcd runs on this host: %w", setup.ErrSharedMachine)
 	}
 	cluster.HostAddresses = func() []netip.Addr {
 		// A witness that stays at its address gets new certificates wherever it runs.
-		isWitness := func(a netip.Addr) bool { return witnessplace.DependsOn(ctx, endpoints, []netip.Addr{a}) }
+		isWitness := func(a netip.Addr) bool { return arbiter.DependsOn(ctx, endpoints, []netip.Addr{a}) }
 		return slices.DeleteFunc(slices.Concat(own, w.listHostAddresses(ctx)), isWitness)
 	}
 	results := make(chan joinResult)

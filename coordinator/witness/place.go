@@ -1,6 +1,4 @@
-// Package witnessplace finds out whether the witness runs on one of the hosts. It imports nothing of
-// colod, because colod-witness uses it too, through package setup.
-package witnessplace
+package arbiter
 
 import (
 	"context"
@@ -9,6 +7,8 @@ import (
 	"net/url"
 	"slices"
 )
+
+// This file finds out whether the witness runs on one of the hosts.
 
 // DependsOn reports whether the witness fails together with the machine that has these addresses.
 // That is so if the machine has at least half of etcd's members, because etcd needs a majority.

@@ -1,4 +1,4 @@
-package witnessplace
+package arbiter
 
 import (
 	"net/netip"
