@@ -10,7 +10,6 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/driver"
 	"colod/coordinator/driver/console"
-	"colod/coordinator/server/rfb"
 )
 
 // screen serves a VM's screen and keyboard by VNC, on an upgraded connection. Programs get VNC's
@@ -67,7 +66,7 @@ func join(ctx context.Context, viewer, screen io.ReadWriteCloser, typed func()) 
 // contain input for the VM.
 type watched struct {
 	io.Writer
-	viewer rfb.Viewer
+	viewer viewerParser
 	typed  func()
 }
 

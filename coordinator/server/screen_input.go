@@ -1,31 +1,30 @@
-// Package rfb detects, in what a VNC viewer sends (RFC 6143), that somebody uses the VM's keyboard
-// or mouse. Only the primary receives such input, so a checkpoint has to follow.
-package rfb
+package server
 
-import (
-	"encoding/binary"
-)
+import "encoding/binary"
+
+// This file detects, in what a VNC viewer sends (RFC 6143), that somebody uses the VM's keyboard or
+// mouse. Only the primary receives such input, so a checkpoint has to follow.
 
 // Messages of viewers: RFC 6143, 7.5, and "The RFB Protocol" of the rfbproto project for those from
 // 150 on.
 const (
-	setPixelFormat = 0
-	setEncodings   = 2
-	updateRequest  = 3
-	keyEvent       = 4
-	pointerEvent   = 5
-	cutText        = 6
-	xvp            = 250
-	setDesktopSize = 251
-	qemu           = 255
+	rfbSetPixelFormat = 0
+	rfbSetEncodings   = 2
+	rfbUpdateRequest  = 3
+	rfbKeyEvent       = 4
+	rfbPointerEvent   = 5
+	rfbCutText        = 6
+	rfbXVP            = 250
+	rfbSetDesktopSize = 251
+	rfbQEMU           = 255
 
-	qemuKey       = 0 // messages within qemu
-	qemuAudio     = 1
-	qemuSetFormat = 2 // of the audio
+	rfbQEMUKey       = 0 // messages within rfbQEMU
+	rfbQEMUAudio     = 1
+	rfbQEMUSetFormat = 2 // of the audio
 )
 
-// Viewer parses the bytes that one viewer sends. It works only if the server asks for no password.
-type Viewer struct {
+// viewerParser parses the bytes that one viewer sends. It works only if the server asks for no password.
+type viewerParser struct {
 	head    [12]byte // the first n bytes of the current message
 	n       int
 	rest    int64 // bytes of the message that are still to be skipped
@@ -37,7 +36,7 @@ type Viewer struct {
 
 // Sent parses the next bytes, which may be cut anywhere. It reports whether they gave the VM a key
 // or a click. Movements of the mouse without a button do not count.
-func (v *Viewer) Sent(b []byte) (used bool) {
+func (v *viewerParser) Sent(b []byte) (used bool) {
 	for len(b) > 0 && !v.lost {
 		if v.rest > 0 {
 			n := min(v.rest, int64(len(b)))
@@ -63,7 +62,7 @@ func (v *Viewer) Sent(b []byte) (used bool) {
 }
 
 // greet takes a byte of the greeting: version, choice of security, shared or not.
-func (v *Viewer) greet() {
+func (v *viewerParser) greet() {
 	if v.greeted == 0 {
 		if v.n < len("RFB 003.008\n") {
 			return
@@ -79,46 +78,46 @@ func (v *Viewer) greet() {
 
 // message returns the length of the message that begins with head, or 0 while head is too short to
 // tell. use reports that the last byte of head shows a use of the VM.
-func (v *Viewer) message(head []byte) (size int64, use bool) {
+func (v *viewerParser) message(head []byte) (size int64, use bool) {
 	enough := func(n int) bool { return len(head) >= n }
 	switch head[0] {
-	case setPixelFormat:
+	case rfbSetPixelFormat:
 		return 20, false
-	case setEncodings:
+	case rfbSetEncodings:
 		if enough(4) {
 			return 4 + 4*int64(binary.BigEndian.Uint16(head[2:])), false
 		}
-	case updateRequest:
+	case rfbUpdateRequest:
 		return 10, false
-	case keyEvent:
+	case rfbKeyEvent:
 		return 8, true
-	case pointerEvent:
+	case rfbPointerEvent:
 		if enough(2) {
 			use = head[1] != 0 || v.buttons != 0 // a release counts as well
 			v.buttons = head[1]
 			return 6, use
 		}
-	case cutText:
+	case rfbCutText:
 		if enough(8) {
 			// A negative length is that of the extended clipboard.
 			n := int64(int32(binary.BigEndian.Uint32(head[4:])))
 			return 8 + max(n, -n), false
 		}
-	case xvp:
+	case rfbXVP:
 		return 4, true // shutdown, reboot, reset
-	case setDesktopSize:
+	case rfbSetDesktopSize:
 		if enough(7) {
 			return 8 + 16*int64(head[6]), false
 		}
-	case qemu:
+	case rfbQEMU:
 		switch {
 		case !enough(2):
-		case head[1] == qemuKey:
+		case head[1] == rfbQEMUKey:
 			return 12, true
-		case head[1] != qemuAudio:
+		case head[1] != rfbQEMUAudio:
 			v.lost = true
 		case !enough(4):
-		case binary.BigEndian.Uint16(head[2:]) == qemuSetFormat:
+		case binary.BigEndian.Uint16(head[2:]) == rfbQEMUSetFormat:
 			return 10, false
 		default:
 			return 4, false
