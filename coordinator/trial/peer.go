@@ -22,7 +22,6 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/health/tally"
 	"colod/coordinator/host/platform"
-	"colod/coordinator/trial/reach"
 	"colod/coordinator/witness"
 	"colod/internal/certs"
 	"colod/internal/sys/hostnet"
@@ -245,7 +244,7 @@ func (n *Node) Look(ctx context.Context, req api.TrialLook) (*api.Trial, error) 
 	}
 	n.renew()
 	t := &api.Trial{Full: g.Full, Pair: g.Pair, MAC: g.MAC, IPv4: g.IPv4, IPv6: g.IPv6, Target: g.target(n.bridge(g)).String()}
-	host, _ := reach.LinkLocal(n.bridge(g))
+	host, _ := findLinkLocal(n.bridge(g))
 	ask := question{Do: doLook, Guest: &guest{Pair: g.Pair}, Sight: req.Sight, Host: host.WithZone("").String(), Client: req.Client}
 	if req.On == g.With {
 		ask.Step = req.Step
@@ -299,7 +298,7 @@ func (n *Node) lookHere(ctx context.Context, g *guest, sight bool, host string) 
 	if unix.Uname(&u) == nil {
 		t.Linux = unix.ByteSliceToString(u.Release[:])
 	}
-	if own, err := reach.LinkLocal(bridge); err == nil {
+	if own, err := findLinkLocal(bridge); err == nil {
 		t.Address = own.WithZone("").String()
 	}
 	t.RecordMS, t.RecordProblem, t.RecordCure = n.tryRecord(ctx, g.Pair)
@@ -351,13 +350,13 @@ func (n *Node) sight(ctx context.Context, g *guest, bridge string, host netip.Ad
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		var took time.Duration
-		if took, tcp = reach.Echo(ctx, g.target(bridge)); tcp == nil {
+		if took, tcp = Echo(ctx, g.target(bridge)); tcp == nil {
 			s.TCPMS = tally.MS(took)
 		}
 	})
 	wg.Go(func() {
 		var took time.Duration
-		if took, arp = reach.ARP(ctx, bridge, reach.Broadcast, parseAddr(g.IPv4)); arp == nil {
+		if took, arp = askByARP(ctx, bridge, broadcastMAC, parseAddr(g.IPv4)); arp == nil {
 			s.ARPMS = tally.MS(took)
 		}
 		mac, err := net.ParseMAC(g.MAC)
@@ -365,12 +364,12 @@ func (n *Node) sight(ctx context.Context, g *guest, bridge string, host netip.Ad
 			return
 		}
 		// This request follows the broadcast, because the answers to the two cannot be told apart.
-		if took, direct = reach.ARP(ctx, bridge, mac, parseAddr(g.IPv4)); direct == nil {
+		if took, direct = askByARP(ctx, bridge, mac, parseAddr(g.IPv4)); direct == nil {
 			s.DirectMS = tally.MS(took)
 		}
 	})
 	if host.IsValid() {
-		wg.Go(func() { s.Host, other = reach.Neighbour(ctx, bridge, host) })
+		wg.Go(func() { s.Host, other = findNeighbour(ctx, bridge, host) })
 	}
 	wg.Wait()
 	if err := errors.Join(tcp, arp, direct, other); err != nil {

@@ -34,7 +34,6 @@ import (
 	"colod/coordinator/config/policy"
 	"colod/coordinator/host/platform"
 	"colod/coordinator/pair"
-	"colod/coordinator/trial/reach"
 	"colod/coordinator/witness"
 	"colod/coordinator/witness/registry"
 	"colod/internal/certs"
@@ -342,7 +341,7 @@ func (n *Node) bridge(g *guest) string {
 // storeFiles stores the VM's description, kernel and initrd on this host. The caller holds
 // n.changing.
 func (n *Node) storeFiles(g *guest, kernel, initrd int64, files io.Reader) error {
-	if _, err := reach.LinkLocal(n.bridge(g)); !g.Routed && errors.Is(err, reach.ErrNoIPv6) {
+	if _, err := findLinkLocal(n.bridge(g)); !g.Routed && errors.Is(err, errNoIPv6) {
 		return fmt.Errorf("host %s: %w; give the VM a free IPv4 address of the hosts' network instead, such as --address 192.0.2.50/24", n.Config.Node, err)
 	}
 	n.guest.Store(g)

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"colod/coordinator/trial/reach"
+	"colod/coordinator/trial"
 )
 
 const dialEvery = 50 * time.Millisecond
@@ -52,5 +52,5 @@ func dialEcho(ctx context.Context, target string) (time.Duration, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, moveLimit)
 	defer cancel()
-	return reach.Echo(ctx, address)
+	return trial.Echo(ctx, address)
 }

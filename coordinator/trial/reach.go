@@ -1,9 +1,4 @@
-// Package reach checks whether a VM or a host answers on the network of a bridge, as a client there
-// would see it.
-//
-// The bridge needs no configured address. Connections go out from its link-local IPv6 address, and
-// an ARP request may have the sender address 0.0.0.0 (RFC 5227).
-package reach
+package trial
 
 import (
 	"context"
@@ -20,14 +15,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// every is how often a request is repeated, because a frame may be lost.
-const every = 500 * time.Millisecond
+// This file checks whether a VM or a host answers on the network of a bridge, as a client there
+// would see it.
+//
+// The bridge needs no configured address. Connections go out from its link-local IPv6 address, and
+// an ARP request may have the sender address 0.0.0.0 (RFC 5227).
 
-// ErrNoIPv6 says that a bridge has no link-local address.
-var ErrNoIPv6 = errors.New("IPv6 is switched off")
+// repeatEvery is how often a request is repeated, because a frame may be lost.
+const repeatEvery = 500 * time.Millisecond
 
-// LinkLocal is the bridge's own address on its network.
-func LinkLocal(bridge string) (netip.Addr, error) {
+// errNoIPv6 says that a bridge has no link-local address.
+var errNoIPv6 = errors.New("IPv6 is switched off")
+
+// findLinkLocal returns the bridge's own address on its network.
+func findLinkLocal(bridge string) (netip.Addr, error) {
 	dev, err := net.InterfaceByName(bridge)
 	if err != nil {
 		return netip.Addr{}, fmt.Errorf("bridge %s: %w", bridge, err)
@@ -41,7 +42,7 @@ func LinkLocal(bridge string) (netip.Addr, error) {
 			return p.Addr().WithZone(bridge), nil
 		}
 	}
-	return netip.Addr{}, fmt.Errorf("bridge %s has no link-local address: %w", bridge, ErrNoIPv6)
+	return netip.Addr{}, fmt.Errorf("bridge %s has no link-local address: %w", bridge, errNoIPv6)
 }
 
 // Echo connects to the echo service at an address and returns how long it took until its answer was
@@ -66,12 +67,12 @@ func Echo(ctx context.Context, addr netip.Addr) (time.Duration, error) {
 	return time.Since(began), nil
 }
 
-// Broadcast is the destination for [ARP] that reaches all machines on the network.
-var Broadcast = net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
+// broadcastMAC is the destination for [askByARP] that reaches all machines on the network.
+var broadcastMAC = net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
 
-// ARP sends a request for the IPv4 address addr to the MAC address to, on the bridge's network. It
+// askByARP sends a request for the IPv4 address addr to the MAC address to, on the bridge's network. It
 // returns how long the answer took.
-func ARP(ctx context.Context, bridge string, to net.HardwareAddr, addr netip.Addr) (time.Duration, error) {
+func askByARP(ctx context.Context, bridge string, to net.HardwareAddr, addr netip.Addr) (time.Duration, error) {
 	dev, err := net.InterfaceByName(bridge)
 	if err != nil {
 		return 0, fmt.Errorf("bridge %s: %w", bridge, err)
@@ -90,10 +91,10 @@ func ARP(ctx context.Context, bridge string, to net.HardwareAddr, addr netip.Add
 	at.Halen = uint8(copy(at.Addr[:], to))
 	began, buf := time.Now(), make([]byte, 1500)
 	for ctx.Err() == nil {
-		if err := unix.Sendto(fd, question(dev.HardwareAddr, addr), 0, at); err != nil {
+		if err := unix.Sendto(fd, makeARPRequest(dev.HardwareAddr, addr), 0, at); err != nil {
 			return 0, fmt.Errorf("ask by ARP: %w", err)
 		}
-		_ = f.SetReadDeadline(time.Now().Add(every))
+		_ = f.SetReadDeadline(time.Now().Add(repeatEvery))
 		for {
 			n, err := f.Read(buf)
 			if errors.Is(err, os.ErrDeadlineExceeded) {
@@ -102,7 +103,7 @@ func ARP(ctx context.Context, bridge string, to net.HardwareAddr, addr netip.Add
 			if err != nil {
 				return 0, fmt.Errorf("ask by ARP: %w", err)
 			}
-			if answers(buf[:n], addr) {
+			if isARPReply(buf[:n], addr) {
 				return time.Since(began), nil
 			}
 		}
@@ -110,23 +111,23 @@ func ARP(ctx context.Context, bridge string, to net.HardwareAddr, addr netip.Add
 	return 0, fmt.Errorf("nobody answers for %s: %w", addr, ctx.Err())
 }
 
-// question returns an ARP request for addr with the sender address 0.0.0.0 (RFC 826, RFC 5227).
-func question(from net.HardwareAddr, addr netip.Addr) []byte {
+// makeARPRequest returns an ARP request for addr with the sender address 0.0.0.0 (RFC 826, RFC 5227).
+func makeARPRequest(from net.HardwareAddr, addr netip.Addr) []byte {
 	b := []byte{0, 1, 8, 0, 6, 4, 0, 1}
 	b = append(b, from...)
 	b = append(b, make([]byte, 4+6)...)
 	return append(b, addr.AsSlice()...)
 }
 
-// answers reports whether an ARP packet is a reply from the owner of addr.
-func answers(b []byte, addr netip.Addr) bool {
+// isARPReply reports whether an ARP packet is a reply from the owner of addr.
+func isARPReply(b []byte, addr netip.Addr) bool {
 	return len(b) >= 28 && b[6] == 0 && b[7] == 2 && netip.AddrFrom4([4]byte(b[14:18])) == addr
 }
 
-// Neighbour reports whether a host with this link-local IPv6 address is on the bridge's network. A
+// findNeighbour reports whether a host with this link-local IPv6 address is on the bridge's network. A
 // firewall on that host does not matter, because its kernel answers neighbour discovery before any
 // rule applies.
-func Neighbour(ctx context.Context, bridge string, addr netip.Addr) (bool, error) {
+func findNeighbour(ctx context.Context, bridge string, addr netip.Addr) (bool, error) {
 	dev, err := net.InterfaceByName(bridge)
 	if err != nil {
 		return false, fmt.Errorf("bridge %s: %w", bridge, err)
@@ -139,7 +140,7 @@ func Neighbour(ctx context.Context, bridge string, addr netip.Addr) (bool, error
 		return false, err
 	}
 	defer c.Close()
-	t := time.NewTicker(every / 10)
+	t := time.NewTicker(repeatEvery / 10)
 	defer t.Stop()
 	for {
 		// makes the kernel look for the neighbour; a refusal by its port is an answer too

@@ -1,4 +1,4 @@
-package reach
+package trial
 
 import (
 	"context"
@@ -30,7 +30,7 @@ func TestReach(t *testing.T) {
 		return ctx
 	}
 	a.Must(func() error {
-		if addr, err := LinkLocal("br0"); err == nil {
+		if addr, err := findLinkLocal("br0"); err == nil {
 			t.Errorf("a bridge without IPv6 has the address %s", addr)
 		}
 		return nil
@@ -53,14 +53,14 @@ func TestReach(t *testing.T) {
 	const long, short = 20 * time.Second, 300 * time.Millisecond
 	look := func(limit time.Duration) (echo, arp, host bool) {
 		a.Must(func() error {
-			if addr, err := LinkLocal("br0"); err != nil || addr.String() != "fe80::a%br0" {
+			if addr, err := findLinkLocal("br0"); err != nil || addr.String() != "fe80::a%br0" {
 				t.Errorf("the bridge's address is %s, %v", addr, err)
 			}
 			_, err := Echo(within(limit), netip.MustParseAddr("fe80::c%br0"))
 			echo = err == nil
-			_, err = ARP(within(limit), "br0", Broadcast, netip.MustParseAddr("169.254.7.7"))
+			_, err = askByARP(within(limit), "br0", broadcastMAC, netip.MustParseAddr("169.254.7.7"))
 			arp = err == nil
-			host, err = Neighbour(within(limit), "br0", netip.MustParseAddr("fe80::b"))
+			host, err = findNeighbour(within(limit), "br0", netip.MustParseAddr("fe80::b"))
 			return err
 		})
 		return echo, arp, host
@@ -77,7 +77,7 @@ func TestReach(t *testing.T) {
 	})
 	direct := func(limit time.Duration) (known bool) {
 		a.Must(func() error {
-			_, err := ARP(within(limit), "br0", mac, netip.MustParseAddr("169.254.7.7"))
+			_, err := askByARP(within(limit), "br0", mac, netip.MustParseAddr("169.254.7.7"))
 			known = err == nil
 			return nil
 		})
