@@ -9,7 +9,6 @@ import (
 	"os/exec"
 	"time"
 
-	"colod/bench/harness"
 	"colod/bench/report"
 	"colod/bench/rig"
 )
@@ -78,7 +77,7 @@ func Run(ctx context.Context, o Options) (*report.Result, error) {
 		}
 	}
 	res.AtLeast("frames per CPU second, least ratio to QEMU of all cases ("+worstCase+")", 5, worst, "x")
-	harness.MarkRatio(res, o.Rounds)
+	rig.MarkRatio(res, o.Rounds)
 	if most == 0 {
 		mostCase = "all the same"
 	}

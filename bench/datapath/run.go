@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"colod/bench/harness"
 	"colod/bench/load"
 	"colod/bench/report"
 	"colod/bench/rig"
@@ -180,8 +179,8 @@ func goals(r *report.Result) {
 			r.AtLeast(k.About+": "+f.Name, fastestLine, f.Median, f.Unit)
 		} else if f, ok := r.Find(c, LockStep.String(), throughput); ok {
 			r.AtLeast(k.About+": throughput in lockstep to kernel forwarding (where a core is free for the proxy)", 0.8, f.Ratio, "x")
-			harness.CheckFloor(r, 1.1) // the line limits both
-			harness.MarkRatio(r, len(f.RatioRounds))
+			rig.CheckFloor(r, 1.1) // the line limits both
+			rig.MarkRatio(r, len(f.RatioRounds))
 		}
 		if !k.Single() {
 			continue
@@ -189,8 +188,8 @@ func goals(r *report.Result) {
 		for _, figure := range []string{p50, p99} {
 			if f, ok := r.Find(c, LockStep.String(), figure); ok {
 				r.AtMost(k.About+": "+figure+" in lockstep to kernel forwarding", wakeUpRatio, f.Ratio, "x")
-				harness.CheckFloor(r, 1)
-				harness.MarkRatio(r, len(f.RatioRounds))
+				rig.CheckFloor(r, 1)
+				rig.MarkRatio(r, len(f.RatioRounds))
 			}
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"colod/bench/harness"
 	"colod/bench/report"
 	"colod/bench/rig"
 	"colod/bench/vmlab"
@@ -97,7 +96,7 @@ func run(ctx context.Context, o rig.Options) ([]*report.Result, error) {
 		t.Must(vmlab.Sweep(ctx, o.Log))
 		r.program = vmlab.Program(t)
 		if slices.Contains(p.systems, base) {
-			r.baseProgram, r.baseName = harness.FindRelease(t, r.baseName)
+			r.baseProgram, r.baseName = rig.FindRelease(t, r.baseName)
 		}
 		isWritten := slices.ContainsFunc(p.loads, isForAll)
 		if isWritten || p.has(reprotect) {

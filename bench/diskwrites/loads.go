@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"colod/bench/harness"
 	"colod/bench/report"
 	"colod/bench/rig"
 	"colod/deploy/lab"
@@ -121,7 +120,7 @@ func (w *writer) measureOneByOne(title string, count int64) {
 }
 
 func (w *writer) measureAtOnce() {
-	count, p := w.choose(1000, 100), harness.StartProbe(w.t, w.lab)
+	count, p := w.choose(1000, 100), rig.StartProbe(w.t, w.lab)
 	took := w.scatter(count, atOnce)
 	var waits []float64
 	for _, e := range p.Stop(w.t) {
@@ -136,11 +135,11 @@ func (w *writer) measureAtOnce() {
 // measureBulk ends with a checkpoint, which does the work that a system has deferred. Both the rate
 // and the client's wait include that checkpoint.
 func (w *writer) measureBulk(title string, off, size int64, cached bool) {
-	p := harness.StartProbe(w.t, w.lab)
+	p := rig.StartProbe(w.t, w.lab)
 	took := runStep(w.t, func(ctx context.Context) error { return w.blocks.Write(ctx, off, size, cached) })
 	took += w.checkpoint(w.t)
 	w.record(title, byteRate, float64(size)/mib/took.Seconds())
-	w.record(title, longestWait, harness.LongestWait(p.Stop(w.t)))
+	w.record(title, longestWait, rig.LongestWait(p.Stop(w.t)))
 }
 
 // measureReprotection kills the primary's VM under writes that go on until the pair is protected

@@ -1,8 +1,8 @@
 package diskwrites
 
 import (
-	"colod/bench/harness"
 	"colod/bench/report"
+	"colod/bench/rig"
 )
 
 // Titles of the cases.
@@ -56,7 +56,7 @@ func (r *runner) summarize() *report.Result {
 			"The VM has 1 processor and 256 MiB, and its images are raw on ext4. The daemons have the shipped defaults, with TLS and etcd, but a heartbeat timeout of " + heartbeatTimeout.String() + ". " +
 				"The system base is " + r.baseName + ", and qemu is QEMU's own COLO with its own block replication; qemu-250 has a checkpoint every 250 ms. Ratios are to a table's first column.",
 			"Scattered writes have 4 KiB, in a working set of 4 GiB on a disk of 64 GiB. A bulk write has 1 GiB and no sync. Processor times leave out the vCPUs.",
-			harness.ClosingCheckpoint,
+			rig.ClosingCheckpoint,
 			"Unless -rounds is given, there are 3 rounds. The first scattered writes happen once for each boot.",
 		},
 		Limits: []string{
@@ -74,9 +74,9 @@ func (r *runner) summarize() *report.Result {
 	atMost := func(title string, f figure, least, want float64, pick func(report.Figure) float64) {
 		if got, ok := res.Find(title, current, f.name); ok {
 			res.AtMost(title+": "+f.name, want, pick(got), f.unit)
-			harness.CheckFloor(res, least)
+			rig.CheckFloor(res, least)
 			if f.unit == "" {
-				harness.MarkRatio(res, len(got.Rounds))
+				rig.MarkRatio(res, len(got.Rounds))
 			}
 		}
 	}
@@ -84,7 +84,7 @@ func (r *runner) summarize() *report.Result {
 		ours, _ := res.Find(title, current, f.name)
 		if theirs, _ := res.Find(title, qemu, f.name); ours.Median > 0 && theirs.Median > 0 {
 			bound(title+": "+f.name+", of "+qemu, want, ours.Median/theirs.Median, "")
-			harness.MarkRatio(res, min(len(ours.Rounds), len(theirs.Rounds)))
+			rig.MarkRatio(res, min(len(ours.Rounds), len(theirs.Rounds)))
 		}
 	}
 	median, worst := func(f report.Figure) float64 { return f.Median }, func(f report.Figure) float64 { return f.Max }

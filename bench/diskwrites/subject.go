@@ -5,7 +5,6 @@ import (
 	"math"
 	"time"
 
-	"colod/bench/harness"
 	"colod/bench/qemucolo"
 	"colod/bench/rig"
 	"colod/bench/vmlab"
@@ -95,11 +94,11 @@ func (s *subject) checkpoint(t *rig.TB) (took time.Duration) {
 	case native:
 	case qemu:
 		took = runStep(t, func(ctx context.Context) error {
-			return harness.TakeCheckpoint(ctx, s.chain.Primary, harness.DefaultPeriod)
+			return rig.TakeCheckpoint(ctx, s.chain.Primary, rig.DefaultPeriod)
 		})
 	case careful:
 		took = runStep(t, func(ctx context.Context) error {
-			return harness.TakeCheckpoint(ctx, s.chain.Primary, harness.CarefulPeriod)
+			return rig.TakeCheckpoint(ctx, s.chain.Primary, rig.CarefulPeriod)
 		})
 	default:
 		took = runStep(t, func(ctx context.Context) error {

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"colod/bench/harness"
 	"colod/bench/report"
 	"colod/bench/rig"
 	"colod/bench/vmlab"
@@ -87,7 +86,7 @@ func run(ctx context.Context, o rig.Options) ([]*report.Result, error) {
 func (r *runner) boot(t *rig.TB, system, program string) {
 	opt := lab.Options{Program: program, Router: true, Line: plainLine, Native: system == native, Defaults: true, Timeout: heartbeatTimeout}
 	if system == base {
-		old, name := harness.FindRelease(t, r.Base)
+		old, name := rig.FindRelease(t, r.Base)
 		opt.Releases = map[string]string{lab.NodeA: old, lab.NodeB: old}
 		r.result.How = append(r.result.How, "The system base is "+name+".")
 	}

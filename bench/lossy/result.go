@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"colod/bench/harness"
 	"colod/bench/report"
+	"colod/bench/rig"
 	"colod/deploy/lab/transfer"
 )
 
@@ -90,7 +90,7 @@ func addGoals(r *report.Result) {
 	}{{RouterTitle, MoreCheckpoints, 2}, {UploadTitle, MoreTimeouts, 1}} {
 		if f, ok := r.Find(c.title, current, Share); ok {
 			r.AtLeast(c.title+": "+Share, leastShare, f.Median, "")
-			harness.MarkRatio(r, len(f.Rounds))
+			rig.MarkRatio(r, len(f.Rounds))
 		}
 		if f, ok := r.Find(c.title, current, c.count); ok {
 			r.AtMost(c.title+": "+c.count, c.most, f.Median, "")
@@ -112,7 +112,7 @@ func addGoals(r *report.Result) {
 	// After a failure the worst cell may be among those that were not measured.
 	if len(shares) > 0 && len(r.Failures()) == 0 {
 		r.AtLeast(WorstCell, leastShare, slices.Min(shares), "")
-		harness.MarkRatio(r, rounds)
+		rig.MarkRatio(r, rounds)
 	}
 	if len(low) > 0 {
 		r.Limits = append(r.Limits, "These cells miss the wanted rate: "+strings.Join(low, "; ")+".")

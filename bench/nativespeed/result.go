@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"colod/bench/harness"
 	"colod/bench/report"
+	"colod/bench/rig"
 )
 
 // figure is a row of a case's table.
@@ -96,8 +96,8 @@ func (r *runner) summarize() *report.Result {
 		// A quick run ends within the first short turns, which any burst gets.
 		if f, ok := res.Find(nameCase(l, 1), current, pausedShare.name); ok && !r.Quick {
 			res.AtMost(nameCase(l, 1)+": "+f.Name+" (modelled)", mostPaused, f.Median, f.Unit)
-			harness.CheckFloor(res, 0)
-			harness.MarkRatio(res, len(f.Rounds))
+			rig.CheckFloor(res, 0)
+			rig.MarkRatio(res, len(f.Rounds))
 		}
 	}
 	return res

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"colod/bench/harness"
 	"colod/bench/report"
 	"colod/bench/rig"
 	"colod/internal/test/must"
@@ -31,7 +30,7 @@ func makeSample(rounds int) []*report.Result {
 	}
 	r := &report.Result{Cases: []report.Case{sheet.Case()}}
 	r.AtLeast("a long title: ratio", 2, 2.1, "times")
-	harness.MarkRatio(r, rounds)
+	rig.MarkRatio(r, rounds)
 	return []*report.Result{r}
 }
 

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"colod/bench/harness"
 	"colod/bench/report"
 	"colod/bench/rig"
 	"colod/bench/vmlab"
@@ -55,7 +54,7 @@ func measureLab(t *rig.TB, o rig.Options, system string, add func(figure, unit s
 		opt.VMs = 2
 	}
 	if system == "base" {
-		program, _ := harness.FindRelease(t, o.Base)
+		program, _ := rig.FindRelease(t, o.Base)
 		opt.Releases = map[string]string{lab.NodeA: program, lab.NodeB: program}
 	}
 	l, err := vmlab.Up(t, opt)
@@ -67,9 +66,9 @@ func measureLab(t *rig.TB, o rig.Options, system string, add func(figure, unit s
 	for range o.RoundsOr(3, 1) {
 		// Only the first VM gets new connections. Emulating them in all VMs would take the
 		// processors from the promotions.
-		connecting := harness.StartConnectingProbe(t, l)
+		connecting := rig.StartConnectingProbe(t, l)
 		add(HostLost, "ms", measureWait(t, l, loads, lab.KillNode))
-		add(NewConnection, "ms", harness.LongestWait(connecting.Stop(t)))
+		add(NewConnection, "ms", rig.LongestWait(connecting.Stop(t)))
 		began := time.Now()
 		_, err := l.Fault(ctx, lab.Heal, "")
 		t.Must(err)

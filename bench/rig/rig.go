@@ -1,5 +1,7 @@
 // Package rig is what the benchmarks stand on: scenarios that always clean up, the CPU time of
-// processes and threads, and programs that end with the benchmark.
+// processes and threads, and programs that end with the benchmark. It also has what several
+// benchmarks share: the client whose waits they measure, the last release and QEMU's own COLO as
+// peers, and the checks of their goals.
 package rig
 
 import (

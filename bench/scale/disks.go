@@ -13,7 +13,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/bench/harness"
 	"colod/bench/rig"
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
@@ -120,7 +119,7 @@ func (s *subject) measureResync(t *rig.TB, add addFunc, change func(*lab.Status)
 	for _, node := range lab.Nodes {
 		t.Must(dropCache(s.lab.DiskImage(node)))
 	}
-	before, p := s.awaitProtected(t, 0), harness.StartProbe(t, s.lab)
+	before, p := s.awaitProtected(t, 0), rig.StartProbe(t, s.lab)
 	usage := map[string]map[int]usage{}
 	for _, node := range lab.Nodes {
 		usage[node] = nodeUsage(s.lab, node)
@@ -135,7 +134,7 @@ func (s *subject) measureResync(t *rig.TB, add addFunc, change func(*lab.Status)
 	}
 	add(readMiB, float64(slices.Max(read))/mib)
 	add(unprotectedS, took.Seconds())
-	add(longestWaitMS, harness.LongestWait(p.Stop(t)))
+	add(longestWaitMS, rig.LongestWait(p.Stop(t)))
 	add(checkpointCount, float64(len(s.pausesSince(t, began))))
 	t.Must(s.lab.Files().Remove(t.Context(), f))
 }

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"colod/bench/harness"
 	"colod/bench/rig"
 	"colod/deploy/lab"
 	"colod/deploy/lab/workload/client"
@@ -177,9 +176,9 @@ func busyLossRow() row {
 	title := lossTitle(smallMemory, 0, lab.KillNode) + ", busy"
 	return row{"host-loss", recoveryTable, title, time.Minute, func(t *rig.TB, s *subject, add addFunc) {
 		s.isSpent = true
-		var probes []*harness.Probe
+		var probes []*rig.Probe
 		for range connections {
-			probes = append(probes, harness.StartBusyProbe(t, s.lab))
+			probes = append(probes, rig.StartBusyProbe(t, s.lab))
 		}
 		w := s.openWindow(t)
 		t.Must(sleep(t.Context(), around))
@@ -188,10 +187,10 @@ func busyLossRow() row {
 		_, err := s.lab.Fault(t.Context(), lab.KillNode, s.awaitProtected(t, 0).Speaker)
 		t.Must(err)
 		t.Must(sleep(t.Context(), around))
-		var all []harness.Exchange
+		var all []rig.Exchange
 		for _, p := range probes {
 			all = append(all, p.Stop(t)...)
 		}
-		add(takeoverWaitMS, harness.LongestWait(slices.DeleteFunc(all, func(e harness.Exchange) bool { return e.Answered.Before(began) })))
+		add(takeoverWaitMS, rig.LongestWait(slices.DeleteFunc(all, func(e rig.Exchange) bool { return e.Answered.Before(began) })))
 	}}
 }

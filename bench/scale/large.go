@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"colod/bench/harness"
 	"colod/bench/report"
 	"colod/bench/rig"
 	"colod/deploy/lab/workload/client"
@@ -55,11 +54,11 @@ func suddenRow() row {
 	return row{"sudden", largeTable, suddenTitle, loadLimit, func(t *rig.TB, s *subject, add addFunc) {
 		f, w := s.newFile(guest.InMemory), s.openWindow(t)
 		t.Must(sleep(t.Context(), quiet))
-		p, wire := harness.StartProbe(t, s.lab), s.wireBytes(t)
+		p, wire := rig.StartProbe(t, s.lab), s.wireBytes(t)
 		t.Must(s.lab.Files().WriteDiffering(t.Context(), f, size, 0))
 		t.Must(sleep(t.Context(), quiet))
 		w.checkpoint()
-		add(longestWaitMS, harness.LongestWait(p.Stop(t)))
+		add(longestWaitMS, rig.LongestWait(p.Stop(t)))
 		add(pauseMS, slices.Max(w.close()))
 		add(wireShare, float64(s.wireBytes(t)-wire)/size)
 		t.Must(s.lab.Files().Remove(t.Context(), f))

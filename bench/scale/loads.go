@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"colod/bench/harness"
 	"colod/bench/rig"
 	"colod/deploy/lab"
 	"colod/deploy/lab/workload/client"
@@ -78,16 +77,16 @@ func (s *subject) newFile(place string) client.File {
 // clients.
 func (s *subject) measureLoad(t *rig.TB, add addFunc, changed, received int64, load func() error) {
 	w := s.openWindow(t)
-	p, wire, began := harness.StartProbe(t, s.lab), s.wireBytes(t), time.Now()
+	p, wire, began := rig.StartProbe(t, s.lab), s.wireBytes(t), time.Now()
 	t.Must(load())
 	// The clock runs until all changed memory has crossed the wire, however long a system defers
 	// that work.
 	w.checkpoint()
 	took, exchanges := time.Since(began), p.Stop(t)
 	sent := float64(s.wireBytes(t)-wire) - float64(received)
-	add(longestWaitMS, harness.LongestWait(exchanges))
+	add(longestWaitMS, rig.LongestWait(exchanges))
 	if s.system.isColod() {
-		paused, sent := s.pausedDuring(t, harness.FindLongest(exchanges))
+		paused, sent := s.pausedDuring(t, rig.FindLongest(exchanges))
 		add(pausedInWaitMS, paused)
 		add(sentInWaitMiB, sent)
 	}

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 
-	"colod/bench/harness"
 	"colod/bench/rig"
 	"colod/bench/vmlab"
 )
@@ -30,7 +29,7 @@ func findPrograms(t *rig.TB, asked string, needsBase bool) programs {
 	line, _, _ := strings.Cut(string(version), "\n")
 	p.version = "`" + line + "`"
 	if needsBase {
-		p.base, p.baseName = harness.FindRelease(t, asked)
+		p.base, p.baseName = rig.FindRelease(t, asked)
 	}
 	return p
 }

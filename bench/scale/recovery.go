@@ -3,7 +3,6 @@ package scale
 import (
 	"time"
 
-	"colod/bench/harness"
 	"colod/bench/rig"
 	"colod/deploy/lab"
 	"colod/deploy/lab/workload/guest"
@@ -48,7 +47,7 @@ func lossRow(memory, used int64, fault string) row {
 			defer func() { t.Must(s.lab.Files().Remove(t.Context(), f)) }()
 		}
 		s.openWindow(t)
-		before, p := s.awaitProtected(t, 0), harness.StartProbe(t, s.lab)
+		before, p := s.awaitProtected(t, 0), rig.StartProbe(t, s.lab)
 		finishConnecting := s.watchNewConnections(t, add, fault)
 		t.Must(sleep(t.Context(), afterwards))
 		began := time.Now()
@@ -65,8 +64,8 @@ func lossRow(memory, used int64, fault string) row {
 		took := time.Since(began)
 		t.Must(sleep(t.Context(), afterwards))
 		all := p.Stop(t)
-		add(takeoverWaitMS, harness.LongestWait(harness.UntilFirstAfter(all, lost)))
-		add(longestWaitMS, harness.LongestWait(all))
+		add(takeoverWaitMS, rig.LongestWait(rig.UntilFirstAfter(all, lost)))
+		add(longestWaitMS, rig.LongestWait(all))
 		add(unprotectedS, took.Seconds())
 		add(checkpointCount, float64(len(s.pausesSince(t, began))))
 		pid, err := s.lab.VM(st.Standby)
@@ -81,8 +80,8 @@ func (s *subject) watchNewConnections(t *rig.TB, add addFunc, fault string) (fin
 	if fault != lab.KillNode {
 		return func() {}
 	}
-	p := harness.StartConnectingProbe(t, s.lab)
-	return func() { add(newConnectionMS, harness.LongestWait(p.Stop(t))) }
+	p := rig.StartConnectingProbe(t, s.lab)
+	return func() { add(newConnectionMS, rig.LongestWait(p.Stop(t))) }
 }
 
 func (s *subject) awaitTakeover(t *rig.TB, before *lab.Status) {
@@ -113,11 +112,11 @@ func peerLossRow(memory, used int64, fault string) row {
 
 // measurePeerTakeover returns an open connection's wait in ms.
 func (s *subject) measurePeerTakeover(t *rig.TB, add addFunc, fault string) float64 {
-	p, finishConnecting := harness.StartProbe(t, s.lab), s.watchNewConnections(t, add, fault)
+	p, finishConnecting := rig.StartProbe(t, s.lab), s.watchNewConnections(t, add, fault)
 	t.Must(sleep(t.Context(), afterwards))
 	s.loseChainPrimary(t, fault)
 	finishConnecting()
-	return harness.LongestWait(p.Stop(t))
+	return rig.LongestWait(p.Stop(t))
 }
 
 // loseChainPrimary makes a fault and the takeover. QEMU leaves it to others to detect a loss, so it

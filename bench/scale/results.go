@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"colod/bench/harness"
 	"colod/bench/report"
+	"colod/bench/rig"
 )
 
 // figure is a column of a table.
@@ -177,7 +177,7 @@ func (g goalSetter) limit(title, what string, f figure, of func(report.Figure) f
 	if v, planned := g.value(title, f, of); planned {
 		g.add(title+": "+what, 0, want, v, f.unit)
 		if f == wireShare {
-			harness.MarkRatio(g.res, g.findLine(title).Rounds)
+			rig.MarkRatio(g.res, g.findLine(title).Rounds)
 		}
 	}
 }
@@ -189,7 +189,7 @@ func (g goalSetter) ratioAtMost(text, title string, f figure, otherTitle string,
 	theirs, plannedToo := g.value(otherTitle, f, typical)
 	if planned && plannedToo {
 		g.add(text, 1/want, want, ours/theirs, "times")
-		harness.MarkRatio(g.res, min(g.findLine(title).Rounds, g.findLine(otherTitle).Rounds))
+		rig.MarkRatio(g.res, min(g.findLine(title).Rounds, g.findLine(otherTitle).Rounds))
 	}
 }
 
@@ -199,5 +199,5 @@ func (g goalSetter) add(text string, least, want, got float64, unit string) {
 		return
 	}
 	g.res.AtMost(text, want, got, unit)
-	harness.CheckFloor(g.res, least)
+	rig.CheckFloor(g.res, least)
 }

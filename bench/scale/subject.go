@@ -9,7 +9,6 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"colod/bench/harness"
 	"colod/bench/qemucolo"
 	"colod/bench/rig"
 	"colod/bench/vmlab"
@@ -76,13 +75,13 @@ func (s *subject) startChain(ctx context.Context, t *rig.TB, opt lab.Options, us
 	if opt.Disk != "" {
 		o.Disk = s.lab.DiskImage(lab.NodeA)
 	}
-	var p *harness.Probe
+	var p *rig.Probe
 	var began time.Time
 	o.BeforeCopy = func() {
 		if used > 0 {
 			t.Must(s.lab.Files().Write(ctx, s.newFile(guest.InMemory), used, 0))
 		}
-		p, began = harness.StartProbe(t, s.lab), time.Now()
+		p, began = rig.StartProbe(t, s.lab), time.Now()
 	}
 	t.Cleanup(func() {
 		if s.chain != nil {
@@ -92,7 +91,7 @@ func (s *subject) startChain(ctx context.Context, t *rig.TB, opt lab.Options, us
 	s.chain, err = qemucolo.Start(ctx, s.lab, o)
 	t.Must(err)
 	s.firstCopyTook = time.Since(began)
-	s.firstCopyWait = harness.LongestWait(p.Stop(t))
+	s.firstCopyWait = rig.LongestWait(p.Stop(t))
 }
 
 func poll(ctx context.Context, every time.Duration, done func() bool) error {
@@ -171,7 +170,7 @@ func computeHold(c api.CheckpointRecord) float64 {
 
 // pausedDuring logs the checkpoints that an exchange has met, and returns for how many ms of it
 // they paused the guest, and how many MiB they sent.
-func (s *subject) pausedDuring(t *rig.TB, e harness.Exchange) (paused, sent float64) {
+func (s *subject) pausedDuring(t *rig.TB, e rig.Exchange) (paused, sent float64) {
 	length := milliseconds(e.Answered.Sub(e.Sent))
 	for _, c := range s.records(t) {
 		stop := milliseconds(c.Time.Sub(e.Sent)) + c.RequestMS
@@ -229,11 +228,11 @@ func (s *subject) pausesSince(t *rig.TB, since time.Time) (pauses []float64) {
 }
 
 func (s *subject) openChainWindow(t *rig.TB) window {
-	interval := harness.DefaultPeriod
+	interval := rig.DefaultPeriod
 	if s.system == careful {
-		interval = harness.CarefulPeriod
+		interval = rig.CarefulPeriod
 	}
-	checkpoint := func() { t.Must(harness.TakeCheckpoint(t.Context(), s.chain.Primary, interval)) }
+	checkpoint := func() { t.Must(rig.TakeCheckpoint(t.Context(), s.chain.Primary, interval)) }
 	checkpoint()
 	events := s.chain.Primary.Subscribe(1 << 12)
 	t.Cleanup(events.Close)

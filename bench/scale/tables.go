@@ -5,8 +5,8 @@ import (
 	"math"
 	"strings"
 
-	"colod/bench/harness"
 	"colod/bench/report"
+	"colod/bench/rig"
 	"colod/deploy/lab"
 )
 
@@ -32,7 +32,7 @@ func (t *table) checkFloors(title string, line report.System) string {
 	for _, want := range t.floors {
 		for _, f := range line.Values {
 			if strings.HasPrefix(title, want.title) && f.Name == want.figure.name && f.Median < want.least {
-				return harness.DescribeBelowFloor(f.Name, f.Median, want.least)
+				return rig.DescribeBelowFloor(f.Name, f.Median, want.least)
 			}
 		}
 	}
@@ -97,7 +97,7 @@ var loadsTable = &table{
 		fmt.Sprintf("A VM of 1 GiB *writes* %s of new memory at 20 MiB/s, keeps an *upload* of %s at 20 MiB/s, or *reads* %s from a second disk at full speed. ",
 			sizeWords(fullSizes.write), sizeWords(fullSizes.upload), sizeWords(fullSizes.read)) +
 			"Both copies get the same bytes, which is colod's best case. *Differing writes* are its worst. Nothing compresses. " +
-			harness.ClosingCheckpoint + " The wire share leaves out the upload itself. QEMU does not replicate the second disk.",
+			rig.ClosingCheckpoint + " The wire share leaves out the upload itself. QEMU does not replicate the second disk.",
 	},
 	columns: []figure{longestWaitMS, pausedShare, wireShare, achievedRate},
 	floors:  []lineFloor{{differingWrites, wireShare, 1}},

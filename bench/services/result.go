@@ -3,8 +3,8 @@ package services
 import (
 	"fmt"
 
-	"colod/bench/harness"
 	"colod/bench/report"
+	"colod/bench/rig"
 )
 
 // summarize makes the result, with the figures that are wanted.
@@ -35,7 +35,7 @@ func (r *runner) summarize() *report.Result {
 	for _, l := range loads {
 		if f, ok := res.Find(l.title, lockstep, ShareOfUnprotected); ok {
 			res.AtLeast(l.title+": "+ShareOfUnprotected, wantedShare, f.Median, "")
-			harness.MarkRatio(res, len(f.Rounds))
+			rig.MarkRatio(res, len(f.Rounds))
 		}
 		if f, ok := res.Find(l.title, lockstep, medianWait); ok && f.Ratio > 0 && l.name == "wireguard" {
 			res.AtMost(l.title+": median, of the unprotected guest's", 3, f.Ratio, "")

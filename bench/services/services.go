@@ -11,7 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"colod/bench/harness"
 	"colod/bench/report"
 	"colod/bench/rig"
 	"colod/bench/vmlab"
@@ -105,7 +104,7 @@ func run(ctx context.Context, o rig.Options) ([]*report.Result, error) {
 				continue
 			}
 			for i, asked := range strings.Split(o.Base, ",") {
-				old, name := harness.FindRelease(t, asked)
+				old, name := rig.FindRelease(t, asked)
 				if i > 0 {
 					system = base + " " + name
 				}

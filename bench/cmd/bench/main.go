@@ -25,7 +25,6 @@ import (
 	"time"
 
 	"colod/bench/diskwrites"
-	"colod/bench/harness"
 	"colod/bench/lossy"
 	"colod/bench/nativespeed"
 	"colod/bench/parts"
@@ -267,7 +266,7 @@ func measure(ctx context.Context, b rig.Benchmark, o rig.Options, dir string, re
 		failures = append(failures, r.Failures()...)
 	}
 	if o.Quick { // its few samples can be below a floor by chance
-		failures = slices.DeleteFunc(failures, harness.IsBelowFloor)
+		failures = slices.DeleteFunc(failures, rig.IsBelowFloor)
 	}
 	if len(failures) > 0 {
 		return fmt.Errorf("these have failed: %s", strings.Join(failures, "; "))

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"colod/bench/harness"
 	"colod/bench/report"
 	"colod/bench/rig"
 	"colod/internal/test/must"
@@ -42,7 +41,7 @@ func TestErrorOfTheMethodFailsTheRun(t *testing.T) {
 	b := rig.Benchmark{Run: func(context.Context, rig.Options) ([]*report.Result, error) {
 		r := &report.Result{Table: 1}
 		r.AtMost("round trips", 2, 1, "")
-		harness.CheckFloor(r, 2)
+		rig.CheckFloor(r, 2)
 		return []*report.Result{r}, nil
 	}}
 	for _, quick := range []bool{false, true} {

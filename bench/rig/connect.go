@@ -1,4 +1,4 @@
-package harness
+package rig
 
 import (
 	"context"
@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"colod/bench/rig"
 	"colod/deploy/lab"
 	"colod/deploy/lab/workload/guest"
 )
@@ -30,11 +29,11 @@ type ConnectingProbe struct {
 }
 
 // StartConnectingProbe returns when the VM has answered once. That answer does not count.
-func StartConnectingProbe(t *rig.TB, l *lab.Lab) *ConnectingProbe {
+func StartConnectingProbe(t *TB, l *lab.Lab) *ConnectingProbe {
 	return startConnecting(t, func(ctx context.Context) (net.Conn, error) { return l.DialGuest(ctx, guest.PortEcho) })
 }
 
-func startConnecting(t *rig.TB, dial func(context.Context) (net.Conn, error)) *ConnectingProbe {
+func startConnecting(t *TB, dial func(context.Context) (net.Conn, error)) *ConnectingProbe {
 	ctx, cancel := context.WithCancel(t.Context())
 	t.Cleanup(cancel)
 	p := &ConnectingProbe{dial: dial, quit: make(chan struct{})}
@@ -86,7 +85,7 @@ func (p *ConnectingProbe) connectAndAsk(ctx context.Context) error {
 }
 
 // Stop waits for all answers, and returns the exchanges in the order of their answers.
-func (p *ConnectingProbe) Stop(t *rig.TB) []Exchange {
+func (p *ConnectingProbe) Stop(t *TB) []Exchange {
 	close(p.quit)
 	p.asking.Wait()
 	t.Must(p.err)

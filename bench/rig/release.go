@@ -1,4 +1,4 @@
-package harness
+package rig
 
 import (
 	"cmp"
@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"strings"
 
-	"colod/bench/rig"
 	"colod/deploy/lab"
 )
 
@@ -15,7 +14,7 @@ import (
 
 // FindRelease returns the program and its name in results. asked is a revision, the path of a built
 // program, or "" for lab.BaseRelease.
-func FindRelease(t *rig.TB, asked string) (program, name string) {
+func FindRelease(t *TB, asked string) (program, name string) {
 	if st, err := os.Stat(asked); err == nil && st.Mode().IsRegular() {
 		program, err = filepath.Abs(asked)
 		t.Must(err)

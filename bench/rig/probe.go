@@ -1,4 +1,4 @@
-package harness
+package rig
 
 import (
 	"bytes"
@@ -10,7 +10,6 @@ import (
 	"slices"
 	"time"
 
-	"colod/bench/rig"
 	"colod/deploy/lab"
 	"colod/deploy/lab/workload/guest"
 )
@@ -34,15 +33,15 @@ type Probe struct {
 }
 
 // StartProbe returns when the guest has answered once. That answer does not count.
-func StartProbe(t *rig.TB, l *lab.Lab) *Probe { return startProbe(t, l, probeEvery, 1) }
+func StartProbe(t *TB, l *lab.Lab) *Probe { return startProbe(t, l, probeEvery, 1) }
 
 // StartBusyProbe is like StartProbe, but its client hardly rests, and some of its requests need
 // many segments.
-func StartBusyProbe(t *rig.TB, l *lab.Lab) *Probe {
+func StartBusyProbe(t *TB, l *lab.Lab) *Probe {
 	return startProbe(t, l, 4*time.Millisecond, 100, 1500, 16000, 48000)
 }
 
-func startProbe(t *rig.TB, l *lab.Lab, rest time.Duration, sizes ...int) *Probe {
+func startProbe(t *TB, l *lab.Lab, rest time.Duration, sizes ...int) *Probe {
 	conn, err := l.DialGuest(t.Context(), guest.PortEcho)
 	t.Must(err)
 	t.Cleanup(func() { conn.Close() })
@@ -88,7 +87,7 @@ func askEcho(conn net.Conn, n byte, size int) (Exchange, error) {
 }
 
 // Stop waits for the last answer, and returns all exchanges.
-func (p *Probe) Stop(t *rig.TB) []Exchange {
+func (p *Probe) Stop(t *TB) []Exchange {
 	close(p.quit)
 	<-p.done
 	p.conn.Close()

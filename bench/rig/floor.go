@@ -1,4 +1,4 @@
-package harness
+package rig
 
 import (
 	"fmt"
@@ -11,14 +11,14 @@ import (
 // possible, such as the two round trips that the protocol needs. A better one is an error of the
 // method.
 
-const prefix = "error of the method: "
+const belowFloorPrefix = "error of the method: "
 
 // IsBelowFloor reports whether a failure is one of this package.
-func IsBelowFloor(failure string) bool { return strings.Contains(failure, prefix) }
+func IsBelowFloor(failure string) bool { return strings.Contains(failure, belowFloorPrefix) }
 
 // DescribeBelowFloor returns the failure of a figure that is better than its floor.
 func DescribeBelowFloor(name string, got, floor float64) string {
-	return fmt.Sprintf(prefix+"%.3g is beyond the floor of %.3g (%s)", got, floor, name)
+	return fmt.Sprintf(belowFloorPrefix+"%.3g is beyond the floor of %.3g (%s)", got, floor, name)
 }
 
 // CheckFloor turns a result's last goal into a failure if it is better than floor. Zero is never

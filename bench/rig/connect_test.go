@@ -1,4 +1,4 @@
-package harness
+package rig
 
 import (
 	"context"
@@ -9,7 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"colod/bench/rig"
 	"colod/internal/test/must"
 )
 
@@ -27,7 +26,7 @@ func TestLostSYNCountsAndDelaysNoOther(t *testing.T) {
 			return client, nil
 		}
 		var all []Exchange
-		must.OK(t, rig.Run(t.Context(), "probe", t.Logf, func(t *rig.TB) {
+		must.OK(t, Run(t.Context(), "probe", t.Logf, func(t *TB) {
 			p := startConnecting(t, dial)
 			time.Sleep(11 * connectEvery)
 			all = p.Stop(t)
