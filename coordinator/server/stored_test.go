@@ -5,8 +5,8 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"colod/coordinator/host/stored"
 	"colod/internal/test/must"
+	"colod/internal/test/stored"
 )
 
 func TestStoredCheckpoints(t *testing.T) {

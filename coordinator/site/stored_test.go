@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"colod/coordinator/config"
-	"colod/coordinator/host/stored"
 	"colod/internal/test/must"
+	"colod/internal/test/stored"
 )
 
 func TestStoredSite(t *testing.T) {

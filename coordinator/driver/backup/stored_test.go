@@ -5,7 +5,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"colod/coordinator/host/stored"
+	"colod/internal/test/stored"
 )
 
 func TestStoredOutcome(t *testing.T) {

@@ -3,8 +3,8 @@ package notify
 import (
 	"testing"
 
-	"colod/coordinator/host/stored"
 	"colod/internal/test/must"
+	"colod/internal/test/stored"
 	"colod/internal/util/statefile"
 )
 

@@ -3,8 +3,8 @@ package web
 import (
 	"testing"
 
-	"colod/coordinator/host/stored"
 	"colod/internal/test/must"
+	"colod/internal/test/stored"
 )
 
 func TestStoredTokens(t *testing.T) {

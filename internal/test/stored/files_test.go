@@ -11,11 +11,11 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestEachFileHasAReader looks for the calls of Copy in all of the daemon's packages.
+// TestEachFileHasAReader looks for the calls of Copy in all packages.
 func TestEachFileHasAReader(t *testing.T) {
 	call := regexp.MustCompile(`stored\.Copy\(t, "([^"]+)"\)`)
 	isRead := map[string]bool{}
-	must.OK(t, filepath.WalkDir("../..", func(path string, entry fs.DirEntry, err error) error {
+	must.OK(t, filepath.WalkDir("../../..", func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.Name() != "stored_test.go" {
 			return err
 		}
