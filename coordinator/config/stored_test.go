@@ -2,10 +2,14 @@ package config
 
 import (
 	"bytes"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
+	"colod/internal/certs"
 	"colod/internal/test/must"
+	"colod/internal/test/stored"
 )
 
 // TestStoredMode: the mode adaptive opens as lockstep, wherever it is stored, and is offered nowhere.
@@ -34,5 +38,18 @@ func TestStoredMode(t *testing.T) {
 	}
 	if err := set.SetValue("mode", "other"); err == nil || strings.Contains(err.Error()+string(Schema()), "adaptive") {
 		t.Errorf("adaptive is offered: %v", err)
+	}
+}
+
+// The files that the configuration names are missing, so only the stored copy can be used.
+func TestStoredCertificates(t *testing.T) {
+	for _, f := range []stored.File{stored.Copy(t, "a/certificates/node"), stored.Copy(t, "a/certificates/arbiter")} {
+		missing := filepath.Join(f.Dir, "missing")
+		kept := (&Config{StateDir: f.StateDir}).KeptCertificate(filepath.Base(f.Path))
+		id, err := certs.LoadKept(missing, missing, missing, kept, "a")
+		must.OK(t, err)
+		if cert := id.Now().Cert; !slices.Contains(cert.Leaf.DNSNames, "a") || cert.PrivateKey == nil {
+			t.Errorf("%s is for %q, or lacks its key", f.Path, cert.Leaf.DNSNames)
+		}
 	}
 }

@@ -5,6 +5,8 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"colod/coordinator/driver/notes"
+	"colod/coordinator/pair"
 	"colod/internal/test/must"
 	"colod/internal/test/stored"
 	"colod/internal/util/statefile"
@@ -31,4 +33,24 @@ func TestStoredWish(t *testing.T) {
 	must.OK(t, statefile.Read(f.Path, wishKind, &kept))
 	must.OK(t, kept.Wish.Check())
 	f.CheckWhole(t, kept)
+}
+
+func TestStoredNotes(t *testing.T) {
+	open := func(f stored.File) (*notes.Notes, pair.Start) {
+		return notes.Open(notes.Options{Dir: f.Dir, Log: zerolog.Nop(), Post: func(pair.Event) {}}, 1)
+	}
+	f := stored.Copy(t, "a/pairs/guest/newest-record")
+	_, start := open(f)
+	if f.CheckWhole(t, start.Last); start.Last.Record.Speaker != "a" || start.Last.Record.Standby != "b" {
+		t.Errorf("the newest record is %+v", start.Last)
+	}
+
+	f = stored.Copy(t, "a/pairs/guest/maintenance")
+	n, _ := open(f)
+	n.Restore()
+	f.CheckWhole(t, n.Maintenance())
+
+	if _, start = open(stored.Copy(t, "b/pairs/guest/heir")); start.Heir != 6 {
+		t.Errorf("host b is the heir of generation %d, want 6", start.Heir)
+	}
 }
