@@ -3,22 +3,14 @@ package driver
 import (
 	"context"
 	"errors"
-	"path/filepath"
 	"time"
 
-	"colod/coordinator/driver/notes"
 	"colod/coordinator/pair"
 	"colod/coordinator/witness"
 )
 
 // This file carries out the pair machine's requests to the witness, which the code calls arbiter:
 // it reads and changes the VM's ownership record.
-
-// ListSavedRecords returns, for each VM, the newest ownership record that this host has saved. It
-// includes VMs that have no driver.
-func ListSavedRecords(stateDir string) ([]pair.Newest, error) {
-	return notes.ListNewest(filepath.Join(stateDir, "pairs"))
-}
 
 // AnnounceArbiter tells the pair machine that this host has moved to another witness. A protected
 // VM would not notice, because its ownership record is not being read.

@@ -44,9 +44,7 @@ import (
 	"colod/coordinator/driver/console"
 	"colod/coordinator/driver/crash"
 	"colod/coordinator/driver/custody"
-	"colod/coordinator/driver/notes"
 	"colod/coordinator/driver/qemucheck"
-	"colod/coordinator/driver/reports"
 	"colod/coordinator/driver/session"
 	"colod/coordinator/driver/storage"
 	"colod/coordinator/driver/supervise"
@@ -134,7 +132,7 @@ type Driver struct {
 	data   platform.GuestPath // the data paths of all network cards, as one
 
 	backups  backup.Backups
-	notes    *notes.Notes
+	notes    *notes
 	history  history // which host wrote the disks in which period
 	cds      carry.CDFetcher
 	place    copyPlace   // in the host's queue of copies
@@ -158,7 +156,7 @@ type Driver struct {
 	Custody  *custody.Custody
 	Console  *console.Guest
 	Crashes  *crash.Crashes
-	Reports  reports.Reports
+	Reports  Reports
 }
 
 // Limits of single operations.
@@ -226,7 +224,7 @@ func New(o Options) (*Driver, error) {
 		d.cancel()
 		return nil, err
 	}
-	d.Reports.Open(reports.Options{Node: self, Pair: cfg, Cards: d.cards, Log: d.log, Present: d.Config})
+	d.Reports.open(reportsOptions{Node: self, Pair: cfg, Cards: d.cards, Log: d.log, Present: d.Config})
 	d.loop.machine = pair.New(fillSettings(pair.Config{
 		Pair: cfg.Name, Self: d.node, Peers: cfg.Peers(d.node), First: cfg.First(d.node), Outside: o.Outside,
 		Guest: d.sizes.Fingerprint(), Cards: len(cfg.Cards()), Identity: d.openHistory(saved),

@@ -8,7 +8,6 @@ import (
 	"colod/coordinator/driver/console"
 	"colod/coordinator/driver/crash"
 	"colod/coordinator/driver/custody"
-	"colod/coordinator/driver/notes"
 	"colod/coordinator/driver/session"
 	"colod/coordinator/driver/supervise"
 	"colod/coordinator/host/machine"
@@ -70,7 +69,7 @@ func (d *Driver) openParts(o Options) pair.Start {
 		BeforeLoad: d.beforeLoad, BeforeRequest: d.awaitBegin, QEMU: func() qmp.Version { return d.qemu.Load().version() },
 	}
 	var start pair.Start
-	d.notes, start = notes.Open(notes.Options{
+	d.notes, start = openNotes(notesOptions{
 		Dir: d.state, Log: d.log, Save: save, Post: d.post, Arbiter: func() string { return d.arbiter.ID() },
 	}, o.Boot)
 	return start

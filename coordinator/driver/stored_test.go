@@ -5,7 +5,6 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"colod/coordinator/driver/notes"
 	"colod/coordinator/pair"
 	"colod/internal/test/must"
 	"colod/internal/test/stored"
@@ -36,8 +35,8 @@ func TestStoredWish(t *testing.T) {
 }
 
 func TestStoredNotes(t *testing.T) {
-	open := func(f stored.File) (*notes.Notes, pair.Start) {
-		return notes.Open(notes.Options{Dir: f.Dir, Log: zerolog.Nop(), Post: func(pair.Event) {}}, 1)
+	open := func(f stored.File) (*notes, pair.Start) {
+		return openNotes(notesOptions{Dir: f.Dir, Log: zerolog.Nop(), Post: func(pair.Event) {}}, 1)
 	}
 	f := stored.Copy(t, "a/pairs/guest/newest-record")
 	_, start := open(f)

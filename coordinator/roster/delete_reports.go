@@ -5,7 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"colod/coordinator/driver/reports"
+	"colod/coordinator/driver"
 	"colod/coordinator/site"
 )
 
@@ -22,7 +22,7 @@ func (r *Roster) deleteReports(d settings.Description) {
 			continue
 		}
 		err := errors.Join(
-			reports.Delete(filepath.Join(r.cfg.StateDir, "reports", name)),
+			driver.DeleteReports(filepath.Join(r.cfg.StateDir, "reports", name)),
 			os.RemoveAll(filepath.Join(r.cfg.StateDir, "pairs", name, "crashes")),
 		)
 		if err != nil {

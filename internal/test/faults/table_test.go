@@ -466,7 +466,7 @@ var pages = []page{
 			{"unknown-swap-is-failed", "TestScenarios", "after an unknown outcome the host stays blocked",
 				"m.owner.FailSwap(ev.Outcome != SwapFailed)", "m.owner.FailSwap(false)"},
 		}},
-		{"coordinator/driver/notes/notes.go", []fault{
+		{"coordinator/driver/notes.go", []fault{
 			{"newest-record-not-kept", "TestSecondaryIsNamedAfterItsNote", "each host keeps the newest record that it knows",
 				"n.Save(func() { n.writeNewest(now) })", ""},
 			{"naming-not-noted", "TestSecondaryIsNamedAfterItsNote", "a host notes that it is about to name a secondary",

@@ -1,4 +1,4 @@
-package reports
+package driver
 
 import (
 	"context"
@@ -9,6 +9,8 @@ import (
 	"colod/compare"
 	"colod/compare/recording"
 )
+
+// This file records the input of a VM's comparison, for colod replay.
 
 // observeTimeout limits each request to the data path.
 const observeTimeout = 10 * time.Second

@@ -1,6 +1,4 @@
-// Package reports stores the reports on a VM's divergences, and records the input of its comparison
-// for colod replay.
-package reports
+package driver
 
 import (
 	"errors"
@@ -21,8 +19,10 @@ import (
 	"colod/proxy"
 )
 
-// Options are what Reports needs from the VM's driver.
-type Options struct {
+// This file stores the reports on a VM's divergences. Package report makes their content.
+
+// reportsOptions are what Reports needs from the VM's driver.
+type reportsOptions struct {
 	Node  *config.Config
 	Pair  *config.Pair
 	Cards *guestnet.Cards // the VM's network cards
@@ -35,7 +35,7 @@ type Options struct {
 // Reports writes and reads the divergence reports of one VM. Without a collector it drops what it
 // is given, because reports must never keep a VM from running.
 type Reports struct {
-	Options
+	reportsOptions
 	Dir        string         // of the reports
 	Payload    report.Payload // how much of the VM's data a report may show
 	Tolerances tally.Tolerances
@@ -49,9 +49,9 @@ type Reports struct {
 	recording atomic.Bool
 }
 
-// Open prepares the directory. It is called before anything else.
-func (r *Reports) Open(o Options) {
-	r.Options = o
+// open prepares the directory. It is called before anything else.
+func (r *Reports) open(o reportsOptions) {
+	r.reportsOptions = o
 	r.Tolerances.Init(o.Pair.Tolerances)
 	r.Dir = filepath.Join(o.Node.StateDir, "reports", o.Pair.Name)
 	r.Payload = report.Payload(o.Node.Reports.Payload)
@@ -59,7 +59,7 @@ func (r *Reports) Open(o Options) {
 }
 
 func (r *Reports) startCollector() {
-	o, c := r.Options, &r.Node.Reports
+	o, c := r.reportsOptions, &r.Node.Reports
 	collector, err := report.NewCollector(report.Options{
 		Dir: r.Dir, Node: o.Node.Node, Pair: o.Pair.Name, Payload: r.Payload,
 		Limits: report.Limits{MaxSize: c.MaxSize.Bytes(), MaxAge: c.MaxAge.D()}, Rate: float64(c.Rate),
@@ -90,16 +90,16 @@ func (r *Reports) Forget() error {
 	if c := r.collector.Swap(nil); c != nil {
 		_ = c.Close() // what it fails to write would be deleted anyway
 	}
-	err := Delete(r.Dir)
+	err := DeleteReports(r.Dir)
 	if !r.isClosed {
 		r.startCollector()
 	}
 	return err
 }
 
-// Delete deletes the reports in a VM's directory, to which no collector may be writing. The
+// DeleteReports deletes the reports in a VM's directory, to which no collector may be writing. The
 // directory stays, because it tells package storage that this host has had the VM's images.
-func Delete(dir string) error {
+func DeleteReports(dir string) error {
 	files, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -108,11 +108,6 @@ func Delete(dir string) error {
 		err = errors.Join(err, os.Remove(filepath.Join(dir, f.Name())))
 	}
 	return err
-}
-
-// Diverged is TakeDivergence without a request.
-func (r *Reports) Diverged(v compare.Divergence, card string) {
-	r.TakeDivergence(proxy.Diverged{Divergence: v}, card)
 }
 
 // TakeDivergence queues a report on a divergence. It is called on the data path's thread.

@@ -1,7 +1,4 @@
-// Package notes stores what the pair machine of a VM has to know after a restart of colod. There
-// are three notes, each in its own file: the newest ownership record that this host knows, the
-// heir's note (see pair.Inherit), and the maintenance mode.
-package notes
+package driver
 
 import (
 	"cmp"
@@ -22,13 +19,15 @@ import (
 	"colod/internal/util/termsafe"
 )
 
-// The pair machine is the state machine that decides this host's role for a VM (package pair). The
-// ownership record is kept by the witness, and names the VM's primary and secondary. Its generation
-// grows with each change, which is called a swap. An heir is a secondary's host whose disks are
-// current for one generation, so that it may boot the VM.
+// This file stores what the pair machine of a VM has to know after a restart of colod. There are
+// three notes, each in its own file: the newest ownership record that this host knows, the heir's
+// note (see pair.Inherit), and the maintenance mode.
+//
+// The generation of the ownership record grows with each change, which is called a swap. An heir is
+// a secondary's host whose disks are current for one generation, so that it may boot the VM.
 
-// Options are what the notes need from the driver of their VM.
-type Options struct {
+// notesOptions are what the notes need from the driver of their VM.
+type notesOptions struct {
 	Dir     string // the VM's directory of state files
 	Log     zerolog.Logger
 	Save    func(func())     // runs the jobs that write to the host's disk, one after the other
@@ -36,10 +35,10 @@ type Options struct {
 	Arbiter func() string    // identity of the witness that holds the record
 }
 
-// Notes are the notes of one VM. Its methods are called on the pair machine's goroutine, unless
+// notes are the notes of one VM. Its methods are called on the pair machine's goroutine, unless
 // their comment says otherwise.
-type Notes struct {
-	Options
+type notes struct {
+	notesOptions
 	newest pair.Newest // as it was stored last, or will be
 
 	// isHeirInDoubt is set after a failed removal of the heir's note, which may be gone from the
@@ -47,8 +46,8 @@ type Notes struct {
 	// it.
 	isHeirInDoubt bool
 
-	maintenance *Maintenance                // what is in its file, or will be
-	shown       atomic.Pointer[Maintenance] // nil: the VM is not in maintenance
+	maintenance *maintenanceNote                // what is in its file, or will be
+	shown       atomic.Pointer[maintenanceNote] // nil: the VM is not in maintenance
 }
 
 // The kinds of the files. Their names are newest-record, heir and maintenance.
@@ -60,10 +59,10 @@ const (
 
 const newestFile = "newest-record"
 
-// Open reads the notes that an earlier colod has stored, and makes the pair machine's first event
+// openNotes reads the notes that an earlier colod has stored, and makes the pair machine's first event
 // from them.
-func Open(o Options, boot uint64) (*Notes, pair.Start) {
-	n := &Notes{Options: o}
+func openNotes(o notesOptions, boot uint64) (*notes, pair.Start) {
+	n := &notes{notesOptions: o}
 	var err error
 	if n.newest, err = readNewest(n.Dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		n.Log.Warn().Err(err).Msg("it is not known which ownership record this host used last")
@@ -71,11 +70,11 @@ func Open(o Options, boot uint64) (*Notes, pair.Start) {
 	return n, pair.Start{Boot: boot, Heir: n.heir(), Last: n.newest}
 }
 
-func (n *Notes) file(name string) string { return filepath.Join(n.Dir, name) }
+func (n *notes) file(name string) string { return filepath.Join(n.Dir, name) }
 
 // Newest keeps the newest ownership record that the host knows, so that a witness which was
 // restored from an older backup is noticed.
-func (n *Notes) Newest(r arbiter.Record) {
+func (n *notes) Newest(r arbiter.Record) {
 	if r != n.newest.Record {
 		n.Keep(r, n.Arbiter())
 	}
@@ -83,7 +82,7 @@ func (n *Notes) Newest(r arbiter.Record) {
 
 // Keep is Newest for a record from the witness with the identity arbiterID. "" means that no
 // witness has answered yet, and the note keeps the identity that it has.
-func (n *Notes) Keep(r arbiter.Record, arbiterID string) {
+func (n *notes) Keep(r arbiter.Record, arbiterID string) {
 	now := pair.Newest{Record: r, Arbiter: cmp.Or(arbiterID, n.newest.Arbiter), Named: n.newest.Named && r == n.newest.Record}
 	if now != n.newest && r.Exists() {
 		n.newest = now
@@ -91,9 +90,10 @@ func (n *Notes) Keep(r arbiter.Record, arbiterID string) {
 	}
 }
 
-// ListNewest returns the newest records of the VMs whose directories are in dir. It skips a
-// damaged note, as Open does.
-func ListNewest(dir string) (all []pair.Newest, err error) {
+// ListSavedRecords returns, for each VM, the newest ownership record that this host has saved. It
+// includes VMs that have no driver. It skips a damaged note, as openNotes does.
+func ListSavedRecords(stateDir string) (all []pair.Newest, err error) {
+	dir := filepath.Join(stateDir, "pairs")
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("list the saved ownership records: %w", err)
@@ -112,7 +112,7 @@ func ListNewest(dir string) (all []pair.Newest, err error) {
 // Named notes that the record known is about to be swapped for next. If next names a secondary,
 // that host may then take over, and this host has to remember that across a restart. The swap waits
 // for the returned channel, which is closed when the write of the note has ended.
-func (n *Notes) Named(known, next arbiter.Record) <-chan struct{} {
+func (n *notes) Named(known, next arbiter.Record) <-chan struct{} {
 	kept := make(chan struct{})
 	if next.Standby == "" {
 		close(kept)
@@ -130,7 +130,7 @@ func (n *Notes) Named(known, next arbiter.Record) <-chan struct{} {
 
 // Close writes the newest record, in case Save has dropped that job. Call it after the pair
 // machine's goroutine has ended.
-func (n *Notes) Close() {
+func (n *notes) Close() {
 	if n.newest.Record.Exists() {
 		n.writeNewest(n.newest)
 	}
@@ -144,25 +144,25 @@ func readNewest(dir string) (note pair.Newest, err error) {
 	return note, nil
 }
 
-func (n *Notes) writeNewest(now pair.Newest) {
+func (n *notes) writeNewest(now pair.Newest) {
 	if err := statefile.Write(n.file(newestFile), newestKind, now); err != nil {
 		n.Log.Warn().Err(err).Msg("after a restart, colod would not notice that the witness was restored from an older backup")
 	}
 }
 
-// inherits is the heir's note, which pair.Inherit asks for. It names the generation of the
+// heirNote is the heir's note, which pair.Inherit asks for. It names the generation of the
 // ownership record for which this host may start the VM although it is the secondary.
-type inherits struct {
+type heirNote struct {
 	Generation uint64 `json:"generation"`
 }
 
 // Inherit carries out pair.Inherit: it writes the heir's note, or removes it for generation 0. The
 // result goes to the pair machine as pair.Noted.
-func (n *Notes) Inherit(a pair.Inherit) {
+func (n *notes) Inherit(a pair.Inherit) {
 	n.Save(func() {
 		var err error
 		if a.Generation != 0 || n.isHeirInDoubt {
-			err = statefile.Write(n.file("heir"), heirKind, inherits{a.Generation})
+			err = statefile.Write(n.file("heir"), heirKind, heirNote{a.Generation})
 		}
 		if a.Generation == 0 && err == nil {
 			err = statefile.Remove(n.file("heir"))
@@ -173,8 +173,8 @@ func (n *Notes) Inherit(a pair.Inherit) {
 }
 
 // heir returns the generation in the heir's note; 0 if there is no usable note.
-func (n *Notes) heir() uint64 {
-	var h inherits
+func (n *notes) heir() uint64 {
+	var h heirNote
 	if err := statefile.Read(n.file("heir"), heirKind, &h); err != nil {
 		if !errors.Is(err, fs.ErrNotExist) {
 			n.Log.Warn().Err(err).Msg("this host does not know whether it may start the VM if the other one does not come back")
@@ -184,8 +184,8 @@ func (n *Notes) heir() uint64 {
 	return h.Generation
 }
 
-// Maintenance is the maintenance mode of a VM, as it is stored.
-type Maintenance struct {
+// maintenanceNote is the maintenance mode of a VM, as it is stored.
+type maintenanceNote struct {
 	On    bool      `json:"on"`
 	Why   string    `json:"why"`
 	Rev   uint64    `json:"rev"`
@@ -193,7 +193,7 @@ type Maintenance struct {
 }
 
 // set makes a mode the present one.
-func (n *Notes) set(now *Maintenance) {
+func (n *notes) set(now *maintenanceNote) {
 	n.maintenance = now
 	if now.On {
 		n.shown.Store(now)
@@ -204,11 +204,11 @@ func (n *Notes) set(now *Maintenance) {
 
 // Maintenance is the present mode; nil: the VM is not in maintenance. It is called on any
 // goroutine.
-func (n *Notes) Maintenance() *Maintenance { return n.shown.Load() }
+func (n *notes) Maintenance() *maintenanceNote { return n.shown.Load() }
 
 // Forget removes the files of a VM that was deleted. The note of the newest record stays, because a
 // new witness has to learn of the deletion. It is called on any goroutine.
-func (n *Notes) Forget() {
+func (n *notes) Forget() {
 	n.shown.Store(nil)
 	entries, err := os.ReadDir(n.Dir)
 	for _, e := range entries {
@@ -223,11 +223,11 @@ func (n *Notes) Forget() {
 }
 
 // Maintain carries out pair.Maintained: it stores the maintenance mode.
-func (n *Notes) Maintain(a pair.Maintained) {
+func (n *notes) Maintain(a pair.Maintained) {
 	if m := n.maintenance; m != nil && m.Rev == a.Rev && m.On == a.On {
 		return // this is the mode that Restore gave back after a restart
 	}
-	m := &Maintenance{On: a.On, Why: a.Why, Rev: a.Rev, Since: time.Now()}
+	m := &maintenanceNote{On: a.On, Why: a.Why, Rev: a.Rev, Since: time.Now()}
 	n.set(m)
 	n.Save(func() {
 		if err := statefile.Write(n.file("maintenance"), maintenanceKind, m); err != nil {
@@ -239,15 +239,15 @@ func (n *Notes) Maintain(a pair.Maintained) {
 // Restore gives the stored maintenance mode back to the pair machine, before that goroutine begins.
 // A file that cannot be trusted counts as maintenance, so that a disk error does not end a
 // maintenance that an operator has begun.
-func (n *Notes) Restore() {
-	m := &Maintenance{}
+func (n *notes) Restore() {
+	m := &maintenanceNote{}
 	switch err := statefile.Read(n.file("maintenance"), maintenanceKind, m); {
 	case errors.Is(err, fs.ErrNotExist):
 		return
 	case err != nil:
 		n.Log.Error().Err(err).Msg("the VM counts as in maintenance; end it with colod maintenance off")
 		why := "what was kept of the maintenance mode cannot be read: " + termsafe.Foreign(err.Error())
-		*m = Maintenance{On: true, Why: why, Rev: 1, Since: time.Now()}
+		*m = maintenanceNote{On: true, Why: why, Rev: 1, Since: time.Now()}
 	}
 	n.set(m)
 	n.Post(pair.Ask{Op: pair.OpMaintenance, On: m.On, Why: m.Why, Rev: m.Rev})

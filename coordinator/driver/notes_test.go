@@ -1,4 +1,4 @@
-package notes
+package driver
 
 import (
 	"os"
@@ -12,16 +12,16 @@ import (
 	"colod/internal/test/must"
 )
 
-// host is the notes of a VM, whose writes wait until the test lets them run.
-type host struct {
-	*Notes
+// notingHost is the notes of a VM, whose writes wait until the test lets them run.
+type notingHost struct {
+	*notes
 	waiting []func()
 	posted  []pair.Event
 }
 
-func newHost(t *testing.T) *host {
-	h := new(host)
-	h.Notes, _ = Open(Options{
+func newNotingHost(t *testing.T) *notingHost {
+	h := new(notingHost)
+	h.notes, _ = openNotes(notesOptions{
 		Dir: t.TempDir(), Log: zerolog.Nop(), Arbiter: func() string { return "x" },
 		Save: func(write func()) { h.waiting = append(h.waiting, write) },
 		Post: func(ev pair.Event) { h.posted = append(h.posted, ev) },
@@ -30,17 +30,17 @@ func newHost(t *testing.T) *host {
 }
 
 // restart completes the writes, and returns what the next colod begins with.
-func (h *host) restart() pair.Start {
+func (h *notingHost) restart() pair.Start {
 	for _, write := range h.waiting {
 		write()
 	}
 	h.waiting = nil
-	_, start := Open(h.Options, 2)
+	_, start := openNotes(h.notesOptions, 2)
 	return start
 }
 
 func TestSecondaryIsNamedAfterItsNote(t *testing.T) {
-	h, alone := newHost(t), arbiter.Record{Pair: "g", Generation: 5, Speaker: "a"}
+	h, alone := newNotingHost(t), arbiter.Record{Pair: "g", Generation: 5, Speaker: "a"}
 	if h.Newest(alone); h.restart().Last != (pair.Newest{Record: alone, Arbiter: "x"}) {
 		t.Errorf("the next colod knows %+v", h.restart().Last)
 	}
@@ -57,7 +57,7 @@ func TestSecondaryIsNamedAfterItsNote(t *testing.T) {
 }
 
 func TestHeirsNoteIsReportedAfterItsWrite(t *testing.T) {
-	h := newHost(t)
+	h := newNotingHost(t)
 	for _, generation := range []uint64{5, 0} {
 		h.posted = nil
 		if h.Inherit(pair.Inherit{Op: 1, Generation: generation}); len(h.posted) > 0 {
