@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"colod/internal/frame"
-	"colod/internal/wiretext"
 )
 
 // isHousekeeping reports whether frames of kind k are ARP, neighbour discovery or multicast group
@@ -263,7 +262,7 @@ func (e *Engine) reportDatagramTimeout(now int64, fl *flow, f *Frame) {
 	}
 	if s.meta != meta {
 		e.reportDivergence(now, fl, Divergence{Reason: reason, Len: uint32(to - from), Final: true,
-			Detail: fmt.Sprintf(wiretext.HeaderDiffers+", fragment, ICMP type or options: primary %016x, secondary %016x", meta, s.meta)})
+			Detail: fmt.Sprintf(DetailHeader+", fragment, ICMP type or options: primary %016x, secondary %016x", meta, s.meta)})
 		return
 	}
 	if int(s.n) == to-from && !e.envelopesAgree(f.link.envelope, s.envelope) {

@@ -16,21 +16,20 @@ import (
 // randomness. What it may import is listed, with the reason.
 func TestPure(t *testing.T) {
 	allowed := map[string]string{
-		"colod/internal/frame":    "parsing and rewriting",
-		"colod/internal/wiretext": "details that reports recognize",
-		"crypto/aes":              "digests",
-		"crypto/cipher":           "digests",
-		"encoding/binary":         "nonces",
-		"fmt":                     "details of divergences",
-		"errors":                  "snapshots that cannot be used",
-		"reflect":                 "snapshots",
-		"bytes":                   "snapshots",
-		"slices":                  "snapshots",
-		"regexp":                  "patterns of tolerances",
-		"regexp/syntax":           "matches of patterns that a segment has cut",
-		"strings":                 "names in tolerances",
-		"time":                    "durations only: see below",
-		"unsafe":                  "snapshots: reading and setting unexported fields of this package and of frame",
+		"colod/internal/frame": "parsing and rewriting",
+		"crypto/aes":           "digests",
+		"crypto/cipher":        "digests",
+		"encoding/binary":      "nonces",
+		"fmt":                  "details of divergences",
+		"errors":               "snapshots that cannot be used",
+		"reflect":              "snapshots",
+		"bytes":                "snapshots",
+		"slices":               "snapshots",
+		"regexp":               "patterns of tolerances",
+		"regexp/syntax":        "matches of patterns that a segment has cut",
+		"strings":              "names in tolerances",
+		"time":                 "durations only: see below",
+		"unsafe":               "snapshots: reading and setting unexported fields of this package and of frame",
 	}
 	for _, dir := range []string{".", "../internal/frame"} {
 		names, err := filepath.Glob(filepath.Join(dir, "*.go"))

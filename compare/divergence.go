@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"colod/internal/frame"
-	"colod/internal/wiretext"
 )
 
 // excerptLen bounds the bytes of each side in a Divergence. maxReports bounds the reports that wait
@@ -222,7 +221,7 @@ func addLaterPieces(e *Engine, t *tcpState, d *Divergence, room int) {
 		}
 		b := e.collectHeld(t, pc.seq, pc.n)
 		if !e.matchesPiece(pc, b) {
-			d.Detail = wiretext.LaterDiffers
+			d.Detail = DetailLaterSegments
 			return
 		}
 		d.PrimaryAround, d.SecondaryAround, next = append(d.PrimaryAround, b...), append(d.SecondaryAround, b...), pc.end()
@@ -254,7 +253,7 @@ func (e *Engine) reportTimeout(now int64, f *Frame) {
 	case waitDatagram:
 		e.reportDatagramTimeout(now, fl, f)
 	case waitSYN:
-		detail := "the secondary " + wiretext.NotOpened
+		detail := "the secondary " + DetailNotOpened
 		if fl.t.sSYN {
 			detail = "the peer does not confirm the announcement"
 		} else if fl.t.nRST > 0 {

@@ -1,9 +1,6 @@
 package compare
 
-import (
-	"colod/internal/frame"
-	"colod/internal/wiretext"
-)
+import "colod/internal/frame"
 
 // A frame is released by agreement only if the secondary has used the same envelope for it:
 //
@@ -79,7 +76,7 @@ func (e *Engine) reportEnvelope(now int64, fl *flow, seq frame.Num, primary, sec
 	if primary.Route() == secondary.Route() {
 		fields = "a flag or option of TCP"
 	}
-	e.reportDivergence(now, fl, Divergence{Reason: ReasonOptions, Seq: seq, Detail: wiretext.EnvelopeDiffers + fields})
+	e.reportDivergence(now, fl, Divergence{Reason: ReasonOptions, Seq: seq, Detail: DetailEnvelope + fields})
 }
 
 // parkSegment holds f until the secondary uses its envelope.

@@ -1,9 +1,6 @@
 package compare
 
-import (
-	"colod/internal/frame"
-	"colod/internal/wiretext"
-)
+import "colod/internal/frame"
 
 // Multipath TCP (RFC 8684) has a second sequence space in its options, with keys, mappings and
 // acknowledgements that each guest chooses by itself. The engine cannot follow that state. So it
@@ -37,5 +34,5 @@ func (e *Engine) holdForCheckpoint(now int64, fl *flow, f *Frame) {
 }
 
 func (e *Engine) reportMultipath(now int64, fl *flow, f *Frame) {
-	e.reportDivergence(now, fl, Divergence{Reason: ReasonOptions, Seq: f.P.Seq, Len: uint32(f.P.Len()), Detail: wiretext.Multipath})
+	e.reportDivergence(now, fl, Divergence{Reason: ReasonOptions, Seq: f.P.Seq, Len: uint32(f.P.Len()), Detail: detailMultipath})
 }

@@ -24,7 +24,7 @@ func (e *Engine) Descriptor(now int64, d *Descriptor) {
 		if r <= reasonInvalid || r >= reasonEnd {
 			r = ReasonProtocol
 		}
-		e.reportDivergence(now, nil, Divergence{Reason: r, Detail: "reported by the secondary's node"})
+		e.reportDivergence(now, nil, Divergence{Reason: r, Detail: DetailSecondaryFault})
 		return
 	}
 	if why := d.findDefect(); why != "" {

@@ -10,7 +10,7 @@ import (
 var floors = [][]string{
 	{
 		"internal/certs", "internal/checkpoint", "internal/disk", "internal/fallback", "internal/frame",
-		"internal/hardware", "internal/sys", "internal/util", "internal/vmid", "internal/wiretext",
+		"internal/hardware", "internal/sys", "internal/util", "internal/vmid",
 	},
 	{"compare"},
 	{"proxy", "qmp", "netfilter"},
@@ -70,7 +70,7 @@ func TestFloors(t *testing.T) {
 func TestPureCores(t *testing.T) {
 	all := packages(t)
 	for core, may := range map[string][]string{
-		"coordinator/pair":                    {"coordinator/witness", "internal/hardware", "coordinator/pair/identity", "coordinator/witness/rollcall", "internal/wiretext", "coordinator/pair/restart", "coordinator/pair/internal/coldstart", "coordinator/pair/internal/ownership"},
+		"coordinator/pair":                    {"coordinator/witness", "internal/hardware", "coordinator/pair/identity", "coordinator/witness/rollcall", "coordinator/pair/restart", "coordinator/pair/internal/coldstart", "coordinator/pair/internal/ownership"},
 		"coordinator/pair/internal/coldstart": {"coordinator/pair/internal/ownership"},
 		"coordinator/pair/internal/ownership": {"coordinator/witness", "coordinator/pair/identity"},
 		"internal/hardware":                   {"internal/util/lazyre"},
@@ -78,7 +78,7 @@ func TestPureCores(t *testing.T) {
 		"coordinator/pair/restart":            nil,
 		"coordinator/pair/identity":           {"internal/vmid"},
 
-		"compare": {"internal/frame", "internal/wiretext"}, "proxy/seqadj": {"internal/frame", "compare"},
+		"compare": {"internal/frame"}, "proxy/seqadj": {"internal/frame", "compare"},
 		"proxy/inputlog": {"internal/frame", "compare"}, "coordinator/driver/cadence/mode": nil, "coordinator/driver/cadence/pace": nil, "coordinator/site/placement": {"internal/hardware"},
 	} {
 		if all[core] == nil {

@@ -39,7 +39,6 @@ var keptTerms = []struct{ path, text, why string }{
 	{"coordinator/host/machine/fingerprint.go", "colod guest 1", "it is hashed"},
 	{"coordinator/pair/internal/ownership/reason.go", "the guest is to go on", "the witness stores it"},
 	{"cmd/internal/admin/hypervisor/hypervisor.go", "a VM whose guest colod runs", "colod knows its hook by the content"},
-	{"internal/wiretext/", "", "these texts are stored, or other hosts look for them"},
 	{"qmp/disk/errors.go", "Failed to find node", "QEMU sends it"},
 	{"coordinator/host/preflight/qemu.go", "guest memory", "QEMU sends it"},
 	{"cmd/internal/admin/cloudinit/yaml.go", "!!pairs", "a tag of YAML"},

@@ -3,12 +3,12 @@ package report
 import (
 	"bytes"
 	"encoding/binary"
+	"fmt"
 	"strconv"
 	"strings"
 
 	"colod/compare"
 	"colod/internal/frame"
-	"colod/internal/wiretext"
 )
 
 // Evidence is what a cause is found by.
@@ -36,7 +36,7 @@ func Classify(e *Evidence) Cause {
 	case compare.ReasonSilencePrimary.String():
 		return e.silence(KindAhead)
 	case compare.ReasonOptions.String():
-		if strings.HasPrefix(e.Detail, wiretext.EnvelopeDiffers) {
+		if strings.HasPrefix(e.Detail, compare.DetailEnvelope) {
 			return cause(KindHeader, "", true)
 		}
 		return cause(KindTCPOptions, "", true)
@@ -51,7 +51,7 @@ func Classify(e *Evidence) Cause {
 	case compare.ReasonQueue.String():
 		return cause(KindQueue, "", true)
 	case compare.ReasonLost.String():
-		if e.Detail == wiretext.SecondaryFault { // its describer loses track only of too many gaps
+		if e.Detail == compare.DetailSecondaryFault { // its describer loses track only of too many gaps
 			return cause(KindGap, "", false)
 		}
 		return cause(KindLost, "", true)
@@ -73,7 +73,7 @@ func (e *Evidence) hasBytes() bool {
 // silence names the cause of output that only one copy has sent. A timeout proves nothing: the
 // other copy may be slow, or may never send it.
 func (e *Evidence) silence(otherwise string) Cause {
-	opening := strings.Contains(e.Detail, wiretext.NotOpened)
+	opening := strings.Contains(e.Detail, compare.DetailNotOpened)
 	switch {
 	case e.Flow.Outgoing && e.Flow.Service == "dns" && (opening || e.Flow.Kind == "udp"):
 		return cause(KindDNSID, "", false) // resolvers also draw ports below those of the kernel
@@ -90,7 +90,7 @@ func (e *Evidence) silence(otherwise string) Cause {
 // waitsBehindGap reports whether both copies had sent the frame that waited, and both lacked
 // bytes before it. Stored reports can have such a frame.
 func (e *Evidence) waitsBehindGap() bool {
-	agreed, from, to, ok := wiretext.ParseProgress(e.Detail)
+	agreed, from, to, ok := parseProgress(e.Detail)
 	start := frame.Num(e.Seq)
 	bothLack := start.After(frame.Num(agreed)) && frame.Num(from).After(frame.Num(agreed))
 	return ok && bothLack && frame.Num(to).AtLeast(start.Add(e.Length))
@@ -98,7 +98,7 @@ func (e *Evidence) waitsBehindGap() bool {
 
 func (e *Evidence) withoutBytes() Cause {
 	switch {
-	case strings.HasPrefix(e.Detail, wiretext.HeaderDiffers):
+	case strings.HasPrefix(e.Detail, compare.DetailHeader):
 		return cause(KindHeader, "", true)
 	case e.Flow.Service == "ssh":
 		return cause(KindSSHKex, "", false)
@@ -476,4 +476,13 @@ func inToken(e *Evidence) (Cause, bool) {
 		field = string(e.Primary[k : from-1])
 	}
 	return cause(KindSession, field, false), true
+}
+
+// parseProgress reads the detail of a timeout in a TCP stream. It returns the sequence number up to
+// which both copies agreed, and the range of the secondary's output that was not compared yet.
+func parseProgress(detail string) (agreed, from, to uint32, ok bool) {
+	_, rest, _ := strings.Cut(detail, ", agreed to ")
+	var sent uint32
+	_, err := fmt.Sscanf(rest, "%d, sent to %d, described from %d to %d", &agreed, &sent, &from, &to)
+	return agreed, from, to, err == nil
 }

@@ -12,7 +12,6 @@ import (
 	"colod/compare"
 	"colod/internal/frame"
 	"colod/internal/util/lazyre"
-	"colod/internal/wiretext"
 )
 
 // Remedy is the result of trying tolerances on a response, with the code that would apply them.
@@ -78,7 +77,7 @@ func findRemedy(r *Report, v *compare.Divergence, inForce []compare.Tolerance) *
 			return &Remedy{Obstacle: next.Cause.Title}
 		}
 	}
-	if v.Detail != wiretext.LaterDiffers {
+	if v.Detail != compare.DetailLaterSegments {
 		m.Whole = r.Flow.Kind == "udp" || endsResponse(mine, r) || slices.ContainsFunc(m.Rules, Rule.isForStatus)
 	} else if !slices.ContainsFunc(m.Rules, Rule.hasPattern) { // a pattern may hide that difference too
 		return &Remedy{Obstacle: "later segments"}
@@ -93,7 +92,7 @@ func tryStoredBytes(r *Report) *Remedy {
 		return &Remedy{}
 	}
 	m := findRemedy(r, &compare.Divergence{PrimaryAround: b.Primary, SecondaryAround: b.Secondary, Around: b.At}, nil)
-	m.Whole = m.Whole && r.Detail != wiretext.LaterDiffers && r.Position.Offset-b.At+len(b.Primary) >= int(r.Position.Length)
+	m.Whole = m.Whole && r.Detail != compare.DetailLaterSegments && r.Position.Offset-b.At+len(b.Primary) >= int(r.Position.Length)
 	return m
 }
 

@@ -14,7 +14,6 @@ import (
 	"colod/compare"
 	"colod/internal/frame"
 	"colod/internal/test/must"
-	"colod/internal/wiretext"
 )
 
 // makeDivergence makes both sides of a text in which «a|b» is a on the primary and b on the
@@ -50,8 +49,8 @@ func TestSavingNeedsTheWholeResponse(t *testing.T) {
 	}{
 		"only the date":       {text: datedHead + far + "the end.", want: "date-80:1+0"},
 		"the body too":        {text: datedHead + far + "the «en|an»d."},
-		"a later segment too": {text: datedHead + far, detail: wiretext.LaterDiffers},
-		"a time, then more":   {text: "HTTP/1.1 200 OK\r\n" + far + "10:00:0«1|2»", detail: wiretext.LaterDiffers, want: "time-80:0+1"},
+		"a later segment too": {text: datedHead + far, detail: compare.DetailLaterSegments},
+		"a time, then more":   {text: "HTTP/1.1 200 OK\r\n" + far + "10:00:0«1|2»", detail: compare.DetailLaterSegments, want: "time-80:0+1"},
 		"its end is unseen":   {text: datedHead + far, want: "date-80:0+1"},
 		"a time in the body":  {text: datedHead + far + "10:00:0«1|2»", want: "time-80:1+0 date-80:0+0"},
 		"a time with a space": {text: okHead + "Content-Length: 31\r\n\r\n" + `{"time": "2026-11-21 15:09:2«5|6»"}`, want: "iso-time-80:1+0"},

@@ -19,7 +19,6 @@ import (
 
 	"colod/coordinator/pair"
 	"colod/internal/util/jsonl"
-	"colod/internal/wiretext"
 )
 
 // ErrUnreachable says that no daemon answers on the socket.
@@ -195,6 +194,10 @@ func (c *Client) unreachable(r *http.Request, err error) error {
 	return fmt.Errorf("%w at %s: %w", ErrUnreachable, c.socket, err)
 }
 
+// FormatUnknownRoute returns the API's error for a route that the daemon does not have. The client
+// recognises an older daemon by this text, so the text may not change.
+func FormatUnknownRoute(method, path string) string { return "there is no " + method + " " + path }
+
 // refusal returns the error that a refusing answer carries, with its code.
 func refusal(resp *http.Response) error {
 	var e Error
@@ -202,7 +205,7 @@ func refusal(resp *http.Response) error {
 	if json.Unmarshal(b, &e) != nil || e.Error == "" {
 		e.Error = fmt.Sprintf("colod answered %s", resp.Status)
 	}
-	if r := resp.Request; r != nil && resp.StatusCode == http.StatusNotFound && e.Error == wiretext.FormatUnknownRoute(r.Method, r.URL.Path) {
+	if r := resp.Request; r != nil && resp.StatusCode == http.StatusNotFound && e.Error == FormatUnknownRoute(r.Method, r.URL.Path) {
 		e.Error = "the running colod is older than this command and does not know it; restart the service (systemctl restart colod; VMs keep running)"
 	}
 	if resp.StatusCode == http.StatusServiceUnavailable {

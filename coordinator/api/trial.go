@@ -40,6 +40,13 @@ type TrialLook struct {
 	Client bool `json:"client,omitempty"`
 }
 
+// The steps of a full trial, for [TrialLook].
+const (
+	TrialProtect = "protect"
+	TrialMove    = "move"
+	TrialSilence = "silence"
+)
+
 // Trial is the test VM of a trial.
 type Trial struct {
 	Pair   string `json:"pair"` // name of the VM

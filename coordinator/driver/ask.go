@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"colod/coordinator/pair"
-	"colod/internal/wiretext"
 )
 
 // This file passes requests, such as start, stop and switchover, to the pair machine, and returns
@@ -46,7 +45,7 @@ func (d *Driver) Ask(ctx context.Context, a pair.Ask) error {
 	return d.askIf(ctx, a, func() error {
 		// Only a forced drain ends the secondary here. It is refused while the primary's host may
 		// be dead, because this secondary would then have to take over.
-		if a.Op == wiretext.OpDrain && a.Force && d.loop.machine.Role() == pair.Secondary && d.doubtsPartner() {
+		if a.Op == pair.OpDrain && a.Force && d.loop.machine.Role() == pair.Secondary && d.doubtsPartner() {
 			return errors.New("the secondary here may be the VM's last copy; see colod status")
 		}
 		return nil

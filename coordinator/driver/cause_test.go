@@ -7,7 +7,6 @@ import (
 
 	"colod/coordinator/driver/storage/images"
 	"colod/coordinator/pair"
-	"colod/internal/wiretext"
 	"colod/qmp/disk"
 )
 
@@ -36,7 +35,7 @@ func TestAnswerError(t *testing.T) {
 	if err := makeAnswerError(pair.Answer{Err: "no reply", IsResultUnknown: true}); !errors.Is(err, ErrResultUnknown) || err.Error() != "no reply" {
 		t.Errorf("an unknown result is %v", err)
 	}
-	if err := makeAnswerError(pair.Answer{Err: wiretext.ResultUnknown}); err == nil || errors.Is(err, ErrResultUnknown) {
+	if err := makeAnswerError(pair.Answer{Err: pair.ResultUnknown}); err == nil || errors.Is(err, ErrResultUnknown) {
 		t.Errorf("a refusal with the same words is %v", err)
 	}
 }

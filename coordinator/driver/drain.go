@@ -3,7 +3,6 @@ package driver
 import (
 	"colod/coordinator/host/statedir"
 	"colod/coordinator/pair"
-	"colod/internal/wiretext"
 )
 
 // restoreDrain tells a new pair machine if its host is drained, which means that the host accepts
@@ -14,6 +13,6 @@ func restoreDrain(d *Driver) {
 		d.log.Error().Err(err).Msg("this host counts as not drained")
 	}
 	if state.Drained {
-		d.post(pair.Ask{Op: wiretext.OpDrain, On: true})
+		d.post(pair.Ask{Op: pair.OpDrain, On: true})
 	}
 }

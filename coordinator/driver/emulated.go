@@ -6,13 +6,13 @@ import (
 
 	"colod/coordinator/config"
 	"colod/coordinator/host/platform"
-	"colod/internal/wiretext"
+	"colod/coordinator/pair"
 )
 
 // noCopy explains why a VM without KVM is not protected. QEMU misses some of the memory that such a
 // VM has changed, so the secondary is damaged after some checkpoints. Its checkpoints can also hang
 // (seen with QEMU 7.2 and 10.0).
-const noCopy = "the VM runs " + wiretext.NoKVM + ", and QEMU makes damaged copies of such a VM: " +
+const noCopy = "the VM runs " + pair.NoKVM + ", and QEMU makes damaged copies of such a VM: " +
 	"enable virtualisation in the firmware of both hosts, or nested virtualisation if the hosts are virtual (colod doctor tries it), then run colod reboot for the VM"
 
 // explainNoCopy returns why QEMU must not copy this VM, or "" if it may. The lab can protect VMs

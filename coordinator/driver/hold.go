@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"colod/coordinator/pair"
-	"colod/internal/wiretext"
 )
 
 // renewHold tells the pair machine whether the VM's start must be held back, and why. It runs on
@@ -12,7 +11,7 @@ import (
 func renewHold(ctx context.Context, d *Driver) {
 	// An empty Why lets the VM start. On says that the VM only waits for its turn in the start
 	// order.
-	hold := pair.Ask{Op: wiretext.OpHoldStart, Why: d.network.ExplainUnknownSettings(ctx, d.Config(), d.VM() != nil)}
+	hold := pair.Ask{Op: pair.OpHoldStart, Why: d.network.ExplainUnknownSettings(ctx, d.Config(), d.VM() != nil)}
 	if hold.Why == "" && d.VM() == nil {
 		hold.Why, hold.On = d.network.ExplainStartOrder(d.Config()), true
 	}

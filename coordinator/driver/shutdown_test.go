@@ -11,7 +11,6 @@ import (
 	"colod/coordinator/pair"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
-	"colod/internal/wiretext"
 	"colod/qmp/disk"
 	"colod/qmp/qemutest"
 )
@@ -24,7 +23,7 @@ func TestKillIsReportedByBothHosts(t *testing.T) {
 		a, b := p.protected()
 		grace, want := time.Hour, ""
 		if !obeys {
-			grace, want = time.Millisecond, wiretext.KilledLate
+			grace, want = time.Millisecond, pair.KilledLate
 			p.VM("a").Lock()
 		}
 		must.OK(t, b.Ask(t.Context(), pair.Ask{Op: pair.OpStop, Grace: grace}))

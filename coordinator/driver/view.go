@@ -15,7 +15,6 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/pair/restart"
 	"colod/coordinator/witness"
-	"colod/internal/wiretext"
 	"colod/proxy"
 )
 
@@ -148,13 +147,13 @@ func findKill(m *pair.Machine) string {
 	primary := m.PeerStatus(record.Speaker)
 	switch {
 	case record.Ended:
-		return wiretext.FindKill(record.Reason)
+		return pair.FindKill(record.Reason)
 	// Another host may read the ownership record before the host that wrote it has the witness's
 	// answer.
 	case m.State() == pair.Stopped && primary == nil:
-		return wiretext.FindKill(m.Reason())
+		return pair.FindKill(m.Reason())
 	case primary != nil && primary.State == pair.Stopped:
-		return wiretext.FindKill(primary.Reason)
+		return pair.FindKill(primary.Reason)
 	}
 	return ""
 }

@@ -7,9 +7,9 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/api/verdict"
+	"colod/coordinator/pair"
 	"colod/coordinator/witness"
 	"colod/coordinator/witness/registry"
-	"colod/internal/wiretext"
 )
 
 // Of a VM whose primary's host is up but gives no share, the overview has what is known, with a
@@ -44,11 +44,11 @@ func TestPrimaryWithoutShare(t *testing.T) {
 func TestVerdictFollowsTheCause(t *testing.T) {
 	for _, c := range []struct{ state, cause, reason, want string }{
 		{"syncing", "must-keep-image", "other words", verdict.Unprotected},
-		{"syncing", "other", wiretext.CannotKeep, verdict.Copying},
+		{"syncing", "other", pair.CannotKeep, verdict.Copying},
 		{"promoting", "start-failed", "other words", verdict.Down},
 		{"promoting", "unusable-image", "other words", verdict.Down},
-		{"promoting", "other", wiretext.CannotStart, verdict.Starting},
-		{"promoting", "", wiretext.CannotStart, verdict.Down},
+		{"promoting", "other", pair.CannotStart, verdict.Starting},
+		{"promoting", "", pair.CannotStart, verdict.Down},
 	} {
 		own := api.PairStatus{Pair: "g", Node: "a", State: c.state, Reason: c.reason, Role: "speaker", Speaker: "a", Generation: 2}
 		if err := json.Unmarshal([]byte(`{"cause":"`+c.cause+`"}`), &own); err != nil {
@@ -68,8 +68,8 @@ func TestRefusedImageStaysInTheVerdict(t *testing.T) {
 		state, reason, want string
 		queue               *api.QueuePlace
 	}{
-		{"syncing", "b is ready; at the last attempt, " + wiretext.CannotKeep, verdict.Unprotected, nil},
-		{"solo", wiretext.NotProtected + wiretext.CannotKeep, verdict.Unprotected, &api.QueuePlace{Place: 1}},
+		{"syncing", "b is ready; at the last attempt, " + pair.CannotKeep, verdict.Unprotected, nil},
+		{"solo", pair.NotProtected + pair.CannotKeep, verdict.Unprotected, &api.QueuePlace{Place: 1}},
 		{"syncing", "b is ready", verdict.Copying, nil},
 		{"solo", "its copy waits for those of other VMs", verdict.Copying, &api.QueuePlace{Place: 1}},
 	} {

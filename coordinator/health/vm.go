@@ -11,7 +11,6 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/api/verdict"
 	"colod/coordinator/pair"
-	"colod/internal/wiretext"
 )
 
 // This file makes the verdict of one VM from the reports of all its hosts.
@@ -240,7 +239,7 @@ func (m *vm) judgeService() (all []verdict.Issue) {
 // judgeUnprotected returns the state of an unprotected VM. It prefers the plainest cause: no other
 // host answers. If another host answers, only the primary's reason says why that host has no copy.
 func (m *vm) judgeUnprotected(reason string) verdict.Issue {
-	reason = strings.TrimPrefix(reason, wiretext.NotProtected)
+	reason = strings.TrimPrefix(reason, pair.NotProtected)
 	advice := "If this lasts, fix that cause. colod then protects the VM again."
 	var lost []string
 	for _, p := range m.lead.Status.Peers {

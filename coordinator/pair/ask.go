@@ -1,10 +1,6 @@
 package pair
 
-import (
-	"strings"
-
-	"colod/internal/wiretext"
-)
+import "strings"
 
 // This file accepts or refuses operators' requests (Ask). ops.go lists the handler of each
 // operation. A handler named ask... returns why the request is refused, or "" if it has answered
@@ -132,7 +128,7 @@ func (m *Machine) askStart(a Ask) string {
 		return why
 	}
 	if m.drain.on && !a.Wished && (m.state == Stopped || m.state == Standby) {
-		return wiretext.ExplainDrained(m.cfg.Self)
+		return ExplainDrained(m.cfg.Self)
 	}
 	if m.clock.isSet(timerGrace) { // the grace period of a shutdown runs
 		return beingShutDown + "; start it when it has stopped"
@@ -237,7 +233,7 @@ func (m *Machine) explainBusy() string {
 
 // Describe returns the state and its reason as the end of a refusal.
 func (s State) Describe(reason string) string {
-	if cause, ok := strings.CutPrefix(reason, wiretext.NotProtected); ok && s == Solo {
+	if cause, ok := strings.CutPrefix(reason, NotProtected); ok && s == Solo {
 		return "the VM is unprotected, because " + cause
 	}
 	switch s {

@@ -1,15 +1,11 @@
 package pair
 
-import (
-	"testing"
-
-	"colod/internal/wiretext"
-)
+import "testing"
 
 // TestRefusalSaysUnprotectedOnce: the state and the reason's prefix mean the same.
 func TestRefusalSaysUnprotectedOnce(t *testing.T) {
 	for reason, want := range map[string]string{
-		wiretext.NotProtected + "no host can run a secondary": "the VM is unprotected, because no host can run a secondary",
+		NotProtected + "no host can run a secondary": "the VM is unprotected, because no host can run a secondary",
 		"host b is lost": "the VM is unprotected: host b is lost",
 	} {
 		if got := Solo.Describe(reason); got != want {

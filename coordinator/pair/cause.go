@@ -1,10 +1,6 @@
 package pair
 
-import (
-	"strings"
-
-	"colod/internal/wiretext"
-)
+import "strings"
 
 // Cause is the kind of a reason or of an error. Code decides by the cause, and the sentence beside
 // it is for people. The values are sent to other hosts and are part of the API, so none may change.
@@ -62,9 +58,9 @@ func FindStatusCause(state, reason string, cause Cause) Cause {
 	switch {
 	case cause != "":
 		return cause
-	case state == Promoting.String() && strings.Contains(reason, wiretext.CannotStart):
+	case state == Promoting.String() && strings.Contains(reason, CannotStart):
 		return CauseStartFailed
-	case strings.Contains(reason, wiretext.CannotKeep):
+	case strings.Contains(reason, CannotKeep):
 		return CauseMustKeepImage
 	}
 	return CauseOther
@@ -75,9 +71,9 @@ func (m Refused) FindCause(string) Cause {
 	switch {
 	case m.Cause != "":
 		return m.Cause
-	case strings.Contains(m.Reason, wiretext.CannotKeep):
+	case strings.Contains(m.Reason, CannotKeep):
 		return CauseMustKeepImage
-	case strings.Contains(m.Reason, wiretext.CannotSetAside):
+	case strings.Contains(m.Reason, cannotSetAside):
 		return CauseCannotSetAside
 	}
 	return CauseOther

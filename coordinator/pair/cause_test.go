@@ -4,8 +4,6 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
-
-	"colod/internal/wiretext"
 )
 
 // These tests write messages as they are on the wire.
@@ -48,7 +46,7 @@ func listWordings(cause, words string) []wording {
 
 func TestSlowPartIsToldByItsCause(t *testing.T) {
 	for state, lines := range map[State][]string{Protected: {"protected"}, Syncing: {"start a", "hold a Copy", "start b", "pass 1s"}} {
-		for _, w := range listWordings("slow-part", `the image "/srv/it `+wiretext.TooSlow+`" does not answer`) {
+		for _, w := range listWordings("slow-part", `the image "/srv/it is too slow" does not answer`) {
 			s := newStory(t)
 			s.play(lines...)
 			a := s.node("a").m
@@ -62,7 +60,7 @@ func TestSlowPartIsToldByItsCause(t *testing.T) {
 }
 
 func TestRefusedImageIsToldByItsCause(t *testing.T) {
-	for _, w := range listWordings("must-keep-image", wiretext.CannotKeep) {
+	for _, w := range listWordings("must-keep-image", CannotKeep) {
 		s := newStory(t)
 		s.play("start a", "start b", "hold b LaunchVM", "pass 1s")
 		a := s.node("a").m
@@ -79,7 +77,7 @@ func TestRefusedImageIsToldByItsCause(t *testing.T) {
 // The late refusal of a planned move is no answer to the offer after a fault. It neither gives the
 // healthy secondary up, nor ends the session before the secondary's host has reached the witness.
 func TestDrainedRefusalIsToldByItsCause(t *testing.T) {
-	for _, w := range listWordings("drained", wiretext.ExplainDrained("b")) {
+	for _, w := range listWordings("drained", ExplainDrained("b")) {
 		s := newStory(t)
 		s.play("protected", "hold b ReadRecord", "event a VMHung Slow=true", "settle")
 		s.receive("a", "b", "refused", w.cause, fields{"reason": w.text})
@@ -94,12 +92,12 @@ func TestDrainedRefusalIsToldByItsCause(t *testing.T) {
 }
 
 func TestDrainedHostIsToldByItsCause(t *testing.T) {
-	for _, w := range listWordings("drained", "it waits; "+wiretext.Drained) {
+	for _, w := range listWordings("drained", "it waits; "+hostIsDrained) {
 		s := newStory(t)
 		s.play("start a", "settle", "event a PeerUp Peer=b")
 		s.receive("a", "b", "status", w.cause, fields{"boot": 1, "state": "standby", "role": "none", "reason": w.text})
 		a := s.node("a").m
-		if _, copies := a.FindWork(); copies == w.isMeant || (a.peers.explainNotReady("b") == wiretext.ExplainDrained("b")) != w.isMeant {
+		if _, copies := a.FindWork(); copies == w.isMeant || (a.peers.explainNotReady("b") == ExplainDrained("b")) != w.isMeant {
 			t.Errorf("%s: a copy is expected: %v; %s", w.name, copies, a.peers.explainNotReady("b"))
 		}
 	}
@@ -109,7 +107,7 @@ func TestDrainedHostIsToldByItsCause(t *testing.T) {
 func TestStartFailureIsNotToldByWords(t *testing.T) {
 	s := newStory(t)
 	s.play("protected", "hold b Speak")
-	s.receive("b", "a", "vm-died", "", fields{"reason": wiretext.CannotStart})
+	s.receive("b", "a", "vm-died", "", fields{"reason": CannotStart})
 	s.play("settle")
 	b := s.node("b").m
 	if changes, _ := b.FindWork(); b.State() != Promoting || !changes {
@@ -131,7 +129,7 @@ func TestOutputIsNotToldByWords(t *testing.T) {
 }
 
 func TestUnknownResultIsToldByItsCause(t *testing.T) {
-	for _, w := range listWordings("result-unknown", "host c is lost; "+wiretext.ResultUnknown) {
+	for _, w := range listWordings("result-unknown", "host c is lost; "+ResultUnknown) {
 		s := newStory(t)
 		s.play("protected")
 		b := s.node("b")

@@ -3,8 +3,6 @@ package pair
 import (
 	"slices"
 	"time"
-
-	"colod/internal/wiretext"
 )
 
 // This file handles the driver's choice of a host for the secondary (Choose and Chosen). The
@@ -61,7 +59,7 @@ func (m *Machine) ExpectsCopy() bool { return m.state == Syncing || m.standby.of
 func (m *Machine) retryChoiceLater(why string) {
 	m.choice.failures++
 	m.choice.none = true
-	m.replaceReason(wiretext.NotProtected + why)
+	m.replaceReason(NotProtected + why)
 	m.requests.answer(OpProtect, m.reason)
 	m.sendStatus()
 	m.clock.set(timerRetry, m.choice.backoff(m.promoting.how))

@@ -33,7 +33,6 @@ import (
 	"colod/coordinator/pair/internal/coldstart"
 	"colod/coordinator/pair/internal/ownership"
 	"colod/coordinator/witness"
-	"colod/internal/wiretext"
 )
 
 // restartMemory is how long a VM has to run unprotected for earlier deaths of its QEMU to be
@@ -153,7 +152,7 @@ func (m *Machine) Reason() string {
 		return m.reason + "; " + beingShutDown + ", and has " + m.shutdown.grace.String() + " for that"
 	}
 	if m.drain.on && m.state == Standby {
-		return m.reason + "; " + wiretext.Drained
+		return m.reason + "; " + hostIsDrained
 	}
 	if why := m.Halted(); why != "" {
 		return m.reason + "; " + why

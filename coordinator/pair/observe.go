@@ -3,7 +3,6 @@ package pair
 import (
 	"colod/coordinator/pair/internal/coldstart"
 	"colod/coordinator/pair/restart"
-	"colod/internal/wiretext"
 )
 
 // This file has the first handling of every event, before the handler of the present state sees it.
@@ -48,7 +47,7 @@ func (m *Machine) observe(ev Event) bool {
 		}
 		m.clock.set(timerQuit, m.cfg.QuitWait)
 	case Ask:
-		if ev.Op == wiretext.OpHoldStart {
+		if ev.Op == OpHoldStart {
 			m.idle.changeHold(ev)
 			return false
 		}

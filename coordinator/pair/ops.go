@@ -1,9 +1,6 @@
 package pair
 
-import (
-	"colod/coordinator/pair/identity"
-	"colod/internal/wiretext"
-)
+import "colod/coordinator/pair/identity"
 
 // This file has the table of the operations that an operator can request. The machine finds a
 // request's handler in it (ask.go). The planner carries out planned changes of roles (planned.go).
@@ -34,7 +31,12 @@ const (
 	OpAlone       Op = "alone"       // give the secondary up, and run unprotected
 	OpRelease     Op = "release"     // let the VM's QEMU keep running without colod
 	OpAdopt       Op = "adopt"       // take control of a QEMU that runs the VM without colod
+	OpDrain       Op = "drain"       // this host is drained (On), or resumed
 )
+
+// OpHoldStart is how the driver tells the pair machine why the VM must not start now. With On, the
+// VM only waits for its turn. Neither an operator nor another host can request it.
+const OpHoldStart Op = "hold-start"
 
 // Ops lists all operations.
 var Ops []Op
@@ -137,7 +139,7 @@ func init() {
 		// colod host drain makes this host refuse secondaries and planned moves, and ends its
 		// secondary once no VM runs here. colod host resume ends that. The host stays drained over
 		// restarts of colod. A secondary that may be the VM's last copy is not ended.
-		{op: wiretext.OpDrain, ask: func(m *Machine, a Ask) string { return m.drain.change(a) }},
+		{op: OpDrain, ask: func(m *Machine, a Ask) string { return m.drain.change(a) }},
 		// A host that cannot reach the witness becomes the primary anyway. If the record names
 		// another host once it can be read, the VM here is ended.
 		{op: OpForce, ask: (*Machine).askForce, lost: []State{Standby, Fenced, Idle},

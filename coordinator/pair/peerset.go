@@ -8,7 +8,6 @@ import (
 	"colod/coordinator/pair/identity"
 	"colod/coordinator/pair/internal/ownership"
 	"colod/coordinator/witness"
-	"colod/internal/wiretext"
 )
 
 // A stranger is a host that uses another witness. A rival is a stranger that runs the VM or may
@@ -150,7 +149,7 @@ func (ps *peerSet) refuse(to, session, why string) {
 
 // refuseAsDrained refuses a request for a session, because this host is drained.
 func (ps *peerSet) refuseAsDrained(to, session string) {
-	ps.send(to, Refused{Session: session, Reason: wiretext.ExplainDrained(ps.cfg.Self), Cause: CauseDrained})
+	ps.send(to, Refused{Session: session, Reason: ExplainDrained(ps.cfg.Self), Cause: CauseDrained})
 }
 
 // listHosts returns the names of all known hosts as text, this host first.
@@ -276,7 +275,7 @@ func (ps *peerSet) explainNotReady(name string) string {
 	case ps.cfg.Identity.CheckTarget(name) != "":
 		return ps.cfg.Identity.CheckTarget(name)
 	case p.status.Cause == CauseDrained:
-		return wiretext.ExplainDrained(name)
+		return ExplainDrained(name)
 	case p.status.State == Standby:
 		return "host " + name + " is not ready: it is getting ready"
 	default:

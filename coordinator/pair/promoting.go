@@ -1,7 +1,5 @@
 package pair
 
-import "colod/internal/wiretext"
-
 // This file handles Promoting, in which a host that may run the VM alone makes it serve clients.
 // The host launches QEMU or frees the running QEMU from COLO, opens the data path, and enters Solo.
 //
@@ -196,7 +194,7 @@ func (st *promotingState) retryLaunch(ev VMLaunched) {
 	if ev.Cause == CauseUnusableImage {
 		st.failure = CauseUnusableImage
 	}
-	m.reason = wiretext.CannotStart + ": " + why
+	m.reason = CannotStart + ": " + why
 	m.out.warn(m.reason + "; tried again in " + wait.String())
 	m.requests.answerStart(m.reason)
 	if st.yield(why) { // the other host gets the VM instead
@@ -235,6 +233,6 @@ func (m *Machine) checkRecordUnprotected(ev RecordRead) {
 // second time.
 func (st *promotingState) abandonAdoption(why string) {
 	m := st.m
-	m.requests.answerStart(wiretext.CannotStart + ": " + why)
+	m.requests.answerStart(CannotStart + ": " + why)
 	m.toStopped(ReleasedOn(m.cfg.Self)+": colod could not adopt its QEMU: "+why, stopRecord)
 }

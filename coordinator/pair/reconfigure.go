@@ -3,8 +3,6 @@ package pair
 import (
 	"cmp"
 	"slices"
-
-	"colod/internal/wiretext"
 )
 
 // Reconfigured carries changed settings. The machine takes AutoProtect, Fencing, FencingRequired,
@@ -47,7 +45,7 @@ func (m *Machine) relistPeers(ev Reconfigured) {
 	// The reason why there is no secondary may name a dropped host, and the next attempt may be far
 	// off.
 	if hasDropped && m.state == Solo && m.autoProtects() && m.planner.step == planNone && len(ps.listReady()) == 0 {
-		m.reason = wiretext.NotProtected + cmp.Or(m.explainCannotProtect(), ps.explainNoneReady())
+		m.reason = NotProtected + cmp.Or(m.explainCannotProtect(), ps.explainNoneReady())
 		m.sendStatus()
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"colod/coordinator/pair/internal/ownership"
-	"colod/internal/wiretext"
 )
 
 // A request's field from names the host that has forwarded it here, and its field to names the host
@@ -166,7 +165,7 @@ func (q *requestQueue) failForwarded(node string, role Role) {
 	kept := q.pending[:0]
 	for _, a := range q.pending {
 		if a.to == node && (role != Secondary || a.Op != OpFailover && a.Op != OpSwitchover) {
-			q.replyWithCause(a, "host "+node+" is lost; "+wiretext.ResultUnknown, CauseResultUnknown)
+			q.replyWithCause(a, "host "+node+" is lost; "+ResultUnknown, CauseResultUnknown)
 		} else {
 			kept = append(kept, a)
 		}

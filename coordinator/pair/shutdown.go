@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"colod/coordinator/pair/restart"
-	"colod/internal/wiretext"
 )
 
 // This file handles the requests to shut the VM down, and the grace period that the VM has for
@@ -173,7 +172,7 @@ func (s *shutdown) advance() {
 	case m.qemu.isBeingFreed(), m.qemu.pausing != 0, m.qemu.resetting != 0, m.saving:
 		// Wait until QEMU has left COLO, or has finished a pause, a reset or the saving of memory.
 	case s.hasCrashed():
-		m.stopVM(endedByOperator + "; " + wiretext.KilledCrashed)
+		m.stopVM(endedByOperator + "; " + KilledCrashed)
 	case !m.clock.isSet(timerPress):
 		s.pressButton()
 	}
@@ -259,7 +258,7 @@ func (m *Machine) graceOver() {
 		return
 	}
 	if m.handover.down {
-		m.out.emit(Note{Text: "the VM is killed, because " + wiretext.KilledLate})
+		m.out.emit(Note{Text: "the VM is killed, because " + KilledLate})
 	}
-	m.stopVM(endedByOperator + "; " + wiretext.KilledLate)
+	m.stopVM(endedByOperator + "; " + KilledLate)
 }

@@ -3,8 +3,6 @@ package pair
 import (
 	"strings"
 	"testing"
-
-	"colod/internal/wiretext"
 )
 
 // shutdownCase brings a VM into a state. The lines are those of the scenarios, separated by ";".
@@ -107,7 +105,7 @@ func (c shutdownCase) run(t *testing.T, op Op, obeys bool) {
 	if !strings.Contains(shown, c.at+" -> Answer ID=9\n") || !record.Ended {
 		t.Fatalf("not stopped, the record is %s:\n%s", record, shown)
 	}
-	if killed := wiretext.FindKill(record.Reason) != ""; killed != (c.pressed != "" && !obeys) {
+	if killed := FindKill(record.Reason) != ""; killed != (c.pressed != "" && !obeys) {
 		t.Errorf("the record says %q", record.Reason)
 	}
 	if deleted := s.node(record.Speaker).m.Deleted(); deleted != (op == OpDelete) {
@@ -155,7 +153,7 @@ func TestHostEndsInEveryState(t *testing.T) {
 func TestCrashedGuestIsKilledAtOnce(t *testing.T) {
 	s := newStory(t)
 	s.tell("protected; halt a guest-panicked; pass 1s; event a Ask Op=stop Grace=1m; settle")
-	if record := s.recs[""]; wiretext.FindKill(record.Reason) != wiretext.KilledCrashed {
+	if record := s.recs[""]; FindKill(record.Reason) != KilledCrashed {
 		t.Errorf("the record is %s: %s", record, record.Reason)
 	}
 }
@@ -211,7 +209,7 @@ func TestKillOutranksOrderlyShutdown(t *testing.T) {
 	const orderly, kill = "event a Ask ID=8 Op=stop Grace=1h Orderly=true;", "event a Ask ID=9 Op=stop Grace=5s;"
 	for _, requests := range []string{orderly + kill, kill + orderly} {
 		s := newStory(t)
-		if shown := s.tell("protected;" + requests + "pass 10s"); wiretext.FindKill(s.recs[""].Reason) != wiretext.KilledLate {
+		if shown := s.tell("protected;" + requests + "pass 10s"); FindKill(s.recs[""].Reason) != KilledLate {
 			t.Errorf("%s no kill:\n%s", requests, shown)
 		}
 	}

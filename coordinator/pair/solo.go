@@ -1,10 +1,6 @@
 package pair
 
-import (
-	"time"
-
-	"colod/internal/wiretext"
-)
+import "time"
 
 // This file handles Solo, in which the VM runs unprotected on this host. The host polls the
 // ownership record, tries to protect the VM again, and restarts a QEMU that dies.
@@ -113,7 +109,7 @@ func (m *Machine) protectAgain() {
 	case m.clock.now < m.choice.starvedUntil && !m.handover.on:
 		// This host gives QEMU too little time, and a copy would slow the VM further (sick.go). A
 		// host that shuts down copies anyway, because the VM has to leave.
-		m.replaceReason(wiretext.NotProtected + m.choice.starved)
+		m.replaceReason(NotProtected + m.choice.starved)
 		m.sendStatus()
 		m.clock.set(timerRetry, m.choice.starvedUntil-m.clock.now)
 	default:

@@ -8,7 +8,6 @@ import (
 
 	"colod/coordinator/pair/identity"
 	"colod/coordinator/witness"
-	"colod/internal/wiretext"
 )
 
 // These tests pin steps of docs/dev/arbitration.md and identity.md that no scenario shows.
@@ -276,7 +275,7 @@ func TestRetryNamesTheImageThatCannotBeKept(t *testing.T) {
 	expect := func(when string, state State, isNamed bool) {
 		t.Helper()
 		for _, name := range s.names {
-			if m := s.node(name).m; (m.State() == Syncing) != (state == Syncing) || strings.Count(m.Reason(), wiretext.CannotKeep) != map[bool]int{true: 1}[isNamed] {
+			if m := s.node(name).m; (m.State() == Syncing) != (state == Syncing) || strings.Count(m.Reason(), CannotKeep) != map[bool]int{true: 1}[isNamed] {
 				t.Errorf("%s: %s is %v: %s", when, name, m.State(), m.Reason())
 			}
 		}
@@ -284,7 +283,7 @@ func TestRetryNamesTheImageThatCannotBeKept(t *testing.T) {
 	s.play("start a", "hold a Choose", "start b", "pass 5s")
 	s.node("b").launchCause = CauseMustKeepImage
 	for range 3 {
-		s.play("fail b LaunchVM "+wiretext.CannotKeep, "go a", "go b", "settle")
+		s.play("fail b LaunchVM "+CannotKeep, "go a", "go b", "settle")
 		expect("after a refusal", Solo, true)
 		s.play("hold b LaunchVM")
 		for wait := 0; wait < 60 && s.node("b").m.State() != Syncing; wait++ {

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"colod/coordinator/witness"
-	"colod/internal/wiretext"
 )
 
 // This file handles Syncing on both hosts. A synchronisation makes an unprotected VM protected: the
@@ -76,7 +75,7 @@ type syncStage struct {
 func (st *syncingState) beginStage(step syncStep) {
 	st.syncStage = syncStage{step: step}
 	if st.isImageRefused {
-		st.refusal = strings.TrimPrefix(st.m.reason, wiretext.NotProtected)
+		st.refusal = strings.TrimPrefix(st.m.reason, NotProtected)
 	}
 }
 
@@ -390,10 +389,10 @@ func (st *syncingState) giveUp(reason string) {
 		m.toClaiming(claim{how: Released}, reason)
 	case step == syncPreparing: // QEMU and the data path are unchanged
 		m.cutSession()
-		m.toSolo(wiretext.NotProtected + reason)
+		m.toSolo(NotProtected + reason)
 	default:
 		m.cutSession()
-		m.toPromoting(promoteFree, Released, wiretext.NotProtected+reason)
+		m.toPromoting(promoteFree, Released, NotProtected+reason)
 	}
 }
 

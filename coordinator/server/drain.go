@@ -15,7 +15,6 @@ import (
 	"colod/coordinator/host/statedir"
 	"colod/coordinator/pair"
 	"colod/coordinator/site/hostapi"
-	"colod/internal/wiretext"
 )
 
 // A drained host is being emptied for maintenance, and takes no copy of a VM. This file reads and
@@ -44,7 +43,7 @@ func (s *Server) changeDrain(w http.ResponseWriter, r *http.Request) {
 	}
 	draining.Lock()
 	defer draining.Unlock()
-	e := api.AuditEntry{What: wiretext.OpDrain, Who: caller(r), Args: map[string]any{"drained": state.Drained}}
+	e := api.AuditEntry{What: string(pair.OpDrain), Who: caller(r), Args: map[string]any{"drained": state.Drained}}
 	err := s.audited(e, func(*api.AuditEntry) error {
 		if state.Drained {
 			if err := s.checkDrain(r.Context()); err != nil {
@@ -66,7 +65,7 @@ func (s *Server) changeDrain(w http.ResponseWriter, r *http.Request) {
 		var errs []error
 		for _, d := range drivers {
 			// Force lets the pair machine end its secondary here.
-			if err := d.Ask(r.Context(), pair.Ask{Op: wiretext.OpDrain, On: state.Drained, Force: !runsVM}); err != nil {
+			if err := d.Ask(r.Context(), pair.Ask{Op: pair.OpDrain, On: state.Drained, Force: !runsVM}); err != nil {
 				errs = append(errs, fmt.Errorf("%s: %w", d.Name(), err))
 			}
 		}

@@ -12,7 +12,6 @@ import (
 	"colod/coordinator/driver"
 	"colod/coordinator/pair"
 	"colod/coordinator/pair/restart"
-	"colod/internal/wiretext"
 )
 
 // This file answers colod restart and colod reboot. The request is stored as a wish (package
@@ -154,7 +153,7 @@ func StartWished(ctx context.Context, s *Server, name string) error {
 	}
 	a := o.attempt.Load()
 	if !a.isRunning() {
-		a = &startAttempt{killed: wiretext.FindKill(d.LastRecord().Reason), done: make(chan struct{})}
+		a = &startAttempt{killed: pair.FindKill(d.LastRecord().Reason), done: make(chan struct{})}
 		who := *cmp.Or(o.asker.Load(), &api.AuditWho{Name: "colod"})
 		o.attempt.Store(a)
 		go func() {

@@ -20,7 +20,6 @@ import (
 	"colod/coordinator/server/web"
 	"colod/internal/util/termsafe"
 	"colod/internal/util/usertext"
-	"colod/internal/wiretext"
 )
 
 // Routes returns the routes that the socket and the API over TLS serve. docs/reference/openapi.yaml
@@ -74,7 +73,7 @@ func (s *Server) Routes() *routes {
 	mux.HandleFunc("GET /metrics", metrics.Handler(metrics.NewRegistry(func() metrics.Snapshot { return s.snapshot(s.judgeStatus(s.node.Status())) }, stateNames())).ServeHTTP)
 	web.Routes(mux.HandleFunc)
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		refuse(w, http.StatusNotFound, wiretext.FormatUnknownRoute(r.Method, r.URL.Path))
+		refuse(w, http.StatusNotFound, api.FormatUnknownRoute(r.Method, r.URL.Path))
 	})
 	return mux
 }

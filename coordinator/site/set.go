@@ -34,7 +34,7 @@ func refusef(format string, a ...any) error { return Refusal{fmt.Errorf(format, 
 var errAdopted = refusef("another program starts this VM (vm.adopt): change its machine there, and in colod.yaml on each host")
 
 // tokenLine matches the name, the role, the hash and the optional end of a token of the API. It
-// also matches the revocation of a client's certificates (wiretext.NameRevocation).
+// also matches the revocation of a client's certificates (NameRevocation).
 var tokenLine = lazyre.New(`^(?:[A-Za-z0-9._@-]{1,64} (?:metrics|read|operate) [0-9a-f]{64}(?: (\S+))?|certificate:[A-Za-z0-9._~%+-]{1,800} revoked)$`)
 
 // isTokenLine reports whether a line may go into the site's file of tokens, where one bad line

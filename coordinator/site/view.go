@@ -10,7 +10,6 @@ import (
 
 	"colod/coordinator/config"
 	"colod/coordinator/config/policy"
-	"colod/internal/wiretext"
 )
 
 // This file computes what a host is to run, from its file and the description: see Host.Resolve. It
@@ -256,7 +255,7 @@ func (h *Host) resolveNode(d Description, v *View) *config.Config {
 	var tokens strings.Builder
 	for _, key := range sortKeys(settings) {
 		if name, is := strings.CutPrefix(key, tokenPrefix); is && isTokenLine(name+" "+settings[key]) {
-			fmt.Fprintln(&tokens, wiretext.FormatTokenLine(name, settings[key]))
+			fmt.Fprintln(&tokens, FormatTokenLine(name, settings[key]))
 		}
 	}
 	if tokens.Len() > 0 {

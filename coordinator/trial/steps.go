@@ -7,9 +7,12 @@ import (
 	"syscall"
 	"time"
 
+	"colod/coordinator/api"
 	"colod/coordinator/pair"
-	"colod/internal/wiretext"
 )
+
+// LongestSilence ends before the silent host's own colod would give its frozen QEMU up.
+const LongestSilence = 2 * time.Second
 
 // A trial tests two hosts with a temporary VM (trial.go). This file has the steps of a full trial:
 // protect the VM, move it to the other host, and imitate the loss of its host. Type guest describes
@@ -21,15 +24,15 @@ func (n *Node) runStep(ctx context.Context, g *guest, step string) error {
 	switch step {
 	case "":
 		return nil
-	case wiretext.TrialProtect:
+	case api.TrialProtect:
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
 		// The copy continues after the timeout, and the status shows a failure.
 		_ = n.Ask(ctx, g.Pair, pair.OpProtect)
 		return nil
-	case wiretext.TrialMove:
+	case api.TrialMove:
 		return n.Ask(ctx, g.Pair, pair.OpSwitchover)
-	case wiretext.TrialSilence:
+	case api.TrialSilence:
 		return n.fallSilent(ctx, g)
 	}
 	return fmt.Errorf("a trial has no step %q", step)
@@ -53,7 +56,7 @@ func (n *Node) fallSilent(ctx context.Context, g *guest) error {
 		return err
 	}
 	n.silent.Store(true)
-	time.Sleep(min(n.Config.Heartbeat.Timeout.D(), wiretext.LongestTrialSilence))
+	time.Sleep(min(n.Config.Heartbeat.Timeout.D(), LongestSilence))
 	_ = qemu.Kill() // otherwise this host would compete for the ownership record
 	_, err := n.ask(ctx, g.With, question{Do: doLose, Guest: &guest{Pair: g.Pair}})
 	n.silent.Store(false)

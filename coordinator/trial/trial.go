@@ -39,9 +39,11 @@ import (
 	"colod/internal/certs"
 	"colod/internal/sys/procstat"
 	"colod/internal/util/statefile"
-	"colod/internal/wiretext"
 	"colod/qmp"
 )
+
+// Memory is the memory of a trial's VM in bytes, without any extra memory that is requested.
+const Memory = 256 << 20
 
 // lease is how long a trial's VM keeps running after the last request about it. Nothing else keeps
 // the VM, so it is also removed when the command that began the trial, or one of the hosts, has
@@ -242,7 +244,7 @@ func (n *Node) describe(ctx context.Context, req api.TrialRequest) (*guest, erro
 	for _, p := range []config.PairNode{n.Self(), other} {
 		list = append(list, map[string]any{"name": p.Name, "address": p.Address, "paths": append([]string{}, p.Paths...)})
 	}
-	memory := config.Size(wiretext.TrialMemory + req.ExtraMemory>>20<<20)
+	memory := config.Size(Memory + req.ExtraMemory>>20<<20)
 	vm := map[string]any{"memory": memory, "kernel": "/kernel", "append": strings.Join([]string{
 		"console=ttyS0 quiet loglevel=4 nokaslr panic=-1 tsc=reliable no_timer_check mitigations=off audit=0 selinux=0 apparmor=0 nowatchdog ipv6.autoconf=0 net.ifnames=0",
 		"rootfstype=ramfs", "colod.ip4=" + g.IPv4 + prefix, "colod.ip6=" + g.IPv6 + "/64", "colod.seed=" + hex.EncodeToString(seed[:]),

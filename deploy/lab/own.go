@@ -21,10 +21,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"colod/coordinator/pair"
 	"colod/deploy/lab/workload/image"
 	"colod/internal/util/bounded"
 	"colod/internal/util/termsafe"
-	"colod/internal/wiretext"
 	"colod/qmp"
 )
 
@@ -268,7 +268,7 @@ func (l *Lab) awaitOwn(ctx context.Context) error {
 // answer.
 func (l *Lab) whyNotStarted(ctx context.Context) string {
 	st, err := l.nodeStatus(ctx, NodeA)
-	if err != nil || !strings.HasPrefix(st.Reason, wiretext.CannotStart) {
+	if err != nil || !strings.HasPrefix(st.Reason, pair.CannotStart) {
 		return ""
 	}
 	return st.Reason

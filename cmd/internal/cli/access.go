@@ -16,8 +16,8 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/server/web"
+	"colod/coordinator/site"
 	"colod/internal/certs"
-	"colod/internal/wiretext"
 )
 
 // certClientCommand makes what a caller of the API over TLS shows.
@@ -192,7 +192,7 @@ func (c accessCommands) listTokens(ctx context.Context) error {
 	tokens := []token{}
 	var revoked []string
 	for _, s := range site.Settings {
-		if client, is := strings.CutPrefix(s.Key, tokenKeys+wiretext.CertificateMark); is {
+		if client, is := strings.CutPrefix(s.Key, tokenKeys+settings.CertificateMark); is {
 			plain, _ := url.QueryUnescape(client) // a name that is not escaped is shown as it is
 			revoked = append(revoked, cmp.Or(plain, client))
 		} else if name, is := strings.CutPrefix(s.Key, tokenKeys); is && s.Pair == "" {
@@ -229,9 +229,9 @@ func (c accessCommands) revoke(ctx context.Context, name string, isCertificate b
 	change, done := api.SiteChange{Unset: []string{tokenKeys + name}}, "token %s is revoked\n"
 	switch {
 	case isCertificate:
-		change = api.SiteChange{Set: map[string]string{tokenKeys + wiretext.NameRevocation(name): wiretext.Revoked}}
+		change = api.SiteChange{Set: map[string]string{tokenKeys + settings.NameRevocation(name): settings.Revoked}}
 		done = "all certificates with the name %s are revoked\n"
-	case strings.HasPrefix(name, wiretext.CertificateMark): // that would remove a revocation
+	case strings.HasPrefix(name, settings.CertificateMark): // that would remove a revocation
 		return usageError(errors.New("no token has such a name; --certificate revokes a certificate"))
 	}
 	answer, err := c.sendChange(ctx, change)

@@ -12,10 +12,10 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/client"
+	"colod/coordinator/driver/storage"
 	"colod/coordinator/pair"
 	"colod/internal/util/termsafe"
 	"colod/internal/util/usertext"
-	"colod/internal/wiretext"
 )
 
 func (c *cli) diskVerifyCommand() *cobra.Command {
@@ -100,7 +100,7 @@ func (c *cli) showVerified(name string, v *api.DisksVerified) {
 		if shown < v.Differs {
 			fmt.Fprintf(c.out, "  and %d KiB more\n", (v.Differs-shown)>>10)
 		}
-		fmt.Fprintln(c.out, wiretext.ExplainChoice(name))
+		fmt.Fprintln(c.out, storage.ExplainChoice(name))
 	}
 	if v.Busy > 0 {
 		fmt.Fprintf(c.out, "%d KiB could not be compared, because the VM writes them all the time\n", v.Busy>>10)

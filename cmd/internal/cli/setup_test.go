@@ -8,7 +8,6 @@ import (
 
 	"colod/coordinator/api"
 	"colod/internal/test/need"
-	"colod/internal/wiretext"
 )
 
 // TestSetupRefuses what cannot work before it looks at the host.
@@ -35,8 +34,9 @@ func TestSetupRefuses(t *testing.T) {
 // TestSetupHelp: the help keeps the text that a host of e72ed8ef looks for over ssh. Without
 // the text, that host would pass the code as an argument, which every user can read.
 func TestSetupHelp(t *testing.T) {
-	if !strings.Contains((&cli{}).setupCommand().Long, wiretext.CodeOnStdin) {
-		t.Errorf("the help lacks %q, by which other hosts know that this program reads the code", wiretext.CodeOnStdin)
+	const codeOnStdin = "- in place of CODE"
+	if !strings.Contains((&cli{}).setupCommand().Long, codeOnStdin) {
+		t.Errorf("the help lacks %q, by which other hosts know that this program reads the code", codeOnStdin)
 	}
 }
 

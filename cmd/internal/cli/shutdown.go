@@ -14,7 +14,6 @@ import (
 	"colod/coordinator/client"
 	"colod/coordinator/pair"
 	"colod/internal/util/termsafe"
-	"colod/internal/wiretext"
 )
 
 // quietWait is how long a VM may take to shut down before the command shows that it waits.
@@ -99,7 +98,7 @@ func (c *cli) reportKill(name, why string) {
 	}
 	name = termsafe.Line(name)
 	fmt.Fprintf(c.err, "warning: %s was killed, because %s. Data that it had not saved is lost.\n", name, termsafe.Line(why))
-	if why == wiretext.KilledLate {
+	if why == pair.KilledLate {
 		fmt.Fprintf(c.err, "If it needs more time: colod set %s grace=10m\n", name)
 	}
 }

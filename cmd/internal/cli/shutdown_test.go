@@ -8,7 +8,7 @@ import (
 
 	"colod/cmd/internal/cli/clitest"
 	"colod/coordinator/api"
-	"colod/internal/wiretext"
+	"colod/coordinator/pair"
 )
 
 // serveShutdown is a daemon whose VM has to be killed once release is closed.
@@ -23,7 +23,7 @@ func serveShutdown(t *testing.T, release <-chan struct{}) string {
 			answer = api.SiteAnswer{}
 		case r.Method == http.MethodPost:
 			<-release
-			p.Killed, answer = wiretext.KilledLate, p
+			p.Killed, answer = pair.KilledLate, p
 		}
 		_ = json.NewEncoder(w).Encode(answer)
 	}))

@@ -18,7 +18,6 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/pair/restart"
 	"colod/coordinator/site"
-	"colod/internal/wiretext"
 	"colod/qmp"
 	"colod/qmp/disk"
 )
@@ -251,7 +250,7 @@ func ExchangeImages(r *Requests, why string) (chosen bool) {
 		return false
 	}
 	if s.back.Stage == disk.RollbackReady {
-		s.killed, s.err = wiretext.FindKill(r.Record().Reason), r.exchange(r.Ctx, s.back)
+		s.killed, s.err = pair.FindKill(r.Record().Reason), r.exchange(r.Ctx, s.back)
 	}
 	return s.back.Stage == disk.RollbackDone
 }

@@ -18,7 +18,6 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/site"
 	"colod/internal/util/statefile"
-	"colod/internal/wiretext"
 	"colod/qmp/disk"
 )
 
@@ -314,7 +313,7 @@ func (k *Disks) isAboutThirdHost(f *findings) bool {
 
 // damageText is what operators read of disks that differ.
 func damageText(how, name string) string {
-	return fmt.Sprintf("the disks differ: %s. %s", how, wiretext.ExplainChoice(name))
+	return fmt.Sprintf("the disks differ: %s. %s", how, ExplainChoice(name))
 }
 
 // mostNamed is how many differing parts a message names.
@@ -489,4 +488,9 @@ func (v *verification) status() *api.DiskCopy {
 		return nil
 	}
 	return v.now.Load()
+}
+
+// ExplainChoice follows the news that the disks of a VM's two hosts differ.
+func ExplainChoice(vm string) string {
+	return "colod cannot tell which are damaged, and keeps both. colod disk repair " + vm + " chooses the primary's, and colod migrate " + vm + " --force the secondary's"
 }

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"colod/coordinator/driver/supervise/lag"
-	"colod/internal/wiretext"
 	"colod/qmp/disk/diskflow"
 )
 
@@ -123,7 +122,7 @@ func (j *HangJudge) Look(now time.Duration, v vitals) (reason string, by Blame) 
 	// A secondary that waits for its own disk is reported as slow, and not as hung. The primary
 	// decides whether that harms the VM.
 	case isHung && v.IsSecondary && v.Blocked && !v.Stopped:
-		j.verdict = pace.Verdict{Part: pace.OwnDisk, Reason: "its disk " + wiretext.TooSlow + ": QEMU waits for its images or overlays, and " + reason}
+		j.verdict = pace.Verdict{Part: pace.OwnDisk, Reason: "its disk is too slow: QEMU waits for its images or overlays, and " + reason}
 	case isHung:
 		j.verdict = pace.Verdict{}
 		return reason, ThisVM

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"colod/coordinator/driver/supervise/lag"
-	"colod/internal/wiretext"
 	"colod/qmp/disk/diskflow"
 )
 
@@ -126,9 +125,9 @@ func (s *strain) findSickness(isDispensable bool, lag time.Duration) pace.Verdic
 			how = "QEMU is stopped most of the time"
 		}
 		isOvertaken := s.secondaryFirst >= max(leastFirst, firstRatio*s.primaryFirst) && lag < fasterLag
-		return pace.Verdict{Part: pace.OwnProcessor, Reason: "its processor " + wiretext.TooSlow + ": " + how, IsOvertaken: isOvertaken}
+		return pace.Verdict{Part: pace.OwnProcessor, Reason: "its processor is too slow: " + how, IsOvertaken: isOvertaken}
 	case s.disk >= pace.MostLag:
-		return pace.Verdict{Part: pace.OwnDisk, Reason: "its disk " + wiretext.TooSlow + ": the VM waits for it far longer than for a healthy one"}
+		return pace.Verdict{Part: pace.OwnDisk, Reason: "its disk is too slow: the VM waits for it far longer than for a healthy one"}
 	}
 	return pace.Verdict{}
 }

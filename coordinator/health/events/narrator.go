@@ -8,7 +8,6 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/pair/restart"
 	"colod/coordinator/witness"
-	"colod/internal/wiretext"
 )
 
 // This file derives the facts for the timeline from the steps of a VM's pair machine. It has no
@@ -184,7 +183,7 @@ func (n *Narrator) observe(now time.Time, m *pair.Machine, ev pair.Event) {
 		n.saving = ev.On
 	case pair.Ask:
 		switch {
-		case ev.Op == wiretext.OpDrain:
+		case ev.Op == pair.OpDrain:
 			n.drained = ev.On
 		case ev.Op != pair.OpAlone || n.session == "" || n.role != pair.Speaker:
 			// Only a request that a primary give up its secondary (OpAlone) is the cause of a
@@ -355,13 +354,13 @@ func (n *Narrator) describeStop(ev pair.Event, reason string) timeline.Fact {
 	_, died := ev.(pair.VMDied)
 	_, migrated := ev.(pair.VMMigration)
 	_, poweredOff := ev.(pair.VMShutdown)
-	switch kill := wiretext.FindKill(reason); {
+	switch kill := pair.FindKill(reason); {
 	// IsReleased needs an ownership record, so it gets the one that will be stored.
 	case pair.IsReleased(arbiter.Record{Speaker: n.Self, Ended: true, Reason: reason}):
 		f.Kind = timeline.Released
-	case kill == wiretext.KilledLate:
+	case kill == pair.KilledLate:
 		f.Cause = timeline.KilledLate
-	case kill == wiretext.KilledCrashed:
+	case kill == pair.KilledCrashed:
 		f.Cause = timeline.KilledCrashed
 	// A request cancels the restart in this very step.
 	case (n.restart == restart.Reboot || n.restart == restart.Restart) && !isRequest(ev):

@@ -9,7 +9,6 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/pair/restart"
 	"colod/coordinator/witness"
-	"colod/internal/wiretext"
 )
 
 // testSite is two machines with their narrators. A copy from a to b begins, and never ends by
@@ -114,19 +113,19 @@ func (s *testSite) awaitCopy() {
 
 // TestCopyEndedByARequestIsNoFailure: two failures in a row are told, and no request counts as one.
 func TestCopyEndedByARequestIsNoFailure(t *testing.T) {
-	drain := pair.Ask{Op: wiretext.OpDrain, On: true, Force: true}
+	drain := pair.Ask{Op: pair.OpDrain, On: true, Force: true}
 	for name, end := range map[string]func(*testSite){
 		"fault": func(s *testSite) { s.do("b", pair.VMDied{VM: s.hosts["b"].vm, Reason: "killed"}) },
 		"drain": func(s *testSite) {
 			s.do("b", drain)
-			s.do("b", pair.Ask{Op: wiretext.OpDrain})
+			s.do("b", pair.Ask{Op: pair.OpDrain})
 		},
 		"drain that crosses the request for a secondary": func(s *testSite) {
 			s.do("b", drain)
-			s.do("b", pair.Ask{Op: wiretext.OpDrain})
+			s.do("b", pair.Ask{Op: pair.OpDrain})
 			s.post("a", pair.Ask{Op: pair.OpProtect})
 			s.do("b", drain)
-			s.do("b", pair.Ask{Op: wiretext.OpDrain})
+			s.do("b", pair.Ask{Op: pair.OpDrain})
 		},
 		"new settings": func(s *testSite) {
 			s.do("b", pair.Quit{Reconfigured: true})

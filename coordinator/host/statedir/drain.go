@@ -6,9 +6,9 @@ import (
 	"path/filepath"
 	"sync"
 
+	"colod/coordinator/pair"
 	"colod/coordinator/site/hostapi"
 	"colod/internal/util/statefile"
-	"colod/internal/wiretext"
 )
 
 // This file keeps the state of a drained host over restarts of colod and of the host.
@@ -47,7 +47,7 @@ func ReadDrain(stateDir string) (hostapi.DrainState, error) {
 // is shut down now.
 func CheckUndrained(stateDir, host string) error {
 	if s, _ := ReadDrain(stateDir); s.Drained { // with an error it is not drained
-		return errors.New(wiretext.ExplainDrained(host))
+		return errors.New(pair.ExplainDrained(host))
 	}
 	return nil
 }

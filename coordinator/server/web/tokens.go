@@ -15,8 +15,8 @@ import (
 	"sync"
 	"time"
 
+	"colod/coordinator/site"
 	"colod/internal/util/usertext"
-	"colod/internal/wiretext"
 )
 
 // This file makes and checks the tokens with which callers use the API over TLS. Each token has a
@@ -49,7 +49,7 @@ func NewToken(name string, role Role) (token, line string, err error) {
 	}
 	token = tokenPrefix + base64.RawURLEncoding.EncodeToString(b[:])
 	sum := sha256.Sum256([]byte(token))
-	return token, wiretext.FormatTokenLine(name, role.String()+" "+hex.EncodeToString(sum[:])), nil
+	return token, settings.FormatTokenLine(name, role.String()+" "+hex.EncodeToString(sum[:])), nil
 }
 
 // AddEnd returns the line of a token that expires at end.
@@ -74,7 +74,7 @@ type token struct {
 }
 
 // parseTokens reads a file of tokens: one a line, "NAME ROLE HASH [END]", or a revocation; empty
-// lines and those that begin with # are passed over, except for wiretext.MetricsMark.
+// lines and those that begin with # are passed over, except for settings.MetricsMark.
 func parseTokens(path string, data []byte) ([]token, error) {
 	data, err := usertext.Decode(data)
 	if data == nil && err != nil {
@@ -86,11 +86,11 @@ func parseTokens(path string, data []byte) ([]token, error) {
 		n++
 		f := strings.Fields(line)
 		switch {
-		case (len(f) == 4 || len(f) == 5) && f[0] == wiretext.MetricsMark && f[2] == metricsOnly.String():
+		case (len(f) == 4 || len(f) == 5) && f[0] == settings.MetricsMark && f[2] == metricsOnly.String():
 			f = f[1:]
 		case len(f) == 0 || f[0][0] == '#':
 			continue
-		case len(f) == 2 && strings.HasPrefix(f[0], wiretext.CertificateMark) && f[1] == wiretext.Revoked:
+		case len(f) == 2 && strings.HasPrefix(f[0], settings.CertificateMark) && f[1] == settings.Revoked:
 			all = append(all, token{id: Identity{Name: f[0]}})
 			continue
 		case len(f) != 3 && len(f) != 4:
@@ -236,7 +236,7 @@ func (t *Tokens) ListEnds() map[string]time.Time {
 func (t *Tokens) explainRevoked(client string) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	name := wiretext.NameRevocation(client)
+	name := settings.NameRevocation(client)
 	switch {
 	case slices.ContainsFunc(t.readAll(), func(k token) bool { return k.id.Name == name }):
 		return fmt.Sprintf("all certificates with the name %q are revoked: use a token, or a certificate with another name", client)

@@ -16,11 +16,12 @@ import (
 	"time"
 
 	"colod/coordinator/api"
+	"colod/coordinator/pair"
+	"colod/coordinator/trial"
 	"colod/deploy/lab/workload/client"
 	"colod/deploy/lab/workload/guest"
 	"colod/internal/hardware"
 	"colod/internal/util/bounded"
-	"colod/internal/wiretext"
 )
 
 // Options of a trial.
@@ -206,7 +207,7 @@ func (r *run) runUnprotected(ctx context.Context, t *api.Trial) ([]float64, erro
 
 // journey lists the steps that take the VM to the other host; "" kills its QEMU. EVPN blocks a MAC
 // address that moves five times in 180 s (RFC 7432, section 15.1), so there are only four.
-var journey = []string{"", wiretext.TrialMove, wiretext.TrialSilence, ""}
+var journey = []string{"", api.TrialMove, api.TrialSilence, ""}
 
 // travel takes the guest there and back, so that its address moves to the switch port of either
 // host.
@@ -215,7 +216,7 @@ func (r *run) travel(ctx context.Context, t *api.Trial) error {
 	for i, step := range journey {
 		to := hosts[1-i%2]
 		stopDialing := func() (float64, error) { return 0, nil }
-		if step == wiretext.TrialSilence {
+		if step == api.TrialSilence {
 			stopDialing = keepDialing(ctx, func(ctx context.Context) (time.Duration, error) { return dialEcho(ctx, t.Target) })
 		}
 		wait, err := r.leave(ctx, api.TrialLook{Step: step, On: hosts[i%2]}, to)
@@ -229,10 +230,10 @@ func (r *run) travel(ctx context.Context, t *api.Trial) error {
 			return errFound
 		}
 		switch step {
-		case wiretext.TrialMove:
+		case api.TrialMove:
 			f.MoveMS = append(f.MoveMS, wait)
-		case wiretext.TrialSilence:
-			notWaited := float64(max(0, t.Nodes[0].TimeoutMS-wiretext.LongestTrialSilence.Milliseconds()))
+		case api.TrialSilence:
+			notWaited := float64(max(0, t.Nodes[0].TimeoutMS-trial.LongestSilence.Milliseconds()))
 			f.SilenceMS, f.NewConnectionMS = wait+notWaited, newWait+notWaited
 		default:
 			f.TakeoverMS = append(f.TakeoverMS, wait)
@@ -306,7 +307,7 @@ func (r *run) begin(ctx context.Context) (*api.Trial, error) {
 		return nil, fmt.Errorf("host %s has not described itself yet: repeat the trial", t.Nodes[1].Node)
 	}
 	if r.Fill > 0 {
-		err = checkFreeMemory(t.Nodes, wiretext.TrialMemory+r.Request.ExtraMemory)
+		err = checkFreeMemory(t.Nodes, trial.Memory+r.Request.ExtraMemory)
 	}
 	return t, err
 }
@@ -374,13 +375,13 @@ func (r *run) protected(ctx context.Context, active string) (*api.Trial, error) 
 				why = n.Pair.Reason
 			}
 			if n.Pair.State == "solo" {
-				if _, err := r.Client.LookAtTrial(ctx, api.TrialLook{Step: wiretext.TrialProtect, On: n.Node}); err != nil {
+				if _, err := r.Client.LookAtTrial(ctx, api.TrialLook{Step: api.TrialProtect, On: n.Node}); err != nil {
 					return nil, err
 				}
 			}
 		}
 		if strings.Contains(why, hardware.LacksFeatures) {
-			r.found([]Obstacle{{Name: "processor", Bad: true, What: "The VM is not protected: " + strings.TrimPrefix(why, wiretext.NotProtected),
+			r.found([]Obstacle{{Name: "processor", Bad: true, What: "The VM is not protected: " + strings.TrimPrefix(why, pair.NotProtected),
 				Cure: "The trial has the processor of this host's first VM. Set vm.cpu of that VM to a model that both hosts have."}})
 			return nil, errFound
 		}
@@ -389,8 +390,8 @@ func (r *run) protected(ctx context.Context, active string) (*api.Trial, error) 
 				Cure: "The trial has the processor of this host's first VM. For that VM, " + hardware.VendorCure + "."}})
 			return nil, errFound
 		}
-		if strings.Contains(why, wiretext.NoKVM) { // it will not be protected by waiting
-			r.found([]Obstacle{{Name: "kvm", Bad: true, What: "The VM is not protected: " + strings.TrimPrefix(why, wiretext.NotProtected),
+		if strings.Contains(why, pair.NoKVM) { // it will not be protected by waiting
+			r.found([]Obstacle{{Name: "kvm", Bad: true, What: "The VM is not protected: " + strings.TrimPrefix(why, pair.NotProtected),
 				Cure: "Enable virtualisation in the firmware of both hosts, or nested virtualisation if they are virtual machines. colod doctor shows more."}})
 			return nil, errFound
 		}
@@ -398,7 +399,7 @@ func (r *run) protected(ctx context.Context, active string) (*api.Trial, error) 
 			r.step("protected: host %s runs the primary, host %s the secondary", t.Nodes[0].Pair.Speaker, t.Nodes[0].Pair.Standby)
 			return t, nil
 		}
-		if why != last && strings.HasPrefix(why, wiretext.NotProtected) { // the others repeat its own steps
+		if why != last && strings.HasPrefix(why, pair.NotProtected) { // the others repeat its own steps
 			r.Say(why)
 			last = why
 		}
@@ -541,7 +542,7 @@ func (r *run) leave(ctx context.Context, how api.TrialLook, to string) (float64,
 	if err != nil {
 		return 0, err
 	}
-	what := map[string]string{"": "the primary was killed", wiretext.TrialMove: "the VM was moved", wiretext.TrialSilence: "host " + how.On + " fell silent for this VM"}
+	what := map[string]string{"": "the primary was killed", api.TrialMove: "the VM was moved", api.TrialSilence: "host " + how.On + " fell silent for this VM"}
 	r.step("%s; host %s takes over", what[how.Step], to)
 	return r.goOn(ctx, to)
 }

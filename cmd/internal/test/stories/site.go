@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/internal/wiretext"
+	"colod/coordinator/pair"
 )
 
 // Witness is the name of the witness among the machines.
@@ -98,7 +98,7 @@ func (p *player) awaitsDiskChoice() bool {
 // cannotKeep reports whether the status asks a person about an image that can neither be kept nor
 // overwritten.
 func (p *player) cannotKeep() bool {
-	return strings.Contains(p.seen["a"].Reason, wiretext.CannotKeep) && strings.Contains(p.seen["b"].Reason, wiretext.CannotKeep)
+	return strings.Contains(p.seen["a"].Reason, pair.CannotKeep) && strings.Contains(p.seen["b"].Reason, pair.CannotKeep)
 }
 
 // hasRefused is cannotKeep between two attempts. The next one may succeed.

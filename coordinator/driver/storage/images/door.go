@@ -8,9 +8,9 @@ import (
 	"slices"
 
 	"colod/coordinator/api"
+	"colod/coordinator/pair"
 	"colod/coordinator/pair/identity"
 	"colod/internal/util/realpath"
-	"colod/internal/wiretext"
 	"colod/qmp/disk"
 	"colod/qmp/disk/activitylog"
 )
@@ -162,7 +162,7 @@ func (b *Book) judgePart(r *record, source identity.Side) string {
 
 // ErrMustKeep says that an image may not be overwritten, and cannot be kept beside the new copy
 // either. Hosts recognise its text in the witness's registry.
-var ErrMustKeep = errors.New(wiretext.CannotKeep)
+var ErrMustKeep = errors.New(pair.CannotKeep)
 
 // MakeWay renames the images before a copy, if [Book.Judge] has found that one must be kept, or if
 // c asks to hold them. All images are renamed if that is possible, because the disks of a VM belong

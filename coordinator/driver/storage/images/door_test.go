@@ -15,10 +15,10 @@ import (
 	"github.com/rs/zerolog"
 
 	"colod/coordinator/api"
+	"colod/coordinator/pair"
 	"colod/coordinator/pair/identity"
 	"colod/internal/test/must"
 	"colod/internal/util/statefile"
-	"colod/internal/wiretext"
 	"colod/qmp/disk"
 )
 
@@ -309,7 +309,7 @@ func TestNoRoomAsksAPerson(t *testing.T) {
 	// no file, as a block device
 	must.OK(t, errors.Join(os.Remove(b.path("system")), os.Symlink("/dev/urandom", b.path("system"))))
 	c := Copy{From: a.side()}
-	if err := b.MakeWay(c, b.Judge(c)); err == nil || !strings.Contains(err.Error(), wiretext.CannotKeep) || !strings.Contains(err.Error(), "colod disk repair g") {
+	if err := b.MakeWay(c, b.Judge(c)); err == nil || !strings.Contains(err.Error(), pair.CannotKeep) || !strings.Contains(err.Error(), "colod disk repair g") {
 		t.Errorf("without a person's word: %v", err)
 	}
 	c.Overwrite = true

@@ -24,7 +24,6 @@ import (
 	"fmt"
 	"time"
 
-	"colod/internal/wiretext"
 	"colod/qmp/disk/diskflow"
 )
 
@@ -355,7 +354,7 @@ func (j *Judge) explainSilence(s Sample) Verdict {
 // explainSlowness names the part for which the VM has waited longest.
 func (j *Judge) explainSlowness() Verdict {
 	disk := j.flushes + j.requests
-	waited := fmt.Sprintf("%s: the VM has waited for %.0f of the last %.0f s", wiretext.TooSlow, (disk + j.others).Seconds(), j.span.Seconds())
+	waited := fmt.Sprintf("is too slow: the VM has waited for %.0f of the last %.0f s", (disk + j.others).Seconds(), j.span.Seconds())
 	if j.others > disk/2 { // a slow QEMU is late with disk requests too
 		return Verdict{Part: OtherQEMU, Reason: fmt.Sprintf("it %s, for its output and %d checkpoints; check that host's processors and memory, and the link to it", waited, j.checkpoints)}
 	}

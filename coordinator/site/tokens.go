@@ -1,9 +1,11 @@
-package wiretext
+package settings
 
 import (
 	"net/url"
 	"strings"
 )
+
+// This file has the texts by which the site's settings and a file of tokens store access to the API.
 
 // MetricsMark is the first word of a line with the role metrics in a file of tokens. Stored files
 // have it, and a host of e72ed8ef refuses such a line without it.
