@@ -32,7 +32,7 @@ func (d *Driver) readRecord(a pair.ReadRecord) {
 		r, err := d.arbiter.Get(ctx, d.cfg.Name)
 		if err == nil {
 			d.tellWorth(r)
-			renewHold(ctx, d)
+			d.renewHold(ctx)
 		}
 		d.post(pair.RecordRead{Op: a.Op, Record: r, Err: pair.Why(err), Arbiter: d.arbiter.ID()})
 	})

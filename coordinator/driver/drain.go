@@ -7,7 +7,7 @@ import (
 
 // restoreDrain tells a new pair machine if its host is drained, which means that the host accepts
 // no copy of a VM. That happens before any other host can ask this one for a secondary.
-func restoreDrain(d *Driver) {
+func (d *Driver) restoreDrain() {
 	state, err := statedir.ReadDrain(d.stateDir)
 	if err != nil {
 		d.log.Error().Err(err).Msg("this host counts as not drained")

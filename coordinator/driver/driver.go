@@ -232,7 +232,7 @@ func New(o Options) (*Driver, error) {
 	}, cfg))
 	d.workers = newWorkers()
 	d.clients = guestnet.Watch{Cards: d.cards, HasVM: func() bool { return d.VM() != nil }, Alone: d.workers.qemu.do, Tell: func(now pair.Network) { d.post(now) }, Log: d.log}
-	d.clients.Check = func(card int) error { return checkMTU(d, card) }
+	d.clients.Check = func(card int) error { return d.checkMTU(card) }
 	d.cadence = cadence.New(cfg, d.data)
 	d.stats.IsRelaxed = d.cadence.Relaxed.Load
 	d.loop.machine.SetIntervals(d.cadence.Begin())
@@ -240,7 +240,7 @@ func New(o Options) (*Driver, error) {
 	d.disks.Restore()
 	d.notes.Restore()
 	d.wisher.open(d, o.StartVM)
-	restoreDrain(d)
+	d.restoreDrain()
 	d.openViews()
 	go d.loop.run(d.step)
 	d.supervision.Begin()
@@ -298,9 +298,9 @@ func (d *Driver) step(ev pair.Event) {
 	d.Peers.setStake(d.loop.machine.Stake())
 	d.saveHistory()
 	// If another host has given the VM back, the disks here no longer count as outdated (yield.go).
-	takeYield(d)
+	d.takeYield()
 	// Leave the host's queue of copies if the VM's copy is over (queue.go).
-	tendPlace(d, ev)
+	d.tendPlace(ev)
 	// No secondary is expected here any more, so give up the memory and disk space that were
 	// reserved for it.
 	if d.reserved.bytes.Load() > 0 && !d.loop.machine.ExpectsCopy() {

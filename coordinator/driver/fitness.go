@@ -48,7 +48,7 @@ func checkProcessor(own qmp.Processor, s *protection) string {
 // describes, because its processor is of the other vendor. The administrator accepts that risk by
 // naming a vendor in vm.cpu. A host that has run the VM before is accepted too, because a refusal
 // would take the protection from a VM in service. checkProcessor reports such a host.
-func checkVendor(d *Driver, asked *pair.Prepare, cpuInfo []byte) error {
+func (d *Driver) checkVendor(asked *pair.Prepare, cpuInfo []byte) error {
 	model, _ := platform.CPUInfo(cpuInfo)
 	isAtRisk := asked.Accel == qmp.KVM.String() && hardware.VendorsDiffer(model, asked.Vendor)
 	if !isAtRisk || strings.Contains(asked.CPU, ",vendor=") || statedir.ReadWorking(d.stateDir, d.cfg.Name).Values != nil {
@@ -68,7 +68,7 @@ func listMTUs(cfg *config.Pair, t hardware.Traits) (all []int) {
 // checkMTU returns an error if this host's bridge for card i would drop large frames of the VM. A
 // secondary needs the MTU that the primary's host has sent. Even a guest that was told no MTU may
 // have been given the right one by hand.
-func checkMTU(d *Driver, i int) error {
+func (d *Driver) checkMTU(i int) error {
 	card, h := d.cfg.Cards()[i], d.qemu.Load()
 	need := int(readTraits(h).MTUs[card.HardwareAddr().String()])
 	// This host runs the secondary, and the primary's host has sent an MTU for this card.
@@ -84,7 +84,7 @@ func checkMTU(d *Driver, i int) error {
 // offerToOOMKiller makes a host without memory kill this secondary before a VM that has no other
 // copy. The preference ends with the session, because the secondary may then be the only copy
 // itself.
-func offerToOOMKiller(d *Driver, h *qemuHandle, s *protection) {
+func (d *Driver) offerToOOMKiller(h *qemuHandle, s *protection) {
 	markExpendable(s.Ctx, h, true)
 	context.AfterFunc(s.Ctx, func() { markExpendable(d.ctx, h, false) })
 }

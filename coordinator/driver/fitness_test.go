@@ -59,7 +59,7 @@ func TestOtherVendorIsRefused(t *testing.T) {
 		}
 		var asked pair.Prepare
 		asked.Accel, asked.CPU, asked.Vendor = c.accel, c.cpu, c.vendor
-		if err := checkVendor(d, &asked, []byte("model name\t: AMD EPYC 7313\n")); (err != nil) != c.refused {
+		if err := d.checkVendor(&asked, []byte("model name\t: AMD EPYC 7313\n")); (err != nil) != c.refused {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -71,7 +71,7 @@ func TestSecondaryNeedsThePrimarysMTU(t *testing.T) {
 	d.Sessions.shared.Store(s)
 	for need, fits := range map[int]bool{1400: true, 1500: true, 1501: false} {
 		s.asked.MTUs = []int{need}
-		if err := checkMTU(d, 0); (err == nil) != fits {
+		if err := d.checkMTU(0); (err == nil) != fits {
 			t.Errorf("the primary has MTU %d, and this host 1500: %v", need, err)
 		}
 	}

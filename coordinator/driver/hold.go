@@ -8,7 +8,7 @@ import (
 
 // renewHold tells the pair machine whether the VM's start must be held back, and why. It runs on
 // the witness's worker.
-func renewHold(ctx context.Context, d *Driver) {
+func (d *Driver) renewHold(ctx context.Context) {
 	// An empty Why lets the VM start. On says that the VM only waits for its turn in the start
 	// order.
 	hold := pair.Ask{Op: pair.OpHoldStart, Why: d.network.ExplainUnknownSettings(ctx, d.Config(), d.VM() != nil)}

@@ -60,7 +60,7 @@ func needs(cfg *config.Pair, domain string, h *qemuHandle, size guest.Size) plac
 
 // ReadNeeds returns what the VM would need of the host of a new secondary. It does not wait for the
 // loop.
-func ReadNeeds(d *Driver) placement.Needs {
+func (d *Driver) ReadNeeds() placement.Needs {
 	h := d.qemu.Load()
 	return needs(d.Config(), d.domain, h, h.sizeOr(d.sizes))
 }

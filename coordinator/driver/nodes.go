@@ -82,7 +82,7 @@ func (d *Driver) choose(a pair.Choose, latest time.Duration) {
 		ev.Err, ev.HadNoHost = "the other hosts are down or not ready", true
 	case node == "":
 		ev.Err = placement.Refusals(refused)
-	case joinQueue(d, a):
+	case d.joinQueue(a):
 		// Other VMs may be copied first. choose is called again when it is this VM's turn.
 		return
 	default:

@@ -310,7 +310,7 @@ func (d *Driver) launchQEMU(a pair.LaunchVM, s *protection) error {
 			return errors.New("the session is over")
 		}
 		cpuInfo, _ := os.ReadFile("/proc/cpuinfo")
-		if err := checkVendor(d, &s.asked, cpuInfo); err != nil {
+		if err := d.checkVendor(&s.asked, cpuInfo); err != nil {
 			return err
 		}
 		parent = s.Ctx
@@ -402,7 +402,7 @@ func (d *Driver) launchQEMU(a pair.LaunchVM, s *protection) error {
 			defer kcancel()
 			return errors.Join(errors.New(why), d.clear(kctx))
 		}
-		offerToOOMKiller(d, h, s)
+		d.offerToOOMKiller(h, s)
 	}
 	d.log.Info().Int("pid", qemu.PID()).Stringer("qemu", qemu.Version()).Bool("incoming", a.Incoming).
 		Dur("took_ms", time.Since(began)).Msg("VM launched")
@@ -580,7 +580,7 @@ func (d *Driver) powerDown() {
 			defer cancel()
 			// For a reboot, the agent shuts any guest down. Otherwise the agent is used
 			// only for Windows.
-			if p := ReadWish(d); p.Phase == restart.Ending && p.Wish.Why == restart.Reboot {
+			if p := d.ReadWish(); p.Phase == restart.Ending && p.Wish.Why == restart.Reboot {
 				// Only the VM's state shows whether the agent or the button has worked.
 				_ = a.Shutdown(ctx, "powerdown")
 			} else if err := a.ShutDownWindows(ctx); err != nil {
@@ -702,7 +702,7 @@ func (d *Driver) freeQEMU(s *protection, secondary bool, saved func()) error {
 	}
 	ctx, cancel = context.WithTimeout(context.Background(), freeTimeout)
 	defer cancel()
-	if !secondary || areOverlaysSaved(d) {
+	if !secondary || d.areOverlaysSaved() {
 		saved()
 	}
 	lastResume := d.stats.LastResume()
@@ -786,7 +786,7 @@ func (d *Driver) copyVM(a pair.Copy) {
 		ev.Err, ev.Permanent = pair.Why(err), errors.Is(err, qmp.ErrColoBroken)
 		d.post(ev)
 	}
-	awaitLink(d, s, func() { d.workers.qemu.do(job) })
+	d.awaitLink(s, func() { d.workers.qemu.do(job) })
 }
 
 // copyLimit is longer than any copy takes. The pair machine ends a copy that makes no progress.

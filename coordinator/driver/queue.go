@@ -49,14 +49,14 @@ func (p *copyPlace) leave() {
 
 // joinQueue reports whether the choice of a host has to wait in the queue. When its turn comes, the
 // choice is made again, because the hosts may have changed.
-func joinQueue(d *Driver, a pair.Choose) bool {
+func (d *Driver) joinQueue(a pair.Choose) bool {
 	m := d.loop.machine
 	// A choice that is limited to certain hosts (a.Only) does not wait. Nor does a choice that the
 	// pair machine has given up, or one that has its place in the queue already.
 	if c := d.place.Load(); a.Only || !m.AwaitsChoice(a.Op) || c != nil && c.choice == a.Op {
 		return false
 	}
-	return takePlace(d, a.Op, d.Config().Start.Order, func() {
+	return d.takePlace(a.Op, d.Config().Start.Order, func() {
 		if m.AwaitsChoice(a.Op) {
 			d.choose(m.RenewChoice(), d.loop.now()+factsWait)
 		}
@@ -65,7 +65,7 @@ func joinQueue(d *Driver, a pair.Choose) bool {
 
 // takePlace enters the queue, and returns the new place. It returns nil if there is no QEMU.
 // admitted runs on the loop.
-func takePlace(d *Driver, choice uint64, order int, admitted func()) *queuedCopy {
+func (d *Driver) takePlace(choice uint64, order int, admitted func()) *queuedCopy {
 	h := d.qemu.Load()
 	if h == nil {
 		return nil
@@ -77,7 +77,7 @@ func takePlace(d *Driver, choice uint64, order int, admitted func()) *queuedCopy
 	used, _ := procstat.Memory(h.PID()) // only for the forecast
 	memory := min(int64(used), h.size().Memory)
 	c.ticket = d.network.JoinCopies(copies.Request{
-		Order: order, Measure: func() (int64, int64) { return measureCopy(d, memory) }, Admit: func() { d.loop.box.post(admitted) },
+		Order: order, Measure: func() (int64, int64) { return d.measureCopy(memory) }, Admit: func() { d.loop.box.post(admitted) },
 	})
 	context.AfterFunc(c.ctx, c.ticket.Leave)
 	d.place.Store(c)
@@ -86,7 +86,7 @@ func takePlace(d *Driver, choice uint64, order int, admitted func()) *queuedCopy
 
 // measureCopy returns how many bytes of the copy are done, and how many are left. The disks count
 // only while they are being copied.
-func measureCopy(d *Driver, memory int64) (done, left int64) {
+func (d *Driver) measureCopy(memory int64) (done, left int64) {
 	if m := d.memory.Status(); m != nil && m.Copying != nil {
 		return m.Copying.Done, min(memory, m.Copying.Total-m.Copying.Done)
 	}
@@ -102,7 +102,7 @@ func measureCopy(d *Driver, memory int64) (done, left int64) {
 
 // tendPlace is called after each event. It leaves the queue when there is no copy any more, or when
 // the copy has reached its final pause.
-func tendPlace(d *Driver, ev pair.Event) {
+func (d *Driver) tendPlace(ev pair.Event) {
 	c, m := d.place.Load(), d.loop.machine
 	if c == nil {
 		return
@@ -117,10 +117,10 @@ func tendPlace(d *Driver, ev pair.Event) {
 
 // awaitLink calls start when it is the copy's turn on the network. QEMU's worker stays free
 // meanwhile.
-func awaitLink(d *Driver, s *protection, start func()) {
+func (d *Driver) awaitLink(s *protection, start func()) {
 	c := d.place.Load()
 	if c == nil { // an operator's move to a certain host goes first
-		c = takePlace(d, 0, -1, func() {})
+		c = d.takePlace(0, -1, func() {})
 	}
 	if c == nil || s == nil {
 		start()

@@ -33,10 +33,10 @@ func (d *Driver) openDisks(history identity.History) {
 			defer cancel()
 			return d.arbiter.Ready(ctx, d.cfg.Name)
 		},
-		ReadWish: func() restart.Progress { return ReadWish(d) },
+		ReadWish: d.ReadWish,
 		StoreWish: func(ctx context.Context, w restart.Wish, may func(*pair.Machine) error) error {
 			w.Orderly = true // no rollback or restore kills a VM that is slow to shut down
-			return StoreWish(ctx, d, w, may)
+			return d.StoreWish(ctx, w, may)
 		},
 		AskIf: func(ctx context.Context, a pair.Ask, may func(*pair.Machine) error) error {
 			return d.askIf(ctx, a, func() error { return may(d.loop.machine) })

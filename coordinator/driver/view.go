@@ -175,7 +175,7 @@ const changeLimit = 30 * time.Second
 
 // FindWork reports whether work is under way on this host that will end by itself: a change of
 // roles, or a copy of the VM.
-func FindWork(d *Driver) (changes, copies bool) {
+func (d *Driver) FindWork() (changes, copies bool) {
 	v, silent := d.views.pair.ask()
 	return silent.IsZero() && v.changes, silent.IsZero() && v.copies
 }
@@ -257,7 +257,7 @@ func (d *Driver) Status() (api.PairStatus, bool) {
 	d.disks.NoteBackup(d.backups.Outcome())
 	st.Disks, st.Reason = v.withHistory(d.disks.Status()), d.disks.Why(st.Reason)
 	st.Backup, st.LastBackup = d.backups.Status(), d.backups.Outcome()
-	progress := ReadWish(d)
+	progress := d.ReadWish()
 	switch r, w := v.record, progress.Wish; {
 	case !r.Ended && isStoredShutdown(w, r) && !v.hasQEMU:
 		// The stored shutdown stands in for the ownership record while the witness is unreachable.

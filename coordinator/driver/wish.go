@@ -76,7 +76,7 @@ func (w *wisher) write(k keptWish) {
 }
 
 // ReadWish returns where a restart of the VM stands on this host.
-func ReadWish(d *Driver) restart.Progress {
+func (d *Driver) ReadWish() restart.Progress {
 	d.wisher.mu.Lock()
 	defer d.wisher.mu.Unlock()
 	p := d.wisher.progress
@@ -92,10 +92,10 @@ func (w *wisher) update(change func(*restart.Progress)) {
 
 // StoreWish stores a wish, and then gives it to the pair machine unless may returns an error. may
 // runs on the loop.
-func StoreWish(ctx context.Context, d *Driver, x restart.Wish, may func(*pair.Machine) error) (refused error) {
+func (d *Driver) StoreWish(ctx context.Context, x restart.Wish, may func(*pair.Machine) error) (refused error) {
 	w, now := &d.wisher, time.Now()
 	// The revision must exceed that of the present wish, even if this host's clock is behind.
-	x.Rev, x.Host, x.Generation = max(ReadWish(d).Wish.Rev+1, uint64(now.UnixMilli())), d.node, d.LastRecord().Generation
+	x.Rev, x.Host, x.Generation = max(d.ReadWish().Wish.Rev+1, uint64(now.UnixMilli())), d.node, d.LastRecord().Generation
 	// The error is ignored, because a disk that hangs must not prevent a restart.
 	_ = d.workers.disk.queue(func() { w.write(keptWish{x, now}) }).await(d.arbiterLimit)
 	var err error
@@ -161,7 +161,7 @@ func (w *wisher) run() {
 			}
 			// Report each new reason for a failure once, and only while the restart is still
 			// wanted.
-			if retry != nil && failure != before.Failure && ReadWish(d).Phase != restart.None {
+			if retry != nil && failure != before.Failure && d.ReadWish().Phase != restart.None {
 				d.loop.box.post(func() { d.say("the VM is off after " + before.Why + ", and colod keeps trying: " + failure) })
 			}
 		}

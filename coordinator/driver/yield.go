@@ -9,7 +9,7 @@ package driver
 // areOverlaysSaved reports whether a takeover's overlays have reached the disk. If they have not,
 // QEMU is likely to die when it commits them. Output then waits for that commit to begin, so that
 // the other host can still have the VM back.
-func areOverlaysSaved(d *Driver) bool {
+func (d *Driver) areOverlaysSaved() bool {
 	if !d.disks.Replicates() {
 		return true
 	}
@@ -22,7 +22,7 @@ func areOverlaysSaved(d *Driver) bool {
 // takeYield withdraws the ledger's note that the VM has continued on another host, once that host
 // has given the VM back. It is called on the loop. The job runs on the disk's worker, and so after
 // the job that wrote the note.
-func takeYield(d *Driver) {
+func (d *Driver) takeYield() {
 	generation := d.loop.machine.Record().Generation
 	if !d.history.TakesYield() || d.history.yielded == generation {
 		return

@@ -414,7 +414,7 @@ func (r *Roster) reconfigure(d *driver.Driver, p *config.Pair) error {
 	for _, node := range p.Nodes {
 		r.daemon.Know(node)
 	}
-	return driver.Reconfigure(r.ctx, d, p)
+	return d.Reconfigure(r.ctx, p)
 }
 
 // checkUndisturbed returns an error if a VM's driver must not be replaced now. A new driver would
@@ -422,7 +422,7 @@ func (r *Roster) reconfigure(d *driver.Driver, p *config.Pair) error {
 func (r *Roster) checkUndisturbed(name string) error {
 	d := r.Driver(name)
 	switch st, _ := r.daemon.PairStatus(name); {
-	case d != nil && driver.ReadWish(d).RollsBack && findStartFailure(d) == "":
+	case d != nil && d.ReadWish().RollsBack && findStartFailure(d) == "":
 		return errors.New("the VM is being rolled back or restored, and gets the change after that")
 	case st.Paused && st.VM != nil && st.Role == pair.Speaker.String():
 		return fmt.Errorf("the VM is paused: run colod resume %s first", name)

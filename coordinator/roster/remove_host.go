@@ -191,7 +191,7 @@ func (r *Roster) forgetRemoved() {
 	for _, d := range r.Drivers() {
 		if r.listsRemoved(d) {
 			// The driver drops the removed host, unless the VM's ownership record still names it.
-			_ = driver.Reconfigure(r.ctx, d, d.Config())
+			_ = d.Reconfigure(r.ctx, d.Config())
 		}
 	}
 	if isOut && len(r.Drivers()) == 0 {

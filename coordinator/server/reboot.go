@@ -85,12 +85,12 @@ func (s *Server) restartVM(ctx context.Context, d *driver.Driver, x restart.Wish
 	defer ops.asker.Store(nil)
 	// Only a start attempt other than this one belongs to the new wish.
 	earlier := ops.attempt.Load()
-	if err := driver.StoreWish(s.ctx, d, x, func(m *pair.Machine) error { return checkShutdown(m, name, x.Why == restart.Reboot) }); err != nil {
+	if err := d.StoreWish(s.ctx, x, func(m *pair.Machine) error { return checkShutdown(m, name, x.Why == restart.Reboot) }); err != nil {
 		return "", err
 	}
 	for lastSeenUp := time.Now(); ; time.Sleep(lookEvery / 5) {
 		d = cmp.Or(s.node.Driver(name), d) // new settings may have replaced the driver
-		progress, record := driver.ReadWish(d), d.LastRecord()
+		progress, record := d.ReadWish(), d.LastRecord()
 		switch attempt := ops.attempt.Load(); {
 		case s.ctx.Err() != nil || ctx.Err() != nil:
 			return "", errors.New("the wait has ended, but the restart continues; see colod status")
@@ -98,7 +98,7 @@ func (s *Server) restartVM(ctx context.Context, d *driver.Driver, x restart.Wish
 		case attempt != earlier && attempt.isRunning():
 		// The wish was cancelled, or is gone while the VM is off. The wish is read again, because
 		// it may have changed while the ownership record was read.
-		case progress.Wish.Stage == restart.Cancelled, progress.Phase == restart.None && record.Ended && driver.ReadWish(d) == progress:
+		case progress.Wish.Stage == restart.Cancelled, progress.Phase == restart.None && record.Ended && d.ReadWish() == progress:
 			return "", errors.New("the VM was shut down on purpose meanwhile, and stays off")
 		// This host's attempt is over. Its failure is the result only if the VM is still this
 		// host's.

@@ -24,7 +24,7 @@ import (
 // host, because a host must always be able to get rid of its VMs.
 //
 // A restart is stored as a "wish" (package restart), and continues without its request.
-// driver.ReadWish returns its progress: in the phase Ending the VM is being shut down, and in Due
+// Driver.ReadWish returns its progress: in the phase Ending the VM is being shut down, and in Due
 // this host is to start it.
 
 // headerTurn tells the primary's host that the host which passes a request on holds the turn.
@@ -111,7 +111,7 @@ func (s *Server) takeLocalTurn(ctx context.Context, name string) (release func()
 			if d := s.node.Driver(name); d != nil {
 				// A restart that keeps failing may hold the turn. This request may fix the cause,
 				// so it proceeds without the turn.
-				if p := driver.ReadWish(d); p.Failure != "" && p.Phase == restart.Due {
+				if p := d.ReadWish(); p.Failure != "" && p.Phase == restart.Due {
 					return func() {}
 				}
 			}
@@ -120,7 +120,7 @@ func (s *Server) takeLocalTurn(ctx context.Context, name string) (release func()
 	for ; ctx.Err() == nil; time.Sleep(lookEvery) {
 		busy := o.attempt.Load().isRunning()
 		if d := s.node.Driver(name); d != nil && !busy {
-			busy = isRestarting(driver.ReadWish(d))
+			busy = isRestarting(d.ReadWish())
 		}
 		if !busy {
 			break

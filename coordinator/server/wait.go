@@ -49,9 +49,9 @@ func (s *Server) serveWait(w http.ResponseWriter, r *http.Request) {
 // the command has to wait for. A change of roles or of settings always counts.
 func (s *Server) explainBusy(d *driver.Driver, obstacles []string) string {
 	waitsFor := func(what string) bool { return slices.Contains(obstacles, what) }
-	changesRoles, isCopying := driver.FindWork(d)
+	changesRoles, isCopying := d.FindWork()
 	st, known := d.Status()
-	o, p := s.findOperations(d.Name()), driver.ReadWish(d)
+	o, p := s.findOperations(d.Name()), d.ReadWish()
 	switch {
 	case !known:
 		return "its settings are being changed"

@@ -36,7 +36,7 @@ const (
 //
 // Give a new key a check if its value names a file or a program, or gets into QEMU's command line
 // as text. A key that is in force AtOnce or with the NextCopy must be read from
-// settings.LiveEntry, or be handed on by driver.Reconfigure.
+// settings.LiveEntry, or be handed on by Driver.Reconfigure.
 var rules = map[string]rule{
 	// The VM as a whole.
 	"name":        {ways: Description, effect: newOwner},
