@@ -13,6 +13,7 @@ import (
 	"colod/internal/frame"
 	"colod/internal/frame/frametest"
 	"colod/internal/test/must"
+	"colod/netfilter"
 )
 
 var testCard = net.HardwareAddr{0x52, 0x54, 0, 0x12, 0x34, 0x56}
@@ -212,7 +213,7 @@ func TestAddressOutlastsNewCopy(t *testing.T) {
 	p := OpenDirect(Options{Tap: "tap", Uplink: "up", MAC: testCard, Path: dev, Events: func(Event) {}}, dev)
 	p.Do(func(err error) { must.OK(t, err) }, func(ctx context.Context, p *Proxy) error { return p.Solo(ctx) })
 	guestSends(p.Proxy, containerARP(1, "192.0.2.21"))
-	if p.mode != Pass {
+	if p.mode != netfilter.Pass {
 		t.Fatalf("the mode without protection is %v", p.mode)
 	}
 	must.OK(t, p.takeOutputFromKernel())

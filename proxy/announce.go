@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"colod/internal/frame"
+	"colod/netfilter"
 )
 
 // announceAddresses announces the guest's new location to switches, and schedules the repetitions.
@@ -32,7 +33,7 @@ func (p *Proxy) Announce() {
 	p.postCall(func() {
 		p.nowMono = p.dev.Monotonic()
 		// A container may have moved to another host while the kernel forwarded the traffic.
-		if p.role == roleSolo && p.mode == Pass {
+		if p.role == roleSolo && p.mode == netfilter.Pass {
 			p.learnFromBridge(entries)
 		}
 		p.scheduleAnnouncements()

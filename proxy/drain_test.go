@@ -11,6 +11,7 @@ import (
 	"colod/compare"
 	"colod/internal/frame"
 	"colod/internal/frame/frametest"
+	"colod/netfilter"
 	"colod/proxy/afpacket"
 )
 
@@ -43,7 +44,7 @@ func (d *torrent) OpenSeam(string) (Seam, error)                     { return no
 func (d *torrent) Settle()                                           {}
 func (d *torrent) Monotonic() int64                                  { return d.now }
 func (d *torrent) Realtime() int64                                   { return d.now }
-func (d *torrent) SetMode(Mode) error                                { return nil }
+func (d *torrent) SetMode(netfilter.Mode) error                      { return nil }
 func (d *torrent) Drops() (uint32, error)                            { return 0, nil }
 func (d *torrent) FD() int                                           { return -1 }
 func (d *torrent) Close() error                                      { return nil }
@@ -113,7 +114,7 @@ func TestDrainEnds(t *testing.T) {
 	dev.now += int64(time.Hour)
 	p.seqadj.Add(dev.now, compare.Adjusted{Key: frame.FlowKey{Proto: 6}, HasTS: true}) // a floor keeps no traffic from the kernel
 	dev.do("give the traffic to the kernel", waiting, p.Turn)
-	if p.mode != Pass {
+	if p.mode != netfilter.Pass {
 		t.Errorf("the path's mode is %v", p.mode)
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"colod/compare"
 	"colod/internal/frame"
+	"colod/netfilter"
 	"colod/proxy/seqadj"
 )
 
@@ -78,7 +79,7 @@ func TestClosedConnectionExpiresWhileProtected(t *testing.T) {
 	s.close(t)
 	s.protectAgain()
 	s.keepSilent(time.Hour)
-	awaitProxy(t, s.pair, 1, "the kernel to carry the input", func(px *Proxy) bool { return px.seqadj.Len() == 0 && px.mode == Steal })
+	awaitProxy(t, s.pair, 1, "the kernel to carry the input", func(px *Proxy) bool { return px.seqadj.Len() == 0 && px.mode == netfilter.Steal })
 }
 
 // TestClosedConnectionIsNotInherited: the next primary would take it for an open one.

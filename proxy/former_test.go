@@ -12,6 +12,7 @@ import (
 
 	"colod/compare"
 	"colod/internal/test/must"
+	"colod/netfilter"
 )
 
 // patientClient is a connection to an echo server, whose client retransmits nothing during a test.
@@ -57,12 +58,12 @@ func (c *patientClient) expectSecondByte() {
 
 // switchingPath calls around with the function that changes the path's mode.
 type switchingPath struct {
-	pathAdapter
+	Path
 	around func(change func())
 }
 
-func (s switchingPath) SetMode(m Mode) (err error) {
-	s.around(func() { err = s.pathAdapter.SetMode(m) })
+func (s switchingPath) SetMode(m netfilter.Mode) (err error) {
+	s.around(func() { err = s.Path.SetMode(m) })
 	return err
 }
 
@@ -74,8 +75,8 @@ func TestInputWhileMuting(t *testing.T) {
 	reached, proceed := make(chan struct{}), make(chan struct{})
 	c.on(0, func(px *Proxy) {
 		pause := func() { reached <- struct{}{}; <-proceed }
-		px.opt.Path = switchingPath{pathAdapter{c.path[0]}, func(change func()) {
-			px.opt.Path = pathAdapter{c.path[0]}
+		px.opt.Path = switchingPath{c.path[0], func(change func()) {
+			px.opt.Path = c.path[0]
 			pause()
 			change()
 			pause()

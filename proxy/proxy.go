@@ -17,42 +17,14 @@ import (
 	"colod/internal/frame"
 	"colod/internal/sys/pollset"
 	"colod/internal/util/loghist"
+	"colod/netfilter"
 	"colod/proxy/afpacket"
 	"colod/proxy/seqadj"
 )
 
-// Mode selects which of a guest's frames the kernel forwards by itself. The values are those of
-// netfilter.Mode, which this package does not import.
-type Mode uint8
-
-const (
-	// Pass lets the kernel forward both directions.
-	Pass Mode = iota + 1
-	// Steal lets the kernel forward input. Output reaches only the proxy.
-	Steal
-	// StealBoth sends both input and output only to the proxy.
-	StealBoth
-	// Mute forwards nothing. The proxy injects the guest's input and captures its output.
-	Mute
-)
-
-func (m Mode) String() string {
-	switch m {
-	case Pass:
-		return "pass"
-	case Steal:
-		return "steal"
-	case StealBoth:
-		return "steal-both"
-	case Mute:
-		return "mute"
-	}
-	return fmt.Sprintf("mode %d", uint8(m))
-}
-
 // Path controls the kernel's filters between the guest's tap and the uplink.
 type Path interface {
-	SetMode(Mode) error
+	SetMode(netfilter.Mode) error
 	// With WatchOuterPorts and OpenInlet, a secondary keeps the segments that switches flood to its
 	// host, for a takeover. netfilter.Path documents them.
 	WatchOuterPorts(found func([]net.Interface, error)) (stop func(), err error)
@@ -205,7 +177,7 @@ type Proxy struct {
 	// role is the current role.
 	role role
 	// mode is the path's mode as this proxy last set it, or 0 if it has not set one.
-	mode Mode
+	mode netfilter.Mode
 	// pool provides the buffers for the guest's frames.
 	pool pool
 	// seqadj holds the connections that have survived a takeover and must be rewritten.
@@ -502,14 +474,14 @@ func (p *Proxy) runHousekeeping() {
 	empty := p.expireAdjusted()
 	// A timestamp floor may last for minutes, but a release cannot wait so long. The usual TCP clocks
 	// have passed their floors by kernelAt.
-	if p.role == roleSolo && p.mode != Pass && p.nowMono > p.kernelAt && p.owed == nil && empty {
+	if p.role == roleSolo && p.mode != netfilter.Pass && p.nowMono > p.kernelAt && p.owed == nil && empty {
 		was := p.mode
 		if err := p.returnToKernel(); err != nil {
 			p.log.Error().Err(err).Msg("give the traffic back to the kernel")
-		} else if was == StealBoth {
+		} else if was == netfilter.StealBoth {
 			p.reportAdjustedGone()
 		}
-	} else if p.role == rolePrimary && p.mode == StealBoth && empty {
+	} else if p.role == rolePrimary && p.mode == netfilter.StealBoth && empty {
 		if err := p.returnInputToKernel(); err != nil {
 			p.log.Error().Err(err).Msg("give the input back to the kernel")
 		} else {
@@ -599,7 +571,7 @@ func (p *Proxy) releaseResources() {
 		p.link.close()
 		p.link = nil
 	}
-	if p.role == roleSolo && (p.mode != StealBoth || p.seqadj.Expire(p.dev.Monotonic())) {
+	if p.role == roleSolo && (p.mode != netfilter.StealBoth || p.seqadj.Expire(p.dev.Monotonic())) {
 		if err := p.returnToKernel(); err != nil {
 			p.log.Error().Err(err).Msg("give the traffic back to the kernel")
 		}
@@ -623,7 +595,7 @@ func (p *Proxy) dropRoles() {
 	p.pool = pool{}
 }
 
-func (p *Proxy) setMode(m Mode) error {
+func (p *Proxy) setMode(m netfilter.Mode) error {
 	if p.mode == m {
 		return nil
 	}

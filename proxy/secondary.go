@@ -9,6 +9,7 @@ import (
 
 	"colod/compare"
 	"colod/internal/frame"
+	"colod/netfilter"
 	"colod/proxy/afpacket"
 	"colod/proxy/inputlog"
 	"colod/proxy/internal/flooded"
@@ -140,7 +141,7 @@ func (p *Proxy) startSecondary(link *Link, s Session) error {
 	if p.role == roleSolo || p.role == rolePrimary {
 		return fail(newRoleError("start as secondary", p.role))
 	}
-	if err := p.setMode(Mute); err != nil {
+	if err := p.setMode(netfilter.Mute); err != nil {
 		return fail(err)
 	}
 	p.becomeMuted() // which is the role if a socket cannot be opened

@@ -3,6 +3,7 @@ package proxy
 import (
 	"context"
 
+	"colod/netfilter"
 	"colod/proxy/seqadj"
 )
 
@@ -62,14 +63,14 @@ func (p *Proxy) configureSoloPath() error {
 	case err != nil:
 		return err
 	case rewritten:
-		return p.setMode(StealBoth)
+		return p.setMode(netfilter.StealBoth)
 	}
-	return p.setMode(Steal)
+	return p.setMode(netfilter.Steal)
 }
 
 // returnToKernel lets the kernel forward an unprotected VM's traffic, and closes the sockets.
 func (p *Proxy) returnToKernel() error {
-	if p.mode == Pass {
+	if p.mode == netfilter.Pass {
 		return nil
 	}
 	if err := p.returnOutputToKernel(); err != nil {
@@ -83,7 +84,7 @@ func (p *Proxy) returnToKernel() error {
 // seam shows which of the captured frames the kernel has also forwarded.
 func (p *Proxy) returnOutputToKernel() error {
 	if p.tapRX == nil || p.upTX == nil {
-		return p.setMode(Pass) // the proxy has captured nothing
+		return p.setMode(netfilter.Pass) // the proxy has captured nothing
 	}
 	p.upTX.flush(p)
 	// A frame that the proxy has already read and sent may not have reached the tc filters yet, if
@@ -96,7 +97,7 @@ func (p *Proxy) returnOutputToKernel() error {
 	}
 	defer seam.Close()
 	before := p.dev.Realtime()
-	if err := p.setMode(Pass); err != nil {
+	if err := p.setMode(netfilter.Pass); err != nil {
 		return err
 	}
 	p.dev.Settle()
@@ -139,7 +140,7 @@ func (p *Proxy) takeOutputFromKernel() error {
 	}
 	// Frames that the new socket has missed must pass the filters while these still forward them.
 	p.dev.Settle()
-	if err := p.setMode(Steal); err != nil {
+	if err := p.setMode(netfilter.Steal); err != nil {
 		return err
 	}
 	p.dev.Settle()
@@ -162,7 +163,7 @@ func (p *Proxy) Mute(ctx context.Context) error {
 		// The socket on the uplink must be open before the kernel stops forwarding the input.
 		kernelForwards := p.upRX == nil
 		mirrors := p.role == rolePrimary && p.link != nil && p.pri.armed && p.openUplinkRX() == nil
-		err := p.setMode(Mute)
+		err := p.setMode(netfilter.Mute)
 		if mirrors && kernelForwards {
 			p.upRX.since = p.dev.Realtime()
 		}

@@ -62,29 +62,6 @@ func (l *eventLog) list() []Event {
 	return append([]Event(nil), l.all...)
 }
 
-type pathAdapter struct{ p *netfilter.Path }
-
-func (a pathAdapter) SetMode(m Mode) error {
-	switch m {
-	case Pass:
-		return a.p.SetMode(netfilter.Pass)
-	case Steal:
-		return a.p.SetMode(netfilter.Steal)
-	case StealBoth:
-		return a.p.SetMode(netfilter.StealBoth)
-	}
-	return a.p.SetMode(netfilter.Mute)
-}
-
-// Where both sides share a bridge, the secondary keeps all that the primary gets, as behind a hub.
-// So each takeover of these tests also shows that old segments are left out.
-
-func (a pathAdapter) WatchOuterPorts(found func([]net.Interface, error)) (func(), error) {
-	return a.p.WatchOuterPorts(found)
-}
-
-func (a pathAdapter) OpenInlet(port int) (io.WriteCloser, error) { return a.p.OpenInlet(port) }
-
 const (
 	guestMAC = "52:54:00:c0:10:0d"
 	guestIP  = "192.0.2.10"
@@ -142,7 +119,9 @@ func (p *pair) open(i int) {
 	p.t.Helper()
 	side := string(rune('a' + i))
 	px, err := Open(Options{
-		Pair: "test", Tap: "tap" + side, Uplink: "up" + side, MAC: p.mac, Path: pathAdapter{p.path[i]},
+		// Where both sides share a bridge, the secondary keeps all that the primary gets, as behind a
+		// hub. So each takeover of these tests also shows that old segments are left out.
+		Pair: "test", Tap: "tap" + side, Uplink: "up" + side, MAC: p.mac, Path: p.path[i],
 		// Long enough for a busy machine: what is held longer is held for ever.
 		HoldMin: 5 * time.Second, HoldMax: 5 * time.Second,
 		In:           p.host.Do,

@@ -65,10 +65,6 @@ type Pair struct {
 	fault chan struct{} // gets a value at a fault of a data path
 }
 
-type pathAdapter struct{ *netfilter.Path }
-
-func (a pathAdapter) SetMode(m proxy.Mode) error { return a.Path.SetMode(netfilter.Mode(m)) }
-
 // New makes the topology: a client, two hosts with a bridge and a tap each, and a link between the
 // hosts. The client's frames reach only the primary's bridge, as behind a switch. On a shared bridge
 // the secondary would keep each of them as a flooded segment (proxy/internal/flooded).
@@ -189,7 +185,7 @@ func (p *Pair) Enter(m Mode) {
 		// The proxy hands over to the kernel some time after it has lost its peer.
 		for {
 			mode := a.stats(ctx).Mode
-			if mode == proxy.Pass.String() {
+			if mode == netfilter.Pass.String() {
 				break
 			}
 			if ctx.Err() != nil {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"colod/coordinator/pair"
-	"colod/proxy"
+	"colod/netfilter"
 	"colod/qmp"
 )
 
@@ -178,7 +178,7 @@ func (d *Driver) close(open bool, before func() error) error {
 	errs = append(errs, d.data.Close())
 	if staysReachable {
 		// From here on the kernel carries the VM's traffic, without colod.
-		errs = append(errs, d.cards.SetMode(proxy.Pass))
+		errs = append(errs, d.cards.SetMode(netfilter.Pass))
 	}
 	return errors.Join(append(errs, d.cards.Detach())...)
 }

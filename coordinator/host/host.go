@@ -89,11 +89,6 @@ func privateFiles(cfg *config.Config) []string {
 	return slices.DeleteFunc(all, func(path string) bool { return !filepath.IsAbs(path) })
 }
 
-// hostPath gives netfilter's path the proxy's type of mode; the values are the same.
-type hostPath struct{ *netfilter.Path }
-
-func (p hostPath) SetMode(m proxy.Mode) error { return p.Path.SetMode(netfilter.Mode(m)) }
-
 // bridgeOf returns a function with which the proxy lists the addresses that the path's bridge has
 // learned.
 func bridgeOf(path platform.Path) func() ([]proxy.BridgeEntry, error) {
@@ -120,7 +115,7 @@ func openPath(c netfilter.Config) (platform.Path, error) {
 	if err != nil {
 		return nil, err
 	}
-	return hostPath{path}, nil
+	return path, nil
 }
 
 // pathConfig translates a VM's configuration into that of its network path.

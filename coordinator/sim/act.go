@@ -9,6 +9,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/pair/restart"
 	"colod/internal/frame"
+	"colod/netfilter"
 	"colod/proxy"
 )
 
@@ -703,7 +704,7 @@ func (n *node) exit() {
 		n.mend()
 		n.px.Do(nil, func(ctx context.Context, p *proxy.Proxy) error { return p.Solo(ctx) })
 		if n.px.Rewritten() == 0 {
-			_ = n.dev.SetMode(proxy.Pass)
+			_ = n.dev.SetMode(netfilter.Pass)
 		}
 	}
 	n.colod(ms, func() {

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 
 	"colod/internal/frame"
-	"colod/proxy"
+	"colod/netfilter"
 )
 
 // This file checks the invariants about the VM's output, which doc.go lists.
@@ -106,7 +106,7 @@ func (w *world) checkAlone() {
 	for _, n := range w.nodes {
 		// Output leaves without comparison if the kernel carries it, if the VM is unprotected, or
 		// if a primary has not had its first checkpoint yet.
-		if v := n.qemu; v != nil && v.alive && (n.mode == proxy.Pass || n.role() == "solo" || n.role() == "primary" && !n.px.Armed()) {
+		if v := n.qemu; v != nil && v.alive && (n.mode == netfilter.Pass || n.role() == "solo" || n.role() == "primary" && !n.px.Armed()) {
 			w.checkAuthority(n)
 			hostsAlone++
 		}
@@ -288,4 +288,4 @@ func (n *node) role() string {
 }
 
 // armed reports whether the data path releases only output that both copies have sent.
-func (n *node) armed() bool { return n.mode != proxy.Pass && n.role() == "primary" && n.px.Armed() }
+func (n *node) armed() bool { return n.mode != netfilter.Pass && n.role() == "primary" && n.px.Armed() }

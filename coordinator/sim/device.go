@@ -1,12 +1,14 @@
 package sim
 
 import (
-	"colod/compare"
-	"colod/proxy"
-	"colod/proxy/afpacket"
 	"errors"
 	"io"
 	"net"
+
+	"colod/compare"
+	"colod/netfilter"
+	"colod/proxy"
+	"colod/proxy/afpacket"
 )
 
 // This file models the tap, the uplink and their packet sockets, on which the real data path runs.
@@ -71,7 +73,7 @@ func (d *devices) OpenInlet(int) (io.WriteCloser, error) {
 }
 
 // SetMode sets what the kernel does with the VM's frames.
-func (d *devices) SetMode(m proxy.Mode) error {
+func (d *devices) SetMode(m netfilter.Mode) error {
 	n := d.n
 	if n.mode != m {
 		n.w.logf("%s: path %v", n.name, m)
@@ -135,7 +137,7 @@ func (n *node) fromGuest(b []byte) {
 	if w.opt.Mutation == AckBeforeLog && n.up && n.armed() {
 		w.ackAtOnce(n, b)
 	}
-	if n.mode == proxy.Pass {
+	if n.mode == netfilter.Pass {
 		w.released(n, w.mem.copy(b), true)
 	}
 }
@@ -151,7 +153,7 @@ func (n *node) fromLAN(b []byte) {
 	}
 	// In these modes the kernel passes the clients' frames to the VM. In the others only the data
 	// path does.
-	if n.mode == proxy.Pass || n.mode == proxy.Steal {
+	if n.mode == netfilter.Pass || n.mode == netfilter.Steal {
 		n.toGuest(copyFrame(n, b))
 	}
 }

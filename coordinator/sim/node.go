@@ -8,6 +8,7 @@ import (
 	"colod/coordinator/pair/identity"
 	"colod/coordinator/pair/restart"
 	"colod/coordinator/witness"
+	"colod/netfilter"
 	"colod/proxy"
 )
 
@@ -35,8 +36,8 @@ type node struct {
 	setClock  int64      // the wall clock is set by this much right after QEMU resumes
 
 	// The host's kernel and QEMU.
-	mode     proxy.Mode // what the kernel does with the VM's frames
-	tapq     [][]byte   // frames that the guest has not read
+	mode     netfilter.Mode // what the kernel does with the VM's frames
+	tapq     [][]byte       // frames that the guest has not read
 	qemu     *qemu
 	wallLast int64 // wall clock at the VM's last frame
 

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"colod/coordinator/pair"
+	"colod/netfilter"
 	"colod/proxy"
 )
 
@@ -48,7 +49,7 @@ func (n *node) bring(a pair.Ask) {
 func (n *node) unbind(a pair.Unbind, until int64, fails bool) {
 	n.colod(n.w.between(ms, 50*ms), func() {
 		switch {
-		case !fails && n.mode == proxy.Pass && n.px.Rewritten() == 0:
+		case !fails && n.mode == netfilter.Pass && n.px.Rewritten() == 0:
 			n.step(pair.Unbound{Op: a.Op})
 		case fails || n.w.now > until:
 			n.step(pair.Unbound{Op: a.Op, Err: "connections survived a takeover"})
@@ -62,7 +63,7 @@ func (n *node) unbind(a pair.Unbind, until int64, fails bool) {
 func (n *node) handOver(reply func(error)) {
 	n.px.Do(nil, func(ctx context.Context, p *proxy.Proxy) error { return p.Mute(ctx) })
 	n.own = true
-	reply(n.dev.SetMode(proxy.Pass))
+	reply(n.dev.SetMode(netfilter.Pass))
 }
 
 // letGo leaves QEMU running without colod.

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"colod/coordinator/pair"
-	"colod/proxy"
+	"colod/netfilter"
 )
 
 // This file has the course of a story, which is one run of the simulation. A plan is drawn from the
@@ -78,7 +78,7 @@ func (w *world) begin() {
 		w.plan.idle = 10 * ms // nothing is thrown away but at checkpoints
 	}
 	for i := range w.plan.nodes {
-		w.nodes = append(w.nodes, &node{w: w, i: i, name: string(rune('a' + i)), powered: true, rate: 1024 + w.rng.Int64N(21) - 10, mode: proxy.Mute, told: make([]bool, 1),
+		w.nodes = append(w.nodes, &node{w: w, i: i, name: string(rune('a' + i)), powered: true, rate: 1024 + w.rng.Int64N(21) - 10, mode: netfilter.Mute, told: make([]bool, 1),
 			image: image{strange: i > 0}})
 	}
 	for i := range w.plan.clients {

@@ -8,7 +8,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/pair/identity"
 	"colod/coordinator/witness"
-	"colod/proxy"
+	"colod/netfilter"
 )
 
 // This file checks when two hosts may serve clients at once. It applies to simulation runs with
@@ -69,7 +69,7 @@ func (w *world) checkOnePrimary() {
 	for _, n := range w.nodes {
 		// A copy can answer if the kernel carries its frames, if it is unprotected, or if it is a
 		// primary that does not wait for the outcome of its claim.
-		if v := n.qemu; v != nil && v.alive && (n.mode == proxy.Pass || n.role() == "solo" || n.role() == "primary" && n.m.State() != pair.Claiming) {
+		if v := n.qemu; v != nil && v.alive && (n.mode == netfilter.Pass || n.role() == "solo" || n.role() == "primary" && n.m.State() != pair.Claiming) {
 			serving = append(serving, n)
 		}
 	}

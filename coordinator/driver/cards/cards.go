@@ -11,6 +11,7 @@ import (
 
 	"colod/coordinator/config"
 	"colod/coordinator/host/platform"
+	"colod/netfilter"
 	"colod/proxy"
 )
 
@@ -167,7 +168,7 @@ func (c *Cards) Look() error { return c.do((*Network).Look) }
 func (c *Cards) HandOver() error { return c.do((*Network).HandOver) }
 
 // SetMode changes what the kernel does with the VM's frames.
-func (c *Cards) SetMode(m proxy.Mode) error {
+func (c *Cards) SetMode(m netfilter.Mode) error {
 	return c.do(func(w *Network) error { return w.SetMode(m) })
 }
 

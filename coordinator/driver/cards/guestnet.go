@@ -21,6 +21,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/host/platform"
 	"colod/internal/fallback"
+	"colod/netfilter"
 	"colod/proxy"
 )
 
@@ -174,7 +175,7 @@ func (w *Network) HandOver() error {
 		return err
 	}
 	// In the mode pass, the kernel carries the VM's frames without the data path.
-	if err := w.path.SetMode(proxy.Pass); err != nil {
+	if err := w.path.SetMode(netfilter.Pass); err != nil {
 		return err
 	}
 	if err := w.path.HandOver(); err != nil {
@@ -408,7 +409,7 @@ func (w *Network) Close() error {
 
 // SetMode changes what the kernel does with the VM's frames. Like Detach and Remove, it goes to the
 // path, and does nothing if none is open.
-func (w *Network) SetMode(m proxy.Mode) error {
+func (w *Network) SetMode(m netfilter.Mode) error {
 	w.mu.RLock()
 	defer w.mu.RUnlock()
 	if w.path == nil {

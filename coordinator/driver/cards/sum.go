@@ -6,6 +6,7 @@ import (
 
 	"colod/compare"
 	"colod/internal/util/loghist"
+	"colod/netfilter"
 	"colod/proxy"
 )
 
@@ -21,7 +22,7 @@ func Sum(all []proxy.Stats) proxy.Stats {
 	s.Delay, s.Hold = new(loghist.Hist), new(loghist.Hist)
 	for i := range all {
 		o := &all[i]
-		if s.Mode == proxy.Pass.String() {
+		if s.Mode == netfilter.Pass.String() {
 			s.Role, s.Mode = o.Role, o.Mode
 		}
 		if o.Delay != nil {

@@ -38,8 +38,7 @@ type nsPath struct {
 	host *netnstest.NS
 }
 
-func (p nsPath) SetMode(m proxy.Mode) error { return p.Path.SetMode(netfilter.Mode(m)) }
-func (p nsPath) Remove() error              { return p.host.Do(p.Path.Remove) }
+func (p nsPath) Remove() error { return p.host.Do(p.Path.Remove) }
 
 func (p nsPlatform) OpenPath(pair *config.Pair) (platform.Path, error) {
 	n := pair.Network

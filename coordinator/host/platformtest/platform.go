@@ -132,7 +132,7 @@ func (p *Platform) DeleteUplink() {
 // and no other ports.
 type guestPath struct{ p *Platform }
 
-func (f guestPath) SetMode(m proxy.Mode) error {
+func (f guestPath) SetMode(m netfilter.Mode) error {
 	f.p.note(m.String())
 	return nil
 }
