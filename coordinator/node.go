@@ -92,7 +92,7 @@ type Node struct {
 
 	sup   *supervise.Supervisor
 	hb    *heartbeat.Service // nil: only the ctl connections show which hosts are alive
-	facts atomic.Pointer[platform.HostFacts]
+	facts atomic.Pointer[registry.Node]
 	audit *audit.Log
 
 	timeline *sharedTimeline

@@ -13,7 +13,6 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/host/carry"
-	"colod/coordinator/host/platform"
 	"colod/coordinator/pair"
 	"colod/coordinator/witness/registry"
 	"colod/internal/test/must"
@@ -176,7 +175,7 @@ func TestStatusNamesWhatAHostCannotCarry(t *testing.T) {
 		p.start("b")
 		p.protected("a", "b")
 		n := p.prepare("c")
-		n.plat.SetFacts(platform.HostFacts{Machines: []string{"q35"}, Accel: []string{"tcg"}}, 0)
+		n.plat.SetFacts(registry.Node{Machines: []string{"q35"}, Accel: []string{"tcg"}}, 0)
 		p.launch(n)
 		must.Come(t, "both obstacles", func() bool {
 			why := p.findObstacle()

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"colod/coordinator/driver"
-	"colod/coordinator/host/platform"
 	"colod/coordinator/site/placement"
 	"colod/coordinator/witness/registry"
 	"colod/internal/sys/procstat"
@@ -28,16 +27,12 @@ func (n *Node) learnFacts() {
 
 // entry returns this host's description of itself.
 func (n *Node) entry() registry.Node {
-	f := n.facts.Load()
-	if f == nil {
-		f = &platform.HostFacts{} // not found out yet
+	var e registry.Node
+	if learned := n.facts.Load(); learned != nil {
+		e = *learned
 	}
-	e := registry.Node{
-		Name: n.cfg.Node, Boot: n.boot, Updated: time.Now(), Colod: n.opt.Version, Domain: n.cfg.Domain,
-		QEMU: f.QEMU, Accel: f.Accel, CPU: f.CPU, CPUs: runtime.NumCPU(), CPUFlags: f.Flags, Machines: f.Machines, Models: f.Models, Guests: f.Guests,
-		GuestFlags: f.GuestFlags,
-		Spare:      n.cfg.Spare.Bridge != "", Answers: slices.Clone(n.features),
-	}
+	e.Name, e.Boot, e.Updated, e.Colod, e.Domain = n.cfg.Node, n.boot, time.Now(), n.opt.Version, n.cfg.Domain
+	e.CPUs, e.Spare, e.Answers = runtime.NumCPU(), n.cfg.Spare.Bridge != "", slices.Clone(n.features)
 	if e.Spare {
 		e.Env = slices.Sorted(maps.Keys(n.roster.Applied().OwnEnv()))
 	}
@@ -62,15 +57,10 @@ func (n *Node) entry() registry.Node {
 	return e
 }
 
-// factsOf returns the part of a host's description that package placement needs.
+// factsOf returns a host's description, and what follows from it for the choice of a host.
 func factsOf(e *registry.Node) placement.Facts {
-	return placement.Facts{
-		Name: e.Name, Domain: e.Domain, QEMU: e.QEMU, Machines: e.Machines, CPUs: e.Models, Guests: e.Guests, Accel: e.Accel,
-		CPUFlags: e.CPUFlags, CPUCount: e.CPUs, MemTotal: e.MemTotal, MemFree: e.MemFree, Maintenance: e.Maintenance,
-		// A host that lists no accelerator has not finished learnFacts yet.
-		Pairs: e.Running, Spare: e.Spare, Env: e.Env, Starting: len(e.Accel) == 0,
-		TooOld: e.ExplainTooOld(), NoAgentPort: e.LacksAgentPort(),
-	}
+	// A host that lists no accelerator has not finished learnFacts yet.
+	return placement.Facts{Node: *e, Starting: len(e.Accel) == 0, TooOld: e.ExplainTooOld(), NoAgentPort: e.LacksAgentPort()}
 }
 
 // unknownFacts returns the facts of a host that has not described itself. They rule the host out

@@ -199,7 +199,7 @@ func TestNoRoom(t *testing.T) {
 	p.start("a")
 	p.awaitState("a", "solo", "speaker")
 	n := p.prepare("b")
-	n.plat.SetFacts(platform.HostFacts{Machines: []string{"q35"}, Accel: []string{"tcg"}}, 500*time.Millisecond)
+	n.plat.SetFacts(registry.Node{Machines: []string{"q35"}, Accel: []string{"tcg"}}, 500*time.Millisecond)
 	p.launch(n)
 	p.await("a", "the reason", func(s api.PairStatus) bool {
 		return s.State == "solo" && strings.Contains(s.Reason, `QEMU there has no machine type "pc-i440fx-7.2"`)
@@ -414,7 +414,7 @@ func TestFacts(t *testing.T) {
 		t.Error(total, free, err)
 	}
 	f := factsOf(&registry.Node{Name: "n", CPUs: 3, Models: []string{"m"}, Running: 2, Spare: true})
-	if f.Name != "n" || f.CPUCount != 3 || f.CPUs[0] != "m" || f.Pairs != 2 || !f.Spare {
+	if f.Name != "n" || f.CPUs != 3 || f.Models[0] != "m" || f.Running != 2 || !f.Spare {
 		t.Errorf("%+v", f)
 	}
 }

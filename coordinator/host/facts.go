@@ -10,6 +10,7 @@ import (
 
 	"colod/coordinator/host/platform"
 	"colod/coordinator/site/placement"
+	"colod/coordinator/witness/registry"
 	"colod/internal/util/lazyre"
 	"colod/qmp"
 )
@@ -39,7 +40,7 @@ func (h *Host) basis(binary string) basis {
 
 // Facts returns what the host can run. Finding that out takes a moment, so the answer is cached
 // until its basis changes.
-func (h *Host) Facts(ctx context.Context, binary string) platform.HostFacts {
+func (h *Host) Facts(ctx context.Context, binary string) registry.Node {
 	h.known.Lock()
 	defer h.known.Unlock()
 	now := h.basis(binary)
@@ -52,12 +53,12 @@ func (h *Host) Facts(ctx context.Context, binary string) platform.HostFacts {
 	return h.known.facts
 }
 
-func findFacts(ctx context.Context, binary string, kvm bool) platform.HostFacts {
+func findFacts(ctx context.Context, binary string, kvm bool) registry.Node {
 	asked, cancel := context.WithTimeout(ctx, qemuTimeout)
 	defer cancel()
 	// If QEMU is missing, the launch of a VM reports that.
 	version, _ := exec.CommandContext(asked, binary, "-version").Output()
-	f := platform.HostFacts{QEMU: qemuVersion(version), Accel: []string{"tcg"}}
+	f := registry.Node{QEMU: qemuVersion(version), Accel: []string{"tcg"}}
 	if kvm {
 		f.Accel = append(f.Accel, "kvm")
 	}
@@ -72,7 +73,7 @@ func findFacts(ctx context.Context, binary string, kvm bool) platform.HostFacts 
 	}
 	f.Guests = guestCPUs(all)
 	info, _ := os.ReadFile("/proc/cpuinfo")
-	f.CPU, f.Flags = platform.CPUInfo(info)
+	f.CPU, f.CPUFlags = platform.CPUInfo(info)
 	return f
 }
 

@@ -20,6 +20,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/host/machine"
 	"colod/coordinator/host/platform"
+	"colod/coordinator/witness/registry"
 	"colod/internal/fallback"
 	"colod/internal/sys/hostnet"
 	"colod/internal/sys/priority"
@@ -41,7 +42,7 @@ type Host struct {
 	known struct {
 		sync.Mutex
 		basis basis
-		facts platform.HostFacts
+		facts registry.Node
 	}
 }
 

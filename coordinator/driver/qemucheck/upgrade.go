@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"colod/coordinator/host/platform"
+	"colod/coordinator/witness/registry"
 	"colod/internal/fallback"
 	"colod/internal/util/coarse"
 	"colod/qmp"
@@ -36,12 +37,12 @@ type UpgradeWatch struct {
 	VM      RunningQEMU
 	Machine string // the VM's machine type with its version; "" if it is not known
 	Binary  string // vm.qemu
-	Facts   func(ctx context.Context, binary string) platform.HostFacts
+	Facts   func(ctx context.Context, binary string) registry.Node
 }
 
 // Run reports the fallback NeedsShutdown while it holds, until ctx ends.
 func (w *UpgradeWatch) Run(ctx context.Context) {
-	var installed platform.HostFacts
+	var installed registry.Node
 	var stamp string
 	for {
 		select {
@@ -76,7 +77,7 @@ func stampProgram(binary string) string {
 }
 
 // findObstacle returns why the installed QEMU cannot take the VM; "" if no reason is known.
-func (w *UpgradeWatch) findObstacle(ctx context.Context, installed platform.HostFacts) (string, error) {
+func (w *UpgradeWatch) findObstacle(ctx context.Context, installed registry.Node) (string, error) {
 	var next qmp.Version
 	if _, err := fmt.Sscanf(installed.QEMU, "%d.%d.%d", &next.Major, &next.Minor, &next.Micro); err != nil {
 		return "", nil // a QEMU that does not run is reported when a VM is launched

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/coordinator/host/platform"
+	"colod/coordinator/witness/registry"
 	"colod/internal/test/must"
 	"colod/qmp"
 	"colod/qmp/qmptest"
@@ -38,7 +38,7 @@ func TestFindObstacle(t *testing.T) {
 			must.OK(t, err)
 			defer mon.Close()
 			w := UpgradeWatch{VM: fakeVM{qmp.Version{Major: 10, Micro: 13}, mon}, Machine: c.machine}
-			got, err := w.findObstacle(t.Context(), platform.HostFacts{QEMU: c.installed, Machines: []string{"pc-i440fx-7.2"}})
+			got, err := w.findObstacle(t.Context(), registry.Node{QEMU: c.installed, Machines: []string{"pc-i440fx-7.2"}})
 			if err != nil || !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
 				t.Errorf("%q, %v; want %q", got, err, c.want)
 			}

@@ -16,6 +16,7 @@ import (
 
 	"colod/compare"
 	"colod/coordinator/config"
+	"colod/coordinator/witness/registry"
 	"colod/netfilter"
 	"colod/netfilter/firewall"
 	"colod/proxy"
@@ -51,8 +52,9 @@ type Platform interface {
 	LaunchVM(ctx context.Context, p *config.Pair, dir string, incoming bool) (VM, error)
 	AdoptVM(ctx context.Context, dir string) (VM, error)
 	EndStale(ctx context.Context, dir string) error
-	// Facts returns what the host can run with this QEMU binary.
-	Facts(ctx context.Context, binary string) HostFacts
+	// Facts returns what the host can run with this QEMU binary. It fills only the fields about
+	// QEMU, the accelerators and the processor's model and flags.
+	Facts(ctx context.Context, binary string) registry.Node
 	// PrimaryRelay and SecondaryRelay carry the VM's state between the two QEMUs; see package
 	// relay.
 	PrimaryRelay(sock string, dial func(context.Context) (net.Conn, error), opt relay.Options) (Relay, error)

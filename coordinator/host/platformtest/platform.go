@@ -19,6 +19,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/host"
 	"colod/coordinator/host/platform"
+	"colod/coordinator/witness/registry"
 	"colod/netfilter"
 	"colod/netfilter/firewall"
 	"colod/proxy"
@@ -72,7 +73,7 @@ type Platform struct {
 	data         []*DataPath
 	paths        []string // what was done with the path
 	isUplinkGone bool
-	facts        platform.HostFacts
+	facts        registry.Node
 	factsTake    time.Duration
 }
 
@@ -102,7 +103,7 @@ func (p *Platform) FailPaths(bridge string, err error) {
 
 // SetFacts changes what the host can run, and how long it takes to find that out. It must be called
 // before colod asks for the facts.
-func (p *Platform) SetFacts(f platform.HostFacts, takes time.Duration) {
+func (p *Platform) SetFacts(f registry.Node, takes time.Duration) {
 	p.facts, p.factsTake = f, takes
 }
 
@@ -116,7 +117,7 @@ func (p *Platform) PathCalls() []string {
 
 // NewPlatform returns the platform of the host with this configuration.
 func NewPlatform(cfg *config.Config, hosts *Hosts) *Platform {
-	return &Platform{Host: host.NewHost(cfg), hosts: hosts, facts: platform.HostFacts{
+	return &Platform{Host: host.NewHost(cfg), hosts: hosts, facts: registry.Node{
 		QEMU: "7.2.0", Machines: []string{"pc", "pc-i440fx-7.2"}, Models: []string{"qemu64", "Penryn", "Nehalem", "Westmere"}, Accel: []string{"tcg"},
 	}}
 }
@@ -287,7 +288,7 @@ func (p *Platform) ClaimVM(_ context.Context, dir string, f qmp.Foreign) (platfo
 // TakePath is OpenPath.
 func (p *Platform) TakePath(c *config.Pair) (platform.Path, error) { return p.OpenPath(c) }
 
-func (p *Platform) Facts(context.Context, string) platform.HostFacts {
+func (p *Platform) Facts(context.Context, string) registry.Node {
 	time.Sleep(p.factsTake)
 	return p.facts
 }

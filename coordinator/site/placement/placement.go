@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"colod/coordinator/witness/registry"
 	"colod/internal/hardware"
 )
 
@@ -34,28 +35,14 @@ type Needs struct {
 	AgentPort   bool     `json:"-"`           // the VM has the port of hardware.Traits
 }
 
-// Facts are what a host publishes about itself. An empty list means that the values are not known,
-// and they are not checked.
+// Facts are what a host publishes about itself, and what the choosing host has concluded about it.
+// An empty list means that the values are not known, and they are not checked.
 type Facts struct {
-	Name, Domain string
-	QEMU         string   // version
-	Machines     []string // QEMU machine types
-	CPUs         []string // QEMU CPU models
-	// those models of the variable CPUs that VMs can have there with all their features
-	Guests      []string
-	Accel       []string // accelerators that work
-	CPUFlags    []string // of the host, as in /proc/cpuinfo
-	CPUCount    int
-	MemTotal    uint64   // bytes
-	MemFree     uint64   // bytes available
-	Maintenance string   // why the host takes no new VMs; "" = it takes them
-	Pairs       int      // number of VMs that have a QEMU there
-	Spare       bool     // takes VMs that do not list it
-	Env         []string // names of the environment variables that it sets for such VMs
-	Starting    bool     // its colod has just started, and does not know yet what the host can run
-	Unreached   bool     // clients would not reach the VM there
-	TooOld      string   // why its colod cannot protect a VM together with this one; "" = it can
-	NoAgentPort bool     // its colod cannot make the port of hardware.Traits
+	registry.Node
+	Starting    bool   // its colod has just started, and does not know yet what the host can run
+	Unreached   bool   // clients would not reach the VM there
+	TooOld      string // why its colod cannot protect a VM together with this one; "" = it can
+	NoAgentPort bool   // its colod cannot make the port of hardware.Traits
 }
 
 // Overhead is the memory, in bytes, that a secondary needs besides twice the VM's memory. The VM's
@@ -99,14 +86,14 @@ func Check(n Needs, f Facts) []string {
 	}
 	// A VM with more processors than the host has runs there, but slower. An operator who lists the
 	// host has accepted that.
-	hasTooFewCPUs := n.SMP > 0 && f.CPUCount > 0 && f.CPUCount < n.SMP
+	hasTooFewCPUs := n.SMP > 0 && f.CPUs > 0 && f.CPUs < n.SMP
 	if !listed && hasTooFewCPUs {
-		refuse("%d CPUs, the VM has %d; a host of the VM's list may have fewer", f.CPUCount, n.SMP)
+		refuse("%d CPUs, the VM has %d; a host of the VM's list may have fewer", f.CPUs, n.SMP)
 	}
 	if kind, _ := hardware.SplitMachine(n.Machine); missing(f.Machines, kind) {
 		refuse("QEMU there has no machine type %q; give vm.machine a versioned one that all hosts have", kind)
 	}
-	if model, _, _ := strings.Cut(n.CPU, ","); missing(f.CPUs, model) {
+	if model, _, _ := strings.Cut(n.CPU, ","); missing(f.Models, model) {
 		refuse("QEMU there has no CPU model %q", model)
 	}
 	if missing(f.Accel, n.Accel) {
@@ -222,7 +209,7 @@ func Choose(n Needs, all []Facts) (node, reason string, refused map[string]strin
 	case len(equals) > 2:
 		two := draw(n, equals)
 		why := "as loaded as %s"
-		if a, b := two[0].Pairs, two[1].Pairs; max(a, b)-min(a, b) > max(a, b)/near {
+		if a, b := two[0].Running, two[1].Running; max(a, b)-min(a, b) > max(a, b)/near {
 			why = "fewer VMs than %s"
 			if b < a {
 				two[0], two[1] = two[1], two[0]
@@ -328,7 +315,7 @@ func compare(n Needs, a, b *Facts) (int, string) {
 	if d, why := rank(n, a, b); d != 0 {
 		return d, why
 	}
-	if d := a.Pairs - b.Pairs; d != 0 {
+	if d := a.Running - b.Running; d != 0 {
 		return d, "fewer VMs than %s"
 	}
 	if a.MemFree != b.MemFree {

@@ -18,8 +18,8 @@ func needs() Needs {
 
 func fits(name string) Facts {
 	return Facts{
-		Name: name, Domain: "rack2", QEMU: "7.2.9", Machines: []string{"pc-i440fx-7.2", "q35"}, CPUs: []string{"qemu64"},
-		Accel: []string{"kvm", "tcg"}, CPUFlags: []string{"fpu", "ssse3"}, CPUCount: 4, MemTotal: 8 * gib, MemFree: 4 * gib, Spare: true,
+		Name: name, Domain: "rack2", QEMU: "7.2.9", Machines: []string{"pc-i440fx-7.2", "q35"}, Models: []string{"qemu64"},
+		Accel: []string{"kvm", "tcg"}, CPUFlags: []string{"fpu", "ssse3"}, CPUs: 4, MemTotal: 8 * gib, MemFree: 4 * gib, Spare: true,
 	}
 }
 
@@ -34,12 +34,12 @@ func TestCheck(t *testing.T) {
 		"memory":               {func(_ *Needs, f *Facts) { f.MemFree = gib }, "1024 MiB of memory are free of 8192 MiB, a secondary needs 2304 MiB (twice the VM's 1024 MiB and 256 MiB)"},
 		"memory, just enough":  {func(n *Needs, f *Facts) { f.MemFree = SecondaryMemory(n.Memory) }, ""},
 		"memory, a byte short": {func(n *Needs, f *Facts) { f.MemFree = SecondaryMemory(n.Memory) - 1 }, "of memory are free"},
-		"processors":           {func(_ *Needs, f *Facts) { f.Name, f.CPUCount = "z", 1 }, "1 CPUs, the VM has 2"},
-		"processors, listed":   {func(_ *Needs, f *Facts) { f.CPUCount = 1 }, ""},
+		"processors":           {func(_ *Needs, f *Facts) { f.Name, f.CPUs = "z", 1 }, "1 CPUs, the VM has 2"},
+		"processors, listed":   {func(_ *Needs, f *Facts) { f.CPUs = 1 }, ""},
 		"machine":              {func(_ *Needs, f *Facts) { f.Machines = []string{"q35"} }, `no machine type "pc-i440fx-7.2"`},
 		"machine with options": {func(n *Needs, _ *Facts) { n.Machine += ",smm=off" }, ""},
 		"machines not known":   {func(_ *Needs, f *Facts) { f.Machines = nil }, ""},
-		"model":                {func(_ *Needs, f *Facts) { f.CPUs = []string{"EPYC"} }, `no CPU model "qemu64"`},
+		"model":                {func(_ *Needs, f *Facts) { f.Models = []string{"EPYC"} }, `no CPU model "qemu64"`},
 		"accelerator":          {func(_ *Needs, f *Facts) { f.Accel = []string{"tcg"} }, `accelerator "kvm" does not work there (it has tcg)`},
 		"flags":                {func(_ *Needs, f *Facts) { f.CPUFlags = []string{"fpu"} }, "lacks ssse3"},
 		"environment":          {func(n *Needs, f *Facts) { f.Name, n.Env = "z", []string{"A"} }, "does not accept environment variables from other hosts, and vm.env has A"},
@@ -74,7 +74,7 @@ func TestChoose(t *testing.T) {
 		"a failed one is last":     {func(n *Needs, _, _, _ *Facts) { n.Last = []string{"b"} }, "c", ""},
 		"failed the longest ago": {func(n *Needs, _, _, _ *Facts) { n.Last = []string{"d", "c", "b"} }, "d",
 			"failed less lately than c"},
-		"fewer VMs":   {func(_ *Needs, b, c, _ *Facts) { b.Accel = []string{"tcg"}; c.Pairs = 3 }, "d", "fewer VMs than c"},
+		"fewer VMs":   {func(_ *Needs, b, c, _ *Facts) { b.Accel = []string{"tcg"}; c.Running = 3 }, "d", "fewer VMs than c"},
 		"more memory": {func(_ *Needs, b, _, d *Facts) { b.MemFree = 0; d.MemFree++ }, "d", "more free memory than c"},
 		"by name":     {func(_ *Needs, b, _, _ *Facts) { b.MemFree = 0 }, "c", "as good as d"},
 		"the only one": {func(_ *Needs, b, c, _ *Facts) { b.MemFree, c.MemFree = 0, 0 }, "d",
@@ -105,7 +105,7 @@ func TestChooseAny(t *testing.T) {
 		fit := 0
 		for i := range 1 + rnd.IntN(6) {
 			f := fits(fmt.Sprint("n", i))
-			f.Pairs, f.MemFree = rnd.IntN(3), uint64(rnd.IntN(6))*gib
+			f.Running, f.MemFree = rnd.IntN(3), uint64(rnd.IntN(6))*gib
 			f.Domain = fmt.Sprint("rack", rnd.IntN(3))
 			if rnd.IntN(4) == 0 {
 				n.Last = append(n.Last, f.Name)
@@ -142,10 +142,10 @@ func TestChooseMany(t *testing.T) {
 	var all []Facts
 	for i := range nodes {
 		f := fits(fmt.Sprintf("n%02d", i))
-		f.Pairs = 20 + i%7
+		f.Running = 20 + i%7
 		all = append(all, f)
 	}
-	all[50].Pairs = 0 // one that has just been added
+	all[50].Running = 0 // one that has just been added
 	got := map[string]int{}
 	for i := range pairs {
 		n := needs()

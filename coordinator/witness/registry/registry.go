@@ -20,7 +20,8 @@ import (
 	"colod/coordinator/witness"
 )
 
-// Node is the entry of a host: what the host publishes about itself.
+// Node has the facts of a host: what the host publishes about itself, at the witness and to the
+// other hosts.
 type Node struct {
 	Name    string    `json:"name"`
 	Address string    `json:"address"`         // where other hosts reach it, host:port

@@ -103,7 +103,8 @@ func (j *Job) checkResources(self, other *api.ClusterNode, cfg *config.Config) {
 // checkOtherHost checks that the guest can be placed there.
 func (j *Job) checkOtherHost(self, other *api.ClusterNode) {
 	needs := placement.Needs{QEMU: self.QEMU, Machine: j.Machine.Type, CPU: j.Machine.CPU}
-	facts := placement.Facts{Name: other.Name, QEMU: other.QEMU, Maintenance: other.Maintenance, Machines: other.Machines, CPUs: other.Models, MemFree: math.MaxUint64}
+	facts := placement.Facts{Node: other.Node}
+	facts.MemFree = math.MaxUint64 // the memory is not checked here
 	j.addProblem(other.Name, strings.Join(placement.Check(needs, facts), "; "))
 }
 

@@ -47,7 +47,7 @@ func (o *Options) describeHosts(ctx context.Context, listed []config.PairNode) (
 	for _, n := range site {
 		isListed := slices.ContainsFunc(listed, func(p config.PairNode) bool { return p.Name == n.Name })
 		if isListed {
-			facts = append(facts, placement.Facts{Name: n.Name, QEMU: n.QEMU, Guests: n.Guests})
+			facts = append(facts, placement.Facts{Node: n.Node})
 		}
 		if isListed || n.Spare {
 			offered = append(offered, n.GuestFlags)
