@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"strings"
 
+	"colod/coordinator/config/policy"
 	"colod/internal/hardware"
 )
 
@@ -26,16 +27,41 @@ func EncodePair(p *Pair) ([]byte, error) {
 	out := plain(reflect.ValueOf(described))
 	if keys, ok := out.(map[string]any); ok {
 		delete(keys, "fencing")
-		// The site's description stores these keys apart from the entry.
-		delete(keys, "description")
-		delete(keys, "start")
-		delete(keys, "keep_slow_secondary")
-		delete(keys["vm"].(map[string]any), "boot_cd")
+		omitNewerKeys(keys, "")
 		if len(p.Networks) > 0 {
 			delete(keys, "network") // it is the first of networks
 		}
 	}
 	return json.Marshal(out)
+}
+
+// omitNewerKeys deletes the keys of policy.IsNewer from the section at path, because the site's
+// description stores them apart from the entry. A section that has only such keys is deleted too.
+func omitNewerKeys(section map[string]any, path string) {
+	maps.DeleteFunc(section, func(name string, value any) bool {
+		key := join(path, name)
+		if inner, ok := value.(map[string]any); ok && len(inner) > 0 && !policy.IsNewer(key) {
+			omitNewerKeys(inner, key)
+			return len(inner) == 0
+		}
+		return policy.IsNewer(key)
+	})
+}
+
+// CopyNewerKeys gives p the values that from has for the keys of policy.IsNewer, which EncodePair
+// leaves out.
+func (p *Pair) CopyNewerKeys(from *Pair) {
+	copyNewerKeys(reflect.ValueOf(p).Elem(), reflect.ValueOf(from).Elem(), "")
+}
+
+func copyNewerKeys(to, from reflect.Value, key string) {
+	if policy.IsNewer(key) {
+		to.Set(from)
+	} else if to.Kind() == reflect.Struct {
+		for _, f := range fieldsOf(to.Type()) {
+			copyNewerKeys(to.Field(f.index), from.Field(f.index), join(key, f.name))
+		}
+	}
 }
 
 // plain turns a value into what encoding/json writes with the file's keys.

@@ -57,7 +57,7 @@ func TestNewKeysAreKnownAsSuch(t *testing.T) {
 	for key := range new(Pair).ListValues() {
 		path := "\n/properties/pairs/items/properties/" + strings.ReplaceAll(key, ".", "/properties/") + "/"
 		if !strings.Contains(string(known), path) && !policy.IsNewer(key) {
-			t.Errorf("no release has %s, and guard.IsNewer does not say so", key)
+			t.Errorf("no release has %s, and its row in package policy lacks newer: true", key)
 		}
 	}
 }

@@ -78,7 +78,8 @@ func (r *Roster) giveEntry(ctx context.Context, q *api.SiteChange, by string) (*
 				}
 				theirs, bad := config.CheckPair("the entry of host "+host.Node, []byte(host.Entry))
 				if err = cmp.Or(err, bad); err == nil {
-					theirs.Name, theirs.Start, theirs.KeepSlow, theirs.Description = p.Name, p.Start, p.KeepSlow, p.Description
+					theirs.CopyNewerKeys(p)
+					theirs.Name, theirs.VM.BootCD = p.Name, false // vm.boot_cd stays on this host
 					err = c.Give(host.Node, theirs)
 				}
 			}

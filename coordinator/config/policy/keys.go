@@ -20,8 +20,12 @@ type rule struct {
 	// content says that the key names a file. The site's settings hold the content of that file,
 	// and each host writes its own copy.
 	content bool
-	check   func(c *check, key, item string) *Refusal // nil: all that package config accepts
-	split   func(value string) []string               // nil: the value is one item
+	// newer hides the key from the hosts of a release that does not know it, because they refuse
+	// unknown keys. config.EncodePair leaves the key out, and the site's description stores it
+	// apart. That is a stored format, so a key stays newer for good.
+	newer bool
+	check func(c *check, key, item string) *Refusal // nil: all that package config accepts
+	split func(value string) []string               // nil: the value is one item
 }
 
 const (
@@ -34,16 +38,16 @@ const (
 // rules has one row for each key that package config lists for a VM or for a host. A key without a
 // row is refused.
 //
-// Give a new key a check if its value names a file or a program, or gets into QEMU's command line
-// as text. A key that is in force AtOnce or with the NextCopy must be read from
+// A new key is newer. Give it a check if its value names a file or a program, or gets into QEMU's
+// command line as text. A key that is in force AtOnce or with the NextCopy must be read from
 // settings.LiveEntry, or be handed on by Driver.Reconfigure.
 var rules = map[string]rule{
 	// The VM as a whole.
 	"name":        {ways: Description, effect: newOwner},
-	"description": {ways: byAnyone, effect: atOnce},
+	"description": {ways: byAnyone, effect: atOnce, newer: true},
 	"nodes":       {ways: Description, effect: atOnce},
-	"start.delay": {ways: byAnyone, effect: atOnce},
-	"start.order": {ways: byAnyone, effect: atOnce},
+	"start.delay": {ways: byAnyone, effect: atOnce, newer: true},
+	"start.order": {ways: byAnyone, effect: atOnce, newer: true},
 
 	// Its machine and its QEMU.
 	"vm.accel":     {ways: byAnyone, effect: newCommandLine, perHost: true},
@@ -52,7 +56,7 @@ var rules = map[string]rule{
 	"vm.allocator": {ways: byAnyone, effect: newCommandLine, perHost: true},
 	"vm.append":    {ways: byHosts, effect: newCommandLine, perHost: true},
 	"vm.args":      {ways: byHosts, effect: newCommandLine, perHost: true, check: (*check).checkOption, split: splitArgs},
-	"vm.boot_cd":   {ways: byAnyone, effect: newCommandLine},
+	"vm.boot_cd":   {ways: byAnyone, effect: newCommandLine, newer: true},
 	"vm.cpu":       {ways: byAnyone, effect: newHardware, check: checkCPU},
 	"vm.disk_bus":  {ways: byAnyone, effect: newHardware},
 	"vm.env":       {ways: byNobody, effect: newProcess},
@@ -103,7 +107,7 @@ var rules = map[string]rule{
 	"epoch.latency_bound":             {ways: byAnyone, effect: atOnce},
 	"hold.max":                        {ways: byAnyone, effect: atOnce},
 	"hold.min":                        {ways: byAnyone, effect: atOnce},
-	"keep_slow_secondary":             {ways: byAnyone, effect: atOnce},
+	"keep_slow_secondary":             {ways: byAnyone, effect: atOnce, newer: true},
 	"mode":                            {ways: byAnyone, effect: atOnce},
 	"state.differences":               {ways: byAnyone, effect: nextCopy, perHost: true},
 	"state.encryption":                {ways: byHosts, effect: newConnections},
@@ -123,7 +127,7 @@ var rules = map[string]rule{
 	"backup.compress":             {ways: bySettings, effect: atOnce},
 	"backup.keep":                 {ways: bySettings, effect: atOnce},
 	"backup.to":                   {ways: Setting, effect: atOnce, check: checkBackupDir},
-	"copy_rate":                   {ways: bySettings, effect: atOnce, perHost: true},
+	"copy_rate":                   {ways: bySettings, effect: atOnce, perHost: true, newer: true},
 	"notify.after":                {ways: bySettings, effect: atOnce},
 	"notify.ca":                   {ways: bySettings, effect: atOnce, content: true},
 	"notify.command":              {ways: byNobody, effect: atOnce},
@@ -212,6 +216,9 @@ func IsPerHost(key string) bool { return findRule(key).perHost }
 // TakesContent reports whether a key names a file whose content the site's settings hold.
 func TakesContent(key string) bool { return findRule(key).content }
 
+// IsNewer reports whether a key is hidden from the hosts of a release that does not know it.
+func IsNewer(key string) bool { return rules[key].newer }
+
 func refuseReach(*check, string, string) *Refusal {
 	return &Refusal{Why: "would widen the confinement of QEMU"}
 }
@@ -241,10 +248,4 @@ func (c *check) checkAgent(_, value string) *Refusal {
 		}
 	}
 	return &Refusal{Why: "is no socket that vm.args define (true gives the VM a port for its agent)"}
-}
-
-// IsNewer reports whether the site's description stores a key in the kinds that begin with
-// "newer-". The list is a stored format.
-func IsNewer(key string) bool {
-	return strings.HasPrefix(key, "start.") || slices.Contains([]string{"keep_slow_secondary", "copy_rate", "vm.boot_cd", "description"}, key)
 }
