@@ -1102,7 +1102,7 @@ var pages = []page{
 			{"replace-without-waiting", "TestReplacementWithPlainEtcd", "no host takes a step before all have taken the one before",
 				"done < reached || done == reached && host == self", "host == self"},
 		}},
-		{"coordinator/node_registry.go", []fault{
+		{"coordinator/registry.go", []fault{
 			{"removed-host-replaces", "TestHostsOfNewAuthorities", "a removed host does not replace the authorities",
 				"\t\treturn nil\n\t}\n\thosts :=", "\t\treturn []string{n.cfg.Node}\n\t}\n\thosts :="},
 		}},
